@@ -71,15 +71,20 @@ def execute_raw(connection, statement):
 
 
 class Banks:
-    """Payers are in bank_a. Payees are in bank_b, or in bank_m if the driver is for MariaDB."""
+    """Payers are in bank_a. Payees are in bank_b, or in bank_m if the driver is for MariaDB.
 
-    def __init__(self, driver, client, **options):
+    `is_tight`: each pool has one connection.
+    """
+
+    def __init__(self, driver, client, is_tight=False, **options):
         self.is_async, self.is_mariadb = driver in ASYNC, not driver.startswith("postgresql")
         self.runner = asyncio.Runner()
         self.client = assent.AsyncClient() if self.is_async else client
         self.name, self.bank = ("bank_m", BANK_M) if self.is_mariadb else ("bank_b", BANK_B)
         first = (ASYNC if self.is_async else SYNC)[0] if self.is_mariadb else driver
         create = create_async_engine if self.is_async else sqlalchemy.create_engine
+        if is_tight:
+            create = functools.partial(create, pool_size=1, max_overflow=0)
         self.a, self.b = create(make_url(first, BANK_A)), create(make_url(driver, self.bank), **options)
         self.engines = {"bank_a": self.a, self.name: self.b}
         self.sync_b = getattr(self.b, "sync_engine", self.b)

@@ -5,6 +5,8 @@ import concurrent.futures
 import contextlib
 import contextvars
 import functools
+import os
+import threading
 
 import assent
 import assent.testing
@@ -12,13 +14,17 @@ import pytest
 import sqlalchemy
 from assent.asgi import JoinMiddleware
 from assent.sqlalchemy import atomic
-from banks import ISOLATION, MOVED, UNCHANGED
-from engines import ASYNC, DRIVERS, SYNC, Payee, Payer, open_banks, prepare_to_cut, transfer
+from banks import ISOLATION, MOVED, UNCHANGED, python
+from engines import (ASYNC, DRIVERS, POSTGRESQL, SYNC, Payee, Payer, make_url, open_banks, prepare_to_cut,
+                     transfer)
 from fastapi import BackgroundTasks, Depends, FastAPI, HTTPException
 from fastapi.responses import StreamingResponse
 from joining import FAIL_TEMPORARILY, FAIL_TO_PREPARE, assert_refused, call
 from sqlalchemy import event, text
 from sqlalchemy.exc import IntegrityError
+from sqlalchemy.orm import Session
+from sqlalchemy.pool import NullPool
+from sqlalchemy.util import await_only
 from starlette.middleware.base import BaseHTTPMiddleware
 
 ADD = text("UPDATE accounts SET balance = balance + 10 WHERE id = 1")
@@ -310,6 +316,140 @@ def test_after_commit_is_refused(run, banks):
     assert_refused(run(lambda session: (event.listen(session, "after_flush", listen), pay(session))),
                    500, "after_commit")
     assert banks.balances() == UNCHANGED
+
+
+PLAIN_SERVICE = """
+import asyncio, contextvars, assent, assent.asgi, pytest, sqlalchemy.orm
+
+async def app(scope, receive, send):
+    sqlalchemy.event.listen(session := sqlalchemy.orm.Session(), "after_commit", print)
+    session.commit()
+
+async def ignore(*_):
+    pass
+
+client = assent.Client()
+with pytest.raises(assent.UsageError, match="after_commit"), client.transaction() as t:
+    headers = [(b"assent-context", t.call("service").context.encode())]
+    scope = {"type": "http", "method": "POST", "path": "/", "headers": headers}
+    contextvars.Context().run(asyncio.run, assent.asgi.JoinMiddleware(app, client)(scope, ignore, ignore))
+"""
+
+
+def test_after_commit_is_refused_if_the_program_imports_only_the_middleware():
+    python("-c", PLAIN_SERVICE)
+
+
+NO_TENANT = ' "$user", public'
+
+
+def choose_tenant(banks, session, name):
+    connection = session.connection(bind_arguments={"mapper": Payee})
+    connection.execute(sqlalchemy.select(sqlalchemy.func.set_config("app.tenant", f"{name}'\\%", True)))
+    connection.execute(text(f"SET LOCAL search_path TO {name}, public"))
+
+
+def read_tenant(banks, session):
+    return " ".join(banks.execute(session, f"SHOW {name}").scalar() for name in ("app.tenant", "search_path"))
+
+
+@with_drivers(*POSTGRESQL)
+def test_a_local_setting_belongs_to_its_sessions_transaction(run, banks):
+    def work(first):
+        with Session(binds={Payee: banks.sync_b}) as second:
+            choose_tenant(banks, first, "red")
+            choose_tenant(banks, second, "blue")
+            banks.execute(second, ADD.text)
+            seen.extend(read_tenant(banks, each) for each in (first, second, first))
+            second.rollback()
+            seen.extend(read_tenant(banks, each) for each in (first, second))
+            with first.begin_nested() as nested:
+                choose_tenant(banks, first, "green")
+                nested.rollback()
+            seen.extend(read_tenant(banks, each) for each in (second, first))
+            first.commit()
+            seen.append(read_tenant(banks, first))
+
+    seen, red, blue = [], "red'\\% red, public", "blue'\\% blue, public"
+    banks.outside(work)
+    banks.finish(banks.session.close())
+    assert run(work).error is None
+    assert seen == [red, blue, red, red, NO_TENANT, NO_TENANT, red, NO_TENANT] * 2
+
+
+@once
+def test_a_session_that_has_only_chosen_its_tenant_can_close_last(run, banks):
+    def work(session):
+        choose_tenant(banks, session, "red")
+        in_session(banks, pay)()
+
+    assert (run(work).error, banks.balances()) == (None, MOVED)
+
+
+@twice
+@pytest.mark.parametrize("refuses", [False, True])
+def test_a_listener_remembers_the_connections_tenant(run, banks, refuses):
+    @event.listens_for(banks.sync_b, "before_cursor_execute")
+    def switch(connection, cursor, *_):
+        if connection.info.get("tenant") != wanted[-1]:
+            cursor.execute(f"SET app.tenant = '{wanted[-1]}'")
+            connection.info["tenant"] = wanted[-1]
+
+    def visit(session, *names):
+        for name in names:
+            wanted.append(name)
+            seen.append(banks.execute(session, "SHOW app.tenant").scalar())
+            session.commit()
+
+    wanted, seen = [], []
+    banks.outside(lambda session: visit(session, "red"))
+    run(lambda session: (visit(session, "blue", "red", "blue"), 1 / (not refuses)))
+    banks.outside(lambda session: visit(session, "blue"))
+    assert seen == wanted
+
+
+@once
+def test_a_replica_needs_no_name(run, banks):
+    def work(session):
+        banks.execute(session, "SET LOCAL app.tenant = 1", replica)
+        return pay(session)
+
+    replica = sqlalchemy.create_engine(make_url(SYNC[0], os.environ["STAGE_STANDBY"]), poolclass=NullPool)
+    assert (run(work).error, banks.balances()) == (None, MOVED)
+
+
+@pytest.mark.parametrize("url", [SYNC[0], ASYNC[0]])
+def test_requests_that_wait_for_each_others_pools(client, url):
+    def add(session, models):
+        for model in models:
+            session.get(model, 3 + (models[0] is Payer)).balance += 1
+            session.commit()
+            if model is models[0]:
+                await_only(barrier.wait()) if banks.is_async else barrier.wait()
+
+    async def serve(models):
+        app = make_app(banks, in_session(banks, lambda session: add(session, models)))
+        scope = {"type": "http", "method": "POST", "path": "/", "query_string": b"",
+                 "headers": [(b"assent-context", calls[models].context.encode())]}
+        with contextlib.suppress(assent.Deadlock):
+            await app(scope, asyncio.Future, functools.partial(take, models))
+
+    async def take(models, message):
+        votes.setdefault(models, dict(message.get("headers", [])).get(b"assent-vote"))
+
+    async def serve_both():
+        await asyncio.gather(*map(serve, calls))
+
+    votes, barrier = {}, (asyncio if url in ASYNC else threading).Barrier(2)
+    with open_banks(url, client, is_tight=True) as banks:
+        with pytest.raises(assent.RolledBack, match="each other's connections") as caught:
+            with client.transaction() as t:
+                calls = {models: t.call("service") for models in [(Payer, Payee), (Payee, Payer)]}
+                banks.runner.run(serve_both(), context=contextvars.Context())
+                for models, vote in votes.items():
+                    with contextlib.suppress(assent.RolledBack):
+                        calls[models].accept(vote.decode())
+        assert caught.value.retryable
 
 
 @once

@@ -8,7 +8,7 @@ from typing import Any, Protocol
 
 from .._core.ambient import find_joined
 from .._core.async_client import _tasks
-from .._rules.causes import describe, is_temporary_exception
+from .._rules.causes import describe, read_cause
 from ..errors import Error, RolledBack, UsageError
 
 STREAMED = ("the response is streamed, but the vote must precede it. Return the whole body at once, or call "
@@ -67,7 +67,7 @@ class Request:
 
     def note_failure(self, exception: BaseException) -> None:
         """A temporary one stays, because the later ones may only be its effects."""
-        if self.failure is None or not is_temporary_exception(self.failure):
+        if self.failure is None or not read_cause(self.failure).retryable:
             self.failure = exception
 
     def refuse(self, why: str) -> None:

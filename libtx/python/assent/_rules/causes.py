@@ -9,6 +9,7 @@ _MARIADB_DRIVERS = {"pymysql", "MySQLdb"}  # aiomysql raises PyMySQL's exception
 _POSTGRESQL_DRIVERS = {"psycopg", "psycopg2", "asyncpg"}
 _FRAMEWORKS = {"django", "sqlalchemy"}
 _LOSSES = "OperationalError", "ConnectionTimeout"
+_POOL_TIMEOUTS = ("sqlalchemy.exc", "TimeoutError"), ("psycopg_pool", "PoolTimeout")
 CONNECTION_FAILURE = "08006"
 MAX_WRAPPERS = 8
 TEMPORARY_CODES = TEMPORARY_SQLSTATES | TEMPORARY_NUMBERS
@@ -54,6 +55,8 @@ def read_codes(exception: BaseException) -> tuple[str | None, int | None]:
 def is_temporary_exception(exception: BaseException) -> bool:
     sqlstate, number = read_codes(exception)
     cause = _unwrap(exception)
+    if any((type(each).__module__, type(each).__name__) in _POOL_TIMEOUTS for each in (exception, cause)):
+        return True
     # libpq has no SQLSTATE for a connection that breaks or cannot be made.
     if not sqlstate and _find_packages(cause) & _POSTGRESQL_DRIVERS and type(cause).__name__ in _LOSSES:
         sqlstate = CONNECTION_FAILURE

@@ -2,6 +2,7 @@
 
 import enum
 import functools
+import itertools
 import re
 from collections.abc import Container, Iterator
 
@@ -27,6 +28,7 @@ _SESSION_CALLS = _HARMLESS | _UNLOCKS | {
     "PG_BACKEND_PID", "CONNECTION_ID", "HASHTEXT", "PG_TERMINATE_BACKEND", "PG_CANCEL_BACKEND"}
 _CHANGES = {"INSERT", "UPDATE", "DELETE", "REPLACE"}
 _CONTROLS = {"COMMIT", "END", "ROLLBACK", "ABORT", "XA", "SAVEPOINT", "RELEASE"}
+_SETTING_PHRASES = {"ROLE": "role", "SCHEMA": "search_path", "TIME": "timezone"}  # SET needs no TO after these
 
 
 class Hidden(enum.IntEnum):
@@ -281,6 +283,37 @@ def is_undone_by_rollback(text: str, is_postgresql: bool) -> bool:
     return is_postgresql and any(
         (words[0] in ("SET", "RESET", "UNLISTEN", "DISCARD") or "SET_CONFIG" in words)
         and not _is_plain(words, is_postgresql) for words in _list_statements(text, is_postgresql))
+
+
+def _find_last_argument(words: list[str]) -> str:
+    """Return its first word. `words` follow a call's opening parenthesis."""
+    depth, start = 0, 0
+    for i, word in enumerate(words):
+        depth += (word == "(") - (word == ")")
+        if depth < 0:
+            break
+        if depth == 0 and word == ",":
+            start = i + 1
+    return "".join(words[start:start + 1])
+
+
+def find_local_settings(text: str) -> Iterator[str]:
+    """Yield the names in PostgreSQL's SET LOCAL, and in calls of set_config() that may be local."""
+    for words in _list_statements(text, is_postgresql=True):
+        if words[:2] == ["SET", "LOCAL"] and words[2:]:
+            name = "".join(itertools.takewhile(lambda word: word not in ("TO", "="), words[2:]))
+            is_phrase = words[2] in _SETTING_PHRASES and words[3:4] != ["."]
+            yield _SETTING_PHRASES[words[2]] if is_phrase else name.replace('"', "").lower()
+        for i, word in enumerate(words[:-2]):
+            if word == "SET_CONFIG" and words[i + 2].startswith("'"):
+                if _find_last_argument(words[i + 2:]) not in ("FALSE", "'f'", "'false'"):
+                    yield words[i + 2].strip("'").lower()
+
+
+def only_sets(text: str) -> bool:
+    """True if it does no more on PostgreSQL than to read, and to change settings."""
+    return all(words[0] in ("SELECT", "SET") and _calls_only_for_session(words)
+               for words in _list_statements(text, is_postgresql=True))
 
 
 def _is_passive(words: list[str], is_postgresql: bool) -> bool:

@@ -10,10 +10,9 @@ from sqlalchemy.orm import Session, scoped_session
 from .. import AsyncClient, AsyncTransaction, Client, Transaction, UsageError
 from .._drivers.patches import find_library
 from .._integrations.request import Request, find_request
-from .._integrations.sqlalchemy import hooks  # noqa: F401
 from .._integrations.sqlalchemy.bridge import AsyncBridge, Bridge
 from .._integrations.sqlalchemy.engines import read_engines
-from .._integrations.sqlalchemy.sharing import adopt_engines, open_share
+from .._integrations.sqlalchemy.sharing import adopt_engines, open_share, watch_engines
 
 if TYPE_CHECKING:  # It needs greenlet, which a synchronous program may lack.
     from sqlalchemy.ext.asyncio import AsyncEngine, AsyncSession, async_scoped_session
@@ -52,6 +51,7 @@ def atomic(client: Client | AsyncClient, session: Any, engines: Mapping[Any, Any
 
     With an `AsyncClient` and an `AsyncSession`, write `async with`.
     """
+    watch_engines()
     if isinstance(client, AsyncClient):
         return _async_block(client, session, engines, name, wait)
     if type(session).__name__ == "async_scoped_session" or hasattr(session, "sync_session"):

@@ -7,8 +7,8 @@ import pathlib
 PACKAGE = pathlib.Path(__file__).parents[4] / "libtx/python/assent"
 LAYERS = "errors", "_rules", "_native", "_drivers", "_core", "_integrations"  # The public modules follow.
 # What the rules may import besides. None of these does I/O.
-PURE = {"collections", "contextlib", "contextvars", "dataclasses", "enum", "functools", "re", "threading",
-        "typing", "weakref"}
+PURE = {"collections", "contextlib", "contextvars", "dataclasses", "enum", "functools", "itertools", "re",
+        "threading", "typing", "weakref"}
 
 
 def name_module(path):

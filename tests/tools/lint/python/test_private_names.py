@@ -11,8 +11,9 @@ TREES = {path: ast.parse(path.read_text()) for path in PACKAGE.rglob("*.py")}
 PRIVATE = re.compile(r"_(?!_\w+__$)\w+")
 DOCUMENTED = {"_thread", "_current_frames", "_fields", "_make", "_replace", "_asdict"}  # in Python's manual
 # Django's public decorator non_atomic_requests() leaves this mark on a view, and nothing public reads it.
-# If SQLAlchemy drops its flag, that costs only speed.
+# If SQLAlchemy drops its flag or its pool's limit, that costs only speed.
 EXCEPTIONS = {("requests.py", "_non_atomic_requests"), ("watch.py", "_has_events"),
+              ("pools.py", "_max_overflow"),
               ("psycopg_sentry.py", "_num_transactions"), ("psycopg_sentry.py", "_pool"),
               ("database.py", "_from_testcase"), ("database.py", "_ensure_durability")}
 MEMORY = {"from_address", "memmove", "pythonapi", "py_object"}  # ctypes' ways into an object

@@ -2,12 +2,14 @@
 
 import contextlib
 import itertools
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from typing import Any
 
 from sqlalchemy.engine import Engine
 
+from ..._rules.settings import LocalSettings, make_change, make_query
 from ..._rules.sharing import PASSED, Sharing
+from ..._rules.sql import is_ordinary, is_undone_by_rollback
 from ...errors import RolledBack, UsageError
 from ..request import Request
 from .connections import (HARMLESS, explaining_early_listeners, find_driver_connection, is_autocommit, is_lost,
@@ -36,7 +38,10 @@ class Branch:
                  connection: Any) -> None:
         self.resource, self.dialect, self.connection = resource, engine.dialect, connection
         self.conn, self.info = connection.dbapi_connection, connection.info
-        self.sharing = Sharing(engine.dialect.name == "postgresql")
+        self.is_postgresql = engine.dialect.name == "postgresql"
+        self.sharing = Sharing(self.is_postgresql)
+        self._settings = LocalSettings()
+        self._has_lasting_settings = False  # the program counts on them, but a rollback would undo them
         self._request = request
         self._modes: dict[str, Any] = {}
         self._numbers = itertools.count(1)
@@ -75,6 +80,14 @@ class Branch:
         with contextlib.closing(self.connection.cursor()) as cursor:
             cursor.execute(sql)
 
+    def _read_settings(self, names: list[str]) -> dict[str, str]:
+        if not names:
+            return {}
+        with contextlib.closing(self.connection.cursor()) as cursor:
+            cursor.execute(make_query(names))
+            row = cursor.fetchone()
+        return dict(zip(names, row))
+
     def check_alive(self) -> None:
         if self._damage or self.invalidated:
             error = RolledBack(f"{self.resource}: {self._damage or 'the connection is lost'}")
@@ -106,6 +119,30 @@ class Branch:
         self._open.add(savepoint)
         return savepoint
 
+    def switch_settings(self, user: object) -> None:
+        """Call this before the user's statement, and before its savepoint."""
+        if values := self._settings.find_change(user):
+            self._execute(make_change(values))
+            self._settings.note_change(values)
+
+    @contextlib.contextmanager
+    def watching_settings(self, user: object, sql: str, names: list[str]) -> Iterator[None]:
+        """`names` are the statement's local settings."""
+        if not self.is_postgresql or (is_ordinary(sql) and "set_config" not in sql.lower()):
+            yield
+            return
+        settings = self._settings
+        self._has_lasting_settings |= not names and is_undone_by_rollback(sql, is_postgresql=True)
+        earlier = self._read_settings([name for name in names if name not in settings.usual])
+        yield
+        settings.usual |= earlier
+        if sql and settings.usual:  # Without SQL it may be a COPY, which still occupies the connection.
+            settings.note_values(user, self._read_settings(list(settings.usual)))
+
+    def end(self, user: object) -> None:
+        self.sharing.end(user)
+        self._settings.end(user)
+
     def note_write(self, savepoint: str) -> None:
         if self._writers[-1:] != [savepoint]:
             self._writers.append(savepoint)
@@ -132,6 +169,7 @@ class Branch:
         try:
             if not self.invalidated and self.check_alone(savepoint):
                 self._execute(f"ROLLBACK TO SAVEPOINT {savepoint}")
+                self._settings.note_rollback()
                 if savepoint in self._writers:
                     self._writers.pop()
             self._open.discard(savepoint)
@@ -157,13 +195,18 @@ class Branch:
                     core.suspects.close_if_unfit(self.resource, self.conn)
             elif core.is_kept:  # The testing client leaves that to the framework.
                 self.connection.commit()
-            if is_lost(self):  # as after each yes vote on MariaDB
+            if is_lost(self) or self._is_dirty():  # It is lost after each yes vote on MariaDB.
                 self.connection.invalidate()
             elif self._modes:
                 self._reset_modes()
         finally:
             if not self.invalidated:
                 self.connection.close()
+
+    def _is_dirty(self) -> bool:
+        """True if we may have refused or undone the program's clean-up, or its choice of a tenant."""
+        core = self._request.core
+        return core.is_real and not core.is_kept and (self._has_lasting_settings or self._damage is not None)
 
     def _reset_modes(self) -> None:
         conn = self.conn

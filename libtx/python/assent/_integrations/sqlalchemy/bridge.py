@@ -18,8 +18,9 @@ from ..._rules.causes import Cause
 from ..._rules.journal import Journal
 from ...errors import RolledBack, UsageError
 from .connections import (begin_adapter, choose_commit, explaining_early_listeners, find_driver_connection,
-                          is_autocommit, is_lost, is_mariadb, release, settle)
+                          is_autocommit, is_lost, is_mariadb, is_read_only, release, settle)
 from .engines import find_resource
+from .pools import BORROWER, Borrower
 from .watch import Watch
 
 MAX_FLUSHES = 100  # like SQLAlchemy's commit, for listeners that keep making changes
@@ -47,6 +48,7 @@ class Bridge:
         self.engines = engines
         transaction._core.order.resources += engines
         self.watch = Watch(self, session)
+        self.borrower = Borrower(transaction._core, engines)
         self.listeners = contextlib.ExitStack()
         self.connections: list[Connection] = []  # without guests, which borrow one of these
         self.branches: dict[str, Connection] = {}  # by resource
@@ -105,8 +107,7 @@ class Bridge:
 
     def enlist(self, connection: Connection) -> None:
         if (resource := self.find_resource(connection.engine)) is None:
-            raise UsageError("the session uses an engine without a resource name, for the database "
-                             f"{connection.engine.url.database!r}. Add it to the engines of atomic()")
+            return self.admit_replica(connection)
         if self.is_real and self.watch.is_joined(connection):
             raise UsageError(f"{resource}: the session's connection is in an outer transaction, which "
                              "atomic() would commit. End that transaction first, or bind the session to the "
@@ -117,9 +118,19 @@ class Bridge:
         with explaining_early_listeners(resource, connection):
             self.finish(self.transaction._enlist_managed(resource, conn, is_begun))
         self.branches[resource] = connection
+        self.borrower.note_branch(resource, connection.engine)
         for name in "commit", "rollback":
             guard = functools.partial(self.guard_end, resource, connection.connection.dbapi_connection, name)
             self.listeners.enter_context(_library.replacing(connection.connection, name, guard))
+
+    def admit_replica(self, connection: Connection) -> None:
+        """It has nothing to commit, so the session can end it as usual."""
+        if not is_read_only(connection):
+            raise UsageError("the session uses an engine without a resource name, for the database "
+                             f"{connection.engine.url.database!r}. Add it to the engines of atomic(). If it "
+                             "stands for a replica, make its connections read-only")
+        self.connections.remove(connection)
+        self.watch.ignore(connection)
 
     def guard_end(self, resource: str, dbapi_connection: object, name: str) -> None:
         """SQLAlchemy's own calls follow an event, which has ended the transaction."""
@@ -264,6 +275,8 @@ class Bridge:
         """Like `session.begin()`, but an error during the rollback does not replace the reason for it."""
         try:
             with self.listeners, self.watch.installed():
+                self.listeners.callback(BORROWER.set, BORROWER.get())
+                BORROWER.set(self.borrower)
                 self.listen(self.session, "before_commit", self.before_commit)
                 self.listen(self.session, "after_commit", self.after_commit)
                 with self.session.begin() as outermost:

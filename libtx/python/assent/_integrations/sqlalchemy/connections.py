@@ -11,6 +11,8 @@ from ...errors import Error, UsageError
 
 ER_XAER_OUTSIDE = 1400
 HARMLESS = "SHOW transaction_isolation"  # takes no snapshot, so SET TRANSACTION can follow
+_MARIADB_READ_ONLY = ("SHOW VARIABLES WHERE Variable_name IN "
+                      "('read_only', 'tx_read_only', 'transaction_read_only')")
 
 
 def find_driver_connection(connection: Connection) -> Any:
@@ -28,6 +30,15 @@ def is_autocommit(connection: Connection) -> bool:
     if is_mariadb(connection):
         return bool(find_driver_connection(connection).get_autocommit())
     return getattr(connection.connection.dbapi_connection, "autocommit", False) is True
+
+
+def is_read_only(connection: Connection) -> bool:
+    """True if the server refuses this connection's writes, as a replica does."""
+    if not (is_mariadb(connection) or connection.dialect.name == "postgresql"):
+        return False
+    with contextlib.closing(connection.connection.cursor()) as cursor:  # Listeners must not see it.
+        cursor.execute(_MARIADB_READ_ONLY if is_mariadb(connection) else "SHOW transaction_read_only")
+        return any(row[-1] in ("on", "ON") for row in cursor.fetchall())
 
 
 def is_lost(connection: Connection) -> bool:

@@ -9,7 +9,8 @@ from sqlalchemy import util
 
 from ..._native.runtime import run_now
 from ..._native.system import read_clock_ms
-from ..._rules.sql import find_savepoint_commands, only_reads
+from ..._rules.settings import list_local_settings
+from ..._rules.sql import find_savepoint_commands, only_reads, only_sets
 from ..request import Request
 from .branch import Branch
 
@@ -86,26 +87,30 @@ class Lease:
             with self._turns.using(self._branch.resource):
                 self._branch.check_usable()
                 if not sharing.must_wait(self._user, caller, sql, read_clock_ms()):
-                    return self._send(sql, caller, lambda: method(*arguments, **options))
+                    return self._send(sql, arguments[1] if arguments[1:] else None, caller,
+                                      lambda: method(*arguments, **options))
             self._turns.pause()
 
-    def _send(self, sql: str, caller: object, call: Callable[[], object]) -> Any:
+    def _send(self, sql: str, parameters: object, caller: object, call: Callable[[], object]) -> Any:
         branch, request = self._branch, self._turns.request
         branch.check_modes(self.modes)
         if not branch.sharing.admit(self._user, caller, sql, read_clock_ms()):
             branch.refuse_passed()
         try:
-            if not (sql and only_reads(sql)):
+            branch.switch_settings(self._user)
+            names = list_local_settings(sql, parameters) if branch.is_postgresql else []
+            if not (sql and only_reads(sql) or names and only_sets(sql)):  # The branch takes those back.
                 self._prepare_write(sql)
             request.core.admit(branch.resource, sql)
-            return call()
+            with branch.watching_settings(self._user, sql, names):
+                return call()
         except Exception as error:
             request.note_failure(error)
             raise
         finally:
             branch.sharing.note_progress(self._user, read_clock_ms())
             if self._is_autocommit():
-                branch.sharing.end(self._user)
+                branch.end(self._user)
 
     def _is_autocommit(self) -> bool:
         level = self.modes.get("isolation_level")
@@ -115,7 +120,7 @@ class Lease:
         branch = self._branch
         if self._savepoint is None and not self._is_autocommit():
             self._savepoint = branch.begin()
-        verbs = {verb for verb, _ in find_savepoint_commands(sql, branch.dialect.name == "postgresql")}
+        verbs = {verb for verb, _ in find_savepoint_commands(sql, branch.is_postgresql)}
         if "ROLLBACK" in verbs and not branch.check_alone(self._savepoint or ""):
             branch.check_usable()
         branch.note_write(self._savepoint or "")
@@ -131,7 +136,7 @@ class Lease:
                 self._branch.check_alive()
                 self._branch.commit(self._savepoint)
                 self._savepoint = None
-        self._branch.sharing.end(self._user)
+        self._branch.end(self._user)
 
     def rollback(self) -> None:
         """After the handler's end, the unfinished transaction has forbidden the vote already."""
@@ -140,13 +145,13 @@ class Lease:
                 if not self._turns.request.is_stopped:
                     self._branch.roll_back(self._savepoint)
                 self._savepoint = None
-        self._branch.sharing.end(self._user)
+        self._branch.end(self._user)
 
     def close(self) -> None:
         if self._savepoint:
             self._branch.abandon(self._savepoint)
             self._savepoint = None
-        self._branch.sharing.end(self._user)
+        self._branch.end(self._user)
 
     def invalidate(self, conn: object, record: object, exception: BaseException | None) -> None:
         if not (self._turns.request.is_stopped or self._branch.invalidated):

@@ -10,21 +10,23 @@ from collections.abc import Callable, Mapping
 from contextvars import ContextVar
 from typing import Any
 
-from sqlalchemy import util
+from sqlalchemy import exc, util
 from sqlalchemy.engine import Connection, Engine
 from sqlalchemy.pool import NullPool
 
 from ..._drivers.patches import find_library
 from ..._rules.sql import only_reads
-from ...errors import UsageError
+from ...errors import Deadlock, UsageError
 from ..request import Request, find_request
+from . import hooks  # noqa: F401
 from .branch import SETTERS, Branch
+from .connections import is_read_only
 from .engines import find_resource, read_engines
 from .lease import Lease, Turns
+from .pools import BORROWER, Borrower
 from .watch import enable_events, listens_to_connections
 
 _library = find_library("sqlalchemy")
-_connect = _library.read_method(Engine, "raw_connection")
 _is_connecting: ContextVar[bool] = ContextVar("assent.is_connecting", default=False)
 
 
@@ -47,6 +49,7 @@ class Share(Turns):
         super().__init__(request)
         self.engines: dict[str, Engine] = {}
         self._branches: dict[str, Branch] = {}
+        self._borrower = Borrower(request.core, self.engines)
 
     def add(self, engines: Mapping[str, Engine]) -> None:
         for resource, engine in engines.items():
@@ -59,17 +62,26 @@ class Share(Turns):
     async def run_async(self, work: Callable[[], None]) -> None:
         await util.greenlet_spawn(work)
 
-    def lend(self, resource: str, engine: Engine) -> Any:
+    def lend(self, resource: str, engine: Engine, connect: Callable[[], Any]) -> Any:
         """Return what `raw_connection()` would. Only a pool can make that kind of object."""
         with self.using(resource):
             if (branch := self._branches.get(resource)) is None:
-                branch = self._branches[resource] = Branch(self.request, self.finish, resource, engine,
-                                                           _connect_unwatched(engine))
+                branch = self._branches[resource] = self._open_branch(resource, engine, connect)
         lease = Lease(self, branch)
         pool = NullPool(lambda: lease, reset_on_return=None, events=[(lease.invalidate, "invalidate")])
         pooled = pool.connect()
-        pooled.info.update(branch.info)
+        pooled.info = branch.info  # Listeners note there what they have set on the database's session.
         return pooled
+
+    def _open_branch(self, resource: str, engine: Engine, connect: Callable[[], Any]) -> Branch:
+        try:
+            connection = self._borrower.borrow(engine, lambda: _connect_unwatched(connect))
+        except (Deadlock, exc.TimeoutError) as error:
+            self.request.note_failure(error)
+            raise
+        branch = Branch(self.request, self.finish, resource, engine, connection)
+        self._borrower.note_branch(resource, engine)
+        return branch
 
     def stop(self) -> None:
         """Call this before the vote."""
@@ -94,28 +106,33 @@ def _find_resource(request: Request, engine: Engine) -> str | None:
     return find_resource(request.share.engines, engine) if isinstance(request.share, Share) else None
 
 
-def _connect_unwatched(engine: Engine, *arguments: Any, **options: Any) -> Any:
+def _connect_unwatched(connect: Callable[[], Any]) -> Any:
     """The dialect's first connection runs statements of its own."""
     token = _is_connecting.set(True)
     try:
-        return _connect(engine, *arguments, **options)
+        return connect()
     finally:
         _is_connecting.reset(token)
 
 
-def _raw_connection(engine: Engine, *arguments: Any, **options: Any) -> Any:
-    if (request := find_request()) is None:
-        return _connect(engine, *arguments, **options)
-    if resource := _find_resource(request, engine):
-        return open_share(request).lend(resource, engine)
-    enable_events(engine)
-    return _connect_unwatched(engine, *arguments, **options)
+def _route_connections(original: Callable[..., Any]) -> Callable[..., Any]:
+    def raw_connection(engine: Engine, *arguments: Any, **options: Any) -> Any:
+        connect = functools.partial(original, engine, *arguments, **options)
+        if (request := find_request()) is None:
+            borrower = BORROWER.get()
+            return borrower.borrow(engine, connect) if borrower and borrower.is_calling() else connect()
+        if resource := _find_resource(request, engine):
+            return open_share(request).lend(resource, engine, connect)
+        enable_events(engine)
+        return _connect_unwatched(connect)
+
+    return raw_connection
 
 
 @functools.cache
 def watch_engines() -> None:
-    """Until a request joins, engines pay nothing for this module."""
-    _library.wrap(Engine, "raw_connection", lambda _: _raw_connection)
+    """Until a block begins or a request joins, engines pay nothing for this module."""
+    _library.wrap(Engine, "raw_connection", _route_connections)
 
 
 @functools.cache
@@ -139,6 +156,8 @@ def _refuse_escape(connection: Connection, cursor: object, statement: str, *_: o
     if isinstance(connection.connection.dbapi_connection, Lease) or only_reads(statement):
         return
     if not (resource := _find_resource(request, connection.engine)):
+        if is_read_only(connection):
+            return
         raise UsageError(f"the engine for the database {connection.engine.url.database!r} has no resource "
                          "name, so its write would commit without the request's caller. Add it to the "
                          "`engines` of the middleware, or name it in assent.sqlalchemy.atomic()")

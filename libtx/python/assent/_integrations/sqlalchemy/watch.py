@@ -85,6 +85,10 @@ class Watch:
         enable_events(connection.engine)
         return True
 
+    def ignore(self, connection: Connection) -> None:
+        """Report nothing more of a followed connection."""
+        del _watches[connection]
+
     def is_given(self, connection: Connection) -> bool:
         """True if the program has opened it. Version 1.4 copies a connection to add options."""
         return any(given.engine is connection.engine for given in self._given)

@@ -1,0 +1,46 @@
+"""Reports a transaction's requests for pooled connections. No event precedes such a wait."""
+
+from collections.abc import Callable, Mapping
+from contextvars import ContextVar
+from typing import Any
+
+from sqlalchemy.engine import Engine
+from sqlalchemy.pool import QueuePool
+
+from ..._core.transaction import Core
+from ..._drivers.patches import find_library
+from ..._rules.pools import Pool, borrowing
+from .engines import find_resource
+
+
+def _describe(resource: str, pool: Any) -> Pool:
+    overflow = find_library("sqlalchemy").read_optional(pool, "_max_overflow")
+    is_limited = isinstance(pool, QueuePool) and overflow is not None and overflow >= 0
+    return Pool(pool, resource, pool.size() + overflow if is_limited else None)
+
+
+class Borrower:
+    """A transaction, which keeps its branches' connections until its end."""
+
+    def __init__(self, core: Core, engines: Mapping[str, Engine]) -> None:
+        self._core, self._engines = core, engines
+        self._held: list[Pool] = []
+
+    def note_branch(self, resource: str, engine: Engine) -> None:
+        self._held.append(_describe(resource, engine.pool))
+
+    def is_calling(self) -> bool:
+        """A task inherits `BORROWER`, but the transaction goes on while that task waits."""
+        try:
+            return self._core.is_open and self._core.find_caller() is self._core.runtime.current()
+        except RuntimeError:  # a thread without an event loop
+            return False
+
+    def borrow(self, engine: Engine, connect: Callable[[], Any]) -> Any:
+        if not self._held or (resource := find_resource(self._engines, engine)) is None:
+            return connect()
+        with borrowing(self._core.gate, _describe(resource, engine.pool), self._held):
+            return connect()
+
+
+BORROWER: ContextVar[Borrower | None] = ContextVar("assent.borrower", default=None)  # of the innermost atomic()

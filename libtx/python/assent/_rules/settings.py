@@ -1,0 +1,80 @@
+"""Keeps PostgreSQL's SET LOCAL to its own transaction, when the program's transactions share a connection.
+
+They are savepoints, and a setting outlives its savepoint's release. So a tenant's `search_path` or role would
+apply to the next transaction too.
+"""
+
+import itertools
+import re
+from collections.abc import Iterable, Mapping, Sequence
+
+from .sql import find_local_settings
+
+_PLACEHOLDER = re.compile(r"%%|%\((\w+)\)s|\$(\d+)|%s")
+_LOCAL = re.compile("local|set_config", re.I)
+_NAME = re.compile(r"[\w.]+")
+
+
+def _insert_parameters(sql: str, parameters: object) -> str:
+    """Only names and booleans matter, which are the first and last arguments of set_config()."""
+    def replace(found: re.Match[str]) -> str:
+        if found[0] == "%%":
+            return "%"
+        value = values.get(found[1] or (int(found[2]) - 1 if found[2] else next(positions)))
+        if isinstance(value, str) and _NAME.fullmatch(value):
+            return f"'{value}'"
+        return "FALSE" if value is False else "NULL"
+
+    values: Mapping[object, object] = (parameters if isinstance(parameters, Mapping) else
+                                       dict(enumerate(parameters)) if isinstance(parameters, Sequence) else {})
+    positions = itertools.count()
+    return _PLACEHOLDER.sub(replace, sql) if values else sql
+
+
+def list_local_settings(sql: str, parameters: object) -> list[str]:
+    """Return the names of the settings that the statement changes until the end of its transaction."""
+    if not _LOCAL.search(sql):
+        return []
+    names = find_local_settings(_insert_parameters(sql, parameters))
+    return [name for name in names if _NAME.fullmatch(name) and not name.startswith("transaction")]
+
+
+def make_query(names: Iterable[str]) -> str:
+    """A custom setting that was set once reads as empty afterwards, so that also stands for an unset one."""
+    return "SELECT " + ", ".join(f"coalesce(current_setting('{name}', true), '')" for name in names)
+
+
+def make_change(values: Mapping[str, str]) -> str:
+    def quote(text: str) -> str:
+        return "E'" + re.sub(r"['\\%]", lambda found: f"\\x{ord(found[0]):x}", text) + "'"
+
+    return "SELECT " + ", ".join(f"set_config('{name}', {quote(text)}, true)" for name, text in values.items())
+
+
+class LocalSettings:
+    """`user` is a transaction of the program."""
+
+    def __init__(self) -> None:
+        self.usual: dict[str, str] = {}  # the earlier value of each setting that a user has changed
+        self._own: dict[object, dict[str, str]] = {}
+        self._current: dict[str, str] | None = None  # on the server; None if unknown
+
+    def find_change(self, user: object) -> dict[str, str]:
+        """Return what to set before the user's statement. Then call `note_change()`."""
+        wanted = self.usual | self._own.get(user, {})
+        return {} if wanted == self._current else wanted
+
+    def note_change(self, values: dict[str, str]) -> None:
+        self._current = values
+        if not self._own:
+            self.usual = {}
+
+    def note_values(self, user: object, values: dict[str, str]) -> None:
+        """The user's statement may have changed them."""
+        self._own[user] = self._current = values
+
+    def note_rollback(self) -> None:
+        self._current = None
+
+    def end(self, user: object) -> None:
+        self._own.pop(user, None)
