@@ -1,6 +1,7 @@
 """A Django site as a service. This module is also the URLconf, and its views know nothing of the caller."""
 
 import asyncio
+import contextlib
 import contextvars
 import functools
 
@@ -12,7 +13,7 @@ from asgiref.sync import sync_to_async
 from assent.django import atomic, get_client
 from banks import sql, wait_until
 from django.core.exceptions import ImproperlyConfigured
-from django.db import IntegrityError, connections, transaction
+from django.db import DataError, IntegrityError, connections, transaction
 from django.http import Http404, HttpResponse, StreamingHttpResponse
 from django.test import AsyncClient, Client, override_settings
 from django.urls import path
@@ -99,6 +100,39 @@ def test_atomic_requests(ask, others, monkeypatch):
         assert ask(paying(), commit=False).status == 200
         assert ask(paying()).error is None
     assert gains() == [1, 1, 1]
+
+
+@once
+def test_a_local_setting_ends_with_its_block(ask):
+    def view(request):
+        seen, wrapper = [], connections["bank_b"]
+        for ending in "SELECT 1", "SELECT 1 / 0":
+            with contextlib.suppress(DataError), transaction.atomic("bank_b"):
+                with transaction.atomic("bank_b"):
+                    sql(wrapper, "SELECT set_config(%s, %s, true)", "search_path", "red")
+                sql(wrapper, "SET LOCAL search_path = blue")
+                seen.append(sql(wrapper, "SHOW search_path"))
+                sql(wrapper, ending)
+            seen.append(sql(wrapper, "SHOW search_path"))
+        return HttpResponse(" ".join(seen))
+
+    answer = ask(view)
+    assert (answer.error, answer.body) == (None, 'blue "$user", public blue "$user", public')
+
+
+@once
+def test_an_alias_that_the_request_adds_must_be_named(ask):
+    def view(request, is_named):
+        connections.settings["tenant"] = connections.settings["bank_b"] | {"ASSENT_RESOURCE": "bank_b"}
+        with atomic("tenant") if is_named else pytest.raises(assent.UsageError, match="has added this alias"):
+            add("tenant", 1)
+        return HttpResponse()
+
+    for is_named in False, True:
+        assert ask(functools.partial(view, is_named=is_named)).error is None
+        connections["tenant"].close()
+        del connections["tenant"], connections.settings["tenant"]
+    assert gains() == [0, 1, 0]
 
 
 @once

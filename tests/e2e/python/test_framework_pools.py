@@ -1,7 +1,9 @@
-"""A framework's connection that can never commit fails one transaction, and is then replaced."""
+"""A framework's pools: a connection that can never commit is replaced, and no block waits for one in vain."""
 
+import concurrent.futures
 import contextlib
 import os
+import threading
 from unittest import mock
 
 import assent
@@ -164,6 +166,47 @@ def test_django_keeps_a_session_that_the_program_has_made_read_only(site, alias)
     for _ in range(2):
         with refused_write(), atomic(*ALL):
             add_everywhere(1)
+
+
+def add_at_once(blocks):
+    """Each block has its aliases, and those that it uses. Only the block's thread has their connections."""
+    def run(account, named, used):
+        try:
+            with atomic(*named):
+                for alias in used:
+                    add(alias, 1, account)
+                    meet(alias)
+        finally:
+            connections.close_all()
+
+    def meet(alias):
+        """Go on when all threads have a connection, or when one waits for this pool."""
+        arrived.add(threading.current_thread())
+        pool = connections[alias].pool
+        wait_until(lambda: len(arrived) == len(blocks) or pool.get_stats()["requests_waiting"])
+
+    arrived = set()
+    for alias in ALL[:2]:  # A wait for a new connection must not count.
+        connections[alias].settings_dict["OPTIONS"]["pool"]["min_size"] = 2
+        connections[alias].pool.open(wait=True)
+    with concurrent.futures.ThreadPoolExecutor(len(blocks)) as threads:
+        futures = [threads.submit(run, account, *block) for account, block in enumerate(blocks, 1)]
+    return [future.exception() for future in futures]
+
+
+if django_site.HAS_PSYCOPG:
+    pooled, FORWARD, BACKWARD = pytest.mark.parametrize("site", ["pooled"], indirect=True), ALL[:2], ALL[1::-1]
+
+    @pooled
+    def test_djangos_pools_serve_blocks_that_use_their_aliases_in_any_order(site):
+        assert add_at_once([(FORWARD, FORWARD), (FORWARD, BACKWARD)] * 4) == [None] * 8
+        assert [gains(account) for account in range(1, 9)] == [[1, 1, 0]] * 8
+
+    @pooled
+    def test_djangos_pools_break_a_wait_of_blocks_that_name_their_aliases_in_another_order(site):
+        errors = add_at_once([(FORWARD, FORWARD), (BACKWARD, BACKWARD)] * 2)
+        assert {type(error) for error in errors} == {type(None), assent.Deadlock}
+        assert [gains(account) for account in range(1, 5)] == [[0 if each else 1] * 2 + [0] for each in errors]
 
 
 def test_django_keeps_its_connection_after_a_caught_error(site):

@@ -17,6 +17,8 @@ from ..._rules.journal import Journal
 from ..._rules.runs import find_source
 from ...errors import UsageError
 from .guards import COVERED, IS_OWN_HOOK
+from .local_settings import LocalSettingsWatch
+from .pools import connecting
 from .settings import find_resource
 
 # What Django knows of the open blocks, and resets when it connects. Django 3.2 has no atomic_blocks.
@@ -130,6 +132,9 @@ class Database:
         self._hooks = contextlib.ExitStack()
         wrapper.execute_wrappers.insert(0, self._watch_statement)  # Django removes others from the end.
         self._hooks.callback(wrapper.execute_wrappers.remove, self._watch_statement)
+        if owner._core.is_joined and not owner._core.parent and wrapper.vendor == "postgresql":
+            wrapper.execute_wrappers.insert(1, watch := LocalSettingsWatch(wrapper, lambda: self.has_savepoint))
+            self._hooks.callback(wrapper.execute_wrappers.remove, watch)
         COVERED.add(id(wrapper))
         self._hooks.callback(COVERED.discard, id(wrapper))
         self._intercept("connect", self._guard_connect)
@@ -227,6 +232,10 @@ class Database:
 
     # The first use
 
+    @property
+    def found_connection(self) -> Any:
+        return self._found[1]
+
     def _start_waiting(self) -> None:
         wrapper = self.wrapper
         self._found = type(wrapper), wrapper.connection, wrapper.autocommit
@@ -253,7 +262,7 @@ class Database:
 
     def _switch_driver(self, autocommit: bool) -> None:
         """Keep a statement that bypasses Django from committing. On MariaDB this would cost round trips."""
-        wrapper, connection = self.wrapper, self._found[1]
+        wrapper, connection = self.wrapper, self.found_connection
         if self._is_in_test or wrapper.vendor != "postgresql" or connection is None:
             return
         try:
@@ -266,7 +275,7 @@ class Database:
 
     def refuse_stray_work(self) -> None:
         """Such a statement has preceded the branch and its savepoints."""
-        if not (self.is_active or self._is_in_test) and is_in_transaction(self.wrapper, self._found[1]):
+        if not (self.is_active or self._is_in_test) and is_in_transaction(self.wrapper, self.found_connection):
             raise UsageError(f"{self.wrapper.alias}: a statement has bypassed Django, on a cursor or "
                              "connection from before the block, so the block rolls back. Get that object "
                              "inside the block")
@@ -275,6 +284,10 @@ class Database:
         """Begin the branch. If that fails, the next use tries again, so no statement runs outside of it."""
         self._owner._core.gate.check_open()
         self.refuse_stray_work()
+        with connecting(self._owner._core, self.wrapper):
+            self._activate()
+
+    def _activate(self) -> None:
         wrapper = self.wrapper
         state = {name: getattr(wrapper, name) for name in _BLOCK_STATE if hasattr(wrapper, name)}
         self._stop_waiting()

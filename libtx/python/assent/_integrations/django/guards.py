@@ -51,7 +51,8 @@ def _refuse_escapes(validate: Callable[[Any], None]) -> Callable[[Any], None]:
             elif wrapper.vendor not in VENDORS or not wrapper.settings_dict["AUTOCOMMIT"]:
                 remedy = "Use PostgreSQL, MariaDB or MySQL, with AUTOCOMMIT on"
             else:
-                remedy = "Run it in the request's own thread, as sync_to_async() does by default"
+                remedy = ("Run it in the request's own thread, as sync_to_async() does by default. If the "
+                          "request has added this alias, name it in assent.django.atomic()")
             raise UsageError(f"{wrapper.alias}: the statement is not sent, because it would commit without the "
                              f"request's caller. {remedy}")
         validate(wrapper)
