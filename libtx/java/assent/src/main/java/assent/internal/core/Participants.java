@@ -57,6 +57,9 @@ final class Participants implements Owner {
         this.isJoined = isJoined;
         this.timeout = timeout;
         this.deadlineNs = System.nanoTime() + timeout.toNanos();
+        if (isJoined) {
+            gate.noteChange(); // The caller may have written.
+        }
     }
 
     /** Takes over one use of the backend. */

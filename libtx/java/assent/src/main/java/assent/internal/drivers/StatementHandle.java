@@ -42,8 +42,10 @@ final class StatementHandle extends Handle implements Branch.Leftover {
         return switch (method.getName()) {
             case "execute", "executeQuery", "executeUpdate", "executeLargeUpdate" -> execute(
                     arguments == null ? prepared() : List.of(branch.scan((String) arguments[0])), method, arguments);
-            case "executeBatch", "executeLargeBatch" ->
-                    execute(branch.pass(Risk.FETCHES, this::takeBatch), method, null);
+            case "executeBatch", "executeLargeBatch" -> {
+                branch.owner().gate().noteChange(); // Even a batch that fails keeps some of its rows.
+                yield execute(branch.pass(Risk.FETCHES, this::takeBatch), method, null);
+            }
             case "addBatch" -> addBatch(method, arguments);
             case "clearBatch" -> branch.pass(Risk.FETCHES, () -> {
                 batch.clear();
@@ -94,12 +96,22 @@ final class StatementHandle extends Handle implements Branch.Leftover {
     private Object execute(List<Script> scripts, Method method, Object[] arguments) throws SQLException {
         return branch.execute(scripts, () -> {
             Object result = call(method, arguments);
-            if (!scripts.isEmpty() && scripts.stream().allMatch(Script::isWrite) && showsRows(result)) {
-                branch.noteWrite();
+            if (!scripts.isEmpty() && scripts.stream().allMatch(Script::isWrite)) {
+                noteWrite(result);
             }
             branch.link().wire().noteWarnings(statement::getWarnings);
             return guard(result);
         });
+    }
+
+    private void noteWrite(Object result) throws SQLException {
+        boolean showsRows = showsRows(result);
+        if (showsRows) {
+            branch.noteWrite();
+        }
+        if (showsRows || Boolean.TRUE.equals(result)) { // execute() leaves the rows of RETURNING unread.
+            branch.owner().gate().noteChange();
+        }
     }
 
     private boolean showsRows(Object result) throws SQLException {

@@ -20,6 +20,9 @@ public final class Gate {
     private final Runs.Run run = Runs.current();
     private final Failures failures = new Failures();
     private final Savepoints savepoints = new Savepoints();
+    // Nothing is changed, and a server has undone each failed statement. No part can then commit without another, so a
+    // caught error is harmless. Lock tables work like that: a duplicate key means that the lock is taken.
+    private volatile boolean isEmpty = true;
 
     /** Opens the gate of a transaction that this thread has begun. */
     public Gate() {
@@ -56,9 +59,22 @@ public final class Gate {
                 savepoints.noteEffect(resource, effect, mark, isMySql, hasFailed);
             }
         }
+        if (isEmpty && (scripts.size() != 1 || hidesChanges(scripts.get(0)))) {
+            noteChange();
+        }
         if (Runs.current() != run && (scripts.isEmpty() || !scripts.stream().allMatch(s -> Reads.isRead(s.text())))) {
             noteWrite();
         }
+    }
+
+    /** A single write shows its changes in its result. */
+    private static boolean hidesChanges(Script script) {
+        return !script.isWrite() && !script.isSavepointStatement() && !Reads.isRead(script.text());
+    }
+
+    /** Notes that the transaction may have changed something. */
+    public void noteChange() {
+        isEmpty = false;
     }
 
     /** Returns whether it matters if a text on this connection hides a return to a savepoint. */
@@ -73,6 +89,9 @@ public final class Gate {
 
     /** Notes an error that forbids the commit until a savepoint undoes it. Returns the first such error. */
     public AssentException noteFailure(String resource, AssentException error) {
+        if (!ServerErrors.isVerdict(error.vendorCode())) {
+            isEmpty = false;
+        }
         return savepoints.noteFailure(resource, error);
     }
 
@@ -136,6 +155,7 @@ public final class Gate {
 
     /** A retry can run inside of this transaction if that is suspended, or belongs to another client. */
     private void noteWrite() {
+        noteChange();
         Runs.current().noteWriteFor(run);
     }
 
@@ -197,7 +217,7 @@ public final class Gate {
      * @param deadlock what the backend has reported, or null
      */
     public Optional<AssentException> checkCommit(boolean wantsCommit, Throwable thrown, AssentException deadlock) {
-        AssentException ignored = savepoints.findVeto().orElse(null);
+        AssentException ignored = isEmpty ? null : savepoints.findVeto().orElse(null);
         return wantsCommit && deadlock == null && ignored == null && !isDoomed()
                 ? Optional.empty()
                 : Optional.of(failures.explain(thrown, deadlock, ignored));

@@ -16,6 +16,11 @@ public final class ServerErrors {
         return Facts.READ_ONLY_NUMBERS.contains(number) || isOneOf(sqlState, Facts.READ_ONLY_SQLSTATES);
     }
 
+    /** Returns whether MariaDB or MySQL has undone only this statement, and a retry would get the same answer. */
+    static boolean isVerdict(int number) {
+        return number != 0 && !isTemporary("", number) && !isReadOnly("", number);
+    }
+
     /** A server's error may lack its SQLSTATE, and these sets reject null. */
     private static boolean isOneOf(String sqlState, Set<String> states) {
         return sqlState != null && states.contains(sqlState);

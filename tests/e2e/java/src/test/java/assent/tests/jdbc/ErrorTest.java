@@ -52,6 +52,41 @@ class ErrorTest {
         }
     }
 
+    /** Spring Integration's JdbcLockRegistry sends these statements if its lock is taken. */
+    @ParameterizedTest
+    @EnumSource(names = {"CONNECTOR_J", "MARIADB"})
+    void aSwallowedErrorIsHarmlessWhileNothingIsChanged(Driver driver) throws Exception {
+        try (Rig rig = new Rig(driver)) {
+            beginAndMiss(rig);
+            rig.manager.commit();
+
+            run(beginAndMiss(rig), Rig.DEBIT);
+            rig.assertCannotCommit();
+            beginAndMiss(rig);
+            run(rig.partner.getConnection(), Rig.CREDIT + " RETURNING id");
+            rig.assertCannotCommit();
+            beginAndMiss(rig);
+            rig.assent.transaction().execute(Stage.B.resource(), Rig.CREDIT);
+            rig.assertCannotCommit();
+
+            PreparedStatement insert = beginAndMiss(rig).prepareStatement("INSERT INTO accounts VALUES (?, 0)");
+            for (int id : new int[] {101, 2}) {
+                insert.setInt(1, id);
+                insert.addBatch();
+            }
+            assertThatThrownBy(insert::executeBatch).isInstanceOf(BatchUpdateException.class);
+            rig.assertCannotCommit();
+        }
+    }
+
+    private static Connection beginAndMiss(Rig rig) throws Exception {
+        rig.manager.begin();
+        Connection connection = rig.source.getConnection();
+        run(connection, "UPDATE accounts SET balance = 0 WHERE id = 2 AND balance < 0");
+        assertThatThrownBy(() -> run(connection, DUPLICATE)).isInstanceOf(SQLException.class);
+        return connection;
+    }
+
     @ParameterizedTest
     @EnumSource(Driver.class)
     void aSwallowedErrorOfABatchRollsAllBack(Driver driver) throws Exception {
