@@ -10,7 +10,7 @@
     <subpackage name="backend"/>
     <subpackage name="rules" strategyOnMismatch="disallowed">
       <allow class="assent\.(AssentException(\.Code)?|internal\.backend\.(Blame|Errors))" regex="true"/>
-      <allow class="java\.(io\.IOException|sql\.SQLException)" regex="true"/>
+      <allow class="java\.(io\.IOException|nio\.charset\.StandardCharsets|sql\.SQLException)" regex="true"/>
       <allow pkg="assent.internal.rules"/>
       <allow pkg="java.util"/>
     </subpackage>

@@ -1,11 +1,13 @@
 package assent.spring;
 
+import assent.internal.drivers.EnlistingDataSource;
 import java.lang.reflect.Method;
 import java.lang.reflect.Modifier;
 import java.util.Collections;
 import java.util.IdentityHashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Optional;
 import java.util.Set;
 import java.util.concurrent.CompletionStage;
 import java.util.concurrent.Flow;
@@ -52,7 +54,28 @@ final class StartupCheck implements SmartInitializingSingleton {
                 throw new IllegalStateException(
                         "assent.outside lists \"" + name + "\", but no bean has that name. Correct it, or remove it");
             }
+            findFault(name).ifPresent(fault -> {
+                throw new IllegalStateException("assent.outside lists \"" + name + "\", but " + fault);
+            });
         }
+    }
+
+    /** Explains why it would have no effect to list this bean. */
+    private Optional<String> findFault(String name) {
+        if (beans.isTypeMatch(name, AssentTransactionManager.class)) {
+            return Optional.of("that is Assent's own transaction manager. Remove it from the list");
+        }
+        if (beans.isTypeMatch(name, DataSource.class)) {
+            return beans.getBean(name) instanceof EnlistingDataSource wrapped
+                            && wrapped.belongsTo(beans.getBean(AssentTransactionManager.class).getTransactionManager())
+                    ? Optional.of("dataSource() has wrapped that pool, so it takes part. Remove it from the list, or "
+                            + "do not wrap it")
+                    : Optional.empty();
+        }
+        return beans.isTypeMatch(name, TransactionManager.class) || listBrokers().contains(name)
+                ? Optional.empty()
+                : Optional.of("that bean is no DataSource, transaction manager or JMS ConnectionFactory. Name the one "
+                        + "that it uses instead");
     }
 
     private void checkManagers() {
@@ -73,11 +96,7 @@ final class StartupCheck implements SmartInitializingSingleton {
 
     /** Other JTA managers enlist JMS, so an application that comes from one relies on that. */
     private void checkBrokers() {
-        if (!ClassUtils.isPresent(JMS_FACTORY, beans.getBeanClassLoader())) {
-            return;
-        }
-        Class<?> type = ClassUtils.resolveClassName(JMS_FACTORY, beans.getBeanClassLoader());
-        for (String name : beans.getBeanNamesForType(type)) {
+        for (String name : listBrokers()) {
             if (!outside.contains(name)) {
                 throw new IllegalStateException("JMS cannot take part in Assent's transactions, so the "
                         + "ConnectionFactory \"" + name + "\" would send and acknowledge messages apart from them. "
@@ -85,6 +104,13 @@ final class StartupCheck implements SmartInitializingSingleton {
                         + "assent.outside");
             }
         }
+    }
+
+    private List<String> listBrokers() {
+        ClassLoader loader = beans.getBeanClassLoader();
+        return ClassUtils.isPresent(JMS_FACTORY, loader)
+                ? List.of(beans.getBeanNamesForType(ClassUtils.resolveClassName(JMS_FACTORY, loader)))
+                : List.of();
     }
 
     /** A pool may be a bean beside its wrapper, unless Spring would inject it by default. */

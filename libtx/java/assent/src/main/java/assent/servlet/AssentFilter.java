@@ -4,6 +4,7 @@ import assent.Assent;
 import assent.AssentException;
 import assent.Call;
 import assent.Vote;
+import assent.internal.rules.Names;
 import jakarta.servlet.DispatcherType;
 import jakarta.servlet.Filter;
 import jakarta.servlet.FilterChain;
@@ -41,13 +42,16 @@ public final class AssentFilter implements Filter {
     /**
      * Admits only the clients whose keys have these names.
      *
-     * @throws IllegalArgumentException if there are none
+     * @throws IllegalArgumentException if there are none, or if one cannot be the name of a key
      */
     public AssentFilter(Assent assent, Set<String> callers) {
         if (callers.isEmpty()) {
             throw new IllegalArgumentException(
                     "the list of callers is empty; name their keys, or leave it out to admit every client");
         }
+        Names.findBadCallers(callers).ifPresent(complaint -> {
+            throw new IllegalArgumentException(complaint);
+        });
         this.assent = Objects.requireNonNull(assent, "assent");
         this.callers = Set.copyOf(callers);
     }

@@ -5,6 +5,7 @@ import assent.AssentException.Code;
 import assent.LockMode;
 import assent.NamedLock;
 import assent.internal.backend.Blame;
+import assent.internal.rules.Names;
 import java.util.ArrayList;
 import java.util.HashSet;
 import java.util.List;

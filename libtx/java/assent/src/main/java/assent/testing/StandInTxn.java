@@ -13,6 +13,7 @@ import assent.internal.backend.Link;
 import assent.internal.backend.Txn;
 import assent.internal.backend.Value;
 import assent.internal.rules.Facts;
+import assent.internal.rules.Names;
 import assent.testing.LocalBranch.Rank;
 import assent.testing.TestingAssent.Failure;
 import assent.testing.TestingAssent.RemoteStatement;

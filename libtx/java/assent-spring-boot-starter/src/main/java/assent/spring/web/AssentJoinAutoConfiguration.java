@@ -27,13 +27,20 @@ public final class AssentJoinAutoConfiguration {
     @Bean
     FilterRegistrationBean<Filter> assentFilter(
             Assent assent, AssentTransactionManager manager, AssentWebProperties properties) {
-        Set<String> callers = properties.join().callers();
-        Filter join = callers == null ? new AssentFilter(assent) : new AssentFilter(assent, callers);
+        Filter join = createFilter(assent, properties.join().callers());
         Filter scope = new ScopeFilter(assent, manager);
         FilterRegistrationBean<Filter> registration = new FilterRegistrationBean<>((request, response, chain) ->
                 join.doFilter(request, response, (joined, held) -> scope.doFilter(joined, held, chain)));
         registration.setDispatcherTypes(DispatcherType.REQUEST, DispatcherType.ERROR);
         registration.setOrder(ORDER);
         return registration;
+    }
+
+    private static Filter createFilter(Assent assent, Set<String> callers) {
+        try {
+            return callers == null ? new AssentFilter(assent) : new AssentFilter(assent, callers);
+        } catch (IllegalArgumentException e) {
+            throw new IllegalStateException("assent.join.callers: " + e.getMessage(), e);
+        }
     }
 }

@@ -94,6 +94,11 @@ class PropertiesTest extends Scene {
         });
         joining.withPropertyValues("assent.join.callers=")
                 .run(context -> assertThat(context).getFailure().hasMessageContaining("callers is empty"));
+        for (String bad : List.of("shop billing", "\"shop\"", "shop,", "shop,*", "s".repeat(64))) {
+            joining.withPropertyValues("assent.join.callers=" + bad).run(context -> assertThat(context).getFailure()
+                    .hasMessageContaining("assent.join.callers: ").hasMessageContaining("is not the name of a key"));
+        }
+        joining.withPropertyValues("assent.join.callers=*").run(context -> assertThat(context).hasNotFailed());
     }
 
     @Test

@@ -162,6 +162,17 @@ class StartupTest {
     }
 
     @Test
+    void refusesANameThatCannotStayOutside() {
+        assertRefused(runner.withPropertyValues("assent.outside=assent"), "\"assent\", but that bean is no DataSource");
+        assertRefused(runner.withPropertyValues("assent.outside=transactionManager"), "own transaction manager");
+        try (Assent assent = Assent.open()) {
+            assertRefused(runner.withBean(Assent.class, () -> assent)
+                    .withBean("orders", DataSource.class, () -> assent.dataSource("bank_a", Stage.A.pool()))
+                    .withPropertyValues("assent.outside=orders"), "so it takes part");
+        }
+    }
+
+    @Test
     void refusesADataSourceOfAnotherClient() {
         try (Assent other = Assent.open()) {
             assertRefused(runner.withBean("orders", DataSource.class, () -> other.dataSource("bank_a", Stage.A.pool())),
