@@ -9,15 +9,12 @@ import assent.Vote;
 import assent.testing.TestingAssent;
 import com.zaxxer.hikari.HikariDataSource;
 import jakarta.transaction.Transaction;
-import jakarta.transaction.TransactionManager;
 import java.io.BufferedReader;
 import java.io.InputStreamReader;
 import java.nio.charset.StandardCharsets;
 import java.sql.Connection;
-import java.sql.ResultSet;
 import java.sql.SQLException;
 import java.sql.Savepoint;
-import java.sql.Statement;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Collections;
@@ -27,7 +24,9 @@ import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.Callable;
+import java.util.concurrent.CyclicBarrier;
 import java.util.concurrent.FutureTask;
+import java.util.function.BiFunction;
 import javax.sql.DataSource;
 import tools.jackson.databind.JsonNode;
 import tools.jackson.databind.json.JsonMapper;
@@ -39,32 +38,40 @@ public final class RulesAdapter {
     private static final int POOL_SIZE = 16;
 
     private final Assent assent;
-    private final Map<String, DataSource> banks;
+    private final Library library;
     private final Set<JsonNode> reached = Collections.newSetFromMap(new IdentityHashMap<>());
     private final List<String> seen = new ArrayList<>();
     private String value = "";
     private int runs;
+    private CyclicBarrier meeting;
 
     /** The error of the step "fail". */
     private static final class ProgramError extends Exception {
         private static final long serialVersionUID = 1;
     }
 
-    private RulesAdapter(Assent assent, Map<String, DataSource> banks) {
-        this.assent = assent;
-        this.banks = banks;
+    private RulesAdapter(Library library) {
+        this.assent = library.assent;
+        this.library = library;
     }
 
     public static void main(String[] arguments) throws Exception {
+        serve(arguments[0], Library::new);
+    }
+
+    /** Answers each line of the input. */
+    static void serve(String driver, BiFunction<Assent, Map<String, DataSource>, Library> open) throws Exception {
         BufferedReader input = new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8));
         JsonNode setup = JSON.readTree(input.readLine());
         try (Assent assent = setup.get("testing").asBoolean() ? new TestingAssent() : Assent.open()) {
             Map<String, DataSource> banks = new HashMap<>();
             setup.get("ports").forEachEntry((resource, port) ->
-                    banks.put(resource, assent.dataSource(resource, openPool(arguments[0], port.asInt()))));
+                    banks.put(resource, assent.dataSource(resource, openPool(driver, port.asInt()))));
+            banks.remove("jobs"); // Java integrates no queue.
+            Library library = open.apply(assent, banks);
             System.out.println("{}");
             for (String line = input.readLine(); line != null; line = input.readLine()) {
-                System.out.println(new RulesAdapter(assent, banks).answer(JSON.readTree(line)));
+                System.out.println(new RulesAdapter(library).answer(JSON.readTree(line)));
             }
         }
     }
@@ -116,7 +123,7 @@ public final class RulesAdapter {
     private void run(JsonNode step) throws Exception {
         JsonNode last = step.get(step.size() - 1);
         switch (step.get(0).asString()) {
-            case "transaction" -> runTransaction(last);
+            case "transaction" -> library.runTransaction(() -> attempt(last));
             case "retry" -> assent.retry(step.get(1).asInt(), () -> {
                 runs++;
                 runAll(last);
@@ -128,39 +135,26 @@ public final class RulesAdapter {
                 }
             }
             case "fail" -> throw new ProgramError();
-            case "sql" -> execute(step.get(1).asString(), fillIn(last));
+            case "sql" -> library.execute(step.get(1).asString(), fillIn(last));
             case "alone" -> executeAlone(step.get(1).asString(), last.asString());
             case "read" -> read(step.get(1).asString(), fillIn(last));
+            case "save" -> library.save(step.get(1).asString(), step.get(2).asInt(), last.asString());
             case "remote" -> assent.transaction().execute(step.get(1).asString(), fillIn(last));
             case "nested" -> runNested(step.get(1).asString(), last);
             case "lock" -> runLocked(step.get(1).asString(), last);
             case "probe" -> seen.add(asStranger(() -> probe(last.asString())));
             case "together" -> runEach(last);
+            case "apart" -> runApart(last);
+            case "meet" -> meeting.await();
             case "call" -> callService(last);
             default -> throw new AssertionError("unknown step: " + step);
-        }
-    }
-
-    private void runTransaction(JsonNode steps) throws Exception {
-        TransactionManager manager = assent.transactionManager();
-        Transaction outer = manager.suspend();
-        try {
-            manager.begin();
-            Exception failure = attempt(steps);
-            if (failure != null) {
-                manager.rollback();
-                throw failure;
-            }
-            manager.commit();
-        } finally {
-            manager.resume(outer);
         }
     }
 
     private void executeAlone(String resource, String text) throws Exception {
         Transaction outer = assent.transactionManager().suspend();
         try {
-            execute(resource, text);
+            library.execute(resource, text);
         } finally {
             assent.transactionManager().resume(outer);
         }
@@ -180,25 +174,13 @@ public final class RulesAdapter {
         return text.asString().replace("{value}", value);
     }
 
-    private void execute(String resource, String sql) throws SQLException {
-        try (Connection connection = banks.get(resource).getConnection();
-                Statement statement = connection.createStatement()) {
-            statement.execute(sql);
-        }
-    }
-
     private void read(String resource, String sql) throws SQLException {
-        try (Connection connection = banks.get(resource).getConnection();
-                Statement statement = connection.createStatement();
-                ResultSet rows = statement.executeQuery(sql)) {
-            rows.next();
-            value = Long.toString(rows.getLong(1));
-            seen.add(value);
-        }
+        value = Long.toString(library.read(resource, sql));
+        seen.add(value);
     }
 
     private void runNested(String resource, JsonNode steps) throws Exception {
-        try (Connection connection = banks.get(resource).getConnection()) {
+        try (Connection connection = library.banks.get(resource).getConnection()) {
             Savepoint savepoint = connection.setSavepoint();
             Exception failure = attempt(steps);
             if (failure != null) {
@@ -247,6 +229,22 @@ public final class RulesAdapter {
         }
     }
 
+    private void runApart(JsonNode lists) throws Exception {
+        meeting = new CyclicBarrier(lists.size());
+        List<FutureTask<Exception>> tasks = new ArrayList<>();
+        for (JsonNode steps : lists) {
+            tasks.add(startStranger(() -> attempt(steps)));
+        }
+        Exception first = null;
+        for (FutureTask<Exception> task : tasks) {
+            Exception failure = task.get();
+            first = first == null ? failure : first;
+        }
+        if (first != null) {
+            throw first;
+        }
+    }
+
     private void callService(JsonNode steps) throws Exception {
         String own = value;
         Call call = assent.transaction().call("service");
@@ -257,8 +255,12 @@ public final class RulesAdapter {
 
     /** Runs the work in a thread that inherits nothing, and waits for it. */
     private static <T> T asStranger(Callable<T> work) throws Exception {
+        return startStranger(work).get();
+    }
+
+    private static <T> FutureTask<T> startStranger(Callable<T> work) {
         FutureTask<T> task = new FutureTask<>(work);
         new Thread(null, task, "stranger", 0, false).start();
-        return task.get();
+        return task;
     }
 }

@@ -1,0 +1,60 @@
+package assent.adapter;
+
+import assent.Assent;
+import jakarta.transaction.Transaction;
+import jakarta.transaction.TransactionManager;
+import java.sql.Connection;
+import java.sql.ResultSet;
+import java.sql.SQLException;
+import java.sql.Statement;
+import java.util.Map;
+import java.util.function.Supplier;
+import javax.sql.DataSource;
+
+/** Does the work of {@link RulesAdapter} with JDBC. An integration overrides what its library has. */
+class Library {
+    final Assent assent;
+    final Map<String, DataSource> banks;
+
+    Library(Assent assent, Map<String, DataSource> banks) {
+        this.assent = assent;
+        this.banks = banks;
+    }
+
+    /** {@code steps} returns their error, or null. */
+    void runTransaction(Supplier<Exception> steps) throws Exception {
+        TransactionManager manager = assent.transactionManager();
+        Transaction outer = manager.suspend();
+        try {
+            manager.begin();
+            Exception failure = steps.get();
+            if (failure != null) {
+                manager.rollback();
+                throw failure;
+            }
+            manager.commit();
+        } finally {
+            manager.resume(outer);
+        }
+    }
+
+    void execute(String resource, String sql) throws SQLException {
+        try (Connection connection = banks.get(resource).getConnection();
+                Statement statement = connection.createStatement()) {
+            statement.execute(sql);
+        }
+    }
+
+    long read(String resource, String sql) throws SQLException {
+        try (Connection connection = banks.get(resource).getConnection();
+                Statement statement = connection.createStatement();
+                ResultSet rows = statement.executeQuery(sql)) {
+            rows.next();
+            return rows.getLong(1);
+        }
+    }
+
+    void save(String resource, int program, String mark) throws SQLException {
+        execute(resource, "INSERT INTO marks VALUES (" + program + ", '" + mark + "')");
+    }
+}
