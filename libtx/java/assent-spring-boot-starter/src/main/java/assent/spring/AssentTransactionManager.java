@@ -13,6 +13,7 @@ import jakarta.transaction.TransactionSynchronizationRegistry;
 import jakarta.transaction.UserTransaction;
 import java.nio.charset.StandardCharsets;
 import java.util.List;
+import java.util.Set;
 import javax.sql.DataSource;
 import org.springframework.transaction.CannotCreateTransactionException;
 import org.springframework.transaction.HeuristicCompletionException;
@@ -151,7 +152,11 @@ public final class AssentTransactionManager extends JtaTransactionManager {
         }
         super.prepareSynchronization(status, definition);
         if (HAS_JPA && status.hasTransaction() && status.isNewSynchronization()) {
+            ((Scope) status.getTransaction()).inView = Set.copyOf(EntityManagers.findBound(unit -> true).values());
             EntityManagers.enterScope(status);
+            if (!status.isNewTransaction()) {
+                FinalFlush.enclose(assent, this);
+            }
         }
     }
 
@@ -193,7 +198,8 @@ public final class AssentTransactionManager extends JtaTransactionManager {
             public void beforeCommit(boolean isReadOnly) {
                 dataSources.checkBeforeCommit();
                 if (HAS_JPA) {
-                    EntityManagers.checkBeforeCommit();
+                    OutsideUnits.checkBeforeCommit(scope.inView, isReadOnly);
+                    scope.entityManagers = status.isNewTransaction() ? LateClose.takeOver(scope.inView) : List.of();
                 }
                 scope.hasUnfinishedHooks = false;
             }
@@ -215,11 +221,19 @@ public final class AssentTransactionManager extends JtaTransactionManager {
     @Override
     protected void doCommit(DefaultTransactionStatus status) {
         Scope scope = (Scope) status.getTransaction();
+        if (HAS_JPA && isOpen(scope.begun)) {
+            FinalFlush.follow(assent, dataSources::checkBeforeCommit);
+        }
         try {
             commit(scope.begun);
         } catch (TransactionException e) {
             scope.commitFailure = e;
             throw e;
+        } finally {
+            EndedConnections.drop();
+            for (LateClose entities : scope.entityManagers) {
+                entities.stopFlushing();
+            }
         }
     }
 
@@ -240,7 +254,11 @@ public final class AssentTransactionManager extends JtaTransactionManager {
         if (scope.commitFailure != null) {
             throw scope.commitFailure; // With rollbackOnCommitFailure, a normal return would announce a rollback.
         }
-        rollBack(scope.begun);
+        try {
+            rollBack(scope.begun);
+        } finally {
+            EndedConnections.drop();
+        }
     }
 
     private static void rollBack(AssentTransaction transaction) {
@@ -251,13 +269,19 @@ public final class AssentTransactionManager extends JtaTransactionManager {
         }
     }
 
+    @Override
+    protected void doCleanupAfterCompletion(Object object) {
+        rollBackIfOpen(((Scope) object).begun);
+        for (LateClose entities : ((Scope) object).entityManagers) {
+            entities.close();
+        }
+    }
+
     /**
      * Spring neither commits nor rolls back if a beforeCommit() hook throws a TransactionException. The thread's later
      * work would take part in that transaction, and never commit.
      */
-    @Override
-    protected void doCleanupAfterCompletion(Object object) {
-        AssentTransaction transaction = ((Scope) object).begun;
+    private void rollBackIfOpen(AssentTransaction transaction) {
         if (isOpen(transaction)) {
             try {
                 rollBack(transaction);
@@ -307,13 +331,15 @@ public final class AssentTransactionManager extends JtaTransactionManager {
 
         @Override
         public void afterCompletion(int status) {
-            doCleanupAfterCompletion(scope);
+            rollBackIfOpen(scope.begun);
         }
     }
 
     /** The state of one call of a transactional method. */
     private static final class Scope extends JtaTransactionObject {
         AssentTransaction begun; // null if the method only takes part
+        Set<?> inView = Set.of(); // the holders of the entity managers that outlast the method
+        List<LateClose> entityManagers = List.of();
         TransactionException commitFailure;
         boolean hasUnfinishedHooks; // beforeCommit() is running, or has failed
 

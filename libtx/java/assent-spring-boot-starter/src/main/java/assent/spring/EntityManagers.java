@@ -1,7 +1,5 @@
 package assent.spring;
 
-import assent.AssentException.Code;
-import assent.internal.backend.Errors;
 import assent.internal.integrations.hibernate.SettingsCheck;
 import jakarta.persistence.EntityManager;
 import jakarta.persistence.EntityManagerFactory;
@@ -12,7 +10,6 @@ import java.util.Map;
 import java.util.Set;
 import java.util.function.Predicate;
 import org.hibernate.engine.spi.SessionFactoryImplementor;
-import org.hibernate.event.spi.EventSource;
 import org.springframework.dao.DataAccessException;
 import org.springframework.dao.support.DataAccessUtils;
 import org.springframework.dao.support.PersistenceExceptionTranslator;
@@ -37,7 +34,7 @@ final class EntityManagers {
         return unwrap(factory) instanceof SessionFactoryImplementor hibernate && SettingsCheck.takesPart(hibernate);
     }
 
-    private static boolean staysOutside(EntityManagerFactory factory) {
+    static boolean staysOutside(EntityManagerFactory factory) {
         return unwrap(factory) instanceof SessionFactoryImplementor && !takesPart(factory);
     }
 
@@ -54,7 +51,7 @@ final class EntityManagers {
         inView.forEach((factory, holder) -> {
             if (!scope.isNewTransaction()) {
                 joinForeign(factory, holder);
-            } else if (holder.getEntityManager().isJoinedToTransaction()) {
+            } else if (holder.isSynchronizedWithTransaction() || holder.getEntityManager().isJoinedToTransaction()) {
                 setAside(factory, holder);
             } else {
                 EntityManagerFactoryUtils.getTransactionalEntityManager(factory); // joins it
@@ -63,25 +60,6 @@ final class EntityManagers {
         if (!scope.isNewTransaction() && !scope.isReadOnly()) {
             flushAtEnd(scope, inView.keySet());
         }
-    }
-
-    /**
-     * Refuses the commit if a unit that stays outside has entities to insert or delete, and no transaction of its own
-     * that would do so. A changed entity proves nothing, because that unit's manager may have saved a copy of it.
-     */
-    static void checkBeforeCommit() {
-        findBound(EntityManagers::staysOutside).forEach((factory, holder) -> {
-            if (isStranded(holder.getEntityManager().unwrap(EventSource.class))) {
-                String unit = ((EntityManagerFactoryInfo) factory).getPersistenceUnitName();
-                throw Errors.of(Code.REFUSED, "the persistence unit \"" + unit + "\" takes no "
-                        + "part in the transaction, so its changes would never be flushed. Name its own transaction "
-                        + "manager in transactionManagerRef and @Transactional");
-            }
-        });
-    }
-
-    private static boolean isStranded(EventSource session) {
-        return !session.isTransactionInProgress() && session.getActionQueue().hasAnyQueuedActions();
     }
 
     /** Returns Spring's usual exception if a flush has caused the rollback, such as that for an optimistic lock. */
@@ -128,7 +106,7 @@ final class EntityManagers {
         });
     }
 
-    /** This entity manager belongs to a suspended transaction, and would flush the new one's changes there. */
+    /** This entity manager belongs to a suspended or ending transaction, and would not flush for the new one. */
     private static void setAside(EntityManagerFactory factory, EntityManagerHolder holder) {
         TransactionSynchronizationManager.unbindResource(factory);
         TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
@@ -167,7 +145,7 @@ final class EntityManagers {
         }
     }
 
-    private static Map<EntityManagerFactory, EntityManagerHolder> findBound(Predicate<EntityManagerFactory> filter) {
+    static Map<EntityManagerFactory, EntityManagerHolder> findBound(Predicate<EntityManagerFactory> filter) {
         Map<EntityManagerFactory, EntityManagerHolder> bound = new HashMap<>();
         TransactionSynchronizationManager.getResourceMap().forEach((key, value) -> {
             if (key instanceof EntityManagerFactoryInfo

@@ -20,6 +20,7 @@ import java.util.stream.Stream;
 import javax.sql.DataSource;
 import org.hibernate.Session;
 import org.hibernate.SessionFactory;
+import org.hibernate.StaleStateException;
 import org.hibernate.StatelessSession;
 import org.hibernate.cfg.Configuration;
 import org.hibernate.dialect.PostgreSQLDialect;
@@ -166,6 +167,45 @@ class HibernateTest {
         assertThat(Tables.count(Driver.PGJDBC, "orm_items")).containsExactly(1L, 1L);
         transaction.commit();
         assertThat(Tables.amounts(Driver.PGJDBC)).containsExactly(0L, 7L);
+    }
+
+    @ParameterizedTest
+    @EnumSource
+    void statelessSessionSendsItsLastBatch(Driver driver) throws Exception {
+        SessionFactory own = open(driver);
+        try (StatelessSession early = partner.openStatelessSession()) {
+            for (long firstId : new long[] {10, 20}) {
+                transaction.begin();
+                insertThree(early, firstId);
+                try (StatelessSession session = own.openStatelessSession()) {
+                    insertThree(session, firstId);
+                }
+                transaction.commit();
+            }
+            assertThat(Tables.amounts(driver)).containsExactly(6L, 6L);
+        }
+    }
+
+    private static void insertThree(StatelessSession session, long firstId) {
+        session.setJdbcBatchSize(2);
+        for (long id = firstId; id < firstId + 3; id++) {
+            session.insert(new Item(id, 1));
+        }
+    }
+
+    @Test
+    void swallowedConflictInTheLastBatchRollsBackBoth() throws Exception {
+        SessionFactory own = open(Driver.PGJDBC);
+        transaction.begin();
+        partner.getCurrentSession().persist(new Item(2, 5));
+        StatelessSession session = own.openStatelessSession();
+        session.setJdbcBatchSize(2);
+        Item item = session.get(Item.class, 1L);
+        Tables.raiseVersion(Stage.A);
+        session.update(item);
+        assertThatThrownBy(session::close).isInstanceOf(StaleStateException.class);
+        assertThatThrownBy(transaction::commit).isInstanceOf(RollbackException.class);
+        assertThat(Tables.amounts(Driver.PGJDBC)).containsExactly(0L, 0L);
     }
 
     @Test

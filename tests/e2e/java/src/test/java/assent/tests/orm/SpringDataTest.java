@@ -28,15 +28,12 @@ import org.springframework.boot.test.system.OutputCaptureExtension;
 import org.springframework.dao.DataIntegrityViolationException;
 import org.springframework.dao.OptimisticLockingFailureException;
 import org.springframework.jdbc.core.JdbcTemplate;
-import org.springframework.mock.web.MockHttpServletRequest;
 import org.springframework.orm.jpa.SharedEntityManagerCreator;
-import org.springframework.orm.jpa.support.OpenEntityManagerInViewInterceptor;
 import org.springframework.transaction.TransactionDefinition;
 import org.springframework.transaction.UnexpectedRollbackException;
 import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 import org.springframework.transaction.support.TransactionTemplate;
-import org.springframework.web.context.request.ServletWebRequest;
 
 /** Spring Data JPA with Hibernate, over two databases. */
 @Tag("mysql")
@@ -331,17 +328,8 @@ class SpringDataTest extends StoreTestBase {
         template.executeWithoutResult(status -> work.run());
     }
 
-    /** Keeps an entity manager open, as Spring Boot does for a web request. */
     private void inView(Runnable work) {
-        OpenEntityManagerInViewInterceptor view = new OpenEntityManagerInViewInterceptor();
-        view.setEntityManagerFactory(partnerUnit);
-        ServletWebRequest request = new ServletWebRequest(new MockHttpServletRequest());
-        view.preHandle(request);
-        try {
-            work.run();
-        } finally {
-            view.afterCompletion(request, null);
-        }
+        Twin.inView(partnerUnit, work);
     }
 
     /** Runs work on another thread, as a service that joins this thread's transaction. */

@@ -52,8 +52,8 @@ class Store {
         LocalContainerEntityManagerFactoryBean unit = new LocalContainerEntityManagerFactoryBean();
         unit.setDataSource(dataSource);
         unit.setJpaVendorAdapter(new HibernateJpaVendorAdapter());
-        unit.setManagedTypes(
-                PersistenceManagedTypes.of(Item.class.getName(), Ticket.class.getName(), Receipt.class.getName()));
+        unit.setManagedTypes(PersistenceManagedTypes.of(
+                Item.class.getName(), Ticket.class.getName(), Receipt.class.getName(), Note.class.getName()));
         unit.setJpaPropertyMap(Map.of("hibernate.hbm2ddl.auto", "update"));
         return unit;
     }

@@ -11,6 +11,9 @@ import assent.spring.AssentTransactionManager;
 import assent.tests.Stage;
 import jakarta.persistence.EntityManager;
 import jakarta.persistence.EntityManagerFactory;
+import java.util.List;
+import java.util.function.Consumer;
+import java.util.function.Supplier;
 import javax.sql.DataSource;
 import org.junit.jupiter.api.Test;
 import org.springframework.boot.autoconfigure.AutoConfigurations;
@@ -108,6 +111,34 @@ class UnitsTest {
         outside().run(context -> assertThatThrownBy(() -> persist(
                 context.getBean(AssentTransactionManager.class), context.getBean(EntityManagerFactory.class)))
                 .isInstanceOf(AssentException.class).hasMessageContaining("transactionManagerRef"));
+    }
+
+    @Test
+    void refusesToCommitWithoutTheChangesOfAUnitThatStaysOutside() {
+        outside().run(context -> {
+            EntityManager entities =
+                    SharedEntityManagerCreator.createSharedEntityManager(context.getBean(EntityManagerFactory.class));
+            TransactionTemplate local = new TransactionTemplate(context.getBean(JpaTransactionManager.class));
+            TransactionTemplate assents = new TransactionTemplate(context.getBean(AssentTransactionManager.class));
+            Note.reset(Stage.A);
+            for (Consumer<Note> change : List.<Consumer<Note>>of(note -> note.amount++, note -> note.tags.add("a"))) {
+                Supplier<Note> changed = () -> {
+                    Note note = entities.find(Note.class, 1L);
+                    change.accept(note);
+                    return note;
+                };
+                assertThatThrownBy(() -> assents.execute(status -> changed.get()))
+                        .isInstanceOf(AssentException.class).hasMessageContaining("transactionManagerRef");
+                assents.executeWithoutResult(status -> entities.detach(changed.get()));
+                assents.executeWithoutResult(status -> {
+                    Note note = changed.get();
+                    local.execute(own -> entities.merge(note));
+                });
+            }
+            assents.setReadOnly(true);
+            assents.execute(status -> entities.find(Note.class, 1L).amount++);
+            assertThat(Stage.A.ask("SELECT amount + (SELECT count(*) FROM orm_tags) FROM orm_notes")).isEqualTo(2);
+        });
     }
 
     private ApplicationContextRunner outside() {

@@ -15,6 +15,7 @@ import jakarta.transaction.RollbackException;
 import jakarta.transaction.UserTransaction;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.Executor;
 import java.util.concurrent.atomic.AtomicInteger;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
@@ -168,11 +169,29 @@ class HooksTest extends ShopTestBase {
         assertThat(credits(1)).isEqualTo(NONE);
     }
 
+    @ParameterizedTest
+    @ValueSource(booleans = {true, false})
+    void aServicesNewTransactionForbidsTheCallersRetry(boolean commitsAlone) {
+        AtomicInteger runs = new AtomicInteger();
+        Throwable failure = catchThrowable(() -> assent.retry(() -> service.run(() -> {
+            Call call = assent.transaction().call("shop");
+            Propagation propagation = commitsAlone ? Propagation.REQUIRES_NEW : Propagation.REQUIRED;
+            call.accept(serve(call, () -> runWith(propagation, () -> accounts.credit(1))).text().orElseThrow());
+            if (runs.incrementAndGet() == 1) {
+                new JdbcTemplate(accounts.orders()).execute("DO $$ BEGIN RAISE serialization_failure; END $$");
+            }
+        })));
+        assertThat(failure != null).isEqualTo(commitsAlone);
+        assertThat(runs).hasValue(commitsAlone ? 1 : 2);
+        assertThat(credits(1)).isEqualTo(ONCE);
+    }
+
     private Vote serve(Call call, Runnable handler) {
+        Executor stranger = work -> new Thread(null, work, "service", 0, false).start(); // It inherits no retry.
         return CompletableFuture.supplyAsync(() -> assent.join(call.context(), Set.of(), () -> {
             service.run(handler);
             return null;
-        })).join();
+        }), stranger).join();
     }
 
     private void failInANewTransaction() {

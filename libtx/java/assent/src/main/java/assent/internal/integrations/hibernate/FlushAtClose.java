@@ -11,7 +11,6 @@ import java.util.Set;
 import org.hibernate.FlushMode;
 import org.hibernate.SessionEventListener;
 import org.hibernate.Version;
-import org.hibernate.engine.transaction.jta.platform.spi.JtaPlatform;
 import org.hibernate.event.service.spi.EventListenerRegistry;
 import org.hibernate.event.spi.EventSource;
 import org.hibernate.event.spi.EventType;
@@ -38,10 +37,9 @@ final class FlushAtClose implements InvocationHandler {
         this.manager = manager;
     }
 
-    static void install(ServiceRegistry services) {
+    static void install(ServiceRegistry services, Manager manager) {
         PATCHES.verify(Version.getVersionString());
-        FlushAtClose watcher =
-                new FlushAtClose((Manager) services.requireService(JtaPlatform.class).retrieveTransactionManager());
+        FlushAtClose watcher = new FlushAtClose(manager);
         EventListenerRegistry events = services.requireService(EventListenerRegistry.class);
         PostLoadEventListener onLoad = event -> watcher.watch(event.getSession());
         events.getEventListenerGroup(EventType.POST_LOAD).appendListener(onLoad);

@@ -91,9 +91,12 @@ public final class SettingsCheck implements Integrator {
             throw refuse("a session that is closed before the commit, as Spring's are, would drop its changes. Remove "
                     + DISCARD);
         }
+        Manager manager = (Manager) services.requireService(JtaPlatform.class).retrieveTransactionManager();
         if (!factory.getSessionFactoryOptions().isJpaBootstrap()) {
-            FlushAtClose.install(services);
+            FlushAtClose.install(services, manager);
         }
+        LastBatch.install(factory.getServiceRegistry(), manager);
+        PostCommitCheck.install(services, manager);
     }
 
     @Override
