@@ -71,7 +71,10 @@ class Pool:
 
     @contextlib.asynccontextmanager
     async def borrow(self):
-        conn = self.idle.pop() if self.idle else await self.connect()
+        try:
+            conn = self.idle.pop()
+        except IndexError:
+            conn = await self.connect()
         try:
             yield conn
         finally:
@@ -302,20 +305,23 @@ class Program:
             call.accept(await as_stranger(serve(call.context), self.databases.is_async))
 
 
-async def serve(name):
-    settings = json.loads(input())
-    databases = (Sessions(settings["kind"], settings["ports"]) if name == "sqlalchemy" else
-                 Plain(DRIVERS[name], settings["ports"]))
+async def serve(settings, databases, make_program=Program, greeting="{}"):
     package, options = (assent.testing, {"unsafe_outside_tests": True}) if settings["testing"] else (assent, {})
     async with entered((package.AsyncClient if databases.is_async else package.Client)(**options)) as client:
         await databases.open(client)
-        print("{}", flush=True)
+        print(greeting, flush=True)
         for line in sys.stdin:
             VALUE.set(None)
-            print(json.dumps(await Program(client, databases).answer(json.loads(line))), flush=True)
+            print(json.dumps(await make_program(client, databases).answer(json.loads(line))), flush=True)
     await databases.close()
 
 
+def main(name):
+    settings = json.loads(input())
+    databases = (Sessions(settings["kind"], settings["ports"]) if name == "sqlalchemy" else
+                 Plain(DRIVERS[name], settings["ports"]))
+    (asyncio.run if databases.is_async else finish)(serve(settings, databases))
+
+
 if __name__ == "__main__":
-    driver = DRIVERS.get(sys.argv[1])
-    (asyncio.run if driver and driver.is_async else finish)(serve(sys.argv[1]))
+    main(sys.argv[1])
