@@ -70,12 +70,10 @@ func init() {
 			return nil, nil
 		case seam.OtherCopy:
 			return nil, refuseOtherCopy(ctx)
-		case seam.LateGoroutine:
-			return nil, invalid("%s: this goroutine is left from a transaction that is over, and the request would commit "+
-				"without it; wait for the goroutine inside the function of Do, or pass assent.Outside(ctx)", service)
 		default:
 			return nil, t.reject("", invalid("%s: a request inside a transaction lacks its context, and would commit "+
-				"without it; pass the context from Client.Do, or assent.Outside(ctx) to leave the transaction", service))
+				"without it; pass the context from Client.Do, or assent.Outside(ctx) to leave the transaction%s",
+				service, origin.Explain()))
 		}
 	}
 }

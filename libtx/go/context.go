@@ -112,8 +112,6 @@ func findRunningTx() (*Tx, seam.Origin) {
 		return t, seam.StartedGoroutine
 	case isOwn:
 		return nil, seam.Unidentified
-	case value == running.Ended:
-		return nil, seam.LateGoroutine
 	}
 	return nil, seam.Unrelated
 }
@@ -135,7 +133,8 @@ func (t *Tx) checkNesting() error {
 	}
 	if outer != nil && (outer.isInContext || t.isInContext) || origin == seam.Unidentified && t.isInContext {
 		return outer.reject("", invalid("a transaction is open already, and this one would commit without it; call the "+
-			"function directly if assent.FromContext(ctx) is not nil, or pass assent.Outside(ctx) for a separate transaction"))
+			"function directly if assent.FromContext(ctx) is not nil, or pass assent.Outside(ctx) for a separate transaction%s",
+			origin.Explain()))
 	}
 	t.enclosing = findEnclosingTx(outer, origin)
 	return nil

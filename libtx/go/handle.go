@@ -20,7 +20,7 @@ const maxIdleRouters = 1024
 type OpenOption struct{ apply func(*handle) }
 
 // Strict makes a handle require a context from Client.Do or Outside, except for plain reads. Use it to catch a
-// forgotten context in goroutines that started before the transaction, such as a pool of workers.
+// forgotten context in goroutines that start before the transaction or outlive it, such as a pool of workers.
 func Strict() OpenOption {
 	return OpenOption{func(h *handle) { h.isStrict = true }}
 }
@@ -28,9 +28,8 @@ func Strict() OpenOption {
 // Open returns a handle for an ORM, or any other code that takes an *sql.DB. A call whose context is from Client.Do
 // runs in that transaction's branch on resource, and BeginTx then sets a savepoint. Other calls go to db.
 //
-// A call that lacks the context fails with ErrInvalid and forbids the commit, if it comes from the transaction's
-// function or from a goroutine that this has started. After the function's end, such a goroutine can only read. Use
-// Outside for a call that must commit by itself.
+// While the transaction's function runs, a call that lacks the context fails with ErrInvalid and forbids the commit, if
+// it comes from that function or from a goroutine that it has started. Use Outside for a call that must commit by itself.
 //
 // Set the pool's limits and read its statistics on db: the handle passes on only SetMaxOpenConns. Closing the handle
 // closes db.
@@ -134,14 +133,10 @@ func (r *router) findTx(ctx context.Context, query string) (*Tx, error) {
 		return nil, refuseOtherCopy(ctx)
 	case origin == seam.LeftOnPurpose, r.leftOnPurpose:
 		r.leftOnPurpose = true
-	case origin == seam.LateGoroutine:
-		if !isHarmless(query) {
-			return nil, invalid("%s: this goroutine is left from a transaction that is over, and the call would commit "+
-				"without it; wait for the goroutine inside the function of Do, or pass assent.Outside(ctx)", resource)
-		}
 	case origin != seam.Unrelated:
 		return nil, t.reject(resource, invalid("%s: a call inside a transaction lacks its context, and would commit "+
-			"without it; pass the context from Client.Do, or assent.Outside(ctx) to leave the transaction", resource))
+			"without it; pass the context from Client.Do, or assent.Outside(ctx) to leave the transaction%s",
+			resource, origin.Explain()))
 	case r.handle.isStrict && !isHarmless(query):
 		return nil, invalid("%s: the handle is strict, and the context has no transaction; pass the context from "+
 			"Client.Do, or assent.Outside(ctx)", resource)

@@ -23,7 +23,7 @@ import (
 // it. rdb must lead to the server and database of resource. It stays as it is, and the caller must close it.
 //
 // EnqueueContext finds the transaction in its context. A call without one, such as Enqueue, takes part on the goroutine
-// that runs the transaction's function, and is refused on a goroutine which that function has started.
+// that runs the transaction's function, and is refused meanwhile on a goroutine which that function has started.
 //
 // The agent must allow asynq's scripts. `go run assent/assentasynq/scripts` prints the lines for its scripts_file.
 func NewClient(resource string, rdb *redis.Client) *asynq.Client {
@@ -47,9 +47,9 @@ func (r router) findTx(ctx context.Context) (*assent.Tx, error) {
 	if err != nil {
 		return nil, err
 	}
-	if origin == seam.StartedGoroutine || origin == seam.LateGoroutine || origin == seam.Unidentified {
+	if origin == seam.StartedGoroutine || origin == seam.Unidentified {
 		return nil, r.refuse(t, assent.ErrInvalid, "cannot tell whether the task belongs to a transaction; "+
-			"call EnqueueContext with the context of Client.Do, or with assent.Outside(ctx) to queue the task at once")
+			"call EnqueueContext with the context of Client.Do, or with assent.Outside(ctx) to queue the task at once"+origin.Explain())
 	}
 	return t, nil
 }

@@ -134,18 +134,11 @@ func isInsideCall() bool {
 	}
 }
 
-// Ended takes the place of the value of a Run that has returned.
-var Ended any = ended{}
-
-type ended struct{}
-
-// Find returns the value of the innermost Run that has led to this call, or nil. isOwn says that this goroutine is
-// itself inside Run. The value is nil even then, if the program has replaced the labels.
+// Find returns the value of the innermost Run that has led to this call, or nil if there is none or it has returned.
+// isOwn says that this goroutine is itself inside Run. The value is nil even then, if the program has replaced the labels.
 func Find() (value any, isOwn bool) {
 	if text, ok := pprof.Label(readLabels(), labelKey); ok && text == labelText {
-		if value, ok = byText.Load(addressOf(text)); !ok {
-			value = Ended
-		}
+		value, _ = byText.Load(addressOf(text))
 	}
 	return value, open.Load() > 0 && isInsideCall()
 }

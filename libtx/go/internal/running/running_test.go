@@ -52,8 +52,8 @@ func TestGoroutines(t *testing.T) {
 		expect(t, 1, true)
 	})
 	expect(t, nil, false)
-	child(func() { expect(t, Ended, false) })
-	inside(ctx, 3, func(context.Context) { child(func() { expect(t, Ended, false) }) })
+	child(func() { expect(t, nil, false) })
+	inside(ctx, 3, func(context.Context) { child(func() { expect(t, nil, false) }) })
 }
 
 func TestLabelsOfTheProgram(t *testing.T) {

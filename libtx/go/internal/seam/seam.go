@@ -76,10 +76,18 @@ const (
 	InContext                      // the context has the transaction, which may be over
 	OwnGoroutine                   // the context has none, but this goroutine is running the transaction's function
 	StartedGoroutine               // the context has none, but that function has started this goroutine and still runs
-	LateGoroutine                  // like StartedGoroutine, but the function has returned; there is no transaction
 	Unidentified                   // like OwnGoroutine, but the transaction is unknown
 	OtherCopy                      // the context has a transaction of another copy of this module
 )
+
+// Explain returns the end of the message for a call that is refused because it lacks the transaction's context.
+func (o Origin) Explain() string {
+	if o != StartedGoroutine {
+		return ""
+	}
+	return ". This goroutine counts as part of the transaction until that ends, because it was started there; if it is " +
+		"a pool's worker that also serves other code, start the workers before the transaction"
+}
 
 // Drivers
 

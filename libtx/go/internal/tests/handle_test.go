@@ -469,24 +469,30 @@ func TestHandleRefusesLateCalls(t *testing.T) {
 	s.expectBonuses(1)
 }
 
-func TestHandleRefusesALateGoroutine(t *testing.T) {
+func TestWorkerBelongsToItsTransactionUntilTheEnd(t *testing.T) {
 	s := newHandleScene(newScene(t, "pgx"))
-	ended := make(chan bool)
-	var late <-chan error
-	same(t, s.do(ctx, func(context.Context) error {
-		late = inBackground(func() error {
-			<-ended
-			is(t, second(s.db.Exec(bonus)), assent.ErrInvalid)
-			is(t, second(s.db.Begin()), assent.ErrInvalid)
-			equal(t, scan[int](s.db.QueryRow(balance)), 1000)
-			is(t, s.do(ctx, succeed), nil)
-			return second(s.db.ExecContext(assent.Outside(ctx), bonus))
-		})
-		return errUser
-	}), errUser)
-	close(ended)
-	is(t, <-late, nil)
-	s.expectBonuses(1)
+	strict := assent.Open(s.bank.resource, s.db, assent.Strict())
+	tasks, results := make(chan func() error), make(chan error)
+	defer close(tasks)
+	onWorker := func(task func() error) error { tasks <- task; return <-results }
+	write, transact := func() error { return second(s.db.Exec(bonus)) }, func() error { return s.do(ctx, succeed) }
+	is(t, s.do(ctx, func(context.Context) error {
+		go func() {
+			for task := range tasks {
+				results <- task()
+			}
+		}()
+		for _, task := range []func() error{write, transact} {
+			says(t, onWorker(task), "it was started there", "start the workers before the transaction")
+		}
+		return nil
+	}), assent.ErrRolledBack, assent.ErrInvalid)
+	is(t, onWorker(write), nil)
+	is(t, onWorker(transact), nil)
+	is(t, s.do(ctx, func(context.Context) error { return onWorker(write) }), nil)
+	is(t, onWorker(func() error { return second(strict.Exec(bonus)) }), assent.ErrInvalid)
+	s.expectTransfers(2)
+	s.expectBonuses(2)
 }
 
 func TestHandleRefusesAForeignTxOrConn(t *testing.T) {

@@ -198,9 +198,10 @@ func TestCancelledRequestFreesTheServicesRows(t *testing.T) {
 
 func TestWorkLeftByAHandlerFails(t *testing.T) {
 	s := newCallScene(t, "pgx")
+	strict := assent.Open(s.bank.resource, s.db, assent.Strict())
 	errs, proceed := make(chan error), make(chan struct{})
 	is(t, s.order(ctx, s.serve(func(_ http.ResponseWriter, r *http.Request) {
-		go func() { <-proceed; errs <- s.debit(r.Context()); errs <- s.debit(ctx) }()
+		go func() { <-proceed; errs <- s.debit(r.Context()); errs <- second(strict.Exec(debit)) }()
 	}).post), nil)
 	close(proceed)
 	equal(t, <-errs != nil, true)
@@ -234,14 +235,16 @@ func TestTransportRefusesARequestWithoutItsContext(t *testing.T) {
 	errs, proceed := make(chan error), make(chan struct{})
 	is(t, s.order(ctx, func(inner context.Context) error {
 		is(t, bank.post(ctx), assent.ErrInvalid)
-		is(t, <-inBackground(func() error { return bank.post(ctx) }), assent.ErrInvalid)
+		err := <-inBackground(func() error { return bank.post(ctx) })
+		is(t, err, assent.ErrInvalid)
+		says(t, err, "start the workers before")
 		go func() { <-proceed; errs <- bank.post(inner); errs <- bank.post(ctx) }()
 		return nil
 	}), assent.ErrRolledBack)
 	close(proceed)
 	is(t, <-errs, assent.ErrInvalid)
-	is(t, <-errs, assent.ErrInvalid)
-	s.expectTransfers(0)
+	is(t, <-errs, nil)
+	equal(t, [2]int{s.bank.ask(balance), s.other.ask(balance)}, [2]int{990, 1000}) // Only the last request has committed.
 }
 
 func TestEachHopOfARedirectIsACall(t *testing.T) {

@@ -170,7 +170,7 @@ func TestLateEnqueueIsRefused(t *testing.T) {
 	s.expect(1, "pending:a")
 }
 
-func TestEnqueueOfALateGoroutineIsRefused(t *testing.T) {
+func TestWorkerEnqueuesAfterTheEndOfItsTransaction(t *testing.T) {
 	s := newScene(t)
 	ended, result := make(chan bool), make(chan error)
 	s.is(s.debit(func(context.Context) error {
@@ -178,8 +178,8 @@ func TestEnqueueOfALateGoroutineIsRefused(t *testing.T) {
 		return errUser
 	}), errUser)
 	close(ended)
-	s.says(<-result, "call EnqueueContext")
-	s.expect(0)
+	s.is(<-result, nil)
+	s.expect(0, "pending:a")
 }
 
 func TestTransactionOfAnORM(t *testing.T) {
