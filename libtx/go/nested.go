@@ -3,7 +3,10 @@ package assent
 import (
 	"context"
 	"database/sql"
+	"fmt"
 
+	"assent/internal/drivers/patches"
+	"assent/internal/rules"
 	"assent/internal/seam"
 )
 
@@ -47,7 +50,17 @@ func (n *nestedTx) send(ctx context.Context, text string) error {
 	return err
 }
 
-func (n *nestedTx) Commit() error { return n.end(n.release) }
+// Commit refuses a hook that would take it for the real commit. The error keeps the rest of the hook from running.
+func (n *nestedTx) Commit() error {
+	hook, hasHook := patches.FindEntHook()
+	if !hasHook {
+		return n.end(n.release)
+	}
+	g := n.front.turnstile
+	return n.end(func(context.Context) error {
+		return rules.RefuseCommitHook(g.resource, fmt.Sprintf("ent's OnCommit hook at %s:%d", hook.File, hook.Line), g.tx.join != nil)
+	})
+}
 
 func (n *nestedTx) Rollback() error {
 	g := n.front.turnstile

@@ -11,7 +11,6 @@ import (
 
 	"assent"
 	"assent/libraries/internal/stage"
-	"assent/libraries/orms/ent"
 )
 
 func TestManualShowsTestedCode(t *testing.T) {
@@ -57,18 +56,4 @@ func TestSetLocalOutlastsTheTransactionOfTheLibrary(t *testing.T) {
 		return nil
 	}), nil)
 	s.equal(setting(background), "0")
-}
-
-func TestEntRunsItsCommitHookAtTheSavepoint(t *testing.T) {
-	s, calls := newScene(t, library{"ent", openEnt}, "bank_a"), 0
-	s.is(s.do(func(ctx context.Context) error {
-		tx := must(s.db.(entStore).db.Tx(ctx))
-		tx.OnCommit(func(next ent.Committer) ent.Committer {
-			calls++
-			return next
-		})
-		s.is(tx.Commit(), nil)
-		return errUser
-	}), errUser)
-	s.equal(calls, 1)
 }
