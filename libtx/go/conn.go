@@ -27,10 +27,14 @@ type Conn struct {
 // resource returns the same Conn. The transaction's end returns the connection to db. A handle from Open shares
 // the branch, and may be passed as db.
 //
-// If db limits its connections, take them from the pools in the same order everywhere.
+// Take connections from the pools in the same order everywhere. If transactions hold all of them and wait for each
+// other, the youngest fails with ErrDeadlock.
 func (t *Tx) Conn(ctx context.Context, resource string, db *sql.DB) (*Conn, error) {
-	db = unwrapDB(db)
-	g, err := t.enlist(ctx, resource, db, func(ctx context.Context, g seam.Turnstile) (seam.Link, error) {
+	if h := findHandle(db); h != nil {
+		db = h.primary
+	}
+	limit := func() int { return db.Stats().MaxOpenConnections }
+	g, err := t.enlist(ctx, resource, seam.Pool{Key: db, Limit: limit, Open: func(ctx context.Context, g seam.Turnstile) (seam.Link, error) {
 		link, err := sqllink.Open(ctx, db)
 		if err != nil {
 			return nil, err
@@ -43,11 +47,24 @@ func (t *Tx) Conn(ctx context.Context, resource string, db *sql.DB) (*Conn, erro
 			return nil, err
 		}
 		return link, nil
-	})
+	}})
 	if err != nil {
 		return nil, err
 	}
+	t.conns.Store(connKey{resource, db}, g.front)
 	return g.front, nil
+}
+
+type connKey struct {
+	resource string
+	db       *sql.DB
+}
+
+// findConn returns nil unless the transaction has the handle's connection already. It never waits.
+func (t *Tx) findConn(h *handle) *Conn {
+	found, _ := t.conns.Load(connKey{h.resource, h.primary})
+	conn, _ := found.(*Conn)
+	return conn
 }
 
 // ExecContext is like that of sql.Tx.

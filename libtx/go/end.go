@@ -54,6 +54,7 @@ func (t *Tx) explainAge() error {
 // finish takes the connections from the program, and commits, votes or rolls back. It runs in endOnce.
 func (t *Tx) finish(workErr error, isAbort bool) {
 	defer t.releaseKeptLocks()
+	pools.Leave(&t.borrower)
 	t.poolTurnstile.seal(isAbort)
 	t.turnstile.seal(isAbort)
 	t.turnstile.drain()

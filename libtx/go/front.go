@@ -51,12 +51,13 @@ func (c *Conn) closeFront() {
 // also a handle's target inside a transaction.
 type frontConn struct {
 	*Conn
-	isRouted bool          // a handle uses it, so its rows make way for other statements
-	owner    *rules.Nested // or nil
+	isRouted bool           // a handle uses it, so its rows make way for other statements
+	owner    *rules.Nested  // or nil
+	session  *rules.Session // nil unless isRouted
 }
 
 func (f frontConn) passage(text string) statements {
-	return statements{turnstile: f.turnstile, texts: []string{text}, owner: f.owner}
+	return statements{turnstile: f.turnstile, texts: []string{text}, owner: f.owner, session: f.session}
 }
 
 func (f frontConn) Connect(context.Context) (driver.Conn, error) { return f.Open("") }

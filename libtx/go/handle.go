@@ -25,6 +25,22 @@ func Strict() OpenOption {
 	return OpenOption{func(h *handle) { h.isStrict = true }}
 }
 
+// ReplicaOf says that the pool leads to a replica. Inside a transaction, the handle's calls go to the branch of primary,
+// so they see the transaction's writes and no old rows. primary is a handle or pool of the same resource.
+func ReplicaOf(primary *sql.DB) OpenOption {
+	if primary == nil {
+		panic("assent: ReplicaOf got a nil *sql.DB")
+	}
+	return OpenOption{func(h *handle) {
+		h.primary = primary
+		if other := findHandle(primary); other != nil && other.resource != h.resource {
+			panic("assent: ReplicaOf got a handle of " + other.resource + "; open its replica with that name, not " + h.resource)
+		} else if other != nil {
+			h.primary = other.primary
+		}
+	}}
+}
+
 // Open returns a handle for an ORM, or any other code that takes an *sql.DB. A call whose context is from Client.Do
 // runs in that transaction's branch on resource, and BeginTx then sets a savepoint. Other calls go to db.
 //
@@ -37,29 +53,33 @@ func Open(resource string, db *sql.DB, options ...OpenOption) *sql.DB {
 	if db == nil {
 		panic("assent: Open got a nil *sql.DB")
 	}
-	h := &handle{resource: resource, db: unwrapDB(db)}
+	h := &handle{resource: resource, db: db, primary: db}
+	if inner := findHandle(db); inner != nil {
+		h.db, h.primary = inner.db, inner.primary
+	}
 	for _, option := range options {
 		option.apply(h)
 	}
 	h.outer = sql.OpenDB(h)
 	h.outer.SetMaxIdleConns(maxIdleRouters)
-	pools.Store(h.outer, h.db)
+	handles.Store(h.outer, h)
 	return h.outer
 }
 
-var pools sync.Map // the program's pool for each open handle
+var handles sync.Map // each open *handle by its outer sql.DB
 
-func unwrapDB(db *sql.DB) *sql.DB {
-	if inner, ok := pools.Load(db); ok {
-		return inner.(*sql.DB)
-	}
-	return db
+// findHandle returns nil for a pool of the program.
+func findHandle(db *sql.DB) *handle {
+	found, _ := handles.Load(db)
+	h, _ := found.(*handle)
+	return h
 }
 
 // handle implements driver.Connector.
 type handle struct {
 	resource   string
 	db, outer  *sql.DB
+	primary    *sql.DB // the pool for transactions: db, unless that leads to a replica
 	isStrict   bool
 	statements poolStatements
 }
@@ -82,7 +102,7 @@ func (h *handle) moveLimit() {
 }
 
 func (h *handle) Close() error {
-	pools.Delete(h.outer)
+	handles.Delete(h.outer)
 	return h.db.Close()
 }
 
@@ -102,8 +122,9 @@ type router struct {
 
 // The first call of a loan decides whether it belongs to a transaction or to a pooled connection.
 type loan struct {
-	tx     *Tx
-	nested *nestedTx
+	tx      *Tx
+	nested  *nestedTx
+	session rules.Session
 
 	pooled        *sql.Conn
 	plainTx       *sql.Tx
@@ -179,8 +200,11 @@ func (r *router) reach(ctx context.Context, t *Tx) (_ target, err error) {
 		return r.nested.front, nil
 	case t != nil:
 		r.tx = t
-		conn, err := t.Conn(ctx, r.handle.resource, r.handle.db)
-		return frontConn{Conn: conn, isRouted: true}, hideBadConn(err)
+		conn := t.findConn(r.handle)
+		if conn == nil {
+			conn, err = t.Conn(ctx, r.handle.resource, r.handle.primary)
+		}
+		return frontConn{Conn: conn, isRouted: true, session: &r.session}, hideBadConn(err)
 	case r.plainTx != nil:
 		return plainConn{r.plainTx}, nil
 	case r.pooled == nil:

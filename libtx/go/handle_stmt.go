@@ -7,6 +7,7 @@ import (
 	"errors"
 	"sync"
 
+	"assent/internal/rules"
 	"assent/internal/seam"
 )
 
@@ -39,6 +40,12 @@ func (r *router) PrepareContext(ctx context.Context, query string) (driver.Stmt,
 			return s, nil
 		}
 	}
+	// Leave a wait for the pool to the first call too. GORM makes all who need the same text wait for this call, and they
+	// may hold the pool's connections.
+	if t != nil && t.findConn(r.handle) == nil && r.handle.primary.Stats().MaxOpenConnections > 0 {
+		r.tx = t
+		return s, nil
+	}
 	return s, r.check(ctx, s.bind(ctx, t))
 }
 
@@ -49,6 +56,10 @@ func (s *routedStmt) bind(ctx context.Context, t *Tx) error {
 		return err
 	}
 	_ = s.unbind()
+	if front, ok := to.(frontConn); ok && front.turnstile.kind == seam.MySQL && rules.IsSavepointControl(s.text, true) {
+		s.target, s.bound = to, textStmt{to: to, text: s.text}
+		return nil
+	}
 	stmt, err := to.PrepareContext(ctx, s.text)
 	if err != nil {
 		return err
@@ -110,6 +121,24 @@ func (s *routedStmt) ExecContext(ctx context.Context, args []driver.NamedValue) 
 
 func (s *routedStmt) QueryContext(ctx context.Context, args []driver.NamedValue) (driver.Rows, error) {
 	return callStmt(ctx, s, func(b boundStmt) (driver.Rows, error) { return b.QueryContext(ctx, args) })
+}
+
+// A textStmt sends a savepoint's text with each call, because MySQL cannot prepare it. GORM avoids that only inside its
+// own transaction.
+type textStmt struct {
+	contextOnly
+	to   target
+	text string
+}
+
+func (textStmt) Close() error { return nil }
+
+func (s textStmt) ExecContext(ctx context.Context, args []driver.NamedValue) (driver.Result, error) {
+	return s.to.ExecContext(ctx, s.text, args)
+}
+
+func (s textStmt) QueryContext(ctx context.Context, args []driver.NamedValue) (driver.Rows, error) {
+	return s.to.QueryContext(ctx, s.text, args)
 }
 
 // poolStatements lets all routers share one statement of the program's pool for each text.

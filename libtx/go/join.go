@@ -55,6 +55,8 @@ func (t *Tx) absorb(inner *Tx, work func(context.Context, *Tx) error) error {
 	if !t.turnstile.count(1) {
 		return t.turnstile.explainSeal()
 	}
+	t.gate.CountParts(1)
+	defer t.gate.CountParts(-1)
 	return t.runPart(func() error {
 		if inner.isolation > t.isolation {
 			return invalid("the joined transaction has begun without the isolation level %v; pass assent.Isolation to "+

@@ -17,7 +17,8 @@ import (
 type statements struct {
 	turnstile *turnstile
 	texts     []string
-	owner     *rules.Nested // or nil
+	owner     *rules.Nested  // or nil
+	session   *rules.Session // or nil
 }
 
 func (g *turnstile) For(texts ...string) seam.Passage { return statements{turnstile: g, texts: texts} }
@@ -113,7 +114,7 @@ func (s statements) try(ctx context.Context, expired *rules.Wait,
 func (s statements) read(ctx context.Context) *rules.Statement {
 	g := s.turnstile
 	statement := &rules.Statement{Resource: g.resource, IsMySQL: g.kind == seam.MySQL, Owner: s.owner,
-		Goroutine: g.tx.identifyGoroutine}
+		Session: s.session, IsJoined: g.tx.join != nil, Goroutine: g.tx.identifyGoroutine}
 	for _, text := range s.texts {
 		text = g.link.Resolve(text)
 		statement.Texts, statement.Effects = append(statement.Texts, text), append(statement.Effects, g.findEffects(ctx, text)...)
@@ -162,8 +163,14 @@ func (g *turnstile) precede(ctx context.Context, statement *rules.Statement) err
 	if statement.Has(rules.RollbackTo) || statement.Has(rules.HiddenReturn) {
 		g.hasWritten = false
 	}
+	if statement.IsMySQL && statement.ChoosesSchema() {
+		g.front.kept = nil // A prepared statement stays with the database in which it was prepared.
+	}
 	if plan.MustCheckProbe {
 		g.checkProbe(ctx)
+	}
+	if err := g.switchLocals(ctx, statement, plan); err != nil {
+		return err
 	}
 	if plan.Renewal != "" {
 		if err := g.link.Run(ctx, plan.Renewal, true).Err; err != nil {
@@ -176,6 +183,24 @@ func (g *turnstile) precede(ctx context.Context, statement *rules.Statement) err
 		g.tx.gate.ForbidCommit(g.resource, err)
 	}
 	return err
+}
+
+// switchLocals restores the settings of the handler's ended transactions, and reads those that the statement will change.
+func (g *turnstile) switchLocals(ctx context.Context, statement *rules.Statement, plan rules.Plan) error {
+	if plan.Restore != "" {
+		if err := g.link.Run(ctx, plan.Restore, true).Err; err != nil {
+			return err
+		}
+		g.tx.gate.NoteRestore(statement)
+	}
+	for _, name := range plan.Locals {
+		reply := g.link.Run(ctx, rules.AskSetting(name), false)
+		if reply.Err != nil {
+			return reply.Err
+		}
+		g.tx.gate.NoteLocal(statement, name, reply.Value)
+	}
+	return nil
 }
 
 func (g *turnstile) checkProbe(ctx context.Context) {

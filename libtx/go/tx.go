@@ -54,10 +54,12 @@ type Tx struct {
 	callers     []string // nil admits all
 	enclosing   *Tx      // the one whose function waits for this one on the same goroutine, or nil
 
-	gate  rules.Gate
-	runs  rules.Runs // those around its begin
-	locks rules.Locks[*Lock]
-	calls atomic.Int64 // how many have passed a turnstile
+	gate     rules.Gate
+	runs     rules.Runs // those around its begin
+	locks    rules.Locks[*Lock]
+	borrower rules.Borrower
+	conns    sync.Map     // each *Conn by its connKey, for calls that must not wait in poolTurnstile
+	calls    atomic.Int64 // how many have passed a turnstile
 }
 
 type branch struct {
@@ -80,7 +82,7 @@ func (c *Client) Transact(ctx context.Context, work func(t *Tx) error, options .
 }
 
 func (c *Client) newTx(ctx context.Context, options []TxOption) *Tx {
-	t := &Tx{client: c, ctx: ctx, waits: true}
+	t := &Tx{client: c, ctx: ctx, waits: true, borrower: rules.Borrower{Number: lastBorrower.Add(1)}}
 	t.turnstile, t.poolTurnstile = newTurnstile(t, ""), newTurnstile(t, "")
 	for _, option := range options {
 		option.apply(t)
@@ -140,11 +142,9 @@ func (t *Tx) transact(work func(context.Context, *Tx) error) (err error) {
 
 var errNoReturn = errors.New("the function has panicked, or has ended its goroutine")
 
-type openLink = func(context.Context, seam.Turnstile) (seam.Link, error)
-
 func init() {
-	seam.Enlist = func(ctx context.Context, t any, resource string, pool any, open openLink) (seam.Link, error) {
-		g, err := t.(*Tx).enlist(ctx, resource, pool, open)
+	seam.Enlist = func(ctx context.Context, t any, resource string, pool seam.Pool) (seam.Link, error) {
+		g, err := t.(*Tx).enlist(ctx, resource, pool)
 		if err != nil {
 			return nil, err
 		}
@@ -152,28 +152,29 @@ func init() {
 	}
 }
 
-func (t *Tx) enlist(ctx context.Context, resource string, pool any, open openLink) (g *turnstile, err error) {
+func (t *Tx) enlist(ctx context.Context, resource string, pool seam.Pool) (g *turnstile, err error) {
 	err = t.poolTurnstile.Do(ctx, func(ctx context.Context) error {
-		if reflect.ValueOf(pool).IsNil() {
+		if reflect.ValueOf(pool.Key).IsNil() {
 			return invalid("%s: the pool is nil", resource)
 		}
 		for _, b := range t.branches {
-			if b.resource == resource && b.pool != pool {
-				return invalid("%s: the transaction already has a connection from another pool", resource)
+			if b.resource == resource && b.pool != pool.Key {
+				return invalid("%s: the transaction already has a connection from another pool; use one pool for the "+
+					"resource, and open a replica's with assent.ReplicaOf", resource)
 			} else if b.resource == resource {
 				g = b.turnstile
 				return nil
 			}
 		}
 		g = newTurnstile(t, resource)
-		link, err := open(ctx, g)
+		link, err := t.borrow(ctx, g, pool)
 		if err != nil {
 			return rules.ExplainConnect(ctx, resource, err)
 		}
 		err = t.turnstile.pass(ctx, func() (err error) {
 			g.opened, g.link = link, seam.Intercept(resource, link)
 			if g.kind, err = t.txn.Enlist(ctx, resource, g.link); err == nil {
-				t.branches = append(t.branches, &branch{g, pool})
+				t.branches = append(t.branches, &branch{g, pool.Key})
 				err = g.setIsolation(ctx)
 			}
 			return err

@@ -24,7 +24,8 @@ type Conn struct{ branch pgxlink.Branch[*pgx.Conn] }
 // Connect takes a connection from the pool, and begins the transaction's branch on resource there. A second call for
 // the resource returns the same branch. The transaction's end returns the connection to the pool.
 func Connect(ctx context.Context, t *assent.Tx, resource string, pool *pgxpool.Pool) (*Conn, error) {
-	branch, err := pgxlink.Enlist[*pgx.Conn, *pgconn.PgConn, *pgxpool.Conn](ctx, t, resource, pool, run)
+	limit := func() int { return int(pool.Stat().MaxConns()) }
+	branch, err := pgxlink.Enlist[*pgx.Conn, *pgconn.PgConn, *pgxpool.Conn](ctx, t, resource, pool, limit, run)
 	if err != nil {
 		return nil, err
 	}

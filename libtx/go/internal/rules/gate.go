@@ -34,14 +34,17 @@ type Failure struct {
 type Statement struct {
 	Resource  string
 	IsMySQL   bool
+	IsJoined  bool     // its transaction has joined a caller's
 	Texts     []string // a batch has any number
 	Effects   []Effect // of all texts
 	Owner     *Nested  // or nil
+	Session   *Session // or nil
 	IsOwn     bool     // it comes from the goroutine of the transaction's function; needed only with Effects
 	Goroutine func() int64
 
 	start   savepoint // what a savepoint of this call must remember
 	rowUse  rowUse
+	schema  string // the one that it chooses, or ""
 	sender  int64  // the result of Goroutine, or 0
 	renewal string // the name of the owner's new savepoint
 	probe   *probe // the one that precedes it, or nil
@@ -49,9 +52,11 @@ type Statement struct {
 
 // A Plan has the requests that must precede a statement, in their order.
 type Plan struct {
-	MustCheckProbe bool   // send CheckProbe, and pass its result to NoteProbe
-	Renewal        string // unless it is "", send it, and call NoteRenewal if it succeeds
-	MustSetProbe   bool   // send SetProbe; a failure must forbid the commit
+	MustCheckProbe bool     // send CheckProbe, and pass its result to NoteProbe
+	Restore        string   // unless it is "", send it, and call NoteRestore if it succeeds
+	Locals         []string // send AskSetting for each, and pass its answer to NoteLocal
+	Renewal        string   // unless it is "", send it, and call NoteRenewal if it succeeds
+	MustSetProbe   bool     // send SetProbe; a failure must forbid the commit
 }
 
 func rolledBack(resource, reason string) error {
@@ -152,7 +157,11 @@ func (g *Gate) CheckStatement(s *Statement) (plan Plan, err error) {
 	if err := b.checkRowLocks(s); err != nil {
 		return plan, g.stop(err)
 	}
+	if err := b.checkSchema(s); err != nil {
+		return plan, g.stop(err)
+	}
 	b.mayBeDirty = b.mayBeDirty || s.touchesSession()
+	plan.Restore, plan.Locals = g.planLocals(b, s)
 	plan.Renewal = g.planRenewal(b, s)
 	plan.MustCheckProbe = b.probe != nil && (len(s.Effects) > 0 || plan.Renewal != "")
 	if s.Has(HiddenReturn) {
@@ -185,7 +194,7 @@ func (s *Statement) Notifies() bool {
 
 // isControl reports whether the statement does nothing but set, release or return to one savepoint.
 func (s *Statement) isControl() bool {
-	return len(s.Texts) == 1 && len(s.Effects) == 1 && isSavepointControl(s.Texts[0], s.IsMySQL)
+	return len(s.Texts) == 1 && len(s.Effects) == 1 && IsSavepointControl(s.Texts[0], s.IsMySQL)
 }
 
 func (s *Statement) touchesSession() bool {
@@ -215,7 +224,9 @@ func (g *Gate) NoteResult(s *Statement, err error, isIdle bool) error {
 	if err == nil && !s.isControl() && !s.Has(RollbackTo) && g.state.Conflict.Resource == b.name {
 		g.state.Conflict = Failure{}
 	}
-	b.noteWork(s, err != nil)
+	if b.noteWork(s, err != nil); err == nil {
+		b.noteSchema(s)
+	}
 	if lost := g.noteEffects(b, s, err != nil); lost != nil && g.state.Halt == nil {
 		return g.stop(lost)
 	}

@@ -8,6 +8,7 @@ type history struct {
 	calls     int // numbers the remote calls
 	nestedTxs int // numbers the savepoints of nested transactions
 	lastHook  int // numbers the hooks
+	parts     int // the open calls of Do and Transact inside a joined transaction
 	hooks     []hook
 	branches  []*branch
 }
@@ -23,6 +24,8 @@ type branch struct {
 	lost          error  // the effect of a hidden return that forbids the commit
 	mayBeDirty    bool   // a statement may have changed the session beyond the transaction's end
 	missesCleanUp bool   // a statement that may have been the clean-up was refused
+	schema        schemaChoice
+	locals        []local // the oldest first
 	sharing
 
 	// These are for a remote branch.
@@ -33,14 +36,15 @@ type branch struct {
 }
 
 type savepoint struct {
-	name     string  // "" stands for those that a statement may have set unseen
-	shadows  int     // the index of the previous one with this name, or -1
-	calls    int     // history.calls when it was set
-	lastHook int     // history.lastHook when it was set
-	work     int     // sharing.work when it was set
-	failure  error   // the branch's failure when it was set
-	owner    *Nested // the one that has set it, or nil
-	isOwn    bool    // the goroutine of the transaction's function has set it
+	name     string       // "" stands for those that a statement may have set unseen
+	shadows  int          // the index of the previous one with this name, or -1
+	calls    int          // history.calls when it was set
+	lastHook int          // history.lastHook when it was set
+	work     int          // sharing.work when it was set
+	failure  error        // the branch's failure when it was set
+	schema   schemaChoice // likewise
+	owner    *Nested      // the one that has set it, or nil
+	isOwn    bool         // the goroutine of the transaction's function has set it
 }
 
 type remoteCall struct {
@@ -73,7 +77,7 @@ func (b *branch) find(name string) (int, savepoint) {
 }
 
 func (b *branch) push(name string, s savepoint) {
-	s.name, s.failure = name, b.failure
+	s.name, s.failure, s.schema = name, b.failure, b.schema
 	if s.shadows, _ = b.find(name); name != "" {
 		if b.byName == nil {
 			b.byName = map[string]int{}
@@ -125,6 +129,9 @@ func (h *history) noteEffects(b *branch, s *Statement, hasFailed bool) (lost err
 			h.strand(b.name, target.calls, h.calls)
 			if !hasFailed {
 				b.failure = target.failure
+			}
+			if !hasFailed && !s.IsMySQL { // PostgreSQL undoes SET too.
+				b.schema = target.schema
 			}
 			if lost == nil {
 				lost = b.checkOwner(s.Owner, target)
@@ -200,7 +207,7 @@ func (g *Gate) NoteRemote(resource, text string, wrote Wrote) {
 	defer g.mu.Unlock()
 	b := g.of(resource)
 	b.isRemote = true
-	if isSavepointControl(text, true) {
+	if IsSavepointControl(text, true) {
 		effect := Scan(text, true)[0]
 		if target := b.apply(effect, savepoint{calls: g.calls}); effect.Verb == RollbackTo && target.name != "" {
 			b.undoCalls(target.calls)

@@ -188,6 +188,7 @@ func (g *Gate) NoteNestedEnd(n *Nested, err error) {
 	defer g.mu.Unlock()
 	b := g.of(n.resource)
 	n.isOver = true
+	b.endLocals(n)
 	if b.open--; n.hasWork {
 		b.openWithWork--
 	}

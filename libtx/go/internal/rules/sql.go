@@ -241,8 +241,8 @@ func (l lexer) mentions(words ...string) bool {
 	return false
 }
 
-// isSavepointControl reports whether the text is exactly one SAVEPOINT, RELEASE or ROLLBACK TO.
-func isSavepointControl(text string, isMySQL bool) bool {
+// IsSavepointControl reports whether the text is exactly one SAVEPOINT, RELEASE or ROLLBACK TO.
+func IsSavepointControl(text string, isMySQL bool) bool {
 	if !isOnly(text, isMySQL, "SAVEPOINT", "RELEASE", "ROLLBACK") {
 		return false
 	}

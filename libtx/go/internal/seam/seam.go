@@ -36,11 +36,9 @@ var (
 	// NewClient returns an *assent.Client that uses the backend in place of libtx.
 	NewClient func(backend Backend) any
 
-	// Enlist begins the branch of an *assent.Tx on a resource, and returns the link that open has returned. A
-	// second call with the same resource and pool returns the first link. open must take the connection from
-	// the pool itself, and pass all of the application's calls through the turnstile. pool is a pointer.
-	Enlist func(ctx context.Context, tx any, resource string, pool any,
-		open func(context.Context, Turnstile) (Link, error)) (Link, error)
+	// Enlist begins the branch of an *assent.Tx on a resource, and returns the link that the pool has opened. A
+	// second call with the same resource and pool returns the first link.
+	Enlist func(ctx context.Context, tx any, resource string, pool Pool) (Link, error)
 
 	// Intercept lets the tests' adapter wrap each link.
 	Intercept = func(_ string, link Link) Link { return link }
@@ -90,6 +88,15 @@ func (o Origin) Explain() string {
 }
 
 // Drivers
+
+// A Pool is a driver's pool of connections.
+type Pool struct {
+	Key   any        // the driver's pointer; the functions are not called if it is nil
+	Limit func() int // the most connections that it opens, or 0
+
+	// Open takes a connection. The link must pass all of the application's calls through the turnstile.
+	Open func(context.Context, Turnstile) (Link, error)
+}
 
 // A Turnstile lets the application use a connection with one goroutine at a time, and only until the transaction ends.
 // It notes every error, and returns the one that the application should get.

@@ -124,8 +124,8 @@ type link[C any] struct {
 func Enlist[C interface{ PgConn() G }, G PgConn, P Pooled[C]](ctx context.Context, tx any, resource string,
 	pool interface {
 		Acquire(context.Context) (P, error)
-	}, run func(context.Context, C, string) seam.Reply) (Branch[C], error) {
-	l, err := seam.Enlist(ctx, tx, resource, pool, func(ctx context.Context, turnstile seam.Turnstile) (seam.Link, error) {
+	}, limit func() int, run func(context.Context, C, string) seam.Reply) (Branch[C], error) {
+	open := func(ctx context.Context, turnstile seam.Turnstile) (seam.Link, error) {
 		pooled, err := pool.Acquire(ctx)
 		if err != nil {
 			return nil, err
@@ -135,7 +135,8 @@ func Enlist[C interface{ PgConn() G }, G PgConn, P Pooled[C]](ctx context.Contex
 			return nil, err
 		}
 		return &link[C]{Branch[C]{pooled.Conn(), turnstile}, pooled.Conn().PgConn(), run, pooled.Release, false}, nil
-	})
+	}
+	l, err := seam.Enlist(ctx, tx, resource, seam.Pool{Key: pool, Limit: limit, Open: open})
 	if err != nil {
 		return Branch[C]{}, err
 	}

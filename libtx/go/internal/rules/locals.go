@@ -1,0 +1,140 @@
+package rules
+
+import (
+	"database/sql"
+	"strings"
+)
+
+// A handler's own transactions end PostgreSQL's SET LOCAL, such as its choice of a tenant. In a joined transaction they
+// end nothing, so the old values are restored before the connection's next statement.
+
+// A local is a setting's value from before SET LOCAL.
+type local struct {
+	name  string
+	value sql.NullString
+	owner *Nested // nil for a Do or Transact
+	isDue bool    // its transaction has ended
+}
+
+// readLocals returns the names that the text sets with SET LOCAL or set_config(…, true).
+func readLocals(text string) (names []string) {
+	l := lexer{rest: text}
+	for previous, token := ";", l.next(); token != ""; previous, token = token, l.next() {
+		var name string
+		if previous == ";" && isOneOf(token, "SET") && l.accept("LOCAL") {
+			name = l.readSettingName()
+		} else if isOneOf(token, "set_config") && l.accept("(") {
+			name = l.readLocalConfig()
+		}
+		if name != "" {
+			names = append(names, strings.ToLower(name))
+		}
+	}
+	return names
+}
+
+func (l lexer) readSettingName() string {
+	name := strings.Trim(l.next(), `"`)
+	for l.accept(".") {
+		name += "." + strings.Trim(l.next(), `"`)
+	}
+	if l.accept("TO", "=") || isOneOf(name, "ROLE") {
+		return name
+	}
+	return map[string]string{"SCHEMA": "search_path", "TIME": "timezone", "SESSION": "session_authorization"}[strings.ToUpper(name)]
+}
+
+// readLocalConfig reads the arguments of set_config. It returns "" unless the first is a constant and the last is true.
+func (l lexer) readLocalConfig() string {
+	name, last := l.next(), ""
+	for token, depth := l.next(), 0; token != "" && (token != ")" || depth > 0); last, token = token, l.next() {
+		if token == "(" {
+			depth++
+		} else if token == ")" {
+			depth--
+		}
+	}
+	if !strings.HasPrefix(name, "'") || !isOneOf(strings.Trim(last, "'"), "true", "t") {
+		return ""
+	}
+	return strings.Trim(name, "'")
+}
+
+func quote(text string) string {
+	return "E'" + strings.NewReplacer(`\`, `\\`, "'", "''").Replace(text) + "'"
+}
+
+// AskSetting returns the query for a setting's value.
+func AskSetting(name string) string { return "SELECT current_setting(" + quote(name) + ", true)" }
+
+// planLocals returns the statement that restores the settings that are due, and the names of those that s will change.
+func (h *history) planLocals(b *branch, s *Statement) (restore string, names []string) {
+	if !s.IsJoined || s.IsMySQL || s.Has(RollbackTo) || s.Has(Release) {
+		return "", nil
+	}
+	for _, old := range b.locals {
+		if value := "NULL"; old.isDue {
+			if old.value.Valid {
+				value = quote(old.value.String)
+			}
+			restore = "SELECT set_config(" + quote(old.name) + ", " + value + ", true);" + restore
+		}
+	}
+	for i := 0; i < len(s.Texts) && (s.Owner != nil || h.parts > 0); i++ {
+		names = append(names, readLocals(s.Texts[i])...)
+	}
+	return restore, names
+}
+
+// NoteRestore notes that the statement's Plan.Restore has succeeded.
+func (g *Gate) NoteRestore(s *Statement) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	b := g.of(s.Resource)
+	open := b.locals[:0]
+	for _, old := range b.locals {
+		if !old.isDue {
+			open = append(open, old)
+		}
+	}
+	b.locals = open
+}
+
+// NoteLocal takes the answer to AskSetting for one of the statement's Plan.Locals.
+func (g *Gate) NoteLocal(s *Statement, name string, value sql.NullString) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	b, old := g.of(s.Resource), local{name: name, value: value}
+	if g.parts == 0 {
+		old.owner = s.Owner
+	}
+	b.locals = append(b.locals, old)
+}
+
+// CountParts adds n to the calls of Do and Transact that run inside a joined transaction.
+func (g *Gate) CountParts(n int) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.parts += n
+	for i := 0; i < len(g.branches) && g.parts == 0; i++ {
+		g.branches[i].endLocals(nil)
+	}
+}
+
+// endLocals makes the owner's settings due. If an open transaction has set one since, that inherits the old value.
+func (b *branch) endLocals(owner *Nested) {
+	for i := len(b.locals) - 1; i >= 0; i-- {
+		old := &b.locals[i]
+		if old.owner != owner || old.isDue {
+			continue
+		}
+		old.isDue = true
+		for j := i + 1; j < len(b.locals); j++ {
+			if heir := &b.locals[j]; heir.name == old.name && !heir.isDue {
+				heir.value = old.value
+				b.locals = append(b.locals[:i], b.locals[i+1:]...)
+				break
+			}
+		}
+	}
+}

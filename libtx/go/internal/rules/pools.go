@@ -1,0 +1,119 @@
+package rules
+
+import (
+	"sort"
+	"strings"
+	"sync"
+
+	"assent/internal/fault"
+)
+
+// Pools finds transactions that wait for each other's pooled connections. It counts only the connections of
+// transactions, because any other comes back by itself. Its zero value is ready, and any goroutine may call it.
+type Pools struct {
+	mu      sync.Mutex
+	holders map[any][]*Borrower // by pool, once for each connection
+}
+
+// A Borrower is a transaction. It waits for one pool at a time.
+type Borrower struct {
+	Number int64 // a younger one has a higher number
+
+	held    []any
+	wait    *PoolWait // or nil
+	hasLeft bool
+}
+
+// A PoolWait is a request for a connection. The pool may grant it at once.
+type PoolWait struct {
+	Pool     any // a pointer
+	Resource string
+	Limit    int    // how many connections the pool opens at most
+	Cancel   func() // ends the wait, and must not block
+
+	err error // why Cancel was called
+}
+
+// BeginWait precedes the request. If that closes a circle, it ends the wait of the youngest transaction in there.
+// Nothing else can close one: a transaction that gets a connection stops waiting.
+func (p *Pools) BeginWait(b *Borrower, wait *PoolWait) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if b.hasLeft {
+		return
+	}
+	if b.wait = wait; len(b.held) == 0 || len(p.holders[wait.Pool]) < wait.Limit {
+		return
+	}
+	if victim, resources := p.findVictim(wait); victim != nil {
+		victim.wait.err = errPoolsStuck(victim.wait.Resource, resources)
+		victim.wait.Cancel()
+		victim.wait = nil
+	}
+}
+
+// findVictim follows a wait to the pool's holders, and on to their waits. It returns nil if one of these pools has a
+// connection that can come back.
+func (p *Pools) findVictim(first *PoolWait) (victim *Borrower, resources []string) {
+	isSeen := map[any]bool{first.Pool: true}
+	for waits := []*PoolWait{first}; len(waits) > 0; waits = waits[1:] {
+		holders := p.holders[waits[0].Pool]
+		if len(holders) < waits[0].Limit {
+			return nil, nil
+		}
+		resources = append(resources, waits[0].Resource)
+		for _, holder := range holders {
+			if holder.wait == nil {
+				return nil, nil
+			}
+			if !isSeen[holder.wait.Pool] {
+				isSeen[holder.wait.Pool], waits = true, append(waits, holder.wait)
+			}
+			if victim == nil || holder.Number > victim.Number {
+				victim = holder
+			}
+		}
+	}
+	return victim, resources
+}
+
+func errPoolsStuck(resource string, resources []string) error {
+	sort.Strings(resources)
+	return fault.New(fault.Fields{Code: fault.Deadlock, Resource: resource, Retryable: true, Message: resource +
+		": cannot get a connection, because transactions hold all those of " + strings.Join(resources, " and ") +
+		" and wait for each other; use the pools in the same order everywhere, or enlarge them"})
+}
+
+// EndWait follows the request. If that has failed because BeginWait has ended it, EndWait returns the reason.
+func (p *Pools) EndWait(b *Borrower, wait *PoolWait, hasConnection bool) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if b.wait = nil; !hasConnection {
+		return wait.err
+	}
+	if p.holders == nil {
+		p.holders = map[any][]*Borrower{}
+	}
+	if !b.hasLeft {
+		b.held, p.holders[wait.Pool] = append(b.held, wait.Pool), append(p.holders[wait.Pool], b)
+	}
+	return nil
+}
+
+// Leave must precede the return of the transaction's connections.
+func (p *Pools) Leave(b *Borrower) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, pool := range b.held {
+		others := p.holders[pool][:0]
+		for _, holder := range p.holders[pool] {
+			if holder != b {
+				others = append(others, holder)
+			}
+		}
+		if p.holders[pool] = others; len(others) == 0 {
+			delete(p.holders, pool)
+		}
+	}
+	b.held, b.wait, b.hasLeft = nil, nil, true
+}

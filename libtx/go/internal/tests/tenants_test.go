@@ -1,0 +1,120 @@
+package tests
+
+import (
+	"context"
+	"database/sql"
+	"strings"
+	"testing"
+
+	"assent"
+)
+
+// A tenantScene has the table notes in the schemas, or databases, red and blue.
+type tenantScene struct{ handleScene }
+
+const addNote = "INSERT INTO notes VALUES (1)"
+
+func withTenants(t *testing.T, test func(t *testing.T, s tenantScene)) {
+	withHandles(t, func(t *testing.T, s handleScene) {
+		s.bank.db.SetMaxOpenConns(1)
+		for _, tenant := range []string{"red", "blue"} {
+			must(s.bank.observer.Exec("CREATE SCHEMA " + tenant))
+			defer s.bank.observer.Exec("DROP SCHEMA " + tenant + s.bank.choose(" CASCADE", ""))
+			must(s.bank.observer.Exec("CREATE TABLE " + tenant + ".notes (n int)"))
+			must(s.bank.observer.Exec(s.bank.choose("GRANT USAGE ON SCHEMA "+tenant+" TO app; GRANT ALL ON "+tenant+".notes TO app",
+				"GRANT ALL ON "+tenant+".* TO app@'127.0.0.1'")))
+		}
+		test(t, tenantScene{s})
+	})
+}
+
+func (s tenantScene) begin(ctx context.Context, tenant string) *sql.Tx {
+	tx := must(s.db.BeginTx(ctx, nil))
+	must(tx.Exec(s.bank.choose("SET LOCAL search_path TO ", "USE ") + tenant))
+	return tx
+}
+
+func (s tenantScene) expectNotes(red, blue int) {
+	s.Helper()
+	equal(s.T, [2]int{s.bank.ask("SELECT count(*) FROM red.notes"), s.bank.ask("SELECT count(*) FROM blue.notes")}, [2]int{red, blue})
+}
+
+func TestTenantsOneAfterTheOther(t *testing.T) {
+	withTenants(t, func(t *testing.T, s tenantScene) {
+		is(t, s.do(ctx, func(ctx context.Context) error {
+			for _, tenant := range []string{"red", "blue", "blue"} {
+				tx := s.begin(ctx, tenant)
+				must(must(tx.Prepare(addNote)).Exec())
+				is(t, tx.Commit(), nil)
+			}
+			return nil
+		}), nil)
+		s.expectNotes(1, 2)
+	})
+}
+
+func TestTenantsThatOverlap(t *testing.T) {
+	withTenants(t, func(t *testing.T, s tenantScene) {
+		overlap := func(inner string, end func(*sql.Tx) error) error {
+			return s.client.Do(ctx, func(ctx context.Context) error {
+				red := s.begin(ctx, "red")
+				defer red.Rollback()
+				is(t, end(s.begin(ctx, inner)), nil)
+				if _, err := red.Exec(addNote); err != nil {
+					return err
+				}
+				return red.Commit()
+			})
+		}
+		err := overlap("blue", (*sql.Tx).Commit)
+		is(t, err, assent.ErrRolledBack)
+		says(t, err, "schema red", "chosen blue")
+		is(t, overlap(s.bank.choose("'red'", "`red`"), (*sql.Tx).Commit), nil)
+		s.expectNotes(1, 0)
+		if err := overlap("blue", (*sql.Tx).Rollback); s.bank.isMySQL() { // Only PostgreSQL undoes the choice.
+			is(t, err, assent.ErrRolledBack)
+		} else {
+			s.expectNotes(2, 0)
+		}
+	})
+}
+
+func TestSetLocalEndsWithTheTransactionOfAHandler(t *testing.T) {
+	const settings = "SELECT concat(current_setting('search_path'), ' ', current_setting('app.tenant', true), ' ', current_setting('role'))"
+	for _, driver := range []string{"pgx", "pq"} {
+		s := newHandleScene(newScene(t, driver))
+		handle := func(ctx context.Context) (seen []string) {
+			begin := func(texts ...string) *sql.Tx {
+				tx := must(s.db.BeginTx(ctx, nil))
+				for _, text := range texts {
+					must(tx.Exec(text))
+				}
+				return tx
+			}
+			commit := func(tx *sql.Tx) {
+				seen = append(seen, scan[string](tx.QueryRow(settings)))
+				is(t, tx.Commit(), nil)
+			}
+			commit(begin("SET LOCAL search_path TO red; SET LOCAL ROLE app", "SET LOCAL SCHEMA 'blue'", `SET LOCAL app.tenant = 'it''s \'`))
+			commit(begin("SELECT set_config('app.tenant', lower('RED'), true)"))
+			first, next := begin("SET LOCAL app.tenant = red"), begin("SET LOCAL app.tenant = red")
+			commit(first)
+			commit(next)
+			is(t, s.client.Do(ctx, func(ctx context.Context) error {
+				must(s.db.ExecContext(ctx, "SET LOCAL search_path = red"))
+				seen = append(seen, scan[string](s.db.QueryRowContext(ctx, settings)))
+				return nil
+			}), nil)
+			return append(seen, scan[string](s.db.QueryRowContext(ctx, settings)))
+		}
+		want, service := handle(ctx), newClient(t, assent.Options{})
+		is(t, s.client.Do(ctx, func(inner context.Context) error {
+			return assent.FromContext(inner).Call("bank", func(callContext string) (string, error) {
+				return service.Join(ctx, callContext, func(ctx context.Context) error {
+					equal(t, strings.Join(handle(ctx), "\n"), strings.Join(want, "\n"))
+					return nil
+				})
+			})
+		}), nil)
+	}
+}

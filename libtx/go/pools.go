@@ -1,0 +1,31 @@
+package assent
+
+import (
+	"context"
+	"sync/atomic"
+
+	"assent/internal/rules"
+	"assent/internal/seam"
+)
+
+var (
+	pools        rules.Pools // for all clients, because they may share pools
+	lastBorrower atomic.Int64
+)
+
+// borrow calls open, which may wait for the pool. It fails if that wait could never end.
+func (t *Tx) borrow(ctx context.Context, g *turnstile, pool seam.Pool) (seam.Link, error) {
+	limit := pool.Limit()
+	if limit <= 0 {
+		return pool.Open(ctx, g)
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	wait := &rules.PoolWait{Pool: pool.Key, Resource: g.resource, Limit: limit, Cancel: cancel}
+	pools.BeginWait(&t.borrower, wait)
+	link, err := pool.Open(ctx, g)
+	if stuck := pools.EndWait(&t.borrower, wait, err == nil); stuck != nil {
+		return nil, stuck
+	}
+	return link, err
+}
