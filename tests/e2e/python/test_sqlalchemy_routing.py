@@ -3,6 +3,7 @@
 import asyncio
 import concurrent.futures
 import contextlib
+import functools
 import os
 import threading
 
@@ -61,14 +62,14 @@ def test_a_replica_needs_no_name(client, url):
         assert banks.balances() == MOVED
 
 
-def run_at_once(banks, works):
+def run_at_once(banks, works, **options):
     """Retry each function in a block of its own."""
-    @assent.retry
+    @assent.retry(**options)
     def run(work):
         with banks.make_session() as session, atomic(banks.client, session, banks.engines):
             work(session)
 
-    @assent.retry
+    @assent.retry(**options)
     async def run_async(work):
         async with banks.make_session() as session, atomic(banks.client, session, banks.engines):
             await session.run_sync(work)
@@ -100,6 +101,17 @@ def test_a_wait_for_each_others_pools_is_broken(client, url):
         run_at_once(banks, [make_work(account, *order) for account, order in enumerate(ORDERS, 3)])
         assert banks.balances(3) == banks.balances(4) == [1001, 1001]
     assert "pools of bank_a and bank_b. Use the databases in one order" in refusals[0].text
+
+
+@sync_and_async
+def test_a_burst_gets_through_pools_of_one_connection(client, url):
+    def add(account, session):
+        for model in ORDERS[account % 2]:
+            session.get(model, account).balance += 1
+
+    with open_banks(url, client, is_tight=True) as banks:
+        run_at_once(banks, [functools.partial(add, account) for account in range(11, 31)], attempts=20)
+        assert [banks.balances(account) for account in range(11, 31)] == [[1001, 1001]] * 20
 
 
 def test_a_connection_outside_of_any_transaction_will_come_back(client):

@@ -5,7 +5,7 @@ Only a new wait can close such a circle. No pool of Python lets us end an older 
 
 import collections
 import contextlib
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from typing import NamedTuple
 
 from ..errors import Deadlock
@@ -36,6 +36,16 @@ def _find_stuck() -> list[_Wait]:
         if len(rest) == len(stuck):
             return stuck
         stuck = rest
+
+
+def watch_holders(pool: Pool) -> Callable[[], bool]:
+    """Return a check whether one of the transactions that now wait for it, with other connections, still does.
+
+    A transaction without a connection lets them go first. Otherwise a full queue would use up its retries,
+    because each newcomer takes the last victim's connection and becomes the next victim.
+    """
+    keys = [key for key, wait in _waits.copy().items() if wait.held and wait.wanted.key is pool.key]
+    return lambda: any(key in _waits for key in keys)
 
 
 @contextlib.contextmanager

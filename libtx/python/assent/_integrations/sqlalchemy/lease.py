@@ -7,7 +7,7 @@ from typing import Any, Self
 
 from sqlalchemy import util
 
-from ..._native.runtime import run_now
+from ..._native.runtime import Runtime, run_now
 from ..._native.system import read_clock_ms
 from ..._rules.settings import list_local_settings
 from ..._rules.sql import find_savepoint_commands, only_reads, only_sets
@@ -18,6 +18,10 @@ from .branch import Branch
 _PASSIVE = ("_", "fetch", "close", "nextset", "scroll", "set", "mogrify", "character_set_name", "get_",
             "escape", "literal")
 POLL_MS = 2
+
+
+def pause(runtime: Runtime) -> None:
+    (util.await_only if runtime.is_async else run_now)(runtime.wait([], POLL_MS))
 
 
 class Turns:
@@ -35,9 +39,6 @@ class Turns:
         """Finish a call of a method that is a coroutine under asyncio."""
         if self.runtime.is_async:
             util.await_only(result)
-
-    def pause(self) -> None:
-        (util.await_only if self.runtime.is_async else run_now)(self.runtime.wait([], POLL_MS))
 
     @contextlib.contextmanager
     def exclusive(self) -> Iterator[None]:
@@ -89,7 +90,7 @@ class Lease:
                 if not sharing.must_wait(self._user, caller, sql, read_clock_ms()):
                     return self._send(sql, arguments[1] if arguments[1:] else None, caller,
                                       lambda: method(*arguments, **options))
-            self._turns.pause()
+            pause(self._turns.runtime)
 
     def _send(self, sql: str, parameters: object, caller: object, call: Callable[[], object]) -> Any:
         branch, request = self._branch, self._turns.request

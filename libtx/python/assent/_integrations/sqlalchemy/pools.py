@@ -9,8 +9,9 @@ from sqlalchemy.pool import QueuePool
 
 from ..._core.transaction import Core
 from ..._drivers.patches import find_library
-from ..._rules.pools import Pool, borrowing
+from ..._rules.pools import Pool, borrowing, watch_holders
 from .engines import find_resource
+from .lease import pause
 
 
 def _describe(resource: str, pool: Any) -> Pool:
@@ -37,10 +38,20 @@ class Borrower:
             return False
 
     def borrow(self, engine: Engine, connect: Callable[[], Any]) -> Any:
-        if not self._held or (resource := find_resource(self._engines, engine)) is None:
+        if (resource := find_resource(self._engines, engine)) is None:
             return connect()
-        with borrowing(self._core.gate, _describe(resource, engine.pool), self._held):
-            return connect()
+        wanted = _describe(resource, pool := engine.pool)
+        if self._held:
+            with borrowing(self._core.gate, wanted, self._held):
+                return connect()
+        connection = connect()
+        is_holder_waiting = watch_holders(wanted)
+        if not (is_holder_waiting() and wanted.limit and pool.checkedout() >= wanted.limit):
+            return connection
+        connection.close()
+        while is_holder_waiting():
+            pause(self._core.runtime)
+        return connect()
 
 
 BORROWER: ContextVar[Borrower | None] = ContextVar("assent.borrower", default=None)  # of the innermost atomic()
