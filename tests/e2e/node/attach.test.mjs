@@ -5,7 +5,7 @@ import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterCommit, attach, InDoubtError, outside, retry, RolledBackError, UsageError } from 'assent';
 import { Client as TestingClient } from 'assent/testing';
-import { add, assertChange, bankA, bankB, bankM, makeClient, makeGate } from './banks.mjs';
+import { add, assertChange, bankA, bankB, bankM, makeClient, makeGate, until } from './banks.mjs';
 
 const ID = 71;
 const READ = `SELECT balance FROM accounts WHERE id = ${ID}`;
@@ -293,6 +293,47 @@ for (const bank of [bankA, bankM]) {
     await single.query('ROLLBACK');
   });
 }
+
+/** Returns two attached pools of `size` connections, and a function that runs a transaction on them in either order. */
+function makeRoutes(size) {
+  const pools = [bankA, bankM].map(bank => attach(bank.resource, bank.makePool({}, size)));
+  const route = (first, between) => client.transaction(async () => {
+    await pools[first].query('SELECT 1');
+    await between?.();
+    await pools[1 - first].query('SELECT 1');
+  });
+  return { pools, route };
+}
+
+test("of transactions that wait for each other's pools, the youngest fails, even if it catches the error", async () => {
+  const { pools } = makeRoutes(1), taken = [makeGate(), makeGate()];
+  const cross = first => client.transaction(async () => {
+    await pools[first].query('SELECT 1');
+    taken[first].open();
+    await taken[1 - first].opened;
+    await pools[1 - first].query('SELECT 1').catch(() => {});
+  });
+  const message = /pools of bank_a and bank_m.*same order.*enlarge/;
+  await Promise.all([cross(0), assert.rejects(cross(1), { name: 'DeadlockError', retryable: true, message })]);
+});
+
+test('a burst in both orders passes under retry(), because the newcomers let the waiting holders go first', async () => {
+  const { route } = makeRoutes(4);
+  let runs = 0;
+  await Promise.all(Array.from({ length: 120 }, (_, i) => retry(() => (runs++, route(i % 2)))));
+  assert.ok(runs > 120 && runs < 180, `${runs} runs`);
+});
+
+test('a wait goes on if all use one order, or if a connection outside of any transaction will come back', async () => {
+  const { pools, route } = makeRoutes(2);
+  await Promise.all(Array.from({ length: 10 }, () => route(0)));
+  const held = await pools[0].connect(), met = makeGate();
+  let arrived = 0;
+  const meet = () => (++arrived === 3 ? met.open() : met.opened), routes = Promise.all([0, 1, 1].map(first => route(first, meet)));
+  await until(() => pools[0].waitingCount === 2);
+  held.release();
+  await routes;
+});
 
 test('outside of a transaction a hook runs at once, and after one it is refused', async () => {
   let hasRun = false;

@@ -1,4 +1,5 @@
 /** What a transaction needs from a pool. The types are structural, so that the package depends on no driver. */
+import type { Occupancy } from '../rules/pools';
 import type { Link } from './link';
 
 /** pg's `Pool`. */
@@ -28,6 +29,7 @@ export type Connection<P extends Pool> = P extends { getConnection(): Promise<in
 
 /** A driver's pool, or an ORM's own. */
 export interface LinkSource {
+  readonly occupancy: Occupancy;
   takeLink(): Promise<Link>;
 }
 

@@ -3,6 +3,7 @@ import { AssentError, DeadlockError, HazardError, LockLostError, RolledBackError
 import { isFinal, isTemporaryError, makeRefusal, noteDroppedCause, readMessage } from '../rules/causes';
 import { Gate } from '../rules/gate';
 import { type Isolation, setIsolation } from '../rules/isolation';
+import { Taker } from '../rules/pools';
 import { Run } from '../rules/runs';
 import { unlessAborted } from './abort';
 import type { Backend, BackendTransaction, EndSpan, JoinRequest, LockRequest } from './backend';
@@ -51,6 +52,7 @@ export class Transaction {
   readonly #findSource: FindSource;
   readonly #gate: Gate;
   readonly #guard: Guard;
+  readonly #taker: Taker;
   readonly #keeper = new Keeper();
   /** Those around its begin. */
   readonly #runs = readScope().runs;
@@ -80,6 +82,7 @@ export class Transaction {
     const origin = findOrigin();
     this.#gate = new Gate(error => findOrigin() === origin && allowUnhandled(error));
     this.#guard = new Guard(this.#gate, () => this.#backend.findDeadlock());
+    this.#taker = new Taker(this.#gate);
   }
 
   /** @internal */
@@ -135,7 +138,7 @@ export class Transaction {
   async #enlist(what: string, resource: string, source: LinkSource): Promise<Lender> {
     let link: Link | undefined;
     try {
-      link = await withoutScope(() => source.takeLink());
+      link = await this.#takeLink(what, resource, source);
       this.#gate.checkOpen(what);
     } catch (error) {
       link?.release();
@@ -143,9 +146,11 @@ export class Transaction {
       throw error;
     }
     this.#links.set(link, resource);
+    this.#taker.noteTaken(link, source.occupancy);
     try {
       await (this.#operation = this.#beginBranch(resource, link));
     } catch (error) {
+      this.#taker.noteGiven(link);
       link.destroy(); // It may be in somebody's forgotten transaction.
       this.#branches.delete(resource);
       throw error;
@@ -153,6 +158,23 @@ export class Transaction {
     const lender = new Lender(this.#gate, this.#guard, link, this.#isolation, this.#client.timeoutMs);
     this.#lenders.set(lender, resource);
     return lender;
+  }
+
+  /** No pool can cancel a request, so this returns a victim's connection when it arrives. */
+  async #takeLink(what: string, resource: string, source: LinkSource): Promise<Link> {
+    for (let mustYield = false; ; ) {
+      const taken = withoutScope(() => source.takeLink());
+      const link = await new Promise<Link>((resolve, reject) => {
+        this.#taker.noteWait(source.occupancy, resource, reject);
+        taken.then(resolve, reject);
+      }).catch((error: unknown) => {
+        taken.then(late => late.release(), () => {});
+        throw error;
+      }).finally(() => (mustYield = this.#taker.endWait()));
+      if (!mustYield) return link;
+      link.release();
+      this.#gate.checkOpen(what);
+    }
   }
 
   /** MariaDB and MySQL take the level before the transaction begins, and PostgreSQL after it. */
@@ -343,7 +365,10 @@ export class Transaction {
     if (this.isJoined) this.vote = this.#backend.readVote();
     this.isFreed = true;
     this.#backend.free();
-    const release = () => this.#links.forEach((_, link) => link.release());
+    const release = () => this.#links.forEach((_, link) => {
+      this.#taker.noteGiven(link);
+      link.release();
+    });
     if (this.#backend.decided) void this.#backend.decided.then(release);
     else release();
   }

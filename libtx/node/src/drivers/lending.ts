@@ -7,6 +7,7 @@ import type { Home, Link } from '../core/link';
 import type { Patches } from '../core/patches';
 import type { LinkSource } from '../core/source';
 import { UsageError } from '../errors';
+import { Occupancy } from '../rules/pools';
 import { OutsideSession } from '../rules/runs';
 import type { Dialect } from '../rules/sql';
 import { findMysqlLink, mysqlPatches } from './mysql2';
@@ -16,6 +17,8 @@ import { findPgLink, pgPatches } from './pg';
 export interface Lessor<Raw extends object = object> extends Home<Raw> {
   readonly dialect: Dialect;
   take(): Promise<Raw>;
+  /** Returns the most connections that the pool of `raw` opens, if it has such a limit. */
+  readLimit(raw: Raw): number | undefined;
 }
 
 export type Source<Raw extends object = object> = Lessor<Raw> & LinkSource;
@@ -38,10 +41,12 @@ const borrowed = new WeakMap<object, () => void>();
 
 export function makeSource<Raw extends object>(lessor: Lessor<Raw>): Source<Raw> {
   const source = Object.assign(lessor, {
+    occupancy: new Occupancy(),
     async takeLink(): Promise<Link> {
       const raw = await source.take(), fence = fences.get(raw);
       if (fence) fence.outside = undefined;
       try {
+        source.occupancy.limit = Number(source.readLimit(raw)) || Infinity;
         return Object.assign(source.dialect === 'postgresql' ? findPgLink(raw) : findMysqlLink(raw), { source });
       } catch (error) {
         source.give(raw);

@@ -5,7 +5,7 @@ import { share } from '../core/copies';
 import type { Patches } from '../core/patches';
 import { UsageError } from '../errors';
 import { borrowBranch, type Lessor, makeSource, raiseFence, type Source } from './lending';
-import { mysqlPatches, watchStream } from './mysql2';
+import { mysqlPatches, readMysqlLimit, watchStream } from './mysql2';
 import { pgPatches } from './pg';
 
 interface Pooled {
@@ -14,6 +14,7 @@ interface Pooled {
 }
 
 interface PgCore {
+  options?: { max?: number };
   connect: (callback?: Callback) => Promise<Pooled> | undefined;
 }
 
@@ -35,13 +36,15 @@ function findCore(pool: unknown): PgCore | MysqlCore | undefined {
 
 function describePool(core: PgCore | MysqlCore): Lessor<Pooled> {
   const give = (raw: Pooled) => raw.release();
-  if (!('getConnection' in core)) return { dialect: 'postgresql', take: () => core.connect()!, give, destroy: raw => raw.release(true) };
+  if (!('getConnection' in core)) {
+    return { dialect: 'postgresql', take: () => core.connect()!, give, destroy: raw => raw.release(true), readLimit: () => core.options?.max };
+  }
   const take = () => new Promise<Pooled>((resolve, reject: (error: Error) => void) => {
     // A pool of the promise interface ignores the callback.
     const promise = core.getConnection((error, raw) => (error ? reject(error as Error) : resolve(raw as Pooled))) as unknown;
     if (promise instanceof Promise) promise.then((taken: { connection: Pooled }) => resolve(taken.connection), reject);
   });
-  return { dialect: 'mysql', take, give, destroy() {} }; // A closed connection leaves its pool by itself.
+  return { dialect: 'mysql', take, give, destroy() {}, readLimit: readMysqlLimit }; // A closed connection leaves its pool by itself.
 }
 
 export function findSource(pool: unknown): Source<Pooled> {

@@ -4,6 +4,7 @@ import { share } from '../core/copies';
 import { refuseHookIfJoined } from '../core/hooks';
 import { Patches } from '../core/patches';
 import { attachSource } from '../drivers/lending';
+import { readMysqlLimit } from '../drivers/mysql2';
 import { UsageError } from '../errors';
 import type { Dialect } from '../rules/sql';
 
@@ -21,6 +22,7 @@ function findDialect(orm: string, driver: string, known: Record<string, Dialect 
 }
 
 interface KnexPool {
+  max?: number;
   acquire: () => { promise: Promise<Raw> };
   release: (connection: Raw) => boolean;
 }
@@ -65,7 +67,7 @@ export function attachKnex(resource: string, target: object): boolean {
     raw.end(() => {});
     return give(Object.assign(raw, { __knex__disposed: 'closed by Assent' })); // The pool drops a connection with this mark.
   };
-  const lending = known?.lending ?? attachSource(resource, { dialect, take, give, destroy });
+  const lending = known?.lending ?? attachSource(resource, { dialect, take, give, destroy, readLimit: () => client.pool?.max });
   if (pool && !known) attachKnexPool(patches, resource, pool, lending);
   patches.replace(client, 'acquireConnection', () => lending.borrow(take));
   patches.replace(client, 'releaseConnection', async connection => lending.giveBack(connection, () => give(connection)));
@@ -78,6 +80,7 @@ export function attachKnex(resource: string, target: object): boolean {
 
 interface Sequelize {
   constructor: { version?: string; Transaction?: { prototype: SequelizeTransaction } };
+  config?: { pool?: { max?: number } };
   getDialect(): string;
   addHook(name: 'beforeQuery', hook: (options: unknown, query: { connection: unknown }) => void): void;
   connectionManager: {
@@ -113,7 +116,9 @@ export function attachSequelize(resource: string, target: object): boolean {
   const manager = patches.read(sequelize, 'connectionManager'), take = patches.bind(manager, 'getConnection');
   const give = patches.bind(manager, 'releaseConnection'), destroy = patches.bind(manager, 'destroyConnection');
   screenSequelizeHooks(patches, sequelize);
-  const pool = attachSource(resource, { dialect, take: () => take({ useMaster: true }), give, destroy: raw => destroy(raw).catch(() => {}) });
+  const pool = attachSource<Raw>(resource, {
+    dialect, take: () => take({ useMaster: true }), give, destroy: raw => destroy(raw).catch(() => {}), readLimit: () => sequelize.config?.pool?.max,
+  });
   patches.bind(sequelize, 'addHook')('beforeQuery', (_, { connection }) => pool.checkFired(patches, 'getConnection()', connection));
   patches.replace(manager, 'getConnection', options => pool.borrow(() => take(options)));
   patches.replace(manager, 'releaseConnection', connection => pool.giveBack(connection, () => give(connection)));
@@ -128,7 +133,7 @@ interface DataSource {
   subscribers: { afterTransactionCommit?: unknown }[];
   createQueryRunner: (...args: unknown[]) => { connect: () => Promise<unknown>; startTransaction: (...args: unknown[]) => Promise<void> };
   /** On PostgreSQL a connection comes with the function that releases it. */
-  driver: Record<(typeof TYPEORM_METHODS)[number], () => Promise<Raw | [Raw, Raw['release']]>>;
+  driver: Record<(typeof TYPEORM_METHODS)[number], () => Promise<Raw | [Raw, Raw['release']]>> & { master?: { options?: { max?: number } } };
 }
 
 function screenRunners(patches: Patches, source: DataSource, lending: Lending): void {
@@ -159,7 +164,10 @@ export function attachTypeorm(resource: string, target: object): boolean {
     return () => obtain().then(taken => (Array.isArray(taken) ? taken[0] : taken));
   });
   // A closed connection of mysql2 leaves its pool by itself.
-  const pool = attachSource(resource, { dialect, take: takes[0], give: raw => raw.release(), destroy: raw => isPg && raw.release(true) });
+  const pool = attachSource<Raw>(resource, {
+    dialect, take: takes[0], give: raw => raw.release(), destroy: raw => isPg && raw.release(true),
+    readLimit: isPg ? () => driver.master?.options?.max : readMysqlLimit,
+  });
   screenRunners(patches, target as unknown as DataSource, pool);
   TYPEORM_METHODS.forEach((name, i) => {
     patches.replace(driver, name, () => pool.borrow(takes[i]).then(connection => (isPg ? [connection, connection.release] : connection)));

@@ -115,6 +115,12 @@ export class Gate {
     this.#ban = this.#veto;
   }
 
+  /** The same for a temporary error, which `retry()` must see even if an ORM replaces it. */
+  abort(error: AssentError): void {
+    this.#ban = this.#veto ??= error;
+    [this.temporaryError, this.#failed] = [this.#ban, undefined];
+  }
+
   refuse(what: string, remedy: string): never {
     const error = new UsageError(`${what}: ${remedy}`);
     this.ban(`a refused ${what} has ended its transaction: ${remedy}`, error);

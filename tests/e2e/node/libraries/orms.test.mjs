@@ -170,6 +170,22 @@ const SCENARIOS = {
     return [1, 2, 3];
   },
 
+  async 'retry() repeats the victim among transactions that wait for its pool and another one'(db) {
+    const single = attach(bankB.resource, bankB.makePool({}, 1)), met = makeGate();
+    let runs = 0, arrived = 0;
+    const cross = (first, second) => retry(() => client.transaction(async () => {
+      runs++;
+      await first();
+      if (++arrived === POOL_SIZE + 1) met.open();
+      await met.opened;
+      await second();
+    }));
+    const visit = () => single.query('SELECT 1');
+    await Promise.all([...range(POOL_SIZE).map(id => cross(() => db.insert(id), visit)), cross(visit, () => db.insert(POOL_SIZE + 1))]);
+    assert.equal(runs, POOL_SIZE + 2);
+    return range(POOL_SIZE + 1);
+  },
+
   async 'its pool replaces the connections of cancelled transactions'(db, bank) {
     await assert.rejects(transact(async () => {
       await db.insert(1);
