@@ -1,8 +1,8 @@
 // rules-adapter.mjs pg|mysql2: runs the programs of ../rules/README.md with the package's public interface.
 import { AsyncResource } from 'node:async_hooks';
-import { createInterface } from 'node:readline';
-import { AssentError, attach, Client, LockedError, outside, retry } from 'assent';
+import { attach, Client, LockedError, outside, retry } from 'assent';
 import { Client as TestingClient } from 'assent/testing';
+import { makeTask, run, serve } from './programs.mjs';
 
 const MAX_CONNECTIONS = 16;
 const isPg = process.argv[2] === 'pg';
@@ -10,8 +10,6 @@ const { default: driver } = await import(isPg ? 'pg' : 'mysql2/promise');
 const stranger = new AsyncResource('stranger');
 const pools = new Map();
 let client, savepointCount = 0;
-
-class ProgramError extends Error {}
 
 function open({ testing, ports }) {
   client = testing ? new TestingClient({ unsafeOutsideTests: true }) : new Client();
@@ -55,16 +53,6 @@ const steps = {
     task.program.runs++;
     return run(task, list);
   }, { attempts }),
-
-  try: (task, list) => run(task, list).catch(() => {}),
-
-  async once(task, list) {
-    if (task.program.reached.has(list)) return;
-    task.program.reached.add(list);
-    await run(task, list);
-  },
-
-  fail: () => Promise.reject(new ProgramError('the program has failed')),
 
   sql: query,
 
@@ -121,20 +109,5 @@ const steps = {
   },
 };
 
-const makeTask = program => ({ program, memory: { value: '0' }, handles: {} });
-
-async function run(task, list) {
-  for (const [name, ...values] of list) await steps[name](task, ...values);
-}
-
-async function play(list) {
-  const program = { runs: 0, seen: [], reached: new Set() };
-  const error = await run(makeTask(program), list).catch(reason => reason);
-  const kind = !error ? null : error instanceof ProgramError ? 'program' : error instanceof AssentError ? 'assent' : 'database';
-  return { error: kind, message: error?.message ?? '', runs: program.runs, seen: program.seen };
-}
-
-for await (const line of createInterface({ input: process.stdin })) {
-  console.log(JSON.stringify(client ? await play(JSON.parse(line)) : open(JSON.parse(line))));
-}
+await serve(open, steps);
 await Promise.allSettled([client?.close(), ...Array.from(pools.values(), pool => pool.end())]);
