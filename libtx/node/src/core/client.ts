@@ -1,4 +1,5 @@
 import { AssentError, UsageError } from '../errors';
+import { isFinal } from '../rules/causes';
 import type { Gate } from '../rules/gate';
 import { checkIsolation } from '../rules/isolation';
 import { unlessAborted } from './abort';
@@ -61,12 +62,15 @@ export class BaseClient {
     const outer = readOwnScope().transaction;
     if (outer?.isJoined) return this.#include(outer, work, options);
     const isNested = outer?.gate.isOpen ?? false;
-    let transaction!: Transaction;
+    let transaction: Transaction | undefined;
     const value = await this.#count(() => traceTransaction(trace => {
       trace.transaction = transaction = new Transaction(this.#backend, this.#findSource, isNested);
       return transaction.run(work, options);
-    }));
-    const { hooks } = transaction.gate.history;
+    })).catch(async (error: unknown) => {
+      if (transaction && !isFinal(error)) await runHooks(transaction.gate.history.rollbackHooks);
+      throw error;
+    });
+    const { hooks } = transaction!.gate.history;
     if (hooks.length > 0) await runHooks(hooks);
     return value;
   }

@@ -19,7 +19,8 @@ export interface Channel {
   /** Whether the connection comes from an attached pool, so that it may begin transactions. */
   readonly isBorrowed: boolean;
   submit(statement: Statement): Promise<unknown>;
-  release(): void;
+  /** With `isClosed`, the borrower believes that it has closed the session. */
+  release(isClosed?: boolean): void;
 }
 
 const WRAPPER = Symbol.for('assent.connection');

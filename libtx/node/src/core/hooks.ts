@@ -4,8 +4,7 @@ import type { Hook } from '../rules/savepoints';
 import { outside, readScope } from './context';
 
 /** Throws in a joined transaction, and forbids its yes vote. */
-export function refuseHookIfJoined(what: string): void {
-  const { transaction } = readScope();
+export function refuseHookIfJoined(what: string, transaction = readScope().transaction): void {
   if (!transaction?.isJoined) return;
   transaction.gate.refuse(what, "this code has joined a caller's transaction, and does not learn whether that commits. " +
     'Add a job to a queue in the transaction, or do the work in the caller');
@@ -15,7 +14,7 @@ export function refuseHookIfJoined(what: string): void {
 export async function runHooks(hooks: Hook[]): Promise<void> {
   for (const hook of hooks) {
     await outside(hook).catch((cause: unknown) => {
-      const text = `a function of afterCommit() has failed${cause instanceof Error ? `: ${cause.message}` : ''}`;
+      const text = `a function of afterCommit(), or an ORM's hook, has failed${cause instanceof Error ? `: ${cause.message}` : ''}`;
       process.emitWarning(Object.assign(new Error(text, { cause }), { name: 'AssentWarning' }));
     });
   }

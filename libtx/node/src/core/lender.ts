@@ -1,9 +1,10 @@
 /** Shares one branch among the connections that an attached pool hands out, and that of `t.connect()`. */
 import { UsageError } from '../errors';
-import type { Gate } from '../rules/gate';
+import { type Gate, HOW_TO_BIND } from '../rules/gate';
 import { type Isolation, READ_ISOLATION } from '../rules/isolation';
-import { type Borrower, Sharing } from '../rules/sharing';
+import { type Borrower, Sharing, type Wire } from '../rules/sharing';
 import { readRequest, type Request } from '../rules/sql';
+import { Tenants } from '../rules/tenants';
 import type { Channel, Statement } from './connection';
 import { readScope } from './context';
 import type { Guard } from './guard';
@@ -33,6 +34,7 @@ export class Lender {
   readonly #guard: Guard;
   readonly #link: Link;
   readonly #sharing: Sharing;
+  readonly #tenants: Tenants;
   readonly #lockPatienceMs: number;
   readonly #waiting: Job[] = [];
   /** Stands for the holder of `t.connect()`'s connection, whose statements run as they are. */
@@ -50,11 +52,13 @@ export class Lender {
     this.#guard = guard;
     this.#link = link;
     this.#lockPatienceMs = Math.min(PATIENCE_MS, timeoutMs / 10);
-    this.#sharing = new Sharing(gate, link, {
+    const wire: Wire = {
       screen: query => guard.screen(link, query),
-      send: (what, sql) => guard.screen(link, { what, sql, send: () => link.readRow(sql) }),
+      send: (what, sql) => guard.screen(link, { what, sql, send: () => link.readRow(sql) }) as Promise<string[]>,
       readIsolation: async () => isolation ?? (await link.readRow(READ_ISOLATION[link.dialect])).at(-1)!,
-    });
+    };
+    this.#sharing = new Sharing(gate, link, wire);
+    this.#tenants = new Tenants(link, wire, this.#owner);
     Object.assign(link, { gate, guard });
   }
 
@@ -75,7 +79,10 @@ export class Lender {
     const channel: Channel = {
       isBorrowed: true,
       submit: statement => this.#submit(borrower, statement),
-      release: () => void this.#unused.delete(borrower),
+      release: (isClosed = false) => {
+        this.#unused.delete(borrower);
+        this.#tenants.noteRelease(borrower, isClosed);
+      },
     };
     return this.#link.wrap(channel);
   }
@@ -108,7 +115,7 @@ export class Lender {
     this.#unused.delete(borrower);
     // Code without a scope may be a callback that has lost it, and its connection says where it belongs.
     if (!isOwner && transaction !== undefined && transaction?.gate !== this.#gate) {
-      throw new UsageError(`${statement.what}: the connection belongs to another transaction than this code. Take one from the pool here`);
+      throw new UsageError(`${statement.what}: the connection belongs to another transaction than this code. Take one from the pool here. ${HOW_TO_BIND}`);
     }
     // The reader may be waiting for this statement, which would wait for the reader.
     for (const [{ readStream }, reader] of this.#streams) {
@@ -159,7 +166,10 @@ export class Lender {
       this.#gate.checkOpen(job.statement.what);
       const { borrower, statement, request } = job;
       const run = () => (borrower === this.#owner ? this.#sharing.pass(borrower, statement) : this.#sharing.run(borrower, statement, request));
-      const result = job.hasWaited ? this.#sharing.renew(borrower, statement.what).then(() => (this.#gate.checkOpen(statement.what), run())) : run();
+      const after = (step: Promise<void> | undefined, next: () => Promise<unknown>) =>
+        (step ? step.then(() => (this.#gate.checkOpen(statement.what), next())) : next());
+      const result = after(this.#tenants.prepare(borrower, statement.what, statement.sql, request), () =>
+        after(job.hasWaited ? this.#sharing.renew(borrower, statement.what) : undefined, run));
       result.then(value => finish(job.resolve, value), fail);
     } catch (error) {
       queueMicrotask(() => fail(error));

@@ -6,6 +6,7 @@ import { share } from '../core/copies';
 import type { Home, Link } from '../core/link';
 import type { Patches } from '../core/patches';
 import type { LinkSource } from '../core/source';
+import type { Transaction } from '../core/transaction';
 import { UsageError } from '../errors';
 import { Occupancy } from '../rules/pools';
 import { OutsideSession } from '../rules/runs';
@@ -37,7 +38,7 @@ interface Query {
 
 /** For each driver's connection with a fence: its state, if code outside of any transaction has taken it last. */
 const fences = share('fences', () => new WeakMap<object, { outside?: OutsideSession }>());
-const borrowed = new WeakMap<object, () => void>();
+const borrowed = new WeakMap<object, { release: () => void; transaction: Transaction }>();
 
 export function makeSource<Raw extends object>(lessor: Lessor<Raw>): Source<Raw> {
   const source = Object.assign(lessor, {
@@ -114,6 +115,11 @@ export function borrowBranch(resource: string, source: Source): Promise<object> 
   }
 }
 
+/** Returns the transaction that has lent this connection to an ORM's own pool. */
+export function findOwner(connection: object | undefined): Transaction | undefined {
+  return connection && borrowed.get(connection)?.transaction;
+}
+
 /** Returns the replacements for the two functions with which an ORM takes and returns the connections of its own pool. */
 export function attachSource<Raw extends object>(resource: string, lessor: Lessor<Raw>) {
   const source = makeSource(lessor);
@@ -123,12 +129,12 @@ export function attachSource<Raw extends object>(resource: string, lessor: Lesso
       hasFired = true;
       const connection = (await borrowBranch(resource, source)) as (Raw & { release(): void }) | undefined;
       if (!connection) return raiseFence(await withoutScope(takeOutside), source);
-      borrowed.set(connection, connection.release.bind(connection));
+      borrowed.set(connection, { release: connection.release.bind(connection), transaction: readScope().transaction! });
       return connection;
     },
 
     giveBack<T>(connection: Raw, giveOutside: () => T): T | undefined {
-      const release = borrowed.get(connection);
+      const release = borrowed.get(connection)?.release;
       return release ? void release() : withoutScope(giveOutside);
     },
 

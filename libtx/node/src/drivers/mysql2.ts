@@ -128,7 +128,7 @@ class MysqlLink extends Link {
       config: this.raw.config,
       release: () => channel.release(),
       // The branch outlives its borrower.
-      ...(channel.isBorrowed && { destroy: () => channel.release() }),
+      ...(channel.isBorrowed && { destroy: () => channel.release(true) }),
     });
   }
 

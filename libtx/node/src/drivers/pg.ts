@@ -121,9 +121,9 @@ class PgLink extends Link {
       escapeIdentifier: (text: string) => this.raw.escapeIdentifier(text),
       escapeLiteral: (text: string) => this.raw.escapeLiteral(text),
       processID: this.backend,
-      release: () => {
+      release: (error?: unknown) => {
         if (channel.isBorrowed) this.#listeners.delete(connection);
-        channel.release();
+        channel.release(!!error);
       },
     });
     this.#listeners.set(connection, readScope());

@@ -27,6 +27,8 @@ interface MysqlCore {
 
 const sources = share('sources', () => new WeakMap<object, Source<Pooled>>());
 const resources = share('attached sources', () => new WeakMap<Source, string>());
+/** For each pool of a replica: that of its primary. */
+const primaries = share('primaries', () => new WeakMap<Source, Source>());
 
 function findCore(pool: unknown): PgCore | MysqlCore | undefined {
   const candidate = Object(pool) as Partial<PgCore & MysqlCore> & { pool?: MysqlCore };
@@ -117,10 +119,17 @@ export function attachPool(resource: string, pool: object): boolean {
   const source = findSource(core), known = resources.get(source);
   if (known === resource) return true;
   if (known !== undefined) throw new UsageError(`attach(): the pool is attached as ${known} already, and cannot be ${resource} too`);
-  const borrow = () => borrowBranch(resource, source) as Promise<Pooled> | undefined, take = source.take.bind(source);
+  const borrow = () => borrowBranch(resource, primaries.get(source) ?? source) as Promise<Pooled> | undefined, take = source.take.bind(source);
   if ('getConnection' in core) attachMysql(core, source, borrow);
   else attachPg(core, source, borrow);
   source.take = () => outside(take); // It calls the method that has just been replaced.
   resources.set(source, resource);
+  return true;
+}
+
+/** In a transaction, the pool then lends the primary's branch. */
+export function attachReplica(resource: string, pool: object, primary: object): boolean {
+  if (!attachPool(resource, pool)) return false;
+  primaries.set(findSource(pool), findSource(primary));
   return true;
 }

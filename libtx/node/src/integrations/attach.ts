@@ -4,6 +4,7 @@ import { attachQueue } from './bullmq';
 import { UsageError } from '../errors';
 import { attachKnex, attachSequelize, attachTypeorm } from './orms';
 import { attachPoolWithoutPrisma, attachPrisma } from './prisma';
+import { attachDrizzleReplicas } from './replicas';
 import { checkOptions, checkSwitch, checkText } from '../core/values';
 
 export interface AttachOptions {
@@ -16,6 +17,7 @@ type Adapter = (resource: string, target: object) => boolean;
 
 const ADAPTERS: Adapter[] = [
   attachPoolWithoutPrisma,
+  (resource, target) => attachDrizzleReplicas(resource, target, attachPoolWithoutPrisma),
   attachKnex,
   attachSequelize,
   attachTypeorm,

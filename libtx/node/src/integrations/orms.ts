@@ -1,12 +1,12 @@
 /** The ORMs that make their own pool: Knex, Sequelize and TypeORM. The types are structural, so that the package depends on none. */
 import { outside } from '../core/context';
 import { share } from '../core/copies';
-import { refuseHookIfJoined } from '../core/hooks';
 import { Patches } from '../core/patches';
 import { attachSource } from '../drivers/lending';
 import { readMysqlLimit } from '../drivers/mysql2';
 import { UsageError } from '../errors';
 import type { Dialect } from '../rules/sql';
+import { deferSequelizeHooks, deferTypeormHooks, type QueryRunner, type SequelizeTransaction, type Subscriber } from './orm-hooks';
 
 /** pg's `Client`, or mysql2's connection. */
 interface Raw {
@@ -90,32 +90,13 @@ interface Sequelize {
   };
 }
 
-interface SequelizeTransaction {
-  afterCommit: (this: SequelizeTransaction, hook: unknown) => unknown;
-  sequelize: object;
-}
-
-const sequelizes = new WeakSet<object>(), sequelizePrototypes = new WeakSet<object>();
-
-/** All instances share the class of their transactions. */
-function screenSequelizeHooks(patches: Patches, sequelize: Sequelize): void {
-  const { prototype } = patches.read(sequelize.constructor, 'Transaction'), afterCommit = patches.findMethod(prototype, 'afterCommit');
-  sequelizes.add(sequelize);
-  if (sequelizePrototypes.has(prototype)) return;
-  patches.replace(prototype, 'afterCommit', function (hook) {
-    if (sequelizes.has(this.sequelize)) refuseHookIfJoined("Sequelize's afterCommit()");
-    return afterCommit.call(this, hook);
-  });
-  sequelizePrototypes.add(prototype);
-}
-
 export function attachSequelize(resource: string, target: object): boolean {
   if (!('getQueryInterface' in target)) return false;
   const sequelize = target as unknown as Sequelize, patches = new Patches('Sequelize', 'sequelize', sequelize.constructor.version);
   const dialect = findDialect('Sequelize', patches.bind(sequelize, 'getDialect')(), { postgres: 'postgresql', mysql: 'mysql' });
   const manager = patches.read(sequelize, 'connectionManager'), take = patches.bind(manager, 'getConnection');
   const give = patches.bind(manager, 'releaseConnection'), destroy = patches.bind(manager, 'destroyConnection');
-  screenSequelizeHooks(patches, sequelize);
+  deferSequelizeHooks(patches, patches.read(sequelize.constructor, 'Transaction').prototype);
   const pool = attachSource<Raw>(resource, {
     dialect, take: () => take({ useMaster: true }), give, destroy: raw => destroy(raw).catch(() => {}), readLimit: () => sequelize.config?.pool?.max,
   });
@@ -130,8 +111,8 @@ const TYPEORM_METHODS = ['obtainMasterConnection', 'obtainSlaveConnection'] as c
 
 interface DataSource {
   options: { type: string };
-  subscribers: { afterTransactionCommit?: unknown }[];
-  createQueryRunner: (...args: unknown[]) => { connect: () => Promise<unknown>; startTransaction: (...args: unknown[]) => Promise<void> };
+  subscribers: Subscriber[];
+  createQueryRunner: (...args: unknown[]) => QueryRunner;
   /** On PostgreSQL a connection comes with the function that releases it. */
   driver: Record<(typeof TYPEORM_METHODS)[number], () => Promise<Raw | [Raw, Raw['release']]>> & { master?: { options?: { max?: number } } };
 }
@@ -139,16 +120,12 @@ interface DataSource {
 function screenRunners(patches: Patches, source: DataSource, lending: Lending): void {
   const create = patches.bind(source, 'createQueryRunner');
   patches.replace(source, 'createQueryRunner', (...args) => {
-    const runner = create(...args), connect = patches.bind(runner, 'connect'), start = patches.bind(runner, 'startTransaction');
+    const runner = create(...args), connect = patches.bind(runner, 'connect');
     patches.replace(runner, 'connect', () => connect().then(connection => {
       lending.checkFired(patches, `${TYPEORM_METHODS[0]}()`, connection);
       return connection;
     }));
-    // A subscriber hears of every commit, so the refusal comes when a transaction starts.
-    patches.replace(runner, 'startTransaction', async (...options) => {
-      if (source.subscribers.some(each => each.afterTransactionCommit)) refuseHookIfJoined("TypeORM's afterTransactionCommit()");
-      return start(...options);
-    });
+    deferTypeormHooks(patches, runner, source.subscribers);
     return runner;
   });
 }

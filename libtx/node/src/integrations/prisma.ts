@@ -10,6 +10,7 @@ import { pgPatches } from '../drivers/pg';
 import { attachPool, findSource } from '../drivers/pools';
 import { UsageError } from '../errors';
 import { readRequest } from '../rules/sql';
+import { type ExtendedPrisma, skipPrismaReplicas } from './replicas';
 
 interface Batcher {
   options: { batchBy: () => unknown };
@@ -24,7 +25,7 @@ interface Adapter {
   connect: () => Promise<unknown>;
 }
 
-interface PrismaClient {
+interface PrismaClient extends ExtendedPrisma {
   _clientVersion?: string;
   _engineConfig?: { adapter?: Adapter };
   _requestHandler?: { dataloader?: Batcher };
@@ -169,6 +170,7 @@ export function attachPrisma(resource: string, target: object): boolean {
   if (handlers.has(handler)) return true;
   watchPool(adapter.externalPool);
   separateBatches(patches, handler, batcher);
+  skipPrismaReplicas(patches, prisma);
   const connect = patches.bind(adapter, 'connect');
   patches.replace(adapter, 'connect', () => {
     attachedClient.isConnecting = true;

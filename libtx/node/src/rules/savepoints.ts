@@ -101,6 +101,8 @@ export class History {
   hookCount = 0;
   /** A rollback has dropped a hook that may come from other work beside the savepoint. */
   hasDoubtfulHook = false;
+  /** They run if the whole transaction is known to be rolled back. */
+  readonly rollbackHooks: Hook[] = [];
   #clock = 0;
   #sender?: object;
   #turns = 0;

@@ -25,8 +25,8 @@ export interface Query {
 export interface Wire {
   /** Sends the query through the gate. */
   screen(query: Query): Promise<unknown>;
-  /** The same for a statement of our own. */
-  send(what: string, sql: string): Promise<unknown>;
+  /** The same for a statement of our own. It returns the first row. */
+  send(what: string, sql: string): Promise<(string | null)[]>;
   readIsolation(): Promise<string>;
 }
 

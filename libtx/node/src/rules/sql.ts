@@ -9,6 +9,12 @@ export type Control = { kind: 'begin' | 'end' | 'hide' } | { kind: 'save' | 'rel
 /** What a borrower asks of its own transaction. Without a savepoint's name, `release` is COMMIT and `undo` is ROLLBACK. */
 export type Request = { kind: 'begin' | 'set'; modes: string } | { kind: 'save' | 'release' | 'undo'; savepoint?: string };
 
+export interface TenantSetting {
+  readonly name: string;
+  /** It ends with its transaction. */
+  readonly isLocal: boolean;
+}
+
 const KEYWORD = /(?:begin|start|commit|rollback|end|abort|prepare|xa|savepoint|release|call|execute)\b/i;
 /** The longest is ROLLBACK WORK TO SAVEPOINT name. */
 const HEAD_TOKENS = 5;
@@ -16,7 +22,7 @@ const COMPOUND_VERBS = ['if', 'case', 'loop', 'while', 'repeat', 'for', 'declare
 const HIDING_WORDS = ['rollback', 'savepoint', 'call', 'execute'];
 const WRITING_VERBS = ['insert', 'update', 'delete', 'replace'];
 /** Calls that are no plain reads, but lock nothing. */
-const LOCK_FREE = /\b(nextval|currval|last_insert_id|set_config|pg_notify|release_lock|pg_advisory_unlock)\s*\(/gi;
+const LOCK_FREE = /\b(nextval|currval|last_insert_id|current_setting|set_config|pg_notify|release_lock|pg_advisory_unlock)\s*\(/gi;
 
 /** The groups are: text to skip, the start of a comment, and the start of a quotation. MySQL executes `/*!` comments. */
 const TOKEN = {
@@ -201,6 +207,32 @@ export function isUndoable(text: string, dialect: Dialect): boolean {
 export function changesSession(text: string, dialect: Dialect): boolean {
   if (dialect === 'postgresql') return /advisory_lock|(^|;)\s*prepare\s/i.test(text);
   return /get_lock|\btemporary\s+table\b|(^|;)\s*(set\s+(?!statement\b)|prepare\s|use\s)/i.test(text);
+}
+
+/** Returns the settings for tenants that the text changes: the database, or PostgreSQL's schemas, role and custom parameters. */
+export function findTenantSettings(text: string, dialect: Dialect): TenantSetting[] {
+  if (!/set_config|(^|[;/\n])[ \t]*(set|use)\b/i.test(text)) return [];
+  if (dialect === 'mysql') return readHeads(text, dialect).some(([verb]) => verb === 'use') ? [{ name: 'database', isLocal: false }] : [];
+  const tokens = [...readTokens(text, dialect)];
+  return tokens.flatMap((token, i) => {
+    const isSet = token === 'set' && (i === 0 || tokens[i - 1] === ';'), isCall = token === 'set_config' && tokens[i + 1] === '(';
+    if (!isSet && !isCall) return [];
+    const start = isCall || tokens[i + 1] === 'local' || tokens[i + 1] === 'session' ? i + 2 : i + 1;
+    let end = start + 1;
+    while (tokens[end] === '.') end += 2;
+    const name = tokens.slice(start, end).join('').replace(/['"]/g, '').toLowerCase().replace(/^schema$/, 'search_path');
+    const isLocal = isSet ? tokens[i + 1] === 'local' : /^(true|'(t|true|on)')$/.test(findLastArgument(tokens, start));
+    return /^(search_path|role|\w+(\.\w+)+)$/.test(name) ? [{ name, isLocal }] : [];
+  });
+}
+
+/** Returns the token before the parenthesis that closes a call. */
+function findLastArgument(tokens: string[], start: number): string {
+  for (let i = start, depth = 1; i < tokens.length; i++) {
+    if (tokens[i] === '(') depth++;
+    if (tokens[i] === ')' && --depth === 0) return tokens[i - 1];
+  }
+  return '';
 }
 
 /** Whether the text may free or reset something in the session. */

@@ -104,7 +104,7 @@ const ORMS = {
         yield* await manager.createQueryBuilder(Note, 'note').select('id').stream();
       },
     });
-    return wrap(source.manager);
+    return { ...wrap(source.manager), manager: source.manager };
   },
 
   Sequelize({ resource, driver }) {

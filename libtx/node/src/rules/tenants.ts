@@ -1,0 +1,100 @@
+/**
+ * Keeps the settings that choose a tenant apart, among the borrowers of one branch.
+ *
+ * Each borrower believes that it has a session of its own, and that its COMMIT ends a SET LOCAL. So before a statement, this
+ * saves the values that the connection shows, and sets those that the sender expects.
+ */
+import type { Session } from './savepoints';
+import type { Borrower, Wire } from './sharing';
+import { type Dialect, findTenantSettings, type Request, type TenantSetting } from './sql';
+
+interface Slot {
+  /** It is out of date while the connection shows this slot. */
+  value?: string | null;
+  isLocal?: boolean;
+}
+
+interface Setting {
+  readonly name: string;
+  /** For all borrowers without one of their own. */
+  shared: Slot;
+  readonly own: Map<Borrower, Slot>;
+  /** The slot whose value the connection has, unless that slot has ended. */
+  shown?: Slot;
+}
+
+const findSlot = ({ own, shared }: Setting, borrower: Borrower) => own.get(borrower) ?? shared;
+const quote = (text: Slot['value']) => (text == null ? 'NULL' : `E'${text.replace(/['\\]/g, '$&$&')}'`);
+
+function makeRead(settings: Setting[], dialect: Dialect): string {
+  return `SELECT ${dialect === 'mysql' ? 'DATABASE()' : settings.map(({ name }) => `current_setting('${name}', true)`).join()}`;
+}
+
+/** A session of MariaDB or MySQL cannot return to having no database, so that statement fails. */
+function makeWrite(settings: Setting[], borrower: Borrower, dialect: Dialect): string {
+  if (dialect === 'mysql') return `USE \`${(findSlot(settings[0], borrower).value ?? '').replaceAll('`', '``')}\``;
+  return `SELECT ${settings.map(each => `set_config('${each.name}', ${quote(findSlot(each, borrower).value)}, true)`).join()}`;
+}
+
+export class Tenants {
+  readonly #settings = new Map<string, Setting>();
+
+  /** What `owner` sets holds for the whole transaction. */
+  constructor(readonly session: Session, readonly wire: Wire, readonly owner: Borrower) {}
+
+  /** Call it before each statement. If it returns a promise, the statement must wait for that. */
+  prepare(borrower: Borrower, what: string, sql: string, request: Request | undefined): Promise<void> | undefined {
+    if (request?.kind === 'release' || request?.kind === 'undo') return void this.#noteEnd(borrower, request.kind, request.savepoint);
+    // SET LOCAL without a transaction of the borrower can only be meant for the whole transaction.
+    const found = borrower === this.owner ? [] : findTenantSettings(sql, this.session.dialect);
+    const changes = found.filter(({ isLocal }) => !isLocal || borrower.marks?.has(undefined));
+    if (changes.length === 0 && this.#settings.size === 0) return undefined;
+    for (const { name } of changes) {
+      const shared = {};
+      if (!this.#settings.has(name)) this.#settings.set(name, { name, shared, own: new Map(), shown: shared });
+    }
+    const wrong = [...this.#settings.values()].filter(each => each.shown !== findSlot(each, borrower));
+    return changes.length > 0 || wrong.length > 0 ? this.#switch(borrower, what, wrong, changes) : undefined;
+  }
+
+  async #switch(borrower: Borrower, what: string, wrong: Setting[], changes: TenantSetting[]): Promise<void> {
+    const { dialect } = this.session, claimed = changes.map(({ name }) => this.#settings.get(name)!).filter(({ own }) => !own.has(borrower));
+    const unsaved = [...new Set([...wrong, ...claimed])].filter(({ shown }) => shown), slots = unsaved.map(({ shown }) => shown!);
+    const values = unsaved.length > 0 ? await this.wire.send(what, makeRead(unsaved, dialect)) : [];
+    slots.forEach((slot, i) => (slot.value = values[i]));
+    const targets = wrong.map(each => findSlot(each, borrower));
+    if (wrong.length > 0) await this.wire.send(what, makeWrite(wrong, borrower, dialect));
+    wrong.forEach((each, i) => (each.shown = targets[i]));
+    for (const { name, isLocal } of changes) {
+      const setting = this.#settings.get(name)!, slot = setting.own.get(borrower) ?? { isLocal };
+      slot.isLocal &&= isLocal;
+      setting.own.set(borrower, (setting.shown = slot));
+    }
+  }
+
+  /** PostgreSQL's return to a savepoint restores the values that the borrower had then. */
+  #noteEnd(borrower: Borrower, kind: 'release' | 'undo', savepoint: string | undefined): void {
+    if (this.session.dialect === 'mysql' || !borrower.marks?.has(savepoint)) return;
+    for (const setting of this.#settings.values()) {
+      if (savepoint === undefined && setting.own.get(borrower)?.isLocal) this.#drop(setting, borrower);
+      if (kind === 'undo') setting.shown = findSlot(setting, borrower);
+    }
+  }
+
+  /** What a borrower leaves in its connection stays for the next ones, as in a pool. Closing the connection removes it. */
+  noteRelease(borrower: Borrower, isClosed: boolean): void {
+    for (const setting of this.#settings.values()) {
+      const slot = setting.own.get(borrower);
+      if (!slot || slot.isLocal) continue;
+      this.session.isUnfit ||= isClosed;
+      if (isClosed) this.#drop(setting, borrower);
+      else setting.shared = slot;
+      setting.own.delete(borrower);
+    }
+  }
+
+  #drop(setting: Setting, borrower: Borrower): void {
+    if (setting.shown === setting.own.get(borrower)) setting.shown = undefined;
+    setting.own.delete(borrower);
+  }
+}

@@ -1,0 +1,125 @@
+// The ORMs' hooks, replicas and tenants, and a limiter that several transactions share.
+import assert from 'node:assert/strict';
+import { AsyncResource } from 'node:async_hooks';
+import { beforeEach, test } from 'node:test';
+import { readReplicas } from '@prisma/extension-read-replicas';
+import { attach, InDoubtError, outside } from 'assent';
+import { Client as TestingClient } from 'assent/testing';
+import * as mysqlCore from 'drizzle-orm/mysql-core';
+import { drizzle as drizzleMysql } from 'drizzle-orm/mysql2';
+import { drizzle as drizzlePg } from 'drizzle-orm/node-postgres';
+import * as pgCore from 'drizzle-orm/pg-core';
+import Queue from 'p-queue';
+import { bankA, bankB, bankM, makeClient, makeGate } from '../banks.mjs';
+import { createNotes, readNotes } from './notes.mjs';
+import { makePool, makePrisma7, openOrm } from './orms.mjs';
+
+const client = makeClient();
+const failure = new Error('on purpose');
+const fail = () => Promise.reject(failure);
+const thenFail = work => assert.rejects(client.transaction(() => work().then(fail)), failure);
+
+await Promise.all([bankA, bankB, bankM].map(createNotes));
+beforeEach(() => Promise.all([bankA, bankB, bankM].map(({ admin }) => admin.query('DELETE FROM notes'))));
+
+for (const bank of [bankA, bankM]) {
+  test(`${bank.driver}: Sequelize's afterCommit() follows the real commit`, async () => {
+    const { Note } = openOrm('Sequelize', bank), { sequelize } = Note, seen = [];
+    Note.afterCreate(({ id }, { transaction }) => transaction.afterCommit(async its => seen.push([id, its === transaction, await readNotes(bank)])));
+    const create = (id, parent, then) => sequelize.transaction({ transaction: parent }, async transaction => {
+      await Note.create({ id }, { transaction });
+      await then?.(transaction);
+    });
+    await thenFail(() => create(1));
+    await client.transaction(async () => {
+      await create(2, undefined, parent => create(3, parent));
+      await assert.rejects(create(4, undefined, parent => create(5, parent).then(() => Note.count()).then(fail)), failure);
+      await outside(() => create(6));
+    });
+    assert.deepEqual(seen, [[6, true, [6]], [2, true, [2, 3, 6]], [3, true, [2, 3, 6]]]);
+  });
+
+  /** Returns TypeORM with a subscriber that collects each runner's inserts, and reads through that runner at the end. */
+  async function subscribe() {
+    const { manager } = await openOrm('TypeORM', bank), inserts = new Map(), seen = [];
+    const report = end => async event => seen.push([end, inserts.get(event.queryRunner), event.queryRunner.data.user, await event.manager.count('Note')]);
+    manager.dataSource.subscribers.push({
+      afterInsert: ({ queryRunner, entity }) => inserts.set(queryRunner, entity.id),
+      afterTransactionCommit: report('commit'),
+      afterTransactionRollback: report('rollback'),
+    });
+    return { manager, seen, save: id => manager.save('Note', { id }, { data: { user: 'ann' } }) };
+  }
+
+  test(`${bank.driver}: TypeORM's subscribers hear of the real outcome, with a runner that works`, async () => {
+    const { save, seen } = await subscribe(), testing = new TestingClient({ unsafeOutsideTests: true });
+    await thenFail(() => save(1));
+    testing.failNextCommit(InDoubtError);
+    await assert.rejects(testing.transaction(() => save(2)), InDoubtError);
+    await client.transaction(() => save(3).then(() => save(4)));
+    await save(5);
+    assert.deepEqual(seen, [['rollback', 1, 'ann', 0], ['commit', 3, 'ann', 2], ['commit', 4, 'ann', 2], ['commit', 5, 'ann', 3]]);
+  });
+
+  test(`${bank.driver}: a runner of TypeORM cannot report a rollback before its earlier commit`, async () => {
+    const runner = (await subscribe()).manager.dataSource.createQueryRunner();
+    await assert.rejects(client.transaction(async () => {
+      await runner.manager.save('Note', { id: 1 });
+      await assert.rejects(runner.manager.transaction(fail), failure);
+    }), /one runner for each transaction/);
+    assert.equal(await runner.manager.count('Note'), 0);
+    await runner.release();
+  });
+
+  test(`${bank.driver}: Drizzle's withReplicas() reads from the primary in a transaction`, async () => {
+    const [core, drizzle] = bank === bankA ? [pgCore, drizzlePg] : [mysqlCore, drizzleMysql];
+    const notes = (core.pgTable ?? core.mysqlTable)('notes', { id: (core.integer ?? core.int)() });
+    const open = pool => drizzle(pool, { schema: { notes }, mode: 'planetscale' }), replica = makePool(bank);
+    const db = attach(bank.resource, core.withReplicas(open(makePool(bank)), [open(replica)])), prepared = db.select().from(notes).prepare('all');
+    const read = async () => (await Promise.all([db.select().from(notes), db.query.notes.findMany(), prepared.execute()])).flat().length;
+    let replicaReads = 0;
+    replica.on('acquire', () => replicaReads++);
+    await thenFail(async () => {
+      await read();
+      await db.insert(notes).values({ id: 1 });
+      assert.deepEqual([await read(), replicaReads], [3, 0]);
+    });
+    assert.deepEqual([await read(), replicaReads], [0, 3]);
+    assert.throws(() => attach(bank.resource, core.withReplicas(db.$primary, [drizzle.mock()])), /needs a pool/);
+  });
+}
+
+test("Prisma's readReplicas() reads from the primary in a transaction, whenever the client is attached", async () => {
+  const extend = db => db.$extends(readReplicas({ replicas: [makePrisma7(makePool(bankB))] })).$extends({});
+  const open = () => makePrisma7(makePool(bankA)), origin = open(), early = extend(origin);
+  await bankA.admin.query('INSERT INTO notes VALUES (1)');
+  await early.note.count();
+  attach('bank_a', origin);
+  for (const db of [early, attach('bank_a', extend(open())), extend(attach('bank_a', open()))]) {
+    await client.transaction(async () => assert.deepEqual([await db.note.count(), await outside(() => db.note.count())], [1, 0]));
+  }
+});
+
+test("Prisma's extension for row-level security gives each query its own tenant, and the next one none", async () => {
+  const db = attach('bank_a', makePrisma7(makePool(bankA))), read = on => on.$queryRaw`SELECT current_setting('app.tenant', true) AS tenant`;
+  const forTenant = tenant => db.$extends({
+    query: { $allOperations: async ({ args, query }) => (await db.$transaction([db.$executeRaw`SELECT set_config('app.tenant', ${tenant}, TRUE)`, query(args)]))[1] },
+  });
+  const rows = await client.transaction(async () => [...(await Promise.all(['a', 'b'].map(forTenant).map(read))), await read(db)]);
+  assert.deepEqual(rows.flat().map(({ tenant }) => tenant), ['a', 'b', '']);
+});
+
+test("a limiter's task that inherits a finished transaction is refused with the remedy, and a bound one stays in its own", async () => {
+  const db = openOrm('Drizzle', bankA);
+  /** The second task starts at the end of the first, and writes when that one's transaction has rolled back. */
+  async function share(wrap) {
+    const limiter = new Queue({ concurrency: 1 }), queued = [makeGate(), makeGate()];
+    const add = (i, task) => Promise.all([limiter.add(wrap(task)), queued[i].open()]);
+    const first = thenFail(() => add(0, () => queued[1].opened.then(() => db.insert(1))));
+    await queued[0].opened;
+    await client.transaction(() => add(1, () => first.then(() => db.insert(2))));
+  }
+  await assert.rejects(share(task => task), ({ cause }) => /transaction is over.*limiter.*AsyncResource\.bind/.test(cause.message));
+  await share(task => AsyncResource.bind(task));
+  assert.deepEqual(await readNotes(bankA), [2]);
+});

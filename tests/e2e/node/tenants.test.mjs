@@ -1,0 +1,75 @@
+// Borrowers of one branch that choose tenants. Each program runs without a transaction of Assent too, and must see the same.
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { attach } from 'assent';
+import { bankA, bankB, bankM, makeClient } from './banks.mjs';
+
+const client = makeClient(), partner = attach(bankB.resource, bankB.makePool());
+const LOOK = {
+  pg: "SELECT concat_ws(' ', current_setting('search_path'), current_user, nullif(current_setting('app.tenant', true), '')) AS tenant",
+  mysql2: 'SELECT DATABASE() AS tenant',
+};
+
+await bankA.admin.query('DROP ROLE IF EXISTS tenant; CREATE ROLE tenant; GRANT tenant TO app');
+await bankB.pool.query('CREATE TABLE IF NOT EXISTS visits ()');
+
+/** A step names a connection, and then has SQL, `?` for a look at the tenant, `release` or `close`. Returns what the looks have seen. */
+async function play(bank, pool, steps) {
+  const connections = new Map(), seen = [];
+  for (const [, name, step] of steps.map(each => /(\w) (.*)/s.exec(each))) {
+    if (!connections.has(name)) connections.set(name, await (bank === bankA ? pool.connect() : pool.getConnection()));
+    const connection = connections.get(name);
+    if (step === 'release' || step === 'close') {
+      connections.delete(name);
+      if (step === 'close' && bank === bankM) connection.destroy();
+      else connection.release(step === 'close');
+    } else {
+      const result = await connection.query(step === '?' ? LOOK[bank.driver] : step).catch(error => assert.match(error.message, /nonsense/));
+      if (step === '?') seen.push((result.rows ?? result[0])[0].tenant);
+    }
+  }
+  connections.forEach(connection => connection.release());
+  return seen;
+}
+
+function compare(bank, name, steps) {
+  test(`${bank.driver}: ${name}`, async () => {
+    const pool = attach(bank.resource, bank.makePool({}, 1));
+    const seen = await client.transaction(() => partner.query('INSERT INTO visits DEFAULT VALUES').then(() => play(bank, pool, steps)));
+    const expected = await play(bank, bank.makePool(), [...steps, 'z ?']);
+    assert.ok(new Set(expected).size > 1);
+    assert.deepEqual([...seen, ...(await play(bank, pool, ['z ?']))], expected);
+  });
+}
+
+for (const sql of [
+  'SET LOCAL search_path TO "it\'s\\", one', "/* tenant */ set local schema 'one'", 'SET LOCAL ROLE tenant', "SET LOCAL app.tenant = 'one'",
+  "SELECT set_config('app.tenant', lower('ONE'), TRUE), set_config('role', 'tenant', true);\n  SET LOCAL \"search_path\" = one",
+]) {
+  compare(bankA, `the borrower's COMMIT ends ${JSON.stringify(sql)}`, ['a BEGIN', `a ${sql}`, 'a ?', 'b ?', 'a ?', 'a COMMIT', 'a ?', 'b ?']);
+}
+
+compare(bankA, 'transactions that overlap keep their tenants', [
+  'a BEGIN', 'a SET LOCAL search_path = one', 'b BEGIN', 'b ?', 'b SET LOCAL search_path = two', 'a ?', 'b ?', 'b COMMIT', 'a ?', 'a COMMIT', 'a ?',
+]);
+
+compare(bankA, 'a rollback restores the tenant, also after an error', [
+  'a BEGIN', 'a SET LOCAL search_path = one', 'a SAVEPOINT s', 'a SET LOCAL search_path = two', 'a ROLLBACK TO s', 'a ?',
+  'b BEGIN', 'b SET LOCAL search_path = three', 'b SELECT nonsense', 'b ROLLBACK', 'b ?', 'a ?', 'a COMMIT', 'a ?',
+]);
+
+for (const [bank, one, two, reset] of [
+  [bankA, 'SET search_path = one', "SELECT set_config('search_path', 'two', false)", 'RESET ALL'],
+  [bankM, 'USE information_schema', 'USE `bank`', 'USE bank'],
+]) {
+  compare(bank, 'connections keep their tenants until their clean-up', [
+    `a ${one}`, 'b ?', `b ${two}`, 'a ?', 'c ?', 'b ?', `a ${reset}`, 'a release', 'b ?', `b ${reset}`, 'b release', 'c ?',
+  ]);
+  compare(bank, 'closing a connection removes its tenant', [`a ${one}`, 'a ?', 'a close', 'b ?']);
+  compare(bank, "a released connection's tenant stays for the next borrower", [`a ${one}`, 'a release', 'b ?', `b ${reset}`]);
+}
+
+test('SET LOCAL without a transaction of the borrower holds for the whole transaction', async () => {
+  const pool = attach(bankA.resource, bankA.makePool());
+  assert.deepEqual(await client.transaction(() => play(bankA, pool, ['a SET LOCAL search_path = one', 'b ?'])), ['one app']);
+});
