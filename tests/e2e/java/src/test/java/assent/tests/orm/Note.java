@@ -3,8 +3,10 @@ package assent.tests.orm;
 import assent.tests.Bank;
 import jakarta.persistence.Cacheable;
 import jakarta.persistence.CollectionTable;
+import jakarta.persistence.ConstraintMode;
 import jakarta.persistence.ElementCollection;
 import jakarta.persistence.Entity;
+import jakarta.persistence.ForeignKey;
 import jakarta.persistence.Id;
 import jakarta.persistence.PostUpdate;
 import jakarta.persistence.Table;
@@ -23,7 +25,7 @@ class Note {
     @Id long id;
     long amount;
     @ElementCollection
-    @CollectionTable(name = "orm_tags")
+    @CollectionTable(name = "orm_tags", foreignKey = @ForeignKey(ConstraintMode.NO_CONSTRAINT))
     List<String> tags = new ArrayList<>();
     @Transient Runnable afterUpdate = () -> {};
 
