@@ -3,6 +3,7 @@ package assent.spring;
 import assent.Assent;
 import assent.AssentException;
 import assent.AssentTransaction;
+import assent.internal.core.Manager;
 import jakarta.transaction.HeuristicMixedException;
 import jakarta.transaction.HeuristicRollbackException;
 import jakarta.transaction.NotSupportedException;
@@ -13,8 +14,13 @@ import jakarta.transaction.TransactionSynchronizationRegistry;
 import jakarta.transaction.UserTransaction;
 import java.nio.charset.StandardCharsets;
 import java.util.List;
+import java.util.Map;
 import java.util.Set;
 import javax.sql.DataSource;
+import org.springframework.beans.factory.BeanFactory;
+import org.springframework.beans.factory.BeanFactoryAware;
+import org.springframework.beans.factory.ListableBeanFactory;
+import org.springframework.beans.factory.SmartInitializingSingleton;
 import org.springframework.transaction.CannotCreateTransactionException;
 import org.springframework.transaction.HeuristicCompletionException;
 import org.springframework.transaction.IllegalTransactionStateException;
@@ -41,7 +47,8 @@ import org.springframework.util.ClassUtils;
  *   <li>{@link HeuristicCompletionException}: a part is committed, or may be. A rollback can throw it too.
  * </ul>
  */
-public final class AssentTransactionManager extends JtaTransactionManager {
+public final class AssentTransactionManager extends JtaTransactionManager
+        implements BeanFactoryAware, SmartInitializingSingleton {
     private static final long serialVersionUID = 1;
     private static final int MAX_NAME_BYTES = 63;
     private static final Object ISOLATION_KEY = new Object();
@@ -50,6 +57,8 @@ public final class AssentTransactionManager extends JtaTransactionManager {
 
     private final transient Assent assent;
     private final transient DataSourceGuard dataSources;
+    private transient ListableBeanFactory beans;
+    private transient volatile List<Route> routes = List.of();
 
     /** Creates a manager for this client, which the caller still has to close. */
     public AssentTransactionManager(Assent assent) {
@@ -66,6 +75,19 @@ public final class AssentTransactionManager extends JtaTransactionManager {
      */
     public void leaveOutside(DataSource dataSource) {
         dataSources.leaveOutside(dataSource);
+    }
+
+    @Override
+    public void setBeanFactory(BeanFactory beanFactory) {
+        beans = beanFactory instanceof ListableBeanFactory listable ? listable : null;
+    }
+
+    /** Finds the routers, proxies and tenants' units, whose connections each transaction must keep. */
+    @Override
+    public void afterSingletonsInstantiated() {
+        if (beans != null && assent.transactionManager() instanceof Manager manager) {
+            routes = Route.findAll(manager, beans, HAS_JPA ? RoutedUnit.findAll(beans) : Map.of());
+        }
     }
 
     DataSourceGuard dataSources() {
@@ -158,6 +180,17 @@ public final class AssentTransactionManager extends JtaTransactionManager {
                 FinalFlush.enclose(assent, this);
             }
         }
+        if (status.hasTransaction() && status.isNewSynchronization()) {
+            shareConnections((Scope) status.getTransaction(), status.isNewTransaction());
+        }
+    }
+
+    private void shareConnections(Scope scope, boolean isNewTransaction) {
+        scope.connections = routes.stream()
+                .filter(route -> !dataSources.isOutside(route.source()))
+                .map(route -> new SharedConnection(route, isNewTransaction))
+                .toList();
+        scope.connections.forEach(SharedConnection::bind);
     }
 
     private void takePart(TransactionDefinition definition) {
@@ -197,6 +230,7 @@ public final class AssentTransactionManager extends JtaTransactionManager {
             @Override
             public void beforeCommit(boolean isReadOnly) {
                 dataSources.checkBeforeCommit();
+                scope.connections.forEach(SharedConnection::keepSession);
                 if (HAS_JPA) {
                     OutsideUnits.checkBeforeCommit(scope.inView, isReadOnly);
                     scope.entityManagers = status.isNewTransaction() ? LateClose.takeOver(scope.inView) : List.of();
@@ -272,6 +306,7 @@ public final class AssentTransactionManager extends JtaTransactionManager {
     @Override
     protected void doCleanupAfterCompletion(Object object) {
         rollBackIfOpen(((Scope) object).begun);
+        ((Scope) object).connections.forEach(SharedConnection::unbind);
         for (LateClose entities : ((Scope) object).entityManagers) {
             entities.close();
         }
@@ -338,6 +373,7 @@ public final class AssentTransactionManager extends JtaTransactionManager {
     /** The state of one call of a transactional method. */
     private static final class Scope extends JtaTransactionObject {
         AssentTransaction begun; // null if the method only takes part
+        List<SharedConnection> connections = List.of();
         Set<?> inView = Set.of(); // the holders of the entity managers that outlast the method
         List<LateClose> entityManagers = List.of();
         TransactionException commitFailure;

@@ -2,6 +2,7 @@ package assent.spring;
 
 import assent.AssentException.Code;
 import assent.internal.backend.Errors;
+import assent.internal.core.Manager;
 import assent.internal.drivers.EnlistingDataSource;
 import jakarta.transaction.TransactionManager;
 import java.sql.SQLException;
@@ -24,6 +25,9 @@ final class DataSourceGuard {
 
     DataSourceGuard(TransactionManager manager) {
         this.manager = manager;
+        if (manager instanceof Manager own) {
+            own.addVoucher(this::accepts);
+        }
     }
 
     void leaveOutside(DataSource dataSource) {
@@ -42,7 +46,8 @@ final class DataSourceGuard {
     /** Spring has suspended all that it can, so a connection that is still bound belongs to another manager. */
     void checkBeforeBegin() {
         for (Object key : TransactionSynchronizationManager.getResourceMap().keySet()) {
-            if (key instanceof DataSource dataSource && !isOutside(dataSource)) {
+            if (key instanceof DataSource dataSource && !isOutside(dataSource)
+                    && !SharedConnection.isIdle(dataSource)) {
                 throw new IllegalTransactionStateException("This thread holds a connection of " + describe(dataSource)
                         + ", which would bypass the new transaction. Do not run a local transaction manager around it");
             }
@@ -52,13 +57,19 @@ final class DataSourceGuard {
     /** Sees what has used Spring's DataSourceUtils, as JdbcTemplate, JdbcClient and jOOQ do. */
     void checkBeforeCommit() {
         for (Object key : TransactionSynchronizationManager.getResourceMap().keySet()) {
-            if (key instanceof DataSource dataSource && !accepts(dataSource)) {
+            if (key instanceof DataSource dataSource && !SharedConnection.isIdle(dataSource)
+                    && !accepts(dataSource)) {
                 throw Errors.of(Code.REFUSED, "the transaction has used " + describe(dataSource) + ", which takes no "
                         + "part in it, so writes there may be committed already. Use the result of "
                         + "dataSource() on this manager's Assent, or list the bean in assent.outside, or pass it to "
                         + "AssentTransactionManager.leaveOutside()");
             }
         }
+    }
+
+    static boolean leadsToWrappedPool(DataSource dataSource) {
+        return dataSource instanceof EnlistingDataSource
+                || targetsOf(dataSource).stream().anyMatch(DataSourceGuard::leadsToWrappedPool);
     }
 
     /** Returns the data sources from which this one takes its connections, as far as they are known. */
@@ -84,7 +95,7 @@ final class DataSourceGuard {
     }
 
     /** Spring binds a connection to the target of a scoped proxy. */
-    private boolean isOutside(DataSource dataSource) {
+    boolean isOutside(DataSource dataSource) {
         return outside.contains(dataSource) || outside.stream()
                 .anyMatch(known -> TransactionSynchronizationUtils.unwrapResourceIfNecessary(known) == dataSource);
     }

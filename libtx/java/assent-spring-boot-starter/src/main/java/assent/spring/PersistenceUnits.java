@@ -29,13 +29,18 @@ final class PersistenceUnits implements BeanPostProcessor, SmartInitializingSing
     public Object postProcessBeforeInitialization(Object bean, String name) {
         if (bean instanceof LocalContainerEntityManagerFactoryBean unit) {
             DataSource source = unit.getDataSource();
-            if (source != null && SettingsCheck.enlists(source)) {
+            if (source != null && enlists(source)) {
                 unit.setJtaDataSource(source);
                 unit.getJpaPropertyMap()
                         .put(AvailableSettings.JTA_PLATFORM, new AssentJtaPlatform(beans.getBean(Assent.class)));
             }
         }
         return bean;
+    }
+
+    private static boolean enlists(DataSource source) {
+        return SettingsCheck.enlists(source)
+                || SettingsCheck.isUndecided(source) && DataSourceGuard.leadsToWrappedPool(source);
     }
 
     @Override

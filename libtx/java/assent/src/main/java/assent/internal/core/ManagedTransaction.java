@@ -91,6 +91,7 @@ final class ManagedTransaction implements AssentTransaction {
             throw new IllegalStateException("commit() or rollback() has already been called for this transaction");
         }
         Throwable failure = wantsCommit && thrown == null ? callBeforeCompletion() : thrown;
+        participants.cleanUp(wantsCommit || manager.getTransaction() == this);
         boolean mayCommit = wantsCommit && failure == null && !participants.forbidsCommit();
         status = mayCommit ? Status.STATUS_COMMITTING : Status.STATUS_ROLLING_BACK;
         Optional<AssentException> error;

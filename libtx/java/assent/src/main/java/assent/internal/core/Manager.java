@@ -19,9 +19,13 @@ import jakarta.transaction.SystemException;
 import jakarta.transaction.Transaction;
 import jakarta.transaction.TransactionManager;
 import java.time.Duration;
+import java.util.List;
 import java.util.Optional;
 import java.util.Set;
+import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.function.BiFunction;
+import java.util.function.Predicate;
+import javax.sql.DataSource;
 
 /** Begins transactions, and knows which one each thread is in. */
 public final class Manager implements TransactionManager, Owners {
@@ -31,6 +35,7 @@ public final class Manager implements TransactionManager, Owners {
     private final Tracing tracing;
     private final ThreadLocal<ManagedTransaction> current = new ThreadLocal<>();
     private final ThreadLocal<Duration> timeouts = new ThreadLocal<>();
+    private final List<Predicate<DataSource>> vouchers = new CopyOnWriteArrayList<>();
 
     /** Creates a manager whose transactions keep this backend open. */
     public Manager(SharedBackend backend, Tracing tracing) {
@@ -40,6 +45,16 @@ public final class Manager implements TransactionManager, Owners {
 
     public Tracing tracing() {
         return tracing;
+    }
+
+    /** Adds a judge of the routers whose pools are all wrapped, or meant to stay outside. */
+    public void addVoucher(Predicate<DataSource> voucher) {
+        vouchers.add(voucher);
+    }
+
+    /** Asks these judges. */
+    public boolean isVouchedFor(DataSource router) {
+        return vouchers.stream().anyMatch(voucher -> voucher.test(router));
     }
 
     /** Returns the error of a call that needs a transaction. */

@@ -13,10 +13,12 @@ import assent.internal.rules.Pools;
 import java.sql.Connection;
 import java.sql.SQLException;
 import java.time.Duration;
+import java.util.Deque;
 import java.util.Map;
 import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.ConcurrentLinkedDeque;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.locks.ReentrantLock;
@@ -36,6 +38,7 @@ final class Participants implements Owner {
     private final Gate gate = new Gate();
     private final Pools.Member member = new Pools.Member();
     private final Map<String, Branch> branches = new ConcurrentHashMap<>();
+    private final Deque<Runnable> cleanups = new ConcurrentLinkedDeque<>();
 
     // The end does not wait for `borrowing`, because a pool may block for longer than the timeout.
     private final ReentrantLock borrowing = new ReentrantLock();
@@ -173,6 +176,27 @@ final class Participants implements Owner {
     }
 
     // The end
+
+    @Override
+    public void beforeEnd(Runnable cleanup) {
+        cleanups.push(cleanup);
+    }
+
+    /** Runs the clean-ups, the latest first. They use the program's objects, so another thread may not run them. */
+    void cleanUp(boolean isOwnThread) {
+        boolean isClean = isOwnThread || cleanups.isEmpty();
+        while (isOwnThread && !cleanups.isEmpty()) {
+            try {
+                cleanups.pop().run();
+            } catch (RuntimeException | Error e) {
+                System.getLogger("assent").log(System.Logger.Level.DEBUG, "cannot clean up a connection", e);
+                isClean = false;
+            }
+        }
+        if (!isClean) {
+            branches.values().forEach(Branch::discardIfChanged);
+        }
+    }
 
     boolean isOverdue() {
         return System.nanoTime() - deadlineNs >= 0;

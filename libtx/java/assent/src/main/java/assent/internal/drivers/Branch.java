@@ -13,6 +13,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.locks.ReentrantLock;
@@ -39,6 +40,7 @@ public final class Branch {
     private final AtomicBoolean isSealed = new AtomicBoolean();
     // What the end must close, each with the handle whose close() does that too, or with this branch.
     private final Map<Leftover, Object> leftovers = new ConcurrentHashMap<>();
+    private final List<Lease> occupants = new CopyOnWriteArrayList<>();
     private volatile boolean hasWritten;
     private volatile boolean mayNeedCleanup;
 
@@ -202,6 +204,16 @@ public final class Branch {
 
     Faults faults() {
         return faults;
+    }
+
+    /** Returns the leases that have set the session up, the latest last. */
+    List<Lease> occupants() {
+        return occupants;
+    }
+
+    /** Notes a call that has changed the session without SQL. */
+    void noteSetting() {
+        mayNeedCleanup = true;
     }
 
     /** Returns whether the connection is no longer the program's. */

@@ -9,14 +9,18 @@ import java.sql.SQLException;
 import java.sql.Savepoint;
 import java.sql.Statement;
 import java.util.List;
+import java.util.Set;
 import java.util.concurrent.atomic.AtomicInteger;
 
 /** The result of one getConnection() in a transaction. */
 final class ConnectionHandle extends Handle {
     private static final AtomicInteger SAVEPOINT_IDS = new AtomicInteger();
+    private static final Set<String> SESSION_CALLS = Set.of("createStatement", "prepareStatement", "prepareCall",
+            "getSchema", "setSchema", "getCatalog", "setCatalog", "setSavepoint", "rollback");
 
     private final Connection pooled;
     private volatile boolean isClosed;
+    private volatile boolean isUsed;
 
     /** {@code name} is null if the program has given none. */
     private record BranchSavepoint(Branch branch, int id, String name) implements Savepoint {
@@ -55,6 +59,11 @@ final class ConnectionHandle extends Handle {
         return (Connection) proxy();
     }
 
+    /** Returns whether the program has run or set anything through this handle. */
+    boolean isUsed() {
+        return isUsed;
+    }
+
     @Override
     Object dispatch(Method method, Object[] arguments) throws SQLException {
         boolean isOver = isClosed || branch.isOver();
@@ -63,7 +72,8 @@ final class ConnectionHandle extends Handle {
             case "isClosed" -> isOver;
             case "isValid" -> !isOver && Boolean.TRUE.equals(branch.tidy(() -> call(method, arguments)));
             case "getWarnings", "clearWarnings" -> isOver ? null : super.dispatch(method, arguments);
-            case "isWrapperFor" -> super.dispatch(method, arguments);
+            case "isWrapperFor" -> arguments[0] == ConnectionHandle.class ? true : super.dispatch(method, arguments);
+            case "unwrap" -> arguments[0] == ConnectionHandle.class ? this : dispatchWork(method, arguments);
             case "getAutoCommit" -> false;
             case "beginRequest", "endRequest" -> null;
             case "abort" -> isOver ? null : abort();
@@ -75,8 +85,16 @@ final class ConnectionHandle extends Handle {
         if (isClosed) {
             throw Refusals.of(Refusals.CONNECTION_CLOSED, branch.resource(), "the connection is closed");
         }
+        if (SESSION_CALLS.contains(method.getName())) {
+            branch.occupants().forEach(lease -> lease.giveWayTo(this));
+            isUsed |= !method.getName().startsWith("get");
+        }
         return switch (method.getName()) {
             case "prepareStatement", "prepareCall" -> prepare(method, arguments);
+            case "setSchema", "setCatalog" -> {
+                branch.noteSetting();
+                yield super.dispatch(method, arguments);
+            }
             case "commit" -> throw refuseEnd("commit()");
             case "rollback" -> {
                 if (arguments == null) {

@@ -17,6 +17,12 @@ public interface Owner {
     /** Runs {@link Txn#enlist} for {@link Branch#open}. */
     void enlist(String resource, Link link);
 
+    /**
+     * Runs a clean-up after the last flush and before the commit or rollback, while the connections still work. If it
+     * cannot run or fails, the changed sessions do not return to their pools.
+     */
+    void beforeEnd(Runnable cleanup);
+
     /** Only for the methods that may be called at any time. */
     Txn txn();
 

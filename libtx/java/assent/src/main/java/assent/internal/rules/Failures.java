@@ -50,6 +50,10 @@ final class Failures {
         return Optional.ofNullable(halt);
     }
 
+    boolean isMarked() {
+        return isMarked;
+    }
+
     boolean forbidsCommit() {
         return isMarked || halt != null || veto != null;
     }

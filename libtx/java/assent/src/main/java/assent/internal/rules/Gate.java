@@ -205,6 +205,11 @@ public final class Gate {
 
     // The end
 
+    /** Returns whether the program has called {@link #markRollbackOnly}. */
+    public boolean isMarked() {
+        return failures.isMarked();
+    }
+
     /** Returns whether the transaction can only roll back, whatever the program does next. */
     public boolean isDoomed() {
         return failures.forbidsCommit();

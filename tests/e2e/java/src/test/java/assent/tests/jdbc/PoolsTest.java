@@ -5,6 +5,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 
 import assent.Assent;
 import assent.AssentException;
+import assent.internal.rules.Pools;
 import assent.tests.Bank;
 import assent.tests.Stage;
 import com.p6spy.engine.spy.P6DataSource;
@@ -21,6 +22,7 @@ import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
 import java.util.concurrent.Future;
+import java.util.stream.Stream;
 import javax.sql.DataSource;
 import org.apache.commons.dbcp2.BasicDataSource;
 import org.junit.jupiter.api.AfterEach;
@@ -69,6 +71,24 @@ class PoolsTest {
         assertThat(errors.get(0).getMessage()).contains("pools of bank_a and bank_m", "same order");
         assertThat(((AssentException) errors.get(0).getCause()).code()).isEqualTo(AssentException.Code.DEADLOCK);
         assertCredited(2);
+    }
+
+    @Test
+    void theVictimIsInTheCycleEvenIfAYoungerTransactionWaitsBehindIt() {
+        List<Pools.Member> members = Stream.generate(Pools.Member::new).limit(4).toList();
+        List<Object> held = Stream.generate(Object::new).limit(4).toList();
+        List<Pools.Claim> claims = new ArrayList<>();
+        List<Integer> victims = new ArrayList<>();
+        for (int i = 0; i < 4; i++) {
+            claims.add(members.get(i).request("held", held.get(i), 1, () -> victims.add(-1)));
+            claims.get(i).stopWaiting(true);
+        }
+        for (int i : List.of(3, 2, 1, 0)) { // 3 waits for 1, and the others in a circle.
+            assertThat(victims).isEmpty();
+            members.get(i).request("wanted", held.get((i + 1) % 3), 1, () -> victims.add(i));
+        }
+        claims.forEach(Pools.Claim::release);
+        assertThat(victims).containsExactly(2);
     }
 
     @Test

@@ -209,6 +209,23 @@ class HibernateTest {
     }
 
     @Test
+    void findReportsALostConnectionSoThatItIsRetried() {
+        SessionFactory own = open(Driver.PGJDBC);
+        List<Long> sessions = new ArrayList<>();
+        assent.retry(() -> own.inTransaction(session -> {
+            sessions.add(session.createNativeQuery("SELECT pg_backend_pid()", Long.class).getSingleResult());
+            if (sessions.size() == 1) {
+                Stage.A.execute("SELECT pg_terminate_backend(" + sessions.get(0) + ")");
+                Stage.eventually("the session ends",
+                        () -> Stage.A.ask("SELECT count(*) FROM pg_stat_activity WHERE pid = " + sessions.get(0)) == 0);
+            }
+            session.find(Item.class, 1L).amount += 7;
+        }));
+        assertThat(sessions).hasSize(2);
+        assertThat(Tables.amounts(Driver.PGJDBC)).containsExactly(0L, 7L);
+    }
+
+    @Test
     void refusesSessionsThatDiscardTheirChanges() {
         assertRefused("discard_pc_on_close", configure(wrap(Stage.A), "hibernate.discard_pc_on_close", "true"));
     }

@@ -13,7 +13,6 @@ import org.hibernate.boot.Metadata;
 import org.hibernate.boot.spi.BootstrapContext;
 import org.hibernate.engine.config.spi.ConfigurationService;
 import org.hibernate.engine.config.spi.StandardConverters;
-import org.hibernate.engine.jdbc.connections.spi.ConnectionProvider;
 import org.hibernate.engine.spi.SessionFactoryImplementor;
 import org.hibernate.engine.transaction.jta.platform.spi.JtaPlatform;
 import org.hibernate.integrator.spi.Integrator;
@@ -47,10 +46,19 @@ public final class SettingsCheck implements Integrator {
 
     /** Returns whether this is a data source of Assent, or wraps one. */
     public static boolean enlists(DataSource source) {
+        return findOut(source).orElse(false);
+    }
+
+    /** Returns whether it cannot answer {@link #enlists}, as a router that has no target at the moment. */
+    public static boolean isUndecided(DataSource source) {
+        return findOut(source).isEmpty();
+    }
+
+    private static Optional<Boolean> findOut(DataSource source) {
         try {
-            return source.isWrapperFor(EnlistingDataSource.class);
-        } catch (SQLException | RuntimeException e) { // A router may have no target at the moment.
-            return false;
+            return Optional.of(source.isWrapperFor(EnlistingDataSource.class));
+        } catch (SQLException | RuntimeException e) {
+            return Optional.empty();
         }
     }
 
@@ -64,7 +72,8 @@ public final class SettingsCheck implements Integrator {
     public void integrate(Metadata metadata, BootstrapContext context, SessionFactoryImplementor factory) {
         hasRun = true;
         ServiceRegistry services = factory.getServiceRegistry();
-        boolean enlists = findDataSource(services).filter(SettingsCheck::enlists).isPresent();
+        Optional<DataSource> source = Sourcing.findDataSource(services);
+        boolean enlists = source.filter(SettingsCheck::enlists).isPresent();
         if (!enlists && !takesPart(factory) && !(services.getService(JtaPlatform.class) instanceof OwnPlatform)) {
             return;
         }
@@ -76,8 +85,9 @@ public final class SettingsCheck implements Integrator {
             throw refuse("it does not know Assent's transaction manager, so its changes would never be flushed. Set "
                     + "hibernate.transaction.jta.platform to new AssentJtaPlatform(assent)");
         }
-        // With a database for each tenant, the program's own provider hides the data sources.
-        if (!enlists && !factory.getSessionFactoryOptions().isMultiTenancyEnabled()) {
+        // A tenant's provider or a router may hide its pools. The sessions then check each connection.
+        if (!enlists && !factory.getSessionFactoryOptions().isMultiTenancyEnabled()
+                && source.filter(SettingsCheck::isUndecided).isEmpty()) {
             throw refuse("its connections do not come from Assent, so each statement would commit by itself. Give it "
                     + "assent.dataSource(resource, pool)");
         }
@@ -91,6 +101,7 @@ public final class SettingsCheck implements Integrator {
             throw refuse("a session that is closed before the commit, as Spring's are, would drop its changes. Remove "
                     + DISCARD);
         }
+        SessionHook.install(factory);
         Manager manager = (Manager) services.requireService(JtaPlatform.class).retrieveTransactionManager();
         if (!factory.getSessionFactoryOptions().isJpaBootstrap()) {
             FlushAtClose.install(services, manager);
@@ -102,12 +113,6 @@ public final class SettingsCheck implements Integrator {
     @Override
     public void disintegrate(SessionFactoryImplementor factory, SessionFactoryServiceRegistry services) {
         // Hibernate 6 has no default for this method.
-    }
-
-    private static Optional<DataSource> findDataSource(ServiceRegistry services) {
-        return Optional.ofNullable(services.getService(ConnectionProvider.class))
-                .filter(provider -> provider.isUnwrappableAs(DataSource.class))
-                .map(provider -> provider.unwrap(DataSource.class));
     }
 
     private static boolean isJta(ServiceRegistry services) {
@@ -123,7 +128,7 @@ public final class SettingsCheck implements Integrator {
         }
     }
 
-    private static HibernateException refuse(String reason) {
+    static HibernateException refuse(String reason) {
         return new HibernateException("this persistence unit cannot take part in Assent's transactions: " + reason);
     }
 }

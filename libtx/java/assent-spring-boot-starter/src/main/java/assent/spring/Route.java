@@ -1,0 +1,68 @@
+package assent.spring;
+
+import assent.internal.core.Manager;
+import assent.internal.drivers.EnlistingDataSource;
+import assent.internal.patches.Patches;
+import java.lang.reflect.Field;
+import java.sql.SQLException;
+import java.util.IdentityHashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import javax.sql.DataSource;
+import org.springframework.aop.scope.ScopedObject;
+import org.springframework.beans.factory.ListableBeanFactory;
+import org.springframework.jdbc.datasource.LazyConnectionDataSourceProxy;
+import org.springframework.jdbc.datasource.TransactionAwareDataSourceProxy;
+import org.springframework.jdbc.datasource.lookup.AbstractRoutingDataSource;
+
+/**
+ * A data source that may lead to another database or tenant at each call.
+ *
+ * @param unit the persistence unit whose session has its connection, or null
+ */
+record Route(Manager manager, DataSource source, RoutedUnit unit) {
+    private static final Optional<Field> REPLICA =
+            Patches.findField(LazyConnectionDataSourceProxy.class, "readOnlyDataSource", DataSource.class);
+
+    static List<Route> findAll(Manager manager, ListableBeanFactory beans, Map<DataSource, RoutedUnit> units) {
+        Map<DataSource, RoutedUnit> all = new IdentityHashMap<>(units);
+        beans.getBeansOfType(DataSource.class, false, true).values().stream()
+                .filter(source -> isOrdinary(source) && !(source instanceof EnlistingDataSource))
+                .filter(DataSourceGuard::leadsToWrappedPool)
+                .forEach(source -> all.putIfAbsent(source, null));
+        return all.entrySet().stream()
+                .filter(entry -> isOrdinary(entry.getKey()))
+                .map(entry -> new Route(manager, entry.getKey(), entry.getValue()))
+                .toList();
+    }
+
+    /** Spring binds the connections of the others to their targets. */
+    private static boolean isOrdinary(DataSource source) {
+        return !(source instanceof TransactionAwareDataSourceProxy || source instanceof ScopedObject);
+    }
+
+    /** Returns whether read-only transactions have a pool of their own. libtx would refuse a wrapped replica. */
+    boolean hasReplica() {
+        try {
+            return source instanceof LazyConnectionDataSourceProxy && REPLICA.isPresent()
+                    && REPLICA.get().get(source) instanceof DataSource replica
+                    && !DataSourceGuard.leadsToWrappedPool(replica);
+        } catch (IllegalAccessException e) {
+            return false;
+        }
+    }
+
+    /** Returns the default's resource if this is a router without a lazy proxy, and has chosen another one now. */
+    Optional<String> findAvoidedDefault() {
+        try {
+            return source instanceof AbstractRoutingDataSource router
+                    && router.getResolvedDefaultDataSource() instanceof EnlistingDataSource fallback
+                    && !router.unwrap(EnlistingDataSource.class).resource().equals(fallback.resource())
+                    ? Optional.of(fallback.resource())
+                    : Optional.empty();
+        } catch (SQLException | RuntimeException e) {
+            return Optional.empty(); // It has no target, or one that is not wrapped.
+        }
+    }
+}

@@ -1,0 +1,212 @@
+package assent.spring;
+
+import assent.AssentException.Code;
+import assent.internal.backend.Errors;
+import assent.internal.drivers.Lease;
+import assent.internal.drivers.Owner;
+import java.sql.Connection;
+import java.sql.SQLException;
+import java.util.Optional;
+import javax.sql.DataSource;
+import org.springframework.jdbc.CannotGetJdbcConnectionException;
+import org.springframework.jdbc.datasource.ConnectionHandle;
+import org.springframework.jdbc.datasource.ConnectionHolder;
+import org.springframework.jdbc.datasource.DataSourceUtils;
+import org.springframework.transaction.support.TransactionSynchronization;
+import org.springframework.transaction.support.TransactionSynchronizationManager;
+
+/**
+ * The one connection that JDBC and JPA get from a {@link Route} in a scope, as under a local transaction manager. Under
+ * JTA, Spring would give each its own, and choose again after a suspension, in the last flush and in the hooks.
+ */
+final class SharedConnection implements ConnectionHandle, TransactionSynchronization {
+    private final Route route;
+    private final Owner owner;
+    private final boolean isNewTransaction;
+    private final ConnectionHolder holder = new ConnectionHolder(this);
+    private final RoutedUnit.Lender lender; // null without a unit
+    private final Optional<String> avoidedDefault;
+    private Object displaced; // the holder of an ended transaction whose hook has begun this one, or null
+    private Connection own; // null while there is none, or if the unit lends its own
+    private Lease lease; // of `own`; after the end also of the unit's connection
+    private Connection lent;
+    private boolean isUsed;
+    private boolean isOver;
+
+    SharedConnection(Route route, boolean isNewTransaction) {
+        this.route = route;
+        this.owner = route.manager().findOwner().orElseThrow();
+        this.isNewTransaction = isNewTransaction;
+        this.lender = route.unit() == null ? null : route.unit().newLender();
+        this.avoidedDefault = owner.isReadOnly() ? Optional.empty() : route.findAvoidedDefault();
+    }
+
+    /** Returns whether the thread holds no connection of this data source, although a holder is bound. */
+    static boolean isIdle(DataSource source) {
+        return TransactionSynchronizationManager.getResource(source) instanceof ConnectionHolder bound
+                && bound.getConnectionHandle() instanceof SharedConnection shared && (!shared.isUsed || shared.isOver);
+    }
+
+    /** Is called when Spring's outermost scope in a transaction has begun. It takes no connection from a pool. */
+    void bind() {
+        displaced = TransactionSynchronizationManager.unbindResourceIfPossible(route.source());
+        holder.setSynchronizedWithTransaction(true);
+        TransactionSynchronizationManager.registerSynchronization(this);
+        resume();
+        if (isNewTransaction) {
+            owner.beforeEnd(this::end);
+        }
+        if (owner.isReadOnly() && route.hasReplica()) {
+            chooseReplica();
+        }
+    }
+
+    /** Follows the last hook of a new transaction. */
+    void unbind() {
+        suspend();
+        if (displaced != null) {
+            TransactionSynchronizationManager.bindResource(route.source(), displaced);
+            displaced = null;
+        }
+    }
+
+    /** Precedes the close of the unit's entity manager. The callbacks of the last flush may still use JDBC. */
+    void keepSession() {
+        if (lender != null) {
+            lender.keepSession();
+        }
+    }
+
+    /** An exception here would leave the transaction open. Without the hint, the primary answers. */
+    private void chooseReplica() {
+        try {
+            Optional<Connection> lazy = lender == null ? Optional.empty() : lender.peek();
+            (lazy.isPresent() ? lazy.get() : openOwn()).setReadOnly(true);
+        } catch (SQLException | RuntimeException e) {
+            System.getLogger("assent").log(System.Logger.Level.DEBUG, "cannot choose the replica", e);
+        }
+    }
+
+    // For Spring's DataSourceUtils
+
+    @Override
+    public Connection getConnection() {
+        isUsed = true;
+        Owner current = route.manager().findOwner().orElse(null);
+        try {
+            if (isOver && current == null) {
+                return connectForHook();
+            }
+            return current == owner ? connect() : route.source().getConnection(); // JTA may have suspended the owner.
+        } catch (SQLException e) {
+            throw new CannotGetJdbcConnectionException("Failed to obtain JDBC Connection", e);
+        }
+    }
+
+    private Connection connect() throws SQLException {
+        lent = lender == null || own != null ? null : lender.borrow().orElse(null);
+        if (lent != null) {
+            return lent;
+        }
+        if (lease == null) {
+            lease = Lease.inspect(openOwn());
+            lease.beginReading(owner);
+        }
+        return own;
+    }
+
+    private Connection openOwn() throws SQLException {
+        if (own == null) {
+            own = route.source().getConnection();
+        }
+        return own;
+    }
+
+    /** The transaction's connection is gone, so find a new one to the same tenant or shard. */
+    private Connection connectForHook() throws SQLException {
+        lent = lender == null ? null : lender.borrowAfterEnd().orElse(null);
+        if (lent != null) {
+            return lent;
+        }
+        Optional<DataSource> pool = Optional.ofNullable(lease).flatMap(used -> used.findPool(route.manager()));
+        return pool.orElse(route.source()).getConnection();
+    }
+
+    @Override
+    public void releaseConnection(Connection connection) {
+        if (connection == lent) {
+            lender.giveBack();
+        } else if (connection != own) {
+            DataSourceUtils.releaseConnection(connection, null);
+        }
+    }
+
+    // The scope
+
+    @Override
+    public int getOrder() {
+        return HIGHEST_PRECEDENCE;
+    }
+
+    @Override
+    public void suspend() {
+        if (TransactionSynchronizationManager.getResource(route.source()) == holder) {
+            TransactionSynchronizationManager.unbindResource(route.source());
+        }
+    }
+
+    @Override
+    public void resume() {
+        if (isNewTransaction || !isOver) {
+            TransactionSynchronizationManager.bindResource(route.source(), holder);
+        }
+    }
+
+    @Override
+    public void beforeCommit(boolean isReadOnly) {
+        if (lender != null && !isNewTransaction && !isReadOnly && !owner.gate().isDoomed()) {
+            lender.flush();
+        }
+    }
+
+    @Override
+    public void beforeCompletion() {
+        try {
+            keepSession();
+        } finally {
+            if (!isNewTransaction) {
+                unbind();
+                end();
+            }
+        }
+    }
+
+    /** Lets the source clean up while the connection still works. */
+    private void end() {
+        isOver = true;
+        while (holder.isOpen()) {
+            holder.released();
+        }
+        if (own == null && lender != null) {
+            lease = lender.firstChoice().orElse(null);
+        }
+        checkChoice();
+        try (Connection closing = own) {
+            if (closing != null && lease != null) {
+                lease.finish();
+            }
+        } catch (SQLException e) {
+            throw new IllegalStateException("cannot clean up a connection: " + e.getMessage(), e);
+        }
+    }
+
+    /** A local manager would have asked the router at the begin, and so written to the other database. */
+    private void checkChoice() {
+        if (lease != null && avoidedDefault.isPresent() && lease.resource().equals(avoidedDefault)) {
+            owner.gate().forbidCommit(Errors.of(Code.REFUSED, "a router had another target when the transaction "
+                    + "began, but fell back to its default " + avoidedDefault.get() + " at the first statement. Keep "
+                    + "the choice until the transaction has ended, or put a LazyConnectionDataSourceProxy around the "
+                    + "router if the first statement should decide"));
+        }
+    }
+}

@@ -1,0 +1,262 @@
+package assent.internal.integrations.hibernate;
+
+import assent.AssentException;
+import assent.AssentException.Code;
+import assent.internal.backend.Errors;
+import assent.internal.core.Registry;
+import assent.internal.drivers.Lease;
+import assent.internal.drivers.Owner;
+import java.lang.reflect.Proxy;
+import java.sql.Connection;
+import java.sql.SQLException;
+import java.sql.Statement;
+import java.util.Optional;
+import org.hibernate.JDBCException;
+import org.hibernate.SessionEventListener;
+import org.hibernate.engine.spi.SharedSessionContractImplementor;
+import org.hibernate.resource.jdbc.spi.LogicalConnectionImplementor;
+
+/**
+ * Makes a session with a {@link Sourcing} use its connection as in a local transaction. Under JTA, Hibernate would ask
+ * a router anew for each statement, and let a tenant's provider clean up when the pool already has the connection.
+ */
+public final class SessionConnection implements SessionEventListener {
+    private static final long serialVersionUID = 1;
+
+    /** Hibernate keeps its connection while a statement is registered. This one only answers the calls of a close. */
+    private static final Statement PIN = (Statement) Proxy.newProxyInstance(
+            SessionConnection.class.getClassLoader(), new Class<?>[] {Statement.class},
+            (proxy, method, arguments) -> switch (method.getName()) {
+                case "equals" -> proxy == arguments[0];
+                case "toString" -> "Assent's hold on the connection";
+                default -> method.getReturnType() == int.class ? 0 : null;
+            });
+
+    private final transient SharedSessionContractImplementor session;
+    private final transient Sourcing sourcing;
+
+    // These describe the session's latest transaction.
+    private transient Owner owner;
+    private transient Lease first; // null until a connection is inspected
+    private transient Lease lease; // null until the connection is inspected, and after its release
+    private boolean isOfOwner; // the connection is from that transaction
+    private boolean isConnecting;
+    private boolean isPinned;
+    private int borrowers;
+
+    private SessionConnection(SharedSessionContractImplementor session, Sourcing sourcing) {
+        this.session = session;
+        this.sourcing = sourcing;
+    }
+
+    /** A new session only has a connection if the program has given it one. */
+    static void watch(SharedSessionContractImplementor session, Sourcing sourcing) {
+        if (!session.getJdbcCoordinator().getLogicalConnection().isPhysicallyConnected()) {
+            session.getEventListenerManager().addListener(new SessionConnection(session, sourcing));
+        }
+    }
+
+    // For code that shares the session's connection, as JdbcTemplate does
+
+    /** Returns the state of a session that has asked for a connection in this thread's transaction. */
+    public static Optional<SessionConnection> find(SharedSessionContractImplementor session, Sourcing sourcing) {
+        return Optional.ofNullable((SessionConnection) new Registry(sourcing.manager()).getResource(session));
+    }
+
+    /** Returns the same, after making the session ask. It is empty if the session is asking right now. */
+    public static Optional<SessionConnection> open(SharedSessionContractImplementor session, Sourcing sourcing) {
+        if (find(session, sourcing).isEmpty()) {
+            LogicalConnectionImplementor logical = session.getJdbcCoordinator().getLogicalConnection();
+            logical.manualDisconnect(); // A connection from before the begin cannot take part.
+            logical.getPhysicalConnection();
+        }
+        return find(session, sourcing).filter(state -> !state.isConnecting);
+    }
+
+    /** Returns the connection before its first use, on which a lazy proxy has not made its choice. */
+    public Connection peek() {
+        return logical().getPhysicalConnection();
+    }
+
+    /** Returns the connection, and keeps it until {@link #giveBack}. */
+    public Connection borrow() {
+        connect();
+        borrowers++;
+        pin(true);
+        return peek();
+    }
+
+    /** Ends one {@link #borrow}. */
+    public void giveBack() {
+        borrowers--;
+        if (logical().isOpen() && logical().isPhysicallyConnected()) {
+            pin(sourcing.isRouted() || borrowers > 0);
+        }
+    }
+
+    /** Returns the first connection that the session has used in the transaction. */
+    public Optional<Lease> firstChoice() {
+        return Optional.ofNullable(first);
+    }
+
+    // Hibernate's events
+
+    /** Isolated work, such as fetching ids, raises this event too, in a transaction of its own. */
+    @Override
+    public void jdbcConnectionAcquisitionStart() {
+        Owner current = sourcing.manager().findOwner().orElse(null);
+        if (logical().isPhysicallyConnected()) {
+            return;
+        }
+        isOfOwner = false;
+        if (current == null) {
+            return;
+        }
+        if (find(session, sourcing).isEmpty()) {
+            new Registry(sourcing.manager()).putResource(session, this);
+            current.beforeEnd(() -> end(current));
+        }
+        if (current != owner) {
+            owner = current;
+            first = null;
+            borrowers = 0;
+            pin(false);
+        }
+        isOfOwner = true;
+        isConnecting = true;
+        pin(sourcing.isRouted());
+    }
+
+    @Override
+    public void jdbcConnectionAcquisitionEnd() {
+        isConnecting = false;
+    }
+
+    @Override
+    public void jdbcPrepareStatementStart() {
+        if (sourcing.manager().findOwner().isPresent()) {
+            connect();
+        }
+    }
+
+    @Override
+    public void jdbcExecuteBatchStart() {
+        checkUndisturbed();
+    }
+
+    @Override
+    public void jdbcConnectionReleaseStart() {
+        if (!logical().isPhysicallyConnected()) {
+            pin(false);
+            isOfOwner = false;
+            finishLease();
+        }
+    }
+
+    // The connection
+
+    /** Gets the connection for the next statement, and checks it before that can write. */
+    private void connect() {
+        boolean isStale = !isOfOwner || lease != null && lease.isDisturbed();
+        if (logical().isPhysicallyConnected() && isStale && isIdle()) {
+            disconnect();
+        }
+        checkUndisturbed();
+        Connection connection = peek();
+        if (lease == null && isOfOwner) {
+            inspect(connection);
+        }
+    }
+
+    private void inspect(Connection connection) {
+        try {
+            Lease found = Lease.inspect(connection);
+            checkChoice(found);
+            found.beginReading(owner);
+            lease = found;
+        } catch (SQLException e) {
+            throw session.getJdbcServices().getSqlExceptionHelper().convert(e, "Unable to acquire JDBC Connection");
+        }
+        lease.occupy(session.getTenantIdentifierValue(), this::giveWay);
+    }
+
+    private void checkChoice(Lease found) {
+        if (found.resource().isEmpty() && !owner.isReadOnly() && !sourcing.mayBypass()) {
+            throw refuse("a Hibernate session has got a connection that does not come from Assent, so each statement "
+                    + "would commit by itself. Wrap the pool of every tenant or shard with assent.dataSource()");
+        }
+        if (first == null) {
+            first = found;
+        } else if (!first.resource().equals(found.resource())) {
+            throw refuse("a Hibernate session would continue in another database than that of its first statement. "
+                    + "Keep the router's choice until the transaction has ended");
+        }
+    }
+
+    /** Lets the source clean up, so that another user of the branch does not work in this session's tenant. */
+    private void giveWay() {
+        try {
+            if (isIdle()) {
+                disconnect();
+            }
+        } catch (JDBCException e) { // It forbids the commit, unless a savepoint undoes it together with the set-up.
+            System.getLogger("assent").log(System.Logger.Level.DEBUG, "cannot clean up a connection", e);
+        }
+    }
+
+    private void checkUndisturbed() {
+        if (lease != null && !lease.isIntact(sourcing.hasMapper())) {
+            throw refuse("two Hibernate sessions share the connection to " + lease.resource().orElseThrow()
+                    + ", and one has changed the tenant while the other had an open result or an unsent batch. Close "
+                    + "the result, or flush, before you use the other session");
+        }
+    }
+
+    private boolean isIdle() {
+        boolean wasPinned = isPinned;
+        pin(false);
+        boolean isIdle = borrowers == 0 && !logical().getResourceRegistry().hasRegisteredResources();
+        pin(wasPinned);
+        return isIdle;
+    }
+
+    private void pin(boolean holds) {
+        if (holds && !isPinned) {
+            logical().getResourceRegistry().register(PIN, false);
+        } else if (isPinned && !holds) {
+            logical().getResourceRegistry().release(PIN);
+        }
+        isPinned = holds;
+    }
+
+    private void end(Owner ending) {
+        if (ending == owner && logical().isOpen()) {
+            disconnect();
+        }
+    }
+
+    private void disconnect() {
+        pin(false);
+        logical().manualDisconnect();
+    }
+
+    private void finishLease() {
+        Lease finished = lease;
+        lease = null;
+        try {
+            if (finished != null) {
+                finished.finish();
+            }
+        } catch (SQLException e) {
+            System.getLogger("assent").log(System.Logger.Level.DEBUG, "cannot end a read-only transaction", e);
+        }
+    }
+
+    private AssentException refuse(String reason) {
+        return owner.gate().reject(Errors.of(Code.REFUSED, reason));
+    }
+
+    private LogicalConnectionImplementor logical() {
+        return session.getJdbcCoordinator().getLogicalConnection();
+    }
+}
