@@ -18,7 +18,7 @@ from banks import ISOLATION, MOVED, UNCHANGED, python
 from engines import (ASYNC, DRIVERS, POSTGRESQL, SYNC, Payee, Payer, make_url, open_banks, prepare_to_cut,
                      transfer)
 from fastapi import BackgroundTasks, Depends, FastAPI, HTTPException
-from fastapi.responses import StreamingResponse
+from fastapi.responses import Response, StreamingResponse
 from joining import FAIL_TEMPORARILY, FAIL_TO_PREPARE, assert_refused, call
 from sqlalchemy import event, text
 from sqlalchemy.exc import IntegrityError
@@ -167,33 +167,50 @@ def test_a_request_without_a_context_runs_as_before(banks):
     assert banks.balances() == MOVED
 
 
+async def pass_on(request, call_next):
+    return await call_next(request)
+
+
 @once
-def test_a_dependency_and_a_background_task_take_part(ask, banks):
+def test_a_dependency_takes_part(ask, banks):
     def open_session():
         with banks.make_session() as session:
             yield session
             session.commit()
-
-    def credit():
         with banks.b.begin() as connection:
             connection.execute(ADD)
 
-    def handler(tasks: BackgroundTasks, session=Depends(open_session)):
+    def handler(unused: BackgroundTasks, session=Depends(open_session)):
         session.get(Payer, 1).balance -= 10
-        tasks.add_task(credit)
-
-    async def pass_on(request, call_next):
-        return await call_next(request)
 
     assert (ask(handler, commit=False).status, banks.balances()) == (200, UNCHANGED)
     assert (ask(handler, inner=pass_on).error, banks.balances()) == (None, MOVED)
 
 
 @once
-def test_a_failure_after_the_response_replaces_it(ask, banks):
+def test_a_background_task_is_refused(ask, banks):
     def handler(tasks: BackgroundTasks):
-        tasks.add_task(lambda: 1 / 0)
+        tasks.add_task(mails.append, "paid")
         return in_session(banks, pay)()
+
+    mails = []
+    assert_refused(ask(handler), 500, "a background task cannot run")
+    assert "a background task cannot run" in str(ask(handler, inner=pass_on).error)
+    assert (mails, banks.balances()) == ([], UNCHANGED)
+    assert send(banks, make_app(banks, handler), None)[0] == 200
+    assert (mails, banks.balances()) == (["paid"], MOVED)
+
+
+@once
+def test_a_failure_after_the_response_replaces_it(ask, banks):
+    class Failing(Response):
+        async def __call__(self, *arguments):
+            await super().__call__(*arguments)
+            raise ZeroDivisionError
+
+    def handler():
+        in_session(banks, pay)()
+        return Failing()
 
     assert_refused(ask(handler), 500, "ZeroDivisionError")
     assert banks.balances() == UNCHANGED

@@ -4,6 +4,7 @@ import asyncio
 import concurrent.futures
 import contextlib
 import datetime
+import functools
 import json
 import pathlib
 import signal
@@ -18,13 +19,15 @@ import kombu
 import psycopg
 import pytest
 import rq
+import rq.decorators
 from assent.django import atomic
-from banks import BANK_A, balances, python, wait_until
-from django.db import transaction
+from banks import BANK_A, balances, python, sql, wait_until
+from django.db import connections, transaction
 from django.test import override_settings
 from django_site import Account, add, once
 from jobs_celery import app
-from jobs_site import URL, list_keys, send_mail
+from jobs_site import URL, connect_redis, list_keys, send_mail
+from joining import FAIL_TEMPORARILY, FAIL_TO_PREPARE, call
 from pages import BLOCKS, JOB_BLOCKS
 from test_redis import enlisted, failing
 from web import running
@@ -55,9 +58,30 @@ def sent(r):
     return sorted(each.decode() for each in r.lrange("sent", 0, -1))
 
 
-def schedule(queue, pipe, when, *arguments):
-    job = queue.create_job(send_mail, arguments, status="scheduled")
-    rq.Queue(queue.name, connection=pipe).schedule_job(job, when, pipeline=pipe)
+def count_jobs(r):
+    return sum(r.llen(key) if r.type(key) == b"list" else r.zcard(key) for key in list_keys(r)
+               if key.startswith((b"celery", b"rq:queue:", b"rq:scheduled:")) and b"meta" not in key)
+
+
+def assert_takes_part(r, sender, send, count=1):
+    """The jobs must precede every other hook, which could be the moment of a crash."""
+    before, seen = count_jobs(r), []
+    with pytest.raises(assent.RolledBack, match="duplicate"), atomic("default") as t:
+        t.enlist("jobs", sender)
+        send()
+        sql(connections["default"], FAIL_TO_PREPARE)
+    with atomic("default") as t:
+        transaction.on_commit(lambda: seen.append(count_jobs(r)))
+        t.enlist("jobs", sender)
+        with failing(transaction.atomic()):
+            send()
+        send()
+        seen.append(count_jobs(r))
+    assert [*seen, count_jobs(r)] == [before, before + count, before + count]
+
+
+def as_hook(function, *arguments):
+    return lambda: transaction.on_commit(functools.partial(function, *arguments))
 
 
 @once
@@ -66,7 +90,7 @@ def test_rq(site, r):
     with failing(atomic("default")) as t:
         add("default", 10)
         queue.enqueue(send_mail, "rolled back", pipeline=(pipe := enlisted(t, r)))
-        schedule(queue, pipe, now, "rolled back")
+        queue.enqueue_at(now, send_mail, "rolled back", pipeline=pipe)
     assert list_keys(r) == []
     with atomic("default") as t:
         first = queue.enqueue(send_mail, "first", pipeline=(pipe := enlisted(t, r)))
@@ -76,11 +100,11 @@ def test_rq(site, r):
         queue.enqueue(send_mail, "options", pipeline=pipe, ttl=3600, at_front=True, retry=rq.Retry(2))
         queue.enqueue_many([queue.prepare_data(send_mail, ["many"])] * 2, pipeline=pipe)
         queue.enqueue_in(datetime.timedelta(0), send_mail, "enqueue_in", pipeline=pipe)
-        schedule(queue, pipe, now, "scheduled")
+        queue.enqueue_at(now, send_mail, "scheduled")
         with pytest.raises(assent.UsageError, match="depends_on"):
             queue.enqueue(send_mail, "dependent", depends_on=first, pipeline=pipe)
         add("default", 1)
-        assert list_keys(r) in ([], [b"rq:scheduled:default"])  # An older enqueue_in() bypasses the pipeline.
+        assert list_keys(r) == []
     run_rq_worker("--with-scheduler")
     assert sent(r) == [f"{label} 1001" for label in "enqueue_in first many many options scheduled".split()]
     assert first.get_status() == "finished"
@@ -113,27 +137,54 @@ if hasattr(rq, "RateLimit"):
 
 
 @once
+def test_rq_needs_no_pipeline(site, r):
+    def decorate(*arguments, **options):
+        return rq.decorators.job(*arguments, **options)(functools.wraps(send_mail)(lambda: None))
+
+    queue, hour = rq.Queue("other", connection=connect_redis()), datetime.timedelta(hours=1)
+    by_name, by_queue = decorate("default", connection=r), decorate(queue, connection=r)
+    for send in (lambda: queue.enqueue(send_mail), lambda: queue.enqueue_call(send_mail),
+                 lambda: queue.enqueue_job(queue.create_job(send_mail), None),
+                 lambda: queue.enqueue_many([queue.prepare_data(send_mail)]),
+                 lambda: queue.enqueue_in(hour, send_mail), by_name.delay, by_queue.delay,
+                 lambda: queue.enqueue_at(datetime.datetime.now(datetime.UTC) + hour, send_mail),
+                 as_hook(queue.enqueue, send_mail), as_hook(by_name.delay), as_hook(by_queue.delay),
+                 lambda: transaction.on_commit(lambda: queue.enqueue(send_mail))):
+        assert_takes_part(r, rq.Queue(connection=r), send)
+    assert_takes_part(r, r.pipeline(), by_name.delay)
+
+
+def test_rq_refuses_what_cannot_take_part(client, r):
+    queue, elsewhere = rq.Queue(connection=r), rq.Queue(connection=connect_redis(db=1))
+    first = queue.enqueue(send_mail)
+    with failing(client.transaction()) as t:
+        t.enlist("jobs", queue)
+        for text, send in {"depends_on": lambda: queue.enqueue(send_mail, depends_on=first),
+                           "not enlisted": lambda: queue.enqueue(send_mail, pipeline=r.pipeline()),
+                           "requeue": first.requeue}.items():
+            with pytest.raises(assent.UsageError, match=text):
+                send()
+        elsewhere.enqueue(send_mail)
+    assert (queue.job_ids, elsewhere.count) == ([first.id], 1)
+    elsewhere.connection.flushdb()
+
+
+@once
 @override_settings(RQ_QUEUES={"default": {"URL": URL}})
 def test_django_rq(site, r):
     import django_rq
 
+    modes = [{"autocommit": True}, {"autocommit": False}]
     if hasattr(django_rq.queues, "VALID_COMMIT_MODES"):  # version 4
-        at_once, later = {"commit_mode": "auto"}, {"commit_mode": "request_finished"}
-    else:
-        at_once, later = {}, {"autocommit": False}
-    for label in "rolled back", "kept":
-        with contextlib.suppress(LookupError), atomic("default") as t:
-            add("default", 1)
-            queue = django_rq.get_queue(**at_once)
-            queue.enqueue(send_mail, label, pipeline=enlisted(t, queue.connection))
-            if label != "kept":
-                raise LookupError
-    with atomic("default") as t:
-        django_rq.get_queue(**later).enqueue(send_mail, "put off", pipeline=enlisted(t, r))
-    with pytest.raises(assent.UsageError, match="autocommit=True"):
-        django_rq.thread_queue.commit()
+        modes = [{"commit_mode": mode} for mode in django_rq.queues.VALID_COMMIT_MODES]
+    for mode in modes:
+        queue = django_rq.get_queue(**mode)
+        assert_takes_part(r, queue, lambda: queue.enqueue(send_mail, "plain"))
+        assert_takes_part(r, pipe := r.pipeline(), lambda: queue.enqueue(send_mail, "piped", pipeline=pipe))
+    assert_takes_part(r, queue, lambda: django_rq.enqueue(send_mail, "plain"))
+    assert_takes_part(r, queue, lambda: django_rq.job(send_mail).delay("piped"))
     run_rq_worker()
-    assert sent(r) == ["kept 1001"]
+    assert sent(r) == ["piped 1000"] * (len(modes) + 1) + ["plain 1000"] * (len(modes) + 1)
 
 
 @once
@@ -303,9 +354,8 @@ def test_another_broker_serves_only_in_tests(client):
 def test_each_block_of_the_manual_writes_a_row_and_a_job(site, client, r, block):
     task = jobs_celery.send_mail if '"jobs", app' in BLOCKS[block] else send_mail
     with psycopg.connect(BANK_A) as conn:
-        exec(BLOCKS[block], dict(assent=assent, client=client, conn_a=conn, r=r, app=app, send_mail=task, rq=rq,
-                                 atomic=atomic, account=Account(1, 990), queue=rq.Queue(connection=r),
-                                 when=datetime.datetime.now(datetime.UTC)))
+        exec(BLOCKS[block], dict(assent=assent, client=client, conn_a=conn, r=r, app=app, send_mail=task,
+                                 atomic=atomic, account=Account(1, 990), queue=rq.Queue(connection=r)))
     assert balances()[0] == 990 and [key for key in list_keys(r) if not key.startswith(b"_kombu")]
 
 
@@ -316,3 +366,120 @@ def test_celery_does_not_escape_in_a_batch(site, r):
         t.enlist("jobs", app)
         jobs_celery.send_mail.apply_async(["rolled back"], producer=producer)
     assert r.llen("celery") == 0
+
+
+@once
+def test_every_way_to_send_a_celery_task(site, r):
+    task = jobs_celery.send_mail
+    ways = [as_hook(task.delay, 1), as_hook(task.apply_async, [1]), as_hook(app.send_task, "send_mail"),
+            as_hook((task.si(1) | task.si(2)).delay), task.s(1).delay, task.starmap([[1], [2]]).delay,
+            lambda: transaction.on_commit(lambda: task.delay(str(site), account=1)),
+            lambda: transaction.on_commit(lambda: jobs_celery.send_mail.apply_async(args=[site])),
+            lambda: task.apply_async([1], link=task.si(2), expires=60, compression="gzip"),
+            lambda: task.apply_async([1], connection=app.connection_for_write())]
+    for send in ways:
+        assert_takes_part(r, app, send)
+    assert_takes_part(r, app, lambda: celery.group([task.si(1), task.si(2)], app=app).delay(), count=2)
+    assert_takes_part(r, app, task.chunks([[1], [2]], 1).delay, count=2)
+
+
+@pytest.mark.newest_only
+@once
+def test_delay_on_commit(site, r):
+    task_class = "celery.contrib.django.task:DjangoTask"
+    with celery.Celery(broker=URL, set_as_current=False, task_cls=task_class) as own:
+        task = own.task(send_mail, shared=False)
+        assert_takes_part(r, own, lambda: task.delay_on_commit(1))
+        assert_takes_part(r, own, lambda: task.apply_async_on_commit([1], countdown=1))
+
+
+@once
+def test_a_hook_that_does_more_waits_for_the_commit(site, r):
+    def look():
+        seen.append(t.is_committed)
+
+    seen, task = [], jobs_celery.send_mail
+    with celery.Celery(set_as_current=False, changes={"task_always_eager": True}, broker="memory://") as own:
+        with atomic("default") as t:
+            t.enlist("jobs", app)
+            t.enlist("jobs", own)
+            transaction.on_commit(lambda: task.delay(look()))
+            transaction.on_commit(lambda: task.delay(1) and look())
+            transaction.on_commit(own.task(look, shared=False).delay)
+    assert (seen, count_jobs(r)) == ([True] * 3, 2)
+
+
+@once
+def test_a_task_that_a_hook_cannot_send_rolls_back(site, r):
+    with pytest.raises(TypeError), atomic("default") as t:
+        t.enlist("jobs", app)
+        add("default", 1)
+        transaction.on_commit(jobs_celery.send_mail.delay)
+    assert balances()[0] == 1000
+
+
+@once
+def test_a_celery_queue_with_an_expiry_time(site, r):
+    queue = kombu.Queue("celery-brief", routing_key="brief", expires=3600)
+    settings = {"task_queues": [queue], "task_send_sent_event": True}
+    with celery.Celery(broker=URL, changes=settings, set_as_current=False) as own:
+        assert_takes_part(r, own, lambda: own.send_task("send_mail", queue="celery-brief"))
+    assert r.ttl("celery-brief") > 0 or celery.VERSION < (5, 7)
+
+
+class Once(celery.Task):
+    """It locks as celery_once does."""
+
+    def apply_async(self, args, *rest, **options):
+        if connect_redis().lock(f"once:{args[0]}", timeout=3600).acquire(blocking=False):
+            return super().apply_async(args, *rest, **options)
+
+
+send_once = app.task(send_mail, name="send_once", base=Once, shared=False)
+
+
+@once
+def test_a_dropped_task_releases_its_lock(site, r):
+    @assent.retry
+    def order():
+        with atomic("default") as t:
+            t.enlist("jobs", app)
+            send_once.delay("retried")
+            send_once.delay("earlier")
+            r.set("unrelated", 1, nx=True)
+            if failures:
+                sql(connections["default"], failures.pop())
+            with failing(atomic("default")):
+                send_once.delay("dropped")
+
+    failures = [FAIL_TEMPORARILY]
+    send_once.delay("earlier")
+    order()
+    assert (r.llen("celery"), sorted(r.keys("once:*"))) == (2, [b"once:earlier", b"once:retried"])
+    assert_takes_part(r, app, lambda: send_once.delay("after a savepoint"))
+    assert_takes_part(r, app, as_hook(send_once.delay, "from a hook"))
+    assert r.exists("unrelated")
+
+
+@pytest.mark.parametrize("kind", ["celery", "rq", "lock"])
+def test_a_service_cannot_send_before_its_caller_commits(client, r, kind):
+    def serve(is_enlisted, context):
+        with client.join(context) as t:
+            if is_enlisted:
+                t.enlist("jobs", sender)
+            with contextlib.suppress(assent.UsageError):
+                send()
+        return 200, "", t.vote
+
+    with celery.Celery(broker=URL, set_as_current=False) as own:
+        sender, send = {"celery": (own, lambda: own.send_task("send_mail")),
+                        "rq": (queue := rq.Queue(connection=r), lambda: queue.enqueue(send_mail)),
+                        "lock": (app, lambda: send_once.delay(1))}[kind]
+        assert "cannot run in a joined transaction" in str(call(client, functools.partial(serve, False)).error)
+        assert (count_jobs(r), r.keys("once:*")) == (0, [])
+        error = call(client, functools.partial(serve, True)).error
+    if kind == "lock":
+        assert "takes a lock" in str(error)
+    else:
+        assert error is None
+        wait_until(lambda: count_jobs(r) == 1)

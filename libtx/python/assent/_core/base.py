@@ -17,7 +17,7 @@ from .ambient import find_joined, refuse_other_copy
 from .backend import Backend
 from .calls import Call
 from .holder import Holder
-from .plugins import watch_statements
+from .plugins import JOIN_WATCHERS, watch_statements
 from .real.session import Session
 from .transaction import Core
 
@@ -66,6 +66,8 @@ class BaseClient:
 
     def _make_joined_core(self, runtime: Runtime, context: str, callers: Iterable[str] | None,
                           name: str | None) -> Core:
+        for watch in JOIN_WATCHERS:
+            watch()
         core = self._backend.make_transaction(runtime, name, wait=True)
         core.context, core.callers = encode_foreign("the context", context), callers_argument(callers)
         core.scope.joined, core.service_run = core, Run(previous=None)

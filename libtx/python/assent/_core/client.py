@@ -84,7 +84,7 @@ class Transaction(BaseTransaction):
         assent.errors.UsageError: bank_a: the connection's commit() and rollback() cannot be used during ...
 
         For Redis, pass a pipeline of redis-py, and leave out its execute(): the commit sends its commands.
-        Or pass a Celery application: the tasks that this thread then sends are queued by the commit.
+        Or pass a Celery application or a queue of RQ: the commit queues the tasks that this thread then sends.
         """
         with self._exclusive():
             run_now(self._core.enlist(resource, connection))

@@ -10,6 +10,7 @@ Enlist: TypeAlias = Callable[[Any, str, Any], None]  # takes the `Core`, the res
 
 SENDERS: dict[tuple[str, str], Enlist] = {}  # by the module and class of what sends commands to Redis
 RUN_WATCHERS: list[Callable[[], None]] = []  # Each makes a framework report its statements to the runs.
+JOIN_WATCHERS: list[Callable[[], None]] = []  # Each makes a library refuse what would not wait for the caller.
 
 
 def find_sender(given: object) -> Enlist | None:

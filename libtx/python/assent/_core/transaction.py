@@ -65,6 +65,7 @@ class Core(abc.ABC):
         self.scope = Scope()
         self.sentries: list[Sentry] = []
         self.suspects = Suspects()
+        self.clean_ups: list[Callable[[], None]] = []  # They run once the outcome is set, and do not raise.
         self.expiry = Expiry(runtime, timeout_ms)
         self._name = name
         self._pid: int | None = None  # None until it begins
@@ -385,6 +386,8 @@ class Core(abc.ABC):
             for sentry in self.sentries:
                 sentry.withdraw()
             self.sentries = []
+            while self.clean_ups:
+                self.clean_ups.pop()()
             if not self._is_left_to_framework:
                 await self._release_locks()
 

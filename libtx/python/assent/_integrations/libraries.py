@@ -2,9 +2,10 @@
 
 import sys
 
-from .._core.plugins import RUN_WATCHERS, SENDERS
-from .redis.celery import enlist_app
-from .redis.pipeline import enlist_pipeline
+from .._core.plugins import JOIN_WATCHERS, RUN_WATCHERS, SENDERS
+from .redis.celery import enlist_app, guard_apps
+from .redis.rq import enlist_pipeline, enlist_queue, guard_queues
+from .starlette import guard_background_tasks
 
 
 def _watch_frameworks() -> None:
@@ -18,4 +19,6 @@ def _watch_frameworks() -> None:
 
 SENDERS["redis.client", "Pipeline"] = SENDERS["redis.asyncio.client", "Pipeline"] = enlist_pipeline
 SENDERS["celery.app.base", "Celery"] = enlist_app
+SENDERS["rq.queue", "Queue"] = enlist_queue
+JOIN_WATCHERS.extend([guard_apps, guard_queues, guard_background_tasks])
 RUN_WATCHERS.append(_watch_frameworks)

@@ -22,12 +22,12 @@ def find_request() -> "Request | None":
     return request if request and find_joined() is request.core else None
 
 
-def refuse_hook(hook: str) -> None:
+def refuse_hook(hook: str,
+                remedy: str = "Queue a Redis job in the transaction, or do this work in the caller") -> None:
     """Raise, and forbid the vote, if the calling code has joined a transaction."""
     if (core := find_joined()) is None:
         return
-    why = (f"{hook} cannot run in a joined transaction, because the caller commits later. Queue a Redis job in "
-           "the transaction, or do this work in the caller")
+    why = f"{hook} cannot run in a joined transaction, because the caller commits later. {remedy}"
     (find_request() or core).refuse(why)
     raise UsageError(why)
 

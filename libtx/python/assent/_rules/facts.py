@@ -73,4 +73,5 @@ LIBRARIES = {
     "requests": Library("2.28", "2.34", "", ""),
     "rq": Library("1.13", "3.1", "", ""),
     "sqlalchemy": Library("1.4", "2.1", "", ""),
+    "starlette": Library("0.26", "1.11", "", ""),
 }

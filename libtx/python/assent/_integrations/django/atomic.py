@@ -193,6 +193,13 @@ class _Work:
     # The end
 
     def leave_outermost(self, alias: str | None, exception: BaseException | None) -> None:
+        if exception is None and self.outermost == {alias} and not self.find_broken():
+            try:
+                for database in list(self.databases.values()):
+                    database.send_tasks()
+            except BaseException as failure:
+                self.leave_outermost(alias, failure)
+                raise
         self.outermost.remove(alias)
         if not self.outermost:
             _current.work = None  # A hook may open a new block.

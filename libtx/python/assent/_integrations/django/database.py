@@ -16,6 +16,7 @@ from ..._native.system import POLLIN, poll
 from ..._rules.journal import Journal
 from ..._rules.runs import find_source
 from ...errors import UsageError
+from ..redis.hooks import find_hooks_enlistment
 from .guards import COVERED, IS_OWN_HOOK
 from .local_settings import LocalSettingsWatch
 from .pools import connecting
@@ -392,6 +393,18 @@ class Database:
                 wrapper.check_constraints()
             finally:
                 wrapper.queries_log, wrapper.execute_wrappers = observers
+
+    def send_tasks(self) -> None:
+        """Run the on_commit hooks that only send a task of this transaction, so that no crash loses it."""
+        for hook in self.wrapper.run_on_commit[self._earlier_hooks:]:
+            if (enlistment := find_hooks_enlistment(hook[1])) and enlistment.core is self._owner._core:
+                self.wrapper.run_on_commit = [each for each in self.wrapper.run_on_commit if each is not hook]
+                try:
+                    hook[1]()
+                except Exception:
+                    if hook[2:] != (True,):
+                        raise
+                    _log.exception("a robust on_commit() hook has failed to send its task")
 
     def take_hooks(self, is_committed: bool) -> list[Any]:
         """Keep Django from running the on_commit hooks. Return those that are due."""

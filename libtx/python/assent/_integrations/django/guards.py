@@ -1,6 +1,5 @@
 """Refuses what would not wait for the caller of a joined transaction: on_commit(), and stray statements."""
 
-import functools
 import sys
 from collections.abc import Callable
 from contextvars import ContextVar
@@ -12,9 +11,9 @@ from django.db.backends.utils import CursorWrapper
 from django.dispatch import receiver
 
 from ..._core.ambient import find_joined
-from ..._core.scope import list_scopes
 from ..._drivers.patches import find_library
 from ...errors import UsageError
+from ..redis.hooks import find_hooks_enlistment
 from ..request import find_request, refuse_hook
 from .settings import VENDORS
 
@@ -22,18 +21,10 @@ IS_OWN_HOOK: ContextVar[bool] = ContextVar("assent.is_own_hook", default=False)
 COVERED: set[int] = set()  # the id() of each of Django's connections that is in a block of ours
 
 
-def _only_queues_task(hook: object) -> bool:
-    """True for a Celery task's delay() or apply_async(), if the transaction will queue that task."""
-    method = hook.func if isinstance(hook, functools.partial) else hook
-    app = getattr(getattr(method, "__self__", None), "app", None)
-    return (getattr(method, "__name__", "") in ("delay", "apply_async") and hasattr(app, "amqp")
-            and any(getattr(app, "amqp").app in scope.enlistments for scope in list_scopes()))
-
-
 def _check_hooks(on_commit: Callable[..., None]) -> Callable[..., None]:
     def check(wrapper: Any, func: Callable[[], object], *arguments: object, **options: object) -> None:
         if find_joined() is not None and not IS_OWN_HOOK.get():
-            if _only_queues_task(func):
+            if find_hooks_enlistment(func):
                 func()
                 return
             refuse_hook("on_commit()")

@@ -4,34 +4,25 @@ Passing a producer would not do, because chains and chords do not hand it on to 
 """
 
 import contextlib
+import contextvars
 import functools
 import sys
 from collections.abc import Callable
-from typing import Any, NamedTuple
+from typing import Any
 
+from ..._core.ambient import find_joined
 from ..._core.outbox import Command
-from ..._core.scope import list_scopes
 from ..._core.transaction import Core
 from ..._drivers.patches import Library, find_library
 from ...errors import UsageError
-from .pipeline import enlist_pipeline
+from ..request import refuse_hook
+from .enlistments import Enlistment, add_enlistment, find_enlistment
+from .pipeline import divert_pipeline
+from .task_locks import watch_task_locks
 
+SENDING_METHODS = "delay", "apply_async", "send_task"
 _DIVERT_TASK = "divert a task into the transaction"
 _DIVERT_MESSAGE = "divert a message for Redis into the transaction"
-
-
-class Enlistment(NamedTuple):
-    core: Core
-    resource: str
-
-
-def _find_enlistment(app: object) -> Enlistment | None:
-    """Return the innermost one that has not committed. If it is over, the caller must refuse the task."""
-    for scope in list_scopes():
-        found: Enlistment | None = scope.enlistments.get(app)
-        if found and not (found.core.is_committed or found.core.is_inherited()):
-            return found
-    return None
 
 
 def _confirm(core: Core, library: Library, claim: str, is_true: bool) -> None:
@@ -81,8 +72,9 @@ def _divert_publishing(channel: Any, core: Core, resource: str) -> Callable[...,
     def publish_to_redis(*arguments: object, **options: object) -> None:
         with channel.conn_or_acquire() as client:
             pipeline = client.pipeline()
-            enlist_pipeline(core, resource, pipeline)
+            divert_pipeline(core, resource, pipeline)
             pipeline.smembers = client.smembers  # reads an exchange's routes
+            pipeline.execute = list  # Kombu batches the message with a queue's expiry time.
             with kombu.replacing(channel, "conn_or_acquire", lambda *_: contextlib.nullcontext(pipeline)):
                 n_before = len(core.outbox)
                 publish(*arguments, **options)
@@ -112,16 +104,14 @@ class _Sender:
             """Another attempt would take a new channel, which sends at once."""
             results.append(self._send(own_producer, name, message, *arguments, **options | {"retry": False}))
 
-        enlistment = _find_enlistment(self._app)
-        if enlistment is None or self._is_retry(message):
+        if self._is_retry(message):
             return self._send(producer, name, message, *arguments, **options)
+        if (enlistment := find_enlistment(self._app)) is None:
+            refuse_hook(f"the task {name} of a Celery application that is not enlisted",
+                        'Call t.enlist("jobs", app) first, in the same thread')
+            return self._send(producer, name, message, *arguments, **options)
+        enlistment.check_open("task")
         core, resource = enlistment
-        if core.is_prepared:
-            raise UsageError(f"{resource}: the task is not sent, because the service's caller has not "
-                             "committed yet. Send it inside the block, or from the caller")
-        if not core.is_open:
-            raise UsageError(f"{resource}: the task is not sent, because the transaction has ended without a "
-                             "commit. Send it after the block, from code that did not start inside the block")
         results: list[object] = []
         is_diverted = _send_through(_divert_publishing(producer.channel, core, resource), send_once, producer)
         _confirm(core, find_library("kombu"), _DIVERT_TASK, is_diverted)
@@ -133,13 +123,48 @@ class _Sender:
         return running is not None and bool(running.request.id == message.properties["correlation_id"])
 
 
+def _watch_app(app: Any) -> None:
+    if not isinstance(app.amqp.send_task_message, _Sender):
+        find_library("celery").replace(app.amqp, "send_task_message", _Sender(app))
+
+
+def _watch_in_joins(send_task: Callable[..., object]) -> Callable[..., object]:
+    def send(app: Any, /, *arguments: object, **options: object) -> object:
+        if find_joined():
+            _watch_app(app)
+        return send_task(app, *arguments, **options)
+
+    return send
+
+
+@functools.cache
+def _install(app_class: type) -> None:
+    find_library("celery").wrap(app_class, "send_task", _watch_in_joins)
+    watch_task_locks()
+
+
+def guard_apps() -> None:
+    """Refuse the tasks that a joined service would send before its caller's commit."""
+    if app_class := getattr(sys.modules.get("celery.app.base"), "Celery", None):
+        _install(app_class)
+
+
 def enlist_app(core: Core, resource: str, app: Any) -> None:
     app = app.amqp.app  # `celery.current_app` is only a proxy.
-    if not isinstance(app.amqp.send_task_message, _Sender):
-        for name in "celery", "kombu":
-            find_library(name).probe(_DIVERT_TASK, _try_diverting)
-        find_library("celery").replace(app.amqp, "send_task_message", _Sender(app))
-    core.scope.enlistments[app] = Enlistment(core, resource)
-    if core.parent:  # A task that follows the block must not overtake the caller's commit either.
-        core.parent.scope.enlistments.setdefault(app, Enlistment(core, resource))
-    core.scope.open(is_guest=True)
+    for name in "celery", "kombu":
+        find_library(name).probe(_DIVERT_TASK, lambda: contextvars.Context().run(_try_diverting))
+    watch_task_locks()
+    _watch_app(app)
+    add_enlistment(core, resource, app)
+
+
+def find_task_enlistment(function: object) -> Enlistment | None:
+    """Return the one that takes the task of a bound method such as delay()."""
+    owner = getattr(function, "__self__", None)
+    if getattr(function, "__name__", "") not in SENDING_METHODS:
+        return None
+    if not hasattr(app := getattr(owner, "app", owner), "amqp"):
+        return None
+    app = getattr(app, "amqp").app
+    # An eager task runs at once, so it must wait for the commit unless it never could.
+    return None if app.conf.task_always_eager and not find_joined() else find_enlistment(app)

@@ -8,7 +8,6 @@ from ..._core.outbox import Command
 from ..._core.transaction import Core
 from ..._drivers.patches import find_library
 from ...errors import UsageError
-from .rq import guard_queues
 
 
 class _Diversion:
@@ -59,7 +58,7 @@ def _find_diversion(pipeline: object) -> _Diversion | None:
     return owner if isinstance(owner, _Diversion) else None
 
 
-def _find_resource(pipeline: object) -> str | None:
+def find_resource(pipeline: object) -> str | None:
     return diversion.resource if (diversion := _find_diversion(pipeline)) else None
 
 
@@ -72,7 +71,7 @@ def _try_diverting(pipeline: Any) -> bool:
     return seen == [words for words, _ in spare.command_stack] == [("PING",)]
 
 
-def enlist_pipeline(core: Core, resource: str, pipeline: Any) -> None:
+def divert_pipeline(core: Core, resource: str, pipeline: Any) -> None:
     """Raises before it changes anything."""
     if inspect.iscoroutinefunction(pipeline.reset) and not core.runtime.is_async:
         raise TypeError(f"{resource}: expected a synchronous pipeline, not one of redis.asyncio. Use "
@@ -87,7 +86,6 @@ def enlist_pipeline(core: Core, resource: str, pipeline: Any) -> None:
         diversion.refuse_watch()
     adopted = [diversion.make_command(words) for words, _ in library.read(pipeline, "command_stack")]
     core.outbox.note_database(resource, int(pipeline.connection_pool.connection_kwargs.get("db") or 0))
-    guard_queues(_find_resource)
     diversion.install()
     pipeline.command_stack.clear()
     for command in adopted:

@@ -1,6 +1,7 @@
-"""Refuses the options with which RQ ignores the pipeline that it is given, and queues the job at once."""
+"""Diverts RQ's jobs into the transaction that has enlisted their Redis server, or refuses them."""
 
 import contextlib
+import copy
 import functools
 import importlib
 import inspect
@@ -8,33 +9,133 @@ import sys
 from collections.abc import Callable
 from typing import Any
 
+from ..._core.ambient import find_joined
+from ..._core.transaction import Core
 from ..._drivers.patches import find_library
 from ...errors import UsageError
+from ..request import refuse_hook
+from .enlistments import Enlistment, add_enlistment, find_enlistment
+from .pipeline import divert_pipeline, find_resource
 
-FindResource = Callable[[object], str | None]
+_NEEDING_REPLIES = "depends_on", "unique", "rate_limit"
 
 
-def _guard(method: Callable[..., object], find_resource: FindResource) -> Callable[..., object]:
-    names = list(inspect.signature(method).parameters)
-    find_library("rq").confirm("find a job's pipeline", {"job", "pipeline"}.issubset(names))
+def _name_server(client: Any) -> tuple[str, ...]:
+    """django-rq makes a new client for each queue, so only the address identifies the server."""
+    pool = getattr(client, "connection_pool", None)
+    options = getattr(pool, "connection_kwargs", {})
+    return tuple(map(str, (getattr(pool, "service_name", None), options.get("path"), options.get("host"),
+                           options.get("port") or 6379, options.get("db") or 0)))
 
-    def guarded(*arguments: object, **options: object) -> object:
+
+def _find_enlisted_queue(client: object) -> Enlistment | None:
+    """A pipeline does not count, because the program may have enlisted it for other commands."""
+    return find_enlistment(("queue", _name_server(client)))
+
+
+def _admit_job(client: object) -> Enlistment | None:
+    """Return None if the job may be queued at once."""
+    if enlistment := find_enlistment(_name_server(client)):
+        enlistment.check_open("job")
+    else:
+        refuse_hook("a job of an RQ queue that is not enlisted", 'Call t.enlist("jobs", queue) first')
+    return enlistment
+
+
+def _choose_pipeline(queue: Any, pipeline: object) -> object:
+    if find_resource(pipeline) or not queue.is_async or not (enlistment := _admit_job(queue.connection)):
+        return pipeline
+    if pipeline is not None:
+        raise UsageError(f"{enlistment.resource}: the job is not queued, because its pipeline is not enlisted "
+                         "and would send it before the commit. Leave out pipeline=, or enlist it. A Group "
+                         "cannot take part")
+    divert_pipeline(*enlistment, pipeline := queue.connection.pipeline())
+    return pipeline
+
+
+def _refuse_bypass(resource: str, given: dict[str, Any]) -> None:
+    # A scheduled job meets its limit only when it falls due.
+    is_limited = "datetime" not in given and getattr(given.get("job"), "rate_limit_key", None)
+    if is_limited or given.get("unique"):
+        raise UsageError(f"{resource}: the job is not queued, because RQ cannot put one with "
+                         f"{'rate_limit' if is_limited else 'unique'}= into a pipeline. Leave that option "
+                         "out, or queue a plain job that enqueues this one")
+
+
+def _guard(method: Callable[..., object]) -> Callable[..., object]:
+    names = list(inspect.signature(method).parameters)[1:]
+    find_library("rq").confirm("find a job's pipeline", "pipeline" in names)
+    position = names.index("pipeline")
+
+    def guarded(queue: Any, /, *arguments: object, **options: object) -> object:
         given = dict(zip(names, arguments), **options)
-        # A scheduled job meets its limit only when it falls due.
-        is_limited = "datetime" not in given and getattr(given.get("job"), "rate_limit_key", None)
-        if (is_limited or given.get("unique")) and (resource := find_resource(given.get("pipeline"))):
-            raise UsageError(f"{resource}: the job is not queued, because RQ cannot put one with "
-                             f"{'rate_limit' if is_limited else 'unique'}= into a pipeline. Leave that option "
-                             "out, or queue a plain job that enqueues this one")
-        return method(*arguments, **options)
+        if resource := find_resource(pipeline := _choose_pipeline(queue, given.get("pipeline"))):
+            _refuse_bypass(resource, given)
+            if len(arguments) > position:
+                arguments = *arguments[:position], pipeline, *arguments[position + 1:]
+            else:
+                options["pipeline"] = pipeline
+            if "datetime" in given:  # Before version 3.1, RQ writes the schedule through the queue's client.
+                queue = copy.copy(queue)
+                queue.connection = pipeline
+        return method(queue, *arguments, **options)
 
     return guarded
 
 
+def _refuse_requeueing(requeue: Callable[..., object]) -> Callable[..., object]:
+    def guarded(registry: Any, /, *arguments: object, **options: object) -> object:
+        if enlistment := _admit_job(registry.connection):
+            raise UsageError(f"{enlistment.resource}: requeue() cannot take part, because RQ writes at once. "
+                             "Call it after the block, or enqueue a new job")
+        return requeue(registry, *arguments, **options)
+
+    return guarded
+
+
+def _skip_delay(enqueue_call: Callable[..., object]) -> Callable[..., object]:
+    """django-rq would put the job off until after the commit, where a crash loses it."""
+    def enqueue(queue: Any, /, *arguments: object, **options: object) -> object:
+        is_plain = not any(map(options.get, _NEEDING_REPLIES))
+        is_ours = (find_joined() or _find_enlisted_queue(queue.connection)
+                   or (is_plain and find_enlistment(_name_server(queue.connection))))
+        if find_resource(options.get("pipeline")) or (is_ours and queue.is_async):
+            return find_library("rq").read_method(queue, "original_enqueue_call")(*arguments, **options)
+        return enqueue_call(queue, *arguments, **options)
+
+    return enqueue
+
+
 @functools.cache
-def _install(queue_class: Any, find_resource: FindResource) -> None:
+def _install_in_django_rq(queue_class: Any) -> None:
+    find_library("rq").wrap(queue_class, "enqueue_call", _skip_delay)
+
+
+def _guard_django_rq() -> None:
+    if queue_class := getattr(sys.modules.get("django_rq.queues"), "DjangoRQ", None):
+        _install_in_django_rq(queue_class)
+
+
+def _notice_django_rq(initialize: Callable[..., None]) -> Callable[..., None]:
+    """The program may import it only after enlist(), and we cannot import it without its settings."""
+    def run(*arguments: object, **options: object) -> None:
+        _guard_django_rq()
+        initialize(*arguments, **options)
+
+    return run
+
+
+@functools.cache
+def _install(queue_class: Any) -> None:
+    library = find_library("rq")
     for name in "enqueue_job", "schedule_job":
-        find_library("rq").wrap(queue_class, name, lambda method: _guard(method, find_resource))
+        library.wrap(queue_class, name, _guard)
+    if not library.predates("1.13"):
+        for name in "enqueue_call", "enqueue_many":
+            library.wrap(queue_class, name, _guard)
+        library.wrap(importlib.import_module("rq.registry").BaseRegistry, "requeue", _refuse_requeueing)
+    library.wrap(queue_class, "__init__", _notice_django_rq)
+    _guard_django_rq()
 
 
 @functools.cache
@@ -46,8 +147,33 @@ def _import_if_installed() -> None:
         importlib.import_module("rq.queue")
 
 
-def guard_queues(find_resource: FindResource) -> None:
-    """`find_resource` returns None for anything but an enlisted pipeline. Those calls stay as they are."""
-    _import_if_installed()
+def guard_queues() -> None:
+    """Calls stay as they are, unless their server is enlisted or the code has joined a transaction."""
     if queue_class := getattr(sys.modules.get("rq.queue"), "Queue", None):
-        _install(queue_class, find_resource)
+        _install(queue_class)
+
+
+def enlist_pipeline(core: Core, resource: str, pipeline: Any) -> None:
+    _import_if_installed()
+    guard_queues()
+    divert_pipeline(core, resource, pipeline)
+    add_enlistment(core, resource, _name_server(pipeline))
+
+
+def enlist_queue(core: Core, resource: str, queue: Any) -> None:
+    enlist_pipeline(core, resource, queue.connection.pipeline())
+    add_enlistment(core, resource, ("queue", _name_server(queue.connection)))
+
+
+def find_job_enlistment(function: Any) -> Enlistment | None:
+    """Return the one that takes the job of a queue's enqueue…(), or of the delay() that @job makes."""
+    if not (rq := sys.modules.get("rq")):
+        return None
+    queue = getattr(function, "__self__", None)
+    if inspect.isfunction(function) and function.__globals__.get("__name__") == "rq.decorators":
+        decorator = inspect.getclosurevars(function).nonlocals.get("self")
+        if isinstance(queue := getattr(decorator, "queue", None), str):
+            return _find_enlisted_queue(getattr(decorator, "connection"))
+    elif not getattr(function, "__name__", "").startswith("enqueue"):
+        return None
+    return _find_enlisted_queue(queue.connection) if isinstance(queue, rq.Queue) and queue.is_async else None
