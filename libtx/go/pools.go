@@ -13,7 +13,10 @@ var (
 	lastBorrower atomic.Int64
 )
 
-// borrow calls open, which may wait for the pool. It fails if that wait could never end.
+// database/sql serves a random waiter, so one yield is too few. The limit ends the loop if the other waits for a login.
+const maxYields = 64
+
+// borrow takes a connection, and may wait for the pool. It fails if that wait could never end.
 func (t *Tx) borrow(ctx context.Context, g *turnstile, pool seam.Pool) (seam.Link, error) {
 	limit := pool.Limit()
 	if limit <= 0 {
@@ -24,6 +27,10 @@ func (t *Tx) borrow(ctx context.Context, g *turnstile, pool seam.Pool) (seam.Lin
 	wait := &rules.PoolWait{Pool: pool.Key, Resource: g.resource, Limit: limit, Cancel: cancel}
 	pools.BeginWait(&t.borrower, wait)
 	link, err := pool.Open(ctx, g)
+	for n := 0; n < maxYields && err == nil && pools.MustYield(&t.borrower, wait); n++ {
+		link.Release(false)
+		link, err = pool.Open(ctx, g)
+	}
 	if stuck := pools.EndWait(&t.borrower, wait, err == nil); stuck != nil {
 		return nil, stuck
 	}

@@ -13,6 +13,7 @@ import (
 type Pools struct {
 	mu      sync.Mutex
 	holders map[any][]*Borrower // by pool, once for each connection
+	stuck   map[*PoolWait]bool  // the open waits that have been part of a circle
 }
 
 // A Borrower is a transaction. It waits for one pool at a time.
@@ -45,23 +46,31 @@ func (p *Pools) BeginWait(b *Borrower, wait *PoolWait) {
 	if b.wait = wait; len(b.held) == 0 || len(p.holders[wait.Pool]) < wait.Limit {
 		return
 	}
-	if victim, resources := p.findVictim(wait); victim != nil {
-		victim.wait.err = errPoolsStuck(victim.wait.Resource, resources)
-		victim.wait.Cancel()
-		victim.wait = nil
+	circle, resources := p.findCircle(wait)
+	if circle == nil {
+		return
 	}
+	victim := circle[0]
+	for _, member := range circle {
+		if p.stuck[member.wait] = true; member.Number > victim.Number {
+			victim = member
+		}
+	}
+	victim.wait.err = errPoolsStuck(victim.wait.Resource, resources)
+	victim.wait.Cancel()
+	victim.wait = nil
 }
 
-// findVictim follows a wait to the pool's holders, and on to their waits. It returns nil if one of these pools has a
+// findCircle follows a wait to the pool's holders, and on to their waits. It returns nil if one of these pools has a
 // connection that can come back.
-func (p *Pools) findVictim(first *PoolWait) (victim *Borrower, resources []string) {
+func (p *Pools) findCircle(first *PoolWait) (circle []*Borrower, resources []string) {
 	isSeen := map[any]bool{first.Pool: true}
 	for waits := []*PoolWait{first}; len(waits) > 0; waits = waits[1:] {
 		holders := p.holders[waits[0].Pool]
 		if len(holders) < waits[0].Limit {
 			return nil, nil
 		}
-		resources = append(resources, waits[0].Resource)
+		circle, resources = append(circle, holders...), append(resources, waits[0].Resource)
 		for _, holder := range holders {
 			if holder.wait == nil {
 				return nil, nil
@@ -69,12 +78,9 @@ func (p *Pools) findVictim(first *PoolWait) (victim *Borrower, resources []strin
 			if !isSeen[holder.wait.Pool] {
 				isSeen[holder.wait.Pool], waits = true, append(waits, holder.wait)
 			}
-			if victim == nil || holder.Number > victim.Number {
-				victim = holder
-			}
 		}
 	}
-	return victim, resources
+	return circle, resources
 }
 
 func errPoolsStuck(resource string, resources []string) error {
@@ -84,15 +90,32 @@ func errPoolsStuck(resource string, resources []string) error {
 		" and wait for each other; use the pools in the same order everywhere, or enlarge them"})
 }
 
+// MustYield reports whether b must return the connection that it has just got, and ask again. The rest of a circle
+// comes first, because a newcomer would only close that circle again, and be its next victim.
+func (p *Pools) MustYield(b *Borrower, wait *PoolWait) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if len(b.held) > 0 || b.hasLeft {
+		return false
+	}
+	for other := range p.stuck {
+		if other.Pool == wait.Pool {
+			return true
+		}
+	}
+	return false
+}
+
 // EndWait follows the request. If that has failed because BeginWait has ended it, EndWait returns the reason.
 func (p *Pools) EndWait(b *Borrower, wait *PoolWait, hasConnection bool) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	delete(p.stuck, wait)
 	if b.wait = nil; !hasConnection {
 		return wait.err
 	}
 	if p.holders == nil {
-		p.holders = map[any][]*Borrower{}
+		p.holders, p.stuck = map[any][]*Borrower{}, map[*PoolWait]bool{}
 	}
 	if !b.hasLeft {
 		b.held, p.holders[wait.Pool] = append(b.held, wait.Pool), append(p.holders[wait.Pool], b)

@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"assent"
@@ -16,6 +17,10 @@ type use func(context.Context) error
 
 func useHandle(db *sql.DB) use {
 	return func(ctx context.Context) error { return second(db.ExecContext(ctx, balance)) }
+}
+
+func (s pgxScene) usePool(ctx context.Context) error {
+	return second(anypgx.Connect(ctx, assent.FromContext(ctx), "bank_a", s.pool))
 }
 
 // cross runs two transactions that take the pools in opposite order. The younger must give way, and its retry succeed.
@@ -57,9 +62,7 @@ func TestPoolsThatWaitForEachOther(t *testing.T) {
 	h.bank.db.SetMaxOpenConns(1)
 	h.otherDB.SetMaxOpenConns(1)
 	cross(t, s.client, [2]use{useHandle(h.db), useHandle(h.otherDB)})
-	cross(t, s.client, [2]use{useHandle(h.otherDB), func(ctx context.Context) error {
-		return second(anypgx.Connect(ctx, assent.FromContext(ctx), "bank_a", s.pool))
-	}})
+	cross(t, s.client, [2]use{useHandle(h.otherDB), s.usePool})
 }
 
 func TestPoolsWaitForAConnectionThatComesBack(t *testing.T) {
@@ -86,29 +89,42 @@ func TestPoolsWaitForAConnectionThatComesBack(t *testing.T) {
 	is(t, <-two, nil)
 }
 
-func TestPoolsServeABurstInBothOrders(t *testing.T) {
-	s := newHandleScene(newScene(t, "mysql"))
-	for _, limit := range []int{2, 5} {
-		s.db.SetMaxOpenConns(limit)
-		s.otherDB.SetMaxOpenConns(limit)
-		var results []<-chan error
-		for i := 0; i < 20; i++ {
-			uses := []use{useHandle(s.db), useHandle(s.otherDB), useHandle(s.db)}[i%2:]
-			results = append(results, inBackground(func() error {
-				return assent.Retry(ctx, func(ctx context.Context) error {
-					return s.client.Do(ctx, func(ctx context.Context) error {
-						if err := uses[0](ctx); err != nil {
-							return err
-						}
-						return uses[1](ctx)
-					})
-				}, assent.Attempts(100))
-			}))
-		}
-		for _, result := range results {
-			is(t, <-result, nil)
-		}
+// The newcomers only need one pool, so each could take the victim's connection and finish before the circle's survivor.
+func TestPoolsServeTheRestOfACircleFirst(t *testing.T) {
+	const newcomers = 8
+	s := newPgxScene(t)
+	h := newHandleScene(s.scene)
+	h.other.db.SetMaxOpenConns(1)
+	uses := []use{useHandle(h.otherDB), s.usePool}
+	var served atomic.Int32
+	start := func(first, next use) (proceed func(), result <-chan error) {
+		holds := make(chan bool)
+		result = inBackground(func() error {
+			return s.client.Do(ctx, func(ctx context.Context) error {
+				is(t, first(ctx), nil)
+				holds <- true
+				<-holds
+				err := next(ctx)
+				equal(t, served.Load(), 0)
+				return err
+			})
+		})
+		<-holds
+		return func() { close(holds) }, result
 	}
+	proceedOlder, older := start(uses[1], uses[0])
+	proceedYounger, younger := start(uses[0], uses[1])
+	crowd := inBackground(func() error {
+		return inParallel(newcomers, func() error {
+			return s.client.Do(ctx, func(ctx context.Context) error { defer served.Add(1); return uses[0](ctx) })
+		})
+	})
+	until(t, "the newcomers wait", func() bool { return h.other.db.Stats().WaitCount == newcomers })
+	proceedOlder()
+	proceedYounger()
+	is(t, <-younger, assent.ErrDeadlock)
+	is(t, <-older, nil)
+	is(t, <-crowd, nil)
 }
 
 func TestPrepareDoesNotWaitForThePool(t *testing.T) {
