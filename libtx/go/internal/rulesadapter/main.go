@@ -27,6 +27,12 @@ type settings struct {
 	Ports   map[string]int
 }
 
+// integration is nil, unless the program has a further file that sends the steps through a library.
+var integration interface {
+	open(s settings, handles map[string]*sql.DB) (firstAnswer any)
+	runStep(ctx context.Context, t task, step []any) (isKnown bool, err error)
+}
+
 type answer struct {
 	Error   *string  `json:"error"`
 	Message string   `json:"message"`
@@ -88,13 +94,20 @@ func main() {
 	defer client.Close()
 	handles := map[string]*sql.DB{}
 	for resource, port := range s.Ports {
+		if resource == "jobs" {
+			continue
+		}
 		pool, err := openPool(os.Args[1], port)
 		must(err)
 		pool.SetMaxOpenConns(maxConnections)
 		pool.SetMaxIdleConns(maxConnections)
 		handles[resource] = assent.Open(resource, pool)
 	}
-	must(output.Encode(struct{}{}))
+	var firstAnswer any = struct{}{}
+	if integration != nil {
+		firstAnswer = integration.open(s, handles)
+	}
+	must(output.Encode(firstAnswer))
 	for {
 		var steps []any
 		err := input.Decode(&steps)

@@ -48,6 +48,11 @@ func (t task) run(ctx context.Context, steps any) error {
 }
 
 func (t task) runStep(ctx context.Context, step []any) error {
+	if integration != nil {
+		if isKnown, err := integration.runStep(ctx, t, step); isKnown {
+			return err
+		}
+	}
 	last := step[len(step)-1]
 	runInner := func(ctx context.Context) error { return t.run(ctx, last) }
 	switch step[0] {

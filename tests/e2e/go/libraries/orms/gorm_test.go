@@ -176,7 +176,9 @@ func TestGORMOptions(t *testing.T) {
 		pool := stage.OpenDB(s, s.resource)
 		pool.SetMaxOpenConns(1)
 		for configName, config := range gormConfigs {
-			own, ours := s.open(stage.OpenDB(s, s.resource), config), s.open(assent.Open(s.resource, pool), config)
+			ours := s.open(assent.Open(s.resource, pool), config)
+			config.PrepareStmtMaxSize = 0 // GORM's own transaction may close an evicted statement while it reads rows.
+			own := s.open(stage.OpenDB(s, s.resource), config)
 			for name, program := range gormPrograms {
 				s.compare(configName+"/"+name, own, ours, program)
 			}

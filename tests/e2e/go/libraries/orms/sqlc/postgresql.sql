@@ -6,3 +6,6 @@ UPDATE accounts SET balance = balance + 1 WHERE id = $1;
 
 -- name: Balance :one
 SELECT balance FROM accounts WHERE id = $1;
+
+-- name: Save :exec
+INSERT INTO marks (program, mark) VALUES ($1, $2);

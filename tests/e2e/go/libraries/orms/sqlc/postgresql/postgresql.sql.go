@@ -37,3 +37,17 @@ func (q *Queries) Insert(ctx context.Context, id int64) error {
 	_, err := q.db.ExecContext(ctx, insert, id)
 	return err
 }
+
+const save = `-- name: Save :exec
+INSERT INTO marks (program, mark) VALUES ($1, $2)
+`
+
+type SaveParams struct {
+	Program int64
+	Mark    string
+}
+
+func (q *Queries) Save(ctx context.Context, arg SaveParams) error {
+	_, err := q.db.ExecContext(ctx, save, arg.Program, arg.Mark)
+	return err
+}
