@@ -9,8 +9,8 @@ import assent
 import django_site
 import pytest
 from assent.django import atomic
-from banks import python, sql, wait_until
-from django.db import connections, transaction
+from banks import BANK_A, python, sql, wait_until
+from django.db import IntegrityError, connections, transaction
 from django.db.models import signals
 from django.test import TestCase, override_settings
 from django_site import ALL, NO_COORDINATOR, Account, add, add_everywhere, gains, once
@@ -169,6 +169,26 @@ def test_the_row_and_its_job_survive_a_kill(r):
            cwd=HERE, status=-signal.SIGKILL, ASSENT_CRASH="client.decided=kill")
     wait_until(lambda: r.exists("mail"))
     assert gains() == [1, 0, 0]
+
+
+@once
+@on_both_servers
+def test_the_databases_error_leaves_djangos_block_unchanged(jobs, alias):
+    with pytest.raises(IntegrityError), transaction.atomic(alias):
+        create(alias, 101)
+        Account.objects.using(alias).create(id=1, balance=0)
+    assert (list_new(alias), jobs()) == ([], [])
+
+
+@once
+def test_a_block_from_before_the_import_is_refused():
+    assert "INSTALLED_APPS" in python("-c", f"""if True:
+        from django.conf import settings
+        from django.db import transaction
+        settings.configure(DATABASES={{"default": {django_site.postgresql(BANK_A)!r}}})
+        with transaction.atomic():
+            import assent.django
+            assent.django.atomic("default").__enter__()""", status=1).splitlines()[-1]
 
 
 @once
