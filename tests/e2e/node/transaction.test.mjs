@@ -20,10 +20,10 @@ const assertTransfer = (...pools) => assertChange([bankA, bankM], 1, [-10, 10], 
 
 test('a transfer commits, and its outcome can be looked up', async () => {
   await assertTransfer(bankA.pool, bankM.pool);
-  const before = await bankM.balance(1);
+  const [a, m] = await Promise.all([bankA.balance(1), bankM.balance(1)]);
   const id = await transfer(bankA.pool, bankM.pool, { wait: false, name: 'ü'.repeat(200) });
   assert.match(await client.outcome(id), /^(committed|forgotten)$/);
-  await until(async () => (await bankM.balance(1)) === before + 10);
+  await until(async () => (await bankA.balance(1)) === a - 10 && (await bankM.balance(1)) === m + 10);
   await assert.rejects(client.outcome('nonsense'), UsageError);
 });
 
