@@ -2,6 +2,7 @@
 import { refuseHookIfJoined } from '../core/hooks';
 import type { Patches } from '../core/patches';
 import { findOwner } from '../drivers/lending';
+import type { Gate } from '../rules/gate';
 
 type SequelizeHook = (this: SequelizeTransaction, transaction: SequelizeTransaction) => unknown;
 
@@ -61,7 +62,7 @@ async function reopen(runner: QueryRunner, data: unknown, work: () => Promise<vo
 
 export function deferTypeormHooks(patches: Patches, runner: QueryRunner, subscribers: Subscriber[]): void {
   const start = patches.bind(runner, 'startTransaction'), broadcast = patches.bind(runner.broadcaster, 'broadcast');
-  let hasDeferred = false;
+  let deferredIn: Gate | undefined;
   // A subscriber hears of every commit, so the refusal comes when a transaction starts.
   patches.replace(runner, 'startTransaction', async (...options) => {
     if (subscribers.some(each => each.afterTransactionCommit)) refuseHookIfJoined("TypeORM's afterTransactionCommit()");
@@ -71,14 +72,14 @@ export function deferTypeormHooks(patches: Patches, runner: QueryRunner, subscri
     const isCommit = event === 'AfterTransactionCommit', isEnd = isCommit || event === 'AfterTransactionRollback';
     // TypeORM also reports the end of a nested transaction, while its runner is still active.
     const gate = isEnd && !runner.isTransactionActive ? findOwner(patches.read(runner, 'databaseConnection'))?.gate : undefined;
-    if (gate && !isCommit && hasDeferred && subscribers.some(each => each.afterTransactionCommit && each.afterTransactionRollback)) {
+    if (gate && !isCommit && gate === deferredIn && subscribers.some(each => each.afterTransactionCommit && each.afterTransactionRollback)) {
       gate.forbidCommit(HOW_TO_SUBSCRIBE);
     }
     if (!gate || !isCommit) return broadcast(event, ...args);
     const { data } = runner, defer = (end: string) => () => reopen(runner, data, () => broadcast(end));
     if (subscribers.some(each => each.afterTransactionCommit)) gate.history.addHook(defer(event));
     if (subscribers.some(each => each.afterTransactionRollback)) gate.history.rollbackHooks.push(defer('AfterTransactionRollback'));
-    hasDeferred = true;
+    deferredIn = gate;
     return Promise.resolve();
   });
 }

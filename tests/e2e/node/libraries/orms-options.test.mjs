@@ -67,7 +67,8 @@ for (const bank of [bankA, bankM]) {
       await runner.manager.save('Note', { id: 1 });
       await assert.rejects(runner.manager.transaction(fail), failure);
     }), /one runner for each transaction/);
-    assert.equal(await runner.manager.count('Note'), 0);
+    await client.transaction(() => assert.rejects(runner.manager.transaction(fail), failure));
+    assert.deepEqual(await readNotes(bank), []);
     await runner.release();
   });
 
