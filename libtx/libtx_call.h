@@ -33,7 +33,7 @@ typedef struct tx_call tx_call;
  *
  * TX_EINVAL leaves the transaction as it was: the name is invalid, or its commit or rollback has begun. After
  * TX_EREFUSED (more than 256 calls, or the coordinator is older than 0.4.0) or TX_ENOMEM it can only be rolled
- * back. Do not send the request after any error. */
+ * back. TX_EROLLBACK: it has failed earlier. Do not send the request after any error. */
 TX_API TX_MUST_USE int txn_call(txn *t, const char *service, tx_call **out, struct tx_error *error);
 
 /* Returns the context for the request. It admits one join, until the transaction ends or times out. */
@@ -52,9 +52,17 @@ TX_API const char *tx_call_context(const tx_call *call);
  * TX_ENOMEM */
 TX_API TX_MUST_USE int txn_accept(tx_call *call, const char *vote, struct tx_error *error);
 
-/* Reports that the request or its response was lost, or that a proxy answered in the service's place. The
- * commit then fails with `why` in its message, and counts as temporary. A later txn_accept() still counts. Does
- * nothing if the call has a vote. */
+/* Reports that the program has not got the call's whole response, or that a proxy answered in the service's
+ * place. This withdraws an accepted vote. The commit then fails with `why` in its message. `was_sent` is 0 only
+ * if the request has certainly not left, as after a refused connection.
+ *
+ * A service that does not join may have committed by itself. So the failure counts as temporary only if the
+ * request was not sent, the service's last answer to this client had a vote, or the leader has admitted this
+ * call's join. */
+TX_API void tx_call_fail(tx_call *call, const char *why, int was_sent);
+
+/* Reports a lost request or response, if the service certainly joins. The commit then fails with `why` in its
+ * message, and counts as temporary. A later txn_accept() still counts. Does nothing if the call has a vote. */
 TX_API void tx_call_note_lost(tx_call *call, const char *why);
 
 /* Like txn_cause(), for the error of txn_accept(). */
@@ -65,7 +73,8 @@ TX_API void tx_call_cause(const tx_call *call, struct tx_cause *cause, size_t si
  * A vote passes this on to a caller of 0.5.0 or later. */
 TX_API void txn_forbid_retry(txn *t);
 
-/* Returns 1 after txn_forbid_retry() for this transaction, or for that of a service whose vote it has taken. */
+/* Returns 1 after txn_forbid_retry() for this transaction, or for that of a service whose vote it has taken.
+ * Also after tx_call_fail() if that service may have committed by itself; the rollback can clear that doubt. */
 TX_API int txn_is_retry_forbidden(const txn *t);
 
 /* The service */
@@ -97,6 +106,11 @@ TX_API TX_MUST_USE int txn_vote(txn *t, struct tx_error *error);
  * be NULL, which means that a retry cannot help; otherwise pass sizeof *cause as `size`. If the transaction has
  * already failed, that reason stays. Does nothing if it is over, or has an operation in progress. */
 TX_API void txn_refuse(txn *t, const char *why, const struct tx_cause *cause, size_t size);
+
+/* Makes the rollback of a joined transaction give a yes vote without branches, as a lookup that finds nothing
+ * needs. Call it only if the transaction has written nothing, and then call txn_rollback(). The vote is still a
+ * refusal if the transaction has failed, has a remote branch, or a service below it has prepared one. */
+TX_API void txn_abstain(txn *t);
 
 /* Returns the vote for the response, valid until txn_free(). Send it after a failure or rollback too. It is
  * NULL until the transaction is over, and for one that was not joined. */

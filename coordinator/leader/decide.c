@@ -162,6 +162,19 @@ static const struct known_agent *find_agent_without_joins(const struct leader *l
     return NULL;
 }
 
+/* Returns whether a live agent reaches the resource's server, or has lost it only just now. */
+static bool has_connected_agent(const struct leader *ld, const char *resource)
+{
+    const struct served_resource *s = resources_find(ld, resource);
+
+    for (const struct agent_resource *ar = s != NULL ? s->agents : NULL; ar != NULL; ar = ar->resource_next) {
+        if (leader_agent_is_alive(ld, ar->agent) &&
+            (ar->is_reachable || (ar->lost_ms != 0 && ld->now - ar->lost_ms < ld->options.agent_timeout_ms)))
+            return true;
+    }
+    return false;
+}
+
 /* Agents refuse to begin remote branches during a drain, so those that they hold may still commit. The leader
  * does not know when a direct branch began. */
 static bool is_drained_out(const struct leader *ld, const struct branch_ref *b)
@@ -193,6 +206,11 @@ static void decide_check_resources(struct leader *ld, struct leader_txn *t, cons
                    resources_first_agent(ld, resource) == NULL) {
             transactions_blame(t, resource, WIRE_CAUSE_UNAVAILABLE);
             transactions_reason(t, "no running agent serves resource %s", resource);
+        } else if (is_joined && agents_known(ld) && !has_connected_agent(ld, resource)) {
+            transactions_blame(t, resource, WIRE_CAUSE_UNAVAILABLE);
+            transactions_reason(
+                t, "no running agent serves resource %s: its agent cannot connect, see txadmin doctor",
+                resource);
         } else if (old != NULL) {
             transactions_blame(t, resource, WIRE_CAUSE_REFUSED);
             transactions_reason(t, "a service's branch in %s needs agents of version 0.4.0: upgrade agent %s",

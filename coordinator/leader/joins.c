@@ -2,10 +2,12 @@
 #include "coordinator/leader/joins.h"
 
 #include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "coordinator/leader/quota.h"
+#include "coordinator/leader/recovery.h"
 #include "coordinator/leader/sessions.h"
 #include "coordinator/leader/transactions.h"
 #include "libtx/shared/protocol/call_context.h"
@@ -13,10 +15,19 @@
 
 enum { JOINS_SWEEP_MS = 1000 /* how often the joins of transactions that are over are dropped */ };
 
+/* A branch that its service has reported as prepared. */
+struct joined_branch {
+    uint16_t number;
+    char resource[NAME_LIMIT + 1];
+    char evidence[EVIDENCE_LIMIT + 1];
+};
+
 struct join {
     uint64_t signer, call;      /* from its context */
     uint64_t session, sequence; /* the service's local id */
     char service[NAME_LIMIT + 1];
+    size_t n_branches;
+    struct joined_branch *branches; /* owned; NULL before the report, and once they are handed to agents */
 };
 
 /* An open transaction that services have joined. */
@@ -25,6 +36,8 @@ struct joined_txn {
     struct quota_client *client; /* the transaction's own client, whose quota the joins use */
     unsigned n;
     struct join *joins; /* a join's index determines its branch numbers */
+    bool is_aborted;    /* the ledger has said so, and may have forgotten it since */
+    bool has_waited;    /* it has been kept for one more sweep, for late reports */
     UT_hash_handle hh;
 };
 
@@ -101,6 +114,8 @@ static void joined_txn_free(struct leader *ld, struct joined_txn *t)
 {
     quota_remove_joins(ld, t->client, t->n);
     HASH_DEL(ld->joins->txns, t);
+    for (unsigned i = 0; i < t->n; i++)
+        free(t->joins[i].branches);
     free(t->joins);
     free(t);
 }
@@ -134,14 +149,33 @@ bool joins_has_any(const struct leader *ld, const struct txid *root)
     return joined_txn_find(ld, root) != NULL;
 }
 
-bool joins_has_part(const struct leader *ld, const struct txid *root, const struct txid *local)
+static struct join *join_find(const struct joined_txn *t, const struct txid *local)
 {
-    const struct joined_txn *t = joined_txn_find(ld, root);
-
     for (unsigned i = 0; t != NULL && i < t->n; i++)
         if (t->joins[i].session == local->session && t->joins[i].sequence == local->sequence)
-            return true;
-    return false;
+            return &t->joins[i];
+    return NULL;
+}
+
+bool joins_has_part(const struct leader *ld, const struct txid *root, const struct txid *local)
+{
+    return join_find(joined_txn_find(ld, root), local) != NULL;
+}
+
+const uint8_t *joins_list_calls(const struct leader *ld, const struct txid *id, uint8_t bits[CALL_LIMIT / 8])
+{
+    const struct joined_txn *t = joined_txn_find(ld, id);
+
+    if (t == NULL)
+        return NULL;
+    memset(bits, 0, CALL_LIMIT / 8);
+    for (const struct join *j = t->joins; j < t->joins + t->n; j++) {
+        size_t index = j->call % CALL_LIMIT;
+
+        if (j->signer == id->session && j->call == call_context_number(id->sequence, index))
+            bits[index / 8] |= (uint8_t)(1U << index % 8);
+    }
+    return bits;
 }
 
 static bool has_joined(const struct leader *ld, const struct txid *id, uint64_t session)
@@ -164,6 +198,80 @@ const char *joins_find_service(const struct leader *ld, const struct txid *id, u
     return t->joins[(branch - first) / JOIN_BRANCH_LIMIT].service;
 }
 
+/* Returns false as soon as its client has asked for a decision. */
+static bool is_open(const struct leader *ld, const struct txid *id)
+{
+    return ledger_branch_status(ld->ledger, id) == STATUS_OPEN &&
+           transactions_find(ld, id->session, id->sequence) == NULL;
+}
+
+/* Prepared branches */
+
+/* Hands the reported branches to recovery if the transaction is aborted. A scan would find them too, but until
+ * then they would hold their rows. */
+static void roll_back_if_aborted(struct leader *ld, struct joined_txn *t)
+{
+    const struct leader_txn *listing = transactions_find(ld, t->id.session, t->id.sequence);
+
+    t->is_aborted = t->is_aborted || ledger_outcome(ld->ledger, &t->id) == STATUS_ABORT;
+    for (struct join *j = t->joins; t->is_aborted && j < t->joins + t->n; j++) {
+        for (size_t i = 0; i < j->n_branches; i++) {
+            const struct joined_branch *b = &j->branches[i];
+
+            if (listing == NULL || commit_fsm_find(&listing->commit, b->number, b->resource) == NULL)
+                recovery_roll_back(ld, &t->id, b->number, b->resource, b->evidence);
+        }
+        free(j->branches);
+        j->branches = NULL;
+        j->n_branches = 0;
+    }
+}
+
+/* Keeps only the numbers that this join has got, so a service can name no branch but its own. */
+static void join_note_branches(struct leader *ld, struct joined_txn *t, struct join *j,
+                               const struct wire_voting *m)
+{
+    unsigned first = join_first_branch(ld->joins->term, (unsigned)(j - t->joins));
+
+    j->branches = leader_alloc(m->n_branches, sizeof *j->branches);
+    for (const struct branch_ref *ref = m->branches; ref < m->branches + m->n_branches; ref++) {
+        struct joined_branch *b = &j->branches[j->n_branches];
+
+        if (ref->number < first || ref->number >= first + JOIN_BRANCH_LIMIT ||
+            ledger_get_resource(ld->ledger, ref->resource) == NULL)
+            continue;
+        b->number = ref->number;
+        snprintf(b->resource, sizeof b->resource, "%s", ref->resource);
+        snprintf(b->evidence, sizeof b->evidence, "%s", ref->evidence != NULL ? ref->evidence : "");
+        j->n_branches++;
+    }
+}
+
+void joins_take_voting(struct leader *ld, const struct reply_to *from, const struct wire_voting *m)
+{
+    struct joined_txn *t = joined_txn_find(ld, &m->root);
+    struct join *j = join_find(t, &m->id);
+
+    if (m->n_branches == 0) {
+        struct wire_message answer = {.type = WIRE_OUTCOME_IS};
+
+        answer.outcome_is.outcome = is_open(ld, &m->root) ? TX_OUTCOME_PENDING : TX_OUTCOME_FORGOTTEN;
+        leader_reply(ld, from, &answer);
+    } else if (j != NULL && j->branches == NULL && m->n_branches <= JOIN_BRANCH_LIMIT) {
+        join_note_branches(ld, t, j, m);
+        roll_back_if_aborted(ld, t);
+    }
+}
+
+void joins_decided(struct leader *ld, const struct record *r)
+{
+    const struct leader_txn *decided = transactions_find(ld, r->session, r->sequence);
+    struct joined_txn *t = decided != NULL ? joined_txn_find(ld, &decided->id) : NULL;
+
+    if (t != NULL)
+        roll_back_if_aborted(ld, t);
+}
+
 /* ◆ Joins are dropped only when their transaction is no longer open, which is final. Otherwise the numbers
  * would start again, and a duplicate could get those of a listed branch. An expired context is not enough: the
  * clock may step back, and the transaction may have a later one. */
@@ -176,7 +284,12 @@ void joins_tick(struct leader *ld)
     ld->joins->swept_ms = ld->now;
     HASH_ITER(hh, ld->joins->txns, t, next)
     {
-        if (ledger_branch_status(ld->ledger, &t->id) != STATUS_OPEN)
+        if (ledger_branch_status(ld->ledger, &t->id) == STATUS_OPEN)
+            continue;
+        roll_back_if_aborted(ld, t);
+        if (t->is_aborted && !t->has_waited)
+            t->has_waited = true;
+        else
             joined_txn_free(ld, t);
     }
 }
@@ -240,8 +353,7 @@ static int check_transaction(const struct leader *ld, struct admission *a)
         return refuse_for_now(a,
                               "the calling service has not joined the transaction under the present leader, or "
                               "the transaction is over");
-    if (ledger_branch_status(ld->ledger, &c->id) != STATUS_OPEN ||
-        transactions_find(ld, c->id.session, c->id.sequence) != NULL)
+    if (!is_open(ld, &c->id))
         return refuse_for_now(a, "the request is late: its transaction is over");
     if (leader_wall(ld) >= c->expires_ms)
         return err_set(&a->error, TX_EREFUSED,

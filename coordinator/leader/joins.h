@@ -15,12 +15,19 @@ struct wire_leader joins_describe_leader(const struct leader *ld);
 /* Answers the request before it returns. */
 void joins_request(struct leader *ld, const struct sender *sender, const struct reply_to *from,
                    const struct wire_join *m);
+/* Answers a question before it returns, or notes the service's branches. */
+void joins_take_voting(struct leader *ld, const struct reply_to *from, const struct wire_voting *m);
+/* Has agents roll back the services' branches that an ABORT does not list. Call it before
+ * transactions_decided(). */
+void joins_decided(struct leader *ld, const struct record *r);
 
 /* These know only the joins that this leader has admitted, and forget them soon after the decision. */
 
 bool joins_has_any(const struct leader *ld, const struct txid *root);
 /* Returns whether a service has joined `root` under this id of its own session. */
 bool joins_has_part(const struct leader *ld, const struct txid *root, const struct txid *local);
+/* Returns wire_decided.joined_calls, which is `bits` or NULL. */
+const uint8_t *joins_list_calls(const struct leader *ld, const struct txid *id, uint8_t bits[CALL_LIMIT / 8]);
 /* Returns the service that got this branch number, or NULL. Valid until the next call into the leader. */
 const char *joins_find_service(const struct leader *ld, const struct txid *id, uint16_t branch);
 

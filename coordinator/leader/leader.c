@@ -300,6 +300,9 @@ void leader_request(struct leader *ld, uint64_t now, uint64_t wall, const struct
     case WIRE_JOIN:
         joins_request(ld, sender, from, &m->join);
         break;
+    case WIRE_VOTING:
+        joins_take_voting(ld, from, &m->voting);
+        break;
     case WIRE_ADMIN:
         WIRE_AGENT_REQUESTS(WIRE_CASE)
         WIRE_ANSWERS(WIRE_CASE)
@@ -442,6 +445,7 @@ static void follow_up(struct leader *ld, const struct record *r, const struct le
     case RECORD_DECIDE:
         if (result->first)
             txn_events_note_decided(ld, r);
+        joins_decided(ld, r);
         transactions_decided(ld, r, result);
         break;
     case RECORD_END:

@@ -169,6 +169,7 @@ struct agent_resource {
     struct known_agent *agent;
     struct served_resource *served;
     bool is_reachable;              /* the agent is connected to some server */
+    uint64_t lost_ms;               /* when it has lost that connection; 0: it has never had one */
     bool up;                        /* that server may get work */
     bool is_listed;                 /* the agent's newest list of resources contains this one */
     bool by_registry;               /* the agent opened the resource with the settings from the ledger */

@@ -284,7 +284,8 @@ static void recovery_hand_out(struct leader *ld, struct discovered_branch *disco
         !tasks_due(ld, &discovered->task))
         return;
     discovered->kind = (uint8_t)kind;
-    snprintf(discovered->evidence, sizeof discovered->evidence, "%s", evidence != NULL ? evidence : "");
+    if (evidence != NULL)
+        snprintf(discovered->evidence, sizeof discovered->evidence, "%s", evidence);
     discovered->task.resource = discovered->key.resource;
     discovered->task.id = &discovered->key.id;
     discovered->task.for_whom = (uint8_t)for_whom;
@@ -475,6 +476,18 @@ void recovery_take_report(struct leader *ld, const struct known_agent *a, const 
     } else {
         recovery_hand_out(ld, discovered, TASK_ROLLBACK, FOR_REPORTER_OR_ANY);
     }
+}
+
+void recovery_roll_back(struct leader *ld, const struct txid *id, uint16_t branch, const char *resource,
+                        const char *evidence)
+{
+    const struct wire_report r = {.kind = REPORT_FOUND, .id = *id, .branch = branch, .resource = resource};
+    struct discovered_branch *discovered = recovery_note_branch(ld, &r);
+
+    if (discovered == NULL)
+        return;
+    snprintf(discovered->evidence, sizeof discovered->evidence, "%s", evidence);
+    recovery_hand_out(ld, discovered, TASK_ROLLBACK, FOR_REPORTER_OR_ANY);
 }
 
 void recovery_take_stuck(struct leader *ld, const struct wire_report *r)

@@ -25,6 +25,9 @@ struct recovery *recovery_new(void);
 /* Handles a report that a branch is prepared. If there is a decision, hands it out. If there is none and the
  * branch is too old, proposes ABORT. If the transaction is staged, the report counts as a vote. */
 void recovery_take_report(struct leader *ld, const struct known_agent *a, const struct wire_report *r);
+/* Has an agent roll back a branch of an aborted transaction, before any scan has seen it. */
+void recovery_roll_back(struct leader *ld, const struct txid *id, uint16_t branch, const char *resource,
+                        const char *evidence);
 /* Handles a report that an agent cannot finish the branch now. Ignores it if no scan saw the branch. */
 void recovery_take_stuck(struct leader *ld, const struct wire_report *r);
 /* Forgets a finished branch. Returns whether a scan had seen it. */

@@ -279,6 +279,8 @@ static void agent_resource_take(struct leader *ld, struct agent_resource *ar, co
         ar->served->changes++;
     ar->instance = ar->agent->instance;
     ar->is_listed = true;
+    if (ar->is_reachable && r->up == 0)
+        ar->lost_ms = ld->now;
     ar->is_reachable = r->up != 0;
     ar->checks_lineage = r->checks_lineage != 0;
     ar->by_registry = r->by_registry != 0;

@@ -196,6 +196,7 @@ void transactions_answer(struct leader *ld, const struct txid *id, const struct 
     const struct decision *decision = ledger_decision(ld->ledger, id->session, id->sequence);
     struct wire_message m = {.type = WIRE_DECIDED};
     char text[TEXT_LIMIT + 1];
+    uint8_t calls[CALL_LIMIT / 8];
 
     m.decided.verdict = (uint8_t)transactions_final_verdict(decision, t);
     m.decided.completed = t == NULL || commit_fsm_completed(&t->commit);
@@ -209,6 +210,8 @@ void transactions_answer(struct leader *ld, const struct txid *id, const struct 
     } else if (m.decided.verdict == VERDICT_ABORT) {
         explain_presumed_abort(ld, id->session, &m.decided);
     }
+    if (m.decided.verdict == VERDICT_ABORT)
+        m.decided.joined_calls = joins_list_calls(ld, id, calls);
     leader_reply(ld, to, &m);
     crash_point(CRASH_COORD_ANSWERED);
 }

@@ -40,11 +40,13 @@ struct tx_client {
     bool parallel;       /* parallel commit is allowed */
     /* A transaction has depended on whether a MariaDB branch had written, so libtx no longer presumes that. */
     atomic_bool counts_writes;
-    pthread_mutex_t mutex; /* guards `stats`, `notes` and `memories` */
+    pthread_mutex_t mutex; /* guards `stats`, `notes`, `voters` and `memories` */
     struct tx_stats stats;
     struct resource_note notes[NOTE_LIMIT];
     size_t n_notes;
-    struct driver_memory *memories; /* data of the database drivers */
+    char voters[NOTE_LIMIT][NAME_LIMIT + 1]; /* services whose last answer had a vote; "": free */
+    size_t n_voters;                         /* all that were ever added; a new one replaces the oldest */
+    struct driver_memory *memories;          /* data of the database drivers */
 };
 
 /* Returns TX_EINVAL in a child of the process that opened the client. The client's threads do not exist there,

@@ -16,6 +16,7 @@ enum call_state {
     CALL_LOST,     /* the request or the response was lost; a vote may still come */
     CALL_ACCEPTED, /* the only state that permits the commit */
     CALL_REFUSED,
+    CALL_FAILED,   /* see tx_call_set_failure() */
     CALL_VOTELESS, /* the service, or one that it has called, has answered without a usable vote */
 };
 
@@ -24,7 +25,9 @@ struct tx_call {
     struct tx_call *prev, *next;
     char service[NAME_LIMIT + 1];
     char context[CALL_CONTEXT_SIZE];
+    size_t index;
     enum call_state state;
+    bool is_unproven;      /* it counts in calls.n_unproven */
     struct tx_error error; /* why the call forbids the commit, unless it is accepted */
     struct tx_cause cause;
     struct call_vote *vote; /* owned; may be NULL */
@@ -68,13 +71,13 @@ static int calls_add(struct txn *t, struct tx_call *call, struct call_context *c
         return err_set(e, TX_EREFUSED, "a transaction has at most %d calls; do more work in each", CALL_LIMIT);
     if (calls_choose_term(t, e) != TX_OK)
         return e->code;
-    *context =
-        (struct call_context){.id = t->id,
-                              .signer = t->local_id.session,
-                              .call = CALL_READS_VOTE_2 | (t->local_id.sequence * CALL_LIMIT + calls->n++),
-                              .term = calls->term,
-                              .expires_ms = calls->expires_ms};
+    *context = (struct call_context){.id = t->id,
+                                     .signer = t->local_id.session,
+                                     .call = call_context_number(t->local_id.sequence, calls->n),
+                                     .term = calls->term,
+                                     .expires_ms = calls->expires_ms};
     strcpy(context->service, call->service);
+    call->index = calls->n++;
     DL_APPEND(calls->list, call);
     open_txns_note_call(&t->listed);
     return TX_OK;
@@ -113,11 +116,14 @@ int txn_call(txn *t, const char *service, tx_call **out, struct tx_error *error)
     call = call_new(t, service);
     pthread_mutex_lock(&client->mutex);
     rc = calls_check_open(&t->calls, &e);
+    if (rc == TX_OK && t->calls.is_doomed)
+        rc = err_set(&e, TX_EROLLBACK,
+                     "the transaction has failed, and can only be rolled back; send no request");
     if (rc == TX_OK)
         rc = calls_add(t, call, &context, &e);
     if (rc != TX_OK)
         err_wrap(&e, rc, "call %s", service);
-    if (rc != TX_OK && rc != TX_EINVAL)
+    if (rc != TX_OK && rc != TX_EINVAL && !atomic_exchange(&t->calls.is_doomed, true))
         t->calls.failure = e;
     pthread_mutex_unlock(&client->mutex);
     if (rc != TX_OK) {
@@ -138,11 +144,37 @@ const char *tx_call_context(const tx_call *call)
 
 /* Taking a vote. The static functions need the client's mutex. */
 
-static void call_fail(struct tx_call *call, enum call_state state, const struct tx_error *e,
-                      struct tx_cause cause)
+/* Returns the client's note that this service votes, or NULL. */
+static char *call_find_voter(const struct tx_call *call)
+{
+    struct tx_client *client = call->txn->client;
+
+    for (size_t i = 0; i < MIN(client->n_voters, NOTE_LIMIT); i++) {
+        if (strcmp(client->voters[i], call->service) == 0)
+            return client->voters[i];
+    }
+    return NULL;
+}
+
+/* Forgets a voter that has answered without a vote, because one of its replicas may lack the middleware. */
+static void call_note_voter(const struct tx_call *call)
+{
+    struct tx_client *client = call->txn->client;
+    char *known = call_find_voter(call);
+
+    if (call->vote == NULL && known != NULL)
+        *known = '\0';
+    else if (call->vote != NULL && known == NULL)
+        strcpy(client->voters[client->n_voters++ % NOTE_LIMIT], call->service);
+}
+
+static void call_set_failure(struct tx_call *call, enum call_state state, const struct tx_error *e,
+                             struct tx_cause cause)
 {
     call->state = state;
     call->cause = cause;
+    if (state != CALL_LOST)
+        call->txn->calls.is_doomed = true;
     err_set(&call->error, e->code, "service %s: %s", call->service, e->msg);
 }
 
@@ -204,18 +236,20 @@ static void call_take_first_vote(struct tx_call *call, const char *text)
     struct tx_error e;
 
     if (call_store_vote(call, text, &e) != TX_OK) {
-        call_fail(call, e.code == TX_EPROTO ? CALL_VOTELESS : CALL_REFUSED, &e, (struct tx_cause){0});
+        call_set_failure(call, e.code == TX_EPROTO ? CALL_VOTELESS : CALL_REFUSED, &e, (struct tx_cause){0});
     } else if (call->vote->code != TX_OK) {
         bool is_undone = tx_result_of(call->vote->code) == TX_RESULT_ROLLED_BACK;
 
         err_set(&e, call->vote->lacks_nested_vote && is_undone ? TX_EPROTO : call->vote->code, "%s",
                 call->vote->text);
-        call_fail(call, call->vote->lacks_nested_vote ? CALL_VOTELESS : CALL_REFUSED, &e, call->vote->cause);
+        call_set_failure(call, call->vote->lacks_nested_vote ? CALL_VOTELESS : CALL_REFUSED, &e,
+                         call->vote->cause);
     } else {
         call->state = CALL_ACCEPTED;
         call->error = (struct tx_error){.code = TX_OK};
         call->cause = (struct tx_cause){0};
     }
+    call_note_voter(call);
 }
 
 /* A second vote means a second request with the same context. Its work is not part of the transaction. */
@@ -227,7 +261,7 @@ static void call_take_vote(struct tx_call *call, const char *text)
     if (call->state == CALL_OPEN || call->state == CALL_LOST)
         call_take_first_vote(call, text);
     else if (call->state == CALL_ACCEPTED && strcmp(call->vote_text, text) != 0)
-        call_fail(call, CALL_REFUSED, &second, (struct tx_cause){0});
+        call_set_failure(call, CALL_REFUSED, &second, (struct tx_cause){0});
 }
 
 int txn_accept(tx_call *call, const char *vote, struct tx_error *error)
@@ -257,8 +291,39 @@ void tx_call_note_lost(tx_call *call, const char *why)
     err_set(&e, TX_EROLLBACK, "no vote has arrived: %s", why != NULL ? why : "the request was lost");
     pthread_mutex_lock(&client->mutex);
     if (call->txn->calls.is_open && call->state == CALL_OPEN)
-        call_fail(call, CALL_LOST, &e, cause_of_code(TX_EUNREACHABLE));
+        call_set_failure(call, CALL_LOST, &e, cause_of_code(TX_EUNREACHABLE));
     pthread_mutex_unlock(&client->mutex);
+}
+
+void tx_call_fail(tx_call *call, const char *why, int was_sent)
+{
+    struct calls *calls = &call->txn->calls;
+    struct tx_client *client = call->txn->client;
+    struct tx_error e;
+
+    if (client_check_process(client, NULL) != TX_OK)
+        return;
+    pthread_mutex_lock(&client->mutex);
+    if (calls->is_open &&
+        (call->state == CALL_OPEN || call->state == CALL_LOST || call->state == CALL_ACCEPTED)) {
+        err_set(&e, TX_EROLLBACK, "%s: %s",
+                call->vote != NULL ? "its response broke off" : "no vote has arrived",
+                why != NULL ? why : "the request has failed");
+        call_set_failure(call, CALL_FAILED, &e, cause_of_code(TX_EUNREACHABLE));
+        call->is_unproven = was_sent && call->vote == NULL && call_find_voter(call) == NULL;
+        calls->n_unproven += call->is_unproven;
+    }
+    pthread_mutex_unlock(&client->mutex);
+}
+
+void calls_take_joined(struct calls *calls, const uint8_t *bits)
+{
+    for (struct tx_call *call = calls->list; bits != NULL && call != NULL; call = call->next) {
+        if (call->is_unproven && (bits[call->index / 8] >> call->index % 8 & 1) != 0) {
+            call->is_unproven = false;
+            calls->n_unproven--;
+        }
+    }
 }
 
 void tx_call_cause(const tx_call *call, struct tx_cause *cause, size_t size)
@@ -283,7 +348,7 @@ void txn_forbid_retry(txn *t)
 
 int txn_is_retry_forbidden(const txn *t)
 {
-    return t->calls.has_lasting_work;
+    return t->calls.has_lasting_work || t->calls.n_unproven > 0;
 }
 
 /* The votes' branches. The only operation on them is OP_ROLLBACK, which leaves them to the coordinator. */
@@ -335,7 +400,7 @@ static void calls_add_branch(struct txn *t, const struct branch_ref *ref)
 /* An answer says more than the lack of one, which may only follow from it. */
 static void calls_fail_txn(struct txn *t)
 {
-    static const enum call_state order[] = {CALL_VOTELESS, CALL_REFUSED, CALL_LOST, CALL_OPEN};
+    static const enum call_state order[] = {CALL_VOTELESS, CALL_REFUSED, CALL_FAILED, CALL_LOST, CALL_OPEN};
 
     txn_fail(t, &t->calls.failure);
     for (size_t i = 0; i < sizeof order / sizeof *order; i++) {
@@ -355,7 +420,7 @@ void calls_close(struct txn *t)
     pthread_mutex_unlock(&t->client->mutex);
     calls_fail_txn(t);
     for (const struct tx_call *call = calls->list; call != NULL; call = call->next) {
-        calls->has_unanswered |= call->vote == NULL;
+        calls->has_unanswered |= call->vote == NULL || call->vote->needs_abort;
         calls->has_voteless |= call->state == CALL_VOTELESS;
         for (size_t i = 0; call->vote != NULL && i < call->vote->n_branches; i++)
             calls_add_branch(t, &call->vote->branches[i]);

@@ -22,15 +22,19 @@ struct calls {
     uint64_t term, expires_ms;    /* as in struct call_context; 0: not chosen yet */
     struct tx_error failure;      /* why txn_call() has failed; code 0: it has not */
     atomic_bool has_lasting_work; /* set by txn_forbid_retry(), here or in a service */
+    atomic_bool is_doomed;        /* the transaction can only roll back */
+    atomic_uint n_unproven;       /* failed calls that a service may have served without joining */
 
     /* calls_close() sets these. */
-    bool has_unanswered; /* a request may still be on its way */
+    bool has_unanswered; /* a request may still be on its way, or have branches that no vote lists */
     bool has_voteless;   /* a service has answered without a vote, so it may have committed on its own */
 };
 
 /* Begins the transaction's end: admits no further call or vote, and adds the votes' branches. Forbids the
  * commit unless every call has an accepted vote. */
 void calls_close(struct txn *t);
+/* Takes wire_decided.joined_calls, after calls_close(). */
+void calls_take_joined(struct calls *calls, const uint8_t *bits);
 /* Returns the branch as a vote has listed it, or NULL if this client has made it. */
 const struct branch_ref *calls_get_ref(const struct txn_branch *b);
 void calls_free(struct calls *calls);

@@ -286,6 +286,7 @@ static const struct {
     bool (*step)(struct commit *c);
 } phases[] = {
     [PHASE_IDENTIFY] = {commit_enter_identify, commit_step_identify},
+    [PHASE_CALLER] = {commit_enter_caller, commit_step_caller},
     [PHASE_CHECK] = {commit_enter_check, commit_step_check},
     [PHASE_VOTE] = {commit_enter_vote, commit_step_vote},
     [PHASE_STAGE] = {commit_enter_stage, commit_step_stage},

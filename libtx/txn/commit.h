@@ -14,6 +14,7 @@
  * everything that the previous phase started has ended. Each phase has one deadline. */
 enum commit_phase {
     PHASE_IDENTIFY, /* now and then: ask which database a resource stands for (identify.h) */
+    PHASE_CALLER,   /* a slow service asks whether its caller's transaction is still open */
     PHASE_CHECK,    /* check that each connection is still in its branch */
     PHASE_VOTE,     /* direct branches report whether they wrote, and prepare; those that only read commit */
     PHASE_STAGE,    /* parallel commit: branches prepare while the coordinator logs "staged" */

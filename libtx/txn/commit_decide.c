@@ -128,6 +128,7 @@ int commit_answer(struct commit *c, char *reason, struct tx_error *e)
         c->report_at_once = reply->decided.report_at_once;
         if (c->verdict == VERDICT_ABORT)
             c->abort_cause = cause_of_decision(&reply->decided);
+        calls_take_joined(&c->txn->calls, reply->decided.joined_calls);
         if (reply->decided.heuristic > c->heuristic)
             c->heuristic = (enum heuristic)reply->decided.heuristic;
         if (c->verdict == VERDICT_COMMIT && reply->decided.reason != NULL)

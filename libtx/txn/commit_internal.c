@@ -33,6 +33,7 @@ uint32_t commit_phase_timeout_ms(const struct commit *c, enum commit_phase phase
     case PHASE_YIELD:
     case PHASE_AWAIT:
         return client->commit_timeout_ms / 2; /* CARRY_OUT and AWAIT get half each */
+    case PHASE_CALLER:
     case PHASE_EXPLAIN:
         return EXPLAIN_MS;
     case PHASE_HAND_OVER:

@@ -31,10 +31,12 @@ void commit_note_ended(struct commit *c, const struct txn_branch *b);
 
 /* Defined in commit_prepare.c */
 
-/* Chooses the first phase. It skips PHASE_IDENTIFY and PHASE_CHECK if they have nothing to do. */
+/* Chooses the first phase. It skips those before PHASE_VOTE if they have nothing to do. */
 void commit_begin(struct commit *c);
 void commit_enter_identify(struct commit *c);
 bool commit_step_identify(struct commit *c);
+void commit_enter_caller(struct commit *c);
+bool commit_step_caller(struct commit *c);
 void commit_enter_check(struct commit *c);
 bool commit_step_check(struct commit *c);
 

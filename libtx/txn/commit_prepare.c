@@ -44,6 +44,35 @@ bool commit_step_identify(struct commit *c)
     return true;
 }
 
+/* PHASE_CALLER. Requests that have queued for a row would otherwise each prepare for a caller that has given
+ * up. Without an answer the service prepares anyway. */
+
+void commit_enter_caller(struct commit *c)
+{
+    const struct wire_message m = {.type = WIRE_VOTING, .voting = {c->txn->local_id, c->txn->id}};
+
+    c->txn->join->has_asked = true;
+    c->calling =
+        rpc_start(&c->rpc, c->txn->client->rpcs, c->txn->waiter, &m, NULL, c->deadline_ms, NULL) == TX_OK;
+}
+
+bool commit_step_caller(struct commit *c)
+{
+    static const struct tx_error gone = {TX_EROLLBACK, "the caller's transaction is over"};
+    const struct wire_message *reply;
+
+    if (c->calling && !rpc_step(&c->rpc))
+        return false;
+    if (c->calling && rpc_result(&c->rpc, &reply, NULL) == TX_OK &&
+        reply->outcome_is.outcome != TX_OUTCOME_PENDING)
+        txn_fail_with(c->txn, &gone, cause_of_code(TX_ETIMEOUT));
+    if (c->calling)
+        rpc_end(&c->rpc);
+    c->calling = false;
+    commit_begin(c);
+    return true;
+}
+
 /* PHASE_CHECK. An application, its driver or its connection pool may have ended a branch by itself. So this
  * phase comes before anything is prepared, committed or rolled back. */
 
@@ -61,6 +90,10 @@ void commit_begin(struct commit *c)
 {
     if (c->commits && c->txn->failure.code == TX_OK && (c->identifying = identify_find_due(c->txn)) != NULL) {
         commit_enter(c, PHASE_IDENTIFY);
+        return;
+    }
+    if (c->commits && c->txn->failure.code == TX_OK && join_must_ask(c->txn)) {
+        commit_enter(c, PHASE_CALLER);
         return;
     }
     for (size_t i = 0; i < c->txn->n_branches; i++) {
@@ -247,8 +280,10 @@ bool commit_step_vote(struct commit *c)
         commit_enter(c, PHASE_OVER); /* nobody wrote */
     } else if (writers + remote == 1 && prepared == 0 && !c->txn->logged) {
         commit_enter(c, PHASE_SINGLE);
+    } else if (writers == 0 && c->txn->join != NULL) {
+        commit_enter(c, join_check_size(c) ? PHASE_OVER : PHASE_ROLLBACK); /* a service's caller decides */
     } else if (writers == 0) {
-        commit_enter(c, c->txn->join != NULL ? PHASE_OVER : PHASE_DECIDE); /* a service's caller decides */
+        commit_enter(c, PHASE_DECIDE);
     } else if (commit_can_stage(c)) {
         commit_enter(c, PHASE_STAGE);
     } else {

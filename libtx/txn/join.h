@@ -17,7 +17,9 @@ struct join {
     uint64_t until_ms;          /* when the caller's transaction times out */
     char owner[NAME_LIMIT + 1]; /* the name of this client's key; "": insecure */
 
-    char *vote; /* set when the transaction is over; NULL: out of memory */
+    bool has_asked; /* PHASE_CALLER has begun */
+    bool abstains;  /* see txn_abstain() */
+    char *vote;     /* set when the transaction is over; NULL: out of memory */
 };
 
 /* Like txn_new(), for a transaction that will join. */
@@ -35,6 +37,11 @@ enum { JOIN_NEEDS_ID = RPC_PENDING + 1 };
 int join_step(struct txn *t, struct waiter *w, struct tx_error *e);
 /* Ends a transaction that has not joined, with a refusal as its vote. */
 void join_fail(struct txn *t, const struct tx_error *e);
+
+/* Returns whether `t` is a joined transaction that needs PHASE_CALLER now. */
+bool join_must_ask(const struct txn *t);
+/* Fails the commit and returns false if the yes vote would be too long for a header. */
+bool join_check_size(struct commit *c);
 
 /* Writes the vote of a transaction that `c` has just ended. Returns `rc`, the result for the program, unless
  * memory runs out for a yes vote. */

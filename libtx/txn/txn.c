@@ -264,6 +264,7 @@ void txn_fail_with(struct txn *t, const struct tx_error *e, struct tx_cause caus
         return;
     t->failure = *e;
     t->failure_cause = cause;
+    t->calls.is_doomed = true;
 }
 
 void txn_fail(struct txn *t, const struct tx_error *e)
@@ -316,7 +317,7 @@ struct tx_cause txn_fit_cause(const struct txn *t, struct tx_cause cause)
 /* Returns whether a retry is wrong whatever the latest error was. */
 static bool txn_is_final(const struct txn *t)
 {
-    if (t->may_be_committed || t->calls.has_voteless || t->calls.has_lasting_work ||
+    if (t->may_be_committed || t->calls.has_voteless || txn_is_retry_forbidden(t) ||
         open_txns_is_final_victim(&t->listed))
         return true;
     for (size_t i = 0; i < t->n_branches; i++) {

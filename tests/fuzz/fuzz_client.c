@@ -81,7 +81,8 @@ static void well(const struct wire_message *in, struct wire_message *out)
                                            [WIRE_EXEC] = WIRE_ROWS,
                                            [WIRE_EXEC_BINARY] = WIRE_ROWS,
                                            [WIRE_FINISH] = WIRE_FINISHED,
-                                           [WIRE_JOIN] = WIRE_JOINED};
+                                           [WIRE_JOIN] = WIRE_JOINED,
+                                           [WIRE_VOTING] = WIRE_OUTCOME_IS};
 
     fuzz_check(in->type < sizeof types / sizeof *types && types[in->type] != 0);
     memset(out, 0, sizeof *out);

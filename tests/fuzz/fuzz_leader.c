@@ -248,6 +248,10 @@ static void bring_near(struct world *w, struct wire_message *m)
     case WIRE_JOIN:
         bring_join_near(w, &m->join);
         break;
+    case WIRE_VOTING:
+        m->voting.id = near_id(w, m->voting.id);
+        m->voting.root = near_id(w, m->voting.root);
+        break;
     case WIRE_HEARTBEAT:
     case WIRE_CLOSE_SESSION:
         id = near_id(w, (struct txid){.session = m->heartbeat.session, .sequence = 1});
@@ -278,6 +282,8 @@ static struct txid about(const struct wire_message *m)
         return m->delegation.id;
     case WIRE_JOIN:
         return m->join.id;
+    case WIRE_VOTING:
+        return m->voting.id;
     default:
         return (struct txid){0};
     }

@@ -114,7 +114,7 @@ void fuzz_vote_seed(struct fuzz_sink *to)
         {UINT16_MAX, BRANCH_REMOTE, "b", NULL, "tcp://h:1", "xid=8", RANK_WRITER, "mail", "shop"}};
     static const struct call_vote samples[] = {
         {.code = TX_OK},
-        {.code = TX_OK, .has_lasting_work = true},
+        {.code = TX_OK, .may_use_version_2 = true, .has_lasting_work = true},
         {.code = TX_OK, .n_branches = 2, .branches = branches},
         {.code = TX_EROLLBACK, .text = "out of stock", .n_branches = 1, .branches = branches},
         {.code = TX_EDEADLOCK,

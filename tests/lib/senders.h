@@ -58,6 +58,7 @@ static const struct sender_rule {
      0},
     {{WIRE_JOIN, .join = {SENDERS_ID, "no context", "shop"}}, ROLE_CLIENT, 0},
     {{WIRE_JOINED, .joined = {.code = TX_EREFUSED, .text = "no"}}, 0, 0},
+    {{WIRE_VOTING, .voting = {SENDERS_ID, SENDERS_ID}}, ROLE_CLIENT, 0},
 };
 
 enum { SENDERS = sizeof senders / sizeof *senders };

@@ -199,14 +199,17 @@ static void await_response(struct call *c)
 
 bool sim_calls_make(txn *t, struct call_run *run)
 {
-    struct call *c = calloc(1, sizeof *c);
     struct tx_error e = {0};
     tx_call *handle;
-    int rc;
+    struct call *c;
+    int rc = txn_call(t, "service", &handle, &e);
 
+    if (rc == TX_EROLLBACK) /* the transaction has failed earlier */
+        return false;
+    c = calloc(1, sizeof *c);
     assert(c != NULL);
     *c = (struct call){.id = t->id, .parent = run, .depth = run == NULL ? 1 : run->call->depth + 1};
-    if (txn_call(t, "service", &handle, &e) != TX_OK)
+    if (rc != TX_OK)
         calls_fail(&c->id, e.msg);
     snprintf(c->context, sizeof c->context, "%s", tx_call_context(handle));
     c->next = calls;
@@ -216,6 +219,8 @@ bool sim_calls_make(txn *t, struct call_run *run)
         call_log(c, "no response", "the caller gives up");
         if (sim_chance(5000))
             tx_call_note_lost(handle, "no response");
+        else if (sim_chance(5000))
+            tx_call_fail(handle, "no response", 1);
         return false;
     }
     rc = txn_accept(handle, c->responder->vote, &e);

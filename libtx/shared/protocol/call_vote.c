@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "libtx/shared/protocol/wire_field.h"
+#include "libtx/shared/util/squeeze.h"
 
 #define PREFIX_1 "assent-vote1:"
 #define PREFIX_2 "assent-vote2:"
@@ -15,7 +16,10 @@ enum {
     BASE64 = sodium_base64_VARIANT_URLSAFE_NO_PADDING,
     CHECKSUM_SIZE = crypto_generichash_BYTES_MIN,
     PREFIX_LEN = sizeof PREFIX_1 - 1,
+    SQUEEZE_FROM = 768, /* bytes of fields */
 };
+
+enum { FLAG_LASTING_WORK = 1, FLAG_NEEDS_ABORT = 2, FLAG_SQUEEZED = 4, FLAGS_ALL = 7 };
 
 static void vote_checksum(const char *context, const uint8_t *fields, size_t len, uint8_t out[CHECKSUM_SIZE])
 {
@@ -31,8 +35,6 @@ static void vote_checksum(const char *context, const uint8_t *fields, size_t len
 
 static void vote_put_fields(struct wire_writer *w, const struct call_vote *vote)
 {
-    if (vote->has_lasting_work)
-        buf_put_u8(w->to, 1);
     buf_put_u32(w->to, (uint32_t)vote->code);
     wire_put_branches(w, vote->branches, vote->n_branches);
     if (vote->code == TX_OK)
@@ -45,26 +47,51 @@ static void vote_put_fields(struct wire_writer *w, const struct call_vote *vote)
     buf_put_u8(w->to, vote->lacks_nested_vote);
 }
 
-char *call_vote_format(const struct call_vote *vote, const char *context)
+static uint8_t vote_choose_flags(const struct call_vote *vote, size_t len)
+{
+    if (!vote->may_use_version_2)
+        return 0;
+    return (uint8_t)(vote->has_lasting_work * FLAG_LASTING_WORK + vote->needs_abort * FLAG_NEEDS_ABORT +
+                     (len >= SQUEEZE_FROM) * FLAG_SQUEEZED);
+}
+
+static char *vote_format_fields(const struct buf *fields, uint8_t flags, const char *context)
 {
     static const uint8_t room[CHECKSUM_SIZE];
-    struct buf b;
-    struct wire_writer w = {.to = &b, .version = WIRE_CALLS_VERSION};
     char *text = NULL;
+    struct buf b;
     size_t size;
 
     buf_init(&b);
     buf_put_bytes(&b, room, sizeof room);
-    vote_put_fields(&w, vote);
+    if (flags != 0)
+        buf_put_u8(&b, flags);
+    if ((flags & FLAG_SQUEEZED) != 0)
+        squeeze(fields->data, fields->len, &b);
+    else
+        buf_put_bytes(&b, fields->data, fields->len);
     size = sodium_base64_encoded_len(b.len, BASE64);
-    if (!b.failed && !w.too_big)
+    if (!b.failed)
         text = malloc(PREFIX_LEN + size);
     if (text != NULL) {
         vote_checksum(context, b.data + CHECKSUM_SIZE, b.len - CHECKSUM_SIZE, b.data);
-        sodium_bin2base64(stpcpy(text, vote->has_lasting_work ? PREFIX_2 : PREFIX_1), size, b.data, b.len,
-                          BASE64);
+        sodium_bin2base64(stpcpy(text, flags != 0 ? PREFIX_2 : PREFIX_1), size, b.data, b.len, BASE64);
     }
     buf_release(&b);
+    return text;
+}
+
+char *call_vote_format(const struct call_vote *vote, const char *context)
+{
+    struct buf fields;
+    struct wire_writer w = {.to = &fields, .version = WIRE_CALLS_VERSION};
+    char *text = NULL;
+
+    buf_init(&fields);
+    vote_put_fields(&w, vote);
+    if (!fields.failed && !w.too_big)
+        text = vote_format_fields(&fields, vote_choose_flags(vote, fields.len), context);
+    buf_release(&fields);
     return text;
 }
 
@@ -84,13 +111,15 @@ static void vote_get_text(struct wire_reader *r, const char *field, char *out, s
     snprintf(out, size, "%s", text != NULL ? text : "");
 }
 
-static void vote_get_fields(struct wire_reader *r, bool is_version_2, struct parsed_vote *p)
+static void vote_get_fields(struct wire_reader *r, uint8_t flags, struct parsed_vote *p)
 {
     struct call_vote *vote = &p->vote;
 
-    *vote = (struct call_vote){.branches = p->branches};
-    vote->has_lasting_work = is_version_2 && wire_get_enum(r, "lasting work", 0, 1);
-    vote->code = wire_get_code(r);
+    *vote = (struct call_vote){.code = wire_get_code(r),
+                               .may_use_version_2 = flags != 0,
+                               .has_lasting_work = (flags & FLAG_LASTING_WORK) != 0,
+                               .needs_abort = (flags & FLAG_NEEDS_ABORT) != 0,
+                               .branches = p->branches};
     wire_get_branches(r, p->branches, &vote->n_branches);
     for (size_t i = 0; i < vote->n_branches; i++) {
         if (!branch_is_joined(p->branches[i].number))
@@ -109,22 +138,41 @@ static void vote_get_fields(struct wire_reader *r, bool is_version_2, struct par
     vote->lacks_nested_vote = wire_get_enum(r, "nested vote", 0, 1);
 }
 
+/* Replaces *p with a larger one that has the uncompressed fields, and makes `r` read those. */
+static int vote_unsqueeze(struct wire_reader *r, struct parsed_vote **p, struct tx_error *e)
+{
+    struct parsed_vote *larger = malloc(sizeof *larger + CALL_VOTE_LIMIT);
+    size_t len;
+
+    if (larger == NULL)
+        return err_set(e, TX_ENOMEM, "out of memory");
+    if (!unsqueeze(&r->from, larger->bytes, CALL_VOTE_LIMIT, &len))
+        wire_reject_field(r, "compression");
+    cur_init(&r->from, larger->bytes, len);
+    free(*p);
+    *p = larger;
+    return TX_OK;
+}
+
 static int vote_decode(const char *base64, size_t len, bool is_version_2, const char *context,
-                       struct parsed_vote *p, struct tx_error *e)
+                       struct parsed_vote **p, struct tx_error *e)
 {
     struct wire_reader r = {.version = WIRE_CALLS_VERSION};
-    uint8_t checksum[CHECKSUM_SIZE];
+    uint8_t checksum[CHECKSUM_SIZE], *bytes = (*p)->bytes, flags;
     size_t n;
 
-    if (sodium_base642bin(p->bytes, len, base64, len, NULL, &n, NULL, BASE64) != 0 || n < CHECKSUM_SIZE)
+    if (sodium_base642bin(bytes, len, base64, len, NULL, &n, NULL, BASE64) != 0 || n < CHECKSUM_SIZE)
         return err_set(e, TX_EPROTO, "its vote is damaged; pass it on unchanged");
-    vote_checksum(context, p->bytes + CHECKSUM_SIZE, n - CHECKSUM_SIZE, checksum);
-    if (memcmp(checksum, p->bytes, CHECKSUM_SIZE) != 0)
+    vote_checksum(context, bytes + CHECKSUM_SIZE, n - CHECKSUM_SIZE, checksum);
+    if (memcmp(checksum, bytes, CHECKSUM_SIZE) != 0)
         return err_set(e, TX_EPROTO,
                        "its vote answers another call, or is damaged; no proxy may cache the response, or "
                        "change the context or the vote");
-    cur_init(&r.from, p->bytes + CHECKSUM_SIZE, n - CHECKSUM_SIZE);
-    vote_get_fields(&r, is_version_2, p);
+    cur_init(&r.from, bytes + CHECKSUM_SIZE, n - CHECKSUM_SIZE);
+    flags = is_version_2 ? wire_get_enum(&r, "flags", 1, FLAGS_ALL) : 0;
+    if ((flags & FLAG_SQUEEZED) != 0 && vote_unsqueeze(&r, p, e) != TX_OK)
+        return TX_ENOMEM;
+    vote_get_fields(&r, flags, *p);
     if (r.field != NULL || !cur_done(&r.from))
         return err_set(e, TX_EPROTO, "its vote has a malformed %s", r.field != NULL ? r.field : "end");
     return TX_OK;
@@ -143,7 +191,7 @@ int call_vote_parse(const char *text, const char *context, struct call_vote **ou
     p = malloc(sizeof *p + len);
     if (p == NULL)
         return err_set(e, TX_ENOMEM, "out of memory");
-    rc = vote_decode(text + PREFIX_LEN, len, is_version_2, context, p, e);
+    rc = vote_decode(text + PREFIX_LEN, len, is_version_2, context, &p, e);
     if (rc == TX_OK)
         *out = &p->vote;
     else

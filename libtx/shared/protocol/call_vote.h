@@ -1,9 +1,9 @@
 /* call_vote: the text with which a service answers a call.
  *
  *   assent-vote1:<base64 of a checksum, and the fields as in version 10 of the messages>
- *   assent-vote2:<the same, with a byte for `has_lasting_work` before the fields>
+ *   assent-vote2:<the same, with a byte of flags before the fields, which may be compressed (squeeze.h)>
  *
- * A vote has the lowest version that can express it.
+ * A vote has version 2 only if it needs a flag, and its caller reads that version.
  *
  * The checksum covers the context too, so a vote fits only the call that it answers. It is no signature: the
  * caller trusts a vote as far as it trusts the response. */
@@ -15,6 +15,7 @@
 #include "libtx/shared/util/err.h"
 
 enum { CALL_VOTE_LIMIT = 64 << 10 /* bytes of the text; the longest vote is shorter */ };
+enum { CALL_VOTE_FITS = 7 << 10 /* gRPC and Tomcat allow 8 KiB for all headers by default */ };
 
 struct call_vote {
     /* TX_OK means yes. A refusal has TX_EROLLBACK, TX_EDEADLOCK, TX_EHEURISTIC or TX_EHAZARD. */
@@ -22,7 +23,9 @@ struct call_vote {
     const char *text; /* why the service has refused; NULL for yes */
     struct tx_cause cause;
     bool lacks_nested_vote; /* only in a refusal: the service of a nested call may have committed alone */
-    bool has_lasting_work;  /* see txn_forbid_retry(); only for a context with CALL_READS_VOTE_2 */
+    bool may_use_version_2; /* see CALL_READS_VOTE_2. Version 1 lacks the next two */
+    bool has_lasting_work;  /* see txn_forbid_retry() */
+    bool needs_abort; /* only in a refusal: it may not list every branch, so the leader must get an ABORT */
     /* All are joined. In a refusal they are the branches that may still be prepared or open. */
     size_t n_branches;
     const struct branch_ref *branches;

@@ -83,6 +83,8 @@ static void decode_decide(struct wire_reader *r, struct wire_message *m)
     d->label = wire_get_label(r);
 }
 
+_Static_assert(CALL_LIMIT / 8 == KEY_SIZE, "the joined calls travel like a key");
+
 static void encode_decided(struct wire_writer *w, const struct wire_message *m)
 {
     buf_put_u8(w->to, m->decided.verdict);
@@ -95,6 +97,8 @@ static void encode_decided(struct wire_writer *w, const struct wire_message *m)
         wire_put_cause(w, &m->decided.cause);
         wire_put_optional(w, m->decided.resource, NAME_LIMIT);
     }
+    if (w->version >= WIRE_VOTING_VERSION && m->decided.verdict == VERDICT_ABORT)
+        wire_put_key(w, m->decided.joined_calls);
 }
 
 static void decode_decided(struct wire_reader *r, struct wire_message *m)
@@ -109,6 +113,8 @@ static void decode_decided(struct wire_reader *r, struct wire_message *m)
         m->decided.cause = wire_get_cause(r);
         m->decided.resource = wire_get_optional(r, "resource", NAME_LIMIT);
     }
+    if (r->version >= WIRE_VOTING_VERSION && m->decided.verdict == VERDICT_ABORT)
+        m->decided.joined_calls = wire_get_key(r, "joined calls");
 }
 
 static void encode_heartbeat(struct wire_writer *w, const struct wire_message *m)
@@ -740,6 +746,22 @@ static void decode_join(struct wire_reader *r, struct wire_message *m)
     m->join.id = wire_get_txid(r);
     m->join.context = wire_get_str(r, "context", CALL_CONTEXT_SIZE - 1);
     m->join.callers = wire_get_optional(r, "callers", KEY_GRANT_LIMIT);
+}
+
+static void encode_voting(struct wire_writer *w, const struct wire_message *m)
+{
+    w->too_new = w->version < WIRE_VOTING_VERSION;
+    wire_put_txid(w, &m->voting.id);
+    wire_put_txid(w, &m->voting.root);
+    wire_put_branches(w, m->voting.branches, m->voting.n_branches);
+}
+
+static void decode_voting(struct wire_reader *r, struct wire_message *m)
+{
+    m->voting.id = wire_get_txid(r);
+    m->voting.root = wire_get_txid(r);
+    wire_get_branches(r, r->scratch->branches, &m->voting.n_branches);
+    m->voting.branches = r->scratch->branches;
 }
 
 static void encode_joined(struct wire_writer *w, const struct wire_message *m)

@@ -72,7 +72,9 @@ enum wire_type {
     /* service -> coordinator, and the answer; since version 10 */
     WIRE_JOIN,
     WIRE_JOINED,
-    WIRE_LAST = WIRE_JOINED,
+    /* service -> coordinator; since version 11 */
+    WIRE_VOTING,
+    WIRE_LAST = WIRE_VOTING,
 };
 
 /* Acknowledgements that a client attaches to its requests. `acknowledged` lists the transactions that it will
@@ -191,6 +193,9 @@ struct wire_decided {
     uint8_t report_at_once;
     struct wire_cause cause; /* why the verdict is ABORT, as codes */
     const char *resource;    /* the resource to blame for an ABORT; may be NULL. Since version 10 */
+    /* For an ABORT, since version 11: a bit for each of the client's calls that a service has joined. It has
+     * CALL_LIMIT / 8 bytes, and may be NULL. */
+    const uint8_t *joined_calls;
 };
 
 /* Keeps the session alive, and carries acknowledgements if no other request does. Also used for
@@ -313,6 +318,15 @@ struct wire_joined {
     uint16_t first_branch; /* the first of the service's JOIN_BRANCH_LIMIT numbers */
     uint32_t left_ms;      /* time until the context expires */
     const char *owner;     /* the name of the service's key; NULL: insecure */
+};
+
+/* Reports the branches that a service has prepared, so that the leader can have them rolled back even if the
+ * vote is lost. That gets no answer. Without branches, it asks whether preparing is still of use: the answer is
+ * WIRE_OUTCOME_IS, with TX_OUTCOME_PENDING if the transaction is open. */
+struct wire_voting {
+    struct txid id, root; /* the id in the service's WIRE_JOIN, and the caller's transaction */
+    size_t n_branches;
+    const struct branch_ref *branches;
 };
 
 /* Messages between agent and coordinator */
@@ -590,6 +604,7 @@ struct wire_message {
         struct wire_delegation delegation;
         struct wire_join join;
         struct wire_joined joined;
+        struct wire_voting voting;
     };
 };
 

@@ -74,7 +74,10 @@ struct wire_request {
         .session = m->delegation.id.session, .knows_group = true)                                            \
     ROW(WIRE_JOIN, "join", join, MESSAGE_LIMIT,                                                              \
         .answer = WIRE_JOINED, .frees = false, .extra_ms = 0, .roles = ROLE_CLIENT,                          \
-        .act = "join a transaction", .session = m->join.id.session, .knows_group = true)
+        .act = "join a transaction", .session = m->join.id.session, .knows_group = true)                     \
+    ROW(WIRE_VOTING, "voting", voting, MESSAGE_LIMIT,                                                        \
+        .answer = WIRE_OUTCOME_IS, .frees = true, .extra_ms = 0, .roles = ROLE_CLIENT,                       \
+        .act = "report a service's part", .session = m->voting.id.session, .knows_group = true)
 
 #define WIRE_AGENT_REQUESTS(ROW)                                                                             \
     ROW(WIRE_EXEC, "exec", exec, ROWS_LIMIT,                                                                 \

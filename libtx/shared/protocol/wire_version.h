@@ -27,6 +27,7 @@ enum { WIRE_ORDER_VERSION = 9 /* the first version whose leaders commit a Redis 
 enum { WIRE_STANDING_VERSION = 10 /* the first version whose leaders check each agent's server */ };
 enum { WIRE_CALLS_VERSION = 10 /* the first version whose leaders roll back an unlisted branch */ };
 enum { WIRE_WATCH_VERSION = 11 /* the first version whose agents report whether a statement has written */ };
+enum { WIRE_VOTING_VERSION = 11 /* the first version whose leaders know a service's prepared branches */ };
 
 struct wire_scratch;
 

@@ -1,170 +1,8 @@
-/* test_calls: a caller and a service, each with a client and a key of its own. bank_a is PostgreSQL, and bank_b
- * MariaDB or MySQL. A call's work is a receipt. */
+/* test_calls: calls to services. bank_a is PostgreSQL, and bank_b MariaDB or MySQL. */
 #include <pthread.h>
 #include <signal.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 
-#include "libtx/client/client.h"
-#include "libtx/libtx_call.h"
-#include "libtx/shared/protocol/call_context.h"
-#include "tests/lib/banks_kit.h"
-#include "tests/lib/step_kit.h"
-
-enum { CONN_COUNT = 8, VOTE_SIZE = 1024 };
-
-static const char *const banks[] = {"bank_a", "bank_b"};
-static tx_client *caller, *service;
-static struct step_conn conns[CONN_COUNT];
-static size_t n_conns;
-static struct tx_error e;
-
-static tx_client *open_service(void)
-{
-    char path[WORLD_PATH_SIZE];
-
-    return kit_open_client(kit.world,
-                           (struct tx_client_options){.identity = world_identity(kit.world, "service", path)});
-}
-
-static void close_conns(void)
-{
-    while (n_conns > 0)
-        step_close(&conns[--n_conns]);
-}
-
-FIXTURE(set_up)
-{
-    caller = kit_default_client(&kit);
-    service = open_service();
-}
-
-FIXTURE(tear_down)
-{
-    close_conns();
-    tx_client_close(service);
-    tx_client_close(caller);
-    assert_true(world_wait_nothing_prepared(kit.world, KIT_SETTLE_MS));
-}
-
-static void assert_result(int rc, int code, const char *part)
-{
-    if (rc != code || (code != TX_OK && strstr(e.msg, part) == NULL))
-        fail_msg("got %d \"%s\", expected %d \"%s\"", rc, rc != TX_OK ? e.msg : "", code, part);
-}
-
-#define assert_ok(rc) assert_result(rc, TX_OK, "")
-
-static struct step_conn *enlist(txn *t, int bank)
-{
-    struct step_conn *c = &conns[n_conns++];
-
-    assert_true(n_conns <= CONN_COUNT);
-    if (world_server_is_mariadb(kit.bank[bank]))
-        step_open_mariadb(c, kit_connect_mariadb(world_server_port(kit.bank[bank])), true);
-    else
-        step_open_pg(c, kit_connect(&kit, bank), TX_SCRIPT_VALUE | TX_WARNINGS, true);
-    assert_ok(txn_enlist(t, banks[bank], c->conn, 0, &e));
-    assert_ok(step_run(t, &e));
-    return c;
-}
-
-static void execute(struct step_conn *c, const char *sql)
-{
-    struct step_reply r;
-
-    step_execute(c, TX_SCRIPT, sql, &r);
-    if (r.reply.kind != TX_REPLY_OK)
-        fail_msg("%s: %s", sql, r.text);
-}
-
-static struct step_conn *write_receipt(txn *t, int bank, const char *receipt)
-{
-    struct step_conn *c = enlist(t, bank);
-    char sql[128];
-
-    snprintf(sql, sizeof sql, "INSERT INTO receipts VALUES ('%s')", receipt);
-    execute(c, sql);
-    return c;
-}
-
-static void assert_receipts(const char *in_a, const char *in_b)
-{
-    assert_true(world_wait_nothing_prepared(kit.world, KIT_SETTLE_MS));
-    for (int i = 0; i < 2; i++) {
-        char *receipts = kit_all_receipts(&kit, i);
-
-        assert_string_equal(receipts, i == 0 ? in_a : in_b);
-        free(receipts);
-    }
-}
-
-static tx_call *call(txn *t)
-{
-    tx_call *c;
-
-    assert_ok(txn_call(t, "stock", &c, &e));
-    return c;
-}
-
-/* Its branches begin in the same run of steps. */
-static txn *start_join(const tx_call *c)
-{
-    txn *t;
-
-    assert_ok(txn_start_join(service, tx_call_context(c), NULL, &t, &e));
-    return t;
-}
-
-/* Copies the vote of a joined transaction that is over, and frees it. */
-static const char *take_vote(txn *t, char vote[VOTE_SIZE])
-{
-    assert_in_range(snprintf(vote, VOTE_SIZE, "%s", txn_vote_text(t)), 1, VOTE_SIZE - 1);
-    txn_free(t);
-    return vote;
-}
-
-static const char *vote_yes(txn *t, char vote[VOTE_SIZE])
-{
-    assert_ok(txn_start_vote(t, &e));
-    assert_ok(step_run(t, &e));
-    return take_vote(t, vote);
-}
-
-static const char *serve(const tx_call *c, int bank, const char *receipt, char vote[VOTE_SIZE])
-{
-    txn *t = start_join(c);
-
-    (void)write_receipt(t, bank, receipt);
-    return vote_yes(t, vote);
-}
-
-static void call_and_accept(txn *t, int bank, const char *receipt)
-{
-    tx_call *c = call(t);
-    char vote[VOTE_SIZE];
-
-    assert_ok(txn_accept(c, serve(c, bank, receipt, vote), &e));
-}
-
-static void roll_back(txn *t)
-{
-    assert_ok(txn_start_rollback(t, &e));
-    (void)step_run(t, &e);
-}
-
-/* Returns whether the error is temporary. */
-static bool assert_commit(txn *t, int code, const char *part)
-{
-    struct tx_cause cause;
-
-    assert_ok(txn_start_commit(t, TXN_COMPLETED, &e));
-    assert_result(step_run(t, &e), code, part);
-    txn_cause(t, &cause, sizeof cause);
-    txn_free(t);
-    return cause.is_temporary;
-}
+#include "tests/e2e/commit/call_parties.h"
 
 static void assert_join_fails(const char *context, const char *callers, int code, const char *part)
 {
@@ -406,120 +244,16 @@ TEST(test_open_call_forbids_the_commit)
     assert_receipts("", "");
 }
 
-TEST(test_lost_response_is_temporary)
-{
-    txn *t = kit_begin(caller);
-    tx_call *c = call(t);
-    char vote[VOTE_SIZE];
-
-    (void)write_receipt(t, 0, "a");
-    (void)serve(c, 1, "b", vote);
-    tx_call_note_lost(c, "connection reset");
-    assert_true(assert_commit(t, TX_EROLLBACK, "service stock: no vote has arrived: connection reset"));
-    assert_receipts("", "");
-}
-
-TEST(test_resent_request_counts_if_the_first_was_lost)
-{
-    txn *t = kit_begin(caller);
-    tx_call *c = call(t);
-    char vote[VOTE_SIZE];
-
-    tx_call_note_lost(c, NULL);
-    assert_ok(txn_accept(c, serve(c, 0, "a", vote), &e));
-    assert_ok(txn_accept(c, vote, &e));
-    (void)assert_commit(t, TX_OK, "");
-    assert_receipts("a", "");
-}
-
-TEST(test_response_without_vote_forbids_a_retry)
-{
-    txn *t = kit_begin(caller);
-
-    tx_call_note_lost(call(t), NULL);
-    assert_result(txn_accept(call(t), NULL, &e), TX_EPROTO, "add the middleware");
-    assert_false(assert_commit(t, TX_EROLLBACK, "its response has no vote"));
-}
-
-/* The other call's refusal comes first, and is temporary. */
-TEST(test_nested_response_without_vote_forbids_a_retry)
-{
-    const struct tx_cause temporary = {.is_temporary = 1};
-    txn *t = kit_begin(caller), *joined;
-    tx_call *calls[2] = {call(t), call(t)};
-    char vote[VOTE_SIZE];
-
-    for (int i = 0; i < 2; i++) {
-        assert_ok(txn_join(service, tx_call_context(calls[i]), NULL, &joined, &e));
-        if (i == 1)
-            assert_result(txn_accept(call(joined), NULL, &e), TX_EPROTO, "add the middleware");
-        txn_refuse(joined, "busy", &temporary, sizeof temporary);
-        roll_back(joined);
-        assert_result(txn_accept(calls[i], take_vote(joined, vote), &e), i == 1 ? TX_EPROTO : TX_EROLLBACK,
-                      "service stock");
-    }
-    assert_false(assert_commit(t, TX_EROLLBACK, "busy"));
-}
-
-/* Accepts the yes vote of a service whose own service has forbidden the retry. */
-static void call_with_lasting_work(txn *t)
-{
-    tx_call *c = call(t), *nested;
-    char vote[VOTE_SIZE];
-    txn *middle, *last;
-
-    assert_ok(txn_join(service, tx_call_context(c), NULL, &middle, &e));
-    nested = call(middle);
-    last = start_join(nested);
-    (void)write_receipt(last, 0, "a");
-    txn_forbid_retry(last);
-    assert_ok(txn_accept(nested, vote_yes(last, vote), &e));
-    assert_false(txn_is_retry_forbidden(t));
-    assert_ok(txn_accept(c, vote_yes(middle, vote), &e));
-    assert_true(txn_is_retry_forbidden(t));
-}
-
-TEST(test_lasting_work_forbids_a_retry_but_not_the_commit)
-{
-    txn *t = kit_begin(caller);
-
-    call_with_lasting_work(t);
-    tx_call_note_lost(call(t), NULL);
-    assert_false(assert_commit(t, TX_EROLLBACK, "no vote has arrived"));
-    assert_receipts("", "");
-    t = kit_begin(caller);
-    call_with_lasting_work(t);
-    (void)assert_commit(t, TX_OK, "");
-    assert_receipts("a", "");
-}
-
-TEST(test_caller_of_an_older_release_gets_a_vote_of_version_1)
-{
-    txn *t = kit_begin(caller), *joined;
-    char text[CALL_CONTEXT_SIZE], vote[VOTE_SIZE];
-    struct call_context context;
-
-    assert_true(call_context_parse(tx_call_context(call(t)), &context));
-    context.call &= ~CALL_READS_VOTE_2;
-    call_context_sign(&context, caller->security.self.secret_key);
-    call_context_format(&context, text);
-    assert_ok(txn_join(service, text, NULL, &joined, &e));
-    txn_forbid_retry(joined);
-    assert_non_null(strstr(vote_yes(joined, vote), "assent-vote1:"));
-    roll_back(t);
-    txn_free(t);
-}
-
 TEST(test_vote_fits_only_its_call)
 {
     txn *t = kit_begin(caller);
-    tx_call *c = call(t);
+    tx_call *c = call(t), *others[2] = {call(t), call(t)};
     char vote[VOTE_SIZE];
 
     assert_ok(txn_accept(c, serve(c, 0, "a", vote), &e));
-    assert_result(txn_accept(call(t), vote, &e), TX_EPROTO, "answers another call");
+    assert_result(txn_accept(others[0], vote, &e), TX_EPROTO, "answers another call");
     vote[strlen(vote) - 8] = '\0';
-    assert_result(txn_accept(call(t), vote, &e), TX_EPROTO, "damaged");
+    assert_result(txn_accept(others[1], vote, &e), TX_EPROTO, "damaged");
     (void)assert_commit(t, TX_EROLLBACK, "answers another call");
     assert_receipts("", "");
 }
@@ -653,7 +387,9 @@ TEST(test_late_request_changes_nothing)
     (void)write_receipt(slow, 0, "a");
     roll_back(t);
     assert_join_fails(tx_call_context(c), NULL, TX_EREFUSED, "");
-    (void)vote_yes(slow, vote);
+    assert_ok(txn_start_vote(slow, &e));
+    (void)step_run(slow, &e); /* It refuses if it has taken long enough to ask the leader. */
+    (void)take_vote(slow, vote);
     assert_result(txn_accept(c, vote, &e), TX_EINVAL, "not open");
     txn_free(t);
     assert_receipts("", "");

@@ -329,3 +329,69 @@ TEST(test_an_operator_sees_the_service_and_can_only_abort)
     assert_true(leader_show(k->d, k->now, KIT_WALL + k->now, &orders.id, expect_service, "stock"));
     kit_free(k);
 }
+
+/* Prepared branches */
+
+static void report_branch(uint16_t number)
+{
+    const struct branch_ref branch = {number, BRANCH_DIRECT, "bank_a", .evidence = "7"};
+
+    act_as(&stock);
+    kit_expect_silence(
+        k, kit_ask(k, &(struct wire_message){WIRE_VOTING, .voting = {stock.id, orders.id, 1, &branch}}));
+}
+
+TEST(test_reported_branch_is_rolled_back_only_after_an_abort)
+{
+    enum { EARLY, LATE, FOREIGN, COMMITTED, CASES };
+
+    for (int kind = EARLY; kind < CASES; kind++) {
+        const struct wire_task *task;
+        uint16_t number;
+        uint32_t pull;
+
+        open_group(0);
+        number = (uint16_t)(join(call_of(&orders, 1)) + (kind == FOREIGN) * JOIN_BRANCH_LIMIT);
+        if (kind != LATE)
+            report_branch(number);
+        k->sender = (struct sender){.roles = ROLES_ALL};
+        pull = kit_pull(k, NULL, 0);
+        kit_turn(k);
+        assert_null(kit_work(k, pull, TASK_ROLLBACK, number));
+        act_as(&orders);
+        (void)kit_decide(k, 1, kind == COMMITTED ? VERDICT_COMMIT : VERDICT_ABORT, WAIT_DECIDED, kit_direct);
+        kit_turn(k);
+        if (kind == LATE) {
+            kit_pass(k, 500);
+            report_branch(number);
+        }
+        kit_turn(k);
+        task = kit_work(k, pull, TASK_ROLLBACK, number);
+        assert_int_equal(task != NULL, kind == EARLY || kind == LATE);
+        assert_true(task == NULL || strcmp(task->evidence, "7") == 0);
+        kit_free(k);
+    }
+}
+
+TEST(test_joined_branch_needs_an_agent_that_can_connect)
+{
+    static const struct wire_resource down = {.name = "bank_a", .kind = "postgresql"};
+    static const struct branch_ref branches[] = {{JOINED_FIRST, BRANCH_DIRECT, .resource = "bank_a"},
+                                                 {1, BRANCH_DIRECT, .resource = "bank_b"}};
+
+    k = kit_new(&(struct leader_options){.node_id = KIT_NODE, .agent_timeout_ms = 1000});
+    for (uint64_t sequence = 1; sequence <= 2; sequence++) {
+        uint32_t request;
+
+        for (int i = 0; i < 6; i++) {
+            kit_pass(k, 200);
+            (void)kit_pull(k, NULL, 0);
+        }
+        (void)kit_ask(k,
+                      &(struct wire_message){WIRE_PULL, .pull = {1, ++k->pulled, "agent-a", NULL, 1, &down}});
+        request = kit_decide(k, sequence, VERDICT_COMMIT, WAIT_DECIDED, branches);
+        kit_turn(k);
+        (void)kit_expect_decided(k, request, sequence == 1 ? VERDICT_COMMIT : VERDICT_ABORT);
+    }
+    kit_free(k);
+}

@@ -73,6 +73,7 @@ static const struct request_case {
      OWNED | FREES | ORPHAN,
      6000},
     {{WIRE_JOIN, .join = {ID, "no context", NULL}}, "join a transaction", OWNED | ORPHAN, 0},
+    {{WIRE_VOTING, .voting = {ID, ID}}, "report a service's part", OWNED | FREES | ORPHAN, 0},
     {{WIRE_EXEC, .exec = EXEC(1)}, NULL, 0, 0},
     {{WIRE_EXEC, .exec = EXEC(2)}, NULL, FREES, 0},
     {{WIRE_EXEC_BINARY, .exec = EXEC(1)}, NULL, 0, 0},

@@ -138,6 +138,7 @@ static const struct {
         .resource = "bank_a", .identity = "7391/16384 bank", .backend = 12, .stamp = 13, .statement = 14,
         .age_ms = 15, .xid = "71", .incarnation = "9.1", .level = 2}}},
     {"join", {WIRE_JOIN, .join = {.id = ID, .context = "context", .callers = "shop,web"}}},
+    {"voting", {WIRE_VOTING, .voting = {.id = ID, .root = ID}}},
     {"joined", {WIRE_JOINED, .joined = {.code = TX_OK, .first_branch = 4112, .left_ms = 11, .owner = "key"}}},
     {"joined_failed", {WIRE_JOINED, .joined = {.code = TX_EREFUSED, .text = "why", .cause = CAUSE}}},
 };

@@ -88,6 +88,10 @@ static struct wire_message samples[] = {
     {WIRE_DELEGATION, .delegation = {DELEGATION_OP_CONFIRM, SAMPLE_ID, 3, "bank_a", "7391/16384 bank", 4, 5, 6,
                                      7, "8", "9.1", 2}},
     {WIRE_JOIN, .join = {SAMPLE_ID, "a context", "shop,web"}},
+    {WIRE_VOTING, .voting = {SAMPLE_ID,
+                             {1, 2, 3, 4},
+                             1,
+                             &(const struct branch_ref){JOINED_FIRST, BRANCH_DIRECT, .resource = "a"}}},
     {WIRE_JOINED, .joined = {.first_branch = JOINED_FIRST + JOIN_BRANCH_LIMIT, .left_ms = 9, .owner = "stock"}},
     /* variants with the optional fields empty or NULL */
     {WIRE_JOINED, .joined = {TX_EREFUSED, "a duplicate", {.reason = WIRE_REASON_UNAVAILABLE}}},
@@ -347,6 +351,11 @@ static void same_lookup_or_admin(const struct wire_message *a, const struct wire
         assert_true(txid_equal(&a->join.id, &b->join.id));
         same_text(a->join.context, b->join.context);
         same_text(a->join.callers, b->join.callers);
+        break;
+    case WIRE_VOTING:
+        assert_true(txid_equal(&a->voting.id, &b->voting.id) && txid_equal(&a->voting.root, &b->voting.root));
+        assert_int_equal(a->voting.n_branches, b->voting.n_branches);
+        same_text(a->voting.branches[0].resource, b->voting.branches[0].resource);
         break;
     case WIRE_JOINED:
         assert_int_equal(a->joined.code, b->joined.code);

@@ -1,0 +1,313 @@
+/* test_call_faults: calls whose responses are lost, broken or late, and what a vote tells about a retry. bank_a
+ * is PostgreSQL, and bank_b MariaDB or MySQL. */
+#include <sodium.h>
+
+#include "libtx/client/client.h"
+#include "libtx/shared/protocol/call_vote.h"
+#include "tests/e2e/commit/call_parties.h"
+
+KIT(.mariadb = true, .agent_flags = WORLD_ARGS("--scan_interval", "10s"));
+SUITE(.set_up = set_up, .tear_down = tear_down);
+
+/* Retries */
+
+TEST(test_lost_response_is_temporary)
+{
+    txn *t = kit_begin(caller);
+    tx_call *c = call(t);
+    char vote[VOTE_SIZE];
+
+    (void)write_receipt(t, 0, "a");
+    (void)serve(c, 1, "b", vote);
+    tx_call_note_lost(c, "connection reset");
+    assert_true(assert_commit(t, TX_EROLLBACK, "service stock: no vote has arrived: connection reset"));
+    assert_receipts("", "");
+}
+
+TEST(test_resent_request_counts_if_the_first_was_lost)
+{
+    txn *t = kit_begin(caller);
+    tx_call *c = call(t);
+    char vote[VOTE_SIZE];
+
+    tx_call_note_lost(c, NULL);
+    assert_ok(txn_accept(c, serve(c, 0, "a", vote), &e));
+    assert_ok(txn_accept(c, vote, &e));
+    (void)assert_commit(t, TX_OK, "");
+    assert_receipts("a", "");
+}
+
+TEST(test_response_without_vote_forbids_a_retry)
+{
+    txn *t = kit_begin(caller);
+
+    tx_call_note_lost(call(t), NULL);
+    assert_result(txn_accept(call(t), NULL, &e), TX_EPROTO, "add the middleware");
+    assert_false(assert_commit(t, TX_EROLLBACK, "its response has no vote"));
+}
+
+/* The other call's refusal comes first, and is temporary. */
+TEST(test_nested_response_without_vote_forbids_a_retry)
+{
+    const struct tx_cause temporary = {.is_temporary = 1};
+    txn *t = kit_begin(caller), *joined;
+    tx_call *calls[2] = {call(t), call(t)};
+    char vote[VOTE_SIZE];
+
+    for (int i = 0; i < 2; i++) {
+        assert_ok(txn_join(service, tx_call_context(calls[i]), NULL, &joined, &e));
+        if (i == 1)
+            assert_result(txn_accept(call(joined), NULL, &e), TX_EPROTO, "add the middleware");
+        txn_refuse(joined, "busy", &temporary, sizeof temporary);
+        roll_back(joined);
+        assert_result(txn_accept(calls[i], take_vote(joined, vote), &e), i == 1 ? TX_EPROTO : TX_EROLLBACK,
+                      "service stock");
+    }
+    assert_false(assert_commit(t, TX_EROLLBACK, "busy"));
+}
+
+/* Accepts the yes vote of a service whose own service has forbidden the retry. */
+static void call_with_lasting_work(txn *t)
+{
+    tx_call *c = call(t), *nested;
+    char vote[VOTE_SIZE];
+    txn *middle, *last;
+
+    assert_ok(txn_join(service, tx_call_context(c), NULL, &middle, &e));
+    nested = call(middle);
+    last = start_join(nested);
+    (void)write_receipt(last, 0, "a");
+    txn_forbid_retry(last);
+    assert_ok(txn_accept(nested, vote_yes(last, vote), &e));
+    assert_false(txn_is_retry_forbidden(t));
+    assert_ok(txn_accept(c, vote_yes(middle, vote), &e));
+    assert_true(txn_is_retry_forbidden(t));
+}
+
+TEST(test_lasting_work_forbids_a_retry_but_not_the_commit)
+{
+    txn *t = kit_begin(caller);
+
+    call_with_lasting_work(t);
+    tx_call_note_lost(call(t), NULL);
+    assert_false(assert_commit(t, TX_EROLLBACK, "no vote has arrived"));
+    assert_receipts("", "");
+    t = kit_begin(caller);
+    call_with_lasting_work(t);
+    (void)assert_commit(t, TX_OK, "");
+    assert_receipts("a", "");
+}
+
+TEST(test_caller_of_an_older_release_gets_a_vote_of_version_1)
+{
+    txn *t = kit_begin(caller), *joined;
+    char text[CALL_CONTEXT_SIZE], vote[VOTE_SIZE];
+    struct call_context context;
+
+    assert_true(call_context_parse(tx_call_context(call(t)), &context));
+    context.call &= ~CALL_READS_VOTE_2;
+    call_context_sign(&context, caller->security.self.secret_key);
+    call_context_format(&context, text);
+    assert_ok(txn_join(service, text, NULL, &joined, &e));
+    txn_forbid_retry(joined);
+    assert_non_null(strstr(vote_yes(joined, vote), "assent-vote1:"));
+    roll_back(t);
+    txn_free(t);
+}
+
+static bool fail_and_commit(txn *t, tx_call *c, int was_sent)
+{
+    tx_call_fail(c, "timed out", was_sent);
+    return assert_commit(t, TX_EROLLBACK, "no vote has arrived: timed out");
+}
+
+static bool is_silence_temporary(int was_sent)
+{
+    txn *t = kit_begin(caller);
+
+    return fail_and_commit(t, call(t), was_sent);
+}
+
+TEST(test_silence_is_temporary_only_if_nothing_can_have_committed_alone)
+{
+    char vote[VOTE_SIZE];
+    tx_call *c;
+    txn *t;
+
+    assert_true(is_silence_temporary(0));
+    assert_false(is_silence_temporary(1));
+    for (int n_joined = 1; n_joined <= 2; n_joined++) { /* Only the leader knows that these have joined. */
+        tx_call *calls[2];
+
+        t = kit_begin(caller);
+        for (int i = 0; i < 2; i++)
+            calls[i] = call(t);
+        for (int i = 0; i < n_joined; i++)
+            (void)serve(calls[i], i, "lost", vote);
+        tx_call_fail(calls[0], "timed out", 1);
+        assert_int_equal(fail_and_commit(t, calls[1], 1), n_joined == 2);
+    }
+    t = kit_begin(caller);
+    call_and_accept(t, 0, "a");
+    (void)assert_commit(t, TX_OK, "");
+    assert_true(is_silence_temporary(1));
+    t = kit_begin(caller);
+    c = call(t);
+    assert_int_equal(txn_accept(c, NULL, &e), TX_EPROTO); /* a replica without the middleware */
+    txn_free(t);
+    assert_false(is_silence_temporary(1));
+}
+
+TEST(test_broken_response_withdraws_its_vote)
+{
+    txn *t = kit_begin(caller);
+    tx_call *c = call(t), *next;
+    char vote[VOTE_SIZE];
+
+    assert_ok(txn_accept(c, serve(c, 0, "a", vote), &e));
+    tx_call_fail(c, "connection reset", 1);
+    assert_result(txn_accept(c, vote, &e), TX_EROLLBACK, "its response broke off: connection reset");
+    assert_result(txn_call(t, "stock", &next, &e), TX_EROLLBACK, "send no request");
+    assert_true(assert_commit(t, TX_EROLLBACK, "its response broke off"));
+    assert_receipts("", "");
+}
+
+TEST(test_failed_transaction_opens_no_call)
+{
+    for (int by_call = 0; by_call < 2; by_call++) {
+        txn *t = kit_begin(caller);
+        tx_call *c;
+
+        assert_int_not_equal(by_call ? txn_accept(call(t), NULL, &e)
+                                     : txn_exec(t, "bank_a", "SELEKT", 0, NULL, NULL, &e),
+                             TX_OK);
+        assert_result(txn_call(t, "stock", &c, &e), TX_EROLLBACK, "send no request");
+        assert_result(txn_commit(t, TXN_COMPLETED, &e), TX_EROLLBACK, by_call ? "no vote" : "SELEKT");
+        txn_free(t);
+    }
+}
+
+/* A caller that has gone */
+
+TEST(test_branch_of_a_lost_nested_vote_is_rolled_back)
+{
+    for (int bank = 0; bank < 2; bank++) {
+        txn *t = kit_begin(caller), *middle;
+        tx_call *c = call(t), *nested;
+        char vote[VOTE_SIZE];
+
+        assert_ok(txn_join(service, tx_call_context(c), NULL, &middle, &e));
+        nested = call(middle);
+        (void)serve(nested, bank, "a", vote);
+        tx_call_fail(nested, "timed out", 1);
+        roll_back(middle);
+        assert_result(txn_accept(c, take_vote(middle, vote), &e), TX_EROLLBACK, "timed out");
+        assert_false(assert_commit(t, TX_EROLLBACK, "timed out"));
+        assert_true(world_wait_nothing_prepared(kit.world, 8000)); /* two scans are further apart */
+        assert_receipts("", "");
+    }
+}
+
+TEST(test_slow_service_does_not_prepare_for_a_caller_that_has_gone)
+{
+    for (int has_gone = 1; has_gone >= 0; has_gone--) {
+        txn *t = kit_begin(caller), *slow;
+        tx_call *c = call(t);
+        char vote[VOTE_SIZE];
+
+        slow = start_join(c);
+        (void)write_receipt(slow, 0, "a");
+        world_sleep_ms(150);
+        if (has_gone) {
+            assert_true(fail_and_commit(t, c, 1));
+            assert_ok(txn_start_vote(slow, &e));
+            assert_result(step_run(slow, &e), TX_EROLLBACK, "the caller's transaction is over");
+            txn_free(slow);
+        } else {
+            assert_ok(txn_accept(c, vote_yes(slow, vote), &e));
+            (void)assert_commit(t, TX_OK, "");
+        }
+    }
+    assert_receipts("a", "");
+}
+
+/* Votes */
+
+TEST(test_abstention_is_a_yes_unless_something_would_be_lost)
+{
+    enum { READS, CALLS_WRITER, LOSES_CALL, CASES };
+
+    for (int kind = READS; kind < CASES; kind++) {
+        txn *t = kit_begin(caller), *joined;
+        tx_call *c = call(t);
+        char vote[VOTE_SIZE];
+
+        joined = start_join(c);
+        execute(enlist(joined, 0), "SELECT 1");
+        if (kind == CALLS_WRITER)
+            call_and_accept(joined, 0, "lost");
+        if (kind == LOSES_CALL)
+            tx_call_fail(call(joined), NULL, 0);
+        txn_abstain(joined);
+        roll_back(joined);
+        assert_int_equal(txn_accept(c, take_vote(joined, vote), &e), kind == READS ? TX_OK : TX_EROLLBACK);
+        (void)assert_commit(t, kind == READS ? TX_OK : TX_EROLLBACK, "");
+    }
+    assert_receipts("", "");
+}
+
+TEST(test_vote_keeps_the_mark_to_commit_last)
+{
+    txn *t = kit_begin(caller), *middle, *last;
+    tx_call *c = call(t), *nested;
+    char vote[VOTE_SIZE];
+    struct call_vote *parsed;
+
+    middle = start_join(c);
+    (void)write_receipt(middle, 1, "b");
+    nested = call(middle);
+    last = start_join(nested);
+    (void)write_receipt(last, 0, "a");
+    assert_ok(txn_commit_last(last, "bank_a", &e));
+    assert_ok(txn_accept(nested, vote_yes(last, vote), &e));
+    assert_ok(call_vote_parse(vote_yes(middle, vote), tx_call_context(c), &parsed, &e));
+    assert_int_equal(parsed->n_branches, 2);
+    assert_int_equal(parsed->branches[0].rank, RANK_WRITER);
+    assert_int_equal(parsed->branches[1].rank, RANK_MARKED);
+    free(parsed);
+    assert_ok(txn_accept(c, vote, &e));
+    (void)assert_commit(t, TX_OK, "");
+}
+
+/* Accepts a made-up vote with 64 branches whose texts have nothing in common. */
+static void accept_long_vote(txn *middle)
+{
+    static char texts[BRANCH_LIMIT][EVIDENCE_LIMIT + 1];
+    struct branch_ref refs[BRANCH_LIMIT];
+    tx_call *nested = call(middle);
+    char *text;
+
+    for (unsigned i = 0; i < BRANCH_LIMIT; i++) {
+        for (size_t k = 0; k < EVIDENCE_LIMIT; k++)
+            texts[i][k] = (char)('a' + randombytes_uniform(26));
+        refs[i] = (struct branch_ref){(uint16_t)(UINT16_MAX - i), BRANCH_DIRECT, "bank_a", texts[i],
+                                      .service = "stock"};
+    }
+    text = call_vote_format(&(struct call_vote){.n_branches = BRANCH_LIMIT, .branches = refs},
+                            tx_call_context(nested));
+    assert_ok(txn_accept(nested, text, &e));
+    free(text);
+}
+
+TEST(test_vote_that_cannot_fit_is_a_short_refusal)
+{
+    txn *t = kit_begin(caller), *middle;
+    tx_call *c = call(t);
+    char vote[VOTE_SIZE];
+
+    assert_ok(txn_join(service, tx_call_context(c), NULL, &middle, &e));
+    accept_long_vote(middle);
+    assert_result(txn_vote(middle, &e), TX_EROLLBACK, "fit into a header");
+    assert_result(txn_accept(c, take_vote(middle, vote), &e), TX_EROLLBACK, "the vote for 64 branches has");
+    assert_false(assert_commit(t, TX_EROLLBACK, "shorter names"));
+}
