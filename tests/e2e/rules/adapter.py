@@ -33,7 +33,7 @@ class Adapter:
         self.seen = []  # what the last program has read
         self._results = {}  # the rows of each program, as they were at its end
 
-    def _ask(self, value):
+    def ask(self, value):
         self._process.stdin.write(json.dumps(value) + "\n")
         self._process.stdin.flush()
         is_ready = select.select([self._process.stdout], [], [], ANSWER_PATIENCE_S)[0]
@@ -44,14 +44,14 @@ class Adapter:
             raise Broken("the adapter has ended" if is_ready else "the adapter does not answer")
         return json.loads(line)
 
-    def start(self):
+    def start(self, **more):
         """Return the adapter's first answer."""
         self._process = subprocess.Popen(self._command, stdin=subprocess.PIPE, stdout=subprocess.PIPE,
                                          text=True)
         ports = {self.banks.resources[at]: port for at, port in self.banks.ports.items() if at != REMOTE}
         if jobs := os.environ.get("STAGE_JOBS_PORT"):
             ports["jobs"] = int(jobs)
-        return self._ask({"kind": self.banks.kind, "testing": self.is_testing, "ports": ports})
+        return self.ask({"kind": self.banks.kind, "testing": self.is_testing, "ports": ports, **more})
 
     def drop_ignored(self, rows):
         return [row for row in rows if row.partition(":")[0] not in self.ignored]
@@ -63,7 +63,7 @@ class Adapter:
             self.start()
         if has_statement(program, "lock_counter"):
             self.banks.add_counter(number)
-        answer = self._ask(steps)
+        answer = self.ask(steps)
         self.seen = answer["seen"]
         self._results[number] = self.banks.read_rows(number)
         is_clean = may_be_dirty or not has_statement(program, "hold") or wait_for(

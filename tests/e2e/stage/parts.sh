@@ -55,6 +55,12 @@ check_integrations() {
         "${stage[0]}" integrations timeout 1800 /usr/bin/python3 -B tests/e2e/rules/integrations.py "$@"
 }
 
+# check_calls NAME ROLE COMMAND… [-- NAME …] runs the checks of tests/e2e/calls for these hooks and middleware.
+check_calls() {
+    tests/tools/install-deps calls &&
+        LD_LIBRARY_PATH=$ASSENT_BUILD "${stage[0]}" calls timeout 1800 /usr/bin/python3 -B tests/e2e/calls/check.py "$@"
+}
+
 # try_benchmark COMMAND… runs one transfer of each kind. The benchmark checks the balances.
 try_benchmark() {
     check "${stage[0]}" bench timeout 600 "$@" --clients=2 --rounds=1 --seconds=0.001

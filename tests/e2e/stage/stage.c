@@ -1,7 +1,8 @@
-/* stage test|bench|rules|integrations COMMAND…: runs a command beside two PostgreSQL servers, MariaDB, a
+/* stage test|bench|rules|integrations|calls COMMAND…: runs a command beside two PostgreSQL servers, MariaDB, a
  * coordinator and an agent. Tests also get a standby of bank_b, the example service and Redis, and the
  * benchmark a second MariaDB. `rules` has four servers of each kind instead, and `integrations` two of each and
- * Redis. The variables STAGE_* say where they are.
+ * Redis. `calls` has one PostgreSQL server, whose agent seldom scans. The variables STAGE_* say where they
+ * are.
  *
  * Each server has the database `bank` with the table `accounts`, and the user `app`, who may create tables
  * there. MariaDB listens on 127.0.0.1, at STAGE_BANK_M_PORT. The administrator is `postgres`, or `root` on
@@ -102,7 +103,7 @@ static void open_stage(struct world *w, bool is_test)
     setenv("STAGE_OPERATOR_KEY", world_identity(w, "operator", key), 1);
 }
 
-static void open_rules_stage(struct world *w, size_t n_banks)
+static void open_rules_stage(struct world *w, size_t n_banks, const char *const *agent_flags)
 {
     static const char *const names[] = {"postgresql_a", "mariadb_a", "postgresql_b", "mariadb_b",
                                         "postgresql_r", "mariadb_r", "postgresql_s", "mariadb_s"};
@@ -114,9 +115,9 @@ static void open_rules_stage(struct world *w, size_t n_banks)
         snprintf(variable, sizeof variable, "STAGE_%s_PORT", names[i]);
         export_number(variable, world_server_port(banks[i]));
     }
-    setenv("STAGE_BANK_M_KIND", world_server_kind(banks[1]), 1);
+    setenv("STAGE_BANK_M_KIND", world_server_kind(banks[n_banks - 1]), 1);
     world_process_start_ready(world_coordinator_new(w, "coordinator", test_flags), NULL);
-    world_process_start_ready(world_agent_new(w, "agent", banks, n_banks, agent_test_flags), NULL);
+    world_process_start_ready(world_agent_new(w, "agent", banks, n_banks, agent_flags), NULL);
     setenv("ASSENT_COORDINATORS", world_coordinators(w), 1);
 }
 
@@ -139,16 +140,18 @@ int main(int argc, char **argv)
     bool is_test, ok;
 
     if (argc < 3) {
-        fprintf(stderr, "usage: stage test|bench|rules|integrations COMMAND...\n");
+        fprintf(stderr, "usage: stage test|bench|rules|integrations|calls COMMAND...\n");
         return 2;
     }
     is_test = strcmp(argv[1], "bench") != 0;
     w = world_new(&(struct world_options){.name = "stage", .no_fsync = is_test});
     if (strcmp(argv[1], "rules") == 0) {
-        open_rules_stage(w, 8);
+        open_rules_stage(w, 8, agent_test_flags);
     } else if (strcmp(argv[1], "integrations") == 0) {
-        open_rules_stage(w, 4);
+        open_rules_stage(w, 4, agent_test_flags);
         start_jobs(w, agent_test_flags);
+    } else if (strcmp(argv[1], "calls") == 0) {
+        open_rules_stage(w, 1, WORLD_ARGS("--scan_interval=10s"));
     } else {
         open_stage(w, is_test);
     }
