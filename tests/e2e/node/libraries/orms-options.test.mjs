@@ -32,9 +32,9 @@ for (const bank of [bankA, bankM]) {
     });
     await thenFail(() => create(1));
     await client.transaction(async () => {
+      await outside(() => create(6));
       await create(2, undefined, parent => create(3, parent));
       await assert.rejects(create(4, undefined, parent => create(5, parent).then(() => Note.count()).then(fail)), failure);
-      await outside(() => create(6));
     });
     assert.deepEqual(seen, [[6, true, [6]], [2, true, [2, 3, 6]], [3, true, [2, 3, 6]]]);
   });
