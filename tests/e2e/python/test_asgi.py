@@ -10,13 +10,14 @@ import threading
 
 import assent
 import assent.testing
+import psycopg2.sql
 import pytest
 import sqlalchemy
 from assent.asgi import JoinMiddleware
 from assent.sqlalchemy import atomic
 from banks import ISOLATION, MOVED, UNCHANGED, python
-from engines import (ASYNC, DRIVERS, POSTGRESQL, SYNC, Payee, Payer, make_url, open_banks, prepare_to_cut,
-                     transfer)
+from engines import (ASYNC, DRIVERS, POSTGRESQL, SYNC, Payee, Payer, execute_raw, make_url, open_banks,
+                     prepare_to_cut, transfer)
 from fastapi import BackgroundTasks, Depends, FastAPI, HTTPException
 from fastapi.responses import Response, StreamingResponse
 from joining import FAIL_TEMPORARILY, FAIL_TO_PREPARE, assert_refused, call
@@ -392,6 +393,31 @@ def test_a_local_setting_belongs_to_its_sessions_transaction(run, banks):
     banks.finish(banks.session.close())
     assert run(work).error is None
     assert seen == [red, blue, red, red, NO_TENANT, NO_TENANT, red, NO_TENANT] * 2
+
+
+@twice
+def test_a_rollback_undoes_a_failed_setting(run, banks):
+    def work(session):
+        for phrase in "SESSION AUTHORIZATION DEFAULT", "XML OPTION DOCUMENT", "work_mem FROM CURRENT", "seed = 1":
+            banks.execute(session, f"SET LOCAL {phrase}")
+        with pytest.raises(sqlalchemy.exc.DBAPIError, match="nobody"):
+            banks.execute(session, "SET LOCAL ROLE nobody")
+        session.rollback()
+        pay(session)
+        return banks.execute(session, "SHOW xmloption").scalar()
+
+    assert (run(work).body, banks.balances()) == ('"content"', MOVED)
+
+
+@once
+def test_a_composed_setting_ends_with_its_transaction(run, banks):
+    def work(session):
+        execute_raw(session.connection(bind_arguments={"mapper": Payee}).connection,
+                    psycopg2.sql.SQL("SET LOCAL search_path TO {}").format(psycopg2.sql.Identifier("red")))
+        session.commit()
+        pay(session)
+
+    assert (run(work).error, banks.balances()) == (None, MOVED)
 
 
 @once

@@ -4,6 +4,7 @@ import asyncio
 import contextlib
 import contextvars
 import functools
+import importlib
 
 import assent
 import django
@@ -106,14 +107,17 @@ def test_atomic_requests(ask, others, monkeypatch):
 def test_a_local_setting_ends_with_its_block(ask):
     def view(request):
         seen, wrapper = [], connections["bank_b"]
+        compose = importlib.import_module(f"{wrapper.Database.__name__}.sql").SQL
         for ending in "SELECT 1", "SELECT 1 / 0":
             with contextlib.suppress(DataError), transaction.atomic("bank_b"):
                 with transaction.atomic("bank_b"):
                     sql(wrapper, "SELECT set_config(%s, %s, true)", "search_path", "red")
-                sql(wrapper, "SET LOCAL search_path = blue")
+                sql(wrapper, "SET LOCAL search_path = blue; SET LOCAL SESSION AUTHORIZATION DEFAULT")
+                wrapper.cursor().execute(compose("SET LOCAL work_mem = '9MB'"))
                 seen.append(sql(wrapper, "SHOW search_path"))
                 sql(wrapper, ending)
             seen.append(sql(wrapper, "SHOW search_path"))
+            assert sql(wrapper, "SHOW work_mem") != "9MB"
         return HttpResponse(" ".join(seen))
 
     answer = ask(view)

@@ -13,6 +13,7 @@ from .sql import find_local_settings
 _PLACEHOLDER = re.compile(r"%%|%\((\w+)\)s|\$(\d+)|%s")
 _LOCAL = re.compile("local|set_config", re.I)
 _NAME = re.compile(r"[\w.]+")
+_IRREVERSIBLE = re.compile(r"transaction_\w+|seed")
 
 
 def _insert_parameters(sql: str, parameters: object) -> str:
@@ -36,7 +37,7 @@ def list_local_settings(sql: str, parameters: object) -> list[str]:
     if not _LOCAL.search(sql):
         return []
     names = find_local_settings(_insert_parameters(sql, parameters))
-    return [name for name in names if _NAME.fullmatch(name) and not name.startswith("transaction")]
+    return [name for name in names if _NAME.fullmatch(name) and not _IRREVERSIBLE.fullmatch(name)]
 
 
 def make_query(names: Iterable[str]) -> str:

@@ -28,7 +28,8 @@ _SESSION_CALLS = _HARMLESS | _UNLOCKS | {
     "PG_BACKEND_PID", "CONNECTION_ID", "HASHTEXT", "PG_TERMINATE_BACKEND", "PG_CANCEL_BACKEND"}
 _CHANGES = {"INSERT", "UPDATE", "DELETE", "REPLACE"}
 _CONTROLS = {"COMMIT", "END", "ROLLBACK", "ABORT", "XA", "SAVEPOINT", "RELEASE"}
-_SETTING_PHRASES = {"ROLE": "role", "SCHEMA": "search_path", "TIME": "timezone"}  # SET needs no TO after these
+_SETTING_PHRASES = {"ROLE": "role", "SCHEMA": "search_path", "TIME ZONE": "timezone", "XML OPTION": "xmloption",
+                    "NAMES": "client_encoding", "SESSION AUTHORIZATION": "session_authorization"}  # without TO
 
 
 class Hidden(enum.IntEnum):
@@ -301,9 +302,10 @@ def find_local_settings(text: str) -> Iterator[str]:
     """Yield the names in PostgreSQL's SET LOCAL, and in calls of set_config() that may be local."""
     for words in _list_statements(text, is_postgresql=True):
         if words[:2] == ["SET", "LOCAL"] and words[2:]:
-            name = "".join(itertools.takewhile(lambda word: word not in ("TO", "="), words[2:]))
-            is_phrase = words[2] in _SETTING_PHRASES and words[3:4] != ["."]
-            yield _SETTING_PHRASES[words[2]] if is_phrase else name.replace('"', "").lower()
+            name = " ".join(itertools.takewhile(lambda word: word not in ("TO", "=", "FROM"), words[2:]))
+            name = name.replace(" . ", ".")
+            phrases = (each for phrase, each in _SETTING_PHRASES.items() if f"{name} ".startswith(f"{phrase} "))
+            yield next(phrases, name.replace('"', "").lower())
         for i, word in enumerate(words[:-2]):
             if word == "SET_CONFIG" and words[i + 2].startswith("'"):
                 if _find_last_argument(words[i + 2:]) not in ("FALSE", "'f'", "'false'"):

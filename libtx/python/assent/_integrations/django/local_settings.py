@@ -3,6 +3,7 @@
 from collections.abc import Callable
 from typing import Any
 
+from ..._drivers.sentry import read_sql
 from ..._rules.settings import list_local_settings, make_change, make_query
 from ..._rules.sql import find_savepoint_commands
 
@@ -15,10 +16,11 @@ class LocalSettingsWatch:
         self._usual: dict[str, str] = {}  # from before the block
 
     def __call__(self, execute: Callable[..., object], sql: object, values: object, *rest: object) -> object:
+        text = read_sql(sql, self._wrapper.connection)
         if not self._is_in_block():
-            self._restore(str(sql))
+            self._restore(text)
             return execute(sql, values, *rest)
-        names = [name for name in list_local_settings(str(sql), values) if name not in self._usual]
+        names = [name for name in list_local_settings(text, values) if name not in self._usual]
         usual = dict(zip(names, self._query(make_query(names)))) if names else {}
         result = execute(sql, values, *rest)
         self._usual |= usual

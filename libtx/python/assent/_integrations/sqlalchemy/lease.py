@@ -7,6 +7,7 @@ from typing import Any, Self
 
 from sqlalchemy import util
 
+from ..._drivers.sentry import read_sql
 from ..._native.runtime import Runtime, run_now
 from ..._native.system import read_clock_ms
 from ..._rules.settings import list_local_settings
@@ -83,7 +84,7 @@ class Lease:
 
     def _call(self, method: Callable[..., object], takes_sql: bool, /, *arguments: Any, **options: Any) -> Any:
         sharing, caller = self._branch.sharing, self._turns.runtime.current()
-        sql = arguments[0] if takes_sql and arguments and isinstance(arguments[0], str) else ""
+        sql = read_sql(arguments[0], self._conn) if takes_sql and arguments else ""
         while True:
             with self._turns.using(self._branch.resource):
                 self._branch.check_usable()
@@ -100,11 +101,13 @@ class Lease:
         try:
             branch.switch_settings(self._user)
             names = list_local_settings(sql, parameters) if branch.is_postgresql else []
-            if not (sql and only_reads(sql) or names and only_sets(sql)):  # The branch takes those back.
+            is_setting = bool(names) and only_sets(sql)  # The branch takes those back.
+            if not (is_setting or sql and only_reads(sql)):
                 self._prepare_write(sql)
-            request.core.admit(branch.resource, sql)
-            with branch.watching_settings(self._user, sql, names):
-                return call()
+            with self._undoing_failure() if is_setting else contextlib.nullcontext():
+                request.core.admit(branch.resource, sql)
+                with branch.watching_settings(self._user, sql, names):
+                    return call()
         except Exception as error:
             request.note_failure(error)
             raise
@@ -112,6 +115,17 @@ class Lease:
             branch.sharing.note_progress(self._user, read_clock_ms())
             if self._is_autocommit():
                 branch.end(self._user)
+
+    @contextlib.contextmanager
+    def _undoing_failure(self) -> Iterator[None]:
+        """Keep a savepoint only if the statement fails, so that the program's rollback can undo that."""
+        if self._savepoint or self._is_autocommit():
+            yield
+            return
+        self._savepoint = savepoint = self._branch.begin()
+        yield
+        self._branch.commit(savepoint)
+        self._savepoint = None
 
     def _is_autocommit(self) -> bool:
         level = self.modes.get("isolation_level")
