@@ -189,17 +189,20 @@ def test_a_dependency_takes_part(ask, banks):
 
 
 @once
-def test_a_background_task_is_refused(ask, banks):
-    def handler(tasks: BackgroundTasks):
-        tasks.add_task(mails.append, "paid")
-        return in_session(banks, pay)()
+def test_a_background_task_takes_part_with_a_warning(ask, banks, caplog):
+    def credit():
+        with banks.b.begin() as connection:
+            connection.execute(ADD)
 
-    mails = []
-    assert_refused(ask(handler), 500, "a background task cannot run")
-    assert "a background task cannot run" in str(ask(handler, inner=pass_on).error)
-    assert (mails, banks.balances()) == ([], UNCHANGED)
-    assert send(banks, make_app(banks, handler), None)[0] == 200
-    assert (mails, banks.balances()) == (["paid"], MOVED)
+    def handler(tasks: BackgroundTasks):
+        tasks.add_task(credit)
+        with banks.make_session() as session:
+            session.get(Payer, 1).balance -= 10
+            session.commit()
+
+    assert (ask(handler, commit=False).status, banks.balances()) == (200, UNCHANGED)
+    assert (ask(handler, inner=pass_on).error, banks.balances()) == (None, MOVED)
+    assert caplog.text.count("credit runs before the caller's commit") == 1
 
 
 @once

@@ -100,7 +100,7 @@ def test_rq(site, r):
         queue.enqueue(send_mail, "options", pipeline=pipe, ttl=3600, at_front=True, retry=rq.Retry(2))
         queue.enqueue_many([queue.prepare_data(send_mail, ["many"])] * 2, pipeline=pipe)
         queue.enqueue_in(datetime.timedelta(0), send_mail, "enqueue_in", pipeline=pipe)
-        queue.enqueue_at(now, send_mail, "scheduled")
+        queue.enqueue_at(now, send_mail, "scheduled", pipeline=pipe)
         with pytest.raises(assent.UsageError, match="depends_on"):
             queue.enqueue(send_mail, "dependent", depends_on=first, pipeline=pipe)
         add("default", 1)
@@ -151,7 +151,19 @@ def test_rq_needs_no_pipeline(site, r):
                  as_hook(queue.enqueue, send_mail), as_hook(by_name.delay), as_hook(by_queue.delay),
                  lambda: transaction.on_commit(lambda: queue.enqueue(send_mail))):
         assert_takes_part(r, rq.Queue(connection=r), send)
-    assert_takes_part(r, r.pipeline(), by_name.delay)
+
+
+def test_a_pipeline_takes_only_the_jobs_that_name_it(client, r, caplog):
+    queue = rq.Queue(connection=r)
+    with failing(client.transaction()) as t:
+        t.enlist("reports", r.pipeline())
+        first = queue.enqueue(send_mail, "the payment has failed")
+        second = queue.enqueue(send_mail, depends_on=first)
+        with r.pipeline() as own:
+            third = queue.enqueue(send_mail, pipeline=own)
+            own.execute()
+    assert (queue.job_ids, second.get_status()) == ([first.id, third.id], "deferred")
+    assert caplog.text.count("reports: RQ queues a job at once") == 1
 
 
 def test_rq_refuses_what_cannot_take_part(client, r):

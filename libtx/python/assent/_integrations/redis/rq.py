@@ -5,6 +5,7 @@ import copy
 import functools
 import importlib
 import inspect
+import logging
 import sys
 from collections.abc import Callable
 from typing import Any
@@ -17,7 +18,7 @@ from ..request import refuse_hook
 from .enlistments import Enlistment, add_enlistment, find_enlistment
 from .pipeline import divert_pipeline, find_resource
 
-_NEEDING_REPLIES = "depends_on", "unique", "rate_limit"
+_log = logging.getLogger("assent")
 
 
 def _name_server(client: Any) -> tuple[str, ...]:
@@ -29,17 +30,26 @@ def _name_server(client: Any) -> tuple[str, ...]:
 
 
 def _find_enlisted_queue(client: object) -> Enlistment | None:
-    """A pipeline does not count, because the program may have enlisted it for other commands."""
-    return find_enlistment(("queue", _name_server(client)))
+    """A pipeline may serve other commands. It counts only in a service, which would otherwise refuse."""
+    server = _name_server(client)
+    return find_enlistment(("queue", server)) or (find_enlistment(server) if find_joined() else None)
+
+
+@functools.lru_cache(maxsize=1024)
+def _warn_once(resource: str) -> None:
+    _log.warning("%s: RQ queues a job at once, because only a pipeline is enlisted. To commit the job with the "
+                 "transaction, enlist its queue", resource)
 
 
 def _admit_job(client: object) -> Enlistment | None:
     """Return None if the job may be queued at once."""
-    if enlistment := find_enlistment(_name_server(client)):
+    if enlistment := _find_enlisted_queue(client):
         enlistment.check_open("job")
-    else:
-        refuse_hook("a job of an RQ queue that is not enlisted", 'Call t.enlist("jobs", queue) first')
-    return enlistment
+        return enlistment
+    refuse_hook("a job of an RQ queue that is not enlisted", 'Call t.enlist("jobs", queue) first')
+    if of_pipeline := find_enlistment(_name_server(client)):
+        _warn_once(of_pipeline.resource)
+    return None
 
 
 def _choose_pipeline(queue: Any, pipeline: object) -> object:
@@ -96,9 +106,7 @@ def _refuse_requeueing(requeue: Callable[..., object]) -> Callable[..., object]:
 def _skip_delay(enqueue_call: Callable[..., object]) -> Callable[..., object]:
     """django-rq would put the job off until after the commit, where a crash loses it."""
     def enqueue(queue: Any, /, *arguments: object, **options: object) -> object:
-        is_plain = not any(map(options.get, _NEEDING_REPLIES))
-        is_ours = (find_joined() or _find_enlisted_queue(queue.connection)
-                   or (is_plain and find_enlistment(_name_server(queue.connection))))
+        is_ours = find_joined() or _find_enlisted_queue(queue.connection)
         if find_resource(options.get("pipeline")) or (is_ours and queue.is_async):
             return find_library("rq").read_method(queue, "original_enqueue_call")(*arguments, **options)
         return enqueue_call(queue, *arguments, **options)
