@@ -57,6 +57,7 @@ public final class AssentTransactionManager extends JtaTransactionManager
 
     private final transient Assent assent;
     private final transient DataSourceGuard dataSources;
+    private final transient Warnings warnings = new Warnings();
     private transient ListableBeanFactory beans;
     private transient volatile List<Route> routes = List.of();
 
@@ -175,6 +176,7 @@ public final class AssentTransactionManager extends JtaTransactionManager
         super.prepareSynchronization(status, definition);
         if (HAS_JPA && status.hasTransaction() && status.isNewSynchronization()) {
             ((Scope) status.getTransaction()).inView = Set.copyOf(EntityManagers.findBound(unit -> true).values());
+            ((Scope) status.getTransaction()).isLastFlush = definition == FinalFlush.SCOPE;
             EntityManagers.enterScope(status);
             if (!status.isNewTransaction()) {
                 FinalFlush.enclose(assent, this);
@@ -229,10 +231,14 @@ public final class AssentTransactionManager extends JtaTransactionManager
         TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
             @Override
             public void beforeCommit(boolean isReadOnly) {
-                dataSources.checkBeforeCommit();
+                if (scope.isLastFlush) {
+                    dataSources.checkAfterLastFlush(warnings);
+                } else {
+                    dataSources.checkBeforeCommit();
+                }
                 scope.connections.forEach(SharedConnection::keepSession);
                 if (HAS_JPA) {
-                    OutsideUnits.checkBeforeCommit(scope.inView, isReadOnly);
+                    OutsideUnits.checkBeforeCommit(scope.inView, isReadOnly, warnings);
                     scope.entityManagers = status.isNewTransaction() ? LateClose.takeOver(scope.inView) : List.of();
                 }
                 scope.hasUnfinishedHooks = false;
@@ -256,7 +262,7 @@ public final class AssentTransactionManager extends JtaTransactionManager
     protected void doCommit(DefaultTransactionStatus status) {
         Scope scope = (Scope) status.getTransaction();
         if (HAS_JPA && isOpen(scope.begun)) {
-            FinalFlush.follow(assent, dataSources::checkBeforeCommit);
+            FinalFlush.follow(assent, () -> dataSources.checkAfterLastFlush(warnings));
         }
         try {
             commit(scope.begun);
@@ -377,6 +383,7 @@ public final class AssentTransactionManager extends JtaTransactionManager
         Set<?> inView = Set.of(); // the holders of the entity managers that outlast the method
         List<LateClose> entityManagers = List.of();
         TransactionException commitFailure;
+        boolean isLastFlush; // only entities' callbacks run in it
         boolean hasUnfinishedHooks; // beforeCommit() is running, or has failed
 
         Scope(UserTransaction userTransaction) {

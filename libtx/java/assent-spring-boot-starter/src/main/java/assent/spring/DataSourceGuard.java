@@ -11,6 +11,7 @@ import java.util.List;
 import java.util.Optional;
 import java.util.Set;
 import java.util.concurrent.CopyOnWriteArraySet;
+import java.util.stream.Stream;
 import javax.sql.DataSource;
 import org.springframework.jdbc.datasource.DelegatingDataSource;
 import org.springframework.jdbc.datasource.lookup.AbstractRoutingDataSource;
@@ -20,6 +21,9 @@ import org.springframework.transaction.support.TransactionSynchronizationUtils;
 
 /** Finds the data sources that would silently commit by themselves inside a transaction. */
 final class DataSourceGuard {
+    private static final String REMEDY = "Use the result of dataSource() on this manager's Assent, or list the bean in "
+            + "assent.outside, or pass it to AssentTransactionManager.leaveOutside()";
+
     private final TransactionManager manager;
     private final Set<DataSource> outside = new CopyOnWriteArraySet<>();
 
@@ -54,17 +58,24 @@ final class DataSourceGuard {
         }
     }
 
-    /** Sees what has used Spring's DataSourceUtils, as JdbcTemplate, JdbcClient and jOOQ do. */
     void checkBeforeCommit() {
-        for (Object key : TransactionSynchronizationManager.getResourceMap().keySet()) {
-            if (key instanceof DataSource dataSource && !SharedConnection.isIdle(dataSource)
-                    && !accepts(dataSource)) {
-                throw Errors.of(Code.REFUSED, "the transaction has used " + describe(dataSource) + ", which takes no "
-                        + "part in it, so writes there may be committed already. Use the result of "
-                        + "dataSource() on this manager's Assent, or list the bean in assent.outside, or pass it to "
-                        + "AssentTransactionManager.leaveOutside()");
-            }
-        }
+        findStrangers().findFirst().ifPresent(stranger -> {
+            throw Errors.of(Code.REFUSED, "the transaction has used " + describe(stranger) + ", which takes no part in "
+                    + "it, so writes there may be committed already. " + REMEDY);
+        });
+    }
+
+    /** Only warns, because a callback may just have read, and programs rely on that. */
+    void checkAfterLastFlush(Warnings warnings) {
+        findStrangers().forEach(stranger -> warnings.logOnce("An entity's callback has used " + describe(stranger)
+                + ", which takes no part in the transaction, so a rollback does not undo writes there. " + REMEDY));
+    }
+
+    /** Sees what has used Spring's DataSourceUtils, as JdbcTemplate, JdbcClient and jOOQ do. */
+    private Stream<DataSource> findStrangers() {
+        return TransactionSynchronizationManager.getResourceMap().keySet().stream()
+                .filter(DataSource.class::isInstance).map(DataSource.class::cast)
+                .filter(dataSource -> !SharedConnection.isIdle(dataSource) && !accepts(dataSource));
     }
 
     static boolean leadsToWrappedPool(DataSource dataSource) {

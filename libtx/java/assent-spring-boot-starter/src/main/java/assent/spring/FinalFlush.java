@@ -16,7 +16,7 @@ import org.springframework.transaction.support.TransactionSynchronizationManager
  * the program's scopes, so Spring would silently skip the listeners of an event that an entity's callback publishes.
  */
 final class FinalFlush implements Synchronization {
-    private static final TransactionDefinition MANDATORY =
+    static final TransactionDefinition SCOPE =
             new DefaultTransactionDefinition(TransactionDefinition.PROPAGATION_MANDATORY);
 
     private final Assent assent;
@@ -62,7 +62,7 @@ final class FinalFlush implements Synchronization {
     @Override
     public void beforeCompletion() {
         if (!TransactionSynchronizationManager.isSynchronizationActive()) {
-            scope = manager.getTransaction(MANDATORY);
+            scope = manager.getTransaction(SCOPE);
             follow(assent, () -> manager.commit(scope));
         }
     }

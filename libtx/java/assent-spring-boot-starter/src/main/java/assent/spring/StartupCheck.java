@@ -12,6 +12,8 @@ import java.util.Set;
 import java.util.concurrent.CompletionStage;
 import java.util.concurrent.Flow;
 import javax.sql.DataSource;
+import org.apache.commons.logging.Log;
+import org.apache.commons.logging.LogFactory;
 import org.springframework.aop.framework.AopProxyUtils;
 import org.springframework.aop.support.AopUtils;
 import org.springframework.beans.factory.SmartInitializingSingleton;
@@ -29,6 +31,7 @@ import org.springframework.util.StringUtils;
 
 /** Keeps an application from starting if its beans would silently work outside of their transactions. */
 final class StartupCheck implements SmartInitializingSingleton {
+    private static final Log LOG = LogFactory.getLog(StartupCheck.class);
     private static final String JMS_FACTORY = "jakarta.jms.ConnectionFactory";
 
     private final ConfigurableListableBeanFactory beans;
@@ -54,13 +57,11 @@ final class StartupCheck implements SmartInitializingSingleton {
                 throw new IllegalStateException(
                         "assent.outside lists \"" + name + "\", but no bean has that name. Correct it, or remove it");
             }
-            findFault(name).ifPresent(fault -> {
-                throw new IllegalStateException("assent.outside lists \"" + name + "\", but " + fault);
-            });
+            findFault(name).ifPresent(fault -> LOG.warn("assent.outside lists \"" + name + "\", but " + fault));
         }
     }
 
-    /** Explains why it would have no effect to list this bean. */
+    /** Explains why it has no effect to list this bean. */
     private Optional<String> findFault(String name) {
         if (beans.isTypeMatch(name, AssentTransactionManager.class)) {
             return Optional.of("that is Assent's own transaction manager. Remove it from the list");

@@ -35,8 +35,11 @@ import org.junit.jupiter.api.Named;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.TestInstance;
+import org.junit.jupiter.api.extension.ExtendWith;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.MethodSource;
+import org.springframework.boot.test.system.CapturedOutput;
+import org.springframework.boot.test.system.OutputCaptureExtension;
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.jdbc.datasource.DataSourceUtils;
 import org.springframework.orm.jpa.EntityManagerProxy;
@@ -294,13 +297,23 @@ class TwinsTest {
     }
 
     @Test
-    void refusesAPoolThatOnlyACallbackUses() {
+    @ExtendWith(OutputCaptureExtension.class)
+    void warnsOfAPoolThatOnlyACallbackUses(CapturedOutput log) throws Exception {
         try (HikariDataSource pool = Stage.B.pool()) {
-            assertThatThrownBy(() -> ours.reset().run(
-                    () -> ours.changeNote(() -> new JdbcTemplate(pool).execute("SELECT 1"))))
-                    .hasMessageContaining("takes no part");
+            Runnable read = () -> new JdbcTemplate(pool).execute("SELECT 1");
+            ours.reset().run(() -> ours.changeNote(read));
+            assertThat(ours.stored()).isOne();
+            assertThat(log).contains("callback has used a com.zaxxer.hikari.HikariDataSource");
+
+            assent.userTransaction().begin();
+            changeInView(read);
+            assent.userTransaction().commit();
+            assertThat(ours.stored()).isOne();
+
+            ours.run(() -> assertThat(call(() -> changeInView(read)).failure()).isEmpty());
+            assertThat(ours.stored()).isOne();
+            assertThat(pool.getHikariPoolMXBean().getActiveConnections()).isZero();
         }
-        assertThat(ours.stored()).isZero();
     }
 
     @Test

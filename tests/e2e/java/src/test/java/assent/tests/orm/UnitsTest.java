@@ -11,14 +11,17 @@ import assent.spring.AssentTransactionManager;
 import assent.tests.Stage;
 import jakarta.persistence.EntityManager;
 import jakarta.persistence.EntityManagerFactory;
-import java.util.List;
+import java.util.Map;
 import java.util.function.Consumer;
 import java.util.function.Supplier;
 import javax.sql.DataSource;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.extension.ExtendWith;
 import org.springframework.boot.autoconfigure.AutoConfigurations;
 import org.springframework.boot.autoconfigure.EnableAutoConfiguration;
 import org.springframework.boot.test.context.runner.ApplicationContextRunner;
+import org.springframework.boot.test.system.CapturedOutput;
+import org.springframework.boot.test.system.OutputCaptureExtension;
 import org.springframework.context.annotation.Bean;
 import org.springframework.orm.jpa.JpaTransactionManager;
 import org.springframework.orm.jpa.LocalContainerEntityManagerFactoryBean;
@@ -114,29 +117,31 @@ class UnitsTest {
     }
 
     @Test
-    void refusesToCommitWithoutTheChangesOfAUnitThatStaysOutside() {
+    @ExtendWith(OutputCaptureExtension.class)
+    void warnsOfTheChangesOfAUnitThatStaysOutside(CapturedOutput log) {
         outside().run(context -> {
             EntityManager entities =
                     SharedEntityManagerCreator.createSharedEntityManager(context.getBean(EntityManagerFactory.class));
             TransactionTemplate local = new TransactionTemplate(context.getBean(JpaTransactionManager.class));
             TransactionTemplate assents = new TransactionTemplate(context.getBean(AssentTransactionManager.class));
             Note.reset(Stage.A);
-            for (Consumer<Note> change : List.<Consumer<Note>>of(note -> note.amount++, note -> note.tags.add("a"))) {
-                Supplier<Note> changed = () -> {
-                    Note note = entities.find(Note.class, 1L);
-                    change.accept(note);
-                    return note;
-                };
-                assertThatThrownBy(() -> assents.execute(status -> changed.get()))
-                        .isInstanceOf(AssentException.class).hasMessageContaining("transactionManagerRef");
-                assents.executeWithoutResult(status -> entities.detach(changed.get()));
-                assents.executeWithoutResult(status -> {
-                    Note note = changed.get();
-                    local.execute(own -> entities.merge(note));
-                });
-            }
-            assents.setReadOnly(true);
-            assents.execute(status -> entities.find(Note.class, 1L).amount++);
+            TransactionTemplate reader = new TransactionTemplate(assents.getTransactionManager());
+            reader.setReadOnly(true);
+            Map.<String, Consumer<Note>>of("Note is", note -> note.amount++, "Note.tags is", note -> note.tags.add("a"))
+                    .forEach((name, change) -> {
+                        Supplier<Note> changed = () -> {
+                            Note note = entities.find(Note.class, 1L);
+                            change.accept(note);
+                            return note;
+                        };
+                        reader.execute(status -> changed.get());
+                        assents.executeWithoutResult(status -> entities.detach(changed.get()));
+                        assertThat(log).doesNotContain(name);
+                        assents.execute(status -> changed.get());
+                        Note savedLater = assents.execute(status -> changed.get());
+                        local.execute(own -> entities.merge(savedLater));
+                        assertThat(log).containsOnlyOnce(name + " lost unless you save it");
+                    });
             assertThat(Stage.A.ask("SELECT amount + (SELECT count(*) FROM orm_tags) FROM orm_notes")).isEqualTo(2);
         });
     }

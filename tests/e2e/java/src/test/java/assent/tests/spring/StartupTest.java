@@ -25,6 +25,7 @@ import java.util.concurrent.Flow;
 import java.util.concurrent.atomic.AtomicReference;
 import javax.sql.DataSource;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.extension.ExtendWith;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 import org.springframework.beans.factory.annotation.Qualifier;
@@ -33,6 +34,8 @@ import org.springframework.boot.context.properties.ConfigurationPropertiesBean;
 import org.springframework.boot.context.properties.bind.DataObjectPropertyName;
 import org.springframework.boot.test.context.FilteredClassLoader;
 import org.springframework.boot.test.context.runner.ApplicationContextRunner;
+import org.springframework.boot.test.system.CapturedOutput;
+import org.springframework.boot.test.system.OutputCaptureExtension;
 import org.springframework.context.annotation.Bean;
 import org.springframework.core.env.MapPropertySource;
 import org.springframework.core.env.SystemEnvironmentPropertySource;
@@ -162,14 +165,16 @@ class StartupTest {
     }
 
     @Test
-    void refusesANameThatCannotStayOutside() {
-        assertRefused(runner.withPropertyValues("assent.outside=assent"), "\"assent\", but that bean is no DataSource");
-        assertRefused(runner.withPropertyValues("assent.outside=transactionManager"), "own transaction manager");
+    @ExtendWith(OutputCaptureExtension.class)
+    void warnsOfANameThatCannotStayOutside(CapturedOutput log) {
         try (Assent assent = Assent.open()) {
-            assertRefused(runner.withBean(Assent.class, () -> assent)
+            runner.withBean("assent", Assent.class, () -> assent)
                     .withBean("orders", DataSource.class, () -> assent.dataSource("bank_a", Stage.A.pool()))
-                    .withPropertyValues("assent.outside=orders"), "so it takes part");
+                    .withPropertyValues("assent.outside=orders,assent,transactionManager")
+                    .run(context -> assertThat(context).hasNotFailed());
         }
+        assertThat(log).contains(
+                "\"assent\", but that bean is no DataSource", "own transaction manager", "so it takes part");
     }
 
     @Test
