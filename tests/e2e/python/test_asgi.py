@@ -401,7 +401,7 @@ def test_a_local_setting_belongs_to_its_sessions_transaction(run, banks):
 @twice
 def test_a_rollback_undoes_a_failed_setting(run, banks):
     def work(session):
-        for phrase in "SESSION AUTHORIZATION DEFAULT", "XML OPTION DOCUMENT", "work_mem FROM CURRENT", "seed = 1":
+        for phrase in "SESSION AUTHORIZATION app", "XML OPTION DOCUMENT", "work_mem FROM CURRENT", "seed = 1":
             banks.execute(session, f"SET LOCAL {phrase}")
         with pytest.raises(sqlalchemy.exc.DBAPIError, match="nobody"):
             banks.execute(session, "SET LOCAL ROLE nobody")
