@@ -73,3 +73,9 @@ test('SET LOCAL without a transaction of the borrower holds for the whole transa
   const pool = attach(bankA.resource, bankA.makePool());
   assert.deepEqual(await client.transaction(() => play(bankA, pool, ['a SET LOCAL search_path = one', 'b ?'])), ['one app']);
 });
+
+test('mysql2: connections of a pool without a database choose theirs at the same time', async () => {
+  const pool = attach(bankM.resource, bankM.makePool({ database: undefined }));
+  const steps = ['a USE information_schema', 'b USE bank', 'a ?', 'b ?', 'c SELECT 1', 'b ?'];
+  assert.deepEqual(await client.transaction(() => play(bankM, pool, steps)), ['information_schema', 'bank', 'bank']);
+});

@@ -36,6 +36,11 @@ export function readOwnScope(): Scope {
   return checkScope(({ transaction, traces }) => !transaction || !(transaction.isJoined || traces.some(({ isOpen }) => isOpen)));
 }
 
+/** Never throws, so it suits objects that the program has not attached. */
+export function isInTransaction(): boolean {
+  return !!scopes.getStore()?.transaction;
+}
+
 function checkScope(isFree: (foreign: Scope) => boolean): Scope {
   const scope = scopes.getStore() ?? NO_SCOPE;
   if (scope.version === VERSION) return scope;

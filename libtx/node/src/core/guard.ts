@@ -1,7 +1,7 @@
 /** Tracks the application's calls in one transaction, so that none of them can outlive it or fail unseen. */
 import { type AssentError, RolledBackError } from '../errors';
 import { noteDriverError } from '../rules/causes';
-import { type Gate, type Probe, RELEASE_PROBE, SET_PROBE } from '../rules/gate';
+import { type Gate, HOW_TO_BIND, type Probe, RELEASE_PROBE, SET_PROBE } from '../rules/gate';
 import type { Query } from '../rules/sharing';
 import type { Statement } from './connection';
 import { allowUnhandled } from './leftovers';
@@ -162,7 +162,7 @@ export class Guard {
 
   /** Forbids the commit if a call is running, or if nobody has waited for one. */
   checkFinished(): void {
-    for (const { what } of this.#running) this.#gate.forbidCommit(`${what} was still running when the transaction's function returned. Await it`);
+    for (const { what } of this.#running) this.#gate.forbidCommit(`${what} was still running when the transaction's function returned. Await it. ${HOW_TO_BIND}`);
     for (const { what, error } of this.#unawaited) this.#gate.forbidCommit(`${what} was not awaited`, error);
   }
 

@@ -30,7 +30,7 @@ const resources = share('attached sources', () => new WeakMap<Source, string>())
 /** For each pool of a replica: that of its primary. */
 const primaries = share('primaries', () => new WeakMap<Source, Source>());
 
-function findCore(pool: unknown): PgCore | MysqlCore | undefined {
+export function findCore(pool: unknown): PgCore | MysqlCore | undefined {
   const candidate = Object(pool) as Partial<PgCore & MysqlCore> & { pool?: MysqlCore };
   if (typeof candidate.getConnection === 'function') return candidate.pool?.getConnection ? candidate.pool : (pool as MysqlCore);
   return typeof candidate.connect === 'function' && 'totalCount' in candidate ? (pool as PgCore) : undefined;
@@ -55,6 +55,8 @@ export function findSource(pool: unknown): Source<Pooled> {
   if (!sources.has(core)) sources.set(core, makeSource(describePool(core)));
   return sources.get(core)!;
 }
+
+export const isAttached = (core: object): boolean => resources.has(sources.get(core)!);
 
 /** A release may open a connection for a waiter, or call one back. Neither must inherit the releaser's transaction. */
 function lendOutside(client: Pooled, source: Source<Pooled>): Pooled {

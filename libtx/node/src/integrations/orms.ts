@@ -80,10 +80,11 @@ export function attachKnex(resource: string, target: object): boolean {
 
 interface Sequelize {
   constructor: { version?: string; Transaction?: { prototype: SequelizeTransaction } };
-  config?: { pool?: { max?: number } };
   getDialect(): string;
   addHook(name: 'beforeQuery', hook: (options: unknown, query: { connection: unknown }) => void): void;
   connectionManager: {
+    /** Only this copy has the defaults. */
+    config?: { pool?: { max?: number } };
     getConnection: (options?: object) => Promise<Raw>;
     releaseConnection: (connection: Raw) => unknown;
     destroyConnection: (connection: Raw) => Promise<void>;
@@ -98,7 +99,7 @@ export function attachSequelize(resource: string, target: object): boolean {
   const give = patches.bind(manager, 'releaseConnection'), destroy = patches.bind(manager, 'destroyConnection');
   deferSequelizeHooks(patches, patches.read(sequelize.constructor, 'Transaction').prototype);
   const pool = attachSource<Raw>(resource, {
-    dialect, take: () => take({ useMaster: true }), give, destroy: raw => destroy(raw).catch(() => {}), readLimit: () => sequelize.config?.pool?.max,
+    dialect, take: () => take({ useMaster: true }), give, destroy: raw => destroy(raw).catch(() => {}), readLimit: () => manager.config?.pool?.max,
   });
   patches.bind(sequelize, 'addHook')('beforeQuery', (_, { connection }) => pool.checkFired(patches, 'getConnection()', connection));
   patches.replace(manager, 'getConnection', options => pool.borrow(() => take(options)));

@@ -10,7 +10,7 @@ import { pgPatches } from '../drivers/pg';
 import { attachPool, findSource } from '../drivers/pools';
 import { UsageError } from '../errors';
 import { readRequest } from '../rules/sql';
-import { type ExtendedPrisma, skipPrismaReplicas } from './replicas';
+import { type ExtendedPrisma, skipPrismaReplicas, watchOtherPools } from './replicas';
 
 interface Batcher {
   options: { batchBy: () => unknown };
@@ -137,6 +137,7 @@ export function attachPoolWithoutPrisma(resource: string, target: object): boole
   if (isPg && !watchedPools.has(pool) && pool.listeners('error').some(isPrismaListener)) throw new UsageError(`attach(): ${BARE_POOL}`);
   if (!attachPool(resource, target)) return false;
   if (isPg) watchPool(pool);
+  watchOtherPools(resource, pool);
   return true;
 }
 

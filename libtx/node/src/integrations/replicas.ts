@@ -1,7 +1,10 @@
 /** Sends a transaction's reads to the primary, as the own transactions of Drizzle and Prisma do. */
-import { readScope } from '../core/context';
+import { isInTransaction, readScope } from '../core/context';
+import { share } from '../core/copies';
 import type { Patches } from '../core/patches';
-import { attachReplica } from '../drivers/pools';
+import { mysqlPatches } from '../drivers/mysql2';
+import { pgPatches } from '../drivers/pg';
+import { attachReplica, findCore, isAttached } from '../drivers/pools';
 import { UsageError } from '../errors';
 
 interface Drizzle {
@@ -15,6 +18,48 @@ export function attachDrizzleReplicas(resource: string, target: object, attachPr
   const primary = Object($primary.$client) as object;
   if (attachPrimary(resource, primary) && $replicas.every(({ $client }) => attachReplica(resource, Object($client) as object, primary))) return true;
   throw new UsageError('attach(): each database of withReplicas() needs a pool of pg or mysql2');
+}
+
+/** A pool of pg, or one of mysql2's callback interface. */
+interface DriverPool {
+  options?: { database?: string; connectionString?: string };
+  config?: { connectionConfig?: { database?: string } };
+  query: (this: DriverPool, ...args: unknown[]) => unknown;
+}
+
+/** For the prototype of each driver's pools: the resources of the attached ones, by the names of their databases. */
+const databases = share('databases', () => new WeakMap<object, Map<string | undefined, string>>());
+const suspects = new WeakSet<object>();
+
+function readDatabase({ options, config }: DriverPool): string | undefined {
+  return /\/([^/?]*)(\?|$)/.exec(options?.connectionString ?? '')?.[1] ?? (options ?? config?.connectionConfig)?.database;
+}
+
+/** Drizzle asks for its rows as arrays. */
+function checkRead(pool: DriverPool, query: { rowMode?: string; rowsAsArray?: boolean } | undefined, resources: Map<unknown, string>): void {
+  if (!(query?.rowMode === 'array' || query?.rowsAsArray) || isAttached(pool) || suspects.has(pool) || !isInTransaction()) return;
+  suspects.add(pool);
+  const resource = resources.get(readDatabase(pool));
+  if (!resource) return;
+  process.emitWarning(`a transaction has read from a pool that is not attached, and whose database has the same name as that of ${resource}. ` +
+    "Such a read misses the transaction's writes. Pass the result of Drizzle's withReplicas() to attach(), or read in outside()", 'AssentWarning');
+}
+
+/** Warns once of each pool that may be a forgotten replica of `attached`. It cannot refuse, because a program may want such a read. */
+export function watchOtherPools(resource: string, attached: object): void {
+  const pool = findCore(attached) as unknown as DriverPool, patches = 'getConnection' in pool ? mysqlPatches : pgPatches;
+  let prototype: DriverPool | undefined;
+  for (let each: unknown = pool; (each = Object.getPrototypeOf(each)); ) if (Object.hasOwn(each, 'query')) prototype = each as DriverPool;
+  if (!prototype) return;
+  if (!databases.has(prototype)) {
+    const query = patches.findMethod(prototype, 'query'), resources = new Map<string | undefined, string>();
+    patches.replace(prototype, 'query', function (...args) {
+      checkRead(this, args[0] as object | undefined, resources);
+      return query.apply(this, args);
+    });
+    databases.set(prototype, resources);
+  }
+  databases.get(prototype)!.set(readDatabase(pool), resource);
 }
 
 /** The extensions of one client, from the latest one back. */

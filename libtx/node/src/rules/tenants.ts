@@ -30,9 +30,11 @@ function makeRead(settings: Setting[], dialect: Dialect): string {
   return `SELECT ${dialect === 'mysql' ? 'DATABASE()' : settings.map(({ name }) => `current_setting('${name}', true)`).join()}`;
 }
 
-/** A session of MariaDB or MySQL cannot return to having no database, so that statement fails. */
-function makeWrite(settings: Setting[], borrower: Borrower, dialect: Dialect): string {
-  if (dialect === 'mysql') return `USE \`${(findSlot(settings[0], borrower).value ?? '').replaceAll('`', '``')}\``;
+/** A session of MariaDB or MySQL cannot return to having no database. It then keeps its current one, as in a pool. */
+function makeWrite(settings: Setting[], borrower: Borrower, dialect: Dialect): string | undefined {
+  if (settings.length === 0) return undefined;
+  const database = findSlot(settings[0], borrower).value;
+  if (dialect === 'mysql') return database ? `USE \`${database.replaceAll('`', '``')}\`` : undefined;
   return `SELECT ${settings.map(each => `set_config('${each.name}', ${quote(findSlot(each, borrower).value)}, true)`).join()}`;
 }
 
@@ -62,8 +64,8 @@ export class Tenants {
     const unsaved = [...new Set([...wrong, ...claimed])].filter(({ shown }) => shown), slots = unsaved.map(({ shown }) => shown!);
     const values = unsaved.length > 0 ? await this.wire.send(what, makeRead(unsaved, dialect)) : [];
     slots.forEach((slot, i) => (slot.value = values[i]));
-    const targets = wrong.map(each => findSlot(each, borrower));
-    if (wrong.length > 0) await this.wire.send(what, makeWrite(wrong, borrower, dialect));
+    const targets = wrong.map(each => findSlot(each, borrower)), write = makeWrite(wrong, borrower, dialect);
+    if (write) await this.wire.send(what, write);
     wrong.forEach((each, i) => (each.shown = targets[i]));
     for (const { name, isLocal } of changes) {
       const setting = this.#settings.get(name)!, slot = setting.own.get(borrower) ?? { isLocal };

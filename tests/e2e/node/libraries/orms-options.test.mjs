@@ -10,7 +10,9 @@ import { drizzle as drizzleMysql } from 'drizzle-orm/mysql2';
 import { drizzle as drizzlePg } from 'drizzle-orm/node-postgres';
 import * as pgCore from 'drizzle-orm/pg-core';
 import Queue from 'p-queue';
+import { Sequelize } from 'sequelize';
 import { bankA, bankB, bankM, makeClient, makeGate } from '../banks.mjs';
+import { settings } from '../settings.mjs';
 import { createNotes, readNotes } from './notes.mjs';
 import { makePool, makePrisma7, openOrm } from './orms.mjs';
 
@@ -88,6 +90,18 @@ for (const bank of [bankA, bankM]) {
     assert.deepEqual([await read(), replicaReads], [0, 3]);
     assert.throws(() => attach(bank.resource, core.withReplicas(db.$primary, [drizzle.mock()])), /needs a pool/);
   });
+
+  test(`${bank.driver}: a transaction's read from a replica that is not attached causes one warning`, async t => {
+    const [core, drizzle] = bank === bankA ? [pgCore, drizzlePg] : [mysqlCore, drizzleMysql];
+    const notes = (core.pgTable ?? core.mysqlTable)('notes', { id: (core.integer ?? core.int)() }), { mock } = t.mock.method(process, 'emitWarning', () => {});
+    const db = core.withReplicas(drizzle(attach(bank.resource, makePool(bank))), [drizzle(makePool(bank))]), read = (on = db) => on.select().from(notes);
+    const other = drizzle(bank.makePool({ database: bank === bankA ? 'postgres' : 'information_schema' }));
+    await read();
+    await client.transaction(() => Promise.all([outside(read), read(db.$primary), assert.rejects(read(other))]));
+    assert.equal(mock.callCount(), 0);
+    await client.transaction(() => Promise.all([read(), read()]));
+    assert.deepEqual(mock.calls.map(({ arguments: [text] }) => /not attached.*withReplicas/.test(text)), [true]);
+  });
 }
 
 test("Prisma's readReplicas() reads from the primary in a transaction, whenever the client is attached", async () => {
@@ -123,4 +137,27 @@ test("a limiter's task that inherits a finished transaction is refused with the 
   await assert.rejects(share(task => task), ({ cause }) => /transaction is over.*limiter.*AsyncResource\.bind/.test(cause.message));
   await share(task => AsyncResource.bind(task));
   assert.deepEqual(await readNotes(bankA), [2]);
+});
+
+test("a limiter's task that is still running in the previous task's transaction fails both, with the remedy", async () => {
+  const db = openOrm('Drizzle', bankA), pool = attach('bank_b', bankB.makePool()), limiter = new Queue({ concurrency: 1 });
+  const queued = [makeGate(), makeGate()], add = (i, task) => Promise.all([limiter.add(task), queued[i].open()]);
+  const first = client.transaction(() => add(0, () => queued[1].opened.then(() => db.insert(1))).then(() => db.has(1)));
+  await queued[0].opened;
+  const second = client.transaction(() => add(1, () => pool.query(bankB.sleep)));
+  await Promise.all([assert.rejects(first, /still running.*AsyncResource\.bind/), assert.rejects(second, /cancelled/)]);
+  assert.deepEqual(await readNotes(bankA), []);
+});
+
+test("transactions that fill Sequelize's default pool do not wait for ever", async () => {
+  const { user: username, ...address } = settings('bank_a'), sequelize = attach('bank_a', new Sequelize({ dialect: 'postgres', username, ...address, logging: false }));
+  const pools = [sequelize, attach('bank_b', bankB.makePool({}, 1))], met = makeGate();
+  let arrived = 0;
+  const results = await Promise.allSettled([0, 0, 0, 0, 0, 1].map(first => client.transaction(async () => {
+    await pools[first].query('SELECT 1');
+    await (++arrived === 6 ? met.open() : met.opened);
+    await pools[1 - first].query('SELECT 1');
+  })));
+  await sequelize.close();
+  assert.deepEqual(results.flatMap(({ reason }) => reason?.name ?? []), ['DeadlockError']);
 });
