@@ -14,8 +14,14 @@ type schemaChoice struct {
 	by     *Session // or nil
 }
 
+// computedSchema stands for the choice of set_config, whose value is usually a parameter. It conflicts with no other.
+const computedSchema = "?"
+
 // readSchema returns what the text's last USE, SET search_path or RESET search_path chooses, in one spelling, or "".
 func readSchema(text string, isMySQL bool) (schema string) {
+	if !isMySQL && strings.Contains(text, "'search_path'") && (lexer{rest: text}).mentions("set_config") {
+		return computedSchema
+	}
 	for l := (lexer{rest: text, isMySQL: isMySQL}); l.rest != ""; {
 		first := l.next()
 		if first == ";" {
@@ -64,7 +70,10 @@ func (b *branch) noteSchema(s *Statement) {
 	if !s.ChoosesSchema() {
 		return
 	}
-	if b.schema = (schemaChoice{s.schema, s.Session}); s.Session != nil {
-		s.Session.schema = s.schema
+	if b.schema = (schemaChoice{s.schema, s.Session}); s.schema == computedSchema {
+		b.schema = schemaChoice{}
+	}
+	if s.Session != nil {
+		s.Session.schema = b.schema.schema
 	}
 }

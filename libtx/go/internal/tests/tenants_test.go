@@ -79,6 +79,21 @@ func TestTenantsThatOverlap(t *testing.T) {
 	})
 }
 
+func TestTenantThatRestoresThePreviousOne(t *testing.T) {
+	withTenants(t, func(t *testing.T, s tenantScene) {
+		is(t, s.do(ctx, func(ctx context.Context) error {
+			red := s.begin(ctx, "red")
+			blue := s.begin(ctx, "blue")
+			must(blue.Exec(addNote))
+			must(blue.Exec(s.bank.choose("SELECT pg_catalog.set_config('search_path', lower('RED'), true)", "USE red")))
+			is(t, blue.Commit(), nil)
+			must(red.Exec(addNote))
+			return red.Commit()
+		}), nil)
+		s.expectNotes(1, 1)
+	})
+}
+
 func TestSetLocalEndsWithTheTransactionOfAHandler(t *testing.T) {
 	const settings = "SELECT concat(current_setting('search_path'), ' ', current_setting('app.tenant', true), ' ', current_setting('role'))"
 	for _, driver := range []string{"pgx", "pq"} {
