@@ -4,9 +4,10 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"log"
+	"sync"
 
 	"assent/internal/drivers/patches"
-	"assent/internal/rules"
 	"assent/internal/seam"
 )
 
@@ -50,16 +51,27 @@ func (n *nestedTx) send(ctx context.Context, text string) error {
 	return err
 }
 
-// Commit refuses a hook that would take it for the real commit. The error keeps the rest of the hook from running.
 func (n *nestedTx) Commit() error {
-	hook, hasHook := patches.FindEntHook()
-	if !hasHook {
-		return n.end(n.release)
+	n.warnOfHooks()
+	return n.end(n.release)
+}
+
+var reportedHooks sync.Map // by file and line
+
+// warnOfHooks logs each of ent's hooks once. It cannot refuse them, because only their author knows whether they rely
+// on the commit.
+func (n *nestedTx) warnOfHooks() {
+	remedy := "pass that code to assent.FromContext(ctx).AfterCommit"
+	if n.front.turnstile.tx.join != nil {
+		remedy = "queue that work as a job in the transaction, or do it in the caller"
 	}
-	g := n.front.turnstile
-	return n.end(func(context.Context) error {
-		return rules.RefuseCommitHook(g.resource, fmt.Sprintf("ent's OnCommit hook at %s:%d", hook.File, hook.Line), g.tx.join != nil)
-	})
+	for _, hook := range patches.FindEntHooks() {
+		place := fmt.Sprintf("%s:%d", hook.File, hook.Line)
+		if _, isKnown := reportedHooks.LoadOrStore(place, true); !isKnown {
+			log.Printf("assent: ent's OnCommit hook at %s runs while the transaction can still roll back; if it has code "+
+				"that must follow the commit, %s", place, remedy)
+		}
+	}
 }
 
 func (n *nestedTx) Rollback() error {

@@ -138,13 +138,3 @@ func ExplainConnect(ctx context.Context, resource string, err error) error {
 		SQLState: found.SQLState, Number: found.Number,
 		Retryable: isServers && found.IsTemporary() || !isServers && IsLoss(err)})
 }
-
-// RefuseCommitHook returns the error for a library's hook that goes on after the release of a savepoint.
-func RefuseCommitHook(resource, hook string, isJoined bool) error {
-	remedy := "pass that code to assent.FromContext(ctx).AfterCommit"
-	if isJoined {
-		remedy = "queue that work as a job in the transaction, or do it in the caller"
-	}
-	return fault.New(fault.Fields{Code: fault.Refused, Resource: resource, Message: resource + ": " + hook + " has code after " +
-		"the commit, which would run while the transaction can still roll back; make that commit the hook's last statement, and " + remedy})
-}
