@@ -23,8 +23,11 @@ import (
 const maxConnections = 16
 
 type settings struct {
-	Testing bool
-	Ports   map[string]int
+	Testing  bool
+	Ports    map[string]int
+	Services map[string]string
+
+	client *assent.Client
 }
 
 // integration is nil, unless the program has a further file that sends the steps through a library.
@@ -92,6 +95,7 @@ func main() {
 	client, err := openClient(s.Testing)
 	must(err)
 	defer client.Close()
+	s.client = client
 	handles := map[string]*sql.DB{}
 	for resource, port := range s.Ports {
 		if resource == "jobs" {

@@ -1,0 +1,1 @@
+../../../../../../libtx/go/internal/rulesadapter/main.go

@@ -1,0 +1,1 @@
+../../../../../../libtx/go/internal/rulesadapter/steps.go
