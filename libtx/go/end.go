@@ -58,6 +58,7 @@ func (t *Tx) finish(workErr error, isAbort bool) {
 	t.poolTurnstile.seal(isAbort)
 	t.turnstile.seal(isAbort)
 	t.turnstile.drain()
+	t.giveUpRequests()
 	for _, b := range t.branches {
 		b.seal(isAbort)
 	}
@@ -76,11 +77,8 @@ func (t *Tx) finish(workErr error, isAbort bool) {
 	t.gate.ForbidCommit("", t.ctx.Err())
 	keepsLocks := len(t.locks.List()) > 0
 	t.ending.triedCommit = t.gate.CheckCommit(workErr == nil) && t.gate.Stop(t.checkKeptLocks()) == nil
-	if t.join != nil && t.join.run.HasLastingWork() {
-		t.txn.ForbidRetry()
-	}
-	if t.join != nil && !t.ending.triedCommit {
-		t.txn.Refuse(t.explainRefusal(workErr))
+	if t.join != nil {
+		t.planVote(workErr)
 	}
 
 	t.turnstile.lock <- struct{}{} // ID reads the backend under this lock.
@@ -146,7 +144,7 @@ func (t *Tx) end(workErr error) (err error) {
 	if t.join != nil {
 		*t.join.vote = t.txn.VoteText()
 	}
-	err = t.explainEnd(workErr)
+	err = t.forbidRetry(t.explainEnd(workErr))
 	t.gate.NoteEnd()
 	return err
 }

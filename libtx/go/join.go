@@ -57,10 +57,10 @@ func (t *Tx) absorb(inner *Tx, work func(context.Context, *Tx) error) error {
 	}
 	t.gate.CountParts(1)
 	defer t.gate.CountParts(-1)
-	return t.runPart(func() error {
+	err := t.runPart(func() error {
 		if inner.isolation > t.isolation {
-			return invalid("the joined transaction has begun without the isolation level %v; pass assent.Isolation to "+
-				"Client.Join or the middleware", inner.isolation)
+			return t.reject("", invalid("the joined transaction has begun without the isolation level %v; pass "+
+				"assent.Isolation to Client.Join or the middleware", inner.isolation))
 		}
 		if err := work(inner.ctx, t); err != nil {
 			return err
@@ -73,6 +73,20 @@ func (t *Tx) absorb(inner *Tx, work func(context.Context, *Tx) error) error {
 		}
 		return t.gate.CheckHalt()
 	})
+	t.gate.NotePartFailure(err)
+	return err
+}
+
+// planVote gives the backend what it needs for the vote, just before the end.
+func (t *Tx) planVote(workErr error) {
+	if t.join.run.HasLastingWork() {
+		t.txn.ForbidRetry()
+	}
+	if _, isLookup := workErr.(seam.FailedLookup); isLookup && t.gate.MayAbstain() {
+		t.txn.Abstain()
+	} else if !t.ending.triedCommit {
+		t.txn.Refuse(t.explainRefusal(workErr))
+	}
 }
 
 // explainRefusal describes the result of Join for the caller, before the rollback. A handler's error may be no more

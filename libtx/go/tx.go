@@ -55,8 +55,8 @@ type Tx struct {
 	enclosing   *Tx      // the one whose function waits for this one on the same goroutine, or nil
 
 	gate     rules.Gate
-	runs     rules.Runs // those around its begin
 	locks    rules.Locks[*Lock]
+	requests requests
 	borrower rules.Borrower
 	conns    sync.Map     // each *Conn by its connKey, for calls that must not wait in poolTurnstile
 	calls    atomic.Int64 // how many have passed a turnstile
@@ -100,15 +100,15 @@ func (t *Tx) run(work func(context.Context, *Tx) error) error {
 	if t.callers != nil {
 		return invalid("only a service has callers; pass assent.Callers to Client.Join or the middleware")
 	}
-	t.runs = findRuns(t.ctx)
-	if err := t.runs.NoteWork(); err != nil {
+	runs := findRuns(t.ctx)
+	if err := runs.NoteWork(); err != nil {
 		return err
 	}
 	err := t.transact(work)
 	if err == nil {
 		t.runHooks()
-	} else if !rules.MayBeCommitted(err) {
-		t.runs.NoteRollback()
+	} else if !rules.MayBeCommitted(err) && (t.txn == nil || !t.txn.IsRetryForbidden()) {
+		runs.NoteRollback()
 		noteFailure(t.ctx, err)
 	}
 	return err

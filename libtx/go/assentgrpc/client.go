@@ -8,6 +8,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 
 	"assent"
@@ -48,21 +49,26 @@ func (c caller) invoke(ctx context.Context, method string, request, reply any, c
 		return invoke(ctx, method, request, reply, conn, options...)
 	}
 	var sendErr error
-	err = tx.(*assent.Tx).Call(c.service, func(callContext string) (string, error) {
+	call := seam.NewRequest(tx, c.service)
+	err = call.Send(func(callContext string) (string, error) {
 		outgoing, _ := metadata.FromOutgoingContext(ctx)
 		outgoing = outgoing.Copy()
 		outgoing.Set(contextKey, callContext)
 		var trailer metadata.MD
+		var reached peer.Peer // gRPC sets it once any attempt has had a stream.
 		sendErr = invoke(metadata.NewOutgoingContext(ctx, outgoing), method, request, reply, conn,
-			append([]grpc.CallOption{grpc.Trailer(&trailer)}, options...)...)
-		return findVote(ctx, trailer, sendErr)
+			append([]grpc.CallOption{grpc.Trailer(&trailer), grpc.Peer(&reached)}, options...)...)
+		vote, err := findVote(ctx, trailer, sendErr)
+		if err != nil && reached.Addr == nil {
+			err = seam.Unsent{Cause: err}
+		}
+		return vote, err
 	})
 	switch {
 	case sendErr == nil:
 		return err
 	case err == nil: // The service has voted yes, but the program takes the request as failed.
-		seam.Forbid(tx, "", sendErr)
-		return sendErr
+		err = call.Fail(sendErr)
 	}
 	return statusError{err, status.Convert(sendErr)}
 }

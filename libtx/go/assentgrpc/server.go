@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"assent"
+	"assent/internal/drivers/patches"
 	"assent/internal/seam"
 )
 
@@ -45,9 +46,21 @@ func (j joiner) join(ctx context.Context, work func(context.Context) error) (vot
 	incoming, _ := metadata.FromIncomingContext(ctx) // It is a copy.
 	callContext := incoming[contextKey][0]
 	delete(incoming, contextKey)
-	defer func() { _ = grpc.SetTrailer(ctx, metadata.Pairs(voteKey, vote)) }() // It fails only if the caller has left.
+	defer func() {
+		if dropVotes(ctx); vote != "" {
+			_ = grpc.SetTrailer(ctx, metadata.Pairs(voteKey, vote)) // It fails only if the caller has left.
+		}
+	}()
 	err := seam.Join(metadata.NewIncomingContext(ctx, incoming), j.client, callContext, work, j.options, &vote)
 	return vote, err
+}
+
+// dropVotes removes those that the handler has set, as a gateway does that relays the trailer of its own call.
+func dropVotes(ctx context.Context) {
+	stream, ok := grpc.ServerTransportStreamFromContext(ctx).(interface{ Trailer() metadata.MD })
+	if ok && len(stream.Trailer()[voteKey]) > 0 {
+		patches.DropTrailer(stream, voteKey)
+	}
 }
 
 func isCall(ctx context.Context) bool {
@@ -56,6 +69,7 @@ func isCall(ctx context.Context) bool {
 
 func (j joiner) serve(ctx context.Context, request any, _ *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
 	if !isCall(ctx) {
+		defer dropVotes(ctx)
 		return handler(ctx, request)
 	}
 	var reply any
@@ -71,7 +85,7 @@ func (j joiner) serve(ctx context.Context, request any, _ *grpc.UnaryServerInfo,
 	switch {
 	case err == nil, handlerErr != nil:
 		return reply, handlerErr
-	case vote == "": // The client is closed, for example. The caller retries, and may reach another replica.
+	case vote == "": // The client is closed, for example. The caller's retry may reach another replica.
 		return nil, status.Error(codes.Unavailable, err.Error())
 	case !hasRun && errors.Is(err, assent.ErrDenied):
 		return nil, status.Error(codes.PermissionDenied, err.Error())
@@ -83,5 +97,6 @@ func (joiner) serveStream(server any, stream grpc.ServerStream, _ *grpc.StreamSe
 	if isCall(stream.Context()) {
 		return status.Error(codes.FailedPrecondition, "assent: "+onlyUnary)
 	}
+	defer dropVotes(stream.Context())
 	return handler(server, stream)
 }

@@ -12,18 +12,14 @@ import (
 	"assent/internal/seam"
 )
 
-// The headers of a request and its response.
-const (
-	ContextHeader = "Assent-Context"
-	VoteHeader    = "Assent-Vote"
-)
-
 // Middleware runs each request that has a ContextHeader in its caller's transaction, as Client.Join does. The handler
-// takes part by passing r.Context() to the handles of assent.Open. Other requests run unchanged.
+// takes part by passing r.Context() to the handles of assent.Open. Other requests run as before. Every response gets
+// ContextHeader in its Vary, and loses a VoteHeader that the handler has set.
 //
-// A status of 400 or more, or a panic, refuses the call. The response is held back until the service has voted, so
-// Flush and Hijack refuse the call too, and informational responses are dropped. If the join fails, the handler does
-// not run, and the status is 403 or 409. If the vote fails, a response with 409 replaces the handler's.
+// A status of 400 or more, or a panic, refuses the call, except for 4xx after a GET or HEAD that has written nothing.
+// The response is held back until the service has voted, so a stream and Hijack refuse the call too, and informational
+// responses are dropped. If the join fails, the handler does not run, and the status is 403 or 409. If the vote fails,
+// a response with 409 replaces the handler's.
 func Middleware(client *assent.Client, options ...assent.TxOption) func(http.Handler) http.Handler {
 	if client == nil {
 		panic("assenthttp: Middleware got a nil *assent.Client")
@@ -39,7 +35,8 @@ type joiner struct {
 
 func (j *joiner) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if len(r.Header[ContextHeader]) == 0 {
-		j.next.ServeHTTP(w, r)
+		defer markPlain(w.Header()) // The handler may write nothing, or set a trailer.
+		j.next.ServeHTTP(&plainResponse{ResponseWriter: w}, r)
 		return
 	}
 	var held *heldResponse
@@ -67,30 +64,36 @@ func (j *joiner) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if held == nil && errors.Is(err, assent.ErrDenied) {
 		status = http.StatusForbidden
 	}
-	if vote == "" { // The client is closed, for example. After 503 the caller retries, and may reach another replica.
+	if vote == "" { // The client is closed, for example. The caller's retry may reach another replica.
 		status = http.StatusServiceUnavailable
 	}
-	w.Header().Set(VoteHeader, vote)
+	markJoined(w.Header(), vote)
 	http.Error(w, err.Error(), status)
 }
 
 // serve hides the call's context from the handler, which might forward its headers to a third party.
 func (j *joiner) serve(ctx context.Context, held *heldResponse, r *http.Request) error {
-	r = r.WithContext(ctx)
-	r.Header = r.Header.Clone()
-	r.Header.Del(ContextHeader)
-	j.next.ServeHTTP(held, r)
+	defer held.stopWaiting()
+	j.next.ServeHTTP(held, withoutContext(r).WithContext(ctx))
 	held.WriteHeader(http.StatusOK)
-	if held.err == nil && held.status >= http.StatusBadRequest {
-		return fmt.Errorf("the handler has answered %d %s", held.status, http.StatusText(held.status))
+	if err := held.stopWaiting(); err != nil || held.status < http.StatusBadRequest {
+		return err
 	}
-	return held.err
+	text := fmt.Sprintf("the handler has answered %d %s", held.status, http.StatusText(held.status))
+	if isRead(r) && held.status < http.StatusInternalServerError {
+		return seam.FailedLookup(text)
+	}
+	return errors.New(text)
+}
+
+func isRead(r *http.Request) bool {
+	return r.Method == http.MethodGet || r.Method == http.MethodHead || r.Method == ""
 }
 
 // reportPanic sends a whole response while the panic goes on. net/http would only close the connection, and the caller
 // would take the call as lost and repeat it.
 func reportPanic(w http.ResponseWriter, vote string) {
-	w.Header().Set(VoteHeader, vote)
+	markJoined(w.Header(), vote)
 	w.Header().Set("Content-Length", "0")
 	w.Header().Set("Connection", "close")
 	w.WriteHeader(http.StatusInternalServerError)

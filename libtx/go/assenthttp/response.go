@@ -6,12 +6,18 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"strings"
+	"sync"
+	"time"
 
 	"assent"
 	"assent/internal/seam"
 )
 
-const maxHeldBytes = 64 << 20
+const (
+	maxHeldBytes = 64 << 20
+	maxFlushWait = time.Second // how long after its first Flush a response of unknown length may end
+)
 
 // A heldResponse is the handler's http.ResponseWriter in a joined transaction.
 type heldResponse struct {
@@ -23,7 +29,10 @@ type heldResponse struct {
 	sent   http.Header // header at the time of WriteHeader; later changes count only as trailers
 	status int
 	body   []byte
-	err    error // the response cannot be held back
+
+	mu    sync.Mutex
+	err   error       // the response cannot be held back
+	timer *time.Timer // runs from the first Flush until the handler's end
 }
 
 func (h *heldResponse) Header() http.Header { return h.header }
@@ -45,15 +54,55 @@ func (h *heldResponse) WriteHeader(status int) {
 
 func (h *heldResponse) Write(data []byte) (int, error) {
 	h.WriteHeader(http.StatusOK)
-	if h.err != nil || len(h.body)+len(data) > maxHeldBytes {
+	if err := h.check(); err != nil {
+		return 0, err
+	}
+	if len(h.body)+len(data) > maxHeldBytes {
 		return 0, h.refuse(fmt.Sprintf("writes more than %d MiB", maxHeldBytes>>20))
 	}
 	h.body = append(h.body, data...)
 	return len(data), nil
 }
 
-func (h *heldResponse) Flush()            { _ = h.FlushError() }
-func (h *heldResponse) FlushError() error { return h.refuse("streams its response") }
+func (h *heldResponse) Flush() { _ = h.FlushError() }
+
+// FlushError sends nothing. Proxies and encoders also flush a complete response, so only time reveals a stream.
+func (h *heldResponse) FlushError() error {
+	const streams = "streams its response"
+	h.WriteHeader(http.StatusOK)
+	if strings.HasPrefix(strings.ToLower(h.sent.Get("Content-Type")), "text/event-stream") {
+		return h.refuse(streams)
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.timer == nil && h.sent.Get("Content-Length") == "" {
+		h.timer = time.AfterFunc(maxFlushWait, func() {
+			h.mu.Lock()
+			defer h.mu.Unlock()
+			if h.timer != nil {
+				h.refuseLocked(streams)
+			}
+		})
+	}
+	return h.err
+}
+
+// stopWaiting follows the handler's end. It returns the final value of err.
+func (h *heldResponse) stopWaiting() error {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.timer != nil {
+		h.timer.Stop()
+		h.timer = nil
+	}
+	return h.err
+}
+
+func (h *heldResponse) check() error {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.err
+}
 
 func (h *heldResponse) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	return nil, nil, h.refuse("takes over the connection")
@@ -61,21 +110,27 @@ func (h *heldResponse) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 
 // refuse also ends the handler's context, because an endless stream would keep the transaction's rows locked.
 func (h *heldResponse) refuse(what string) error {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.refuseLocked(what)
+	return h.err
+}
+
+func (h *heldResponse) refuseLocked(what string) {
 	if h.err == nil {
 		h.err = &assent.Error{Code: assent.ErrRefused, Message: "the handler " + what + ", but a service must hold its " +
 			"response back until it has voted; return one whole response, or send this request outside of the transaction"}
 		seam.Forbid(h.tx, "", h.err)
 		h.cancel()
 	}
-	return h.err
 }
 
 func (h *heldResponse) send(vote string) {
-	h.sent.Set(VoteHeader, vote)
+	markJoined(h.sent, vote)
 	replaceHeader(h.to.Header(), h.sent)
 	h.to.WriteHeader(h.status)
 	_, _ = h.to.Write(h.body) // If it fails, the caller takes the call as lost.
-	h.header.Set(VoteHeader, vote)
+	markJoined(h.header, vote)
 	replaceHeader(h.to.Header(), h.header)
 }
 

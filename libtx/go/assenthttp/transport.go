@@ -5,10 +5,12 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/http/httptrace"
 	"net/url"
 	"path"
 	"sort"
 	"strings"
+	"sync/atomic"
 
 	"assent"
 	"assent/internal/seam"
@@ -32,7 +34,8 @@ func (e *ResponseError) Unwrap() error { return e.Err }
 // requests pass unchanged. base sends them all; nil means http.DefaultTransport.
 //
 // A response without a yes vote becomes a *ResponseError. A lost call returns what base has returned: an error, or the
-// status 502, 503 or 504 of a proxy. Both forbid the commit.
+// status 502, 503 or 504 of a proxy. Both forbid the commit, and so does an error while the program reads the body.
+// A service may redirect a GET or HEAD anywhere, but another request only to a service; otherwise the error is ErrRefused.
 //
 // Inside a transaction, a request to a service that lacks the context fails with ErrInvalid, like a statement on a
 // handle of assent.Open. Use assent.Outside for a request that must commit by itself.
@@ -74,57 +77,131 @@ func normalize(u *url.URL) string {
 	return u.Scheme + "://" + strings.ToLower(u.Hostname()) + ":" + port + strings.TrimSuffix(path.Clean("/"+u.Path), "/") + "/"
 }
 
-func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
-	target := normalize(r.URL)
+// findService returns the name of the one that has the URL.
+func (t *transport) findService(u *url.URL) (name string, ok bool) {
+	target := normalize(u)
 	for _, s := range t.services {
 		if strings.HasPrefix(target, s.prefix) {
-			return t.call(s.name, r)
+			return s.name, true
 		}
+	}
+	return "", false
+}
+
+// RoundTrip sees each hop of a redirect, because http.Client follows them above its transport.
+func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
+	if service, ok := t.findService(r.URL); ok {
+		return t.call(service, r)
+	}
+	if err := t.checkHop(r); err != nil {
+		return refuse(r, err)
+	}
+	if values := r.Header[ContextHeader]; len(values) > 0 && seam.IsStrayContext(r.Context(), values[0]) {
+		r = withoutContext(r)
 	}
 	return t.base.RoundTrip(r)
 }
 
+// checkHop refuses a write that a service redirects to another address, where it would commit alone.
+func (t *transport) checkHop(r *http.Request) error {
+	tx := assent.FromContext(r.Context())
+	if tx == nil || isRead(r) || r.Response == nil || r.Response.Request == nil {
+		return nil
+	}
+	service, ok := t.findService(r.Response.Request.URL)
+	if !ok {
+		return nil
+	}
+	err := &assent.Error{Code: assent.ErrRefused, Message: fmt.Sprintf("%s has redirected a %s to %s://%s%s, where it would "+
+		"commit without the transaction; add that address to the services", service, r.Method, r.URL.Scheme, r.URL.Host, r.URL.EscapedPath())}
+	seam.Forbid(tx, "", err)
+	return err
+}
+
+// refuse closes the body, as a transport must even if it sends nothing.
+func refuse(r *http.Request, err error) (*http.Response, error) {
+	if r.Body != nil {
+		_ = r.Body.Close()
+	}
+	return nil, err
+}
+
 func (t *transport) call(service string, r *http.Request) (*http.Response, error) {
 	tx, err := seam.FindCaller(r.Context(), service)
-	if tx == nil && err == nil {
+	if err != nil {
+		return refuse(r, err)
+	} else if tx == nil {
 		return t.base.RoundTrip(r)
 	}
 	var response *http.Response
 	var sendErr error
-	isLost := false
-	if err == nil {
-		err = tx.(*assent.Tx).Call(service, func(callContext string) (string, error) {
-			if response, sendErr = t.send(r, callContext); sendErr != nil {
-				return "", sendErr
-			}
-			vote := response.Header.Get(VoteHeader)
-			if isLost = vote == "" && isFromProxy(response.StatusCode); isLost {
-				return "", errors.New("a proxy has answered " + response.Status)
-			}
-			return vote, nil
-		})
-	}
+	request, isLost := seam.NewRequest(tx, service), false
+	err = request.Send(func(callContext string) (string, error) {
+		var isUnsent bool
+		if response, isUnsent, sendErr = t.send(r, callContext); isUnsent {
+			return "", seam.Unsent{Cause: sendErr}
+		} else if sendErr != nil {
+			return "", sendErr
+		}
+		vote := response.Header.Get(VoteHeader)
+		if isLost = vote == "" && isFromProxy(response.StatusCode); isLost {
+			return "", errors.New("a proxy has answered " + response.Status)
+		}
+		return vote, nil
+	})
 	switch {
+	case err == nil && response.Body != nil && response.Body != http.NoBody:
+		response.Body = &watchedBody{ReadCloser: response.Body, request: request}
+		return response, nil
 	case err == nil, isLost, sendErr != nil:
 		return response, sendErr
 	case response != nil:
 		defer response.Body.Close()
 		body, _ := io.ReadAll(io.LimitReader(response.Body, maxErrorBodyBytes))
 		return nil, &ResponseError{response.StatusCode, response.Header, body, err}
-	case r.Body != nil: // A transport must close it, also if it sends nothing.
-		_ = r.Body.Close()
 	}
-	return nil, err
+	return refuse(r, err)
 }
 
-// send adds the context to a copy of the request, so that http.Client does not carry it along a redirect.
-func (t *transport) send(r *http.Request, callContext string) (*http.Response, error) {
-	copied := r.Clone(r.Context())
+// send adds the context to a copy of the request, so that neither http.Client nor the program can send it elsewhere.
+// A failed request is unsent if base has asked for a connection and has never got one, also not for an earlier attempt.
+func (t *transport) send(r *http.Request, callContext string) (_ *http.Response, isUnsent bool, _ error) {
+	var hasAsked, hasConnected atomic.Bool
+	copied := r.Clone(httptrace.WithClientTrace(r.Context(), &httptrace.ClientTrace{
+		GetConn: func(string) { hasAsked.Store(true) },
+		GotConn: func(httptrace.GotConnInfo) { hasConnected.Store(true) },
+	}))
 	if copied.Header == nil {
 		copied.Header = http.Header{}
 	}
 	copied.Header.Set(ContextHeader, callContext)
-	return t.base.RoundTrip(copied)
+	addToList(copied.Header, "Cache-Control", "no-cache")
+	addToList(copied.Header, "Cache-Control", "no-store")
+	response, err := t.base.RoundTrip(copied)
+	if response != nil {
+		response.Request = r
+	}
+	return response, err != nil && hasAsked.Load() && !hasConnected.Load(), err
+}
+
+// A watchedBody withdraws the vote if the response breaks off, because the program then takes the request as failed.
+type watchedBody struct {
+	io.ReadCloser
+	request seam.Request
+	isOver  atomic.Bool // the program has read it all, or has closed it
+}
+
+func (b *watchedBody) Read(data []byte) (int, error) {
+	n, err := b.ReadCloser.Read(data)
+	if err != nil && !b.isOver.Swap(true) && err != io.EOF {
+		_ = b.request.Fail(err)
+	}
+	return n, err
+}
+
+func (b *watchedBody) Close() error {
+	b.isOver.Store(true)
+	return b.ReadCloser.Close()
 }
 
 func isFromProxy(status int) bool {

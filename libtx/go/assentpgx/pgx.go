@@ -58,7 +58,7 @@ func (c *Conn) QueryRow(ctx context.Context, sql string, args ...any) pgx.Row {
 
 // CopyFrom inserts rows with COPY.
 func (c *Conn) CopyFrom(ctx context.Context, table pgx.Identifier, columns []string, source pgx.CopyFromSource) (int64, error) {
-	return pgxlink.Do(ctx, c.branch.Turnstile, func(ctx context.Context) (int64, error) {
+	return pgxlink.Do(ctx, c.branch.Turnstile.For("COPY "+table.Sanitize()+" FROM STDIN"), func(ctx context.Context) (int64, error) {
 		return c.branch.Conn.CopyFrom(ctx, table, columns, source)
 	})
 }

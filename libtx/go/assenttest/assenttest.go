@@ -23,6 +23,7 @@ type Fake struct {
 	mu       sync.Mutex
 	failures []Failure
 	commands []Command
+	voters   sync.Map // the services whose last answer had a vote
 }
 
 // A Failure is a way in which a commit can fail.

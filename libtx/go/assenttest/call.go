@@ -25,9 +25,11 @@ type call struct {
 	context string
 
 	// These need callsMu.
-	joiner   *txn
-	voter    *txn             // the service's transaction after a yes vote
-	refusals map[string]error // by vote
+	joiner     *txn
+	voter      *txn             // the service's transaction after a yes vote
+	refusals   map[string]error // by vote
+	hasVote    bool
+	isUnproven bool // it has failed, and nothing shows that its service joins
 }
 
 func (t *txn) Call(service string) (seam.Call, error) {
@@ -48,19 +50,30 @@ func (t *txn) Call(service string) (seam.Call, error) {
 func (c *call) Context() string { return c.context }
 func (c *call) NoteLost(string) {}
 
+func (c *call) Fail(_ string, wasSent bool) {
+	callsMu.Lock()
+	defer callsMu.Unlock()
+	_, isKnown := c.caller.backend.fake.voters.Load(c.service)
+	if wasSent && !isKnown && !c.hasVote && !c.isUnproven && calls[c.context] != nil {
+		c.isUnproven = true
+		c.caller.unproven.Add(1)
+	}
+}
+
 func (c *call) Accept(vote string) error {
 	callsMu.Lock()
 	defer callsMu.Unlock()
 	if c.joiner != nil && c.joiner.IsRetryForbidden() {
 		c.caller.ForbidRetry()
 	}
-	if c.voter != nil && vote == c.voter.vote {
-		return nil
-	}
 	var reason *assent.Error
-	if !errors.As(c.refusals[vote], &reason) {
+	if c.hasVote = c.voter != nil && vote == c.voter.vote || errors.As(c.refusals[vote], &reason); !c.hasVote {
+		c.caller.backend.fake.voters.Delete(c.service)
 		return newError(assent.ErrProtocol, "the response of %s has no vote for this call; give the service its "+
 			"middleware, with a client of assenttest", c.service)
+	}
+	if c.caller.backend.fake.voters.Store(c.service, true); reason == nil {
+		return nil
 	}
 	e := *reason
 	e.Message, e.Err = c.service+" has refused: "+strings.TrimPrefix(reason.Error(), "assent: "), nil
@@ -132,17 +145,30 @@ func (t *txn) handOver() error {
 func (t *txn) Refuse(reason error) { t.reason = reason }
 func (t *txn) VoteText() string    { return t.vote }
 
-func (t *txn) ForbidRetry()           { t.forbidsRetry.Store(true) }
-func (t *txn) IsRetryForbidden() bool { return t.forbidsRetry.Load() }
+func (t *txn) Abstain() {
+	t.abstains, t.reason = true, newError(assent.ErrRolledBack, "it has rolled back")
+}
 
-// noteRefusal prefers the error of the vote or rollback, which may be nil, to the program's reason.
-func (t *txn) noteRefusal(err error) {
-	if err == nil {
-		err = t.reason
+func (t *txn) ForbidRetry()           { t.forbidsRetry.Store(true) }
+func (t *txn) IsRetryForbidden() bool { return t.forbidsRetry.Load() || t.unproven.Load() > 0 }
+
+// voteAfterRollback prefers the error of the vote or rollback, which may be nil, to the program's reason.
+func (t *txn) voteAfterRollback(err error) {
+	mayAbstain := t.abstains && len(t.commands) == 0
+	for _, b := range t.branches {
+		mayAbstain = mayAbstain && !b.isVoter // Only the branches of further services have voted.
 	}
 	callsMu.Lock()
 	defer callsMu.Unlock()
-	t.vote = t.joined.refuse(err)
+	switch {
+	case err != nil:
+		t.vote = t.joined.refuse(err)
+	case mayAbstain:
+		t.vote = t.joined.context + "/yes"
+		t.joined.voter = &txn{vote: t.vote}
+	default:
+		t.vote = t.joined.refuse(t.reason)
+	}
 }
 
 // closeCalls refuses further joins and votes, and takes over the branches of the services that have voted yes.
@@ -151,6 +177,9 @@ func (t *txn) closeCalls() {
 	defer callsMu.Unlock()
 	for _, c := range t.calls {
 		delete(calls, c.context)
+		if c.isUnproven && c.joiner != nil {
+			t.unproven.Add(-1)
+		}
 		if c.voter != nil {
 			t.branches, t.commands = append(t.branches, c.voter.branches...), append(t.commands, c.voter.commands...)
 		}

@@ -36,7 +36,10 @@ type txn struct {
 	reason   error // for its refusal
 	vote     string
 
+	abstains bool
+
 	forbidsRetry atomic.Bool
+	unproven     atomic.Int32 // the calls with isUnproven
 }
 
 // A queued command belongs to the client that has executed it, also after a service has passed it to its caller.
@@ -193,7 +196,7 @@ func (t *txn) end(outcome assent.Outcome, err error) error {
 		}
 	}
 	if t.joined != nil {
-		t.noteRefusal(err)
+		t.voteAfterRollback(err)
 	}
 	outcomes.Store(t.id, outcome)
 	_ = t.owner.Release()

@@ -61,6 +61,18 @@ func (c *call) NoteLost(why string) {
 	}
 }
 
+func (c *call) Fail(why string, wasSent bool) {
+	var sent C.int
+	if wasSent {
+		sent = 1
+	}
+	c.txn.mu.Lock()
+	defer c.txn.mu.Unlock()
+	if c.txn.handle != nil {
+		C.tx_call_fail(c.handle, lendWhole(why), sent)
+	}
+}
+
 func (c *client) Join(ctx context.Context, name, callContext string, callers []string) (seam.Txn, string, error) {
 	var list *C.char
 	if callers != nil {
@@ -90,6 +102,12 @@ func (t *txn) Refuse(reason error) {
 	C.txn_refuse(t.handle, lendWhole(e.Message), &cause, C.sizeof_struct_tx_cause)
 }
 
+func (t *txn) Abstain() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	C.txn_abstain(t.handle)
+}
+
 func (t *txn) ForbidRetry() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -99,7 +117,7 @@ func (t *txn) ForbidRetry() {
 func (t *txn) IsRetryForbidden() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.handle != nil && C.txn_is_retry_forbidden(t.handle) != 0
+	return t.forbidsRetry || t.handle != nil && C.txn_is_retry_forbidden(t.handle) != 0
 }
 
 // copyText fills a zeroed field, and leaves its last byte alone.

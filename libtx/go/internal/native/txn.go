@@ -30,6 +30,8 @@ type txn struct {
 	handle *C.txn      // nil after the end
 	trace  *seam.Trace // nil unless a span needs it
 
+	forbidsRetry bool // after the end; needs mu
+
 	request       C.struct_tx_request
 	ctx           context.Context // the operation's context, until its end has interrupted the operation
 	isDone        bool            // the operation's result is in request
@@ -326,6 +328,7 @@ func (t *txn) free(isOver bool) {
 	}
 	t.mu.Lock()
 	t.vote = C.GoString(C.txn_vote_text(t.handle))
+	t.forbidsRetry = C.txn_is_retry_forbidden(t.handle) != 0
 	t.readTrace()
 	C.txn_free(t.handle)
 	t.handle = nil

@@ -14,6 +14,8 @@ type Gate struct {
 	mu    sync.Mutex
 	state State
 	history
+
+	mustRefuse bool // a joined transaction has written or failed, so it cannot abstain
 }
 
 // State has the reasons against a commit.
@@ -102,6 +104,7 @@ func (g *Gate) ForbidCommit(resource string, err error) {
 }
 
 func (g *Gate) forbid(reason Failure) {
+	g.mustRefuse = g.mustRefuse || reason.Err != nil
 	if g.state.Veto.Err == nil {
 		g.state.Veto = reason
 	}
@@ -127,12 +130,14 @@ func (g *Gate) NoteError(ctx context.Context, resource string, err, deadlock err
 			Retryable: true, Err: err})
 	case found.Number == numberRefusedInBranch, found.SQLState == SQLStateInFailedTransaction:
 		return err
-	case isServers: // A savepoint can undo it. PostgreSQL keeps track of that itself.
+	case isServers: // A savepoint can undo it.
 		if g.state.Refusal = (Failure{resource, err}); found.IsTemporary() {
 			g.state.Conflict = g.state.Refusal
 		}
 		if b := g.of(resource); found.SQLState == "" && b.failure == nil {
 			b.failure = err
+		} else if found.SQLState != "" {
+			b.abortedBy = err
 		}
 		return err
 	}
@@ -159,6 +164,9 @@ func (g *Gate) CheckStatement(s *Statement) (plan Plan, err error) {
 	}
 	if err := b.checkSchema(s); err != nil {
 		return plan, g.stop(err)
+	}
+	if s.IsJoined {
+		g.noteWrites(s)
 	}
 	b.mayBeDirty = b.mayBeDirty || s.touchesSession()
 	plan.Restore, plan.Locals = g.planLocals(b, s)
@@ -225,6 +233,7 @@ func (g *Gate) NoteResult(s *Statement, err error, isIdle bool) error {
 		g.state.Conflict = Failure{}
 	}
 	if b.noteWork(s, err != nil); err == nil {
+		b.abortedBy = nil
 		b.noteSchema(s)
 	}
 	if lost := g.noteEffects(b, s, err != nil); lost != nil && g.state.Halt == nil {
@@ -268,8 +277,8 @@ func (g *Gate) CheckCommit(isWanted bool) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for _, b := range g.branches {
-		if b.failure != nil {
-			g.forbid(Failure{b.name, b.failure})
+		if b.failure != nil && g.state.Veto.Err == nil {
+			g.state.Veto = Failure{b.name, b.failure}
 		}
 	}
 	if g.state.Veto.Err != nil || !isWanted {

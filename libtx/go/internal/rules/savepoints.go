@@ -22,6 +22,7 @@ type branch struct {
 	failure       error  // MariaDB and MySQL: the first error that no savepoint has undone
 	probe         *probe // it is set on the server, and not yet checked
 	lost          error  // the effect of a hidden return that forbids the commit
+	abortedBy     error  // PostgreSQL's error, until a statement succeeds, which only a return to a savepoint can
 	mayBeDirty    bool   // a statement may have changed the session beyond the transaction's end
 	missesCleanUp bool   // a statement that may have been the clean-up was refused
 	schema        schemaChoice

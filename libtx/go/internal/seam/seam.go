@@ -57,6 +57,13 @@ var (
 	// commit alone by mistake.
 	FindCaller func(ctx context.Context, service string) (tx any, err error)
 
+	// NewRequest begins a hook's request for an *assent.Tx.
+	NewRequest func(tx any, service string) Request
+
+	// IsStrayContext reports whether ctx has a transaction, and callContext is not that of its running Tx.Call. A hook
+	// must not pass such a context on.
+	IsStrayContext func(ctx context.Context, callContext string) bool
+
 	// Join is Client.Join of an *assent.Client, with a []assent.TxOption. It also sets *vote if work panics.
 	Join func(ctx context.Context, client any, callContext string, work func(context.Context) error, options any,
 		vote *string) error
@@ -64,6 +71,25 @@ var (
 	// Forbid keeps an *assent.Tx from committing, because of err. tx may be nil.
 	Forbid func(tx any, resource string, err error)
 )
+
+// A Request is a call whose service may lack the middleware.
+type Request interface {
+	// Send is like Tx.Call. send returns Unsent if the request has certainly not left.
+	Send(send func(callContext string) (vote string, err error)) error
+
+	// Fail withdraws the vote after Send, because the program has not got the whole response.
+	Fail(cause error) error
+}
+
+// Unsent is the error of a request that has never had a connection.
+type Unsent struct{ Cause error }
+
+func (u Unsent) Error() string { return u.Cause.Error() }
+
+// A FailedLookup is the result of Join's work for a read that answers with 4xx. The vote is yes if nothing is written.
+type FailedLookup string
+
+func (f FailedLookup) Error() string { return string(f) }
 
 // An Origin says how a call is related to a transaction.
 type Origin int
@@ -265,7 +291,11 @@ type Txn interface {
 	// Refuse gives the reason for the Rollback of a joined transaction. It is an *assent.Error.
 	Refuse(reason error)
 
-	// ForbidRetry and IsRetryForbidden are txn_forbid_retry() and txn_is_retry_forbidden(). Any goroutine may call them.
+	// Abstain is txn_abstain(). It takes the place of Refuse.
+	Abstain()
+
+	// ForbidRetry and IsRetryForbidden are txn_forbid_retry() and txn_is_retry_forbidden(). Any goroutine may call them,
+	// and IsRetryForbidden is final after the end.
 	ForbidRetry()
 	IsRetryForbidden() bool
 
@@ -278,6 +308,7 @@ type Call interface {
 	Context() string
 	Accept(vote string) error
 	NoteLost(why string)
+	Fail(why string, wasSent bool)
 }
 
 // A LockRequest waits without a limit if WaitMs is negative.

@@ -156,8 +156,11 @@ func TestMissingVoteForbidsARetry(t *testing.T) {
 	withCalls(t, func(t *testing.T, s callScene) {
 		runs, err := retry(ctx, func(ctx context.Context, _ int) error {
 			return s.order(ctx, func(ctx context.Context) error {
-				lost := assent.FromContext(ctx).Call("far", func(string) (string, error) { return "", io.EOF })
-				_ = assent.FromContext(ctx).Call("plain", func(string) (string, error) { return "", nil })
+				var lost error
+				_ = assent.FromContext(ctx).Call("plain", func(string) (string, error) {
+					lost = assent.FromContext(ctx).Call("far", func(string) (string, error) { return "", io.EOF })
+					return "", nil
+				})
 				return lost
 			})
 		})
@@ -165,6 +168,35 @@ func TestMissingVoteForbidsARetry(t *testing.T) {
 		says(t, err, "plain")
 		equal(t, runs, 1)
 	})
+}
+
+func TestFailedTransactionSendsNoCall(t *testing.T) {
+	withCalls(t, func(t *testing.T, s callScene) {
+		expectRefusal := func(isRetryable bool, fail func(context.Context) error) {
+			t.Helper()
+			err := s.order(ctx, func(ctx context.Context) error {
+				equal(t, fail(ctx) != nil, true)
+				return s.call(ctx, func(context.Context) error { t.Error("the request was sent"); return nil })
+			})
+			says(t, err, "is not sent")
+			equal(t, as[*assent.Error](t, err).Retryable, isRetryable)
+		}
+		expectRefusal(false, func(ctx context.Context) error { return second(s.db.ExecContext(ctx, failing)) })
+		expectRefusal(true, func(ctx context.Context) error {
+			return s.bank.failTemporarily(nil, s.bank.conn(assent.FromContext(ctx)))
+		})
+		expectRefusal(false, s.debitAnd(func(context.Context) error { return errUser }))
+		expectRefusal(true, func(ctx context.Context) error {
+			return assent.FromContext(ctx).Call("far", func(string) (string, error) { return "", io.EOF })
+		})
+		is(t, s.order(ctx, func(ctx context.Context) error {
+			tx := must(s.db.BeginTx(ctx, nil))
+			equal(t, second(tx.Exec("SELECT missing FROM accounts")) != nil, true)
+			is(t, tx.Rollback(), nil)
+			return s.debitAnd(succeed)(ctx)
+		}), nil)
+		s.expectTransfers(1)
+	}, "mysql")
 }
 
 func TestJoinRefusesDuplicateLateAndDamagedContexts(t *testing.T) {

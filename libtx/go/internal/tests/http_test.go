@@ -1,7 +1,9 @@
 package tests
 
 import (
+	"bufio"
 	"context"
+	"database/sql"
 	"errors"
 	"fmt"
 	"io"
@@ -9,7 +11,9 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/http/httptrace"
+	"net/http/httputil"
 	"net/textproto"
+	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
@@ -126,7 +130,11 @@ func TestMiddlewareRefuses(t *testing.T) {
 			"switches protocols": func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusSwitchingProtocols) },
 			"more than 64 MiB":   func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(make([]byte, 64<<20+1)) },
 			"takes over":         func(w http.ResponseWriter, _ *http.Request) { _, _, _ = w.(http.Hijacker).Hijack() },
-			"streams":            func(w http.ResponseWriter, r *http.Request) { w.(http.Flusher).Flush(); <-r.Context().Done() },
+			"streams its response": func(w http.ResponseWriter, _ *http.Request) {
+				w.Header().Set("Content-Type", "text/event-stream")
+				w.(http.Flusher).Flush()
+			},
+			"streams": func(w http.ResponseWriter, r *http.Request) { w.(http.Flusher).Flush(); <-r.Context().Done() },
 		} {
 			says(t, errors.New(string(s.serve(handler).expectRefusal(http.StatusConflict, text).Body)), text)
 		}
@@ -173,10 +181,11 @@ func TestCallerRetriesIfTheServicesClientIsClosed(t *testing.T) {
 	stopping := s
 	stopping.service = newClient(t, assent.Options{})
 	replicas := []site{stopping.serve(answerOK), s.serve(answerOK)}
+	is(t, s.order(ctx, replicas[0].post), nil)
 	is(t, stopping.service.Close(), nil)
 	_, err := retry(ctx, func(ctx context.Context, run int) error { return s.order(ctx, replicas[run-1].post) }, assent.Attempts(2))
 	is(t, err, nil)
-	s.expectTransfers(1)
+	s.expectTransfers(2)
 }
 
 func TestCancelledRequestFreesTheServicesRows(t *testing.T) {
@@ -209,24 +218,159 @@ func TestWorkLeftByAHandlerFails(t *testing.T) {
 	s.expectTransfers(1)
 }
 
-func TestTransportRetriesOnlyALostCall(t *testing.T) {
+func hangUp(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }
+
+func answerWith(status int) http.HandlerFunc {
+	return func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(status) }
+}
+
+// The client's knowledge of the service passes from one step to the next.
+func TestTransportRetriesOnlyAServiceThatJoins(t *testing.T) {
+	withCalls(t, func(t *testing.T, s callScene) {
+		expect := func(bank site, wantedRuns int, text string) {
+			t.Helper()
+			runs, err := retry(ctx, func(ctx context.Context, _ int) error { return s.order(ctx, bank.post) }, assent.Attempts(2))
+			says(t, err, text)
+			equal(t, runs, wantedRuns)
+			equal(t, as[*assent.Error](t, err).Retryable, wantedRuns > 1)
+		}
+		expect(s.listen(http.HandlerFunc(hangUp)), 1, "bank has never voted, and may have committed alone")
+		expect(s.listen(answerWith(http.StatusBadGateway)), 1, "has never voted")
+		expect(s.listen(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			must(s.service.Join(ctx, r.Header.Get(assenthttp.ContextHeader), succeed))
+			hangUp(w, r)
+		})), 2, "is lost")
+		plain := s.listen(http.HandlerFunc(answerOK))
+		plain.url = strings.Replace(plain.url, "http:", "https:", 1)
+		plain.http.Transport = must(assenthttp.NewTransport(&http.Transport{}, map[string]string{"bank": plain.url}))
+		expect(plain, 2, "tls")
+
+		expect(s.serve(answerWith(http.StatusGone)), 1, "410")
+		expect(s.listen(http.HandlerFunc(hangUp)), 2, "is lost")
+		expect(s.listen(answerWith(http.StatusBadGateway)), 2, "a proxy has answered 502")
+		expect(s.listen(answerWith(http.StatusInternalServerError)), 1, "vote")
+		expect(s.listen(http.HandlerFunc(hangUp)), 1, "has never voted")
+		s.expectTransfers(0)
+	})
+}
+
+func TestRequestThatOutlastsItsTransactionForbidsARetry(t *testing.T) {
+	withCalls(t, func(t *testing.T, s callScene) {
+		meet := make(chan struct{})
+		bank := s.listen(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { meet <- struct{}{}; <-meet }))
+		var result <-chan error
+		err := s.order(ctx, func(ctx context.Context) error {
+			result = inBackground(func() error { return bank.post(ctx) })
+			<-meet
+			return s.bank.failTemporarily(nil, s.bank.conn(assent.FromContext(ctx)))
+		})
+		close(meet)
+		is(t, <-result, assent.ErrInvalid)
+		says(t, err, "has never voted")
+		equal(t, as[*assent.Error](t, err).Retryable, false)
+	})
+}
+
+func TestLookupAbstainsUnlessItHasWritten(t *testing.T) {
+	withCalls(t, func(t *testing.T, s callScene) {
+		read := func(ctx context.Context) error { return second(s.db.ExecContext(ctx, balance)) }
+		inOwnTx := func(work func(tx *sql.Tx) error) func(context.Context) error {
+			return func(ctx context.Context) error {
+				tx := must(s.db.BeginTx(ctx, nil))
+				defer tx.Rollback()
+				return work(tx)
+			}
+		}
+		lookUp := func(work func(context.Context) error) error {
+			bank := s.listen(assenthttp.Middleware(s.service)(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				_ = s.service.Do(r.Context(), func(ctx context.Context) error { return firstError(work(ctx), sql.ErrNoRows) })
+				http.NotFound(w, r)
+			})))
+			return s.client.Do(ctx, func(ctx context.Context) error {
+				response, err := bank.http.Do(must(http.NewRequestWithContext(ctx, http.MethodGet, bank.url, nil)))
+				if err != nil {
+					return err
+				}
+				equal(t, response.StatusCode, http.StatusNotFound)
+				return response.Body.Close()
+			})
+		}
+		is(t, lookUp(read), nil)
+		is(t, lookUp(inOwnTx(func(tx *sql.Tx) error { return second(tx.Exec(balance)) })), nil)
+		is(t, lookUp(func(ctx context.Context) error { return second(s.db.ExecContext(ctx, "SELECT missing FROM accounts")) }), nil)
+		is(t, lookUp(func(ctx context.Context) error { return s.call(ctx, read) }), nil)
+		for _, work := range []func(context.Context) error{
+			s.debit,
+			inOwnTx(func(tx *sql.Tx) error { return second(tx.Exec(debit)) }),
+			s.debitAnd(succeed),
+			func(ctx context.Context) error { return pushJob(ctx, "a") },
+			func(context.Context) error { return s.debit(ctx) },
+		} {
+			is(t, lookUp(work), assent.ErrRolledBack)
+		}
+		s.expectTransfers(0)
+	}, "mysql")
+}
+
+func TestProxyInAServiceIsNoStream(t *testing.T) {
 	s := newCallScene(t, "pgx")
-	for _, c := range []struct {
-		handler http.HandlerFunc
-		text    string
-		runs    int
-	}{
-		{func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }, "is lost", 2},
-		{func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusBadGateway) }, "a proxy has answered 502", 2},
-		{func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusInternalServerError) }, "vote", 1},
-		{answerOK, "vote", 1},
-	} {
-		bank := s.listen(c.handler)
-		runs, err := retry(ctx, func(ctx context.Context, _ int) error { return s.order(ctx, bank.post) }, assent.Attempts(2))
-		says(t, err, c.text)
-		equal(t, runs, c.runs)
+	inner := s.listen(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		equal(t, r.Header.Get(assenthttp.ContextHeader), "")
+		w.(http.Flusher).Flush()
+		fmt.Fprint(w, "done")
+	}))
+	is(t, s.order(ctx, s.serve(httputil.NewSingleHostReverseProxy(must(url.Parse(inner.url))).ServeHTTP).post), nil)
+	s.expectTransfers(1)
+}
+
+func TestTwoMiddlewaresInARow(t *testing.T) {
+	s := newCallScene(t, "pgx")
+	join := assenthttp.Middleware(s.service)
+	bank := s.listen(join(join(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { is(t, s.debit(r.Context()), nil) }))))
+	is(t, s.order(ctx, func(ctx context.Context) error {
+		response := must(bank.send(ctx))
+		equal(t, fmt.Sprint(response.Header["Vary"], len(response.Header[assenthttp.VoteHeader])), "[Assent-Context] 1")
+		return response.Body.Close()
+	}), nil)
+	s.expectTransfers(1)
+}
+
+func TestPlainRequestCanTakeOverTheConnection(t *testing.T) {
+	s := newCallScene(t, "pgx")
+	bank := s.serve(func(w http.ResponseWriter, _ *http.Request) {
+		conn, _, err := w.(http.Hijacker).Hijack()
+		is(t, err, nil)
+		defer conn.Close()
+		fmt.Fprint(conn, "HTTP/1.0 200 OK\r\n\r\nraw\n")
+	})
+	response := must(bank.send(ctx))
+	defer response.Body.Close()
+	equal(t, must(bufio.NewReader(response.Body).ReadString('\n')), "raw\n")
+}
+
+func TestOnlyTheProgramsOwnCallPassesAContextOn(t *testing.T) {
+	s := newCallScene(t, "pgx")
+	bank, rec := s.serve(answerOK), &recorder{}
+	elsewhere := must(assenthttp.NewTransport(rec, nil))
+	isPassedOn := func(ctx context.Context, callContext string) bool {
+		request := must(http.NewRequestWithContext(ctx, http.MethodGet, bank.url, nil))
+		request.Header.Set(assenthttp.ContextHeader, callContext)
+		_, _ = elsewhere.RoundTrip(request)
+		return rec.hasContext
 	}
-	s.expectTransfers(0)
+	is(t, s.order(ctx, func(ctx context.Context) error {
+		response := must(bank.send(ctx))
+		defer response.Body.Close()
+		equal(t, response.Request.Header.Get(assenthttp.ContextHeader), "")
+		var stale string
+		err := assent.FromContext(ctx).Call("far", func(callContext string) (string, error) {
+			stale = callContext
+			equal(t, isPassedOn(ctx, callContext), true)
+			return s.service.Join(ctx, callContext, succeed)
+		})
+		equal(t, isPassedOn(ctx, stale), false)
+		return err
+	}), nil)
 }
 
 func TestTransportRefusesARequestWithoutItsContext(t *testing.T) {
