@@ -1,0 +1,2 @@
+// Lets ../calls-adapter.mjs import Fastify, which is installed only for this folder.
+export { default } from 'fastify';
