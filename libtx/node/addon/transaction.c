@@ -376,6 +376,14 @@ static napi_value transaction_note_lost(const struct call *c)
     return NULL;
 }
 
+static napi_value transaction_fail_call(const struct call *c)
+{
+    char why[REASON_SIZE];
+
+    tx_call_fail(call_service_call(c), call_text(c, 1, why, sizeof why), (int)call_number(c, 2));
+    return NULL;
+}
+
 static napi_value transaction_start_vote(const struct call *c)
 {
     struct transaction *t = call_transaction(c);
@@ -392,6 +400,12 @@ static napi_value transaction_refuse(const struct call *c)
     call_text(c, 2, cause.resource, sizeof cause.resource);
     call_text(c, 3, cause.sqlstate, sizeof cause.sqlstate);
     txn_refuse(call_transaction(c)->txn, call_text(c, 1, why, sizeof why), &cause, sizeof cause);
+    return NULL;
+}
+
+static napi_value transaction_abstain(const struct call *c)
+{
+    txn_abstain(call_transaction(c)->txn);
     return NULL;
 }
 
@@ -550,8 +564,10 @@ const struct function transaction_functions[] = {
     {"openCall", transaction_open_call},
     {"accept", transaction_accept},
     {"noteLost", transaction_note_lost},
+    {"failCall", transaction_fail_call},
     {"startVote", transaction_start_vote},
     {"refuse", transaction_refuse},
+    {"abstain", transaction_abstain},
     {"forbidRetry", transaction_forbid_retry},
     {"isRetryForbidden", transaction_is_retry_forbidden},
     {"readVote", transaction_read_vote},

@@ -80,6 +80,13 @@ check('a status of 400 or more refuses, and the response stays', 0, async () => 
   assert.deepEqual(await readRefusal(stock, /status 422: sold out/), [422, 'sold out']);
 });
 
+check("a plain response keeps the headers of writeHead(), except for a vote", 0, async () => {
+  const stock = await serve(service, joinRequests(service), (request, response) =>
+    response.writeHead(200, 'Fine', ['Vary', 'Cookie', 'X-Part', 'a', 'X-Part', 'b', 'Assent-Vote', 'inner']).end());
+  const { statusText, headers } = await stock();
+  assert.deepEqual([statusText, ...['Vary', 'X-Part', 'Assent-Vote'].map(name => headers.get(name))], ['Fine', 'Cookie, Assent-Context', 'a, b', null]);
+});
+
 check('a failed vote replaces the response', 0, async () => {
   await bankA.pool.query('CREATE TABLE node_voted (n int UNIQUE DEFERRABLE INITIALLY DEFERRED)');
   const stock = await serve(service, depositing, (request, response) =>
@@ -99,6 +106,7 @@ check('a failed join does not run the handler', 0, async () => {
 check('a closed client answers 503, so that the caller can retry on another replica', 1, async () => {
   const closed = makeClient(), replicas = [await serve(service, depositing, answer), await serve(closed, depositing, answer)];
   await closed.close();
+  await client.transaction(async () => (await serve(service, answer))()); // The client then knows that "stock" joins.
   await retry(() => client.transaction(async () => assert.ok((await replicas.pop()()).ok)));
 });
 
@@ -108,11 +116,13 @@ check('a handler that forwards its headers does not pass the context on', 0, asy
   assert.deepEqual([text.match(/assent-context/gi), text.match(/x-kept/gi).length], [null, 3]);
 });
 
-check('writeHead(), write() and pipe() are held back until the vote', 3, async () => {
+check('writeHead(), write() and pipe() are held back until the vote', 5, async () => {
   const writers = [
     response => response.writeHead(200, 'Fine', ['X-Part', 'a', 'X-Part', 'b']).write('61', 'hex', () => response.end(Buffer.from('b'))),
     response => Readable.from(['a', 'b']).pipe(response.writeHead(200, { 'X-Part': ['a', 'b'] })),
     response => pipeline(Readable.from(['a', 'b']), response.set('X-Part', 'a, b')),
+    response => (response.set('X-Part', 'a, b').flushHeaders(), response.end('ab')),
+    response => (response.set({ 'X-Part': 'a, b', 'Content-Length': 2 }).flushHeaders(), setTimeout(() => response.end('ab'), 1100)),
   ];
   for (const write of writers) {
     const response = await client.transaction((await serve(service, depositing, (request, response) => write(response))).bind(null, '/'));

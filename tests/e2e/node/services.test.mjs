@@ -51,6 +51,25 @@ for (const [kind, make] of [['real', makeClient], ['testing', () => new TestingC
       assert.deepEqual([orders, runs], [2, 2]);
     });
 
+    check('a lookup that finds nothing is a yes, unless it has written or failed', 1, async () => {
+      const pool = pools.get(bank), missing = Object.assign(new Error('missing'), { status: 404 }), miss = response => response.status(404).end();
+      const inner = await serve(service, (request, response) => deposit(bank).then(() => response.end()));
+      const lookUp = async handler => (await serve(service, (request, response) => handler(response)))('/', { method: 'GET' });
+      for (const handler of [
+        response => Promise.all([miss(response), deposit(bank)]),
+        response => inner().then(() => miss(response)),
+        response => pool.query('SELEC').catch(() => miss(response)),
+        response => service.transaction(s => s.execute('jobs', 'RPUSH', ['node:lookup', 'a'])).then(() => miss(response)),
+        response => service.transaction(() => Promise.reject(missing)).catch(() => deposit(bank)).catch(() => miss(response)),
+        () => Promise.reject(mishap),
+      ]) await assert.rejects(order(() => lookUp(handler)), { name: 'RolledBackError' }, String(handler));
+      await order(async () => {
+        const { status } = await lookUp(() => service.transaction(() => pool.query('SELECT * FROM accounts').then(() => Promise.reject(missing))));
+        assert.equal(status, 404);
+        await inner();
+      });
+    });
+
     check('a duplicate does not run', 1, () => order(async t => {
       const call = t.call('stock'), join = () => service.join(call.context, () => deposit(bank));
       const first = await join(), second = await join();

@@ -67,9 +67,11 @@ export interface BackendTransaction {
   openCall(service: string): BackendCall;
   /** Gives the reason for a joined transaction's rollback. It has no effect while a call is running. */
   refuse(refusal: Refusal): void;
+  /** Makes a joined transaction's rollback vote yes, unless it has failed or has work elsewhere. */
+  abstain(): void;
   /** Makes the vote forbid the caller's retry. */
   forbidRetry(): void;
-  /** Whether `forbidRetry()` was called here, or in a service that has voted. */
+  /** Whether `forbidRetry()` was called here, or in a service that has voted, or whether a silent service may have committed. It is final after the rollback. */
   readonly isRetryForbidden: boolean;
   /** A joined transaction has its vote once it is over. */
   readVote(): string;
@@ -87,6 +89,8 @@ export interface BackendCall {
   /** '' stands for a response without a vote. */
   accept(vote: string): void;
   noteLost(why: string): void;
+  /** Also withdraws an accepted vote. */
+  fail(why: string, wasSent: boolean): void;
 }
 
 export interface BackendLock {

@@ -1,6 +1,6 @@
 import { type BackendCall, TX_EPROTO } from './backend';
 import { isFinal, readMessage } from '../rules/causes';
-import { type AssentError, RolledBackError } from '../errors';
+import { type AssentError, RolledBackError, UsageError } from '../errors';
 import type { Transaction } from './transaction';
 import { checkText } from './values';
 
@@ -12,6 +12,8 @@ export class Call {
   readonly #service: string;
   readonly #backend: BackendCall;
   #loss?: RolledBackError;
+  /** @internal awaited: a hook has sent the request. silent: that has failed before any vote, and may have arrived. */
+  state: 'open' | 'awaited' | 'answered' | 'silent' = 'open';
 
   /** @internal */
   constructor(transaction: Transaction, service: string, backend: BackendCall) {
@@ -25,6 +27,7 @@ export class Call {
   accept(vote: string | null | undefined): void {
     const { gate, isFreed } = this.#transaction;
     if (gate.temporaryError === this.#loss) gate.temporaryError = undefined;
+    this.state = 'answered';
     try {
       // A vote still counts just before a rollback. The service's rows are then freed at once.
       if (!isFreed) this.#backend.accept(checkText('the vote', vote ?? ''));
@@ -32,9 +35,8 @@ export class Call {
       if ((error as AssentError).code === TX_EPROTO || isFinal(error)) {
         gate.finalVeto ??= new RolledBackError(`rolled back: ${readMessage(error)}`, { cause: error });
       }
+      if (!(error instanceof UsageError)) gate.noteFailedCall(error, false);
       if (gate.isOpen) throw error;
-    } finally {
-      this.#transaction.noteVote();
     }
     if (!gate.isOpen) gate.checkOpen('call.accept()');
   }
@@ -45,7 +47,19 @@ export class Call {
     if (this.#transaction.isFreed) return;
     this.#backend.noteLost(why);
     // The program will probably throw its HTTP client's error, which does not show that a retry is safe.
-    this.#loss ??= Object.assign(new RolledBackError(`${this.#service}: ${why}`), { retryable: true });
+    this.#loss ??= this.#makeLoss(why);
     this.#transaction.gate.temporaryError ??= this.#loss;
+  }
+
+  /** @internal Reports that the program has not got the whole response. Pass `false` only if the request has certainly not left. */
+  fail(why: string, wasSent: boolean): void {
+    if (this.#transaction.isFreed) return;
+    if (this.state === 'awaited') this.state = wasSent ? 'silent' : 'answered';
+    this.#backend.fail(why, wasSent);
+    this.#transaction.gate.noteFailedCall(this.#makeLoss(why), true);
+  }
+
+  #makeLoss(why: string): RolledBackError {
+    return Object.assign(new RolledBackError(`${this.#service}: ${why}`), { retryable: true });
   }
 }

@@ -101,6 +101,7 @@ export class Lender {
         return send(replacement);
       },
     };
+    this.#gate.noteSubmitted(this.#link, sql);
     return this.#guard.track(statement.what, this.#link, () => {
       screen?.();
       const result = this.#link.hasBorrowers ? this.#enqueue(borrower, statement) : this.#sharing.pass(borrower, statement);

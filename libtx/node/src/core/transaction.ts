@@ -1,7 +1,7 @@
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
-import { AssentError, DeadlockError, HazardError, LockLostError, RolledBackError, UsageError } from '../errors';
+import { AssentError, DeadlockError, HazardError, LockedError, LockLostError, RolledBackError, UsageError } from '../errors';
 import { isFinal, isTemporaryError, makeRefusal, noteDroppedCause, readMessage } from '../rules/causes';
-import { Gate } from '../rules/gate';
+import { Gate, refuseCall } from '../rules/gate';
 import { type Isolation, setIsolation } from '../rules/isolation';
 import { Taker } from '../rules/pools';
 import { Run } from '../rules/runs';
@@ -37,6 +37,8 @@ const PATIENCE_MS = 2000;
 const HOW_TO_BORROW = 'it has used a lock of the transaction that has started it, and that one has ended first. ' +
   'Await it there, or start it in afterCommit()';
 
+const SILENT_SERVICE = 'the service has never voted, and may have committed alone. Check its data, and its middleware';
+
 /** What the function of `client.transaction()` works with. Await every call before that function returns. */
 export class Transaction {
   /** @internal Whether it has begun inside an open transaction. */
@@ -63,6 +65,11 @@ export class Transaction {
   readonly #lenders = new Map<Lender, string>();
   /** With their resources. */
   readonly #links = new Map<Link, string>();
+  readonly #calls: Call[] = [];
+  /** The backend's first error after which it can only roll back. */
+  #failure?: AssentError;
+  /** The error with which a lookup's service has ended its function. */
+  #miss?: Error;
   #isolation?: Isolation;
   #isExpired = false;
   /** Settles when the latest call has. Each call waits for it, so connections are taken in the order of the calls. */
@@ -271,10 +278,30 @@ export class Transaction {
 
   /** Opens a call for one request to a service. From now on the transaction commits only if the call accepts a vote. */
   call(service: string): Call {
-    this.#gate.checkOpen('t.call()');
-    const call = this.#backend.openCall(checkText('the service', service));
+    return this.openCall('t.call()', checkText('the service', service));
+  }
+
+  /** @internal */
+  openCall(what: string, service: string): Call {
+    this.#gate.checkCall(what);
+    try {
+      this.#calls.push(new Call(this, service, this.#backend.openCall(service)));
+    } catch (error) {
+      throw error instanceof RolledBackError && this.#failure ? refuseCall(what, this.#failure) : error;
+    }
     this.#gate.noteCall();
-    return new Call(this, service, call);
+    return this.#calls.at(-1)!;
+  }
+
+  /** @internal Whether the context belongs to one of its calls that still waits for its response. */
+  awaitsVote(context: string): boolean {
+    return this.#calls.some(call => call.context === context && (call.state === 'open' || call.state === 'awaited'));
+  }
+
+  /** @internal Ends a joined transaction's function. The rollback votes yes if the gate allows that. */
+  abstain(reason: Error): never {
+    this.#checkFinished();
+    throw (this.#miss = reason);
   }
 
   /** @internal Runs the function of a `client.transaction()` as a part of this joined transaction. */
@@ -286,10 +313,7 @@ export class Transaction {
     }
     const result = unlessAborted(withTransaction(this, () => work(this)), signal);
     // The guard would take the function's error for a driver's.
-    await this.#guard.track(what, undefined, () => result.then(() => {}, (error: unknown) => {
-      if (isTemporaryError(error)) this.#gate.temporaryError = error;
-      this.#gate.ban(`a ${what} in the joined transaction has failed, and cannot roll back alone: ${readMessage(error)}`, error);
-    }));
+    await this.#guard.track(what, undefined, () => result.then(() => {}, (error: unknown) => this.#gate.noteInnerRollback(what, error)));
     return result;
   }
 
@@ -321,7 +345,11 @@ export class Transaction {
       this.#gate.checkOpen('a call');
       return run();
     };
-    return (this.#lastCall = this.#lastCall.then(start, start));
+    const result = this.#lastCall.then(start, start);
+    this.#lastCall = result.catch((error: unknown) => {
+      if (error instanceof AssentError && !(error instanceof UsageError || error instanceof LockedError)) this.#failure ??= error;
+    });
+    return result;
   }
 
   /** @internal */
@@ -335,8 +363,7 @@ export class Transaction {
         value = await this.#runInTime(work, signal);
         signal?.throwIfAborted();
         endSpan = this.#backend.startSpan?.();
-        this.#guard.checkFinished(); // A running call is the better explanation.
-        for (const [lender, resource] of this.#lenders) lender.checkFinished(resource);
+        this.#checkFinished();
         if ([...this.#keeper.lenders].some(({ isOpen }) => !isOpen)) this.#gate.forbidCommit(HOW_TO_BORROW, undefined, true);
         const veto = this.#gate.checkCommit();
         if (veto) throw this.#label(veto);
@@ -350,6 +377,7 @@ export class Transaction {
       endSpan?.();
       return value;
     } catch (error) {
+      if (this.#backend.isRetryForbidden) this.#forbidRetry(error);
       endSpan?.(error);
       throw error;
     } finally {
@@ -359,6 +387,11 @@ export class Transaction {
       const released = this.#keeper.end();
       if (released) await released;
     }
+  }
+
+  #checkFinished(): void {
+    this.#guard.checkFinished(); // A running call is the better explanation.
+    for (const [lender, resource] of this.#lenders) lender.checkFinished(resource);
   }
 
   #free(): void {
@@ -424,9 +457,12 @@ export class Transaction {
     if (this.#serviceRun) this.#serviceRun.state = 'over';
   }
 
-  /** @internal Stops the retries around it if a service's vote has asked for that. */
-  noteVote(): void {
-    if (!this.isFreed && this.#backend.isRetryForbidden) for (const run of this.#runs) run.noteWork();
+  /** Stops the retries around it, because a service has or may have committed something by itself. */
+  #forbidRetry(error: unknown): void {
+    const isSilent = this.#calls.some(({ state }) => state === 'silent');
+    for (const run of this.#runs) run.noteWork();
+    if (error instanceof AssentError) Object.assign(error, { retryable: false }, isSilent && { message: `${error.message}; ${SILENT_SERVICE}` });
+    else if (isSilent && this.#runs.length > 0) process.emitWarning(`retry() has stopped after "${readMessage(error)}": ${SILENT_SERVICE}`, 'AssentWarning');
   }
 
   async #commit(wait: boolean): Promise<void> {
@@ -450,13 +486,16 @@ export class Transaction {
   async #rollBack(error: unknown, signal: AbortSignal | undefined): Promise<unknown> {
     const isAborted = signal?.aborted && error === signal.reason;
     const deadlock = isAborted || error instanceof DeadlockError ? undefined : this.#backend.findDeadlock();
-    this.#backend.interrupt();
+    const abstains = this.#gate.mayAbstain && !!this.#miss && error === this.#miss && !deadlock;
+    if (!abstains) this.#backend.interrupt();
     await this.#guard.cancel(error);
     const watch = setInterval(() => (this.#isExpired || signal?.aborted) && this.#dropSilentLinks(), PATIENCE_MS);
     try {
       await this.#operation?.catch(() => {});
       this.#endServiceRun();
-      if (this.isJoined) this.#refuse(deadlock ?? error);
+      if (abstains) this.#backend.abstain();
+      else if (this.isJoined) this.#refuse(deadlock ?? error);
+      for (const call of this.#calls) if (call.state === 'awaited') call.fail('the transaction has rolled back before the response', true);
       await this.#backend.rollback();
     } catch (verdict) {
       return this.#label(Object.assign(verdict as Error, { cause: error }));

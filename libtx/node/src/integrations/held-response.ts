@@ -1,21 +1,16 @@
 /** Keeps a response in memory, because the vote must leave with its headers. */
-import type { OutgoingHttpHeader, OutgoingHttpHeaders, ServerResponse } from 'node:http';
+import type { ServerResponse } from 'node:http';
 import { isUint8Array } from 'node:util/types';
 import { findCallback } from '../core/connection';
 import { nodePatches } from '../core/patches';
 import { UsageError } from '../errors';
+import { setHeaderList } from './headers';
 
 /** For the data of `write()`. An endless stream must not fill the memory. */
 const MAX_WRITTEN_BYTES = 16 * 1024 * 1024;
+/** After `flushHeaders()` a handler may be waiting for its client, which waits for the vote. */
+const FLUSH_PATIENCE_MS = 1000;
 const HEADER_SETTERS = ['setHeader', 'setHeaders', 'appendHeader', 'removeHeader'];
-
-type HeaderList = OutgoingHttpHeaders | OutgoingHttpHeader[];
-
-function listHeaders(headers: HeaderList): [string, OutgoingHttpHeader][] {
-  if (!Array.isArray(headers)) return Object.entries(headers) as [string, OutgoingHttpHeader][];
-  if (Array.isArray(headers[0])) return headers as [string, string][];
-  return headers.flatMap((name, i) => (i % 2 === 0 ? [[name as string, headers[i + 1]]] : []));
-}
 
 /** A writer may reuse its buffer after the callback. */
 function copyChunk(data: unknown, encoding: unknown): Buffer {
@@ -50,7 +45,7 @@ export class HeldResponse {
     this.#divert('writeHead', (...args) => this.#writeHead(args), () => this.#isReplacing);
     this.#divert('write', (...args) => this.#write(args));
     this.#divert('end', (...args) => this.#end(args));
-    this.#divert('flushHeaders', () => this.#refuseStream('calls flushHeaders()'));
+    this.#divert('flushHeaders', () => this.#flushHeaders());
     // A handler that outlives its transaction cannot know that we have answered, so a late header must not throw.
     for (const name of HEADER_SETTERS) if (name in response) this.#divert(name, () => response, () => this.#mayChangeHeaders);
     Object.defineProperties(response, {
@@ -87,16 +82,18 @@ export class HeldResponse {
     const response = this.#response;
     if (!this.#mayChangeHeaders) return response;
     const message = typeof rest[0] === 'string' ? rest[0] : response.statusMessage;
-    const headers = listHeaders((rest.find(argument => typeof argument === 'object') ?? {}) as HeaderList);
-    for (const [name] of headers) response.removeHeader(name);
-    for (const [name, value] of headers) {
-      response.setHeader(name, response.hasHeader(name) ? [response.getHeader(name)!, value].flat().map(String) : value);
-    }
+    setHeaderList(response, rest);
     response.statusCode = code as number;
     this.status = { code: response.statusCode, message };
     if (response.statusCode === 101) this.#refuseStream('switches protocols');
     if (/^text\/event-stream/i.test(String(response.getHeader('Content-Type')))) this.#refuseStream('sends events');
     return response;
+  }
+
+  #flushHeaders(): void {
+    if (this.#state !== 'holding') return;
+    if (!this.status) this.#response.writeHead(this.#response.statusCode);
+    if (!this.#response.hasHeader('Content-Length')) setTimeout(() => this.#refuseStream('calls flushHeaders()'), FLUSH_PATIENCE_MS).unref();
   }
 
   #keep([data, encoding]: unknown[]): void {
@@ -129,11 +126,10 @@ export class HeldResponse {
     for (const name of ['headersSent', 'writableEnded']) Reflect.deleteProperty(this.#response, name);
   }
 
-  /** Sends the handler's response, with one more header. */
-  send(name: string, value: string): void {
+  /** Sends the handler's response. */
+  send(): void {
     this.#pass();
     Object.assign(this.#response, { statusCode: this.status!.code, statusMessage: this.status!.message });
-    this.#response.setHeader(name, value);
     this.#endBelow(Buffer.concat(this.#chunks.splice(0)));
   }
 

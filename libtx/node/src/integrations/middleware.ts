@@ -7,9 +7,10 @@ import { readMessage } from '../rules/causes';
 import { BaseClient } from '../core/client';
 import { DeniedError, RolledBackError, UsageError } from '../errors';
 import { followRouter } from './express';
+import { followFastify } from './fastify';
 import { nodePatches } from '../core/patches';
 import type { Transaction } from '../core/transaction';
-import { CONTEXT_HEADER, VOTE_HEADER } from './headers';
+import { CONTEXT_HEADER, hideContext, ownHeaders } from './headers';
 import { HeldResponse } from './held-response';
 import { checkJoinOptions, type JoinOptions } from '../core/join';
 
@@ -38,14 +39,6 @@ async function awaitQuiet({ gate, guard }: Transaction): Promise<void> {
   for (let idle; !isLate && gate.isOpen && (idle = guard.awaitIdle()); await nextTurn()) await Promise.race([idle, deadline]);
 }
 
-/** A handler might forward its headers to a third party. */
-function hideContext(request: IncomingMessage): void {
-  const name = CONTEXT_HEADER.toLowerCase();
-  // Node builds both from `rawHeaders` when they are first read.
-  for (const headers of [request.headers, request.headersDistinct]) Reflect.deleteProperty(headers ?? {}, name);
-  request.rawHeaders = request.rawHeaders.filter((_, i, all) => all[i - (i % 2)].toLowerCase() !== name);
-}
-
 /** Only a closed client has no vote. After 503 the caller retries, and may reach another replica. */
 function chooseStatus({ reason, vote }: { reason: unknown; vote: string }, hasJoined: boolean): number {
   if (hasJoined) return 409;
@@ -60,6 +53,7 @@ class Exchange {
   /** The handler's first error. */
   #failure?: { error: unknown };
   #stop?: (error: unknown) => void;
+  #vote = '';
 
   constructor(readonly request: IncomingMessage, readonly response: ServerResponse, readonly next: () => unknown) {}
 
@@ -67,16 +61,17 @@ class Exchange {
     const gone = new AbortController(), onClose = () => gone.abort(new RolledBackError('the caller has closed the connection'));
     if (this.response.destroyed) return;
     this.response.once('close', onClose);
+    ownHeaders(this.response, () => this.#vote);
     const result = await client.join(context, () => this.#runHandler(), { ...options, signal: gone.signal })
       .catch((reason: unknown) => ({ status: 'rejected' as const, reason, vote: '' }));
     this.response.off('close', onClose);
+    this.#vote = result.vote;
     const held = this.#held;
-    if (result.status === 'fulfilled' || (held?.isEnded && held.status!.code >= 400)) return held!.send(VOTE_HEADER, result.vote);
+    if (result.status === 'fulfilled' || (held?.isEnded && held.status!.code >= 400)) return held!.send();
     const answer = (end: (body: Buffer) => unknown) => {
       const body = Buffer.from(`${readMessage(result.reason)}\n`);
       Object.assign(this.response, { statusCode: chooseStatus(result, !!held), statusMessage: '' });
       this.response.setHeader('Content-Type', 'text/plain; charset=utf-8').setHeader('Content-Length', body.length);
-      if (result.vote) this.response.setHeader(VOTE_HEADER, result.vote);
       end(body);
     };
     if (held) held.replace(answer);
@@ -84,8 +79,10 @@ class Exchange {
   }
 
   async #runHandler(): Promise<void> {
-    const scope = readScope();
-    followRouter(this.request, { scope, onError: error => this.#noteError(error) });
+    const scope = readScope(), transaction = scope.transaction!, onError = (error: unknown) => this.#noteError(error);
+    transaction.gate.mayAbstain = this.request.method === 'GET' || this.request.method === 'HEAD';
+    followRouter(this.request, { scope, onError });
+    followFastify(this.request, onError);
     for (const emitter of [this.request, this.response]) bindListeners(emitter, scope, this.#outer);
     const held = (this.#held = new HeldResponse(this.response));
     await new Promise<void>((resolve, reject) => {
@@ -98,10 +95,13 @@ class Exchange {
         this.#stop!(error);
       });
     });
-    if (!this.#failure && held.status!.code < 400) await awaitQuiet(scope.transaction!);
-    if (this.#failure) throw this.#failure.error;
     const { code } = held.status!;
-    if (code >= 400) throw new Error([`the handler has answered with the status ${code}`, held.excerpt].filter(Boolean).join(': '));
+    const isMiss = () => transaction.gate.mayAbstain && code >= 400 && code < 500;
+    if (isMiss() || (!this.#failure && code < 400)) await awaitQuiet(transaction);
+    if (!this.#failure && code < 400) return;
+    const error = new Error([`the handler has answered with the status ${code}`, held.excerpt].filter(Boolean).join(': '));
+    if (isMiss()) transaction.abstain(error);
+    throw this.#failure ? this.#failure.error : error;
   }
 
   /** Error middleware may still answer, unless the response has begun. */
@@ -126,7 +126,10 @@ export function joinRequests(
   return (request, response, next) => {
     const context = request.headers[CONTEXT_HEADER.toLowerCase()];
     if (joinedRequests.has(request)) throw new UsageError('the request has passed joinRequests() already. Use it once for each route');
-    if (context === undefined) return void next();
+    if (context === undefined) {
+      ownHeaders(response, () => undefined);
+      return void next();
+    }
     joinedRequests.add(request);
     hideContext(request);
     // Node refuses a wrong status only when the response leaves.

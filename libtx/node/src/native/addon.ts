@@ -76,8 +76,10 @@ interface Addon {
   openCall(txn: Txn, service: string): [call: Handle<'call'>, context: string];
   accept(call: Handle<'call'>, vote: string): void;
   noteLost(call: Handle<'call'>, why: string): void;
+  failCall(call: Handle<'call'>, why: string, wasSent: number): void;
   startVote(txn: Txn): void;
   refuse(txn: Txn, why: string, resource: string, sqlstate: string, number: number, isTemporary: number): void;
+  abstain(txn: Txn): void;
   forbidRetry(txn: Txn): void;
   isRetryForbidden(txn: Txn): number;
   readVote(txn: Txn): string;

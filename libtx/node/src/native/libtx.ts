@@ -265,11 +265,20 @@ class LibtxTransaction implements BackendTransaction {
 
   openCall(service: string): BackendCall {
     const [call, context] = addon.openCall(this.#txn, service);
-    return { context, accept: vote => addon.accept(call, vote), noteLost: why => addon.noteLost(call, why) };
+    return {
+      context,
+      accept: vote => addon.accept(call, vote),
+      noteLost: why => addon.noteLost(call, why),
+      fail: (why, wasSent) => addon.failCall(call, why, Number(wasSent)),
+    };
   }
 
   refuse({ message, resource = '', sqlstate = '', number = 0, retryable }: Refusal): void {
     addon.refuse(this.#txn, message, resource, sqlstate, number, Number(retryable));
+  }
+
+  abstain(): void {
+    addon.abstain(this.#txn);
   }
 
   forbidRetry(): void {

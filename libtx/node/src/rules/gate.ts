@@ -3,9 +3,9 @@
  * refuse, or forbid the commit. It is above the backend, so the client for tests has the same rules.
  */
 import { type AssentError, RolledBackError, UsageError } from '../errors';
-import { isTemporaryError, readMessage } from './causes';
+import { isTemporaryError, makeRefusal, readMessage } from './causes';
 import { History, type Session, type Span, type Step, type Wrote } from './savepoints';
-import { changesSession, type Control, findControls, isRead, mayCleanUp, mayHideEnd, mayRollBack } from './sql';
+import { changesSession, type Control, findControls, isRead, mayCleanUp, mayHideEnd, mayRollBack, mayWrite } from './sql';
 
 export const HOW_TO_END = 'only Assent ends the transaction. Return from its function to commit, or throw to roll back';
 export const HOW_TO_NEST = 'the connection is in a transaction already. Use SAVEPOINT instead of BEGIN';
@@ -18,6 +18,9 @@ const HOW_TO_HOOK = 'a rollback to a savepoint has dropped a function of afterCo
   "Call afterCommit() after the ORM's transaction has ended";
 const HOW_TO_NAME = 'a statement has missed a savepoint that Assent may have renamed or released. ' +
   'Set a savepoint and return to it either both inside of compound statements and procedures, or both outside';
+
+/** The server rolls back the whole branch. */
+const MYSQL_DEADLOCK = 1213;
 
 /** A return to an earlier savepoint drops this one. That shows the returns of a text that hides them. */
 export const SET_PROBE = 'SAVEPOINT assent_probe', RELEASE_PROBE = `RELEASE ${SET_PROBE}`;
@@ -48,6 +51,12 @@ export interface Permit {
   readonly needsProbe: boolean;
 }
 
+/** Returns the error for a call after `failure`. It has the same codes, and is temporary if that is. */
+export function refuseCall(what: string, failure: unknown): RolledBackError {
+  const { message, ...codes } = makeRefusal(failure);
+  return Object.assign(new RolledBackError(`${what}: the transaction cannot commit, so it sends no request: ${message}`, { cause: failure }), codes);
+}
+
 export class Gate {
   readonly history = new History();
   /** A driver's temporary error, unless the program has got past it. An ORM may have replaced it with one of its own. */
@@ -56,11 +65,17 @@ export class Gate {
   finalVeto?: AssentError;
   /** The open transactions of borrowers whose locks a rival has passed. Those locks may protect the data of any resource. */
   readonly passedLocks = new Map<object, Session>();
+  /** Whether a rollback may vote yes, because nothing is written or refused. Only the service of a lookup sets it, at the start. */
+  mayAbstain = false;
   #remoteCount = 0;
   #state: 'open' | 'closed' | 'cancelled' = 'open';
   #veto?: AssentError;
   /** The veto, if it forbids all further calls too. */
   #ban?: AssentError;
+  /** The first veto, or the error of a call that has failed before that. */
+  #doom?: unknown;
+  /** PostgreSQL: the connections that take nothing but a return to a savepoint, with their errors. */
+  readonly #aborted = new Map<Session, unknown>();
   #escaped?: Session;
   #failed?: Session;
   /** The suspect statements without an answer from the server. */
@@ -102,12 +117,46 @@ export class Gate {
       if (this.#state === 'cancelled') this.#onLateCall(error);
       throw error;
     }
-    if (this.#ban) throw this.#ban;
+    if (!this.#ban) return;
+    this.mayAbstain = false;
+    throw this.#ban;
+  }
+
+  /** Throws if the transaction cannot commit any more. A service without the middleware would commit each further request. */
+  checkCall(what: string): void {
+    this.checkOpen(what);
+    const failure = this.finalVeto ?? this.#doom ?? [...this.#aborted].find(([session]) => !this.history.hasSavepointOn(session))?.[1];
+    if (failure) throw refuseCall(what, failure);
   }
 
   /** Turns the commit into a rollback. */
   forbidCommit(why: string, cause?: unknown, retryable = false): void {
     this.#veto ??= Object.assign(new RolledBackError(`rolled back, because ${why}`, cause === undefined ? undefined : { cause }), { retryable });
+    this.#noteDoom(this.#veto);
+  }
+
+  #noteDoom(error: unknown): void {
+    this.#doom ??= error;
+    this.mayAbstain = false;
+  }
+
+  /** Notes a call that has no yes vote. With `isLost`, the program will throw its HTTP client's error, which does not show that a retry can help. */
+  noteFailedCall(error: unknown, isLost: boolean): void {
+    if (isLost && this.isOpen && !this.#doom) [this.temporaryError, this.#failed] = [error, undefined];
+    this.#noteDoom(error);
+  }
+
+  /** Notes that a handler's own transaction has failed inside the joined one. A lookup may end like that. */
+  noteInnerRollback(what: string, error: unknown): void {
+    const { mayAbstain } = this, isTemporary = isTemporaryError(error);
+    if (isTemporary) this.temporaryError = error;
+    this.ban(`a ${what} in the joined transaction has failed, and cannot roll back alone: ${readMessage(error)}`, error);
+    this.mayAbstain = mayAbstain && !isTemporary;
+  }
+
+  /** Notes a statement as the program has written it. */
+  noteSubmitted(session: Session, sql: string): void {
+    this.mayAbstain &&= !mayWrite(sql, session.dialect);
   }
 
   /** Also refuses all further calls, because a helper may ignore its error and assume that its work is undone. */
@@ -119,6 +168,7 @@ export class Gate {
   /** The same for a temporary error, which `retry()` must see even if an ORM replaces it. */
   abort(error: AssentError): void {
     this.#ban = this.#veto ??= error;
+    this.#noteDoom(error);
     [this.temporaryError, this.#failed] = [this.#ban, undefined];
   }
 
@@ -185,6 +235,7 @@ export class Gate {
 
   /** Notes that the program has got a statement's result. */
   noteSuccess(session: Session, sql: string): void {
+    this.#aborted.delete(session);
     if (!this.temporaryError || session !== this.#failed) return;
     if (findControls(sql, session.dialect).every(({ kind }) => kind === 'hide')) this.temporaryError = undefined;
   }
@@ -192,6 +243,9 @@ export class Gate {
   /** Notes that the program gets a statement's error. `mayBeReplaced` says that an ORM may be between the two. */
   noteFailure(session: Session, sql: string, error: unknown, fault: Fault | undefined, mayBeReplaced: boolean): void {
     if (mayBeReplaced && isTemporaryError(error)) [this.temporaryError, this.#failed] = [error, session];
+    if (session.dialect === 'postgresql' && (Object(error) as { severity?: string }).severity && !this.#aborted.has(session)) this.#aborted.set(session, error);
+    if (session.isBroken || (Object(error) as { errno?: number }).errno === MYSQL_DEADLOCK) this.#doom ??= error;
+    this.mayAbstain = false;
     if (fault === 'read-only') session.isUnfit = true;
     if (fault === 'refused end' && mayRollBack(sql)) this.ban(`the server has refused a statement: ${HOW_TO_END}`, error);
     if (fault === 'no savepoint' && this.#renamed.has(session)) this.ban(HOW_TO_NAME, error);
@@ -215,6 +269,7 @@ export class Gate {
   /** Notes a remote statement. Call the result with the agent's report, or without one after a failure. */
   noteRemote(resource: string, text: string): (wrote?: Wrote) => void {
     this.#remoteCount++;
+    this.mayAbstain = false;
     this.#checkPassedLocks(text);
     return this.history.noteRemote(resource, text);
   }

@@ -126,6 +126,10 @@ export class History {
     return [...this.#sessions.values()].some(({ oldestAt }) => oldestAt < Infinity);
   }
 
+  hasSavepointOn(session: Session): boolean {
+    return (this.#sessions.get(session)?.oldestAt ?? Infinity) < Infinity;
+  }
+
   addHook(hook: Hook): void {
     this.hookCount++;
     this.#hooks.push({ at: ++this.#clock, hook });

@@ -185,6 +185,11 @@ export function isRead(text: string): boolean {
   });
 }
 
+/** Whether the text may do more than read, set savepoints, and change the session's settings. */
+export function mayWrite(text: string, dialect: Dialect): boolean {
+  return !isRead(text.replace(/\b(set_config|current_setting)\s*\(/gi, 'concat(')) && !readRequest(text, dialect) && !isHousekeeping(text, dialect);
+}
+
 /** Whether this text, as the first of a branch on MariaDB or MySQL, makes it a writer even if no row changes. */
 export function announcesWrite(text: string): boolean {
   const [verb] = readTokens(text, 'mysql');

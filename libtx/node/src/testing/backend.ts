@@ -29,6 +29,7 @@ function checkName(what: string, name: string): void {
 
 export class StandIn implements Backend {
   readonly redisCommands: RedisCommand[] = [];
+  readonly voters = new Set<string>();
   readonly failures: { kind: typeof AssentError; times: number; retryable: boolean; committed: boolean }[] = [];
 
   constructor(readonly join: boolean, readonly timeoutMs = TRANSACTION_TIMEOUT_MS) {}
@@ -85,6 +86,7 @@ class StandInTransaction implements BackendTransaction {
   #origin?: StandInCall<StandInTransaction>;
   #refusal?: Refusal;
   #forbidsRetry = false;
+  #abstains = false;
   /** It has a named lock, or the program has read its id. */
   #needsRecord = false;
   decided?: Promise<void>;
@@ -172,13 +174,19 @@ class StandInTransaction implements BackendTransaction {
 
   openCall(service: string): BackendCall {
     checkName('service', service);
-    const call = new StandInCall<StandInTransaction>(this, service);
+    if (this.#failure) throw new RolledBackError('the transaction has failed');
+    const call = new StandInCall<StandInTransaction>(this, service, this.backend.voters);
     this.#calls.push(call);
     return call;
   }
 
   refuse(refusal: Refusal): void {
     this.#refusal ??= refusal;
+  }
+
+  abstain(): void {
+    this.#abstains = !this.#failure && this.#commands.length === 0 && !this.#adopted.some(({ needsPrepare }) => needsPrepare) &&
+      !this.#calls.some(({ failure }) => failure);
   }
 
   forbidRetry(): void {
@@ -190,7 +198,7 @@ class StandInTransaction implements BackendTransaction {
   }
 
   readVote(): string {
-    const refusal = this.decided ? undefined : (this.#refusal ?? makeRefusal('rolled back'));
+    const refusal = this.decided || this.#abstains ? undefined : (this.#refusal ?? makeRefusal('rolled back'));
     return StandInCall.formatVote(this.request!.context, refusal, this.isRetryForbidden);
   }
 

@@ -19,11 +19,13 @@ export class StandInCall<Caller> implements BackendCall {
   failure?: AssentError;
   /** Whether the caller's commit or rollback has begun. */
   isClosed = false;
-  /** Whether its vote has forbidden the caller's retry. */
-  forbidsRetry = false;
   #hasVote = false;
+  #hasLastingWork = false;
+  #isJoined = false;
+  #isUnproven = false;
 
-  constructor(readonly caller: Caller, readonly service: string) {
+  /** `voters` has the services whose last answer to the caller's client had a vote. */
+  constructor(readonly caller: Caller, readonly service: string, readonly voters: Set<string>) {
     this.failure = new RolledBackError(`rolled back: the call to ${service} has no vote. Pass the response's vote to call.accept()`);
     joinable.set(this.context, this);
   }
@@ -31,8 +33,15 @@ export class StandInCall<Caller> implements BackendCall {
   static join<Caller>(context: string): StandInCall<Caller> {
     if (!context.startsWith(PREFIX)) throw makeProtocolError('this is no context of assent/testing. Use its client in the caller too');
     const call = joinable.get(context);
-    if (joinable.delete(context)) return call as StandInCall<Caller>;
-    throw new RefusedError('the request is a duplicate, its transaction is over, or its caller runs in another process');
+    if (!call) throw new RefusedError('the request is a duplicate, its transaction is over, or its caller runs in another process');
+    joinable.delete(context);
+    call.#isJoined = true;
+    return call as StandInCall<Caller>;
+  }
+
+  /** Whether its service has or may have committed by itself. */
+  get forbidsRetry(): boolean {
+    return this.#hasLastingWork || (this.#isUnproven && !this.#isJoined);
   }
 
   static formatVote(context: string, refusal: Refusal | undefined, forbidsRetry: boolean): string {
@@ -42,9 +51,11 @@ export class StandInCall<Caller> implements BackendCall {
 
   accept(vote: string): void {
     const [context, verdict, once] = vote.split(':');
-    this.forbidsRetry ||= once !== undefined;
+    this.#hasLastingWork ||= once !== undefined;
     this.#hasVote = true;
+    this.voters.add(this.service);
     if (context !== this.context) {
+      this.voters.delete(this.service);
       this.failure = makeProtocolError(`${this.service}: the response has no vote for this call. Give the service Assent's middleware`);
     } else if (verdict === 'yes') {
       this.failure = undefined;
@@ -56,7 +67,11 @@ export class StandInCall<Caller> implements BackendCall {
   }
 
   noteLost(why: string): void {
-    if (this.#hasVote) return;
+    if (!this.#hasVote) this.fail(why, false);
+  }
+
+  fail(why: string, wasSent: boolean): void {
+    this.#isUnproven = wasSent && !this.#hasVote && !this.voters.has(this.service);
     this.failure = Object.assign(new RolledBackError(`rolled back: the call to ${this.service} was lost: ${why}`), { retryable: true });
   }
 
