@@ -15,12 +15,13 @@ from ._integrations.calling import find_transaction, open_call
 from ._integrations.request import Request
 from ._integrations.service import Service
 from ._integrations.threads import follow_threads
-from ._rules.causes import describe
 
 __all__ = ["AsyncJoinInterceptor", "CallInterceptor", "JoinInterceptor", "make_async_call_interceptors"]
 
 _CONTEXT, _VOTE = CONTEXT_HEADER.lower(), VOTE_HEADER.lower()
 _LOSSES = grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.DEADLINE_EXCEEDED, grpc.StatusCode.CANCELLED
+_UNREADABLE = grpc.StatusCode.INTERNAL, grpc.StatusCode.RESOURCE_EXHAUSTED  # possible after a yes vote
+_UNSENT = "failed to connect to all addresses", "DNS resolution failed", "errors resolving"  # gRPC has no code.
 _STREAMED = "a stream cannot take part in a transaction. Use a unary call, or make this one outside of it"
 
 
@@ -182,13 +183,17 @@ def _add_context(metadata: Any, call: Call) -> list[tuple[str, Any]]:
     return [*(each for each in metadata or () if each[0] != _CONTEXT), (_CONTEXT, call.context)]
 
 
-def _take_vote(call: Call, code: Any, trailers: Any, failure: BaseException | None) -> None:
-    if (vote := _find(trailers, _VOTE)) is None and code in _LOSSES:
-        return call._note_lost(f"the call has ended with {code.name}", failure)
+def _take_vote(call: Call, trailers: Any, failure: Any) -> None:
+    """`failure` is gRPC's error, or None."""
+    vote, code = _find(trailers, _VOTE), failure.code() if failure else grpc.StatusCode.OK
     try:
-        call.accept(vote)
+        if vote is not None or code not in _LOSSES:
+            call.accept(vote)
     except Error as error:
         raise error from failure
+    if code in _LOSSES or code in _UNREADABLE:
+        is_unsent = code == grpc.StatusCode.UNAVAILABLE and (failure.details() or "").startswith(_UNSENT)
+        call._fail(f"the call has ended with {code.name}", failure, was_sent=not is_unsent)
 
 
 def _refuse_stream(service: str) -> None:
@@ -222,9 +227,9 @@ class _Outcome:
                 call, self._call = self._call, None
                 try:
                     if future.cancelled():
-                        call._note_lost("the call was cancelled")
+                        call._fail("the call was cancelled")
                     else:
-                        _take_vote(call, future.code(), future.trailing_metadata(), future.exception())
+                        _take_vote(call, future.trailing_metadata(), future.exception())
                 except Error as error:
                     self._error = error
         return self._error
@@ -256,9 +261,13 @@ class CallInterceptor(grpc.UnaryUnaryClientInterceptor, grpc.UnaryStreamClientIn
     def intercept_unary_unary(self, continuation: Callable[[Any, Any], Any], details: Any, request: Any) -> Any:
         if (call := open_call(self._service)) is None:
             return continuation(details, request)
-        future = continuation(_Details(details, _add_context(details.metadata, call)), request)
+        try:
+            future = continuation(_Details(details, _add_context(details.metadata, call)), request)
+        except BaseException as failure:
+            call._fail_for(failure)
+            raise
         if not hasattr(future, "code"):  # Another interceptor has raised.
-            call._note_lost(describe(future.exception()))
+            call._fail_for(future.exception())
             return future
         return _Outcome(future, call)
 
@@ -283,12 +292,12 @@ class _AsyncInterceptor:
         try:
             await (rpc := await continuation(details, request))
         except grpc.aio.AioRpcError as failure:
-            _take_vote(call, failure.code(), failure.trailing_metadata(), failure)
+            _take_vote(call, failure.trailing_metadata(), failure)
             raise
         except BaseException as failure:
-            call._note_lost(describe(failure))
+            call._fail_for(failure)
             raise
-        _take_vote(call, grpc.StatusCode.OK, await rpc.trailing_metadata(), None)
+        _take_vote(call, await rpc.trailing_metadata(), None)
         return rpc
 
     async def intercept_unary_stream(self, continuation: Callable[[Any, Any], Awaitable[Any]], details: Any,

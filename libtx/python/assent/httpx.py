@@ -1,13 +1,15 @@
 """Transports for httpx that make each request to a service a call of the current transaction."""
 
-from collections.abc import Callable, Mapping
+import contextlib
+from collections.abc import AsyncIterator, Callable, Iterator, Mapping
 from typing import Any
 
 import httpx
 
-from ._core.calls import CONTEXT_HEADER, VOTE_HEADER
+from ._core.calls import CONTEXT_HEADER, VOTE_HEADER, Call
 from ._drivers.patches import find_library
-from ._integrations.calling import Services
+from ._integrations.calling import (Services, add_headers, check_redirect, has_stray_context, watch_chunks,
+                                    watch_chunks_async)
 from .errors import UsageError
 
 __all__ = ["AsyncTransport", "Transport"]
@@ -16,14 +18,87 @@ __all__ = ["AsyncTransport", "Transport"]
 _OPTIONS = {"app", "auth", "base_url", "cert", "cookies", "default_encoding", "event_hooks", "follow_redirects",
             "headers", "http1", "http2", "limits", "max_redirects", "mounts", "params", "proxies", "proxy",
             "timeout", "transport", "trust_env", "verify"}
+_UNSENT = httpx.ConnectError, httpx.ConnectTimeout, httpx.PoolTimeout
+_library = find_library("httpx")
+_REDIRECTED_BY = "assent.redirected_by"  # a request's extension, which its redirect inherits
 
 
-def _add_context(request: httpx.Request, context: str) -> httpx.Request:
-    """Return a copy, because a redirect inherits the headers of the original."""
-    headers = request.headers.copy()
-    headers[CONTEXT_HEADER] = context
-    return httpx.Request(request.method, request.url, headers=headers, stream=request.stream,
-                         extensions=request.extensions)
+def _copy(request: httpx.Request, **extensions: object) -> httpx.Request:
+    """Change only a copy's headers, because a redirect inherits those of the original."""
+    return httpx.Request(request.method, request.url, headers=request.headers.copy(), stream=request.stream,
+                         extensions={**request.extensions, **extensions})
+
+
+def _admit_other(request: httpx.Request) -> httpx.Request:
+    """Return what to send for a request that is no call."""
+    check_redirect(request.extensions.get(_REDIRECTED_BY), request.method, str(request.url))
+    if has_stray_context(request.headers):
+        del (request := _copy(request)).headers[CONTEXT_HEADER]
+    return request
+
+
+class _Body(httpx.SyncByteStream, httpx.AsyncByteStream):
+    def __init__(self, call: Call, stream: Any) -> None:
+        self._call, self._stream = call, stream
+
+    def __iter__(self) -> Iterator[bytes]:
+        return watch_chunks(self._call, self._stream)
+
+    def __aiter__(self) -> AsyncIterator[bytes]:
+        return watch_chunks_async(self._call, self._stream)
+
+    def close(self) -> None:
+        self._stream.close()
+
+    async def aclose(self) -> None:
+        await self._stream.aclose()
+
+
+class _Exchange:
+    """A call's request and response."""
+
+    def __init__(self, call: Call, request: httpx.Request, is_async: bool) -> None:
+        self._call, self._request, self._is_async = call, request, is_async
+        self._has_begun = False
+
+    @contextlib.contextmanager
+    def sending(self) -> Iterator[httpx.Request]:
+        try:
+            request = _copy(self._request, trace=self._trace_async if self._is_async else self._trace)
+            add_headers(request.headers, self._call)
+            yield request
+        except BaseException as failure:
+            self._call._fail_for(failure, was_sent=self._has_begun or not isinstance(failure, _UNSENT))
+            raise
+
+    def _trace(self, event: str, details: object) -> Any:
+        """An inner transport that resends reports only its last error."""
+        self._has_begun |= "send_request" in event
+        own = self._request.extensions.get("trace")
+        return own(event, details) if own else None
+
+    async def _trace_async(self, event: str, details: object) -> None:
+        if (result := self._trace(event, details)) is not None:
+            await result
+
+    def take(self, response: httpx.Response) -> None:
+        self._call._take_response(response, response.status_code, response.headers.get(VOTE_HEADER))
+        if response.has_redirect_location:
+            self._request.extensions = {**self._request.extensions, _REDIRECTED_BY: self._call._service}
+        if not response.is_closed:
+            response.stream = _Body(self._call, response.stream)
+            if "Content-Encoding" in response.headers:
+                self._watch_decoding(response)
+
+    def _watch_decoding(self, response: httpx.Response) -> None:
+        def read(*arguments: object, **options: object) -> object:
+            del vars(response)[name]  # It would keep the response from being pickled.
+            return watch(self._call, method(*arguments, **options))
+
+        name = "aiter_bytes" if self._is_async else "iter_bytes"
+        watch: Any = watch_chunks_async if self._is_async else watch_chunks
+        method: Any = _library.read_method(response, name)
+        _library.replace(response, name, read)
 
 
 class Transport(httpx.BaseTransport):
@@ -39,11 +114,12 @@ class Transport(httpx.BaseTransport):
 
     def handle_request(self, request: httpx.Request) -> httpx.Response:
         if (call := self._services.open_call(str(request.url))) is None:
-            return self._transport.handle_request(request)
-        with call:
-            response = self._transport.handle_request(_add_context(request, call.context))
+            return self._transport.handle_request(_admit_other(request))
+        exchange = _Exchange(call, request, is_async=False)
+        with exchange.sending() as copy:
+            response = self._transport.handle_request(copy)
         try:
-            call._take_response(response, response.status_code, response.headers.get(VOTE_HEADER))
+            exchange.take(response)
         except BaseException:
             response.close()
             raise
@@ -62,11 +138,12 @@ class AsyncTransport(httpx.AsyncBaseTransport):
 
     async def handle_async_request(self, request: httpx.Request) -> httpx.Response:
         if (call := self._services.open_call(str(request.url))) is None:
-            return await self._transport.handle_async_request(request)
-        with call:
-            response = await self._transport.handle_async_request(_add_context(request, call.context))
+            return await self._transport.handle_async_request(_admit_other(request))
+        exchange = _Exchange(call, request, is_async=True)
+        with exchange.sending() as copy:
+            response = await self._transport.handle_async_request(copy)
         try:
-            call._take_response(response, response.status_code, response.headers.get(VOTE_HEADER))
+            exchange.take(response)
         except BaseException:
             await response.aclose()
             raise
@@ -94,6 +171,5 @@ def _refuse_bypasses(initialize: Callable[..., None]) -> Callable[..., None]:
     return check
 
 
-_library = find_library("httpx")
 _library.wrap(httpx.Client, "__init__", _refuse_bypasses)
 _library.wrap(httpx.AsyncClient, "__init__", _refuse_bypasses)

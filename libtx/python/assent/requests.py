@@ -1,14 +1,49 @@
 """A session of requests that makes each request to a service a call of the current transaction."""
 
-from collections.abc import Mapping
+import functools
+import ssl
+from collections.abc import Callable, Iterator, Mapping
 from typing import Any
 
 import requests
+import urllib3
 
-from ._core.calls import CONTEXT_HEADER, VOTE_HEADER
-from ._integrations.calling import Services
+from ._core.calls import CONTEXT_HEADER, VOTE_HEADER, Call
+from ._integrations.calling import (Services, add_headers, check_redirect, has_stray_context, reading,
+                                    watch_chunks)
 
 __all__ = ["Session"]
+
+_REDIRECTED_BY = "assent_redirected_by"  # a request's attribute
+
+
+def _was_sent(failure: BaseException, adapter: requests.adapters.BaseAdapter) -> bool:
+    """An adapter that resends reports only its last error."""
+    if getattr(getattr(adapter, "max_retries", None), "total", None) != 0:
+        return True
+    reason = getattr(next(iter(failure.args), None), "reason", failure)
+    if isinstance(reason, urllib3.exceptions.SSLError):
+        return not isinstance(reason.args[0], ssl.SSLCertVerificationError)
+    return not isinstance(reason, (urllib3.exceptions.ConnectTimeoutError, urllib3.exceptions.EmptyPoolError,
+                                   urllib3.exceptions.NewConnectionError, requests.ConnectTimeout))
+
+
+def _watch_body(call: Call, response: requests.Response) -> None:
+    """A program reads through iter_content(), which replaces the errors of `raw`, or from `raw` itself."""
+    def read(method: Callable[..., object], *arguments: object, **options: object) -> object:
+        with reading(call):
+            result = method(*arguments, **options)
+        return watch_chunks(call, result) if isinstance(result, Iterator) else result
+
+    def iterate(*arguments: Any, **options: Any) -> Iterator[object]:
+        yield from watch_chunks(call, iter_content(*arguments, **options))
+        vars(response).pop("iter_content", None)  # The cycle would keep a large body in memory.
+
+    iter_content, vars(response)["iter_content"] = response.iter_content, iterate
+    if isinstance(raw := response.raw, urllib3.HTTPResponse):
+        raw.enforce_content_length = True  # urllib3 1 would take a short body for a whole one.
+        vars(raw).update({name: functools.partial(read, getattr(raw, name))
+                          for name in ("read", "read1", "read_chunked") if hasattr(raw, name)})
 
 
 class _Adapter(requests.adapters.BaseAdapter):
@@ -20,9 +55,14 @@ class _Adapter(requests.adapters.BaseAdapter):
         if (call := self._services.open_call(request.url or "")) is None:
             return self._adapter.send(request, *arguments, **options)
         copy = request.copy()  # A redirect inherits the headers of the original.
-        copy.headers[CONTEXT_HEADER] = call.context
-        with call:
+        add_headers(copy.headers, call)
+        try:
             response = self._adapter.send(copy, *arguments, **options)
+        except BaseException as failure:
+            call._fail_for(failure, _was_sent(failure, self._adapter))
+            if isinstance(failure, requests.RequestException) and failure.request is copy:
+                failure.request = request
+            raise
         response.request = request
         setattr(response, "connection", self)  # An authentication handler sends its second request there.
         try:
@@ -30,6 +70,7 @@ class _Adapter(requests.adapters.BaseAdapter):
         except BaseException:
             response.close()
             raise
+        _watch_body(call, response)
         return response
 
     def __getattr__(self, name: str) -> Any:
@@ -55,3 +96,14 @@ class Session(requests.Session):
     def get_adapter(self, url: str) -> requests.adapters.BaseAdapter:
         adapter = super().get_adapter(url)
         return _Adapter(self._services, adapter) if self._services.find(url) else adapter
+
+    def rebuild_method(self, prepared_request: requests.PreparedRequest, response: requests.Response) -> None:
+        super().rebuild_method(prepared_request, response)
+        vars(prepared_request)[_REDIRECTED_BY] = self._services.find(response.url)
+
+    def send(self, request: requests.PreparedRequest, **options: Any) -> requests.Response:
+        if isinstance(request, requests.PreparedRequest) and not self._services.find(url := request.url or ""):
+            check_redirect(vars(request).get(_REDIRECTED_BY), request.method or "", url)
+            if has_stray_context(request.headers):
+                del (request := request.copy()).headers[CONTEXT_HEADER]
+        return super().send(request, **options)

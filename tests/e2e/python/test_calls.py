@@ -257,6 +257,43 @@ def test_callers(client, driver):
         client.join(call.context, callers=[])
 
 
+@pytest.mark.parametrize("sqlstate, retryable", [("40001", True), ("23514", False)])
+@pytest.mark.parametrize("where", ["service", "connection", "agent"])
+def test_a_failed_transaction_opens_no_call(each, b, where, sqlstate, retryable):
+    with pytest.raises(assent.RolledBack), each.transaction() as t:
+        with pytest.raises((assent.Error, psycopg.Error)) as first:
+            if where == "service":
+                ask(each, t, failing(b, sqlstate))
+            failing(b, sqlstate)(t) if where == "connection" else t.execute("bank_b", FAIL.format(sqlstate))
+        with pytest.raises(assent.RolledBack, match="opens no call.*(no luck|no agent)") as refusal:
+            t.call("billing")
+    assert refusal.value.retryable == getattr(first.value, "retryable", retryable)
+
+
+@pytest.mark.parametrize("name", DRIVERS)
+@in_loop
+async def test_calls_go_on_after_a_statement_that_is_undone(client, driver, name):
+    used = DRIVERS[name]
+    resource, bank = ("bank_m", BANK_M) if used.is_mariadb else ("bank_b", BANK_B)
+    conn = await used.connect((bank if used.is_mariadb else psycopg.conninfo.conninfo_to_dict(bank))["port"])
+    async with entered(used.make_client()) as own, entered(own.transaction()) as t:
+        await done(t.enlist(resource, conn))
+        await used.sql(conn, "SAVEPOINT s")
+        for why in "nothing", "nothing|aborted":
+            with pytest.raises(Exception, match=why):
+                await used.sql(conn, "SELECT nothing FROM accounts")
+        if not used.is_mariadb:  # Only the statement has failed there.
+            with pytest.raises(assent.RolledBack, match="opens no call: bank_b.*nothing"):
+                t.call("billing")
+            await used.sql(conn, "ROLLBACK TO SAVEPOINT s")
+        if name == "asyncpg":
+            with pytest.raises(Exception, match="invalid input"):
+                await conn.execute("SELECT $1::int", "no number")
+        ask(client, t, lambda joined: None)
+    assert t.is_committed
+    await used.close(conn)
+
+
 def test_a_savepoint_cannot_undo_a_call(each, a):
     with pytest.raises(assent.RolledBack, match="savepoint.*call to a service"), each.transaction() as t:
         add(t, "bank_a", a, -10)

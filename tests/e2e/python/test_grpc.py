@@ -98,12 +98,12 @@ def test_only_listed_callers_may_call(client, banks, address):
     assert (caught.value.__cause__.code(), banks.balances()) == (Code.PERMISSION_DENIED, UNCHANGED)
 
 
-def test_a_lost_call_forbids_the_commit(client, address):
-    with grpc.insecure_channel(address) as channel:
-        with pytest.raises(assent.RolledBack, match="UNAVAILABLE") as caught, client.transaction():
+def test_an_unreadable_response_withdraws_the_vote(client, banks, address):
+    with serving(banks, address) as (_, channel):
+        with pytest.raises(assent.RolledBack, match="broke off.*INTERNAL"), client.transaction():
             with pytest.raises(grpc.RpcError):
-                grpc.intercept_channel(channel, CallInterceptor("bank")).unary_unary(PAY)(b"")
-    assert caught.value.retryable
+                channel.unary_unary(PAY, response_deserializer=int)(b"")
+    assert banks.balances() == UNCHANGED
 
 
 def test_a_stream_is_refused_on_both_sides(client, banks, address):

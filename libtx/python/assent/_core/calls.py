@@ -1,24 +1,30 @@
 """A request to a service that joins the transaction."""
 
 import abc
+import weakref
 from typing import Any, Protocol, Self
 
 from .._native.libtx import TX_EPROTO, encode_foreign
-from .._rules.causes import describe, is_transport_error
+from .._rules.causes import Cause, describe, is_transport_error, read_cause
+from .._rules.gate import Gate
 from ..errors import Error, Hazard, Heuristic
 
 CONTEXT_HEADER = "Assent-Context"
 VOTE_HEADER = "Assent-Vote"
 GATEWAY_STATUSES = 502, 503, 504
 
+OPEN_CALLS: "weakref.WeakValueDictionary[str, Call]" = weakref.WeakValueDictionary()  # by context
+
 
 class Caller(Protocol):
     """The transaction that makes a call."""
 
     calls_mutex: Any
+    gate: Gate
     has_loose_work: bool
     is_open: bool
     losses: list[object]
+    silent_service: str | None
 
     def check_open(self) -> None: ...
 
@@ -32,8 +38,8 @@ class Call(abc.ABC):
 
     context: str
 
-    def __init__(self, core: Caller) -> None:
-        self._core = core
+    def __init__(self, core: Caller, service: str) -> None:
+        self._core, self._service = core, service
         self._is_answered = False
 
     @abc.abstractmethod
@@ -44,12 +50,21 @@ class Call(abc.ABC):
     def _record_loss(self, why: bytes) -> None:
         """See tx_call_note_lost()."""
 
+    @abc.abstractmethod
+    def _record_failure(self, why: bytes, was_sent: bool) -> bool:
+        """See tx_call_fail(). Return True if this forbids a retry, unless the rollback shows a join."""
+
     def __enter__(self) -> Self:
         return self
 
     def __exit__(self, kind: object, exception: BaseException | None, traceback: object) -> None:
-        if exception is not None:
-            self._note_lost(describe(exception), exception if is_transport_error(exception) else None)
+        if exception is None or self._core.is_inherited():
+            return
+        with self._core.calls_mutex:
+            if self._is_awaiting_vote():
+                self._record_loss(encode_foreign("the reason", describe(exception)))
+                if is_transport_error(exception):
+                    self._core.losses.append(exception)
 
     def accept(self, vote: str | None) -> None:
         """Take the vote from the service's response, or None if it has none.
@@ -66,22 +81,35 @@ class Call(abc.ABC):
                 self._take_vote(text)
             except Error as error:
                 self._core.has_loose_work |= error.code in (TX_EPROTO, Heuristic.code, Hazard.code)
+                self._core.gate.note_failure(error.text, read_cause(error))
                 raise
 
     # For the hooks
 
-    def _note_lost(self, why: str, evidence: object = None) -> None:
-        """`evidence` is the exception or response that reports the loss to the program."""
-        if self._core.is_inherited():
+    def _is_awaiting_vote(self) -> bool:
+        return self._core.is_open and not self._is_answered
+
+    def _fail(self, why: str, evidence: object = None, was_sent: bool = True) -> None:
+        """The program gets no whole response. `evidence` is the exception or response that it gets instead."""
+        if (core := self._core).is_inherited():
             return
-        with self._core.calls_mutex:
-            if self._core.is_open and not self._is_answered:
-                self._record_loss(encode_foreign("the reason", why))
-                if evidence is not None:
-                    self._core.losses.append(evidence)
+        with core.calls_mutex:
+            if not core.is_open:
+                return
+            self._is_answered = True
+            if self._record_failure(encode_foreign("the reason", why), was_sent):
+                core.silent_service = self._service
+            core.gate.note_failure(f"service {self._service}: {why}", Cause(retryable=True))
+            if evidence is not None:
+                core.losses.append(evidence)
+
+    def _fail_for(self, exception: BaseException, was_sent: bool = True) -> None:
+        """A cancellation counts as a loss, because a timeout may have caused it."""
+        is_loss = is_transport_error(exception) or not isinstance(exception, Exception)
+        self._fail(describe(exception), exception if is_loss else None, was_sent)
 
     def _take_response(self, response: object, status: int, vote: str | None) -> None:
         if not vote and status in GATEWAY_STATUSES:
-            self._note_lost(f"the response has status {status} and no vote", response)
+            self._fail(f"the response has status {status} and no vote", response)
         else:
             self.accept(vote)

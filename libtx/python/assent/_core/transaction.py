@@ -26,7 +26,7 @@ from .._rules.runs import Run, note_begin, note_exception, notice_commits, sendi
 from .._rules.savepoints import Wrote
 from ..errors import (CommittedWithError, Deadlock, Error, Hazard, Heuristic, InDoubt, LockLost, RolledBack,
                       UsageError)
-from .calls import Call
+from .calls import OPEN_CALLS, Call
 from .expiry import Expiry
 from .holder import Holder
 from .outbox import Command, Outbox, make_command
@@ -79,6 +79,8 @@ class Core(abc.ABC):
         self.calls_mutex: Any = getattr(_thread, "RLock")()  # It keeps the end from freeing a call in use.
         self.losses: list[object] = []  # the exceptions and responses of lost requests
         self.has_loose_work = False  # a service may have committed alone, so a retry could repeat that
+        self._hook_calls: list[Call] = []
+        self.silent_service: str | None = None  # It has left a call unanswered, and is not known to join.
 
         # As a service. A transaction that begins inside a joined one is a part: it calls its parent and joins
         # that call. So it has its own runtime, and its connections are free at the end of its own block.
@@ -218,6 +220,8 @@ class Core(abc.ABC):
             if self.is_open:
                 await self.end(commit=exception is None)
         finally:
+            if failure := exception or self.verdict:
+                self._settle_retry(failure)
             if self._parent_call:
                 self._fail_parent(self._deadlock or exception or self.verdict)
             await self._release_locks()
@@ -254,6 +258,7 @@ class Core(abc.ABC):
                 await self._empty_outbox()
             if refusal := await self._stop_statements():
                 self.gate.forbid_commit(refusal.text)
+            self._give_up_calls(commit)
             if commit and self.parent:
                 self.parent._written_by_parts |= self._list_written()
             self.has_loose_work |= bool(self.service_run and self.service_run.has_lasting_write())
@@ -444,14 +449,53 @@ class Core(abc.ABC):
         self.check_process()
         with self.calls_mutex:
             self.check_open()
-            self.gate.check_open()
+            self._check_call()
             call = self._open_call(service)
             self.gate.note_call()
+        OPEN_CALLS[call.context] = call
         return call
 
+    def follow_call(self, call: Call) -> None:
+        """A hook is about to send its request."""
+        with self.calls_mutex:
+            if self.gate.is_ending:
+                raise UsageError("the transaction is ending, so the request would commit alone. Wait for other "
+                                 "threads and tasks inside the block")
+            self._hook_calls.append(call)
+
+    def _give_up_calls(self, commit: bool) -> None:
+        """Fail the requests that are still running, because their services may commit alone."""
+        with self.calls_mutex:
+            for call in filter(Call._is_awaiting_vote, self._hook_calls):
+                if commit and not self.gate.failure:
+                    self.gate.forbid_commit(f"rolled back: the call to {call._service} has no accepted vote; "
+                                            "wait for the response before the commit")
+                call._fail("the transaction has ended first")
+
+    def _check_call(self) -> None:
+        framework = self.gate.savepoints.framework
+        try:
+            self.gate.check_call([*(sentry.find_obstacle() for sentry in self.sentries),
+                                  framework.find_obstacle() if framework else None, self._grounds])
+        except RolledBack as error:
+            if error.retryable:  # Only the rollback can show that a silent service has joined.
+                self.losses.append(error)
+                error.retryable = not (self.has_loose_work or self.silent_service)
+            raise
+
     def is_loss(self, exception: BaseException) -> bool:
-        """True if it reports a lost request, maybe through the raise_for_status() of a proxy's response."""
-        return any(each is exception or each is getattr(exception, "response", None) for each in self.losses)
+        """True if it reports a lost request, maybe through raise_for_status() or a timeout of asyncio."""
+        inner = exception.__context__ if isinstance(exception, TimeoutError) else None
+        return any(each is exception or each is inner or each is getattr(exception, "response", None)
+                   for each in self.losses)
+
+    def _settle_retry(self, failure: BaseException) -> None:
+        """Call this after the end, when `has_loose_work` is final."""
+        if isinstance(failure, Error):
+            failure.retryable = (failure.retryable or self.is_loss(failure)) and not self.has_loose_work
+        if self.has_loose_work and self.silent_service:
+            failure.add_note(f"Do not run the transaction again: the service {self.silent_service} has never "
+                             "voted, and may have committed alone")
 
     @property
     def is_joined(self) -> bool:

@@ -72,6 +72,7 @@ class AsyncpgSentry(Sentry):
 
     def note_result(self, target: Any, method: str, sql: Any, result: Any) -> Any:
         """Of the fetches, only a prepared statement's shows its tag. But a write returns only changed rows."""
+        self._failure = None  # In an aborted transaction, only the return to a savepoint succeeds.
         if self.has_written or method not in ("fetch", "fetchrow", "fetchval"):
             return super().note_result(target, method, sql, result)
         if tag := hasattr(target, "get_statusmsg") and target.get_statusmsg():
@@ -85,6 +86,13 @@ class AsyncpgSentry(Sentry):
             return bool(self.connection.is_closed())
         except sys.modules["asyncpg"].InterfaceError:
             return True
+
+    def _may_abort(self, error: Exception) -> bool:
+        """The driver's own errors can have an SQLSTATE too, but no severity."""
+        return bool(getattr(error, "severity", None)) or self.is_released()
+
+    def _is_aborted(self) -> bool:
+        return True
 
     def _has_escapes(self) -> bool:
         return getattr(self.connection.get_settings(), "standard_conforming_strings", None) == "off"

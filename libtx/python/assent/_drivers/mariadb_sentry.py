@@ -21,6 +21,7 @@ SERVER_STATUS_IN_TRANS, SERVER_STATUS_NO_BACKSLASH_ESCAPES = 1, 512
 LONE_SAVEPOINT = re.compile(r"SAVEPOINT [\w`]{1,80}")
 HEAD_LENGTH = 1000  # of a statement, with room for a leading comment
 UNKNOWN_ROWS = 2**64 - 1
+ABORTING_NUMBERS = 1213, 2006, 2013  # a deadlock or a lost connection; other errors undo only their statement
 
 
 @functools.cache
@@ -115,6 +116,12 @@ class MariadbSentry(Sentry):
     def note_error(self, sql: Any, error: Exception) -> None:
         if sql is not self._preface:
             super().note_error(sql, error)
+
+    def _may_abort(self, error: Exception) -> bool:
+        return read_codes(error)[1] in ABORTING_NUMBERS
+
+    def _is_aborted(self) -> bool:
+        return True
 
     def _has_escapes(self) -> bool:
         return not self.connection.server_status & SERVER_STATUS_NO_BACKSLASH_ESCAPES

@@ -14,7 +14,7 @@ from typing import Any, ClassVar
 
 from .._native.libtx import libtx
 from .._native.runtime import Runtime
-from .._rules.causes import read_codes
+from .._rules.causes import Cause, describe, read_cause, read_codes
 from .._rules.gate import ENDING, Gate
 from .._rules.runs import list_watching, note_end, note_enlisted, note_outside
 from ..errors import Error, LibraryError, UsageError
@@ -22,7 +22,8 @@ from .link import Link, unwrap
 from .patches import Library, find_library
 from .suspects import Suspects
 
-PQTRANS_IDLE, PQTRANS_ACTIVE, PQTRANS_INTRANS, PQTRANS_INERROR = range(4)
+PQTRANS_IDLE, PQTRANS_ACTIVE, PQTRANS_INTRANS, PQTRANS_INERROR, PQTRANS_UNKNOWN = range(5)
+IN_FAILED_TRANSACTION = "25P02"
 SQL_ARGUMENTS = "query", "sql", "statement", "command"
 WRITING_SQL = re.compile(r"\s*(INSERT|UPDATE|DELETE|REPLACE)\b", re.I)
 WRITING_TAG = re.compile(r"(INSERT 0|UPDATE|DELETE|MERGE) [1-9]")
@@ -157,6 +158,7 @@ class Sentry(abc.ABC):
     link: Link | None = None  # None unless libtx has the branch
     suspects: Suspects  # set with `link`
     is_trying = False  # try_patches() is under way
+    _failure: tuple[str, Cause] | None = None  # the latest error that may have aborted the transaction
 
     def __init__(self, gate: Gate, resource: str, connection: object, connection_class: type) -> None:
         self.gate = gate
@@ -303,9 +305,22 @@ class Sentry(abc.ABC):
         sqlstate, number = read_codes(error)
         if self.link:
             self.suspects.note_codes(self.link, sqlstate, number)
+        if self._may_abort(error) and not (self._failure and sqlstate == IN_FAILED_TRANSACTION):
+            self._failure = (f"{self.resource}: {describe(error)}",
+                             read_cause(error)._replace(resource=self.resource))
         if sqlstate or number:  # The server has answered, so the SQL can be read.
             self.gate.note_result(self.resource, None if sql is None else read_sql(sql, self.connection),
                                   self.is_postgresql, number, str(error))
+
+    def _may_abort(self, error: Exception) -> bool:
+        return self._is_aborted()
+
+    def _is_aborted(self) -> bool:
+        return self.connection.info.transaction_status in (PQTRANS_INERROR, PQTRANS_UNKNOWN)
+
+    def find_obstacle(self) -> tuple[str, Cause] | None:
+        """Return the error after which the connection cannot commit, unless a savepoint has undone that."""
+        return self._failure if self._failure and self._is_aborted() else None
 
     def _has_escapes(self) -> bool:
         return bool(self.connection.info.parameter_status("standard_conforming_strings") == "off")

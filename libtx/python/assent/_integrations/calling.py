@@ -1,18 +1,22 @@
 """What the hooks for outgoing requests share: the current transaction, and the services that may join it."""
 
+import contextlib
 import urllib.parse
-from collections.abc import Mapping
-from typing import NamedTuple
+from collections.abc import AsyncIterable, AsyncIterator, Iterable, Iterator, Mapping, MutableMapping
+from typing import NamedTuple, TypeVar
 
 from .._core.ambient import refuse_other_copy
 from .._core.base import BaseTransaction
-from .._core.calls import Call
+from .._core.calls import CONTEXT_HEADER, OPEN_CALLS, Call
 from .._core.scope import list_surrounding
 from .._native.arguments import check_name
 from ..errors import UsageError
 from .threads import follow_threads
 
+T = TypeVar("T")
+
 _DEFAULT_PORTS = {"http": 80, "https": 443}
+_READING_METHODS = "GET", "HEAD"
 
 
 def find_transaction() -> BaseTransaction | None:
@@ -32,13 +36,79 @@ def find_transaction() -> BaseTransaction | None:
 
 def open_call(service: str) -> Call | None:
     """Return None outside of a transaction."""
-    transaction = find_transaction()
-    return transaction.call(service) if transaction else None
+    if (transaction := find_transaction()) is None:
+        return None
+    transaction._core.follow_call(call := transaction.call(service))
+    return call
+
+
+def _read_header(headers: Mapping[str, str | bytes], name: str) -> str:
+    value = headers.get(name) or ""
+    return value.decode("latin-1") if isinstance(value, bytes) else value
+
+
+def add_headers(headers: MutableMapping[str, str], call: Call) -> None:
+    """A cache would answer without the service, or hand the vote to others."""
+    own = _read_header(headers, "Cache-Control")
+    missing = [each for each in ("no-cache", "no-store") if each not in own.lower().replace(",", " ").split()]
+    headers["Cache-Control"] = ", ".join(filter(None, [own, *missing]))
+    headers[CONTEXT_HEADER] = call.context
+
+
+def has_stray_context(headers: Mapping[str, str]) -> bool:
+    """True if it must not leave. Outside of a transaction the program may be a proxy, which passes it on."""
+    if not ((context := _read_header(headers, CONTEXT_HEADER)) and list_surrounding()):
+        return False
+    call = OPEN_CALLS.get(context)
+    return not (call and call._is_awaiting_vote())  # from the program's own t.call()
+
+
+def check_redirect(service: str | None, method: str, url: str) -> None:
+    """Call this before a request to an address that is no service. `service` has redirected it there."""
+    if service and method.upper() not in _READING_METHODS and (transaction := find_transaction()):
+        parts = urllib.parse.urlsplit(url)
+        why = (f'{service} has redirected a {method} to "{parts.scheme}://{parts.netloc.rpartition("@")[2]}'
+               f'{parts.path}", where it would commit alone. Add that address to the services')
+        transaction._core.gate.forbid_commit(f"rolled back, because {why}")
+        raise UsageError(why)
+
+
+@contextlib.contextmanager
+def reading(call: Call) -> Iterator[None]:
+    """Surround a read of the response's body. After an error the program may send the request again."""
+    try:
+        yield
+    except GeneratorExit:  # The program does not want the rest.
+        raise
+    except BaseException as failure:
+        call._fail_for(failure)
+        raise
+
+
+def watch_chunks(call: Call, chunks: Iterable[T]) -> Iterator[T]:
+    with reading(call):
+        yield from chunks
+
+
+async def watch_chunks_async(call: Call, chunks: AsyncIterable[T]) -> AsyncIterator[T]:
+    with reading(call):
+        async for chunk in chunks:
+            yield chunk
 
 
 class _Address(NamedTuple):
     origin: tuple[str, str, int]
     path: str  # with a final slash, so that /stock does not cover /stockholm
+
+
+def _resolve(path: str) -> str:
+    segments: list[str] = []
+    for segment in map(urllib.parse.unquote, path.split("/")[1:]):
+        if segment == "..":
+            del segments[-1:]
+        elif segment != ".":
+            segments.append(segment)
+    return "/".join(["", *segments]).rstrip("/") + "/"
 
 
 def _parse(url: str) -> _Address | None:
@@ -50,7 +120,7 @@ def _parse(url: str) -> _Address | None:
         origin = parts.scheme, host, parts.port or _DEFAULT_PORTS[parts.scheme]
     except ValueError:
         return None
-    return _Address(origin, urllib.parse.unquote(parts.path).rstrip("/") + "/")
+    return _Address(origin, _resolve(parts.path))
 
 
 class Services:

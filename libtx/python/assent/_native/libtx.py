@@ -137,6 +137,7 @@ PROTOTYPES: dict[str, tuple[Any, ...]] = {
     "txn_call": (c_int, c_void_p, c_char_p, _OUT, _ERROR),
     "tx_call_context": (c_char_p, c_void_p),
     "txn_accept": (c_int, c_void_p, c_char_p, _ERROR),
+    "tx_call_fail": (None, c_void_p, c_char_p, c_int),
     "tx_call_note_lost": (None, c_void_p, c_char_p),
     "tx_call_cause": (None, c_void_p, POINTER(TxCause), c_size_t),
     "txn_start_join": (c_int, c_void_p, c_char_p, c_char_p, _OUT, _ERROR),

@@ -10,6 +10,7 @@ _POSTGRESQL_DRIVERS = {"psycopg", "psycopg2", "asyncpg"}
 _FRAMEWORKS = {"django", "sqlalchemy"}
 _LOSSES = "OperationalError", "ConnectionTimeout"
 _POOL_TIMEOUTS = ("sqlalchemy.exc", "TimeoutError"), ("psycopg_pool", "PoolTimeout")
+_BREAKS = ("httpx", "TransportError"), ("httpx", "DecodingError"), ("urllib3", "HTTPError")
 CONNECTION_FAILURE = "08006"
 MAX_WRAPPERS = 8
 TEMPORARY_CODES = TEMPORARY_SQLSTATES | TEMPORARY_NUMBERS
@@ -65,9 +66,8 @@ def is_temporary_exception(exception: BaseException) -> bool:
 
 def is_transport_error(exception: BaseException) -> bool:
     """Those of sockets, urllib, requests and asyncio's timeouts are an `OSError`."""
-    is_of_httpx = "httpx" in _find_packages(exception)
-    return isinstance(exception, OSError) or is_of_httpx and any(kind.__name__ == "TransportError"
-                                                                 for kind in type(exception).__mro__)
+    return isinstance(exception, OSError) or any((kind.__module__.partition(".")[0], kind.__name__) in _BREAKS
+                                                 for kind in type(exception).__mro__)
 
 
 def read_cause(exception: BaseException) -> Cause:

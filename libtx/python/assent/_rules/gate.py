@@ -1,6 +1,7 @@
 """Hears what happens in a transaction, and decides whether its statements and its commit may go on."""
 
 import contextvars
+from collections.abc import Iterable
 from typing import Any
 
 from ..errors import RolledBack
@@ -36,6 +37,7 @@ class Gate:
     objection: str | None = None  # why the commit must roll back, although the backend may know no reason
     cause: Cause | None = None  # of the objection
     _reason: tuple[str, str | None] | None = None  # why it is shut
+    failure: tuple[str, Cause] | None = None  # the first one for which the backend will refuse the commit
 
     def __init__(self) -> None:
         self.savepoints = Savepoints()
@@ -53,6 +55,9 @@ class Gate:
     def shut(self, why: str, resource: str | None = None) -> None:
         """The first reason stays."""
         self._reason = self._reason or (why, resource)
+
+    def note_failure(self, why: str, cause: Cause) -> None:
+        self.failure = self.failure or (why, cause)
 
     def make_error(self) -> RolledBack | None:
         """Return None unless it is shut."""
@@ -73,6 +78,16 @@ class Gate:
         if self.savepoints.has_leftovers():
             self.forbid_commit(_LEFT_BEHIND)
         return self.objection is None and self._reason is None
+
+    def check_call(self, obstacles: Iterable[tuple[str, Cause] | None]) -> None:
+        """Raise `RolledBack` if it cannot commit, because a service that does not join would commit alone.
+
+        `obstacles` forbid the commit for now, but a return to a savepoint may remove them.
+        """
+        self.check_open()
+        objection = (self.objection, self.cause or Cause()) if self.objection else None
+        for why, cause in filter(None, (self.failure, objection, *obstacles)):
+            raise cause.mark(RolledBack(f"the transaction can only roll back, and opens no call: {why}"))
 
     # A connection's statements
 

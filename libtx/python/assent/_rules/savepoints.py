@@ -6,6 +6,7 @@ import functools
 from collections.abc import Callable, Iterator
 from typing import NamedTuple, Protocol
 
+from .causes import Cause
 from .journal import Journal
 from .sql import Hidden, find_hidden, find_savepoint_commands, is_one_statement, only_reads
 
@@ -25,6 +26,9 @@ class Framework(Protocol):
     """Its nested blocks are savepoints too, even before it has sent them to any database."""
 
     def has_savepoint(self) -> bool: ...
+
+    def find_obstacle(self) -> tuple[str, Cause] | None:
+        """Return why the current block can only roll back."""
 
     def watch_savepoints(self) -> Callable[[], bool]:
         """The result says at the commit whether work from this moment has survived."""

@@ -57,6 +57,7 @@ class Ledger:
     def __init__(self) -> None:
         self.is_closed = False
         self.redis_commands: list[tuple[str, str, list[bytes]]] = []
+        self.voters: set[str] = set()
         self._mutex = threading.RLock()
         self._counters = dict.fromkeys(Stats._fields[:-1], 0)
         self._latency = dict.fromkeys(LATENCY_BOUNDS_US, 0)
@@ -164,6 +165,7 @@ class StandInCore(Core):
     def fail(self, error: Error) -> Error:
         error.transaction_id = self._read_id()
         self._failure = self._failure or error
+        self.gate.note_failure(error.text, read_cause(error))
         return error
 
     def _check_failure(self) -> None:
@@ -253,7 +255,7 @@ class StandInCore(Core):
         own = self._joined_call.service if self._joined_call else ""
         name = check_name("service", own if service is None else service.decode(errors="replace"))
         self._is_logged = True
-        self._calls.append(call := StandInCall(self, name))
+        self._calls.append(call := StandInCall(self, name, self._ledger.voters))
         return call
 
     def _refuse_if_joined(self, what: str) -> None:
@@ -300,6 +302,7 @@ class StandInCore(Core):
     async def _conclude(self, commit: bool) -> None:
         start = time.monotonic()
         _outcomes[self._key] = Outcome.ABORTED
+        self.has_loose_work |= any(call.may_have_committed_alone for call in self._calls)
         for branch in self._branches:
             if not await branch.seize():
                 self.gate.forbid_commit(

@@ -12,9 +12,9 @@ from ..._native.libtx import (TXN_BEGUN, TXN_COMPLETED, TXN_CONTEXT_SIZE, TXN_DE
                               libtx)
 from ..._native.rows import Rows, read_rows
 from ..._native.runtime import Runtime
-from ..._rules.causes import Cause
+from ..._rules.causes import Cause, read_cause
 from ..._rules.savepoints import Wrote
-from ...errors import Error, InDoubt, UsageError
+from ...errors import Error, InDoubt, RolledBack, UsageError
 from ..calls import Call
 from ..holder import Holder
 from ..transaction import Core
@@ -36,7 +36,7 @@ def _read_cause(function: Any, pointer: ctypes.c_void_p) -> Cause:
 
 class LibtxCall(Call):
     def __init__(self, core: Core, transaction: ctypes.c_void_p, service: bytes | None) -> None:
-        super().__init__(core)
+        super().__init__(core, (service or b"").decode(errors="replace"))
         self._caller, self._transaction = core, transaction
         self._pointer, error = ctypes.c_void_p(), TxError()
         if libtx().txn_call(transaction, service, self._pointer, error):
@@ -45,13 +45,16 @@ class LibtxCall(Call):
 
     def _take_vote(self, vote: bytes) -> None:
         error = TxError()
-        code = libtx().txn_accept(self._pointer, vote, error)
-        self._caller.has_loose_work |= bool(libtx().txn_is_retry_forbidden(self._transaction))
-        if code:
+        if libtx().txn_accept(self._pointer, vote, error):
             raise _read_cause(libtx().tx_call_cause, self._pointer).mark(error.to_exception(self._caller._id))
 
     def _record_loss(self, why: bytes) -> None:
         libtx().tx_call_note_lost(self._pointer, why)
+
+    def _record_failure(self, why: bytes, was_sent: bool) -> bool:
+        was_forbidden = libtx().txn_is_retry_forbidden(self._transaction)
+        libtx().tx_call_fail(self._pointer, why, was_sent)
+        return not was_forbidden and bool(libtx().txn_is_retry_forbidden(self._transaction))
 
 
 class LibtxCore(Core):
@@ -64,6 +67,7 @@ class LibtxCore(Core):
         self._steps = Steps(runtime, "txn")
         self._pointer = self._steps.pointer
         self._is_over = False  # libtx has ended every branch
+        self._latest_error: tuple[str, Cause] | None = None
         self._lent: object = None  # A coroutine that is closed leaves its operation running until txn_free().
 
     async def _begin(self) -> None:
@@ -128,7 +132,13 @@ class LibtxCore(Core):
         return context.value.decode()
 
     def _open_call(self, service: bytes | None) -> Call:
-        return LibtxCall(self, self._pointer, service)
+        try:
+            return LibtxCall(self, self._pointer, service)
+        except RolledBack:  # An operation has failed. Only its own thread may ask libtx for the cause.
+            if self._latest_error:
+                self.gate.note_failure(*self._latest_error)
+                self._check_call()
+            raise
 
     def _commit_last(self, resource: bytes) -> None:
         self._call(self._libtx.txn_commit_last, resource)
@@ -180,6 +190,7 @@ class LibtxCore(Core):
         if error.code == UsageError.code:
             return error.to_exception()
         exception = _read_cause(self._libtx.txn_cause, self._pointer).mark(error.to_exception(self._read_id()))
+        self._latest_error = exception.text, read_cause(exception)
         for link in self._steps.links:
             if link.resource == exception.resource:
                 self.suspects.note_error(link, exception)
@@ -235,6 +246,7 @@ class LibtxCore(Core):
 
     def _record_outcome(self, commit: bool) -> None:
         result = self._steps.result
+        self.has_loose_work |= bool(self._libtx.txn_is_retry_forbidden(self._pointer))
         if not self._steps.is_done:
             if commit and not self.is_joined:
                 self.verdict = InDoubt("the commit was given up before its end", self._read_id())

@@ -14,7 +14,7 @@ from django.db.transaction import TransactionManagementError
 from django.utils.asyncio import async_unsafe
 
 from ..._core.client import Transaction
-from ..._rules.causes import blame, read_codes
+from ..._rules.causes import Cause, blame, read_codes
 from ..._rules.journal import Journal
 from ...errors import Error, Hazard, RolledBack, UsageError
 from .database import Database, count_test_blocks, find_start, is_in_djangos_block, is_in_transaction
@@ -127,6 +127,12 @@ class _Work:
 
     def watch_savepoints(self) -> Callable[[], bool]:
         return self.journal.watch()
+
+    def find_obstacle(self) -> tuple[str, Cause] | None:
+        if (broken := self.find_broken()) is None:
+            return None
+        why = "set_rollback(True) was called" if broken.is_rollback_wanted else broken.describe_damage()
+        return why, Cause(broken.resource)
 
     def is_rollback_wanted(self) -> bool:
         return any(database.is_rollback_wanted for database in self.databases.values())

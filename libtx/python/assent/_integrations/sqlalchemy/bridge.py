@@ -174,6 +174,9 @@ class Bridge:
     def has_savepoint(self) -> bool:
         return bool(self.session.in_nested_transaction())
 
+    def find_obstacle(self) -> None:
+        """A session has no mark for a rollback. It rolls back at once."""
+
     def watch_savepoints(self) -> Callable[[], bool]:
         """It watches for commits, because SQLAlchemy has no event for some of its rollbacks."""
         around, each = [], self.session.get_nested_transaction()
