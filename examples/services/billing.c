@@ -17,7 +17,15 @@
 static tx_client *client;
 static const char *conninfo;
 
-/* `t` may be NULL. Errors carry a vote too, which gives the caller their cause. */
+/* Keeps caches from answering a call, and from storing a vote. `t` may be NULL. */
+static int add_headers(struct MHD_Response *response, const txn *t)
+{
+    return MHD_add_response_header(response, "Vary", TX_CONTEXT_HEADER) == MHD_YES &&
+           (t == NULL || (MHD_add_response_header(response, "Cache-Control", "no-store") == MHD_YES &&
+                          MHD_add_response_header(response, TX_VOTE_HEADER, txn_vote_text(t)) == MHD_YES));
+}
+
+/* Errors carry a vote too, which gives the caller their cause. */
 static enum MHD_Result respond(struct MHD_Connection *http, unsigned status, const char *text, const txn *t)
 {
     struct MHD_Response *response =
@@ -26,7 +34,7 @@ static enum MHD_Result respond(struct MHD_Connection *http, unsigned status, con
 
     if (response == NULL)
         return MHD_NO;
-    if (t == NULL || MHD_add_response_header(response, TX_VOTE_HEADER, txn_vote_text(t)) == MHD_YES)
+    if (add_headers(response, t))
         result = MHD_queue_response(http, status, response);
     MHD_destroy_response(response);
     return result;

@@ -1,9 +1,10 @@
 /* One transaction through Python, Node, Go and C: examples/services under load, while its processes die and
- * HAProxy repeats requests. Every test ends with a check of the books. */
+ * HAProxy repeats requests, and then behind nginx. Every test ends with a check of the books. */
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "tests/e2e/services/shop.h"
 #include "tests/lib/kit.h"
@@ -222,7 +223,7 @@ static struct world_process *find_leader(void)
 
 FIXTURE(open_shop)
 {
-    shop_open(&shop, NODES);
+    shop_open(&shop, NODES, false);
 }
 
 FIXTURE(close_shop)
@@ -393,3 +394,63 @@ TEST(test_leader_is_killed)
     }
     finish_load();
 }
+
+/* nginx */
+
+FIXTURE(open_shop_behind_nginx)
+{
+    shop_open(&shop, 0, true);
+}
+
+SUITE(.open = open_shop_behind_nginx, .close = close_shop, .tear_down = clean_up);
+
+/* Sends a request without a context or an order, which changes nothing. */
+static void ask_as_outsider(const struct shop_part *part, const char *path)
+{
+    static const char program[] =
+        "import httpx, sys; sys.exit('assent-vote' in httpx.post(sys.argv[1]).headers)";
+    struct world_process *outsider;
+    char url[64];
+
+    snprintf(url, sizeof url, "%s%s", part->url, path);
+    outsider = world_process_new(shop.world, "outsider", WORLD_ARGS(getenv("PYTHON"), "-c", program, url));
+    world_process_start(outsider, NULL);
+    assert_int_equal(world_process_wait(outsider, SHOP_WAIT_MS), 0);
+}
+
+/* Outsiders come after calls, whose votes they must not get, and before calls, which must not get their pages.
+ */
+TEST(test_cache_keeps_calls_and_outsiders_apart)
+{
+    static const char *const paths[] = {
+        [CHECKOUT] = "/checkout", [STOCK] = "/reservations", [BILLING] = "/charges"};
+
+    start_load(THREADS);
+    for (enum shop_part_id id = CHECKOUT; id < SHOP_PARTS; id++) {
+        ask_as_outsider(&shop.part[id], paths[id]);
+        ask_as_outsider(&shop.part[id], paths[id]);
+    }
+    finish_load();
+    assert_int_equal(aborted.n, 0);
+    await_logged((struct sought){shop.nginx, "cache=HIT", SHOP_PARTS - CHECKOUT});
+    assert_int_equal(count_logged(shop.nginx, "status=200 cache=HIT"), 0);
+    assert_true(world_process_logged(shop.nginx, "status=200 cache=MISS gzip=gzip"));
+}
+
+/* nginx's own answer has no vote, so the hook must not follow it. */
+static void test_redirect_of_nginx_commits_nothing(void **state)
+{
+    const struct shop_part *part = *state;
+    long long order = first_order += ORDERS_PER_CALLER;
+    const struct sought redirect = {shop.nginx, "status=307", count_logged(shop.nginx, "status=307") + 1};
+    char flag[WORLD_PATH_SIZE];
+
+    snprintf(flag, sizeof flag, "%s/moved-%s", world_dir(shop.world), part->name);
+    assert_int_equal(symlink("nginx.conf", flag), 0);
+    assert_int_equal(world_process_wait(shop_start_order(&shop, order, 1, 20), SHOP_WAIT_MS), 1);
+    assert_int_equal(unlink(flag), 0);
+    await_logged(redirect);
+    keys_add(&aborted, order);
+    assert_books();
+}
+TEST_EACH_SERVICE(test_redirect_of_nginx_commits_nothing);

@@ -33,7 +33,7 @@ int main(void)
 {
     setlinebuf(stdout);
     printf("Starting four databases, their agents, a coordinator, three services and HAProxy …\n");
-    shop_open(&shop, 0);
+    shop_open(&shop, 0, false);
     place_order(1, 1, 20, "an ordinary one", true);
     place_order(2, 0, 20, "of an item that is sold out", false);
     place_order(3, 2, SHOP_PRICE_LIMIT + 1, "above the credit limit", false);

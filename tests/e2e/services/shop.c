@@ -131,10 +131,37 @@ static bool is_up(void *arg)
 {
     struct shop *s = arg;
 
-    return world_resources_up(s->world, NULL) == SHOP_PARTS && is_listening(s->part[CHECKOUT].port);
+    return world_resources_up(s->world, NULL) == SHOP_PARTS && is_listening(s->part[CHECKOUT].port) &&
+           is_listening(s->part[CHECKOUT].front_port);
 }
 
-void shop_open(struct shop *s, unsigned nodes)
+/* nginx looks for included files beside its configuration, so that gets a link in the world's directory. */
+static void start_nginx(struct shop *s)
+{
+    char source[WORLD_PATH_SIZE], config[WORLD_PATH_SIZE], path[WORLD_PATH_SIZE];
+    const char *dir = world_dir(s->world);
+    FILE *servers;
+
+    snprintf(config, sizeof config, "%s/nginx.conf", dir);
+    snprintf(path, sizeof path, "%s/servers.conf", dir);
+    servers = fopen(path, "w");
+    if (servers == NULL || symlink(find_source(s, "tests/e2e/services/nginx.conf", source), config) != 0)
+        world_fail(s->world, "cannot write nginx's configuration");
+    for (const struct shop_part *part = &s->part[CHECKOUT]; part < s->part + SHOP_PARTS; part++)
+        fprintf(servers,
+                "server { listen 127.0.0.1:%u;\n"
+                "  location /new/ { proxy_pass http://127.0.0.1:%u/; }\n"
+                "  location / { if (-f %s/moved-%s) { return 307 /new$request_uri; }\n"
+                "    proxy_pass http://127.0.0.1:%u; } }\n",
+                part->front_port, part->port, dir, part->name, part->port);
+    fclose(servers);
+    s->nginx = world_process_new(
+        s->world, "nginx",
+        WORLD_ARGS(require_variable(s, "SHOP_NGINX"), "-e", "stderr", "-p", dir, "-c", config));
+    world_process_start(s->nginx, NULL);
+}
+
+void shop_open(struct shop *s, unsigned nodes, bool has_nginx)
 {
     char config[WORLD_PATH_SIZE];
 
@@ -154,7 +181,8 @@ void shop_open(struct shop *s, unsigned nodes)
         struct shop_part *part = &s->part[id];
 
         part->port = export_address(s, part->name);
-        snprintf(part->url, sizeof part->url, "http://127.0.0.1:%u", part->port);
+        part->front_port = has_nginx ? world_port(s->world) : part->port;
+        snprintf(part->url, sizeof part->url, "http://127.0.0.1:%u", part->front_port);
         for (int replica = 0; replica < SHOP_REPLICAS; replica++)
             open_replica(s, id, replica);
     }
@@ -162,8 +190,10 @@ void shop_open(struct shop *s, unsigned nodes)
     s->proxy = world_process_new(s->world, "haproxy",
                                  WORLD_ARGS(require_variable(s, "SHOP_HAPROXY"), "-db", "-f", config));
     world_process_start(s->proxy, NULL);
+    if (has_nginx)
+        start_nginx(s);
     if (!world_wait(SHOP_WAIT_MS, is_up, s))
-        world_fail(s->world, "HAProxy does not listen, or the agents do not reach the databases");
+        world_fail(s->world, "a proxy does not listen, or the agents do not reach the databases");
 }
 
 struct world_process *shop_start_caller(struct shop *s, const char *script, const char *const *args)

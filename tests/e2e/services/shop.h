@@ -27,6 +27,7 @@ struct shop_part {
     char identity[WORLD_LINE_SIZE];               /* "ASSENT_IDENTITY=…" */
     char source[WORLD_PATH_SIZE];                 /* its database's address, as its driver takes it */
     unsigned port;                                /* at HAProxy */
+    unsigned front_port;                          /* at nginx, or else the same */
     char url[32];
 };
 
@@ -34,12 +35,13 @@ struct shop_part {
 struct shop {
     struct deployment deployment; /* only the coordinators */
     struct world *world;
-    struct world_process *proxy;
+    struct world_process *proxy, *nginx;
     struct shop_part part[SHOP_PARTS];
 };
 
-/* `nodes` is the size of the group, or 0 for a single coordinator. */
-void shop_open(struct shop *s, unsigned nodes);
+/* `nodes` is the size of the group, or 0 for a single coordinator. nginx stands in front of HAProxy. It
+ * redirects a service's requests to another path while the world's directory has a file `moved-NAME`. */
+void shop_open(struct shop *s, unsigned nodes, bool has_nginx);
 void shop_start_replica(struct shop_part *part, int replica);
 /* Starts a Python program as ORDERS. `script` is relative to the repository. It gets the address of its
  * database, the URL of CHECKOUT, and `args`. */
