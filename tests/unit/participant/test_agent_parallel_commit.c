@@ -176,8 +176,11 @@ static int coordinate(struct kit *k, const struct wire_message *in, struct wire_
     return 1;
 }
 
+/* Waits first until the agent knows that its reports have arrived, because a new PULL would repeat them. */
 static void send_work(uint8_t kind, const char *evidence)
 {
+    for (uint64_t end = uv_hrtime() / 1000000 + WAIT_MS; x.agent.outbox.n > 0; uv_run(&x.loop, UV_RUN_ONCE))
+        assert_true(uv_hrtime() / 1000000 < end);
     pthread_mutex_lock(&x.kit->mutex);
     x.item = (struct wire_task){.kind = kind,
                                 .id = id,
