@@ -5,13 +5,17 @@ import assent.hibernate.AssentJtaPlatform;
 import assent.internal.integrations.hibernate.SettingsCheck;
 import jakarta.persistence.EntityManagerFactory;
 import java.util.Map;
+import java.util.Objects;
+import java.util.stream.Stream;
 import javax.sql.DataSource;
 import org.hibernate.cfg.AvailableSettings;
 import org.springframework.beans.factory.BeanFactoryUtils;
 import org.springframework.beans.factory.ListableBeanFactory;
 import org.springframework.beans.factory.SmartInitializingSingleton;
 import org.springframework.beans.factory.config.BeanPostProcessor;
+import org.springframework.orm.jpa.JpaTransactionManager;
 import org.springframework.orm.jpa.LocalContainerEntityManagerFactoryBean;
+import org.springframework.transaction.TransactionManager;
 import org.springframework.transaction.support.ResourceTransactionManager;
 
 /**
@@ -38,9 +42,19 @@ final class PersistenceUnits implements BeanPostProcessor, SmartInitializingSing
         return bean;
     }
 
-    private static boolean enlists(DataSource source) {
-        return SettingsCheck.enlists(source)
-                || SettingsCheck.isUndecided(source) && DataSourceGuard.leadsToWrappedPool(source);
+    /** A router without a default leaves it open whether its unit should take part. */
+    private boolean enlists(DataSource source) {
+        return SettingsCheck.enlists(source) || SettingsCheck.isUndecided(source)
+                && DataSourceGuard.leadsToWrappedPool(source) && !mayHaveLocalManager();
+    }
+
+    /** Looks only at the types, because a manager cannot be created before its unit. */
+    private boolean mayHaveLocalManager() {
+        return Stream.of(beans.getBeanNamesForType(TransactionManager.class, true, false))
+                .map(name -> beans.getType(name, false))
+                .filter(Objects::nonNull)
+                .anyMatch(type -> type.isAssignableFrom(JpaTransactionManager.class)
+                        || JpaTransactionManager.class.isAssignableFrom(type));
     }
 
     @Override
@@ -65,7 +79,7 @@ final class PersistenceUnits implements BeanPostProcessor, SmartInitializingSing
         if (!takesPart && localManager == null) {
             throw new IllegalStateException("the persistence unit \"" + unit + "\" takes no part in Assent's "
                     + "transactions, so its changes would never be flushed. Give it assent.dataSource(resource, pool), "
-                    + "or a JpaTransactionManager of its own");
+                    + "or a router with a wrapped default, or a JpaTransactionManager of its own");
         }
     }
 }

@@ -53,16 +53,21 @@ record Route(Manager manager, DataSource source, RoutedUnit unit) {
         }
     }
 
-    /** Returns the default's resource if this is a router without a lazy proxy, and has chosen another one now. */
-    Optional<String> findAvoidedDefault() {
+    /** Returns the resource that a local manager would choose now. A lazy proxy would leave that open. */
+    Optional<String> findChoice() {
         try {
-            return source instanceof AbstractRoutingDataSource router
-                    && router.getResolvedDefaultDataSource() instanceof EnlistingDataSource fallback
-                    && !router.unwrap(EnlistingDataSource.class).resource().equals(fallback.resource())
-                    ? Optional.of(fallback.resource())
+            return source instanceof AbstractRoutingDataSource
+                    || !source.isWrapperFor(LazyConnectionDataSourceProxy.class)
+                    ? Optional.of(source.unwrap(EnlistingDataSource.class).resource())
                     : Optional.empty();
         } catch (SQLException | RuntimeException e) {
             return Optional.empty(); // It has no target, or one that is not wrapped.
         }
+    }
+
+    boolean isDefault(String resource) {
+        return source instanceof AbstractRoutingDataSource router
+                && router.getResolvedDefaultDataSource() instanceof EnlistingDataSource fallback
+                && fallback.resource().equals(resource);
     }
 }

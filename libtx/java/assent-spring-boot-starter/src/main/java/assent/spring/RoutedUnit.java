@@ -1,18 +1,23 @@
 package assent.spring;
 
 import assent.internal.drivers.Lease;
+import assent.internal.integrations.hibernate.QueuedChanges;
 import assent.internal.integrations.hibernate.SessionConnection;
+import assent.internal.integrations.hibernate.SessionHook;
 import assent.internal.integrations.hibernate.Sourcing;
 import jakarta.persistence.EntityManager;
 import jakarta.persistence.EntityManagerFactory;
 import jakarta.persistence.PersistenceException;
+import jakarta.transaction.Status;
 import java.sql.Connection;
 import java.util.Collection;
 import java.util.IdentityHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
+import java.util.stream.Stream;
 import javax.sql.DataSource;
+import org.hibernate.Session;
 import org.hibernate.SessionFactory;
 import org.hibernate.engine.spi.SessionFactoryImplementor;
 import org.hibernate.engine.spi.SharedSessionContractImplementor;
@@ -35,7 +40,7 @@ record RoutedUnit(EntityManagerFactory factory, Sourcing sourcing) {
             DataSource source = sourceOf(factory);
             List<EntityManagerFactory> rivals = factories.stream().filter(other -> sourceOf(other) == source).toList();
             if (source != null && EntityManagers.takesPart(factory) && (rivals.size() == 1 || factory == primary)) {
-                Sourcing.of(factory.unwrap(SessionFactoryImplementor.class))
+                SessionHook.findSourcing(factory.unwrap(SessionFactoryImplementor.class))
                         .ifPresent(sourcing -> units.put(source, new RoutedUnit(factory, sourcing)));
             }
         }
@@ -43,19 +48,39 @@ record RoutedUnit(EntityManagerFactory factory, Sourcing sourcing) {
     }
 
     private static DataSource sourceOf(EntityManagerFactory factory) {
-        return factory instanceof EntityManagerFactoryInfo info ? info.getDataSource() : null;
+        if (factory instanceof EntityManagerFactoryInfo info) {
+            return info.getDataSource();
+        }
+        if (!(factory instanceof SessionFactoryImplementor own) || own.getSessionFactoryOptions().isJpaBootstrap()) {
+            return null; // It may be a second bean for a unit.
+        }
+        return Stream.of("hibernate.connection.datasource", "jakarta.persistence.nonJtaDataSource")
+                .map(factory.getProperties()::get)
+                .filter(DataSource.class::isInstance).map(DataSource.class::cast)
+                .findFirst().orElse(null);
     }
 
-    Lender newLender() {
-        return new Lender();
+    /** Returns whether the factory is Hibernate's own, as that of {@code LocalSessionFactoryBean}. */
+    private boolean isNative() {
+        return !(factory instanceof EntityManagerFactoryInfo);
+    }
+
+    Lender newLender(boolean isNewTransaction) {
+        return new Lender(isNewTransaction);
     }
 
     /** The unit's session in one of Spring's scopes. */
     final class Lender {
+        private final boolean isNewTransaction;
         private SharedSessionContractImplementor session;
         private SessionConnection state;
         private SharedSessionContractImplementor substitute; // lends its connection after the transaction
+        private Session spare; // null unless it stands in for a current session
         private boolean isClosing;
+
+        Lender(boolean isNewTransaction) {
+            this.isNewTransaction = isNewTransaction;
+        }
 
         /** Returns the session's connection, or nothing if it has no session or is just asking for one. */
         Optional<Connection> borrow() {
@@ -76,6 +101,26 @@ record RoutedUnit(EntityManagerFactory factory, Sourcing sourcing) {
         /** Returns the same connection, without making a lazy proxy choose. */
         Optional<Connection> peek() {
             return open().map(SessionConnection::peek);
+        }
+
+        /** Returns whether the session of open-in-view has loaded something. */
+        boolean hasEntities() {
+            return findBound().filter(EntityManager::isOpen)
+                    .map(entities -> entities.unwrap(Session.class).getStatistics().getEntityCount() > 0)
+                    .orElse(false);
+        }
+
+        void observe(QueuedChanges.Observer observer) {
+            QueuedChanges.observe(sourcing, observer);
+        }
+
+        /** Returns whether this is the unit's session, and has no connection in the transaction yet. */
+        boolean isAboutToChoose(Object candidate) {
+            return findSession().filter(own -> own == candidate).isPresent() && !hasChosen();
+        }
+
+        boolean hasChosen() {
+            return findSession().flatMap(own -> SessionConnection.find(own, sourcing)).isPresent();
         }
 
         /** Needs the transaction on the thread. */
@@ -109,16 +154,45 @@ record RoutedUnit(EntityManagerFactory factory, Sourcing sourcing) {
         }
 
         void keepSession() {
-            if (session == null) {
-                findBound().ifPresent(this::adopt);
-            }
+            findSession();
             isClosing = true;
+        }
+
+        void close() {
+            if (spare != null) {
+                spare.close();
+            }
+        }
+
+        /** Creates no entity manager. Hibernate cannot tell whether it has a current session without creating one. */
+        private Optional<SharedSessionContractImplementor> findSession() {
+            if (session == null) {
+                findBound().or(this::openCurrent).ifPresent(this::adopt);
+            }
+            return Optional.ofNullable(session);
+        }
+
+        /**
+         * Under JTA, Spring does not bind the result of {@code getCurrentSession()} to the thread. In a service, that
+         * session would pass this scope's tenant and flush mode on to the later scopes, so leave it to the program.
+         */
+        private Optional<EntityManager> openCurrent() {
+            try {
+                return isNative() && isNewTransaction && !isClosing
+                        && sourcing.manager().getStatus() == Status.STATUS_ACTIVE
+                        ? Optional.of(factory.unwrap(SessionFactory.class).getCurrentSession())
+                        : Optional.empty();
+            } catch (RuntimeException e) {
+                return Optional.empty(); // There is no tenant, or the factory has no current sessions.
+            }
         }
 
         private Optional<SessionConnection> open() {
             if (session == null && !isClosing) {
                 try {
-                    adopt(EntityManagerFactoryUtils.getTransactionalEntityManager(factory));
+                    adopt(isNative()
+                            ? findBound().or(this::openCurrent).orElseGet(this::openSpare)
+                            : EntityManagerFactoryUtils.getTransactionalEntityManager(factory));
                 } catch (RuntimeException e) {
                     if (sourcing.isRouted()) {
                         throw e;
@@ -129,14 +203,23 @@ record RoutedUnit(EntityManagerFactory factory, Sourcing sourcing) {
             return Optional.ofNullable(session).flatMap(own -> SessionConnection.open(own, sourcing));
         }
 
+        private Session openSpare() {
+            spare = factory.unwrap(SessionFactory.class).openSession();
+            return spare;
+        }
+
         private void adopt(EntityManager entities) {
             session = entities.unwrap(SharedSessionContractImplementor.class);
         }
 
         private Optional<EntityManager> findBound() {
-            return TransactionSynchronizationManager.getResource(factory) instanceof EntityManagerHolder holder
-                    ? Optional.of(holder.getEntityManager())
-                    : Optional.empty();
+            try {
+                return TransactionSynchronizationManager.getResource(factory) instanceof EntityManagerHolder holder
+                        ? Optional.of(holder.getEntityManager())
+                        : Optional.empty();
+            } catch (IllegalStateException e) {
+                return Optional.empty(); // The holder only has a stateless session.
+            }
         }
     }
 }

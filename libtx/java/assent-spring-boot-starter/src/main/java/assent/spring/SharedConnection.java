@@ -7,6 +7,7 @@ import assent.internal.drivers.Owner;
 import java.sql.Connection;
 import java.sql.SQLException;
 import java.util.Optional;
+import java.util.concurrent.atomic.AtomicBoolean;
 import javax.sql.DataSource;
 import org.springframework.jdbc.CannotGetJdbcConnectionException;
 import org.springframework.jdbc.datasource.ConnectionHandle;
@@ -20,16 +21,19 @@ import org.springframework.transaction.support.TransactionSynchronizationManager
  * JTA, Spring would give each its own, and choose again after a suspension, in the last flush and in the hooks.
  */
 final class SharedConnection implements ConnectionHandle, TransactionSynchronization {
+    private static final AtomicBoolean HAS_WARNED = new AtomicBoolean();
+
     private final Route route;
     private final Owner owner;
     private final boolean isNewTransaction;
     private final ConnectionHolder holder = new ConnectionHolder(this);
     private final RoutedUnit.Lender lender; // null without a unit
-    private final Optional<String> avoidedDefault;
+    private final Optional<String> choiceAtBegin;
     private Object displaced; // the holder of an ended transaction whose hook has begun this one, or null
     private Connection own; // null while there is none, or if the unit lends its own
     private Lease lease; // of `own`; after the end also of the unit's connection
     private Connection lent;
+    private boolean hasOnlyOldEntities; // The session is from open-in-view, and has neither queued nor run anything.
     private boolean isUsed;
     private boolean isOver;
 
@@ -37,8 +41,8 @@ final class SharedConnection implements ConnectionHandle, TransactionSynchroniza
         this.route = route;
         this.owner = route.manager().findOwner().orElseThrow();
         this.isNewTransaction = isNewTransaction;
-        this.lender = route.unit() == null ? null : route.unit().newLender();
-        this.avoidedDefault = owner.isReadOnly() ? Optional.empty() : route.findAvoidedDefault();
+        this.lender = route.unit() == null ? null : route.unit().newLender(isNewTransaction);
+        this.choiceAtBegin = owner.isReadOnly() ? Optional.empty() : route.findChoice();
     }
 
     /** Returns whether the thread holds no connection of this data source, although a holder is bound. */
@@ -58,6 +62,20 @@ final class SharedConnection implements ConnectionHandle, TransactionSynchroniza
         }
         if (owner.isReadOnly() && route.hasReplica()) {
             chooseReplica();
+        }
+        if (lender != null && choiceAtBegin.isPresent()) {
+            hasOnlyOldEntities = lender.hasEntities();
+            lender.observe(this::noteQueued);
+        }
+    }
+
+    /** Keeps the choice from the begin, as a local manager would, unless the program has made another one since. */
+    private void noteQueued(Object session) {
+        if (!isOver && !owner.gate().isDoomed() && lender.isAboutToChoose(session)) {
+            hasOnlyOldEntities = false;
+            if (route.findChoice().equals(choiceAtBegin)) {
+                lender.peek();
+            }
         }
     }
 
@@ -164,6 +182,7 @@ final class SharedConnection implements ConnectionHandle, TransactionSynchroniza
 
     @Override
     public void beforeCommit(boolean isReadOnly) {
+        hasOnlyOldEntities = hasOnlyOldEntities && !lender.hasChosen();
         if (lender != null && !isNewTransaction && !isReadOnly && !owner.gate().isDoomed()) {
             lender.flush();
         }
@@ -191,6 +210,9 @@ final class SharedConnection implements ConnectionHandle, TransactionSynchroniza
             lease = lender.firstChoice().orElse(null);
         }
         checkChoice();
+        if (lender != null) {
+            lender.close();
+        }
         try (Connection closing = own) {
             if (closing != null && lease != null) {
                 lease.finish();
@@ -200,13 +222,24 @@ final class SharedConnection implements ConnectionHandle, TransactionSynchroniza
         }
     }
 
-    /** A local manager would have asked the router at the begin, and so written to the other database. */
+    /**
+     * Compares the first statement's database with the one that a local manager would have taken at the begin. The
+     * program may intend the difference, unless it has done nothing there, and the last flush has written old entities.
+     */
     private void checkChoice() {
-        if (lease != null && avoidedDefault.isPresent() && lease.resource().equals(avoidedDefault)) {
-            owner.gate().forbidCommit(Errors.of(Code.REFUSED, "a router had another target when the transaction "
-                    + "began, but fell back to its default " + avoidedDefault.get() + " at the first statement. Keep "
-                    + "the choice until the transaction has ended, or put a LazyConnectionDataSourceProxy around the "
-                    + "router if the first statement should decide"));
+        String used = lease == null ? null : lease.resource().orElse(null);
+        if (used == null || choiceAtBegin.orElse(used).equals(used)) {
+            return;
+        }
+        String remedy = ". Keep the choice until the transaction has ended, or put a LazyConnectionDataSourceProxy "
+                + "around the router if the first statement should decide";
+        if (hasOnlyOldEntities && route.isDefault(used)) {
+            owner.gate().forbidCommit(Errors.of(Code.REFUSED, "a router chose " + choiceAtBegin.get() + " when the "
+                    + "transaction began, but fell back to its default " + used + " for the last flush" + remedy));
+        } else if (!HAS_WARNED.getAndSet(true)) {
+            System.getLogger("assent").log(System.Logger.Level.WARNING, "a router chose " + choiceAtBegin.get()
+                    + " when a transaction began, and " + used + " at its first statement. Assent follows the "
+                    + "statement, and Spring's own managers the begin" + remedy);
         }
     }
 }

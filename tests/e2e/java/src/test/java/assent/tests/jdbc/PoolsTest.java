@@ -17,6 +17,7 @@ import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.concurrent.Callable;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.ExecutorService;
@@ -64,7 +65,8 @@ class PoolsTest {
         CountDownLatch hasFirst = new CountDownLatch(2);
         Future<Integer> older = threads.submit(credit(1, a, hasFirst, m));
         Stage.eventually("the older one has begun", () -> hasFirst.getCount() == 1);
-        Future<Integer> younger = threads.submit(credit(2, m, hasFirst, a));
+        // A repetition that overtook the older transaction would deadlock again.
+        Future<Integer> younger = threads.submit(credit(2, m, hasFirst, a, older));
         assertThat(List.of(older.get(), younger.get())).containsExactly(1, 2);
         assertThat(errors).hasSize(1);
         assertThat(errors.get(0).getSQLState()).isEqualTo("40001");
@@ -141,13 +143,20 @@ class PoolsTest {
         assertCredited(1);
     }
 
-    /** Returns work that credits an account in both banks, and returns the number of its runs. */
     private Callable<Integer> credit(int id, DataSource first, CountDownLatch hasFirst, DataSource second) {
+        return credit(id, first, hasFirst, second, CompletableFuture.completedFuture(0));
+    }
+
+    /** Returns work that credits an account in both banks, and returns the number of its runs. */
+    private Callable<Integer> credit(
+            int id, DataSource first, CountDownLatch hasFirst, DataSource second, Future<?> beforeRepetition) {
         String sql = "UPDATE accounts SET balance = balance + 1 WHERE id = " + id;
         UserTransaction transaction = assent.userTransaction();
         int[] runs = {0};
         return () -> assent.retry(50, () -> {
-            runs[0]++;
+            if (++runs[0] > 1) {
+                beforeRepetition.get();
+            }
             transaction.begin();
             try {
                 run(first.getConnection(), sql);

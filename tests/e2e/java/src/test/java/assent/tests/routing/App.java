@@ -17,12 +17,16 @@ import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Properties;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.function.Consumer;
 import javax.sql.DataSource;
+import org.hibernate.SessionFactory;
 import org.springframework.beans.factory.config.BeanDefinitionCustomizer;
+import org.springframework.beans.factory.support.BeanDefinitionBuilder;
 import org.springframework.context.annotation.AnnotationConfigApplicationContext;
+import org.springframework.core.env.MapPropertySource;
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.jdbc.support.JdbcTransactionManager;
 import org.springframework.orm.jpa.EntityManagerHolder;
@@ -36,6 +40,7 @@ import org.springframework.transaction.TransactionDefinition;
 import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 import org.springframework.transaction.support.TransactionTemplate;
+import org.springframework.util.ClassUtils;
 
 /** An application with one data source. It runs under Assent, or under Spring's own manager for comparison. */
 final class App implements AutoCloseable {
@@ -97,12 +102,45 @@ final class App implements AutoCloseable {
         entities = SharedEntityManagerCreator.createSharedEntityManager(factory);
     }
 
+    /** Starts with a JpaTransactionManager beside Assent's, and returns it. */
+    PlatformTransactionManager startWithLocalManager(DataSource source) {
+        beans.getEnvironment().getPropertySources()
+                .addFirst(new MapPropertySource("test", Map.of("assent.outside", "local")));
+        beans.registerBean("local", PlatformTransactionManager.class, () -> new JpaTransactionManager(unit("unit")));
+        start(Driver.PGJDBC, source);
+        return beans.getBean("local", PlatformTransactionManager.class);
+    }
+
+    /** Starts with LocalSessionFactoryBean, whose package depends on Spring's version. */
+    SessionFactory startNative(DataSource source) {
+        String home = "org.springframework.orm.jpa.hibernate.";
+        if (!ClassUtils.isPresent(home + "LocalSessionFactoryBean", null)) {
+            home = "org.springframework.orm.hibernate5.";
+        }
+        Properties properties = new Properties();
+        properties.putAll(settings);
+        BeanDefinitionBuilder unit = BeanDefinitionBuilder.genericBeanDefinition(home + "LocalSessionFactoryBean")
+                .addPropertyValue("dataSource", source)
+                .addPropertyValue("annotatedClasses", Account.class)
+                .addPropertyValue("hibernateProperties", properties);
+        if (kind == Manager.ASSENT) {
+            unit.addPropertyValue("jtaTransactionManager", assent.transactionManager());
+        } else {
+            beans.registerBeanDefinition("manager", BeanDefinitionBuilder
+                    .genericBeanDefinition(home + "HibernateTransactionManager")
+                    .addConstructorArgReference("unit").getBeanDefinition());
+        }
+        beans.registerBeanDefinition("unit", unit.getBeanDefinition());
+        startWithoutJpa(source);
+        return beans.getBean("unit", SessionFactory.class);
+    }
+
     void startWithoutJpa(DataSource source) {
         beans.registerBean("source", DataSource.class, () -> source);
         if (kind == Manager.ASSENT) {
             beans.registerBean(Assent.class, () -> assent);
             beans.register(AssentAutoConfiguration.class, AssentJpaAutoConfiguration.class);
-        } else {
+        } else if (!beans.containsBean("manager")) {
             beans.registerBean(PlatformTransactionManager.class, () -> beans.containsBean("unit")
                     ? new JpaTransactionManager(unit("unit"))
                     : new JdbcTransactionManager(source));

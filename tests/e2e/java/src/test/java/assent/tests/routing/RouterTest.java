@@ -20,6 +20,7 @@ import java.util.function.Supplier;
 import javax.sql.DataSource;
 import org.hibernate.Session;
 import org.hibernate.SessionFactory;
+import org.hibernate.resource.transaction.backend.jta.internal.JtaTransactionCoordinatorBuilderImpl;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
@@ -30,6 +31,7 @@ import org.springframework.jdbc.datasource.lookup.AbstractRoutingDataSource;
 import org.springframework.jdbc.datasource.lookup.IsolationLevelDataSourceRouter;
 import org.springframework.transaction.TransactionDefinition;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
+import org.springframework.transaction.support.TransactionTemplate;
 
 /** Shards and replicas behind Spring's routers. bank_a is the default or primary, and bank_b the other one. */
 class RouterTest {
@@ -175,15 +177,109 @@ class RouterTest {
         }
     }
 
+    @ParameterizedTest
+    @EnumSource
+    void aQueuedChangeKeepsTheChoiceFromTheBegin(Manager manager) {
+        try (App app = new App(manager)) {
+            app.start(Driver.PGJDBC, shards(app));
+            inB(() -> app.run(() -> {
+                app.entities.persist(new Account(101));
+                app.entities.persist(new Account(104));
+                shard = null;
+            }));
+            inB(() -> app.run(() -> {
+                app.entities.remove(app.entities.getReference(Account.class, 104));
+                shard = null;
+            }));
+            app.run(() -> {
+                app.entities.persist(new Account(102));
+                inB(() -> app.credit(1));
+            });
+            app.run(() -> inB(() -> app.entities.persist(new Account(103))));
+            String query = "SELECT sum(id) FROM accounts WHERE id > 100";
+            assertThat(List.of(A.ask(query), B.ask(query))).containsExactly(102L + 103, 101L);
+            assertCredited(List.of(1), List.of());
+        }
+    }
+
     @Test
-    void refusesAChoiceThatIsClearedBeforeTheFirstStatement() {
+    void aTransactionMayChooseTheDefaultAfterItsBegin() {
         try (App app = new App(Manager.ASSENT)) {
             app.start(Driver.PGJDBC, shards(app));
-            assertThatThrownBy(() -> inB(() -> app.run(() -> {
-                app.entities.persist(new Account(101));
-                shard = null;
+            for (Runnable work : List.<Runnable>of(() -> app.credit(1), () -> app.find(2).balance++,
+                    () -> app.entities.persist(new Account(101)))) {
+                inB(() -> app.inView(() -> {
+                    app.find(6);
+                    app.run(() -> {
+                        shard = null;
+                        work.run();
+                    });
+                }));
+            }
+            assertCredited(List.of(1, 2), List.of());
+            assertThat(A.ask("SELECT count(*) FROM accounts WHERE id = 101")).isOne();
+        }
+    }
+
+    @Test
+    void refusesToFlushAnOldEntityToTheDefault() {
+        try (App app = new App(Manager.ASSENT)) {
+            app.start(Driver.PGJDBC, shards(app));
+            assertThatThrownBy(() -> inB(() -> app.inView(() -> {
+                Account account = app.find(1);
+                app.run(() -> {
+                    account.balance++;
+                    shard = null;
+                });
             }))).hasMessageContaining("fell back to its default bank_a");
-            assertThat(A.ask("SELECT count(*) FROM accounts WHERE id = 101")).isZero();
+            assertCredited(List.of(), List.of());
+        }
+    }
+
+    @Test
+    void aUnitOnARouterWithoutADefaultMayKeepItsOwnManager() {
+        try (App app = new App(Manager.ASSENT)) {
+            TransactionTemplate local = new TransactionTemplate(
+                    app.startWithLocalManager(route(() -> shard, null, Map.of(A, app.open(A), B, app.open(B)))));
+            inB(() -> local.executeWithoutResult(status -> app.find(1).balance++));
+            inB(() -> app.run(() -> app.credit(2)));
+            assertCredited(List.of(), List.of(1, 2));
+        }
+    }
+
+    @Test
+    @SuppressWarnings("serial")
+    void aUnitMayHaveItsOwnCoordinator() {
+        try (App app = new App(Manager.ASSENT)) {
+            app.settings.put("hibernate.transaction.coordinator_class", new JtaTransactionCoordinatorBuilderImpl() {});
+            SessionFactory sessions = app.startNative(shards(app));
+            inB(() -> app.run(() -> {
+                sessions.getCurrentSession().find(Account.class, 1).balance++;
+                app.credit(2);
+            }));
+            assertCredited(List.of(), List.of(1, 2));
+        }
+    }
+
+    @ParameterizedTest
+    @EnumSource
+    void jdbcSharesTheChoiceOfANativeFactory(Manager manager) {
+        try (App app = new App(manager)) {
+            SessionFactory sessions = app.startNative(new LazyConnectionDataSourceProxy(shards(app)));
+            app.run(() -> {
+                inB(() -> sessions.getCurrentSession().find(Account.class, 1).balance++);
+                app.credit(2);
+            });
+            app.run(() -> {
+                inB(() -> app.credit(3));
+                sessions.getCurrentSession().find(Account.class, 4).balance++;
+            });
+            app.run(() -> inB(() -> {
+                Account account = sessions.getCurrentSession().find(Account.class, 5);
+                account.balance++;
+                account.atFlush = () -> app.credit(6);
+            }));
+            assertCredited(List.of(), List.of(1, 2, 3, 4, 5, 6));
         }
     }
 
@@ -196,6 +292,7 @@ class RouterTest {
             router.afterPropertiesSet();
             assertThatThrownBy(() -> inB(() -> app.run(() -> app.find(1).balance++)))
                     .hasMessageContaining("Wrap the pool of every tenant or shard");
+            inB(() -> app.run(() -> assertThat(app.find(1).balance).isEqualTo(OPENING_BALANCE)));
             app.run(() -> app.find(2).balance++);
             assertCredited(List.of(2), List.of());
         }

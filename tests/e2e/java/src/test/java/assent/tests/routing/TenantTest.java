@@ -46,6 +46,7 @@ import org.springframework.util.ClassUtils;
 @Tag("mysql")
 class TenantTest {
     private static final String MAPPER = "org.hibernate.context.spi.TenantSchemaMapper";
+    private static final String CREDIT = "UPDATE accounts SET balance = balance + 1 WHERE id = 1";
     private static final List<String> TENANTS = List.of("north", "south");
 
     /** Who sets the schema, and how. */
@@ -96,15 +97,23 @@ class TenantTest {
     }
 
     @Test
-    void refusesATenantsPoolThatIsNotWrapped() {
+    void refusesAWriteToATenantsPoolThatIsNotWrapped() {
         try (App app = new App(Manager.ASSENT)) {
             startWithDatabases(app, app.pool(B, 1));
             for (Runnable write : List.<Runnable>of(() -> app.credit(1),
+                    () -> work(app.entities.unwrap(Session.class), CREDIT),
+                    () -> work(app.entities.unwrap(Session.class), "SELECT 1; " + CREDIT),
+                    () -> app.jdbc.queryForList("WITH one AS (" + CREDIT + " RETURNING id) SELECT id FROM one"),
                     () -> app.entities.createQuery("UPDATE Account SET balance = 0").executeUpdate())) {
                 assertThatThrownBy(() -> app.run(write)).hasMessageContaining("Wrap the pool of every tenant");
             }
             app.run(template -> template.setReadOnly(true),
                     () -> assertThat(app.find(1).balance).isEqualTo(OPENING_BALANCE));
+            app.run(() -> {
+                assertThat(List.of(app.find(1).balance, app.balance(2))).containsOnly(OPENING_BALANCE);
+                work(app.entities.unwrap(Session.class), "WITH one AS (SELECT pg_backend_pid()) SELECT * FROM one");
+            });
+            assertThat(B.balance(1)).isEqualTo(OPENING_BALANCE);
             tenant = null;
             app.run(() -> app.credit(1));
             assertThat(A.balance(1)).isEqualTo(OPENING_BALANCE + 1);
@@ -219,6 +228,43 @@ class TenantTest {
         }
     }
 
+    @ParameterizedTest
+    @MethodSource("tenantSetUps")
+    void sessionsThatOnlyUseJdbcKeepTheirTenants(Driver kind, Way way) {
+        try (App app = new App(Manager.ASSENT)) {
+            app.start(kind, setUpSchemas(app, kind, way));
+            app.run(() -> {
+                try (Session south = openSouth(app)) {
+                    work(app.entities.unwrap(Session.class), CREDIT);
+                    work(south, CREDIT);
+                    work(app.entities.unwrap(Session.class), CREDIT);
+                }
+            });
+            assertSums(2, 1);
+            assertPoolIsClean();
+        }
+    }
+
+    @ParameterizedTest
+    @EnumSource
+    void jdbcSharesTheTenantOfANativeFactory(Manager manager) {
+        try (App app = new App(manager)) {
+            SessionFactory sessions = app.startNative(setUpSchemas(app, Driver.PGJDBC, Way.PROVIDER));
+            app.run(() -> {
+                app.credit(1);
+                sessions.getCurrentSession().find(Account.class, 1).balance++;
+            });
+            app.runAndFail(() -> app.credit(2));
+            app.serve(() -> {
+                app.run(() -> app.credit(3));
+                tenant = "south";
+                app.run(() -> sessions.getCurrentSession().find(Account.class, 3).balance += 10);
+            });
+            assertSums(3, 10);
+            assertPoolIsClean();
+        }
+    }
+
     @Test
     void aSavepointOnAnotherHandleDoesNotUndoTheTenant() {
         try (App app = new App(Manager.ASSENT)) {
@@ -245,6 +291,14 @@ class TenantTest {
             })).hasStackTraceContaining("timeout");
             assertPoolIsClean();
         }
+    }
+
+    private static void work(Session session, String sql) {
+        session.doWork(connection -> {
+            try (Statement statement = connection.createStatement()) {
+                statement.execute(sql);
+            }
+        });
     }
 
     private static Session openSouth(App app) {

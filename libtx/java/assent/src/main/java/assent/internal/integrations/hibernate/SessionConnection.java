@@ -6,11 +6,13 @@ import assent.internal.backend.Errors;
 import assent.internal.core.Registry;
 import assent.internal.drivers.Lease;
 import assent.internal.drivers.Owner;
+import assent.internal.rules.sql.Reads;
 import java.lang.reflect.Proxy;
 import java.sql.Connection;
 import java.sql.SQLException;
 import java.sql.Statement;
 import java.util.Optional;
+import java.util.concurrent.atomic.AtomicBoolean;
 import org.hibernate.JDBCException;
 import org.hibernate.SessionEventListener;
 import org.hibernate.engine.spi.SharedSessionContractImplementor;
@@ -32,6 +34,8 @@ public final class SessionConnection implements SessionEventListener {
                 default -> method.getReturnType() == int.class ? 0 : null;
             });
 
+    private static final AtomicBoolean HAS_WARNED = new AtomicBoolean();
+
     private final transient SharedSessionContractImplementor session;
     private final transient Sourcing sourcing;
 
@@ -52,7 +56,9 @@ public final class SessionConnection implements SessionEventListener {
     /** A new session only has a connection if the program has given it one. */
     static void watch(SharedSessionContractImplementor session, Sourcing sourcing) {
         if (!session.getJdbcCoordinator().getLogicalConnection().isPhysicallyConnected()) {
-            session.getEventListenerManager().addListener(new SessionConnection(session, sourcing));
+            SessionConnection state = new SessionConnection(session, sourcing);
+            session.getEventListenerManager().addListener(state);
+            WatchedAccess.install(session, state);
         }
     }
 
@@ -153,6 +159,40 @@ public final class SessionConnection implements SessionEventListener {
         }
     }
 
+    // For WatchedAccess
+
+    boolean isInTransaction() {
+        return sourcing.manager().findOwner().isPresent();
+    }
+
+    /** Precedes a statement, whose text is empty if it follows later. Isolated work has another connection. */
+    void beforeStatement(Connection connection, String sql) {
+        if (!isOfOwner || !logical().isPhysicallyConnected() || connection != peek()
+                || sourcing.manager().findOwner().orElse(null) != owner) {
+            return;
+        }
+        checkUndisturbed();
+        if (lease == null) {
+            inspect(connection);
+        }
+        if (!commitsAlone() || sql.isEmpty() || Reads.isRead(sql) || sourcing.mayBypass()) {
+            return;
+        }
+        String problem = "a Hibernate session has got a connection that does not come from Assent, so a write would "
+                + "commit by itself. Wrap the pool of every tenant or shard with assent.dataSource()";
+        if (Reads.hasWrite(sql)) {
+            throw refuse(problem);
+        }
+        if (!HAS_WARNED.getAndSet(true)) {
+            System.getLogger("assent").log(System.Logger.Level.WARNING, problem);
+        }
+    }
+
+    /** Returns whether the connection's pool is not wrapped. */
+    boolean commitsAlone() {
+        return lease != null && lease.resource().isEmpty();
+    }
+
     // The connection
 
     /** Gets the connection for the next statement, and checks it before that can write. */
@@ -181,10 +221,6 @@ public final class SessionConnection implements SessionEventListener {
     }
 
     private void checkChoice(Lease found) {
-        if (found.resource().isEmpty() && !owner.isReadOnly() && !sourcing.mayBypass()) {
-            throw refuse("a Hibernate session has got a connection that does not come from Assent, so each statement "
-                    + "would commit by itself. Wrap the pool of every tenant or shard with assent.dataSource()");
-        }
         if (first == null) {
             first = found;
         } else if (!first.resource().equals(found.resource())) {

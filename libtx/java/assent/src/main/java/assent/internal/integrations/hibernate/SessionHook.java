@@ -2,12 +2,14 @@ package assent.internal.integrations.hibernate;
 
 import assent.internal.patches.Patches;
 import java.util.Map;
+import java.util.Optional;
 import org.hibernate.Version;
 import org.hibernate.boot.registry.StandardServiceRegistryBuilder;
 import org.hibernate.cfg.AvailableSettings;
 import org.hibernate.engine.spi.SessionFactoryImplementor;
 import org.hibernate.engine.spi.SharedSessionContractImplementor;
 import org.hibernate.engine.transaction.jta.platform.spi.JtaPlatform;
+import org.hibernate.event.service.spi.EventListenerRegistry;
 import org.hibernate.resource.jdbc.ResourceRegistry;
 import org.hibernate.resource.jdbc.spi.JdbcSessionContext;
 import org.hibernate.resource.jdbc.spi.LogicalConnectionImplementor;
@@ -41,15 +43,26 @@ public final class SessionHook implements ServiceContributor {
     /** Sets a factory up that takes part. The sessions of the program's own kind of coordinator stay hidden. */
     static void install(SessionFactoryImplementor factory) {
         ServiceRegistry services = factory.getServiceRegistry();
-        Sourcing sourcing = Sourcing.of(factory).orElse(null);
+        Sourcing sourcing = Sourcing.describe(factory).orElse(null);
         if (services.requireService(TransactionCoordinatorBuilder.class) instanceof Builder builder) {
             PATCHES.verify(Version.getVersionString());
             builder.sourcing = sourcing;
             builder.platform = StatusView.of(services.requireService(JtaPlatform.class));
+            if (sourcing != null && sourcing.isRouted()) {
+                QueuedChanges.install(services.requireService(EventListenerRegistry.class), sourcing);
+            }
         } else if (sourcing != null) {
-            throw SettingsCheck.refuse("Assent cannot watch which shard or tenant its sessions use. Set "
-                    + "hibernate.transaction.coordinator_class to jta, and keep META-INF/services of Assent's jar");
+            System.getLogger("assent").log(System.Logger.Level.WARNING, "Assent cannot watch which shard or tenant the "
+                    + "sessions of a persistence unit use, so a flush may reach another one than the first statement. "
+                    + "Set hibernate.transaction.coordinator_class to jta, and keep META-INF/services of Assent's jar");
         }
+    }
+
+    /** Returns nothing for a plain wrapped pool, and for a factory whose sessions stay hidden. */
+    public static Optional<Sourcing> findSourcing(SessionFactoryImplementor factory) {
+        return factory.getServiceRegistry().getService(TransactionCoordinatorBuilder.class) instanceof Builder builder
+                ? Optional.ofNullable(builder.sourcing)
+                : Optional.empty();
     }
 
     private static void tryVersion() throws ReflectiveOperationException {
@@ -59,6 +72,7 @@ public final class SessionHook implements ServiceContributor {
         Patches.requireMethods(JdbcSessionContext.class, "isJtaTrackByThread", "isPreferUserTransaction");
         Patches.requireMethods(LogicalConnectionImplementor.class, "getPhysicalConnection", "manualDisconnect");
         Patches.requireMethods(ResourceRegistry.class, "hasRegisteredResources", "register", "release");
+        WatchedAccess.tryVersion();
     }
 
     /** It behaves like Hibernate's own for a factory that takes no part. */

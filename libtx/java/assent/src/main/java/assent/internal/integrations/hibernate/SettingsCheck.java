@@ -128,7 +128,7 @@ public final class SettingsCheck implements Integrator {
         }
     }
 
-    static HibernateException refuse(String reason) {
+    private static HibernateException refuse(String reason) {
         return new HibernateException("this persistence unit cannot take part in Assent's transactions: " + reason);
     }
 }

@@ -22,7 +22,7 @@ public record Sourcing(Manager manager, DataSource router, boolean hasProvider, 
     private static final boolean HAS_MAPPERS = Patches.hasMethod(SessionFactoryOptions.class, "getTenantSchemaMapper");
 
     /** Describes a factory that takes part in Assent's transactions. */
-    public static Optional<Sourcing> of(SessionFactoryImplementor factory) {
+    static Optional<Sourcing> describe(SessionFactoryImplementor factory) {
         ServiceRegistry services = factory.getServiceRegistry();
         SessionFactoryOptions options = factory.getSessionFactoryOptions();
         boolean hasProvider = options.isMultiTenancyEnabled();
