@@ -40,7 +40,7 @@ class Party:
         connection.close()
 
     def expect_rows(self, *marks):
-        assert wait_for(lambda: not self.banks.has_open_work(), SETTLE_S), "a transaction stays open or prepared"
+        assert wait_for(lambda: not self.banks.has_open_work(), SETTLE_S), "work stays open or prepared"
         rows = self.banks.read_rows(self.number)
         assert rows == sorted(marks), f"it has the rows {rows}"
 

@@ -63,8 +63,8 @@ class Peer:
                 if answer.fault == "silent":
                     return
                 self.send_response(answer.status)
-                for name, value in (("Assent-Vote", vote), ("Location", answer.location), ("Connection", "close"),
-                                    ("Content-Length", 100 if answer.fault else 4)):
+                for name, value in (("Assent-Vote", vote), ("Location", answer.location),
+                                    ("Connection", "close"), ("Content-Length", 100 if answer.fault else 4)):
                     if value:
                         self.send_header(name, value)
                 self.end_headers()
