@@ -71,5 +71,6 @@ await serve(open, {
   missing: () => Promise.reject(missing),
   pieces: ({ answer }) => (answer.body = Readable.from(['do', 'ne'])),
 });
-server?.close().closeAllConnections();
+server?.close();
+server?.closeAllConnections();
 await Promise.allSettled([client.close(), pool?.end()]);

@@ -6,7 +6,7 @@ import { joinRequests, wrapFetch } from 'assent';
 import express from 'express';
 
 const servers = [];
-after(() => servers.forEach(server => server.close().closeAllConnections()));
+after(() => servers.forEach(server => (server.close(), server.closeAllConnections())));
 
 /** Returns the URL. */
 export async function listen(handler) {
