@@ -1,18 +1,20 @@
 """Interceptors for gRPC's servers and channels. Only unary calls can take part in a transaction."""
 
 import contextvars
+import functools
 import inspect
 import threading
+import types
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import Any, NoReturn
 
 import grpc
 
-from . import AsyncClient, Call, Client, Denied, Error, UsageError
+from . import AsyncClient, Call, Client, Error, UsageError
 from ._core.calls import CONTEXT_HEADER, VOTE_HEADER
 from ._core.scope import forget_ended
 from ._integrations.calling import find_transaction, open_call
-from ._integrations.request import Request
+from ._integrations.request import GONE, Request
 from ._integrations.service import Service
 from ._integrations.threads import follow_threads
 
@@ -22,6 +24,8 @@ _CONTEXT, _VOTE = CONTEXT_HEADER.lower(), VOTE_HEADER.lower()
 _LOSSES = grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.DEADLINE_EXCEEDED, grpc.StatusCode.CANCELLED
 _UNREADABLE = grpc.StatusCode.INTERNAL, grpc.StatusCode.RESOURCE_EXHAUSTED  # possible after a yes vote
 _UNSENT = "failed to connect to all addresses", "DNS resolution failed", "errors resolving"  # gRPC has no code.
+_FAILED_JOINS = {403: grpc.StatusCode.PERMISSION_DENIED, 409: grpc.StatusCode.ABORTED,
+                 503: grpc.StatusCode.UNAVAILABLE}
 _STREAMED = "a stream cannot take part in a transaction. Use a unary call, or make this one outside of it"
 
 
@@ -31,6 +35,10 @@ def _find(metadata: Any, key: str) -> str | None:
 
 
 # The service
+
+def _drop(metadata: Any, key: str) -> tuple[Any, ...]:
+    return tuple(each for each in metadata or () if each[0] != key)
+
 
 class _Aborted(Exception):
     pass
@@ -46,6 +54,12 @@ class _HeldStatus:
 
     def __getattr__(self, name: str) -> Any:
         return getattr(self._context, name)
+
+    def invocation_metadata(self) -> Any:
+        return _drop(self._context.invocation_metadata(), _CONTEXT)
+
+    def send_initial_metadata(self, initial_metadata: Any) -> Any:
+        return self._context.send_initial_metadata(_drop(initial_metadata, _VOTE))
 
     def code(self) -> Any:
         return self._code
@@ -77,17 +91,50 @@ class _HeldStatus:
     def _judge(self) -> None:
         if self._code != grpc.StatusCode.OK:
             self._request.refuse(f"the handler has answered with {self._code.name}: {self._details}")
+        elif hasattr(self._context, "is_active") and not self._context.is_active():  # grpc.aio cancels instead.
+            self._request.refuse(GONE)
 
     def _conclude(self, failure: Exception | None) -> tuple[Any, str] | None:
         """Set the trailers. Return the arguments for abort(), unless the response or the failure stands."""
         request = self._request
-        self._context.set_trailing_metadata((*self._trailers, *[(_VOTE, request.vote)] * bool(request.vote)))
+        votes = [(_VOTE, request.vote)] if request.vote else []
+        self._context.set_trailing_metadata((*_drop(self._trailers, _VOTE), *votes))
         if self._code != grpc.StatusCode.OK:
             return self._code, self._details
         if isinstance(failure, Error) and not request.has_joined:
-            is_denied = isinstance(failure, Denied)
-            return grpc.StatusCode.PERMISSION_DENIED if is_denied else grpc.StatusCode.ABORTED, failure.text
+            return _FAILED_JOINS[request.choose_status(failure)], failure.text
         return (grpc.StatusCode.ABORTED, request.error.text) if request.error and not failure else None
+
+
+def _hide_context(details: Any) -> Any:
+    """Return the details for the next interceptor. Keep their type, because grpc.aio may insist on it."""
+    if _find(details.invocation_metadata, _CONTEXT) is None:
+        return details
+    metadata = _drop(details.invocation_metadata, _CONTEXT)
+    if type(details).__module__.startswith("grpc."):
+        return type(details)(details.method, metadata)
+    return types.SimpleNamespace(method=details.method, invocation_metadata=metadata)
+
+
+def _drop_votes(behavior: Callable[[Any, Any], Any]) -> Callable[[Any, Any], Any]:
+    """Wrap the handler of a call without a context."""
+    def clean(context: Any) -> None:
+        if hasattr(context, "trailing_metadata") and _find(trailers := context.trailing_metadata(), _VOTE):
+            context.set_trailing_metadata(_drop(trailers, _VOTE))
+
+    def serve(message: Any, context: Any) -> Any:
+        try:
+            return behavior(message, context)
+        finally:
+            clean(context)
+
+    async def serve_async(message: Any, context: Any) -> Any:
+        try:
+            return await behavior(message, context)
+        finally:
+            clean(context)
+
+    return functools.update_wrapper(serve_async if inspect.iscoroutinefunction(behavior) else serve, behavior)
 
 
 def _wrap_handler(service: Service, handler: Any, details: Any) -> Any:
@@ -126,14 +173,16 @@ def _wrap_handler(service: Service, handler: Any, details: Any) -> Any:
         return grpc.stream_stream_rpc_method_handler(lambda _, context: context.abort(code, why))
 
     forget_ended()
+    if handler is None:
+        return None
     found = _find(details.invocation_metadata, _CONTEXT)
-    if handler is None or found is None:
-        return handler
-    joining = found
+    joining = found or ""
     if handler.request_streaming or handler.response_streaming:
-        return refuse(_STREAMED)
-    if inspect.iscoroutinefunction(handler.unary_unary):
-        behavior: Callable[[Any, Any], Any] = serve_async
+        return handler if found is None else refuse(_STREAMED)
+    if found is None:
+        behavior = _drop_votes(handler.unary_unary)
+    elif inspect.iscoroutinefunction(handler.unary_unary):
+        behavior = serve_async
     elif isinstance(service.client, AsyncClient):
         return refuse(f"{details.method} is synchronous, so the interceptor needs assent.Client")
     else:
@@ -144,7 +193,7 @@ def _wrap_handler(service: Service, handler: Any, details: Any) -> Any:
 
 
 class JoinInterceptor(grpc.ServerInterceptor):
-    """Runs a call with the metadata assent-context in its caller's transaction. Others pass unchanged.
+    """Runs a call with the metadata assent-context in its caller's transaction. Others run as before.
 
     The options are those of `assent.asgi.JoinMiddleware`.
     """
@@ -154,7 +203,8 @@ class JoinInterceptor(grpc.ServerInterceptor):
         self._service = Service(client, engines, callers)
 
     def intercept_service(self, continuation: Callable[[Any], Any], handler_call_details: Any) -> Any:
-        return _wrap_handler(self._service, continuation(handler_call_details), handler_call_details)
+        handler = continuation(_hide_context(handler_call_details))
+        return _wrap_handler(self._service, handler, handler_call_details)
 
 
 class AsyncJoinInterceptor(grpc.aio.ServerInterceptor):
@@ -166,7 +216,8 @@ class AsyncJoinInterceptor(grpc.aio.ServerInterceptor):
 
     async def intercept_service(self, continuation: Callable[[Any], Awaitable[Any]],
                                 handler_call_details: Any) -> Any:
-        return _wrap_handler(self._service, await continuation(handler_call_details), handler_call_details)
+        handler = await continuation(_hide_context(handler_call_details))
+        return _wrap_handler(self._service, handler, handler_call_details)
 
 
 # The caller

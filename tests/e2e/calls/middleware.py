@@ -55,8 +55,9 @@ class Subject(Party):
             return Response(status, list(future.trailing_metadata() or ()),
                             decode_text(future.result()) if status == 200 else "")
 
+        metadata = [(name.lower(), value) for name, value in headers.items()]
         future = self._channel.unary_unary(f"/{GRPC_SERVICE}/{GRPC_METHOD}").future(
-            encode_text(json.dumps(steps)), PATIENCE_S, [(name.lower(), value) for name, value in headers.items()])
+            encode_text(json.dumps(steps)), PATIENCE_S, metadata)
         return wait, future.cancel
 
     def save(self, *more):
@@ -104,7 +105,8 @@ def check_failure_refuses(s):
 
 
 def check_caught_failure_of_its_own_transaction_refuses(s):
-    s.expect(None, False, ["try", [s.save(["fail"])]])
+    """But if that is only a savepoint, the handler may go on without its write."""
+    s.expect(None, s.facts.get("has_savepoints", False), ["try", [s.save(["fail"])]])
 
 
 def check_later_requests_commit_alone(s):

@@ -11,11 +11,14 @@ import threading
 import assent
 import assent.testing
 import psycopg2.sql
+import psycopg
 import pytest
 import sqlalchemy
+from assent._core.ambient import find_joined
+from assent._integrations.request import REQUEST
 from assent.asgi import JoinMiddleware
 from assent.sqlalchemy import atomic
-from banks import ISOLATION, MOVED, UNCHANGED, python
+from banks import BANK_A, ISOLATION, MOVED, UNCHANGED, python
 from engines import (ASYNC, DRIVERS, POSTGRESQL, SYNC, Payee, Payer, execute_raw, make_url, open_banks,
                      prepare_to_cut, transfer)
 from fastapi import BackgroundTasks, Depends, FastAPI, HTTPException
@@ -46,22 +49,24 @@ def banks(request, client):
 
 def make_app(banks, handler, inner=None, **options):
     app = FastAPI()
-    app.post("/")(handler)
+    app.api_route("/", methods=["GET", "POST"])(handler)
     if inner:
         app.add_middleware(BaseHTTPMiddleware, dispatch=inner)
     app.add_middleware(JoinMiddleware, **{"client": banks.client, "engines": banks.engines} | options)
     return app
 
 
-def send(banks, app, context, kind="http"):
+def send(banks, app, context, kind="http", method="POST", is_gone=False):
     async def receive():
-        return requests.pop() if requests else await asyncio.Future()
+        if requests:
+            return requests.pop()
+        return {"type": "http.disconnect"} if is_gone else await asyncio.Future()
 
     async def take(message):
         messages.append(message)
 
     requests, messages = [{"type": "http.request"}], []
-    scope = {"type": kind, "method": "POST", "path": "/", "query_string": b"",
+    scope = {"type": kind, "method": method, "path": "/", "query_string": b"",
              "headers": [] if context is None else [(b"assent-context", context.encode())]}
     with contextlib.suppress(Exception):  # A server would log it.
         banks.runner.run(app(scope, receive, take), context=contextvars.Context())
@@ -291,6 +296,137 @@ def test_a_failure_reaches_the_caller(run, banks):
     assert_refused(run(executing("COMMIT")), 500, "tried to end")
     assert_refused(run(ending(lambda session: StreamingResponse(iter(lambda: "a", None)))), 409, "streamed")
     assert banks.balances() == UNCHANGED
+
+
+@once
+@pytest.mark.parametrize("package", [assent, assent.testing], ids=["real", "testing"])
+def test_a_lookup_that_finds_nothing(banks, package, r):
+    def look_up(work, status=404, method="GET"):
+        def handler():
+            with contextlib.suppress(LookupError, sqlalchemy.exc.DBAPIError):
+                work()
+            return Response(status_code=status)
+
+        app = make_app(banks, handler, client=client)
+        return call(client, functools.partial(send, banks, app, method=method))
+
+    def in_part(statement, earlier=None, fails=True):
+        def work():
+            with contextlib.closing(psycopg.connect(BANK_A)) as conn:
+                if earlier:
+                    conn.execute(earlier)
+                with client.transaction() as t:
+                    t.enlist("bank_a", conn)
+                    conn.execute(statement)
+                    if fails:
+                        raise LookupError
+        return work
+
+    def executing(statement):
+        return in_session(banks, lambda session: banks.execute(session, statement))
+
+    def queue_job():
+        with client.transaction() as t:
+            t.enlist("jobs", pipe := r.pipeline())
+            pipe.rpush("mail", 1)
+
+    def calling(statement):
+        def serve(context):
+            with contextlib.closing(psycopg.connect(BANK_A)) as conn, client.join(context) as joined:
+                joined.enlist("bank_a", conn)
+                conn.execute(statement)
+            return joined.vote
+
+        def work():
+            with client.transaction() as t, t.call("below") as below:
+                below.accept(contextvars.Context().run(serve, below.context))
+        return work
+
+    read, write = "SELECT balance FROM accounts", "UPDATE accounts SET balance = balance"
+    with package.Client() as client:
+        for work in (executing(read), executing("SELECT 1 / 0"), in_part(read), in_part(read, fails=False),
+                     calling(read)):
+            answer = look_up(work)
+            assert (answer.status, answer.error) == (404, None)
+        assert_refused(look_up(in_part(read), status=200), 409, "LookupError")
+        assert_refused(look_up(in_part(read), method="POST"), 404, "LookupError")
+        assert_refused(look_up(executing(FAIL_TEMPORARILY)), 404, "status 404", retryable=True)
+        for work in executing(write), in_part(write), in_part(read, earlier=write), queue_job:
+            assert_refused(look_up(work), 404, "")
+        if package is assent:
+            assert_refused(look_up(in_part(write, fails=False)), 404, "status 404")
+            assert_refused(look_up(calling(write)), 404, "")
+        else:
+            with pytest.raises(assent.Heuristic, match="cannot undo"):
+                look_up(calling(write))
+    assert not r.exists("mail")
+
+
+@once
+def test_an_exception_refuses_whatever_is_answered(client, banks):
+    def answer(exception, handled=LookupError, status=200, method="POST", inner=None, work=pay):
+        def handler():
+            in_session(banks, work)()
+            raise exception
+
+        async def explain(request, error):
+            return Response("code 17", status)
+
+        (app := make_app(banks, handler, inner)).add_exception_handler(handled, explain)
+        return call(client, functools.partial(send, banks, app, method=method))
+
+    async def catch(request, call_next):
+        with contextlib.suppress(ZeroDivisionError):
+            return await call_next(request)
+        return Response()
+
+    assert (refusal := answer(LookupError("no bolts"))).body == "code 17"
+    assert_refused(refusal, 200, "LookupError: no bolts")
+    assert_refused(answer(HTTPException(404), handled=404), 200, "error handler")
+    assert_refused(answer(ZeroDivisionError(), inner=catch), 200, "ZeroDivisionError")
+    assert_refused(answer(LookupError(), method="GET", work=repr), 200, "LookupError")
+    assert answer(LookupError(), status=404, method="GET", work=repr).error is None
+    assert answer(HTTPException(404), handled=404, method="GET", work=repr).error is None
+    assert banks.balances() == UNCHANGED
+    assert (answer(HTTPException(303)).error, banks.balances()) == (None, MOVED)
+
+
+@once
+def test_a_stream_must_end(run, banks, monkeypatch):
+    def streaming(pieces, **options):
+        return lambda session: (pay(session), StreamingResponse(pieces, **options))[1]
+
+    def slowly():
+        yield "a"
+        monkeypatch.setattr(find_joined().expiry, "explain", lambda: "the time is over")
+        yield "b"
+
+    assert_refused(run(streaming(iter("ab"), media_type="text/event-stream")), 409, "streamed")
+    assert_refused(run(streaming(slowly())), 409, "streamed")
+    assert (run(streaming(iter("ab"))).body, banks.balances()) == ("ab", MOVED)
+
+
+@twice
+def test_nothing_is_prepared_for_a_caller_that_has_gone(client, banks):
+    app = make_app(banks, in_session(banks, pay))
+    assert_refused(call(client, functools.partial(send, banks, app, is_gone=True)), 409, "disconnected")
+    assert banks.balances() == UNCHANGED
+
+
+@once
+def test_two_middlewares_give_one_vote(client, banks):
+    app = JoinMiddleware(make_app(banks, in_session(banks, pay)), banks.client, engines=banks.engines)
+    assert (call(client, functools.partial(send, banks, app)).error, banks.balances()) == (None, MOVED)
+
+
+@once
+def test_a_pools_thread_forgets_its_request(ask, banks):
+    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+        answer = ask(lambda: pool.submit(in_session(banks, pay)).result(), commit=False)
+        assert (answer.status, banks.balances()) == (200, UNCHANGED)
+        assert pool.submit(lambda: (REQUEST.get(), find_joined())).result() == (None, None)
+        pool.submit(in_session(banks, pay)).result()
+    assert banks.balances() == MOVED
 
 
 def test_the_pool_replaces_a_lost_connection(run, banks):

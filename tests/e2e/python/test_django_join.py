@@ -5,6 +5,8 @@ import contextlib
 import contextvars
 import functools
 import importlib
+import itertools
+import re
 
 import assent
 import django
@@ -38,12 +40,16 @@ def send(protocol, view, context):
         options = {"headers": headers} if django.VERSION >= (4, 2) else headers
         return await AsyncClient(raise_request_exception=False).get("/", **options)
 
+    async def read(response):
+        return b"".join([piece async for piece in response])
+
     urlpatterns[:] = [path("", view)]
     headers = {} if context is None else {"assent-context": context}
     environment = {"HTTP_ASSENT_CONTEXT": value for value in headers.values()}
     response = (asyncio.run(post_with_asgi()) if protocol == "asgi"
                 else Client(raise_request_exception=False).get("/", **environment))
-    return response.status_code, response.content.decode(), response.get("Assent-Vote")
+    body = asyncio.run(read(response)) if getattr(response, "is_async", False) else response.getvalue()
+    return response.status_code, body.decode(), response.get("Assent-Vote")
 
 
 @pytest.fixture(params=["wsgi", "asgi"])
@@ -61,6 +67,11 @@ def paying(ending=lambda: None):
         add_everywhere(1)
         return ending() or HttpResponse("paid")
     return view
+
+
+def read_headers(get_response):
+    """A middleware that makes Django cache them."""
+    return lambda request: get_response(request.headers and request)
 
 
 def fail(exception):
@@ -159,8 +170,49 @@ def test_a_failure_reaches_the_caller(ask):
     assert_refused(ask(paying(lambda: sql(connections["bank_b"], FAIL_TEMPORARILY))), 500, "", retryable=True)
     assert_refused(ask(paying(lambda: sql(connections["bank_b"], FAIL_TO_PREPARE))), 409, "duplicate key")
     assert_refused(ask(paying(swallow)), 409, "an error was caught")
-    assert_refused(ask(paying(lambda: StreamingHttpResponse(["a"]))), 409, "streamed")
     assert gains() == [0, 0, 0]
+
+
+@once
+def test_a_stream_must_end(ask):
+    def streaming(pieces, **options):
+        return paying(lambda: StreamingHttpResponse(pieces, **options))
+
+    def query():
+        yield str(sql(connections["default"], "SELECT balance FROM accounts WHERE id = 1"))
+
+    async def query_async():
+        yield await sync_to_async(next)(query())
+
+    assert_refused(ask(streaming(itertools.repeat("a"))), 409, "streamed")
+    assert_refused(ask(streaming(map(pytest.fail, "a"), content_type="text/event-stream")), 409, "streamed")
+    assert_refused(ask(streaming(map(fail, [LookupError("no bolts")]))), 500, "no bolts")
+    assert gains() == [0, 0, 0]
+    for count, pieces in enumerate([query, query_async] if django.VERSION >= (4, 2) else [query], 1):
+        assert (ask(streaming(pieces())).body, gains()) == (str(1000 + count), [count] * 3)
+
+
+@once
+def test_a_lookup_that_finds_nothing(ask):
+    def view(request, block):
+        with block:
+            for alias in ALL:
+                Account.objects.using(alias).select_for_update().filter(id=404).first()
+            raise Http404
+
+    for block in atomic(*ALL), transaction.atomic(savepoint=False):
+        answer = ask(functools.partial(view, block=block))
+        assert (answer.status, answer.error) == (404, None)
+
+
+@once
+def test_no_view_of_the_request_has_the_context(ask):
+    def view(request):
+        return HttpResponse(repr([request.META, dict(request.headers), getattr(request, "scope", None)]))
+
+    with override_settings(MIDDLEWARE=[f"{__name__}.read_headers", MIDDLEWARE, MIDDLEWARE]):
+        answer = ask(view)
+    assert answer.error is None and not re.search("assent[-_]context", answer.body, re.I)
 
 
 @once

@@ -1,14 +1,16 @@
 """gRPC's interceptors, on real servers and channels. A request's bytes name the handler's ending."""
 
 import contextlib
+import queue
 import tempfile
 from concurrent.futures import ThreadPoolExecutor
 
 import assent
 import grpc
 import pytest
+from assent._integrations.request import find_request
 from assent.grpc import AsyncJoinInterceptor, CallInterceptor, JoinInterceptor, make_async_call_interceptors
-from banks import MOVED, UNCHANGED
+from banks import MOVED, UNCHANGED, wait_until
 from engines import ASYNC, SYNC, open_banks, transfer
 from joining import FAIL_TEMPORARILY, FAIL_TO_PREPARE
 
@@ -89,6 +91,25 @@ def test_a_failure_reaches_the_caller(client, banks, address):
                 channel.unary_unary(PAY)(ending)
             assert (caught.value.__cause__.code(), caught.value.retryable) == (code, retryable)
     assert banks.balances() == UNCHANGED
+
+
+def test_nothing_is_prepared_for_a_caller_that_has_gone(client, banks, address, monkeypatch):
+    def pay_slowly(session, banks, request, context):
+        transfer(session)
+        session.commit()
+        requests.put(find_request())
+        wait_until(lambda: not context.is_active())
+        return b"paid"
+
+    requests = queue.Queue()
+    monkeypatch.setitem(globals(), "pay", pay_slowly)
+    with serving(banks, address) as (channel, _), client.transaction() as t:
+        rpc = channel.unary_unary(PAY).future(b"", metadata=[("assent-context", t.call("bank").context)])
+        request = requests.get(timeout=120)
+        rpc.cancel()
+        wait_until(lambda: request.error or request.core.is_prepared)
+        t.rollback()
+    assert "disconnected" in request.error.text
 
 
 def test_only_listed_callers_may_call(client, banks, address):

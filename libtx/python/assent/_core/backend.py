@@ -34,6 +34,8 @@ class Snapshot(abc.ABC):
 class Backend(abc.ABC):
     """The methods are those of `Client`."""
 
+    is_closed = False
+
     @abc.abstractmethod
     async def connect(self, runtime: Runtime) -> None:
         """Raise unless the coordinators accept this client."""

@@ -70,7 +70,7 @@ class BaseClient:
             watch()
         core = self._backend.make_transaction(runtime, name, wait=True)
         core.context, core.callers = encode_foreign("the context", context), callers_argument(callers)
-        core.scope.joined, core.service_run = core, Run(previous=None)
+        core.backend, core.scope.joined, core.service_run = self._backend, core, Run(previous=None)
         try:
             watch_statements()
         except LibraryError:  # Forbid only the caller's retry, because this library's writes would go unseen.

@@ -52,7 +52,7 @@ class Core(abc.ABC):
     def __init__(self, runtime: Runtime, name: str | None, wait: bool, timeout_ms: int) -> None:
         self.runtime = runtime
         self.wait = wait
-        self.backend: object = None  # the client's
+        self.backend: Any = None  # the client's
         self.find_caller: Callable[[], object] = lambda: None  # the thread or task that has opened the block
         self.is_open = False
         self.is_committed = False
@@ -91,9 +91,13 @@ class Core(abc.ABC):
         self.is_prepared = False  # it has voted yes
         self._vote = ""
         self._grounds: tuple[str, Cause] | None = None  # for the refusal
-        self._is_refused = False
+        self.is_refused = False
+        self._may_abstain = False  # Only the status of a lookup has refused.
+        self._abstains = False  # Its rollback is a yes, unless the backend knows a reason against that.
         self._parent_call: Call | None = None
+        self._parts: list[Core] = []  # only while it is unwritten
         self._refusing_parts: list[Core] = []
+        self._part_failure: str | None = None  # It forbids the commit, but not an abstention.
         self._written_by_parts: set[str] = set()  # resources
 
     # What a backend provides
@@ -244,7 +248,11 @@ class Core(abc.ABC):
 
     async def end(self, commit: bool) -> None:
         self._check_idle()
-        commit = commit and not self._is_refused
+        commit = commit and not self.is_refused
+        if commit and self._part_failure:
+            self.gate.forbid_commit(self._part_failure)
+        if len(self.outbox):
+            self.gate.is_unwritten = False
         outer = ENDING.get()
         self._is_busy = True
         try:
@@ -262,6 +270,7 @@ class Core(abc.ABC):
             if commit and self.parent:
                 self.parent._written_by_parts |= self._list_written()
             self.has_loose_work |= bool(self.service_run and self.service_run.has_lasting_write())
+            self._abstains = not commit and self._can_abstain()
             with sending_own_sql():
                 await self._conclude(commit)
             self._heed_blind_spots(links := self._list_links())
@@ -508,7 +517,7 @@ class Core(abc.ABC):
 
     def refuse(self, why: str, exception: BaseException | None = None) -> None:
         """Make a joined transaction's end roll back without an exception. The first reason stays."""
-        self._is_refused = True
+        self.is_refused, self._may_abstain = True, False
         cause = Cause() if exception is None else read_cause(exception)
         if exception is not None and self.is_loss(exception):
             cause = cause._replace(retryable=True)
@@ -516,6 +525,21 @@ class Core(abc.ABC):
 
     def refuse_for(self, exception: BaseException) -> None:
         self.refuse(describe(exception), exception)
+
+    def decline(self, why: str, exception: BaseException | None = None) -> None:
+        """Like `refuse()`, but the rollback is a yes if `gate.is_unwritten` has lasted."""
+        may_abstain = not self.is_refused
+        self.refuse(why, exception)
+        self._may_abstain = may_abstain
+
+    def _has_only_read(self) -> bool:
+        return (self.gate.is_unwritten and not self.has_loose_work
+                and all(not part.is_open and part._has_only_read() for part in self._parts))
+
+    def _can_abstain(self) -> bool:
+        """A part leaves the decision to its parent. After a temporary failure, a retry may get an answer."""
+        return ((self.parent is not None or self._may_abstain and not self._choose_grounds()[1].retryable)
+                and self._has_only_read() and not (self.gate.objection or self.gate.make_error()))
 
     def _choose_grounds(self) -> tuple[str, Cause]:
         why, cause = self._grounds or (self.gate.objection or "its transaction was rolled back",
@@ -528,6 +552,9 @@ class Core(abc.ABC):
                              "commit alone. Finish it before the response, or queue a job in the transaction")
         self._parent_call = parent.open_call(None)
         self.context = self._parent_call.context.encode()
+        if parent.gate.is_unwritten:
+            self.gate.is_unwritten = True
+            parent._parts.append(self)
 
     def _list_written(self) -> set[str]:
         return {sentry.resource for sentry in self.sentries if sentry.has_written}
@@ -563,8 +590,10 @@ class Core(abc.ABC):
             self.parent._grounds = self.parent._grounds or (why, cause)
             self.parent.has_loose_work |= self.has_loose_work
             self.parent._refusing_parts.append(self)
-            self.parent.gate.forbid_commit(
-                f"rolled back, because a transaction inside the joined one has failed: {why}")
+            objection = f"rolled back, because a transaction inside the joined one has failed: {why}"
+            self.parent._part_failure = self.parent._part_failure or objection
+            if not self._abstains:
+                self.parent.gate.forbid_commit(objection)
 
     def _hear_refusing_parts(self) -> None:
         """Their votes list what may still be prepared. Call it after the grounds are set, so those stay."""
@@ -630,6 +659,8 @@ class Core(abc.ABC):
             self._refuse_blind_branch(resource)
             if sentry:
                 sentry.refuse_other_copy()
+            if self.gate.is_unwritten and not is_managed and sentry and sentry.may_hold_work():
+                self.gate.is_unwritten = False
             notice_commits()
             with sending_own_sql():
                 await self._alone(self._enlist, resource, connection, is_managed, is_begun)

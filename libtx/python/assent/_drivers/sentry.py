@@ -220,6 +220,10 @@ class Sentry(abc.ABC):
                 raise UsageError(f"{self.resource}: the connection is enlisted already, for {other.resource}, "
                                  "by another copy of the package assent. Use another connection")
 
+    def may_hold_work(self) -> bool:
+        """True if enlisting would adopt statements that no sentry has seen."""
+        return self.is_postgresql and self.is_in_transaction(self.connection)
+
     def report_enlisted(self) -> None:
         note_enlisted(self.connection)
 

@@ -5,7 +5,7 @@ import sys
 from .._core.plugins import JOIN_WATCHERS, RUN_WATCHERS, SENDERS
 from .redis.celery import enlist_app, guard_apps
 from .redis.rq import enlist_pipeline, enlist_queue, guard_queues
-from .starlette import watch_background_tasks
+from .starlette import watch_starlette
 
 
 def _watch_frameworks() -> None:
@@ -20,5 +20,5 @@ def _watch_frameworks() -> None:
 SENDERS["redis.client", "Pipeline"] = SENDERS["redis.asyncio.client", "Pipeline"] = enlist_pipeline
 SENDERS["celery.app.base", "Celery"] = enlist_app
 SENDERS["rq.queue", "Queue"] = enlist_queue
-JOIN_WATCHERS.extend([guard_apps, guard_queues, watch_background_tasks])
+JOIN_WATCHERS.extend([guard_apps, guard_queues, watch_starlette])
 RUN_WATCHERS.append(_watch_frameworks)

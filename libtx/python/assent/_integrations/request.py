@@ -2,17 +2,23 @@
 
 import contextlib
 import contextvars
+import math
 import threading
 from collections.abc import AsyncIterator, Callable, Iterator
 from typing import Any, Protocol
 
 from .._core.ambient import find_joined
 from .._core.async_client import _tasks
+from .._core.calls import CONTEXT_HEADER
 from .._rules.causes import describe, read_cause
-from ..errors import Error, RolledBack, UsageError
+from ..errors import Denied, Error, RolledBack, UsageError
 
 STREAMED = ("the response is streamed, but the vote must precede it. Return the whole body at once, or call "
             "this endpoint outside of a transaction")
+REQUEST_KEY = "assent.request"  # in ASGI's scope, which an application that the handler calls does not share
+GONE = "the caller has disconnected"
+MAX_BODY_BYTES = 64 << 20  # of a response that arrives in pieces
+MAX_PIECES = 4096  # of a response without a length
 REQUEST: contextvars.ContextVar["Request | None"] = contextvars.ContextVar("assent.request", default=None)
 
 
@@ -45,19 +51,22 @@ class Connections(Protocol):
 class Request:
     """Use `joined()` or `joined_async()` once. They raise what the handler raises, and a failed join's `Error`.
 
-    Afterwards `vote` is for the response. If `error` is set, the response must not report success.
+    Afterwards `vote` is for the response. If `error` is set, the handler's work is undone.
     """
 
     share: Connections | None = None
     covers_django = False
     failure: BaseException | None = None  # an exception that the handler may have turned into its response
+    _raised_status = 0  # of an exception that has left the handler, whatever an error handler has answered
     error: Error | None = None
     has_joined = False
     is_stopped = False  # the handler has returned
 
-    def __init__(self, transaction: Any) -> None:
+    def __init__(self, transaction: Any, method: str | None) -> None:
+        """`method` is HTTP's."""
         self.transaction = transaction
         self.core = transaction._core
+        self.core.gate.is_unwritten = self._is_lookup = method in ("GET", "HEAD")
         self._refusal: str | None = None
         self._is_vote_void = False
 
@@ -70,10 +79,36 @@ class Request:
         if self.failure is None or not read_cause(self.failure).retryable:
             self.failure = exception
 
-    def refuse(self, why: str) -> None:
+    def note_raised(self, exception: BaseException, status: int | None) -> None:
+        """It has left the handler. Give a status only if the exception is the framework's way to answer."""
+        if status is None or status >= 400:
+            self.note_failure(exception)
+            self._raised_status = status or 500
+
+    def _explain(self, why: str) -> str:
         self._refusal = self._refusal or why
-        after = "" if self.failure is None else f", after {describe(self.failure)}"
-        self.core.refuse(why + after, self.failure)
+        return why if self.failure is None else f"{why}, after {describe(self.failure)}"
+
+    def refuse(self, why: str) -> None:
+        self.core.refuse(self._explain(why), self.failure)
+
+    def judge(self, status: int, who: str) -> None:
+        """Take the status of the whole response."""
+        if status >= 400:
+            why = f"the {who} has answered with status {status}"
+        elif self._raised_status:
+            why, status = f"an error handler has answered with status {status}", self._raised_status
+        else:
+            return
+        end = self.core.decline if self._is_lookup and status < 500 else self.core.refuse
+        end(self._explain(why), self.failure)
+
+    def hides_error(self, status: int) -> bool:
+        """True after the end, if the response would report a success that has not happened."""
+        return self.error is not None and status < 400 and not self._raised_status
+
+    def choose_status(self, failed_join: Error) -> int:
+        return 403 if isinstance(failed_join, Denied) else 503 if self.core.backend.is_closed else 409
 
     def check_open(self, what: str) -> None:
         if self.is_stopped:
@@ -170,6 +205,32 @@ class Request:
     async def _call_blocking(self, function: Callable[[], None]) -> None:
         """Even after a cancellation, the function must end before the next one begins."""
         await _tasks().protect(_call_in_thread(function))
+
+
+class BodyLimit:
+    """Takes a response in pieces for a stream if it does not end within the limits."""
+
+    def __init__(self, request: Request, content_type: str, has_length: bool) -> None:
+        self._request = request
+        self._bytes_left = MAX_BODY_BYTES
+        is_events = content_type.lower().startswith("text/event-stream")
+        self._pieces_left = math.inf if has_length else 0 if is_events else MAX_PIECES
+
+    def admit(self, size_bytes: int) -> bool:
+        """Count a piece that is not the last. Refuse the request, and return False, if it is one too many."""
+        self._bytes_left -= size_bytes
+        self._pieces_left -= 1
+        if min(self._bytes_left, self._pieces_left) >= 0 and not self._request.core.expiry.explain():
+            return True
+        self._request.refuse(STREAMED)
+        return False
+
+
+def add_to_vary(values: list[str]) -> str:
+    """Return a response's Vary, which keeps a cache from answering a call."""
+    names = {name.strip().lower() for value in values for name in value.split(",")}
+    is_listed = "*" in names or CONTEXT_HEADER.lower() in names
+    return ", ".join(filter(None, values if is_listed else [*values, CONTEXT_HEADER]))
 
 
 @contextlib.contextmanager

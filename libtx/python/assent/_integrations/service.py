@@ -37,8 +37,8 @@ class Service:
         _guard_frameworks()
         return self.client.join(context, callers=self._callers, name=name)
 
-    def make_request(self, context: str, name: str) -> Request:
-        request = Request(self.join(context, name))
+    def make_request(self, context: str, name: str, method: str | None = None) -> Request:
+        request = Request(self.join(context, name), method)
         if self._engines:
             from .sqlalchemy.sharing import open_share
             open_share(request).add(self._engines)

@@ -1,17 +1,45 @@
-"""Warns of the background tasks of Starlette and FastAPI in a joined transaction.
-
-A task that only writes to the request's databases takes part, and is correct. Nothing shows its other effects.
-"""
+"""Watches what Starlette and FastAPI hide from a middleware: handled exceptions, and background tasks."""
 
 import functools
 import logging
 import sys
 from collections.abc import Awaitable, Callable
+from typing import Any
 
 from .._core.ambient import find_joined
 from .._drivers.patches import find_library
+from .request import REQUEST_KEY
 
 _log = logging.getLogger("assent")
+
+
+def _note_raised(scope: Any, exception: Exception) -> None:
+    if request := scope.get(REQUEST_KEY):
+        is_answer = isinstance(exception, sys.modules["starlette.exceptions"].HTTPException)
+        request.note_raised(exception, getattr(exception, "status_code") if is_answer else None)
+
+
+class _WatchedHandler(functools.partial[Any]):
+    """Starlette looks through a partial to see whether an exception handler is a coroutine function."""
+
+    def __call__(self, /, *arguments: Any, **options: Any) -> Any:
+        _note_raised(arguments[0].scope, arguments[1])
+        return super().__call__(*arguments, **options)
+
+
+def _watch_exceptions(call: Callable[..., Awaitable[None]]) -> Callable[..., Awaitable[None]]:
+    async def watch(middleware: Any, scope: Any, receive: object, send: object) -> None:
+        for name in ("_status_handlers", "_exception_handlers") if REQUEST_KEY in scope else ():
+            handlers = find_library("starlette").read(middleware, name)
+            handlers |= {key: _WatchedHandler(handler) for key, handler in handlers.items()
+                         if not isinstance(handler, _WatchedHandler)}
+        try:
+            await call(middleware, scope, receive, send)
+        except Exception as exception:  # One of the application's middlewares may still answer it.
+            _note_raised(scope, exception)
+            raise
+
+    return watch
 
 
 @functools.lru_cache(maxsize=1024)
@@ -20,7 +48,8 @@ def _warn_once(name: str) -> None:
                  "writes in the transaction. For any other work, such as mail, queue a Redis job", name)
 
 
-def _watch(run: Callable[[object], Awaitable[None]]) -> Callable[[object], Awaitable[None]]:
+def _watch_task(run: Callable[[object], Awaitable[None]]) -> Callable[[object], Awaitable[None]]:
+    """A task that only writes in the transaction is correct, and nothing shows any other effect."""
     async def warn_and_run(task: object) -> None:
         if find_joined():
             function = getattr(task, "func", task)
@@ -32,10 +61,12 @@ def _watch(run: Callable[[object], Awaitable[None]]) -> Callable[[object], Await
 
 
 @functools.cache
-def _install(task_class: type) -> None:
-    find_library("starlette").wrap(task_class, "__call__", _watch)
+def _install(owner: type, make_wrapper: Callable[[Any], Any]) -> None:
+    find_library("starlette").wrap(owner, "__call__", make_wrapper)
 
 
-def watch_background_tasks() -> None:
-    if task_class := getattr(sys.modules.get("starlette.background"), "BackgroundTask", None):
-        _install(task_class)
+def watch_starlette() -> None:
+    if owner := getattr(sys.modules.get("starlette.background"), "BackgroundTask", None):
+        _install(owner, _watch_task)
+    if owner := getattr(sys.modules.get("starlette.middleware.exceptions"), "ExceptionMiddleware", None):
+        _install(owner, _watch_exceptions)

@@ -142,6 +142,7 @@ PROTOTYPES: dict[str, tuple[Any, ...]] = {
     "tx_call_cause": (None, c_void_p, POINTER(TxCause), c_size_t),
     "txn_start_join": (c_int, c_void_p, c_char_p, c_char_p, _OUT, _ERROR),
     "txn_start_vote": (c_int, c_void_p, _ERROR),
+    "txn_abstain": (None, c_void_p),
     "txn_refuse": (None, c_void_p, c_char_p, POINTER(TxCause), c_size_t),
     "txn_forbid_retry": (None, c_void_p),
     "txn_is_retry_forbidden": (c_int, c_void_p),

@@ -8,8 +8,8 @@ from ..errors import RolledBack
 from .causes import Cause
 from .locks import KeptLocks
 from .savepoints import Savepoints, Wrote
-from .sql import (Hidden, ends_transaction, find_hidden, is_clean_up, is_ordinary, is_undone_by_rollback,
-                  may_clean_up, only_begins)
+from .sql import (Effect, Hidden, ends_transaction, find_effect, find_hidden, is_clean_up, is_ordinary,
+                  is_undone_by_rollback, may_clean_up, only_begins)
 
 ER_SP_DOES_NOT_EXIST = 1305  # also for a savepoint
 ER_XAER_RMFAIL = 1399
@@ -34,6 +34,7 @@ class Gate:
     """`forbid_commit()` lets the statements go on. `shut()` also refuses them, except for a clean-up."""
 
     is_ending = False  # the commit or rollback has begun
+    is_unwritten = False  # Set it at the start, to have the statements read until one of them may write.
     objection: str | None = None  # why the commit must roll back, although the backend may know no reason
     cause: Cause | None = None  # of the objection
     _reason: tuple[str, str | None] | None = None  # why it is shut
@@ -94,6 +95,8 @@ class Gate:
     def check_statement(self, resource: str, sql: str, is_postgresql: bool,
                         has_escapes: bool | None = None) -> None:
         """Raise `RolledBack` if it must not be sent. The sentry refuses MariaDB's BEGIN."""
+        if self.is_unwritten and Effect.WRITES in find_effect(sql or None, is_postgresql):
+            self.is_unwritten = False
         was_shut = self._reason is not None
         if not was_shut and is_ordinary(sql):
             return
@@ -147,6 +150,7 @@ class Gate:
     # Work outside of the connections
 
     def note_remote(self, resource: str, sql: str, wrote: Wrote) -> None:
+        self.is_unwritten = False
         self.savepoints.note_remote(resource, sql, wrote)
 
     def note_call(self) -> None:

@@ -55,7 +55,7 @@ class StandIn(Backend):
         pass
 
     async def close(self, runtime: Runtime) -> None:
-        self.ledger.is_closed = True
+        self.is_closed = self.ledger.is_closed = True
 
     def make_transaction(self, runtime: Runtime, name: str | None, wait: bool) -> Core:
         return StandInCore(self.ledger, self._join, self._timeout_ms, runtime, name, wait)

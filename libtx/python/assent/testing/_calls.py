@@ -32,6 +32,7 @@ class StandInCall(Call):
         self.service = service
         self.context = f"testing-context-{uuid.uuid4().hex}"
         self.is_accepted = False
+        self.has_work = False  # The service, or one below it, has written and voted yes.
         self.forbids_retry = False
         self._is_joined = False
         self._votes: dict[bytes, tuple[type[Error], str, Cause] | None] = {}  # None is a yes

@@ -365,6 +365,8 @@ class StandInCore(Core):
             await obstacles.vote(must_prepare and obstacles.resource in writers)
 
     async def _cast_vote(self, call: StandInCall, root: "StandInCore", is_wanted: bool) -> None:
+        if self._abstains:
+            self._hear_refusing_parts()
         if is_wanted:
             self.verdict = await self._collect_votes()
             if not (self.verdict or call.caller.is_open):
@@ -375,8 +377,13 @@ class StandInCore(Core):
             await self._roll_back(self._branches)
         self.is_prepared = is_wanted and not self.verdict
         call.forbids_retry = self.has_loose_work
+        has_work_below = any(each.has_work for each in self._calls)
         if self.is_prepared:
+            call.has_work = has_work_below or bool(self._commands or self._list_written()) or any(
+                branch.has_written for branch in self._branches)
             root._services.append(self)
+            self._vote = call.make_vote(None)
+        elif self._abstains and not (has_work_below or self.verdict or self._failure):
             self._vote = call.make_vote(None)
         elif error := self.verdict or self._failure:
             kind = type(error) if isinstance(error, (Deadlock, Heuristic, Hazard)) else RolledBack

@@ -44,7 +44,6 @@ class Session(Backend):
     def __init__(self, options: TxClientOptions) -> None:
         _pin_key_paths(options)
         self._options = options
-        self._is_closed = False
         # By process. An entry never changes, so threads agree on the first one.
         self._handles = {_SPARE: self._open(connects=False)}
         weakref.finalize(self, _close_all, self._handles)
@@ -58,13 +57,13 @@ class Session(Backend):
     def _adopt(self, new: Handle) -> Handle:
         """Make it this process's client, unless another thread has been faster."""
         handle = self._handles.setdefault(os.getpid(), new)
-        if handle is not new or self._is_closed:
+        if handle is not new or self.is_closed:
             run_now(new.close(THREADS))
         return handle
 
     def _acquire(self) -> Handle:
         """Return this process's client, which the caller must release."""
-        if self._is_closed:
+        if self.is_closed:
             raise UsageError(_CLOSED)
         if (handle := self._handles.get(os.getpid())) is None:
             spare = self._handles[_SPARE]
@@ -74,11 +73,11 @@ class Session(Backend):
 
     async def connect(self, runtime: Runtime) -> None:
         """libtx opens a session either with a client or for a transaction. So the spare one will not do."""
-        if os.getpid() not in self._handles and not self._is_closed:
+        if os.getpid() not in self._handles and not self.is_closed:
             await runtime.call_detached(lambda: self._adopt(self._open(connects=True)))
 
     async def close(self, runtime: Runtime) -> None:
-        self._is_closed = True
+        self.is_closed = True
         try:
             await self._handles[_SPARE].close(runtime)
         finally:

@@ -222,7 +222,10 @@ class LibtxCore(Core):
         error = TxError()
         if self._libtx.txn_check(self._pointer, error):
             self._deadlock = self._explain(error)
-        if self.is_joined:
+        if self._abstains:
+            self._hear_refusing_parts()
+            self._libtx.txn_abstain(self._pointer)
+        elif self.is_joined:
             self._refuse()
         await self._run_end(False, self._libtx.txn_start_rollback)
 

@@ -217,8 +217,8 @@ class _Work:
         try:
             if exception is not None:
                 self.refuse(exception)
-            if not self.transaction._core.is_inherited():
-                self.end(commit=exception is None and not self.is_rollback_wanted())
+            if not (core := self.transaction._core).is_inherited():
+                self.end(commit=exception is None and not (core.is_refused or self.is_rollback_wanted()))
         except BaseException as failure:
             self.transaction.__exit__(type(failure), failure, None)
             raise

@@ -1,24 +1,28 @@
-"""Refuses what would not wait for the caller of a joined transaction: on_commit(), and stray statements."""
+"""Watches Django in a joined transaction: it refuses on_commit() and stray statements, and notes exceptions."""
 
 import sys
 from collections.abc import Callable
 from contextvars import ContextVar
 from typing import Any
 
+from django.core.exceptions import BadRequest, PermissionDenied, SuspiciousOperation
+from django.core.handlers.base import BaseHandler
 from django.core.signals import got_request_exception
 from django.db.backends.base.base import BaseDatabaseWrapper
 from django.db.backends.utils import CursorWrapper
 from django.dispatch import receiver
+from django.http import Http404
 
 from ..._core.ambient import find_joined
 from ..._drivers.patches import find_library
 from ...errors import UsageError
 from ..redis.hooks import find_hooks_enlistment
-from ..request import find_request, refuse_hook
+from ..request import REQUEST_KEY, find_request, refuse_hook
 from .settings import VENDORS
 
 IS_OWN_HOOK: ContextVar[bool] = ContextVar("assent.is_own_hook", default=False)
 COVERED: set[int] = set()  # the id() of each of Django's connections that is in a block of ours
+_STATUSES = {Http404: 404, PermissionDenied: 403, BadRequest: 400, SuspiciousOperation: 400}
 
 
 def _check_hooks(on_commit: Callable[..., None]) -> Callable[..., None]:
@@ -60,14 +64,32 @@ def _validates_each_statement() -> bool:
     return bool(wrapper.validate_no_broken_transaction.call_count == 2)
 
 
+def note_raised(http: Any, exception: BaseException | None) -> None:
+    """Django turns it into a response before the middleware sees it. A view may serve an inner request too."""
+    if (request := find_request()) and exception:
+        if http is getattr(request, "http", None) or REQUEST_KEY in getattr(http, "scope", ()):
+            statuses = (status for kind, status in _STATUSES.items() if isinstance(exception, kind))
+            request.note_raised(exception, next(statuses, None))
+        else:
+            request.note_failure(exception)
+
+
 @receiver(got_request_exception)
-def note_exception(**_: object) -> None:
-    """Django turns it into a response before the middleware sees it."""
-    if (request := find_request()) and (exception := sys.exception()):
-        request.note_failure(exception)
+def _note_uncaught(request: object = None, **_: object) -> None:
+    note_raised(request, sys.exception())
+
+
+def _watch_views(process: Callable[..., object]) -> Callable[..., object]:
+    """A process_exception() of ours would run only if no other middleware has answered."""
+    def run(handler: object, exception: Exception, request: object) -> object:
+        note_raised(request, exception)
+        return process(handler, exception, request)
+
+    return run
 
 
 _django = find_library("django")
 _django.probe("see each statement", _validates_each_statement)
 _django.wrap(BaseDatabaseWrapper, "on_commit", _check_hooks)
 _django.wrap(BaseDatabaseWrapper, "validate_no_broken_transaction", _refuse_escapes)
+_django.wrap(BaseHandler, "process_exception_by_middleware", _watch_views)

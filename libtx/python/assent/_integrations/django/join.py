@@ -1,20 +1,23 @@
 """Lets a site take part in its callers' transactions."""
 
-from collections.abc import Callable
+import contextlib
+from collections.abc import AsyncIterator, Callable, Iterator
 from typing import Any
 
-from asgiref.sync import ThreadSensitiveContext, iscoroutinefunction, markcoroutinefunction, sync_to_async
+from asgiref.sync import (ThreadSensitiveContext, async_to_sync, iscoroutinefunction, markcoroutinefunction,
+                          sync_to_async)
 from django.conf import settings
+from django.core.handlers.exception import response_for_exception
 from django.db import connections
 from django.http import HttpResponse
 
 from ..._core.calls import CONTEXT_HEADER, VOTE_HEADER
 from ..._core.scope import forget_ended
-from ...errors import Denied, Error
-from ..request import STREAMED, Request
+from ...errors import Error
+from ..request import STREAMED, BodyLimit, Request, add_to_vary
 from ..service import Service
 from .atomic import open_joined
-from .guards import note_exception
+from .guards import note_raised
 from .settings import get_client
 
 _CONTEXT = "HTTP_" + CONTEXT_HEADER.upper().replace("-", "_")
@@ -25,7 +28,8 @@ class _DjangoRequest(Request):
 
     def __init__(self, http: Any) -> None:
         service = Service(get_client(), None, getattr(settings, "ASSENT", {}).get("CALLERS"))
-        super().__init__(service.join(http.META[_CONTEXT], f"{http.method} {http.path}"))
+        super().__init__(service.join(http.META[_CONTEXT], f"{http.method} {http.path}"), http.method)
+        self.http = http
 
     def _enter(self) -> None:
         super()._enter()
@@ -38,22 +42,44 @@ class _DjangoRequest(Request):
         """The block belongs to the thread in which Django runs the request's queries."""
         await sync_to_async(function, thread_sensitive=True)()
 
-    def judge(self, response: Any) -> Any:
-        if response.streaming:
-            self.refuse(STREAMED)
-        elif response.status_code >= 400:
-            self.refuse(f"the view has answered with status {response.status_code}")
+    def collect(self, response: Any) -> Any:
+        """Return a streaming response with all its pieces in memory, or else the response that replaces it."""
+        def take(piece: bytes) -> bool:
+            pieces.append(piece)
+            return limit.admit(len(piece))
+
+        async def take_async() -> bool:
+            async for piece in response.streaming_content:
+                if not take(piece):
+                    return False
+            return True
+
+        async def replay() -> AsyncIterator[bytes]:
+            for piece in pieces:
+                yield piece
+
+        pieces: list[bytes] = []
+        limit = BodyLimit(self, response.get("Content-Type", ""), response.has_header("Content-Length"))
+        is_async = getattr(response, "is_async", False)  # new in Django 4.2
+        try:
+            if not (limit.admit(0) and (async_to_sync(take_async)() if is_async
+                                        else all(map(take, response.streaming_content)))):
+                return _replace(response, _answer(409, STREAMED))
+        except Exception as exception:
+            note_raised(self.http, exception)
+            return _replace(response, response_for_exception(self.http, exception))
+        response.streaming_content = replay() if is_async else pieces
         return response
 
     def explain_failed_join(self, error: Error) -> Any:
         if self.has_joined:
             raise error
-        return _answer(403 if isinstance(error, Denied) else 409, error.text)
+        return _answer(self.choose_status(error), error.text)
 
     def add_vote(self, response: Any) -> Any:
-        if self.error and (response.streaming or response.status_code < 400):
-            replaced, response = response, _answer(409, self.error.text)
-            response.close = replaced.close  # It closes the stream, and ends the request.
+        if self.error and self.hides_error(response.status_code):
+            response = _replace(response, _answer(409, self.error.text))
+        _mark(response)["Cache-Control"] = "no-store"
         if self.vote:
             response[VOTE_HEADER] = self.vote
         return response
@@ -63,11 +89,40 @@ def _answer(status: int, text: str) -> Any:
     return HttpResponse(text, status=status, content_type="text/plain; charset=utf-8")
 
 
+def _replace(old: Any, new: Any) -> Any:
+    new.close = old.close  # It closes the stream, and ends the request.
+    return new
+
+
+def _mark(response: Any) -> Any:
+    del response[VOTE_HEADER]
+    response["Vary"] = add_to_vary([response.get("Vary", "")])
+    return response
+
+
+@contextlib.contextmanager
+def _hiding_context(http: Any) -> Iterator[None]:
+    """Restore it at the end. If an outer middleware tries again, the request must not commit alone."""
+    context, scope = http.META.pop(_CONTEXT), getattr(http, "scope", {})
+    vars(http).pop("headers", None)  # Django's cached view of META
+    if "headers" in scope:
+        http.scope = scope | {"headers": [each for each in scope["headers"]
+                                          if each[0].lower() != CONTEXT_HEADER.lower().encode()]}
+    try:
+        yield
+    finally:
+        http.META[_CONTEXT] = context
+
+
 def _serve(get_response: Callable[[Any], Any], http: Any) -> Any:
+    if _CONTEXT not in http.META:
+        return _mark(get_response(http))
     request = _DjangoRequest(http)
     try:
-        with request.joined():
-            response = request.judge(get_response(http))
+        with _hiding_context(http), request.joined():
+            if (response := get_response(http)).streaming:
+                response = request.collect(response)
+            request.judge(response.status_code, "view")
     except Error as error:
         response = request.explain_failed_join(error)
     return request.add_vote(response)
@@ -75,11 +130,16 @@ def _serve(get_response: Callable[[Any], Any], http: Any) -> Any:
 
 async def _serve_async(get_response: Callable[[Any], Any], http: Any) -> Any:
     """The request needs a thread to itself. Django 3.2 would run other requests' queries in the same one."""
+    if _CONTEXT not in http.META:
+        return _mark(await get_response(http))
     request = _DjangoRequest(http)
     async with ThreadSensitiveContext() as thread:
         try:
-            async with request.joined_async():
-                response = request.judge(await get_response(http))
+            with _hiding_context(http):
+                async with request.joined_async():
+                    if (response := await get_response(http)).streaming:
+                        response = await sync_to_async(request.collect, thread_sensitive=True)(response)
+                    request.judge(response.status_code, "view")
         except Error as error:
             response = request.explain_failed_join(error)
         finally:
@@ -95,7 +155,7 @@ def _close_connections() -> None:
 
 
 class JoinMiddleware:
-    """Runs a request with the header Assent-Context in its caller's transaction. Others pass unchanged.
+    """Runs a request with the header Assent-Context in its caller's transaction. Others run as before.
 
     Put it first in MIDDLEWARE. It covers every database, the view, and the middleware that follows.
     """
@@ -109,11 +169,5 @@ class JoinMiddleware:
 
     def __call__(self, request: Any) -> Any:
         forget_ended()
-        if _CONTEXT not in request.META:
-            return self._get_response(request)
-        if iscoroutinefunction(self._get_response):
-            return _serve_async(self._get_response, request)
-        return _serve(self._get_response, request)
-
-    def process_exception(self, request: Any, exception: Exception) -> None:
-        note_exception()
+        serve = _serve_async if iscoroutinefunction(self._get_response) else _serve
+        return serve(self._get_response, request)
