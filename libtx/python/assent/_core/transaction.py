@@ -559,6 +559,10 @@ class Core(abc.ABC):
     def _list_written(self) -> set[str]:
         return {sentry.resource for sentry in self.sentries if sentry.has_written}
 
+    def has_changed_rows(self) -> bool:
+        """It stays true after a yes vote, because the caller has yet to commit."""
+        return bool(self.is_prepared or self._written_by_parts or self._list_written())
+
     def _refuse_blind_branch(self, resource: str) -> None:
         """An UPDATE of a row that another branch has inserted would find nothing, without an error."""
         core: Core | None = self

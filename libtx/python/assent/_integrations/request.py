@@ -2,12 +2,14 @@
 
 import contextlib
 import contextvars
+import functools
+import logging
 import math
 import threading
 from collections.abc import AsyncIterator, Callable, Iterator
 from typing import Any, Protocol
 
-from .._core.ambient import find_joined
+from .._core.ambient import find_joined, list_cores
 from .._core.async_client import _tasks
 from .._core.calls import CONTEXT_HEADER
 from .._rules.causes import describe, read_cause
@@ -36,6 +38,20 @@ def refuse_hook(hook: str,
     why = f"{hook} cannot run in a joined transaction, because the caller commits later. {remedy}"
     (find_request() or core).refuse(why)
     raise UsageError(why)
+
+
+def admit_task(task: str, remedy: str) -> None:
+    """It is sent at once. In a joined transaction, it must not overtake rows that it may look for."""
+    if (joined := find_joined()) is None:
+        return
+    if any(core.has_changed_rows() for core in (joined, *list_cores()) if core.is_joined):
+        refuse_hook(task, remedy)
+    warn_once(f"{task} is sent before the caller's commit, and no rollback takes it back. {remedy}")
+
+
+@functools.lru_cache(maxsize=1024)
+def warn_once(text: str) -> None:
+    logging.getLogger("assent").warning("%s", text)
 
 
 class Connections(Protocol):

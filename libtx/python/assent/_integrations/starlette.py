@@ -1,16 +1,13 @@
 """Watches what Starlette and FastAPI hide from a middleware: handled exceptions, and background tasks."""
 
 import functools
-import logging
 import sys
 from collections.abc import Awaitable, Callable
 from typing import Any
 
 from .._core.ambient import find_joined
 from .._drivers.patches import find_library
-from .request import REQUEST_KEY
-
-_log = logging.getLogger("assent")
+from .request import REQUEST_KEY, warn_once
 
 
 def _note_raised(scope: Any, exception: Exception) -> None:
@@ -42,19 +39,15 @@ def _watch_exceptions(call: Callable[..., Awaitable[None]]) -> Callable[..., Awa
     return watch
 
 
-@functools.lru_cache(maxsize=1024)
-def _warn_once(name: str) -> None:
-    _log.warning("the background task %s runs before the caller's commit, and a rollback undoes only its "
-                 "writes in the transaction. For any other work, such as mail, queue a Redis job", name)
-
-
 def _watch_task(run: Callable[[object], Awaitable[None]]) -> Callable[[object], Awaitable[None]]:
     """A task that only writes in the transaction is correct, and nothing shows any other effect."""
     async def warn_and_run(task: object) -> None:
         if find_joined():
             function = getattr(task, "func", task)
             function = function.func if isinstance(function, functools.partial) else function
-            _warn_once(getattr(function, "__qualname__", type(function).__qualname__))
+            warn_once(f"the background task {getattr(function, '__qualname__', type(function).__qualname__)} "
+                      "runs before the caller's commit, and a rollback undoes only its writes in the "
+                      "transaction. For any other work, such as mail, queue a Redis job")
         await run(task)
 
     return warn_and_run

@@ -5,7 +5,6 @@ import copy
 import functools
 import importlib
 import inspect
-import logging
 import sys
 from collections.abc import Callable
 from typing import Any
@@ -14,11 +13,9 @@ from ..._core.ambient import find_joined
 from ..._core.transaction import Core
 from ..._drivers.patches import find_library
 from ...errors import UsageError
-from ..request import refuse_hook
+from ..request import admit_task, warn_once
 from .enlistments import Enlistment, add_enlistment, find_enlistment
 from .pipeline import divert_pipeline, find_resource
-
-_log = logging.getLogger("assent")
 
 
 def _name_server(client: Any) -> tuple[str, ...]:
@@ -35,20 +32,15 @@ def _find_enlisted_queue(client: object) -> Enlistment | None:
     return find_enlistment(("queue", server)) or (find_enlistment(server) if find_joined() else None)
 
 
-@functools.lru_cache(maxsize=1024)
-def _warn_once(resource: str) -> None:
-    _log.warning("%s: RQ queues a job at once, because only a pipeline is enlisted. To commit the job with the "
-                 "transaction, enlist its queue", resource)
-
-
 def _admit_job(client: object) -> Enlistment | None:
     """Return None if the job may be queued at once."""
     if enlistment := _find_enlisted_queue(client):
         enlistment.check_open("job")
         return enlistment
-    refuse_hook("a job of an RQ queue that is not enlisted", 'Call t.enlist("jobs", queue) first')
+    admit_task("a job of an RQ queue that is not enlisted", 'Call t.enlist("jobs", queue) first')
     if of_pipeline := find_enlistment(_name_server(client)):
-        _warn_once(of_pipeline.resource)
+        warn_once(f"{of_pipeline.resource}: RQ queues a job at once, because only a pipeline is enlisted. To "
+                  "commit the job with the transaction, enlist its queue")
     return None
 
 
@@ -106,8 +98,8 @@ def _refuse_requeueing(requeue: Callable[..., object]) -> Callable[..., object]:
 def _skip_delay(enqueue_call: Callable[..., object]) -> Callable[..., object]:
     """django-rq would put the job off until after the commit, where a crash loses it."""
     def enqueue(queue: Any, /, *arguments: object, **options: object) -> object:
-        is_ours = find_joined() or _find_enlisted_queue(queue.connection)
-        if find_resource(options.get("pipeline")) or (is_ours and queue.is_async):
+        is_ours = queue.is_async and _find_enlisted_queue(queue.connection)
+        if is_ours or find_resource(options.get("pipeline")):
             return find_library("rq").read_method(queue, "original_enqueue_call")(*arguments, **options)
         return enqueue_call(queue, *arguments, **options)
 

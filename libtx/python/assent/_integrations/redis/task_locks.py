@@ -17,7 +17,7 @@ from ..._core.ambient import find_joined
 from ..._core.scope import list_scopes
 from ..._core.transaction import Core
 from ..._drivers.patches import find_library
-from ..request import refuse_hook
+from ..request import admit_task, refuse_hook
 from .enlistments import find_enlistment
 
 _RELEASE = "if redis.call('GET', KEYS[1]) == ARGV[1] then redis.call('DEL', KEYS[1]) end"
@@ -65,10 +65,12 @@ def _watch_commands(execute: Callable[..., object]) -> Callable[..., object]:
         is_lock = words[:1] == ("SETNX",) or (words[:1] == ("SET",) and "NX" in words[3:])
         if not (is_lock and (list_scopes() or find_joined()) and (task := _find_sending_task())):
             return execute(client, *words, **options)
-        refuse_hook(f"the task {task.name}, which takes a lock when it is sent,",
-                    "Send a plain task that sends this one")
+        locking = f"the task {task.name}, which takes a lock when it is sent,"
+        remedy = "Enlist the application, and send a plain task that sends this one"
         if not (enlistment := find_enlistment(task.app.amqp.app)):
+            admit_task(locking, remedy)  # A later refusal would leave its lock behind.
             return execute(client, *words, **options)
+        refuse_hook(locking, remedy)
         enlistment.check_open("task")
         for each in (core := enlistment.core).clean_ups:
             if isinstance(each, _TaskLock):  # A savepoint may have dropped its task.
