@@ -301,10 +301,11 @@ def test_a_failure_reaches_the_caller(run, banks):
 @once
 @pytest.mark.parametrize("package", [assent, assent.testing], ids=["real", "testing"])
 def test_a_lookup_that_finds_nothing(banks, package, r):
-    def look_up(work, status=404, method="GET"):
+    def look_up(*works, status=404, method="GET"):
         def handler():
-            with contextlib.suppress(LookupError, sqlalchemy.exc.DBAPIError):
-                work()
+            for work in works:
+                with contextlib.suppress(LookupError, sqlalchemy.exc.DBAPIError):
+                    work()
             return Response(status_code=status)
 
         app = make_app(banks, handler, client=client)
@@ -346,7 +347,7 @@ def test_a_lookup_that_finds_nothing(banks, package, r):
     with package.Client() as client:
         for work in (executing(read), executing("SELECT 1 / 0"), in_part(read), in_part(read, fails=False),
                      calling(read)):
-            answer = look_up(work)
+            answer = look_up(in_part(read), work)
             assert (answer.status, answer.error) == (404, None)
         assert_refused(look_up(in_part(read), status=200), 409, "LookupError")
         assert_refused(look_up(in_part(read), method="POST"), 404, "LookupError")

@@ -97,7 +97,7 @@ class Core(abc.ABC):
         self._parent_call: Call | None = None
         self._parts: list[Core] = []  # only while it is unwritten
         self._refusing_parts: list[Core] = []
-        self._part_failure: str | None = None  # It forbids the commit, but not an abstention.
+        self._part_failure: tuple[str, Cause] | None = None  # It forbids the commit, but not an abstention.
         self._written_by_parts: set[str] = set()  # resources
 
     # What a backend provides
@@ -250,7 +250,7 @@ class Core(abc.ABC):
         self._check_idle()
         commit = commit and not self.is_refused
         if commit and self._part_failure:
-            self.gate.forbid_commit(self._part_failure)
+            self.gate.forbid_commit(*self._part_failure)
         if len(self.outbox):
             self.gate.is_unwritten = False
         outer = ENDING.get()
@@ -538,8 +538,9 @@ class Core(abc.ABC):
 
     def _can_abstain(self) -> bool:
         """A part leaves the decision to its parent. After a temporary failure, a retry may get an answer."""
-        return ((self.parent is not None or self._may_abstain and not self._choose_grounds()[1].retryable)
-                and self._has_only_read() and not (self.gate.objection or self.gate.make_error()))
+        is_wanted = self.parent is not None or (self._may_abstain and not self._choose_grounds()[1].retryable)
+        gate = self.gate
+        return is_wanted and self._has_only_read() and not (gate.objection or gate.failure or gate.make_error())
 
     def _choose_grounds(self) -> tuple[str, Cause]:
         why, cause = self._grounds or (self.gate.objection or "its transaction was rolled back",
@@ -591,12 +592,12 @@ class Core(abc.ABC):
             self.refuse_for(failure)
         why, cause = self._choose_grounds()
         with self.parent.calls_mutex:
-            self.parent._grounds = self.parent._grounds or (why, cause)
             self.parent.has_loose_work |= self.has_loose_work
             self.parent._refusing_parts.append(self)
             objection = f"rolled back, because a transaction inside the joined one has failed: {why}"
-            self.parent._part_failure = self.parent._part_failure or objection
-            if not self._abstains:
+            self.parent._part_failure = self.parent._part_failure or (objection, cause)
+            if not self._abstains or cause.retryable:  # Otherwise a lookup may go on with further parts.
+                self.parent._grounds = self.parent._grounds or (why, cause)
                 self.parent.gate.forbid_commit(objection)
 
     def _hear_refusing_parts(self) -> None:
