@@ -1,6 +1,7 @@
 """Watches what Starlette and FastAPI hide from a middleware: handled exceptions, and background tasks."""
 
 import functools
+import inspect
 import sys
 from collections.abc import Awaitable, Callable
 from typing import Any
@@ -16,12 +17,19 @@ def _note_raised(scope: Any, exception: Exception) -> None:
         request.note_raised(exception, getattr(exception, "status_code") if is_answer else None)
 
 
-class _WatchedHandler(functools.partial[Any]):
-    """Starlette looks through a partial to see whether an exception handler is a coroutine function."""
+class _WatchedHandler:
+    """Stands in for an exception handler. Like Starlette, it runs a synchronous one in a thread."""
 
-    def __call__(self, /, *arguments: Any, **options: Any) -> Any:
-        _note_raised(arguments[0].scope, arguments[1])
-        return super().__call__(*arguments, **options)
+    def __init__(self, handler: Any) -> None:
+        self._handler = handler
+
+    async def __call__(self, connection: Any, exception: Exception) -> object:
+        _note_raised(connection.scope, exception)
+        if inspect.iscoroutinefunction(self._handler):
+            return await self._handler(connection, exception)
+        run_in_thread = sys.modules["starlette.concurrency"].run_in_threadpool
+        result = await run_in_thread(self._handler, connection, exception)
+        return await result if inspect.isawaitable(result) else result
 
 
 def _watch_exceptions(call: Callable[..., Awaitable[None]]) -> Callable[..., Awaitable[None]]:
