@@ -2,11 +2,13 @@ package tests
 
 import (
 	"context"
+	"net/http"
 	"os"
 	"strings"
 	"testing"
 
 	"assent"
+	"assent/assenthttp"
 	"assent/internal/anypgx"
 	"assent/internal/drivers/patches"
 )
@@ -94,6 +96,20 @@ func TestPgxBatch(t *testing.T) {
 		return results.Close()
 	}), nil)
 	s.expectTransfers(1)
+}
+
+func TestPgxCopyInALookupIsAWrite(t *testing.T) {
+	s, calls := newPgxScene(t), newCallScene(t, "pgx")
+	must(s.bank.db.Exec("CREATE TABLE copied (n int)"))
+	defer func() { must(s.bank.db.Exec("DROP TABLE copied")) }()
+	bank := calls.listen(assenthttp.Middleware(calls.service)(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		db := must(anypgx.Connect(ctx, assent.FromContext(r.Context()), "bank_a", s.pool))
+		must(db.CopyFrom(ctx, anypgx.Identifier{"copied"}, []string{"n"}, anypgx.CopyFromRows([][]any{{1}})))
+		http.NotFound(w, r)
+	})))
+	says(t, s.client.Do(ctx, func(ctx context.Context) error {
+		return second(bank.http.Do(must(http.NewRequestWithContext(ctx, http.MethodGet, bank.url, nil))))
+	}), "the handler has answered 404")
 }
 
 func TestPgxCopyFollowsTheOutcome(t *testing.T) {

@@ -6,7 +6,7 @@ from pathlib import Path
 
 KINDS = {
     "differences": ("corrected", "lifted", "changed-in-0.3.0"),
-    "left-out": ("private", "packaging", "scenarios", "libraries"),
+    "left-out": ("private", "packaging", "scenarios", "libraries", "hangs"),
 }
 
 
