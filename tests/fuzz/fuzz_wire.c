@@ -177,7 +177,7 @@ void fuzz_wire_seed(struct fuzz_sink *to)
         {WIRE_JOIN, .join = {id, "a context", "shop,till"}},
         {WIRE_JOINED, .joined = {.first_branch = JOINED_FIRST, .left_ms = 60000, .owner = "stock"}},
         {WIRE_JOINED, .joined = {.code = TX_EREFUSED, .text = "a duplicate"}},
-        {WIRE_VOTING, .voting = {id, id}},
+        {WIRE_VOTING, .voting = {id, id, 0, NULL}},
         {WIRE_RESOLVED, .outcome = {id}},
         {WIRE_ERROR, .error = {TX_ENOTLEADER, "ask the leader", "tcp://h:1"}},
     };
