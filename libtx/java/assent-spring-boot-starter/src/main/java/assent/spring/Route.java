@@ -64,10 +64,4 @@ record Route(Manager manager, DataSource source, RoutedUnit unit) {
             return Optional.empty(); // It has no target, or one that is not wrapped.
         }
     }
-
-    boolean isDefault(String resource) {
-        return source instanceof AbstractRoutingDataSource router
-                && router.getResolvedDefaultDataSource() instanceof EnlistingDataSource fallback
-                && fallback.resource().equals(resource);
-    }
 }

@@ -103,13 +103,6 @@ record RoutedUnit(EntityManagerFactory factory, Sourcing sourcing) {
             return open().map(SessionConnection::peek);
         }
 
-        /** Returns whether the session of open-in-view has loaded something. */
-        boolean hasEntities() {
-            return findBound().filter(EntityManager::isOpen)
-                    .map(entities -> entities.unwrap(Session.class).getStatistics().getEntityCount() > 0)
-                    .orElse(false);
-        }
-
         void observe(QueuedChanges.Observer observer) {
             QueuedChanges.observe(sourcing, observer);
         }
@@ -119,7 +112,7 @@ record RoutedUnit(EntityManagerFactory factory, Sourcing sourcing) {
             return findSession().filter(own -> own == candidate).isPresent() && !hasChosen();
         }
 
-        boolean hasChosen() {
+        private boolean hasChosen() {
             return findSession().flatMap(own -> SessionConnection.find(own, sourcing)).isPresent();
         }
 

@@ -1,7 +1,5 @@
 package assent.spring;
 
-import assent.AssentException.Code;
-import assent.internal.backend.Errors;
 import assent.internal.drivers.Lease;
 import assent.internal.drivers.Owner;
 import java.sql.Connection;
@@ -33,7 +31,6 @@ final class SharedConnection implements ConnectionHandle, TransactionSynchroniza
     private Connection own; // null while there is none, or if the unit lends its own
     private Lease lease; // of `own`; after the end also of the unit's connection
     private Connection lent;
-    private boolean hasOnlyOldEntities; // The session is from open-in-view, and has neither queued nor run anything.
     private boolean isUsed;
     private boolean isOver;
 
@@ -64,18 +61,15 @@ final class SharedConnection implements ConnectionHandle, TransactionSynchroniza
             chooseReplica();
         }
         if (lender != null && choiceAtBegin.isPresent()) {
-            hasOnlyOldEntities = lender.hasEntities();
             lender.observe(this::noteQueued);
         }
     }
 
     /** Keeps the choice from the begin, as a local manager would, unless the program has made another one since. */
     private void noteQueued(Object session) {
-        if (!isOver && !owner.gate().isDoomed() && lender.isAboutToChoose(session)) {
-            hasOnlyOldEntities = false;
-            if (route.findChoice().equals(choiceAtBegin)) {
-                lender.peek();
-            }
+        if (!isOver && !owner.gate().isDoomed() && lender.isAboutToChoose(session)
+                && route.findChoice().equals(choiceAtBegin)) {
+            lender.peek();
         }
     }
 
@@ -182,7 +176,6 @@ final class SharedConnection implements ConnectionHandle, TransactionSynchroniza
 
     @Override
     public void beforeCommit(boolean isReadOnly) {
-        hasOnlyOldEntities = hasOnlyOldEntities && !lender.hasChosen();
         if (lender != null && !isNewTransaction && !isReadOnly && !owner.gate().isDoomed()) {
             lender.flush();
         }
@@ -222,24 +215,15 @@ final class SharedConnection implements ConnectionHandle, TransactionSynchroniza
         }
     }
 
-    /**
-     * Compares the first statement's database with the one that a local manager would have taken at the begin. The
-     * program may intend the difference, unless it has done nothing there, and the last flush has written old entities.
-     */
+    /** Warns if a local manager would have taken another database at the begin. The program may intend that. */
     private void checkChoice() {
         String used = lease == null ? null : lease.resource().orElse(null);
-        if (used == null || choiceAtBegin.orElse(used).equals(used)) {
-            return;
-        }
-        String remedy = ". Keep the choice until the transaction has ended, or put a LazyConnectionDataSourceProxy "
-                + "around the router if the first statement should decide";
-        if (hasOnlyOldEntities && route.isDefault(used)) {
-            owner.gate().forbidCommit(Errors.of(Code.REFUSED, "a router chose " + choiceAtBegin.get() + " when the "
-                    + "transaction began, but fell back to its default " + used + " for the last flush" + remedy));
-        } else if (!HAS_WARNED.getAndSet(true)) {
+        if (used != null && !choiceAtBegin.orElse(used).equals(used) && !HAS_WARNED.getAndSet(true)) {
             System.getLogger("assent").log(System.Logger.Level.WARNING, "a router chose " + choiceAtBegin.get()
                     + " when a transaction began, and " + used + " at its first statement. Assent follows the "
-                    + "statement, and Spring's own managers the begin" + remedy);
+                    + "statement, and Spring's own managers the begin. Keep the choice until the transaction has "
+                    + "ended, or put a LazyConnectionDataSourceProxy around the router if the first statement should "
+                    + "decide");
         }
     }
 }

@@ -54,7 +54,7 @@ public final class EnlistingDataSource implements DataSource, AutoCloseable {
     public Connection getConnection() throws SQLException {
         Optional<? extends Owner> owner = owners.findOwner();
         if (owner.isEmpty()) {
-            return Outsider.wrap(pool.getConnection(), resource, owners);
+            return Outsider.wrap(pool.getConnection(), new Origin(resource, pool), owners);
         }
         try {
             return owner.get().connect(resource, pool);
@@ -67,7 +67,7 @@ public final class EnlistingDataSource implements DataSource, AutoCloseable {
     public Connection getConnection(String user, String password) throws SQLException {
         Optional<? extends Owner> owner = owners.findOwner();
         if (owner.isEmpty()) {
-            return Outsider.wrap(pool.getConnection(user, password), resource, owners);
+            return Outsider.wrap(pool.getConnection(user, password), new Origin(resource, pool), owners);
         }
         SQLException refusal = Refusals.unsupported(resource, "getConnection(user, password) cannot take part in a "
                 + "transaction; give the pool its credentials, and call getConnection()");

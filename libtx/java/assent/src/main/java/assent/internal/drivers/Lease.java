@@ -39,6 +39,11 @@ public final class Lease {
         return Optional.ofNullable(handle).map(own -> own.branch.resource());
     }
 
+    /** Returns the pool, if it is wrapped. */
+    public Optional<Origin> origin() {
+        return resource().map(name -> new Origin(name, handle.branch.pool()));
+    }
+
     /** Returns the wrapped pool, unless a connection from there would lack the source's set-up. */
     public Optional<DataSource> findPool(Owners owners) {
         return resource().filter(name -> !isSetUp)

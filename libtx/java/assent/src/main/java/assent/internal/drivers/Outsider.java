@@ -9,6 +9,7 @@ import java.sql.DatabaseMetaData;
 import java.sql.ResultSet;
 import java.sql.SQLException;
 import java.sql.Statement;
+import java.sql.Wrapper;
 import java.util.Optional;
 
 /**
@@ -25,14 +26,14 @@ final class Outsider implements InvocationHandler {
     /** What a connection shares with its statements and results. */
     private static final class Loan {
         final Connection pooled;
-        final String resource;
+        final Origin origin;
         final Owners owners;
         final Runs.Session session = new Runs.Session();
         volatile boolean hasRefused; // The refused statement may have been a clean-up of the session.
 
-        Loan(Connection pooled, String resource, Owners owners) {
+        Loan(Connection pooled, Origin origin, Owners owners) {
             this.pooled = pooled;
-            this.resource = resource;
+            this.origin = origin;
             this.owners = owners;
         }
     }
@@ -44,8 +45,8 @@ final class Outsider implements InvocationHandler {
         this.sql = sql;
     }
 
-    static Connection wrap(Connection pooled, String resource, Owners owners) {
-        Outsider connection = new Outsider(pooled, null, new Loan(pooled, resource, owners), null);
+    static Connection wrap(Connection pooled, Origin origin, Owners owners) {
+        Outsider connection = new Outsider(pooled, null, new Loan(pooled, origin, owners), null);
         return (Connection) connection.createProxy(Connection.class);
     }
 
@@ -58,6 +59,9 @@ final class Outsider implements InvocationHandler {
     public Object invoke(Object self, Method method, Object[] arguments) throws SQLException {
         if (method.getDeclaringClass() == Object.class) {
             return Proxies.answerAsObject(self, target, method, arguments);
+        }
+        if (method.getDeclaringClass() == Wrapper.class && arguments[0] == Origin.class) {
+            return method.getName().equals("unwrap") ? loan.origin : Boolean.TRUE;
         }
         String text = arguments != null && arguments.length > 0 && arguments[0] instanceof String first ? first : sql;
         if (mayWrite(method.getName())) {
@@ -110,9 +114,9 @@ final class Outsider implements InvocationHandler {
     private void checkNoTransaction() throws SQLException {
         Optional<? extends Owner> owner = loan.owners.findOwner();
         if (owner.isPresent()) {
-            SQLException refusal = Refusals.of(Refusals.INVALID_STATE, loan.resource, "this connection was borrowed "
-                    + "outside of the transaction, so its work would commit alone; call getConnection() after the "
-                    + "begin");
+            SQLException refusal = Refusals.of(Refusals.INVALID_STATE, loan.origin.resource(), "this connection was "
+                    + "borrowed outside of the transaction, so its work would commit alone; call getConnection() after "
+                    + "the begin");
             owner.get().gate().forbidCommit((AssentException) refusal.getCause());
             loan.hasRefused = true;
             throw refusal;

@@ -3,6 +3,7 @@ package assent.tests.routing;
 import static assent.tests.Bank.OPENING_BALANCE;
 import static assent.tests.Stage.A;
 import static assent.tests.Stage.B;
+import static assent.tests.Stage.M;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
@@ -21,6 +22,7 @@ import javax.sql.DataSource;
 import org.hibernate.Session;
 import org.hibernate.SessionFactory;
 import org.hibernate.resource.transaction.backend.jta.internal.JtaTransactionCoordinatorBuilderImpl;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
@@ -231,8 +233,98 @@ class RouterTest {
                     account.balance++;
                     shard = null;
                 });
-            }))).hasMessageContaining("fell back to its default bank_a");
+            }))).hasMessageContaining("Account from bank_b, and would write it to bank_a");
             assertCredited(List.of(), List.of());
+        }
+    }
+
+    @ParameterizedTest
+    @CsvSource({"SPRING, true", "SPRING, false", "ASSENT, true", "ASSENT, false"})
+    void anEntityOfOpenInViewNeverReachesAnotherShard(Manager manager, boolean isLazy) {
+        try (App app = new App(manager)) {
+            app.start(Driver.PGJDBC, isLazy ? new LazyConnectionDataSourceProxy(shards(app)) : shards(app));
+            List<Runnable> requests = List.of(() -> {
+                inB(() -> app.find(1));
+                app.run(() -> app.find(1).balance++);
+            }, () -> {
+                inB(() -> app.run(template -> template.setReadOnly(true), () -> app.find(2)));
+                app.run(() -> {
+                    app.credit(3);
+                    app.find(2).balance++;
+                });
+            }, () -> {
+                inB(() -> app.run(() -> app.entities.persist(new Account(101))));
+                app.run(() -> app.entities.remove(app.find(101)));
+            });
+            A.execute("INSERT INTO accounts (id, balance) VALUES (101, 0)");
+            for (Runnable request : requests) {
+                if (manager == Manager.SPRING) {
+                    app.inView(request);
+                } else {
+                    assertThatThrownBy(() -> app.inView(request))
+                            .hasMessageContaining("Account from bank_b, and would write it to bank_a");
+                }
+            }
+            assertCredited(List.of(), manager == Manager.SPRING ? List.of(1, 2, 3) : List.of());
+            assertThat(A.ask("SELECT count(*) FROM accounts WHERE id = 101")).isOne();
+        }
+    }
+
+    @Test
+    @Tag("mysql")
+    void refusesToFlushAnOldCollectionToAnotherShard() {
+        try (App app = new App(Manager.ASSENT)) {
+            app.start(Driver.PGJDBC,
+                    new LazyConnectionDataSourceProxy(route(() -> shard, app.open(A), Map.of(B, app.open(M)))));
+            M.execute("CREATE TABLE customer_tags (id int, tags varchar(40))");
+            try {
+                assertThatThrownBy(() -> app.inView(() -> {
+                    inB(() -> assertThat(app.entities.find(Customer.class, 1).tags).isEmpty());
+                    app.run(() -> app.entities.find(Customer.class, 1).tags.add("new"));
+                })).hasMessageContaining("Customer from bank_m, and would write it to bank_a");
+            } finally {
+                M.execute("DROP TABLE customer_tags");
+            }
+        }
+    }
+
+    @Test
+    void aRequestMayVisitSeveralShards() {
+        try (App app = new App(Manager.ASSENT)) {
+            app.start(Driver.PGJDBC, new LazyConnectionDataSourceProxy(shards(app)));
+            app.inView(() -> {
+                inB(() -> app.run(() -> app.find(1).balance++));
+                app.run(() -> app.find(2).balance++);
+                inB(() -> app.find(3));
+                app.find(4);
+                inB(() -> app.run(() -> app.find(3).balance++));
+                app.run(() -> app.find(4).balance++);
+                app.run(() -> {
+                    app.entities.refresh(app.find(1));
+                    app.find(1).balance++;
+                });
+            });
+            assertCredited(List.of(1, 2, 4), List.of(1, 3));
+        }
+    }
+
+    @Test
+    void anEntityOfOpenInViewMayComeFromAPoolForReading() {
+        try (App app = new App(Manager.ASSENT)) {
+            HikariDataSource standby = app.pool(B, 1);
+            standby.setConnectionInitSql("SET default_transaction_read_only = on");
+            app.start(Driver.PGJDBC, new LazyConnectionDataSourceProxy(route(() -> shard, app.open(A), Map.of(
+                    A, app.assent.dataSource("reader", app.pool(A, 1)),
+                    B, app.assent.dataSource("standby", standby)))));
+            for (Bank reader : List.of(A, B)) {
+                app.inView(() -> {
+                    shard = reader;
+                    Account account = app.find(reader == A ? 1 : 2);
+                    shard = null;
+                    app.run(() -> account.balance++);
+                });
+            }
+            assertCredited(List.of(1, 2), List.of());
         }
     }
 

@@ -5,6 +5,7 @@ import assent.AssentException.Code;
 import assent.internal.backend.Errors;
 import assent.internal.core.Registry;
 import assent.internal.drivers.Lease;
+import assent.internal.drivers.Origin;
 import assent.internal.drivers.Owner;
 import assent.internal.rules.sql.Reads;
 import java.lang.reflect.Proxy;
@@ -14,6 +15,7 @@ import java.sql.Statement;
 import java.util.Optional;
 import java.util.concurrent.atomic.AtomicBoolean;
 import org.hibernate.JDBCException;
+import org.hibernate.Session;
 import org.hibernate.SessionEventListener;
 import org.hibernate.engine.spi.SharedSessionContractImplementor;
 import org.hibernate.resource.jdbc.spi.LogicalConnectionImplementor;
@@ -38,6 +40,7 @@ public final class SessionConnection implements SessionEventListener {
 
     private final transient SharedSessionContractImplementor session;
     private final transient Sourcing sourcing;
+    private final transient EntityOrigins origins;
 
     // These describe the session's latest transaction.
     private transient Owner owner;
@@ -51,6 +54,7 @@ public final class SessionConnection implements SessionEventListener {
     private SessionConnection(SharedSessionContractImplementor session, Sourcing sourcing) {
         this.session = session;
         this.sourcing = sourcing;
+        this.origins = new EntityOrigins(session, sourcing);
     }
 
     /** A new session only has a connection if the program has given it one. */
@@ -142,6 +146,14 @@ public final class SessionConnection implements SessionEventListener {
     public void jdbcPrepareStatementStart() {
         if (sourcing.manager().findOwner().isPresent()) {
             connect();
+            checkOrigins();
+        }
+    }
+
+    @Override
+    public void jdbcExecuteStatementStart() {
+        if (hasOrigins() && !isOfOwner && logical().isPhysicallyConnected()) {
+            origins.moveTo(Origin.findOutside(peek()));
         }
     }
 
@@ -218,6 +230,25 @@ public final class SessionConnection implements SessionEventListener {
             throw session.getJdbcServices().getSqlExceptionHelper().convert(e, "Unable to acquire JDBC Connection");
         }
         lease.occupy(session.getTenantIdentifierValue(), this::giveWay);
+        if (hasOrigins()) {
+            origins.moveTo(lease.origin());
+        }
+    }
+
+    /** A stateless session keeps no entities, and a tenant's session never changes its pool. */
+    private boolean hasOrigins() {
+        return sourcing.isRouted() && session instanceof Session;
+    }
+
+    private void checkOrigins() {
+        try {
+            Optional<String> problem = isOfOwner ? origins.findMisplaced(peek()) : Optional.empty();
+            if (problem.isPresent()) {
+                throw refuse(problem.get());
+            }
+        } catch (SQLException e) {
+            throw session.getJdbcServices().getSqlExceptionHelper().convert(e, "cannot tell a replica from a shard");
+        }
     }
 
     private void checkChoice(Lease found) {

@@ -50,6 +50,7 @@ public final class SessionHook implements ServiceContributor {
             builder.platform = StatusView.of(services.requireService(JtaPlatform.class));
             if (sourcing != null && sourcing.isRouted()) {
                 QueuedChanges.install(services.requireService(EventListenerRegistry.class), sourcing);
+                EntityOrigins.install(services.requireService(EventListenerRegistry.class), sourcing);
             }
         } else if (sourcing != null) {
             System.getLogger("assent").log(System.Logger.Level.WARNING, "Assent cannot watch which shard or tenant the "
