@@ -348,6 +348,20 @@ static void call_note_lost(JAVA_STATIC, jlong call, jbyteArray why)
     arena_release(&arena);
 }
 
+static void call_fail(JAVA_STATIC, jlong call, jbyteArray why, jboolean was_sent)
+{
+    struct arena arena = {0};
+    const char *text = arena_copy(env, &arena, why);
+
+    tx_call_fail(to_pointer(call), arena.has_failed ? NULL : text, was_sent);
+    arena_release(&arena);
+}
+
+static void abstain(JAVA_STATIC, jlong handle)
+{
+    txn_abstain(to_txn(handle));
+}
+
 static void refuse(JAVA_STATIC, jlong handle, jbyteArray why, jbyteArray resource, jbyteArray sqlstate,
                    jint number, jboolean is_temporary)
 {
@@ -407,6 +421,8 @@ const JNINativeMethod transaction_methods[] = {
     JAVA_METHOD("callContext", "(J)" JAVA_STRING, call_context),
     JAVA_METHOD("callAccept", "(J[B)V", call_accept),
     JAVA_METHOD("callNoteLost", "(J[B)V", call_note_lost),
+    JAVA_METHOD("callFail", "(J[BZ)V", call_fail),
+    JAVA_METHOD("abstain", "(J)V", abstain),
     JAVA_METHOD("refuse", "(J[B[B[BIZ)V", refuse),
     JAVA_METHOD("forbidRetry", "(J)V", forbid_retry),
     JAVA_METHOD("isRetryForbidden", "(J)Z", is_retry_forbidden),

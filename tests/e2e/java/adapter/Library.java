@@ -7,9 +7,11 @@ import java.sql.Connection;
 import java.sql.ResultSet;
 import java.sql.SQLException;
 import java.sql.Statement;
+import java.util.List;
 import java.util.Map;
 import java.util.function.Supplier;
 import javax.sql.DataSource;
+import tools.jackson.databind.JsonNode;
 
 /** Does the work of {@link RulesAdapter} with JDBC. An integration overrides what its library has. */
 class Library {
@@ -19,6 +21,16 @@ class Library {
     Library(Assent assent, Map<String, DataSource> banks) {
         this.assent = assent;
         this.banks = banks;
+    }
+
+    /** Returns the answer to the first line. */
+    Map<String, Object> start(JsonNode setup) {
+        return Map.of();
+    }
+
+    /** Runs a step that only some adapters have. */
+    void runStep(JsonNode step, List<String> seen) throws Exception {
+        throw new AssertionError("unknown step: " + step);
     }
 
     /** {@code steps} returns their error, or null. */

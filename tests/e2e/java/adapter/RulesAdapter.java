@@ -50,7 +50,7 @@ public final class RulesAdapter {
         private static final long serialVersionUID = 1;
     }
 
-    private RulesAdapter(Library library) {
+    RulesAdapter(Library library) {
         this.assent = library.assent;
         this.library = library;
     }
@@ -69,7 +69,7 @@ public final class RulesAdapter {
                     banks.put(resource, assent.dataSource(resource, openPool(driver, port.asInt()))));
             banks.remove("jobs"); // Java integrates no queue.
             Library library = open.apply(assent, banks);
-            System.out.println("{}");
+            System.out.println(JSON.valueToTree(library.start(setup)).toString());
             for (String line = input.readLine(); line != null; line = input.readLine()) {
                 System.out.println(new RulesAdapter(library).answer(JSON.readTree(line)));
             }
@@ -113,7 +113,7 @@ public final class RulesAdapter {
         return failure instanceof ProgramError ? "program" : "database";
     }
 
-    private Void runAll(JsonNode steps) throws Exception {
+    Void runAll(JsonNode steps) throws Exception {
         for (JsonNode step : steps) {
             run(step);
         }
@@ -147,7 +147,7 @@ public final class RulesAdapter {
             case "apart" -> runApart(last);
             case "meet" -> meeting.await();
             case "call" -> callService(last);
-            default -> throw new AssertionError("unknown step: " + step);
+            default -> library.runStep(step, seen);
         }
     }
 

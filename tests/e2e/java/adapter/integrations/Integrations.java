@@ -2,27 +2,23 @@ package assent.adapter;
 
 import assent.Assent;
 import assent.hibernate.AssentJtaPlatform;
-import assent.spring.AssentTransactionManager;
 import jakarta.persistence.Entity;
 import jakarta.persistence.EntityManager;
 import jakarta.persistence.Id;
 import java.sql.SQLException;
 import java.util.HashMap;
 import java.util.Map;
-import java.util.function.Supplier;
 import javax.sql.DataSource;
 import org.hibernate.SessionFactory;
 import org.hibernate.cfg.Configuration;
 import org.jooq.DSLContext;
 import org.jooq.SQLDialect;
 import org.jooq.impl.DSL;
-import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.jdbc.datasource.TransactionAwareDataSourceProxy;
 import org.springframework.orm.jpa.LocalContainerEntityManagerFactoryBean;
 import org.springframework.orm.jpa.SharedEntityManagerCreator;
 import org.springframework.orm.jpa.persistenceunit.PersistenceManagedTypes;
 import org.springframework.orm.jpa.vendor.HibernateJpaVendorAdapter;
-import org.springframework.transaction.support.TransactionTemplate;
 
 /** Runs the checks for integrations with the driver and the library that the arguments name. */
 public final class Integrations {
@@ -51,38 +47,6 @@ public final class Integrations {
         Mark(int program, String mark) {
             this.program = program;
             this.mark = mark;
-        }
-    }
-
-    private static class Spring extends Library {
-        private final TransactionTemplate template = new TransactionTemplate(new AssentTransactionManager(assent));
-
-        Spring(Assent assent, Map<String, DataSource> banks) {
-            super(assent, banks);
-        }
-
-        @Override
-        void runTransaction(Supplier<Exception> steps) throws Exception {
-            Exception failure = template.execute(status -> {
-                Exception error = steps.get();
-                if (error != null) {
-                    status.setRollbackOnly();
-                }
-                return error;
-            });
-            if (failure != null) {
-                throw failure;
-            }
-        }
-
-        @Override
-        void execute(String resource, String sql) {
-            new JdbcTemplate(banks.get(resource)).execute(sql);
-        }
-
-        @Override
-        long read(String resource, String sql) {
-            return new JdbcTemplate(banks.get(resource)).queryForObject(sql, Long.class);
         }
     }
 

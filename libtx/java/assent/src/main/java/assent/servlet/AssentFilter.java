@@ -4,6 +4,9 @@ import assent.Assent;
 import assent.AssentException;
 import assent.Call;
 import assent.Vote;
+import assent.internal.core.Manager;
+import assent.internal.drivers.Owner;
+import assent.internal.rules.Gate;
 import assent.internal.rules.Names;
 import jakarta.servlet.DispatcherType;
 import jakarta.servlet.Filter;
@@ -16,16 +19,18 @@ import jakarta.servlet.http.HttpServletResponse;
 import java.io.IOException;
 import java.nio.charset.StandardCharsets;
 import java.util.Objects;
+import java.util.Optional;
 import java.util.Set;
 
 /**
  * Runs each request that has the header {@value Call#CONTEXT_HEADER} in its caller's transaction, as
- * {@link Assent#join} does. Other requests run unchanged. Map it for the dispatcher types {@code REQUEST} and
- * {@code ERROR}.
+ * {@link Assent#join} does. Other requests run unchanged, except that each response gets that name in {@code Vary}. Map
+ * it for the dispatcher types {@code REQUEST} and {@code ERROR}.
  *
- * <p>A status of 400 or more, or an exception, refuses the call. The response is held back until the service has
- * voted, so an asynchronous, streamed or forwarded one refuses it too. If the join fails, the handler does not run, and
- * the status is 403 or 409. If the vote fails, a response with 409 replaces the handler's.
+ * <p>A status of 400 or more, or an exception, refuses the call, except for a 4xx to a GET or HEAD that has written
+ * nothing. The response is held back until the service has voted, so an asynchronous, streamed or forwarded one refuses
+ * it too. If the join fails, the handler does not run, and the status is 403 or 409. If the vote fails, a response with
+ * 409 replaces the handler's.
  */
 public final class AssentFilter implements Filter {
     private static final String VOTE_ATTRIBUTE = AssentFilter.class.getName() + ".vote";
@@ -60,9 +65,10 @@ public final class AssentFilter implements Filter {
     public void doFilter(ServletRequest request, ServletResponse response, FilterChain chain)
             throws IOException, ServletException {
         if (!(request instanceof HttpServletRequest httpRequest)
-                || !(response instanceof HttpServletResponse httpResponse)
-                || httpRequest.getHeader(Call.CONTEXT_HEADER) == null) {
+                || !(response instanceof HttpServletResponse httpResponse)) {
             chain.doFilter(request, response);
+        } else if (httpRequest.getHeader(Call.CONTEXT_HEADER) == null) {
+            chain.doFilter(request, new GuardedResponse(httpResponse, false));
         } else if (request.getDispatcherType() == DispatcherType.REQUEST) {
             serve(httpRequest, httpResponse, chain);
         } else {
@@ -70,20 +76,21 @@ public final class AssentFilter implements Filter {
             if (request.getAttribute(VOTE_ATTRIBUTE) instanceof String vote) {
                 httpResponse.setHeader(Call.VOTE_HEADER, vote);
             }
-            chain.doFilter(new ContextlessRequest(httpRequest), response);
+            chain.doFilter(new ContextlessRequest(httpRequest), new GuardedResponse(httpResponse, true));
         }
     }
 
     private void serve(HttpServletRequest request, HttpServletResponse response, FilterChain chain)
             throws IOException, ServletException {
-        Handler handler = new Handler(request, response, chain);
+        GuardedResponse guarded = new GuardedResponse(response, true);
+        Handler handler = new Handler(request, guarded, chain);
         Vote vote = assent.join(request.getHeader(Call.CONTEXT_HEADER), callers, handler::run);
         boolean keepsResponse = vote.failure().isEmpty() || handler.hasFailedByItself;
         if (!keepsResponse) {
             if (response.isCommitted()) { // Only the container's log can still show the reason.
                 throw new ServletException(vote.failure().orElseThrow());
             }
-            response.reset();
+            guarded.reset();
         }
         vote.text().ifPresent(text -> {
             request.setAttribute(VOTE_ATTRIBUTE, text);
@@ -107,8 +114,15 @@ public final class AssentFilter implements Filter {
         return isDenied && !hasRun ? HttpServletResponse.SC_FORBIDDEN : HttpServletResponse.SC_CONFLICT;
     }
 
+    /** Is empty if a test has replaced the client with a mock. */
+    private Optional<Gate> findGate() {
+        return assent.transactionManager() instanceof Manager manager
+                ? manager.findOwner().map(Owner::gate)
+                : Optional.empty();
+    }
+
     /** The rest of the filter chain, for one request. */
-    private static final class Handler {
+    private final class Handler {
         private final HeldResponse response;
         private final JoinedRequest request;
         private final FilterChain chain;
@@ -134,9 +148,18 @@ public final class AssentFilter implements Filter {
                 throw e;
             }
             checkHeld();
+            Gate gate = findGate().orElse(null);
             if (response.getStatus() >= HttpServletResponse.SC_BAD_REQUEST) {
+                if (gate != null && Gate.isLookup(request.getMethod(), response.getStatus())) {
+                    gate.noteLookup();
+                }
                 hasFailedByItself = true;
                 throw new ServletException("the handler has answered " + response.getStatus());
+            }
+            Throwable handled = request.findHandledFailure().orElse(null);
+            if (handled != null && (gate == null || !gate.isDoomed())) { // A doomed gate has the better reason.
+                throw new ServletException("the handler has failed with " + handled.getClass().getName()
+                        + ", and an error handler has answered " + response.getStatus(), handled);
             }
             return null;
         }

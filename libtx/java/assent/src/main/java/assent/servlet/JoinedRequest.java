@@ -9,14 +9,29 @@ import jakarta.servlet.ServletResponse;
 import jakarta.servlet.http.HttpServletRequest;
 import jakarta.servlet.http.HttpUpgradeHandler;
 import java.io.IOException;
+import java.util.Optional;
 
 /** The handler's request in a joined transaction. It refuses whatever would go on after the vote. */
 final class JoinedRequest extends ContextlessRequest {
     private final HeldResponse response;
+    private Throwable handledFailure;
 
     JoinedRequest(HttpServletRequest request, HeldResponse response) {
         super(request);
         this.response = response;
+    }
+
+    @Override
+    public void setAttribute(String name, Object value) {
+        if (value instanceof Throwable error && HandledErrors.isFailure(name, error)) {
+            handledFailure = error;
+        }
+        super.setAttribute(name, value);
+    }
+
+    /** Returns the handler's exception if the application's error handler has answered in its place. */
+    Optional<Throwable> findHandledFailure() {
+        return Optional.ofNullable(handledFailure);
     }
 
     @Override

@@ -32,6 +32,7 @@ final class StandInBackend implements Backend {
     private final Optional<String> keyName;
     private final Counters counters = new Counters();
     private final Queue<Failure> failures = new ConcurrentLinkedQueue<>();
+    private final Set<String> voters = ConcurrentHashMap.newKeySet(); // the services whose last answer had a vote
     private final Queue<Recorded> statements = new ConcurrentLinkedQueue<>();
 
     private StandInBackend(Options options) {
@@ -97,6 +98,18 @@ final class StandInBackend implements Backend {
         return keyName;
     }
 
+    void noteAnswer(String service, boolean hasVote) {
+        if (hasVote) {
+            voters.add(service);
+        } else {
+            voters.remove(service);
+        }
+    }
+
+    boolean isVoter(String service) {
+        return voters.contains(service);
+    }
+
     Counters counters() {
         return counters;
     }
@@ -120,5 +133,6 @@ final class StandInBackend implements Backend {
     void reset() {
         failures.clear();
         statements.clear();
+        voters.clear();
     }
 }

@@ -2,9 +2,9 @@ package assent.testing;
 
 import assent.AssentException;
 import assent.AssentException.Code;
-import assent.Call;
 import assent.internal.backend.Blame;
 import assent.internal.backend.Errors;
+import assent.internal.backend.HookCall;
 import assent.internal.backend.JoinFailure;
 import java.util.HashMap;
 import java.util.Map;
@@ -14,7 +14,7 @@ import java.util.UUID;
 import java.util.concurrent.ConcurrentHashMap;
 
 /** A call between two testing clients. A yes vote leaves the service's open branches here, for the caller to end. */
-final class StandInCall implements Call {
+final class StandInCall implements HookCall {
     private static final String PREFIX = "testing-call-";
     private static final String LATE_VOTE = PREFIX + "over"; // No open call can get it.
     private static final Map<String, StandInCall> OPEN = new ConcurrentHashMap<>(); // by context
@@ -23,6 +23,7 @@ final class StandInCall implements Call {
     enum State {
         VOTELESS,
         REFUSED,
+        FAILED,
         LOST,
         WAITING,
         ACCEPTED
@@ -30,18 +31,21 @@ final class StandInCall implements Call {
 
     private final String context = PREFIX + UUID.randomUUID();
     private final String transactionId;
-    private final Optional<String> callerName;
+    private final StandInBackend caller;
     private final String service;
     private final Map<String, AssentException> refusals = new HashMap<>(); // by vote
     private boolean isJoined;
-    private volatile boolean forbidsRetry;
+    private boolean hasVote;
+    private boolean isUnproven; // The request is lost, and the service was not known to join.
+    private boolean hasLastingWork;
+    private boolean hasWritten;
     private Branches branches; // after a yes vote
     private State state = State.WAITING;
     private AssentException failure;
 
-    private StandInCall(String transactionId, Optional<String> callerName, String service) {
+    private StandInCall(String transactionId, StandInBackend caller, String service) {
         this.transactionId = transactionId;
-        this.callerName = callerName;
+        this.caller = caller;
         this.service = service;
         this.failure = Errors.of(Code.ROLLED_BACK, "the call to " + service + " has no accepted vote; wait for the "
                 + "response, and accept its vote before the commit");
@@ -49,8 +53,8 @@ final class StandInCall implements Call {
 
     // The caller
 
-    static StandInCall open(String transactionId, Optional<String> callerName, String service) {
-        StandInCall call = new StandInCall(transactionId, callerName, service);
+    static StandInCall open(String transactionId, StandInBackend caller, String service) {
+        StandInCall call = new StandInCall(transactionId, caller, service);
         OPEN.put(call.context, call);
         return call;
     }
@@ -78,6 +82,8 @@ final class StandInCall implements Call {
     }
 
     private void takeFirstVote(boolean isYes, AssentException refusal) {
+        hasVote = isYes || refusal != null;
+        caller.noteAnswer(service, hasVote);
         if (isYes) {
             state = State.ACCEPTED;
         } else if (refusal == null) {
@@ -93,6 +99,15 @@ final class StandInCall implements Call {
     public synchronized void noteLost(String why) {
         if (isOpen() && state == State.WAITING) {
             fail(State.LOST, Code.ROLLED_BACK, "no vote has arrived: " + why, new Blame("", "", 0, true));
+        }
+    }
+
+    @Override
+    public synchronized void fail(String why, boolean wasSent) {
+        if (isOpen() && state.compareTo(State.FAILED) > 0) {
+            isUnproven = wasSent && !caller.isVoter(service);
+            fail(State.FAILED, Code.ROLLED_BACK, (hasVote ? "its response broke off: " : "no vote has arrived: ") + why,
+                    new Blame("", "", 0, true));
         }
     }
 
@@ -138,6 +153,7 @@ final class StandInCall implements Call {
     }
 
     private synchronized void admit(Set<String> callers) {
+        Optional<String> callerName = caller.keyName();
         AssentException error;
         if (!callers.isEmpty() && !callerName.map(callers::contains).orElse(true)) {
             error = Errors.of(Code.DENIED, "client \"" + callerName.get() + "\" may not call this service; "
@@ -152,12 +168,16 @@ final class StandInCall implements Call {
         throw new JoinFailure(error, voteNo(Code.ROLLED_BACK, error));
     }
 
-    void forbidRetry() {
-        forbidsRetry = true;
+    synchronized void forbidRetry() {
+        hasLastingWork = true;
     }
 
-    boolean forbidsRetry() {
-        return forbidsRetry;
+    synchronized boolean forbidsRetry() {
+        return hasVote ? hasLastingWork : isUnproven && !isJoined;
+    }
+
+    synchronized boolean hasWritten() {
+        return hasWritten;
     }
 
     String transactionId() {
@@ -165,11 +185,12 @@ final class StandInCall implements Call {
     }
 
     /** Takes over the branches and returns the vote, unless it throws. */
-    synchronized String voteYes(Branches voted) {
+    synchronized String voteYes(Branches voted, boolean writes) {
         if (!isOpen()) {
             throw Errors.of(Code.ROLLED_BACK, "the caller's transaction is over");
         }
         branches = voted;
+        hasWritten = writes;
         return yesVote();
     }
 

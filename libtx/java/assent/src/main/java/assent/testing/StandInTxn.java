@@ -2,13 +2,13 @@ package assent.testing;
 
 import assent.AssentException;
 import assent.AssentException.Code;
-import assent.Call;
 import assent.LockMode;
 import assent.NamedLock;
 import assent.Outcome;
 import assent.internal.backend.Blame;
 import assent.internal.backend.Errors;
 import assent.internal.backend.Executed;
+import assent.internal.backend.HookCall;
 import assent.internal.backend.Link;
 import assent.internal.backend.Txn;
 import assent.internal.backend.Value;
@@ -43,6 +43,7 @@ final class StandInTxn implements Txn {
     private final List<StandInCall> calls = new ArrayList<>(); // guarded by `this` while `takesCalls`
     private boolean takesCalls = true;
     private boolean hasLocked;
+    private boolean abstains;
     private volatile boolean isIdRead;
     private volatile boolean isUnlogged; // It has ended, and the coordinators would have no record of it.
     private volatile AssentException deadlock;
@@ -167,7 +168,7 @@ final class StandInTxn implements Txn {
     // Calls
 
     @Override
-    public synchronized Call call(String service) {
+    public synchronized HookCall call(String service) {
         Names.checkName("service", service);
         if (!takesCalls) {
             throw StandInCall.explainClosed();
@@ -176,9 +177,14 @@ final class StandInTxn implements Txn {
             throw Errors.of(Code.REFUSED,
                     "a transaction has at most " + Facts.MAX_CALLS + " calls; do more work in each");
         }
-        StandInCall call = StandInCall.open(id, backend.keyName(), service);
+        StandInCall call = StandInCall.open(id, backend, service);
         calls.add(call);
         return call;
+    }
+
+    @Override
+    public void abstain() {
+        abstains = true;
     }
 
     @Override
@@ -194,13 +200,17 @@ final class StandInTxn implements Txn {
     private synchronized void closeCalls() {
         takesCalls = false;
         calls.forEach(call -> call.close().ifPresent(allBranches::addAll));
+        if (joinedCall != null && isRetryForbidden()) {
+            forbidRetry();
+        }
     }
 
     @Override
     public void vote() {
         try {
             collectVotes();
-            vote = joinedCall.voteYes(allBranches);
+            vote = joinedCall.voteYes(allBranches, allBranches.countWriters() > 0 || !remoteResources.isEmpty()
+                    || calls.stream().anyMatch(StandInCall::hasWritten));
         } catch (AssentException e) {
             AssentException error = explain(allBranches.rollBack().orElse(e));
             voteNo(error);
@@ -293,7 +303,10 @@ final class StandInTxn implements Txn {
     public void rollback(AssentException reason) {
         closeCalls();
         Optional<AssentException> damage = allBranches.rollBack().map(this::explain);
-        if (joinedCall != null) {
+        if (abstains && damage.isEmpty()
+                && calls.stream().allMatch(call -> call.state() == StandInCall.State.ACCEPTED && !call.hasWritten())) {
+            vote = joinedCall.voteYes(allBranches, false);
+        } else if (joinedCall != null) {
             voteNo(damage.orElse(reason));
         } else {
             isUnlogged = true;

@@ -4,12 +4,18 @@ import assent.Assent;
 import assent.AssentException;
 import assent.AssentTransaction;
 import assent.Call;
+import assent.internal.core.ServiceCall;
 import java.io.IOException;
+import java.net.URI;
+import java.util.Collections;
 import java.util.Map;
 import java.util.Objects;
 import java.util.Optional;
 import java.util.Set;
+import java.util.WeakHashMap;
+import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.function.Consumer;
+import org.apache.commons.logging.LogFactory;
 import org.springframework.http.HttpHeaders;
 import org.springframework.http.HttpMethod;
 import org.springframework.http.HttpRequest;
@@ -25,8 +31,8 @@ import org.springframework.web.client.RestClientResponseException;
  * transaction. Other requests pass unchanged.
  *
  * <p>A response without a yes vote becomes a {@link RestClientResponseException}. Its cause is an
- * {@link AssentException}, or an {@link IOException} after a proxy's 502, 503 or 504. A request without a response
- * fails as it would without Assent. Each of these forbids the commit.
+ * {@link AssentException}, or an {@link IOException} after a proxy's 502, 503 or 504. A request without a whole
+ * response fails as it would without Assent. Each of these forbids the commit, and all further calls.
  *
  * <p><b>The client's request factory must not follow redirects.</b> It would do so unseen by any interceptor, drop the
  * vote, and send the context to the new address.
@@ -39,6 +45,11 @@ public final class AssentInterceptor implements ClientHttpRequestInterceptor {
     private static final String TRANSACTION = AssentInterceptor.class.getName() + ".transaction";
     private static final Object OUTSIDE = new Object();
 
+    /** The contexts of all interceptors' calls. An entry lasts while a copy of its header does. */
+    private static final Set<String> ISSUED =
+            Collections.synchronizedSet(Collections.newSetFromMap(new WeakHashMap<>()));
+
+    private final AtomicBoolean hasWarned = new AtomicBoolean();
     private final Assent assent;
     private final Services services;
     private final boolean isStrict;
@@ -79,36 +90,75 @@ public final class AssentInterceptor implements ClientHttpRequestInterceptor {
     }
 
     @Override
-    public ClientHttpResponse intercept(HttpRequest request, byte[] body, ClientHttpRequestExecution execution)
+    public ClientHttpResponse intercept(HttpRequest original, byte[] body, ClientHttpRequestExecution execution)
             throws IOException {
-        Object chosen = request.getAttributes().get(TRANSACTION);
-        if (chosen == OUTSIDE || request instanceof CallRequest) { // The latter: a client has this interceptor twice.
-            return execution.execute(request, body);
+        if (original instanceof CallRequest) { // The client has this interceptor twice.
+            return execution.execute(original, body);
         }
+        HttpRequest request = dropCopiedContext(original);
+        Object chosen = request.getAttributes().get(TRANSACTION);
         AssentTransaction transaction =
                 chosen instanceof AssentTransaction given ? given : assent.findTransaction().orElse(null);
         boolean needsTransaction = isStrict && !READS.contains(request.getMethod());
-        Optional<String> service =
-                transaction != null || needsTransaction ? services.find(request.getURI()) : Optional.empty();
-        if (service.isEmpty()) {
+        if (chosen == OUTSIDE || transaction == null && !needsTransaction) {
             return execution.execute(request, body);
+        }
+        if (transaction != null) {
+            warnOfRedirects(request);
+        }
+        URI url = services.resolve(request.getURI());
+        HttpRequest resolved = url.equals(request.getURI()) ? request : new ResolvedRequest(request, url);
+        Optional<String> service = services.find(url);
+        if (service.isEmpty()) {
+            return execution.execute(resolved, body);
         }
         if (transaction == null) {
             throw new IllegalStateException(service.get() + ": this thread has no transaction, so the request would "
                     + "commit by itself; give it the attributes AssentInterceptor.in(transaction) or outside()");
         }
-        return send(transaction.call(service.get()), request, body, execution);
+        return send((ServiceCall) transaction.call(service.get()), resolved, body, execution);
     }
 
-    private static ClientHttpResponse send(
-            Call call, HttpRequest request, byte[] body, ClientHttpRequestExecution execution) throws IOException {
+    /** Keeps the context of a call that the program has opened by hand, or that a gateway passes on. */
+    private static HttpRequest dropCopiedContext(HttpRequest request) {
+        String context = request.getHeaders().getFirst(Call.CONTEXT_HEADER);
+        if (context == null || !ISSUED.contains(context)) {
+            return request;
+        }
+        HttpHeaders others = new HttpHeaders(); // remove() has another signature in Spring 6.
+        request.getHeaders().forEach((name, values) -> {
+            if (!name.equalsIgnoreCase(Call.CONTEXT_HEADER)) {
+                others.addAll(name, values);
+            }
+        });
+        return new HttpRequestWrapper(request) {
+            @Override
+            public HttpHeaders getHeaders() {
+                return others;
+            }
+        };
+    }
+
+    /** Does not refuse the request, because such a client works as long as no server redirects. */
+    private void warnOfRedirects(HttpRequest request) {
+        if (!hasWarned.get() && Transports.followsRedirects(request) && !hasWarned.getAndSet(true)) {
+            LogFactory.getLog(AssentInterceptor.class).warn("An HTTP client in a transaction follows redirects, which "
+                    + "Assent cannot see. A redirected request commits by itself, and takes a call's context to the "
+                    + "new address. Give the client a request factory that does not follow them");
+        }
+    }
+
+    private static ClientHttpResponse send(ServiceCall call, HttpRequest request, byte[] body,
+            ClientHttpRequestExecution execution) throws IOException {
         ClientHttpResponse response = null;
         HttpStatusCode status;
         try {
+            ISSUED.add(call.context());
+            call.noteSending();
             response = execution.execute(new CallRequest(request, call.context()), body);
             status = response.getStatusCode(); // Some clients wait for the response only here.
-        } catch (IOException e) {
-            call.noteLost(e.toString());
+        } catch (IOException | RuntimeException e) {
+            call.fail(e.toString(), Transports.maybeSent(request, e));
             if (response != null) {
                 response.close();
             }
@@ -116,15 +166,29 @@ public final class AssentInterceptor implements ClientHttpRequestInterceptor {
         }
         String vote = response.getHeaders().getFirst(Call.VOTE_HEADER);
         if (vote == null && PROXY_STATUSES.contains(status.value())) {
-            call.noteLost("a proxy has answered " + status.value());
+            call.fail("a proxy has answered " + status.value(), true);
             throw FailedResponse.read(response)
                     .toException(new IOException("the service is unavailable, or its response is lost"));
         }
         try {
             call.accept(vote);
-            return response;
         } catch (AssentException e) {
             throw FailedResponse.read(response).toException(e);
+        }
+        return request.getMethod() == HttpMethod.HEAD ? response : new WatchedResponse(response, call);
+    }
+
+    private static final class ResolvedRequest extends HttpRequestWrapper {
+        private final URI url;
+
+        ResolvedRequest(HttpRequest request, URI url) {
+            super(request);
+            this.url = url;
+        }
+
+        @Override
+        public URI getURI() {
+            return url;
         }
     }
 
@@ -139,6 +203,8 @@ public final class AssentInterceptor implements ClientHttpRequestInterceptor {
             super(request);
             request.getHeaders().forEach(headers::addAll);
             headers.set(Call.CONTEXT_HEADER, context);
+            String own = headers.getCacheControl();
+            headers.setCacheControl((own == null ? "" : own + ", ") + "no-cache, no-store");
             request.getHeaders().set(Call.CONTEXT_HEADER, "repeated");
         }
 

@@ -2,11 +2,13 @@ package assent.spring.web;
 
 import assent.Assent;
 import assent.AssentTransaction;
+import assent.internal.rules.Gate;
 import jakarta.servlet.Filter;
 import jakarta.servlet.FilterChain;
 import jakarta.servlet.ServletException;
 import jakarta.servlet.ServletRequest;
 import jakarta.servlet.ServletResponse;
+import jakarta.servlet.http.HttpServletRequest;
 import jakarta.servlet.http.HttpServletResponse;
 import java.io.IOException;
 import org.springframework.transaction.PlatformTransactionManager;
@@ -41,7 +43,9 @@ final class ScopeFilter implements Filter {
         boolean hasSucceeded = false;
         try {
             chain.doFilter(request, response);
-            hasSucceeded = ((HttpServletResponse) response).getStatus() < HttpServletResponse.SC_BAD_REQUEST;
+            int answer = ((HttpServletResponse) response).getStatus();
+            hasSucceeded = answer < HttpServletResponse.SC_BAD_REQUEST
+                    || Gate.isLookup(((HttpServletRequest) request).getMethod(), answer);
         } finally {
             // Neither call ends the joined transaction.
             if (hasSucceeded && !status.isRollbackOnly()) {

@@ -2,8 +2,10 @@ package assent.spring.web;
 
 import java.net.URI;
 import java.net.URISyntaxException;
+import java.util.ArrayDeque;
 import java.util.Arrays;
 import java.util.Comparator;
+import java.util.Deque;
 import java.util.List;
 import java.util.Locale;
 import java.util.Map;
@@ -35,9 +37,37 @@ final class Services {
     }
 
     /**
-     * Returns the service's name.
+     * Removes the segments "." and ".." if they decide which service gets the request. Send the result, because
+     * servers differ in how they read them.
+     */
+    URI resolve(URI url) {
+        String origin = origin(url);
+        if (services.stream().noneMatch(service -> service.origin().equals(origin) && !service.path().isEmpty())
+                || !segments(url).contains("..")) {
+            return url;
+        }
+        Deque<String> kept = new ArrayDeque<>();
+        boolean endsInDots = false;
+        for (String segment : url.getRawPath().substring(1).split("/", -1)) {
+            String plain = segment.replaceAll("(?i)%2e", ".");
+            endsInDots = plain.equals(".") || plain.equals("..");
+            if (!endsInDots) {
+                kept.addLast(segment);
+            } else if (plain.equals("..")) {
+                kept.pollLast();
+            }
+        }
+        if (endsInDots) {
+            kept.addLast("");
+        }
+        return URI.create(url.getScheme() + "://" + url.getRawAuthority() + "/" + String.join("/", kept)
+                + (url.getRawQuery() == null ? "" : "?" + url.getRawQuery()));
+    }
+
+    /**
+     * Returns the name of a resolved URL's service.
      *
-     * @throws IllegalArgumentException if that depends on how a server reads the path
+     * @throws IllegalArgumentException if that depends on how a server reads the path, as with "..;x" or "%2F.."
      */
     Optional<String> find(URI url) {
         String origin = origin(url);

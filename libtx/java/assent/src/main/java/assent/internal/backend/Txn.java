@@ -1,7 +1,6 @@
 package assent.internal.backend;
 
 import assent.AssentException;
-import assent.Call;
 import assent.LockMode;
 import assent.NamedLock;
 import java.util.List;
@@ -52,12 +51,15 @@ public interface Txn {
     void setName(String name);
 
     /** See {@code txn_call()}. The call may be used after the end, and then fails. */
-    Call call(String service);
+    HookCall call(String service);
+
+    /** See {@code txn_abstain()}. The rollback that follows ignores its reason. */
+    void abstain();
 
     /** See {@code txn_forbid_retry()}. */
     void forbidRetry();
 
-    /** See {@code txn_is_retry_forbidden()}. */
+    /** See {@code txn_is_retry_forbidden()}. It is final after the end, which can prove that a service has joined. */
     boolean isRetryForbidden();
 
     /** Returns the error of {@code txn_check()}: the transaction is the victim of a deadlock. */

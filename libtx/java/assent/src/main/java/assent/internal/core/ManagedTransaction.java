@@ -91,6 +91,9 @@ final class ManagedTransaction implements AssentTransaction {
             throw new IllegalStateException("commit() or rollback() has already been called for this transaction");
         }
         Throwable failure = wantsCommit && thrown == null ? callBeforeCompletion() : thrown;
+        if (participants.gate().mayAbstain() && callBeforeCompletion() != null) { // The flush shows an ORM's writes.
+            participants.gate().noteOwnWork();
+        }
         participants.cleanUp(wantsCommit || manager.getTransaction() == this);
         boolean mayCommit = wantsCommit && failure == null && !participants.forbidsCommit();
         status = mayCommit ? Status.STATUS_COMMITTING : Status.STATUS_ROLLING_BACK;

@@ -16,6 +16,7 @@ import java.time.Duration;
 import java.util.Deque;
 import java.util.Map;
 import java.util.Optional;
+import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.ConcurrentLinkedDeque;
@@ -35,9 +36,10 @@ final class Participants implements Owner {
     private final boolean isJoined;
     private final Duration timeout;
     private final long deadlineNs;
-    private final Gate gate = new Gate();
+    private final Gate gate;
     private final Pools.Member member = new Pools.Member();
     private final Map<String, Branch> branches = new ConcurrentHashMap<>();
+    private final Set<ServiceCall> callsInFlight = ConcurrentHashMap.newKeySet();
     private final Deque<Runnable> cleanups = new ConcurrentLinkedDeque<>();
 
     // The end does not wait for `borrowing`, because a pool may block for longer than the timeout.
@@ -60,9 +62,7 @@ final class Participants implements Owner {
         this.isJoined = isJoined;
         this.timeout = timeout;
         this.deadlineNs = System.nanoTime() + timeout.toNanos();
-        if (isJoined) {
-            gate.noteChange(); // The caller may have written.
-        }
+        this.gate = new Gate(isJoined);
     }
 
     /** Takes over one use of the backend. */
@@ -149,6 +149,10 @@ final class Participants implements Owner {
         } finally {
             operating.unlock();
         }
+    }
+
+    Set<ServiceCall> callsInFlight() {
+        return callsInFlight;
     }
 
     void noteRemoteWork() {
@@ -245,6 +249,9 @@ final class Participants implements Owner {
             error = new AssentException(
                     Code.IN_DOUBT, "the outcome is unknown after " + e, Blame.NONE, txn.id(), e);
         }
+        if (error != null && txn.isRetryForbidden()) {
+            error = gate.forbidRetry(error);
+        }
         boolean hasNoEffect = error == null ? isReadOnly && !hasRemoteWork : !error.mayBeCommitted();
         gate.noteOutcome(hasNoEffect, wantsCommit || thrown != null ? error : null);
         try {
@@ -296,12 +303,15 @@ final class Participants implements Owner {
         if (isJoined && gate.hasLastingWork()) {
             txn.forbidRetry();
         }
-        return gate.checkCommit(wantsCommit, thrown, txn.check().orElse(null))
-                .map(this::rollBack)
-                .orElseGet(this::commit);
+        AssentException deadlock = txn.check().orElse(null);
+        if (deadlock == null && gate.mayAbstain()) {
+            txn.abstain();
+        }
+        return gate.checkCommit(wantsCommit, thrown, deadlock).map(this::rollBack).orElseGet(this::commit);
     }
 
     private AssentException rollBack(AssentException reason) {
+        callsInFlight.forEach(ServiceCall::abandon);
         try {
             txn.rollback(reason);
         } catch (AssentException e) {

@@ -18,6 +18,7 @@ final class Retry {
                 return work.run();
             } catch (Exception e) {
                 if (attempt == attempts || !run.mayRepeat(e) || !pause(pauseMs) || !run.mayRepeat(e)) {
+                    run.explainStop(e);
                     throw e;
                 }
             } finally {

@@ -3,28 +3,44 @@ package assent.internal.core;
 import assent.AssentException;
 import assent.AssentException.Code;
 import assent.Call;
+import assent.internal.backend.HookCall;
 
 /** Reports a call's errors to its transaction. */
-final class ServiceCall implements Call {
+public final class ServiceCall implements HookCall {
     private final Participants participants;
-    private final Call call;
+    private final String service;
+    private final HookCall call;
+    private volatile boolean hasVote;
 
-    private ServiceCall(Participants participants, Call call) {
+    private ServiceCall(Participants participants, String service, HookCall call) {
         this.participants = participants;
+        this.service = service;
         this.call = call;
     }
 
     /** Does not wait for an operation, so that calls can run at the same time. */
     static Call open(Participants participants, String service) {
         participants.checkOpen();
+        participants.gate().checkCall(service, participants.txn().isRetryForbidden());
         participants.noteRemoteWork();
         try {
-            Call call = participants.txn().call(service);
+            HookCall call = participants.txn().call(service);
             participants.gate().noteCall(service);
-            return new ServiceCall(participants, call);
+            return new ServiceCall(participants, service, call);
         } catch (AssentException e) {
             throw participants.gate().reject(e);
         }
+    }
+
+    /** Notes that a hook sends the request. A rollback before its response then counts it as failed. */
+    public void noteSending() {
+        participants.callsInFlight().add(this);
+    }
+
+    /** Precedes the rollback, so that another error's retry does not repeat a service that does not join. */
+    void abandon() {
+        call.fail("the transaction has ended first", true);
+        participants.gate().noteSilence(service);
     }
 
     @Override
@@ -36,6 +52,7 @@ final class ServiceCall implements Call {
     public void accept(String vote) {
         try {
             call.accept(vote);
+            hasVote = true;
         } catch (AssentException e) {
             if (e.code() == Code.PROTOCOL) { // The service may have committed alone, so no error may cause a retry.
                 participants.gate().halt(e);
@@ -44,9 +61,7 @@ final class ServiceCall implements Call {
             }
             throw participants.gate().reject(e);
         } finally {
-            if (participants.txn().isRetryForbidden()) {
-                participants.gate().noteLastingWork();
-            }
+            participants.callsInFlight().remove(this);
         }
     }
 
@@ -54,5 +69,15 @@ final class ServiceCall implements Call {
     public void noteLost(String why) {
         call.noteLost(String.valueOf(why));
         participants.gate().noteLostCall(why);
+    }
+
+    @Override
+    public void fail(String why, boolean wasSent) {
+        call.fail(why, wasSent);
+        if (wasSent && !hasVote) {
+            participants.gate().noteSilence(service);
+        }
+        participants.gate().noteFailedCall(service, why, hasVote);
+        participants.callsInFlight().remove(this);
     }
 }

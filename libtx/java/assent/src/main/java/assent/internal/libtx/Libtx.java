@@ -139,6 +139,10 @@ final class Libtx {
 
     static native void callNoteLost(long call, byte[] why);
 
+    static native void callFail(long call, byte[] why, boolean wasSent);
+
+    static native void abstain(long txn);
+
     static native void refuse(long txn, byte[] why, byte[] resource, byte[] sqlState, int number, boolean isTemporary);
 
     static native void forbidRetry(long txn);

@@ -2,11 +2,11 @@ package assent.internal.libtx;
 
 import assent.AssentException;
 import assent.AssentException.Code;
-import assent.Call;
 import assent.LockMode;
 import assent.NamedLock;
 import assent.internal.backend.Blame;
 import assent.internal.backend.Executed;
+import assent.internal.backend.HookCall;
 import assent.internal.backend.Link;
 import assent.internal.backend.Trace;
 import assent.internal.backend.Txn;
@@ -26,6 +26,8 @@ final class LibtxTxn implements Txn {
     private final Steps steps;
 
     private boolean isEnding;
+    private volatile boolean abstains;
+    private boolean isRetryForbidden;
     private String id = "";
     private String vote = "";
     private volatile boolean keepsTrace;
@@ -150,7 +152,12 @@ final class LibtxTxn implements Txn {
 
     @Override
     public boolean isRetryForbidden() {
-        return query(() -> !isEnding && Libtx.isRetryForbidden(handle));
+        return query(() -> isEnding ? isRetryForbidden : Libtx.isRetryForbidden(handle));
+    }
+
+    @Override
+    public void abstain() {
+        abstains = true;
     }
 
     // The end
@@ -174,7 +181,9 @@ final class LibtxTxn implements Txn {
     @Override
     public void rollback(AssentException reason) {
         end(() -> {
-            if (isJoined && reason != null) {
+            if (abstains) {
+                Libtx.abstain(handle);
+            } else if (isJoined && reason != null) {
                 Blame blame = Blame.of(reason);
                 Libtx.refuse(handle, Utf8.encodeLossy(reason.getMessage()), Utf8.encodeLossy(blame.resource()),
                         Utf8.encodeLossy(blame.sqlState()), blame.number(), blame.isTemporary());
@@ -232,6 +241,7 @@ final class LibtxTxn implements Txn {
             peers.forEach(Peer::drop);
         }
         id = Libtx.id(handle);
+        isRetryForbidden = Libtx.isRetryForbidden(handle);
         if (isJoined) {
             vote = Optional.ofNullable(Libtx.voteText(handle)).orElse("");
         }
@@ -282,7 +292,7 @@ final class LibtxTxn implements Txn {
     }
 
     @Override
-    public Call call(String service) {
+    public HookCall call(String service) {
         byte[] name = service == null ? null : Utf8.encode("the service's name", service);
         return query(() -> {
             checkOpen();
@@ -400,7 +410,7 @@ final class LibtxTxn implements Txn {
     }
 
     /** Its handle is valid as long as that of the transaction. */
-    private final class LibtxCall implements Call {
+    private final class LibtxCall implements HookCall {
         private final long call;
         private final String context;
 
@@ -426,6 +436,11 @@ final class LibtxTxn implements Txn {
         @Override
         public void noteLost(String why) {
             unlessEnding(() -> Libtx.callNoteLost(call, Utf8.encodeLossy(String.valueOf(why))));
+        }
+
+        @Override
+        public void fail(String why, boolean wasSent) {
+            unlessEnding(() -> Libtx.callFail(call, Utf8.encodeLossy(why), wasSent));
         }
     }
 }

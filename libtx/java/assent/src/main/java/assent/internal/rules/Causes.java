@@ -5,13 +5,13 @@ import java.util.ArrayList;
 import java.util.List;
 
 /** Walks the causes of an exception. */
-final class Causes {
+public final class Causes {
     private static final int MAX_DEPTH = 64; // Causes can form a circle.
 
     private Causes() {}
 
     /** Returns the exception and its causes, the outermost first. The cause of a batch is its next exception. */
-    static List<Throwable> of(Throwable thrown) {
+    public static List<Throwable> of(Throwable thrown) {
         List<Throwable> causes = new ArrayList<>();
         Throwable cause = thrown;
         while (cause != null && causes.size() < MAX_DEPTH) {

@@ -55,7 +55,11 @@ final class Failures {
     }
 
     boolean forbidsCommit() {
-        return isMarked || halt != null || veto != null;
+        return isMarked || hasFailed();
+    }
+
+    boolean hasFailed() {
+        return halt != null || veto != null;
     }
 
     synchronized boolean forbidsRetry() {

@@ -3,12 +3,15 @@ package assent.internal.rules;
 import assent.AssentException;
 import assent.AssentException.Code;
 import assent.internal.backend.Blame;
+import assent.internal.backend.Errors;
 import assent.internal.rules.sql.Effect;
 import assent.internal.rules.sql.Reads;
 import assent.internal.rules.sql.Script;
 import assent.internal.rules.sql.Syntax;
 import java.util.List;
 import java.util.Optional;
+import java.util.Set;
+import java.util.concurrent.CopyOnWriteArraySet;
 
 /**
  * Applies the rules to one transaction. It receives what has happened, and decides whether the program may go on, and
@@ -17,15 +20,21 @@ import java.util.Optional;
 public final class Gate {
     private static final String LEAVE_THE_END = "leave the commit and the rollback to the transaction manager";
 
+    private final boolean isJoined;
     private final Runs.Run run = Runs.current();
     private final Failures failures = new Failures();
     private final Savepoints savepoints = new Savepoints();
     // Nothing is changed, and a server has undone each failed statement. No part can then commit without another, so a
     // caught error is harmless. Lock tables work like that: a duplicate key means that the lock is taken.
-    private volatile boolean isEmpty = true;
+    private volatile boolean isEmpty;
+    private volatile boolean hasOwnWork; // a statement that is no plain read, or a remote branch
+    private volatile boolean isLookup;
+    private final Set<String> silentServices = new CopyOnWriteArraySet<>();
 
-    /** Opens the gate of a transaction that this thread has begun. */
-    public Gate() {
+    /** Opens the gate of a transaction that this thread has begun or joined. */
+    public Gate(boolean isJoined) {
+        this.isJoined = isJoined;
+        this.isEmpty = !isJoined; // A caller may have written.
         run.noteWork();
     }
 
@@ -58,6 +67,10 @@ public final class Gate {
             for (Effect effect : script.effects()) {
                 savepoints.noteEffect(resource, effect, mark, isMySql, hasFailed);
             }
+        }
+        if (isJoined && !hasOwnWork && (scripts.isEmpty()
+                || !scripts.stream().allMatch(s -> s.isSavepointStatement() || Reads.isRead(s.text())))) {
+            noteOwnWork();
         }
         if (isEmpty && (scripts.size() != 1 || hidesChanges(scripts.get(0)))) {
             noteChange();
@@ -117,6 +130,7 @@ public final class Gate {
 
     /** Notes a remote statement that has succeeded. Without the agent's answer, the text decides whether it wrote. */
     public void noteRemote(String resource, String statement, Optional<Boolean> agentsAnswer) {
+        noteOwnWork();
         boolean hasWritten = agentsAnswer.orElseGet(() -> !Reads.isRead(statement));
         // The resource's kind is unknown, and MySQL's rules also read PostgreSQL's savepoints.
         savepoints.noteRemote(resource, Script.scan(statement, Syntax.MYSQL), hasWritten);
@@ -131,6 +145,18 @@ public final class Gate {
         noteWrite();
     }
 
+    /** Throws the first failure if the transaction cannot commit, because a service may commit the request alone. */
+    public void checkCall(String service, boolean isRetryForbidden) {
+        AssentException ignored = savepoints.findVeto().orElse(null);
+        if (ignored != null || isDoomed()) {
+            noteChange(); // Even an empty transaction must not commit without the call.
+            AssentException reason = failures.explain(null, null, ignored);
+            run.noteError(reason); // The rollback may still permit the retry.
+            throw new AssentException(reason.code(), reason.getMessage() + ". The request to " + service + " is not "
+                    + "sent", isRetryForbidden ? asLasting(reason) : Blame.of(reason), "", reason);
+        }
+    }
+
     /** Notes a call to a service that joins. */
     public void noteCall(String service) {
         savepoints.noteCall(service);
@@ -143,12 +169,20 @@ public final class Gate {
         noteError(new AssentException(Code.IO, "a lost call: " + why, new Blame("", "", 0, true), "", null));
     }
 
-    /** Notes that a service has done work that the rollback cannot undo. */
-    public void noteLastingWork() {
-        run.noteWork();
+    /** Notes a call whose whole response the program has not got. It counts as temporary until the end. */
+    public void noteFailedCall(String service, String why, boolean hasVote) {
+        run.noteLostCall();
+        forbidCommit(new AssentException(Code.IO, "service " + service + ": "
+                + (hasVote ? "its response broke off: " : "no vote has arrived: ") + why,
+                new Blame("", "", 0, true), "", null));
     }
 
-    /** Returns whether a joined transaction's service has done such work, which its caller's retry would repeat. */
+    /** Notes a service that may have got a request, and has sent no vote. */
+    public void noteSilence(String service) {
+        silentServices.add(service);
+    }
+
+    /** Returns whether a joined transaction's service has done work that the rollback cannot undo. */
     public boolean hasLastingWork() {
         return run.hasOtherWork();
     }
@@ -157,6 +191,28 @@ public final class Gate {
     private void noteWrite() {
         noteChange();
         Runs.current().noteWriteFor(run);
+    }
+
+    // A service's lookup that has found nothing
+
+    /** Returns whether a response with this status is such a result, and no failure. */
+    public static boolean isLookup(String method, int status) {
+        return (method.equals("GET") || method.equals("HEAD")) && status >= 400 && status < 500;
+    }
+
+    /** Notes that the service has sent such a response. */
+    public void noteLookup() {
+        isLookup = true;
+    }
+
+    /** Notes work that the rollback would lose, also if an ORM has not sent it yet. */
+    public void noteOwnWork() {
+        hasOwnWork = true;
+    }
+
+    /** Returns whether the rollback may vote yes. A mark does not matter, because a 404 is often an exception. */
+    public boolean mayAbstain() {
+        return isLookup && !hasOwnWork && !failures.hasFailed() && savepoints.findVeto().isEmpty();
     }
 
     // Errors
@@ -231,6 +287,32 @@ public final class Gate {
     /** Names a statement's error if the failed commit has only met its echo. */
     public AssentException explainCommit(AssentException error) {
         return failures.explainCommit(error);
+    }
+
+    /**
+     * Notes that a service has committed work by itself, or may have.
+     *
+     * @param error that of the transaction's end
+     * @return the same error, which is no longer temporary
+     */
+    public AssentException forbidRetry(AssentException error) {
+        run.noteWork();
+        if (!error.isRetryable()) {
+            return error;
+        }
+        String reason = "Do not retry, because " + (silentServices.isEmpty()
+                ? "a service has committed work by itself, or may have"
+                : "the service " + String.join(" or ", silentServices) + " has never voted, and may have committed "
+                        + "alone");
+        run.noteStop(Errors.of(Code.REFUSED, reason));
+        boolean hasTemporaryCause = error.getCause() instanceof AssentException cause && cause.isRetryable();
+        return new AssentException(error.code(), error.getMessage() + ". " + reason, asLasting(error),
+                error.transactionId().orElse(""), hasTemporaryCause ? null : error.getCause());
+    }
+
+    private static Blame asLasting(AssentException error) {
+        Blame blame = Blame.of(error);
+        return new Blame(blame.resource(), blame.sqlState(), blame.number(), false);
     }
 
     /**

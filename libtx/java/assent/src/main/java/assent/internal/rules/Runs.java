@@ -45,6 +45,7 @@ public final class Runs {
         private final Deque<AssentException> errors = new ArrayDeque<>();
         private int unrepeatable; // the work that is open, may have committed, or forbids a retry
         private boolean hasLostCall;
+        private AssentException stop; // explains why a temporary error is not retried, or null
         private volatile boolean isFinished;
 
         private Run(Run outer, boolean isFinished) {
@@ -73,6 +74,13 @@ public final class Runs {
                     && causes.stream().anyMatch(this::isTemporary);
         }
 
+        /** Adds the reason for which a service forbids the retry, because the HTTP client's exception lacks it. */
+        public synchronized void explainStop(Exception thrown) {
+            if (stop != null) {
+                thrown.addSuppressed(stop);
+            }
+        }
+
         /** Is called by the thread that has begun the run. */
         public synchronized void finish() {
             isFinished = true;
@@ -98,6 +106,12 @@ public final class Runs {
         /** Notes a write in a transaction that {@code owner} has begun. Repeating an inner run would not undo it. */
         void noteWriteFor(Run owner) {
             count(1, owner);
+        }
+
+        synchronized void noteStop(AssentException reason) {
+            if (!isFinished) {
+                stop = reason;
+            }
         }
 
         synchronized void noteLostCall() {

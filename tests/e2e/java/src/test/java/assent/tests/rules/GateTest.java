@@ -16,7 +16,7 @@ class GateTest {
     /** If each savepoint searched the earlier ones, this many would outlast the limit for a test. */
     private static final int MANY = 300_000;
 
-    private final Gate gate = new Gate();
+    private final Gate gate = new Gate(false);
 
     private void send(Syntax syntax, String sql) {
         gate.noteResult("a", syntax == Syntax.MYSQL, List.of(Script.scan(sql, syntax)), gate.mark(), false);

@@ -4,6 +4,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatIllegalStateException;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import static org.assertj.core.api.Assertions.catchThrowable;
+import static org.assertj.core.api.Assertions.catchThrowableOfType;
 
 import assent.Assent;
 import assent.AssentException;
@@ -15,13 +16,18 @@ import assent.spring.web.AssentInterceptor;
 import assent.testing.TestingAssent;
 import assent.tests.Stage;
 import com.zaxxer.hikari.HikariDataSource;
+import jakarta.servlet.Filter;
 import jakarta.servlet.http.HttpServletResponse;
 import jakarta.transaction.RollbackException;
 import jakarta.transaction.Status;
 import java.io.IOException;
+import java.io.UncheckedIOException;
 import java.lang.ProcessBuilder.Redirect;
-import java.net.InetSocketAddress;
+import java.net.ConnectException;
+import java.net.InetAddress;
+import java.net.ServerSocket;
 import java.net.Socket;
+import java.net.http.HttpClient;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
@@ -31,10 +37,17 @@ import java.util.concurrent.Executors;
 import java.util.concurrent.Phaser;
 import java.util.concurrent.atomic.AtomicInteger;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.extension.ExtendWith;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
+import org.springframework.boot.test.system.CapturedOutput;
+import org.springframework.boot.test.system.OutputCaptureExtension;
 import org.springframework.http.ProblemDetail;
+import org.springframework.http.client.BufferingClientHttpRequestFactory;
+import org.springframework.http.client.JdkClientHttpRequestFactory;
+import org.springframework.http.client.SimpleClientHttpRequestFactory;
 import org.springframework.jdbc.core.JdbcTemplate;
+import org.springframework.mock.web.MockHttpServletResponse;
 import org.springframework.transaction.UnexpectedRollbackException;
 import org.springframework.web.client.ResourceAccessException;
 import org.springframework.web.client.RestClient;
@@ -46,6 +59,7 @@ class CallerTest extends Scene {
     @ParameterizedTest
     @CsvSource({"502, 2", "503, 2", "504, 2", "500, 1", "404, 1", "302, 1", "200, 1"})
     void retriesOnlyIfAProxyHasAnswered(int status, int expectedRuns) {
+        makeKnown(caller, http);
         stock.front = (request, response, chain) -> ((HttpServletResponse) response).setStatus(status);
         assertThatThrownBy(() -> caller.retry(2, () -> order(() -> post("/handler"))))
                 .isInstanceOf(RestClientResponseException.class)
@@ -54,17 +68,142 @@ class CallerTest extends Scene {
         expectTransfers(0);
     }
 
+    @ParameterizedTest
+    @CsvSource({"true", "false"})
+    void retriesSilenceOnlyIfTheServiceJoins(boolean isTesting) {
+        try (Assent assent = isTesting ? new TestingAssent() : Assent.open()) {
+            http = clientOf(new AssentInterceptor(assent, Map.of("stock", url))).build();
+            AtomicInteger requests = new AtomicInteger();
+            Filter proxy = (request, response, chain) -> {
+                requests.incrementAndGet();
+                ((HttpServletResponse) response).setStatus(504);
+            };
+            stock.front = proxy;
+            Throwable failure = catchThrowable(() -> assent.retry(2, () -> order(assent, () -> post("/handler"))));
+            assertThat(failure.getSuppressed()).singleElement().asString().contains("stock has never voted");
+            AssentException second = catchThrowableOfType(AssentException.class, () -> order(assent, () -> {
+                catchThrowable(() -> post("/handler"));
+                return post("/handler");
+            }));
+            assertThat(second).hasMessageContainingAll("answered 504", "is not sent").matches(e -> !e.isRetryable());
+            assertThatThrownBy(() -> order(assent, () -> catchThrowable(() -> post("/handler")))).rootCause()
+                    .hasMessageContaining("has never voted").matches(e -> !((AssentException) e).isRetryable());
+            assertThat(requests).hasValue(3);
+
+            Filter join = new AssentFilter(isTesting ? assent : service);
+            stock.front = (request, response, chain) -> {
+                join.doFilter(request, new MockHttpServletResponse(), (joined, lost) -> {});
+                proxy.doFilter(request, response, chain);
+            };
+            catchThrowable(() -> assent.retry(2, () -> order(assent, () -> post("/handler"))));
+            assertThat(requests).hasValue(5);
+
+            stock.front = (request, response, chain) -> join.doFilter(request, response, (joined, held) -> {});
+            order(assent, () -> post("/handler"));
+            stock.front = proxy;
+            catchThrowable(() -> assent.retry(2, () -> order(assent, () -> post("/handler"))));
+            assertThat(requests).hasValue(7);
+        }
+    }
+
+    @ParameterizedTest
+    @CsvSource({"true", "false"})
+    void brokenBodyWithdrawsTheVote(boolean isTesting) {
+        try (Assent assent = isTesting ? new TestingAssent() : Assent.open()) {
+            Filter join = new AssentFilter(isTesting ? assent : service);
+            stock.front = (request, response, chain) -> join.doFilter(request, response, (joined, held) -> {
+                held.setContentLength(runs.get() == 1 ? 100 : 4);
+                ((HttpServletResponse) held).setHeader("Connection", "close");
+                held.getWriter().print("done");
+            });
+            http = clientOf(new AssentInterceptor(assent, Map.of("stock", url)))
+                    .requestFactory(new SimpleClientHttpRequestFactory()).build();
+            assent.retry(2, () -> order(assent, () -> catchThrowable(() -> post("/handler"))));
+            assertThat(runs).hasValue(2);
+        }
+    }
+
     @Test
-    void missingVoteForbidsARetryAfterALostCallToo() {
-        AtomicInteger requests = new AtomicInteger();
-        stock.front = (request, response, chain) ->
-                ((HttpServletResponse) response).setStatus(requests.incrementAndGet() == 1 ? 503 : 200);
-        assertThatThrownBy(() -> caller.retry(2, () -> order(() -> {
-            catchThrowable(() -> post("/handler"));
-            return catchThrowable(() -> post("/handler"));
-        }))).isInstanceOf(UnexpectedRollbackException.class);
-        assertThat(requests).hasValue(2);
+    void anotherErrorDoesNotRetryAStrangerThatIsStillWorking() {
+        Phaser together = new Phaser(2);
+        stock.front = (request, response, chain) -> {
+            together.arriveAndAwaitAdvance();
+            together.arriveAndAwaitAdvance();
+        };
+        http = clientOf(new AssentInterceptor(caller, Map.of("slow", url))).build();
+        JdbcTemplate bank = new JdbcTemplate(caller.dataSource("bank_b", callerPool));
+        Throwable failure = catchThrowable(() -> caller.retry(2, () -> order(() -> {
+            assertThat(runs).hasValue(1);
+            var inTransaction = AssentInterceptor.in(caller.transaction());
+            CompletableFuture.runAsync(() -> http.post().attributes(inTransaction).retrieve().toBodilessEntity())
+                    .whenComplete((response, error) -> together.forceTermination());
+            together.arriveAndAwaitAdvance();
+            return bank.update("DO $$ BEGIN RAISE serialization_failure; END $$");
+        })));
+        together.arrive();
+        assertThat(failure.getSuppressed()).singleElement().asString().contains("slow has never voted");
+    }
+
+    @Test
+    void callsAgainAfterTheReturnToASavepoint() {
+        JdbcTemplate bank = new JdbcTemplate(caller.dataSource("bank_b", callerPool));
+        order(() -> {
+            bank.execute("SAVEPOINT before_error");
+            catchThrowable(() -> bank.execute("SELEC 1"));
+            assertThatThrownBy(() -> post("/reserve")).hasMessageContainingAll("SELEC", "is not sent");
+            bank.execute("ROLLBACK TO before_error");
+            bank.execute("RELEASE before_error");
+            return post("/reserve");
+        });
+        assertThatThrownBy(() -> order(() -> {
+            caller.synchronizationRegistry().setRollbackOnly();
+            return post("/reserve");
+        })).hasMessageContainingAll("marked", "is not sent");
+        expectTransfers(1);
+    }
+
+    /** HttpURLConnection sends a GET again if the server hangs up. */
+    @Test
+    void refusedConnectionAfterAResendProvesNothing() throws Exception {
+        try (ServerSocket listener = new ServerSocket(0, 1, InetAddress.getLoopbackAddress())) {
+            CompletableFuture<Void> crash = CompletableFuture.runAsync(() -> {
+                try (Socket accepted = listener.accept(); listener) {
+                    accepted.getInputStream().read();
+                } catch (IOException e) {
+                    throw new UncheckedIOException(e);
+                }
+            });
+            String dying = "http://127.0.0.1:" + listener.getLocalPort();
+            http = clientOf(new AssentInterceptor(caller, Map.of("dying", dying))).baseUrl(dying)
+                    .requestFactory(new SimpleClientHttpRequestFactory() {}).build();
+            assertThatThrownBy(() -> caller.retry(2, () -> order(() -> http.get().retrieve().toBodilessEntity())))
+                    .isInstanceOf(ResourceAccessException.class).hasCauseInstanceOf(ConnectException.class);
+            crash.join();
+        }
         assertThat(runs).hasValue(1);
+    }
+
+    @Test
+    @ExtendWith(OutputCaptureExtension.class)
+    void warnsOfAFactoryThatFollowsRedirects(CapturedOutput log) {
+        String warning = "follows redirects";
+        makeKnown(caller, http);
+        assertThat(log).doesNotContain(warning);
+        HttpClient following = HttpClient.newBuilder().followRedirects(HttpClient.Redirect.NORMAL).build();
+        for (var factory : List.of(new JdkClientHttpRequestFactory(following),
+                new BufferingClientHttpRequestFactory(new SimpleClientHttpRequestFactory()))) {
+            http = clientOf(new AssentInterceptor(caller, Map.of("stock", url))).requestFactory(factory).build();
+            makeKnown(caller, http);
+            makeKnown(caller, http);
+        }
+        assertThat(log.getAll().split(warning)).hasSize(3);
+    }
+
+    @Test
+    void keepsTheProgramsCacheDirectives() {
+        stock.handler = (request, response) -> response.getWriter().print(request.getHeader("Cache-Control"));
+        assertThat(order(() -> http.get().uri("/handler").header("Cache-Control", "no-transform").retrieve()
+                .body(String.class))).isEqualTo("no-transform, no-cache, no-store");
     }
 
     @Test
@@ -96,7 +235,7 @@ class CallerTest extends Scene {
             }
         })).build();
         assertThatThrownBy(() -> order(() -> post("/reserve")))
-                .isInstanceOfAny(UnexpectedRollbackException.class, RestClientResponseException.class);
+                .isInstanceOfAny(AssentException.class, RestClientResponseException.class);
         expectTransfers(0);
     }
 
@@ -117,19 +256,6 @@ class CallerTest extends Scene {
             response.getWriter().print("épuisé");
         });
         assertThat(expectRefusal("/handler", 410, "answered 410").getResponseBodyAsString()).isEqualTo("épuisé");
-    }
-
-    @Test
-    void retriesWhileTheServiceIsDown() throws IOException {
-        try (Socket deaf = new Socket()) {
-            deaf.bind(new InetSocketAddress("127.0.0.1", 0));
-            String down = "http://127.0.0.1:" + deaf.getLocalPort();
-            http = clientOf(new AssentInterceptor(caller, Map.of("stock", down))).baseUrl(down).build();
-            assertThatThrownBy(() -> caller.retry(2, () -> order(() -> post("/reserve"))))
-                    .isInstanceOf(ResourceAccessException.class);
-        }
-        assertThat(runs).hasValue(2);
-        expectTransfers(0);
     }
 
     @Test
@@ -163,7 +289,7 @@ class CallerTest extends Scene {
     @Test
     void ignoredFailureForbidsTheCommit() {
         assertThatThrownBy(() -> order(() -> catchThrowable(() -> post("/missing"))))
-                .isInstanceOf(UnexpectedRollbackException.class);
+                .isInstanceOf(UnexpectedRollbackException.class); // The service has voted, so it is known.
         stock.front = (request, response, chain) -> ((HttpServletResponse) response).setStatus(502);
         assertThatThrownBy(() -> caller.retry(2, () -> order(() -> catchThrowable(() -> post("/handler")))))
                 .isInstanceOf(UnexpectedRollbackException.class);
@@ -261,6 +387,7 @@ class CallerTest extends Scene {
     @CsvSource({"503, is unavailable, 2", "200, no vote, 1"})
     void retriesIfANestedCallIsLost(int status, String reason, int expectedRuns) {
         RestClient onward = clientOf(new AssentInterceptor(service, Map.of("stock", url))).build();
+        makeKnown(service, onward);
         serve((request, response) -> {
             stock.front = (nested, answer, chain) -> {
                 stock.front = stock.back;
@@ -304,8 +431,38 @@ class CallerTest extends Scene {
             http = clientOf(new AssentInterceptor(testing, Map.of("stock", url))).build();
             orderAndFail(testing, () -> post("/handler"));
             assertThatThrownBy(() -> order(testing, () -> post("/missing"))).hasMessageContaining("answered 404");
-            order(testing, () -> post("/handler"));
+            assertThatThrownBy(() -> order(testing, () -> {
+                stock.handler = (request, response) -> response.setStatus(404 * bank.update(Stock.DEBIT));
+                return lookUp("/handler");
+            })).hasMessageContaining("answered 404");
+            stock.handler = (request, response) -> bank.update(Stock.DEBIT);
+            order(testing, () -> {
+                assertThat(lookUp("/missing")).isEqualTo(404);
+                return post("/handler");
+            });
             expectTransfers(Stage.M, 1);
+        }
+    }
+
+    @ParameterizedTest
+    @CsvSource({"true", "false"})
+    void lookupRefusesIfANestedCallHasWritten(boolean isTesting) {
+        try (Assent assent = isTesting ? new TestingAssent() : Assent.open(); HikariDataSource pool = Stage.A.pool()) {
+            JdbcTemplate bank = new JdbcTemplate(assent.dataSource("bank_a", pool));
+            http = clientOf(new AssentInterceptor(assent, Map.of("stock", url))).build();
+            Filter join = new AssentFilter(assent);
+            stock.front = (request, response, chain) -> join.doFilter(request, response, (joined, held) -> {
+                if (joined.getParameter("onward") != null) {
+                    post("/handler?action=" + joined.getParameter("onward"));
+                    ((HttpServletResponse) held).setStatus(404);
+                } else {
+                    bank.execute(joined.getParameter("action").equals("write") ? Stock.DEBIT : "SELECT 1");
+                }
+            });
+            assertThatThrownBy(() -> order(assent, () -> lookUp("/handler?onward=write")))
+                    .hasCauseInstanceOf(AssentException.class);
+            assertThat(order(assent, () -> lookUp("/handler?onward=read"))).isEqualTo(404);
+            assertThat(Stage.A.settledBalance(1)).isEqualTo(1000);
         }
     }
 

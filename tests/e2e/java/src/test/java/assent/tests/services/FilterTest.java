@@ -84,6 +84,8 @@ class FilterTest extends Scene {
         assertThat(response.getBody()).isEqualTo("é".repeat(100_000));
         assertThat(response.getHeaders().get("Kept")).containsExactly("1");
         assertThat(response.getHeaders().get("Dropped")).isNull();
+        assertThat(response.getHeaders().get("Vary")).containsExactly(Call.CONTEXT_HEADER);
+        assertThat(response.getHeaders().get("Cache-Control")).containsExactly("no-store");
         assertThat(response.getHeaders().get("X-Content-Type-Options")).as("Spring Security's").isNotEmpty();
         expectTransfers(1);
     }
@@ -256,6 +258,7 @@ class FilterTest extends Scene {
 
     @Test
     void callerRetriesIfTheClientIsClosed() {
+        makeKnown(caller, http);
         Assent closed = Assent.open();
         closed.close();
         Filter stopping = new AssentFilter(closed);

@@ -1,20 +1,25 @@
 package assent.tests.services;
 
 import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import static org.assertj.core.api.Assertions.catchThrowable;
 import static org.assertj.core.api.Assertions.catchThrowableOfType;
 
 import assent.AssentException;
 import assent.tests.Stage;
 import assent.tests.remote.Redis;
+import jakarta.servlet.http.HttpServletResponse;
+import java.util.List;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.function.Consumer;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.CsvSource;
 import org.junit.jupiter.params.provider.ValueSource;
 import org.springframework.beans.factory.annotation.Autowired;
 import org.springframework.context.ApplicationEventPublisher;
+import org.springframework.http.HttpStatus;
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.security.access.AccessDeniedException;
 import org.springframework.transaction.PlatformTransactionManager;
@@ -22,7 +27,9 @@ import org.springframework.transaction.TransactionDefinition;
 import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 import org.springframework.transaction.support.TransactionTemplate;
+import org.springframework.web.bind.annotation.ResponseStatus;
 import org.springframework.web.client.RestClientResponseException;
+import org.springframework.web.server.ResponseStatusException;
 
 /** Spring MVC, Spring's transactions and JPA in a joined request. */
 class HandlerTest extends Scene {
@@ -47,6 +54,54 @@ class HandlerTest extends Scene {
     void exceptionHandlerCannotHideARollback() {
         assertThat(post("/sold-out").getBody()).isEqualTo("sorry");
         assertThat(expectRefusal("/sold-out", 409, "marked").getResponseBodyAsString()).doesNotContain("sorry");
+    }
+
+    @Test
+    void exceptionThatIsARedirectVotesYes() {
+        for (RuntimeException redirect : List.of(new ResponseStatusException(HttpStatus.SEE_OTHER), new Moved())) {
+            serve((request, response) -> {
+                throw redirect;
+            });
+            assertThat(order(() -> post("/handler")).getStatusCode()).isEqualTo(HttpStatus.SEE_OTHER);
+        }
+        serve((request, response) -> {
+            throw new Stock.SoldOut();
+        });
+        assertThatThrownBy(() -> order(() -> post("/handler"))).hasMessageContaining("has failed with");
+        expectTransfers(2);
+    }
+
+    @ResponseStatus(HttpStatus.SEE_OTHER)
+    private static final class Moved extends RuntimeException {
+        private static final long serialVersionUID = 1;
+    }
+
+    @ParameterizedTest
+    @CsvSource({"true, true", "true, false", "false, true", "false, false"})
+    void lookupRefusesIfAnEntityHasChanged(boolean hasView, boolean throwsInside) {
+        AtomicBoolean changes = new AtomicBoolean(true);
+        Runnable lookup = () -> {
+            transact(template -> {}, changes.get() ? accounts::debit : accounts::find);
+            catchThrowable(() -> transact(template -> {}, () -> {
+                if (throwsInside) {
+                    throw new ResponseStatusException(HttpStatus.NOT_FOUND);
+                }
+            }));
+        };
+        stock.handler = (request, response) -> {
+            lookup.run();
+            response.sendError(404);
+        };
+        if (!hasView) {
+            stock.back = (request, response, chain) -> {
+                lookup.run();
+                ((HttpServletResponse) response).sendError(404);
+            };
+        }
+        assertThatThrownBy(() -> order(() -> lookUp("/handler"))).hasMessageContaining("answered 404");
+        expectTransfers(0);
+        changes.set(false);
+        assertThat(order(() -> lookUp("/handler"))).isEqualTo(404);
     }
 
     @ParameterizedTest

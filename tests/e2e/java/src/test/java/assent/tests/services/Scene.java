@@ -92,6 +92,17 @@ abstract class Scene {
         return http.post().uri(path).retrieve().toEntity(String.class);
     }
 
+    /** Returns the status of a GET. */
+    int lookUp(String path) {
+        return http.get().uri(path).exchange((request, response) -> response.getStatusCode().value());
+    }
+
+    /** Shows this client that the service votes. */
+    static void makeKnown(Assent assent, RestClient client) {
+        new TransactionTemplate(new AssentTransactionManager(assent)).execute(status ->
+                client.get().uri("/missing").exchange((request, response) -> response.getStatusCode()));
+    }
+
     /** Runs a transaction that credits and then calls. */
     <T> T order(Supplier<T> calls) {
         return order(caller, calls);

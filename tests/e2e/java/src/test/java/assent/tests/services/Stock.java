@@ -111,6 +111,10 @@ class Stock {
             entities.find(Account.class, 1).balance -= 10;
         }
 
+        public void find() {
+            entities.find(Account.class, 1);
+        }
+
         @TransactionalEventListener
         public void hear(Sold event) {
             event.isHeard().set(true);

@@ -1,5 +1,6 @@
 package assent.internal.integrations.hibernate;
 
+import assent.AssentTransaction;
 import assent.internal.core.Manager;
 import assent.internal.patches.Patches;
 import jakarta.transaction.Status;
@@ -21,6 +22,8 @@ import org.hibernate.service.ServiceRegistry;
  * Flushes a session that is closed before its transaction ends. Unless its factory comes from JPA, Hibernate would drop
  * its changes, and the other databases would commit without them. Hibernate has no event for a new session, so this
  * class waits until one gets an entity.
+ *
+ * <p>In a service that is marked for rollback, it reports the changes instead, because a lookup may still vote yes.
  */
 final class FlushAtClose implements InvocationHandler {
     private static final String IS_WATCHED = FlushAtClose.class.getName();
@@ -32,14 +35,16 @@ final class FlushAtClose implements InvocationHandler {
     private static final Patches PATCHES = new Patches("hibernate-core", FlushAtClose::tryVersion);
 
     private final Manager manager;
+    private final boolean isJpa;
 
-    private FlushAtClose(Manager manager) {
+    private FlushAtClose(Manager manager, boolean isJpa) {
         this.manager = manager;
+        this.isJpa = isJpa;
     }
 
-    static void install(ServiceRegistry services, Manager manager) {
+    static void install(ServiceRegistry services, Manager manager, boolean isJpa) {
         PATCHES.verify(Version.getVersionString());
-        FlushAtClose watcher = new FlushAtClose(manager);
+        FlushAtClose watcher = new FlushAtClose(manager, isJpa);
         EventListenerRegistry events = services.requireService(EventListenerRegistry.class);
         PostLoadEventListener onLoad = event -> watcher.watch(event.getSession());
         events.getEventListenerGroup(EventType.POST_LOAD).appendListener(onLoad);
@@ -72,24 +77,48 @@ final class FlushAtClose implements InvocationHandler {
         if (method.getDeclaringClass() == Object.class) {
             return method.getName().equals("equals") ? listener == arguments[0] : method.invoke(this);
         }
-        watch((EventSource) arguments[0].getClass().getMethod("getSession").invoke(arguments[0]));
+        if (isNeeded()) {
+            watch((EventSource) arguments[0].getClass().getMethod("getSession").invoke(arguments[0]));
+        }
         return null;
     }
 
+    private boolean isNeeded() {
+        return !isJpa || isInService();
+    }
+
+    private boolean isInService() {
+        AssentTransaction transaction = manager.getTransaction();
+        return transaction != null && transaction.isJoined();
+    }
+
     private void watch(EventSource session) {
-        if (!session.getProperties().containsKey(IS_WATCHED)) {
+        if (isNeeded() && !session.getProperties().containsKey(IS_WATCHED)) {
             session.setProperty(IS_WATCHED, true);
-            session.addEventListeners(new Closing(session, manager));
+            session.addEventListeners(new Closing(session, this));
         }
     }
 
-    private record Closing(EventSource session, Manager manager) implements SessionEventListener {
+    private record Closing(EventSource session, FlushAtClose watcher) implements SessionEventListener {
         @Override
         public void end() {
-            if (manager.getStatus() == Status.STATUS_ACTIVE
-                    && session.getTransactionCoordinator().isJoined()
-                    && session.getHibernateFlushMode() != FlushMode.MANUAL) {
+            if (!session.getTransactionCoordinator().isJoined()
+                    || session.getHibernateFlushMode() == FlushMode.MANUAL) {
+                return;
+            }
+            int status = watcher.manager.getStatus();
+            if (status == Status.STATUS_ACTIVE && !watcher.isJpa) {
                 session.flush();
+            } else if (status == Status.STATUS_MARKED_ROLLBACK && watcher.isInService() && isDirty()) {
+                watcher.manager.findOwner().orElseThrow().gate().noteOwnWork();
+            }
+        }
+
+        private boolean isDirty() {
+            try {
+                return session.isDirty();
+            } catch (RuntimeException e) {
+                return true;
             }
         }
     }

@@ -103,9 +103,7 @@ public final class SettingsCheck implements Integrator {
         }
         SessionHook.install(factory);
         Manager manager = (Manager) services.requireService(JtaPlatform.class).retrieveTransactionManager();
-        if (!factory.getSessionFactoryOptions().isJpaBootstrap()) {
-            FlushAtClose.install(services, manager);
-        }
+        FlushAtClose.install(services, manager, factory.getSessionFactoryOptions().isJpaBootstrap());
         LastBatch.install(factory.getServiceRegistry(), manager);
         PostCommitCheck.install(services, manager);
     }
