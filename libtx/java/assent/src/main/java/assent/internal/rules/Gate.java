@@ -24,8 +24,8 @@ public final class Gate {
     private final Runs.Run run = Runs.current();
     private final Failures failures = new Failures();
     private final Savepoints savepoints = new Savepoints();
-    // Nothing is changed, and a server has undone each failed statement. No part can then commit without another, so a
-    // caught error is harmless. Lock tables work like that: a duplicate key means that the lock is taken.
+    // Nothing is changed, and the only errors were duplicate keys. No part can then commit without another, so it is
+    // harmless to catch them. Lock tables work like that: a duplicate key means that the lock is taken.
     private volatile boolean isEmpty;
     private volatile boolean hasOwnWork; // a statement that is no plain read, or a remote branch
     private volatile boolean isLookup;
@@ -102,7 +102,7 @@ public final class Gate {
 
     /** Notes an error that forbids the commit until a savepoint undoes it. Returns the first such error. */
     public AssentException noteFailure(String resource, AssentException error) {
-        if (!ServerErrors.isVerdict(error.vendorCode())) {
+        if (!ServerErrors.isDuplicateKey(error.vendorCode())) {
             isEmpty = false;
         }
         return savepoints.noteFailure(resource, error);

@@ -16,9 +16,9 @@ public final class ServerErrors {
         return Facts.READ_ONLY_NUMBERS.contains(number) || isOneOf(sqlState, Facts.READ_ONLY_SQLSTATES);
     }
 
-    /** Returns whether MariaDB or MySQL has undone only this statement, and a retry would get the same answer. */
-    static boolean isVerdict(int number) {
-        return number != 0 && !isTemporary("", number) && !isReadOnly("", number);
+    /** Returns whether this is MariaDB's or MySQL's ER_DUP_ENTRY. */
+    static boolean isDuplicateKey(int number) {
+        return number == 1062;
     }
 
     /** A server's error may lack its SQLSTATE, and these sets reject null. */
