@@ -54,8 +54,9 @@ final class OutsideUnits {
                 .filter(entity -> isChanged(entity.getKey(), entity.getValue(), session))
                 .map(entity -> entity.getValue().getEntityName());
         Map<PersistentCollection<?>, CollectionEntry> collections = context.getCollectionEntries();
-        return collections == null ? entities : Stream.concat(entities,
-                collections.keySet().stream().filter(PersistentCollection::isDirty).map(PersistentCollection::getRole));
+        return collections == null ? entities : Stream.concat(entities, collections.entrySet().stream()
+                .map(Map.Entry::getKey) // Hibernate 6's map has no keySet().
+                .filter(PersistentCollection::isDirty).map(PersistentCollection::getRole));
     }
 
     private static boolean isChanged(Object entity, EntityEntry entry, EventSource session) {
