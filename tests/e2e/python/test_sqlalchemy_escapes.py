@@ -201,6 +201,8 @@ def test_a_connection_that_is_lost_after_the_commit(banks, monkeypatch):
         assert (banks.balances(), len(commits), added in banks.session) == (MOVED, 1, True)
     finally:
         sql(admin(BANK_A), "DELETE FROM accounts WHERE id = 4711")
+    if banks.b.dialect.driver == "psycopg2":
+        banks.b.dispose()  # Drop the stale connection, because beside other threads nothing follows its commit.
 
 
 def test_a_stale_connection_in_the_pool(banks):
