@@ -152,6 +152,15 @@ test('an unawaited request forbids the commit, and a late one is not sent', asyn
   await assert.rejects(late, /the transaction is over/);
 });
 
+test('a late request reaches another address, but follows no redirect into a service', async () => {
+  const stock = await serve(client, (request, response) => response.end()), fetch = wrapFetch({ stock: stock.url }), gate = makeGate();
+  const other = await listen(({ url }, response) => response.writeHead(url === '/moved' ? 308 : 200, { Location: stock.url }).end());
+  const [plain, moved] = await client.transaction(() => ['/', '/moved'].map(path => gate.opened.then(() => fetch(other + path, { method: 'POST' }))));
+  gate.open();
+  await assert.rejects(moved, /the transaction is over/);
+  assert.equal((await plain).status, 200);
+});
+
 test('the blocks of the manual move 10 each', async () => {
   const [service, ...callers] = readBlocks('docs/guide/node-services.md'), app = makeApp();
   const given = { app, client, pgPool: pool, mysqlPool: attach('bank_m', bankM.makePool()), stockUrl: await listen(app) };

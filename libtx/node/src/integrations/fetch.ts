@@ -177,7 +177,6 @@ export function wrapFetch(services: Record<string, string | URL>, base: Fetch = 
     const { transaction } = readScope(), url = transaction ? parseUrl(input) : undefined;
     if (!transaction || !isHttp(url)) return base(input, init);
     const journey = new Journey(transaction, findService, base, input, init), service = findService(url);
-    if (service !== undefined) return track(transaction, service, () => journey.startAtService(url));
-    return transaction.gate.isOpen ? journey.startElsewhere(url) : base(input, init);
+    return service === undefined ? journey.startElsewhere(url) : track(transaction, service, () => journey.startAtService(url));
   };
 }
