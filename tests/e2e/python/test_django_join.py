@@ -206,6 +206,29 @@ def test_a_lookup_that_finds_nothing(ask):
 
 
 @once
+@pytest.mark.debian_only
+def test_an_exception_that_rest_framework_answers_with_200(ask):
+    with override_settings(REST_FRAMEWORK={"DEFAULT_AUTHENTICATION_CLASSES": [], "UNAUTHENTICATED_USER": None}):
+        from rest_framework.views import APIView
+
+        class View(APIView):
+            amount = 0
+
+            def get(self, request):
+                with transaction.atomic():
+                    if self.amount:
+                        add("default", self.amount)
+                    raise Http404
+
+            def get_exception_handler(self):
+                return lambda exception, context: HttpResponse("error 7")
+
+        assert_refused(ask(View.as_view(amount=1)), 200, "an error handler has answered with status 200")
+        lookup = ask(View.as_view())
+    assert (lookup.body, lookup.error, gains()) == ("error 7", None, [0, 0, 0])
+
+
+@once
 def test_no_view_of_the_request_has_the_context(ask):
     def view(request):
         return HttpResponse(repr([request.META, dict(request.headers), getattr(request, "scope", None)]))

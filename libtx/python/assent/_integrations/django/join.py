@@ -71,6 +71,12 @@ class _DjangoRequest(Request):
         response.streaming_content = replay() if is_async else pieces
         return response
 
+    def judge_response(self, response: Any) -> None:
+        """REST framework catches an exception inside the view, and marks the response that replaces it."""
+        if getattr(response, "exception", None) is True:
+            self._raised_status = self._raised_status or 400
+        self.judge(response.status_code, "view")
+
     def explain_failed_join(self, error: Error) -> Any:
         if self.has_joined:
             raise error
@@ -122,7 +128,7 @@ def _serve(get_response: Callable[[Any], Any], http: Any) -> Any:
         with _hiding_context(http), request.joined():
             if (response := get_response(http)).streaming:
                 response = request.collect(response)
-            request.judge(response.status_code, "view")
+            request.judge_response(response)
     except Error as error:
         response = request.explain_failed_join(error)
     return request.add_vote(response)
@@ -139,7 +145,7 @@ async def _serve_async(get_response: Callable[[Any], Any], http: Any) -> Any:
                 async with request.joined_async():
                     if (response := await get_response(http)).streaming:
                         response = await sync_to_async(request.collect, thread_sensitive=True)(response)
-                    request.judge(response.status_code, "view")
+                    request.judge_response(response)
         except Error as error:
             response = request.explain_failed_join(error)
         finally:
