@@ -255,7 +255,7 @@ public final class AssentTransactionManager extends JtaTransactionManager
         if (((Scope) object).hasUnfinishedHooks) {
             assent.synchronizationRegistry().setRollbackOnly();
         }
-        super.registerAfterCompletionWithExistingTransaction(object, synchronizations);
+        super.registerAfterCompletionWithExistingTransaction(object, ViewCleanup.wrap(synchronizations));
     }
 
     @Override

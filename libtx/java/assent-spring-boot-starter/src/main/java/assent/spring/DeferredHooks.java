@@ -63,7 +63,7 @@ final class DeferredHooks implements TransactionSynchronization {
                 TransactionSynchronizationUtils.invokeAfterCommit(hooks);
             }
         } finally {
-            TransactionSynchronizationUtils.invokeAfterCompletion(hooks, status);
+            TransactionSynchronizationUtils.invokeAfterCompletion(ViewCleanup.wrap(hooks), status);
         }
     }
 

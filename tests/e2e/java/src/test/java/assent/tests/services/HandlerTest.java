@@ -14,10 +14,13 @@ import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.function.Consumer;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.extension.ExtendWith;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
 import org.junit.jupiter.params.provider.ValueSource;
 import org.springframework.beans.factory.annotation.Autowired;
+import org.springframework.boot.test.system.CapturedOutput;
+import org.springframework.boot.test.system.OutputCaptureExtension;
 import org.springframework.context.ApplicationEventPublisher;
 import org.springframework.http.HttpStatus;
 import org.springframework.jdbc.core.JdbcTemplate;
@@ -139,12 +142,20 @@ class HandlerTest extends Scene {
     }
 
     @Test
-    void viewsEntityManagerFlushesBeforeTheVote() {
+    @ExtendWith(OutputCaptureExtension.class)
+    void viewsEntityManagerFlushesBeforeTheVote(CapturedOutput log) {
         stock.handler = (request, response) -> accounts.debit();
         orderAndFail(caller, () -> post("/handler"));
         expectTransfers(0);
+        stock.handler = (request, response) -> {
+            accounts.debit();
+            response.setStatus(500);
+        };
+        assertThatThrownBy(() -> order(() -> post("/handler"))).isInstanceOf(RestClientResponseException.class);
+        stock.handler = (request, response) -> accounts.debit();
         order(() -> post("/handler"));
         expectTransfers(1);
+        assertThat(log).doesNotContain("afterCompletion threw exception");
     }
 
     /** A plain servlet has no open-in-view. */
