@@ -13,7 +13,7 @@ import java.util.Optional;
 import java.util.stream.Stream;
 import javax.sql.DataSource;
 
-/** A connection that a transaction has taken from a pool. The rules learn of the wait, and may end it. */
+/** A connection that a transaction has taken from a pool. The rules learn of the wait, and may refuse it. */
 record Borrowing(Connection pooled, Pools.Claim claim) {
     /** JDBC cannot ask for a pool's limit. These are the public getters of HikariCP, DBCP 2 and Tomcat's pool. */
     private static final ClassValue<Optional<Method>> LIMITS = new ClassValue<>() {
@@ -26,23 +26,21 @@ record Borrowing(Connection pooled, Pools.Claim claim) {
         }
     };
 
-    /** Waits for a connection. An interrupt is the only way to end that wait. */
     static Borrowing await(Owner owner, String resource, DataSource pool) throws SQLException {
         DataSource bare = Libraries.HAS_HIKARI ? Hikari.unwrap(pool) : pool;
-        boolean wasInterrupted = Thread.currentThread().isInterrupted();
-        Pools.Claim claim = owner.member().request(resource, bare, limitOf(bare), Thread.currentThread()::interrupt);
-        Connection pooled;
+        Pools.Claim claim;
+        try {
+            claim = owner.member().request(resource, bare, limitOf(bare));
+        } catch (AssentException deadlock) {
+            throw Refusals.of(deadlock);
+        }
+        Connection pooled = null;
         try {
             pooled = pool.getConnection();
-        } catch (SQLException | RuntimeException | Error e) {
-            Optional<AssentException> deadlock = stopWaiting(claim, false, wasInterrupted);
-            if (deadlock.isPresent()) {
-                throw Refusals.of(deadlock.get());
-            }
-            throw e;
+            return new Borrowing(pooled, claim);
+        } finally {
+            claim.stopWaiting(pooled != null);
         }
-        stopWaiting(claim, true, wasInterrupted); // A holder's timeout may have freed a connection just in time.
-        return new Borrowing(pooled, claim);
     }
 
     /** Returns whether a pool has given up its wait. DBCP 2 and Tomcat's pool have no SQLSTATE for that. */
@@ -50,15 +48,6 @@ record Borrowing(Connection pooled, Pools.Claim claim) {
         String type = error.getClass().getSimpleName();
         return type.endsWith("TimeoutException") || type.equals("PoolExhaustedException")
                 || error instanceof SQLException && error.getCause() instanceof NoSuchElementException;
-    }
-
-    private static Optional<AssentException> stopWaiting(
-            Pools.Claim claim, boolean hasConnection, boolean wasInterrupted) {
-        Optional<AssentException> deadlock = claim.stopWaiting(hasConnection);
-        if (deadlock.isPresent() && !wasInterrupted) {
-            Thread.interrupted();
-        }
-        return deadlock;
     }
 
     private static int limitOf(DataSource pool) {

@@ -4,12 +4,9 @@ import assent.AssentException;
 import assent.AssentException.Code;
 import assent.internal.backend.Blame;
 import java.util.ArrayList;
-import java.util.Comparator;
 import java.util.IdentityHashMap;
 import java.util.List;
 import java.util.Map;
-import java.util.Optional;
-import java.util.concurrent.atomic.AtomicLong;
 import java.util.stream.Collectors;
 
 /**
@@ -17,8 +14,6 @@ import java.util.stream.Collectors;
  * would end their wait before a timeout. Clients may share a pool, so they share this state too.
  */
 public final class Pools {
-    private static final AtomicLong AGES = new AtomicLong();
-
     // It also is the lock for all members and claims. A pool without holders has no entry.
     private static final Map<Object, List<Member>> HOLDERS = new IdentityHashMap<>();
 
@@ -26,26 +21,26 @@ public final class Pools {
 
     /** A transaction. It waits for one pool at a time. */
     public static final class Member {
-        private final long number = AGES.incrementAndGet();
         private Claim wanted;
         private int held;
 
         /**
-         * Precedes the request for a connection.
+         * Precedes the request for a connection. Throws if this wait would complete a cycle. An older wait is never
+         * ended, because after an interrupt Java 17 can spin in HikariCP's queue until another thread comes.
          *
          * @param limit the most connections that the pool opens, or 0 if that is unknown
-         * @param endWait must not block. Any thread may call it, until {@link Claim#stopWaiting} returns
          */
-        public Claim request(String resource, Object pool, int limit, Runnable endWait) {
-            Claim claim = new Claim(this, resource, pool, limit, endWait);
+        public Claim request(String resource, Object pool, int limit) {
             synchronized (HOLDERS) {
-                wanted = claim;
-                // Only a new wait can complete a cycle, and only that of a holder.
+                wanted = new Claim(this, resource, pool, limit);
                 List<Member> stuck = held == 0 ? List.of() : findStuck(this);
-                stuck.stream().max(Comparator.comparingLong(member -> member.number))
-                        .ifPresent(youngest -> youngest.wanted.fail(explain(youngest.wanted.resource, stuck)));
+                if (!stuck.isEmpty()) {
+                    AssentException deadlock = explain(resource, stuck);
+                    wanted = null;
+                    throw deadlock;
+                }
+                return wanted;
             }
-            return claim;
         }
     }
 
@@ -55,20 +50,17 @@ public final class Pools {
         private final String resource;
         private final Object pool;
         private final int limit;
-        private final Runnable endWait;
-        private AssentException failure;
         private boolean isHeld;
 
-        private Claim(Member member, String resource, Object pool, int limit, Runnable endWait) {
+        private Claim(Member member, String resource, Object pool, int limit) {
             this.member = member;
             this.resource = resource;
             this.pool = pool;
             this.limit = limit;
-            this.endWait = endWait;
         }
 
-        /** Notes the pool's answer. Returns the error for the program if {@code endWait} was called. */
-        public Optional<AssentException> stopWaiting(boolean hasConnection) {
+        /** Notes the pool's answer. */
+        public void stopWaiting(boolean hasConnection) {
             synchronized (HOLDERS) {
                 member.wanted = null;
                 isHeld = hasConnection;
@@ -76,7 +68,6 @@ public final class Pools {
                     member.held++;
                     HOLDERS.computeIfAbsent(pool, key -> new ArrayList<>()).add(member);
                 }
-                return Optional.ofNullable(failure);
             }
         }
 
@@ -93,12 +84,6 @@ public final class Pools {
                     }
                 }
             }
-        }
-
-        private void fail(AssentException error) {
-            failure = error;
-            member.wanted = null;
-            endWait.run();
         }
     }
 

@@ -2,6 +2,7 @@ package assent.tests.jdbc;
 
 import static assent.tests.jdbc.Rig.run;
 import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import assent.Assent;
 import assent.AssentException;
@@ -59,15 +60,20 @@ class PoolsTest {
 
     @ParameterizedTest
     @EnumSource
-    void theYoungerTransactionGivesWayAndIsRepeated(Kind kind) throws Exception {
+    void oneTransactionGivesWayAndIsRepeated(Kind kind) throws Exception {
         DataSource a = open(kind, Stage.A, 1, Stage.PATIENCE);
         DataSource m = open(kind, Stage.M, 1, Stage.PATIENCE);
         CountDownLatch hasFirst = new CountDownLatch(2);
-        Future<Integer> older = threads.submit(credit(1, a, hasFirst, m));
-        Stage.eventually("the older one has begun", () -> hasFirst.getCount() == 1);
-        // A repetition that overtook the older transaction would deadlock again.
-        Future<Integer> younger = threads.submit(credit(2, m, hasFirst, a, older));
-        assertThat(List.of(older.get(), younger.get())).containsExactly(1, 2);
+        // Let the repetition wait for the other transaction, because it would deadlock again if it overtook that.
+        CompletableFuture<Integer> winner = new CompletableFuture<>();
+        List<Future<Integer>> runs = Stream.of(credit(1, a, hasFirst, m, winner), credit(2, m, hasFirst, a, winner))
+                .map(work -> threads.submit(() -> {
+                    int count = work.call();
+                    winner.complete(count);
+                    return count;
+                }))
+                .toList();
+        assertThat(List.of(runs.get(0).get(), runs.get(1).get())).containsExactlyInAnyOrder(1, 2);
         assertThat(errors).hasSize(1);
         assertThat(errors.get(0).getSQLState()).isEqualTo("40001");
         assertThat(errors.get(0).getMessage()).contains("pools of bank_a and bank_m", "same order");
@@ -76,21 +82,19 @@ class PoolsTest {
     }
 
     @Test
-    void theVictimIsInTheCycleEvenIfAYoungerTransactionWaitsBehindIt() {
+    void onlyTheWaitThatCompletesACycleIsRefused() {
         List<Pools.Member> members = Stream.generate(Pools.Member::new).limit(4).toList();
         List<Object> held = Stream.generate(Object::new).limit(4).toList();
         List<Pools.Claim> claims = new ArrayList<>();
-        List<Integer> victims = new ArrayList<>();
         for (int i = 0; i < 4; i++) {
-            claims.add(members.get(i).request("held", held.get(i), 1, () -> victims.add(-1)));
+            claims.add(members.get(i).request("held", held.get(i), 1));
             claims.get(i).stopWaiting(true);
         }
-        for (int i : List.of(3, 2, 1, 0)) { // 3 waits for 1, and the others in a circle.
-            assertThat(victims).isEmpty();
-            members.get(i).request("wanted", held.get((i + 1) % 3), 1, () -> victims.add(i));
+        for (int i : List.of(3, 2, 1)) { // 3 waits for 1, and the others in a circle.
+            members.get(i).request("wanted", held.get((i + 1) % 3), 1);
         }
+        assertThatThrownBy(() -> members.get(0).request("wanted", held.get(1), 1)).hasMessageContaining("deadlock");
         claims.forEach(Pools.Claim::release);
-        assertThat(victims).containsExactly(2);
     }
 
     @Test
