@@ -252,7 +252,7 @@ def test_every_file_of_the_product_and_its_suites_has_a_gate_that_runs_it(gates)
 
 def list_parts(gates, target):
     commands = [gate.command.replace(f"lint-{target}", f"test-{target} PARTS=lint") for gate in gates]
-    return {part for command in commands if command.startswith(f"make test-{target} PARTS=")
+    return {part for command in commands if re.match(rf"make (\S+ )*test-{target} (\S+ )*PARTS=", command)
             for part in command.partition("=")[2].strip("'").split()}
 
 
