@@ -198,7 +198,7 @@ const char *joins_find_service(const struct leader *ld, const struct txid *id, u
     return t->joins[(branch - first) / JOIN_BRANCH_LIMIT].service;
 }
 
-/* Returns false as soon as its client has asked for a decision. */
+/* Returns whether the transaction is undecided, and its client has not asked for a decision. */
 static bool is_open(const struct leader *ld, const struct txid *id)
 {
     return ledger_branch_status(ld->ledger, id) == STATUS_OPEN &&

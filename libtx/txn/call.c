@@ -16,7 +16,7 @@ enum call_state {
     CALL_LOST,     /* the request or the response was lost; a vote may still come */
     CALL_ACCEPTED, /* the only state that permits the commit */
     CALL_REFUSED,
-    CALL_FAILED,   /* see tx_call_set_failure() */
+    CALL_FAILED,   /* see tx_call_fail() */
     CALL_VOTELESS, /* the service, or one that it has called, has answered without a usable vote */
 };
 
@@ -156,7 +156,7 @@ static char *call_find_voter(const struct tx_call *call)
     return NULL;
 }
 
-/* Forgets a voter that has answered without a vote, because one of its replicas may lack the middleware. */
+/* Remembers a service that has voted. Forgets one that has not, because a replica may lack the middleware. */
 static void call_note_voter(const struct tx_call *call)
 {
     struct tx_client *client = call->txn->client;

@@ -44,8 +44,8 @@ bool commit_step_identify(struct commit *c)
     return true;
 }
 
-/* PHASE_CALLER. Requests that have queued for a row would otherwise each prepare for a caller that has given
- * up. Without an answer the service prepares anyway. */
+/* PHASE_CALLER. It asks the leader whether the caller still waits, because requests that have queued for a row
+ * would otherwise each prepare in vain. Without an answer the service prepares anyway. */
 
 void commit_enter_caller(struct commit *c)
 {

@@ -17,9 +17,9 @@ import (
 // ContextHeader in its Vary, and loses a VoteHeader that the handler has set.
 //
 // A status of 400 or more, or a panic, refuses the call, except for 4xx after a GET or HEAD that has written nothing.
-// The response is held back until the service has voted, so a stream and Hijack refuse the call too, and informational
-// responses are dropped. If the join fails, the handler does not run, and the status is 403 or 409. If the vote fails,
-// a response with 409 replaces the handler's.
+// The middleware holds the response back until the service has voted. So it refuses a stream or Hijack, and drops
+// informational responses. If the join fails, the handler does not run, and the status is 403 or 409. If the vote
+// fails, a response with 409 replaces the handler's.
 func Middleware(client *assent.Client, options ...assent.TxOption) func(http.Handler) http.Handler {
 	if client == nil {
 		panic("assenthttp: Middleware got a nil *assent.Client")

@@ -1,7 +1,7 @@
 /* squeeze: a small compressor for short data that repeats itself. Pure.
  *
- * The output is a series of tokens. A first byte n below 128 is followed by n + 1 literal bytes. Any other is
- * followed by a distance of two bytes, and repeats n - 124 bytes from that far back. */
+ * The output is a series of tokens. If a token's first byte n is below 128, n + 1 literal bytes follow.
+ * Otherwise two bytes with a distance follow, and the reader copies n - 124 bytes from that far back. */
 #ifndef ASSENT_UTIL_SQUEEZE_H
 #define ASSENT_UTIL_SQUEEZE_H
 

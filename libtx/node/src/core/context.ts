@@ -36,7 +36,7 @@ export function readOwnScope(): Scope {
   return checkScope(({ transaction, traces }) => !transaction || !(transaction.isJoined || traces.some(({ isOpen }) => isOpen)));
 }
 
-/** Never throws, so it suits objects that the program has not attached. */
+/** Returns whether a transaction has started the caller. Unlike `readScope()`, it never throws. */
 export function isInTransaction(): boolean {
   return !!scopes.getStore()?.transaction;
 }

@@ -14,7 +14,7 @@ export interface SequelizeTransaction {
 
 const sequelizePrototypes = new WeakSet<object>();
 
-/** All instances share the class of their transactions. */
+/** Makes `afterCommit` hooks wait for the real commit. It patches the prototype only once, because all instances share it. */
 export function deferSequelizeHooks(patches: Patches, prototype: SequelizeTransaction): void {
   const afterCommit = patches.findMethod(prototype, 'afterCommit');
   if (sequelizePrototypes.has(prototype)) return;

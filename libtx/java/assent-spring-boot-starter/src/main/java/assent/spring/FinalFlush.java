@@ -12,8 +12,8 @@ import org.springframework.transaction.support.DefaultTransactionDefinition;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 
 /**
- * Encloses Hibernate's last flush in a scope of Spring, in a transaction that Spring has not begun. That flush follows
- * the program's scopes, so Spring would silently skip the listeners of an event that an entity's callback publishes.
+ * Opens a scope of Spring around Hibernate's last flush, if Spring has not begun the transaction. Without a scope,
+ * Spring would silently skip the listeners of an event that an entity's callback publishes in that flush.
  */
 final class FinalFlush implements Synchronization {
     static final TransactionDefinition SCOPE =

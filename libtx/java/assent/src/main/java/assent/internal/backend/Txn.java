@@ -53,7 +53,7 @@ public interface Txn {
     /** See {@code txn_call()}. The call may be used after the end, and then fails. */
     HookCall call(String service);
 
-    /** See {@code txn_abstain()}. The rollback that follows ignores its reason. */
+    /** See {@code txn_abstain()}. If the vote is a yes, the reason for the rollback is not sent. */
     void abstain();
 
     /** See {@code txn_forbid_retry()}. */

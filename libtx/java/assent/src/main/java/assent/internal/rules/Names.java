@@ -7,7 +7,7 @@ import java.util.Optional;
 import java.util.Set;
 import java.util.regex.Pattern;
 
-/** Repeats libtx's checks of names, for the testing client, and for settings that libtx would see too late. */
+/** Checks names as libtx does. The testing client has no libtx, and Spring's settings must fail at the start. */
 public final class Names {
     private static final Pattern NAME = Pattern.compile("[\\w.-]{1," + Facts.MAX_NAME_BYTES + "}");
     private static final int MAX_CALLERS_BYTES = 511;

@@ -85,7 +85,7 @@ public final class SettingsCheck implements Integrator {
             throw refuse("it does not know Assent's transaction manager, so its changes would never be flushed. Set "
                     + "hibernate.transaction.jta.platform to new AssentJtaPlatform(assent)");
         }
-        // A tenant's provider or a router may hide its pools. The sessions then check each connection.
+        // Leave tenants and routers to the sessions, which check each connection, because their pools are hidden here.
         if (!enlists && !factory.getSessionFactoryOptions().isMultiTenancyEnabled()
                 && source.filter(SettingsCheck::isUndecided).isEmpty()) {
             throw refuse("its connections do not come from Assent, so each statement would commit by itself. Give it "
