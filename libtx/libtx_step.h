@@ -46,6 +46,9 @@ enum tx_ability {
     TX_ANNOUNCES = 32,
     /* MariaDB: the driver never reconnects or resets the session during an operation. That saves checks. */
     TX_ONE_SESSION = 64,
+    /* PostgreSQL, with TX_COPY_VALUE: the COPY may stand anywhere in the script, after statements that return
+       rows. That saves the server work. */
+    TX_LATE_COPY = 128,
 };
 
 /* `abilities` is a sum of enum tx_ability. `backend` is the number that the server gave the driver when it
@@ -72,6 +75,14 @@ enum txn_enlist_flag {
     /* PostgreSQL: the driver shows that the connection is in no transaction, or was until the BEGIN of
        TXN_BEGUN. That saves the server work. */
     TXN_IDLE = 4,
+    /* The application has declared the branch read-only, so the library begins it that way. */
+    TXN_READ_ONLY = 8,
+    /* PostgreSQL with TX_SCRIPT_VALUE, on a connection that is in no transaction. The caller sends BEGIN
+       itself, with or before its first statement, and with READ ONLY for TXN_READ_ONLY. Until the transaction
+       is over, no statement bypasses tx_conn_announce(), and none runs during the commit or rollback. The
+       status after each goes to tx_conn_note_result(). The begin then takes no request, and the server checks
+       less. */
+    TXN_ANNOUNCED = 16,
 };
 
 /* Makes `conn` the transaction's branch on `resource`, and starts to begin it. It may directly follow
@@ -96,6 +107,7 @@ TX_API void tx_conn_note_write(tx_conn *conn);
  * branch. `sql` is the whole text, or NULL if it is unknown. The vote then notices a ROLLBACK that a procedure
  * hides. With TX_ANNOUNCES the branch counts as empty until the first call. An INSERT, UPDATE, DELETE or
  * REPLACE in that call may make it a writer, even if no row changes. That saves most of the server's work.
+ * A PostgreSQL branch needs this call only with TXN_ANNOUNCED, and may get a script for after its BEGIN.
  *
  * Returns NULL, or a statement that is valid until the next call, commit or rollback. Execute that first,
  * discard its result, and call again. It may run during txn_start_exec(), a lock's steps or another enlist. */
