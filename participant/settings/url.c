@@ -309,7 +309,9 @@ static int url_add_host(struct pairs *p, char hosts[PAIR_VALUE_SIZE], const char
 
     if (n + 1 + strlen(value) >= PAIR_VALUE_SIZE)
         return err_set(e, TX_EINVAL, "host: the value is too long");
-    snprintf(hosts + n, PAIR_VALUE_SIZE - n, "%s%s", n > 0 ? "," : "", value);
+    if (n > 0)
+        hosts[n++] = ',';
+    memcpy(hosts + n, value, strlen(value) + 1);
     if (n == 0 || !(p->has_driver_url || p->has_host_port || has_port))
         return pairs_add(p, "host", value, e);
     pairs_remove(p, "host");
