@@ -56,15 +56,15 @@ static jlong start_join(JAVA_STATIC, jlong client, jbyteArray context, jbyteArra
     return handle;
 }
 
-static void start_enlist(JAVA_STATIC, jlong handle, jbyteArray resource, jlong conn, jboolean is_idle)
+static void start_enlist(JAVA_STATIC, jlong handle, jbyteArray resource, jlong conn, jint flags)
 {
     struct arena arena = {0};
     const char *name = arena_copy(env, &arena, resource);
-    unsigned flags = is_idle ? TXN_IDLE : 0;
     struct tx_error e;
 
     if (!arena.has_failed)
-        throw_if_failed(env, handle, txn_enlist(to_txn(handle), name, to_pointer(conn), flags, &e), &e);
+        throw_if_failed(env, handle, txn_enlist(to_txn(handle), name, to_pointer(conn), (unsigned)flags, &e),
+                        &e);
     arena_release(&arena);
 }
 
@@ -396,7 +396,7 @@ static jstring vote_text(JAVA_STATIC, jlong handle)
 const JNINativeMethod transaction_methods[] = {
     JAVA_METHOD("start", "(J)J", start),
     JAVA_METHOD("startJoin", "(J[B[B)J", start_join),
-    JAVA_METHOD("startEnlist", "(J[BJZ)V", start_enlist),
+    JAVA_METHOD("startEnlist", "(J[BJI)V", start_enlist),
     JAVA_METHOD("startExec", "(JJ[B[B[I[[B)V", start_exec),
     JAVA_METHOD("startLock", "(JJ[BZI)V", start_lock),
     JAVA_METHOD("startRequireLock", "(JJJ)V", start_require_lock),

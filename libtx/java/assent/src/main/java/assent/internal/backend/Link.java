@@ -43,6 +43,9 @@ public interface Link {
     /** Returns whether the driver knows that the session is in no transaction. Never waits. */
     boolean isIdle();
 
+    /** Returns whether the branch must refuse writes. Never waits. */
+    boolean isReadOnly();
+
     /** Executes one of libtx's requests unchanged, and reads all its results. Throws nothing. */
     Reply run(String sql, boolean isScript);
 

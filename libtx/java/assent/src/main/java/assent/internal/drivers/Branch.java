@@ -91,7 +91,7 @@ public final class Branch {
         Connection pooled = borrowing.pooled();
         PooledLink link;
         try {
-            link = new PooledLink(pool, borrowing, Wire.find(resource, pooled));
+            link = new PooledLink(pool, borrowing, Wire.find(resource, pooled), owner.isReadOnly());
         } catch (SQLException | RuntimeException | LinkageError e) {
             borrowing.claim().release();
             try (pooled) {

@@ -31,17 +31,19 @@ final class PooledLink implements Link {
     private final Pools.Claim claim;
     private final Wire wire;
     private final Session session;
+    private final boolean isReadOnly;
     private volatile boolean isRunning;
     private volatile boolean isSoiled;
     private volatile CompletableFuture<Void> disconnection; // null until the abort
     private boolean isReleased;
 
-    PooledLink(DataSource pool, Borrowing borrowing, Wire wire) {
+    PooledLink(DataSource pool, Borrowing borrowing, Wire wire, boolean isReadOnly) {
         this.pool = pool;
         this.pooled = borrowing.pooled();
         this.claim = borrowing.claim();
         this.wire = wire;
         this.session = wire.session();
+        this.isReadOnly = isReadOnly;
     }
 
     static boolean isConnectionError(SQLException error) {
@@ -70,6 +72,11 @@ final class PooledLink implements Link {
     @Override
     public boolean isIdle() {
         return wire.isIdle();
+    }
+
+    @Override
+    public boolean isReadOnly() {
+        return isReadOnly;
     }
 
     @Override

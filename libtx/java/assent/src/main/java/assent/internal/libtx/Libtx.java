@@ -18,6 +18,10 @@ final class Libtx {
     static final int CONN = 3;
     static final int REQUEST_SIZE = 4;
 
+    // enum txn_enlist_flag
+    static final int IDLE = 4;
+    static final int READ_ONLY = 8;
+
     // enum tx_reply_kind
     static final int REPLY_LOST = 0;
     static final int REPLY_ERROR = 1;
@@ -75,7 +79,7 @@ final class Libtx {
 
     static native long startJoin(long client, byte[] context, byte[] callers) throws Failure;
 
-    static native void startEnlist(long txn, byte[] resource, long conn, boolean isIdle) throws Failure;
+    static native void startEnlist(long txn, byte[] resource, long conn, int flags) throws Failure;
 
     static native void startExec(long txn, long owner, byte[] resource, byte[] statement, int[] types, byte[][] values)
             throws Failure;

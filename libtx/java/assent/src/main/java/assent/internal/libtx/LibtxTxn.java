@@ -79,10 +79,9 @@ final class LibtxTxn implements Txn {
             throw Steps.over();
         }
         byte[] name = Utf8.encode("the resource's name", resource);
-        boolean isIdle = link.session().kind() == Link.Kind.POSTGRESQL && link.isIdle();
         operate(() -> {
             peer.attach(backend.sessions());
-            Libtx.startEnlist(handle, name, peer.conn(), isIdle);
+            Libtx.startEnlist(handle, name, peer.conn(), flagsOf(link));
             try {
                 steps.run(false);
             } catch (Failure e) {
@@ -92,6 +91,10 @@ final class LibtxTxn implements Txn {
                 throw e;
             }
         });
+    }
+
+    private static int flagsOf(Link link) {
+        return link.session().kind() == Link.Kind.POSTGRESQL && link.isIdle() ? Libtx.IDLE : 0;
     }
 
     private boolean add(Peer peer) {
