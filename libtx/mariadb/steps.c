@@ -272,13 +272,12 @@ static enum mariadb_sql mariadb_steps_take_first(const struct txn_branch *b, con
     return l->branch.is_writer || !l->branch.facts.is_uncounted ? SQL_NONE : SQL_STORE_WRITES;
 }
 
-const char *tx_conn_announce(tx_conn *conn, const char *sql)
+static const char *mariadb_steps_announce(tx_conn *conn, const char *sql)
 {
     enum mariadb_sql first = SQL_NONE;
     struct mariadb_steps *l;
 
-    if (conn == NULL || conn->kind->driver != mariadb_conn_kind.driver || conn->branch == NULL ||
-        conn->snapshot != NULL || (conn->abilities & TX_RAISES_ERRORS) == 0)
+    if ((conn->abilities & TX_RAISES_ERRORS) == 0)
         return NULL;
     l = conn->branch->link;
     if (l->owner == NULL || l->is_ending || l->branch.must_compare)
@@ -428,8 +427,10 @@ static const struct branch_driver mariadb_steps_driver = {
 const struct conn_kind mariadb_conn_kind = {.driver = &mariadb_steps_driver,
                                             .link_size = sizeof(struct mariadb_steps),
                                             .memory_size = sizeof(struct mariadb_memory),
-                                            .snapshot = &mariadb_snapshot_steps};
+                                            .snapshot = &mariadb_snapshot_steps,
+                                            .announce = mariadb_steps_announce};
 const struct conn_kind mysql_conn_kind = {.driver = &mariadb_steps_driver,
                                           .link_size = sizeof(struct mariadb_steps),
                                           .memory_size = sizeof(struct mariadb_memory),
-                                          .snapshot = &mariadb_snapshot_steps};
+                                          .snapshot = &mariadb_snapshot_steps,
+                                          .announce = mariadb_steps_announce};

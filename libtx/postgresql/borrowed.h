@@ -30,6 +30,7 @@ struct borrowed {
     struct tx_conn *conn; /* NULL unless it is in use */
     pthread_t thread;     /* the one that took the latest request */
     bool is_asked;        /* that request is open */
+    bool is_resuming;     /* that request begins with SHORTCUT_UNDO */
     bool has_value;       /* the exchange's reply has the request's value */
     const char *late_tag; /* the tag that ended the branch in BORROWED_ENDING, or NULL */
     bool has_forgotten;   /* the session has dropped its prepared statements since the last branch */

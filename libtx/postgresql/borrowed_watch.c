@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "libtx/postgresql/borrowed.h"
+#include "libtx/postgresql/shortcut.h"
 #include "libtx/postgresql/steps.h"
 #include "libtx/shared/util/err.h"
 
@@ -76,7 +77,8 @@ static void borrowed_note_stray(struct borrowed *w, const char *tag)
 
 static void borrowed_note_success(struct borrowed *w, void *result, const char *tag, int status)
 {
-    const char *end = borrowed_ending_tag(tag, status);
+    bool resumes = borrowed_is_own(w) && w->is_resuming && strcmp(tag, "ROLLBACK") == 0;
+    const char *end = resumes ? NULL : borrowed_ending_tag(tag, status);
 
     if (strcmp(tag, "COMMIT") == 0)
         w->events |= TX_SAW_COMMIT;
@@ -84,7 +86,9 @@ static void borrowed_note_success(struct borrowed *w, void *result, const char *
         w->events |= TX_SAW_IDLE;
     if (w->phase != BORROWED_WORKING && (strcmp(tag, FORGETTING_TAG) == 0 || strcmp(tag, "DISCARD ALL") == 0))
         w->has_forgotten = true;
-    if (borrowed_is_own(w))
+    if (resumes)
+        w->phase = BORROWED_ENDING; /* the error before it was only a shortcut's miss */
+    else if (borrowed_is_own(w))
         borrowed_keep_value(w, result);
     else if (w->phase == BORROWED_WORKING)
         tx_conn_note_result(w->conn, tag, status);
@@ -146,6 +150,7 @@ static void borrowed_notify(struct tx_conn *conn, enum conn_event event)
     if (event == CONN_ASKED) {
         w->thread = pthread_self();
         w->has_value = false;
+        w->is_resuming = strncmp(conn->branch->exchange->sql, SHORTCUT_UNDO, strlen(SHORTCUT_UNDO)) == 0;
         conn->branch->exchange->reply.text[0] = '\0';
     } else if (event == CONN_ANSWERED && w->late_tag != NULL) {
         tx_conn_note_result(conn, w->late_tag, 0);

@@ -30,6 +30,43 @@ void pg_branch_list(struct txn_branch *b, const struct pg_session *session, int 
         txn_list_branch(b, (uint32_t)pid, (uint64_t)session->start);
 }
 
+bool pg_expects_reader(const struct pg_history *h)
+{
+    return h->was_reader && !shortcut_is_paused(&h->shortcuts, SHORTCUT_READER);
+}
+
+static bool pg_may_take(const struct pg_branch *l, enum pg_shortcut kind)
+{
+    return l->hints.takes_shortcuts && !l->must_undo && !shortcut_is_paused(&l->history->shortcuts, kind);
+}
+
+/* Only the full question looks for locks, and assigns an xid to a branch that has written without one. */
+static bool pg_may_ask_short(const struct txn_branch *b)
+{
+    const struct pg_branch *l = b->link;
+    const struct pg_history *h = l->history;
+
+    return !l->was_asked && !l->hints.notified && (l->hints.wrote || (txn_is_lone(b->txn) && !h->needs_full)) &&
+           clock_now_ms() < h->until_ms && pg_may_take(l, SHORTCUT_QUESTION);
+}
+
+static void pg_choose_command(const struct txn_branch *b, struct pg_command *out)
+{
+    const struct pg_branch *l = b->link;
+
+    if (b->op == OP_ASK && pg_may_ask_short(b)) {
+        pg_sql_short_question(out);
+        return;
+    }
+    pg_sql(b, b->op, &l->hints, l->system, out);
+    if (b->op == OP_COMMIT_READ_ONLY && !l->was_asked) {
+        out->shortcut = SHORTCUT_READER;
+        out->may_be_pooled = !l->history->is_direct;
+    } else if (out->shortcut != SHORTCUT_NONE && !pg_may_take(l, out->shortcut)) {
+        out->shortcut = SHORTCUT_NONE;
+    }
+}
+
 bool pg_branch_start(struct txn_branch *b, struct pg_command *out)
 {
     struct pg_branch *l = b->link;
@@ -41,7 +78,8 @@ bool pg_branch_start(struct txn_branch *b, struct pg_command *out)
     l->confirming = false;
     if (b->op == OP_PREPARE)
         pg_system_age(l->system, clock_now_ms());
-    pg_sql(b, b->op, &l->hints, l->system, out);
+    pg_choose_command(b, out);
+    l->shortcut = out->shortcut;
     return true;
 }
 
@@ -103,14 +141,49 @@ static void pg_learn_prepare(struct pg_branch *l, const struct pg_response *r, s
     l->may_miss_standby = l->level != PG_LEVEL_UNSTATED && !pg_session_waits(r, l->level);
 }
 
-static void pg_learn_ask(struct pg_branch *l, const struct pg_response *r, struct pg_xid_info *p)
+static void pg_learn_full_question(struct txn_branch *b, const struct pg_response *r)
 {
-    snprintf(p->xid, sizeof p->xid, "%.20s", r->column[ASK_XID]);
+    struct pg_branch *l = b->link;
+    struct pg_history *h = l->history;
+    uint64_t now_ms = clock_now_ms();
+    bool is_allowed = *r->column[ASK_PID] != '\0', can_remember;
+
+    b->only_locks |= b->wrote && *r->column[ASK_CHANGES_ROWS] == 'f';
     memcpy(l->incarnation, r->column[ASK_INCARNATION], sizeof l->incarnation);
-    l->level = pg_level_parse(r->column[ASK_STANDBY_NAMES], r->column[ASK_LEVEL]);
     if (l->hints.uses_agent)
         identity_format_pg(r->column[ASK_SYSTEM], r->column[ASK_DATABASE_NUMBER], r->column[ASK_DATABASE_NAME],
                            l->identity);
+    h->is_direct = is_allowed && strtol(r->column[ASK_PID], NULL, 10) == l->hints.pid;
+    can_remember = h->is_direct && *l->incarnation != '\0';
+    if (txn_is_lone(b->txn) && !l->hints.wrote) /* a short question, which sees foreign tables, may follow */
+        h->was_reader = !b->wrote && is_allowed && (h->was_reader || !can_remember);
+    h->needs_full = h->needs_full && now_ms < h->until_ms;
+    if (!can_remember || now_ms >= h->until_ms)
+        h->until_ms = can_remember ? now_ms + PG_SYSTEM_MS : 0;
+    memcpy(h->incarnation, l->incarnation, sizeof h->incarnation);
+    memcpy(h->identity, l->identity, sizeof h->identity);
+}
+
+static void pg_learn_short_question(struct txn_branch *b)
+{
+    struct pg_branch *l = b->link;
+
+    memcpy(l->incarnation, l->history->incarnation, sizeof l->incarnation);
+    memcpy(l->identity, l->history->identity, sizeof l->identity);
+    if (!l->hints.wrote)
+        l->history->was_reader = !b->wrote;
+}
+
+static void pg_learn_ask(struct txn_branch *b, const struct pg_response *r, struct pg_xid_info *p)
+{
+    struct pg_branch *l = b->link;
+
+    snprintf(p->xid, sizeof p->xid, "%.20s", r->column[ASK_XID]);
+    l->level = pg_level_parse(r->column[ASK_STANDBY_NAMES], r->column[ASK_LEVEL]);
+    if (l->shortcut == SHORTCUT_QUESTION)
+        pg_learn_short_question(b);
+    else
+        pg_learn_full_question(b, r);
 }
 
 /* Stores what the response to OP_ASK or OP_PREPARE contains: the evidence, whether the branch has written, and
@@ -123,9 +196,8 @@ static void pg_learn(struct txn_branch *b, const struct pg_response *r)
     if (!r->rows || (b->op != OP_ASK && b->op != OP_PREPARE))
         return;
     b->wrote = *r->column[0] != '\0';
-    b->only_locks |= b->op == OP_ASK && b->wrote && *r->column[ASK_CHANGES_ROWS] == 'f';
     if (b->op == OP_ASK)
-        pg_learn_ask(l, r, &p);
+        pg_learn_ask(b, r, &p);
     else
         pg_learn_prepare(l, r, &p);
     memcpy(l->xid, p.xid, sizeof l->xid);
@@ -145,10 +217,32 @@ void pg_branch_explain_unconfirmed(struct txn_branch *b)
                 b->resource);
 }
 
+/* Returns whether the command was a shortcut that has missed, or a short question that leaves the answer open.
+ */
+static bool pg_has_missed(struct txn_branch *b, const struct pg_response *r)
+{
+    struct pg_branch *l = b->link;
+    struct pg_history *h = l->history;
+
+    l->was_asked |= b->op == OP_ASK;
+    l->must_undo = l->shortcut != SHORTCUT_NONE && shortcut_take(&h->shortcuts, l->shortcut, r);
+    if (l->must_undo || l->shortcut != SHORTCUT_QUESTION || !r->rows || r->lost || *r->column[ASK_XID] != '\0')
+        return l->must_undo;
+    if (strcmp(r->column[ASK_FOREIGN_SIZE], "0") == 0)
+        return l->hints.wrote;
+    h->needs_full = true;
+    h->was_reader = false;
+    return true;
+}
+
 void pg_branch_take(struct txn_branch *b, const struct pg_response *r)
 {
     const struct pg_branch *l = b->link;
 
+    if (pg_has_missed(b, r)) {
+        b->answer = ANSWER_MISSED;
+        return;
+    }
     pg_learn(b, r);
     if (l->confirming)
         b->answer = pg_has_confirmed(r) ? ANSWER_YES : ANSWER_LOST;

@@ -7,8 +7,7 @@
 #ifndef ASSENT_LIBTX_POSTGRESQL_BRANCH_H
 #define ASSENT_LIBTX_POSTGRESQL_BRANCH_H
 
-#include "libtx/postgresql/reply.h"
-#include "libtx/postgresql/sql.h"
+#include "libtx/postgresql/shortcut.h"
 
 #define PG_ENDED_REMEDY "; leave COMMIT and ROLLBACK to libtx"
 
@@ -22,10 +21,28 @@ enum pg_fate {
     PG_UNKNOWN,     /* the transaction has ended, but libtx cannot find out how */
 };
 
+/* What a session's earlier commits have shown; initially zero. */
+struct pg_history {
+    struct shortcuts shortcuts;
+    bool is_direct;  /* no pooler stands between; see server.h */
+    bool was_reader; /* the last lone branch that had to be asked would have passed SHORTCUT_READER */
+    /* The full question renews these every minute. A session does not outlive its server's incarnation, but an
+     * operator can change that text. An outdated one makes a lost commit unknown, and never wrong. */
+    uint64_t until_ms;
+    bool needs_full; /* the short question has not sufficed for a branch without an xid */
+    char incarnation[PG_COLUMN_SIZE], identity[PG_IDENTITY_SIZE];
+};
+
 struct pg_branch {
-    /* The driver sets these two before pg_branch_start(). */
-    struct pg_system *system; /* the connection's cache; borrowed until the transaction is over */
+    /* The driver sets these three before pg_branch_start(). The first two belong to the connection, and are
+     * borrowed until the transaction is over. */
+    struct pg_system *system;
+    struct pg_history *history;
     struct pg_hints hints;
+
+    enum pg_shortcut shortcut; /* of the present command */
+    bool must_undo;            /* a shortcut has missed, so SHORTCUT_UNDO must precede the next command */
+    bool was_asked;
 
     enum pg_level level;   /* from OP_ASK or OP_PREPARE */
     bool confirming;       /* OP_COMMIT: committed, but the synchronous standby may not have it yet */
@@ -42,6 +59,9 @@ int pg_check_version(int version, struct tx_error *e);
 void pg_branch_explain(struct txn_branch *b, const struct pg_response *r);
 /* Makes the branch known to deadlock detection. */
 void pg_branch_list(struct txn_branch *b, const struct pg_session *session, int pid, bool is_recovering);
+
+/* Implements branch_driver.expects_reader, for a driver that takes shortcuts. */
+bool pg_expects_reader(const struct pg_history *h);
 
 /* Begins b->op, which is none of OP_BEGIN, OP_CHECK and OP_STATUS. Returns false if there is nothing to
  * execute; then b->answer is set. */

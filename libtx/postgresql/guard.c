@@ -8,8 +8,7 @@
 #define ROLLED_BACK " rolled back"
 #define FAIL(why) "pg_catalog.current_setting('" why "')"
 #define ELSE_FAIL(why) " ELSE " FAIL(why) " END"
-#define WROTE_NOTHING "pg_catalog.pg_current_xact_id_if_assigned() IS NULL"
-#define REFUSE_WORK "SELECT " FAIL(GUARD_HAS_WORK) " WHERE NOT " WROTE_NOTHING
+#define REFUSE_WORK "SELECT " FAIL(GUARD_HAS_WORK) " WHERE NOT " PG_WROTE_NOTHING
 /* 3576 is pg_transform. */
 #define TAKE_TOKEN "LOCK pg_catalog.pg_transform IN ACCESS SHARE MODE"
 #define FIND_TOKEN                                                                                         \
@@ -21,7 +20,7 @@
     "pg_catalog.query_to_xml('" FIND_TOKEN "', false, true, '')::pg_catalog.text OPERATOR(pg_catalog.<>) ''"
 
 /* A cancel request can hit the guard before it has checked anything. And the return to the savepoint of
- * vote_cache.h, which precedes the guard, fails outside of the branch. */
+ * shortcut.h, which precedes the guard, fails outside of the branch. */
 enum guard_finding guard_read_error(const char *sqlstate)
 {
     if (strcmp(sqlstate, GUARD_SQLSTATE) == 0)
@@ -40,6 +39,8 @@ void guard_begin_sql(const struct guard_mark *m, unsigned flags, bool shows_fate
     bool may_have_work = !adopts && (flags & TXN_IDLE) == 0;
 
     out = stpcpy(out, is_open ? "" : "BEGIN; ");
+    if ((flags & TXN_READ_ONLY) != 0)
+        out = stpcpy(out, "SET TRANSACTION READ ONLY; ");
     if (may_have_work)
         out = stpcpy(out, REFUSE_WORK "; ");
     if (shows_fate && !adopts)
@@ -59,18 +60,20 @@ void guard_sql(const struct guard_mark *m, int pid, enum branch_op op, const cha
                char out[GUARD_SQL_SIZE])
 {
     bool selects = *columns != '\0';
-    char first_case[256] = "";
+    char first_case[256] = "", is_marked[GID_SIZE + 512] = "true";
 
     if (pid != 0)
         snprintf(first_case, sizeof first_case,
                  " WHEN pg_catalog.pg_backend_pid() OPERATOR(pg_catalog.<>) %d THEN " FAIL(GUARD_MOVED), pid);
     if (op == OP_COMMIT_READ_ONLY)
-        columns = "CASE WHEN " WROTE_NOTHING " THEN ''" ELSE_FAIL(GUARD_STRAYED);
+        columns = "CASE WHEN " PG_WROTE_NOTHING " THEN ''" ELSE_FAIL(GUARD_STRAYED);
     else if (!selects)
         columns = "''";
-    snprintf(out, GUARD_SQL_SIZE, "SELECT CASE%s WHEN " PG_MARKER_IS "'%s'%s THEN %s%s%s" ELSE_FAIL(GUARD_LEFT),
-             first_case, m->gid, m->has_token ? " OR " WAS_RESET : "", selects ? "ROW(" : "", columns,
-             selects ? ")::pg_catalog.text" : "");
+    if (m->is_set)
+        snprintf(is_marked, sizeof is_marked, PG_MARKER_IS "'%s'%s", m->gid,
+                 m->has_token ? " OR " WAS_RESET : "");
+    snprintf(out, GUARD_SQL_SIZE, "SELECT CASE%s WHEN %s THEN %s%s%s" ELSE_FAIL(GUARD_LEFT), first_case,
+             is_marked, selects ? "ROW(" : "", columns, selects ? ")::pg_catalog.text" : "");
 }
 
 void guard_row_sql(const char *columns, char out[CONN_SQL_SIZE])

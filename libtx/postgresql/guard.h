@@ -13,6 +13,9 @@
  * The guard is a SELECT that fails unless the connection is in the branch. It precedes PREPARE TRANSACTION or
  * COMMIT in the same string, so that no other query can come between them. Both would otherwise succeed in a
  * failed transaction and outside of one, and would end a foreign one. With the guard, success is a yes.
+ *
+ * A branch with TXN_ANNOUNCED gets its marker only before a text that could end it (announce.h). Until then
+ * the caller's reports of the status suffice, and the guard only has to fail outside of a transaction.
  */
 #ifndef ASSENT_LIBTX_POSTGRESQL_GUARD_H
 #define ASSENT_LIBTX_POSTGRESQL_GUARD_H
@@ -39,6 +42,7 @@
 /* What identifies a branch in its session. */
 struct guard_mark {
     char gid[GID_SIZE];
+    bool is_set;
     bool has_token;
 };
 
@@ -60,7 +64,7 @@ enum guard_finding guard_read_error(const char *sqlstate);
  * never gets the value "NAME rolled back": only a commit could store it. Without `shows_fate`, the marker only
  * ever has the name. */
 void guard_begin_sql(const struct guard_mark *m, unsigned flags, bool shows_fate, char out[CONN_SQL_SIZE]);
-/* Selects the columns, if there are any, as one value. Unless
+/* Selects the columns, if there are any, as one value. It checks the marker only if that is set. Unless
  * `pid` is 0, it fails with GUARD_MOVED in any other backend: recovery ends only the one that a staged record
  * names. */
 void guard_sql(const struct guard_mark *m, int pid, enum branch_op op, const char *columns,

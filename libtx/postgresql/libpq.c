@@ -216,29 +216,39 @@ static uint64_t pg_server_start(struct txn_branch *b)
     return ((struct pg_link *)b->link)->watch->system.start_us;
 }
 
-/* Returns true if the answer is known already, so that nothing was sent. `after_miss` is from
- * vote_cache_take(), or NULL. */
-static bool pg_start_command(struct txn_branch *b, const char *after_miss)
+static bool pg_is_likely_reader(struct txn_branch *b)
+{
+    const struct pg_watch *w = ((struct pg_link *)b->link)->watch;
+
+    return !w->track.notified && pg_expects_reader(&w->history);
+}
+
+/* Returns true if the answer is known already, so that nothing was sent. */
+static bool pg_start_command(struct txn_branch *b)
 {
     struct pg_link *l = b->link;
     struct pg_watch *w = l->watch;
     struct pg_command command;
-    char sql[VOTE_CACHE_SQL_SIZE];
+    char sql[SHORTCUT_SQL_SIZE];
 
     l->branch.system = &w->system;
+    l->branch.history = &w->history;
     l->branch.hints = (struct pg_hints){.version = PQserverVersion(w->conn),
                                         .pid = PQbackendPID(w->conn),
                                         .is_recovering = pg_is_recovering(w->conn),
                                         .wrote = w->track.wrote || b->wrote,
-                                        .notified = w->track.notified};
+                                        .notified = w->track.notified,
+                                        .takes_shortcuts = true};
     if (!pg_branch_start(b, &command))
         return true;
     w->wait_has_ended = false;
-    w->runs_cached_vote = after_miss == NULL && vote_cache_sql(&w->vote_cache, b, &command, false, sql);
-    if (w->runs_cached_vote)
+    w->runs_shortcut = command.shortcut != SHORTCUT_NONE;
+    if (w->runs_shortcut) {
+        shortcut_sql(&w->history.shortcuts, &b->txn->local_id, &command, FORM_COLUMNS, NULL, sql);
         pg_query_start(&l->query, w->conn, sql);
-    else
-        pg_query_start_command(&l->query, w->conn, after_miss != NULL ? after_miss : "", &command);
+    } else {
+        pg_query_start_command(&l->query, w->conn, l->branch.must_undo ? SHORTCUT_UNDO : "", &command);
+    }
     return false;
 }
 
@@ -254,18 +264,19 @@ static void pg_start(struct txn_branch *b, enum branch_op op, uint64_t deadline_
                                   l->branch.level) != TX_OK;
         b->answer = ANSWER_LOST;
     } else {
-        l->over = (op == OP_ROLLBACK && pg_nothing_to_roll_back(b)) || pg_start_command(b, NULL);
+        l->over = (op == OP_ROLLBACK && pg_nothing_to_roll_back(b)) || pg_start_command(b);
     }
 }
 
 static void pg_take_reply(struct txn_branch *b)
 {
-    const struct pg_response *r = &((const struct pg_link *)b->link)->query.reply;
+    const struct pg_link *l = b->link;
 
+    l->watch->runs_shortcut = false;
     if (b->op == OP_CHECK)
-        pg_take_marker(b, r);
+        pg_take_marker(b, &l->query.reply);
     else
-        pg_branch_take(b, r);
+        pg_branch_take(b, &l->query.reply);
 }
 
 static bool pg_step_status(struct txn_branch *b)
@@ -292,18 +303,6 @@ static void pg_take_forwarded_notice(struct pg_link *l)
     l->watch->wait_has_ended = false;
 }
 
-/* If the vote has failed only because of its prepared statement (vote_cache.h), sends the full text and returns
- * true. */
-static bool pg_repeat_vote(struct txn_branch *b)
-{
-    struct pg_link *l = b->link;
-    struct pg_watch *w = l->watch;
-    const char *after_miss = w->runs_cached_vote ? vote_cache_take(&w->vote_cache, &l->query.reply) : NULL;
-
-    w->runs_cached_vote = false;
-    return after_miss != NULL && pg_block_of(w->conn) == BLOCK_FAILED && !pg_start_command(b, after_miss);
-}
-
 static bool pg_step(struct txn_branch *b)
 {
     struct pg_link *l = b->link;
@@ -313,7 +312,7 @@ static bool pg_step(struct txn_branch *b)
         return true;
     if (b->op == OP_STATUS)
         return pg_step_status(b);
-    if (!pg_query_step(&l->query) || pg_repeat_vote(b))
+    if (!pg_query_step(&l->query))
         return false;
     pg_take_forwarded_notice(l);
     if (pg_branch_continue(b, &l->query.reply, &next)) {
@@ -347,7 +346,6 @@ static void pg_abandon(struct txn_branch *b)
         return;
     }
     pg_query_abandon(&l->query);
-    l->watch->runs_cached_vote = false;
     pg_take_forwarded_notice(l);
     pg_take_reply(b);
 }
@@ -409,6 +407,7 @@ static const struct branch_driver pg_driver = {
     .server_start = pg_server_start,
     .in_branch = pg_is_in_branch,
     .writes = pg_writes,
+    .expects_reader = pg_is_likely_reader,
     .let_go = pg_let_go,
     .cancel = pg_cancel_statement,
     .find_error = pg_find_error,

@@ -18,7 +18,7 @@ enum { SAVED_NAME, SAVED_VALUE, SAVED_TYPES };
     "UNION ALL SELECT 'current_user', current_user::pg_catalog.text, NULL, 1 "                            \
     "UNION ALL SELECT name, statement, CASE WHEN from_sql THEN 'sql' ELSE "                               \
     "pg_catalog.array_to_string(parameter_types::pg_catalog.oid[], ' ') END, 2 "                          \
-    "FROM pg_catalog.pg_prepared_statements WHERE name !~ '^assent_[0-9a-f]+_[0-9a-f]+$' ORDER BY 4"
+    "FROM pg_catalog.pg_prepared_statements WHERE name !~ '^assent_[0-9a-f]+_[0-9a-f]+_[0-9]$' ORDER BY 4"
 
 #define REMEDY "; use SET LOCAL or the connection string's options, or call PQreset() and repeat the SET"
 

@@ -11,6 +11,7 @@
 #include "libtx/postgresql/sql.h"
 
 #include <stdio.h>
+#include <string.h>
 
 #include "libtx/txn/txn.h"
 
@@ -25,6 +26,10 @@
 #define PG_CHANGES_ROWS                                                                  \
     "(pg_catalog.pg_current_xact_id_if_assigned() IS NOT NULL AND EXISTS (" PG_OWN_LOCKS \
     " AND l.mode OPERATOR(pg_catalog.=) 'RowExclusiveLock'))"
+
+#define PG_PID_IF_ALLOWED                                                                 \
+    "CASE WHEN pg_catalog.has_function_privilege('public', 'pg_catalog." PG_SIZE_FUNCTION \
+    "(pg_catalog.regclass, pg_catalog.text)', 'EXECUTE') THEN pg_catalog.pg_backend_pid() END"
 
 #define PG_DATABASE_COLUMNS PG_DATABASE_NUMBER ", pg_catalog.current_database()"
 /* One column for what a pooler can change between two transactions: "WAL_FILE START". */
@@ -51,7 +56,8 @@ static void pg_prepare_columns(const struct pg_hints *h, const struct pg_system 
              careful ? ", " PG_HIDES_WARNINGS ", " PG_WAIT ", " PG_ENABLE_WARNINGS ", " : "",
              careful ? incarnation : "", pg_missing_columns(system));
     out->shows_level = careful;
-    out->is_usual_vote = h->wrote && !careful && system->timeline != 0;
+    if (h->wrote && !careful && system->timeline != 0)
+        out->shortcut = SHORTCUT_VOTE;
 }
 
 /* Asks whether the branch has written, that is, has an xid. A branch that holds a lock or wrote through a
@@ -64,7 +70,7 @@ static void pg_ask_columns(const struct pg_hints *h, bool is_only_branch, struct
 {
     snprintf(out->columns, sizeof out->columns,
              "CASE WHEN %s%s THEN pg_catalog.pg_current_xact_id() END, %s, " PG_LEVEL_COLUMNS
-             ", %s%s, " PG_ENABLE_WARNINGS,
+             ", %s, " PG_PID_IF_ALLOWED "%s, " PG_ENABLE_WARNINGS,
              h->wrote || h->notified ? "true" : PG_HOLDS,
              is_only_branch ? " AND NOT pg_catalog.pg_is_in_recovery()" : "",
              h->is_recovering ? "NULL" : pg_incarnation(h->version),
@@ -75,7 +81,16 @@ static void pg_ask_columns(const struct pg_hints *h, bool is_only_branch, struct
 static void pg_clear_command(struct pg_command *c)
 {
     c->columns[0] = c->statement[0] = '\0';
-    c->shows_level = c->is_usual_vote = false;
+    c->shows_level = c->may_be_pooled = false;
+    c->shortcut = SHORTCUT_NONE;
+}
+
+void pg_sql_short_question(struct pg_command *out)
+{
+    pg_clear_command(out);
+    strcpy(out->columns, "pg_catalog.pg_current_xact_id_if_assigned(), CASE WHEN " PG_WROTE_NOTHING
+                         " THEN " PG_FOREIGN_SIZE " END, " PG_LEVEL_COLUMNS ", " PG_ENABLE_WARNINGS);
+    out->shortcut = SHORTCUT_QUESTION;
 }
 
 void pg_sql(const struct txn_branch *b, enum branch_op op, const struct pg_hints *hints,

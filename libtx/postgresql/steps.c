@@ -30,11 +30,6 @@ static bool steps_is_lost(const struct conn_reply *reply)
     return is_lost || strlen(reply->sqlstate) != sizeof reply->sqlstate - 1;
 }
 
-static bool steps_sends_statement(enum steps_stage stage)
-{
-    return stage == STAGE_COMMAND || stage == STAGE_CACHED_VOTE;
-}
-
 static bool steps_is_staged(const struct txn_branch *b)
 {
     return b->op == OP_PREPARE && b->session != NULL;
@@ -55,7 +50,7 @@ static bool steps_may_hide_success(const struct txn_branch *b, const struct conn
     /* The driver may have repeated a PREPARE that had succeeded. */
     if (strstr(reply->text, GUARD_MOVED) != NULL)
         return true;
-    return ends_branch && steps_sends_statement(stage) &&
+    return ends_branch && stage == STAGE_COMMAND &&
            (strcmp(code, "57014") == 0 || (may_be_crash && (b->op == OP_COMMIT || steps_is_staged(b))));
 }
 
@@ -74,8 +69,7 @@ bool pg_steps_read(const struct conn_reply *reply, bool has_row, struct pg_respo
     return false;
 }
 
-/* Like pg_steps_read(), for the branch's response. Closes a lost connection. */
-static bool steps_read(struct txn_branch *b, const struct conn_reply *reply, bool has_row)
+bool steps_read(struct txn_branch *b, const struct conn_reply *reply, bool has_row)
 {
     struct pg_response *r = &((struct steps_link *)b->link)->response;
 
@@ -87,128 +81,6 @@ static bool steps_read(struct txn_branch *b, const struct conn_reply *reply, boo
     if (r->lost)
         conn_close(b);
     return false;
-}
-
-/* OP_BEGIN. A connection's first use asks for its session beforehand, because a query inside the branch would
- * fix the isolation level. If the driver hides the pid, a pooler could go unnoticed. So each branch then asks
- * inside too. */
-
-static void steps_ask_session(struct txn_branch *b)
-{
-    char sql[CONN_SQL_SIZE];
-
-    guard_row_sql(PG_SESSION_COLUMNS ", pg_catalog.current_setting('server_version_num'), " GUARD_ALLOWS_TOKEN
-                                     ", pg_catalog.pg_is_in_recovery()",
-                  sql);
-    steps_send(b, STAGE_SESSION, TX_QUERY, sql);
-}
-
-static void steps_send_begin(struct txn_branch *b)
-{
-    struct steps_link *l = b->link;
-    unsigned flags = b->exchange->flags;
-    char sql[CONN_SQL_SIZE];
-
-    /* The session's query has fixed the isolation level of the driver's transaction, so begin a new one. */
-    if (l->stage == STAGE_SESSION && (flags & TXN_BEGUN) != 0)
-        flags &= ~(unsigned)TXN_IDLE;
-    l->mark.has_token = steps_memory(b)->allows_token;
-    guard_begin_sql(&l->mark, flags, !steps_can(b, TX_TAGS), sql);
-    steps_send(b, STAGE_BEGIN, TX_SCRIPT, sql);
-}
-
-static void steps_start_begin(struct txn_branch *b)
-{
-    struct steps_link *l = b->link;
-    struct steps_memory *m = steps_memory(b);
-    uint64_t pid = b->exchange->conn->backend;
-
-    l->owner = b;
-    gid_format(&b->txn->id, b->number, l->mark.gid);
-    l->branch.system = &m->system;
-    l->branch.hints = (struct pg_hints){.version = m->version, .pid = (int)pid, .uses_agent = true};
-    l->target.backend = pid;
-    if (m->version == 0 || (pid != 0 && !m->session.is_known))
-        steps_ask_session(b);
-    else
-        steps_send_begin(b);
-}
-
-static void steps_begun(struct txn_branch *b)
-{
-    struct steps_link *l = b->link;
-    const struct pg_session *session = &steps_memory(b)->session;
-
-    l->target.stamp = (uint64_t)session->start;
-    if (session->is_pooled)
-        l->target.backend = l->target.stamp = 0;
-    pg_branch_list(b, session, (int)l->target.backend, l->branch.hints.is_recovering);
-    steps_end(b, ANSWER_YES);
-}
-
-static void steps_refuse_begin(struct txn_branch *b)
-{
-    const struct pg_response *r = &((struct steps_link *)b->link)->response;
-
-    if (strstr(r->text, GUARD_HAS_WORK) != NULL)
-        branch_refuse(b, "begin: " GUARD_HAS_WORK
-                         ", which is rolled back now; enlist it first, before any statement");
-    else if (strcmp(r->sqlstate, "25P01") == 0)
-        branch_refuse(b,
-                      "begin: the connection is in no transaction; enlist it without TXN_ADOPT or TXN_BEGUN");
-    else
-        pg_branch_explain(b, r);
-    b->cause.code = r->lost ? TX_EIO : TX_ESTATEMENT;
-    steps_send(b, STAGE_UNDO_BEGIN, TX_SCRIPT, "ROLLBACK");
-}
-
-static void steps_take_session(struct txn_branch *b, const struct conn_reply *reply)
-{
-    struct steps_link *l = b->link;
-    struct steps_memory *m = steps_memory(b);
-    const struct pg_response *r = &l->response;
-
-    if (!steps_read(b, reply, true)) {
-        steps_refuse_begin(b);
-        return;
-    }
-    m->version = l->branch.hints.version = (int)strtol(r->column[2], NULL, 10);
-    l->branch.hints.is_recovering = *r->column[4] == 't';
-    m->allows_token = *r->column[3] == 't';
-    if (l->has_begun)
-        l->target.backend = strtoul(r->column[0], NULL, 10);
-    pg_session_learn(&m->session, r->column[0], r->column[1], (int)l->target.backend);
-    m->session.is_known = !l->branch.hints.is_recovering; /* a standby can be promoted */
-    if (pg_check_version(m->version, &b->cause) != TX_OK) {
-        err_wrap(&b->cause, TX_ESTATEMENT, "%s: begin", b->resource);
-        m->session.is_known = false;
-        steps_send(b, STAGE_UNDO_BEGIN, TX_SCRIPT, "ROLLBACK");
-    } else if (l->has_begun) {
-        steps_begun(b);
-    } else {
-        steps_send_begin(b);
-    }
-}
-
-static void steps_take_begin(struct txn_branch *b, const struct conn_reply *reply)
-{
-    struct steps_link *l = b->link;
-
-    steps_memory(b)->track = (struct pg_track){.fate = PG_HELD, .in_block = true, .savepoint = steps_adopts(b)};
-    l->has_begun = steps_read(b, reply, false);
-    if (!l->has_begun)
-        steps_refuse_begin(b);
-    else if (l->target.backend == 0)
-        steps_ask_session(b);
-    else
-        steps_begun(b);
-}
-
-static void steps_take_undo_begin(struct txn_branch *b, const struct conn_reply *reply)
-{
-    if (reply->kind != TX_REPLY_OK)
-        conn_close(b);
-    steps_end(b, b->cause.code == TX_EIO ? ANSWER_LOST : ANSWER_NO);
 }
 
 /* Delegations to the agent */
@@ -249,56 +121,74 @@ static bool steps_needs_guard(const struct txn_branch *b)
     return b->op != OP_COMMIT_PREPARED && b->op != OP_ROLLBACK_PREPARED;
 }
 
-/* Returns whether the command has both columns to read and a statement to run, but the caller's driver returns
- * no row from a script of several statements. */
-static bool steps_lacks_row(const struct txn_branch *b)
+/* `prefix` is "", or ends with a semicolon. Only a driver that takes shortcuts gets one. */
+static void steps_send_guarded(struct txn_branch *b, const char *prefix, const struct guard_mark *mark)
 {
-    const struct pg_command *c = &((const struct steps_link *)b->link)->command;
-
-    return *c->columns != '\0' && *c->statement != '\0' && !steps_can(b, TX_SCRIPT_VALUE);
-}
-
-/* `prefix` is from vote_cache_take(), or "". */
-static void steps_send_guarded(struct txn_branch *b, const char *prefix)
-{
-    const struct steps_link *l = b->link;
+    struct steps_link *l = b->link;
     const struct pg_command *c = &l->command;
+    const char *separator = *c->statement != '\0' ? "; " : "";
     char guard[GUARD_SQL_SIZE], sql[CONN_SQL_SIZE];
 
-    guard_sql(&l->mark, steps_is_staged(b) ? l->branch.hints.pid : 0, b->op, c->columns, guard);
-    if (*c->statement == '\0') {
+    guard_sql(mark, steps_is_staged(b) ? l->branch.hints.pid : 0, b->op, c->columns, guard);
+    if (*prefix == '\0' && *c->statement == '\0') {
         steps_send(b, STAGE_COMMAND, TX_QUERY, guard);
-    } else if (!steps_lacks_row(b)) {
-        snprintf(sql, sizeof sql, "%s%s; %s", prefix, guard, c->statement);
+    } else if (*c->columns == '\0' || steps_can(b, TX_SCRIPT_VALUE)) {
+        snprintf(sql, sizeof sql, "%s%s%s%s", prefix, guard, separator, c->statement);
         steps_send(b, STAGE_COMMAND, TX_SCRIPT, sql);
     } else if (steps_can(b, TX_COPY_VALUE)) {
-        snprintf(sql, sizeof sql, "COPY (%s) TO STDOUT; %s", guard, c->statement);
+        snprintf(sql, sizeof sql, "%sCOPY (%s) TO STDOUT%s%s", prefix, guard, separator, c->statement);
+        l->is_copied = true;
         steps_send(b, STAGE_COMMAND, TX_SCRIPT, sql);
     } else {
         steps_send(b, STAGE_COLUMNS, TX_QUERY, guard);
     }
 }
 
-/* Without tags, libtx would not notice a DEALLOCATE ALL, and would have to repeat the next vote. A staged vote
- * needs the full guard. */
-static bool steps_may_cache(const struct txn_branch *b)
+static void steps_send_shortcut(struct txn_branch *b)
 {
-    bool has_tags = steps_can(b, TX_TAGS) || steps_memory(b)->has_noted_tag;
+    struct steps_link *l = b->link;
+    enum shortcut_form form = steps_can(b, TX_SCRIPT_VALUE) ? FORM_VALUE : FORM_COPY;
+    char sql[SHORTCUT_SQL_SIZE];
 
-    return steps_can(b, TX_SCRIPT_VALUE) && has_tags && !steps_is_staged(b);
+    shortcut_sql(&l->branch.history->shortcuts, &b->txn->local_id, &l->command, form,
+                 l->mark.is_set ? l->mark.gid : NULL, sql);
+    l->is_copied = form == FORM_COPY && *l->command.columns != '\0';
+    steps_send(b, STAGE_COMMAND, TX_SCRIPT, sql);
+}
+
+/* Commits after a question that has found the connection in the branch. Nothing can come between the two with
+ * TXN_ANNOUNCED. Otherwise the question's savepoint replaces the marker, which is cheaper. */
+static void steps_send_commit(struct txn_branch *b)
+{
+    const struct steps_link *l = b->link;
+
+    if (!l->mark.is_set)
+        steps_send(b, STAGE_COMMAND, TX_SCRIPT, "COMMIT");
+    else if (!l->has_savepoint)
+        steps_send_guarded(b, "", &l->mark);
+    else if (b->op == OP_COMMIT)
+        steps_send(b, STAGE_COMMAND, TX_SCRIPT, SHORTCUT_RELEASE "COMMIT");
+    else
+        steps_send_guarded(b, SHORTCUT_RELEASE, &(const struct guard_mark){.is_set = false});
 }
 
 static void steps_send_command(struct txn_branch *b)
 {
-    const struct pg_command *c = &((const struct steps_link *)b->link)->command;
-    char sql[VOTE_CACHE_SQL_SIZE];
+    struct steps_link *l = b->link;
 
+    l->is_copied = false;
     if (!steps_needs_guard(b))
-        steps_send(b, STAGE_COMMAND, TX_SCRIPT, c->statement);
-    else if (steps_may_cache(b) && vote_cache_sql(&steps_memory(b)->vote_cache, b, c, true, sql))
-        steps_send(b, STAGE_CACHED_VOTE, TX_SCRIPT, sql);
+        steps_send(b, STAGE_COMMAND, TX_SCRIPT, l->command.statement);
+    else if (l->command.shortcut != SHORTCUT_NONE)
+        steps_send_shortcut(b);
+    else if (b->op == OP_COMMIT || b->op == OP_COMMIT_READ_ONLY)
+        steps_send_commit(b);
     else
-        steps_send_guarded(b, "");
+        steps_send_guarded(b,
+                           l->branch.must_undo ? SHORTCUT_UNDO
+                           : l->mark.is_set    ? ""
+                                               : SHORTCUT_SAVE,
+                           &l->mark);
 }
 
 static void steps_take_response(struct txn_branch *b)
@@ -315,9 +205,11 @@ static void steps_take_failure(struct txn_branch *b)
     bool was_guarded = steps_needs_guard(b) && !l->response.lost;
 
     steps_take_response(b);
+    if (b->answer == ANSWER_MISSED)
+        return;
     if (strstr(l->response.text, GUARD_MOVED) != NULL)
         branch_refuse(b, "prepare: " GUARD_MOVED "; enlist a new connection after each reconnect");
-    if (l->response.lost && (b->op == OP_ASK || b->op == OP_PREPARE))
+    if (l->response.lost && (b->op == OP_ASK || b->op == OP_PREPARE || l->branch.shortcut == SHORTCUT_READER))
         steps_explain_loss(b);
     if (!was_guarded)
         return;
@@ -325,6 +217,10 @@ static void steps_take_failure(struct txn_branch *b)
     b->was_ended |= l->found == FOUND_LEFT;
     if (l->found == FOUND_LEFT && strstr(l->response.text, GUARD_LEFT) == NULL)
         l->found = FOUND_FAILED; /* another check, or a deferred trigger, has the guard's SQLSTATE */
+    if (shortcut_has_left(&l->response)) {
+        l->found = FOUND_LEFT;
+        b->was_ended = true;
+    }
     if (l->found == FOUND_LEFT)
         branch_refuse(b, GUARD_LEFT ", or was reset" PG_ENDED_REMEDY);
     else if (strstr(l->response.text, GUARD_STRAYED) != NULL)
@@ -369,7 +265,7 @@ static void steps_take_command(struct txn_branch *b, const struct conn_reply *re
     enum pg_level level = l->branch.level;
     struct conn_reply copied;
 
-    if (reply->kind == TX_REPLY_OK && steps_lacks_row(b)) {
+    if (reply->kind == TX_REPLY_OK && l->is_copied) {
         copied = *reply;
         guard_unescape_copy(reply->text, copied.text);
         reply = &copied;
@@ -378,26 +274,20 @@ static void steps_take_command(struct txn_branch *b, const struct conn_reply *re
         steps_take_failure(b);
         return;
     }
+    if (l->has_stray && (b->op == OP_COMMIT || b->op == OP_COMMIT_READ_ONLY)) {
+        r->lost = true; /* a bare COMMIT also succeeds after a stray's ROLLBACK, so ask the agent */
+        steps_take_response(b);
+        return;
+    }
     pg_track_confirm(&steps_memory(b)->track);
     pg_set_success(b->op, r);
+    l->has_savepoint = l->command.shortcut == SHORTCUT_QUESTION;
     if (b->op == OP_PREPARE)
         level = pg_level_parse(r->column[PREPARE_STANDBY_NAMES], r->column[PREPARE_LEVEL]);
     if (level != PG_LEVEL_UNSTATED && pg_must_last(b->op))
         steps_check_standby(b, reply->warned && steps_can(b, TX_WARNINGS));
     else
         steps_take_response(b);
-}
-
-static void steps_take_cached_vote(struct txn_branch *b, const struct conn_reply *reply)
-{
-    struct pg_response r = {.lost = false};
-    const char *after_miss =
-        pg_steps_read(reply, false, &r) ? NULL : vote_cache_take(&steps_memory(b)->vote_cache, &r);
-
-    if (after_miss != NULL)
-        steps_send_guarded(b, after_miss);
-    else
-        steps_take_command(b, reply);
 }
 
 /* The branch is prepared, whatever this reply is. Without the setting, its commit is left to the agent. */
@@ -420,7 +310,6 @@ static void (*const steps_takers[])(struct txn_branch *b, const struct conn_repl
     [STAGE_UNDO_BEGIN] = steps_take_undo_begin,
     [STAGE_COLUMNS] = steps_take_columns,
     [STAGE_COMMAND] = steps_take_command,
-    [STAGE_CACHED_VOTE] = steps_take_cached_vote,
     [STAGE_SHOW] = steps_take_show,
     [STAGE_GUARDED_ROLLBACK] = steps_take_rollback,
     [STAGE_ROLLBACK] = steps_take_rollback,
@@ -439,16 +328,53 @@ static bool steps_ready(struct txn_branch *b)
     return !pg_track_has_ended(&steps_memory(b)->track) || branch_refuse(b, GUARD_LEFT PG_ENDED_REMEDY);
 }
 
+/* Returns whether the caller has not even sent BEGIN. */
+static bool steps_is_empty(const struct txn_branch *b)
+{
+    const struct steps_link *l = b->link;
+
+    return steps_has_flag(b, TXN_ANNOUNCED) && !l->has_statement && l->status == BLOCK_UNKNOWN &&
+           !b->exchange->has_written;
+}
+
+/* Returns whether the server has refused every write, and the transaction is intact. An announced statement
+ * that could lift READ ONLY sets the marker. */
+static bool steps_is_certain_reader(const struct txn_branch *b)
+{
+    const struct steps_link *l = b->link;
+
+    return steps_has_flag(b, TXN_READ_ONLY) && !l->mark.is_set && l->status == BLOCK_OPEN;
+}
+
+/* A staged vote needs the full guard. */
+static bool steps_takes_shortcuts(const struct txn_branch *b)
+{
+    return (steps_can(b, TX_SCRIPT_VALUE) || (steps_can(b, TX_COPY_VALUE) && steps_can(b, TX_LATE_COPY))) &&
+           !steps_is_staged(b);
+}
+
+static bool steps_expects_reader(struct txn_branch *b)
+{
+    const struct steps_link *l = b->link;
+
+    return steps_is_certain_reader(b) || (steps_takes_shortcuts(b) && !l->may_write && !b->txn->has_notified &&
+                                          pg_expects_reader(l->branch.history));
+}
+
 static void steps_start(struct txn_branch *b, enum branch_op op, uint64_t deadline_ms)
 {
     struct steps_link *l = b->link;
 
     l->deadline_ms = deadline_ms;
     l->branch.hints.wrote = b->exchange->has_written || b->wrote;
+    l->branch.hints.takes_shortcuts = op != OP_BEGIN && b->exchange->conn != NULL && steps_takes_shortcuts(b);
+    l->branch.was_asked |= op == OP_COMMIT_READ_ONLY && steps_is_certain_reader(b);
     l->stage = STAGE_OVER;
     memset(&l->response, 0, sizeof l->response);
     if (op == OP_BEGIN)
         steps_start_begin(b);
+    else if (steps_is_empty(b))
+        steps_end(b, op == OP_ASK ? ANSWER_READ_ONLY : ANSWER_YES);
     else if (op == OP_STATUS)
         steps_start_delegation(b, DELEGATION_LOOK_UP, deadline_ms);
     else if (op == OP_ROLLBACK)
@@ -490,7 +416,7 @@ static void steps_abandon(struct txn_branch *b)
 
     /* A blocking caller may have spent all the time on another server. This server is healthy, and has not
      * received the PREPARE. */
-    if (b->op == OP_PREPARE && steps_sends_statement(l->stage) && conn_withdraw(b)) {
+    if (b->op == OP_PREPARE && l->stage == STAGE_COMMAND && conn_withdraw(b)) {
         branch_refuse(b, "prepare: no time was left to send it, see the transaction timeout");
         b->detail = cause_of_code(TX_ETIMEOUT);
         steps_end(b, ANSWER_NO);
@@ -553,8 +479,15 @@ static const struct branch_driver steps_driver = {
     .identity = steps_identity,
     .server_start = steps_server_start,
     .writes = steps_writes,
+    .expects_reader = steps_expects_reader,
     .cancel = steps_cancel,
 };
 
-const struct conn_kind pg_conn_kind = {&steps_driver, sizeof(struct steps_link), sizeof(struct steps_memory),
-                                       TXN_ADOPT | TXN_BEGUN | TXN_IDLE, &pg_snapshot_steps};
+const struct conn_kind pg_conn_kind = {
+    .driver = &steps_driver,
+    .link_size = sizeof(struct steps_link),
+    .memory_size = sizeof(struct steps_memory),
+    .flags = TXN_ADOPT | TXN_BEGUN | TXN_IDLE | TXN_READ_ONLY | TXN_ANNOUNCED,
+    .snapshot = &pg_snapshot_steps,
+    .announce = steps_announce,
+};

@@ -16,9 +16,10 @@ void tx_conn_note_result(tx_conn *conn, const char *tag, int status)
         return;
     m = (struct steps_memory *)conn->memory;
     is_complete = (conn->abilities & TX_TAGS) != 0;
+    if (conn->branch != NULL && conn->snapshot == NULL)
+        ((struct steps_link *)conn->branch->link)->status = (enum pg_block)status;
     if (tag != NULL) {
-        m->has_noted_tag = true;
-        vote_cache_note_tag(&m->vote_cache, tag);
+        shortcut_note_tag(&m->history.shortcuts, tag);
         if (pg_tag_writes(tag))
             tx_conn_note_write(conn);
         if (conn->branch != NULL && conn->snapshot == NULL &&
@@ -61,9 +62,9 @@ void steps_roll_back(struct txn_branch *b)
     char sql[CONN_SQL_SIZE];
 
     steps_consult_tags(b, l->found == FOUND_FAILED ? BLOCK_FAILED : BLOCK_OPEN);
-    if (steps_can(b, TX_TAGS) && l->found != FOUND_NOTHING)
+    if ((steps_can(b, TX_TAGS) && l->found != FOUND_NOTHING) || (!l->mark.is_set && l->found != FOUND_LEFT))
         steps_send(b, STAGE_ROLLBACK, TX_SCRIPT, "ROLLBACK");
-    else if (guard_rollback_sql(&l->mark, steps_adopts(b), l->found, sql))
+    else if (guard_rollback_sql(&l->mark, l->is_adopted, l->found, sql))
         steps_send(b, STAGE_ROLLBACK, TX_SCRIPT, sql);
     else
         steps_send(b, STAGE_GUARDED_ROLLBACK, TX_SCRIPT, sql);

@@ -1,11 +1,10 @@
-/* steps_internal: the state that steps.c and steps_fate.c share. */
+/* steps_internal: the state that steps.c, steps_begin.c and steps_fate.c share. */
 #ifndef ASSENT_LIBTX_POSTGRESQL_STEPS_INTERNAL_H
 #define ASSENT_LIBTX_POSTGRESQL_STEPS_INTERNAL_H
 
 #include "libtx/postgresql/guard.h"
 #include "libtx/postgresql/steps.h"
 #include "libtx/postgresql/track.h"
-#include "libtx/postgresql/vote_cache.h"
 #include "libtx/txn/delegation.h"
 
 enum steps_stage {
@@ -15,7 +14,6 @@ enum steps_stage {
     STAGE_UNDO_BEGIN,       /* the server has refused, and may be in a failed transaction */
     STAGE_COLUMNS,          /* the command's columns, for a driver that returns no value from a script */
     STAGE_COMMAND,          /* the command, or the rest of it */
-    STAGE_CACHED_VOTE,      /* the command with a prepared statement (vote_cache.h) */
     STAGE_SHOW,             /* pg_command.shows_level */
     STAGE_GUARDED_ROLLBACK, /* see guard_rollback_sql() */
     STAGE_ROLLBACK,
@@ -28,10 +26,10 @@ enum steps_stage {
 struct steps_memory {
     struct pg_session session;
     struct pg_system system;
-    int version;       /* 0: libtx must ask for it and `allows_token` before the next begin */
-    bool allows_token; /* see GUARD_ALLOWS_TOKEN */
-    bool has_noted_tag;
-    struct vote_cache vote_cache;
+    int version;        /* 0: libtx must ask for it and `allows_token` before the next begin */
+    bool allows_token;  /* see GUARD_ALLOWS_TOKEN */
+    bool is_recovering; /* when libtx last asked */
+    struct pg_history history;
     struct pg_track track; /* of the present branch, from tx_conn_note_result() */
 };
 
@@ -42,6 +40,14 @@ struct steps_link {
     uint64_t deadline_ms;
     bool has_begun;             /* the begin script has succeeded */
     bool has_delegation_failed; /* the branch's cause has that delegation's error */
+    bool is_adopted;            /* its marker was set after some of its work */
+    bool has_savepoint;         /* the short question has left SHORTCUT_SAVEPOINT */
+    bool is_copied;             /* the reply has the output of a COPY */
+    /* These four matter only with TXN_ANNOUNCED. */
+    bool has_statement;
+    bool has_stray;       /* a statement was announced during the commit */
+    bool may_write;       /* by the text of a statement */
+    enum pg_block status; /* after the last statement */
     enum guard_finding found;
     struct guard_mark mark;
     struct delegation_target
@@ -61,9 +67,9 @@ static inline bool steps_can(const struct txn_branch *b, enum tx_ability ability
     return (b->exchange->conn->abilities & ability) != 0;
 }
 
-static inline bool steps_adopts(const struct txn_branch *b)
+static inline bool steps_has_flag(const struct txn_branch *b, unsigned any)
 {
-    return (b->exchange->flags & TXN_ADOPT) != 0;
+    return (b->exchange->flags & any) != 0;
 }
 
 static inline void steps_send(struct txn_branch *b, enum steps_stage stage, enum tx_action action,
@@ -78,6 +84,20 @@ static inline void steps_end(struct txn_branch *b, enum branch_answer answer)
     ((struct steps_link *)b->link)->stage = STAGE_OVER;
     b->answer = answer;
 }
+
+/* steps.c */
+
+/* Like pg_steps_read(), for the branch's response. Closes a lost connection. */
+bool steps_read(struct txn_branch *b, const struct conn_reply *reply, bool has_row);
+
+/* steps_begin.c */
+
+/* Starts OP_BEGIN, and takes the replies of its stages. */
+void steps_start_begin(struct txn_branch *b);
+void steps_take_session(struct txn_branch *b, const struct conn_reply *reply);
+void steps_take_begin(struct txn_branch *b, const struct conn_reply *reply);
+void steps_take_undo_begin(struct txn_branch *b, const struct conn_reply *reply);
+const char *steps_announce(struct tx_conn *conn, const char *sql);
 
 /* steps_fate.c */
 

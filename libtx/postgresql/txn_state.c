@@ -35,8 +35,8 @@ static void watch_session_state(struct pg_watch *w, const char *tag)
 static void watch_tag(struct pg_watch *w, const char *tag)
 {
     watch_session_state(w, tag);
-    vote_cache_note_tag(&w->vote_cache, tag);
-    if (!w->runs_cached_vote || strcmp(tag, "SAVEPOINT") != 0)
+    shortcut_note_tag(&w->history.shortcuts, tag);
+    if (!w->runs_shortcut || strcmp(tag, "SAVEPOINT") != 0)
         pg_track_command(&w->track, tag);
 }
 
@@ -69,7 +69,7 @@ static void watch_result(struct pg_watch *w, const PGresult *res)
 static void watch_reset(struct pg_watch *w)
 {
     pg_track_lost(&w->track);
-    w->vote_cache = (struct vote_cache){.name = ""};
+    w->history = (struct pg_history){.until_ms = 0};
     w->system = (struct pg_system){.until_ms = 0};
     w->session = (struct pg_session){.is_known = false};
     PQclear(w->saved.rows);

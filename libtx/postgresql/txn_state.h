@@ -7,7 +7,6 @@
 #include <stdbool.h>
 
 #include "libtx/postgresql/track.h"
-#include "libtx/postgresql/vote_cache.h"
 
 /* The watch. It lives as long as its connection.
  *
@@ -34,8 +33,8 @@ struct pg_watch {
     bool in_snapshot;                /* an open tx_snapshot uses the connection */
     /* The server has stopped waiting for its standby; the application's notice receiver passed that on. */
     bool wait_has_ended;
-    bool runs_cached_vote; /* its savepoint is not the application's */
-    struct vote_cache vote_cache;
+    bool runs_shortcut; /* its savepoint is not the application's */
+    struct pg_history history;
     struct pg_track track;
     struct pg_system system;
     struct pg_session session;

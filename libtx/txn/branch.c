@@ -20,10 +20,12 @@ static const struct {
 
     {OP_ASK, ANSWER_YES, BRANCH_WRITER},
     {OP_ASK, ANSWER_READ_ONLY, BRANCH_ACTIVE}, /* OP_COMMIT_READ_ONLY or OP_HOLD follows at once */
+    {OP_ASK, ANSWER_MISSED, BRANCH_ACTIVE},
     {OP_ASK, ANSWER_NO, BRANCH_REFUSED},
     {OP_ASK, ANSWER_LOST, BRANCH_ROLLED_BACK}, /* not prepared, so the server rolls it back */
 
     {OP_COMMIT_READ_ONLY, ANSWER_YES, BRANCH_READ_ONLY},
+    {OP_COMMIT_READ_ONLY, ANSWER_MISSED, BRANCH_ACTIVE},
     {OP_COMMIT_READ_ONLY, ANSWER_NO, BRANCH_REFUSED},       /* for example, its reads cannot be serialized */
     {OP_COMMIT_READ_ONLY, ANSWER_LOST, BRANCH_ROLLED_BACK}, /* it wrote nothing, so no work is in doubt */
 
@@ -37,6 +39,7 @@ static const struct {
 
     {OP_PREPARE, ANSWER_YES, BRANCH_PREPARED},
     {OP_PREPARE, ANSWER_READ_ONLY, BRANCH_ACTIVE}, /* OP_ASK follows at once */
+    {OP_PREPARE, ANSWER_MISSED, BRANCH_ACTIVE},
     {OP_PREPARE, ANSWER_NO, BRANCH_REFUSED},
     {OP_PREPARE, ANSWER_LOST, BRANCH_UNKNOWN},
 

@@ -59,6 +59,9 @@ enum branch_answer {
     ANSWER_NO,
     ANSWER_BUSY, /* another session is working on the prepared branch; try again soon */
     ANSWER_LOST, /* the operation may or may not have happened. OP_STATUS: the outcome is unknown */
+    /* A shortcut did not apply, and has changed nothing. The operation is repeated without it; for
+     * OP_COMMIT_READ_ONLY, OP_ASK follows. */
+    ANSWER_MISSED,
 };
 
 struct branch_driver {
@@ -99,6 +102,9 @@ struct branch_driver {
      * OP_ASK finds out. NULL: libtx assumes that the branch did the same as the last one on this resource; the
      * driver answers a wrong guess with ANSWER_READ_ONLY, or prepares anyway. */
     bool (*writes)(struct txn_branch *b);
+    /* Returns true if a lone branch can skip OP_ASK, because OP_COMMIT_READ_ONLY would find out itself whether
+     * it has written, and it probably has not. May be NULL. */
+    bool (*expects_reader)(struct txn_branch *b);
     /* Called when the transaction is over; from then on other threads may use the connection. May be NULL. */
     void (*let_go)(struct txn_branch *b);
     /* Cancels the statement of a deadlock's victim; see struct open_txns_branch. */

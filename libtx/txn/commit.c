@@ -48,6 +48,8 @@ static void commit_end_operation(struct commit *c, struct txn_branch *b)
         commit_start(c, b, b->only_locks && c->txn->n_branches > 1 ? OP_HOLD : OP_COMMIT_READ_ONLY);
     else if (op == OP_PREPARE && b->answer == ANSWER_READ_ONLY)
         commit_start(c, b, OP_ASK);
+    else if (b->answer == ANSWER_MISSED)
+        commit_start(c, b, op == OP_PREPARE ? OP_PREPARE : OP_ASK);
     if (op == OP_PREPARE && b->state == BRANCH_PREPARED && c->n_prepared++ == 0)
         crash_point(CRASH_CLIENT_ONE_PREPARED);
     if (op == OP_COMMIT_PREPARED && b->state == BRANCH_COMMITTED && c->n_committed++ == 0)

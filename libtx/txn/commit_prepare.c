@@ -166,6 +166,13 @@ static void commit_announce_decision(const struct commit *c, size_t writers)
         rpcs_expect_decision(t->client->rpcs, t->waiter);
 }
 
+static enum branch_op commit_choose_question(struct txn_branch *b)
+{
+    bool may_skip = txn_is_lone(b->txn) && !commit_has_written(b) && b->driver->expects_reader != NULL;
+
+    return may_skip && b->driver->expects_reader(b) ? OP_COMMIT_READ_ONLY : OP_ASK;
+}
+
 /* Starts the vote of each direct branch. Known or expected writers skip OP_ASK and prepare at once, which saves
  * a round trip. A branch that may be the only writer is still asked, because it could commit in one phase. A
  * guess alone never leads to two-phase commit, because PREPARE can fail in cases in which COMMIT would
@@ -186,7 +193,7 @@ static void commit_begin_vote(struct commit *c)
         struct txn_branch *b = t->branches[i];
 
         if (b->kind == BRANCH_DIRECT)
-            commit_start(c, b, needs_decision && commit_writes(c, b) ? OP_PREPARE : OP_ASK);
+            commit_start(c, b, needs_decision && commit_writes(c, b) ? OP_PREPARE : commit_choose_question(b));
     }
 }
 

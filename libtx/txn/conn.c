@@ -49,6 +49,13 @@ void tx_conn_note_write(tx_conn *conn)
         conn->branch->exchange->has_written = true;
 }
 
+const char *tx_conn_announce(tx_conn *conn, const char *sql)
+{
+    if (conn == NULL || conn->branch == NULL || conn->snapshot != NULL)
+        return NULL;
+    return conn->kind->announce(conn, sql);
+}
+
 /* For drivers */
 
 bool conn_is_usable(const struct txn_branch *b)

@@ -24,6 +24,7 @@ struct conn_kind {
     size_t memory_size; /* of tx_conn.memory */
     unsigned flags;     /* the enum txn_enlist_flag that it accepts */
     const struct snapshot_driver *snapshot;
+    const char *(*announce)(struct tx_conn *conn, const char *sql); /* tx_conn_announce(), in a branch */
 };
 
 enum conn_state {

@@ -108,4 +108,11 @@ bool txn_is_damaged(const struct txn *t);
  * but TX_EINVAL forbids the commit. Returns `rc`. */
 int txn_end_call(struct txn *t, int rc, const struct tx_error *e, struct tx_error *out);
 
+/* Returns whether a single branch is the whole transaction: nothing else commits with it, and no outcome is
+ * logged. Its locks then protect no other branch. */
+static inline bool txn_is_lone(const struct txn *t)
+{
+    return t->n_branches == 1 && !t->logged;
+}
+
 #endif

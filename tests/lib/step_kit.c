@@ -182,28 +182,35 @@ void step_execute(struct step_conn *c, enum tx_action action, const char *sql, s
         execute_mariadb(c->mariadb, sql, out);
 }
 
+static bool shows_status(const struct step_conn *c)
+{
+    return (c->abilities & (TX_TAGS | TX_COPY_VALUE)) != 0 || (c->flags & TXN_ANNOUNCED) != 0;
+}
+
 void step_work(struct step_conn *c, const char *sql, struct step_reply *out)
 {
     static const char letters[PQTRANS_UNKNOWN + 1] = {
         [PQTRANS_IDLE] = 'I', [PQTRANS_INTRANS] = 'T', [PQTRANS_INERROR] = 'E'};
     const char *first;
 
+    if (c->must_begin)
+        step_execute(c, TX_QUERY, (c->flags & TXN_READ_ONLY) != 0 ? "BEGIN READ ONLY" : "BEGIN", out);
+    c->must_begin = false;
     while ((first = tx_conn_announce(c->conn, sql)) != NULL)
         step_execute(c, TX_QUERY, first, out);
-    if (c->pg == NULL || (c->abilities & (TX_TAGS | TX_COPY_VALUE)) == 0) {
+    if (c->pg == NULL || !shows_status(c)) {
         step_execute(c, TX_QUERY, sql, out);
         return;
     }
     out->reply = (struct tx_reply){.kind = TX_REPLY_LOST};
-    execute_pg(c, true, (c->abilities & TX_TAGS) != 0, sql, out);
+    execute_pg(c, true, (c->abilities & (TX_TAGS | TX_LATE_COPY)) != 0, sql, out);
     tx_conn_note_result(c->conn, NULL, letters[PQtransactionStatus(c->pg)]);
 }
 
-unsigned step_flags(const struct step_conn *c)
+unsigned step_flags(struct step_conn *c)
 {
-    return (c->abilities & (TX_TAGS | TX_COPY_VALUE)) != 0 && PQtransactionStatus(c->pg) == PQTRANS_IDLE
-               ? TXN_IDLE
-               : 0;
+    c->must_begin = (c->flags & TXN_ANNOUNCED) != 0;
+    return c->flags | (shows_status(c) && PQtransactionStatus(c->pg) == PQTRANS_IDLE ? TXN_IDLE : 0);
 }
 
 void step_serve(txn *t, const struct tx_request *request)

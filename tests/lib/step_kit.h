@@ -16,6 +16,8 @@ struct step_conn {
     tx_conn *conn; /* for txn_enlist() */
     unsigned abilities;
     bool warned;
+    unsigned flags; /* further ones for step_flags(). With TXN_ANNOUNCED, step_work() sends BEGIN */
+    bool must_begin;
 };
 
 /* These two take over the connection. Replies contain only what `abilities` promises. Without `shows_backend`,
@@ -35,11 +37,11 @@ struct step_reply {
 
 /* Executes SQL as for TX_QUERY or TX_SCRIPT, and waits for the answer. */
 void step_execute(struct step_conn *c, enum tx_action action, const char *sql, struct step_reply *out);
-/* Executes a statement of the application. With TX_TAGS the library gets its tags and status, and with
- * TX_COPY_VALUE its status. */
+/* Executes a statement of the application. With TX_TAGS or TX_LATE_COPY the library gets its tags and status,
+ * and with TX_COPY_VALUE its status. */
 void step_work(struct step_conn *c, const char *sql, struct step_reply *out);
-/* Returns the flags for txn_enlist() of such a driver. */
-unsigned step_flags(const struct step_conn *c);
+/* Returns the flags for txn_enlist() of such a driver. Call it for each branch. */
+unsigned step_flags(struct step_conn *c);
 /* Does what txn_step() has asked for: executes and replies, closes, or waits. Does nothing for TX_DONE. */
 void step_serve(txn *t, const struct tx_request *request);
 /* Serves requests until TX_DONE, and returns the operation's result. `error` may be NULL. */

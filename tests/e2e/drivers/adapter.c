@@ -21,8 +21,11 @@ static const struct driver {
     {"enlist_mariadb", TX_MARIADB, 0, false, true},
     {"steps_pg", TX_POSTGRESQL, TX_SCRIPT_VALUE | TX_WARNINGS, true, true},
     {"steps_pg_tags", TX_POSTGRESQL, TX_SCRIPT_VALUE | TX_WARNINGS | TX_TAGS, true, true},
-    {"steps_pg_copy", TX_POSTGRESQL, TX_COPY_VALUE, true, true}, /* like asyncpg */
-    {"steps_pg_plain", TX_POSTGRESQL, 0, true, false},           /* like Go's database/sql */
+    {"steps_pg_copy", TX_POSTGRESQL, TX_COPY_VALUE, true, true},
+    {"steps_pg_late_copy", TX_POSTGRESQL, TX_COPY_VALUE | TX_LATE_COPY, true, true}, /* like asyncpg */
+    {"announcing_pg", TX_POSTGRESQL, TX_SCRIPT_VALUE | TX_WARNINGS | TX_TAGS, true,
+     true},                                            /* with TXN_ANNOUNCED */
+    {"steps_pg_plain", TX_POSTGRESQL, 0, true, false}, /* like Go's database/sql */
     {"steps_mariadb", TX_MARIADB, 0, true, true},
     {"counting_mariadb", TX_MARIADB, TX_RAISES_ERRORS, true, false},
     {"announcing_mariadb", TX_MARIADB, TX_RAISES_ERRORS | TX_ANNOUNCES | TX_ONE_SESSION, true, false},
@@ -135,6 +138,7 @@ static int do_connect(char *args, struct tx_error *e)
         step_open_pg(db, pg, driver->abilities, driver->shows_backend);
     else
         *db = (struct step_conn){.pg = pg}; /* keeps libpq's own notice receiver, as most programs do */
+    db->flags = strcmp(driver->name, "announcing_pg") == 0 ? TXN_ANNOUNCED : 0;
     return PQstatus(pg) == CONNECTION_OK ? TX_OK : answer(e, TX_EIO, PQerrorMessage(pg));
 }
 

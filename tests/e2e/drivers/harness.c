@@ -369,6 +369,10 @@ void program_write(struct program *p, int n_branches)
         begin_and_write(p, 2);
         program_do(p, "commit");
     }
+    if (p->is_warm && n_branches == 1 && !world_server_is_mariadb(p->banks[0]->server)) {
+        begin_and_write(p, 1);
+        program_do(p, "commit");
+    }
     before = *counters;
     begin_and_write(p, n_branches);
     if (is_fast && *counters != before)

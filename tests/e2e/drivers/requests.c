@@ -2,6 +2,7 @@
 #include "tests/e2e/drivers/requests.h"
 
 #include <limits.h>
+#include <pthread.h>
 #include <string.h>
 
 #include "libtx/postgresql/guard.h"
@@ -23,8 +24,10 @@ static const struct price {
     /* path                kind     requests  counters  evidence     chain   earlier */
     /* C */
     {"enlist_pg",          "postgresql", { 4,        0,        0,        0,        0}},
-    {"steps_pg",           "postgresql", { 5,        0,        2,        1,        1}},
+    {"steps_pg",           "postgresql", { 5,        0,        1,        1,        1}},
     {"steps_pg_copy",      "postgresql", { 5,        0,        2,        1,        0}},
+    {"steps_pg_late_copy", "postgresql", { 4,        0,        0,        1,        0}},
+    {"announcing_pg",      "postgresql", { 4,        0,        0,        0,        0}},
     {"steps_pg_plain",     "postgresql", { 7,        0,        2,        1,        1}},
     {"steps_pg_tags",      "postgresql", { 4,        0,        0,        0,        0}},
     {"announcing_mariadb", "mariadb",    { 4,        0,        0,        0,        0}},
@@ -122,12 +125,52 @@ static bool asks_for_role(const char *bytes, size_t n)
            has_text(bytes, n, "SELECT COUNT(*) > 0, @@read_only");
 }
 
+static struct {
+    pthread_mutex_t mutex;
+    atomic_uint delay_ms;
+    unsigned length;
+    uint64_t answered_ms; /* the chain's last request cannot have its answer before then */
+} chain = {.mutex = PTHREAD_MUTEX_INITIALIZER};
+
+void requests_start_chain(unsigned delay_ms)
+{
+    pthread_mutex_lock(&chain.mutex);
+    chain.delay_ms = delay_ms;
+    chain.answered_ms = chain.length = 0;
+    pthread_mutex_unlock(&chain.mutex);
+}
+
+unsigned requests_end_chain(void)
+{
+    unsigned length;
+
+    pthread_mutex_lock(&chain.mutex);
+    chain.delay_ms = 0;
+    length = chain.length;
+    pthread_mutex_unlock(&chain.mutex);
+    return length;
+}
+
+/* Allows for only one of the two delays, because the clock is coarse. */
+static void extend_chain(void)
+{
+    pthread_mutex_lock(&chain.mutex);
+    if (world_now_ms() >= chain.answered_ms) {
+        chain.length++;
+        chain.answered_ms = world_now_ms() + chain.delay_ms;
+    }
+    pthread_mutex_unlock(&chain.mutex);
+}
+
 static void count_bytes(void *meter, const char *bytes, size_t n, bool begins_request)
 {
     struct request_meter *m = meter;
 
-    if (begins_request && !asks_for_role(bytes, n))
+    m->bytes += (unsigned)n;
+    if (begins_request && !asks_for_role(bytes, n)) {
         m->sent[SENT_REQUESTS]++;
+        extend_chain();
+    }
     if (has_text(bytes, n, "IFNULL(@assent_undone"))
         return; /* this vote reads the counters only while unique_checks is off */
     for (size_t i = 0; i < sizeof signs / sizeof *signs; i++)
@@ -137,7 +180,8 @@ static void count_bytes(void *meter, const char *bytes, size_t n, bool begins_re
 struct tcp_proxy *requests_open_proxy(struct request_meter *m, const struct world_server *server, unsigned port)
 {
     m->kind = world_server_kind(server);
-    return tcp_proxy_new(&(struct tcp_proxy_options){.target_port = port, .watch = count_bytes, .ctx = m});
+    return tcp_proxy_new(&(struct tcp_proxy_options){
+        .target_port = port, .delay_ms = &chain.delay_ms, .watch = count_bytes, .ctx = m});
 }
 
 /* Lowers `least` to the batch's average. It rounds, because an agent cleans a session after it has answered,

@@ -355,5 +355,5 @@ const struct scenario scenarios_ends[] = {
     WARM(stray_statement, &has_no_gap),
     POOLED(application_commits),
     POOLED(application_rolls_back),
-    {.next_list = scenarios_faults},
+    {.next_list = scenarios_lone},
 };

@@ -1,5 +1,6 @@
 /* scenarios_work: commits without a fault, failed statements, savepoints and the order of commits. */
 
+#include "tests/e2e/drivers/budgets.h"
 #include "tests/e2e/drivers/scene.h"
 
 /* Without a fault */
@@ -37,6 +38,31 @@ static void requests(struct scene *s)
 
     requests_assert(s->adapter, (struct request_meter *[]){&p->banks[0]->meter, &p->banks[1]->meter}, transfer,
                     p);
+}
+
+static void run_workload(void *program, enum workload workload)
+{
+    struct program *p = program;
+
+    if (workload == WORK_TRANSFER) {
+        transfer(p);
+        return;
+    }
+    program_send_begin(p, 1);
+    program_expect(p, OK);
+    scene_execute(p,
+                  workload == WORK_WRITE ? "UPDATE accounts SET balance = balance + 1 WHERE id = 2"
+                                         : "SELECT balance FROM accounts WHERE id = 2",
+                  OK);
+    program_do(p, "commit");
+}
+
+static void budgets(struct scene *s)
+{
+    struct program *p = scene_start(s);
+
+    budgets_assert(s->adapter, (struct request_meter *[]){&p->banks[0]->meter, &p->banks[1]->meter},
+                   run_workload, p);
 }
 
 static void write_and_read(struct program *p)
@@ -215,6 +241,7 @@ static const struct exclusion defers_nothing = {TRAIT_MARIADB, "MariaDB has no d
 const struct scenario scenarios_work[] = {
     WITHOUT_DAEMONS(commit, NULL),
     DIRECT(requests, NULL),
+    SCENARIO("", budgets, .needs_daemons = true),
     WITHOUT_DAEMONS(commit_with_reader, NULL),
     WITHOUT_DAEMONS(rollback, NULL),
     WITHOUT_DAEMONS(ignored_failure, &raises_failures),

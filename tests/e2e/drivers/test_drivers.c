@@ -32,6 +32,8 @@ static struct adapter c_adapters[] = {
     C_ADAPTER("steps_pg", TRAIT_POSTGRESQL | TRAIT_STEPS | TRAIT_BLIND),
     C_ADAPTER("steps_pg_tags", TRAIT_POSTGRESQL | TRAIT_STEPS | TRAIT_NOTES),
     C_ADAPTER("steps_pg_copy", TRAIT_POSTGRESQL | TRAIT_STEPS | TRAIT_NOTES),
+    C_ADAPTER("steps_pg_late_copy", TRAIT_POSTGRESQL | TRAIT_STEPS | TRAIT_NOTES),
+    C_ADAPTER("announcing_pg", TRAIT_POSTGRESQL | TRAIT_STEPS | TRAIT_NOTES),
     C_ADAPTER("steps_pg_plain", TRAIT_POSTGRESQL | TRAIT_STEPS | TRAIT_BLIND),
     C_ADAPTER("steps_mariadb", TRAIT_MARIADB | TRAIT_RETURNS_ERRORS | TRAIT_STEPS | TRAIT_BLIND),
     C_ADAPTER("counting_mariadb",

@@ -1,0 +1,113 @@
+/* budgets: see budgets.h. */
+#include "tests/e2e/drivers/budgets.h"
+
+#include <limits.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "tests/lib/kit.h"
+
+/* What a transaction costs on a known connection, including the application's one statement in each database.
+ *
+ * in_a_row  the longest chain of round trips to the databases, plus one for the decision
+ * requests  as in requests.c, which has those of a transfer
+ * bytes     the most that one database gets, rounded up, because names and drivers' versions vary */
+struct cost {
+    unsigned count, bytes;
+};
+
+static const struct budget {
+    const char *path, *kind;
+    struct cost costs[WORKLOADS];
+} budgets[] = {
+    /* clang-format off */
+    /*                                       transfer         one write        one read
+     * path                kind          in_a_row, bytes  requests, bytes  requests, bytes */
+    /* C. The step-wise adapters block, so their databases take turns. */
+    {"enlist_pg",          "postgresql", {{ 7,  400}, { 4,  300}, { 3,  300}}},
+    {"enlist_mariadb",     "mariadb",    {{ 8, 1900}, { 4, 1800}, { 4, 1400}}},
+    {"steps_pg",           "postgresql", {{11, 3000}, { 4,  700}, { 3,  700}}},
+    {"steps_pg_tags",      "postgresql", {{ 9,  500}, { 4,  400}, { 3,  400}}},
+    {"steps_pg_copy",      "postgresql", {{11, 3500}, { 4, 3000}, { 4, 3200}}},
+    {"steps_pg_late_copy", "postgresql", {{ 9,  800}, { 4,  700}, { 3,  600}}},
+    {"announcing_pg",      "postgresql", {{ 9,  300}, { 4,  200}, { 3,  200}}},
+    {"steps_pg_plain",     "postgresql", {{15, 5200}, { 5, 3900}, { 5, 4000}}},
+    {"steps_mariadb",      "mariadb",    {{11, 2500}, { 4, 2200}, { 4, 2300}}},
+    {"counting_mariadb",   "mariadb",    {{11, 2900}, { 4, 2600}, { 4, 2300}}},
+    {"announcing_mariadb", "mariadb",    {{ 9, 1800}, { 4, 1900}, { 4, 2100}}},
+    {"checking_mariadb",   "mariadb",    {{ 7, 1800}, { 4, 1800}, { 4, 1800}}},
+
+    /* Python */
+
+    /* Node */
+
+    /* Go */
+
+    /* Java */
+
+    /* clang-format on */
+};
+
+enum { ATTEMPTS_MIN = 4, ATTEMPTS_MAX = 20, DELAY_MS = 5, BYTES_STEP = 100, BYTES_SPARE = 25 };
+
+static const struct budget *find_budget(const char *path, const char *kind)
+{
+    for (const struct budget *b = budgets; b < budgets + sizeof budgets / sizeof *budgets; b++) {
+        if (strcmp(b->path, path) == 0 && strcmp(b->kind, kind) == 0)
+            return b;
+    }
+    return NULL;
+}
+
+static bool is_within(const struct cost *measured, const struct budget *b, enum workload w)
+{
+    return b != NULL && measured->count == b->costs[w].count && measured->bytes <= b->costs[w].bytes;
+}
+
+static struct cost measure_once(struct request_meter *const meters[2], void (*run)(void *, enum workload),
+                                void *arg, enum workload w, unsigned delay_ms)
+{
+    for (int i = 0; i < 2; i++)
+        meters[i]->sent[SENT_REQUESTS] = meters[i]->bytes = 0;
+    requests_start_chain(w == WORK_TRANSFER ? delay_ms : 0);
+    run(arg, w);
+    if (w == WORK_TRANSFER)
+        return (struct cost){requests_end_chain() + 1, MAX(meters[0]->bytes, meters[1]->bytes)};
+    return (struct cost){meters[0]->sent[SENT_REQUESTS], meters[0]->bytes};
+}
+
+/* Takes the cheapest attempt, because a new connection, a periodic refresh and a busy machine only add to the
+ * cost. The delay grows, so that requests which leave together count as one on a slow machine too. */
+static struct cost measure(const struct budget *b, struct request_meter *const meters[2],
+                           void (*run)(void *, enum workload), void *arg, enum workload w)
+{
+    struct cost least = {UINT_MAX, UINT_MAX};
+
+    for (unsigned attempt = 1; attempt <= ATTEMPTS_MAX; attempt++) {
+        struct cost c = measure_once(meters, run, arg, w, attempt * DELAY_MS);
+
+        least = (struct cost){MIN(least.count, c.count), MIN(least.bytes, c.bytes)};
+        if (is_within(&least, b, w) ? attempt >= ATTEMPTS_MIN : b == NULL && attempt >= 2 * ATTEMPTS_MIN)
+            break;
+    }
+    return least;
+}
+
+void budgets_assert(const char *path, struct request_meter *const meters[2],
+                    void (*run)(void *arg, enum workload workload), void *arg)
+{
+    const struct budget *b = find_budget(path, meters[0]->kind);
+    struct cost c[WORKLOADS];
+    bool is_kept = true;
+
+    for (enum workload w = 0; w < WORKLOADS; w++) {
+        c[w] = measure(b, meters, run, arg, w);
+        is_kept &= is_within(&c[w], b, w);
+        c[w].bytes = roundup(c[w].bytes + BYTES_SPARE, BYTES_STEP);
+    }
+    if (is_kept)
+        return;
+    print_error("measured: {\"%s\", \"%s\", {{%2u, %4u}, {%2u, %4u}, {%2u, %4u}}},\n", path, meters[0]->kind,
+                c[0].count, c[0].bytes, c[1].count, c[1].bytes, c[2].count, c[2].bytes);
+    fail_msg("%s does not cost what the table in " __FILE__ " says. If you intend that, change its row", path);
+}

@@ -1,0 +1,88 @@
+/* scenarios_lone: transactions with one branch, on a connection from which libtx expects a reader. */
+#include "tests/e2e/drivers/scene.h"
+
+static void begin_and_read(struct program *p)
+{
+    program_send_begin(p, 1);
+    program_expect(p, OK);
+    scene_execute(p, "SELECT count(*) FROM marks", OK);
+}
+
+static void connect_and_read_twice(struct program *p)
+{
+    program_connect(p, p->banks[0]);
+    for (int i = 0; i < 2; i++) {
+        begin_and_read(p);
+        program_do(p, "commit");
+    }
+}
+
+/* Returns false if the commit has ended before this flight. */
+static bool commit_and_lose(struct program *p, unsigned flight)
+{
+    tcp_proxy_hold_at(p->banks[0]->proxy, flight);
+    program_send(p, "commit");
+    if (!program_await_hold(p, p->banks[0]))
+        return false;
+    tcp_proxy_cut(p->banks[0]->proxy);
+    return true;
+}
+
+/* Neither the text's first word nor its tag shows the write. The program must still learn the true outcome. */
+static void lost_hidden_write(struct scene *s)
+{
+    struct program *p = scene_start(s);
+    bool was_lost = true;
+    unsigned seen = 0;
+
+    for (unsigned flight = 1; was_lost; flight++) {
+        connect_and_read_twice(p);
+        begin_and_read(p);
+        program_do(p, "sql %s WITH w AS (INSERT INTO marks (name) VALUES ('%s')) SELECT 1",
+                   p->banks[0]->resource, p->mark);
+        was_lost = commit_and_lose(p, flight);
+        program_assert_outcome(p, was_lost ? OK | ROLLED_BACK : OK);
+        seen |= was_lost ? RESULT(p->code) : 0;
+    }
+    assert_int_equal(seen, OK | ROLLED_BACK);
+}
+
+static void lost_reader(struct scene *s)
+{
+    struct program *p = scene_start(s);
+    bool was_lost = true;
+
+    for (unsigned flight = 1; was_lost; flight++) {
+        connect_and_read_twice(p);
+        begin_and_read(p);
+        was_lost = commit_and_lose(p, flight);
+        program_expect(p, was_lost ? ROLLED_BACK : OK);
+    }
+    scene_assert_commits(p);
+}
+
+static void failed_reader(struct scene *s)
+{
+    struct program *p = scene_start(s);
+
+    connect_and_read_twice(p);
+    begin_and_read(p);
+    scene_execute(p, "SELECT 1 / 0", FAILED);
+    scene_end(p, "commit", ROLLED_BACK);
+    begin_and_read(p);
+    program_do(p, "commit");
+    scene_assert_commits(p);
+}
+
+/* The list */
+
+static const struct exclusion has_no_check = {TRAIT_MARIADB,
+                                              "only PostgreSQL checks and commits in one request"};
+
+const struct scenario scenarios_lone[] = {
+    SCENARIO("", lost_hidden_write, .exclusion = &has_no_check, .needs_daemons = true),
+    SCENARIO("", lost_reader, .exclusion = &has_no_check, .needs_daemons = true),
+    SCENARIO("", failed_reader, .exclusion = &has_no_check, .needs_daemons = true),
+    POOLED(lost_hidden_write),
+    {.next_list = scenarios_faults},
+};
