@@ -166,9 +166,9 @@ static void commit_announce_decision(const struct commit *c, size_t writers)
         rpcs_expect_decision(t->client->rpcs, t->waiter);
 }
 
-static enum branch_op commit_choose_question(struct txn_branch *b)
+static enum branch_op commit_choose_question(const struct txn *t, struct txn_branch *b)
 {
-    bool may_skip = txn_is_lone(b->txn) && !commit_has_written(b) && b->driver->expects_reader != NULL;
+    bool may_skip = txn_is_lone(t) && !commit_has_written(b) && b->driver->expects_reader != NULL;
 
     return may_skip && b->driver->expects_reader(b) ? OP_COMMIT_READ_ONLY : OP_ASK;
 }
@@ -193,7 +193,8 @@ static void commit_begin_vote(struct commit *c)
         struct txn_branch *b = t->branches[i];
 
         if (b->kind == BRANCH_DIRECT)
-            commit_start(c, b, needs_decision && commit_writes(c, b) ? OP_PREPARE : commit_choose_question(b));
+            commit_start(c, b,
+                         needs_decision && commit_writes(c, b) ? OP_PREPARE : commit_choose_question(t, b));
     }
 }
 

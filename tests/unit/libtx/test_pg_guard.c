@@ -1,6 +1,8 @@
-/* test_pg_guard: reading the values that a caller's PostgreSQL driver returns. */
+/* test_pg_guard: reading the values that a caller's PostgreSQL driver returns, and the texts that it announces.
+ */
 #include <string.h>
 
+#include "libtx/postgresql/announce.h"
 #include "libtx/postgresql/guard.h"
 #include "tests/lib/test.h"
 
@@ -51,10 +53,35 @@ TEST(test_fate_needs_this_branch)
 /* A cancel request can hit the guard itself, so the rollback must check again. */
 TEST(test_cancelled_guard_has_not_passed)
 {
-    const struct guard_mark mark = {"g.1", true};
+    const struct guard_mark mark = {.gid = "g.1", .is_set = true, .has_token = true};
     char sql[CONN_SQL_SIZE];
 
     assert_int_equal(guard_read_error("57014"), FOUND_NOTHING);
     assert_false(guard_rollback_sql(&mark, false, guard_read_error("57014"), sql));
     assert_true(guard_rollback_sql(&mark, false, guard_read_error("23505"), sql));
+}
+
+TEST(test_only_one_plain_statement_needs_no_marker)
+{
+    static const char *const queries[] = {"SELECT 1", " (select 1) ;\n",
+                                          "/* a */ -- b\nWITH x AS (SELECT) TABLE x", "/**/VALUES (1);;"};
+    static const char *const others[] = {NULL,
+                                         "",
+                                         "COMMIT",
+                                         "SAVEPOINT s",
+                                         "SELECT 1; COMMIT",
+                                         "SELECT ';' || 1",
+                                         "CALL p()",
+                                         "/* SELECT",
+                                         "-- SELECT",
+                                         "/* /* */ SELECT */ COMMIT",
+                                         "/* /*/ SELECT */ */ COMMIT",
+                                         "--\rCOMMIT --\nSELECT",
+                                         "/*/ SELECT */ COMMIT"};
+
+    for (size_t i = 0; i < sizeof queries / sizeof *queries; i++)
+        assert_int_equal(pg_read_text(queries[i]), TEXT_QUERY);
+    for (size_t i = 0; i < sizeof others / sizeof *others; i++)
+        assert_int_equal(pg_read_text(others[i]), TEXT_OTHER);
+    assert_int_equal(pg_read_text("Update t SET n = 1"), TEXT_WRITE);
 }

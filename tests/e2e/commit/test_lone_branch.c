@@ -1,0 +1,182 @@
+/* test_lone_branch: the shortcuts of a transaction's only PostgreSQL branch, and when they must not apply. The
+ * shared suite of drivers has lost connections and stray statements. */
+#include <stdio.h>
+
+#include "tests/lib/step_banks_kit.h"
+
+FIXTURE(delete_receipts)
+{
+    world_sql(kit.bank[0], "DELETE FROM receipts");
+    tear_down(state);
+}
+
+SUITE(.set_up = set_up, .tear_down = delete_receipts);
+KIT();
+
+static struct step_conn *const db = &conns[0];
+static char sent[16384]; /* the requests of the last commit, each followed by a line break */
+
+static txn *begin_with(unsigned flags)
+{
+    txn *t = start(0);
+
+    db->flags = flags;
+    assert_error(txn_enlist(t, banks[0], db->conn, step_flags(db), &e), TX_OK, "");
+    assert_done(t);
+    return t;
+}
+
+static enum tx_reply_kind work(const char *sql)
+{
+    struct step_reply result;
+
+    step_work(db, sql, &result);
+    return result.reply.kind;
+}
+
+/* Returns the result. With `loses_commit`, the answer to the request that commits is lost. */
+static int end(txn *t, bool loses_commit)
+{
+    struct step_reply result;
+    struct tx_request r;
+
+    *sent = '\0';
+    assert_error(txn_start_commit(t, TXN_COMPLETED, &e), TX_OK, "");
+    while (txn_step(t, &r) != TX_DONE) {
+        bool is_sql = r.action == TX_QUERY || r.action == TX_SCRIPT;
+
+        if (is_sql)
+            snprintf(sent + strlen(sent), sizeof sent - strlen(sent), "%s\n", r.sql);
+        if (!is_sql || !loses_commit || strstr(r.sql, "COMMIT") == NULL) {
+            step_serve(t, &r);
+            continue;
+        }
+        step_execute(db, r.action, r.sql, &result);
+        if (result.reply.kind == TX_REPLY_OK)
+            result.reply.kind = TX_REPLY_LOST;
+        assert_int_equal(txn_reply(t, r.id, &result.reply, &e), TX_OK);
+    }
+    e = r.result;
+    txn_free(t);
+    return e.code;
+}
+
+/* Commits one statement, and returns how many requests the commit has sent. */
+static int run(unsigned flags, const char *sql)
+{
+    txn *t = begin_with(flags);
+    int n = 0;
+
+    assert_int_equal(work(sql), TX_REPLY_OK);
+    assert_error(end(t, false), TX_OK, "");
+    for (const char *at = sent; (at = strchr(at, '\n')) != NULL; at++)
+        n++;
+    return n;
+}
+
+static void read_until_expected(void)
+{
+    for (int i = 0; i < 2; i++)
+        assert_int_equal(run(0, "SELECT 1"), 2);
+    assert_int_equal(run(0, "SELECT 1"), 1);
+}
+
+static void assert_lost_commit_is_found(const char *sql, const char *receipt)
+{
+    txn *t = begin_with(0);
+
+    assert_int_equal(work(sql), TX_REPLY_OK);
+    assert_error(end(t, true), TX_OK, "");
+    assert_int_equal(kit_receipts(&kit, receipt), 1);
+}
+
+TEST(test_a_reader_scans_no_locks_and_releases_its_own)
+{
+    read_until_expected();
+    assert_int_equal(run(0, "SELECT pg_advisory_xact_lock(1)"), 1);
+    assert_null(strstr(sent, "pg_lock_status"));
+    assert_int_equal(world_sql_number(kit.bank[0], "SELECT count(*) FROM pg_locks WHERE locktype = 'advisory'"),
+                     0);
+}
+
+TEST(test_a_miss_pauses_the_readers_shortcut)
+{
+    read_until_expected();
+    assert_int_equal(run(0, "INSERT INTO receipts VALUES ('missed')"), 3);
+    assert_int_equal(kit_receipts(&kit, "missed"), 1);
+    for (int i = 0; i < 3; i++) {
+        assert_int_equal(run(0, "SELECT 1"), 2);
+        assert_null(strstr(sent, "pg_lock_status"));
+    }
+}
+
+/* The table is newer than what libtx remembers, and the write takes no xid. */
+TEST(test_a_write_through_a_foreign_table_is_no_read)
+{
+    read_until_expected();
+    world_sql(kit.bank[0],
+              "CREATE EXTENSION postgres_fdw; CREATE SERVER self FOREIGN DATA WRAPPER postgres_fdw"
+              " OPTIONS (host '127.0.0.1', port '%u', dbname 'bank');"
+              "CREATE USER MAPPING FOR PUBLIC SERVER self OPTIONS (user 'app', password_required 'false');"
+              "CREATE FOREIGN TABLE far (name text) SERVER self OPTIONS (table_name 'receipts');"
+              "GRANT ALL ON far TO PUBLIC",
+              world_server_port(kit.bank[0]));
+    assert_lost_commit_is_found("INSERT INTO far VALUES ('far')", "far");
+    step_close(db);
+    step_open_pg(db, kit_connect(&kit, 0), ALL_ABILITIES, true);
+    assert_int_equal(run(0, "SELECT 1"), 2);
+    assert_lost_commit_is_found("INSERT INTO far VALUES ('farther')", "farther"); /* after the short question */
+    world_sql(kit.bank[0], "DROP EXTENSION postgres_fdw CASCADE");
+    world_sql(kit.bank[0], "VACUUM FULL pg_foreign_table");
+}
+
+TEST(test_a_revoked_function_only_costs_time)
+{
+    read_until_expected();
+    world_sql(kit.bank[0], "REVOKE EXECUTE ON FUNCTION pg_relation_size(regclass, text) FROM PUBLIC");
+    assert_int_equal(run(0, "SELECT 1"), 3);
+    for (int i = 0; i < 3; i++)
+        assert_int_equal(run(0, "SELECT 1"), 2);
+    world_sql(kit.bank[0], "GRANT EXECUTE ON FUNCTION pg_relation_size(regclass, text) TO PUBLIC");
+}
+
+TEST(test_the_short_question_suffices_to_find_a_lost_commit)
+{
+    run(0, "INSERT INTO receipts VALUES ('first')");
+    assert_lost_commit_is_found("INSERT INTO receipts VALUES ('second')", "second");
+    assert_null(strstr(sent, "pg_control_system"));
+}
+
+TEST(test_a_declared_reader)
+{
+    txn *t;
+
+    run(TXN_ANNOUNCED | TXN_READ_ONLY, "SELECT 1");
+    assert_string_equal(sent, "COMMIT\n");
+    for (unsigned flags = 0; flags <= TXN_ANNOUNCED; flags += TXN_ANNOUNCED) {
+        t = begin_with(flags | TXN_READ_ONLY);
+        assert_int_equal(work("INSERT INTO receipts VALUES ('declared')"), TX_REPLY_ERROR);
+        assert_error(end(t, false), TX_EROLLBACK, "a statement had failed");
+    }
+    t = begin_with(TXN_ANNOUNCED | TXN_READ_ONLY);
+    assert_int_equal(work("SET TRANSACTION READ WRITE"), TX_REPLY_OK);
+    assert_int_equal(work("INSERT INTO receipts VALUES ('lifted')"), TX_REPLY_OK);
+    assert_error(end(t, true), TX_OK, "");
+    assert_int_equal(kit_receipts(&kit, "lifted"), 1);
+}
+
+TEST(test_an_announced_branch_without_a_statement_sends_nothing)
+{
+    assert_error(end(begin_with(TXN_ANNOUNCED), false), TX_OK, "");
+    assert_string_equal(sent, "");
+}
+
+/* The status is 'T' throughout, so only the marker shows the COMMIT. */
+TEST(test_a_text_with_several_statements_sets_the_marker)
+{
+    txn *t = begin_with(TXN_ANNOUNCED);
+
+    assert_int_equal(work("INSERT INTO receipts VALUES ('chained')"), TX_REPLY_OK);
+    assert_int_equal(work("SELECT 1; COMMIT AND CHAIN"), TX_REPLY_OK);
+    assert_error(end(t, false), TX_EHEURISTIC, "COMMIT was sent");
+}
