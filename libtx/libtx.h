@@ -415,6 +415,13 @@ struct txn_typed_statement {
 TX_API TX_MUST_USE int txn_exec_all_typed(txn *t, const struct txn_typed_statement *statements, size_t n,
                                           int last, struct tx_error *error);
 
+/* Leaves the last statements to the commit or vote, which sends them while the direct branches prepare. It
+ * suits Redis, whose commands wait for no lock; deadlock detection does not see these statements. If one fails,
+ * the transaction rolls back. The library borrows the arguments until the transaction is over. TX_EINVAL: a
+ * statement is malformed or has `rows`, or this is the second call. TX_ENOMEM. */
+TX_API TX_MUST_USE int txn_exec_at_commit(txn *t, const struct txn_typed_statement *statements, size_t n,
+                                          struct tx_error *error);
+
 TX_API int txn_rows_count(const txn_rows *rows);
 TX_API int txn_rows_columns(const txn_rows *rows);
 /* Returns a column's name, or NULL if `column` is out of range. The text belongs to `rows`. */

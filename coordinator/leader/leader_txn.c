@@ -43,7 +43,7 @@ static void free_branch_tasks(struct branch_task *tasks, size_t n)
 
 static const char *best_evidence(const struct branch_ref *ref)
 {
-    return ref->early_vote != NULL ? ref->early_vote : ref->evidence;
+    return ref->early_vote != NULL && *ref->early_vote != '\0' ? ref->early_vote : ref->evidence;
 }
 
 /* The client reports the votes of direct branches, and the early votes of remote ones. */

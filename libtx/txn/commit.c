@@ -6,6 +6,7 @@
 #include "libtx/txn/commit_internal.h"
 #include "libtx/txn/commit_order.h"
 #include "libtx/txn/parallel_commit.h"
+#include "libtx/txn/remote_exec.h"
 
 enum {
     BUSY_PAUSE_MS = 10,
@@ -308,19 +309,31 @@ static const struct {
 /* Begins the phase that commit_enter() has chosen. That phase may choose the next one at once. */
 static void commit_begin_phase(struct commit *c)
 {
-    while (c->is_entering) {
+    while (c->is_entering && (c->txn->closing == NULL || c->phase <= PHASE_VOTE)) {
         c->is_entering = false;
         phases[c->phase].enter(c);
     }
 }
 
+/* Advances the statements of txn_exec_at_commit(). Only the direct branches' votes overlap them, so a later
+ * phase gets its time limit anew when they are over. */
+static void commit_run_closing(struct commit *c)
+{
+    bool was_running = c->txn->closing != NULL;
+
+    c->closing_due_ms = UINT64_MAX;
+    if (remote_exec_step_closing(c->txn, &c->closing_due_ms) && was_running && c->is_entering)
+        c->deadline_ms = clock_now_ms() + commit_phase_timeout_ms(c, c->phase);
+}
+
 bool commit_step(struct commit *c)
 {
     for (;;) {
+        commit_run_closing(c);
         commit_begin_phase(c);
         if (c->calling)
             (void)rpc_step(&c->rpc); /* resends what is due, also while branches are busy */
-        if (commit_run_branches(c))
+        if (commit_run_branches(c) || (c->txn->closing != NULL && c->phase >= PHASE_VOTE))
             return false;
         if (c->phase == PHASE_OVER)
             return true;
@@ -356,6 +369,8 @@ void commit_give_up(struct commit *c)
 {
     c->when = TXN_DECISION_LOGGED;
     c->probed = true;
+    if (c->txn->closing != NULL)
+        remote_exec_give_up(c->txn->closing);
     if (c->phase == PHASE_VOTE || c->phase == PHASE_STAGE || c->phase == PHASE_SINGLE ||
         c->phase == PHASE_YIELD)
         c->deadline_ms = clock_now_ms();
@@ -369,7 +384,9 @@ size_t commit_wants(struct commit *c, struct pollfd *fds, uint64_t *until_ms, bo
     uint64_t due;
 
     *until_ms = c->deadline_ms;
-    *calling = c->calling;
+    *calling = c->calling || c->txn->closing != NULL;
+    if (c->txn->closing != NULL && (c->closing_due_ms < *until_ms || clock_now_ms() >= *until_ms))
+        *until_ms = c->closing_due_ms;
     for (size_t i = 0; i < c->txn->n_branches; i++) {
         struct txn_branch *b = commit_get_branch(c, i);
 

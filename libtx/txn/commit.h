@@ -51,14 +51,15 @@ struct commit {
     enum verdict proposed;               /* the verdict of the last request */
     enum heuristic heuristic;            /* the worst heuristic outcome that the coordinator has reported */
     char heuristic_text[TEXT_LIMIT + 1]; /* the agent's text about it, after a COMMIT; may be "" */
-    struct tx_error ended; /* worst heuristic outcome that a driver found (branch.h); code 0: none */
-    bool probed;           /* PHASE_SINGLE: the branch was already asked for the outcome of its commit */
-    bool asked;            /* a coordinator may have taken a request to decide or to stage */
-    bool completed;        /* the coordinator has reported that all branches are finished */
-    bool report_at_once;   /* the leader wants a report as soon as the direct branches are finished */
-    bool calling;          /* `rpc` has started, and needs rpc_end() */
-    enum wire_wait wait;   /* when the coordinator must answer the request in `rpc` */
-    uint64_t again_ms;     /* PHASE_AWAIT: when to ask again; 0: never */
+    struct tx_error ended;   /* worst heuristic outcome that a driver found (branch.h); code 0: none */
+    bool probed;             /* PHASE_SINGLE: the branch was already asked for the outcome of its commit */
+    bool asked;              /* a coordinator may have taken a request to decide or to stage */
+    bool completed;          /* the coordinator has reported that all branches are finished */
+    bool report_at_once;     /* the leader wants a report as soon as the direct branches are finished */
+    bool calling;            /* `rpc` has started, and needs rpc_end() */
+    enum wire_wait wait;     /* when the coordinator must answer the request in `rpc` */
+    uint64_t again_ms;       /* PHASE_AWAIT: when to ask again; 0: never */
+    uint64_t closing_due_ms; /* when txn.closing needs its next step */
     struct txn_branch *identifying; /* the branch about whose resource `rpc` asks, or NULL */
     /* How far the client is in waiting for agents to commit the branches of RANK_WRITER. */
     enum { WRITERS_UNASKED, WRITERS_AWAITED, WRITERS_FINISHED } writers;

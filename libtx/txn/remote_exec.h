@@ -20,7 +20,8 @@ struct remote_exec {
     const struct txn_typed_statement *statements;
     size_t n;
     bool last;
-    bool is_blocking; /* the waiter is for rpcs_wait() */
+    bool awaits_votes; /* the commit waits for these statements */
+    bool is_blocking;  /* the waiter is for rpcs_wait() */
     enum remote_exec_state state;
     struct execution *executions; /* one for each statement, while the state is REMOTE_EXEC_RUNNING */
     size_t n_placed;
@@ -40,7 +41,17 @@ void remote_exec_start(struct remote_exec *r, struct waiter *w, uint64_t thread)
 /* Does what can be done now. Returns true when it is over; otherwise lowers *due_ms to the time of the next
  * call. */
 bool remote_exec_step(struct remote_exec *r, uint64_t *due_ms);
+/* Fails the statements that have no answer yet. */
+void remote_exec_give_up(struct remote_exec *r);
 /* Call it once, at the end. Returns what txn_exec_all_typed() does. */
 int remote_exec_result(struct remote_exec *r, struct tx_error *out);
+
+/* txn.closing */
+
+/* Does what can be done now, like remote_exec_step(). Returns true once there are no such statements. A failure
+ * then forbids the commit. */
+bool remote_exec_step_closing(struct txn *t, uint64_t *due_ms);
+/* Frees them. They must be over, or not have started. */
+void remote_exec_drop_closing(struct txn *t);
 
 #endif

@@ -42,7 +42,7 @@ static int end_start(struct txn *t, bool commits, enum txn_return when, struct t
     if (rc == TX_OK)
         rc = steps_prepare(t, e);
     if (rc == TX_OK)
-        rc = txn_end_prepare(t, &t->steps->end, commits, when, e);
+        rc = txn_end_prepare(t, &t->steps->end, t->steps->waiter, commits, when, e);
     if (rc == TX_OK)
         steps_start(t, &operation);
     for (size_t i = 0; rc == TX_OK && i < t->n_branches; i++)

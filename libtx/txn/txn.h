@@ -36,6 +36,7 @@ struct txn {
     struct waiter *waiter;             /* lets the thread sleep; set only during commit or rollback */
     struct steps *steps;               /* see step.h; NULL: the step-wise interface was not used */
     const struct operation *operation; /* the step-wise operation in progress, or NULL */
+    struct remote_exec *closing;       /* the statements of txn_exec_at_commit() until they are over, or NULL */
     struct open_txn_entry listed;
     struct run *run; /* see run.h; NULL: the transaction is not one of txn_run() */
     struct expiry expiry;

@@ -6,6 +6,7 @@
 
 #include "libtx/client/stats.h"
 #include "libtx/txn/join.h"
+#include "libtx/txn/remote_exec.h"
 #include "libtx/txn/run.h"
 #include "libtx/txn/step.h"
 
@@ -23,7 +24,8 @@ int txn_end_check_role(const struct txn *t, bool votes, struct tx_error *e)
                          : "a joined transaction cannot commit, because its caller decides; vote instead");
 }
 
-int txn_end_prepare(struct txn *t, struct txn_end *end, bool commits, enum txn_return when, struct tx_error *e)
+int txn_end_prepare(struct txn *t, struct txn_end *end, struct waiter *w, bool commits, enum txn_return when,
+                    struct tx_error *e)
 {
     if (when != TXN_COMPLETED && when != TXN_DECISION_LOGGED)
         return err_set(e, TX_EINVAL, "when: neither TXN_COMPLETED nor TXN_DECISION_LOGGED");
@@ -31,6 +33,10 @@ int txn_end_prepare(struct txn *t, struct txn_end *end, bool commits, enum txn_r
     if (end->commit == NULL)
         return txn_end_out_of_memory(e);
     expiry_stop(&t->expiry);
+    if (commits && t->closing != NULL && t->failure.code == TX_OK)
+        remote_exec_start(t->closing, w, open_txns_task());
+    else
+        remote_exec_drop_closing(t);
     open_txns_begin_end(&t->listed);
     return TX_OK;
 }
@@ -107,7 +113,9 @@ static int txn_end_run(struct txn *t, bool commits, enum txn_return when, struct
 
     if (w == NULL)
         return txn_note_code(t, txn_end_out_of_memory(e));
-    rc = txn_end_prepare(t, &end, commits, when, e);
+    if (t->closing != NULL)
+        t->closing->is_blocking = true;
+    rc = txn_end_prepare(t, &end, w, commits, when, e);
     if (rc != TX_OK) {
         (void)txn_note_code(t, rc);
     } else {
@@ -161,6 +169,7 @@ void txn_free(txn *t)
         free(b->exchange);
         free(b);
     }
+    remote_exec_drop_closing(t);
     steps_free(t);
     calls_free(&t->calls);
     join_free(t->join);

@@ -20,11 +20,16 @@ struct redis_branch {
     struct {
         rm_rows_cb done;
         void *arg;
+        bool votes; /* it prepares the branch before it answers */
     } exec;
     struct {
         rm_answer_cb done;
         void *arg;
     } evidence, ending;
+    bool is_abandoned;
+    /* While exec's callback runs after an early prepare: whether that has succeeded, and whether the agent has
+     * called prepare() meanwhile. */
+    bool is_answering, has_early_vote, is_asked;
     const char *action; /* for prepare.lua, whose reply goes to `replied` */
     redis_reply_cb replied;
     struct wire_cause cause; /* why the action has failed */
@@ -87,16 +92,30 @@ void redis_branches_orphan(struct redis_rm *rm)
 
 /* Collecting commands */
 
+static void redis_answer_exec(struct redis_branch *b, const char *error)
+{
+    const struct wire_rows rows = {.code = error == NULL ? TX_OK : TX_EUNREACHABLE,
+                                   .text = error,
+                                   .cause = WIRE_CAUSE_UNAVAILABLE,
+                                   .early_vote = b->has_early_vote ? "" : NULL};
+
+    b->exec.done(b->exec.arg, &rows, error != NULL);
+}
+
+static void redis_vote_early(struct redis_branch *b);
+
 static void redis_collected(void *arg, const redisReply *none, const char *error)
 {
     struct redis_branch *b = arg;
-    const struct wire_rows rows = {
-        .code = error == NULL ? TX_OK : TX_EUNREACHABLE, .text = error, .cause = WIRE_CAUSE_UNAVAILABLE};
 
     (void)none;
     if (error == NULL && b->began_ms == 0)
         b->began_ms = b->rm->server_time_ms;
-    b->exec.done(b->exec.arg, &rows, error != NULL);
+    if (error == NULL && b->exec.votes && !b->is_abandoned) {
+        redis_vote_early(b);
+        return;
+    }
+    redis_answer_exec(b, error);
     redis_branch_release(b);
 }
 
@@ -140,6 +159,7 @@ int redis_branch_exec(struct rm_branch *branch, const struct rm_statement *s, rm
     b->rm->branch_bytes += added_bytes;
     b->exec.done = done;
     b->exec.arg = arg;
+    b->exec.votes = s->last && s->awaits_vote;
     redis_await_up(b->rm, redis_collected, redis_branch_hold(branch));
     return TX_OK;
 }
@@ -192,10 +212,20 @@ static void redis_branch_failed(struct redis_branch *b, const redisReply *reply,
         redis_branch_answer(b, RM_UNKNOWN, error != NULL ? error : redis_text_at(reply, 1));
 }
 
+static void redis_send_action(struct redis_branch *b, const char *action, redis_reply_cb replied)
+{
+    struct redis_words w = redis_script(b->rm, redis_prepare_lua);
+
+    redis_put_text(&w, action);
+    redis_put_text(&w, b->gid);
+    redis_put_number(&w, b->began_ms);
+    redis_put_text(&w, b->server);
+    redis_send(b->rm, REDIS_FIT_SERVER, &w, &b->commands.words, replied, b);
+}
+
 static void redis_branch_send(void *arg, const redisReply *none, const char *error)
 {
     struct redis_branch *b = arg;
-    struct redis_words w;
 
     (void)none;
     if (error != NULL) {
@@ -203,12 +233,7 @@ static void redis_branch_send(void *arg, const redisReply *none, const char *err
         redis_branch_answer(b, RM_REFUSED, error);
         return;
     }
-    w = redis_script(b->rm, redis_prepare_lua);
-    redis_put_text(&w, b->action);
-    redis_put_text(&w, b->gid);
-    redis_put_number(&w, b->began_ms);
-    redis_put_text(&w, b->server);
-    redis_send(b->rm, REDIS_FIT_SERVER, &w, &b->commands.words, b->replied, b);
+    redis_send_action(b, b->action, b->replied);
 }
 
 /* Runs prepare.lua. If the resource is down, nothing is sent, so the outcome is certain. */
@@ -223,20 +248,55 @@ static void redis_branch_submit(struct redis_branch *b, const char *action, redi
 }
 
 /* A duplicate repeats the vote of the original. */
-static void redis_prepared(void *arg, const redisReply *reply, const char *error)
+static bool redis_votes_yes(const redisReply *reply)
 {
     const char *state = redis_text_at(reply, 0);
 
-    if (strcmp(state, "prepared") == 0 || redis_is_applied(state))
+    return strcmp(state, "prepared") == 0 || redis_is_applied(state);
+}
+
+static void redis_prepared(void *arg, const redisReply *reply, const char *error)
+{
+    if (redis_votes_yes(reply))
         redis_branch_answer(arg, RM_DONE, NULL);
     else
         redis_branch_failed(arg, reply, error);
 }
 
+/* Answers the last statement. If the agent then asks for the vote, it gets this one. Without a reply the branch
+ * may be prepared, so the statement counts as lost. */
+static void redis_prepared_early(void *arg, const redisReply *reply, const char *error)
+{
+    struct redis_branch *b = arg;
+
+    b->has_early_vote = redis_votes_yes(reply) && !b->is_abandoned;
+    b->is_answering = !b->is_abandoned;
+    b->is_asked = false;
+    redis_answer_exec(b, b->is_abandoned ? "the branch was given up" : reply == NULL ? error : NULL);
+    b->is_answering = b->has_early_vote = false;
+    if (b->is_asked)
+        redis_prepared(b, reply, error);
+    else
+        redis_branch_release(b);
+}
+
+static void redis_vote_early(struct redis_branch *b)
+{
+    redis_send_action(b, "prepare", redis_prepared_early);
+}
+
 void redis_branch_prepare(struct rm_branch *branch, const char *gid, rm_answer_cb done, void *arg)
 {
+    struct redis_branch *b = (struct redis_branch *)branch;
+
     (void)gid;
-    redis_branch_submit(redis_branch_hold(branch), "prepare", redis_prepared, done, arg);
+    if (!b->is_answering) {
+        redis_branch_submit(redis_branch_hold(branch), "prepare", redis_prepared, done, arg);
+        return;
+    }
+    b->is_asked = true;
+    b->ending.done = done;
+    b->ending.arg = arg;
 }
 
 /* The evidence is "GID TIME SERVER TOKEN". The token distinguishes a branch from its duplicates. */
@@ -321,5 +381,6 @@ void redis_branch_abandon(struct rm_branch *branch, rm_answer_cb done, void *arg
 
     b->ending.done = done;
     b->ending.arg = arg;
+    b->is_abandoned = true;
     redis_await_up(b->rm, redis_abandon_ask, b); /* queues behind the branch's calls that wait at the gate */
 }

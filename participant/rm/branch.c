@@ -37,8 +37,8 @@ int rm_branch_keep_statement(struct rm_branch_common *c, const struct rm_stateme
         if (s->values[i] != NULL)
             p = stpcpy(p, s->values[i]) + 1;
     }
-    c->statement =
-        (struct rm_statement){strcpy(p, s->text), s->n_values, values, s->last, types, s->is_watched};
+    c->statement = (struct rm_statement){strcpy(p, s->text), s->n_values,   values, s->last, types,
+                                         s->is_watched,      s->awaits_vote};
     c->statement_memory = values;
     return TX_OK;
 }

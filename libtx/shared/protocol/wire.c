@@ -567,13 +567,13 @@ static void decode_admin(struct wire_reader *r, struct wire_message *m)
 /* Messages between application and agent */
 
 /* These share a byte, because a statement travels in chunks only if it keeps its size in an older version. */
-enum { EXEC_INSISTS = 1, EXEC_WATCHES = 2 };
+enum { EXEC_INSISTS = 1, EXEC_WATCHES = 2, EXEC_AWAITS_VOTE = 4 };
 enum { ROWS_WROTE_SHIFT = 1 /* wire_rows.wrote shares the byte of `is_declined` */ };
 
 static void encode_exec(struct wire_writer *w, const struct wire_message *m)
 {
     const struct wire_exec *x = &m->exec;
-    bool watches = x->watches && w->version >= WIRE_WATCH_VERSION;
+    unsigned newer = (x->watches ? EXEC_WATCHES : 0) | (x->awaits_vote ? EXEC_AWAITS_VOTE : 0);
 
     wire_put_txid(w, &x->id);
     buf_put_u16(w->to, x->branch);
@@ -586,14 +586,16 @@ static void encode_exec(struct wire_writer *w, const struct wire_message *m)
     wire_put_block(w, x->values, x->values_len);
     wire_put_label(w, x->label);
     if (w->version >= 9)
-        buf_put_u8(w->to, (x->insists ? EXEC_INSISTS : 0) | (watches ? EXEC_WATCHES : 0));
+        buf_put_u8(w->to,
+                   (uint8_t)((x->insists ? EXEC_INSISTS : 0) | (w->version >= WIRE_WATCH_VERSION ? newer : 0)));
     wire_put_types(w, x->types, x->n_values); /* must be last, because only the length shows them */
 }
 
 static void decode_exec(struct wire_reader *r, struct wire_message *m)
 {
     struct wire_exec *x = &m->exec;
-    uint8_t known = EXEC_INSISTS | (r->version >= WIRE_WATCH_VERSION ? EXEC_WATCHES : 0), flags = 0;
+    uint8_t known = EXEC_INSISTS | (r->version >= WIRE_WATCH_VERSION ? EXEC_WATCHES | EXEC_AWAITS_VOTE : 0),
+            flags = 0;
 
     x->id = wire_get_txid(r);
     x->branch = wire_get_u16(r, "branch");
@@ -613,6 +615,7 @@ static void decode_exec(struct wire_reader *r, struct wire_message *m)
         flags = wire_get_enum(r, "flags", 0, known);
     x->insists = (flags & EXEC_INSISTS) != 0;
     x->watches = (flags & EXEC_WATCHES) != 0;
+    x->awaits_vote = (flags & EXEC_AWAITS_VOTE) != 0;
     x->types = wire_get_types(r, x->n_values);
 }
 

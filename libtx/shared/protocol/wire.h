@@ -503,7 +503,8 @@ struct wire_exec {
     /* The client knows no better agent, so this one should try even if its resource is down. Since version 9.
      */
     bool insists;
-    bool watches; /* asks for wire_rows.wrote. Since version 11 */
+    bool watches;     /* asks for wire_rows.wrote. Since version 11 */
+    bool awaits_vote; /* the answer to a last statement may wait for its early vote. Since version 11 */
 };
 
 struct wire_rows {

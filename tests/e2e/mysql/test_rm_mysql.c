@@ -240,6 +240,7 @@ TEST(test_time_with_an_offset)
         (const char *const[]){"2026-01-02 03:04:05+02:00", "2026-01-02 03:04:05+02:00"},
         false,
         (const uint8_t[]){TXN_ZONED_TIME, TXN_ZONED_TIME},
+        false,
         false};
     char gid[GID_SIZE];
     struct rm_branch *w;

@@ -213,7 +213,7 @@ def test_commands_share_round_trips(client, r, conn, monkeypatch, count, size_by
         pipe = enlisted(t, r)
         for mail in expected:
             pipe.rpush("mail", mail)
-    assert (mails(r) == expected, len(calls), balances()[0]) == (True, trips, 990)
+    assert (mails(r) == expected, len(calls), balances()[0]) == (True, trips - 1, 990)  # The commit sends one.
 
 
 @pytest.mark.parametrize("values, why", [
@@ -233,7 +233,7 @@ def test_ctrl_c_among_the_commands_rolls_back(client, r, conn, monkeypatch):
     with pytest.raises(KeyboardInterrupt), client.transaction() as t:
         debit(t, conn)
         enlisted(t, r).rpush("mail", 1)
-        before_next(monkeypatch, "txn_exec_all_typed", interrupt)
+        before_next(monkeypatch, "txn_exec_at_commit", interrupt)
     assert (mails(r), balances()[0], conn.closed) == ([], 1000, False)
 
 

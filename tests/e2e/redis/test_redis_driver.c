@@ -64,7 +64,7 @@ TEST(test_values_arrive_unchanged)
     assert_int_equal(exec_statement(b, &(struct rm_statement){"RPUSH", 5,
                                                               WORLD_ARGS(encoded, encoded, "\\x",
                                                                          "9007199254740993", "\\x00"),
-                                                              false, types, false}),
+                                                              false, types, false, false}),
                      TX_OK);
     free(encoded);
     assert_int_equal(vote(b), RM_DONE);
@@ -99,11 +99,12 @@ TEST(test_a_refused_statement_leaves_the_branch_unchanged)
     }
     assert_int_equal(exec_statement(b, &(struct rm_statement){.text = "LPUSH mail 1"}), TX_EREFUSED);
     expect_text("as its values");
-    assert_int_equal(exec_statement(b, &(struct rm_statement){"SET", 2, WORLD_ARGS("a"), false, NULL, false}),
-                     TX_EREFUSED);
+    assert_int_equal(
+        exec_statement(b, &(struct rm_statement){"SET", 2, WORLD_ARGS("a"), false, NULL, false, false}),
+        TX_EREFUSED);
     expect_text("argument 2 of SET is NULL");
     assert_int_equal(exec_statement(b, &(struct rm_statement){"DEL", 1, WORLD_ARGS("\\x617373656e743a"), false,
-                                                              (const uint8_t[]){TXN_BYTES}, false}),
+                                                              (const uint8_t[]){TXN_BYTES}, false, false}),
                      TX_EREFUSED);
     expect_text("belong to Assent");
     assert_int_equal(vote(b), RM_DONE);

@@ -70,7 +70,7 @@ static inline void step_of_test(const char *s)
 static inline void step(const char *s)
 {
     static const char *const values[] = {"one", NULL, ""};
-    const struct rm_statement statement = {s + 1, *s == 'b' ? 3 : 0, values, *s == 'l', NULL, false};
+    const struct rm_statement statement = {s + 1, *s == 'b' ? 3 : 0, values, *s == 'l', NULL, false, false};
     struct tx_error e;
 
     switch (*s) {

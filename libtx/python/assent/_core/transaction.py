@@ -158,11 +158,16 @@ class Core(abc.ABC):
     async def _send_commands(self, commands: list[Command]) -> None:
         try:
             for statements, is_last in self.outbox.make_rounds(commands):
-                await self._execute(statements, is_last)
+                if not (is_last and self._leave_to_commit(statements)):
+                    await self._execute(statements, is_last)
         except UsageError as cause:
             self.gate.forbid_commit(f"rolled back: {cause}")
         except Error:  # The transaction can only roll back now, and its commit reports why.
             pass
+
+    def _leave_to_commit(self, statements: Mapping[str, TxnStatement]) -> bool:
+        """Have the commit send these while the databases prepare. Return False if it cannot, or need not."""
+        return False
 
     def _must_queue(self, resource: str, statement: str) -> bool:
         """A command must not overtake those of a pipeline."""

@@ -129,6 +129,7 @@ PROTOTYPES: dict[str, tuple[Any, ...]] = {
     "txn_fd": (c_int, c_void_p),
     "txn_interrupt": (None, c_void_p),
     "txn_exec_all_typed": (c_int, c_void_p, POINTER(TxnStatement), c_size_t, c_int, _ERROR),
+    "txn_exec_at_commit": (c_int, c_void_p, POINTER(TxnStatement), c_size_t, _ERROR),
     "txn_lock": (c_int, c_void_p, c_char_p, c_int, c_int, _ERROR),
     "txn_require_lock": (c_int, c_void_p, c_void_p, _ERROR),
     "txn_id": (c_char_p, c_void_p),

@@ -69,6 +69,7 @@ class LibtxCore(Core):
         self._is_over = False  # libtx has ended every branch
         self._latest_error: tuple[str, Cause] | None = None
         self._lent: object = None  # A coroutine that is closed leaves its operation running until txn_free().
+        self._closing: object = None  # what txn_exec_at_commit() has borrowed
 
     async def _begin(self) -> None:
         self._client = self._acquire_client()
@@ -125,6 +126,16 @@ class LibtxCore(Core):
             if self._steps.is_done:  # Otherwise libtx may still write them.
                 for statement in statements.values():
                     self._libtx.txn_rows_free(statement.rows[0])
+
+    def _leave_to_commit(self, statements: Mapping[str, TxnStatement]) -> bool:
+        if self.is_joined or not self._steps.links:
+            return False
+        array = (TxnStatement * len(statements))(*statements.values())
+        for statement in array:
+            statement.rows = None
+        self._closing = array, statements
+        self._call(self._libtx.txn_exec_at_commit, array, len(array))
+        return True
 
     def _export(self, resource: bytes) -> str:
         context = ctypes.create_string_buffer(TXN_CONTEXT_SIZE)

@@ -1,0 +1,153 @@
+/* Tests txn_exec_at_commit(), whose commands travel while a database prepares. */
+#include <signal.h>
+#include <string.h>
+
+#include "libtx/txn/txn.h"
+#include "tests/lib/banks_kit.h"
+#include "tests/lib/step_kit.h"
+
+static const struct txn_value job[] = {{.type = TXN_TEXT, .data = "queue"}, {.type = TXN_TEXT, .data = "job"}};
+static const struct txn_typed_statement push = {"jobs", "LPUSH", 2, job, NULL};
+
+static tx_client *client;
+static struct step_conn db;
+static struct tx_error e;
+
+FIXTURE(set_up)
+{
+    client = kit_client(&kit);
+    step_open_pg(&db, kit_connect(&kit, 0), TX_SCRIPT_VALUE | TX_TAGS, true);
+}
+
+FIXTURE(tear_down)
+{
+    step_close(&db);
+    tx_client_close(client);
+    assert_true(world_wait_nothing_prepared(kit.world, KIT_SETTLE_MS));
+    world_sql(kit.bank[0], "DELETE FROM receipts");
+    world_redis_do(kit.redis, "DEL queue");
+}
+
+SUITE(.set_up = set_up, .tear_down = tear_down);
+KIT(.redis = true);
+
+static txn *begin(const struct txn_typed_statement *last)
+{
+    txn *t = kit_begin(client);
+    struct step_reply reply;
+
+    assert_int_equal(txn_enlist(t, "bank_a", db.conn, 0, &e), TX_OK);
+    assert_int_equal(step_run(t, &e), TX_OK);
+    step_work(&db, "INSERT INTO receipts VALUES (gen_random_uuid())", &reply);
+    assert_int_equal(txn_exec_at_commit(t, last, 1, &e), TX_OK);
+    return t;
+}
+
+static int commit(txn *t)
+{
+    int rc;
+
+    assert_int_equal(txn_start_commit(t, TXN_COMPLETED, &e), TX_OK);
+    rc = step_run(t, &e);
+    txn_free(t);
+    return rc;
+}
+
+static void assert_orders(long long n)
+{
+    assert_true(world_wait_nothing_prepared(kit.world, KIT_SETTLE_MS));
+    assert_int_equal(world_sql_number(kit.bank[0], "SELECT count(*) FROM receipts"), n);
+    assert_int_equal(world_redis_number(kit.redis, "LLEN queue"), n);
+}
+
+/* Redis is frozen, so the database would never prepare if it had to wait for the command's vote. */
+static txn *prepare_beside_frozen_redis(void)
+{
+    struct tx_request r;
+    txn *t;
+
+    assert_int_equal(commit(begin(&push)), TX_OK); /* the client learns the agent's epoch */
+    t = begin(&push);
+    world_process_signal(kit.redis_agent, SIGSTOP);
+    assert_int_equal(txn_start_commit(t, TXN_COMPLETED, &e), TX_OK);
+    while (world_sql_number(kit.bank[0], "SELECT count(*) FROM pg_prepared_xacts") == 0) {
+        assert_int_not_equal(txn_step(t, &r), TX_DONE);
+        step_serve(t, &r);
+    }
+    return t;
+}
+
+TEST(test_the_database_prepares_meanwhile_and_redis_votes_early)
+{
+    txn *t = prepare_beside_frozen_redis();
+
+    world_process_signal(kit.redis_agent, SIGCONT);
+    assert_int_equal(step_run(t, &e), TX_OK);
+    assert_non_null(txn_find_branch(t, "jobs")->early_vote);
+    txn_free(t);
+    assert_orders(2);
+}
+
+TEST(test_freeing_the_transaction_meanwhile_rolls_back)
+{
+    txn_free(prepare_beside_frozen_redis());
+    world_process_signal(kit.redis_agent, SIGCONT);
+    assert_orders(1);
+}
+
+/* The agent refuses the first command, and Redis the second one's vote. */
+TEST(test_a_failed_command_rolls_back_the_prepared_branch)
+{
+    const struct txn_value on_text[] = {{.type = TXN_TEXT, .data = "text"}, job[1]};
+
+    assert_int_equal(commit(begin(&push)), TX_OK);
+    assert_int_equal(commit(begin(&(struct txn_typed_statement){"jobs", "FLUSHALL", 0, NULL, NULL})),
+                     TX_EROLLBACK);
+    assert_non_null(strstr(e.msg, "FLUSHALL"));
+    world_redis_do(kit.redis, "SET text 1");
+    assert_int_equal(commit(begin(&(struct txn_typed_statement){"jobs", "LPUSH", 2, on_text, NULL})),
+                     TX_EROLLBACK);
+    assert_non_null(strstr(e.msg, "jobs"));
+    assert_int_equal(commit(begin(&(struct txn_typed_statement){"bank_a", "SELECT", 0, NULL, NULL})),
+                     TX_EROLLBACK);
+    assert_non_null(strstr(e.msg, "enlisted with a connection"));
+    assert_orders(1);
+}
+
+TEST(test_a_failed_database_takes_the_job_back)
+{
+    struct step_reply reply;
+    txn *t;
+
+    assert_int_equal(commit(begin(&push)), TX_OK);
+    t = begin(&push);
+    step_work(&db, "SELECT 1 / 0", &reply);
+    assert_int_equal(commit(t), TX_EROLLBACK);
+    t = begin(&push);
+    step_work(&db, "ROLLBACK", &reply); /* libtx knows this before it sends any vote */
+    assert_int_not_equal(commit(t), TX_OK);
+    t = begin(&push);
+    assert_int_equal(txn_start_rollback(t, &e), TX_OK);
+    assert_int_equal(step_run(t, &e), TX_OK);
+    txn_free(t);
+    assert_orders(1);
+}
+
+TEST(test_the_blocking_commit_and_its_misuse)
+{
+    txn_rows *rows;
+
+    for (int i = 0; i < 3; i++) {
+        txn *t = kit_begin(client);
+
+        kit_enlist(t, "bank_a", db.pg);
+        kit_exec(db.pg, "INSERT INTO receipts VALUES (gen_random_uuid())");
+        assert_int_equal(
+            txn_exec_at_commit(t, &(struct txn_typed_statement){"jobs", "LPUSH", 2, job, &rows}, 1, &e),
+            TX_EINVAL);
+        assert_int_equal(txn_exec_at_commit(t, &push, 1, &e), TX_OK);
+        assert_int_equal(txn_exec_at_commit(t, &push, 1, &e), TX_EINVAL);
+        kit_commit(t, TXN_COMPLETED);
+    }
+    assert_orders(3);
+}
