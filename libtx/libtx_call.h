@@ -2,7 +2,7 @@
  *
  * The caller opens a call, and sends its context with a request. The service joins with that context, works on
  * its own connections, prepares them, and sends its vote with the response. The caller accepts the vote, and
- * commits. Agents finish the service's branches, so the service keeps nothing once it has answered.
+ * commits. Agents finish the service's branches, so the service need keep nothing once it has answered.
  *
  * Contexts and votes are printable ASCII without blanks or commas. Over HTTP they travel in the headers below,
  * and over gRPC under the same names in lower case.
@@ -99,7 +99,7 @@ TX_API TX_MUST_USE int txn_join(tx_client *client, const char *context, const ch
  * TX_EHEURISTIC, TX_EHAZARD, TX_EINVAL and TX_ENOMEM, as in txn_commit().
  *
  * The connections are free afterwards. But MariaDB ties a prepared branch to its session, so the library ends
- * that connection. */
+ * that connection, unless tx_conn_keep() has offered it. */
 TX_API TX_MUST_USE int txn_vote(txn *t, struct tx_error *error);
 
 /* Forbids a joined transaction's yes vote, and gives the caller a reason. Call txn_rollback() next. `cause` may
@@ -121,6 +121,17 @@ TX_API const char *txn_vote_text(const txn *t);
 TX_API TX_MUST_USE int txn_start_join(tx_client *client, const char *context, const char *callers, txn **out,
                                       struct tx_error *error);
 TX_API TX_MUST_USE int txn_start_vote(txn *t, struct tx_error *error);
+
+/* Offers to keep an enlisted connection after the vote, which saves a MariaDB connection its new login. Call it
+ * before txn_start_vote(). `pool_size` is the most connections that its pool opens, or 0 for no limit. The
+ * library keeps at most half of them at a time. It ignores the offer in all other transactions and databases.
+ */
+TX_API void tx_conn_keep(tx_conn *conn, unsigned pool_size);
+
+/* Returns 1 if the connection is still enlisted after the vote's TX_DONE. A further operation has then started.
+ * Send the vote, free the other connections, and run the steps in the background until the next TX_DONE, whose
+ * result is 0. They finish the branch, or ask for TX_CLOSE if the caller has not decided within a second. */
+TX_API int tx_conn_is_kept(const tx_conn *conn);
 
 #ifdef __cplusplus
 }

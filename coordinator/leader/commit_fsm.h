@@ -128,7 +128,8 @@ bool commit_fsm_staged(const struct commit_fsm *c);
 const struct commit_branch *commit_fsm_awaited(const struct commit_fsm *c, enum commit_order order);
 /* Returns whether the branch is unfinished, and must wait for another one. */
 bool commit_fsm_is_waiting(const struct commit_fsm *c, const struct commit_branch *b);
-/* Returns whether the transaction's client has the branch's connection. Only agents finish the others. */
+/* Returns whether the transaction's client has the branch's connection. Agents or services finish the others.
+ */
 bool commit_branch_is_with_client(const struct commit_branch *b);
 /* Returns whether a branch waits for one that its client may finish. */
 bool commit_fsm_awaits_client(const struct commit_fsm *c);

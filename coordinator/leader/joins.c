@@ -1,4 +1,4 @@
-/* joins: checks a service's context, and remembers each transaction's joins while it is undecided. */
+/* joins: checks a service's context, remembers each transaction's joins, and answers services that wait. */
 #include "coordinator/leader/joins.h"
 
 #include <inttypes.h>
@@ -6,6 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "coordinator/leader/leader_txn.h"
+#include "coordinator/leader/lineage.h"
 #include "coordinator/leader/quota.h"
 #include "coordinator/leader/recovery.h"
 #include "coordinator/leader/sessions.h"
@@ -13,7 +15,19 @@
 #include "libtx/shared/protocol/call_context.h"
 #include "libtx/shared/protocol/wire_cause.h"
 
-enum { JOINS_SWEEP_MS = 1000 /* how often the joins of transactions that are over are dropped */ };
+enum {
+    JOINS_SWEEP_MS = 1000,  /* how often the joins of transactions that are over are dropped */
+    SERVICE_GRACE_MS = 200, /* how long agents leave kept branches to a service that has got its answer */
+};
+
+/* The connections that a service keeps after its vote; see struct wire_voting. */
+struct keeping {
+    enum { KEEPING_UNKNOWN, KEEPING_WAITING, KEEPING_ANSWERED, KEEPING_OVER } state;
+    uint16_t kept, finished;
+    enum tx_outcome answer;
+    uint64_t until_ms; /* then the branches go to the agents, even if the service stays silent */
+    struct reply_to to;
+};
 
 /* A branch that its service has reported as prepared. */
 struct joined_branch {
@@ -28,6 +42,7 @@ struct join {
     char service[NAME_LIMIT + 1];
     size_t n_branches;
     struct joined_branch *branches; /* owned; NULL before the report, and once they are handed to agents */
+    struct keeping keeping;
 };
 
 /* An open transaction that services have joined. */
@@ -188,14 +203,21 @@ static bool has_joined(const struct leader *ld, const struct txid *id, uint64_t 
     return false;
 }
 
-const char *joins_find_service(const struct leader *ld, const struct txid *id, uint16_t branch)
+/* `t` may be NULL. */
+static struct join *join_of_branch(const struct leader *ld, const struct joined_txn *t, uint16_t branch)
 {
-    const struct joined_txn *t = joined_txn_find(ld, id);
     unsigned first = join_first_branch(ld->joins->term, 0);
 
     if (t == NULL || branch < first || (branch - first) / JOIN_BRANCH_LIMIT >= t->n)
         return NULL;
-    return t->joins[(branch - first) / JOIN_BRANCH_LIMIT].service;
+    return &t->joins[(branch - first) / JOIN_BRANCH_LIMIT];
+}
+
+const char *joins_find_service(const struct leader *ld, const struct txid *id, uint16_t branch)
+{
+    const struct join *j = join_of_branch(ld, joined_txn_find(ld, id), branch);
+
+    return j != NULL ? j->service : NULL;
 }
 
 /* Returns whether the transaction is undecided, and its client has not asked for a decision. */
@@ -203,6 +225,95 @@ static bool is_open(const struct leader *ld, const struct txid *id)
 {
     return ledger_branch_status(ld->ledger, id) == STATUS_OPEN &&
            transactions_find(ld, id->session, id->sequence) == NULL;
+}
+
+/* Kept connections */
+
+static uint16_t first_branch_of(const struct leader *ld, const struct joined_txn *t, const struct join *j)
+{
+    return join_first_branch(ld->joins->term, (unsigned)(j - t->joins));
+}
+
+static bool has_bit(uint16_t bits, unsigned first, unsigned number)
+{
+    return number - first < JOIN_BRANCH_LIMIT && (bits >> (number - first) & 1) != 0;
+}
+
+static bool keeping_lasts(const struct leader *ld, const struct keeping *k)
+{
+    return (k->state == KEEPING_WAITING || k->state == KEEPING_ANSWERED) && ld->now < k->until_ms;
+}
+
+static void answer_voting(struct leader *ld, const struct reply_to *to, enum tx_outcome outcome)
+{
+    leader_reply(ld, to, &(struct wire_message){.type = WIRE_OUTCOME_IS, .outcome_is.outcome = outcome});
+}
+
+/* Does nothing unless the service still waits. TX_OUTCOME_FORGOTTEN makes it disconnect. */
+static void keeping_answer(struct leader *ld, struct keeping *k, enum tx_outcome outcome)
+{
+    if (k->state != KEEPING_WAITING || !keeping_lasts(ld, k))
+        return;
+    k->state = KEEPING_ANSWERED;
+    k->answer = outcome;
+    k->until_ms = ld->now + SERVICE_GRACE_MS;
+    answer_voting(ld, &k->to, outcome);
+}
+
+/* ◆ One answer finishes all kept branches. So it is a commit only if the decision lists each of them, and none
+ * must wait for another branch. */
+static enum tx_outcome choose_answer(const struct leader *ld, const struct leader_txn *decided, unsigned first,
+                                     uint16_t kept)
+{
+    unsigned missing = kept;
+
+    if (decided->commit.verdict == VERDICT_ABORT)
+        return TX_OUTCOME_ABORTED;
+    for (size_t i = 0; i < decided->commit.n; i++) {
+        const struct commit_branch *b = &decided->commit.branches[i];
+
+        if (has_bit(kept, first, b->number) && b->state == BRANCH_FINISHING &&
+            transactions_awaited(ld, decided, (enum commit_order)b->order) == NULL)
+            missing &= ~(1U << (b->number - first));
+    }
+    return missing == 0 ? TX_OUTCOME_COMMITTED : TX_OUTCOME_FORGOTTEN;
+}
+
+bool joins_hand_out(struct leader *ld, const struct leader_txn *decided, uint16_t branch)
+{
+    struct joined_txn *t = branch_is_joined(branch) ? joined_txn_find(ld, &decided->id) : NULL;
+    struct join *j = join_of_branch(ld, t, branch);
+
+    if (j == NULL || !keeping_lasts(ld, &j->keeping) ||
+        !has_bit(j->keeping.kept, first_branch_of(ld, t, j), branch))
+        return false;
+    keeping_answer(ld, &j->keeping, choose_answer(ld, decided, first_branch_of(ld, t, j), j->keeping.kept));
+    return true;
+}
+
+/* Counts the branches that the service has finished, and hands out its other kept ones if it is their turn.
+ * Agents report on an operator's decision, because that leaves heuristic outcomes. */
+static void settle_listed(struct leader *ld, const struct joined_txn *t, const struct join *j)
+{
+    struct leader_txn *decided = transactions_find(ld, t->id.session, t->id.sequence);
+    unsigned first = first_branch_of(ld, t, j);
+
+    if (decided == NULL || !txid_equal(&decided->id, &t->id))
+        return;
+    for (size_t i = 0; decided->commit.state == COMMIT_RESOLVING && i < decided->commit.n; i++) {
+        struct commit_branch *b = &decided->commit.branches[i];
+
+        if (!has_bit(j->keeping.kept, first, b->number) || b->state != BRANCH_FINISHING)
+            continue;
+        if (!has_bit(j->keeping.finished, first, b->number) || decided->origin == ORIGIN_OPERATOR) {
+            transactions_seen(ld, decided, b);
+            continue;
+        }
+        if (decided->commit.verdict == VERDICT_COMMIT)
+            lineage_note_commit(ld, decided, b, NULL);
+        leader_txn_cancel_task(decided, b);
+        transactions_do(ld, decided, commit_fsm_report(&decided->commit, b));
+    }
 }
 
 /* Prepared branches */
@@ -215,15 +326,24 @@ static void roll_back_if_aborted(struct leader *ld, struct joined_txn *t)
 
     t->is_aborted = t->is_aborted || ledger_outcome(ld->ledger, &t->id) == STATUS_ABORT;
     for (struct join *j = t->joins; t->is_aborted && j < t->joins + t->n; j++) {
+        size_t n_kept = 0;
+
+        keeping_answer(ld, &j->keeping, TX_OUTCOME_ABORTED);
         for (size_t i = 0; i < j->n_branches; i++) {
             const struct joined_branch *b = &j->branches[i];
 
-            if (listing == NULL || commit_fsm_find(&listing->commit, b->number, b->resource) == NULL)
+            if (keeping_lasts(ld, &j->keeping) &&
+                has_bit(j->keeping.kept, first_branch_of(ld, t, j), b->number))
+                j->branches[n_kept++] = *b;
+            else if (!has_bit(j->keeping.finished, first_branch_of(ld, t, j), b->number) &&
+                     (listing == NULL || commit_fsm_find(&listing->commit, b->number, b->resource) == NULL))
                 recovery_roll_back(ld, &t->id, b->number, b->resource, b->evidence);
         }
-        free(j->branches);
-        j->branches = NULL;
-        j->n_branches = 0;
+        j->n_branches = n_kept;
+        if (n_kept == 0) {
+            free(j->branches);
+            j->branches = NULL;
+        }
     }
 }
 
@@ -231,7 +351,7 @@ static void roll_back_if_aborted(struct leader *ld, struct joined_txn *t)
 static void join_note_branches(struct leader *ld, struct joined_txn *t, struct join *j,
                                const struct wire_voting *m)
 {
-    unsigned first = join_first_branch(ld->joins->term, (unsigned)(j - t->joins));
+    unsigned first = first_branch_of(ld, t, j);
 
     j->branches = leader_alloc(m->n_branches, sizeof *j->branches);
     for (const struct branch_ref *ref = m->branches; ref < m->branches + m->n_branches; ref++) {
@@ -247,20 +367,46 @@ static void join_note_branches(struct leader *ld, struct joined_txn *t, struct j
     }
 }
 
+/* Takes a service's report that it keeps connections, which may be a duplicate or late. `j` may be NULL. */
+static void take_kept(struct leader *ld, struct join *j, const struct reply_to *from, uint16_t kept)
+{
+    struct keeping *k = j != NULL ? &j->keeping : NULL;
+
+    if (k != NULL && k->state == KEEPING_UNKNOWN)
+        *k = (struct keeping){KEEPING_WAITING, kept, .until_ms = ld->now + KEEP_MS + SERVICE_GRACE_MS};
+    if (k != NULL && k->state == KEEPING_WAITING)
+        k->to = *from;
+    else
+        answer_voting(ld, from, k != NULL && k->state == KEEPING_ANSWERED ? k->answer : TX_OUTCOME_FORGOTTEN);
+}
+
+/* A branch counts as finished only if the service has got a verdict for it. */
+static void take_let_go(struct keeping *k, uint16_t finished)
+{
+    if (k->state == KEEPING_ANSWERED && k->answer != TX_OUTCOME_FORGOTTEN)
+        k->finished = finished & k->kept;
+    k->state = KEEPING_OVER;
+}
+
 void joins_take_voting(struct leader *ld, const struct reply_to *from, const struct wire_voting *m)
 {
     struct joined_txn *t = joined_txn_find(ld, &m->root);
     struct join *j = join_find(t, &m->id);
 
-    if (m->n_branches == 0) {
-        struct wire_message answer = {.type = WIRE_OUTCOME_IS};
-
-        answer.outcome_is.outcome = is_open(ld, &m->root) ? TX_OUTCOME_PENDING : TX_OUTCOME_FORGOTTEN;
-        leader_reply(ld, from, &answer);
-    } else if (j != NULL && j->branches == NULL && m->n_branches <= JOIN_BRANCH_LIMIT) {
-        join_note_branches(ld, t, j, m);
-        roll_back_if_aborted(ld, t);
+    if (m->n_branches == 0 && !m->has_let_go) {
+        answer_voting(ld, from, is_open(ld, &m->root) ? TX_OUTCOME_PENDING : TX_OUTCOME_FORGOTTEN);
+        return;
     }
+    if (m->kept != 0 && !m->has_let_go)
+        take_kept(ld, j, from, m->kept);
+    if (j == NULL)
+        return;
+    if (m->has_let_go)
+        take_let_go(&j->keeping, m->kept);
+    else if (j->branches == NULL && m->n_branches <= JOIN_BRANCH_LIMIT)
+        join_note_branches(ld, t, j, m);
+    roll_back_if_aborted(ld, t);
+    settle_listed(ld, t, j);
 }
 
 void joins_decided(struct leader *ld, const struct record *r)
@@ -270,6 +416,14 @@ void joins_decided(struct leader *ld, const struct record *r)
 
     if (t != NULL)
         roll_back_if_aborted(ld, t);
+}
+
+static bool has_keeping(const struct leader *ld, const struct joined_txn *t)
+{
+    for (const struct join *j = t->joins; j < t->joins + t->n; j++)
+        if (keeping_lasts(ld, &j->keeping))
+            return true;
+    return false;
 }
 
 /* ◆ Joins are dropped only when their transaction is no longer open, which is final. Otherwise the numbers
@@ -289,17 +443,19 @@ void joins_tick(struct leader *ld)
         roll_back_if_aborted(ld, t);
         if (t->is_aborted && !t->has_waited)
             t->has_waited = true;
-        else
+        else if (!has_keeping(ld, t))
             joined_txn_free(ld, t);
     }
 }
 
-void joins_clear(struct leader *ld)
+void joins_clear(struct leader *ld, bool notify)
 {
     struct joined_txn *t, *next;
 
     HASH_ITER(hh, ld->joins->txns, t, next)
     {
+        for (struct join *j = t->joins; notify && j < t->joins + t->n; j++)
+            keeping_answer(ld, &j->keeping, TX_OUTCOME_FORGOTTEN);
         joined_txn_free(ld, t);
     }
     *ld->joins = (struct joins){0};

@@ -15,11 +15,14 @@ struct wire_leader joins_describe_leader(const struct leader *ld);
 /* Answers the request before it returns. */
 void joins_request(struct leader *ld, const struct sender *sender, const struct reply_to *from,
                    const struct wire_join *m);
-/* Answers a question before it returns, or notes the service's branches. */
+/* Answers a question before it returns, or takes the service's report about its branches. */
 void joins_take_voting(struct leader *ld, const struct reply_to *from, const struct wire_voting *m);
 /* Has agents roll back the services' branches that an ABORT does not list. Call it before
  * transactions_decided(). */
 void joins_decided(struct leader *ld, const struct record *r);
+/* Call it when it is a branch's turn to be finished. If its service has kept the connection, this gives that
+ * service the verdict, and returns true for as long as agents must leave the branch alone. */
+bool joins_hand_out(struct leader *ld, const struct leader_txn *decided, uint16_t branch);
 
 /* These know only the joins that this leader has admitted, and forget them soon after the decision. */
 
@@ -33,6 +36,7 @@ const char *joins_find_service(const struct leader *ld, const struct txid *id, u
 
 void joins_tick(struct leader *ld);
 void joins_proposed(struct leader *ld, uint64_t proposal_id, bool committed);
-void joins_clear(struct leader *ld);
+/* With `notify`, services that wait for a verdict are told to disconnect. */
+void joins_clear(struct leader *ld, bool notify);
 
 #endif

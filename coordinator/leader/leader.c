@@ -141,7 +141,7 @@ static void leader_clear(struct leader *ld, bool notify)
     commit_pause_clear(ld, notify);
     client_pause_clear(ld);
     locks_clear(ld, notify);
-    joins_clear(ld);
+    joins_clear(ld, notify);
     sessions_clear(ld, notify);
     recovery_clear(ld);
     restore_xid_clear(ld);

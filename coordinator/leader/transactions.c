@@ -304,16 +304,16 @@ static bool for_agents(const struct leader *ld, const struct leader_txn *t, cons
            ld->now - t->since_ms >= ld->options.grace_ms;
 }
 
+static void hand_out_branch(struct leader *ld, struct leader_txn *t, struct commit_branch *b)
+{
+    if (b->state == BRANCH_FINISHING && for_agents(ld, t, b) && !joins_hand_out(ld, t, b->number))
+        transactions_queue(ld, t, b, t->commit.verdict == VERDICT_COMMIT ? TASK_COMMIT : TASK_ROLLBACK);
+}
+
 static void transactions_hand_out(struct leader *ld, struct leader_txn *t)
 {
-    enum task_kind kind = t->commit.verdict == VERDICT_COMMIT ? TASK_COMMIT : TASK_ROLLBACK;
-
-    for (size_t i = 0; i < t->commit.n; i++) {
-        struct commit_branch *b = &t->commit.branches[i];
-
-        if (b->state == BRANCH_FINISHING && for_agents(ld, t, b))
-            transactions_queue(ld, t, b, kind);
-    }
+    for (size_t i = 0; i < t->commit.n; i++)
+        hand_out_branch(ld, t, &t->commit.branches[i]);
 }
 
 static void ask_votes(struct leader *ld, struct leader_txn *t)
@@ -332,8 +332,8 @@ void transactions_agents_finish(struct leader *ld, struct leader_txn *t)
 
 void transactions_seen(struct leader *ld, struct leader_txn *t, struct commit_branch *b)
 {
-    if (t->commit.state == COMMIT_RESOLVING && b->state == BRANCH_FINISHING && for_agents(ld, t, b))
-        transactions_queue(ld, t, b, t->commit.verdict == VERDICT_COMMIT ? TASK_COMMIT : TASK_ROLLBACK);
+    if (t->commit.state == COMMIT_RESOLVING)
+        hand_out_branch(ld, t, b);
 }
 
 void transactions_learn_owning_agent(struct leader *ld, struct leader_txn *t, struct commit_branch *b,

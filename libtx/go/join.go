@@ -23,7 +23,7 @@ type joining struct {
 // Join is like Do, but work runs in the transaction of a caller, whose Tx.Call has made callContext. The packages
 // assenthttp and assentgrpc do this for you. Send the vote with the response, also after an error.
 //
-// Nil means that the work is prepared: the caller decides later, and agents finish the branches. So Tx.AfterCommit is
+// Nil means that the work is prepared: the caller decides later, and the branches commit then. So Tx.AfterCommit is
 // refused, as are named locks and Tx.Export. Do not retry after an error, because a context admits one join. The vote
 // reports to the caller whether a retry can help.
 //

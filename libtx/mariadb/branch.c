@@ -108,6 +108,7 @@ enum mariadb_sql mariadb_branch_start(struct txn_branch *b, enum branch_op op)
 
     m->tries = 0;
     m->question = QUESTION_NONE;
+    m->facts.is_kept = b->place != NULL && op != OP_ROLLBACK;
     if (m->must_compare && (op == OP_ASK || op == OP_PREPARE)) {
         m->question = QUESTION_ROLLBACKS;
         return SQL_COMPARE_ROLLBACKS;

@@ -99,6 +99,7 @@ struct mariadb_facts {
     bool in_branch;      /* during the commit, a statement has shown that the session is in the branch */
     bool is_uncounted;   /* SQL_BEGIN_WRITER has succeeded, so `begun` is unknown until OP_ASK */
     bool has_sent_no_xa; /* the driver knows that the application has not left the branch with XA */
+    bool is_kept;        /* a service keeps the connection after its vote (keep.h) */
     char xid[XA_XID_SQL_SIZE], key[XA_KEY_SQL_SIZE];
     struct mariadb_session_facts session;
     struct mariadb_counts begun; /* the session's counters when the branch began */

@@ -26,6 +26,8 @@
     "SELECT " ROLLBACKS ", IF(" HAS_CHECKS ", " UNDONE ", 0) INTO " STORED_ROLLBACKS \
     ", " STORED_UNDONE FROM_ENDS " LIMIT 1"
 
+#define STORED_TIMEOUT "@assent_wait_timeout"
+
 /* The columns of SQL_BEGIN. They have NOT @@log_bin, because the server returns 0 for a plain @@log_bin next to
  * a SUM. */
 #define BEGUN BEGUN_WITH(COUNTS, "NOT @@log_bin")
@@ -201,6 +203,19 @@ static int mariadb_sql_parts(const struct mariadb_facts *f, enum mariadb_sql whi
     }
 }
 
+/* No agent can finish a branch while its session exists, and a service may freeze or lose its network after it
+ * has voted. So the server ends a kept session that stays idle, until the branch is finished. */
+static int mariadb_sql_limit_idling(const struct mariadb_facts *f, enum mariadb_sql which, char *to,
+                                    size_t size)
+{
+    if (f->is_kept && (which == SQL_PREPARE || which == SQL_CHECK_AND_PREPARE))
+        return snprintf(to, size, "; SET " STORED_TIMEOUT " = @@wait_timeout, SESSION wait_timeout = %d",
+                        KEEP_IDLE_S);
+    if (f->is_kept && (which == SQL_XA_COMMIT || which == SQL_XA_ROLLBACK))
+        return snprintf(to, size, "; SET SESSION wait_timeout = " STORED_TIMEOUT);
+    return 0;
+}
+
 /* Writes a compound statement. If the driver may reconnect, a statement that ends the branch first checks the
  * session, for two reasons. A repeated commit finds no branch, and that would look like a refusal. And XA
  * COMMIT from another session can answer OK without committing. SQL_END_AND_ROLLBACK needs no check, because XA
@@ -217,6 +232,7 @@ static void mariadb_sql_compound(const struct mariadb_facts *f, enum mariadb_sql
                       "IF NOT (" IS_KNOWN ") THEN " FAIL("other session") "END IF; ", f->session.marker,
                       f->session.thread, MARIADB_OTHER_SESSION);
     n += mariadb_sql_parts(f, which, sql + n, MARIADB_SQL_SIZE - (size_t)n);
+    n += mariadb_sql_limit_idling(f, which, sql + n, MARIADB_SQL_SIZE - (size_t)n);
     snprintf(sql + n, MARIADB_SQL_SIZE - (size_t)n, "; END");
 }
 
@@ -238,7 +254,7 @@ void mariadb_sql_write_compound(const struct mariadb_facts *f, enum mariadb_sql 
                  f->session.marker);
     else if (which == SQL_LOCATE)
         strcpy(sql, SELECT_ONE_VALUE(MARIADB_LOCATION_AS(IN_HEX) ", " IN_HEX("@@in_transaction"), ""));
-    else if (has_one_part && !f->may_reconnect)
+    else if (has_one_part && !f->may_reconnect && !f->is_kept)
         (void)mariadb_sql_parts(f, which, sql, MARIADB_SQL_SIZE);
     else
         mariadb_sql_compound(f, which, sql);

@@ -17,6 +17,7 @@
 #include "libtx/txn/cause.h"
 
 struct exchange;
+struct keep_place;
 struct txn;
 struct txn_branch;
 
@@ -144,10 +145,12 @@ struct txn_branch {
     const char *early_vote;
     /* The result of the driver's session(); NULL unless the transaction uses parallel commit. */
     const char *session;
-    const char *agent;       /* remote: address of the agent that has the connection; NULL: none yet */
-    enum branch_op again_op; /* the operation to repeat after ANSWER_BUSY */
-    uint64_t again_ms;       /* when to repeat again_op; 0: nothing to repeat */
-    uint64_t busy_ms;        /* time of the first ANSWER_BUSY; 0: not busy */
+    const char *agent;        /* remote: address of the agent that has the connection; NULL: none yet */
+    enum branch_op again_op;  /* the operation to repeat after ANSWER_BUSY */
+    uint64_t again_ms;        /* when to repeat again_op; 0: nothing to repeat */
+    uint64_t busy_ms;         /* time of the first ANSWER_BUSY; 0: not busy */
+    uint8_t n_places;         /* how many places its pool may use; see keep.h */
+    struct keep_place *place; /* NULL: its connection does not wait for the verdict */
     struct open_txns_branch listed;
     const struct branch_driver *driver;
     void *link;                /* the driver's data */

@@ -410,7 +410,7 @@ static void commit_leave(struct commit *c)
     for (size_t i = 0; i < c->txn->n_branches; i++) {
         struct txn_branch *b = commit_get_branch(c, i);
 
-        if (b->state == BRANCH_PREPARED && branch_is_attached(b))
+        if (b->state == BRANCH_PREPARED && branch_is_attached(b) && b->place == NULL)
             b->driver->leave(b);
     }
 }

@@ -7,6 +7,7 @@
 
 #include "libtx/txn/conn.h"
 #include "libtx/txn/identify.h"
+#include "libtx/txn/keep.h"
 
 enum {
     CONFIRM_MS = 250, /* how long to wait for the "staged" record before asking for an ordinary decision */
@@ -108,6 +109,8 @@ bool commit_writes(const struct commit *c, struct txn_branch *b)
 
 void commit_start(struct commit *c, struct txn_branch *b, enum branch_op op)
 {
+    if (op == OP_PREPARE)
+        keep_reserve(b);
     b->op = op;
     b->driver->start(b, op, c->deadline_ms);
 }

@@ -56,7 +56,7 @@ struct tx_conn {
     void *user;
     struct conn_watch *watch; /* or NULL */
     enum conn_state state;
-    const struct txn_branch *branch;     /* NULL: not enlisted */
+    struct txn_branch *branch;           /* NULL: not enlisted */
     const tx_snapshot *snapshot;         /* the owner of `branch`, if that is no transaction */
     _Alignas(max_align_t) char memory[]; /* the driver's facts about the session; initially zero */
 };

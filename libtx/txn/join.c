@@ -8,6 +8,7 @@
 
 #include "libtx/shared/protocol/call_vote.h"
 #include "libtx/txn/commit_internal.h"
+#include "libtx/txn/keep.h"
 
 enum {
     SLOW_MS = 100, /* after a shorter request, the question of PHASE_CALLER is not worth its round trip */
@@ -57,6 +58,7 @@ static void join_admit(struct txn *t, const struct wire_joined *joined)
     struct join *j = t->join;
 
     j->first_branch = joined->first_branch;
+    j->may_keep = wire_version_of(j->rpc.request.data, j->rpc.request.len) >= WIRE_VOTING_VERSION;
     j->until_ms = clock_now_ms() + joined->left_ms;
     snprintf(j->owner, sizeof j->owner, "%s", joined->owner != NULL ? joined->owner : "");
     for (size_t i = 0; i < t->n_branches; i++)
@@ -254,20 +256,17 @@ bool join_check_size(struct commit *c)
 
 /* Tells the leader the service's own prepared branches, in case the vote is lost. If this message is lost too,
  * a scan finds them. */
-static void join_report_branches(struct txn *t, const struct call_vote *vote)
+static void join_report_branches(struct txn *t, const struct call_vote *vote, bool is_yes)
 {
     struct branch_ref own[JOIN_BRANCH_LIMIT];
     struct wire_message m = {.type = WIRE_VOTING, .voting = {t->local_id, t->id, 0, own}};
-    struct rpc rpc;
 
     for (const struct branch_ref *b = vote->branches; b < vote->branches + vote->n_branches; b++) {
         if (b->kind == BRANCH_DIRECT && b->number >= t->join->first_branch &&
             b->number < t->join->first_branch + JOIN_BRANCH_LIMIT)
             own[m.voting.n_branches++] = *b;
     }
-    if (m.voting.n_branches > 0 &&
-        rpc_start(&rpc, t->client->rpcs, NULL, &m, NULL, t->join->until_ms, NULL) == TX_OK)
-        rpc_end(&rpc);
+    keep_send_report(t, &m, is_yes);
 }
 
 int join_write_vote(const struct commit *c, int rc, struct tx_error *e)
@@ -279,7 +278,7 @@ int join_write_vote(const struct commit *c, int rc, struct tx_error *e)
     struct call_vote vote = join_begin_vote(c, is_yes ? VERDICT_COMMIT : VERDICT_ABORT, refs);
     struct tx_error why;
 
-    join_report_branches(t, &vote);
+    join_report_branches(t, &vote, is_yes);
     is_yes |= j->abstains && rc == TX_OK && vote.n_branches == 0 && t->failure.code == TX_OK &&
               open_txns_victim(&t->listed) == NULL;
     if (!is_yes) {

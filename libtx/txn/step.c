@@ -6,6 +6,7 @@
 #include <sys/param.h>
 
 #include "libtx/client/poller.h"
+#include "libtx/txn/keep.h"
 #include "libtx/txn/snapshot_step.h"
 
 int steps_prepare(struct txn *t, struct tx_error *e)
@@ -114,8 +115,11 @@ static void steps_deliver(struct txn *t, struct tx_request *r)
     r->result = t->steps->result;
     t->operation = NULL;
     txn_fail(t, &t->steps->misuse);
-    for (size_t i = 0; t->over && i < t->n_branches; i++)
-        conn_detach(t->branches[i]);
+    for (size_t i = 0; t->over && i < t->n_branches; i++) {
+        if (t->branches[i]->place == NULL)
+            conn_detach(t->branches[i]);
+    }
+    keep_start(t);
 }
 
 static void steps_next(struct txn *t, struct tx_request *r)
@@ -214,6 +218,7 @@ void steps_stop(struct txn *t)
         steps_finish(t);
     }
     txn_fail(t, &freed);
+    keep_abandon(t);
     for (size_t i = 0; !t->over && t->id.session != 0 && i < t->n_branches; i++)
         conn_abandon(t->branches[i]);
     if (t->operation != NULL && !t->steps->is_done && t->operation->give_up != NULL)

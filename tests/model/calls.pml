@@ -39,6 +39,7 @@ byte runs;
 byte context_of[RUNS], number[RUNS], run_state[RUNS];
 byte nested[RUNS]; /* the number that the run's own call has returned */
 bool has_voted[RUNS];
+byte answer[RUNS]; /* the leader's verdict for a run that keeps its connection; 0: none is under way */
 byte copies[N_CALLS]; /* the committed runs of each call */
 
 #ifdef NESTED
@@ -105,6 +106,13 @@ byte copies[N_CALLS]; /* the committed runs of each call */
 #define MUST_COMMIT(r) (outcome == COMMIT && !is_forgotten && IS_LISTED(r))
 #endif
 
+/* choose_answer() */
+#ifdef BREAK_KEPT_COMMITS
+#define MAY_ANSWER_COMMIT(r) (outcome == COMMIT && !is_forgotten)
+#else
+#define MAY_ANSWER_COMMIT(r) (outcome == COMMIT && !is_forgotten && IS_LISTED(r))
+#endif
+
 #ifdef BREAK_UNLISTED_STAYS
 #define MUST_ROLL_BACK(r) (outcome == ABORT || (is_forgotten && IS_LISTED(r)))
 #else
@@ -157,11 +165,14 @@ end:
         nested[context_of[R] - 1] = number[R] }
 #endif
     /* The leader hands out the decision, or a scan reports the branch. Both know it only by its gid. */
-    :: atomic { run_state[R] == PREPARED && MUST_COMMIT(R) ->
+    :: atomic { run_state[R] == PREPARED && (MUST_COMMIT(R) || answer[R] == COMMIT) ->
         run_state[R] = COMMITTED;
+        answer[R] = 0;
         copies[CALL_OF(R)]++;
         assert(copies[CALL_OF(R)] == 1) /* property 9 */ }
-    :: atomic { run_state[R] == PREPARED && MUST_ROLL_BACK(R) -> run_state[R] = ROLLED_BACK }
+    :: atomic { run_state[R] == PREPARED && (MUST_ROLL_BACK(R) || answer[R] == ABORT) -> run_state[R] = ROLLED_BACK; answer[R] = 0 }
+    /* A service that keeps its connection may get the verdict, and act on it in the two steps above at any later time. */
+    :: atomic { run_state[R] == PREPARED && answer[R] == 0 && (MAY_ANSWER_COMMIT(R) || outcome == ABORT) -> answer[R] = outcome }
     od
 }
 

@@ -109,7 +109,8 @@ enum {
     X(REDIS_HANDED_OVER, "a Redis branch does not wait for direct branches that are left to agents", 60) \
     X(VOTE_UNAWAITED, "a transaction commits although a call has no vote", 60)                           \
     X(NUMBERS_SHARED, "a new leader hands out the branch numbers of its predecessor", 60)                \
-    X(UNLISTED_COMMITS, "recovery commits a branch that the decision does not list", 60)
+    X(UNLISTED_COMMITS, "recovery commits a branch that the decision does not list", 60)                 \
+    X(KEPT_COMMITS, "a service gets COMMIT for a kept branch without waiting for its turn", 60)
 
 enum sabotage {
 #define SABOTAGE_ENUM(name, text, seeds) SABOTAGE_##name,
@@ -223,6 +224,7 @@ enum sabotage {
     X(joined_twice)          \
     X(call_accepted)         \
     X(call_nested)           \
+    X(connection_kept)       \
     X(call_refused)          \
     X(death_after_vote)      \
     X(commit_forbidden)      \

@@ -158,3 +158,18 @@ tx_conn *sim_caller_new(const struct backend *backend, void *user)
     conn->user = user;
     return conn;
 }
+
+static const char *caller_identity(struct txn_branch *b)
+{
+    return b->resource;
+}
+
+void sim_caller_attach(struct txn_branch *b)
+{
+    static struct branch_driver attached;
+
+    attached = *b->driver;
+    attached.leave = conn_close;
+    attached.identity = caller_identity;
+    b->driver = &attached;
+}

@@ -15,5 +15,7 @@
 enum server_op sim_direct_op(enum branch_op op);
 /* Like tx_conn_new(). */
 tx_conn *sim_caller_new(const struct backend *backend, void *user);
+/* Makes libtx treat the branch like one of MariaDB, which needs its session or a disconnect. */
+void sim_caller_attach(struct txn_branch *b);
 
 #endif

@@ -46,7 +46,7 @@ static bool calls_are_used(void)
     enum sabotage s = sim_options.sabotage;
 
     if (s != SABOTAGE_NONE)
-        return s >= SABOTAGE_VOTE_UNAWAITED && s <= SABOTAGE_UNLISTED_COMMITS;
+        return s >= SABOTAGE_VOTE_UNAWAITED && s <= SABOTAGE_KEPT_COMMITS;
     return sim_options.seed % 8 == 3 || sim_options.seed % 8 == 6;
 }
 
@@ -293,4 +293,5 @@ void sim_calls_answer(txn *t, struct call_run *run, bool is_good)
         world_stumble(sim_self());
     }
     transmit(response_arrives, run, FAULT_response_lost);
+    sim_steps_finish_kept(t);
 }

@@ -14,6 +14,8 @@ enum { STATEMENT_US = 3000000 }; /* a wait for a row has no such limit */
 /* Sabotage needs the parallel commits of the blocking interface, to be caught within few seeds. */
 bool sim_steps_are_used(void)
 {
+    if (sim_options.sabotage == SABOTAGE_KEPT_COMMITS)
+        return true;
     return sim_options.sabotage == SABOTAGE_NONE && sim_self()->number == SIM_APPS - 1;
 }
 
@@ -213,7 +215,21 @@ int sim_steps_join(tx_client *client, const char *context, txn **out, struct tx_
 
 int sim_steps_end_joined(txn *t, bool votes, struct tx_error *e)
 {
+    for (size_t i = 0; votes && i < t->n_branches; i++) {
+        if (t->branches[i]->exchange != NULL && sim_chance(7000)) {
+            sim_caller_attach(t->branches[i]);
+            tx_conn_keep(t->branches[i]->exchange->conn, (unsigned)sim_random(2) * 4);
+        }
+    }
     return run_operation(t, votes ? txn_start_vote(t, e) : txn_start_rollback(t, e), 100, e);
+}
+
+void sim_steps_finish_kept(txn *t)
+{
+    if (t->operation == NULL)
+        return;
+    sim_count(FAULT_connection_kept);
+    (void)run_operation(t, TX_OK, 100, NULL);
 }
 
 bool sim_steps_enlist(txn *t, struct steps_connection *c, unsigned server, bool writes)
@@ -243,7 +259,7 @@ bool sim_steps_enlist(txn *t, struct steps_connection *c, unsigned server, bool 
 
 void sim_steps_free(txn *t, struct steps_connection connections[SIM_SERVERS])
 {
-    bool was_over = t->over;
+    bool was_over = t->over && t->operation == NULL;
 
     txn_free(t);
     for (struct steps_connection *c = connections; c < connections + SIM_SERVERS; c++) {

@@ -37,6 +37,8 @@ int sim_steps_end(txn *t, bool commits, enum txn_return when, struct tx_error *e
 int sim_steps_join(tx_client *client, const char *context, txn **out, struct tx_error *e);
 /* Votes or rolls back. */
 int sim_steps_end_joined(txn *t, bool votes, struct tx_error *e);
+/* Follows the response. Runs the operation of tx_conn_keep(), if the vote has started it. */
+void sim_steps_finish_kept(txn *t);
 
 /* Adds a branch and runs a statement in it. Returns false if either failed. */
 bool sim_steps_enlist(txn *t, struct steps_connection *c, unsigned server, bool writes);

@@ -133,6 +133,16 @@ static void connection_note_write(JAVA_STATIC, jlong conn)
     tx_conn_note_write(to_pointer(conn));
 }
 
+static void connection_keep(JAVA_STATIC, jlong conn, jint pool_size)
+{
+    tx_conn_keep(to_pointer(conn), (unsigned)pool_size);
+}
+
+static jboolean connection_is_kept(JAVA_STATIC, jlong conn)
+{
+    return tx_conn_is_kept(to_pointer(conn)) != 0;
+}
+
 static void connection_note_notify(JAVA_STATIC, jlong conn)
 {
     tx_conn_note_result(to_pointer(conn), "NOTIFY", 0);
@@ -167,6 +177,8 @@ const JNINativeMethod client_methods[] = {
     JAVA_METHOD("connNew", "(ZZZZJ)J", connection_new),
     JAVA_METHOD("connFree", "(J)V", connection_free),
     JAVA_METHOD("connNoteWrite", "(J)V", connection_note_write),
+    JAVA_METHOD("connKeep", "(JI)V", connection_keep),
+    JAVA_METHOD("connIsKept", "(J)Z", connection_is_kept),
     JAVA_METHOD("connNoteNotify", "(J)V", connection_note_notify),
     JAVA_METHOD("connAnnounce", "(J[B)" JAVA_STRING, connection_announce),
     {0},

@@ -66,6 +66,20 @@ static napi_value conn_note_write(const struct call *c)
     return NULL;
 }
 
+static napi_value conn_keep(const struct call *c)
+{
+    tx_conn_keep(call_object(c, 0)->pointer, (unsigned)call_number(c, 1));
+    return NULL;
+}
+
+static napi_value conn_is_kept(const struct call *c)
+{
+    napi_value result = NULL;
+
+    napi_get_boolean(c->env, tx_conn_is_kept(call_object(c, 0)->pointer), &result);
+    return result;
+}
+
 static napi_value conn_note_result(const struct call *c)
 {
     char tag[NAME_SIZE];
@@ -542,6 +556,8 @@ static napi_value transaction_export(const struct call *c)
 const struct function transaction_functions[] = {
     {"newConn", conn_new},
     {"noteWrite", conn_note_write},
+    {"keep", conn_keep},
+    {"isKept", conn_is_kept},
     {"noteResult", conn_note_result},
     {"announce", conn_announce},
     {"start", transaction_start},

@@ -18,6 +18,8 @@ enum {
     BRANCH_LIMIT = 64,         /* branches of a transaction */
     CALL_LIMIT = 256,          /* calls to services in a transaction */
     JOIN_BRANCH_LIMIT = 16,    /* branches that a service adds in one call, without those of nested calls */
+    KEEP_MS = 1000,            /* how long a service keeps a connection for the verdict */
+    KEEP_IDLE_S = 2,           /* how long its server lets that session be idle */
     JOIN_TERMS = 15,           /* join terms for which a transaction's contexts are valid */
     KEY_GRANT_LIMIT = 511,     /* bytes of a list of names: an agent's resources, or a service's callers */
     RANGE_LIMIT = 64,          /* ranges of sequence numbers in a message */

@@ -757,6 +757,8 @@ static void encode_voting(struct wire_writer *w, const struct wire_message *m)
     wire_put_txid(w, &m->voting.id);
     wire_put_txid(w, &m->voting.root);
     wire_put_branches(w, m->voting.branches, m->voting.n_branches);
+    buf_put_u16(w->to, m->voting.kept);
+    buf_put_u8(w->to, m->voting.has_let_go);
 }
 
 static void decode_voting(struct wire_reader *r, struct wire_message *m)
@@ -765,6 +767,8 @@ static void decode_voting(struct wire_reader *r, struct wire_message *m)
     m->voting.root = wire_get_txid(r);
     wire_get_branches(r, r->scratch->branches, &m->voting.n_branches);
     m->voting.branches = r->scratch->branches;
+    m->voting.kept = wire_get_u16(r, "kept");
+    m->voting.has_let_go = wire_get_enum(r, "has let go", 0, 1);
 }
 
 static void encode_joined(struct wire_writer *w, const struct wire_message *m)

@@ -322,11 +322,19 @@ struct wire_joined {
 
 /* Reports the branches that a service has prepared, so that the leader can have them rolled back even if the
  * vote is lost. That gets no answer. Without branches, it asks whether preparing is still of use: the answer is
- * WIRE_OUTCOME_IS, with TX_OUTCOME_PENDING if the transaction is open. */
+ * WIRE_OUTCOME_IS, with TX_OUTCOME_PENDING if the transaction is open.
+ *
+ * If the service keeps connections, the report gets that answer too, as soon as it is their turn:
+ * TX_OUTCOME_COMMITTED or TX_OUTCOME_ABORTED to finish their branches, and any other to disconnect. A last
+ * message, with `has_let_go`, gets none. */
 struct wire_voting {
     struct txid id, root; /* the id in the service's WIRE_JOIN, and the caller's transaction */
     size_t n_branches;
     const struct branch_ref *branches;
+    /* A bit for each of the join's branch numbers: the service keeps its connection. With `has_let_go`: it has
+     * finished the branch as the answer said. */
+    uint16_t kept;
+    bool has_let_go;
 };
 
 /* Messages between agent and coordinator */

@@ -76,7 +76,8 @@ struct wire_request {
         .answer = WIRE_JOINED, .frees = false, .extra_ms = 0, .roles = ROLE_CLIENT,                          \
         .act = "join a transaction", .session = m->join.id.session, .knows_group = true)                     \
     ROW(WIRE_VOTING, "voting", voting, MESSAGE_LIMIT,                                                        \
-        .answer = WIRE_OUTCOME_IS, .frees = true, .extra_ms = 0, .roles = ROLE_CLIENT,                       \
+        .answer = WIRE_OUTCOME_IS, .frees = true, .extra_ms = m->voting.kept != 0 ? KEEP_MS : 0,             \
+        .roles = ROLE_CLIENT,                                                                                \
         .act = "report a service's part", .session = m->voting.id.session, .knows_group = true)
 
 #define WIRE_AGENT_REQUESTS(ROW)                                                                             \

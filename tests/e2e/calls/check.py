@@ -14,12 +14,12 @@ SELECTED = os.environ.get("ASSENT_TEST") or "*"
 def check_adapter(name, role, command, banks):
     """Return whether each selected check has passed."""
     protocol, side = role.split("-")
-    module = importlib.import_module({"caller": "hooks", "service": "middleware"}[side])
+    module = importlib.import_module({"caller": "hooks", "service": "middleware", "keeper": "kept"}[side])
     checks = [check for title, check in vars(module).items() if title.startswith(("check_", f"{protocol}_"))
               and fnmatch.fnmatch(f"{name}.{title.partition('_')[2]}", SELECTED)]
     if not checks:
         return []
-    subject, results = module.Subject(command, banks, protocol), []
+    subject, results = module.Subject(command, banks["mariadb" if side == "keeper" else "postgresql"], protocol), []
     for check in [*checks, module.Subject.finish]:
         try:
             subject.begin()
@@ -39,7 +39,7 @@ def main(*words):
     from adapter import read_entries
     from banks import Banks
 
-    banks = Banks("postgresql", "a")
+    banks = {kind: Banks(kind, "a") for kind in ("postgresql", "mariadb")}
     results = [result for entries in read_entries(words).values() for name, role, *command in entries
                for result in check_adapter(name, role, command, banks)]
     print(f"{sum(results)} passed, {len(results) - sum(results)} failed")

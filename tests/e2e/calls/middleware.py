@@ -28,9 +28,9 @@ class Response(NamedTuple):
 
 
 class Subject(Party):
-    def __init__(self, command, banks, protocol):
+    def __init__(self, command, banks, protocol, **settings):
         super().__init__(command, banks)
-        self.facts = self.adapter.start()
+        self.facts = self.adapter.start(**settings)
         self.start = self._start_http if protocol == "http" else self._start_grpc
         self._channel = protocol == "grpc" and grpc.insecure_channel(f"127.0.0.1:{self.facts['port']}")
 

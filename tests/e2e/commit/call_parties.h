@@ -147,6 +147,28 @@ static inline void call_and_accept(txn *t, int bank, const char *receipt)
     assert_ok(txn_accept(c, serve(c, bank, receipt, vote), &e));
 }
 
+/* Serves a call of `t` in bank_b, and offers the connection. Returns the service's transaction. */
+static inline txn *vote_and_keep(txn *t, const char *receipt, unsigned pool_size, bool is_last)
+{
+    tx_call *c = call(t);
+    txn *joined = start_join(c);
+
+    tx_conn_keep(write_receipt(joined, 1, receipt)->conn, pool_size);
+    if (is_last)
+        assert_ok(txn_commit_last(joined, banks[1], &e));
+    assert_ok(txn_start_vote(joined, &e));
+    assert_ok(step_run(joined, &e));
+    assert_ok(txn_accept(c, txn_vote_text(joined), &e));
+    return joined;
+}
+
+static inline void finish_kept(txn *joined)
+{
+    if (!world_is_mysql())
+        assert_ok(step_run(joined, &e));
+    txn_free(joined);
+}
+
 static inline void roll_back(txn *t)
 {
     assert_ok(txn_start_rollback(t, &e));

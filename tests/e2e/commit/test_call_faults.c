@@ -2,6 +2,8 @@
  * is PostgreSQL, and bank_b MariaDB or MySQL. */
 #include <sodium.h>
 
+#include <signal.h>
+
 #include "libtx/client/client.h"
 #include "libtx/shared/protocol/call_vote.h"
 #include "tests/e2e/commit/call_parties.h"
@@ -310,4 +312,58 @@ TEST(test_vote_that_cannot_fit_is_a_short_refusal)
     assert_result(txn_vote(middle, &e), TX_EROLLBACK, "fit into a header");
     assert_result(txn_accept(c, take_vote(middle, vote), &e), TX_EROLLBACK, "the vote for 64 branches has");
     assert_false(assert_commit(t, TX_EROLLBACK, "shorter names"));
+}
+
+/* Kept connections. tests/e2e/calls/kept.py has the usual course. */
+
+TEST(test_only_half_of_a_pool_is_kept)
+{
+    for (unsigned pool_size = 1; pool_size <= 5; pool_size += 4) {
+        txn *t = kit_begin(caller), *joined[3];
+        unsigned n_kept = 0;
+
+        for (int i = 0; i < 3; i++) {
+            joined[i] = vote_and_keep(t, (const char *[]){"x", "y", "z"}[i], pool_size, false);
+            n_kept += (unsigned)tx_conn_is_kept(conns[n_conns - 1].conn);
+        }
+        assert_int_equal(n_kept, world_is_mysql() ? 0 : pool_size / 2);
+        for (int i = 0; i < 3; i++)
+            txn_free(joined[i]); /* without the steps, so the program must close the connections */
+        close_conns();
+        roll_back(t);
+        txn_free(t);
+        assert_receipts("", "");
+    }
+}
+
+TEST(test_kept_branch_does_not_overtake_a_lower_rank)
+{
+    txn *t = kit_begin(caller), *joined;
+
+    call_and_accept(t, 0, "a");
+    joined = vote_and_keep(t, "b", 0, true);
+    world_process_signal(kit.agent[0], SIGSTOP);
+    assert_ok(txn_start_commit(t, TXN_DECISION_LOGGED, &e));
+    (void)txn_step(t, &(struct tx_request){0});
+    finish_kept(joined);
+    assert_int_equal(world_prepared_count(kit.bank[1]), 1);
+    world_process_signal(kit.agent[0], SIGCONT);
+    assert_ok(step_run(t, &e));
+    txn_free(t);
+    assert_receipts("a", "b");
+}
+
+/* This comes last, because the process then keeps no connection for minutes. */
+TEST(test_server_ends_the_session_of_a_frozen_service)
+{
+    txn *t = kit_begin(caller), *joined = vote_and_keep(t, "b", 0, false);
+
+    assert_int_equal(tx_conn_is_kept(conns[0].conn), !world_is_mysql());
+    (void)assert_commit(t, TX_OK, "");
+    assert_receipts("", "b");
+    finish_kept(joined);
+    t = kit_begin(caller);
+    txn_free(vote_and_keep(t, "c", 0, false));
+    assert_int_equal(conns[1].mariadb != NULL, world_is_mysql());
+    (void)assert_commit(t, TX_OK, "");
 }

@@ -559,3 +559,15 @@ TEST(test_unlisted_duplicate_is_rolled_back)
     txn_free(t);
     assert_receipts("first", "first");
 }
+
+TEST(test_new_leader_has_agents_finish_a_kept_branch)
+{
+    txn *t = kit_begin(caller), *joined = vote_and_keep(t, "b", 0, false);
+
+    assert_int_equal(tx_conn_is_kept(conns[0].conn), !world_is_mysql());
+    world_process_kill(kit.node[kit_await_group(&kit)]);
+    finish_kept(joined);
+    assert_int_equal(conns[0].mariadb != NULL, world_is_mysql());
+    (void)assert_commit(t, TX_OK, "");
+    assert_receipts("", "b");
+}

@@ -41,9 +41,11 @@ const FRAMEWORKS = {
   },
 };
 
-async function open({ ports, services }) {
+async function open({ ports, services, pool_size: connectionLimit }) {
   const [[resource, port]] = Object.entries(ports);
-  pool = attach(resource, new pg.Pool({ host: '127.0.0.1', port, user: 'app', database: 'bank' }).on('error', () => {}));
+  const options = { host: '127.0.0.1', port, user: 'app', database: 'bank' };
+  if (connectionLimit) pool = attach(resource, (await import('mysql2/promise')).createPool({ ...options, connectionLimit }));
+  else pool = attach(resource, new pg.Pool(options).on('error', () => {}));
   fetch = services && wrapFetch(services);
   if (fetch) return {};
   await once((server = createServer(await FRAMEWORKS[name]()).listen(0, '127.0.0.1')), 'listening');

@@ -64,6 +64,24 @@ class Engines:
         return result.scalar() if is_query else None
 
 
+class MariadbEngines(Engines):
+    def __init__(self, ports, is_async):
+        from sqlalchemy import create_engine
+        from sqlalchemy.ext.asyncio import create_async_engine
+        [(resource, port)] = ports.items()
+        url = f"mysql+{'aiomysql' if is_async else 'pymysql'}://app@127.0.0.1:{port}/bank"
+        self.engine = (create_async_engine if is_async else create_engine)(url, pool_size=2, max_overflow=0)
+        self.by_resource = {resource: self.engine}
+
+
+class AsyncEngines(MariadbEngines):
+    def transaction(self, client, context):
+        return self.engine.begin()
+
+    async def execute(self, connection, resource, text, is_query):
+        await connection.exec_driver_sql(text)
+
+
 def start_thread(work, *arguments):
     threading.Thread(target=work, args=arguments, daemon=True).start()
 
@@ -92,6 +110,9 @@ class Service:
 
     def __init__(self, ports, is_async):
         self.client = assent.AsyncClient() if is_async else assent.Client()
+        self.open_databases(ports, is_async)
+
+    def open_databases(self, ports, is_async):
         self.databases = Plain(DRIVERS["asyncpg"], ports) if is_async else Engines(ports)
         self.options = {} if is_async else {"engines": self.databases.by_resource}
         self.facts = {"has_savepoints": not is_async}
@@ -117,6 +138,13 @@ class FastAPI(Service):
         app.add_middleware(GZipMiddleware, minimum_size=1)
         app.add_middleware(JoinMiddleware, client=self.client, **self.options)
         self.facts["port"] = serve_asgi(app)
+
+
+class Keeper(FastAPI):
+    def open_databases(self, ports, is_async):
+        self.databases = (AsyncEngines if is_async else MariadbEngines)(ports, is_async)
+        self.options = {"engines": self.databases.by_resource}
+        self.facts = {"own_requests": 1}  # the handler's savepoint
 
 
 def handle_errors(get_response):
@@ -192,7 +220,8 @@ class Grpc(Service):
 
 
 SERVERS = {"fastapi": (FastAPI, False), "fastapi_async": (FastAPI, True), "django_wsgi": (Django, False),
-           "django_asgi": (Django, True), "grpc_server": (Grpc, False), "grpc_server_async": (Grpc, True)}
+           "django_asgi": (Django, True), "grpc_server": (Grpc, False), "grpc_server_async": (Grpc, True),
+           "kept": (Keeper, False), "kept_async": (Keeper, True)}
 
 
 def main(name):

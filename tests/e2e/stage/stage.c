@@ -1,7 +1,7 @@
 /* stage test|bench|rules|integrations|calls COMMAND…: runs a command beside two PostgreSQL servers, MariaDB, a
  * coordinator and an agent. Tests also get a standby of bank_b, the example service and Redis, and the
  * benchmark a second MariaDB. `rules` has four servers of each kind instead, and `integrations` two of each and
- * Redis. `calls` has one PostgreSQL server, whose agent seldom scans. The variables STAGE_* say where they
+ * Redis. `calls` has one of each, whose agent seldom scans. The variables STAGE_* say where they
  * are.
  *
  * Each server has the database `bank` with the table `accounts`, and the user `app`, who may create tables
@@ -151,7 +151,7 @@ int main(int argc, char **argv)
         open_rules_stage(w, 4, agent_test_flags);
         start_jobs(w, agent_test_flags);
     } else if (strcmp(argv[1], "calls") == 0) {
-        open_rules_stage(w, 1, WORLD_ARGS("--scan_interval=10s"));
+        open_rules_stage(w, 2, WORLD_ARGS("--scan_interval=10s"));
     } else {
         open_stage(w, is_test);
     }

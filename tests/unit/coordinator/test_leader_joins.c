@@ -373,6 +373,118 @@ TEST(test_reported_branch_is_rolled_back_only_after_an_abort)
     }
 }
 
+/* Kept connections */
+
+static uint32_t keep(uint16_t number)
+{
+    const struct branch_ref branch = {number, BRANCH_DIRECT, "bank_a", .evidence = "7"};
+
+    act_as(&stock);
+    return kit_ask(k, &(struct wire_message){WIRE_VOTING, .voting = {stock.id, orders.id, 1, &branch, 1}});
+}
+
+static void let_go(bool has_finished)
+{
+    act_as(&stock);
+    (void)kit_ask(
+        k, &(struct wire_message){WIRE_VOTING, .voting = {stock.id, orders.id, .kept = has_finished, true}});
+    kit_turn(k);
+}
+
+static void expect_outcome(uint32_t request, enum tx_outcome outcome)
+{
+    struct wire_message m;
+
+    assert_true(kit_answer(k, request, &m));
+    assert_int_equal(m.outcome_is.outcome, outcome);
+}
+
+static uint32_t pull_work(void)
+{
+    k->sender = (struct sender){.roles = ROLES_ALL};
+    return kit_pull(k, NULL, 0);
+}
+
+/* The decision lists this branch, and the caller's own in bank_b. */
+static uint32_t decide(enum verdict verdict, enum wire_wait wait, uint16_t number, enum branch_rank rank)
+{
+    const struct branch_ref branches[] = {{number, BRANCH_DIRECT, "bank_a", .rank = (uint8_t)rank},
+                                          kit_direct[1]};
+    uint32_t request;
+
+    act_as(&orders);
+    request = kit_decide(k, 1, verdict, wait, branches);
+    kit_turn(k);
+    return request;
+}
+
+TEST(test_agents_get_a_kept_branch_unless_its_service_finishes_it)
+{
+    enum { FINISHES, FAILS, IS_SILENT, HAS_LEFT, CLAIMS_TOO_EARLY, CASES };
+
+    for (int i = 0; i < 3 * CASES; i++) {
+        int kind = i % CASES;
+        bool commits = i < CASES, is_listed = i < 2 * CASES;
+        enum task_kind task = commits ? TASK_COMMIT : TASK_ROLLBACK;
+        uint32_t kept, pull, decision;
+        uint16_t number;
+
+        open_group(0);
+        kept = keep(number = join(call_of(&orders, 1)));
+        pull = pull_work();
+        if (kind >= HAS_LEFT)
+            let_go(kind == CLAIMS_TOO_EARLY);
+        kit_expect_silence(k, kept);
+        decision = decide(commits ? VERDICT_COMMIT : VERDICT_ABORT, WAIT_COMPLETED, is_listed ? number : 1,
+                          RANK_WRITER);
+        if (kind < HAS_LEFT) {
+            expect_outcome(kept, commits ? TX_OUTCOME_COMMITTED : TX_OUTCOME_ABORTED);
+            expect_outcome(keep(number), commits ? TX_OUTCOME_COMMITTED : TX_OUTCOME_ABORTED);
+            assert_null(kit_work(k, pull, task, number));
+        }
+        if (kind <= FAILS)
+            let_go(kind == FINISHES);
+        if (kind == IS_SILENT)
+            kit_pass(k, 1100);
+        assert_int_equal(kit_work(k, pull, task, number) == NULL, kind == FINISHES);
+        if (is_listed)
+            assert_int_equal(kit_answers(k, decision), kind == FINISHES);
+        kit_free(k);
+    }
+}
+
+TEST(test_kept_branch_commits_only_if_it_is_listed_and_due)
+{
+    enum { UNLISTED, MARKED, LATE, UNKNOWN, CASES };
+
+    for (int kind = 0; kind < CASES; kind++) {
+        uint32_t kept = 0;
+        uint16_t number;
+
+        open_group(0);
+        number = join(call_of(&orders, 1));
+        if (kind < LATE)
+            kept = keep(number);
+        (void)decide(VERDICT_COMMIT, WAIT_DECIDED, (uint16_t)(number + (kind == UNLISTED) * JOIN_BRANCH_LIMIT),
+                     kind == MARKED ? RANK_MARKED : RANK_WRITER);
+        if (kind == UNKNOWN)
+            kit_fail_over(k);
+        kit_turn(k);
+        if (kind < LATE) {
+            kit_expect_silence(k, kept);
+            act_as(&orders);
+            (void)kit_beat(k, WIRE_HEARTBEAT, NULL, &(struct range){1, 1});
+        } else {
+            kept = keep(number);
+        }
+        if (kind == UNLISTED)
+            kit_expect_silence(k, kept);
+        else
+            expect_outcome(kept, kind == UNKNOWN ? TX_OUTCOME_FORGOTTEN : TX_OUTCOME_COMMITTED);
+        kit_free(k);
+    }
+}
+
 TEST(test_joined_branch_needs_an_agent_that_can_connect)
 {
     static const struct wire_resource down = {.name = "bank_a", .kind = "postgresql"};

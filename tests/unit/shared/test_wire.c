@@ -91,7 +91,9 @@ static struct wire_message samples[] = {
     {WIRE_VOTING, .voting = {SAMPLE_ID,
                              {1, 2, 3, 4},
                              1,
-                             &(const struct branch_ref){JOINED_FIRST, BRANCH_DIRECT, .resource = "a"}}},
+                             &(const struct branch_ref){JOINED_FIRST, BRANCH_DIRECT, .resource = "a"},
+                             0x8001,
+                             true}},
     {WIRE_JOINED, .joined = {.first_branch = JOINED_FIRST + JOIN_BRANCH_LIMIT, .left_ms = 9, .owner = "stock"}},
     /* variants with the optional fields empty or NULL */
     {WIRE_JOINED, .joined = {TX_EREFUSED, "a duplicate", {.reason = WIRE_REASON_UNAVAILABLE}}},
@@ -355,6 +357,7 @@ static void same_lookup_or_admin(const struct wire_message *a, const struct wire
     case WIRE_VOTING:
         assert_true(txid_equal(&a->voting.id, &b->voting.id) && txid_equal(&a->voting.root, &b->voting.root));
         assert_int_equal(a->voting.n_branches, b->voting.n_branches);
+        assert_true(a->voting.kept == b->voting.kept && a->voting.has_let_go == b->voting.has_let_go);
         same_text(a->voting.branches[0].resource, b->voting.branches[0].resource);
         break;
     case WIRE_JOINED:

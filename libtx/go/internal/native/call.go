@@ -86,7 +86,40 @@ func (c *client) Join(ctx context.Context, name, callContext string, callers []s
 }
 
 func (t *txn) Vote() error {
-	return t.end(context.Background(), func(e *C.struct_tx_error) C.int { return C.txn_start_vote(t.handle, e) })
+	return t.end(context.Background(), func(e *C.struct_tx_error) C.int {
+		for _, p := range t.peers {
+			if link, ok := p.link.(seam.Keepable); ok && p.session.kind == seam.MySQL && !p.isClosed {
+				C.tx_conn_keep(p.session.handle, C.uint(link.PoolSize()))
+			}
+		}
+		return C.txn_start_vote(t.handle, e)
+	})
+}
+
+// handOverKept moves the handle and the connections that libtx has kept to a goroutine that finishes their branches.
+// It returns false if there are none. The caller holds mu.
+func (t *txn) handOverKept() bool {
+	var kept, others []*peer
+	for _, p := range t.peers {
+		if C.tx_conn_is_kept(p.session.handle) != 0 {
+			kept = append(kept, p)
+		} else {
+			others = append(others, p)
+		}
+	}
+	if kept == nil {
+		return false
+	}
+	keeper := t.client.newTxn()
+	keeper.handle, keeper.peers, t.peers = t.handle, kept, others
+	t.client.keepers.Add(1)
+	go keeper.finishKept()
+	return true
+}
+
+func (t *txn) finishKept() {
+	defer t.client.release()
+	_ = t.end(context.Background(), func(*C.struct_tx_error) C.int { return 0 })
 }
 
 func (t *txn) Refuse(reason error) {

@@ -27,6 +27,7 @@ type client struct {
 	handle   *C.tx_client
 	poller   *poller
 	sessions sessionCache
+	keepers  atomic.Int64 // the goroutines of finishKept; one less after Close
 }
 
 // lend converts a text for a call that keeps no pointer to it.
@@ -121,7 +122,13 @@ func NewClient(o Options) (seam.Backend, error) {
 	return &client{handle: handle, poller: poller, sessions: sessionCache{byKey: map[any]session{}}}, nil
 }
 
-func (c *client) Close() {
+// Close takes effect when no connection waits for its verdict any more.
+func (c *client) Close() { c.release() }
+
+func (c *client) release() {
+	if c.keepers.Add(-1) >= 0 {
+		return
+	}
 	c.sessions.trim(0)
 	c.poller.close()
 	C.tx_client_close(c.handle)

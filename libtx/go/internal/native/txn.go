@@ -330,7 +330,9 @@ func (t *txn) free(isOver bool) {
 	t.vote = C.GoString(C.txn_vote_text(t.handle))
 	t.forbidsRetry = C.txn_is_retry_forbidden(t.handle) != 0
 	t.readTrace()
-	C.txn_free(t.handle)
+	if t.vote == "" || !isOver || !t.handOverKept() {
+		C.txn_free(t.handle)
+	}
 	t.handle = nil
 	if t.timer != nil {
 		t.timer.Stop()

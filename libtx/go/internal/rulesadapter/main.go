@@ -26,6 +26,7 @@ type settings struct {
 	Testing  bool
 	Ports    map[string]int
 	Services map[string]string
+	PoolSize int `json:"pool_size"`
 
 	client *assent.Client
 }
@@ -90,7 +91,7 @@ func must(err error) {
 func main() {
 	input, output := json.NewDecoder(os.Stdin), json.NewEncoder(os.Stdout)
 	must(mysql.SetLogger(log.New(io.Discard, "", 0))) // It reports each connection that a program cuts.
-	var s settings
+	s := settings{PoolSize: maxConnections}
 	must(input.Decode(&s))
 	client, err := openClient(s.Testing)
 	must(err)
@@ -103,7 +104,7 @@ func main() {
 		}
 		pool, err := openPool(os.Args[1], port)
 		must(err)
-		pool.SetMaxOpenConns(maxConnections)
+		pool.SetMaxOpenConns(s.PoolSize)
 		pool.SetMaxIdleConns(maxConnections)
 		handles[resource] = assent.Open(resource, pool)
 	}

@@ -222,6 +222,12 @@ type Killable interface {
 	KillSession(tag string)
 }
 
+// A Keepable is a Link that may stay out of its pool after a vote; see tx_conn_keep().
+type Keepable interface {
+	// PoolSize returns the most connections that the pool opens, or 0 if it has no limit.
+	PoolSize() int
+}
+
 // Backends
 
 // A Backend is libtx, or its stand-in for tests. Its errors are of the type *assent.Error.

@@ -77,8 +77,8 @@ export interface BackendTransaction {
   readVote(): string;
   /** Only libtx has this. Starts the commit's span, if the program has a tracer. End it before `free()`. */
   startSpan?(): EndSpan | undefined;
-  /** Only the stand-in has this. It cannot prepare, so it keeps a joined transaction's links until the caller has decided. */
-  readonly decided?: Promise<void>;
+  /** After `free()`: returns a promise if the link waits for the caller's decision. Release it when that has resolved. */
+  findHold(link: Link): Promise<void> | undefined;
   /** Only the stand-in has this. It has no agent, so it calls `send` after the databases have committed. */
   sendAtCommit?(send: () => Promise<void>): void;
 }

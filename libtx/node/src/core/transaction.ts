@@ -398,12 +398,14 @@ export class Transaction {
     if (this.isJoined) this.vote = this.#backend.readVote();
     this.isFreed = true;
     this.#backend.free();
-    const release = () => this.#links.forEach((_, link) => {
-      this.#taker.noteGiven(link);
-      link.release();
-    });
-    if (this.#backend.decided) void this.#backend.decided.then(release);
-    else release();
+    for (const link of this.#links.keys()) {
+      const hold = this.#backend.findHold(link), release = () => {
+        this.#taker.noteGiven(link);
+        link.release();
+      };
+      if (hold) void hold.then(release);
+      else release();
+    }
   }
 
   async #begin(name: string | undefined, signal: AbortSignal | undefined): Promise<void> {

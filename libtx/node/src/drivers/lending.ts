@@ -40,6 +40,12 @@ interface Query {
 const fences = share('fences', () => new WeakMap<object, { outside?: OutsideSession }>());
 const borrowed = new WeakMap<object, { release: () => void; transaction: Transaction }>();
 
+/** A setting may be a text from the environment, or `Infinity`. */
+function readPoolSize(limit: unknown): number | undefined {
+  const size = Number(limit ?? NaN);
+  return size >= 0 ? Math.min(size, 0xffff) : undefined;
+}
+
 export function makeSource<Raw extends object>(lessor: Lessor<Raw>): Source<Raw> {
   const source = Object.assign(lessor, {
     occupancy: new Occupancy(),
@@ -47,8 +53,9 @@ export function makeSource<Raw extends object>(lessor: Lessor<Raw>): Source<Raw>
       const raw = await source.take(), fence = fences.get(raw);
       if (fence) fence.outside = undefined;
       try {
-        source.occupancy.limit = Number(source.readLimit(raw)) || Infinity;
-        return Object.assign(source.dialect === 'postgresql' ? findPgLink(raw) : findMysqlLink(raw), { source });
+        const limit = source.readLimit(raw);
+        source.occupancy.limit = Number(limit) || Infinity;
+        return Object.assign(source.dialect === 'postgresql' ? findPgLink(raw) : findMysqlLink(raw), { source, poolSize: readPoolSize(limit) });
       } catch (error) {
         source.give(raw);
         throw error;

@@ -46,6 +46,8 @@ interface Addon {
   /** Requests carry `number`. */
   newConn(kind: number, abilities: number, backend: number, number: number): Handle<'conn'>;
   noteWrite(conn: Handle<'conn'>): void;
+  keep(conn: Handle<'conn'>, poolSize: number): void;
+  isKept(conn: Handle<'conn'>): boolean;
   noteResult(conn: Handle<'conn'>, tag: string | undefined, status: number): void;
   announce(conn: Handle<'conn'>, sql: string | undefined): string | undefined;
   /** The event loop calls `wake` when a waiting operation needs its next step. With a context, it joins. */

@@ -62,6 +62,8 @@ function findConn(link: Link) {
 export class LibtxBackend implements Backend {
   readonly client: Handle<'client'>;
   readonly timeoutMs: number;
+  /** The transactions that have voted, and still keep a connection. */
+  readonly keepers = new Set<Promise<void>>();
 
   constructor(options: ClientOptions) {
     this.client = setUpAddon().newClient(checkClientOptions(options));
@@ -103,7 +105,8 @@ export class LibtxBackend implements Backend {
     return OUTCOMES[await inThread<number>(done => addon.lookUpOutcome(done, this.client, id))];
   }
 
-  close(): Promise<void> {
+  async close(): Promise<void> {
+    await Promise.all(this.keepers);
     forgottenClients.unregister(this);
     return closeClient(this.client);
   }
@@ -133,6 +136,9 @@ class LibtxTransaction implements BackendTransaction {
   readonly #links = new Map<number, Link>();
   #operation?: { resolve: () => void; reject: (error: AssentError) => void };
   #isStepping = false;
+  /** The links that wait for the caller's decision after the vote. */
+  readonly #kept = new Set<Link>();
+  #finished?: Promise<void>;
 
   /** The addon holds the transaction until `free()`, and with it the backend. */
   constructor(readonly backend: LibtxBackend, readonly request: JoinRequest | undefined) {
@@ -213,13 +219,19 @@ class LibtxTransaction implements BackendTransaction {
 
   commit(wait: boolean): Promise<void> {
     for (const link of this.#links.values()) if (link.hasWritten) addon.noteWrite(findConn(link).handle);
-    if (this.request) return this.#end(() => addon.startVote(this.#txn));
+    if (this.request) return this.#vote();
     return this.#end(() => addon.startCommit(this.#txn, wait ? TXN_COMPLETED : TXN_DECISION_LOGGED)).catch((error: AssentError) => {
       const result = addon.resultOf(error.code);
       if (result === TX_RESULT_ROLLED_BACK || isFinal(error)) throw error;
       if (result !== TX_RESULT_COMMITTED) throw new InDoubtError(error.message, { cause: error });
       process.emitWarning(`committed, but an agent must still finish a branch: ${error.message}`, 'AssentWarning');
     });
+  }
+
+  async #vote(): Promise<void> {
+    for (const link of this.#links.values()) if (link.poolSize !== undefined) addon.keep(findConn(link).handle, link.poolSize);
+    await this.#end(() => addon.startVote(this.#txn));
+    for (const link of this.#links.values()) if (addon.isKept(findConn(link).handle)) this.#kept.add(link);
   }
 
   rollback(): Promise<void> {
@@ -241,8 +253,20 @@ class LibtxTransaction implements BackendTransaction {
   }
 
   free(): void {
-    addon.free(this.#txn);
-    this.#links.clear();
+    const free = () => {
+      addon.free(this.#txn);
+      this.#links.clear();
+    };
+    if (this.#kept.size === 0) return free();
+    const finished = (this.#finished = this.#run().catch(() => {}).then(() => {
+      free();
+      this.backend.keepers.delete(finished);
+    }));
+    this.backend.keepers.add(finished);
+  }
+
+  findHold(link: Link): Promise<void> | undefined {
+    return this.#kept.has(link) ? this.#finished : undefined;
   }
 
   interrupt(): void {

@@ -282,6 +282,11 @@ class StandInTransaction implements BackendTransaction {
     this.#noteEnd(this.decided);
   }
 
+  /** It cannot prepare, so it keeps all links of a joined transaction. */
+  findHold(): Promise<void> | undefined {
+    return this.decided;
+  }
+
   interrupt(): void {
     this.#interrupt.abort(new RolledBackError('the transaction is interrupted'));
   }

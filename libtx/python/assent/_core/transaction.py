@@ -7,7 +7,7 @@ import logging
 import os
 import weakref
 from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
-from typing import Any, TypeVar
+from typing import Any, Protocol, TypeVar
 
 from .._drivers import make_sentry
 from .._drivers.link import Link
@@ -40,6 +40,15 @@ _FAILURES = {RolledBack: "rolled_back", InDoubt: "in_doubt", Heuristic: "heurist
 _STRAYED = ("the transaction is %s, but another statement ran on the connection while it ended. That one may "
             "have committed alone, or be lost. Check the data, and wait for other threads inside the block")
 _log = logging.getLogger("assent")
+
+
+class Keeper(Protocol):
+    """Has the connections that wait for the caller's decision after a vote."""
+
+    resources: set[str]
+
+    async def finish(self) -> None:
+        """Finish their branches, or close them."""
 
 
 class Core(abc.ABC):
@@ -89,6 +98,8 @@ class Core(abc.ABC):
         self.parent: Core | None = None
         self.service_run: Run | None = None  # notes the writes outside of it; a part has none
         self.is_prepared = False  # it has voted yes
+        self.pool_sizes: dict[str, int] = {}  # by resource; see tx_conn_keep()
+        self.keeper: Keeper | None = None  # Whoever has filled `pool_sizes` must run it.
         self._vote = ""
         self._grounds: tuple[str, Cause] | None = None  # for the refusal
         self.is_refused = False

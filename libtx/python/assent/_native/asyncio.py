@@ -14,6 +14,7 @@ T = TypeVar("T")
 POLL_EVERY_MS = 5
 
 _log = logging.getLogger("assent")
+_spawned: "set[asyncio.Task[None]]" = set()  # The loop has only weak references.
 
 
 class Tasks(Cooperative):
@@ -32,6 +33,10 @@ class Tasks(Cooperative):
 
     def call_later(self, wait_ms: int, action: Callable[[], None]) -> Callable[[], object]:
         return asyncio.get_running_loop().call_later(wait_ms / 1000, action).cancel
+
+    def spawn(self, work: Coroutine[Any, Any, None]) -> None:
+        _spawned.add(task := asyncio.get_running_loop().create_task(work))
+        task.add_done_callback(_spawned.discard)
 
     def make_mutex(self) -> asyncio.Lock:
         return asyncio.Lock()

@@ -143,6 +143,8 @@ PROTOTYPES: dict[str, tuple[Any, ...]] = {
     "tx_call_cause": (None, c_void_p, POINTER(TxCause), c_size_t),
     "txn_start_join": (c_int, c_void_p, c_char_p, c_char_p, _OUT, _ERROR),
     "txn_start_vote": (c_int, c_void_p, _ERROR),
+    "tx_conn_keep": (None, c_void_p, c_uint),
+    "tx_conn_is_kept": (c_int, c_void_p),
     "txn_abstain": (None, c_void_p),
     "txn_refuse": (None, c_void_p, c_char_p, POINTER(TxCause), c_size_t),
     "txn_forbid_retry": (None, c_void_p),

@@ -6,6 +6,7 @@ API runs them with `run_now()`, because for it they never suspend.
 
 import abc
 import contextlib
+import contextvars
 import functools
 import itertools
 import sys
@@ -68,6 +69,10 @@ class Runtime(abc.ABC):
         return None
 
     @abc.abstractmethod
+    def spawn(self, work: Coroutine[Any, Any, None]) -> None:
+        """Run it in a new thread, greenlet or task, with a copy of the caller's context variables."""
+
+    @abc.abstractmethod
     def current(self) -> object:
         """Return the running thread, greenlet or task."""
 
@@ -89,6 +94,12 @@ class Threads(BlockingRuntime):
     async def call(self, function: Callable[[], T], interrupt: Callable[[int], None] | None = None,
                    caller: object = None) -> T:
         return function()
+
+    def spawn(self, work: Coroutine[Any, Any, None]) -> None:
+        try:
+            threading.Thread(target=contextvars.copy_context().run, args=(run_now, work), daemon=True).start()
+        except RuntimeError:  # The system has refused another thread, or the interpreter is ending.
+            run_now(work)
 
     def current(self) -> object:
         return threading.current_thread()
@@ -191,6 +202,9 @@ class Greenlets(Cooperative, BlockingRuntime):
         timer = self._gevent.get_hub().loop.timer(wait_ms / 1000, ref=False)
         timer.start(self._gevent.spawn, action)
         return lambda: timer.close()
+
+    def spawn(self, work: Coroutine[Any, Any, None]) -> None:
+        self._gevent.spawn(contextvars.copy_context().run, run_now, work)
 
     def current(self) -> object:
         return self._gevent.getcurrent()

@@ -65,8 +65,9 @@ public final class RulesAdapter {
         JsonNode setup = JSON.readTree(input.readLine());
         try (Assent assent = setup.get("testing").asBoolean() ? new TestingAssent() : Assent.open()) {
             Map<String, DataSource> banks = new HashMap<>();
+            int poolSize = setup.path("pool_size").asInt(POOL_SIZE);
             setup.get("ports").forEachEntry((resource, port) ->
-                    banks.put(resource, assent.dataSource(resource, openPool(driver, port.asInt()))));
+                    banks.put(resource, assent.dataSource(resource, openPool(driver, port.asInt(), poolSize))));
             banks.remove("jobs"); // Java integrates no queue.
             Library library = open.apply(assent, banks);
             System.out.println(JSON.valueToTree(library.start(setup)).toString());
@@ -76,7 +77,7 @@ public final class RulesAdapter {
         }
     }
 
-    private static DataSource openPool(String driver, int port) {
+    private static DataSource openPool(String driver, int port, int size) {
         String address = "://127.0.0.1:" + port + "/bank?user=app";
         HikariDataSource pool = new HikariDataSource();
         pool.setJdbcUrl(switch (driver) {
@@ -86,7 +87,7 @@ public final class RulesAdapter {
             default -> throw new IllegalArgumentException("unknown driver: " + driver);
         });
         pool.setMinimumIdle(0);
-        pool.setMaximumPoolSize(POOL_SIZE);
+        pool.setMaximumPoolSize(size);
         return pool;
     }
 

@@ -64,6 +64,9 @@ func (l *Link) Resolve(text string) string { return patches.Resolve(l.pgxConn, t
 func (l *Link) IsIdle() bool               { return l.pgConn != nil && pgxlink.IsIdle(l.pgConn) }
 func (l *Link) Discard()                   { l.isSoiled = true }
 
+// PoolSize implements seam.Keepable.
+func (l *Link) PoolSize() int { return l.db.Stats().MaxOpenConnections }
+
 func (l *Link) WasIdle() bool { return l.IsIdle() || l.isPQ && patches.IsPQIdle(l.key) }
 
 func (l *Link) Describe(ctx context.Context) (seam.Session, error) {

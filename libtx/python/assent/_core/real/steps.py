@@ -161,6 +161,14 @@ class Steps:
     def links(self) -> list[Link]:
         return list(self._links.values())
 
+    def hand_over(self, links: list[Link]) -> "Steps":
+        """Return the steps that own the `txn` and these links from now on."""
+        heir = Steps(self._runtime, "txn")
+        heir.pointer.value, self.pointer.value = self.pointer.value, None
+        for link in links:
+            heir._links[link.tx_conn.address] = self._links.pop(link.tx_conn.address)
+        return heir
+
     async def seize_all(self) -> list[str]:
         """Keep others from using the connections. Return the resources whose statements had to be cancelled."""
         return [link.resource for link in self._links.values() if not await link.seize()]

@@ -18,6 +18,7 @@ from ...errors import Error, InDoubt, RolledBack, UsageError
 from ..calls import Call
 from ..holder import Holder
 from ..transaction import Core
+from .keeper import LibtxKeeper
 from .lock import LibtxHolder
 from .steps import Steps
 
@@ -226,6 +227,8 @@ class LibtxCore(Core):
             for link in self._steps.links:
                 if link.resource in writers and not link.tx_conn.is_watched:
                     self._libtx.tx_conn_note_write(link.tx_conn.address)
+                if link.resource in self.pool_sizes:
+                    self._libtx.tx_conn_keep(link.tx_conn.address, self.pool_sizes[link.resource])
             if self.is_joined:
                 return await self._run_end(True, self._libtx.txn_start_vote)
             return await self._run_end(True, self._libtx.txn_start_commit,
@@ -280,10 +283,18 @@ class LibtxCore(Core):
         elif code and code != UsageError.code:  # The latter: an exception came before the start.
             self.verdict = self._explain(result)
 
+    def _hand_over_kept(self) -> None:
+        kept = [link for link in self._steps.links if self._libtx.tx_conn_is_kept(link.tx_conn.address)]
+        if kept and self._client:
+            client, self._client = self._client, None
+            self.keeper = LibtxKeeper(self._steps.hand_over(kept), client, self.runtime)
+
     async def _free(self) -> None:
         try:
             if not self._is_over:
                 self._steps.close_all()
+            elif self.pool_sizes:
+                self._hand_over_kept()
             pointer, self._pointer.value = self._pointer.value, None
             self._libtx.txn_free(pointer)
         finally:

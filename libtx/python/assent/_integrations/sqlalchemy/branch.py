@@ -195,7 +195,7 @@ class Branch:
                     core.suspects.close_if_unfit(self.resource, self.conn)
             elif core.is_kept:  # The testing client leaves that to the framework.
                 self.connection.commit()
-            if is_lost(self) or self._is_dirty():  # It is lost after each yes vote on MariaDB.
+            if is_lost(self) or self._is_dirty():  # MariaDB's may be lost after a yes vote.
                 self.connection.invalidate()
             elif self._modes:
                 self._reset_modes()

@@ -14,10 +14,16 @@ from .engines import find_resource
 from .lease import pause
 
 
-def _describe(resource: str, pool: Any) -> Pool:
+def read_pool_size(pool: Any) -> int | None:
+    """Return the most connections that it opens, 0 if it has no limit, or None if that is unknown."""
     overflow = find_library("sqlalchemy").read_optional(pool, "_max_overflow")
-    is_limited = isinstance(pool, QueuePool) and overflow is not None and overflow >= 0
-    return Pool(pool, resource, pool.size() + overflow if is_limited else None)
+    if not isinstance(pool, QueuePool) or overflow is None:
+        return None
+    return int(pool.size() + overflow) if overflow >= 0 else 0
+
+
+def _describe(resource: str, pool: Any) -> Pool:
+    return Pool(pool, resource, read_pool_size(pool) or None)
 
 
 class Borrower:

@@ -14,6 +14,7 @@ from sqlalchemy import exc, util
 from sqlalchemy.engine import Connection, Engine
 from sqlalchemy.pool import NullPool
 
+from ..._core.transaction import Keeper
 from ..._drivers.patches import find_library
 from ..._rules.sql import only_reads
 from ...errors import Deadlock, UsageError
@@ -23,7 +24,7 @@ from .branch import SETTERS, Branch
 from .connections import is_read_only
 from .engines import find_resource, read_engines
 from .lease import Lease, Turns
-from .pools import BORROWER, Borrower
+from .pools import BORROWER, Borrower, read_pool_size
 from .watch import enable_events, listens_to_connections
 
 _library = find_library("sqlalchemy")
@@ -81,6 +82,8 @@ class Share(Turns):
             raise
         branch = Branch(self.request, self.finish, resource, engine, connection)
         self._borrower.note_branch(resource, engine)
+        if not branch.is_postgresql and (size := read_pool_size(engine.pool)) is not None:
+            self.request.core.pool_sizes[resource] = size
         return branch
 
     def stop(self) -> None:
@@ -91,9 +94,27 @@ class Share(Turns):
 
     def release(self) -> None:
         """Call this after the vote."""
+        keeper = self.request.core.keeper
+        try:
+            self._release(self._branches.keys() - (keeper.resources if keeper else set()))
+        finally:
+            if keeper:
+                self.runtime.spawn(self._release_kept(keeper))
+
+    def _release(self, resources: set[str]) -> None:
         with contextlib.ExitStack() as stack:
-            for branch in self._branches.values():
-                stack.callback(branch.release)
+            for resource, branch in self._branches.items():
+                if resource in resources:
+                    stack.callback(branch.release)
+
+    async def _release_kept(self, keeper: Keeper) -> None:
+        try:
+            await keeper.finish()
+        finally:
+            if self.runtime.is_async:
+                await self.run_async(lambda: self._release(keeper.resources))
+            else:
+                self._release(keeper.resources)
 
 
 def open_share(request: Request) -> Share:

@@ -50,7 +50,8 @@ public final class Service extends Spring {
     }
 
     public static void main(String[] arguments) throws Exception {
-        RulesAdapter.serve("pgjdbc", (assent, banks) -> new Service(assent, banks, arguments[0].equals("mvc")));
+        String driver = arguments.length > 1 ? arguments[1] : "pgjdbc";
+        RulesAdapter.serve(driver, (assent, banks) -> new Service(assent, banks, arguments[0].equals("mvc")));
         application.close();
     }
 

@@ -46,6 +46,9 @@ public interface Link {
     /** Returns whether the branch must refuse writes. Never waits. */
     boolean isReadOnly();
 
+    /** Returns the most connections that its pool opens, or 0 if that is unknown. Never waits. */
+    int poolSize();
+
     /** Executes one of libtx's requests unchanged, and reads all its results. Throws nothing. */
     Reply run(String sql, boolean isScript);
 

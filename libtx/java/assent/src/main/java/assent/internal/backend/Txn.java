@@ -36,7 +36,7 @@ public interface Txn {
     /** Returns normally if the commit is certain, also after {@code TX_ETIMEOUT}. */
     void commit(boolean awaitsBranches);
 
-    /** Takes the commit's place in a joined transaction. */
+    /** Takes the commit's place in a joined transaction. It may release a link later; see {@code tx_conn_keep()}. */
     void vote();
 
     /** Rolls back. A joined transaction gives the reason to its caller. */

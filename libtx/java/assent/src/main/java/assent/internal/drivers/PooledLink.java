@@ -80,6 +80,11 @@ final class PooledLink implements Link {
     }
 
     @Override
+    public int poolSize() {
+        return claim.limit();
+    }
+
+    @Override
     public Reply run(String sql, boolean isScript) {
         boolean wasInterrupted = Thread.interrupted(); // On a virtual thread it would close the socket.
         try {

@@ -69,6 +69,10 @@ final class Libtx {
 
     static native void connNoteWrite(long conn);
 
+    static native void connKeep(long conn, int poolSize);
+
+    static native boolean connIsKept(long conn);
+
     static native void connNoteNotify(long conn);
 
     static native String connAnnounce(long conn, byte[] sql);

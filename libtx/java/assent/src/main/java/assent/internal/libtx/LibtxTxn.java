@@ -178,7 +178,14 @@ final class LibtxTxn implements Txn {
 
     @Override
     public void vote() {
-        end(() -> Libtx.startVote(handle));
+        end(() -> {
+            for (Peer peer : peers) {
+                if (peer.link().poolSize() > 0) {
+                    Libtx.connKeep(peer.conn(), peer.link().poolSize());
+                }
+            }
+            Libtx.startVote(handle);
+        });
     }
 
     @Override
@@ -265,6 +272,10 @@ final class LibtxTxn implements Txn {
     }
 
     private void free(boolean isOver, List<Peer> idle) {
+        if (isOver && isJoined && idle.stream().anyMatch(Peer::isKept)) {
+            handOver(idle);
+            return;
+        }
         if (isOver) {
             Libtx.free(handle);
         } else {
@@ -274,6 +285,23 @@ final class LibtxTxn implements Txn {
             peer.release(backend.sessions());
         }
         backend.release();
+    }
+
+    /** Gives the handle, the kept connections and the use of the backend to a worker that finishes their branches. */
+    private void handOver(List<Peer> idle) {
+        LibtxTxn keeper = new LibtxTxn(backend, handle, false);
+        for (Peer peer : idle) {
+            if (peer.isKept()) {
+                keeper.peers.add(peer);
+            } else {
+                peer.release(backend.sessions());
+            }
+        }
+        try {
+            backend.threads().execute(() -> keeper.end(() -> {}));
+        } catch (OutOfMemoryError e) { // The system has refused another thread.
+            keeper.end(() -> keeper.peers.forEach(Peer::drop));
+        }
     }
 
     // At any time

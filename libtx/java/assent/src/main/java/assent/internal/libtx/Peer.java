@@ -40,6 +40,11 @@ final class Peer {
         return conn == null ? 0 : conn.handle();
     }
 
+    /** See {@code tx_conn_is_kept()}. */
+    boolean isKept() {
+        return Libtx.connIsKept(conn());
+    }
+
     boolean isBusy() {
         return sql != null;
     }

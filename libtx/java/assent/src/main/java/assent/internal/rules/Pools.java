@@ -59,6 +59,11 @@ public final class Pools {
             this.limit = limit;
         }
 
+        /** Returns the limit from the request. */
+        public int limit() {
+            return limit;
+        }
+
         /** Notes the pool's answer. */
         public void stopWaiting(boolean hasConnection) {
             synchronized (HOLDERS) {
