@@ -133,8 +133,8 @@ static bool move(long amount)
 static bool begin(txn *t)
 {
     struct tx_error e, result;
-    bool enlisted =
-        txn_enlist(t, "bank_a", pg_session, 0, &e) == 0 && txn_enlist(t, "bank_b", my_session, 0, &e) == 0;
+    bool enlisted = txn_enlist(t, "bank_a", pg_session, 0, &e) == 0 &&
+                    txn_enlist(t, "bank_b", my_session, TXN_ANNOUNCED, &e) == 0;
 
     /* txn_start() needs these steps even if an enlistment has failed. */
     if (run_steps(t, &result) == 0 && enlisted)

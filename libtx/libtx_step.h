@@ -81,7 +81,9 @@ enum txn_enlist_flag {
        itself, with or before its first statement, and with READ ONLY for TXN_READ_ONLY. Until the transaction
        is over, no statement bypasses tx_conn_announce(), and none runs during the commit or rollback. The
        status after each goes to tx_conn_note_result(). The begin then takes no request, and the server checks
-       less. */
+       less.
+       MariaDB and MySQL with TX_ANNOUNCES: the session is not a new one, and a statement that runs during the
+       commit is announced too. That saves requests. */
     TXN_ANNOUNCED = 16,
 };
 

@@ -1,6 +1,7 @@
 /* begin: chooses the statements that begin a branch, and checks the server and its settings. */
 #include "libtx/mariadb/begin.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -42,7 +43,7 @@ static int mariadb_check_settings(const struct mariadb_dialect *d, const struct 
     return TX_OK;
 }
 
-enum mariadb_sql mariadb_begin_start(struct txn_branch *b, const struct mariadb_dialect *d, bool expects_write)
+enum mariadb_sql mariadb_begin_start(struct txn_branch *b, const struct mariadb_dialect *d, bool skips_counters)
 {
     struct mariadb_facts *f = &((struct mariadb_branch *)b->link)->facts;
 
@@ -52,7 +53,7 @@ enum mariadb_sql mariadb_begin_start(struct txn_branch *b, const struct mariadb_
     xa_xid_key(&b->txn->id, b->number, f->key);
     if (*f->session.marker == '\0')
         return SQL_BEGIN;
-    return expects_write ? SQL_BEGIN_WRITER : SQL_BEGIN_KNOWN;
+    return skips_counters ? SQL_BEGIN_WRITER : SQL_BEGIN_KNOWN;
 }
 
 enum mariadb_sql mariadb_begin_continue(enum mariadb_sql sent, const struct mariadb_reply *r)
@@ -62,6 +63,7 @@ enum mariadb_sql mariadb_begin_continue(enum mariadb_sql sent, const struct mari
     if (mariadb_is_lost(r->error) || r->error == MARIADB_NO_VALUE)
         return SQL_NONE;
     switch (sent) {
+    case SQL_BEGIN_UNVERIFIED:
     case SQL_BEGIN_WRITER:
         return r->error == 0 && (!r->rows || is_same) ? SQL_NONE : SQL_LEARN;
     case SQL_BEGIN_KNOWN:
@@ -77,6 +79,7 @@ static void mariadb_learn_session(struct mariadb_facts *f, const struct mariadb_
 {
     struct mariadb_session_facts *s = &f->session;
     const char *location[MARIADB_LOCATION_COLUMNS];
+    char identity[MARIADB_IDENTITY_SIZE];
 
     memcpy(s->marker, f->key, sizeof s->marker);
     s->thread = strtoul(r->column[BEGUN_THREAD], NULL, 10);
@@ -84,7 +87,9 @@ static void mariadb_learn_session(struct mariadb_facts *f, const struct mariadb_
     s->stamp = strtoull(r->column[BEGUN_STAMP], NULL, 10);
     for (int i = 0; i < MARIADB_LOCATION_COLUMNS; i++)
         location[i] = r->column[BEGUN_LOCATION + i];
-    identity_format_mariadb(location, s->identity);
+    identity_format_mariadb(location, identity);
+    if (strcmp(s->identity, identity) != 0) /* during the vote, the thread that cancels may be reading it */
+        strcpy(s->identity, identity);
 }
 
 int mariadb_begin_finish(struct txn_branch *b, enum mariadb_sql sent, const struct mariadb_reply *r,
@@ -96,8 +101,9 @@ int mariadb_begin_finish(struct txn_branch *b, enum mariadb_sql sent, const stru
         return err_set(e, TX_EINVAL, "%s; %s", r->text, mariadb_remedy(r->error));
     if (r->error != 0)
         return err_set(e, TX_EINVAL, "XA START failed: %u %s", r->error, r->text);
-    if (sent == SQL_BEGIN_WRITER) {
+    if (sent == SQL_BEGIN_WRITER || sent == SQL_BEGIN_UNVERIFIED) {
         m->facts.is_uncounted = true;
+        m->facts.is_unverified = sent == SQL_BEGIN_UNVERIFIED;
         return TX_OK;
     }
     m->facts.begun = mariadb_sql_read_counts(r);
@@ -105,4 +111,16 @@ int mariadb_begin_finish(struct txn_branch *b, enum mariadb_sql sent, const stru
         return TX_OK;
     mariadb_learn_session(&m->facts, r);
     return mariadb_check_settings(m->facts.dialect, r, e);
+}
+
+void mariadb_begin_learn_late(struct mariadb_facts *f, struct mariadb_reply *r)
+{
+    struct tx_error e;
+
+    mariadb_learn_session(f, r);
+    f->has_resumed = true;
+    if (mariadb_check_settings(f->dialect, r, &e) == TX_OK)
+        return;
+    r->error = MARIADB_UNSAFE;
+    snprintf(r->text, sizeof r->text, "%.*s", (int)sizeof r->text - 1, e.msg);
 }

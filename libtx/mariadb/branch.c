@@ -2,10 +2,13 @@
 #include "libtx/mariadb/branch.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "libtx/shared/util/err.h"
 #include "libtx/txn/txn.h"
+
+enum { FLUSH_SLACK_S = 2 }; /* the server and libtx both round down to seconds */
 
 const char *mariadb_branch_identity(struct txn_branch *b)
 {
@@ -53,20 +56,80 @@ static void mariadb_judge_ended(struct txn_branch *b, const struct mariadb_reply
 
 /* Choosing the statements */
 
-static enum mariadb_sql mariadb_start_ask(struct mariadb_branch *m)
+/* Whether the branch is a reader without a look at the counters. The XA END of its vote then makes the other
+ * checks: it fails in another session, outside the branch, and for a deadlock's victim. */
+static bool mariadb_cannot_write(const struct mariadb_branch *m)
+{
+    return m->refuses_writes || (m->is_announced && !m->has_statement && !m->is_writer);
+}
+
+/* Whether the branch cannot have written since OP_ASK. */
+static bool mariadb_cannot_stray(const struct mariadb_branch *m)
+{
+    return m->refuses_writes || m->is_announced;
+}
+
+static enum mariadb_sql mariadb_ask_counts(struct mariadb_branch *m)
 {
     m->question = QUESTION_COUNTS;
-    /* If the session is gone already, a writer must find out now: a one-phase commit would be in doubt. */
+    return m->is_announced && m->facts.dialect->flushes_all_counters ? SQL_ASK_SINCE_FLUSH : SQL_ASK;
+}
+
+/* The only branch has nobody to wait for, so a reader can commit in the statement that checks its counters. */
+static enum mariadb_sql mariadb_ask_reader(struct txn_branch *b)
+{
+    struct mariadb_branch *m = b->link;
+
+    if (!m->is_announced || !m->facts.dialect->has_compounds || b->txn->n_branches > 1)
+        return mariadb_ask_counts(m);
+    m->question = QUESTION_READER;
+    return SQL_END_READ_ONLY;
+}
+
+/* If the session is gone already, a writer must find out now: a one-phase commit would be in doubt. A receipt
+ * that takes a request of its own shows that too. */
+static enum mariadb_sql mariadb_ask_writer(struct mariadb_branch *m)
+{
+    bool has_own_request = m->facts.has_sent_no_xa && !m->facts.dialect->has_compounds;
+
+    m->question = has_own_request ? QUESTION_RECEIPT : QUESTION_COUNTS;
+    return has_own_request ? SQL_RECEIPT : SQL_ASK_SESSION;
+}
+
+static enum mariadb_sql mariadb_start_ask(struct txn_branch *b)
+{
+    struct mariadb_branch *m = b->link;
+
+    if (mariadb_cannot_write(m)) {
+        b->only_locks = m->has_statement || !m->is_announced;
+        b->answer = ANSWER_READ_ONLY;
+        return SQL_NONE;
+    }
     if (m->is_writer)
-        return SQL_ASK_SESSION;
+        return mariadb_ask_writer(m);
     if (!m->facts.is_uncounted)
-        return SQL_ASK;
+        return mariadb_ask_reader(b);
     m->question = QUESTION_START;
     return m->has_statement ? SQL_RECALL_WRITES : SQL_ASK;
 }
 
+static enum mariadb_sql mariadb_start_commit_reader(struct txn_branch *b)
+{
+    const struct mariadb_branch *m = b->link;
+
+    if (m->has_committed) {
+        b->answer = ANSWER_YES;
+        return SQL_NONE;
+    }
+    /* MySQL's usual rollback would lose a write that nobody has announced. */
+    return mariadb_cannot_stray(m) || (m->facts.is_uncounted && !m->has_statement) ? SQL_END_AND_COMMIT
+                                                                                   : SQL_END_READ_ONLY;
+}
+
 static enum mariadb_sql mariadb_start_hold(struct mariadb_branch *m)
 {
+    if (mariadb_cannot_stray(m))
+        return SQL_END;
     if (!m->facts.for_any_driver || m->facts.dialect->has_compounds)
         return SQL_HOLD;
     m->question = QUESTION_CHECK;
@@ -79,7 +142,7 @@ static enum mariadb_sql mariadb_start_prepare(struct txn_branch *b)
 
     if (m->is_writer)
         return SQL_PREPARE;
-    if (m->facts.is_uncounted) {
+    if (m->facts.is_uncounted || mariadb_cannot_write(m)) {
         b->answer = ANSWER_READ_ONLY; /* so OP_ASK follows */
         return SQL_NONE;
     }
@@ -115,9 +178,9 @@ enum mariadb_sql mariadb_branch_start(struct txn_branch *b, enum branch_op op)
     }
     switch (op) {
     case OP_ASK:
-        return mariadb_start_ask(m);
-    case OP_COMMIT_READ_ONLY: /* MySQL's usual rollback would lose a write that nobody has announced */
-        return m->facts.is_uncounted && !m->has_statement ? SQL_END_AND_COMMIT : SQL_END_READ_ONLY;
+        return mariadb_start_ask(b);
+    case OP_COMMIT_READ_ONLY:
+        return mariadb_start_commit_reader(b);
     case OP_HOLD:
         return mariadb_start_hold(m);
     case OP_RELEASE:
@@ -149,10 +212,30 @@ static bool mariadb_has_written(const struct mariadb_facts *f, const struct mari
 }
 
 /* Whether the reply to SQL_ASK shows a reader, but somebody else's FLUSH STATUS may have erased its writes. */
-static bool mariadb_may_hide_writes(const struct mariadb_facts *f, const struct mariadb_reply *r)
+static bool mariadb_may_hide_writes(const struct txn_branch *b, const struct mariadb_reply *r)
 {
-    return f->dialect->flushes_all_counters && r->error == 0 && mariadb_find_obstacle(f, r) == 0 &&
-           !mariadb_has_written(f, r);
+    const struct mariadb_facts *f = &((struct mariadb_branch *)b->link)->facts;
+    uint64_t age_s = (clock_now_ms() - b->txn->begun_ms) / 1000;
+
+    if (!f->dialect->flushes_all_counters || r->error != 0 || mariadb_find_obstacle(f, r) != 0)
+        return false;
+    /* SQL_ASK has 1 in that column, which is below the slack. */
+    return !mariadb_has_written(f, r) &&
+           strtoull(r->column[ASKED_SINCE_FLUSH], NULL, 10) <= age_s + FLUSH_SLACK_S;
+}
+
+/* Translates the server's XA errors for a statement that only works inside the branch. */
+static void mariadb_translate_ending(struct mariadb_reply *r)
+{
+    if (r->error == MARIADB_NOTA || r->error == MARIADB_RMFAIL || r->error == MARIADB_NULL_KEY)
+        r->error = strstr(r->text, "ROLLBACK ONLY") != NULL ? MARIADB_UNDONE : MARIADB_ENDED;
+}
+
+void mariadb_branch_take_refusal(struct mariadb_reply *r)
+{
+    if (mariadb_is_rolled_back(r->error))
+        r->error = MARIADB_UNDONE;
+    mariadb_translate_ending(r);
 }
 
 /* Without compound statements the server cannot test conditions. So this tests them in the reply to a vote, and
@@ -200,9 +283,8 @@ static void mariadb_take_vote(struct txn_branch *b, struct mariadb_reply *r)
             r->error = MARIADB_ENDED;
         return;
     }
-    if (!m->facts.in_branch &&
-        (r->error == MARIADB_NOTA || r->error == MARIADB_RMFAIL || r->error == MARIADB_NULL_KEY))
-        r->error = strstr(r->text, "ROLLBACK ONLY") != NULL ? MARIADB_UNDONE : MARIADB_ENDED;
+    if (!m->facts.in_branch)
+        mariadb_translate_ending(r);
     if (b->op == OP_PREPARE && m->question == QUESTION_CHECK && r->error != MARIADB_UNDONE)
         return; /* SQL_ASK also works outside the branch */
     if (!m->facts.dialect->has_compounds && m->facts.has_sent_no_xa && !r->is_midway && r->error != 0 &&
@@ -245,14 +327,23 @@ static enum mariadb_sql mariadb_sql_after_error(const struct txn_branch *b, unsi
     return SQL_NONE;
 }
 
-static enum mariadb_sql mariadb_continue_ask(struct mariadb_branch *m, const struct mariadb_reply *r)
+static enum mariadb_sql mariadb_continue_ask(struct txn_branch *b, struct mariadb_reply *r)
 {
+    struct mariadb_branch *m = b->link;
+
     if (m->question == QUESTION_START && r->error == 0) {
         m->facts.begun = mariadb_sql_read_counts(r);
         m->question = QUESTION_COUNTS;
-        return m->has_statement ? SQL_ASK : SQL_NONE;
+        return m->has_statement ? mariadb_ask_reader(b) : SQL_NONE;
     }
-    if (m->question == QUESTION_COUNTS && !m->is_writer && mariadb_may_hide_writes(&m->facts, r)) {
+    if (m->question == QUESTION_READER && r->error == MARIADB_STRAYED)
+        return mariadb_ask_counts(m);
+    if (m->question == QUESTION_READER || m->question == QUESTION_RECEIPT) {
+        if (r->error == MARIADB_OTHER_SESSION) /* a reader's repeated commit has lost nothing either */
+            r->error = MARIADB_ENDED;
+        mariadb_translate_ending(r);
+    }
+    if (m->question == QUESTION_COUNTS && !m->is_writer && mariadb_may_hide_writes(b, r)) {
         m->question = QUESTION_FLUSH;
         return SQL_CONFIRM_COUNTERS;
     }
@@ -276,7 +367,7 @@ static enum mariadb_sql mariadb_continue_compare(struct txn_branch *b, struct ma
     m->must_compare = false;
     next = mariadb_branch_start(b, b->op);
     if (next == SQL_NONE)
-        r->error = MARIADB_READ_ONLY; /* see mariadb_start_prepare() */
+        r->error = MARIADB_READ_ONLY; /* the vote needs no statement */
     return next;
 }
 
@@ -292,7 +383,7 @@ enum mariadb_sql mariadb_branch_continue(struct txn_branch *b, struct mariadb_re
     if (m->tries == 0)
         m->failure = *r;
     if (b->op == OP_ASK)
-        return mariadb_continue_ask(m, r);
+        return mariadb_continue_ask(b, r);
     if (m->question == QUESTION_CHECK) {
         m->question = QUESTION_NONE;
         if (r->error == 0)
@@ -323,15 +414,18 @@ static void mariadb_voted(struct txn_branch *b)
 static void mariadb_take_ask(struct txn_branch *b, struct mariadb_reply *r)
 {
     struct mariadb_branch *m = b->link;
+    bool has_counts = m->question == QUESTION_START || m->question == QUESTION_COUNTS;
 
-    if (r->error == 0 && m->question != QUESTION_FLUSH)
+    if (r->error == 0 && has_counts)
         r->error = mariadb_find_obstacle(&m->facts, r);
     else if (r->error != 0 && mariadb_is_rolled_back(r->error))
         r->error = MARIADB_UNDONE; /* MySQL answers no query of a deadlock's victim */
     b->answer = mariadb_judge(OP_ASK, r);
     if (b->answer != ANSWER_YES)
         return;
-    if (!m->is_writer)
+    m->facts.has_receipt = m->question == QUESTION_RECEIPT;
+    m->has_committed = m->question == QUESTION_READER;
+    if (!m->is_writer && !m->has_committed)
         m->is_writer = m->question == QUESTION_FLUSH ? !r->rows : mariadb_has_written(&m->facts, r);
     b->wrote = m->is_writer;
     b->only_locks = !m->is_writer; /* the server does not show whether a reader has locked rows */
@@ -375,9 +469,10 @@ static void mariadb_explain_answer(struct txn_branch *b, struct mariadb_reply *r
 
 void mariadb_branch_explain(struct txn_branch *b, const struct mariadb_reply *r)
 {
-    bool is_own = r->error >= MARIADB_READ_ONLY && r->error <= MARIADB_HID_ROLLBACK;
+    const struct mariadb_branch *m = b->link;
+    bool is_own = r->error >= MARIADB_READ_ONLY && r->error <= MARIADB_UNSAFE;
 
-    mariadb_explain(&b->cause, b->resource, b->op, r);
+    mariadb_explain(&b->cause, b->resource, m->question == QUESTION_RECEIPT ? OP_COMMIT : b->op, r);
     b->detail = cause_of_database("", is_own ? 0 : r->error);
     b->detail.is_temporary |=
         r->error == MARIADB_UNDONE || r->error == MARIADB_LATE || r->error == MARIADB_SERVER_READ_ONLY;
@@ -394,12 +489,12 @@ bool mariadb_branch_finish(struct txn_branch *b, struct mariadb_reply *r)
         b->answer = ANSWER_NO;
         return false;
     }
-    if (b->op == OP_ASK) {
+    if ((b->op == OP_ASK || b->op == OP_PREPARE) && r->error == MARIADB_READ_ONLY) {
+        b->answer = ANSWER_READ_ONLY; /* XA PREPARE would release its shared locks */
+    } else if (b->op == OP_ASK) {
         mariadb_take_ask(b, r);
     } else if (b->op == OP_COMMIT) {
         mariadb_take_commit(b, r);
-    } else if (b->op == OP_PREPARE && r->error == MARIADB_READ_ONLY) {
-        b->answer = ANSWER_READ_ONLY; /* XA PREPARE would release its shared locks */
     } else {
         b->answer = mariadb_judge(b->op, r);
         if (b->op == OP_PREPARE && b->answer == ANSWER_YES)

@@ -12,6 +12,9 @@
  * - Counters cost more than the rest of a branch, so an expected writer begins without them. But a reader must
  *   not pass for a writer: it would lose its shared locks, and make another branch prepare. So unless the first
  *   statement is a write, SQL_STORE_WRITES precedes it.
+ * - A branch that has begun READ ONLY needs no counters. It is still an XA branch, because the server then
+ *   refuses COMMIT, implicit commits, and all statements of a deadlock's victim. After any of these, an
+ * ordinary transaction would lose its locks and go on to commit writes.
  * - A handler can hide from the caller that the server has refused a ROLLBACK or COMMIT. So
  *   SQL_STORE_ROLLBACKS precedes the first statement that may run stored code, and SQL_COMPARE_ROLLBACKS
  *   precedes the vote.
@@ -31,6 +34,8 @@ enum mariadb_question {
     QUESTION_NONE,      /* nothing: it does the operation's work */
     QUESTION_START,     /* the counters before the application's first statement */
     QUESTION_COUNTS,    /* the counters now */
+    QUESTION_READER,    /* whether they are unchanged; if so, the branch commits */
+    QUESTION_RECEIPT,   /* whether the session is still there and takes the receipt */
     QUESTION_ROLLBACKS, /* whether stored code has tried a ROLLBACK */
     QUESTION_FLUSH,     /* whether somebody has reset the counters */
     QUESTION_CHECK,     /* whether the counters allow the SQL_HOLD or SQL_PREPARE that follows */
@@ -43,12 +48,15 @@ struct mariadb_branch {
     enum mariadb_question question;
     unsigned tries;               /* further statements that this operation tried after the first one failed */
     bool rolled_back;             /* a vote or a failed commit has rolled the branch back */
+    bool has_committed;           /* QUESTION_READER has done so */
     struct mariadb_reply failure; /* the reply to the operation's first try */
     /* Hints that a driver may set before an operation */
     bool has_reconnected;
     bool is_writer; /* no counters are needed any more. OP_ASK sets it; a driver may with facts.allows_undo */
-    bool has_statement; /* the application has announced a statement */
-    bool must_compare;  /* SQL_STORE_ROLLBACKS was handed out, and SQL_COMPARE_ROLLBACKS has not passed */
+    bool has_statement;  /* the application has announced a statement */
+    bool is_announced;   /* it announces them all, and none has come since the commit began */
+    bool refuses_writes; /* the server does, except to temporary tables. Needs facts.allows_undo */
+    bool must_compare;   /* SQL_STORE_ROLLBACKS was handed out, and SQL_COMPARE_ROLLBACKS has not passed */
     char last_error[MARIADB_TEXT_SIZE]; /* of the application's last call before the commit; "": none */
 };
 
@@ -58,6 +66,9 @@ struct mariadb_branch {
 enum mariadb_sql mariadb_branch_start(struct txn_branch *b, enum branch_op op);
 /* Returns the statement that the reply calls for. After SQL_NONE, pass the reply to mariadb_branch_finish(). */
 enum mariadb_sql mariadb_branch_continue(struct txn_branch *b, struct mariadb_reply *r);
+/* Takes the failure of a statement that the driver has sent in place of a vote's first one. Pass the reply to
+ * mariadb_branch_finish() next. */
+void mariadb_branch_take_refusal(struct mariadb_reply *r);
 /* Sets b->answer and b->cause. Returns true if the driver must end the session, because that may still hold the
  * branch. */
 bool mariadb_branch_finish(struct txn_branch *b, struct mariadb_reply *r);

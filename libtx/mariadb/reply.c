@@ -91,7 +91,7 @@ void mariadb_explain(struct tx_error *e, const char *resource, enum branch_op op
         err_set(e, TX_EROLLBACK, "%s: %s%s%s", resource, own, *r->text != '\0' ? ": " : "", r->text);
     else if (own != NULL)
         err_set(e, TX_EROLLBACK, "%s: %s: %s", resource, what, own);
-    else if (r->error == MARIADB_LATE)
+    else if (r->error == MARIADB_LATE || r->error == MARIADB_UNSAFE)
         err_set(e, TX_EROLLBACK, "%s: %s: %s", resource, what, r->text);
     else if (r->error == MARIADB_NO_VALUE)
         err_set(e, TX_EROLLBACK, "%s: %s: %s; %s", resource, what, r->text, remedy);

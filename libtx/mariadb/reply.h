@@ -22,6 +22,7 @@ enum {
     MARIADB_NO_VALUE = 30008,      /* the caller's reply does not have the statement's value */
     MARIADB_STRAYED = 30009,       /* a branch that had only read has written since */
     MARIADB_HID_ROLLBACK = 30010,  /* the server has refused a ROLLBACK in stored code */
+    MARIADB_UNSAFE = 30011,        /* the vote has found the setting that `text` describes */
 };
 
 /* An option of the server forbids the statement. For libtx's own statements, that option is read_only. */

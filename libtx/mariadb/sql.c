@@ -17,6 +17,7 @@ int mariadb_sql_write_ending(const struct mariadb_facts *f, enum mariadb_sql whi
         return snprintf(to, size, "XA END %s; XA ROLLBACK %s", f->xid, f->xid);
     case SQL_END_AND_COMMIT:
         return snprintf(to, size, "XA END %s; XA COMMIT %s ONE PHASE", f->xid, f->xid);
+    case SQL_END:
     case SQL_HOLD:
         return snprintf(to, size, "XA END %s", f->xid);
     case SQL_RELEASE:
@@ -28,6 +29,11 @@ int mariadb_sql_write_ending(const struct mariadb_facts *f, enum mariadb_sql whi
     default:
         return snprintf(to, size, "ROLLBACK AND NO CHAIN NO RELEASE"); /* whatever completion_type says */
     }
+}
+
+const char *mariadb_sql_set_mode(const struct mariadb_facts *f)
+{
+    return f->is_read_only ? "SET TRANSACTION READ ONLY; " : "";
 }
 
 void mariadb_sql_write(const struct mariadb_facts *f, enum mariadb_sql which, char sql[MARIADB_SQL_SIZE])
@@ -61,10 +67,12 @@ bool mariadb_sql_split_value(const struct mariadb_dialect *d, enum mariadb_sql w
                                  [SQL_BEGIN] = BEGUN_COLUMNS,
                                  [SQL_LEARN] = BEGUN_COLUMNS,
                                  [SQL_BEGIN_KNOWN] = ASKED_COLUMNS,
+                                 [SQL_VERIFY] = ASKED_COLUMNS,
                                  [SQL_RECALL_WRITES] = ASKED_COLUMNS,
                                  [SQL_COMPARE_ROLLBACKS] = ASKED_COLUMNS,
                                  [SQL_ASK] = ASKED_COLUMNS,
                                  [SQL_ASK_SESSION] = ASKED_COLUMNS,
+                                 [SQL_ASK_SINCE_FLUSH] = ASKED_COLUMNS,
                                  [SQL_CHECK] = ASKED_COLUMNS,
                                  [SQL_LOCATE] = LOCATED_COLUMNS};
     int columns = (which == SQL_END_READ_ONLY || which == SQL_BEGIN_WRITER) && !d->has_compounds

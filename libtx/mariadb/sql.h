@@ -20,21 +20,27 @@ enum mariadb_sql {
     /* These two send XA START, and check that the session is the known one and its settings are still safe. */
     SQL_BEGIN_KNOWN,       /* returns enum asked_column */
     SQL_BEGIN_WRITER,      /* reads no counters. Without compound statements it returns enum asked_column */
+    SQL_BEGIN_UNVERIFIED,  /* only XA START; see facts.is_unverified */
+    SQL_VERIFY,            /* the check that it has left out; returns enum asked_column */
     SQL_STORE_WRITES,      /* keeps the session's count of writes in a variable */
     SQL_RECALL_WRITES,     /* returns it as enum asked_column; 0 if it is missing, which shows a writer */
     SQL_STORE_ROLLBACKS,   /* keeps the session's count of ROLLBACK and COMMIT statements */
     SQL_COMPARE_ROLLBACKS, /* returns enum asked_column; the first is 0 if that count has not changed */
     SQL_ASK,               /* returns enum asked_column */
     SQL_ASK_SESSION,       /* the same, with 0 for the counters */
-    /* Only if the dialect flushes all counters. Returns a row unless they were reset since SQL_BEGIN. */
+    /* These two are only for a dialect that flushes all counters. */
+    SQL_ASK_SINCE_FLUSH, /* like SQL_ASK, with ASKED_SINCE_FLUSH */
+    /* Returns a row unless the counters were reset since SQL_BEGIN. */
     SQL_CONFIRM_COUNTERS,
     /* For any driver it also checks the counters. It fails with MARIADB_STRAYED if they have changed; without
      * compound statements it returns enum asked_column instead. */
     SQL_END_READ_ONLY,
+    SQL_END,
     SQL_HOLD,    /* XA END. With compound statements it checks the counters as SQL_END_READ_ONLY does */
     SQL_RELEASE, /* commits after SQL_HOLD */
     SQL_CHECK_AND_PREPARE, /* fails with MARIADB_READ_ONLY or MARIADB_FAILED if the counters say so */
-    SQL_CHECK, /* precedes SQL_HOLD in a dialect without compound statements; returns enum asked_column */
+    SQL_CHECK,   /* precedes SQL_HOLD in a dialect without compound statements; returns enum asked_column */
+    SQL_RECEIPT, /* the first request of the next two, without compound statements and with has_sent_no_xa */
     SQL_PREPARE,
     SQL_COMMIT,
     SQL_END_AND_COMMIT,
@@ -64,6 +70,7 @@ enum begun_column {
 enum asked_column {
     ASKED_SAME_SESSION = 2, /* the branch began in this session, and it was not reset since */
     ASKED_IN_TRANSACTION,
+    ASKED_SINCE_FLUSH = ASKED_IN_TRANSACTION, /* the seconds since the last FLUSH STATUS; 0: unknown */
     ASKED_COLUMNS,
 };
 
@@ -97,7 +104,11 @@ struct mariadb_facts {
     bool may_reconnect;  /* for_any_driver, without TX_ONE_SESSION */
     bool allows_undo;    /* the branch may commit after a failed statement or ROLLBACK TO SAVEPOINT */
     bool in_branch;      /* during the commit, a statement has shown that the session is in the branch */
-    bool is_uncounted;   /* SQL_BEGIN_WRITER has succeeded, so `begun` is unknown until OP_ASK */
+    bool is_uncounted;   /* the begin has read no counters, so `begun` is unknown until OP_ASK */
+    bool is_unverified;  /* nobody has checked `session` and its settings for this branch; see begin.h */
+    bool has_resumed;    /* the vote has sent SQL_LEARN */
+    bool is_read_only;   /* the begin sends SET TRANSACTION READ ONLY */
+    bool has_receipt;    /* SQL_RECEIPT has succeeded */
     bool has_sent_no_xa; /* the driver knows that the application has not left the branch with XA */
     bool is_kept;        /* a service keeps the connection after its vote (keep.h) */
     char xid[XA_XID_SQL_SIZE], key[XA_KEY_SQL_SIZE];

@@ -63,8 +63,8 @@ static int mariadb_sql_learn(const struct mariadb_facts *f, bool has_begun, char
         n = snprintf(to, size, "XA END %s; ", f->xid);
     else if (f->for_any_driver)
         n = snprintf(to, size, "IF @@in_transaction THEN " FAIL("not idle") "END IF; ", MARIADB_NOT_IDLE);
-    return n + snprintf(to + n, size - (size_t)n, "XA START %s%s; SET " MARKER " = %s; %s", f->xid,
-                        has_begun ? " RESUME" : "", f->key,
+    return n + snprintf(to + n, size - (size_t)n, "%sXA START %s%s; SET " MARKER " = %s; %s",
+                        has_begun ? "" : mariadb_sql_set_mode(f), f->xid, has_begun ? " RESUME" : "", f->key,
                         f->for_any_driver
                             ? SELECT_ONE_VALUE(BEGUN ", " MARIADB_LOCATION_AS(IN_HEX) ", " IN_HEX("@@version"),
                                                COUNTERS)
@@ -76,9 +76,9 @@ static int mariadb_sql_learn(const struct mariadb_facts *f, bool has_begun, char
 static int mariadb_sql_begin_known(const struct mariadb_facts *f, bool is_writer, char *to, size_t size)
 {
     int n = snprintf(to, size,
-                     "XA START %s; IF NOT (" IS_KNOWN " AND " IS_DURABLE "%s) THEN " FAIL("changed") "END IF",
-                     f->xid, f->session.marker, f->session.thread, is_writer ? " AND " HAS_CHECKS : "",
-                     MARIADB_OTHER_SESSION);
+                     "%sXA START %s; IF NOT (" IS_KNOWN " AND " IS_DURABLE "%s) THEN " FAIL("changed") "END IF",
+                     mariadb_sql_set_mode(f), f->xid, f->session.marker, f->session.thread,
+                     is_writer && !f->is_read_only ? " AND " HAS_CHECKS : "", MARIADB_OTHER_SESSION);
 
     if (is_writer)
         return n;
@@ -239,7 +239,8 @@ static void mariadb_sql_compound(const struct mariadb_facts *f, enum mariadb_sql
 void mariadb_sql_write_compound(const struct mariadb_facts *f, enum mariadb_sql which,
                                 char sql[MARIADB_SQL_SIZE])
 {
-    bool has_one_part = which == SQL_XA_COMMIT || which == SQL_XA_ROLLBACK || which == SQL_CLEAN_UP;
+    bool has_one_part = which == SQL_XA_COMMIT || which == SQL_XA_ROLLBACK || which == SQL_CLEAN_UP ||
+                        which == SQL_END || which == SQL_RELEASE;
 
     if (which == SQL_ASK)
         snprintf(sql, MARIADB_SQL_SIZE, SELECT_FOR(f, ASKED, COUNTERS), f->session.marker);

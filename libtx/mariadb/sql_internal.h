@@ -13,9 +13,8 @@
 #define UNDONE "SUM(IF(" IS_UNDO ", VARIABLE_VALUE, 0))"
 #define WRITES "SUM(IF(" IS_UNDO ", 0, VARIABLE_VALUE))"
 #define COUNTS "SUM(VARIABLE_VALUE), " UNDONE
-#define FROM_COUNTERS(table)                 \
-    " FROM " table " WHERE VARIABLE_NAME IN" \
-    " ('COM_ROLLBACK', 'HANDLER_DELETE', 'HANDLER_ROLLBACK', 'HANDLER_UPDATE', 'HANDLER_WRITE')"
+#define COUNTER_NAMES "'COM_ROLLBACK', 'HANDLER_DELETE', 'HANDLER_ROLLBACK', 'HANDLER_UPDATE', 'HANDLER_WRITE'"
+#define FROM_COUNTERS(table) " FROM " table " WHERE VARIABLE_NAME IN (" COUNTER_NAMES ")"
 
 /* Fails unless the session is in exactly this branch; otherwise changes nothing. Takes the xid twice. */
 #define WHILE_IN_THIS_BRANCH "XA END %s; XA START %s RESUME; "
@@ -55,6 +54,8 @@
 /* A text as a column of a single value. CONCAT_WS would skip a null. */
 #define IN_HEX(text) "IFNULL(HEX(LEFT(CAST(" text " AS BINARY), 127)), '00')"
 
+/* Returns what precedes the XA START of a new branch. */
+const char *mariadb_sql_set_mode(const struct mariadb_facts *f);
 /* Writes a statement that only ends the branch, and returns its length. */
 int mariadb_sql_write_ending(const struct mariadb_facts *f, enum mariadb_sql which, char *to, size_t size);
 

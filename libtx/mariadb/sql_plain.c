@@ -4,6 +4,7 @@
  * An unknown driver may reconnect between any two statements. In the new session each XA statement of a running
  * branch fails, and so does the receipt's INSERT.
  */
+#include <inttypes.h>
 #include <stdio.h>
 
 #include "libtx/mariadb/sql_internal.h"
@@ -36,6 +37,16 @@
 /* MySQL does not say whether a session is in a transaction, so assume that it is. Takes the marker. */
 #define ASKED ALL_COUNTS ", " MARKER " <=> %s, 1"
 
+/* The columns of SQL_ASK_SINCE_FLUSH, which take the marker. The server subtracts the time of the flush from
+ * the statement's, which SET timestamp may have changed, and a negative result looks like a huge one. */
+#define SINCE_FLUSH "'UPTIME_SINCE_FLUSH_STATUS'"
+#define ASKED_WITH_FLUSH                                                                                    \
+    "SUM(IF(VARIABLE_NAME = " SINCE_FLUSH ", 0, VARIABLE_VALUE))" PLUS_ROLLBACKS ", " UNDONE PLUS_ROLLBACKS \
+    ", " MARKER " <=> %s, SUM(IF(VARIABLE_NAME = " SINCE_FLUSH " AND LENGTH(VARIABLE_VALUE) < 10"           \
+    " AND TIMESTAMPDIFF(SECOND, NOW(), SYSDATE()) IN (0, 1), VARIABLE_VALUE, 0))"
+
+#define IS_SAFE IS_DURABLE " AND %s" /* takes the dialect's detaches_sql */
+
 /* Fails in a transaction with MARIADB_IN_TRANSACTION, and otherwise changes nothing. */
 #define WHILE_IDLE "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ; ROLLBACK AND NO CHAIN NO RELEASE; "
 
@@ -49,7 +60,7 @@ static void plain_learn(const struct mariadb_facts *f, bool has_begun, char *to,
 {
     const struct mariadb_dialect *d = f->dialect;
     int n = has_begun ? snprintf(to, size, WHILE_IN_THIS_BRANCH, f->xid, f->xid)
-                      : snprintf(to, size, "XA START %s; ", f->xid);
+                      : snprintf(to, size, "%sXA START %s; ", mariadb_sql_set_mode(f), f->xid);
 
     snprintf(to + n, size - (size_t)n,
              f->for_any_driver ? "%s" SELECT_ONE_VALUE(
@@ -60,19 +71,16 @@ static void plain_learn(const struct mariadb_facts *f, bool has_begun, char *to,
 
 static void plain_begin_known(const struct mariadb_facts *f, char *to, size_t size)
 {
-    int n = snprintf(to, size, "XA START %s; %s", f->xid, plain_copy_rollbacks(f));
+    int n = snprintf(to, size, "%sXA START %s; %s", mariadb_sql_set_mode(f), f->xid, plain_copy_rollbacks(f));
 
-    snprintf(to + n, size - (size_t)n,
-             SELECT_FOR(f, ALL_COUNTS ", " IS_KNOWN " AND " IS_DURABLE " AND %s, 1", COUNTERS),
+    snprintf(to + n, size - (size_t)n, SELECT_FOR(f, ALL_COUNTS ", " IS_KNOWN " AND " IS_SAFE ", 1", COUNTERS),
              f->session.marker, f->session.thread, f->dialect->detaches_sql, f->dialect->session_status);
 }
 
-static void plain_begin_writer(const struct mariadb_facts *f, char *to, size_t size)
+static void plain_verify(const struct mariadb_facts *f, char *to, size_t size)
 {
-    int n = snprintf(to, size, "XA START %s; ", f->xid);
-
-    snprintf(to + n, size - (size_t)n, SELECT_FOR(f, "0, 0, " IS_KNOWN " AND " IS_DURABLE " AND %s, 1", ""),
-             f->session.marker, f->session.thread, f->dialect->detaches_sql);
+    snprintf(to, size, SELECT_FOR(f, "0, 0, " IS_KNOWN " AND " IS_SAFE ", 1", ""), f->session.marker,
+             f->session.thread, f->dialect->detaches_sql);
 }
 
 static void plain_ask(const struct mariadb_facts *f, char *to, size_t size)
@@ -87,15 +95,31 @@ static size_t plain_check_branch(const struct mariadb_facts *f, char *to, size_t
 
 /* Outside the branch the receipt would be autocommitted, and would prove a commit that never happened. So in
  * another session its key is null, and the INSERT fails with MARIADB_NULL_KEY. The same session can leave the
- * branch only with XA. */
+ * branch only with XA.
+ *
+ * The key also makes the checks of SQL_VERIFY, if they are due. With binlog_format = STATEMENT a replica
+ * evaluates it again, so the settings count only on the server with the session's stamp. */
+static size_t plain_receipt(const struct mariadb_facts *f, char *to, size_t size)
+{
+    char settings[sizeof IS_SAFE MARIADB_STAMP + 64] = "", key[sizeof settings + 2 * XA_KEY_SQL_SIZE + 96];
+
+    if (f->is_unverified)
+        snprintf(settings, sizeof settings, " AND (" IS_SAFE " OR " MARIADB_STAMP " <> %" PRIu64 ")",
+                 f->dialect->detaches_sql, f->session.stamp);
+    snprintf(key, sizeof key, "IF(" IS_KNOWN "%s, %s, NULL)", f->session.marker, f->session.thread, settings,
+             f->key);
+    return (size_t)snprintf(to, size, XA_RECEIPT_INSERT_FORMAT, XA_RECEIPT_INSERT_ARGUMENTS(f->dialect, key));
+}
+
 static size_t plain_end_with_receipt(const struct mariadb_facts *f, char *to, size_t size)
 {
-    char key[2 * XA_KEY_SQL_SIZE + 96];
-    size_t n = f->has_sent_no_xa ? 0 : plain_check_branch(f, to, size);
+    size_t n = 0;
 
-    snprintf(key, sizeof key, "IF(" IS_KNOWN ", %s, NULL)", f->session.marker, f->session.thread, f->key);
-    return n + (size_t)snprintf(to + n, size - n, XA_RECEIPT_INSERT_FORMAT "; XA END %s; ",
-                                XA_RECEIPT_INSERT_ARGUMENTS(f->dialect, key), f->xid);
+    if (!f->has_receipt) {
+        n = f->has_sent_no_xa ? 0 : plain_check_branch(f, to, size);
+        n += plain_receipt(f, to + n, size - n);
+    }
+    return n + (size_t)snprintf(to + n, size - n, "%sXA END %s; ", n > 0 ? "; " : "", f->xid);
 }
 
 /* With an unknown driver, another statement may have written since SQL_ASK, and the counters cannot be read
@@ -128,7 +152,14 @@ void mariadb_sql_write_plain(const struct mariadb_facts *f, enum mariadb_sql whi
         plain_begin_known(f, sql, size);
         break;
     case SQL_BEGIN_WRITER:
-        plain_begin_writer(f, sql, size);
+        n = (size_t)snprintf(sql, size, "%sXA START %s; ", mariadb_sql_set_mode(f), f->xid);
+        plain_verify(f, sql + n, size - n);
+        break;
+    case SQL_BEGIN_UNVERIFIED:
+        snprintf(sql, size, "%sXA START %s", mariadb_sql_set_mode(f), f->xid);
+        break;
+    case SQL_VERIFY:
+        plain_verify(f, sql, size);
         break;
     case SQL_RECALL_WRITES:
         snprintf(sql, size, SELECT_FOR(f, RECALLED, ""), f->key);
@@ -145,8 +176,16 @@ void mariadb_sql_write_plain(const struct mariadb_facts *f, enum mariadb_sql whi
     case SQL_ASK_SESSION:
         snprintf(sql, size, SELECT_FOR(f, ASKED_SESSION, ""), f->session.marker);
         break;
-    case SQL_CONFIRM_COUNTERS: /* only SHOW has this counter */
-        snprintf(sql, size, "SHOW SESSION STATUS WHERE Variable_name = '" STARTS "' AND Value <> '0'");
+    case SQL_ASK_SINCE_FLUSH:
+        snprintf(sql, size,
+                 SELECT_FOR(f, ASKED_WITH_FLUSH,
+                            " FROM %s WHERE VARIABLE_NAME IN (" COUNTER_NAMES ", " SINCE_FLUSH ")"),
+                 f->session.marker, f->dialect->session_status);
+        break;
+    case SQL_CONFIRM_COUNTERS: /* only SHOW has this counter, which also counts a RESUME */
+        snprintf(sql, size,
+                 "SHOW SESSION STATUS WHERE Variable_name = '" STARTS "' AND Value NOT IN ('0', '%d')",
+                 f->has_resumed);
         break;
     case SQL_END_READ_ONLY:
         plain_end_read_only(f, sql, size);
@@ -156,6 +195,9 @@ void mariadb_sql_write_plain(const struct mariadb_facts *f, enum mariadb_sql whi
         n = which == SQL_CHECK ? plain_check_branch(f, sql, size) : 0;
         n += (size_t)snprintf(sql + n, size - n, "%s", plain_copy_rollbacks(f));
         plain_ask(f, sql + n, size - n);
+        break;
+    case SQL_RECEIPT:
+        (void)plain_receipt(f, sql, size);
         break;
     case SQL_PREPARE:
         n = plain_end_with_receipt(f, sql, size);

@@ -39,6 +39,7 @@ struct mariadb_memory {
     struct mariadb_session_facts session;
     unsigned full_begins_left; /* see FULL_BEGINS */
     unsigned writers_missing;  /* see WRITERS_IN_A_ROW; 0: libtx expects a writer */
+    bool has_moved;            /* its branches have run in different sessions, as behind a proxy */
 };
 
 _Static_assert((int)MARIADB_SQL_SIZE <= (int)CONN_SQL_SIZE, "a statement fits into a request");
@@ -136,37 +137,79 @@ static bool mariadb_steps_may_presume(const struct txn_branch *b)
     return !b->txn->has_notified && !b->txn->client->counts_writes;
 }
 
+/* Returns whether the branch may begin with SQL_BEGIN_UNVERIFIED. Deadlock detection needs the session's number
+ * at once, so nothing may suggest that the number can change. */
+static bool mariadb_steps_may_verify_late(const struct txn_branch *b)
+{
+    const struct mariadb_memory *memory = mariadb_steps_memory(b);
+    const struct mariadb_branch *m = b->link;
+    uint64_t backend = b->exchange->conn->backend;
+
+    return m->is_announced && !m->facts.dialect->has_compounds && !memory->has_moved &&
+           (backend == 0 || backend == memory->session.thread);
+}
+
 /* Returns the operation's first statement. */
 static enum mariadb_sql mariadb_steps_begin(struct txn_branch *b)
 {
     const struct tx_conn *conn = b->exchange->conn;
     const struct mariadb_memory *memory = mariadb_steps_memory(b);
-    struct mariadb_steps *l = b->link;
+    const struct mariadb_dialect *d = mariadb_steps_dialect(b);
+    struct mariadb_branch *m = b->link;
+    bool expects_write =
+        mariadb_steps_announces(conn) && memory->writers_missing == 0 && mariadb_steps_may_presume(b);
     enum mariadb_sql first;
 
-    l->branch.facts.for_any_driver = true;
-    l->branch.facts.may_reconnect = (conn->abilities & TX_ONE_SESSION) == 0;
-    l->branch.facts.allows_undo = (conn->abilities & TX_RAISES_ERRORS) != 0;
+    m->facts.for_any_driver = true;
+    m->facts.may_reconnect = (conn->abilities & TX_ONE_SESSION) == 0;
+    m->facts.allows_undo = (conn->abilities & TX_RAISES_ERRORS) != 0;
+    m->facts.is_read_only = (b->exchange->flags & TXN_READ_ONLY) != 0;
+    /* After a reconnect between SET TRANSACTION and XA START, the branch could write. */
+    m->refuses_writes =
+        m->facts.is_read_only && m->facts.allows_undo && (d->has_compounds || !m->facts.may_reconnect);
+    m->is_announced = m->facts.has_sent_no_xa =
+        (b->exchange->flags & TXN_ANNOUNCED) != 0 && mariadb_steps_announces(conn);
     if (memory->full_begins_left == 0)
-        l->branch.facts.session = memory->session;
-    first = mariadb_begin_start(b, mariadb_steps_dialect(b),
-                                mariadb_steps_announces(conn) && memory->writers_missing == 0 &&
-                                    mariadb_steps_may_presume(b));
+        m->facts.session = memory->session;
+    first = mariadb_begin_start(b, d, m->facts.is_read_only ? m->refuses_writes : expects_write);
+    if (first == SQL_BEGIN_WRITER && mariadb_steps_may_verify_late(b))
+        first = SQL_BEGIN_UNVERIFIED;
     return mariadb_steps_may_be_mysql(b) && memory->dialect == NULL ? SQL_VERSION : first;
 }
 
+static void mariadb_steps_store_session(struct txn_branch *b)
+{
+    struct mariadb_memory *memory = mariadb_steps_memory(b);
+    const struct mariadb_steps *l = b->link;
+    const struct mariadb_session_facts *now = &l->branch.facts.session;
+
+    memory->has_moved |= *memory->session.marker != '\0' &&
+                         (memory->session.thread != now->thread || memory->session.stamp != now->stamp);
+    memory->session = *now;
+    if (l->call.sent == SQL_LEARN)
+        memory->full_begins_left = FULL_BEGINS;
+    else if (memory->full_begins_left > 0)
+        memory->full_begins_left--;
+}
+
+static struct delegation_target mariadb_steps_target(const struct mariadb_steps *l)
+{
+    const struct mariadb_session_facts *session = &l->branch.facts.session;
+
+    return (struct delegation_target){
+        .identity = session->identity, .backend = session->thread, .stamp = session->stamp};
+}
+
 /* Stores the session for the next branch. It assumes that this branch is a reader; mariadb_steps_take_first()
- * corrects that. */
+ * corrects that. A declared reader says nothing about the other branches. */
 static void mariadb_steps_remember(struct txn_branch *b)
 {
     struct mariadb_memory *memory = mariadb_steps_memory(b);
     struct mariadb_steps *l = b->link;
 
-    memory->session = l->branch.facts.session;
-    if (l->call.sent == SQL_LEARN)
-        memory->full_begins_left = FULL_BEGINS;
-    else if (memory->full_begins_left > 0)
-        memory->full_begins_left--;
+    mariadb_steps_store_session(b);
+    if (l->branch.facts.is_read_only)
+        return;
     l->writers_missing = memory->writers_missing > 0 ? memory->writers_missing - 1 : 0;
     memory->writers_missing = WRITERS_IN_A_ROW;
 }
@@ -188,12 +231,13 @@ static int mariadb_steps_learn_dialect(struct txn_branch *b, const struct mariad
     return TX_OK;
 }
 
-/* Without compound statements only XA START itself notices an open transaction. */
+/* Without compound statements only the first request notices an open transaction. */
 static bool mariadb_steps_was_not_idle(const struct mariadb_call *call, const struct mariadb_reply *r)
 {
     if (call->dialect->has_compounds)
         return r->error == MARIADB_NOT_IDLE;
-    return !r->is_midway && (r->error == MARIADB_OUTSIDE || r->error == MARIADB_RMFAIL);
+    return !r->is_midway &&
+           (r->error == MARIADB_OUTSIDE || r->error == MARIADB_RMFAIL || r->error == MARIADB_IN_TRANSACTION);
 }
 
 /* Checks the reply to a begin. A server that has parsed a compound statement is MariaDB, whatever its version
@@ -221,7 +265,6 @@ static enum mariadb_sql mariadb_steps_take_begin(struct txn_branch *b, const str
     struct mariadb_steps *l = b->link;
     bool has_tried = l->call.sent != SQL_VERSION;
     enum mariadb_sql next = mariadb_begin_continue(l->call.sent, r);
-    const struct mariadb_session_facts *session = &l->branch.facts.session;
     struct tx_error e;
 
     if (next != SQL_NONE)
@@ -244,17 +287,19 @@ static enum mariadb_sql mariadb_steps_take_begin(struct txn_branch *b, const str
         return mariadb_steps_begin(b);
     mariadb_steps_remember(b);
     l->owner = b;
-    l->target = (struct delegation_target){
-        .identity = session->identity, .backend = session->thread, .stamp = session->stamp};
+    l->target = mariadb_steps_target(l);
     txn_list_branch(b, l->target.backend, l->target.stamp);
     b->answer = ANSWER_YES;
     return SQL_NONE;
 }
 
-/* Takes the reply to the rollback after a refusal. XA END finds no branch if XA START had failed. */
+/* Takes the reply to the rollback after a refusal. XA END finds no branch if XA START had failed, and
+ * READ ONLY would then apply to the application's next transaction. */
 static enum mariadb_sql mariadb_steps_take_undo(struct txn_branch *b, const struct mariadb_reply *r)
 {
-    if (r->error != 0 && r->error != MARIADB_NOTA && r->error != MARIADB_RMFAIL)
+    const struct mariadb_branch *m = b->link;
+
+    if (r->error != 0 && (m->facts.is_read_only || (r->error != MARIADB_NOTA && r->error != MARIADB_RMFAIL)))
         conn_close(b);
     return SQL_NONE;
 }
@@ -266,6 +311,8 @@ static enum mariadb_sql mariadb_steps_take_first(const struct txn_branch *b, con
     bool is_write = sql != NULL && mariadb_statement_is_write(sql);
 
     l->branch.has_statement = true;
+    if (l->branch.facts.is_read_only)
+        return SQL_NONE;
     l->branch.is_writer = is_write && l->branch.facts.is_uncounted && mariadb_steps_may_presume(b);
     if (is_write)
         mariadb_steps_memory(b)->writers_missing = l->writers_missing;
@@ -280,18 +327,57 @@ static const char *mariadb_steps_announce(tx_conn *conn, const char *sql)
     if ((conn->abilities & TX_RAISES_ERRORS) == 0)
         return NULL;
     l = conn->branch->link;
+    /* Some drivers also announce libtx's requests. Any other text brings back the checks for strays. */
+    if (l->is_ending && (sql == NULL || strcmp(sql, conn->branch->exchange->sql) != 0))
+        l->branch.is_announced = l->branch.facts.has_sent_no_xa = false;
     if (l->owner == NULL || l->is_ending || l->branch.must_compare)
         return NULL;
     if (!l->branch.has_statement && mariadb_steps_announces(conn))
         first = mariadb_steps_take_first(conn->branch, sql);
     if (first == SQL_NONE && (sql == NULL || mariadb_statement_may_hide_rollback(sql))) {
         l->branch.must_compare = true;
+        l->branch.facts.has_sent_no_xa = false;
         first = SQL_STORE_ROLLBACKS;
     }
     if (first == SQL_NONE)
         return NULL;
     mariadb_sql_write(&l->branch.facts, first, l->call.script.sql);
     return l->call.script.sql;
+}
+
+/* The vote of a branch that has begun with SQL_BEGIN_UNVERIFIED; see begin.h */
+
+/* Returns the operation's first statement. A vote that needs none does not depend on the session's facts. */
+static enum mariadb_sql mariadb_steps_start_end(struct txn_branch *b)
+{
+    const struct mariadb_branch *m = b->link;
+    enum mariadb_sql first = mariadb_branch_start(b, b->op);
+    bool begins_with_receipt = first == SQL_RECEIPT || (first == SQL_PREPARE && m->facts.has_sent_no_xa);
+
+    if (!m->facts.is_unverified || (b->op != OP_ASK && b->op != OP_PREPARE))
+        return first;
+    return first == SQL_NONE || begins_with_receipt ? first : SQL_VERIFY;
+}
+
+/* Takes the reply to SQL_VERIFY or SQL_LEARN. Returns the statement that must follow. */
+static enum mariadb_sql mariadb_steps_take_verify(struct txn_branch *b, struct mariadb_reply *r)
+{
+    struct mariadb_steps *l = b->link;
+
+    if (r->error == 0 && l->call.sent == SQL_VERIFY && strcmp(r->column[ASKED_SAME_SESSION], "1") != 0)
+        return SQL_LEARN;
+    if (r->error == 0 && l->call.sent == SQL_LEARN) {
+        mariadb_begin_learn_late(&l->branch.facts, r);
+        if (b->exchange->conn != NULL)
+            mariadb_steps_store_session(b);
+    }
+    l->branch.facts.is_unverified = false;
+    if (r->error == 0)
+        return mariadb_steps_start_end(b);
+    mariadb_branch_take_refusal(r);
+    if (mariadb_branch_finish(b, r))
+        conn_close(b);
+    return SQL_NONE;
 }
 
 /* OP_STATUS */
@@ -311,12 +397,13 @@ static void mariadb_steps_take_status(struct txn_branch *b, enum branch_answer a
 static bool mariadb_steps_ready(struct txn_branch *b)
 {
     struct mariadb_branch *m = b->link;
+    bool has_written = b->exchange->has_written && !m->refuses_writes; /* a temporary table needs no vote */
 
     if (b->txn->has_notified) /* next time the NOTIFY may come after this branch's first statement */
         b->txn->client->counts_writes = true;
-    b->is_presumed = m->is_writer && !b->exchange->has_written;
-    m->is_writer = m->is_writer || (b->exchange->has_written && m->facts.allows_undo);
-    b->wrote = b->exchange->has_written || m->is_writer;
+    b->is_presumed = m->is_writer && !has_written;
+    m->is_writer = m->is_writer || (has_written && m->facts.allows_undo);
+    b->wrote = has_written || m->is_writer;
     return conn_is_usable(b) || branch_refuse_for_now(b, "the connection is lost");
 }
 
@@ -328,9 +415,11 @@ static void mariadb_steps_start(struct txn_branch *b, enum branch_op op, uint64_
     if (op == OP_BEGIN) {
         mariadb_steps_send(b, mariadb_steps_begin(b));
     } else if (op == OP_STATUS) {
-        delegation_start(&l->delegation, b, DELEGATION_LOOK_UP, &l->target, deadline_ms);
+        const struct delegation_target target = mariadb_steps_target(l);
+
+        delegation_start(&l->delegation, b, DELEGATION_LOOK_UP, &target, deadline_ms);
     } else {
-        mariadb_steps_send(b, mariadb_branch_start(b, op));
+        mariadb_steps_send(b, mariadb_steps_start_end(b));
     }
 }
 
@@ -343,6 +432,10 @@ static enum mariadb_sql mariadb_steps_take_reply(struct txn_branch *b, struct ma
     if (b->op == OP_BEGIN)
         return l->call.sent == SQL_END_AND_ROLLBACK ? mariadb_steps_take_undo(b, r)
                                                     : mariadb_steps_take_begin(b, r);
+    if (l->call.sent == SQL_VERIFY || l->call.sent == SQL_LEARN)
+        return mariadb_steps_take_verify(b, r);
+    if (l->branch.facts.is_unverified && r->error == MARIADB_NULL_KEY)
+        return SQL_LEARN;
     next = mariadb_branch_continue(b, r);
     if (next == SQL_NONE && mariadb_branch_finish(b, r))
         conn_close(b);
@@ -394,6 +487,8 @@ static void mariadb_steps_abandon(struct txn_branch *b)
         return;
     }
     (void)mariadb_call_step(b, &l->call, &r);
+    if (l->call.sent == SQL_VERIFY || l->call.sent == SQL_LEARN)
+        r.error = MARIADB_CONNECTION_LOST; /* their success is not the vote's */
     mariadb_branch_abandon(b, &r);
 }
 
@@ -427,10 +522,12 @@ static const struct branch_driver mariadb_steps_driver = {
 const struct conn_kind mariadb_conn_kind = {.driver = &mariadb_steps_driver,
                                             .link_size = sizeof(struct mariadb_steps),
                                             .memory_size = sizeof(struct mariadb_memory),
+                                            .flags = TXN_READ_ONLY | TXN_ANNOUNCED,
                                             .snapshot = &mariadb_snapshot_steps,
                                             .announce = mariadb_steps_announce};
 const struct conn_kind mysql_conn_kind = {.driver = &mariadb_steps_driver,
                                           .link_size = sizeof(struct mariadb_steps),
                                           .memory_size = sizeof(struct mariadb_memory),
+                                          .flags = TXN_READ_ONLY | TXN_ANNOUNCED,
                                           .snapshot = &mariadb_snapshot_steps,
                                           .announce = mariadb_steps_announce};

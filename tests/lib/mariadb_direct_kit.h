@@ -142,7 +142,7 @@ static inline txn *begin_steps(struct step_conn *c)
     txn *t = kit_begin(client);
     struct tx_error e;
 
-    if (txn_enlist(t, "bank_b", c->conn, 0, &e) != TX_OK || step_run(t, &e) != TX_OK)
+    if (txn_enlist(t, "bank_b", c->conn, c->flags, &e) != TX_OK || step_run(t, &e) != TX_OK)
         fail_msg("%s", e.msg);
     return t;
 }

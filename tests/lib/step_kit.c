@@ -184,7 +184,8 @@ void step_execute(struct step_conn *c, enum tx_action action, const char *sql, s
 
 static bool shows_status(const struct step_conn *c)
 {
-    return (c->abilities & (TX_TAGS | TX_COPY_VALUE)) != 0 || (c->flags & TXN_ANNOUNCED) != 0;
+    return c->pg != NULL &&
+           ((c->abilities & (TX_TAGS | TX_COPY_VALUE)) != 0 || (c->flags & TXN_ANNOUNCED) != 0);
 }
 
 void step_work(struct step_conn *c, const char *sql, struct step_reply *out)
@@ -198,7 +199,7 @@ void step_work(struct step_conn *c, const char *sql, struct step_reply *out)
     c->must_begin = false;
     while ((first = tx_conn_announce(c->conn, sql)) != NULL)
         step_execute(c, TX_QUERY, first, out);
-    if (c->pg == NULL || !shows_status(c)) {
+    if (!shows_status(c)) {
         step_execute(c, TX_QUERY, sql, out);
         return;
     }
@@ -209,7 +210,7 @@ void step_work(struct step_conn *c, const char *sql, struct step_reply *out)
 
 unsigned step_flags(struct step_conn *c)
 {
-    c->must_begin = (c->flags & TXN_ANNOUNCED) != 0;
+    c->must_begin = c->pg != NULL && (c->flags & TXN_ANNOUNCED) != 0;
     return c->flags | (shows_status(c) && PQtransactionStatus(c->pg) == PQTRANS_IDLE ? TXN_IDLE : 0);
 }
 

@@ -313,6 +313,10 @@ char *world_sql_text(struct world_server *s, const char *format, ...) __attribut
 long long world_sql_number(struct world_server *s, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 
+/* Waits until MySQL's start and its last FLUSH STATUS are clearly older than a new transaction. Until then a
+ * reader takes one more request. Does nothing for another server. */
+void world_await_old_flush(struct world_server *s);
+
 /* Replaces all accounts with the accounts 1…n, each with this balance. */
 void world_accounts(struct world_server *s, int n, long long balance);
 long long world_sum_balances(struct world *w);          /* over all servers */

@@ -295,6 +295,15 @@ long long world_sql_number(struct world_server *s, const char *format, ...)
     return number;
 }
 
+void world_await_old_flush(struct world_server *s)
+{
+    static const char age[] = "SELECT VARIABLE_VALUE FROM performance_schema.global_status"
+                              " WHERE VARIABLE_NAME = 'Uptime_since_flush_status'";
+
+    while (strcmp(world_server_kind(s), "mysql") == 0 && world_sql_number(s, age) <= 3)
+        world_sleep_ms(100);
+}
+
 void world_accounts(struct world_server *s, int n, long long balance)
 {
     char series[128];

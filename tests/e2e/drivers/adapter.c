@@ -130,6 +130,7 @@ static int do_connect(char *args, struct tx_error *e)
         step_open_mariadb(db, mariadb, driver->shows_backend);
         if (driver->abilities != 0)
             step_renew_mariadb(db, driver->abilities);
+        db->flags = (driver->abilities & TX_ANNOUNCES) != 0 ? TXN_ANNOUNCED : 0;
         return TX_OK;
     }
     snprintf(conninfo, sizeof conninfo, "host=127.0.0.1 port=%s dbname=bank user=app", args);

@@ -34,8 +34,13 @@ static const struct budget {
     {"steps_pg_plain",     "postgresql", {{15, 5200}, { 5, 3900}, { 5, 4000}}},
     {"steps_mariadb",      "mariadb",    {{11, 2500}, { 4, 2200}, { 4, 2300}}},
     {"counting_mariadb",   "mariadb",    {{11, 2900}, { 4, 2600}, { 4, 2300}}},
-    {"announcing_mariadb", "mariadb",    {{ 9, 1800}, { 4, 1900}, { 4, 2100}}},
+    {"announcing_mariadb", "mariadb",    {{ 9, 1800}, { 4, 1900}, { 3, 1700}}},
     {"checking_mariadb",   "mariadb",    {{ 7, 1800}, { 4, 1800}, { 4, 1800}}},
+    {"enlist_mariadb",     "mysql",      {{17, 2300}, {11, 2200}, { 9, 1700}}},
+    {"steps_mariadb",      "mysql",      {{25, 2400}, {11, 2300}, {10, 2300}}},
+    {"counting_mariadb",   "mysql",      {{21, 2200}, { 9, 2100}, { 8, 2100}}},
+    {"announcing_mariadb", "mysql",      {{13, 1100}, { 5, 1000}, { 6, 1800}}},
+    {"checking_mariadb",   "mysql",      {{11, 1200}, { 6, 1100}, { 6, 1000}}},
 
     /* Python */
 

@@ -35,7 +35,7 @@ static const struct price {
     {"counting_mariadb",   "mariadb",    { 5,        3,        0,        0,        0}},
     {"enlist_mariadb",     "mariadb",    { 5,        2,        0,        0,        0}},
     {"steps_mariadb",      "mariadb",    { 5,        2,        0,        0,        0}},
-    {"announcing_mariadb", "mysql",      { 9,        0,        0,        0,        0}},
+    {"announcing_mariadb", "mysql",      { 6,        0,        0,        0,        0}},
     {"checking_mariadb",   "mysql",      { 7,        0,        0,        0,        0}},
     {"counting_mariadb",   "mysql",      {10,        2,        0,        0,        0}},
     {"enlist_mariadb",     "mysql",      {12,        4,        0,        0,        0}},

@@ -61,6 +61,7 @@ static void budgets(struct scene *s)
 {
     struct program *p = scene_start(s);
 
+    world_await_old_flush(p->banks[0]->server);
     budgets_assert(s->adapter, (struct request_meter *[]){&p->banks[0]->meter, &p->banks[1]->meter},
                    run_workload, p);
 }

@@ -15,6 +15,7 @@ enum way { WAY_ONE_PHASE, WAY_ASKED, WAY_EXPECTED_TO_WRITE, WAYS };
 
 /* What precedes a test's own statements. With the last two, libtx expects a writer and reads no counters. */
 static enum start { START_COUNTED, START_WRITER, START_WRONG_GUESS } start;
+enum { START_ANNOUNCED = 4 }; /* added to one of those, for TXN_ANNOUNCED */
 
 /* Statements that wait for account 1. All but the first hide their error, but MySQL's DO does not. */
 static const char *const blocked[] = {
@@ -35,9 +36,12 @@ FIXTURE(create_procedure)
 
 FIXTURE(open_raises)
 {
+    int how = *state != NULL ? *(int *)*state : START_COUNTED;
+
     set_up(state);
     step_open_mariadb(&conn, my, false);
-    start = *state != NULL ? *(enum start *)*state : START_COUNTED;
+    start = how % START_ANNOUNCED;
+    conn.flags = how >= START_ANNOUNCED ? TXN_ANNOUNCED : 0;
     step_renew_mariadb(&conn, TX_RAISES_ERRORS | (start != START_COUNTED ? TX_ANNOUNCES | TX_ONE_SESSION : 0));
 }
 
@@ -52,11 +56,14 @@ KIT(.mariadb = true, .settings = WORLD_ARGS("innodb-rollback-on-timeout=1", "log
 SUITE(.open = create_procedure, .set_up = open_raises, .tear_down = close_raises);
 
 /* These run a test again, with branches that begin in other ways. */
-#define STARTED_AS(f, name, how) TEST_AS(#f "_" name, f, .state = &(const enum start){how})
-#define READER_VARIANTS(f) STARTED_AS(f, "after_a_wrong_guess", START_WRONG_GUESS)
-#define WRITER_VARIANTS(f) \
-    READER_VARIANTS(f);    \
-    STARTED_AS(f, "without_counters", START_WRITER)
+#define STARTED_AS(f, name, how) TEST_AS(#f "_" name, f, .state = &(const int){how})
+#define READER_VARIANTS(f)                                   \
+    STARTED_AS(f, "after_a_wrong_guess", START_WRONG_GUESS); \
+    STARTED_AS(f, "as_announced_reader", START_ANNOUNCED + START_WRONG_GUESS)
+#define WRITER_VARIANTS(f)                           \
+    READER_VARIANTS(f);                              \
+    STARTED_AS(f, "without_counters", START_WRITER); \
+    STARTED_AS(f, "as_announced_writer", START_ANNOUNCED + START_WRITER)
 
 static txn *begin(enum way way)
 {

@@ -6,12 +6,14 @@
 #include "tests/lib/step_kit.h"
 
 static struct step_conn conn;
-static bool is_fast; /* writers begin without the counters */
+static bool is_fast;      /* writers begin without the counters */
+static bool is_announced; /* and with TXN_ANNOUNCED */
 
 /* `conn` takes over `my`. */
 FIXTURE(open_steps)
 {
     is_fast = *state != NULL;
+    is_announced = *state == &is_announced;
     set_up(state);
     step_open_mariadb(&conn, my, false);
 }
@@ -26,7 +28,9 @@ FIXTURE(close_steps)
 KIT(.mariadb = true, .settings = WORLD_ARGS("log-bin=binlog", "sync-binlog=1"));
 SUITE(.set_up = open_steps, .tear_down = close_steps);
 
-#define WITHOUT_COUNTERS(f) TEST_AS(#f "_without_counters", f, .state = &is_fast)
+#define WITHOUT_COUNTERS(f)                                \
+    TEST_AS(#f "_without_counters", f, .state = &is_fast); \
+    TEST_AS(#f "_announced", f, .state = &is_announced)
 
 static void renew_connection(void)
 {
@@ -66,6 +70,7 @@ static txn *begin_writer(bool is_logged)
 
     if (is_fast) {
         step_renew_mariadb(&conn, TX_RAISES_ERRORS | TX_ANNOUNCES);
+        conn.flags = is_announced ? TXN_ANNOUNCED : 0;
         expect_writer(&conn);
     }
     t = begin_steps(&conn);
@@ -143,7 +148,7 @@ static bool await_query(txn *t, struct tx_request *r)
 /* The number of the request that commits a single branch. */
 static int commit_request(void)
 {
-    return world_dialect()->has_compounds ? 1 : is_fast ? 5 : 6;
+    return world_dialect()->has_compounds ? 1 : is_announced ? 2 : is_fast ? 5 : 6;
 }
 
 /* Ends the transaction. Before statement number `at`, the session changes. With `repeats`, the old session has

@@ -1,0 +1,506 @@
+/* test_mariadb_shortcuts: the requests that TXN_ANNOUNCED and TXN_READ_ONLY save on MariaDB and MySQL, and the
+ * cases that those requests covered. Each test begins with a connection on which libtx expects a writer. */
+#include "libtx/shared/db/mariadb.h"
+#include "libtx/txn/txn.h"
+#include "tests/lib/mariadb_direct_kit.h"
+
+#define WRITE "INSERT INTO receipts VALUES ('kept')"
+#define READ "SELECT balance FROM accounts WHERE id = 1"
+#define HIDDEN_WRITE "SELECT hide_write()"
+
+enum { ABILITIES = TX_RAISES_ERRORS | TX_ANNOUNCES | TX_ONE_SESSION, READ_ONLY = 1792 };
+
+static struct step_conn conn, other;
+static struct tx_error e;
+static int n_requests, n_counts; /* libtx's own to bank_b, and those among them that read the counters */
+static void (*before_request)(const char *sql);
+
+static void renew(void)
+{
+    step_close(&conn);
+    connect_mariadb();
+    step_open_mariadb(&conn, my, false);
+    step_renew_mariadb(&conn, ABILITIES);
+    conn.flags = TXN_ANNOUNCED;
+    expect_writer(&conn);
+}
+
+FIXTURE(create_function)
+{
+    world_sql(kit.bank[1],
+              "CREATE FUNCTION hide_write() RETURNS int DETERMINISTIC BEGIN " WRITE "; RETURN 1; END");
+}
+
+FIXTURE(open_shortcuts)
+{
+    set_up(state);
+    step_open_pg(&other, pg, TX_SCRIPT_VALUE | TX_WARNINGS, true);
+    step_open_mariadb(&conn, my, false);
+    before_request = NULL;
+    renew();
+}
+
+FIXTURE(close_shortcuts)
+{
+    step_close(&conn);
+    step_close(&other);
+    my = NULL;
+    pg = NULL;
+    tear_down(state);
+}
+
+KIT(.mariadb = true);
+SUITE(.open = create_function, .set_up = open_shortcuts, .tear_down = close_shortcuts);
+
+static int run(txn *t)
+{
+    struct tx_request r;
+
+    for (; txn_step(t, &r) != TX_DONE; step_serve(t, &r)) {
+        if (r.action != TX_QUERY || r.user != &conn)
+            continue;
+        n_requests++;
+        n_counts += strcasestr(r.sql, "SESSION_STATUS") != NULL && strstr(r.sql, "@assent_undone") == NULL;
+        n_counts += strstr(r.sql, "SESSION STATUS") != NULL;
+        if (before_request != NULL)
+            before_request(r.sql);
+    }
+    e = r.result;
+    return e.code;
+}
+
+/* Unless the branch `is_alone`, PostgreSQL writes too. */
+static txn *begin(unsigned flags, bool is_alone)
+{
+    txn *t = kit_begin(client);
+
+    n_requests = n_counts = 0;
+    assert_int_equal(txn_enlist(t, "bank_b", conn.conn, conn.flags | flags, &e), TX_OK);
+    if (!is_alone)
+        assert_int_equal(txn_enlist(t, "bank_a", other.conn, 0, &e), TX_OK);
+    if (run(t) != TX_OK)
+        fail_msg("%s", e.msg);
+    if (!is_alone) {
+        kit_exec(pg, "UPDATE accounts SET balance = balance WHERE id = 1");
+        tx_conn_note_write(other.conn);
+    }
+    return t;
+}
+
+/* Returns the number of the statement's error, or 0. */
+static unsigned attempt(const char *sql)
+{
+    struct step_reply r;
+
+    step_work(&conn, sql, &r);
+    return r.reply.kind == TX_REPLY_OK ? 0 : r.reply.number;
+}
+
+static void work(const char *sql)
+{
+    assert_int_equal(attempt(sql), 0);
+}
+
+/* Commits, and checks the result, and the new rows and receipts. */
+static void assert_ends(txn *t, int code, long long rows, long long receipts)
+{
+    long long before = evidence_texts();
+
+    assert_int_equal(txn_start_commit(t, TXN_COMPLETED, &e), TX_OK);
+    if (run(t) != code)
+        fail_msg("expected %d, got %d \"%s\"", code, e.code, e.msg);
+    txn_free(t);
+    assert_int_equal(world_sql_number(kit.bank[1], "SELECT COUNT(*) FROM receipts"), rows);
+    assert_int_equal(evidence_texts(), before + receipts);
+    world_sql(kit.bank[1], "DELETE FROM receipts");
+}
+
+static void assert_price(int mariadb, int mysql, int counts)
+{
+    assert_int_equal(n_requests, world_is_mysql() ? mysql : mariadb);
+    assert_int_equal(n_counts, counts);
+}
+
+static void assert_writes(bool is_alone)
+{
+    txn *t = begin(0, is_alone);
+
+    work(WRITE);
+    assert_ends(t, TX_OK, 1, 1);
+}
+
+static void assert_reads(unsigned flags, bool is_alone)
+{
+    txn *t = begin(flags, is_alone);
+
+    work(READ);
+    assert_ends(t, TX_OK, 0, 0);
+}
+
+/* TXN_ANNOUNCED */
+
+TEST(test_price_of_a_writer)
+{
+    assert_writes(true);
+    assert_price(3, 4, 0);
+    assert_writes(false);
+    assert_price(3, 5, 0);
+}
+
+TEST(test_price_of_a_reader)
+{
+    world_await_old_flush(kit.bank[1]);
+    assert_reads(0, true); /* the guess was wrong */
+    assert_reads(0, true);
+    assert_price(2, 5, 2);
+    assert_reads(0, false);
+    assert_price(4, 5, 2);
+}
+
+TEST(test_price_of_an_unused_connection)
+{
+    assert_ends(begin(0, true), TX_OK, 0, 0);
+    assert_price(2, 3, 0);
+}
+
+/* A pool resets the session between two branches. That must refuse none of them, and make no reader a writer.
+ */
+TEST(test_reset_before_the_branch)
+{
+    static const char *const statements[] = {WRITE, HIDDEN_WRITE, READ, "CALL do_nothing()"};
+
+    world_sql(kit.bank[1], "CREATE PROCEDURE do_nothing() DO 0");
+    for (int i = 0; i < 2 * 4; i++) {
+        txn *t;
+
+        renew();
+        assert_int_equal(mysql_reset_connection(my), 0);
+        t = begin(0, i % 2 == 0);
+        work(statements[i / 2]);
+        assert_ends(t, TX_OK, i < 4, i < 4);
+        assert_writes(true);
+    }
+}
+
+/* The RESUME of the vote's SQL_LEARN must not make the counters look as if nobody had reset them. */
+TEST(test_reset_and_flush_keep_a_hidden_write)
+{
+    txn *t;
+
+    assert_int_equal(mysql_reset_connection(my), 0);
+    t = begin(0, false);
+    work(HIDDEN_WRITE);
+    world_sql(kit.bank[1], "FLUSH STATUS");
+    assert_ends(t, TX_OK, 1, 1);
+}
+
+TEST(test_reset_in_the_branch)
+{
+    for (int i = 0; i < 8; i++) {
+        txn *t = begin(i / 2 == 3 ? TXN_READ_ONLY : 0, i % 2 == 0);
+
+        if (i / 2 != 2)
+            work(i / 2 == 0 ? WRITE : READ);
+        assert_int_equal(mysql_reset_connection(my), 0);
+        assert_ends(t, TX_EROLLBACK, 0, 0);
+        assert_usable();
+        renew();
+    }
+}
+
+/* Behind a proxy, the next branch may run in another session. From then on each begin checks that. */
+TEST(test_session_moves)
+{
+    mysql_close(my);
+    connect_mariadb();
+    conn.mariadb = my;
+    for (int i = 0; i < 12; i++)
+        assert_writes(true);
+    assert_price(3, 5, 0);
+}
+
+TEST(test_unsafe_setting_forbids_the_vote_only_mysql)
+{
+    static const struct {
+        const char *change, *undo, *reason;
+    } settings[] = {{"SET GLOBAL innodb_flush_log_at_trx_commit = 2",
+                     "SET GLOBAL innodb_flush_log_at_trx_commit = 1", "innodb_flush_log_at_trx_commit is"},
+                    {"SET xa_detach_on_prepare = OFF", "DO 0", "xa_detach_on_prepare is off"}};
+
+    for (int i = 0; i < 2 * 2; i++) {
+        txn *t;
+
+        step_close(&conn);
+        step_open_mariadb(&conn, my = connect_root(), false);
+        step_renew_mariadb(&conn, ABILITIES);
+        conn.flags = TXN_ANNOUNCED;
+        expect_writer(&conn);
+        query(my, settings[i / 2].change);
+        t = begin(0, i % 2 == 0);
+        work(WRITE);
+        assert_ends(t, TX_EROLLBACK, 0, 0);
+        query(my, settings[i / 2].undo);
+        assert_non_null(strstr(e.msg, settings[i / 2].reason));
+        kit_await_agents(&kit);
+    }
+}
+
+/* The receipt must not commit by itself after XA has ended the branch, however the program has sent that. */
+TEST(test_branch_is_left_with_xa)
+{
+    for (int i = 0; i < 2 * 3; i++) {
+        txn *t = begin(0, i % 2 == 0);
+        const struct txn_branch *b = txn_find_branch(t, "bank_b");
+        char xid[XA_XID_SQL_SIZE], ending[3 * XA_XID_SQL_SIZE], text[4 * XA_XID_SQL_SIZE];
+
+        xa_xid_format(&t->id, b->number, xid);
+        snprintf(ending, sizeof ending, "XA END %s; XA ROLLBACK %s", xid, xid);
+        world_sql(kit.bank[1],
+                  "DROP PROCEDURE IF EXISTS leave_branch; CREATE PROCEDURE leave_branch() BEGIN %s; END",
+                  ending);
+        if (i / 2 == 0)
+            snprintf(text, sizeof text, "DELETE FROM receipts WHERE FALSE; %s", ending);
+        else
+            snprintf(text, sizeof text, "SELECT 1;/*!50000XA END %s*/;/*!50000xa ROLLBACK %s*/", xid, xid);
+        assert_int_equal(mysql_set_server_option(my, MYSQL_OPTION_MULTI_STATEMENTS_ON), 0);
+        work(WRITE);
+        work(i / 2 < 2 ? text : "CALL leave_branch()");
+        assert_ends(t, TX_EHAZARD, 0, 0);
+        renew();
+    }
+}
+
+/* A function that leaves the branch is not announced. Whatever the server allows it, the branch must not vote.
+ */
+TEST(test_function_cannot_fake_a_vote)
+{
+    txn *t = begin(0, false);
+    char xid[XA_XID_SQL_SIZE];
+
+    xa_xid_format(&t->id, txn_find_branch(t, "bank_b")->number, xid);
+    world_sql(kit.bank[1],
+              "CREATE FUNCTION end_branch() RETURNS int DETERMINISTIC BEGIN XA END %s; RETURN 1; END", xid);
+    work(WRITE);
+    work("SELECT end_branch()");
+    assert_ends(t, TX_EROLLBACK, 0, 0);
+    assert_usable();
+}
+
+/* The first round has an old flush, so the counters count. SET timestamp must not make a new one look old. */
+TEST(test_hidden_writer_has_a_receipt)
+{
+    static const char *const times[] = {"DO 0", "DO 0", "SET timestamp = UNIX_TIMESTAMP() + 1000",
+                                        "SET timestamp = UNIX_TIMESTAMP() - 1"};
+
+    world_await_old_flush(kit.bank[1]);
+    for (int i = 0; i < 2 * 4; i++) {
+        txn *t;
+
+        renew();
+        assert_reads(0, true);
+        query(my, times[i / 2]);
+        t = begin(0, i % 2 == 0);
+        work(HIDDEN_WRITE);
+        if (i >= 2)
+            world_sql(kit.bank[1], "FLUSH STATUS");
+        assert_ends(t, TX_OK, 1, 1);
+    }
+}
+
+/* Node announces libtx's requests too. */
+static void announce_request(const char *sql)
+{
+    assert_null(tx_conn_announce(conn.conn, sql));
+}
+
+TEST(test_own_requests_are_no_strays)
+{
+    txn *t = begin(0, false);
+
+    work(WRITE);
+    before_request = announce_request;
+    assert_ends(t, TX_OK, 1, 1);
+    assert_price(3, 5, 0);
+}
+
+/* The write follows the request that reads the counters. */
+TEST(test_stray_write_of_a_reader)
+{
+    struct tx_request r;
+    txn *t;
+
+    world_await_old_flush(kit.bank[1]);
+    assert_reads(0, false);
+    t = begin(0, false);
+    work(READ);
+    assert_int_equal(txn_start_commit(t, TXN_COMPLETED, &e), TX_OK);
+    while (txn_step(t, &r) != TX_QUERY || r.user != &conn)
+        step_serve(t, &r);
+    step_serve(t, &r);
+    work(WRITE);
+    assert_int_equal(run(t), TX_EROLLBACK);
+    assert_non_null(strstr(e.msg, "used during the commit"));
+    txn_free(t);
+    assert_int_equal(kit_receipts(&kit, "kept"), 0);
+}
+
+/* The loss shows before XA COMMIT leaves, so no agent has to look the outcome up. */
+TEST(test_lost_writer_is_not_in_doubt)
+{
+    txn *t = begin(0, true);
+
+    work(WRITE);
+    (void)mysql_query(my, "KILL CONNECTION_ID()");
+    assert_ends(t, TX_EROLLBACK, 0, 0);
+    assert_non_null(strstr(e.msg, "connection lost: "));
+}
+
+/* TXN_READ_ONLY */
+
+TEST(test_price_of_a_declared_reader)
+{
+    assert_reads(TXN_READ_ONLY, true);
+    assert_price(2, 4, 0);
+    assert_reads(TXN_READ_ONLY, false);
+    assert_price(3, 4, 0);
+    assert_writes(true); /* libtx still expects a writer */
+    assert_price(3, 4, 0);
+}
+
+/* Neither MySQL's own temporary table nor a write that the server has refused makes it a writer. */
+TEST(test_declared_reader_cannot_write)
+{
+    static const char *const escapes[] = {"COMMIT",
+                                          "ROLLBACK",
+                                          "START TRANSACTION READ WRITE",
+                                          "SET autocommit = 0",
+                                          "SET autocommit = 1",
+                                          "SET SESSION TRANSACTION READ WRITE",
+                                          "SET TRANSACTION READ WRITE",
+                                          "LOCK TABLES receipts READ",
+                                          "TRUNCATE receipts",
+                                          "CALL start_writing()"};
+
+    world_sql(kit.bank[1], "CREATE PROCEDURE start_writing() BEGIN COMMIT; START TRANSACTION READ WRITE; END");
+    for (int i = 0; i < 4; i++) {
+        txn *t;
+
+        if (i >= 2)
+            step_renew_mariadb(&conn, ABILITIES); /* its first begin is another statement */
+        t = begin(TXN_READ_ONLY, i % 2 == 0);
+        assert_int_equal(attempt(WRITE), READ_ONLY);
+        work("SELECT balance, COUNT(*) FROM accounts GROUP BY balance");
+        for (size_t j = 0; j < sizeof escapes / sizeof *escapes; j++) {
+            (void)attempt(escapes[j]);
+            assert_int_equal(attempt(WRITE), READ_ONLY);
+            assert_int_equal(attempt(HIDDEN_WRITE), READ_ONLY);
+        }
+        assert_ends(t, TX_EROLLBACK, 0, 0); /* for the procedure's COMMIT */
+        t = begin(TXN_READ_ONLY, i % 2 == 0);
+        assert_int_equal(attempt(WRITE), READ_ONLY);
+        work("SELECT balance, COUNT(*) FROM accounts GROUP BY balance");
+        assert_ends(t, TX_OK, 0, 0);
+        assert_writes(true);
+    }
+}
+
+TEST(test_declared_reader_writes_a_temporary_table_only_mariadb)
+{
+    query(my, "CREATE TEMPORARY TABLE scratch (n int PRIMARY KEY)");
+    for (int i = 0; i < 2; i++) {
+        txn *t = begin(TXN_READ_ONLY, i == 0);
+
+        work(i == 0 ? "INSERT INTO scratch VALUES (0)" : "INSERT INTO scratch VALUES (1)");
+        tx_conn_note_write(conn.conn);
+        assert_ends(t, TX_OK, 0, 0);
+    }
+    assert_int_equal(attempt("INSERT INTO scratch VALUES (0)"), 1062);
+    assert_int_equal(attempt("INSERT INTO scratch VALUES (1)"), 1062);
+}
+
+static void assert_locked_until_committed(const char *sql)
+{
+    static const char is_free[] = "SELECT COUNT(*) FROM accounts WHERE id = 1 FOR UPDATE SKIP LOCKED";
+
+    assert_int_equal(world_sql_number(kit.bank[1], is_free), 0);
+    if (strstr(sql, "XA COMMIT") != NULL)
+        assert_int_equal(world_sql_number(kit.bank[0], "SELECT COUNT(*) FROM receipts"), 1);
+}
+
+TEST(test_declared_reader_keeps_shared_locks)
+{
+    txn *t = begin(TXN_READ_ONLY, false);
+
+    kit_exec(pg, WRITE);
+    work(READ " LOCK IN SHARE MODE");
+    before_request = assert_locked_until_committed;
+    assert_ends(t, TX_OK, 0, 0);
+    world_sql(kit.bank[0], "DELETE FROM receipts");
+}
+
+/* The server chooses the transaction that has written less as the victim. */
+TEST(test_declared_reader_loses_its_locks)
+{
+    static const char waits[] = "UPDATE accounts SET balance = 0 WHERE id = 1";
+
+    for (int i = 0; i < 2; i++) {
+        MYSQL *writer = connect_root();
+        txn *t = begin(TXN_READ_ONLY, i == 0);
+
+        work(READ " LOCK IN SHARE MODE");
+        query(writer, "BEGIN");
+        query(writer, "UPDATE accounts SET balance = 0 WHERE id BETWEEN 2 AND 12");
+        assert_int_equal(mysql_send_query(writer, waits, sizeof waits - 1), 0);
+        assert_int_equal(attempt("SELECT * FROM accounts WHERE id = 2 LOCK IN SHARE MODE"), 1213);
+        assert_int_not_equal(attempt(WRITE), 0);
+        assert_ends(t, TX_EROLLBACK, 0, 0);
+        assert_int_equal(mysql_read_query_result(writer), 0);
+        query(writer, "ROLLBACK");
+        mysql_close(writer);
+    }
+}
+
+static void reset_before_start(const char *sql)
+{
+    if (strncmp(sql, "XA START", 8) == 0 && strstr(sql, "RESUME") == NULL)
+        assert_int_equal(mysql_reset_connection(my), 0);
+}
+
+/* Without TX_ONE_SESSION the branch may have missed its READ ONLY, so the counters decide. */
+TEST(test_reconnect_loses_the_declaration_only_mysql)
+{
+    txn *t;
+
+    step_renew_mariadb(&conn, ABILITIES & ~TX_ONE_SESSION);
+    assert_reads(TXN_READ_ONLY, true);
+    before_request = reset_before_start;
+    t = begin(TXN_READ_ONLY, false);
+    work(HIDDEN_WRITE);
+    assert_ends(t, TX_OK, 1, 1);
+}
+
+static void assert_refuses_reader(void)
+{
+    txn *t = kit_begin(client);
+
+    assert_int_equal(txn_enlist(t, "bank_b", conn.conn, conn.flags | TXN_READ_ONLY, &e), TX_OK);
+    assert_int_equal(run(t), TX_ESTATEMENT);
+    assert_int_equal(txn_start_rollback(t, NULL), TX_OK);
+    assert_int_equal(step_run(t, NULL), TX_OK);
+    txn_free(t);
+}
+
+/* A refused begin keeps the application's transaction, and leaves no READ ONLY for its next one. */
+TEST(test_refused_reader_leaves_no_mode)
+{
+    query(my, "BEGIN");
+    query(my, WRITE);
+    assert_refuses_reader();
+    assert_non_null(strstr(e.msg, "is in a transaction"));
+    query(my, "COMMIT");
+    assert_int_equal(kit_receipts(&kit, "kept"), 1);
+    query(my, "DELETE FROM receipts");
+    query(my, "LOCK TABLES accounts READ");
+    assert_refuses_reader();
+    assert_null(conn.mariadb);
+}
