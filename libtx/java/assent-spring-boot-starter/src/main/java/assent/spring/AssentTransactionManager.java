@@ -175,7 +175,7 @@ public final class AssentTransactionManager extends JtaTransactionManager
         }
         super.prepareSynchronization(status, definition);
         if (HAS_JPA && status.hasTransaction() && status.isNewSynchronization()) {
-            ((Scope) status.getTransaction()).inView = Set.copyOf(EntityManagers.findBound(unit -> true).values());
+            ((Scope) status.getTransaction()).inView = Set.copyOf(EntityManagers.findAllBound().values());
             ((Scope) status.getTransaction()).isLastFlush = definition == FinalFlush.SCOPE;
             EntityManagers.enterScope(status);
             if (!status.isNewTransaction()) {

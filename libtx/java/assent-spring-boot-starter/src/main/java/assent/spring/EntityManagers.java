@@ -145,6 +145,11 @@ final class EntityManagers {
         }
     }
 
+    /** Keeps this lambda out of the callers. Spring cannot inspect a bean whose methods name a missing JPA type. */
+    static Map<EntityManagerFactory, EntityManagerHolder> findAllBound() {
+        return findBound(unit -> true);
+    }
+
     static Map<EntityManagerFactory, EntityManagerHolder> findBound(Predicate<EntityManagerFactory> filter) {
         Map<EntityManagerFactory, EntityManagerHolder> bound = new HashMap<>();
         TransactionSynchronizationManager.getResourceMap().forEach((key, value) -> {
