@@ -3,6 +3,7 @@
 
 #include <cjson/cJSON.h>
 #include <stdio.h>
+#include <string.h>
 
 static struct bench_cpu median_cpu(const struct bench_figures *rounds, size_t n)
 {
@@ -39,6 +40,8 @@ void bench_row_condense(struct bench_row *row, const struct bench_figures *round
     double throughput[BENCH_ROUNDS], p50[BENCH_ROUNDS], p99[BENCH_ROUNDS], added[BENCH_ROUNDS];
 
     row->figures = median_figures(rounds, n);
+    memcpy(row->rounds, rounds, n * sizeof *rounds);
+    row->n_rounds = n;
     if (base == NULL)
         return;
     for (size_t r = 0; r < n; r++) {
@@ -135,15 +138,29 @@ void bench_table_print(const struct bench_row *rows, size_t n, const char *base)
 
 /* JSON */
 
-static void add_cpu(cJSON *o, const struct bench_row *row)
+static void add_figures(cJSON *o, const struct bench_figures *f, bool with_cpu)
 {
-    cJSON *ms = cJSON_AddObjectToObject(o, "cpu_ms");
+    cJSON *ms;
 
+    cJSON_AddNumberToObject(o, "transactions_per_second", f->per_second);
+    cJSON_AddNumberToObject(o, "p50_ms", f->p50_ms);
+    cJSON_AddNumberToObject(o, "p99_ms", f->p99_ms);
+    if (!with_cpu)
+        return;
+    ms = cJSON_AddObjectToObject(o, "cpu_ms");
     for (int p = 0; p < BENCH_PROCESSES; p++)
-        cJSON_AddNumberToObject(ms, bench_process_names[p], row->figures.cpu.ms[p]);
-    cJSON_AddNumberToObject(o, "context_switches", row->figures.cpu.switches);
-    if (has_base(row))
-        cJSON_AddNumberToObject(o, "cpu_ms_above_base", row->added_cpu_ms);
+        cJSON_AddNumberToObject(ms, bench_process_names[p], f->cpu.ms[p]);
+    cJSON_AddNumberToObject(o, "context_switches", f->cpu.switches);
+}
+
+static void add_rounds(cJSON *list, const struct bench_row *row)
+{
+    for (size_t i = 0; i < row->n_rounds; i++) {
+        cJSON *o = cJSON_CreateObject();
+
+        add_figures(o, &row->rounds[i], has_cpu(row));
+        cJSON_AddItemToArray(list, o);
+    }
 }
 
 static cJSON *row_json(const struct bench_row *row, const char *base)
@@ -153,17 +170,16 @@ static cJSON *row_json(const struct bench_row *row, const char *base)
     cJSON_AddNumberToObject(o, "clients", row->clients);
     cJSON_AddNumberToObject(o, "branches", row->branches);
     cJSON_AddStringToObject(o, "mode", row->name);
-    cJSON_AddNumberToObject(o, "transactions_per_second", row->figures.per_second);
-    cJSON_AddNumberToObject(o, "p50_ms", row->figures.p50_ms);
-    cJSON_AddNumberToObject(o, "p99_ms", row->figures.p99_ms);
+    add_figures(o, &row->figures, has_cpu(row));
     if (has_base(row)) {
         cJSON_AddStringToObject(o, "base", base);
         cJSON_AddNumberToObject(o, "throughput_to_base", row->ratio_throughput);
         cJSON_AddNumberToObject(o, "p50_to_base", row->ratio_p50);
         cJSON_AddNumberToObject(o, "p99_to_base", row->ratio_p99);
     }
-    if (has_cpu(row))
-        add_cpu(o, row);
+    if (has_base(row) && has_cpu(row))
+        cJSON_AddNumberToObject(o, "cpu_ms_above_base", row->added_cpu_ms);
+    add_rounds(cJSON_AddArrayToObject(o, "rounds"), row);
     return o;
 }
 

@@ -19,19 +19,36 @@ endif
 # The programs
 
 BENCH_PROGRAMS := $(addprefix $(B)/tests/bench/,run_txbench decision_rate footprint failover recovery outage pause \
-                    bench_locks round_trips scrape_cost bench_mysql bench_redis java/servers)
+                    bench_locks round_trips scrape_cost bench_mysql bench_redis servers distance/delay)
 $(BENCH_PROGRAMS): %: %.o $(B)/libtx/txbench/bench_stats.o $(B)/tests/all.a ; $(link_harness)
 $(B)/tests/bench/failover: $(call obj,$(wildcard tests/bench/failover_*.c))
 $(B)/tests/bench/outage: $(call obj,tests/bench/floor.c libtx/txbench/bench_cpu.c)
 $(B)/tests/bench/bench_locks: $(B)/tests/bench/etcd_lock.o
 $(B)/tests/bench/bench_mysql: $(call obj,tests/bench/mysql_transfer.c $(patsubst %,libtx/txbench/bench_%.c,cpu journal peer table))
-$(B)/tests/bench/bench_redis: $(call obj,$(patsubst %,libtx/txbench/bench_%.c,cpu table))
 
-# All paths, by way of the benchmarks below
+# The page about speed; see README.md
 
-bench-paths: ## every language and driver against its own baseline, as a table and a plot
-	@tests/tools/install-deps plot >&2
-	@MAKE='$(MAKE)' $(PYTHON) -B tests/bench/paths/main.py $(BENCH_ARGS)
+# The runner calls make for the targets bench-for-*, so that it builds only what the selected paths need.
+run_paths = MAKE='$(MAKE)' NEWEST=$(abspath $(NEWEST)) NODE_NEWEST=$(abspath $(NODE_NEWEST)) \
+            MYSQL_PREFIX=$(abspath $(MYSQL_PREFIX)) $(PYTHON) -B tests/bench/paths/main.py
+
+bench-paths: ## every table of the page about speed; BENCH_ARGS=--help says how to select rows
+	@$(run_paths) $(BENCH_ARGS)
+bench-distance: ## every language against its baselines, with a slow network and disk
+	@$(run_paths) --parts=distance $(BENCH_ARGS)
+bench-saturated: ## the same with 32 clients and no delay
+	@$(run_paths) --parts=saturated $(BENCH_ARGS)
+
+bench-for-all: deps python-newest
+	@tests/tools/install-deps plot
+	@$(MAKE) -j$(JOBS) V=release all $(addprefix build/release/tests/bench/,servers distance/delay run_txbench bench_redis failover recovery)
+bench-for-mysql: ; @tests/tools/install-deps mysql $(MYSQL) $(abspath $(MYSQL_PREFIX))
+bench-for-java: ; @tests/tools/install-deps java && tests/bench/java/build build/bench/java
+bench-for-node: node-tools
+	@tests/tools/install-deps node-newest $(abspath $(NODE_NEWEST)) && $(MAKE) -j$(JOBS) V=release node-files
+bench-for-go: go-newest
+	@set -- build/release newest && . tests/e2e/go/env.sh && go -C "$$GO_MODULE" vet "$$PWD"/tests/bench/go/*.go && \
+	  go -C "$$GO_MODULE" build -o "$$PWD/build/bench/go" "$$PWD"/tests/bench/go/*.go
 
 # Measurements with txbench
 
@@ -56,25 +73,9 @@ bench-deadlock: deps ## what deadlock detection costs
 
 # Measurements with programs of their own
 
-bench-python: deps ## each Python driver beside hand-written two-phase commit in that driver
-	@$(call python_run,release) bench $(BENCH_ARGS)
-bench-node: deps node-tools ## the same in Node
-	@$(MAKE) --no-print-directory -j$(JOBS) V=release node-files >&2
-	@$(call released,e2e/stage/stage) bench node tests/bench/node/bench.mjs $(BENCH_ARGS)
-bench-go: deps go-tools ## the same in Go
-	@set -- build/release && . tests/e2e/go/env.sh && $(call released,e2e/stage/stage) bench \
-	  env -C "$$GO_MODULE" go run "$$PWD"/tests/bench/go/*.go $(BENCH_ARGS)
-bench-java: deps ## a Spring application with Assent, Narayana and Atomikos
-	@tests/tools/install-deps java && tests/tools/install-deps mysql $(MYSQL) $(abspath $(MYSQL_PREFIX)) >&2
-	@$(call build,release,bench/java/servers) && \
-	  tests/tools/in-temporary tests/tools/with-mysql $(MYSQL_PREFIX) tests/bench/java/run $(BENCH_ARGS)
-bench-service: ## an order that calls a service, beside the same two requests without atomicity
-	@$(MAKE) --no-print-directory bench-go BENCH_ARGS='--service --drivers=pgx,mysql $(BENCH_ARGS)'
 bench-mysql: deps ## a transfer between PostgreSQL and MySQL, beside hand-written XA and Bitronix
 	@tests/tools/install-deps peers && tests/tools/install-deps mysql $(MYSQL) $(abspath $(MYSQL_PREFIX)) >&2
 	@export ASSENT_MYSQL_PREFIX=$(abspath $(MYSQL_PREFIX)) && $(call released,bench/bench_mysql) $(BENCH_ARGS)
-bench-redis: deps ## a row and a job, beside "commit, then push" and an outbox table
-	@$(call released,bench/bench_redis) $(BENCH_ARGS)
 bench-locks: export ASSENT_ETCD := $(CURDIR)/build/etcd/usr/bin
 bench-locks: deps ## named locks beside etcd's
 	@tests/bench/etcd --fetch && $(call released,bench/bench_locks) $(BENCH_ARGS)
@@ -91,11 +92,11 @@ bench-outage: deps ## how an agent catches up after a long outage
 	@$(call released,bench/outage) $(BENCH_ARGS)
 bench-pause: deps ## how long restore points and snapshots pause commits
 	@$(call released,bench/pause) $(BENCH_ARGS)
-bench-distance: deps ## the round trips of a commit on each network path
+bench-trips: deps ## the round trips of a commit on each network path
 	@$(call released,bench/round_trips)
 bench-scrape: deps ## what /metrics costs with 64 resources and 10,000 transactions in flight
 	@$(call released,bench/scrape_cost)
 bench-footprint: deps ## the memory, disk and connections of each program
 	@$(call released,bench/footprint)
 
-.PHONY: bench $(BENCHMARKS:%=bench-%)
+.PHONY: bench $(BENCHMARKS:%=bench-%) $(addprefix bench-for-,all mysql java node go)

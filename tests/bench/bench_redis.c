@@ -1,8 +1,8 @@
-/* bench_redis: measures a row in PostgreSQL and a job in Redis with Assent, with "commit, then push" and with
- * an outbox table, interleaved on the same servers. `make bench NAME=redis`.
+/* bench_redis: the worker for a row in PostgreSQL and a job in Redis: with Assent, with "commit, then push" and
+ * with an outbox table. paths/worker.py describes its orders and answers.
  *
- * A job is the time at which its transaction began. A blocked worker takes it and notes how long ago that was.
- */
+ * A job is the time at which its transaction began. A blocked consumer takes it, and the latency is
+ * the job's age at that moment. */
 #include <poll.h>
 #include <pthread.h>
 #include <signal.h>
@@ -14,33 +14,16 @@
 #include <unistd.h>
 
 #include "libtx/libtx_pg.h"
-#include "libtx/shared/util/conf.h"
-#include "libtx/txbench/bench_table.h"
-#include "tests/lib/deployment.h"
+#include "libtx/txbench/bench.h"
 #include "tests/lib/world_redis.h"
 
-enum { CLIENTS_MAX = 32, SETTLE_MS = 60000, WARM_UP_MS = 250 };
+enum { CLIENTS_MAX = 32, POLL_MS = 100 };
 
 #define BATCH 100
 #define QUOTE(number) #number
 #define TEXT(number) QUOTE(number)
 
-static const unsigned client_counts[] = {1, 8, CLIENTS_MAX};
-
-static struct {
-    unsigned seconds, rounds, poll_ms;
-    bool json;
-} set;
-
-static const struct conf_key keys[] = {
-    {"seconds", CONF_UINT, &set.seconds, "1", "N", "length of one run", 1, 3600, NULL},
-    {"rounds", CONF_UINT, &set.rounds, "5", "N", "counted runs of each mode", 1, BENCH_ROUNDS, NULL},
-    {"poll_ms", CONF_UINT, &set.poll_ms, "100", "N", "pause of the outbox's poller", 1, 10000, NULL},
-    {"json", CONF_BOOL, &set.json, "false", "BOOL", "print JSON", 0, 0, NULL},
-    {NULL, CONF_STRING, NULL, NULL, NULL, NULL, 0, 0, NULL},
-};
-
-/* A thread with its own connections: a client, the poller or the worker. */
+/* A thread with its own connections: a client, the poller or the consumer. */
 struct actor {
     pthread_t thread;
     PGconn *pg;
@@ -52,21 +35,20 @@ struct mode {
     void (*order)(struct actor *a, const char *job);
 };
 
-static struct deployment deployment;
-static struct world_server *redis;
 static tx_client *client;
-static struct actor clients[CLIENTS_MAX], poller, worker;
+static struct actor clients[CLIENTS_MAX], poller, consumer;
 
 static struct {
     const struct mode *mode;
+    unsigned count; /* the least number of transactions of each client */
     double end;
     atomic_size_t commits;
     int clients_done; /* an eventfd */
     struct bench_samples delays;
-    double last_job; /* when the worker got it */
+    double last_job; /* when the consumer got it */
 } run;
 
-/* Any thread may fail. The servers and daemons die with the process. */
+/* Any thread may fail. */
 static _Noreturn void fail(const char *who, const char *why)
 {
     fprintf(stderr, "\nbench_redis: %s: %s\n", who, why);
@@ -148,7 +130,6 @@ static void commit_last(struct actor *a, const char *job)
     commit_with_assent(a, job, true);
 }
 
-/* The first mode is the base of the ratios. */
 static const struct mode modes[] = {
     {"push", commit_then_push},
     {"outbox", commit_with_outbox},
@@ -156,20 +137,20 @@ static const struct mode modes[] = {
     {"last", commit_last},
 };
 
-enum { MODES = sizeof modes / sizeof *modes, CLIENT_COUNTS = sizeof client_counts / sizeof *client_counts };
-
 /* The threads */
 
 static void *place_orders(void *arg)
 {
     double start = bench_now();
+    unsigned commits = 0;
     char job[32];
 
     do {
         snprintf(job, sizeof job, "%.6f", start);
         run.mode->order(arg, job);
-        run.commits++;
-    } while ((start = bench_now()) < run.end);
+        commits++;
+    } while ((start = bench_now()) < run.end || commits < run.count);
+    run.commits += commits;
     return NULL;
 }
 
@@ -197,7 +178,7 @@ static void *poll_outbox(void *arg)
     bool is_last;
 
     do {
-        is_last = poll(&done, 1, (int)set.poll_ms) > 0;
+        is_last = poll(&done, 1, POLL_MS) > 0;
         while (relay_batch(arg) == BATCH)
             ;
     } while (!is_last);
@@ -221,7 +202,7 @@ static void *take_jobs(void *arg)
             }
             run.last_job = now;
             if (!bench_sample(&run.delays, now - strtod(job, NULL)))
-                fail("worker", "out of memory");
+                fail("consumer", "out of memory");
         }
         freeReplyObject(r);
     }
@@ -239,30 +220,39 @@ static void start_thread(struct actor *a, void *(*body)(void *))
 /* Each commit must have left one row and one job, and nothing else. */
 static void check_counts(void)
 {
-    struct world_server *pg = deployment.bank[0];
-    long long rows = world_sql_number(pg, "SELECT count(*) FROM orders");
-    long long left =
-        world_sql_number(pg, "SELECT count(*) FROM outbox") + world_redis_number(redis, "LLEN mail");
+    PGresult *r =
+        checked(PQexec(poller.pg, "SELECT (SELECT count(*) FROM orders),"
+                                  " (SELECT count(*) FROM outbox) + count(*) FROM pg_prepared_xacts"));
+    redisReply *queued = command(&poller, 2, (const char *[]){"LLEN", "mail"});
 
-    if (!world_wait_nothing_prepared(deployment.world, SETTLE_MS))
-        world_fail(deployment.world, "%s: branches are still prepared", run.mode->name);
-    if ((size_t)rows != run.commits || run.delays.n != run.commits || left != 0)
-        world_fail(deployment.world, "%s: %zu commits, %lld rows, %zu jobs taken and %lld left", run.mode->name,
-                   (size_t)run.commits, rows, run.delays.n, left);
-    world_sql(pg, "TRUNCATE orders, outbox");
+    if (strtoull(PQgetvalue(r, 0, 0), NULL, 10) != run.commits || run.delays.n != run.commits ||
+        strcmp(PQgetvalue(r, 0, 1), "0") != 0 || queued->integer != 0)
+        fail(run.mode->name, "the rows and jobs do not match the commits");
+    freeReplyObject(queued);
+    PQclear(r);
+    run_sql(&poller, "TRUNCATE orders, outbox");
 }
 
-static struct bench_figures run_mode(const struct mode *mode, unsigned n, double seconds)
+static void print_answer(double seconds)
+{
+    printf("{\"seconds\": %f, \"latencies\": [[", seconds);
+    for (size_t i = 0; i < run.delays.n; i++)
+        printf("%s%f", i > 0 ? "," : "", run.delays.items[i]);
+    puts("]]}");
+}
+
+static void run_mode(const struct mode *mode, unsigned n, unsigned count, double seconds)
 {
     bool has_poller = mode->order == commit_with_outbox;
     double start = bench_now();
 
     run.mode = mode;
+    run.count = count;
     run.end = start + seconds;
     run.commits = run.delays.n = 0;
     if ((run.clients_done = eventfd(0, EFD_CLOEXEC)) < 0)
         fail("eventfd", "cannot make one");
-    start_thread(&worker, take_jobs);
+    start_thread(&consumer, take_jobs);
     if (has_poller)
         start_thread(&poller, poll_outbox);
     for (unsigned i = 0; i < n; i++)
@@ -274,60 +264,43 @@ static struct bench_figures run_mode(const struct mode *mode, unsigned n, double
     if (has_poller)
         pthread_join(poller.thread, NULL);
     push(&poller, "end");
-    pthread_join(worker.thread, NULL);
+    pthread_join(consumer.thread, NULL);
     close(run.clients_done);
     check_counts();
-    return bench_figures_of(&run.delays, run.last_job - start);
+    print_answer(run.last_job - start);
 }
 
-/* Round 0 only warms up. Each round begins with another mode, so that the servers' periodic work does not
- * always meet the same one. */
-static void measure(unsigned n, struct bench_row rows[MODES])
+static void obey(const char *order)
 {
-    static struct bench_figures figures[MODES][1 + BENCH_ROUNDS];
+    const struct mode *mode = modes, *end = modes + sizeof modes / sizeof *modes;
+    char name[16], words[3][16];
+    unsigned long n;
 
-    for (unsigned i = 0; i < (1 + set.rounds) * MODES; i++) {
-        unsigned round = i / MODES, m = (round + i) % MODES;
-
-        fprintf(stderr, "\r%u clients, round %u of %u: %-8s", n, round, set.rounds, modes[m].name);
-        figures[m][round] = run_mode(&modes[m], n, round == 0 ? WARM_UP_MS / 1e3 : set.seconds);
-    }
-    fprintf(stderr, "\r%60s\r", "");
-    for (unsigned m = 0; m < MODES; m++) {
-        rows[m] = (struct bench_row){.clients = n, .branches = 2, .name = modes[m].name};
-        bench_row_condense(&rows[m], figures[m] + 1, figures[0] + 1, set.rounds);
-    }
+    if (sscanf(order, "%*s %*s %15s %15s %*s %15s %15s", name, words[0], words[1], words[2]) != 4)
+        fail(order, "not an order");
+    while (mode < end && strcmp(mode->name, name) != 0)
+        mode++;
+    n = strtoul(words[0], NULL, 10);
+    if (mode == end || n > CLIENTS_MAX)
+        fail(order, "no such variant, or too many clients");
+    run_mode(mode, (unsigned)n, (unsigned)strtoul(words[1], NULL, 10), strtod(words[2], NULL));
 }
 
 /* The set-up */
 
-static bool redis_is_up(void *arg)
-{
-    return world_resources_up(arg, WORLD_ARGS("jobs")) == 1;
-}
-
-static void open_deployment(void)
-{
-    struct world *w;
-
-    deployment_open(&deployment,
-                    &(struct deployment_options){.name = "bench-redis", .servers = 1, .accounts = 1});
-    w = deployment.world;
-    world_sql(deployment.bank[0], "SET ROLE app; CREATE TABLE orders (id bigserial PRIMARY KEY, placed text);"
-                                  "CREATE TABLE outbox (id bigserial PRIMARY KEY, job text)");
-    redis = world_redis_new(w, "jobs", NULL);
-    world_process_start_ready(world_agent_new(w, "agent_jobs", &redis, 1, NULL), NULL);
-    if (!world_wait(SETTLE_MS, redis_is_up, w))
-        world_fail(w, "the agent does not reach Redis");
-    client = deployment_client(&deployment, "bench_redis");
-}
-
 static void open_actor(struct actor *a)
 {
-    a->pg = world_server_connect(deployment.bank[0], "app");
-    a->redis = world_redis_connect(world_server_port(redis));
-    if (a->pg == NULL || a->redis == NULL)
-        world_fail(deployment.world, "cannot connect to the servers");
+    const char *pg_port = getenv("BENCH_PORT_bank_a"), *redis_port = getenv("BENCH_PORT_jobs");
+
+    if (pg_port == NULL || redis_port == NULL)
+        fail("no servers", "run make bench NAME=paths");
+    a->pg = PQsetdbLogin("127.0.0.1", pg_port, NULL, NULL, "bank", "app", NULL);
+    a->redis = world_redis_connect((unsigned)strtoul(redis_port, NULL, 10));
+    if (PQstatus(a->pg) != CONNECTION_OK || a->redis == NULL)
+        fail("cannot connect to the servers", PQerrorMessage(a->pg));
+    run_sql(a, "SET client_min_messages = warning;"
+               "CREATE TABLE IF NOT EXISTS orders (id bigserial PRIMARY KEY, placed text);"
+               "CREATE TABLE IF NOT EXISTS outbox (id bigserial PRIMARY KEY, job text)");
     run_sql(a,
             "PREPARE \"order\" AS INSERT INTO orders (placed) VALUES ($1);"
             "PREPARE outbox AS INSERT INTO outbox (job) VALUES ($1);"
@@ -346,31 +319,26 @@ static void for_each_actor(void (*act)(struct actor *a))
     for (unsigned i = 0; i < CLIENTS_MAX; i++)
         act(&clients[i]);
     act(&poller);
-    act(&worker);
+    act(&consumer);
 }
 
-int main(int argc, char **argv)
+int main(void)
 {
-    struct bench_row rows[CLIENT_COUNTS * MODES];
+    const struct tx_client_options options = {.application_name = "bench_redis"};
     struct tx_error e;
+    char order[256];
 
-    if (conf_load(keys, "bench_redis", "Measures a row in PostgreSQL and a job in Redis.", NULL, argc, argv,
-                  &e) != TX_OK) {
-        fprintf(stderr, "bench_redis: %s\n", e.msg);
-        return 2;
-    }
     signal(SIGPIPE, SIG_IGN);
-    open_deployment();
+    setvbuf(stdout, NULL, _IOLBF, 0);
+    if (tx_client_open(&client, &options, &e) != TX_OK)
+        fail("Assent", e.msg);
     for_each_actor(open_actor);
-
-    for (size_t i = 0; i < CLIENT_COUNTS; i++)
-        measure(client_counts[i], rows + i * MODES);
-    if (!set.json)
-        printf("p50 and p99: from the start of the transaction until the worker has the job\n");
-    (set.json ? bench_table_print_json : bench_table_print)(rows, CLIENT_COUNTS * MODES, modes[0].name);
+    puts("\"\"");
+    while (fgets(order, sizeof order, stdin) != NULL)
+        obey(order);
 
     for_each_actor(close_actor);
     free(run.delays.items);
     tx_client_close(client);
-    return world_free(deployment.world, false) ? 0 : 1;
+    return 0;
 }

@@ -1,5 +1,5 @@
 /* round_trips: how many round trips a commit waits for on each network path, and how many it takes to begin the
- * branches. `make bench NAME=distance`.
+ * branches. `make bench NAME=trips`.
  *
  * Every connection between sites goes through a delaying proxy. One path at a time gets a delay. The time that
  * this adds to a commit, divided by the delay, is the number of round trips. The fastest of several commits

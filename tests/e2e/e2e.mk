@@ -83,7 +83,7 @@ test-released-programs: build-released-programs
 
 # Runs the releases' Python packages with today's library, and tests the runner of test-released-programs.
 test-released-packages: deps
-	@$(call python_run,test) test tests/e2e/python/released.py tests/e2e/upgrade/programs
+	@$(call python_run,test) tests/e2e/python/released.py tests/e2e/upgrade/programs
 
 .PHONY: test-released-packages
 
@@ -109,13 +109,13 @@ python_run = $(if $(2),,tests/tools/install-deps python &&) $(MAKE) --no-print-d
              PYTHON=$(or $(2),$(PYTHON)) tests/tools/in-temporary tests/e2e/python/run build/$(1)
 # PARTS='tests frameworks' runs only these parts of python/parts.py.
 test-python test-python-newest: export PYTHON_PARTS := $(PARTS)
-test-python: deps ; @$(call python_run,test) test $(PYTEST_ARGS)
+test-python: deps ; @$(call python_run,test) $(PYTEST_ARGS)
 
 # The same tests with a new Python and the versions in python/requirements.txt. They are installed in NEWEST once.
 NEWEST ?= build/python-newest
 python-newest: deps ; @tests/tools/install-deps python-newest $(abspath $(NEWEST))
 test-python-newest: deps python-newest
-	@$(call python_run,test,$(abspath $(NEWEST))/bin/python) test -m 'not debian_only' $(PYTEST_ARGS)
+	@$(call python_run,test,$(abspath $(NEWEST))/bin/python) -m 'not debian_only' $(PYTEST_ARGS)
 
 # The programs of rules/README.md, in all four languages.
 test-rules: ; @tests/e2e/rules/run

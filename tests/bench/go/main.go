@@ -1,47 +1,28 @@
-// Bench compares a transfer through Assent with hand-written two-phase commit plus a journal, in the same driver. It
-// also measures what a handle of assent.Open adds, and with --service what a call to a service costs.
+// Bench is Go's worker. paths/worker.py describes its orders and answers.
 package main
 
 import (
+	"bufio"
+	"encoding/json"
 	"flag"
 	"fmt"
 	"log"
-	"math/rand"
 	"os"
-	"reflect"
-	"sort"
+	"runtime"
+	"runtime/debug"
 	"strconv"
 	"strings"
 	"sync"
-	"syscall"
 	"time"
 
 	"assent"
 )
 
-var (
-	driverNames  = flag.String("drivers", "pgxpool,pgx,pq,mysql", "the drivers to compare")
-	clientCounts = flag.String("clients", "1,32", "the numbers of transactions at once")
-	rounds       = flag.Int("rounds", 7, "each runs all variants, in a new order")
-	seconds      = flag.Float64("seconds", 0.45, "for each variant in each round")
-	withService  = flag.Bool("service", false, "compares an order that calls a service with one that is not atomic")
-	servedDriver = flag.String("serve", "", "runs as that service, with this driver")
-)
+var servedDriver = flag.String("serve", "", "runs as the service, with this driver and the resource that follows")
 
-type variant struct {
-	*banks
-	clients   int
-	transfer  func(account int)
-	rates     []float64 // transfers a second, in each round
-	cpuMs     []float64 // this process's time for a transfer
-	onlyReads bool
-}
-
-// row is one line of the table.
-type row struct {
-	driver                   string
-	ours, inTurn, inParallel *variant
-	handle                   *handleRow // nil without database/sql
+type answer struct {
+	Seconds   float64     `json:"seconds"`
+	Latencies [][]float64 `json:"latencies"`
 }
 
 func check(err error) {
@@ -55,150 +36,90 @@ func must[T any](value T, err error) T {
 	return value
 }
 
-func readCPUMs() float64 {
-	var usage syscall.Rusage
-	check(syscall.Getrusage(syscall.RUSAGE_SELF, &usage))
-	return float64(usage.Utime.Nano()+usage.Stime.Nano()) / 1e6
-}
-
-// run measures one round, and checks the balances.
-func (v *variant) run() (rate, cpuMs float64) {
-	balances, counts := v.readBalances(), make([]int, v.clients)
-	start, cpuAtStart := time.Now(), readCPUMs()
+func run(transaction func(account int), clients, accounts, count int, seconds float64) answer {
+	start, latencies := time.Now(), make([][]float64, clients)
 	var running sync.WaitGroup
-	running.Add(v.clients)
-	for i := range counts {
-		go func(i int) {
-			defer running.Done()
-			for ; counts[i] == 0 || time.Since(start).Seconds() < *seconds; counts[i]++ {
-				v.transfer(i + 1)
+	for i := range latencies {
+		running.Go(func() {
+			for began := time.Now(); began.Sub(start).Seconds() < seconds || len(latencies[i]) < count; began = time.Now() {
+				transaction(i%accounts + 1)
+				latencies[i] = append(latencies[i], time.Since(began).Seconds())
 			}
-		}(i)
+		})
 	}
 	running.Wait()
-	elapsed, cpu, total := time.Since(start), readCPUMs()-cpuAtStart, 0.0
-	for i, count := range counts {
-		if !v.onlyReads {
-			balances[0][i+1] -= count
-			balances[1][i+1] += count
-		}
-		total += float64(count)
-	}
-	if !reflect.DeepEqual(v.readBalances(), balances) {
-		log.Fatal("the balances do not match the transfers")
-	}
-	return total / elapsed.Seconds(), cpu / total
+	return answer{time.Since(start).Seconds(), latencies}
 }
 
-func listVariants(rows []row) (variants []*variant) {
-	for _, r := range rows {
-		variants = append(variants, r.ours, r.inTurn, r.inParallel)
-		if h := r.handle; h != nil {
-			variants = append(variants, h.byHandle, h.readOfPool, h.readOfHandle)
-		}
+// choose returns the function that makes one transaction.
+func choose(client *assent.Client, j *journal, b banks, workload, variant string) func(account int) {
+	switch workload + " " + variant {
+	case "write assent":
+		return func(account int) { b[0].throughAssent(client, b[0].debit, account) }
+	case "write plain":
+		return func(account int) { b[0].pool.transact(b[0].debit, account) }
+	case "read assent":
+		return func(account int) { b[0].throughAssent(client, b[0].read, account) }
+	case "read plain":
+		return func(account int) { b[0].pool.transact(b[0].read, account) }
+	case "outside wrapped":
+		return func(account int) { b[0].read(sqlConn{ctx, b[0].handle}, account) }
+	case "outside plain":
+		return func(account int) { b[0].read(sqlConn{ctx, b[0].db}, account) }
+	case "transfer assent":
+		return func(account int) { b.throughAssent(client, account) }
+	case "transfer wrapped":
+		return func(account int) { b.throughHandles(client, account) }
+	case "transfer in_turn":
+		return func(account int) { b.byHand(j, inTurn, account) }
+	case "transfer in_parallel":
+		return func(account int) { b.byHand(j, inParallel, account) }
+	case "call assent":
+		s := openService(b[1])
+		return func(account int) { s.orderAtomically(client, b[0], account) }
+	case "call plain":
+		s := openService(b[1])
+		return func(account int) { s.orderPlainly(b[0], account) }
 	}
-	return variants
+	panic("there is no variant " + variant + " of " + workload)
 }
 
-func measure(variants []*variant) {
-	order := rand.New(rand.NewSource(time.Now().UnixNano()))
-	log.Print("warming up")
-	for _, v := range variants {
-		v.run()
-	}
-	for round := 1; round <= *rounds; round++ {
-		log.Printf("round %d of %d", round, *rounds)
-		for _, i := range order.Perm(len(variants)) {
-			v := variants[i]
-			rate, cpuMs := v.run()
-			v.rates, v.cpuMs = append(v.rates, rate), append(v.cpuMs, cpuMs)
-		}
-	}
-}
-
-func median(values []float64) float64 {
-	sorted := append([]float64(nil), values...)
-	sort.Float64s(sorted)
-	return (sorted[(len(sorted)-1)/2] + sorted[len(sorted)/2]) / 2
-}
-
-// ratioTo returns the median of the rounds' ratios.
-func (v *variant) ratioTo(base *variant) float64 {
-	var ratios []float64
-	for round, rate := range v.rates {
-		ratios = append(ratios, rate/base.rates[round])
-	}
-	return median(ratios)
-}
-
-func (r row) print() {
-	base := r.inTurn
-	if median(r.inParallel.rates) > median(base.rates) {
-		base = r.inParallel
-	}
-	fmt.Printf("| %2d | %-7s | %4.0f | %4.0f | %.2f | %.2f | %.2f |\n", base.clients, r.driver,
-		median(base.rates), median(r.ours.rates), r.ours.ratioTo(base), median(base.cpuMs), median(r.ours.cpuMs))
-}
-
-func parseClientCounts() (counts []int) {
-	for _, text := range strings.Split(*clientCounts, ",") {
-		clients, err := strconv.Atoi(text)
-		if err != nil || clients < 1 || clients > maxClients {
-			log.Fatalf("--clients takes numbers from 1 to %d", maxClients)
-		}
-		counts = append(counts, clients)
-	}
-	return counts
-}
-
-func makeRows(client *assent.Client) (rows []row) {
-	j, opened := newJournal(), map[string]*banks{}
-	for _, clients := range parseClientCounts() {
-		for _, driver := range strings.Split(*driverNames, ",") {
-			if opened[driver] == nil {
-				opened[driver] = openBanks(driver)
-			}
-			b := opened[driver]
-			with := func(transfer func(int)) *variant { return &variant{banks: b, clients: clients, transfer: transfer} }
-			r := row{driver,
-				with(func(account int) { b.throughAssent(client, account) }),
-				with(func(account int) { b.byHand(j, inTurn, account) }),
-				with(func(account int) { b.byHand(j, inParallel, account) }), nil}
-			if driver != "pgxpool" {
-				r.handle = newHandleRow(client, r)
-			}
-			rows = append(rows, r)
+func describeVersions() string {
+	text := "Go " + strings.TrimPrefix(runtime.Version(), "go")
+	info, _ := debug.ReadBuildInfo()
+	for _, module := range info.Deps {
+		if module.Path == "github.com/jackc/pgx/v5" {
+			text += ", pgx " + module.Version[1:]
 		}
 	}
-	return rows
+	return text
+}
+
+func obeyOrders(client *assent.Client) {
+	defer stopServices()
+	j, answers := newJournal(), json.NewEncoder(os.Stdout)
+	check(answers.Encode(describeVersions()))
+	for orders := bufio.NewScanner(os.Stdin); orders.Scan(); {
+		words := strings.Fields(orders.Text())
+		var b banks
+		for _, resource := range words[7:] {
+			b = append(b, openBank(words[0], resource))
+		}
+		var clients, accounts, count int
+		must(fmt.Sscan(strings.Join(words[3:6], " "), &clients, &accounts, &count))
+		transaction := choose(client, j, b, words[1], words[2])
+		check(answers.Encode(run(transaction, clients, accounts, count, must(strconv.ParseFloat(words[6], 64)))))
+	}
 }
 
 func main() {
 	log.SetFlags(0)
 	flag.Parse()
-	if flag.NArg() > 0 || *rounds < 1 || !(*seconds > 0) {
-		flag.Usage()
-		os.Exit(2)
-	}
 	client := must(assent.NewClient(assent.Options{}))
 	defer client.Close()
-	switch {
-	case *servedDriver != "":
-		serve(client, openBanks(*servedDriver))
-	case *withService:
-		compareService(client)
-	default:
-		compareTransfers(client)
+	if *servedDriver != "" {
+		serve(client, openBank(*servedDriver, flag.Arg(0)))
+	} else {
+		obeyOrders(client)
 	}
-}
-
-func compareTransfers(client *assent.Client) {
-	rows := makeRows(client)
-	measure(listVariants(rows))
-	fmt.Println("| clients | driver | by hand, tx/s | Assent, tx/s | Assent : by hand | by hand, CPU ms | Assent, CPU ms |")
-	fmt.Println("|--:|---|--:|--:|--:|--:|--:|")
-	for _, r := range rows {
-		r.print()
-	}
-	printHandleRows(rows)
 }

@@ -3,32 +3,49 @@ import java.io.InputStreamReader;
 import java.io.PrintStream;
 import java.nio.charset.StandardCharsets;
 import java.util.ArrayList;
+import java.util.EnumMap;
 import java.util.List;
-import java.util.StringJoiner;
+import java.util.Locale;
+import java.util.Map;
 import java.util.concurrent.Callable;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
 import java.util.concurrent.Future;
+import java.util.function.IntConsumer;
 import java.util.logging.Level;
 import java.util.logging.Logger;
+import javax.sql.DataSource;
 import org.springframework.context.annotation.AnnotationConfigApplicationContext;
-import org.springframework.context.annotation.Bean;
 import org.springframework.context.annotation.Configuration;
+import org.springframework.core.SpringVersion;
+import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.transaction.PlatformTransactionManager;
 import org.springframework.transaction.annotation.EnableTransactionManagement;
 
 /**
- * The Spring application. Its argument is a {@link Setup.Kind}.
- *
- * <p>It reads lines of the form "TARGET CLIENTS TRANSFERS NANOSECONDS". Each client then transfers from its own account
- * until it has reached both numbers. The answer is a line with each client's count of commits. An error ends the JVM.
+ * Java's worker, a Spring application. paths/worker.py describes its orders and answers. The JVM runs only one
+ * variant, whose {@link Setup.Kind} is its argument.
  */
-@Configuration(proxyBeanMethods = false)
-@EnableTransactionManagement
-class Application {
-    @Bean
-    PlatformTransactionManager transactionManager(Setup setup) {
-        return setup.transactionManager();
+final class Application {
+    private final Map<Bank, JdbcTemplate> templates = new EnumMap<>(Bank.class);
+    /** By the first bank of a transaction, because a plain manager serves only one. */
+    private final Map<Bank, Teller> tellers = new EnumMap<>(Bank.class);
+    private final ExecutorService threads = Executors.newCachedThreadPool();
+
+    @Configuration(proxyBeanMethods = false)
+    @EnableTransactionManagement
+    static class Transactions {}
+
+    private Application(Setup setup) throws Exception {
+        for (Bank bank : Bank.listRunning()) {
+            DataSource pool = setup.openPool(bank);
+            AnnotationConfigApplicationContext context = new AnnotationConfigApplicationContext();
+            context.registerBean(PlatformTransactionManager.class, () -> setup.transactionManager(pool));
+            context.register(Transactions.class, Teller.class);
+            context.refresh();
+            templates.put(bank, new JdbcTemplate(pool));
+            tellers.put(bank, context.getBean(Teller.class));
+        }
     }
 
     public static void main(String[] args) throws Exception {
@@ -40,39 +57,56 @@ class Application {
             System.exit(1);
         });
 
-        Setup setup = Setup.Kind.valueOf(args[0]).open();
-        AnnotationConfigApplicationContext context = new AnnotationConfigApplicationContext();
-        context.registerBean(Setup.class, () -> setup);
-        context.register(Application.class, Teller.class);
-        context.refresh();
-        serve(context.getBean(Teller.class), answers);
+        Application application = new Application(Setup.Kind.valueOf(args[0].toUpperCase(Locale.ROOT)).open());
+        answers.println("\"Java " + Runtime.version().feature() + ", Spring " + SpringVersion.getVersion() + "\"");
+        BufferedReader orders = new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8));
+        for (String order = orders.readLine(); order != null; order = orders.readLine()) {
+            answers.println(application.run(order.split(" ")));
+        }
         System.exit(0);
     }
 
-    private static void serve(Teller teller, PrintStream answers) throws Exception {
-        ExecutorService threads = Executors.newCachedThreadPool();
-        BufferedReader orders = new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8));
-        for (String order = orders.readLine(); order != null; order = orders.readLine()) {
-            String[] words = order.split(" ");
-            Bank target = Bank.valueOf(words[0]);
-            int transfers = Integer.parseInt(words[2]);
-            long deadline = System.nanoTime() + Long.parseLong(words[3]);
-            List<Callable<Integer>> clients = new ArrayList<>();
-            while (clients.size() < Integer.parseInt(words[1])) {
-                int account = clients.size() + 1;
-                clients.add(() -> {
-                    int commits = 0;
-                    for (; commits < transfers || System.nanoTime() - deadline < 0; commits++) {
-                        teller.transfer(target, account);
-                    }
-                    return commits;
-                });
-            }
-            StringJoiner counts = new StringJoiner(" ");
-            for (Future<Integer> client : threads.invokeAll(clients)) {
-                counts.add(client.get().toString());
-            }
-            answers.println(counts);
+    private IntConsumer choose(String workload, Bank first, Bank last) {
+        Teller teller = tellers.get(first);
+        JdbcTemplate source = templates.get(first);
+        JdbcTemplate target = templates.get(last);
+        return switch (workload) {
+            case "write" -> account -> teller.write(source, account);
+            case "read" -> account -> teller.read(source, account);
+            case "read_only" -> account -> teller.readOnly(source, account);
+            case "transfer" -> account -> teller.transfer(source, target, account);
+            default -> throw new IllegalArgumentException("there is no workload " + workload);
+        };
+    }
+
+    private String run(String[] words) throws Exception {
+        IntConsumer transaction = choose(words[1], Bank.of(words[7]), Bank.of(words[words.length - 1]));
+        int count = Integer.parseInt(words[5]);
+        double start = now();
+        double deadline = start + Double.parseDouble(words[6]);
+        List<Callable<List<Double>>> clients = new ArrayList<>();
+        while (clients.size() < Integer.parseInt(words[3])) {
+            int account = clients.size() % Integer.parseInt(words[4]) + 1;
+            clients.add(() -> repeat(transaction, account, count, deadline));
         }
+        List<List<Double>> latencies = new ArrayList<>();
+        for (Future<List<Double>> client : threads.invokeAll(clients)) {
+            latencies.add(client.get());
+        }
+        double seconds = now() - start;
+        return "{\"seconds\": " + seconds + ", \"latencies\": " + latencies + "}";
+    }
+
+    private static List<Double> repeat(IntConsumer transaction, int account, int count, double deadline) {
+        List<Double> latencies = new ArrayList<>();
+        for (double start = now(); start < deadline || latencies.size() < count; start = now()) {
+            transaction.accept(account);
+            latencies.add(now() - start);
+        }
+        return latencies;
+    }
+
+    private static double now() {
+        return System.nanoTime() / 1e9;
     }
 }

@@ -1,7 +1,5 @@
 import assent.Assent;
 import assent.spring.AssentTransactionManager;
-import com.zaxxer.hikari.HikariConfig;
-import com.zaxxer.hikari.HikariDataSource;
 import javax.sql.DataSource;
 import org.springframework.transaction.PlatformTransactionManager;
 
@@ -10,15 +8,12 @@ final class AssentSetup implements Setup {
     private final Assent assent = Assent.open();
 
     @Override
-    public PlatformTransactionManager transactionManager() {
+    public PlatformTransactionManager transactionManager(DataSource first) {
         return new AssentTransactionManager(assent);
     }
 
     @Override
     public DataSource openPool(Bank bank) {
-        HikariConfig pool = new HikariConfig();
-        pool.setJdbcUrl(bank.url());
-        pool.setMaximumPoolSize(POOL_SIZE);
-        return assent.dataSource(bank.resource, new HikariDataSource(pool));
+        return assent.dataSource(bank.resource, new PlainSetup().openPool(bank));
     }
 }

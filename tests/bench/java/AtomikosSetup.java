@@ -20,7 +20,7 @@ final class AtomikosSetup implements Setup {
     }
 
     @Override
-    public PlatformTransactionManager transactionManager() {
+    public PlatformTransactionManager transactionManager(DataSource first) {
         return new JtaTransactionManager(manager, manager);
     }
 

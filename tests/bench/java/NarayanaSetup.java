@@ -23,7 +23,7 @@ final class NarayanaSetup implements Setup {
     NarayanaSetup(Kind kind, Path log) throws Exception {
         arjPropertyManager.getCoreEnvironmentBean().setNodeIdentifier(kind.name());
         arjPropertyManager.getCoordinatorEnvironmentBean().setTransactionStatusManagerEnable(false);
-        arjPropertyManager.getCoordinatorEnvironmentBean().setAsyncPrepare(kind == Kind.NARAYANA_PARALLEL);
+        arjPropertyManager.getCoordinatorEnvironmentBean().setAsyncPrepare(kind != Kind.NARAYANA_JOURNAL);
         ObjectStoreEnvironmentBean store = BeanPopulator.getDefaultInstance(ObjectStoreEnvironmentBean.class);
         store.setObjectStoreDir(log.toString());
         if (kind != Kind.NARAYANA_FILES) {
@@ -38,12 +38,12 @@ final class NarayanaSetup implements Setup {
         HornetqJournalEnvironmentBean journal = BeanPopulator.getDefaultInstance(HornetqJournalEnvironmentBean.class);
         journal.setStoreDir(log.toString());
         journal.setSyncDeletes(false);
-        journal.setBufferFlushesPerSecond(Integer.getInteger("flushes"));
+        journal.setBufferFlushesPerSecond(2000);
         journal.setMaxIO(500);
     }
 
     @Override
-    public PlatformTransactionManager transactionManager() {
+    public PlatformTransactionManager transactionManager(DataSource first) {
         JtaTransactionManager manager =
                 new JtaTransactionManager(UserTransaction.userTransaction(), TransactionManager.transactionManager());
         manager.setTransactionSynchronizationRegistry(registry);

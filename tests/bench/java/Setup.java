@@ -7,29 +7,29 @@ interface Setup {
     /** Each pool has a connection for each client, and opens them all at its start. */
     int POOL_SIZE = 32;
 
-    PlatformTransactionManager transactionManager();
+    /** Returns the manager for transactions that begin with this pool. */
+    PlatformTransactionManager transactionManager(DataSource first);
 
     DataSource openPool(Bank bank) throws Exception;
 
     /** The contenders. */
     enum Kind {
-        ASSENT("Assent"),
-        NARAYANA_FILES("Narayana, files"),
-        NARAYANA_JOURNAL("Narayana, journal"),
-        NARAYANA_PARALLEL("Narayana, parallel"),
-        ATOMIKOS("Atomikos");
-
-        final String title;
-
-        Kind(String title) {
-            this.title = title;
-        }
+        ASSENT,
+        PLAIN,
+        /** Its default store, with a file for each transaction. It prepares the branches in parallel. */
+        NARAYANA_FILES,
+        /** Artemis's journal. It prepares the branches in turn. */
+        NARAYANA_JOURNAL,
+        /** The same journal, and it prepares in parallel. */
+        NARAYANA_PARALLEL,
+        ATOMIKOS;
 
         /** A JVM can open only one, because the peers' settings are global. */
         Setup open() throws Exception {
             Path log = Path.of(System.getenv("BENCH_FOLDER"), name());
             return switch (this) {
                 case ASSENT -> new AssentSetup();
+                case PLAIN -> new PlainSetup();
                 case NARAYANA_FILES, NARAYANA_JOURNAL, NARAYANA_PARALLEL -> new NarayanaSetup(this, log);
                 case ATOMIKOS -> new AtomikosSetup(log);
             };

@@ -1,74 +1,71 @@
-// One transfer in each driver: through Assent, and by hand. Both use the same pools, statements and default settings.
+// The transactions in each driver: through Assent, and by hand. Both use the same pools, statements and default settings.
 import { attach } from 'assent';
 import mysql from 'mysql2/promise';
 import pg from 'pg';
 
-export const MAX_CLIENTS = 64;
-const LOGIN = { user: 'app', database: 'bank' };
+const MAX_CLIENTS = 64;
+const LOGIN = { host: '127.0.0.1', user: 'app', database: 'bank' };
 
-function openPostgresql(conninfo) {
-  const { host, port } = Object.fromEntries(conninfo.split(' ').map(word => word.split('=')));
-  return new pg.Pool({ ...LOGIN, host, port, max: MAX_CLIENTS, idleTimeoutMillis: 0 });
-}
-
-const openMariadb = port => mysql.createPool({ ...LOGIN, host: '127.0.0.1', port, connectionLimit: MAX_CLIENTS });
-
-export const DRIVERS = {
+const DRIVERS = {
   pg: {
-    resources: ['bank_a', 'bank_b'],
-    open: () => [process.env.STAGE_BANK_A, process.env.STAGE_BANK_B].map(openPostgresql),
+    open: port => new pg.Pool({ ...LOGIN, port, max: MAX_CLIENTS, idleTimeoutMillis: 0 }),
     connect: pool => pool.connect(),
-    rows: result => result.rows,
     update: 'UPDATE accounts SET balance = balance + $1 WHERE id = $2',
+    select: 'SELECT balance FROM accounts WHERE id = $1',
     steps: gid => ['BEGIN', `PREPARE TRANSACTION '${gid}'`, `COMMIT PREPARED '${gid}'`],
   },
   mysql2: {
-    resources: ['bank_m', 'bank_n'],
-    open: () => [process.env.STAGE_BANK_M_PORT, process.env.STAGE_BANK_N_PORT].map(openMariadb),
+    open: port => mysql.createPool({ ...LOGIN, port, connectionLimit: MAX_CLIENTS }),
     connect: pool => pool.getConnection(),
-    rows: result => result[0],
     update: 'UPDATE accounts SET balance = balance + ? WHERE id = ?',
+    select: 'SELECT balance FROM accounts WHERE id = ?',
     steps: gid => [`XA START '${gid}'`, `BEGIN NOT ATOMIC XA END '${gid}'; XA PREPARE '${gid}'; END`, `XA COMMIT '${gid}'`],
   },
 };
 
-for (const driver of Object.values(DRIVERS)) {
-  driver.pools = driver.open();
-  driver.attached = driver.open().map((pool, i) => attach(driver.resources[i], pool));
+const opened = {};
+
+/** Returns the driver with these resources, and with a bare and an attached pool for each. */
+export function openBanks(name, resources) {
+  const driver = DRIVERS[name], open = resource => driver.open(Number(process.env[`BENCH_PORT_${resource}`]));
+  const pairs = resources.map(resource => opened[resource] ??= [open(resource), attach(resource, open(resource))]);
+  return { ...driver, resources, pools: pairs.map(pair => pair[0]), attached: pairs.map(pair => pair[1]) };
 }
 
-async function update(driver, a, b, account) {
-  await a.query(driver.update, [-1, account]);
-  await b.query(driver.update, [1, account]);
+export const closePools = () => Promise.all(Object.values(opened).flat().map(pool => pool.end()));
+
+const write = (banks, a, account) => a.query(banks.update, [-1, account]);
+const read = (banks, a, account) => a.query(banks.select, [account]);
+
+async function move(banks, a, b, account) {
+  await a.query(banks.update, [-1, account]);
+  await b.query(banks.update, [1, account]);
 }
 
-export function throughAssent(client, driver, account) {
-  const { resources, pools } = driver;
-  return client.transaction(async t =>
-    update(driver, await t.connect(resources[0], pools[0]), await t.connect(resources[1], pools[1]), account));
+async function plainly(work, banks, account) {
+  const a = await banks.connect(banks.pools[0]);
+  await a.query('BEGIN');
+  await work(banks, a, account);
+  await a.query('COMMIT');
+  a.release();
 }
 
-export const throughAttached = (client, driver, account) => client.transaction(() => update(driver, ...driver.attached, account));
-
-/** Without a transaction. `kind` is 'pools' or 'attached'. */
-export const unprotected = (kind, driver, account) => update(driver, ...driver[kind], account);
-
-export async function inTurn(a, b, sql) {
+async function inTurn(a, b, sql) {
   await a.query(sql);
   await b.query(sql);
 }
 
-export const inParallel = (a, b, sql) => Promise.all([a.query(sql), b.query(sql)]);
+const inParallel = (a, b, sql) => Promise.all([a.query(sql), b.query(sql)]);
 
 let transfers = 0;
 
 /** `onBoth` is `inTurn` or `inParallel`. */
-export async function byHand(journal, onBoth, driver, account) {
+async function byHand(journal, onBoth, banks, account) {
   const gid = `transfer-${transfers++}`;
-  const [begin, prepare, commit] = driver.steps(gid);
-  const a = await driver.connect(driver.pools[0]), b = await driver.connect(driver.pools[1]);
+  const [begin, prepare, commit] = banks.steps(gid);
+  const a = await banks.connect(banks.pools[0]), b = await banks.connect(banks.pools[1]);
   await onBoth(a, b, begin);
-  await update(driver, a, b, account);
+  await move(banks, a, b, account);
   await onBoth(a, b, prepare);
   await journal.log(gid);
   await onBoth(a, b, commit);
@@ -76,10 +73,25 @@ export async function byHand(journal, onBoth, driver, account) {
   b.release();
 }
 
-/** Returns the balances of each bank, by account. */
-export function readBalances(driver) {
-  return Promise.all(driver.pools.map(async pool => {
-    const rows = driver.rows(await pool.query('SELECT id, balance FROM accounts'));
-    return Object.fromEntries(rows.map(row => [row.id, Number(row.balance)]));
-  }));
+/** Returns functions of the banks and an account, by workload and variant. */
+export function listTransactions(client, journal) {
+  const enlist = (t, banks, i) => t.connect(banks.resources[i], banks.pools[i]);
+  const inOneBank = work => ({
+    assent: (banks, account) => client.transaction(async t => work(banks, await enlist(t, banks, 0), account)),
+    plain: plainly.bind(null, work),
+  });
+  return {
+    write: inOneBank(write),
+    read: inOneBank(read),
+    transfer: {
+      assent: (banks, account) => client.transaction(async t => move(banks, await enlist(t, banks, 0), await enlist(t, banks, 1), account)),
+      wrapped: (banks, account) => client.transaction(() => move(banks, ...banks.attached, account)),
+      in_turn: byHand.bind(null, journal, inTurn),
+      in_parallel: byHand.bind(null, journal, inParallel),
+    },
+    outside: {
+      wrapped: (banks, account) => read(banks, banks.attached[0], account),
+      plain: (banks, account) => read(banks, banks.pools[0], account),
+    },
+  };
 }

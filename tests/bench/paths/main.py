@@ -1,73 +1,145 @@
-"""Measures every path against its own baseline. Prints a table, and writes build/paths.svg and .json."""
+"""Measures the tables of the page about speed. Saves each round as it ends, in build/bench."""
 
 import argparse
 import json
-import os
 import pathlib
 import re
-import shutil
+import subprocess
 import sys
+import time
 
-from measure import PATHS, Path, measure
+import parts
+import results
+from catalog import PATHS, SETTINGS, Load, Path, Setting
 from report import Report
 
-RESULTS, PICTURE = pathlib.Path("build/paths.json"), pathlib.Path("build/paths.svg")
+PARTS = [*SETTINGS, *parts.OTHER_PARTS]
+PUBLISHED = "tests/bench/bench.json"
+PAGES = ["README.md", "docs/reference/speed.md"]
+TABLE = re.compile(r"(?s)(<!-- make bench: (\w+) -->\n).*?(?=<!-- end -->)")
 
 
-def select_paths(text: str) -> list[Path]:
-    words = set(text.split(","))
-    if unknown := words - {word for path in PATHS for word in (path.name, path.benchmark)}:
-        raise argparse.ArgumentTypeError(f"there is no path \"{min(unknown)}\"; --help lists them")
-    return [path for path in PATHS if words & {path.name, path.benchmark}]
+def matches(word: str, path: Path) -> bool:
+    return set(word.split(".")) <= set(path.name.split("."))
+
+
+def parse_paths(text: str) -> list[str]:
+    for word in text.split(","):
+        if not any(matches(word, path) for path in PATHS):
+            raise argparse.ArgumentTypeError(f'there is no path "{word}"; --help lists them')
+    return text.split(",")
+
+
+def parse_parts(text: str) -> list[str]:
+    if unknown := set(text.split(",")) - set(PARTS):
+        raise argparse.ArgumentTypeError(f'there is no part "{min(unknown)}"; choose from {", ".join(PARTS)}')
+    return text.split(",")
+
+
+def parse_loads(text: str) -> tuple[Load, ...]:
+    found = [re.fullmatch(r"([1-9]|[12][0-9]|3[0-2])(hot)?", word) for word in text.split(",")]
+    if not all(found):
+        raise argparse.ArgumentTypeError("give numbers of clients from 1 to 32, such as 1,8,8hot")
+    return tuple(dict.fromkeys(Load(int(match[1]), bool(match[2])) for match in found if match))
 
 
 def parse_options() -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="paths", description=__doc__,
                                      epilog="The paths are: " + ", ".join(sorted(path.name for path in PATHS)))
-    extent = parser.add_mutually_exclusive_group()
-    extent.add_argument("--paths", type=select_paths, default=PATHS, help="only these, such as node,go.pgx")
-    extent.add_argument("--publish", action="store_true", help="also update the README and the manual")
-    length = parser.add_mutually_exclusive_group()
-    length.add_argument("--rounds", type=int, default=5, help="each runs every path and baseline (default: 5)")
-    length.add_argument("--short", action="store_true", help="one round, and hardly any warm-up for Bitronix")
-    length.add_argument("--results", type=argparse.FileType(), help="take an earlier run's JSON file instead")
+    add = parser.add_argument
+    add("--parts", type=parse_parts, help=f"among {', '.join(PARTS)}; with --paths, the first two")
+    add("--paths", type=parse_paths, help="names or their pieces, such as node,java.write. "
+                                          "A whole name also runs a path that the page leaves out")
+    add("--loads", type=parse_loads, help="numbers of clients, such as 1,8,8hot; the last share one row")
+    add("--rounds", type=int, help="each runs every variant once")
+    add("--seconds", type=float, help="of one run")
+    add("--warm-up", type=float, default=1, help="a factor for the uncounted transactions (default: 1)")
+    add("--results", type=pathlib.Path, help="measure nothing, and take this file of an earlier run")
+    purpose = parser.add_mutually_exclusive_group().add_argument
+    purpose("--publish", action="store_true", help="put the results into the manual, and keep its other rows")
+    purpose("--build", action="store_true", help="only install and build")
+    purpose("--smoke", action="store_true", help="only test that all runs, with a few transactions")
     options = parser.parse_args()
-    if options.rounds < 1:
-        parser.error("--rounds must be greater than 0")
+    if any(value is not None and not value > 0 for value in (options.rounds, options.seconds)):
+        parser.error("--rounds and --seconds must be greater than 0")
+    if options.results and not options.results.is_file():
+        parser.error(f"there is no file {options.results}")
+    if options.smoke:
+        options.rounds, options.seconds, options.warm_up = 1, 0.001, 0
+    options.parts = options.parts or (list(SETTINGS) if options.paths else PARTS)
     return options
 
 
-def replace_table(page: str, name: str, table: str) -> None:
-    file, mark = pathlib.Path(page), f"<!-- make bench: {name} -->"
-    text, count = re.subn(f"(?s)(?<={mark}).*?(?=<!-- end -->)", f"\n{table}\n", file.read_text())
-    if count != 1:
-        sys.exit(f"{page} must have one table between {mark} and <!-- end -->")
-    file.write_text(text)
+def select_paths(setting: Setting, words: list[str] | None) -> list[Path]:
+    listed = [path for path in PATHS if setting in path.settings]
+    if words is None:
+        return listed
+    return [path for path in PATHS
+            if path.name in words or path in listed and any(matches(word, path) for word in words)]
 
 
-def publish(report: Report) -> None:
-    replace_table("README.md", "summary", report.tabulate_summary())
-    replace_table("docs/reference/speed.md", "paths", report.tabulate_paths())
-    replace_table("docs/reference/speed.md", "delays", report.tabulate_delays())
-    shutil.copyfile(PICTURE, "docs/reference/bench.svg")
-    shutil.copyfile(RESULTS, "tests/bench/bench.json")
+def measure(selected: dict[str, list[Path]], options: argparse.Namespace, journal: pathlib.Path) -> bool:
+    """Go on after a part has failed. Return whether all are complete."""
+    is_complete = True
+    for part in options.parts:
+        if selected.get(part) == []:
+            continue
+        start = time.monotonic()
+        try:
+            for record in (parts.run_setting(SETTINGS[part], selected[part], options) if part in SETTINGS
+                           else parts.OTHER_PARTS[part](options)):
+                results.append(journal, {"part": part, **record})
+            print(f"== {part} took {time.monotonic() - start:.0f} s", file=sys.stderr)
+        except subprocess.CalledProcessError:
+            print(f"== {part} has failed; its error is above", file=sys.stderr)
+            is_complete = False
+        except KeyboardInterrupt:
+            return False
+    return is_complete
+
+
+def fill_tables(page: str, report: Report) -> str:
+    return TABLE.sub(lambda match: f"{match[1]}{report.tabulate(match[2])}\n", page)
+
+
+def render(new: list[results.Record], root: pathlib.Path) -> dict[str, str]:
+    """Return the published files, with these records in place of the older ones."""
+    records = results.merge(json.loads((root / PUBLISHED).read_text()), new)
+    report = Report(records)
+    return {PUBLISHED: results.format_published(records),
+            **{page: fill_tables((root / page).read_text(), report) for page in PAGES}}
+
+
+def write_files(new: list[results.Record], folder: pathlib.Path) -> None:
+    files = render(new, pathlib.Path())
+    files["docs/reference/bench.svg"] = Report(json.loads(files[PUBLISHED])).plot()
+    for name, text in files.items():
+        (folder / name).parent.mkdir(parents=True, exist_ok=True)
+        (folder / name).write_text(text)
 
 
 def main() -> None:
     options = parse_options()
-    if options.short:
-        options.rounds, os.environ["WARM_UP_SECONDS"] = 1, "2"
-    results = json.load(options.results) if options.results else measure(options.paths, options.rounds)
-    if missing := {path.name for path in options.paths} - {result["path"] for result in results}:
-        sys.exit(f"there is no result for {min(missing)}; select the measured paths with --paths")
-    RESULTS.parent.mkdir(exist_ok=True)
-    RESULTS.write_text("[\n" + ",\n".join(map(json.dumps, results)) + "\n]\n")
-    report = Report(options.paths, results)
-    print(report.tabulate_paths(), flush=True)
-    PICTURE.write_text(report.plot())
-    print(f"The plot is in {PICTURE}, and all figures are in {RESULTS}.", file=sys.stderr)
-    if options.publish:
-        publish(report)
+    journal, is_complete = options.results, True
+    if journal is None:
+        selected = {part: select_paths(SETTINGS[part], options.paths)
+                    for part in options.parts if part in SETTINGS}
+        if len(selected) == len(options.parts) and not any(selected.values()):
+            sys.exit("the page has none of these paths in these parts; give a path's whole name")
+        parts.build([path for paths in selected.values() for path in paths])
+        if options.build:
+            return
+        journal = pathlib.Path(time.strftime("build/bench/%Y%m%d-%H%M%S.jsonl"))
+        journal.parent.mkdir(exist_ok=True)
+        journal.touch()
+        print(f"The results go to {journal}. --results reads that file.", file=sys.stderr)
+        is_complete = measure(selected, options, journal)
+
+    records = results.read_journal(journal)
+    print(Report(records).describe())
+    if not is_complete:
+        sys.exit(f"The run is incomplete. To publish what it has: --results={journal} --publish")
+    write_files(records, pathlib.Path("." if options.publish else "build/bench/preview"))
 
 
 if __name__ == "__main__":

@@ -1,100 +1,91 @@
-"""Runs the benchmarks, and brings their results into one form."""
+"""Runs beside the servers of servers.c, and prints a record for each round. main.py passes the plan as JSON."""
 
-import dataclasses
+import itertools
 import json
-import os
-import subprocess
+import random
 import sys
 from typing import Any
 
+import meters
+from books import Books
+from catalog import DISTANCE, ONE, PATHS_BY_NAME, SETTINGS, Load, Path
+from worker import Worker, find_command
 
-@dataclasses.dataclass(frozen=True)
-class Path:
-    benchmark: str  # a NAME of `make bench`
-    mode: str  # or driver
-    group: str
-    label: str
-    is_assent: bool = True
-
-    @property
-    def name(self) -> str:
-        return f"{self.benchmark}.{self.mode}"
+WARM_UP_PASSES = 3  # A compiler should see all paths early.
+TWO_PHASE_WRITES = 5  # two in each database, and the decision
 
 
-POSTGRESQL, MARIADB = "Two PostgreSQL servers", "Two MariaDB servers"
-MYSQL, REDIS = "PostgreSQL and MySQL", "A row and a Redis job"
-PATHS = [
-    Path("throughput", "direct", POSTGRESQL, "C, direct"),
-    Path("throughput", "step", POSTGRESQL, "C, steps"),
-    Path("throughput", "remote", POSTGRESQL, "C, remote"),
-    Path("python", "psycopg", POSTGRESQL, "Python, psycopg"),
-    Path("python", "psycopg-async", POSTGRESQL, "Python, async psycopg"),
-    Path("python", "psycopg2", POSTGRESQL, "Python, psycopg2"),
-    Path("python", "asyncpg", POSTGRESQL, "Python, asyncpg"),
-    Path("node", "pg", POSTGRESQL, "Node, pg"),
-    Path("go", "pgxpool", POSTGRESQL, "Go, pgxpool"),
-    Path("go", "pgx", POSTGRESQL, "Go, pgx"),
-    Path("go", "pq", POSTGRESQL, "Go, lib/pq"),
-    Path("throughput", "bitronix", POSTGRESQL, "Bitronix", is_assent=False),
-    Path("throughput", "plain", POSTGRESQL, "two plain commits", is_assent=False),
-    Path("python", "pymysql", MARIADB, "Python, PyMySQL"),
-    Path("python", "mysqlclient", MARIADB, "Python, mysqlclient"),
-    Path("node", "mysql2", MARIADB, "Node, mysql2"),
-    Path("go", "mysql", MARIADB, "Go, go-sql-driver"),
-    Path("mysql", "direct", MYSQL, "C, direct"),
-    Path("mysql", "remote", MYSQL, "C, remote"),
-    Path("mysql", "bitronix", MYSQL, "Bitronix", is_assent=False),
-    Path("redis", "assent", REDIS, "C"),
-    Path("redis", "last", REDIS, "C, last command"),
-    Path("redis", "outbox", REDIS, "outbox table", is_assent=False),
-]
-
-Result = dict[str, Any]  # like a row of `txbench --json`, with the key "path"
+def emit(**record: Any) -> None:
+    print(json.dumps(record), flush=True)
 
 
-def run(benchmark: str, options: list[str]) -> str:
-    print(f"== make bench NAME={benchmark} BENCH_ARGS='{' '.join(options)}'", file=sys.stderr)
-    command = [os.environ.get("MAKE", "make"), "--silent", "--no-print-directory", "bench", f"NAME={benchmark}",
-               f"BENCH_ARGS={' '.join(options)}"]
-    done = subprocess.run(command, stdout=subprocess.PIPE, text=True, close_fds=False)  # for make's job server
-    if done.returncode != 0:
-        sys.exit(f"{done.stdout}the benchmark \"{benchmark}\" has failed")
-    return done.stdout
+class Bench:
+    """The paths of one language."""
+
+    def __init__(self, plan: dict[str, Any], books: Books, paths: list[Path]) -> None:
+        self.plan, self.books, self.paths, self.setting = plan, books, paths, SETTINGS[plan["setting"]]
+        self.loads = tuple(Load(*load) for load in plan["loads"])
+        self.variants = [(path, variant) for path in paths for variant in path.list_variants(self.setting)]
+        commands = dict.fromkeys(find_command(*variant) for variant in self.variants)
+        self.workers = {command: Worker(command) for command in commands}
+
+    def run(self, path: Path, variant: str, load: Load, count: int, seconds: float) -> dict[str, Any]:
+        worker, before = self.workers[find_command(path, variant)], self.books.read(path)
+        meter = meters.Meter(worker.process.pid)
+        elapsed, by_client = worker.run(path, variant, load, count, seconds)
+        cpu_ms, forced_writes = meter.read_cpu_ms(), meter.read_forced_writes()
+        self.books.check(path, variant, load, before, list(map(len, by_client)))
+
+        latencies = sorted(itertools.chain(*by_client))
+        n = len(latencies)
+        figures = dict(transactions_per_second=n / elapsed, p50_ms=1000 * latencies[n // 2],
+                       p99_ms=1000 * latencies[n * 99 // 100],
+                       cpu_ms={kind: ms / n for kind, ms in cpu_ms.items()})
+        if self.setting != DISTANCE:
+            return figures
+        if path.workload == "transfer" and load == ONE and forced_writes / n < TWO_PHASE_WRITES - 0.5:
+            sys.exit(f"{path.name}, {variant}: a transfer has waited for only {forced_writes / n:.1f} forced "
+                     "writes. Its log must call fsync() or fdatasync(), or the distance misses it.")
+        return figures | dict(forced_writes=forced_writes / n)
+
+    def warm_up(self) -> None:
+        """Also open all connections, and let the drivers prepare their statements."""
+        for _, (path, variant) in itertools.product(range(WARM_UP_PASSES), self.variants):
+            transactions = path.count_warm_up() * self.plan["warm_up"]
+            load = Load(32 if transactions else max(load.clients for load in path.list_loads(self.loads)))
+            count = int(transactions / WARM_UP_PASSES / load.clients)
+            self.run(path, variant, load, max(count, 4 if self.plan["warm_up"] else 1), 0)
+
+    def measure_round(self) -> None:
+        for path in self.paths:
+            for load in path.list_loads(self.loads):
+                variants = path.list_variants(self.setting)
+                emit(path=path.name, load=str(load),
+                     variants={variant: self.run(path, variant, load, 1, self.plan["seconds"])
+                               for variant in random.sample(variants, len(variants))})
 
 
-def run_c(benchmark: str, options: list[str]) -> list[Result]:
-    output = run(benchmark, [*options, "--json=true"])
-    return list(json.loads(output[output.rindex("[{"):]))  # An installer's messages may precede it.
+def main() -> None:
+    plan = json.loads(sys.argv[1])
+    paths = [PATHS_BY_NAME[name] for name in plan["paths"]]
+    books = Books({resource for path in paths for resource in path.resources})
+    for product, text in books.describe_versions().items():
+        emit(path=product, versions=text)
+    for language in dict.fromkeys(path.language for path in paths):
+        print(f"{plan['setting']}, {language}: warming up", end="", file=sys.stderr, flush=True)
+        bench = Bench(plan, books, [path for path in paths if path.language == language])
+        if versions := next(iter(bench.workers.values())).versions:
+            emit(path=language, versions=versions)
+        bench.warm_up()
+        for number in range(plan["rounds"]):
+            print("" if number else ", round", number + 1, end="", file=sys.stderr, flush=True)
+            bench.measure_round()
+        print(file=sys.stderr)
+        for worker in bench.workers.values():
+            worker.close()
+        emit(path="probe", round_trip_ms=meters.probe_round_trip_ms(),
+             forced_write_ms=meters.probe_forced_write_ms())
 
 
-def run_binding(benchmark: str, options: list[str]) -> list[Result]:
-    heading, _, *lines = ([cell.strip() for cell in line.split("|")]
-                          for line in run(benchmark, options).splitlines() if line.startswith("|"))
-    return [dict(clients=int(row["clients"]), mode=row["driver"],
-                 transactions_per_second=float(row["Assent, tx/s"]),
-                 throughput_to_base=float(row["Assent : by hand"]),
-                 cpu_ms=dict(application=float(row["Assent, CPU ms"])),
-                 base_transactions_per_second=float(row["by hand, tx/s"]),
-                 base_cpu_ms=dict(application=float(row["by hand, CPU ms"])))
-            for row in (dict(zip(heading, line)) for line in lines)]
-
-
-def run_modes(benchmark: str, modes: str, rounds: int) -> list[Result]:
-    options = [f"--rounds={rounds}"]
-    if benchmark == "throughput":
-        return run_c("peers" if "bitronix" in modes else benchmark,
-                     [*options, f"--modes=journal,{modes.replace('bitronix', 'peer')}", "--base=journal",
-                      "--prepared=true", "--clients=1,8,32", "--seconds=1"])
-    if benchmark in ("mysql", "redis"):  # These always run all their modes.
-        return run_c(benchmark, options)
-    return run_binding(benchmark, [*options, f"--drivers={modes}"])
-
-
-def measure(paths: list[Path], rounds: int) -> list[Result]:
-    """Each benchmark interleaves its paths with their baselines, on the same servers."""
-    results = []
-    for benchmark in dict.fromkeys(path.benchmark for path in paths):
-        modes = ",".join(path.mode for path in paths if path.benchmark == benchmark)
-        for row in run_modes(benchmark, modes, rounds):
-            results.append({"path": f"{benchmark}.{row['mode']}", **row})
-    return results
+if __name__ == "__main__":
+    main()

@@ -1,5 +1,5 @@
 # Each path's throughput against its baseline, as bars. A line of $paths has the label, 1 for Assent or else 0, and the
-# ratios with 1 and 32 clients. A heading has the ratios 0.
+# ratios at a distance and on saturated cores. A heading has the ratios 0.
 
 n = |$paths|
 stats $paths using 3:4 nooutput
@@ -21,7 +21,7 @@ unset key
 
 set multiplot
 do for [k=0:1] {
-    set title (k == 0 ? "{/:Bold 1 client}" : "{/:Bold 32 clients}") offset 0,-0.7
+    set title (k == 0 ? "{/:Bold distance, 1 client}" : "{/:Bold saturated, 32 clients}") offset 0,-0.7
     set lmargin at screen 0.23 + 0.39 * k
     set rmargin at screen 0.59 + 0.39 * k
     plot $paths using (0):0:(0):3+k:($0 - 0.35):($0 + 0.35):($2 > 0 ? 0x0072b2 : 0xa0a0a0) with boxxyerror fillcolor rgb variable

@@ -1,63 +1,187 @@
-"""Turns results into Markdown tables and a plot."""
+"""Computes the ratios from the records, and turns them into Markdown tables and a plot."""
 
+import collections
+import dataclasses
 import itertools
 import pathlib
 import re
+import statistics
 import subprocess
 
-from measure import PATHS, Path, Result
+from catalog import DISTANCE, HOT, MANY, ONE, PATHS, PATHS_BY_NAME, SATURATED, SETTINGS, SEVERAL, Load, Path, Setting
+from results import Record
 
-RATIO, RATE = "throughput_to_base", "transactions_per_second"
-README_PATHS = ["throughput.direct", "python.psycopg", "python.asyncpg", "node.pg", "go.pgxpool",
-                "throughput.plain"]
+RATE = "transactions_per_second"
+CPU_KINDS = ["application", "databases", "coordinators", "agents"]
+SUMMARY = {
+    "java.postgresql.write": "Java, one write : the driver's own transaction",
+    "java.postgresql.read": "Java, one read : the same",
+    "java.postgresql.transfer": "Java, two PostgreSQL : the best Narayana",
+    "python.psycopg.transfer": "psycopg, two PostgreSQL : two-phase commit by hand",
+    "node.pg.transfer": "Node, the same",
+    "go.pgxpool.transfer": "Go, the same",
+    "python.psycopg.job": 'psycopg, a row and a Redis job : "commit, then push"',
+}
+FAULTS = {"kill": "kill -9", "freeze": "SIGSTOP", "stop": "SIGTERM", "transfer": "`node transfer`"}
 
 
-def make_table(heading: list[str], rows: list[list[str]]) -> str:
+def make_table(heading: list[str], rows: list[list[str]], align: str = "--:") -> str:
     first, *others = (f"| {' | '.join(row + [''] * (len(heading) - len(row)))} |" for row in [heading, *rows])
-    return "\n".join([first, "|---|" + "--:|" * (len(heading) - 1), *others])
+    return "\n".join([first, "|---|" + f"{align}|" * (len(heading) - 1), *others])
 
 
-def format_label(path: Path) -> str:
-    return path.label if path.is_assent else f"*{path.label}*"
+@dataclasses.dataclass
+class Cell:
+    """The rounds of one path under one load. Each has the figures of every variant."""
+
+    path: Path
+    rounds: list[dict[str, Record]]
+
+    def compare(self, variant: str, base: str) -> float:
+        """Compare within each round, because a disturbance affects both alike."""
+        return float(statistics.median(each[variant][RATE] / each[base][RATE] for each in self.rounds))
+
+    @property
+    def base(self) -> str:
+        """The baseline that makes the first row's ratio lowest."""
+        return min((base for base in self.path.bases if base in self.rounds[0]),
+                   key=lambda base: self.compare(next(iter(self.path.rows)), base))
+
+    def format_ratio(self, variant: str) -> str:
+        return f"{self.compare(variant, self.base):.2f}"
+
+    def format(self, variant: str, key: str) -> str:
+        if key not in self.rounds[0][variant]:
+            return ""
+        return f"{statistics.median(each[variant][key] for each in self.rounds):.{0 if key == RATE else 1}f}"
+
+    def format_cpu_us(self, variant: str, kinds: list[str]) -> str:
+        sums = (sum(each[variant]["cpu_ms"][kind] for kind in kinds) for each in self.rounds)
+        return f"{1000 * statistics.median(sums):.0f}"
 
 
 class Report:
-    def __init__(self, paths: list[Path], results: list[Result]) -> None:
-        self.groups = {name: list(group) for name, group in itertools.groupby(paths, lambda path: path.group)}
-        self.results = {(result["path"], result["clients"]): result for result in results}
+    def __init__(self, records: list[Record]) -> None:
+        self.records = records
+        rounds = collections.defaultdict(list)
+        for record in records:
+            if "variants" in record and record["path"] in PATHS_BY_NAME:
+                rounds[record["part"], record["path"], record["load"]].append(record["variants"])
+        self.cells = {key: Cell(PATHS_BY_NAME[key[1]], each) for key, each in rounds.items()}
 
-    def format_cells(self, name: str, key: str, digits: int, clients: tuple[int, ...] = (1, 32)) -> list[str]:
-        found = (self.results.get((name, n)) for n in clients)
-        return [f"{result[key]:.{digits}f}" if result else "" for result in found]
+    def find_cell(self, setting: Setting, path: Path, load: Load) -> Cell | None:
+        return self.cells.get((setting.name, path.name, str(load)))
 
-    def tabulate_paths(self) -> str:
+    def find_ratio(self, setting: Setting, path: Path, variant: str, load: Load) -> str:
+        cell = self.find_cell(setting, path, load)
+        return cell.format_ratio(variant) if cell else ""
+
+    def list_records(self, part: str) -> dict[str, Record]:
+        return {record["path"]: record for record in self.records if record["part"] == part}
+
+    def tabulate(self, name: str) -> str:
+        """`name` is that in a page's marker."""
+        return str(getattr(self, f"tabulate_{name}")())
+
+    def tabulate_setting(self, setting: Setting, heading: list[str]) -> str:
         rows = []
-        for group, paths in self.groups.items():
+        listed = [path for path in PATHS if setting in path.settings]
+        for group, paths in itertools.groupby(listed, lambda path: path.group):
             rows.append([f"**{group}**"])
-            rows += [[format_label(path), *self.format_cells(path.name, RATIO, 2, (1, 8, 32)),
-                      *self.format_cells(path.name, RATE, 0)] for path in paths]
-        return make_table(["path", "ratio, 1 client", "8", "32", "tx/s, 1 client", "32"], rows)
+            rows += [[label, *(text for load in setting.loads
+                               for text in self.format_load(setting, path, variant, load))]
+                     for path in paths for variant, label in path.rows.items()]
+        return make_table(["path : baseline", *heading], rows)
 
-    def tabulate_delays(self) -> str:
-        labels = {"redis.push": "*commit, then push*"}
-        labels |= {path.name: format_label(path) for path in PATHS if path.benchmark == "redis"}
-        return make_table(["a job's delay, ms", "median, 1 client", "32", "99th percentile, 1 client", "32"],
-                          [[label, *self.format_cells(name, "p50_ms", 1), *self.format_cells(name, "p99_ms", 1)]
-                           for name, label in labels.items()])
+    def format_load(self, setting: Setting, path: Path, variant: str, load: Load) -> list[str]:
+        if not (cell := self.find_cell(setting, path, load)):
+            return [""] * 3
+        texts = [f"**{cell.format_ratio(variant)}**", cell.format(variant, RATE),
+                 f"{cell.format(variant, 'p50_ms')} : {cell.format(cell.base, 'p50_ms')}"]
+        if setting == SATURATED:
+            texts.append(" : ".join(cell.format_cpu_us(each, CPU_KINDS) for each in (variant, cell.base)))
+        return texts
+
+    def tabulate_distance(self) -> str:
+        return self.tabulate_setting(DISTANCE, [
+            text for load in ("1 client", f"{SEVERAL.clients} clients", f"{HOT.clients} on a hot row")
+            for text in (load, "tx/s", "ms")])
+
+    def tabulate_saturated(self) -> str:
+        return self.tabulate_setting(SATURATED, [f"{MANY.clients} clients", "tx/s", "ms", "processor time, µs"])
 
     def tabulate_summary(self) -> str:
-        paths = [path for path in PATHS if path.name in README_PATHS]
-        return make_table(["clients", *map(format_label, paths)],
-                          [[str(n), *(f"{self.results[path.name, n][RATIO]:.1f}" for path in paths)]
-                           for n in (1, 32)])
+        columns = (DISTANCE, ONE), (DISTANCE, HOT), (SATURATED, MANY)
+        return make_table(["throughput : baseline", "distance, 1 client", f"distance, {HOT.clients} on a hot row",
+                           f"saturated, {MANY.clients} clients"],
+                          [[label, *(self.find_ratio(setting, PATHS_BY_NAME[name], "assent", load)
+                                     for setting, load in columns)] for name, label in SUMMARY.items()])
+
+    def tabulate_settings(self) -> str:
+        rows = []
+        for setting in SETTINGS.values():
+            probes = [each for each in self.records if (each["part"], each["path"]) == (setting.name, "probe")]
+            if probes:
+                rows.append([setting.name, *(f"{statistics.median(probe[key] for probe in probes):.2f}"
+                                             for key in ("round_trip_ms", "forced_write_ms")),
+                             str(setting.coordinators)])
+        return make_table(["setting", "round trip, ms", "forced write, ms", "coordinators"], rows)
+
+    def tabulate_versions(self) -> str:
+        texts = {record["path"]: record["versions"] for record in self.records if "versions" in record}
+        return "; ".join(texts[key] for key in sorted(texts, key=lambda key: (key != "machine", key))) + "."
+
+    def tabulate_profile(self) -> str:
+        modes = self.list_records("profile")
+        rows = [[label, *(f"{mode['steps_p50_ms'][step]:.2f}" for mode in modes.values())] for step, label in
+                dict(work="`BEGIN` and `UPDATE` in each database, ms", prepare="`PREPARE TRANSACTION` in both, ms",
+                     decide="the decision, ms", commit="`COMMIT PREPARED` in both, ms").items()]
+        rows += [[label, *(f"{abs(mode[key]):.{digits}f}" for mode in modes.values())] for key, digits, label in (
+            ("p50_ms", 2, "**total, ms**"), ("client_messages", 0, "messages to and from the coordinator"),
+            ("forced_writes", 0, "forced writes at the coordinator"),
+            ("database_syncs", 0, "forced writes in the databases"))]
+        return make_table(["one client, one coordinator", *(f"`{mode}`" for mode in modes)], rows)
+
+    def tabulate_failover(self) -> str:
+        faults = self.list_records("failover")
+        return make_table(["fault", "failovers", "first new commit, median ms", "maximum",
+                           "longest commit in flight, ms"],
+                          [[label, str(fault["failovers"]), *(f"{ms:.0f}" for ms in (
+                              fault["first_new_commit_ms"]["median"], fault["first_new_commit_ms"]["max"],
+                              fault["slowest_in_flight_ms"]["max"]))]
+                           for name, label in FAULTS.items() if (fault := faults.get(name))])
+
+    def tabulate_recovery(self) -> str:
+        return make_table(["branches in doubt", "connections", "agent, s", "floor, s", "agent's rate : floor's"],
+                          [[f"{row['branches']:,}", str(row["connections"]),
+                            *(f"{row[key]:.2f}" for key in ("agent_seconds", "floor_seconds", "rate_to_floor"))]
+                           for row in self.list_records("recovery").values()])
+
+    def describe(self) -> str:
+        """Return all figures of a run, with those of the baselines."""
+        lines = [["setting", "path", "load", "variant", "ratio", "tx/s", "p50 ms", "p99 ms", "forced writes",
+                  *(f"{kind} µs" for kind in CPU_KINDS)]]
+        for key, cell in self.cells.items():
+            lines += [[*key, variant, cell.format_ratio(variant),
+                       *(cell.format(variant, figure) for figure in (RATE, "p50_ms", "p99_ms", "forced_writes")),
+                       *(cell.format_cpu_us(variant, [kind]) for kind in CPU_KINDS)]
+                      for variant in (*cell.path.rows, *cell.path.bases) if variant in cell.rounds[0]]
+        widths = [max(map(len, column)) for column in zip(*lines)]
+        details = "\n".join("  ".join(text.ljust(width) if i < 4 else text.rjust(width)
+                                      for i, (text, width) in enumerate(zip(line, widths))) for line in lines)
+        others = [self.tabulate(part) for part in ("profile", "failover", "recovery") if self.list_records(part)]
+        return "\n\n".join(([details, self.tabulate_settings()] if self.cells else []) + others)
 
     def plot(self) -> str:
-        """Return an SVG picture."""
+        """Return an SVG picture of the paths that run in both settings."""
         lines = []
-        for group, paths in self.groups.items():
-            lines.append(f'"{{/:Bold {group}}}" 0 0 0')
-            lines += [f'"{path.label}" {path.is_assent:d} {" ".join(self.format_cells(path.name, RATIO, 2))}'
-                      for path in paths]
+        in_both = [path for path in PATHS if DISTANCE in path.settings and SATURATED in path.settings]
+        for group, paths in itertools.groupby(in_both, lambda path: path.group):
+            lines.append(f'"{{/:Bold {group.split(" : ")[0]}}}" 0 0 0')
+            lines += [f'"{label.strip("*")}" {label[0] != "*":d} '
+                      f"{self.find_ratio(DISTANCE, path, variant, ONE) or 0} "
+                      f"{self.find_ratio(SATURATED, path, variant, MANY) or 0}"
+                      for path in paths for variant, label in path.rows.items()]
         script = ["$paths << END", *lines, "END", pathlib.Path(__file__).with_name("plot.gp").read_text()]
         picture = subprocess.check_output(["gnuplot", "/dev/stdin"], input="\n".join(script), text=True)
         return re.sub(r"<(title|desc)>.*?</\1>", "", picture)  # gnuplot's own

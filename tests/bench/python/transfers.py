@@ -1,6 +1,6 @@
-"""One transfer in each driver: through Assent, and by hand. Both use the same connections and statements.
+"""The transactions in each driver: through Assent, and by hand. Both use the same connections and statements.
 
-An object is one thread's or task's pair of connections. They have the driver's default settings.
+An object has one thread's or task's connections. They have the driver's default settings.
 """
 
 import asyncio
@@ -12,49 +12,93 @@ import MySQLdb
 import psycopg
 import psycopg2
 import pymysql
+import redis
 
-POSTGRESQL = {"bank_a": os.environ["STAGE_BANK_A"], "bank_b": os.environ["STAGE_BANK_B"]}
-MARIADB = {name: dict(host="127.0.0.1", port=int(os.environ[variable]), user="app", database="bank")
-           for name, variable in (("bank_m", "STAGE_BANK_M_PORT"), ("bank_n", "STAGE_BANK_N_PORT"))}
 UPDATE = "UPDATE accounts SET balance = balance + %s WHERE id = %s"
 ASYNCPG_UPDATE = UPDATE % ("$1", "$2")
+SELECT = "SELECT balance FROM accounts WHERE id = %s"
 
 GIDS = map("transfer-{}".format, itertools.count())
 
 
-class Pair:
-    def __init__(self, account, a, b):
-        self.account, self.a, self.b = account, a, b
-        self.resource_a, self.resource_b = self.banks
+def locate(resource, database_key="database"):
+    return {"host": "127.0.0.1", "port": int(os.environ[f"BENCH_PORT_{resource}"]), "user": "app",
+            database_key: "bank"}
 
 
-class Blocking(Pair):
+class Teller:
+    """A workload's method takes Assent's transaction, or None."""
+
+    def __init__(self, account, workload, connections):
+        self.account, self.jobs = account, connections.pop("jobs", None)
+        self.banks = list(connections.items())
+        self.a, self.b = self.banks[0][1], self.banks[-1][1]
+        self.cursors = [self.open_cursor(connection) for connection in connections.values()]
+
+    @staticmethod
+    def open_cursor(connection):
+        return connection.cursor()
+
+
+class Blocking(Teller):
     is_async = False
 
-    def __init__(self, account, a, b):
-        super().__init__(account, a, b)
-        self.cursors = a.cursor(), b.cursor()
+    @classmethod
+    def connect(cls, resource):
+        if resource == "jobs":
+            return redis.Redis("127.0.0.1", locate(resource)["port"], single_connection_client=True)
+        return cls.connect_bank(resource)
 
-    def update(self):
+    def write(self, t=None):
+        self.cursors[0].execute(UPDATE, (-1, self.account))
+
+    def read(self, t=None):
+        self.cursors[0].execute(SELECT, (self.account,))
+        (_,) = self.cursors[0].fetchone()
+
+    def transfer(self, t=None):
         self.cursors[0].execute(UPDATE, (-1, self.account))
         self.cursors[1].execute(UPDATE, (1, self.account))
 
-    def through_assent(self, client):
+    def job(self, t):
+        self.write()
+        t.execute("jobs", "LPUSH", ["mail", self.account])
+
+    def through_assent(self, client, work):
         with client.transaction() as t:
-            t.enlist(self.resource_a, self.a)
-            t.enlist(self.resource_b, self.b)
-            self.update()
+            for resource, connection in self.banks:
+                t.enlist(resource, connection)
+            work(t)
+
+    def plainly(self, work):
+        work()
+        self.a.commit()
+
+    def commit_then_push(self):
+        self.plainly(self.write)
+        self.jobs.lpush("mail", self.account)
 
 
 class Psycopg(Blocking):
-    name, banks = "psycopg", POSTGRESQL
-    connect = staticmethod(psycopg.connect)
+    name = "psycopg"
+    read_only = Blocking.read
+
+    def __init__(self, account, workload, connections):
+        super().__init__(account, workload, connections)
+        self.declare(True if workload == "read_only" else None)
+
+    def declare(self, read_only):
+        self.a.read_only = read_only
+
+    @staticmethod
+    def connect_bank(resource):
+        return psycopg.connect(**locate(resource, "dbname"))
 
     def by_hand(self, journal):
         gid = next(GIDS)
         self.a.tpc_begin(gid)
         self.b.tpc_begin(gid)
-        self.update()
+        self.transfer()
         self.a.tpc_prepare()
         self.b.tpc_prepare()
         journal.log(gid)
@@ -64,15 +108,21 @@ class Psycopg(Blocking):
 
 class Psycopg2(Psycopg):
     name = "psycopg2"
-    connect = staticmethod(psycopg2.connect)
+
+    def declare(self, read_only):
+        self.a.readonly = read_only
+
+    @staticmethod
+    def connect_bank(resource):
+        return psycopg2.connect(**locate(resource))
 
 
 class Pymysql(Blocking):
-    name, banks = "pymysql", MARIADB
+    name = "pymysql"
 
     @staticmethod
-    def connect(bank):
-        return pymysql.connect(**bank)
+    def connect_bank(resource):
+        return pymysql.connect(**locate(resource))
 
     def on_both(self, sql):
         for cursor in self.cursors:
@@ -81,7 +131,7 @@ class Pymysql(Blocking):
     def by_hand(self, journal):
         gid = next(GIDS)
         self.on_both(f"XA START '{gid}'")
-        self.update()
+        self.transfer()
         self.on_both(f"BEGIN NOT ATOMIC XA END '{gid}'; XA PREPARE '{gid}'; END")
         journal.log(gid)
         self.on_both(f"XA COMMIT '{gid}'")
@@ -91,8 +141,8 @@ class Mysqlclient(Pymysql):
     name = "mysqlclient"
 
     @staticmethod
-    def connect(bank):
-        return MySQLdb.connect(**bank)
+    def connect_bank(resource):
+        return MySQLdb.connect(**locate(resource))
 
 
 async def in_turn(first, second):
@@ -106,34 +156,33 @@ async def in_parallel(first, second):
     await task
 
 
-class Asynchronous(Pair):
+class Asynchronous(Teller):
     """`by_hand()` also takes `in_turn` or `in_parallel`."""
 
-    is_async, banks = True, POSTGRESQL
+    is_async = True
 
-    async def through_assent(self, client):
+    async def through_assent(self, client, work):
         async with client.transaction() as t:
-            await t.enlist(self.resource_a, self.a)
-            await t.enlist(self.resource_b, self.b)
-            await self.update()
+            for resource, connection in self.banks:
+                await t.enlist(resource, connection)
+            await work()
 
 
 class AsyncPsycopg(Asynchronous):
     name = "psycopg-async"
-    connect = psycopg.AsyncConnection.connect
 
-    def __init__(self, account, a, b):
-        super().__init__(account, a, b)
-        self.cursors = a.cursor(), b.cursor()
+    @staticmethod
+    def connect(resource):
+        return psycopg.AsyncConnection.connect(**locate(resource, "dbname"))
 
-    async def update(self):
+    async def transfer(self):
         await self.cursors[0].execute(UPDATE, (-1, self.account))
         await self.cursors[1].execute(UPDATE, (1, self.account))
 
     async def by_hand(self, journal, both):
         gid = next(GIDS)
         await both(self.a.tpc_begin(gid), self.b.tpc_begin(gid))
-        await self.update()
+        await self.transfer()
         await both(self.a.tpc_prepare(), self.b.tpc_prepare())
         await journal.log(gid)
         await both(self.a.tpc_commit(), self.b.tpc_commit())
@@ -143,12 +192,14 @@ class Asyncpg(Asynchronous):
     name = "asyncpg"
 
     @staticmethod
-    async def connect(bank):
-        options = psycopg.conninfo.conninfo_to_dict(bank)
-        return await asyncpg.connect(host=options["host"], port=options["port"], user=options["user"],
-                                     database=options["dbname"])
+    def connect(resource):
+        return asyncpg.connect(**locate(resource))
 
-    async def update(self):
+    @staticmethod
+    def open_cursor(connection):
+        return connection
+
+    async def transfer(self):
         await self.a.execute(ASYNCPG_UPDATE, -1, self.account)
         await self.b.execute(ASYNCPG_UPDATE, 1, self.account)
 
@@ -158,21 +209,10 @@ class Asyncpg(Asynchronous):
 
         gid = next(GIDS)
         await on_both("BEGIN")
-        await self.update()
+        await self.transfer()
         await on_both(f"PREPARE TRANSACTION '{gid}'")
         await journal.log(gid)
         await on_both(f"COMMIT PREPARED '{gid}'")
 
 
 DRIVERS = {driver.name: driver for driver in (Psycopg, AsyncPsycopg, Psycopg2, Asyncpg, Pymysql, Mysqlclient)}
-
-
-def read_balances():
-    """Return the balances by resource and account."""
-    balances = {}
-    for driver in Psycopg, Pymysql:
-        for resource, bank in driver.banks.items():
-            with driver.connect(bank) as conn, conn.cursor() as cursor:
-                cursor.execute("SELECT id, balance FROM accounts")
-                balances |= {(resource, account): balance for account, balance in cursor.fetchall()}
-    return balances

@@ -207,8 +207,12 @@ TEST(test_commit_alone)
 TEST(test_one_thread_for_many_clients)
 {
     cJSON *rows = bench_rows(WORLD_ARGS("--modes=step,direct", "--clients=4", "--prepared=true", "--rounds=2"));
+    const cJSON *rounds = cJSON_GetObjectItem(find(rows, "step", 2), "rounds");
 
     assert_true(number(find(rows, "step", 2), "transactions_per_second") > 0);
+    assert_int_equal(cJSON_GetArraySize(rounds), 2);
+    expect_near(find(rows, "step", 2), "p50_ms",
+                (number(rounds->child, "p50_ms") + number(rounds->child->next, "p50_ms")) / 2, 1e-6);
     cJSON_Delete(rows);
     rows = bench_rows(
         WORLD_ARGS("--modes=step", "--clients=4", "--accounts=2", "--branches=1", "--think_time=1ms"));

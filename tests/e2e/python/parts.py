@@ -10,7 +10,6 @@ import pytest
 PARTS = {
     "scenarios": ["test_scenarios.py"],
     "install": ["test_install.py"],
-    "bench": ["test_bench.py"],
     "frameworks": ["test_django*", "test_sqlalchemy*", "test_framework_*", "test_example_apps.py",
                    "test_asgi.py", "test_gevent.py", "test_grpc.py", "test_patches.py", "test_redis_queues.py",
                    "test_traces.py", "test_workers.py"],

@@ -61,11 +61,6 @@ check_calls() {
         LD_LIBRARY_PATH=$ASSENT_BUILD "${stage[0]}" calls timeout 1800 /usr/bin/python3 -B tests/e2e/calls/check.py "$@"
 }
 
-# try_benchmark COMMAND… runs one transfer of each kind. The benchmark checks the balances.
-try_benchmark() {
-    check "${stage[0]}" bench timeout 600 "$@" --clients=2 --rounds=1 --seconds=0.001
-}
-
 part_scenarios() {
     scenarios postgresql mariadb
 }

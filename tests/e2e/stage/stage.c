@@ -1,8 +1,7 @@
-/* stage test|bench|rules|integrations|calls COMMAND…: runs a command beside two PostgreSQL servers, MariaDB, a
- * coordinator and an agent. Tests also get a standby of bank_b, the example service and Redis, and the
- * benchmark a second MariaDB. `rules` has four servers of each kind instead, and `integrations` two of each and
- * Redis. `calls` has one of each, whose agent seldom scans. The variables STAGE_* say where they
- * are.
+/* stage test|rules|integrations|calls COMMAND…: runs a command beside a coordinator and an agent. `test` has
+ * two PostgreSQL servers, a standby of bank_b, MariaDB, the example service and Redis. `rules` has four servers
+ * of each kind instead, and `integrations` two of each and Redis. `calls` has one of each, whose
+ * agent seldom scans. The variables STAGE_* say where they are.
  *
  * Each server has the database `bank` with the table `accounts`, and the user `app`, who may create tables
  * there. MariaDB listens on 127.0.0.1, at STAGE_BANK_M_PORT. The administrator is `postgres`, or `root` on
@@ -77,27 +76,20 @@ static void start_jobs(struct world *w, const char *const *agent_flags)
     world_process_start_ready(world_agent_new(w, "agent_jobs", &redis, 1, agent_flags), NULL);
 }
 
-static void open_stage(struct world *w, bool is_test)
+static void open_stage(struct world *w)
 {
-    static const char *const bench_flags[] = {"--snapshot_clients=client", NULL};
     struct world_server *banks[] = {open_bank(w, "bank_a", "STAGE_BANK_A"),
                                     open_bank(w, "bank_b", "STAGE_BANK_B"),
-                                    open_mariadb_bank(w, "bank_m", "STAGE_BANK_M_PORT"), NULL};
-    size_t n_banks = 3;
+                                    open_mariadb_bank(w, "bank_m", "STAGE_BANK_M_PORT")};
     char key[WORLD_PATH_SIZE], conninfo[WORLD_PATH_SIZE];
+    struct world_server *standby;
 
-    start_daemon(world_coordinator_new(w, "coordinator", is_test ? test_flags : bench_flags),
-                 "STAGE_COORDINATOR_PID");
-    if (is_test) {
-        struct world_server *standby = world_standby_new(w, "standby", banks[1], false);
-
-        setenv("STAGE_STANDBY", world_server_conninfo(standby, "app", conninfo), 1);
-        start_stock(w);
-        start_jobs(w, agent_test_flags);
-    } else {
-        banks[n_banks++] = open_mariadb_bank(w, "bank_n", "STAGE_BANK_N_PORT");
-    }
-    start_daemon(world_agent_new(w, "agent", banks, n_banks, is_test ? agent_test_flags : NULL),
+    start_daemon(world_coordinator_new(w, "coordinator", test_flags), "STAGE_COORDINATOR_PID");
+    standby = world_standby_new(w, "standby", banks[1], false);
+    setenv("STAGE_STANDBY", world_server_conninfo(standby, "app", conninfo), 1);
+    start_stock(w);
+    start_jobs(w, agent_test_flags);
+    start_daemon(world_agent_new(w, "agent", banks, sizeof banks / sizeof *banks, agent_test_flags),
                  "STAGE_AGENT_PID");
     setenv("ASSENT_COORDINATORS", world_coordinators(w), 1);
     setenv("STAGE_OPERATOR_KEY", world_identity(w, "operator", key), 1);
@@ -137,14 +129,13 @@ static bool command_succeeds(char **argv)
 int main(int argc, char **argv)
 {
     struct world *w;
-    bool is_test, ok;
+    bool ok;
 
     if (argc < 3) {
-        fprintf(stderr, "usage: stage test|bench|rules|integrations|calls COMMAND...\n");
+        fprintf(stderr, "usage: stage test|rules|integrations|calls COMMAND...\n");
         return 2;
     }
-    is_test = strcmp(argv[1], "bench") != 0;
-    w = world_new(&(struct world_options){.name = "stage", .no_fsync = is_test});
+    w = world_new(&(struct world_options){.name = "stage", .no_fsync = true});
     if (strcmp(argv[1], "rules") == 0) {
         open_rules_stage(w, 8, agent_test_flags);
     } else if (strcmp(argv[1], "integrations") == 0) {
@@ -153,7 +144,7 @@ int main(int argc, char **argv)
     } else if (strcmp(argv[1], "calls") == 0) {
         open_rules_stage(w, 2, WORLD_ARGS("--scan_interval=10s"));
     } else {
-        open_stage(w, is_test);
+        open_stage(w);
     }
     ok = command_succeeds(argv + 2);
     return world_free(w, !ok) && ok ? 0 : 1;

@@ -1,6 +1,5 @@
-"""Style, types, and the figures in the manual."""
+"""Style and types."""
 
-import json
 import pathlib
 import re
 import subprocess
@@ -35,13 +34,3 @@ def test_flake8():
 def test_mypy():
     sources = tomllib.loads((ROOT / "pyproject.toml").read_text())["tool"]["mypy"]["files"]
     check("mypy", sources + find_python_files(".ci"))
-
-
-def test_the_manuals_figures_are_the_measured_ones(monkeypatch):
-    monkeypatch.syspath_prepend(ROOT / "tests/bench/paths")
-    from report import PATHS, Report
-
-    report = Report(PATHS, json.loads((ROOT / "tests/bench/bench.json").read_text()))
-    assert report.tabulate_summary() in (ROOT / "README.md").read_text()
-    for table in report.tabulate_paths(), report.tabulate_delays():
-        assert table in (ROOT / "docs/reference/speed.md").read_text()

@@ -1,0 +1,61 @@
+"""Checks that the servers have exactly the commits that a worker has counted."""
+
+import collections
+import os
+import sys
+from typing import Any
+
+import psycopg
+import pymysql
+import redis
+from catalog import Load, Path
+
+State = dict[tuple[str, int], int]  # by resource and account. Redis has only its queue, as account 0.
+
+
+def connect(resource: str) -> Any:
+    host, port = "127.0.0.1", int(os.environ[f"BENCH_PORT_{resource}"])
+    if resource == "jobs":
+        return redis.Redis(host, port)
+    if resource in ("bank_a", "bank_b"):
+        return psycopg.connect(host=host, port=port, user="app", dbname="bank", autocommit=True).cursor()
+    return pymysql.connect(host=host, port=port, user="app", database="bank", autocommit=True).cursor()
+
+
+class Books:
+    def __init__(self, resources: set[str]) -> None:
+        self.servers = {resource: connect(resource) for resource in resources}
+
+    def describe_versions(self) -> dict[str, str]:
+        versions = {}
+        for resource, server in self.servers.items():
+            if resource == "jobs":
+                versions["Redis"] = server.info()["redis_version"]
+                continue
+            server.execute("SELECT version()")
+            (text,) = server.fetchone()
+            product = next((name for name in ("PostgreSQL", "MariaDB") if name in text), "MySQL")
+            versions[product] = text.removeprefix("PostgreSQL").split()[0].split("-")[0]
+        return {product: f"{product} {version}" for product, version in versions.items()}
+
+    def read(self, path: Path) -> State:
+        """Also empty the queue, as the next path expects."""
+        state = {}
+        for resource in path.resources:
+            server = self.servers[resource]
+            if resource == "jobs":
+                state[resource, 0] = server.llen("mail")
+                server.delete("mail")
+            else:
+                server.execute("SELECT id, balance FROM accounts")
+                state |= {(resource, account): balance for account, balance in server.fetchall()}
+        return state
+
+    def check(self, path: Path, variant: str, load: Load, before: State, commits: list[int]) -> None:
+        """The first resource pays, and the second gets the money or a job."""
+        expected = collections.Counter(before)
+        for client, count in enumerate(commits if path.has_accounts and not path.is_reading else []):
+            for resource, sign in zip(path.resources, (-1, 1)):
+                expected[resource, 0 if resource == "jobs" else 1 if load.is_hot else client + 1] += sign * count
+        if self.read(path) != dict(expected):
+            sys.exit(f"{path.name}, {variant}: the servers do not have exactly the counted commits")

@@ -1,0 +1,56 @@
+"""A worker is a program that makes transactions in one language. It keeps its connections between orders.
+
+It first prints a JSON string with its versions. Then it reads orders, one on each line:
+
+    DRIVER WORKLOAD VARIANT CLIENTS ACCOUNTS COUNT SECONDS RESOURCE...
+
+Client i, from 0, uses the account i % ACCOUNTS + 1. It makes at least COUNT transactions, for at least SECONDS.
+The answer is a line of JSON: {"seconds": the run's length, "latencies": a list of seconds for each client}.
+A worker exits after any error, and at the end of its input.
+"""
+
+import json
+import os
+import subprocess
+import sys
+from typing import Any
+
+from catalog import Load, Path
+
+
+def find_command(path: Path, variant: str) -> tuple[str, ...]:
+    """Each Java variant has its own JVM, so that they share no heap and no compiled code."""
+    return {
+        "c": ("build/release/tests/bench/bench_redis",),
+        "go": ("build/bench/go",),
+        "java": ("java", "@build/bench/java/options", "Application", variant),
+        "node": (f"{os.environ['NODE_NEWEST']}/bin/node", "tests/bench/node/bench.mjs"),
+        "python": (sys.executable, "-B", "tests/bench/python/bench.py"),
+    }[path.language]
+
+
+class Worker:
+    def __init__(self, command: tuple[str, ...]) -> None:
+        self.name = " ".join(command)
+        libraries = dict(LD_LIBRARY_PATH=os.path.abspath("build/release"), PYTHONPATH="libtx/python")
+        self.process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True,
+                                        env=os.environ | libraries)
+        self.versions: str = self.read_answer()
+
+    def read_answer(self) -> Any:
+        assert self.process.stdout
+        if not (line := self.process.stdout.readline()):
+            sys.exit(f"{self.name} has failed; its error is above")
+        return json.loads(line)
+
+    def run(self, path: Path, variant: str, load: Load, count: int,
+            seconds: float) -> tuple[float, list[list[float]]]:
+        print(path.driver, path.workload, variant, load.clients, 1 if load.is_hot else load.clients, count,
+              f"{seconds:f}", *path.resources, file=self.process.stdin, flush=True)
+        answer = self.read_answer()
+        return answer["seconds"], answer["latencies"]
+
+    def close(self) -> None:
+        self.process.communicate()
+        if self.process.returncode != 0:
+            sys.exit(f"{self.name} has failed at its end; its error is above")
