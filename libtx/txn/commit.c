@@ -3,10 +3,10 @@
 #include <string.h>
 
 #include "libtx/shared/util/crash_point.h"
+#include "libtx/txn/closing.h"
 #include "libtx/txn/commit_internal.h"
 #include "libtx/txn/commit_order.h"
 #include "libtx/txn/parallel_commit.h"
-#include "libtx/txn/remote_exec.h"
 
 enum {
     BUSY_PAUSE_MS = 10,
@@ -315,14 +315,14 @@ static void commit_begin_phase(struct commit *c)
     }
 }
 
-/* Advances the statements of txn_exec_at_commit(). Only the direct branches' votes overlap them, so a later
+/* Advances the statements of closing.h. Only the direct branches' votes overlap them, so a later
  * phase gets its time limit anew when they are over. */
 static void commit_run_closing(struct commit *c)
 {
     bool was_running = c->txn->closing != NULL;
 
     c->closing_due_ms = UINT64_MAX;
-    if (remote_exec_step_closing(c->txn, &c->closing_due_ms) && was_running && c->is_entering)
+    if (closing_step(c->txn, &c->closing_due_ms) && was_running && c->is_entering)
         c->deadline_ms = clock_now_ms() + commit_phase_timeout_ms(c, c->phase);
 }
 
@@ -369,8 +369,7 @@ void commit_give_up(struct commit *c)
 {
     c->when = TXN_DECISION_LOGGED;
     c->probed = true;
-    if (c->txn->closing != NULL)
-        remote_exec_give_up(c->txn->closing);
+    closing_give_up(c->txn);
     if (c->phase == PHASE_VOTE || c->phase == PHASE_STAGE || c->phase == PHASE_SINGLE ||
         c->phase == PHASE_YIELD)
         c->deadline_ms = clock_now_ms();

@@ -714,56 +714,6 @@ void txn_watch_writes(txn *t, int on)
     t->watches_writes = on != 0;
 }
 
-/* Statements that travel during the commit */
-
-int txn_exec_at_commit(txn *t, const struct txn_typed_statement *statements, size_t n, struct tx_error *error)
-{
-    struct remote_exec r;
-    int rc;
-
-    remote_exec_init(&r, t, statements, n, true);
-    if (r.rc == TX_OK)
-        r.rc = txn_check_idle(t, &r.error);
-    for (size_t i = 0; r.rc == TX_OK && i < n; i++) {
-        if (statements[i].rows != NULL)
-            r.rc =
-                err_set(&r.error, TX_EINVAL, "txn_exec_at_commit() returns no rows; use txn_exec_all_typed()");
-    }
-    if (r.rc == TX_OK && t->closing != NULL)
-        r.rc = err_set(&r.error, TX_EINVAL, "the commit already has its statements; pass all in one call");
-    if (r.rc == TX_OK && (t->closing = malloc(sizeof r)) == NULL)
-        r.rc = err_set(&r.error, TX_ENOMEM, "out of memory");
-    r.awaits_votes = true;
-    rc = remote_exec_result(&r, error);
-    if (rc == TX_OK)
-        *t->closing = r;
-    else
-        free(r.executions);
-    return rc;
-}
-
-bool remote_exec_step_closing(struct txn *t, uint64_t *due_ms)
-{
-    struct tx_error e;
-
-    if (t->closing == NULL)
-        return true;
-    if (!remote_exec_step(t->closing, due_ms))
-        return false;
-    if (remote_exec_result(t->closing, &e) == TX_EINVAL) /* the only error that leaves the commit allowed */
-        txn_fail(t, &e);
-    remote_exec_drop_closing(t);
-    return true;
-}
-
-void remote_exec_drop_closing(struct txn *t)
-{
-    if (t->closing != NULL)
-        free(t->closing->executions);
-    free(t->closing);
-    t->closing = NULL;
-}
-
 /* The blocking loop */
 
 int txn_exec_all_typed(txn *t, const struct txn_typed_statement *statements, size_t n, int last,

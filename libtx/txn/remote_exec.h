@@ -14,7 +14,7 @@ enum remote_exec_state {
     REMOTE_EXEC_ABORTING, /* after an error; see remote_abort() */
 };
 
-/* Only remote_exec.c changes the fields. */
+/* Others set only `is_blocking` and `awaits_votes`, before remote_exec_start(). */
 struct remote_exec {
     struct txn *txn;
     const struct txn_typed_statement *statements;
@@ -45,13 +45,5 @@ bool remote_exec_step(struct remote_exec *r, uint64_t *due_ms);
 void remote_exec_give_up(struct remote_exec *r);
 /* Call it once, at the end. Returns what txn_exec_all_typed() does. */
 int remote_exec_result(struct remote_exec *r, struct tx_error *out);
-
-/* txn.closing */
-
-/* Does what can be done now, like remote_exec_step(). Returns true once there are no such statements. A failure
- * then forbids the commit. */
-bool remote_exec_step_closing(struct txn *t, uint64_t *due_ms);
-/* Frees them. They must be over, or not have started. */
-void remote_exec_drop_closing(struct txn *t);
 
 #endif

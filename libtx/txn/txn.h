@@ -36,7 +36,7 @@ struct txn {
     struct waiter *waiter;             /* lets the thread sleep; set only during commit or rollback */
     struct steps *steps;               /* see step.h; NULL: the step-wise interface was not used */
     const struct operation *operation; /* the step-wise operation in progress, or NULL */
-    struct remote_exec *closing;       /* the statements of txn_exec_at_commit() until they are over, or NULL */
+    struct closing *closing;           /* see closing.h; NULL: none */
     struct open_txn_entry listed;
     struct run *run; /* see run.h; NULL: the transaction is not one of txn_run() */
     struct expiry expiry;

@@ -5,8 +5,8 @@
 #include <stdlib.h>
 
 #include "libtx/client/stats.h"
+#include "libtx/txn/closing.h"
 #include "libtx/txn/join.h"
-#include "libtx/txn/remote_exec.h"
 #include "libtx/txn/run.h"
 #include "libtx/txn/step.h"
 
@@ -33,10 +33,10 @@ int txn_end_prepare(struct txn *t, struct txn_end *end, struct waiter *w, bool c
     if (end->commit == NULL)
         return txn_end_out_of_memory(e);
     expiry_stop(&t->expiry);
-    if (commits && t->closing != NULL && t->failure.code == TX_OK)
-        remote_exec_start(t->closing, w, open_txns_task());
+    if (commits)
+        closing_start(t, w, t->steps == NULL || w != t->steps->waiter);
     else
-        remote_exec_drop_closing(t);
+        closing_drop(t);
     open_txns_begin_end(&t->listed);
     return TX_OK;
 }
@@ -113,8 +113,6 @@ static int txn_end_run(struct txn *t, bool commits, enum txn_return when, struct
 
     if (w == NULL)
         return txn_note_code(t, txn_end_out_of_memory(e));
-    if (t->closing != NULL)
-        t->closing->is_blocking = true;
     rc = txn_end_prepare(t, &end, w, commits, when, e);
     if (rc != TX_OK) {
         (void)txn_note_code(t, rc);
@@ -169,7 +167,7 @@ void txn_free(txn *t)
         free(b->exchange);
         free(b);
     }
-    remote_exec_drop_closing(t);
+    closing_drop(t);
     steps_free(t);
     calls_free(&t->calls);
     join_free(t->join);

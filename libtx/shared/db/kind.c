@@ -39,6 +39,7 @@ static const struct resource_kind kind_redis = {
     .title = "Redis",
     .commits_last = true,
     .can_be_unfit = true,
+    .empty_statement = "PIPELINE",
 };
 
 static const struct resource_kind kind_service = {

@@ -59,6 +59,7 @@ struct resource_kind {
     /* Its agent reports it as down also if the server is reachable, but not configured to keep branches safe.
      */
     bool can_be_unfit;
+    const char *empty_statement; /* one that does nothing, and so can ask for an early vote; NULL: none */
 };
 
 /* Returns the kind with exactly this name. Never returns NULL: any other name, and NULL, give the unknown

@@ -1,4 +1,4 @@
-/* Tests txn_exec_at_commit(), whose commands travel while a database prepares. */
+/* Tests that Redis gets its last commands, and votes, while a database prepares. */
 #include <signal.h>
 #include <string.h>
 
@@ -86,6 +86,19 @@ TEST(test_the_database_prepares_meanwhile_and_redis_votes_early)
     assert_non_null(txn_find_branch(t, "jobs")->early_vote);
     txn_free(t);
     assert_orders(2);
+}
+
+TEST(test_an_open_branch_votes_early_too)
+{
+    txn *t = kit_begin(client);
+
+    kit_enlist(t, "bank_a", db.pg);
+    kit_exec(db.pg, "INSERT INTO receipts VALUES ('open')");
+    assert_int_equal(txn_exec_all_typed(t, &push, 1, 0, &e), TX_OK);
+    assert_int_equal(txn_commit(t, TXN_COMPLETED, &e), TX_OK);
+    assert_non_null(txn_find_branch(t, "jobs")->early_vote);
+    txn_free(t);
+    assert_orders(1);
 }
 
 TEST(test_freeing_the_transaction_meanwhile_rolls_back)
