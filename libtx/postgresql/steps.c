@@ -321,13 +321,6 @@ static bool steps_has_delegation(const struct steps_link *l)
     return l->stage == STAGE_CONFIRM || l->stage == STAGE_LOOK_UP;
 }
 
-static bool steps_ready(struct txn_branch *b)
-{
-    if (!conn_is_usable(b))
-        return branch_refuse_for_now(b, "the connection is lost");
-    return !pg_track_has_ended(&steps_memory(b)->track) || branch_refuse(b, GUARD_LEFT PG_ENDED_REMEDY);
-}
-
 /* Returns whether the caller has not even sent BEGIN. */
 static bool steps_is_empty(const struct txn_branch *b)
 {
@@ -335,6 +328,14 @@ static bool steps_is_empty(const struct txn_branch *b)
 
     return steps_has_flag(b, TXN_ANNOUNCED) && !l->has_statement && l->status == BLOCK_UNKNOWN &&
            !b->exchange->has_written;
+}
+
+static bool steps_ready(struct txn_branch *b)
+{
+    b->is_empty = steps_is_empty(b);
+    if (!conn_is_usable(b))
+        return branch_refuse_for_now(b, "the connection is lost");
+    return !pg_track_has_ended(&steps_memory(b)->track) || branch_refuse(b, GUARD_LEFT PG_ENDED_REMEDY);
 }
 
 /* Returns whether the server has refused every write, and the transaction is intact. An announced statement

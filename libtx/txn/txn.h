@@ -113,7 +113,11 @@ int txn_end_call(struct txn *t, int rc, const struct tx_error *e, struct tx_erro
  * logged. Its locks then protect no other branch. */
 static inline bool txn_is_lone(const struct txn *t)
 {
-    return t->n_branches == 1 && !t->logged;
+    size_t n = 0;
+
+    for (size_t i = 0; i < t->n_branches; i++)
+        n += !t->branches[i]->is_empty;
+    return n == 1 && !t->logged;
 }
 
 #endif

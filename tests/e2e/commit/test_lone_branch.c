@@ -171,6 +171,17 @@ TEST(test_an_announced_branch_without_a_statement_sends_nothing)
     assert_string_equal(sent, "");
 }
 
+TEST(test_an_empty_branch_leaves_the_other_one_lone)
+{
+    txn *t = begin_with(TXN_ANNOUNCED | TXN_READ_ONLY);
+
+    assert_int_equal(work("SELECT 1"), TX_REPLY_OK);
+    assert_error(txn_enlist(t, banks[1], conns[1].conn, TXN_ANNOUNCED, &e), TX_OK, "");
+    assert_done(t);
+    assert_error(end(t, false), TX_OK, "");
+    assert_string_equal(sent, "COMMIT\n");
+}
+
 /* The status is 'T' throughout, so only the marker shows the COMMIT. */
 TEST(test_a_text_with_several_statements_sets_the_marker)
 {
