@@ -126,10 +126,8 @@ static void connection_free(JAVA_STATIC, jlong conn)
     tx_conn_free(to_pointer(conn));
 }
 
-/* On PostgreSQL a tag also lets libtx keep its vote as a prepared statement. */
 static void connection_note_write(JAVA_STATIC, jlong conn)
 {
-    tx_conn_note_result(to_pointer(conn), "UPDATE 1", 0);
     tx_conn_note_write(to_pointer(conn));
 }
 
@@ -146,6 +144,11 @@ static jboolean connection_is_kept(JAVA_STATIC, jlong conn)
 static void connection_note_notify(JAVA_STATIC, jlong conn)
 {
     tx_conn_note_result(to_pointer(conn), "NOTIFY", 0);
+}
+
+static void connection_note_status(JAVA_STATIC, jlong conn, jint status)
+{
+    tx_conn_note_result(to_pointer(conn), NULL, status);
 }
 
 static jstring connection_announce(JAVA_STATIC, jlong conn, jbyteArray sql)
@@ -180,6 +183,7 @@ const JNINativeMethod client_methods[] = {
     JAVA_METHOD("connKeep", "(JI)V", connection_keep),
     JAVA_METHOD("connIsKept", "(J)Z", connection_is_kept),
     JAVA_METHOD("connNoteNotify", "(J)V", connection_note_notify),
+    JAVA_METHOD("connNoteStatus", "(JI)V", connection_note_status),
     JAVA_METHOD("connAnnounce", "(J[B)" JAVA_STRING, connection_announce),
     {0},
 };

@@ -49,6 +49,7 @@ static const struct budget {
     /* Go */
 
     /* Java */
+    {"pgjdbc",             "postgresql", {{ 5,  400}, { 3,  300}, { 2,  200}}},
 
     /* clang-format on */
 };

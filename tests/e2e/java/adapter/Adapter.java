@@ -96,7 +96,8 @@ public final class Adapter {
                 assent.userTransaction().commit();
             }
             case "rollback" -> assent.userTransaction().rollback();
-            case "stray" -> stray.plan(words[1], Integer.parseInt(words[2]), line.split(" ", 4)[3]);
+            case "stray" -> stray.plan(words[1], Integer.parseInt(words[2]), line.split(" ", 4)[3],
+                    banks.get(words[1]).getConnection().createStatement());
             case "strayed" -> {
                 return stray.finish() ? "yes" : "no";
             }

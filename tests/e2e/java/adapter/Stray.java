@@ -6,20 +6,25 @@ import assent.internal.backend.Txn;
 import java.lang.reflect.InvocationTargetException;
 import java.lang.reflect.Method;
 import java.lang.reflect.Proxy;
+import java.sql.SQLException;
+import java.sql.Statement;
 import java.util.IdentityHashMap;
 import java.util.Map;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.function.BiConsumer;
 import java.util.function.UnaryOperator;
 
-/** Executes a statement between two requests of a commit. The public interface has no such gap, so this adds one. */
+/**
+ * Executes a statement between two requests of a commit. On PostgreSQL it uses the program's connection, because libtx
+ * relies on its refusal. Otherwise it goes past that.
+ */
 final class Stray {
-    private record Plan(String resource, AtomicInteger countdown, String sql) {}
+    private record Plan(String resource, AtomicInteger countdown, String sql, Statement statement) {}
 
     private volatile Plan plan;
 
-    void plan(String resource, int request, String sql) {
-        plan = new Plan(resource, new AtomicInteger(request), sql);
+    void plan(String resource, int request, String sql, Statement statement) {
+        plan = new Plan(resource, new AtomicInteger(request), sql, statement);
     }
 
     /** Returns whether the statement has run. */
@@ -53,9 +58,21 @@ final class Stray {
             Plan now = plan;
             if (method.getName().equals("run") && now != null && now.resource().equals(resource)
                     && now.countdown().decrementAndGet() == 0) {
-                link.run(now.sql(), true);
+                execute(now, link);
             }
         }, UnaryOperator.identity());
+    }
+
+    private static void execute(Plan plan, Link link) {
+        if (link.session().kind() != Link.Kind.POSTGRESQL) {
+            link.run(plan.sql(), true);
+            return;
+        }
+        try {
+            plan.statement().execute(plan.sql());
+        } catch (SQLException refusal) {
+            return;
+        }
     }
 
     private static <T> T intercept(

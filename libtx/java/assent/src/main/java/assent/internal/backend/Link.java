@@ -14,6 +14,13 @@ public interface Link {
         MYSQL
     }
 
+    /** PostgreSQL: where a session stands, in the order of the server's letters I, T and E. */
+    enum Status {
+        IDLE,
+        OPEN,
+        FAILED
+    }
+
     /**
      * Describes a database session; see {@code tx_conn_new()}.
      *

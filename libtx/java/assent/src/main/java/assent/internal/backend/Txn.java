@@ -13,7 +13,10 @@ import java.util.Optional;
 public interface Txn {
     // Operations
 
-    /** Begins the branch. It takes over the link even if it fails: the transaction's end releases it. */
+    /**
+     * Begins the branch, or leaves an idle session of PostgreSQL to the caller as {@code TXN_ANNOUNCED} does. It takes
+     * over the link even if it fails: the transaction's end releases it.
+     */
     void enlist(String resource, Link link);
 
     /** See {@code txn_exec_typed()} and {@code txn_watch_writes()}. */
@@ -73,6 +76,9 @@ public interface Txn {
 
     /** Reports a NOTIFY or LISTEN, after which libtx avoids a PREPARE if it can. */
     default void noteNotify(Link link) {}
+
+    /** See {@code tx_conn_note_result()}. */
+    default void noteStatus(Link link, Link.Status status) {}
 
     /** See {@code tx_conn_announce()}. {@code sql} is null if the text is unknown. */
     Optional<String> announce(Link link, String sql);

@@ -34,6 +34,7 @@ public final class Branch {
     private final String resource;
     private final DataSource pool;
     private final PooledLink link;
+    private final Announcer announcer;
     private final Faults faults;
     private final Probe probe;
     private final ReentrantLock lock = new ReentrantLock();
@@ -55,7 +56,8 @@ public final class Branch {
         this.resource = resource;
         this.pool = pool;
         this.link = link;
-        this.faults = new Faults(owner, resource, link);
+        this.announcer = new Announcer(owner.txn(), link);
+        this.faults = new Faults(owner, resource, link, announcer);
         this.probe = new Probe(owner.gate(), resource, link);
     }
 
@@ -163,6 +165,9 @@ public final class Branch {
         } finally {
             lock.unlock();
         }
+        if (!isMySql()) {
+            announcer.finish();
+        }
         if (hasWritten) {
             owner.txn().noteWrite(link);
         }
@@ -238,7 +243,9 @@ public final class Branch {
     <T> T pass(Risk risk, SqlCall<T> call) throws SQLException {
         enter();
         try {
-            return call.run();
+            T result = call.run();
+            announcer.noteDriversWork(risk != Risk.DESCRIBES);
+            return result;
         } catch (SQLException e) {
             throw faults.judge(e, risk, List.of());
         } finally {
@@ -289,15 +296,15 @@ public final class Branch {
             } catch (SQLException e) {
                 noteResult(scripts, mark, true);
                 probe.noteFailure(e);
+                announcer.noteFailure(e);
                 throw faults.judge(e, Risk.EXECUTES, scripts);
             } catch (RuntimeException | Error e) {
                 faults.noteCrash(e);
                 throw e;
             }
             noteResult(scripts, mark, false);
-            if (!link.isAborted() && link.isIdle()) {
-                throw faults.reportEnd(null);
-            }
+            announcer.noteSuccess();
+            checkNotEnded();
             return result;
         } finally {
             lock.unlock();
@@ -341,11 +348,20 @@ public final class Branch {
         }
     }
 
-    /** Sends what must precede the program's texts on MariaDB and MySQL. */
+    private void checkNotEnded() throws SQLException {
+        if (!link.isAborted() && announcer.hasEnded()) {
+            throw faults.reportEnd(null);
+        }
+    }
+
+    /** Sends what must precede the program's texts. */
     private void precede(List<Script> scripts) throws SQLException {
         if (isMySql()) {
             probe.prepareFor(scripts);
             announce(scripts);
+        } else {
+            checkNotEnded(); // The driver would begin a new transaction.
+            announcer.announce(scripts);
         }
     }
 

@@ -35,12 +35,14 @@ final class Faults {
     private final Gate gate;
     private final String resource;
     private final PooledLink link;
+    private final Announcer announcer;
 
-    Faults(Owner owner, String resource, PooledLink link) {
+    Faults(Owner owner, String resource, PooledLink link, Announcer announcer) {
         this.owner = owner;
         this.gate = owner.gate();
         this.resource = resource;
         this.link = link;
+        this.announcer = announcer;
     }
 
     /** Describes an error from before the program has got its connection. */
@@ -88,7 +90,7 @@ final class Faults {
         if (answer == null && !isLost && risk != Risk.EXECUTES && !isEvicted()) {
             return error;
         }
-        if (!isLost && link.isIdle()) {
+        if (!isLost && announcer.hasEnded()) {
             return reportEnd(error);
         }
         Optional<AssentException> deadlock = owner.txn().check();

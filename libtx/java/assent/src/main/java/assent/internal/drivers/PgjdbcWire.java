@@ -29,8 +29,8 @@ import org.postgresql.util.PSQLException;
 import org.postgresql.util.PSQLWarning;
 
 /**
- * pgjdbc. Autocommit is off throughout, because cursors, savepoints and large objects need that. Assent's SQL goes
- * straight to the driver's executor, which then adds no BEGIN and caches nothing.
+ * pgjdbc. Autocommit is off throughout, so the driver sends BEGIN with the first statement. Assent's SQL goes straight
+ * to the driver's executor, which then adds no BEGIN and caches nothing.
  */
 final class PgjdbcWire implements Wire {
     private static final long CANCEL_WAIT_MS = 1000;
@@ -45,6 +45,9 @@ final class PgjdbcWire implements Wire {
     private final QueryExecutor executor;
     private final boolean hadAutoCommit;
     private final AutoSave ownAutoSave;
+    private final boolean wasReadOnly;
+    private String modes = ""; // of the transaction, each after a space
+    private PgjdbcBegin begin; // null unless there is an isolation level
     private volatile Consumer<String> debugListener;
 
     private PgjdbcWire(BaseConnection connection) throws SQLException {
@@ -52,6 +55,7 @@ final class PgjdbcWire implements Wire {
         this.executor = connection.getQueryExecutor();
         this.hadAutoCommit = connection.getAutoCommit();
         this.ownAutoSave = connection.getAutosave();
+        this.wasReadOnly = connection.isReadOnly();
     }
 
     /** Returns null for another driver. */
@@ -110,6 +114,15 @@ final class PgjdbcWire implements Wire {
     }
 
     @Override
+    public Link.Status status() {
+        return switch (executor.getTransactionState()) {
+            case IDLE -> Link.Status.IDLE;
+            case OPEN -> Link.Status.OPEN;
+            default -> Link.Status.FAILED;
+        };
+    }
+
+    @Override
     public boolean isClosed() {
         return executor.isClosed();
     }
@@ -117,6 +130,11 @@ final class PgjdbcWire implements Wire {
     @Override
     public boolean isReadOnly() {
         return connection.hintReadOnly();
+    }
+
+    @Override
+    public boolean beginsReadOnly() {
+        return isReadOnly();
     }
 
     /** With autosave the driver would undo a failed statement, and with it the failure of one of libtx's checks. */
@@ -129,11 +147,33 @@ final class PgjdbcWire implements Wire {
     /** The driver applies a read-only pool's setting only to a BEGIN of its own. */
     @Override
     public void afterBegin(String isolation, boolean isReadOnly) throws SQLException {
-        String modes = (isolation == null ? "" : " ISOLATION LEVEL " + isolation)
-                + (isReadOnly || isReadOnly() ? " READ ONLY" : "");
-        if (!modes.isEmpty()) {
-            execute("SET TRANSACTION" + modes);
+        modes = isReadOnly || isReadOnly() ? " READ ONLY" : "";
+        if (isolation != null) {
+            modes = " ISOLATION LEVEL " + isolation + modes;
         }
+        if (modes.isEmpty()) {
+            return;
+        }
+        if (!isIdle()) {
+            execute("SET TRANSACTION" + modes);
+        } else if (!leaveModesToDriver(isolation != null)) {
+            execute("BEGIN" + modes);
+        }
+    }
+
+    /** Returns false if the driver's BEGIN cannot have them, as with readOnlyMode=ignore. */
+    private boolean leaveModesToDriver(boolean hasIsolation) throws SQLException {
+        if (hasIsolation) {
+            begin = new PgjdbcBegin(executor);
+            return PATCHES.isTested() && begin.replace("BEGIN" + modes);
+        }
+        connection.setReadOnly(true);
+        return isReadOnly();
+    }
+
+    @Override
+    public void executeInside(String sql) throws SQLException {
+        execute(isIdle() ? "BEGIN" + modes + "; " + sql : sql);
     }
 
     @Override
@@ -212,6 +252,10 @@ final class PgjdbcWire implements Wire {
         if (!isIdle()) {
             return false;
         }
+        if (begin != null) {
+            begin.restore();
+        }
+        connection.setReadOnly(wasReadOnly);
         connection.setAutosave(ownAutoSave);
         connection.setAutoCommit(hadAutoCommit);
         return true;

@@ -76,7 +76,7 @@ final class PooledLink implements Link {
 
     @Override
     public boolean isReadOnly() {
-        return isReadOnly;
+        return isReadOnly || wire.beginsReadOnly();
     }
 
     @Override

@@ -105,11 +105,8 @@ final class StatementHandle extends Handle implements Branch.Leftover {
     }
 
     private void noteWrite(Object result) throws SQLException {
-        boolean showsRows = showsRows(result);
-        if (showsRows) {
+        if (showsRows(result)) {
             branch.noteWrite();
-        }
-        if (showsRows || Boolean.TRUE.equals(result)) { // execute() leaves the rows of RETURNING unread.
             branch.owner().gate().noteChange();
         }
     }
@@ -119,6 +116,7 @@ final class StatementHandle extends Handle implements Branch.Leftover {
                 || result instanceof int[] counts && Arrays.stream(counts).anyMatch(each -> each > 0)
                 || result instanceof long[] largeCounts && Arrays.stream(largeCounts).anyMatch(each -> each > 0)
                 || result instanceof ResultSet returned && returned.isBeforeFirst()
+                || Boolean.TRUE.equals(result) && statement.getResultSet().isBeforeFirst()
                 || Boolean.FALSE.equals(result) && statement.getUpdateCount() > 0;
     }
 }

@@ -57,19 +57,34 @@ interface Wire {
     /** See {@link Link#isIdle}. */
     boolean isIdle();
 
+    /** Only PostgreSQL's driver knows more than {@link #isIdle}. */
+    default Link.Status status() {
+        return isIdle() ? Link.Status.IDLE : Link.Status.OPEN;
+    }
+
     boolean isClosed();
 
     /** Returns whether the pool has asked for a connection that only reads. */
     boolean isReadOnly() throws SQLException;
 
+    /** Returns whether the driver's own BEGIN says READ ONLY. Never waits. */
+    default boolean beginsReadOnly() {
+        return false;
+    }
+
     /** Precedes the branch's begin. {@code isolation} is SQL's name for the level, or null. */
     void beforeBegin(String isolation, boolean isReadOnly) throws SQLException;
 
-    /** Follows the begin, with the same arguments. */
+    /** Follows the begin, with the same arguments. If the session is still idle, the driver must begin with them. */
     void afterBegin(String isolation, boolean isReadOnly) throws SQLException;
 
     /** Sends SQL unchanged, and reads all its results. */
     Link.Done execute(String sql) throws SQLException;
+
+    /** Like {@link #execute}, but first begins the branch if that was left to the driver. */
+    default void executeInside(String sql) throws SQLException {
+        execute(sql);
+    }
 
     /** See {@link Link#listenToDebug}. */
     default void listenToDebug(Consumer<String> listener) {}

@@ -19,8 +19,8 @@ final class Libtx {
     static final int REQUEST_SIZE = 4;
 
     // enum txn_enlist_flag
-    static final int IDLE = 4;
     static final int READ_ONLY = 8;
+    static final int ANNOUNCED = 16;
 
     // enum tx_reply_kind
     static final int REPLY_LOST = 0;
@@ -74,6 +74,8 @@ final class Libtx {
     static native boolean connIsKept(long conn);
 
     static native void connNoteNotify(long conn);
+
+    static native void connNoteStatus(long conn, int status);
 
     static native String connAnnounce(long conn, byte[] sql);
 

@@ -94,7 +94,10 @@ final class LibtxTxn implements Txn {
     }
 
     private static int flagsOf(Link link) {
-        return link.session().kind() == Link.Kind.POSTGRESQL && link.isIdle() ? Libtx.IDLE : 0;
+        if (link.session().kind() != Link.Kind.POSTGRESQL || !link.isIdle()) {
+            return 0;
+        }
+        return Libtx.ANNOUNCED | (link.isReadOnly() ? Libtx.READ_ONLY : 0);
     }
 
     private boolean add(Peer peer) {
@@ -355,6 +358,11 @@ final class LibtxTxn implements Txn {
     @Override
     public void noteNotify(Link link) {
         unlessEnding(() -> Libtx.connNoteNotify(findConn(link)));
+    }
+
+    @Override
+    public void noteStatus(Link link, Link.Status status) {
+        unlessEnding(() -> Libtx.connNoteStatus(findConn(link), "ITE".charAt(status.ordinal())));
     }
 
     @Override

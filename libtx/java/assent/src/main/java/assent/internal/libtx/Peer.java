@@ -3,9 +3,13 @@ package assent.internal.libtx;
 import assent.internal.backend.Link;
 import assent.internal.rules.ServerErrors;
 import java.lang.ref.Reference;
+import java.sql.SQLException;
 
 /** An enlisted connection, and its open request. Except for {@link #execute}, it needs its transaction's lock. */
 final class Peer {
+    /** The SQLSTATE with which libtx's own checks fail on PostgreSQL. It often goes on after that. */
+    private static final String FAILED_CHECK = "42704";
+
     private final String resource;
     private final Link link;
     private final Link.Session session;
@@ -49,7 +53,7 @@ final class Peer {
         return sql != null;
     }
 
-    /** Returns the driver's first exception since {@link #clearError}, or null. */
+    /** Returns the driver's first exception since {@link #clearError}, or null. A later one replaces a check's. */
     Throwable error() {
         return error;
     }
@@ -94,7 +98,7 @@ final class Peer {
     }
 
     private void noteError(Throwable cause) {
-        if (error == null) {
+        if (error == null || error instanceof SQLException first && FAILED_CHECK.equals(first.getSQLState())) {
             error = cause;
         }
     }

@@ -31,6 +31,9 @@ import org.springframework.jdbc.datasource.DelegatingDataSource;
 /** The settings of pools, drivers and transactions. */
 @Tag("mysql")
 class SettingsTest {
+    /** What an isolation level costs on PostgreSQL. */
+    static final int ISOLATION_REQUESTS = Runtime.version().feature() > 25 ? 1 : 0;
+
     private static final String READ = "SELECT balance FROM accounts WHERE id = 2";
 
     @ParameterizedTest
@@ -246,29 +249,25 @@ class SettingsTest {
         }
     }
 
-    /** The numbers are those of the other bindings. Periodic refreshes only add requests, so the least one counts. */
+    /** The numbers are those of the other bindings. */
     @ParameterizedTest
     @EnumSource(Driver.class)
     void aTransferTakesNoNeedlessRequests(Driver driver) throws Exception {
         try (Rig rig = new Rig(driver); Relay relay = new Relay(rig.pool)) {
-            int usual = driver != Driver.PGJDBC && Stage.isMySql() ? 9 : 4;
+            int usual = driver != Driver.PGJDBC && Stage.isMySql() ? 9 : driver.choose(3, 4);
             assertRequests(rig, relay, usual, () -> {});
-            assertRequests(rig, relay, usual + driver.choose(1, 2),
+            assertRequests(rig, relay, usual + driver.choose(ISOLATION_REQUESTS, 2),
                     () -> rig.assent.transaction().setIsolation(Connection.TRANSACTION_READ_COMMITTED));
         }
     }
 
     private static void assertRequests(Rig rig, Relay relay, int expected, Runnable setUp) throws Exception {
-        int least = Integer.MAX_VALUE;
-        for (int i = 0; i < 200 && least > expected; i++) {
+        relay.assertRequests(expected, () -> {
             rig.manager.begin();
             setUp.run();
-            relay.requests.set(0);
             rig.partner.getConnection().prepareStatement(Rig.CREDIT).executeUpdate();
             rig.source.getConnection().prepareStatement(Rig.DEBIT).executeUpdate();
             rig.manager.commit();
-            least = Math.min(least, relay.requests.get());
-        }
-        assertThat(least).isEqualTo(expected);
+        });
     }
 }

@@ -1,0 +1,64 @@
+package assent.internal.drivers;
+
+import assent.internal.patches.Patches;
+import java.lang.reflect.Field;
+import java.sql.SQLException;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.stream.Stream;
+import org.postgresql.core.Query;
+import org.postgresql.core.QueryExecutor;
+
+/**
+ * Replaces the BEGIN that one of pgjdbc's connections sends with a transaction's first statement. The driver's own has
+ * no isolation level, and its setter takes a request, and another one to undo.
+ */
+final class PgjdbcBegin {
+    /** Later versions of Java warn if a program sets a final field. */
+    private static final int NEWEST_JAVA = 25;
+
+    private static final ClassValue<List<Field>> FIELDS = new ClassValue<>() {
+        @Override
+        protected List<Field> computeValue(Class<?> type) {
+            return Stream.of("beginTransactionQuery", "beginReadOnlyTransactionQuery")
+                    .flatMap(name -> Patches.findField(type, name, Query.class).stream())
+                    .toList();
+        }
+    };
+
+    private final QueryExecutor executor;
+    private final List<Field> fields;
+    private final List<Object> originals = new ArrayList<>(2);
+
+    PgjdbcBegin(QueryExecutor executor) {
+        this.executor = executor;
+        this.fields = FIELDS.get(executor.getClass());
+    }
+
+    /** Returns false, and changes nothing, if it cannot. The driver must be a tested version. */
+    boolean replace(String sql) throws SQLException {
+        if (Runtime.version().feature() > NEWEST_JAVA || fields.size() != 2) {
+            return false;
+        }
+        Query query = executor.createSimpleQuery(sql);
+        try {
+            for (Field field : fields) {
+                originals.add(field.get(executor));
+                field.set(executor, query);
+            }
+        } catch (IllegalAccessException e) {
+            throw new SQLException("cannot replace pgjdbc's BEGIN", e);
+        }
+        return true;
+    }
+
+    void restore() throws SQLException {
+        try {
+            for (int i = 0; i < originals.size(); i++) {
+                fields.get(i).set(executor, originals.get(i));
+            }
+        } catch (IllegalAccessException e) {
+            throw new SQLException("cannot restore pgjdbc's BEGIN", e);
+        }
+    }
+}
