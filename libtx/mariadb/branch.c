@@ -58,9 +58,9 @@ static void mariadb_judge_ended(struct txn_branch *b, const struct mariadb_reply
 
 /* Whether the branch is a reader without a look at the counters. The XA END of its vote then makes the other
  * checks: it fails in another session, outside the branch, and for a deadlock's victim. */
-static bool mariadb_cannot_write(const struct mariadb_branch *m)
+static bool mariadb_cannot_write(const struct txn_branch *b)
 {
-    return m->refuses_writes || (m->is_announced && !m->has_statement && !m->is_writer);
+    return b->is_empty || ((const struct mariadb_branch *)b->link)->refuses_writes;
 }
 
 /* Whether the branch cannot have written since OP_ASK. */
@@ -80,7 +80,7 @@ static enum mariadb_sql mariadb_ask_reader(struct txn_branch *b)
 {
     struct mariadb_branch *m = b->link;
 
-    if (!m->is_announced || !m->facts.dialect->has_compounds || b->txn->n_branches > 1)
+    if (!m->is_announced || !m->facts.dialect->has_compounds || !txn_is_lone(b->txn))
         return mariadb_ask_counts(m);
     m->question = QUESTION_READER;
     return SQL_END_READ_ONLY;
@@ -100,8 +100,8 @@ static enum mariadb_sql mariadb_start_ask(struct txn_branch *b)
 {
     struct mariadb_branch *m = b->link;
 
-    if (mariadb_cannot_write(m)) {
-        b->only_locks = m->has_statement || !m->is_announced;
+    if (mariadb_cannot_write(b)) {
+        b->only_locks = !b->is_empty;
         b->answer = ANSWER_READ_ONLY;
         return SQL_NONE;
     }
@@ -142,7 +142,7 @@ static enum mariadb_sql mariadb_start_prepare(struct txn_branch *b)
 
     if (m->is_writer)
         return SQL_PREPARE;
-    if (m->facts.is_uncounted || mariadb_cannot_write(m)) {
+    if (m->facts.is_uncounted || mariadb_cannot_write(b)) {
         b->answer = ANSWER_READ_ONLY; /* so OP_ASK follows */
         return SQL_NONE;
     }
@@ -371,13 +371,32 @@ static enum mariadb_sql mariadb_continue_compare(struct txn_branch *b, struct ma
     return next;
 }
 
+/* Without autocommit, even the receipt's failed INSERT has begun a transaction in the other session, which
+ * would refuse the next branch. So roll that back, if the session has written nothing. */
+static enum mariadb_sql mariadb_continue_ending(struct mariadb_branch *m, struct mariadb_reply *r)
+{
+    if (m->question == QUESTION_CLEAN_UP) {
+        m->question = QUESTION_ENDING;
+        *r = m->failure;
+        return SQL_NONE;
+    }
+    if (!m->has_missed_receipt || !r->rows || mariadb_sql_read_counts(r).writes != 0)
+        return SQL_NONE;
+    m->question = QUESTION_CLEAN_UP;
+    m->failure = *r;
+    return SQL_CLEAN_UP;
+}
+
 enum mariadb_sql mariadb_branch_continue(struct txn_branch *b, struct mariadb_reply *r)
 {
     struct mariadb_branch *m = b->link;
     enum mariadb_sql next;
 
+    m->has_missed_receipt |= r->error == MARIADB_NULL_KEY;
     if (m->question == QUESTION_ROLLBACKS)
         return mariadb_continue_compare(b, r);
+    if (m->question == QUESTION_ENDING || m->question == QUESTION_CLEAN_UP)
+        return mariadb_continue_ending(m, r);
     if (b->op == OP_COMMIT_READ_ONLY || b->op == OP_HOLD || b->op == OP_PREPARE || b->op == OP_COMMIT)
         mariadb_take_vote(b, r);
     if (m->tries == 0)
@@ -389,8 +408,7 @@ enum mariadb_sql mariadb_branch_continue(struct txn_branch *b, struct mariadb_re
         if (r->error == 0)
             return b->op == OP_HOLD ? SQL_HOLD : SQL_PREPARE;
     }
-    if (r->error == 0 || r->error == MARIADB_ENDED || mariadb_is_lost(r->error) ||
-        m->question == QUESTION_ENDING)
+    if (r->error == 0 || r->error == MARIADB_ENDED || mariadb_is_lost(r->error))
         return SQL_NONE;
     next = mariadb_sql_after_error(b, r->error);
     m->tries += next != SQL_NONE;
@@ -428,7 +446,8 @@ static void mariadb_take_ask(struct txn_branch *b, struct mariadb_reply *r)
     if (!m->is_writer && !m->has_committed)
         m->is_writer = m->question == QUESTION_FLUSH ? !r->rows : mariadb_has_written(&m->facts, r);
     b->wrote = m->is_writer;
-    b->only_locks = !m->is_writer; /* the server does not show whether a reader has locked rows */
+    /* The server does not show whether a reader has locked rows. */
+    b->only_locks = !m->is_writer && !m->has_committed;
     if (m->is_writer)
         mariadb_voted(b);
     else

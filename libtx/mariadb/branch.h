@@ -40,6 +40,7 @@ enum mariadb_question {
     QUESTION_FLUSH,     /* whether somebody has reset the counters */
     QUESTION_CHECK,     /* whether the counters allow the SQL_HOLD or SQL_PREPARE that follows */
     QUESTION_ENDING,    /* how the branch ended, after its session has left it */
+    QUESTION_CLEAN_UP,  /* nothing: it follows that answer, which `failure` keeps */
 };
 
 /* It must be the first member of a driver's link, and starts zeroed. */
@@ -48,6 +49,7 @@ struct mariadb_branch {
     enum mariadb_question question;
     unsigned tries;               /* further statements that this operation tried after the first one failed */
     bool rolled_back;             /* a vote or a failed commit has rolled the branch back */
+    bool has_missed_receipt;      /* its INSERT has found the key null */
     bool has_committed;           /* QUESTION_READER has done so */
     struct mariadb_reply failure; /* the reply to the operation's first try */
     /* Hints that a driver may set before an operation */

@@ -404,6 +404,7 @@ static bool mariadb_steps_ready(struct txn_branch *b)
     b->is_presumed = m->is_writer && !has_written;
     m->is_writer = m->is_writer || (has_written && m->facts.allows_undo);
     b->wrote = has_written || m->is_writer;
+    b->is_empty = m->is_announced && !m->has_statement && !b->wrote;
     return conn_is_usable(b) || branch_refuse_for_now(b, "the connection is lost");
 }
 
@@ -426,7 +427,7 @@ static void mariadb_steps_start(struct txn_branch *b, enum branch_op op, uint64_
 /* Returns the statement that must follow. SQL_NONE: the operation has its answer. */
 static enum mariadb_sql mariadb_steps_take_reply(struct txn_branch *b, struct mariadb_reply *r)
 {
-    const struct mariadb_steps *l = b->link;
+    struct mariadb_steps *l = b->link;
     enum mariadb_sql next;
 
     if (b->op == OP_BEGIN)
@@ -434,8 +435,10 @@ static enum mariadb_sql mariadb_steps_take_reply(struct txn_branch *b, struct ma
                                                     : mariadb_steps_take_begin(b, r);
     if (l->call.sent == SQL_VERIFY || l->call.sent == SQL_LEARN)
         return mariadb_steps_take_verify(b, r);
-    if (l->branch.facts.is_unverified && r->error == MARIADB_NULL_KEY)
+    if (l->branch.facts.is_unverified && r->error == MARIADB_NULL_KEY) {
+        l->branch.has_missed_receipt = true;
         return SQL_LEARN;
+    }
     next = mariadb_branch_continue(b, r);
     if (next == SQL_NONE && mariadb_branch_finish(b, r))
         conn_close(b);

@@ -132,7 +132,7 @@ struct txn_branch {
     bool is_last;       /* it commits after the branches without this mark */
     bool only_locks; /* it has changed no rows, but may hold locks. The driver sets it, at OP_ASK at the latest
                       */
-    bool is_empty;   /* it has had no statement, so its commit sends nothing; ready() may set this */
+    bool is_empty;   /* it has had no statement, so it holds no locks; ready() may set this */
     bool is_pooled;  /* its connection leads through a pooler */
     bool rollback_pending; /* the rollback is unconfirmed, so the coordinator must order it */
     /* Why the branch failed; code 0: it has not. TX_EHEURISTIC: somebody else ended the branch before

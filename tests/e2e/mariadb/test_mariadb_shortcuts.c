@@ -159,8 +159,25 @@ TEST(test_price_of_a_reader)
 
 TEST(test_price_of_an_unused_connection)
 {
-    assert_ends(begin(0, true), TX_OK, 0, 0);
-    assert_price(2, 3, 0);
+    for (int is_alone = 0; is_alone < 2; is_alone++) {
+        expect_writer(&conn);
+        assert_ends(begin(0, is_alone), TX_OK, 0, 0);
+        assert_price(2, 3, 0);
+    }
+}
+
+TEST(test_unused_partner_leaves_a_reader_alone)
+{
+    txn *t;
+
+    world_await_old_flush(kit.bank[1]);
+    assert_reads(0, true);
+    t = begin(0, true);
+    assert_int_equal(txn_enlist(t, "bank_a", other.conn, TXN_ANNOUNCED, &e), TX_OK);
+    assert_int_equal(run(t), TX_OK);
+    work(READ);
+    assert_ends(t, TX_OK, 0, 0);
+    assert_price(2, 5, 2);
 }
 
 /* A pool resets the session between two branches. That must refuse none of them, and make no reader a writer.
@@ -202,8 +219,9 @@ TEST(test_reset_in_the_branch)
         if (i / 2 != 2)
             work(i / 2 == 0 ? WRITE : READ);
         assert_int_equal(mysql_reset_connection(my), 0);
+        query(my, "SET autocommit = 0"); /* libtx's statements must leave no transaction open */
         assert_ends(t, TX_EROLLBACK, 0, 0);
-        assert_usable();
+        assert_writes(true);
         renew();
     }
 }
