@@ -43,6 +43,12 @@ static const struct budget {
     {"checking_mariadb",   "mysql",      {{11, 1200}, { 6, 1100}, { 6, 1000}}},
 
     /* Python */
+    {"aiomysql",           "mariadb",    {{ 7, 1800}, { 4, 1900}, { 3, 1700}}},
+    {"mysqlclient",        "mariadb",    {{ 7, 2200}, { 4, 2100}, { 3, 1900}}},
+    {"pymysql",            "mariadb",    {{ 7, 1800}, { 4, 1900}, { 3, 1700}}},
+    {"aiomysql",           "mysql",      {{ 9, 1100}, { 5, 1000}, { 6, 1800}}},
+    {"mysqlclient",        "mysql",      {{ 9, 1100}, { 5, 1000}, { 6, 1800}}},
+    {"pymysql",            "mysql",      {{ 9, 1100}, { 5, 1000}, { 6, 1800}}},
 
     /* Node */
 

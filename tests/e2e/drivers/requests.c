@@ -60,9 +60,9 @@ static const struct price {
     {"aiomysql",           "mariadb",    { 4,        0,        0,        0,        0}},
     {"mysqlclient",        "mariadb",    { 4,        0,        0,        0,        0}},
     {"pymysql",            "mariadb",    { 4,        0,        0,        0,        0}},
-    {"aiomysql",           "mysql",      { 9,        0,        0,        0,        0}},
-    {"mysqlclient",        "mysql",      { 9,        0,        0,        0,        0}},
-    {"pymysql",            "mysql",      { 9,        0,        0,        0,        0}},
+    {"aiomysql",           "mysql",      { 6,        0,        0,        0,        0}},
+    {"mysqlclient",        "mysql",      { 6,        0,        0,        0,        0}},
+    {"pymysql",            "mysql",      { 6,        0,        0,        0,        0}},
     /* Node */
     {"pg",                 "postgresql", { 4,        0,        0,        0,        0}},
     {"pg_attached",        "postgresql", { 4,        0,        0,        0,        0}},

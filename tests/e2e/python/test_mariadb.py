@@ -187,7 +187,21 @@ async def test_an_earlier_ping_lets_no_statement_reconnect(s):
     assert s.balances() == UNCHANGED
 
 
-@with_drivers("mysqlclient", "aiomysql")
+@with_drivers("mysqlclient")
+async def test_the_begin_may_reconnect(s):
+    """After ping(True), XA START moves to a new session, although libtx still knows the old one."""
+    s.conn.autocommit(True)
+    for _ in range(3):
+        async with s.transaction() as t:
+            await s.move(t)
+    s.conn.ping(True)
+    await s.kill()
+    async with s.transaction() as t:
+        await s.move(t)
+    assert s.balances() == [960, 1040]
+
+
+@with_drivers(*MARIADB)
 async def test_a_server_that_does_not_answer_does_not_hang_the_commit(s):
     def unlock():
         sql(admin(BANK_M), "UNLOCK TABLES")

@@ -1,12 +1,14 @@
-"""PyMySQL, mysqlclient and aiomysql, on MariaDB or MySQL. PyMySQL blocks, so its branches run serially."""
+"""PyMySQL, mysqlclient and aiomysql, on MariaDB or MySQL."""
 
+import abc
 import contextlib
 import functools
 import sys
 from collections.abc import Iterator
 from typing import Any, ClassVar, NoReturn
 
-from .._native.libtx import TX_ANNOUNCES, TX_MARIADB, TX_MYSQL, TX_ONE_SESSION, TX_RAISES_ERRORS, TxReply
+from .._native.libtx import (TX_ANNOUNCES, TX_MARIADB, TX_MYSQL, TX_ONE_SESSION, TX_RAISES_ERRORS,
+                             TXN_ANNOUNCED, TxReply)
 from .._native.runtime import Runtime
 from .._native.system import POLLIN, poll
 from .coroutine_link import CoroutineLink
@@ -16,6 +18,7 @@ from .patches import find_library
 from .sentry import note_refusal
 from .watchdog import Watch, shut_down
 
+COM_QUERY = 3
 CLIENT_ERRORS = range(2000, 3000)
 SERVER_IS_GONE = 2006, 2013  # CR_SERVER_GONE_ERROR, CR_SERVER_LOST
 
@@ -25,6 +28,7 @@ class MariadbLink(Link):
 
     kind = TX_MYSQL  # also fits MariaDB, at the price of one question per session
     abilities = TX_RAISES_ERRORS | TX_ANNOUNCES | TX_ONE_SESSION
+    flags = TXN_ANNOUNCED  # find_tx_conn() notices a new session, and the vote one that XA START has opened
     package: ClassVar[str]
     library_name: ClassVar[str]
     converters: ClassVar[str] = "decoders"  # the connection's attribute
@@ -33,7 +37,6 @@ class MariadbLink(Link):
         super().__init__(resource, conn := unwrap(connection, "thread_id"), purpose, runtime)
         self.driver_error = sys.modules[self.package].Error
         self._library = find_library(self.library_name)
-        self._cursor_class = sys.modules[f"{self.package}.cursors"].Cursor
         self._replaced: dict[str, Any] = {}  # the connection's own attributes; None: it uses its class's
         if not self._is_open():
             self.refuse("the connection is closed")
@@ -100,20 +103,44 @@ class MariadbLink(Link):
             self._restore(name)
 
 
-class PymysqlLink(MariadbLink):
-    package = library_name = "pymysql"
+class BlockingLink(MariadbLink):
+    """Sends a request without waiting for its reply, so that several databases work at the same time."""
+
+    @abc.abstractmethod
+    def _find_socket(self) -> int: ...
+
+    @abc.abstractmethod
+    def _send_query(self, sql: bytes) -> None: ...
+
+    @abc.abstractmethod
+    def _read_value(self) -> Any:
+        """Read all results, and return the first value."""
 
     def send(self, sql: bytes, is_script: bool, wait_ms: int) -> TxReply | None:
-        """No public method sends a statement without reading its result."""
         try:
-            with self._without_converters():
-                cursor = self.connection.cursor(self._cursor_class)
-                cursor.execute(sql.decode())
-                row = cursor.fetchone()
-                cursor.close()  # reads the remaining results
-            return succeeded(row[0] if row else None)
+            self._send_query(sql)
+            self.awaited = self._find_socket(), POLLIN
         except self.driver_error as error:
             return self._read_error(error)
+        self._wait_ms = wait_ms
+        return None
+
+    def receive(self) -> TxReply | None:
+        """Once a reply has begun, the driver blocks until its end."""
+        try:
+            if not poll([(fd := self._find_socket(), POLLIN)], 0):
+                return None
+            watch = Watch(fd, self._wait_ms)
+        except (self.driver_error, OSError, ValueError) as error:
+            return lost(f"the connection has no socket: {error}")
+        try:
+            with self._without_converters():
+                reply = succeeded(self._read_value())
+        except self.driver_error as error:
+            reply = self._read_error(error)
+        finally:
+            is_in_time = watch.end()
+        return reply if is_in_time else lost(f"no answer within {self._wait_ms} ms")
 
     def disconnect(self) -> None:
         """The driver refuses a second close(). In the program's clean-up, that error would hide the outcome."""
@@ -127,7 +154,36 @@ class PymysqlLink(MariadbLink):
             close()
 
 
-class MysqlclientLink(PymysqlLink):
+class PymysqlLink(BlockingLink):
+    """No public method sends a statement without reading its result."""
+
+    package = library_name = "pymysql"
+
+    def __init__(self, resource: str, connection: Any, purpose: Purpose, runtime: Runtime) -> None:
+        super().__init__(resource, connection, purpose, runtime)
+        self._send_command = self._library.read_method(self.connection, "_execute_command")
+        for name in "_sock", "_result":  # A refusal must not wait until the commit.
+            self._library.read(self.connection, name)
+
+    def _find_socket(self) -> int:
+        if (socket := self._library.read(self.connection, "_sock")) is None:
+            raise self.driver_error("the connection is closed")
+        return int(socket.fileno())
+
+    def _send_query(self, sql: bytes) -> None:
+        self._send_command(COM_QUERY, sql)
+
+    def _read_value(self) -> Any:
+        rows = None
+        while True:
+            self.connection.next_result()
+            result = self._library.read(self.connection, "_result")
+            rows = rows or result.rows
+            if not result.has_next:
+                return rows[0][0] if rows else None
+
+
+class MysqlclientLink(BlockingLink):
     abilities = TX_RAISES_ERRORS | TX_ANNOUNCES
     package, library_name = "MySQLdb", "mysqlclient"
     converters = "converter"
@@ -164,39 +220,20 @@ class MysqlclientLink(PymysqlLink):
         self._replace("query", query_unless_lost)
 
     def send(self, sql: bytes, is_script: bool, wait_ms: int) -> TxReply | None:
-        if self._losses:
-            return lost(str(self._losses[0]))
-        try:
-            self.connection.send_query(sql)
-            self.awaited = self.connection.fileno(), POLLIN
-        except self.driver_error as error:
-            return self._read_error(error)
-        self._wait_ms = wait_ms
-        return None
+        return lost(str(self._losses[0])) if self._losses else super().send(sql, is_script, wait_ms)
 
-    def receive(self) -> TxReply | None:
-        """Once a reply has begun, the driver blocks until its end."""
-        try:
-            if not poll([(fd := self.connection.fileno(), POLLIN)], 0):
-                return None
-            watch = Watch(fd, self._wait_ms)
-        except (self.driver_error, OSError, ValueError) as error:
-            return lost(f"the connection has no socket: {error}")
-        try:
-            reply = succeeded(self._read_value())
-        except self.driver_error as error:
-            reply = self._read_error(error)
-        finally:
-            is_in_time = watch.end()
-        return reply if is_in_time else lost(f"no answer within {self._wait_ms} ms")
+    def _find_socket(self) -> int:
+        return int(self.connection.fileno())
+
+    def _send_query(self, sql: bytes) -> None:
+        self.connection.send_query(sql)
 
     def _read_value(self) -> Any:
         conn = self.connection
-        with self._without_converters():
-            conn.read_query_result()
-            rows = result.fetch_row() if (result := conn.store_result()) else None
-            while conn.next_result() == 0:
-                conn.store_result()
+        conn.read_query_result()
+        rows = result.fetch_row() if (result := conn.store_result()) else None
+        while conn.next_result() == 0:
+            conn.store_result()
         return rows[0][0] if rows else None
 
     def cut(self) -> None:
@@ -209,6 +246,7 @@ class AiomysqlLink(CoroutineLink, MariadbLink):
     def __init__(self, resource: str, connection: Any, purpose: Purpose, runtime: Runtime) -> None:
         import asyncio
         super().__init__(resource, connection, purpose, runtime)
+        self._cursor_class = sys.modules["aiomysql.cursors"].Cursor
         self._query_lock = asyncio.Lock()
 
     def _is_open(self) -> bool:
