@@ -188,6 +188,9 @@ public final class AssentTransactionManager extends JtaTransactionManager
     }
 
     private void shareConnections(Scope scope, boolean isNewTransaction) {
+        if (routes.isEmpty()) {
+            return;
+        }
         scope.connections = routes.stream()
                 .filter(route -> !dataSources.isOutside(route.source()))
                 .map(route -> new SharedConnection(route, isNewTransaction))

@@ -11,7 +11,6 @@ import java.util.List;
 import java.util.Optional;
 import java.util.Set;
 import java.util.concurrent.CopyOnWriteArraySet;
-import java.util.stream.Stream;
 import javax.sql.DataSource;
 import org.springframework.jdbc.datasource.DelegatingDataSource;
 import org.springframework.jdbc.datasource.lookup.AbstractRoutingDataSource;
@@ -59,10 +58,11 @@ final class DataSourceGuard {
     }
 
     void checkBeforeCommit() {
-        findStrangers().findFirst().ifPresent(stranger -> {
-            throw Errors.of(Code.REFUSED, "the transaction has used " + describe(stranger) + ", which takes no part in "
-                    + "it, so writes there may be committed already. " + REMEDY);
-        });
+        List<DataSource> strangers = findStrangers();
+        if (!strangers.isEmpty()) {
+            throw Errors.of(Code.REFUSED, "the transaction has used " + describe(strangers.get(0)) + ", which takes no "
+                    + "part in it, so writes there may be committed already. " + REMEDY);
+        }
     }
 
     /** Only warns, because a callback may just have read, and programs rely on that. */
@@ -72,10 +72,14 @@ final class DataSourceGuard {
     }
 
     /** Sees what has used Spring's DataSourceUtils, as JdbcTemplate, JdbcClient and jOOQ do. */
-    private Stream<DataSource> findStrangers() {
-        return TransactionSynchronizationManager.getResourceMap().keySet().stream()
-                .filter(DataSource.class::isInstance).map(DataSource.class::cast)
-                .filter(dataSource -> !SharedConnection.isIdle(dataSource) && !accepts(dataSource));
+    private List<DataSource> findStrangers() {
+        List<DataSource> strangers = new ArrayList<>(0);
+        for (Object key : TransactionSynchronizationManager.getResourceMap().keySet()) {
+            if (key instanceof DataSource dataSource && !SharedConnection.isIdle(dataSource) && !accepts(dataSource)) {
+                strangers.add(dataSource);
+            }
+        }
+        return strangers;
     }
 
     static boolean leadsToWrappedPool(DataSource dataSource) {

@@ -25,6 +25,9 @@ record LateClose(EntityManagerFactory factory, EntityManagerHolder holder, Trans
         List<TransactionSynchronization> others = new ArrayList<>();
         Map<EntityManagerFactory, EntityManagerHolder> own = EntityManagers.findBound(EntityManagers::takesPart);
         own.values().removeIf(inView::contains);
+        if (own.isEmpty()) {
+            return taken;
+        }
         for (TransactionSynchronization each : TransactionSynchronizationManager.getSynchronizations()) {
             EntityManagerFactory factory = suspendIfCloser(each, own.keySet());
             if (factory == null) {

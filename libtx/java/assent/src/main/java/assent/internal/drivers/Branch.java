@@ -285,7 +285,11 @@ public final class Branch {
 
     /** Runs a call that sends these scripts. */
     <T> T execute(List<Script> scripts, SqlCall<T> call) throws SQLException {
-        mayNeedCleanup = mayNeedCleanup || scripts.stream().anyMatch(Script::mayChangeSession);
+        for (Script script : scripts) {
+            if (script.mayChangeSession()) {
+                mayNeedCleanup = true;
+            }
+        }
         enter();
         try {
             int mark = owner.gate().mark();
@@ -385,8 +389,8 @@ public final class Branch {
     private void noteResult(List<Script> scripts, int mark, boolean hasFailed) {
         owner.gate().noteResult(resource, isMySql(), scripts, mark, hasFailed);
         for (Script script : scripts) {
-            if (script.effects().stream().anyMatch(effect -> effect.verb() == Effect.Verb.ROLLBACK_TO)) {
-                hasWritten = false;
+            for (Effect effect : script.effects()) {
+                hasWritten &= effect.verb() != Effect.Verb.ROLLBACK_TO;
             }
             if (script.notifies()) {
                 owner.txn().noteNotify(link);

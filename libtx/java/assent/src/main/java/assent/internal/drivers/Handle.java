@@ -97,7 +97,10 @@ class Handle implements InvocationHandler {
                     branch.tidy(() -> branch.link().wire().filterWarnings((SQLWarning) call(method, arguments)));
             case "close", "free", "clearWarnings" -> branch.tidy(() -> call(method, arguments));
             case "insertRow", "updateRow", "deleteRow" -> branch.execute(List.of(), () -> call(method, arguments));
-            default -> branch.pass(riskOf(method), () -> guard(call(method, arguments)));
+            default -> branch.pass(riskOf(method), () -> {
+                Object result = call(method, arguments);
+                return method.getReturnType().isPrimitive() ? result : guard(result);
+            });
         };
     }
 

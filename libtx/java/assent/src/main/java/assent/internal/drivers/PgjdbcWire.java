@@ -16,11 +16,13 @@ import java.util.concurrent.TimeUnit;
 import java.util.function.Consumer;
 import org.postgresql.core.BaseConnection;
 import org.postgresql.core.Field;
+import org.postgresql.core.NativeQuery;
 import org.postgresql.core.Parser;
 import org.postgresql.core.Query;
 import org.postgresql.core.QueryExecutor;
 import org.postgresql.core.ResultCursor;
 import org.postgresql.core.ResultHandlerBase;
+import org.postgresql.core.SqlCommand;
 import org.postgresql.core.TransactionState;
 import org.postgresql.core.Tuple;
 import org.postgresql.jdbc.AutoSave;
@@ -72,7 +74,8 @@ final class PgjdbcWire implements Wire {
         Patches.requireMethods(BaseConnection.class, "getQueryExecutor", "hintReadOnly");
         Patches.requireMethods(QueryExecutor.class, "abort", "createQuery", "execute", "getBackendPID",
                 "getPreferQueryMode", "getStandardConformingStrings", "getTransactionState", "isClosed",
-                "sendQueryCancel");
+                "sendQueryCancel", "wrap");
+        new NativeQuery("", SqlCommand.BLANK);
         // The driver would no longer call an override whose signature has changed, and the compiler has copied flags.
         ResultHandlerBase.class.getMethod("handleResultRows", Query.class, Field[].class, List.class,
                 ResultCursor.class);
@@ -185,7 +188,10 @@ final class PgjdbcWire implements Wire {
             // The driver splits the script exactly if this mode is an extended one.
             boolean isSimple = executor.getPreferQueryMode().compareTo(PreferQueryMode.EXTENDED) < 0;
             int flags = isSimple ? FLAGS | QueryExecutor.QUERY_EXECUTE_AS_SIMPLE : FLAGS;
-            executor.execute(executor.createQuery(sql, false, false).query, null, result, 0, 0, flags);
+            Query query = isSimple // The driver need not read a text that it sends whole.
+                    ? executor.wrap(List.of(new NativeQuery(sql, SqlCommand.BLANK)))
+                    : executor.createQuery(sql, false, false).query;
+            executor.execute(query, null, result, 0, 0, flags);
         } finally {
             setMode(ownMode);
         }

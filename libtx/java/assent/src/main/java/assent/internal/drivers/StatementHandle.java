@@ -96,12 +96,21 @@ final class StatementHandle extends Handle implements Branch.Leftover {
     private Object execute(List<Script> scripts, Method method, Object[] arguments) throws SQLException {
         return branch.execute(scripts, () -> {
             Object result = call(method, arguments);
-            if (!scripts.isEmpty() && scripts.stream().allMatch(Script::isWrite)) {
+            if (areWrites(scripts)) {
                 noteWrite(result);
             }
             branch.link().wire().noteWarnings(statement::getWarnings);
             return guard(result);
         });
+    }
+
+    private static boolean areWrites(List<Script> scripts) {
+        for (Script script : scripts) {
+            if (!script.isWrite()) {
+                return false;
+            }
+        }
+        return !scripts.isEmpty();
     }
 
     private void noteWrite(Object result) throws SQLException {

@@ -69,20 +69,20 @@ public final class Gate {
             }
         }
         if (isJoined && !hasOwnWork && (scripts.isEmpty()
-                || !scripts.stream().allMatch(s -> s.isSavepointStatement() || Reads.isRead(s.text())))) {
+                || !scripts.stream().allMatch(s -> s.isSavepointStatement() || s.isRead()))) {
             noteOwnWork();
         }
         if (isEmpty && (scripts.size() != 1 || hidesChanges(scripts.get(0)))) {
             noteChange();
         }
-        if (Runs.current() != run && (scripts.isEmpty() || !scripts.stream().allMatch(s -> Reads.isRead(s.text())))) {
+        if (Runs.current() != run && (scripts.isEmpty() || !scripts.stream().allMatch(Script::isRead))) {
             noteWrite();
         }
     }
 
     /** A single write shows its changes in its result. */
     private static boolean hidesChanges(Script script) {
-        return !script.isWrite() && !script.isSavepointStatement() && !Reads.isRead(script.text());
+        return !script.isWrite() && !script.isSavepointStatement() && !script.isRead();
     }
 
     /** Notes that the transaction may have changed something. */

@@ -49,6 +49,17 @@ class ScriptTest {
         }
     }
 
+    /** The two texts have one hash code. */
+    @Test
+    void takesNoTextForAnEarlierOne() {
+        assertThat("END".hashCode()).isEqualTo("EMc".hashCode());
+        for (int i = 0; i < 2; i++) {
+            assertThat(Script.scan("END", Syntax.POSTGRESQL).endsTransaction()).isTrue();
+            assertThat(Script.scan("END", Syntax.MYSQL).endsTransaction()).isFalse();
+            assertThat(Script.scan("EMc", Syntax.POSTGRESQL).endsTransaction()).isFalse();
+        }
+    }
+
     @Test
     void readsTheNamesOfSavepoints() {
         String script = "SAVEPOINT A; ROLLBACK TO SAVEPOINT \"B\"; RELEASE savepoint";

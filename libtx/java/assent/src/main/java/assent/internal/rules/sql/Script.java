@@ -14,14 +14,34 @@ import java.util.regex.Pattern;
  * @param effects in the order of their statements
  * @param onlyVerb the first word if there is exactly one simple statement, or ""
  * @param notifies a statement is NOTIFY or LISTEN
+ * @param isRead see {@link Reads#isRead}
+ * @param mayLockSession it is a write that may take a lock for the whole session
  */
-public record Script(String text, List<Effect> effects, String onlyVerb, boolean notifies) {
+public record Script(String text, Syntax syntax, List<Effect> effects, String onlyVerb, boolean notifies,
+        boolean isRead, boolean mayLockSession) {
     private static final Effect END = new Effect(Verb.END, "");
     private static final Effect HIDDEN = new Effect(Verb.MAY_RETURN, "");
     private static final Pattern SESSION_LOCK = Pattern.compile("get_lock|advisory_lock", Pattern.CASE_INSENSITIVE);
 
+    // Programs repeat their texts. Threads share this without a lock, because a script never changes.
+    private static final Script[] RECENT = new Script[256];
+    private static final int MAX_RECENT_LENGTH = 4096;
+
     /** Reads a text that may have JDBC's escapes. */
     public static Script scan(String text, Syntax syntax) {
+        if (text.length() > MAX_RECENT_LENGTH) {
+            return scanAnew(text, syntax);
+        }
+        int place = Math.floorMod(text.hashCode() + syntax.ordinal(), RECENT.length);
+        Script script = RECENT[place];
+        if (script == null || script.syntax != syntax || !script.text.equals(text)) {
+            script = scanAnew(text, syntax);
+            RECENT[place] = script;
+        }
+        return script;
+    }
+
+    private static Script scanAnew(String text, Syntax syntax) {
         Lexer lexer = new Lexer(text, syntax);
         List<Effect> effects = new ArrayList<>(0);
         String onlyVerb = null;
@@ -44,7 +64,9 @@ public record Script(String text, List<Effect> effects, String onlyVerb, boolean
             }
             skipStatement(first, lexer);
         }
-        return new Script(text, effects, onlyVerb == null ? "" : onlyVerb, notifies);
+        String verb = onlyVerb == null ? "" : onlyVerb;
+        return new Script(text, syntax, List.copyOf(effects), verb, notifies, Reads.isRead(text),
+                isWrite(verb) && SESSION_LOCK.matcher(text).find());
     }
 
     /** Returns whether this is exactly one SAVEPOINT, RELEASE or ROLLBACK TO. */
@@ -64,12 +86,16 @@ public record Script(String text, List<Effect> effects, String onlyVerb, boolean
 
     /** Returns whether this is one statement whose rows are those that it has written. */
     public boolean isWrite() {
-        return isOneOf(onlyVerb, "INSERT", "UPDATE", "DELETE", "MERGE");
+        return isWrite(onlyVerb);
+    }
+
+    private static boolean isWrite(String verb) {
+        return isOneOf(verb, "INSERT", "UPDATE", "DELETE", "MERGE");
     }
 
     /** Returns whether a rollback may leave some of its effects in the session. */
     public boolean mayChangeSession() {
-        return isWrite() ? SESSION_LOCK.matcher(text).find() : !isSavepointStatement() && !Reads.isRead(text);
+        return isWrite() ? mayLockSession : !isSavepointStatement() && !isRead;
     }
 
     /** Returns whether this is one statement for which MariaDB and MySQL need an implicit commit. */
