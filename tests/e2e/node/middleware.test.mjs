@@ -2,7 +2,9 @@
 import assert from 'node:assert/strict';
 import { AsyncResource } from 'node:async_hooks';
 import { once } from 'node:events';
+import { connect, createServer } from 'node:http2';
 import { Readable } from 'node:stream';
+import { text } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
 import { test } from 'node:test';
 import { attach, joinRequests, retry, UsageError } from 'assent';
@@ -181,6 +183,34 @@ check('node:http: the listeners of the request take part, and an error refuses',
   const warned = once(process, 'warning');
   assert.deepEqual(await readRefusal(await serve(() => deposit().then(() => Promise.reject(mishap))), /mishap/), [409, 'mishap\n']);
   assert.equal((await warned)[0].cause, mishap);
+});
+
+check('node:http2: a handler takes part, and an error refuses', 3, async () => {
+  const join = joinRequests(service), warnings = [], onWarning = ({ name }) => warnings.push(name);
+  let handle;
+  const server = createServer((request, response) => join(request, response, () => deposit().then(() => handle(request, response))));
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  const session = connect(`http://127.0.0.1:${server.address().port}`), answers = [];
+  const call = (method, handler) => client.transaction(async t => {
+    handle = handler;
+    const stock = t.call('stock'), stream = session.request({ ':method': method, 'Assent-Context': stock.context }).end();
+    const [headers] = await once(stream, 'response');
+    answers.push([headers[':status'], await text(stream)]);
+    stock.accept(headers['assent-vote']);
+  });
+  process.on('warning', onWarning);
+  try {
+    await call('POST', ({ headers, rawHeaders }, response) => response.end(String(/assent/i.test(JSON.stringify([headers, rawHeaders])))));
+    await call('POST', (request, response) => response.writeHead(204, { 'X-Stock': '1' }).end());
+    await call('HEAD', answer);
+    await assert.rejects(call('POST', () => Promise.reject(mishap)), /mishap/);
+  } finally {
+    process.off('warning', onWarning);
+    session.destroy();
+    server.close();
+  }
+  assert.deepEqual(answers, [[200, 'false'], [204, ''], [200, ''], [409, 'mishap\n']]);
+  assert.deepEqual(warnings, ['AssentWarning']);
 });
 
 check('a wrong set-up is refused', 0, async () => {

@@ -27,7 +27,16 @@ export function hideContext(request: IncomingMessage): void {
   const name = CONTEXT_HEADER.toLowerCase();
   // Node builds both from `rawHeaders` when they are first read.
   for (const headers of [request.headers, request.headersDistinct]) Reflect.deleteProperty(headers ?? {}, name);
-  request.rawHeaders = request.rawHeaders.filter((_, i, all) => all[i - (i % 2)].toLowerCase() !== name);
+  const { rawHeaders } = request; // It has no setter in HTTP/2.
+  for (let i = rawHeaders.length - 2; i >= 0; i -= 2) if (rawHeaders[i].toLowerCase() === name) rawHeaders.splice(i, 2);
+}
+
+/** HTTP/2 has no status messages, and Node warns of each use. */
+export const hasStatusMessage = (response: ServerResponse): boolean => response.req?.httpVersionMajor !== 2;
+
+export function setStatus(response: ServerResponse, code: number, message: string): void {
+  response.statusCode = code;
+  if (hasStatusMessage(response)) response.statusMessage = message;
 }
 
 /** Corrects the headers when they leave. `readVote` returns `undefined` for a request without a context, and '' if there is no vote. */

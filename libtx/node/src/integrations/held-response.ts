@@ -4,7 +4,7 @@ import { isUint8Array } from 'node:util/types';
 import { findCallback } from '../core/connection';
 import { nodePatches } from '../core/patches';
 import { UsageError } from '../errors';
-import { setHeaderList } from './headers';
+import { hasStatusMessage, setHeaderList, setStatus } from './headers';
 
 /** For the data of `write()`. An endless stream must not fill the memory. */
 const MAX_WRITTEN_BYTES = 16 * 1024 * 1024;
@@ -36,7 +36,7 @@ export class HeldResponse {
   #finish!: () => void;
   #abandon!: (error: Error) => void;
   /** Later middleware may wrap `end()` too, and has already done its part. */
-  readonly #endBelow: (body: Buffer) => unknown;
+  readonly #endBelow: (body?: Buffer) => unknown;
 
   constructor(response: ServerResponse) {
     this.#response = response;
@@ -81,7 +81,7 @@ export class HeldResponse {
   #writeHead([code, ...rest]: unknown[]): ServerResponse {
     const response = this.#response;
     if (!this.#mayChangeHeaders) return response;
-    const message = typeof rest[0] === 'string' ? rest[0] : response.statusMessage;
+    const message = typeof rest[0] === 'string' ? rest[0] : hasStatusMessage(response) ? response.statusMessage : '';
     setHeaderList(response, rest);
     response.statusCode = code as number;
     this.status = { code: response.statusCode, message };
@@ -129,8 +129,9 @@ export class HeldResponse {
   /** Sends the handler's response. */
   send(): void {
     this.#pass();
-    Object.assign(this.#response, { statusCode: this.status!.code, statusMessage: this.status!.message });
-    this.#endBelow(Buffer.concat(this.#chunks.splice(0)));
+    setStatus(this.#response, this.status!.code, this.status!.message);
+    const body = Buffer.concat(this.#chunks.splice(0));
+    this.#endBelow(body.length > 0 ? body : undefined); // In HTTP/2, even an empty write fails after the status 204.
   }
 
   /** Drops the handler's response. `answer` writes another one. */

@@ -1,6 +1,7 @@
 /** Makes an HTTP server's handlers take part in their callers' transactions. */
 import type { EventEmitter } from 'node:events';
 import type { IncomingMessage, ServerResponse } from 'node:http';
+import type { Http2ServerRequest, Http2ServerResponse } from 'node:http2';
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
 import { inScope, readScope, type Scope } from '../core/context';
 import { readMessage } from '../rules/causes';
@@ -10,7 +11,7 @@ import { followRouter } from './express';
 import { followFastify } from './fastify';
 import { nodePatches } from '../core/patches';
 import type { Transaction } from '../core/transaction';
-import { CONTEXT_HEADER, hideContext, ownHeaders } from './headers';
+import { CONTEXT_HEADER, hideContext, ownHeaders, setStatus } from './headers';
 import { HeldResponse } from './held-response';
 import { checkJoinOptions, type JoinOptions } from '../core/join';
 
@@ -59,7 +60,7 @@ class Exchange {
 
   async serve(client: BaseClient, context: string, options: JoinOptions): Promise<void> {
     const gone = new AbortController(), onClose = () => gone.abort(new RolledBackError('the caller has closed the connection'));
-    if (this.response.destroyed) return;
+    if (this.response.destroyed ?? (this.response as unknown as Http2ServerResponse).stream?.destroyed) return;
     this.response.once('close', onClose);
     ownHeaders(this.response, () => this.#vote);
     const result = await client.join(context, () => this.#runHandler(), { ...options, signal: gone.signal })
@@ -70,8 +71,9 @@ class Exchange {
     if (result.status === 'fulfilled' || (held?.isEnded && held.status!.code >= 400)) return held!.send();
     const answer = (end: (body: Buffer) => unknown) => {
       const body = Buffer.from(`${readMessage(result.reason)}\n`);
-      Object.assign(this.response, { statusCode: chooseStatus(result, !!held), statusMessage: '' });
-      this.response.setHeader('Content-Type', 'text/plain; charset=utf-8').setHeader('Content-Length', body.length);
+      setStatus(this.response, chooseStatus(result, !!held), '');
+      this.response.setHeader('Content-Type', 'text/plain; charset=utf-8');
+      this.response.setHeader('Content-Length', body.length);
       end(body);
     };
     if (held) held.replace(answer);
@@ -115,15 +117,16 @@ class Exchange {
 
 /**
  * Returns a middleware for Express. It runs a request that has the header `Assent-Context` in its caller's transaction, and votes
- * when the response ends. With `node:http`, pass a function that calls your handler as `next`.
+ * when the response ends. With `node:http` or `node:http2`, pass a function that calls your handler as `next`.
  */
 export function joinRequests(
   client: BaseClient,
   options: Omit<JoinOptions, 'signal'> = {},
-): (request: IncomingMessage, response: ServerResponse, next: () => unknown) => void {
+): (request: IncomingMessage | Http2ServerRequest, response: ServerResponse | Http2ServerResponse, next: () => unknown) => void {
   if (!(client instanceof BaseClient)) throw new UsageError('joinRequests() needs a client; write app.use(joinRequests(client))');
   checkJoinOptions(options);
-  return (request, response, next) => {
+  return (anyRequest, anyResponse, next) => {
+    const request = anyRequest as IncomingMessage, response = anyResponse as ServerResponse; // Those of HTTP/2 imitate them.
     const context = request.headers[CONTEXT_HEADER.toLowerCase()];
     if (joinedRequests.has(request)) throw new UsageError('the request has passed joinRequests() already. Use it once for each route');
     if (context === undefined) {
