@@ -127,16 +127,20 @@ void addon_drop_user(struct addon *a)
     free(a);
 }
 
+void addon_dispose_all(struct addon *a, enum object_kind kind)
+{
+    while (!LIST_EMPTY(&a->objects[kind]))
+        LIST_FIRST(&a->objects[kind])->dispose(LIST_FIRST(&a->objects[kind]));
+}
+
 /* No JavaScript runs on this thread any more, so this may block. */
 static void addon_clean_up(napi_async_cleanup_hook_handle handle, void *data)
 {
     struct addon *a = data;
 
     (void)handle;
-    for (int kind = 0; kind < OBJECT_KINDS; kind++) {
-        while (!LIST_EMPTY(&a->objects[kind]))
-            LIST_FIRST(&a->objects[kind])->dispose(LIST_FIRST(&a->objects[kind]));
-    }
+    for (enum object_kind kind = 0; kind < OBJECT_KINDS; kind++)
+        addon_dispose_all(a, kind);
     napi_delete_reference(a->env, a->make_error);
     addon_drop_user(a);
 }

@@ -17,6 +17,7 @@ enum { MAX_ARGUMENTS = 7 };
 enum object_kind {
     OBJECT_OPERATION,
     OBJECT_TRANSACTION,
+    OBJECT_SPARE, /* a freed transaction whose handles wait for the next one with its descriptor */
     OBJECT_CONN,
     OBJECT_LOCK,
     OBJECT_CLIENT,
@@ -55,6 +56,8 @@ struct function {
 extern const struct function client_functions[], transaction_functions[];
 
 void addon_drop_user(struct addon *a);
+
+void addon_dispose_all(struct addon *a, enum object_kind kind);
 
 /* Lists the object, and returns it for JavaScript. */
 napi_value addon_add_object(struct addon *a, enum object_kind kind, struct object *o);

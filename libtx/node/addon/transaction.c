@@ -12,6 +12,7 @@ struct transaction {
     struct addon *addon;
     txn *txn;
     napi_ref wake;
+    int fd;
     uv_poll_t poll;   /* never keeps the process alive */
     uv_timer_t timer; /* active, and keeps it alive, while an operation waits */
 
@@ -211,16 +212,53 @@ static void transaction_close_timer(uv_handle_t *poll)
     uv_close((uv_handle_t *)&t->timer, transaction_free);
 }
 
-static void transaction_dispose(struct object *o)
+static void spare_dispose(struct object *o)
 {
     struct transaction *t = o->pointer;
 
     LIST_REMOVE(o, link);
-    uv_timer_stop(&t->timer);
     uv_close((uv_handle_t *)&t->poll, transaction_close_timer);
+}
+
+/* Keeps the handles, because the client gives the descriptor to a later transaction, and closes it only at its
+ * own end. A new watch would take five system calls. */
+static void transaction_dispose(struct object *o)
+{
+    struct transaction *t = o->pointer;
+
+    uv_timer_stop(&t->timer);
     napi_delete_reference(t->addon->env, t->wake);
     txn_free(t->txn);
     statement_clear(t);
+    LIST_REMOVE(o, link);
+    o->dispose = spare_dispose;
+    LIST_INSERT_HEAD(&t->addon->objects[OBJECT_SPARE], o, link);
+}
+
+/* Returns a spare one with this descriptor, or a new one. Neither is listed. NULL: out of memory. */
+static struct transaction *transaction_take(struct addon *a, int fd)
+{
+    struct transaction *t;
+
+    for (struct object *o = LIST_FIRST(&a->objects[OBJECT_SPARE]); o != NULL; o = LIST_NEXT(o, link)) {
+        t = o->pointer;
+        if (t->fd == fd) {
+            LIST_REMOVE(o, link);
+            return t;
+        }
+    }
+    t = calloc(1, sizeof *t);
+    if (t == NULL || uv_poll_init(a->loop, &t->poll, fd) != 0) {
+        free(t);
+        return NULL;
+    }
+    uv_unref((uv_handle_t *)&t->poll);
+    uv_timer_init(a->loop, &t->timer);
+    t->poll.data = t->timer.data = t;
+    t->fd = fd;
+    t->addon = a;
+    a->n_users++;
+    return t;
 }
 
 /* Joins if argument 2 is a context. Argument 3 then has the callers, or "" for all. */
@@ -246,26 +284,19 @@ static int transaction_begin_or_join(const struct call *c, txn **out, struct tx_
 
 static napi_value transaction_start(const struct call *c)
 {
-    struct transaction *t = calloc(1, sizeof *t);
+    struct transaction *t;
     struct tx_error e;
+    txn *started;
 
-    if (t == NULL)
-        return addon_throw_no_memory(c->addon);
-    if (transaction_begin_or_join(c, &t->txn, &e) != TX_OK) {
-        free(t);
+    if (transaction_begin_or_join(c, &started, &e) != TX_OK)
         return addon_throw(c->addon, &e, NULL);
-    }
-    if (uv_poll_init(c->addon->loop, &t->poll, txn_fd(t->txn)) != 0) {
-        txn_free(t->txn);
-        free(t);
+    t = transaction_take(c->addon, txn_fd(started));
+    if (t == NULL) {
+        txn_free(started);
         return addon_throw_no_memory(c->addon);
     }
-    uv_unref((uv_handle_t *)&t->poll);
-    uv_timer_init(c->addon->loop, &t->timer);
-    t->poll.data = t->timer.data = t;
+    t->txn = started;
     t->object = (struct object){.pointer = t, .dispose = transaction_dispose};
-    t->addon = c->addon;
-    t->addon->n_users++;
     napi_create_reference(c->env, c->arguments[1], 1, &t->wake);
     return addon_add_object(c->addon, OBJECT_TRANSACTION, &t->object);
 }

@@ -51,6 +51,14 @@ static const struct budget {
     {"pymysql",            "mysql",      {{ 9, 1100}, { 5, 1000}, { 6, 1800}}},
 
     /* Node */
+    {"pg",                 "postgresql", {{ 5,  400}, { 3,  300}, { 2,  300}}},
+    {"pg_attached",        "postgresql", {{ 5,  400}, { 3,  300}, { 2,  300}}},
+    {"pg_drizzle",         "postgresql", {{ 5,  400}, { 3,  300}, { 2,  300}}},
+    {"pg_knex",            "postgresql", {{ 5,  400}, { 3,  300}, { 2,  300}}},
+    {"pg_kysely",          "postgresql", {{ 5,  400}, { 3,  300}, { 2,  300}}},
+    {"pg_prisma7",         "postgresql", {{ 5,  400}, { 3,  300}, { 2,  300}}},
+    {"pg_sequelize",       "postgresql", {{ 5,  400}, { 3,  300}, { 2,  300}}},
+    {"pg_typeorm",         "postgresql", {{ 5,  400}, { 3,  300}, { 2,  300}}},
 
     /* Go */
 

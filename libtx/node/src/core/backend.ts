@@ -4,6 +4,7 @@
  */
 import type { AssentError } from '../errors';
 import type { Refusal } from '../rules/causes';
+import type { Modes } from '../rules/isolation';
 import type { Wrote } from '../rules/savepoints';
 import type { Link } from './link';
 import type { Result, Value } from './values';
@@ -44,7 +45,9 @@ export interface Backend {
 /** It gets one asynchronous call at a time. */
 export interface BackendTransaction {
   begin(name: string | undefined): Promise<void>;
-  enlist(resource: string, link: Link): Promise<void>;
+  /** The caller sets the isolation level, unless the link can defer its BEGIN and the backend has `defersBegin`. */
+  enlist(resource: string, link: Link, modes: Modes): Promise<void>;
+  readonly defersBegin?: boolean;
   /** Whether a branch is a transaction of its own, which can have an isolation level. */
   readonly canIsolate: boolean;
   /** With `watch`, the agent finds out whether the statement writes. */

@@ -14,7 +14,7 @@ import type { FindSource } from './source';
 import { Transaction, type TransactionOptions } from './transaction';
 import { checkOptions, checkSignal, checkSwitch, checkText, type LockOptions, makeLockRequest, startWait } from './values';
 
-const TRANSACTION_OPTIONS = ['name', 'isolation', 'signal', 'wait'];
+const TRANSACTION_OPTIONS = ['name', 'isolation', 'readOnly', 'signal', 'wait'];
 
 /** The garbage collector must not close a client that holds a lock. */
 const heldLocks = new Map<Lock, BaseClient>();
@@ -57,19 +57,22 @@ export class BaseClient {
     if (typeof work !== 'function') throw new UsageError('client.transaction() needs a function as its first argument');
     checkOptions(options, TRANSACTION_OPTIONS);
     checkIsolation(options.isolation);
+    checkSwitch('readOnly', options.readOnly);
     checkSwitch('wait', options.wait);
     checkSignal(options.signal);
     const outer = readOwnScope().transaction;
     if (outer?.isJoined) return this.#include(outer, work, options);
     const isNested = outer?.gate.isOpen ?? false;
-    let transaction: Transaction | undefined;
-    const value = await this.#count(() => traceTransaction(trace => {
-      trace.transaction = transaction = new Transaction(this.#backend, this.#findSource, isNested);
-      return transaction.run(work, options);
-    })).catch(async (error: unknown) => {
+    let transaction: Transaction | undefined, value: T;
+    try {
+      value = await this.#count(() => traceTransaction(trace => {
+        trace.transaction = transaction = new Transaction(this.#backend, this.#findSource, isNested);
+        return transaction.run(work, options);
+      }));
+    } catch (error) {
       if (transaction && !isFinal(error)) await runHooks(transaction.gate.history.rollbackHooks);
       throw error;
-    });
+    }
     const { hooks } = transaction!.gate.history;
     if (hooks.length > 0) await runHooks(hooks);
     return value;

@@ -60,7 +60,14 @@ export function withoutScope<T>(call: () => T): T {
 
 /** Runs `work` with another current transaction. An ORM's query starts in its `then()`, so that call is in the scope too. */
 export function withTransaction<T>(transaction: Transaction | null, work: () => T | PromiseLike<T>): Promise<T> {
-  return inScope({ ...checkScope(() => true), transaction }, () => new Promise<T>(resolve => resolve(work())));
+  const { version, runs, traces, isPrisma } = checkScope(() => true);
+  return inScope({ version, runs, traces, transaction, isPrisma }, () => {
+    try {
+      return Promise.resolve(work());
+    } catch (error) {
+      return Promise.reject(error as Error);
+    }
+  });
 }
 
 /**

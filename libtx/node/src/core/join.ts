@@ -4,7 +4,7 @@ import { checkIsolation } from '../rules/isolation';
 import type { TransactionOptions } from './transaction';
 import { checkOptions, checkText } from './values';
 
-export interface JoinOptions extends Omit<TransactionOptions, 'wait'> {
+export interface JoinOptions extends Omit<TransactionOptions, 'wait' | 'readOnly'> {
   /** The names of the keys that may call. The default admits every client of the group. */
   callers?: readonly string[];
 }

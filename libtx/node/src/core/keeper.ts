@@ -22,7 +22,7 @@ export class Keeper {
 
   /** It commits only if these are still held. */
   get held(): Lock[] {
-    return this.#list().flatMap(kept => kept.held ?? []);
+    return this.#locks.size === 0 ? [] : this.#list().flatMap(kept => kept.held ?? []);
   }
 
   #list(): Kept[] {
@@ -66,6 +66,7 @@ export class Keeper {
 
   /** A failed release must not hide the transaction's outcome, and libtx goes on trying. */
   end(): Promise<unknown> | undefined {
+    if (this.#locks.size === 0 && this.turns.size === 0) return undefined;
     const due = this.#list().map(kept => kept.end());
     for (const kept of this.turns) due.push(kept.leave());
     return due.length > 0 ? Promise.allSettled(due.map(async lock => lock?.release())) : undefined;

@@ -1,7 +1,7 @@
 /** Shares one branch among the connections that an attached pool hands out, and that of `t.connect()`. */
 import { UsageError } from '../errors';
 import { type Gate, HOW_TO_BIND } from '../rules/gate';
-import { type Isolation, READ_ISOLATION } from '../rules/isolation';
+import { type Modes, READ_ISOLATION } from '../rules/isolation';
 import { type Borrower, Sharing, type Wire } from '../rules/sharing';
 import { readRequest, type Request } from '../rules/sql';
 import { Tenants } from '../rules/tenants';
@@ -47,7 +47,7 @@ export class Lender {
   #timer?: NodeJS.Timeout;
   #own?: object;
 
-  constructor(gate: Gate, guard: Guard, link: Link, isolation: Isolation | undefined, timeoutMs: number) {
+  constructor(gate: Gate, guard: Guard, link: Link, { isolation, readOnly = false }: Modes, timeoutMs: number) {
     this.#gate = gate;
     this.#guard = guard;
     this.#link = link;
@@ -56,10 +56,12 @@ export class Lender {
       screen: query => guard.screen(link, query),
       send: (what, sql) => guard.screen(link, { what, sql, send: () => link.readRow(sql) }) as Promise<string[]>,
       readIsolation: async () => isolation ?? (await link.readRow(READ_ISOLATION[link.dialect])).at(-1)!,
+      isReadOnly: readOnly,
     };
     this.#sharing = new Sharing(gate, link, wire);
     this.#tenants = new Tenants(link, wire, this.#owner);
-    Object.assign(link, { gate, guard });
+    link.gate = gate;
+    link.guard = guard;
   }
 
   /** The connection of `t.connect()`. */

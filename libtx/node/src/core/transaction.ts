@@ -2,7 +2,7 @@ import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promi
 import { AssentError, DeadlockError, HazardError, LockedError, LockLostError, RolledBackError, UsageError } from '../errors';
 import { isFinal, isTemporaryError, makeRefusal, noteDroppedCause, readMessage } from '../rules/causes';
 import { Gate, refuseCall } from '../rules/gate';
-import { type Isolation, setIsolation } from '../rules/isolation';
+import { type Isolation, type Modes, setIsolation } from '../rules/isolation';
 import { Taker } from '../rules/pools';
 import { Run } from '../rules/runs';
 import { unlessAborted } from './abort';
@@ -24,6 +24,8 @@ export interface TransactionOptions {
   name?: string;
   /** For each connection. The default is the session's own level. */
   isolation?: Isolation;
+  /** Makes each connection refuse writes, which saves work at the commit. It has no effect inside a joined transaction. */
+  readOnly?: boolean;
   /** Cancels the work and rolls back. It has no effect once the commit has begun. */
   signal?: AbortSignal;
   /** With `false`, the call returns as soon as the outcome is certain. The changes become visible a moment later. */
@@ -70,7 +72,9 @@ export class Transaction {
   #failure?: AssentError;
   /** The error with which a lookup's service has ended its function. */
   #miss?: Error;
-  #isolation?: Isolation;
+  #modes: Modes = {};
+  /** For the function's time limit. */
+  #timer?: NodeJS.Timeout;
   #isExpired = false;
   /** Settles when the latest call has. Each call waits for it, so connections are taken in the order of the calls. */
   #lastCall: Promise<unknown> = Promise.resolve();
@@ -162,22 +166,27 @@ export class Transaction {
       this.#branches.delete(resource);
       throw error;
     }
-    const lender = new Lender(this.#gate, this.#guard, link, this.#isolation, this.#client.timeoutMs);
+    const lender = new Lender(this.#gate, this.#guard, link, this.#modes, this.#client.timeoutMs);
     this.#lenders.set(lender, resource);
     return lender;
   }
 
   /** No pool can cancel a request, so this returns a victim's connection when it arrives. */
   async #takeLink(what: string, resource: string, source: LinkSource): Promise<Link> {
-    for (let mustYield = false; ; ) {
+    for (let mustYield; ; ) {
       const taken = withoutScope(() => source.takeLink());
-      const link = await new Promise<Link>((resolve, reject) => {
-        this.#taker.noteWait(source.occupancy, resource, reject);
-        taken.then(resolve, reject);
-      }).catch((error: unknown) => {
+      let link: Link;
+      try {
+        link = await new Promise<Link>((resolve, reject) => {
+          this.#taker.noteWait(source.occupancy, resource, reject);
+          taken.then(resolve, reject);
+        });
+      } catch (error) {
         taken.then(late => late.release(), () => {});
         throw error;
-      }).finally(() => (mustYield = this.#taker.endWait()));
+      } finally {
+        mustYield = this.#taker.endWait();
+      }
       if (!mustYield) return link;
       link.release();
       this.#gate.checkOpen(what);
@@ -186,9 +195,9 @@ export class Transaction {
 
   /** MariaDB and MySQL take the level before the transaction begins, and PostgreSQL after it. */
   #beginBranch(resource: string, link: Link): Promise<void> {
-    const enlist = () => this.#backend.enlist(resource, link);
-    if (!this.#isolation || !this.#backend.canIsolate) return enlist();
-    const sql = setIsolation(this.#isolation);
+    const { isolation } = this.#modes, enlist = () => this.#backend.enlist(resource, link, this.#modes);
+    if (!isolation || !this.#backend.canIsolate || (this.#backend.defersBegin && link.canDeferBegin)) return enlist();
+    const sql = setIsolation(isolation);
     const isolate = () => new Promise<void>((resolve, reject) => link.run(sql, ({ kind, text, sqlstate, number }) => {
       if (kind === OK) return resolve();
       const error = new RolledBackError(`${resource}: cannot set the isolation level: ${text}`);
@@ -202,7 +211,8 @@ export class Transaction {
     return this.#guard.track('t.execute()', undefined, () => {
       checkText('the resource', resource);
       checkText('the statement', text);
-      if (this.#isolation && /\s/.test(text)) {
+      if (this.#modes.readOnly) throw new UsageError('t.execute(): the option `readOnly` does not reach an agent\'s session. Use a connection, or leave it out');
+      if (this.#modes.isolation && /\s/.test(text)) {
         throw new UsageError('t.execute(): the option `isolation` does not reach an agent\'s session. Use a connection, or leave it out');
       }
       const values = encodeValues(parameters), noteAnswer = this.#gate.noteRemote(resource, text);
@@ -308,7 +318,7 @@ export class Transaction {
   async include<T>(work: (t: Transaction) => T | PromiseLike<T>, { isolation, signal }: TransactionOptions): Promise<T> {
     const what = 'client.transaction()';
     this.#gate.checkOpen(what);
-    if (isolation && isolation !== this.#isolation) {
+    if (isolation && isolation !== this.#modes.isolation) {
       this.#gate.refuse(what, `a joined transaction cannot change its isolation level. Pass isolation: '${isolation}' where it joins`);
     }
     const result = unlessAborted(withTransaction(this, () => work(this)), signal);
@@ -353,14 +363,15 @@ export class Transaction {
   }
 
   /** @internal */
-  async run<T>(work: (t: Transaction) => T | PromiseLike<T>, { name, isolation, signal, wait }: TransactionOptions): Promise<T> {
-    this.#isolation = isolation;
+  async run<T>(work: (t: Transaction) => T | PromiseLike<T>, { name, isolation, readOnly, signal, wait }: TransactionOptions): Promise<T> {
+    this.#modes = { isolation, readOnly };
     let endSpan: EndSpan | undefined;
     try {
-      await this.#begin(name, signal);
+      await (signal ? this.#begin(name, signal) : this.#backend.begin(name));
       let value: T;
       try {
         value = await this.#runInTime(work, signal);
+        clearTimeout(this.#timer);
         signal?.throwIfAborted();
         endSpan = this.#backend.startSpan?.();
         this.#checkFinished();
@@ -368,6 +379,7 @@ export class Transaction {
         const veto = this.#gate.checkCommit();
         if (veto) throw this.#label(veto);
       } catch (error) {
+        clearTimeout(this.#timer);
         if (this.#isExpired) endSpan ??= this.#backend.startSpan?.();
         throw this.#chooseError(await this.#rollBack(this.#gate.replaceRefusal(error), signal));
       }
@@ -408,7 +420,7 @@ export class Transaction {
     }
   }
 
-  async #begin(name: string | undefined, signal: AbortSignal | undefined): Promise<void> {
+  async #begin(name: string | undefined, signal: AbortSignal): Promise<void> {
     const begun = this.#backend.begin(name);
     try {
       await unlessAborted(begun, signal);
@@ -421,20 +433,23 @@ export class Transaction {
 
   /** Settles like `work`, unless the signal or the time limit comes first. */
   #runInTime<T>(work: (t: Transaction) => T | PromiseLike<T>, signal: AbortSignal | undefined): Promise<T> {
-    let timer: NodeJS.Timeout;
     const result = new Promise<T>((resolve, reject) => {
-      timer = setTimeout(() => void this.#expire().catch(reject), this.#client.timeoutMs).unref();
+      this.#timer = setTimeout(() => void this.#expire().catch(reject), this.#client.timeoutMs).unref();
       const run = this.#serviceRun;
       withTransaction(this, () => (run ? watchService(run, () => work(this)) : work(this))).then(value => {
-        const finished = this.#guard.finish(() => this.#checkLocks());
+        const finished = this.#guard.finish(() => this.#startChecks());
         if (finished) void finished.then(() => resolve(value));
         else resolve(value);
       }, reject);
     });
-    return unlessAborted(result, signal).finally(() => clearTimeout(timer));
+    return unlessAborted(result, signal);
   }
 
-  #checkLocks(): void {
+  #startChecks(): void {
+    for (const link of this.#links.keys()) {
+      const quiet = link.awaitQuiet?.();
+      if (quiet) void this.#guard.trackOwn(link, quiet);
+    }
     for (const lock of this.#keeper.held) {
       void this.#guard.trackOwn(undefined, lock.check().catch((error: unknown) => {
         const isGone = error instanceof LockLostError || error instanceof UsageError; // Its client's close() releases it.

@@ -55,7 +55,10 @@ export function makeSource<Raw extends object>(lessor: Lessor<Raw>): Source<Raw>
       try {
         const limit = source.readLimit(raw);
         source.occupancy.limit = Number(limit) || Infinity;
-        return Object.assign(source.dialect === 'postgresql' ? findPgLink(raw) : findMysqlLink(raw), { source, poolSize: readPoolSize(limit) });
+        const link = source.dialect === 'postgresql' ? findPgLink(raw) : findMysqlLink(raw);
+        link.source = source;
+        link.poolSize = readPoolSize(limit);
+        return link;
       } catch (error) {
         source.give(raw);
         throw error;

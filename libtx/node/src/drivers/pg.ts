@@ -10,6 +10,7 @@ import { Patches } from '../core/patches';
 import { UsageError } from '../errors';
 import { READ_ONLY_SQLSTATES } from '../rules/facts';
 import type { Fault } from '../rules/gate';
+import { type Announce, type PgConnection, Tap } from './pg-tap';
 
 interface ServerMessage {
   message: string;
@@ -24,15 +25,14 @@ interface PgClient {
   secretKey: number;
   readyForQuery?: boolean;
   pipeline?: boolean;
-  connection: {
-    emit: (...event: unknown[]) => boolean;
+  connection: PgConnection & {
     on(event: 'readyForQuery', listener: (message: { status: string }) => void): void;
     on(event: 'commandComplete', listener: (message: { text: string }) => void): void;
   };
   query(...args: unknown[]): unknown;
   escapeIdentifier(text: string): string;
   escapeLiteral(text: string): string;
-  on(event: 'error' | 'notice', listener: (message: ServerMessage) => void): void;
+  on(event: 'error' | 'notice' | 'drain', listener: (message: ServerMessage) => void): void;
 }
 
 /** pg's `Query`, a cursor or a stream. */
@@ -58,13 +58,49 @@ function readStreamState({ state, destroyed, readableEnded, writableEnded }: Sub
   return state === 'done' || (destroyed && !isCopyTo) || readableEnded || writableEnded ? 'closing' : 'open';
 }
 
+/** One of Assent's own requests. It keeps only the first value, and costs much less than pg's `Query`. */
+class OwnQuery {
+  value?: string | null;
+  /** pg sets it. */
+  callback!: (error?: unknown) => void;
+  readonly #tap: Tap;
+
+  constructor(readonly text: string, tap: Tap) {
+    this.#tap = tap;
+  }
+
+  submit(connection: { query(text: string): void }): void {
+    this.#tap.isOwn = true;
+    try {
+      connection.query(this.text);
+    } finally {
+      this.#tap.isOwn = false;
+    }
+  }
+
+  handleDataRow({ fields }: { fields: (string | null)[] }): void {
+    if (this.value === undefined) this.value = fields[0] ?? null;
+  }
+
+  handleError(error: unknown): void {
+    this.callback(error);
+  }
+
+  handleReadyForQuery(): void {
+    this.callback();
+  }
+
+  handleRowDescription(): void {}
+  handleCommandComplete(): void {}
+}
+
 class PgLink extends Link {
   readonly dialect = 'postgresql';
   readonly backend: number;
   readonly #refusals: object;
   #hasWarned = false;
   /** The connections that get the server's notices, with the scopes that have taken them. */
-  readonly #listeners = new Map<EventEmitter, Scope>();
+  #listeners = new Map<EventEmitter, Scope>();
   /** The scope for the events and callbacks of cursors and streams. The socket's own has no transaction. */
   #scope?: Scope;
   #status?: string;
@@ -72,11 +108,15 @@ class PgLink extends Link {
   readonly #unclaimedTags: string[] = [];
   #hasReplied = false;
   #hasSeenTag = false;
+  readonly #tap: Tap;
+  #onQuiet?: () => void;
 
   constructor(readonly raw: PgClient) {
     super();
     const client = raw, connection = pgPatches.read(raw, 'connection'), emit = pgPatches.bind(connection, 'emit');
-    pgPatches.replace(connection, 'emit', (...event) => (this.#scope ? inScope(this.#scope, () => emit(...event)) : emit(...event)));
+    this.#tap = new Tap(connection, pgPatches, () => (this.isBroken = true));
+    pgPatches.replace(connection, 'emit', (...event) =>
+      this.#tap.admit(event[0], event[1]) && (this.#scope ? inScope(this.#scope, () => emit(...event)) : emit(...event)));
     client.on('notice', notice => {
       if (this.tracesNotify && /^Async_(Notify|Listen)\(/.test(notice.message)) this.hasNotified = true;
       if (this.tracesNotify && (notice.severity === 'DEBUG' || notice.severity === 'LOG')) return;
@@ -85,7 +125,11 @@ class PgLink extends Link {
     this.backend = client.processID;
     this.#refusals = refuseMethods(client);
     // The pool does not listen while a client is checked out, so a lost connection would end the process.
-    client.on('error', () => (this.isBroken = true));
+    client.on('error', () => {
+      this.isBroken = true;
+      this.#onQuiet?.();
+    });
+    client.on('drain', () => this.#onQuiet?.());
     // The severity is translated. Lesser notices have codes of class 00.
     client.on('notice', ({ severity, code }) => (this.#hasWarned ||= severity === 'WARNING' || !code?.startsWith('00')));
     connection.on('commandComplete', ({ text }) => {
@@ -106,6 +150,7 @@ class PgLink extends Link {
   }
 
   #report(tag: string | undefined, status?: string): void {
+    if (this.#tap.awaitsBegin) return;
     this.onResult?.(tag, status);
     if (tag === 'COMMIT' || status === 'I') this.gate?.noteEscape(this);
   }
@@ -114,18 +159,34 @@ class PgLink extends Link {
     return this.#status === 'I' && this.raw.readyForQuery === true && !this.raw.pipeline;
   }
 
+  override get canDeferBegin(): boolean {
+    return this.isIdle && this.#tap.hasFired && this.#hasSeenTag && !this.isBroken && this.raw.connection.stream.writable;
+  }
+
+  override deferBegin(begin: string, announce: Announce): void {
+    this.#tap.start(begin, announce);
+  }
+
+  override awaitQuiet(): Promise<void> | undefined {
+    if (!this.#tap.isWatching || this.raw.readyForQuery || this.isBroken) return undefined;
+    return new Promise(resolve => (this.#onQuiet = resolve));
+  }
+
+  override seal(): void {
+    this.#tap.seal();
+  }
+
   wrap(channel: Channel): object {
-    pgPatches.checkFired("the events of a client's connection", this.#hasSeenTag); // The branch's BEGIN has had a tag.
-    const connection = Object.assign(Object.create(this.#refusals) as EventEmitter, {
-      query: (...args: unknown[]) => this.#query(channel, args),
-      escapeIdentifier: (text: string) => this.raw.escapeIdentifier(text),
-      escapeLiteral: (text: string) => this.raw.escapeLiteral(text),
-      processID: this.backend,
-      release: (error?: unknown) => {
-        if (channel.isBorrowed) this.#listeners.delete(connection);
-        channel.release(!!error);
-      },
-    });
+    pgPatches.checkFired("the events of a client's connection", this.#hasSeenTag); // The first branch's BEGIN has had a tag.
+    const connection = Object.create(this.#refusals) as EventEmitter & Record<string, unknown>;
+    connection.query = (...args: unknown[]) => this.#query(channel, args);
+    connection.escapeIdentifier = (text: string) => this.raw.escapeIdentifier(text);
+    connection.escapeLiteral = (text: string) => this.raw.escapeLiteral(text);
+    connection.processID = this.backend;
+    connection.release = (error?: unknown) => {
+      if (channel.isBorrowed) this.#listeners.delete(connection);
+      channel.release(!!error);
+    };
     this.#listeners.set(connection, readScope());
     return connection;
   }
@@ -162,6 +223,7 @@ class PgLink extends Link {
         resolve(undefined);
       });
       this.#scope = scope;
+      this.#tap.expectsBatch ||= !cursor.text;
       this.raw.query(query);
       isSent = true;
     });
@@ -176,8 +238,9 @@ class PgLink extends Link {
   }
 
   override release(): void {
-    this.#scope = undefined;
-    this.#listeners.clear();
+    this.#scope = this.#onQuiet = undefined;
+    this.#tap.stop();
+    this.#listeners = new Map(); // After clear(), V8 would keep the entries until a full collection.
     super.release();
   }
 
@@ -190,14 +253,15 @@ class PgLink extends Link {
   protected send(text: string, onReply: (reply: Reply) => void): void {
     type Rows = { rows: (string | null)[][] };
     this.#hasWarned = false;
-    this.raw.query({ text, rowMode: 'array', types: AS_TEXT }, (error: ServerMessage | null, results: Rows | Rows[]) => {
+    const own = this.raw.pipeline ? undefined : new OwnQuery(text, this.#tap); // A pipeline takes only pg's own class.
+    this.raw.query(own ?? { text, rowMode: 'array', types: AS_TEXT }, (error?: ServerMessage, results?: Rows | Rows[]) => {
       const warned = this.#hasWarned;
       this.#hasReplied = true;
       if (error && this.classify(error) === 'read-only') this.isUnfit = true;
       if (error?.severity) return onReply({ kind: ERROR, text: error.message, sqlstate: error.code, warned });
       if (error) return onReply({ kind: LOST, text: error.message });
       const result = Array.isArray(results) ? results.find(({ rows }) => rows.length > 0) : results;
-      onReply({ kind: OK, text: result?.rows[0]?.[0] ?? undefined, warned });
+      onReply({ kind: OK, text: own?.value ?? result?.rows[0]?.[0] ?? undefined, warned });
     });
   }
 

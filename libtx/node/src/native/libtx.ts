@@ -2,6 +2,7 @@
 import { addon, type Done, type Handle, setUpAddon } from './addon';
 import type { Backend, BackendCall, BackendLock, BackendTransaction, EndSpan, JoinRequest, LockRequest, Outcome } from '../core/backend';
 import { isFinal, type Refusal } from '../rules/causes';
+import { makeBegin, type Modes } from '../rules/isolation';
 import type { Wrote } from '../rules/savepoints';
 import { type AssentError, InDoubtError, LockedError, UsageError } from '../errors';
 import type { Link } from '../core/link';
@@ -13,7 +14,7 @@ const OUTCOMES = ['committed', 'aborted', 'pending', 'forgotten'] as const;
 const WROTE = ['unknown', 'nothing', 'something'] as const;
 const TX_POSTGRESQL = 1, TX_MYSQL = 3;
 const TX_SCRIPT_VALUE = 1, TX_WARNINGS = 2, TX_RAISES_ERRORS = 4, TX_TAGS = 8, TX_ANNOUNCES = 32, TX_ONE_SESSION = 64;
-const TXN_IDLE = 4;
+const TXN_IDLE = 4, TXN_READ_ONLY = 8, TXN_ANNOUNCED = 16;
 const TXN_COMPLETED = 0, TXN_DECISION_LOGGED = 1;
 const TX_RESULT_COMMITTED = 0, TX_RESULT_ROLLED_BACK = 1;
 const INTERRUPT_INTERVAL_MS = 20;
@@ -31,7 +32,7 @@ const forgottenClients = new FinalizationRegistry<Handle<'client'>>(client => vo
 const forgottenConns = new FinalizationRegistry<Handle<'conn'>>(conn => addon.free(conn));
 
 /** libtx remembers facts about a session for as long as the driver keeps its connection. */
-const conns = new WeakMap<Link, { handle: Handle<'conn'>; number: number } & Pick<Link, 'onResult' | 'onStatement'>>();
+const conns = new WeakMap<Link, { handle: Handle<'conn'>; number: number } & Required<Pick<Link, 'onResult' | 'onStatement'>>>();
 let lastNumber = 0;
 
 /** Stands for a thread in deadlock detection. JavaScript has no identity for a task, so it is a transaction or a single lock. */
@@ -130,6 +131,7 @@ class LibtxLock implements BackendLock {
 
 class LibtxTransaction implements BackendTransaction {
   readonly canIsolate = true;
+  readonly defersBegin = true;
   readonly owner = new Owner();
   readonly #txn: Handle<'txn'>;
   /** By the number in libtx's requests. A link that libtx has given up is no longer here. */
@@ -180,14 +182,14 @@ class LibtxTransaction implements BackendTransaction {
     });
   }
 
-  async begin(name: string | undefined): Promise<void> {
-    await this.#run();
-    if (name !== undefined) addon.setName(this.#txn, String(name).replaceAll('\0', '?'));
+  begin(name: string | undefined): Promise<void> {
+    return name === undefined ? this.#run() : this.#run().then(() => addon.setName(this.#txn, String(name).replaceAll('\0', '?')));
   }
 
-  enlist(resource: string, link: Link): Promise<void> {
-    const { number, handle, onResult, onStatement } = findConn(link);
-    addon.enlist(this.#txn, resource, handle, link.isIdle ? TXN_IDLE : 0);
+  enlist(resource: string, link: Link, modes: Modes): Promise<void> {
+    const { number, handle, onResult, onStatement } = findConn(link), defers = link.canDeferBegin;
+    addon.enlist(this.#txn, resource, handle, (defers ? TXN_ANNOUNCED : link.isIdle ? TXN_IDLE : 0) | (modes.readOnly ? TXN_READ_ONLY : 0));
+    if (defers) link.deferBegin!(makeBegin(modes), onStatement);
     this.#links.set(number, link);
     link.onResult = onResult;
     return this.#run().then(() => void (link.onStatement = onStatement));
@@ -239,6 +241,7 @@ class LibtxTransaction implements BackendTransaction {
   }
 
   #end(start: () => void): Promise<void> {
+    for (const link of this.#links.values()) link.seal?.();
     try {
       start();
     } catch (error) {

@@ -1,4 +1,4 @@
-/** Isolation levels: of the transaction, and those that an ORM asks of a savepoint. */
+/** Isolation levels and read-only: the modes of the transaction, and those that an ORM asks of a savepoint. */
 import { UsageError } from '../errors';
 import type { Dialect } from './sql';
 
@@ -6,6 +6,11 @@ import type { Dialect } from './sql';
 const LEVELS = ['read uncommitted', 'read committed', 'repeatable read', 'serializable'] as const;
 
 export type Isolation = (typeof LEVELS)[number];
+
+export interface Modes {
+  readonly isolation?: Isolation;
+  readonly readOnly?: boolean;
+}
 
 /** The last value of the first row is the level. MariaDB and MySQL have different names for it. */
 export const READ_ISOLATION: Record<Dialect, string> = {
@@ -25,12 +30,17 @@ export function setIsolation(isolation: Isolation): string {
   return `SET TRANSACTION ISOLATION LEVEL ${isolation.toUpperCase()}`;
 }
 
+/** For PostgreSQL. */
+export function makeBegin({ isolation, readOnly }: Modes): string {
+  return `BEGIN${isolation ? ` ISOLATION LEVEL ${isolation.toUpperCase()}` : ''}${readOnly ? ' READ ONLY' : ''}`;
+}
+
 /** Refuses the modes of a BEGIN or SET TRANSACTION, unless the transaction satisfies them already. */
-export async function checkModes(modes: string, readLevel: () => Promise<string>): Promise<void> {
-  const other = modes.replace(LEVEL_MODE, '').replace(/read write|not deferrable/g, '').trim();
+export async function checkModes(modes: string, isReadOnly: boolean, readLevel: () => Promise<string>): Promise<void> {
+  const other = modes.replace(LEVEL_MODE, '').replace(isReadOnly ? /read only|not deferrable/g : /read write|not deferrable/g, '').trim();
   if (other) {
     throw new UsageError(`inside client.transaction() this transaction is a savepoint, which cannot be ${other.toUpperCase()}. ` +
-      'Leave that option out, or run it in outside()');
+      `Leave that option out, ${other === 'read only' ? 'pass { readOnly: true } to client.transaction(), ' : ''}or run it in outside()`);
   }
   const wanted = LEVEL_MODE.exec(modes)?.[1] as Isolation | undefined;
   if (!wanted) return;

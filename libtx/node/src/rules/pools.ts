@@ -6,13 +6,19 @@
 import { DeadlockError } from '../errors';
 import type { Gate } from './gate';
 
-/** One pool, as the transactions use it. */
+/** One pool, as the transactions use it. Its lists are arrays, because a long-lived `Set` keeps former members until a full collection. */
 export class Occupancy {
   /** It is infinite if the pool has none, or does not report it. */
   limit = Infinity;
   /** For each connection in a transaction. */
-  readonly holders = new Map<object, Taker>();
-  readonly waiters = new Set<Taker>();
+  readonly holders: Taker[] = [];
+  readonly waiters: Taker[] = [];
+}
+
+function remove(takers: Taker[], taker: Taker): void {
+  const index = takers.indexOf(taker);
+  if (index === 0) takers.shift();
+  else takers.splice(index, 1);
 }
 
 interface Wait {
@@ -37,7 +43,7 @@ export class Taker {
   /** Notes a request for a connection. `fail` gets the error if this transaction becomes a victim, perhaps at once. */
   noteWait(pool: Occupancy, resource: string, fail: Wait['fail']): void {
     this.wait = { pool, resource, fail };
-    pool.waiters.add(this);
+    pool.waiters.push(this);
     const stuck = this.held.size > 0 && findStuck(this);
     if (stuck) abortYoungest(stuck);
   }
@@ -49,7 +55,7 @@ export class Taker {
   endWait(): boolean {
     const { pool, mayYield } = this.wait!;
     this.wait = undefined;
-    pool.waiters.delete(this);
+    remove(pool.waiters, this);
     if (!mayYield || this.held.size > 0) return false;
     for (const waiter of pool.waiters) if (waiter.held.size > 0) return true;
     return false;
@@ -57,12 +63,13 @@ export class Taker {
 
   noteTaken(connection: object, pool: Occupancy): void {
     this.held.set(connection, pool);
-    pool.holders.set(connection, this);
+    pool.holders.push(this);
   }
 
   /** Call it before the pool has the connection back. */
   noteGiven(connection: object): void {
-    this.held.get(connection)?.holders.delete(connection);
+    const pool = this.held.get(connection);
+    if (pool) remove(pool.holders, this);
     this.held.delete(connection);
   }
 }
@@ -71,7 +78,7 @@ export class Taker {
 function findStuck(start: Taker): Taker[] | undefined {
   const members = new Set([start]), pools = new Set<Occupancy>();
   for (const { wait, gate } of members) {
-    if (!wait || !gate.isUsable || wait.pool.holders.size < wait.pool.limit) return undefined;
+    if (!wait || !gate.isUsable || wait.pool.holders.length < wait.pool.limit) return undefined;
     if (!pools.has(wait.pool)) wait.pool.holders.forEach(holder => members.add(holder));
     pools.add(wait.pool);
   }

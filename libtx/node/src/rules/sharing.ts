@@ -28,6 +28,7 @@ export interface Wire {
   /** The same for a statement of our own. It returns the first row. */
   send(what: string, sql: string): Promise<(string | null)[]>;
   readIsolation(): Promise<string>;
+  readonly isReadOnly: boolean;
 }
 
 /** The holder of one connection. */
@@ -164,7 +165,7 @@ export class Sharing {
     };
     if ('modes' in request) {
       owner.hasTriedToBegin = true;
-      await checkModes(request.modes, () => this.wire.readIsolation());
+      await checkModes(request.modes, this.wire.isReadOnly, () => this.wire.readIsolation());
       if (request.kind === 'set') return send();
       if (owner.marks?.has(undefined)) throw new UsageError('BEGIN: the connection has begun a transaction already. Use SAVEPOINT');
       return this.#open(owner, undefined, send);

@@ -4,6 +4,7 @@ import { randomUUID } from 'node:crypto';
 import type { Backend, BackendCall, BackendLock, BackendTransaction, JoinRequest, LockRequest, Outcome } from '../core/backend';
 import { makeRefusal, type Refusal } from '../rules/causes';
 import { MAX_BRANCHES, MAX_NAME_BYTES } from '../rules/facts';
+import type { Modes } from '../rules/isolation';
 import type { Wrote } from '../rules/savepoints';
 import {
   type AssentError, DeadlockError, HazardError, HeuristicError, LockedError, NotFoundError, RefusedError, RolledBackError, UsageError,
@@ -127,9 +128,9 @@ class StandInTransaction implements BackendTransaction {
     }
   }
 
-  async enlist(resource: string, link: Link): Promise<void> {
+  async enlist(resource: string, link: Link, { readOnly = false }: Modes): Promise<void> {
     this.#add(resource, 'connection');
-    const branch = new Branch(resource, link, this.backend.join);
+    const branch = new Branch(resource, link, this.backend.join, readOnly);
     await branch.begin().catch(error => this.#fail(error));
     this.#branches.push(branch);
     if (branch.join) this.#joined.push(link);

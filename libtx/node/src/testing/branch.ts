@@ -3,6 +3,7 @@ import { randomUUID } from 'node:crypto';
 import { isTemporary } from '../rules/causes';
 import { type AssentError, HazardError, HeuristicError, RolledBackError, StatementError, UsageError } from '../errors';
 import { ERROR, type Link, LOST, OK, type Reply } from '../core/link';
+import { makeBegin } from '../rules/isolation';
 import { announcesWrite } from '../rules/sql';
 
 const READ_MARK = "SELECT current_setting('assent.testing', true)";
@@ -38,7 +39,7 @@ const NO_SAVEPOINT = ['25P01', '3B001', 1305];
 /** `vote` finds what would make the commit fail, while no other branch has committed yet. */
 type Script = Record<'begin' | 'vote' | 'commit' | 'rollBack', string[]>;
 
-function makeScript(dialect: Link['dialect'], join: boolean, mark: string): Script {
+function makeScript(dialect: Link['dialect'], join: boolean, readOnly: boolean, mark: string): Script {
   if (join) {
     const save = `SAVEPOINT ${mark}`, release = `RELEASE ${save}`;
     // The rollback defers the constraints again.
@@ -50,11 +51,11 @@ function makeScript(dialect: Link['dialect'], join: boolean, mark: string): Scri
   if (dialect === 'mysql') {
     // XA makes the server refuse the same statements as in a real branch.
     const [start, end, commit, rollBack] = ['START', 'END', 'COMMIT', 'ROLLBACK'].map(verb => `XA ${verb} '${mark}'`);
-    return { begin: [start], vote: [end], commit: [`${commit} ONE PHASE`], rollBack: [end, rollBack] };
+    return { begin: readOnly ? ['SET TRANSACTION READ ONLY', start] : [start], vote: [end], commit: [`${commit} ONE PHASE`], rollBack: [end, rollBack] };
   }
   // Only a commit keeps the first value.
   return {
-    begin: [`BEGIN; SET assent.testing = ${mark}_kept; SET LOCAL assent.testing = ${mark}; ${TRACE_NOTIFY}`],
+    begin: [`${makeBegin({ readOnly })}; SET assent.testing = ${mark}_kept; SET LOCAL assent.testing = ${mark}; ${TRACE_NOTIFY}`],
     vote: [`SET CONSTRAINTS ALL IMMEDIATE; ${READ_MARK}`],
     commit: ['COMMIT'],
     rollBack: [`ROLLBACK; ${READ_MARK}`],
@@ -78,8 +79,8 @@ export class Branch {
   #hasReset = false;
   #obstacle?: string;
 
-  constructor(readonly resource: string, readonly link: Link, readonly join: boolean) {
-    this.#script = makeScript(link.dialect, join, this.#mark);
+  constructor(readonly resource: string, readonly link: Link, readonly join: boolean, readOnly: boolean) {
+    this.#script = makeScript(link.dialect, join, readOnly, this.#mark);
   }
 
   #send(sql: string): Promise<Reply> {

@@ -1,0 +1,186 @@
+// The begin of a branch: its modes, and on a known connection of pg, the BEGIN that travels with the first statement.
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { attach, HazardError, HeuristicError, retry, UsageError } from 'assent';
+import { Client as TestingClient } from 'assent/testing';
+import copy from 'pg-copy-streams';
+import Cursor from 'pg-cursor';
+import { add, assertChange, bankA, bankB, bankM, connectRaw, makeClient } from './banks.mjs';
+import { countRequests, meter } from './meter.mjs';
+
+const ID = 93, READ = `SELECT balance FROM accounts WHERE id = ${ID}`, WRITE = add(ID, 1);
+const client = makeClient(), mishap = new Error('mishap');
+
+/** Returns a bank with one connection that libtx knows. */
+async function makeKnown(bank = bankA, onConnect = meter) {
+  const pool = attach(bank.resource, bank.makePool({ idleTimeoutMillis: 0 }, 1).on('connect', onConnect));
+  await client.transaction(() => pool.query(add(ID, 0)));
+  return { ...bank, pool };
+}
+
+const inOrmTransaction = async (pool, sql, begin = 'BEGIN') => {
+  const connection = await pool.connect();
+  for (const each of [begin, sql, 'COMMIT']) await connection.query(each);
+  connection.release();
+};
+
+test('the requests of a transaction on one database', async () => {
+  const { pool } = await makeKnown(), other = await makeKnown(bankB);
+  const unused = async t => void (await t.connect('bank_b', other.pool));
+  for (const [count, work, options] of [
+    [0, t => t.connect('bank_a', pool)],
+    [3, () => pool.query(WRITE)],
+    [3, () => pool.query(WRITE), { isolation: 'serializable' }],
+    [3, t => unused(t).then(() => pool.query(WRITE))],
+    [5, () => inOrmTransaction(pool, WRITE)],
+    [2, () => pool.query(READ)],
+    [2, t => unused(t).then(() => pool.query({ name: 'read', text: READ }))],
+    [2, () => pool.query('SELECT $1::int', [1]), { readOnly: true, isolation: 'repeatable read' }],
+  ]) {
+    assert.equal(await countRequests(() => client.transaction(work, options)), count, String(work));
+  }
+});
+
+test("a first statement has the results and errors that it has in the driver's own transaction", async () => {
+  const { pool } = await makeKnown();
+  const describe = ({ command, rowCount, rows, fields }) => ({ command, rowCount, rows, fields });
+  const observe = async (connection, query) => [
+    await connection.query(query).then(result => [result].flat().map(describe), error => ({ ...error, message: error.message })),
+    await connection.query('SELECT now() < clock_timestamp() AS began').then(describe, ({ code }) => code),
+  ];
+  for (const query of [
+    "SELECT 'ä' AS text, current_query(), now() IS NULL AS no;", add(ID, 0), 'SELECT 1; SELECT 2', '', 'SHOW server_version', "SELECT ';x'",
+    'SELECT nonsense', 'SELECT FROM FROM', 'nonsense', 'SELECT $1', 'SELECT 1 / 0', 'SELECT 1\0',
+    { text: 'SELECT $1::int', values: [1] }, { text: 'SELECT $1::int', values: ['x'] }, { text: 'SELECT 1', values: 1 },
+    { text: 'SELECT generate_series(1, 5)', rows: 2 }, { text: 'SHOW server_version', name: 'show' }, { text: 'SELECT 1', name: 'one' },
+  ]) {
+    const own = await pool.connect();
+    await own.query('BEGIN');
+    const expected = await observe(own, query);
+    await own.query('ROLLBACK');
+    own.release();
+    await assert.rejects(client.transaction(async t => {
+      assert.deepEqual(await observe(await t.connect('bank_a', pool), query), expected);
+      throw mishap;
+    }), mishap);
+  }
+});
+
+const FIRST_WRITES = [
+  connection => connection.query(WRITE),
+  connection => connection.query(`${WRITE}; SELECT 1`),
+  connection => connection.query(`${WRITE} AND '$1' <> ''`),
+  connection => connection.query(add('$1', 1), [ID]),
+  connection => connection.query({ name: 'write', text: WRITE }),
+  connection => connection.query({ name: 'block', text: `DO $$ BEGIN ${WRITE}; END $$` }),
+  connection => connection.query(new Cursor(`${WRITE} RETURNING id`)).read(2),
+  connection => connection.query(copy.to(`COPY (${WRITE} RETURNING id) TO STDOUT`)).toArray(),
+];
+
+test("a first statement is in the branch, also on the driver's own object", async () => {
+  const bank = await makeKnown();
+  for (const connect of [t => t.connect('bank_a', bank.pool), t => connectRaw(t, bank)]) {
+    for (const write of FIRST_WRITES) {
+      await assertChange([bankA], ID, [1], async () => {
+        await assert.rejects(client.transaction(t => connect(t).then(write).then(() => Promise.reject(mishap))), mishap);
+        await client.transaction(t => connect(t).then(write));
+      });
+    }
+  }
+});
+
+/** Returns a known bank whose next BEGIN has a syntax error when it reaches the server. */
+async function makeSpoiled() {
+  let isArmed = false;
+  const bank = await makeKnown(bankA, ({ connection: { stream } }) => {
+    const write = stream.write.bind(stream);
+    stream.write = (data, ...rest) => {
+      if (isArmed) data.write('BEGUN', data.indexOf('BEGIN'));
+      isArmed = false;
+      return write(data, ...rest);
+    };
+  });
+  isArmed = true;
+  return bank;
+}
+
+test('no statement runs after its BEGIN has failed', async () => {
+  for (const write of FIRST_WRITES) {
+    const { pool } = await makeSpoiled();
+    await assertChange([bankA], ID, [0], () => assert.rejects(client.transaction(async t => {
+      const connection = await t.connect('bank_a', pool);
+      await Promise.all([assert.rejects(write(connection), { code: '42601' }), assert.rejects(connection.query(WRITE))]);
+    }), { name: 'RolledBackError' }));
+  }
+});
+
+test("a statement gets the error of libtx's script before it, and the connection stays in its pool", async () => {
+  const { pool } = await makeKnown(), session = await bankA.value(bankA.session, pool);
+  await assert.rejects(client.transaction(async () => {
+    const connection = await pool.connect();
+    await assert.rejects(connection.query('SELECT 1 / 0'));
+    await assert.rejects(connection.query({ name: 'late', text: 'SHOW server_version' }), { code: '25P02' });
+  }), { name: 'RolledBackError' });
+  assert.equal(await bankA.value(bankA.session, pool), session);
+  assert.equal((await pool.query({ name: 'late', text: 'SHOW server_version' })).rows.length, 1);
+});
+
+test("on the driver's own object, the commit waits for earlier statements, and later ones are refused", async () => {
+  const bank = await makeKnown();
+  let late;
+  await assertChange([bankA], ID, [2], () => client.transaction(async t => {
+    const raw = await connectRaw(t, bank);
+    raw.query(WRITE, () => {});
+    raw.query(WRITE, () => raw.connection.once('dataRow', () => (late = assert.rejects(raw.query(`ROLLBACK; ${WRITE}`), UsageError))));
+  }));
+  await (late ?? assert.fail('the commit has sent no question'));
+});
+
+test("an end on the driver's own object is never reported as a rollback", async () => {
+  for (const [statements, error] of [[[WRITE, 'COMMIT'], HeuristicError], [[READ, 'ROLLBACK', WRITE], HazardError]]) {
+    const bank = await makeKnown();
+    await assertChange([bankA], ID, [1], () => assert.rejects(client.transaction(async t => {
+      const raw = await connectRaw(t, bank);
+      for (const sql of statements) await raw.query(sql);
+    }), error));
+  }
+});
+
+test('a connection that turns out to be lost at its first statement allows a retry', async () => {
+  const { pool } = await makeKnown(), session = await bankA.value(bankA.session, pool);
+  let runs = 0;
+  await assertChange([bankA], ID, [1], () => retry(() => client.transaction(async t => {
+    const { connection: { stream } } = await connectRaw(t, { ...bankA, pool });
+    if (runs++ === 0) await bankA.admin.query(bankA.kill(session), void stream.pause());
+    await Promise.all([pool.query(WRITE), stream.resume()]);
+  })));
+  assert.equal(runs, 2);
+});
+
+for (const [kind, each] of Object.entries({ real: client, testing: new TestingClient() })) {
+  for (const bank of [bankA, bankM]) {
+    test(`${kind}, ${bank.driver}: readOnly refuses writes, and ends with its transaction`, () =>
+      assertChange([bank], ID, [1], async () => {
+        const pool = attach(bank.resource, bank.makePool({}, 1)), options = { readOnly: true, isolation: 'repeatable read' };
+        const refuse = () => assert.rejects(each.transaction(() => pool.query(WRITE), options), bank === bankA ? { code: '25006' } : { errno: 1792 });
+        await refuse();
+        for (let round = 0; round < 3; round++) await each.transaction(() => pool.query(READ), options);
+        await refuse();
+        await each.transaction(() => pool.query(READ), options);
+        await each.transaction(() => pool.query(WRITE));
+      }));
+  }
+}
+
+test("the modes hold on a known connection, and readOnly admits an ORM's READ ONLY but no agent", async () => {
+  const { pool } = await makeKnown();
+  const MODES = "SELECT current_setting('transaction_isolation') AS level, current_setting('transaction_read_only') AS only";
+  for (const first of ['SELECT 1', 'SET LOCAL lock_timeout = 0']) {
+    await client.transaction(async t => {
+      await pool.query(first);
+      assert.deepEqual((await pool.query(MODES)).rows, [{ level: 'serializable', only: 'on' }]);
+      await inOrmTransaction(pool, READ, 'BEGIN READ ONLY');
+      await assert.rejects(t.execute('jobs', 'LPUSH', ['begin', 'x']), /UsageError.*readOnly/);
+    }, { isolation: 'serializable', readOnly: true });
+  }
+});
