@@ -19,7 +19,8 @@ def check_adapter(name, role, command, banks):
               and fnmatch.fnmatch(f"{name}.{title.partition('_')[2]}", SELECTED)]
     if not checks:
         return []
-    subject, results = module.Subject(command, banks["mariadb" if side == "keeper" else "postgresql"], protocol), []
+    kind = "mariadb" if side == "keeper" else "postgresql"
+    subject, results = module.Subject(command, banks[kind], protocol), []
     for check in [*checks, module.Subject.finish]:
         try:
             subject.begin()

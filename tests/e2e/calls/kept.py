@@ -8,6 +8,7 @@ from banks import execute, wait_for
 
 CALLS = 10
 SLOW_S = 0.9  # then a service may have stopped waiting
+SESSIONS = "SELECT 1 FROM information_schema.PROCESSLIST WHERE USER = 'app'"
 LOG = "SELECT thread_id, command_type, argument FROM mysql.general_log WHERE user_host LIKE '%app%'"
 
 
@@ -93,7 +94,7 @@ def check_slow_callers_leave_the_pool_to_others(s):
     with contextlib.ExitStack() as callers:
         for number in range(6):
             s.vote(callers.enter_context(s.client.transaction()), number)
-        assert wait_for(lambda: not execute(s.root, "SELECT 1 FROM information_schema.PROCESSLIST WHERE USER = 'app'"))
+        assert wait_for(lambda: not execute(s.root, SESSIONS))
     s.expect_rows(*"012345")
     s.restart()  # It would keep no connection for a while.
 

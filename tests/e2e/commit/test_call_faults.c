@@ -2,8 +2,6 @@
  * is PostgreSQL, and bank_b MariaDB or MySQL. */
 #include <sodium.h>
 
-#include <signal.h>
-
 #include "libtx/client/client.h"
 #include "libtx/shared/protocol/call_vote.h"
 #include "tests/e2e/commit/call_parties.h"
@@ -334,23 +332,6 @@ TEST(test_only_half_of_a_pool_is_kept)
         txn_free(t);
         assert_receipts("", "");
     }
-}
-
-TEST(test_kept_branch_does_not_overtake_a_lower_rank)
-{
-    txn *t = kit_begin(caller), *joined;
-
-    call_and_accept(t, 0, "a");
-    joined = vote_and_keep(t, "b", 0, true);
-    world_process_signal(kit.agent[0], SIGSTOP);
-    assert_ok(txn_start_commit(t, TXN_DECISION_LOGGED, &e));
-    (void)txn_step(t, &(struct tx_request){0});
-    finish_kept(joined);
-    assert_int_equal(world_prepared_count(kit.bank[1]), 1);
-    world_process_signal(kit.agent[0], SIGCONT);
-    assert_ok(step_run(t, &e));
-    txn_free(t);
-    assert_receipts("a", "b");
 }
 
 /* This comes last, because the process then keeps no connection for minutes. */

@@ -186,6 +186,23 @@ TEST(test_job_waits_for_the_data)
     assert_int_equal(world_redis_number(kit.redis, "LLEN queue"), 1);
 }
 
+TEST(test_kept_branch_does_not_overtake_a_lower_rank)
+{
+    txn *t = kit_begin(caller), *joined;
+
+    call_and_accept(t, 0, "a");
+    joined = vote_and_keep(t, "b", 0, true);
+    world_process_signal(kit.agent[0], SIGSTOP);
+    assert_ok(txn_start_commit(t, TXN_DECISION_LOGGED, &e));
+    (void)txn_step(t, &(struct tx_request){0});
+    finish_kept(joined);
+    assert_int_equal(world_prepared_count(kit.bank[1]), 1);
+    world_process_signal(kit.agent[0], SIGCONT);
+    assert_ok(step_run(t, &e));
+    txn_free(t);
+    assert_receipts("a", "b");
+}
+
 TEST(test_job_outlives_its_service)
 {
     txn *t = kit_begin(caller);
