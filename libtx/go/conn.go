@@ -69,7 +69,7 @@ func (t *Tx) findConn(h *handle) *Conn {
 
 // ExecContext is like that of sql.Tx.
 func (c *Conn) ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error) {
-	return frontConn{Conn: c}.passage(query).exec(ctx, func(ctx context.Context) (sql.Result, error) {
+	return frontConn{Conn: c}.passage(query, args).exec(ctx, func(ctx context.Context) (sql.Result, error) {
 		return c.link.Conn.ExecContext(ctx, query, args...)
 	})
 }

@@ -66,6 +66,9 @@ func (t *Tx) finish(workErr error, isAbort bool) {
 		if (t.gate.HasProbe(b.resource) || !b.isTidy()) && !t.tidy(b, workErr == nil && !isAbort) {
 			continue
 		}
+		if b.hasBegun {
+			t.txn.NoteStatus(b.link, b.wire.Status())
+		}
 		if b.hasWritten {
 			t.txn.NoteWrite(b.link)
 		}

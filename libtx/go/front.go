@@ -12,6 +12,7 @@ import (
 	"strings"
 	"sync"
 
+	"assent/internal/drivers/patches"
 	"assent/internal/drivers/sqllink"
 	"assent/internal/fault"
 	"assent/internal/rules"
@@ -56,8 +57,9 @@ type frontConn struct {
 	session  *rules.Session // nil unless isRouted
 }
 
-func (f frontConn) passage(text string) statements {
-	return statements{turnstile: f.turnstile, texts: []string{text}, owner: f.owner, session: f.session}
+func (f frontConn) passage(text string, args []any) statements {
+	return statements{turnstile: f.turnstile, texts: []string{text}, mayRewrite: patches.MayRewrite(args),
+		owner: f.owner, session: f.session}
 }
 
 func (f frontConn) Connect(context.Context) (driver.Conn, error) { return f.Open("") }
@@ -95,16 +97,18 @@ func restoreArguments(values []driver.NamedValue) []any {
 	return args
 }
 
-func (f frontConn) ExecContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Result, error) {
-	result, err := f.passage(query).exec(ctx, func(ctx context.Context) (sql.Result, error) {
-		return f.link.Conn.ExecContext(ctx, query, restoreArguments(args)...)
+func (f frontConn) ExecContext(ctx context.Context, query string, values []driver.NamedValue) (driver.Result, error) {
+	args := restoreArguments(values)
+	result, err := f.passage(query, args).exec(ctx, func(ctx context.Context) (sql.Result, error) {
+		return f.link.Conn.ExecContext(ctx, query, args...)
 	})
 	return result, hideBadConn(err)
 }
 
-func (f frontConn) QueryContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Rows, error) {
-	return f.openRows(ctx, query, func(ctx context.Context) (*sql.Rows, error) {
-		return f.link.Conn.QueryContext(ctx, query, restoreArguments(args)...)
+func (f frontConn) QueryContext(ctx context.Context, query string, values []driver.NamedValue) (driver.Rows, error) {
+	args := restoreArguments(values)
+	return f.openRows(ctx, query, args, func(ctx context.Context) (*sql.Rows, error) {
+		return f.link.Conn.QueryContext(ctx, query, args...)
 	})
 }
 
@@ -113,6 +117,11 @@ func (f frontConn) PrepareContext(ctx context.Context, query string) (driver.Stm
 	err := f.turnstile.Do(ctx, func(ctx context.Context) (err error) {
 		if s.stmt, s.isKept = f.kept[query]; s.isKept {
 			return nil
+		}
+		if f.turnstile.wire != nil { // A failure must fail the branch, and lib/pq starts a COPY here.
+			if err := f.turnstile.announce(ctx, query); err != nil {
+				return err
+			}
 		}
 		if s.stmt, err = f.link.Prepare(ctx, query); err == nil && f.isRouted {
 			s.isKept = f.keep(query, s.stmt)
@@ -160,24 +169,26 @@ func (s frontStmt) Close() error {
 	return nil
 }
 
-func (s frontStmt) ExecContext(ctx context.Context, args []driver.NamedValue) (driver.Result, error) {
-	result, err := s.conn.passage(s.text).exec(ctx, func(ctx context.Context) (sql.Result, error) {
-		return s.stmt.ExecContext(ctx, restoreArguments(args)...)
+func (s frontStmt) ExecContext(ctx context.Context, values []driver.NamedValue) (driver.Result, error) {
+	args := restoreArguments(values)
+	result, err := s.conn.passage(s.text, args).exec(ctx, func(ctx context.Context) (sql.Result, error) {
+		return s.stmt.ExecContext(ctx, args...)
 	})
 	return result, hideBadConn(err)
 }
 
-func (s frontStmt) QueryContext(ctx context.Context, args []driver.NamedValue) (driver.Rows, error) {
-	return s.conn.openRows(ctx, s.text, func(ctx context.Context) (*sql.Rows, error) {
-		return s.stmt.QueryContext(ctx, restoreArguments(args)...)
+func (s frontStmt) QueryContext(ctx context.Context, values []driver.NamedValue) (driver.Rows, error) {
+	args := restoreArguments(values)
+	return s.conn.openRows(ctx, s.text, args, func(ctx context.Context) (*sql.Rows, error) {
+		return s.stmt.QueryContext(ctx, args...)
 	})
 }
 
-func (f frontConn) openRows(ctx context.Context, text string,
+func (f frontConn) openRows(ctx context.Context, text string, args []any,
 	query func(context.Context) (*sql.Rows, error)) (driver.Rows, error) {
 	r := &frontRows{}
 	var err error
-	r.stream, err = f.passage(text).Open(ctx, func(ctx context.Context) (func() error, error) {
+	r.stream, err = f.passage(text, args).Open(ctx, func(ctx context.Context) (func() error, error) {
 		rows, err := query(ctx)
 		if err != nil {
 			return nil, err

@@ -14,6 +14,14 @@ func Isolation(level sql.IsolationLevel) TxOption {
 	return TxOption{func(t *Tx) { t.isolation = level }}
 }
 
+// ReadOnly makes the databases refuse writes on the transaction's connections, which saves work at the commit. It does
+// not apply to Tx.Exec, jobs or services.
+func ReadOnly() TxOption {
+	return TxOption{func(t *Tx) { t.isReadOnly = true }}
+}
+
+func (t *Tx) modes() seam.Modes { return seam.Modes{Isolation: t.isolation, IsReadOnly: t.isReadOnly} }
+
 func checkIsolation(level sql.IsolationLevel) error {
 	switch level {
 	case sql.LevelDefault, sql.LevelReadUncommitted, sql.LevelReadCommitted, sql.LevelRepeatableRead, sql.LevelSerializable:
@@ -23,9 +31,26 @@ func checkIsolation(level sql.IsolationLevel) error {
 		"LevelRepeatableRead or LevelSerializable", level)
 }
 
-// setIsolation follows the begin.
+// begin precedes the first use of an announced branch, so an unused one costs no request.
+func (g *turnstile) begin(ctx context.Context) error {
+	if g.wire == nil || g.hasBegun {
+		return nil
+	}
+	err := g.wire.Begin(ctx, g.link, g.tx.modes())
+	if g.hasBegun = err == nil; g.hasBegun {
+		return nil
+	}
+	g.link.Discard()
+	if found, isServers := rules.FindServerError(err); isServers && !found.IsTemporary() && g.tx.isolation != sql.LevelDefault {
+		err = g.explainIsolation(err)
+	}
+	g.tx.gate.ForbidCommit(g.resource, g.noteError(ctx, err)) // No failed transaction remembers it.
+	return err
+}
+
+// setIsolation follows the backend's begin.
 func (g *turnstile) setIsolation(ctx context.Context) error {
-	if g.tx.isolation == sql.LevelDefault {
+	if g.tx.isolation == sql.LevelDefault || g.wire != nil {
 		return nil
 	}
 	var err error
@@ -35,8 +60,12 @@ func (g *turnstile) setIsolation(ctx context.Context) error {
 		err = g.link.Run(ctx, "SET TRANSACTION ISOLATION LEVEL "+g.tx.isolation.String(), true).Err
 	}
 	if err != nil {
-		return &Error{Code: ErrStatement, Resource: g.resource, Retryable: rules.IsLoss(err), Err: err,
-			Message: g.resource + ": cannot set the isolation level"}
+		return g.explainIsolation(err)
 	}
 	return nil
+}
+
+func (g *turnstile) explainIsolation(err error) error {
+	return &Error{Code: ErrStatement, Resource: g.resource, Retryable: rules.IsLoss(err), Err: err,
+		Message: g.resource + ": cannot set the isolation level"}
 }

@@ -62,6 +62,10 @@ func (t *Tx) absorb(inner *Tx, work func(context.Context, *Tx) error) error {
 			return t.reject("", invalid("the joined transaction has begun without the isolation level %v; pass "+
 				"assent.Isolation to Client.Join or the middleware", inner.isolation))
 		}
+		if inner.isReadOnly && !t.isReadOnly {
+			return t.reject("", invalid("the joined transaction is not read-only; pass assent.ReadOnly to Client.Join or "+
+				"the middleware"))
+		}
 		if err := work(inner.ctx, t); err != nil {
 			return err
 		}

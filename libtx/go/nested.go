@@ -19,9 +19,9 @@ type nestedTx struct {
 
 func beginNested(ctx context.Context, front frontConn, options sql.TxOptions) (*nestedTx, error) {
 	t, resource := front.turnstile.tx, front.turnstile.resource
-	if options.ReadOnly {
+	if options.ReadOnly && !t.isReadOnly {
 		return nil, t.reject(resource, invalid("%s: an sql.Tx inside a transaction is a savepoint, which cannot be "+
-			"read-only; leave the option out, or begin it with assent.Outside(ctx)", resource))
+			"read-only; leave the option out, pass assent.ReadOnly to Do, or begin it with assent.Outside(ctx)", resource))
 	}
 	if options.Isolation > t.isolation {
 		return nil, t.reject(resource, invalid("%s: an sql.Tx inside a transaction is a savepoint, which cannot have "+
@@ -32,7 +32,7 @@ func beginNested(ctx context.Context, front frontConn, options sql.TxOptions) (*
 		options.Isolation == sql.LevelRepeatableRead && front.turnstile.kind == seam.PostgreSQL
 	var begin string
 	front.owner, begin = t.gate.PlanNested(resource, locksReads)
-	err := front.passage(begin).Do(ctx, func(ctx context.Context) error { return front.link.Run(ctx, begin, true).Err })
+	err := front.passage(begin, nil).Do(ctx, func(ctx context.Context) error { return front.link.Run(ctx, begin, true).Err })
 	if err != nil {
 		return nil, err
 	}
@@ -44,7 +44,7 @@ func (n *nestedTx) send(ctx context.Context, text string) error {
 	if text == "" {
 		return nil
 	}
-	s := n.front.passage(text)
+	s := n.front.passage(text, nil)
 	_, err := s.run(ctx, s.read(ctx), func(ctx context.Context) (func() error, error) {
 		return nil, n.front.link.Run(ctx, text, true).Err
 	})

@@ -22,9 +22,11 @@ func (t *Tx) borrow(ctx context.Context, g *turnstile, pool seam.Pool) (seam.Lin
 	if limit <= 0 {
 		return pool.Open(ctx, g)
 	}
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	wait := &rules.PoolWait{Pool: pool.Key, Resource: g.resource, Limit: limit, Cancel: cancel}
+	wait := &rules.PoolWait{Pool: pool.Key, Resource: g.resource, Limit: limit}
+	if pools.Holds(&t.borrower) {
+		ctx, wait.Cancel = context.WithCancel(ctx)
+		defer wait.Cancel()
+	}
 	pools.BeginWait(&t.borrower, wait)
 	link, err := pool.Open(ctx, g)
 	for n := 0; n < maxYields && err == nil && pools.MustYield(&t.borrower, wait); n++ {

@@ -15,13 +15,16 @@ import (
 
 // statements is the passage for a call that sends the program's SQL.
 type statements struct {
-	turnstile *turnstile
-	texts     []string
-	owner     *rules.Nested  // or nil
-	session   *rules.Session // or nil
+	turnstile  *turnstile
+	texts      []string
+	mayRewrite bool           // the driver may send other SQL
+	owner      *rules.Nested  // or nil
+	session    *rules.Session // or nil
 }
 
-func (g *turnstile) For(texts ...string) seam.Passage { return statements{turnstile: g, texts: texts} }
+func (g *turnstile) For(texts []string, mayRewrite bool) seam.Passage {
+	return statements{turnstile: g, texts: texts, mayRewrite: mayRewrite}
+}
 
 func (g *turnstile) NoteRows(text string, n int64) {
 	g.hasWritten = g.hasWritten || n > 0 && rules.IsWrite(text, g.kind == seam.MySQL)
@@ -29,20 +32,23 @@ func (g *turnstile) NoteRows(text string, n int64) {
 
 func (g *turnstile) NoteTag(tag string) { g.tx.txn.NoteTag(g.link, tag) }
 
-// announce precedes each statement. libtx may need the session's counters from before it.
-func (g *turnstile) announce(ctx context.Context, texts []string) error {
-	if g.kind != seam.MySQL || len(texts) == 0 {
+// announce precedes each statement, and takes "" for an unknown one. libtx may need to mark the branch first, or to read
+// the session's counters.
+func (g *turnstile) announce(ctx context.Context, texts ...string) error {
+	if g.kind != seam.MySQL && g.wire == nil {
 		return nil
 	}
-	for {
-		first := g.tx.txn.Announce(g.link, texts[0])
-		if first == "" {
-			return nil
-		}
-		if err := g.link.Run(ctx, first, true).Err; err != nil {
-			return err
+	if err := g.begin(ctx); err != nil {
+		return err
+	}
+	for _, text := range texts {
+		for first := g.tx.txn.Announce(g.link, text); first != ""; first = g.tx.txn.Announce(g.link, text) {
+			if err := g.link.Run(ctx, first, true).Err; err != nil {
+				return err
+			}
 		}
 	}
+	return nil
 }
 
 // exec runs an ExecContext of database/sql.
@@ -135,7 +141,7 @@ func (t *Tx) identifyGoroutine() int64 {
 func (s statements) run(ctx context.Context, statement *rules.Statement,
 	call func(context.Context) (func() error, error)) (func() error, error) {
 	g := s.turnstile
-	if err := g.precede(ctx, statement); err != nil {
+	if err := g.precede(ctx, statement, s.mayRewrite); err != nil {
 		return nil, err
 	}
 	noteResult := func(err error) error {
@@ -152,10 +158,12 @@ func (s statements) run(ctx context.Context, statement *rules.Statement,
 }
 
 // precede asks the gate, and sends the requests that it and libtx need before the statement.
-func (g *turnstile) precede(ctx context.Context, statement *rules.Statement) error {
+func (g *turnstile) precede(ctx context.Context, statement *rules.Statement, mayRewrite bool) error {
 	plan, err := g.tx.gate.CheckStatement(statement)
-	if err == nil {
-		err = g.announce(ctx, statement.Texts)
+	if err == nil && mayRewrite {
+		err = g.announce(ctx, "")
+	} else if err == nil {
+		err = g.announce(ctx, statement.Texts...)
 	}
 	if err != nil {
 		return err

@@ -17,12 +17,14 @@ type turnstile struct {
 	link       seam.Link // nil for the transaction's own turnstile
 	opened     seam.Link // link before seam.Intercept
 	kind       seam.Kind
+	wire       seam.Wire     // nil unless the branch is announced
 	front      *Conn         // nil unless the link is of database/sql
 	line       chan struct{} // a mutex for the statements that wait for an sql.Tx, so that its end wakes only one
-	lock       chan struct{} // a mutex whose wait a context can end: full while held. It guards the next three fields
+	lock       chan struct{} // a mutex whose wait a context can end: full while held. It guards the next four fields
 	stream     *stream       // the open result
 	buffer     func() error  // reads the rest of that result into memory; nil if it cannot
 	hasWritten bool          // a statement's result has shown a write
+	hasBegun   bool          // on wire
 
 	mu       sync.Mutex
 	calls    int                // how many hold the lock or wait for it
@@ -96,7 +98,7 @@ func (g *turnstile) noteError(ctx context.Context, err error) error {
 	if err == nil {
 		return nil
 	}
-	if g.link != nil && rules.IsReadOnly(err) {
+	if g.link != nil && !g.tx.isReadOnly && rules.IsReadOnly(err) {
 		g.link.Discard()
 	}
 	switch halt := g.tx.gate.CheckHalt(); {

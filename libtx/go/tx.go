@@ -40,6 +40,7 @@ type Tx struct {
 	name          string
 	waits         bool
 	isolation     sql.IsolationLevel
+	isReadOnly    bool
 	txn           seam.Txn
 	turnstile     *turnstile
 	poolTurnstile *turnstile // for taking connections; the end does not wait for it, because a login may ignore its context
@@ -173,7 +174,7 @@ func (t *Tx) enlist(ctx context.Context, resource string, pool seam.Pool) (g *tu
 		}
 		err = t.turnstile.pass(ctx, func() (err error) {
 			g.opened, g.link = link, seam.Intercept(resource, link)
-			if g.kind, err = t.txn.Enlist(ctx, resource, g.link); err == nil {
+			if g.kind, g.wire, err = t.txn.Enlist(ctx, resource, g.link, t.modes()); err == nil {
 				t.branches = append(t.branches, &branch{g, pool.Key})
 				err = g.setIsolation(ctx)
 			}

@@ -33,9 +33,13 @@ func run(ctx context.Context, conn *pgx.Conn, text string) seam.Reply {
 	return pgxlink.ReadValue[*pgconn.ResultReader](conn.PgConn().Exec(ctx, text))
 }
 
+func (c *Conn) noteRows(sql string) func(int64) {
+	return func(n int64) { c.branch.Turnstile.NoteRows(sql, n) }
+}
+
 // Exec executes a statement.
 func (c *Conn) Exec(ctx context.Context, sql string, args ...any) (pgconn.CommandTag, error) {
-	return pgxlink.Do(ctx, c.branch.Turnstile.For(sql), func(ctx context.Context) (pgconn.CommandTag, error) {
+	return pgxlink.Do(ctx, c.branch.For(sql, args), func(ctx context.Context) (pgconn.CommandTag, error) {
 		tag, err := c.branch.Conn.Exec(ctx, sql, args...)
 		c.branch.Turnstile.NoteTag(tag.String())
 		return tag, err
@@ -44,22 +48,24 @@ func (c *Conn) Exec(ctx context.Context, sql string, args ...any) (pgconn.Comman
 
 // Query executes a query. Read or close its rows before the next statement. Their method Conn returns nil.
 func (c *Conn) Query(ctx context.Context, sql string, args ...any) (pgx.Rows, error) {
-	return query(ctx, c.branch.Turnstile.For(sql), func(ctx context.Context) (pgx.Rows, error) {
+	return query(ctx, c.branch.For(sql, args), c.noteRows(sql), func(ctx context.Context) (pgx.Rows, error) {
 		return c.branch.Conn.Query(ctx, sql, args...)
 	})
 }
 
 // QueryRow executes a query whose row must be scanned. pgx.ErrNoRows does not forbid the commit.
 func (c *Conn) QueryRow(ctx context.Context, sql string, args ...any) pgx.Row {
-	return pgxlink.QueryRow(ctx, c.branch.Turnstile.For(sql), pgx.ErrNoRows, func(ctx context.Context) pgxlink.Scanner {
-		return pgxlink.CountedRow{Row: c.branch.Conn.QueryRow(ctx, sql, args...), Turnstile: c.branch.Turnstile, Text: sql}
+	return pgxlink.QueryRow(ctx, c.branch.For(sql, args), pgx.ErrNoRows, func(ctx context.Context) pgxlink.Scanner {
+		return pgxlink.CountedRow{Row: c.branch.Conn.QueryRow(ctx, sql, args...), Note: c.noteRows(sql)}
 	})
 }
 
 // CopyFrom inserts rows with COPY.
 func (c *Conn) CopyFrom(ctx context.Context, table pgx.Identifier, columns []string, source pgx.CopyFromSource) (int64, error) {
-	return pgxlink.Do(ctx, c.branch.Turnstile.For("COPY "+table.Sanitize()+" FROM STDIN"), func(ctx context.Context) (int64, error) {
-		return c.branch.Conn.CopyFrom(ctx, table, columns, source)
+	return pgxlink.Do(ctx, c.branch.For("COPY "+table.Sanitize()+" FROM STDIN", nil), func(ctx context.Context) (int64, error) {
+		n, err := c.branch.Conn.CopyFrom(ctx, table, columns, source)
+		c.branch.Turnstile.NoteRows("INSERT", n)
+		return n, err
 	})
 }
 
@@ -89,9 +95,10 @@ type (
 	rawRows  = pgxlink.RawRows[pgconn.CommandTag, pgconn.FieldDescription]
 )
 
-func query(ctx context.Context, turnstile seam.Passage, call func(context.Context) (pgx.Rows, error)) (pgx.Rows, error) {
+func query(ctx context.Context, turnstile seam.Passage, note func(int64),
+	call func(context.Context) (pgx.Rows, error)) (pgx.Rows, error) {
 	r := &rows{}
-	r.Rows = pgxlink.Query(ctx, turnstile, func(ctx context.Context) (_ rawRows, err error) {
+	r.Rows = pgxlink.Query(ctx, turnstile, note, func(ctx context.Context) (_ rawRows, err error) {
 		r.fallback.Rows, err = call(ctx)
 		return r.fallback.Rows, err
 	})
@@ -104,15 +111,21 @@ func (*rows) Conn() *pgx.Conn { return nil }
 func (b *batchResults) Close() error { return b.turnstile.Close() }
 
 func (b *batchResults) Exec() (pgconn.CommandTag, error) {
-	return pgxlink.Do(b.ctx, b.turnstile, func(context.Context) (pgconn.CommandTag, error) { return b.BatchResults.Exec() })
+	return pgxlink.Do(b.ctx, b.turnstile, func(context.Context) (pgconn.CommandTag, error) {
+		tag, err := b.BatchResults.Exec()
+		b.turnstile.NoteRows(tag.RowsAffected())
+		return tag, err
+	})
 }
 
 func (b *batchResults) Query() (pgx.Rows, error) {
-	return query(b.ctx, b.turnstile, func(context.Context) (pgx.Rows, error) { return b.BatchResults.Query() })
+	return query(b.ctx, b.turnstile, b.turnstile.NoteRows, func(context.Context) (pgx.Rows, error) {
+		return b.BatchResults.Query()
+	})
 }
 
 func (b *batchResults) QueryRow() pgx.Row {
 	return pgxlink.QueryRow(b.ctx, b.turnstile, pgx.ErrNoRows, func(context.Context) pgxlink.Scanner {
-		return b.BatchResults.QueryRow()
+		return pgxlink.CountedRow{Row: b.BatchResults.QueryRow(), Note: b.turnstile.NoteRows}
 	})
 }

@@ -49,18 +49,27 @@ func (b *branch) run(ctx context.Context, forPostgreSQL, forXA string) error {
 	return b.link.Run(ctx, forXA, true).Err
 }
 
-func (b *branch) begin(ctx context.Context) error {
+func (b *branch) begin(ctx context.Context, isReadOnly bool) error {
 	session, err := b.link.Describe(ctx)
 	if err != nil {
 		return err
 	}
 	b.isPostgreSQL = session.Kind == seam.PostgreSQL
+	const setReadOnly = "SET TRANSACTION READ ONLY"
+	if isReadOnly && !b.isPostgreSQL {
+		if err := b.link.Run(ctx, setReadOnly, true).Err; err != nil {
+			return err
+		}
+	}
 	const refuseWork = "SELECT current_setting('the connection was left in a transaction')" +
 		" WHERE pg_current_xact_id_if_assigned() IS NOT NULL"
 	// The session's mark outlasts the local one only after a COMMIT. The start time also identifies the transaction after
 	// a RESET ALL. Read it in the one before, which shares it, because a query would fix the isolation level.
 	err = b.run(ctx, "BEGIN; "+refuseWork+"; SELECT set_config('assent.began', "+startTime+", false); COMMIT AND CHAIN;"+
 		" SET assent.testing = '"+b.mark+" committed'; SET LOCAL assent.testing = '"+b.mark+"'", "XA START '"+b.mark+"'")
+	if err == nil && b.isPostgreSQL && isReadOnly {
+		err = b.link.Run(ctx, setReadOnly, true).Err
+	}
 	if err == nil && b.isPostgreSQL {
 		b.began, err = b.readLast(ctx, "SHOW assent.began")
 	}

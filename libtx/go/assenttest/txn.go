@@ -51,10 +51,11 @@ type queued struct {
 
 var lastCommand atomic.Uint64
 
-func (t *txn) WatchWrites(bool)          {}
-func (t *txn) NoteWrite(seam.Link)       {}
-func (t *txn) NoteTag(seam.Link, string) {}
-func (t *txn) Check() error              { return nil }
+func (t *txn) WatchWrites(bool)           {}
+func (t *txn) NoteWrite(seam.Link)        {}
+func (t *txn) NoteTag(seam.Link, string)  {}
+func (t *txn) NoteStatus(seam.Link, byte) {}
+func (t *txn) Check() error               { return nil }
 
 func (t *txn) ID() string {
 	if t.joined != nil {
@@ -82,21 +83,21 @@ func errTooManyBranches() error {
 	return newError(assent.ErrRefused, "a transaction has at most %d branches; use fewer resources", rules.MaxBranches)
 }
 
-func (t *txn) Enlist(ctx context.Context, resource string, link seam.Link) (seam.Kind, error) {
+func (t *txn) Enlist(ctx context.Context, resource string, link seam.Link, modes seam.Modes) (seam.Kind, seam.Wire, error) {
 	if err := t.addResource(resource, false); err != nil {
 		link.Release(false)
-		return 0, err
+		return 0, nil, err
 	}
 	b := &branch{resource: resource, link: link, mark: fmt.Sprintf("%s-%d", t.id, len(t.branches))}
-	if err := b.begin(ctx); err != nil {
+	if err := b.begin(ctx, modes.IsReadOnly); err != nil {
 		link.Release(true)
-		return 0, t.blame(assent.ErrStatement, b, "cannot begin", err)
+		return 0, nil, t.blame(assent.ErrStatement, b, "cannot begin", err)
 	}
 	t.branches = append([]*branch{b}, t.branches...)
 	if b.isPostgreSQL {
-		return seam.PostgreSQL, nil
+		return seam.PostgreSQL, nil, nil
 	}
-	return seam.MySQL, nil
+	return seam.MySQL, nil, nil
 }
 
 func (t *txn) CommitLast(resource string) error {

@@ -61,6 +61,10 @@ static const struct budget {
     {"pg_typeorm",         "postgresql", {{ 5,  400}, { 3,  300}, { 2,  300}}},
 
     /* Go */
+    {"pgx",                "postgresql", {{ 5,  400}, { 3,  200}, { 2,  200}}},
+    {"pgx_handle",         "postgresql", {{ 5,  400}, { 3,  200}, { 2,  200}}},
+    {"pgxpool",            "postgresql", {{ 5,  400}, { 3,  200}, { 2,  200}}},
+    {"pq",                 "postgresql", {{ 5,  400}, { 3,  200}, { 2,  200}}},
 
     /* Java */
     {"pgjdbc",             "postgresql", {{ 5,  400}, { 3,  300}, { 2,  200}}},

@@ -69,6 +69,7 @@ type strayLink struct {
 }
 
 var stray struct {
+	execute             execute // the program's own connection
 	resource, statement string
 	countdown           int
 	isArmed             bool
@@ -77,10 +78,19 @@ var stray struct {
 func (l strayLink) Run(ctx context.Context, text string, isScript bool) seam.Reply {
 	if stray.isArmed && l.resource == stray.resource {
 		if stray.countdown--; stray.countdown == 0 {
-			l.Link.Run(ctx, stray.statement, true)
+			l.executeStray(ctx)
 		}
 	}
 	return l.Link.Run(ctx, text, isScript)
+}
+
+// executeStray uses the program's connection on PostgreSQL, because libtx relies on its refusal. Otherwise it goes past that.
+func (l strayLink) executeStray(ctx context.Context) {
+	if strings.HasPrefix(os.Args[1], "mysql") {
+		l.Link.Run(ctx, stray.statement, true)
+	} else if err := stray.execute(stray.statement); !errors.Is(err, assent.ErrInvalid) {
+		panic(fmt.Sprint("a statement during the commit has the result ", err))
+	}
 }
 
 // serveTransaction answers `begin`, and all later commands except the one that ends the transaction.
@@ -105,7 +115,7 @@ func serveTransaction(ctx context.Context, pools map[string]pool, resources []st
 			text = t.ID()
 		case "stray":
 			stray.resource, stray.countdown, stray.statement = words[0], number(words[1]), strings.Join(words[2:], " ")
-			stray.isArmed = true
+			stray.execute, stray.isArmed = branches[words[0]], true
 		case "commit":
 			return nil
 		case "rollback":

@@ -5,6 +5,7 @@ package anypgx
 
 import (
 	"database/sql"
+	"database/sql/driver"
 
 	"github.com/jackc/pgconn"
 	"github.com/jackc/pgx/v4"
@@ -36,3 +37,13 @@ var (
 )
 
 func OpenDB(source string) (*sql.DB, error) { return sql.Open("pgx", source) }
+
+// NewHearingConnector passes the server's notices to hear.
+func NewHearingConnector(source string, hear func(string)) (driver.Connector, error) {
+	config, err := pgx.ParseConfig(source)
+	if err != nil {
+		return nil, err
+	}
+	config.OnNotice = func(_ *pgconn.PgConn, notice *pgconn.Notice) { hear(notice.Message) }
+	return stdlib.GetDefaultDriver().(driver.DriverContext).OpenConnector(stdlib.RegisterConnConfig(config))
+}

@@ -5,6 +5,7 @@ package anypgx
 import (
 	"context"
 	"database/sql"
+	"database/sql/driver"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
@@ -53,4 +54,14 @@ func OpenDB(source string) (*sql.DB, error) {
 	}
 	never := func(context.Context, stdlib.ShouldPingParams) bool { return false }
 	return stdlib.OpenDB(*config, stdlib.OptionShouldPing(never)), nil
+}
+
+// NewHearingConnector passes the server's notices to hear.
+func NewHearingConnector(source string, hear func(string)) (driver.Connector, error) {
+	config, err := pgx.ParseConfig(source)
+	if err != nil {
+		return nil, err
+	}
+	config.OnNotice = func(_ *pgconn.PgConn, notice *pgconn.Notice) { hear(notice.Message) }
+	return stdlib.GetConnector(*config), nil
 }

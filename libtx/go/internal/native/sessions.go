@@ -6,7 +6,6 @@ package native
 import "C"
 
 import (
-	"crypto/tls"
 	"net"
 	"sync"
 
@@ -24,6 +23,9 @@ type session struct {
 	kind   seam.Kind
 	socket net.Conn // closing it ends a request at once; may be nil
 	tag    string   // see seam.Killable; "" if it has none
+
+	mustCancel bool      // see seam.Session
+	wire       seam.Wire // may be nil
 }
 
 // sessionCache holds the sessions that are in no transaction.
@@ -33,11 +35,13 @@ type sessionCache struct {
 }
 
 func newSession(key any, facts seam.Session) (session, error) {
-	// Never TX_WARNINGS, so the agent confirms a synchronous standby. Never TX_TAGS: pgx shows only the last tag of a
-	// call and none after an error, and database/sql shows none.
+	// Never TX_TAGS: pgx shows only the last tag of a call and none after an error, and database/sql shows none.
 	var abilities C.uint
 	if facts.HasScriptValue {
 		abilities |= C.TX_SCRIPT_VALUE
+	}
+	if facts.Wire != nil {
+		abilities |= C.TX_WARNINGS
 	}
 	if facts.Kind == seam.MySQL { // Tx forbids the commit after an error, and knows which ones a savepoint has undone.
 		abilities |= C.TX_RAISES_ERRORS
@@ -50,18 +54,8 @@ func newSession(key any, facts seam.Session) (session, error) {
 	if C.tx_conn_new(&handle, C.enum_tx_kind(facts.Kind), abilities, C.uint64_t(facts.Backend), nil, &e) != 0 {
 		return session{}, convertError(&e)
 	}
-	return session{key: key, handle: handle, kind: facts.Kind, socket: findSocket(facts.Conn)}, nil
-}
-
-// findSocket returns nil for a tunnel or another type of the program's own, whose Close may wait or leave a Read waiting.
-func findSocket(conn net.Conn) net.Conn {
-	switch c := conn.(type) {
-	case *net.TCPConn, *net.UnixConn:
-		return c
-	case *tls.Conn:
-		return findSocket(c.NetConn())
-	}
-	return nil
+	return session{key: key, handle: handle, kind: facts.Kind, socket: seam.FindSocket(facts.Conn),
+		mustCancel: facts.MustCancel, wire: facts.Wire}, nil
 }
 
 func (s session) free() { C.tx_conn_free(s.handle) }

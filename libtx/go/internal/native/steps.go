@@ -25,7 +25,7 @@ type peer struct {
 	session  session
 	link     seam.Link
 	ctx      context.Context    // for Link.Run; never ends with the program's context
-	cancel   context.CancelFunc // nil if the session has a socket
+	cancel   context.CancelFunc // nil if closing the socket is enough
 	running  sync.WaitGroup     // the request in Link.Run
 	request  C.uint64_t         // its id
 	text     string
@@ -38,7 +38,7 @@ type peer struct {
 // newPeer avoids a context that can end, because a driver watches that with another goroutine during each request.
 func newPeer(resource string, s session, link seam.Link) *peer {
 	p := &peer{resource: resource, session: s, link: link, ctx: context.Background()}
-	if s.socket == nil {
+	if s.socket == nil || s.mustCancel {
 		p.ctx, p.cancel = context.WithCancel(p.ctx)
 	}
 	return p
@@ -52,7 +52,8 @@ func (p *peer) close() {
 	p.isClosed = true
 	if p.cancel != nil {
 		p.cancel()
-	} else if p.isBusy {
+	}
+	if p.isBusy && p.session.socket != nil {
 		_ = p.session.socket.Close()
 	}
 	go func() {
@@ -63,6 +64,9 @@ func (p *peer) close() {
 
 func (p *peer) execute() seam.Reply {
 	defer p.running.Done()
+	if wire := p.session.wire; wire != nil {
+		return wire.Run(p.ctx, p.link, p.text, p.isScript)
+	}
 	return p.link.Run(p.ctx, p.text, p.isScript)
 }
 
@@ -98,7 +102,7 @@ func (t *txn) run(ctx context.Context, arguments *arena, start func(*C.struct_tx
 // must execute. That peer has a socket, so giving it up always frees the goroutine.
 func (t *txn) step() (kept *peer) {
 	for {
-		switch C.txn_step(t.handle, &t.request) {
+		switch C.txn_step(t.handle, t.request) {
 		case C.TX_QUERY, C.TX_SCRIPT:
 			p := t.findPeer()
 			if p.request = t.request.id; p.isClosed {
@@ -244,6 +248,9 @@ func (t *txn) reply(p *peer, answer seam.Reply) {
 			sqlstate: texts.textOption(found.SQLState), number: C.uint(found.Number)}
 	} else {
 		reply.text = texts.bytes(answer.Err.Error())
+	}
+	if answer.HasWarned {
+		reply.warned = 1
 	}
 	if rules.IsReadOnly(answer.Err) {
 		p.link.Discard()

@@ -32,10 +32,10 @@ type txn struct {
 
 	forbidsRetry bool // after the end; needs mu
 
-	request       C.struct_tx_request
-	ctx           context.Context // the operation's context, until its end has interrupted the operation
-	isDone        bool            // the operation's result is in request
-	isExecuting   bool            // the transaction's goroutine is in executeHere
+	request       *C.struct_tx_request // apart, because cgo checks the whole object for pointers
+	ctx           context.Context      // the operation's context, until its end has interrupted the operation
+	isDone        bool                 // the operation's result is in request
+	isExecuting   bool                 // the transaction's goroutine is in executeHere
 	wakeup        chan struct{}
 	timer         *time.Timer
 	nextTick      time.Time // zero if the timer has fired
@@ -51,16 +51,15 @@ func (c *client) Begin(ctx context.Context, name string) (seam.Txn, error) {
 }
 
 func (c *client) newTxn() *txn {
-	return &txn{client: c, owner: C.uint64_t(lastOwner.Add(1)), wakeup: make(chan struct{}, 1)}
+	return &txn{client: c, owner: C.uint64_t(lastOwner.Add(1)), request: new(C.struct_tx_request), wakeup: make(chan struct{}, 1)}
 }
 
 // open runs a begin or a join.
 func (t *txn) open(ctx context.Context, name string,
 	start func(C.uint64_t, **C.txn, *C.struct_tx_error) C.int) (seam.Txn, error) {
 	var handle *C.txn
-	var e C.struct_tx_error
-	if start(t.owner, &handle, &e) != 0 {
-		return nil, convertError(&e)
+	if start(t.owner, &handle, &t.request.result) != 0 {
+		return nil, convertError(&t.request.result)
 	}
 	t.handle = handle
 	if err := t.run(ctx, nil, func(*C.struct_tx_error) C.int { return 0 }); err != nil {
@@ -112,16 +111,16 @@ func describe(ctx context.Context, link seam.Link) (seam.Session, error) {
 	}
 }
 
-func (t *txn) Enlist(ctx context.Context, resource string, link seam.Link) (seam.Kind, error) {
+func (t *txn) Enlist(ctx context.Context, resource string, link seam.Link, modes seam.Modes) (seam.Kind, seam.Wire, error) {
 	s, isKnown := t.client.sessions.take(link.Key())
 	if !isKnown {
 		facts, err := describe(ctx, link)
 		if err != nil {
-			return 0, rules.ExplainConnect(ctx, resource, err)
+			return 0, nil, rules.ExplainConnect(ctx, resource, err)
 		}
 		if s, err = newSession(link.Key(), facts); err != nil {
 			link.Release(false)
-			return 0, err
+			return 0, nil, err
 		}
 		if l, ok := link.(seam.Killable); ok && facts.Kind == seam.MySQL && s.key != nil {
 			s.tag = l.TagSession(ctx)
@@ -132,8 +131,14 @@ func (t *txn) Enlist(ctx context.Context, resource string, link seam.Link) (seam
 	t.peers = append(t.peers, p)
 	t.mu.Unlock()
 	var flags C.uint
-	if link.WasIdle() {
+	var wire seam.Wire
+	if s.wire != nil && s.wire.Status() == 'I' {
+		flags, wire = C.TXN_ANNOUNCED, s.wire
+	} else if link.WasIdle() {
 		flags = C.TXN_IDLE
+	}
+	if modes.IsReadOnly {
+		flags |= C.TXN_READ_ONLY
 	}
 	var a arena
 	name := a.text(resource)
@@ -141,7 +146,7 @@ func (t *txn) Enlist(ctx context.Context, resource string, link seam.Link) (seam
 	if fault.Is(err, fault.Statement) && !p.isClosed { // It would fail again, for example if it was left in a transaction.
 		link.Discard()
 	}
-	return s.kind, err
+	return s.kind, wire, err
 }
 
 func (t *txn) Exec(ctx context.Context, resource, text string, values []seam.Value) (seam.Result, error) {
@@ -245,18 +250,30 @@ func (t *txn) NoteTag(link seam.Link, tag string) {
 	t.withPeer(link, func(p *peer) { C.tx_conn_note_result(p.session.handle, lend(tag), 0) })
 }
 
+func (t *txn) NoteStatus(link seam.Link, status byte) {
+	t.withPeer(link, func(p *peer) { C.tx_conn_note_result(p.session.handle, nil, C.int(status)) })
+}
+
 func (t *txn) NoteNotify(_ context.Context, link seam.Link) error {
 	t.NoteTag(link, "NOTIFY")
 	return nil
 }
 
 func (t *txn) Announce(link seam.Link, text string) (first string) {
-	t.withPeer(link, func(p *peer) { first = C.GoString(C.tx_conn_announce(p.session.handle, lend(text))) })
+	var lent *C.char
+	if text != "" {
+		lent = lend(text)
+	}
+	t.withPeer(link, func(p *peer) { first = C.GoString(C.tx_conn_announce(p.session.handle, lent)) })
 	return first
 }
 
 func (t *txn) Abandon(link seam.Link) {
-	t.withPeer(link, func(p *peer) { p.isClosed = true })
+	t.withPeer(link, func(p *peer) {
+		if p.isClosed = true; p.session.socket != nil {
+			_ = p.session.socket.Close() // Nothing else ends lib/pq's wait for a silent server.
+		}
+	})
 }
 
 func (t *txn) ID() string {
@@ -271,8 +288,11 @@ func (t *txn) ID() string {
 func (t *txn) Check() error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	if t.handle == nil || C.txn_check(t.handle, nil) == 0 { // The message's buffer would be allocated for each call.
+		return nil
+	}
 	var e C.struct_tx_error
-	if t.handle != nil && C.txn_check(t.handle, &e) != 0 {
+	if C.txn_check(t.handle, &e) != 0 {
 		return convertError(&e)
 	}
 	return nil
@@ -347,8 +367,9 @@ func (t *txn) free(isOver bool) {
 		if p.isClosed {
 			p.session.free()
 		} else {
+			isInTransaction := p.session.wire != nil && p.session.wire.Status() != 'I'
 			t.client.sessions.put(p.session)
-			p.link.Release(false)
+			p.link.Release(isInTransaction)
 		}
 	}
 }

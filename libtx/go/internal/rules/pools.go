@@ -35,6 +35,13 @@ type PoolWait struct {
 	err error // why Cancel was called
 }
 
+// Holds reports whether b has a connection. Otherwise BeginWait never ends its wait.
+func (p *Pools) Holds(b *Borrower) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return len(b.held) > 0
+}
+
 // BeginWait precedes the request. If that closes a circle, it ends the wait of the youngest transaction in there.
 // Nothing else can close one: a transaction that gets a connection stops waiting.
 func (p *Pools) BeginWait(b *Borrower, wait *PoolWait) {

@@ -4,9 +4,11 @@ package seam
 
 import (
 	"context"
+	"crypto/tls"
 	"database/sql"
 	"math"
 	"net"
+	"strings"
 	"time"
 
 	"assent/internal/rules"
@@ -130,7 +132,8 @@ type Turnstile interface {
 	Passage
 
 	// For returns the passage for a call that executes these texts. It refuses those that would end the transaction.
-	For(texts ...string) Passage
+	// mayRewrite says that the driver may send other SQL instead.
+	For(texts []string, mayRewrite bool) Passage
 
 	// NoteRows says that a statement has changed or returned n rows. Call it inside the turnstile. A known write saves a
 	// request at the commit.
@@ -173,13 +176,57 @@ type Session struct {
 	HasScriptValue bool
 	IsPlain        bool // MariaDB and MySQL: the driver adds no statement, and never changes its session
 	Backend        uint64
-	Conn           net.Conn // the driver's socket, if closing it has the same effect as cancelling Run's context
+	Conn           net.Conn // the driver's socket, or nil
+	MustCancel     bool     // closing Conn has less effect than cancelling Run's context
+	Wire           Wire     // or nil
+}
+
+// FindSocket returns nil for a tunnel or another type of the program's own, whose Close may wait or leave a Read waiting.
+func FindSocket(conn net.Conn) net.Conn {
+	switch c := conn.(type) {
+	case *net.TCPConn, *net.UnixConn:
+		return c
+	case *tls.Conn:
+		return FindSocket(c.NetConn())
+	}
+	return nil
+}
+
+// A Wire is a session of PostgreSQL whose driver shows the status and warnings, and sends no statements of its own. Its
+// methods are called one at a time, while the connection is idle.
+type Wire interface {
+	// Begin begins a transaction. It may leave its failure to the link's next call, which then has no effect.
+	Begin(ctx context.Context, link Link, modes Modes) error
+
+	// Run is Link.Run for libtx's requests. It sets Reply.HasWarned.
+	Run(ctx context.Context, link Link, text string, isScript bool) Reply
+
+	// Status returns 'I', 'T' or 'E'.
+	Status() byte
+}
+
+// Modes are the program's options for each branch.
+type Modes struct {
+	Isolation  sql.IsolationLevel
+	IsReadOnly bool
+}
+
+// String returns the words that follow PostgreSQL's BEGIN or SET TRANSACTION, each after a space.
+func (m Modes) String() (text string) {
+	if m.Isolation != sql.LevelDefault {
+		text = " ISOLATION LEVEL " + strings.ToUpper(m.Isolation.String())
+	}
+	if m.IsReadOnly {
+		text += " READ ONLY"
+	}
+	return text
 }
 
 // A Reply answers Link.Run. Err is the driver's error, unchanged.
 type Reply struct {
-	Value sql.NullString // the first value of the first row
-	Err   error
+	Value     sql.NullString // the first value of the first row
+	Err       error
+	HasWarned bool
 }
 
 // A Link is a connection that a transaction has taken from a pool. Its methods are called one at a time.
@@ -255,7 +302,10 @@ type Recorder interface{ OnlyRecords() }
 // the others one at a time.
 type Txn interface {
 	// Enlist takes over the link, even if it fails: the transaction must release it.
-	Enlist(ctx context.Context, resource string, link Link) (Kind, error)
+	//
+	// If it returns a wire, the branch is TXN_ANNOUNCED, and the caller begins it there. Otherwise it has begun, with the
+	// default isolation level.
+	Enlist(ctx context.Context, resource string, link Link, modes Modes) (Kind, Wire, error)
 	Exec(ctx context.Context, resource, text string, values []Value) (Result, error)
 	Lock(ctx context.Context, request LockRequest) error
 	RequireLock(ctx context.Context, holder Holder) error
@@ -269,13 +319,14 @@ type Txn interface {
 	// NoteWrite is tx_conn_note_write().
 	NoteWrite(link Link)
 
-	// NoteTag is tx_conn_note_result().
+	// NoteTag and NoteStatus are tx_conn_note_result().
 	NoteTag(link Link, tag string)
+	NoteStatus(link Link, status byte)
 
 	// NoteNotify follows a NOTIFY or LISTEN that has succeeded. It may use the link.
 	NoteNotify(ctx context.Context, link Link) error
 
-	// Announce is tx_conn_announce(). It returns "" for NULL.
+	// Announce is tx_conn_announce(). "" stands for NULL.
 	Announce(link Link, text string) string
 
 	// Abandon makes the rollback treat an enlisted link as lost. The caller must release it.

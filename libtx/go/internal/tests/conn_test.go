@@ -240,8 +240,8 @@ func TestNoStatementStaysPrepared(t *testing.T) {
 		is(t, s.transfer(ctx, func(_ *assent.Tx, conn *assent.Conn) error { return second(conn.PrepareContext(ctx, debit)) }), nil)
 	}
 	var n int
-	is(t, s.bank.db.QueryRow("SELECT count(*) FROM pg_prepared_statements").Scan(&n), nil)
-	equal(t, n, 1) // this query
+	is(t, s.bank.db.QueryRow("SELECT count(*) FROM pg_prepared_statements WHERE NOT from_sql").Scan(&n), nil)
+	equal(t, n, 1) // this query; libtx keeps those of its own PREPARE
 }
 
 // With lib/pq, this fails if the binding cannot read the session's pid.

@@ -20,6 +20,8 @@ func withClients(t *testing.T, test func(t *testing.T, s scene)) {
 }
 
 // bypass returns a function that executes a statement on the pool's only connection, unseen by Assent.
+//
+// The status shows such an end on PostgreSQL, but only a marked branch knows whether that was a COMMIT.
 func (b bank) bypass() (execute func(string)) {
 	b.db.SetMaxOpenConns(1)
 	conn := must(b.db.Conn(ctx))
@@ -30,6 +32,8 @@ func (b bank) bypass() (execute func(string)) {
 	})
 	return execute
 }
+
+func mark(conn *assent.Conn) { must(conn.ExecContext(ctx, "SAVEPOINT marked")) }
 
 func TestSharedStatements(t *testing.T) {
 	checked := 0

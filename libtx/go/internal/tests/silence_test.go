@@ -19,12 +19,26 @@ import (
 type muteProxy struct {
 	text    atomic.Pointer[string]
 	isMuted atomic.Bool
+
+	requests atomic.Int32 // all that a client sends before the server answers counts as one
+	isAsked  atomic.Bool
+	replacer atomic.Pointer[strings.Replacer] // for what clients send
 }
 
 func (p *muteProxy) relay(client, server net.Conn) {
 	defer client.Close()
 	defer server.Close()
-	go func() { _, _ = io.Copy(client, server); client.Close() }()
+	go func() {
+		defer client.Close()
+		for buffer := make([]byte, 1<<16); ; {
+			n, err := server.Read(buffer)
+			if err != nil {
+				return
+			}
+			p.isAsked.Store(false)
+			_, _ = client.Write(buffer[:n])
+		}
+	}()
 	for buffer := make([]byte, 1<<16); ; {
 		n, err := client.Read(buffer)
 		if err != nil {
@@ -35,7 +49,14 @@ func (p *muteProxy) relay(client, server net.Conn) {
 			_, _ = io.Copy(io.Discard, client)
 			return
 		}
-		_, _ = server.Write(buffer[:n])
+		if !p.isAsked.Swap(true) {
+			p.requests.Add(1)
+		}
+		request := string(buffer[:n])
+		if replacer := p.replacer.Load(); replacer != nil {
+			request = replacer.Replace(request)
+		}
+		_, _ = io.WriteString(server, request)
 	}
 }
 
@@ -57,9 +78,9 @@ func (s *scene) useProxy(driver string) *muteProxy {
 	return p
 }
 
-// With these drivers, the goroutine that has called Transact executes the request itself.
+// The goroutine that has called Transact executes the request itself.
 func TestUnansweredRequestDoesNotKeepTheCaller(t *testing.T) {
-	for _, driver := range []string{"pgx", "mysql"} {
+	for _, driver := range []string{"pgx", "pq", "mysql"} {
 		for _, request := range []string{"BEGIN", "PREPARE", "ROLLBACK"} {
 			t.Run(driver+"/"+request, func(t *testing.T) {
 				s, text := newScene(t, driver), request
@@ -84,7 +105,9 @@ func TestUnansweredRequestDoesNotKeepTheCaller(t *testing.T) {
 							if err != nil {
 								return err
 							}
-							_, _ = conn.ExecContext(ctx, debit)
+							if _, err := conn.ExecContext(ctx, debit); err != nil {
+								return err
+							}
 						}
 						proxy.text.Store(&text)
 						return map[string]error{"ROLLBACK": errUser}[request]

@@ -165,7 +165,8 @@ type postgreSQLError interface {
 func TestHeuristicOutcomeOverrulesEarlierErrors(t *testing.T) {
 	s := newScene(t, "pgx")
 	execute := s.bank.bypass()
-	err := s.transfer(ctx, func(*assent.Tx, *assent.Conn) error {
+	err := s.transfer(ctx, func(_ *assent.Tx, conn *assent.Conn) error {
+		mark(conn)
 		execute("COMMIT")
 		return &assent.Error{Code: assent.ErrDeadlock, Retryable: true, Err: errUser}
 	})
@@ -178,7 +179,8 @@ func TestHeuristicOutcomeOverrulesEarlierErrors(t *testing.T) {
 func TestPossibleCommitMatchesNoCause(t *testing.T) {
 	s := newScene(t, "pq")
 	execute := s.bank.bypass()
-	err := s.transfer(ctx, func(*assent.Tx, *assent.Conn) error {
+	err := s.transfer(ctx, func(_ *assent.Tx, conn *assent.Conn) error {
+		mark(conn)
 		execute("COMMIT")
 		return context.Canceled
 	})
@@ -197,9 +199,28 @@ func TestUnseenEndIsNotRetried(t *testing.T) {
 	for _, s := range []scene{real, fake} {
 		for end, want := range map[string]error{"ROLLBACK": assent.ErrHazard, "COMMIT": assent.ErrHeuristic} {
 			runs, err := retry(ctx, func(ctx context.Context, _ int) error {
-				return s.transfer(ctx, func(*assent.Tx, *assent.Conn) error { execute(end); return stateError{"40001"} })
+				return s.transfer(ctx, func(_ *assent.Tx, conn *assent.Conn) error {
+					mark(conn)
+					execute(end)
+					return stateError{"40001"}
+				})
 			})
 			is(t, err, want)
+			equal(t, runs, 1)
+		}
+	}
+}
+
+func TestUnseenEndOfAnUnmarkedBranch(t *testing.T) {
+	for _, name := range []string{"pgx", "pq"} {
+		s := newScene(t, name)
+		execute := s.bank.bypass()
+		for _, result := range []error{nil, stateError{"40001"}} {
+			result := result
+			runs, err := retry(ctx, func(ctx context.Context, _ int) error {
+				return s.transfer(ctx, func(*assent.Tx, *assent.Conn) error { execute("COMMIT"); return result })
+			})
+			is(t, err, assent.ErrHazard)
 			equal(t, runs, 1)
 		}
 	}

@@ -1,6 +1,10 @@
 package patches
 
-import "reflect"
+import (
+	"database/sql"
+	"reflect"
+	"sync"
+)
 
 // The gate must read each statement, but pgx has no public way to learn the SQL behind a prepared statement's name.
 // pgx 4 and early versions of pgx 5 also hide that of a batch.
@@ -51,8 +55,12 @@ func ListBatch(batch Batch) ([]string, error) {
 	return texts, nil
 }
 
+func findQueue(batch reflect.Value) reflect.Value {
+	return field(batch, "QueuedQueries", "queuedQueries", "items")
+}
+
 func readQueue(batch reflect.Value) (texts []string) {
-	queue := field(batch, "QueuedQueries", "queuedQueries", "items")
+	queue := findQueue(batch)
 	for i := 0; queue.Kind() == reflect.Slice && i < queue.Len(); i++ {
 		if text := field(queue.Index(i), "SQL", "query"); text.Kind() == reflect.String {
 			texts = append(texts, text.String())
@@ -73,4 +81,50 @@ func probeBatch(kind reflect.Type) string {
 		return "Assent cannot tell whether a batch begins a transaction"
 	}
 	return ""
+}
+
+var rewriters sync.Map // the result of isRewriter for each type with methods
+
+// isRewriter reports whether an argument is a pgx.QueryRewriter, other than those of pgx that only number parameters.
+func isRewriter(kind reflect.Type) bool {
+	if kind == nil || kind.NumMethod() == 0 {
+		return false
+	}
+	verdict, ok := rewriters.Load(kind)
+	if !ok {
+		_, hasMethod := kind.MethodByName("RewriteQuery")
+		isKnown := kind.PkgPath() == "github.com/jackc/pgx/v5" && (kind.Name() == "NamedArgs" || kind.Name() == "StrictNamedArgs")
+		verdict, _ = rewriters.LoadOrStore(kind, hasMethod && !isKnown)
+	}
+	return verdict.(bool)
+}
+
+// MayRewrite reports whether pgx may send other SQL than the text of a call with these arguments.
+func MayRewrite(args []any) bool {
+	for _, arg := range args {
+		if named, ok := arg.(sql.NamedArg); ok {
+			arg = named.Value
+		}
+		if isRewriter(reflect.TypeOf(arg)) {
+			return true
+		}
+	}
+	return false
+}
+
+// MayRewriteBatch is MayRewrite for a batch that has passed ListBatch.
+func MayRewriteBatch(batch Batch) bool {
+	queue := findQueue(reflect.ValueOf(batch))
+	for i := 0; queue.Kind() == reflect.Slice && i < queue.Len(); i++ {
+		args := field(queue.Index(i), "Arguments", "arguments")
+		if !args.IsValid() || args.Type() != reflect.TypeOf([]any{}) {
+			return true
+		}
+		for j := 0; j < args.Len(); j++ {
+			if arg := args.Index(j).Elem(); arg.IsValid() && isRewriter(arg.Type()) {
+				return true
+			}
+		}
+	}
+	return false
 }

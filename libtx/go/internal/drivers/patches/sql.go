@@ -26,11 +26,4 @@ func IsPQIdle(conn any) bool { return readNumber(conn, "txnStatus") == 'I' }
 func ReadPQBackend(conn any) uint64 { return uint64(readNumber(conn, "pid", "processID")) }
 
 // ReadMySQLSocket returns the socket of go-sql-driver, or nil. A context then cancels each request.
-func ReadMySQLSocket(conn any) net.Conn {
-	found := field(reflect.ValueOf(conn), "netConn")
-	if !found.IsValid() {
-		return nil
-	}
-	socket, _ := reflect.NewAt(found.Type(), found.Addr().UnsafePointer()).Elem().Interface().(net.Conn)
-	return socket
-}
+func ReadMySQLSocket(conn any) net.Conn { return readSocket(conn, "netConn") }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"assent/internal/drivers/patches"
+	"assent/internal/drivers/pgwire"
 	"assent/internal/seam"
 )
 
@@ -23,10 +24,9 @@ type PgConn interface {
 	Close(context.Context) error
 }
 
-// Describe describes a session whose requests go through Run. Warnings are visible only to a handler that the program
-// sets before it connects, so the agent confirms a synchronous standby.
+// Describe describes a session whose requests go through Run.
 func Describe(conn PgConn) seam.Session {
-	return seam.Session{Kind: seam.PostgreSQL, HasScriptValue: true, Backend: uint64(conn.PID()), Conn: conn.Conn()}
+	return pgwire.Describe(patches.FindPgxWire(conn), conn.Conn(), uint64(conn.PID()))
 }
 
 // IsIdle implements seam.Link.IsIdle.
@@ -109,6 +109,11 @@ type Pooled[C any] interface {
 type Branch[C any] struct {
 	Conn      C
 	Turnstile seam.Turnstile
+}
+
+// For returns the passage for one statement.
+func (b Branch[C]) For(text string, args []any) seam.Passage {
+	return b.Turnstile.For([]string{text}, patches.MayRewrite(args))
 }
 
 type link[C any] struct {

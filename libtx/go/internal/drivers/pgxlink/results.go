@@ -71,8 +71,8 @@ type Rows[Tag, Field any] struct {
 	tag    Tag
 }
 
-// Query returns rows even if the query fails, as pgx does.
-func Query[Tag, Field any](ctx context.Context, turnstile seam.Passage,
+// Query returns rows even if the query fails, as pgx does. It calls note with their number, inside the turnstile.
+func Query[Tag interface{ RowsAffected() int64 }, Field any](ctx context.Context, turnstile seam.Passage, note func(rows int64),
 	query func(context.Context) (RawRows[Tag, Field], error)) *Rows[Tag, Field] {
 	r := &Rows[Tag, Field]{}
 	r.reader = open(ctx, turnstile, func(ctx context.Context) (_ func() error, err error) {
@@ -83,6 +83,7 @@ func Query[Tag, Field any](ctx context.Context, turnstile seam.Passage,
 		return func() error {
 			r.raw.Close()
 			r.tag = r.raw.CommandTag()
+			note(r.tag.RowsAffected())
 			return r.raw.Err()
 		}, nil
 	})
@@ -133,17 +134,16 @@ func (r *Rows[Tag, Field]) RawValues() (values [][]byte) {
 // Scanner is pgx.Row.
 type Scanner interface{ Scan(targets ...any) error }
 
-// A CountedRow reports to the turnstile that its statement has returned a row.
+// A CountedRow calls Note if its statement has returned a row.
 type CountedRow struct {
-	Row       Scanner
-	Turnstile seam.Turnstile
-	Text      string
+	Row  Scanner
+	Note func(rows int64)
 }
 
 func (c CountedRow) Scan(targets ...any) error {
 	err := c.Row.Scan(targets...)
 	if err == nil {
-		c.Turnstile.NoteRows(c.Text, 1)
+		c.Note(1)
 	}
 	return err
 }
@@ -190,15 +190,20 @@ func (r *row) Scan(targets ...any) (answer error) {
 // A Batch is the turnstile for the results of a batch, so Do, Query and QueryRow work for them too.
 type Batch struct {
 	reader
-	finishPart func() error // finishes the result that is being read; the turnstile's lock guards it
+	turnstile seam.Turnstile
+
+	// The turnstile's lock guards these.
+	finishPart func() error // finishes the result that is being read
+	texts      []string     // of the results that follow
+	text       string       // of the latest one
 }
 
 // SendBatch needs the Close of pgx.BatchResults from send.
 func SendBatch(ctx context.Context, turnstile seam.Turnstile, batch patches.Batch,
 	send func(context.Context) (close func() error)) *Batch {
-	b := &Batch{}
 	texts, err := patches.ListBatch(batch)
-	b.reader = open(ctx, turnstile.For(texts...), func(ctx context.Context) (func() error, error) {
+	b := &Batch{turnstile: turnstile, texts: texts}
+	b.reader = open(ctx, turnstile.For(texts, patches.MayRewriteBatch(batch)), func(ctx context.Context) (func() error, error) {
 		if err != nil {
 			return nil, err
 		}
@@ -216,6 +221,9 @@ func SendBatch(ctx context.Context, turnstile seam.Turnstile, batch patches.Batc
 
 func (b *Batch) Close() error { return b.close() }
 
+// NoteRows is that of seam.Turnstile, for the result that is being read.
+func (b *Batch) NoteRows(n int64) { b.turnstile.NoteRows(b.text, n) }
+
 func (b *Batch) Do(ctx context.Context, call func(context.Context) error) error {
 	_, err := b.Open(ctx, func(ctx context.Context) (func() error, error) { return nil, call(ctx) })
 	return err
@@ -226,6 +234,9 @@ func (b *Batch) Open(ctx context.Context, call func(context.Context) (func() err
 	return p, b.do(func() error {
 		if err := b.closePart(); err != nil {
 			return err
+		}
+		if b.text = ""; len(b.texts) > 0 {
+			b.text, b.texts = b.texts[0], b.texts[1:]
 		}
 		finish, err := call(ctx)
 		if err == nil && finish != nil {

@@ -5,11 +5,13 @@ import (
 	"context"
 	"database/sql"
 	"database/sql/driver"
+	"io"
 	"reflect"
 	"strings"
 	"sync"
 
 	"assent/internal/drivers/patches"
+	"assent/internal/drivers/pgwire"
 	"assent/internal/drivers/pgxlink"
 	"assent/internal/seam"
 )
@@ -74,7 +76,9 @@ func (l *Link) Describe(ctx context.Context) (seam.Session, error) {
 		return pgxlink.Describe(l.pgConn), nil
 	}
 	if l.isPQ {
-		return seam.Session{Kind: seam.PostgreSQL, HasScriptValue: true, Backend: patches.ReadPQBackend(l.key)}, nil
+		session := pgwire.Describe(patches.FindPQWire(l.key), patches.ReadPQSocket(l.key), patches.ReadPQBackend(l.key))
+		session.MustCancel = true // Only then does lib/pq ask the server to stop the statement.
+		return session, nil
 	}
 	if l.isMySQL {
 		return seam.Session{Kind: seam.MySQL, IsPlain: true, Conn: patches.ReadMySQLSocket(l.key)}, nil
@@ -95,12 +99,42 @@ func (l *Link) Run(ctx context.Context, text string, isScript bool) (reply seam.
 			reply = pgxlink.Run(ctx, l.pgConn, text)
 			return reply.Err
 		})
-	case isScript && !l.isPQ:
+	case l.isPQ:
+		reply.Err = l.Conn.Raw(func(any) (err error) {
+			reply.Value, err = queryPQ(ctx, l.key.(driver.QueryerContext), text)
+			return err
+		})
+	case isScript:
 		_, reply.Err = l.Conn.ExecContext(ctx, text)
 	default:
 		reply.Value, reply.Err = l.queryValue(ctx, text)
 	}
 	return reply
+}
+
+// queryPQ calls the driver itself, which saves a goroutine, and keeps libtx's expected errors from a tracing wrapper.
+func queryPQ(ctx context.Context, conn driver.QueryerContext, text string) (value sql.NullString, err error) {
+	rows, err := conn.QueryContext(ctx, text, nil)
+	if err != nil {
+		return value, err
+	}
+	for sets := rows.(driver.RowsNextResultSet); ; {
+		row := make([]driver.Value, len(rows.Columns()))
+		if err = rows.Next(row); err == nil && len(row) > 0 {
+			err = value.Scan(row[0])
+			break
+		}
+		if err == io.EOF && sets.HasNextResultSet() {
+			err = sets.NextResultSet()
+		}
+		if err != nil {
+			break
+		}
+	}
+	if closeErr := rows.Close(); err == nil || err == io.EOF {
+		err = closeErr
+	}
+	return value, err
 }
 
 func (l *Link) queryValue(ctx context.Context, text string) (value sql.NullString, err error) {

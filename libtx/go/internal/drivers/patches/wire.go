@@ -1,0 +1,99 @@
+package patches
+
+import (
+	"io"
+	"net"
+	"reflect"
+)
+
+// A Wire has the private parts of a connection of pgx or lib/pq. They stay in place for as long as it lives. Use them
+// only between the driver's calls.
+type Wire struct {
+	Status   *byte         // from the server's latest ReadyForQuery
+	OnNotice reflect.Value // a settable function, whose last argument points to a struct with the string Code
+	OnError  reflect.Value // likewise, and returns whether the connection stays open; only pgx 5 has it
+
+	Source    *io.Reader  // fills the driver's buffer with the server's bytes; may be nil
+	IsDrained func() bool // with Source: the next byte from it starts a message
+}
+
+// reach follows fields through pointers and interfaces, and returns a settable value. It is invalid if one is missing.
+func reach(from reflect.Value, path ...string) reflect.Value {
+	for _, name := range path {
+		if from.Kind() == reflect.Interface {
+			from = from.Elem()
+		}
+		if from = field(from, name); !from.CanAddr() {
+			return reflect.Value{}
+		}
+		from = reflect.NewAt(from.Type(), from.Addr().UnsafePointer()).Elem()
+	}
+	return from
+}
+
+// pointTo returns nil unless the value from reach has the type T.
+func pointTo[T any](value reflect.Value) (pointer *T) {
+	if value.IsValid() {
+		pointer, _ = value.Addr().Interface().(*T)
+	}
+	return pointer
+}
+
+func readSocket(conn any, name string) net.Conn {
+	if socket := pointTo[net.Conn](reach(reflect.ValueOf(conn), name)); socket != nil {
+		return *socket
+	}
+	return nil
+}
+
+// ReadPQSocket returns the socket of lib/pq, or nil.
+func ReadPQSocket(conn any) net.Conn { return readSocket(conn, "c") }
+
+// FindPQWire returns nil if the connection lacks its status or the hook for notices.
+func FindPQWire(conn any) *Wire {
+	root := reflect.ValueOf(conn)
+	w := newWire(reach(root, "txnStatus"), reach(root, "noticeHandler"))
+	buffer := reach(root, "buf")
+	source, read, written := pointTo[io.Reader](reach(buffer, "rd")), pointTo[int](reach(buffer, "r")), pointTo[int](reach(buffer, "w"))
+	if w != nil && read != nil && written != nil {
+		w.Source, w.IsDrained = source, func() bool { return *read == *written }
+	}
+	return w
+}
+
+// FindPgxWire is FindPQWire for a *pgconn.PgConn. pgx gives each connection a copy of its configuration.
+func FindPgxWire(conn any) *Wire {
+	root := reflect.ValueOf(conn)
+	w := newWire(reach(root, "txStatus"), reach(root, "config", "OnNotice"))
+	if w == nil {
+		return nil
+	}
+	if hook := reach(root, "config", "OnPgError"); isHook(hook, 1) && hook.Type().Out(0) == reflect.TypeOf(true) {
+		w.OnError = hook
+	}
+	frontend := reach(root, "frontend")
+	read, written := pointTo[int](reach(frontend, "cr", "rp")), pointTo[int](reach(frontend, "cr", "wp"))
+	isPartial, sink := pointTo[bool](reach(frontend, "partialMsg")), pointTo[io.Writer](reach(frontend, "w"))
+	// The program's BuildFrontend may have put a layer of its own between the messages and the socket.
+	if socket := readSocket(conn, "conn"); read != nil && written != nil && isPartial != nil && sink != nil &&
+		reflect.ValueOf(socket).Kind() == reflect.Pointer && *sink == io.Writer(socket) {
+		w.Source = pointTo[io.Reader](reach(frontend, "cr", "r"))
+		w.IsDrained = func() bool { return *read == *written && !*isPartial }
+	}
+	return w
+}
+
+func newWire(status, onNotice reflect.Value) *Wire {
+	if status.Kind() != reflect.Uint8 || !isHook(onNotice, 0) {
+		return nil
+	}
+	return &Wire{Status: (*byte)(status.Addr().UnsafePointer()), OnNotice: onNotice}
+}
+
+func isHook(hook reflect.Value, results int) bool {
+	if hook.Kind() != reflect.Func || hook.Type().NumIn() == 0 || hook.Type().NumOut() != results {
+		return false
+	}
+	last := hook.Type().In(hook.Type().NumIn() - 1)
+	return last.Kind() == reflect.Pointer && field(reflect.New(last.Elem()), "Code").Kind() == reflect.String
+}
