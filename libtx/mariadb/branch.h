@@ -13,8 +13,8 @@
  *   not pass for a writer: it would lose its shared locks, and make another branch prepare. So unless the first
  *   statement is a write, SQL_STORE_WRITES precedes it.
  * - A branch that has begun READ ONLY needs no counters. It is still an XA branch, because the server then
- *   refuses COMMIT, implicit commits, and all statements of a deadlock's victim. After any of these, an
- * ordinary transaction would lose its locks and go on to commit writes.
+ *   refuses COMMIT, implicit commits, and all statements of a deadlock's victim. After any of these,
+ *   an ordinary transaction would lose its locks and go on to commit writes.
  * - A handler can hide from the caller that the server has refused a ROLLBACK or COMMIT. So
  *   SQL_STORE_ROLLBACKS precedes the first statement that may run stored code, and SQL_COMPARE_ROLLBACKS
  *   precedes the vote.

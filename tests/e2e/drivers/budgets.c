@@ -68,6 +68,11 @@ static const struct budget {
 
     /* Java */
     {"pgjdbc",             "postgresql", {{ 5,  400}, { 3,  300}, { 2,  200}}},
+    {"connector_j",        "mariadb",    {{ 7, 1800}, { 4, 1900}, { 3, 1700}}},
+    {"mariadb_j",          "mariadb",    {{ 7, 1800}, { 4, 1900}, { 3, 1700}}},
+    /* Before the adapter's own write, Connector/J asks MySQL whether it may. */
+    {"connector_j",        "mysql",      {{11, 1100}, { 6, 1000}, { 6, 1800}}},
+    {"mariadb_j",          "mysql",      {{ 9, 1100}, { 5, 1000}, { 6, 1800}}},
 
     /* clang-format on */
 };

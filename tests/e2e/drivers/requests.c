@@ -95,8 +95,8 @@ static const struct price {
     {"pgjdbc",             "postgresql", { 3,        0,        0,        0,        0}},
     {"connector_j",        "mariadb",    { 4,        0,        0,        0,        0}},
     {"mariadb_j",          "mariadb",    { 4,        0,        0,        0,        0}},
-    {"connector_j",        "mysql",      {10,        0,        0,        0,        0}},
-    {"mariadb_j",          "mysql",      { 9,        0,        0,        0,        0}},
+    {"connector_j",        "mysql",      { 7,        0,        0,        0,        0}},
+    {"mariadb_j",          "mysql",      { 6,        0,        0,        0,        0}},
     /* clang-format on */
 };
 

@@ -26,8 +26,9 @@ abstract class LocalBranch {
     /** Is unique even if several test runs share a server. */
     final String mark = "assent_" + UUID.randomUUID().toString().replace("-", "");
 
+    final Link link;
+
     private final String resource;
-    private final Link link;
     private boolean isMarked;
     private Rank voted = Rank.READER;
 

@@ -19,6 +19,9 @@ final class MysqlBranch extends LocalBranch {
 
     @Override
     void begin() {
+        if (link.isReadOnly()) {
+            run("SET TRANSACTION READ ONLY");
+        }
         run("XA START " + xid);
         writesBefore = count(WRITES);
         endsBefore = count(ENDS);
@@ -30,7 +33,7 @@ final class MysqlBranch extends LocalBranch {
             throw blame(Code.STATEMENT, "the server refused a procedure's ROLLBACK, COMMIT or BEGIN, and a handler "
                     + "hid that; use a savepoint");
         }
-        boolean hasWritten = !count(WRITES).equals(writesBefore);
+        boolean hasWritten = !link.isReadOnly() && !count(WRITES).equals(writesBefore);
         run("XA END " + xid);
         return hasWritten ? Rank.WRITER : Rank.READER;
     }

@@ -8,18 +8,14 @@ import java.sql.Connection;
 import java.sql.ResultSet;
 import java.sql.SQLException;
 import java.sql.Statement;
-import java.util.ArrayList;
 import java.util.Collections;
-import java.util.List;
 import java.util.Map;
 import java.util.UUID;
 import java.util.WeakHashMap;
-import java.util.regex.Pattern;
 
 /** What the drivers for MariaDB and MySQL have in common. Autocommit stays as it is, because XA START overrides it. */
 abstract class MysqlWire implements Wire {
     private static final int KILL_TIMEOUT_MS = 10_000;
-    private static final Pattern HAS_OLD_VARIABLES = Pattern.compile("(^|-)(10|11\\.0)\\..*MariaDB");
 
     // Behind a load balancer or after a restart, a session's number can be a stranger's. So each session holds a
     // user-level lock with a random name, its tag, by which another connection can kill it.
@@ -27,7 +23,7 @@ abstract class MysqlWire implements Wire {
 
     private final Connection connection;
     private final Link.Session session;
-    private String restoration; // the statement that gives the session its own defaults back, or null
+    private boolean hasPendingLevel; // No branch has used it up, so the session's next transaction would.
 
     MysqlWire(Connection connection, Object key, long thread) {
         this.connection = connection;
@@ -71,41 +67,19 @@ abstract class MysqlWire implements Wire {
         }
     }
 
-    /**
-     * The servers refuse a level after the begin. This changes the session's defaults, because libtx may begin twice,
-     * and a setting for the next transaction would not last.
-     */
+    /** The servers refuse a level after the begin. The begin itself makes the branch read-only. */
     @Override
     public final void beforeBegin(String isolation, boolean isReadOnly) throws SQLException {
         tagSession();
-        if (isolation == null && !isReadOnly) {
-            return;
-        }
-        boolean isOld = HAS_OLD_VARIABLES.matcher(connection.getMetaData().getDatabaseProductVersion()).find();
-        String prefix = isOld ? "@@session.tx_" : "@@session.transaction_";
-        List<String> changes = new ArrayList<>();
-        List<String> restorations = new ArrayList<>();
         if (isolation != null) {
-            changes.add("@assent_isolation = " + prefix + "isolation");
-            changes.add(prefix + "isolation = '" + isolation.replace(' ', '-') + "'");
-            restorations.add(prefix + "isolation = @assent_isolation");
+            hasPendingLevel = true;
+            execute("SET TRANSACTION ISOLATION LEVEL " + isolation);
         }
-        if (isReadOnly) {
-            changes.add("@assent_read_only = " + prefix + "read_only, " + prefix + "read_only = 1");
-            restorations.add(prefix + "read_only = @assent_read_only");
-        }
-        // The server reads all values before it assigns any system variable.
-        restoration = "SET " + String.join(", ", restorations);
-        execute("SET " + String.join(", ", changes));
     }
 
-    /** The running branch ignores the session's defaults. */
     @Override
-    public final void afterBegin(String isolation, boolean isReadOnly) throws SQLException {
-        if (restoration != null) {
-            execute(restoration);
-            restoration = null;
-        }
+    public final void afterBegin(String isolation, boolean isReadOnly) {
+        hasPendingLevel = false;
     }
 
     private void tagSession() throws SQLException {
@@ -171,7 +145,7 @@ abstract class MysqlWire implements Wire {
 
     @Override
     public final boolean restore() {
-        return restoration == null;
+        return !hasPendingLevel;
     }
 
     @Override

@@ -94,7 +94,7 @@ final class LibtxTxn implements Txn {
     }
 
     private static int flagsOf(Link link) {
-        if (link.session().kind() != Link.Kind.POSTGRESQL || !link.isIdle()) {
+        if (link.session().kind() == Link.Kind.POSTGRESQL && !link.isIdle()) {
             return 0;
         }
         return Libtx.ANNOUNCED | (link.isReadOnly() ? Libtx.READ_ONLY : 0);

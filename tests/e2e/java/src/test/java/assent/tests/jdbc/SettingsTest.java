@@ -254,10 +254,43 @@ class SettingsTest {
     @EnumSource(Driver.class)
     void aTransferTakesNoNeedlessRequests(Driver driver) throws Exception {
         try (Rig rig = new Rig(driver); Relay relay = new Relay(rig.pool)) {
-            int usual = driver != Driver.PGJDBC && Stage.isMySql() ? 9 : driver.choose(3, 4);
+            int usual = driver != Driver.PGJDBC && Stage.isMySql() ? 6 : driver.choose(3, 4);
             assertRequests(rig, relay, usual, () -> {});
-            assertRequests(rig, relay, usual + driver.choose(ISOLATION_REQUESTS, 2),
+            assertRequests(rig, relay, usual + driver.choose(ISOLATION_REQUESTS, 1),
                     () -> rig.assent.transaction().setIsolation(Connection.TRANSACTION_READ_COMMITTED));
+        }
+    }
+
+    /** MySQL counts the temporary table of GROUP BY as a write. */
+    @ParameterizedTest
+    @EnumSource(names = {"CONNECTOR_J", "MARIADB"})
+    void aDeclaredReaderOnlyBeginsAndEnds(Driver driver) throws Exception {
+        try (Rig rig = new Rig(driver); Relay relay = new Relay(rig.pool)) {
+            relay.assertRequests(Stage.isMySql() ? 5 : 3, () -> {
+                rig.manager.begin();
+                rig.assent.transaction().setReadOnly();
+                ask(rig.source.getConnection(), "SELECT COUNT(*) FROM accounts GROUP BY balance");
+                rig.manager.commit();
+            });
+        }
+    }
+
+    /** The level must not wait for the session's next transaction. */
+    @ParameterizedTest
+    @EnumSource(names = {"CONNECTOR_J", "MARIADB"})
+    void aRefusedBeginLeavesNoIsolationLevel(Driver driver) throws Exception {
+        try (Rig rig = new Rig(driver)) {
+            String session;
+            try (Connection outside = rig.source.getConnection()) {
+                session = rig.session(outside);
+                run(outside, "LOCK TABLES accounts READ");
+            }
+            rig.manager.begin();
+            rig.assent.transaction().setIsolation(Connection.TRANSACTION_READ_COMMITTED);
+            assertThatThrownBy(rig.source::getConnection).isInstanceOf(SQLException.class);
+            rig.assertCannotCommit();
+            assertThat(rig.session(rig.beginTransfer())).isNotEqualTo(session);
+            rig.manager.rollback();
         }
     }
 
