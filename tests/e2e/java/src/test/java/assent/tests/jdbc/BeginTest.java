@@ -55,14 +55,19 @@ class BeginTest {
                 Relay unused = new Relay(rig.partnerPool)) {
             TransactionTemplate spring = new TransactionTemplate(new AssentTransactionManager(rig.assent));
             JdbcTemplate jdbc = new JdbcTemplate(rig.source);
+            Runnable enlistOther = () -> new JdbcTemplate(rig.partner).execute((Connection c) -> null);
             Relay.Work write = () -> spring.executeWithoutResult(status -> {
-                new JdbcTemplate(rig.partner).execute((Connection c) -> null);
+                enlistOther.run();
                 jdbc.update(Rig.DEBIT);
             });
-            Relay.Work read = () -> spring.executeWithoutResult(status -> jdbc.queryForList(READ));
+            Relay.Work read = () -> spring.executeWithoutResult(status -> {
+                enlistOther.run();
+                jdbc.queryForList(READ);
+            });
             relay.assertRequests(3, write);
             unused.assertRequests(0, write);
             relay.assertRequests(2, read);
+            unused.assertRequests(0, read);
 
             spring.setReadOnly(true);
             relay.assertRequests(2, read);
@@ -140,6 +145,19 @@ class BeginTest {
                         .isInstanceOf(SQLException.class).hasNoCause();
                 rig.assertCannotCommit();
             }
+            rig.assertRecovers();
+        }
+    }
+
+    /** The marker that precedes the savepoint fails too. */
+    @Test
+    void aSavepointAfterAnErrorIsNoHazard() throws Exception {
+        try (Rig rig = new Rig(Driver.PGJDBC)) {
+            Connection connection = rig.beginTransfer();
+            assertThatThrownBy(() -> run(connection, Rig.DUPLICATE)).isInstanceOf(SQLException.class);
+            assertThatThrownBy(connection::setSavepoint).isInstanceOfSatisfying(
+                    SQLException.class, error -> assertThat(error.getSQLState()).isEqualTo("25P02"));
+            assertThat(rig.assertCannotCommit().sqlState()).contains("23505");
             rig.assertRecovers();
         }
     }
