@@ -17,7 +17,6 @@ struct closing {
 int txn_exec_at_commit(txn *t, const struct txn_typed_statement *statements, size_t n, struct tx_error *error)
 {
     struct remote_exec r;
-    int rc;
 
     remote_exec_init(&r, t, statements, n, true);
     if (r.rc == TX_OK)
@@ -29,14 +28,14 @@ int txn_exec_at_commit(txn *t, const struct txn_typed_statement *statements, siz
     }
     if (r.rc == TX_OK && t->closing != NULL)
         r.rc = err_set(&r.error, TX_EINVAL, "the commit already has its statements; pass all in one call");
-    if (r.rc == TX_OK && (t->closing = malloc(sizeof *t->closing)) == NULL)
-        r.rc = err_set(&r.error, TX_ENOMEM, "out of memory");
-    rc = remote_exec_result(&r, error);
-    if (rc == TX_OK)
+    if (r.rc == TX_OK && (t->closing = malloc(sizeof *t->closing)) != NULL) {
         t->closing->exec = r;
-    else
-        free(r.executions);
-    return rc;
+        return TX_OK;
+    }
+    if (r.rc == TX_OK)
+        r.rc = err_set(&r.error, TX_ENOMEM, "out of memory");
+    free(r.executions);
+    return remote_exec_result(&r, error);
 }
 
 /* Returns the statement that makes an open branch prepare, or NULL. An older agent would not answer it with its
