@@ -89,6 +89,21 @@ test("a first statement is in the branch, also on the driver's own object", asyn
   }
 });
 
+test("a tracer may rebuild libtx's requests", async () => {
+  for (const [count, rebuild] of [
+    [3, query => ({ ...query, text: `${query.text} /* traced */` })],
+    [4, ({ text, rowMode, types }) => ({ text, rowMode, types })],
+  ]) {
+    const { pool } = await makeKnown(bankA, raw => {
+      const query = raw.query.bind(raw);
+      raw.query = (first, ...rest) => query(first.text ? rebuild(first) : first, ...rest);
+      meter(raw);
+    });
+    await assertChange([bankA], ID, [1], () => client.transaction(() => pool.query(WRITE)));
+    assert.equal(await countRequests(() => client.transaction(() => pool.query(WRITE))), count);
+  }
+});
+
 /** Returns a known bank whose next BEGIN has a syntax error when it reaches the server. */
 async function makeSpoiled() {
   let isArmed = false;

@@ -12,6 +12,7 @@ export interface PgConnection {
   stream: Pick<Duplex, 'writable' | 'cork' | 'uncork' | 'destroy' | 'listeners' | 'listenerCount' | 'push'> & { write: (...args: unknown[]) => boolean };
   parsedStatements?: Record<string, string | undefined>;
   emit: (...event: unknown[]) => boolean;
+  query(text: string): void;
 }
 
 /** Returns the script that must precede the statement, at most once. `undefined` stands for an unknown text. */
@@ -49,10 +50,8 @@ function isOne(type: number, data: unknown): data is Buffer {
 }
 
 export class Tap {
-  /** Whether pg's messages pass here. */
+  /** Whether pg's messages pass here, and the tap can tell Assent's own requests from the others. */
   hasFired = false;
-  /** It is set while pg writes one of Assent's own requests. */
-  isOwn = false;
   /** The next message may start a batch of statements, which nothing can interrupt. */
   expectsBatch = false;
   readonly #connection: PgConnection;
@@ -65,6 +64,7 @@ export class Tap {
   /** due: BEGIN has not left. sent: it has no answer yet. done: also outside of a branch. */
   #state: 'due' | 'sent' | 'done' | 'broken' = 'done';
   #isSealed = false;
+  #isOwn = false;
   /** The name in the latest Parse, until its Sync. */
   #parsed?: string;
   /** pg's writes that wait for the answer to a query of the tap, and are dropped if that fails. Without any, pg gets that answer's end. */
@@ -107,11 +107,21 @@ export class Tap {
     if (this.#state === 'due') this.#state = 'done';
   }
 
+  /** Call it only when pg submits the request. */
+  sendOwn(sql: string): void {
+    this.#isOwn = true;
+    try {
+      this.#connection.query(sql);
+    } finally {
+      this.#isOwn = false;
+    }
+  }
+
   #screen(args: unknown[]): boolean {
-    this.hasFired = true;
+    this.hasFired ||= this.#isOwn;
     const data = args[0];
     if (this.#held && !isOne(TERMINATE, data)) return this.#held.writes.push(args) > 0;
-    if (!this.#announce || this.isOwn) return this.#write(...args);
+    if (!this.#announce || this.#isOwn) return this.#write(...args);
     const query = isOne(QUERY, data) ? data.toString('utf8', HEAD_BYTES, data.length - 1) : undefined;
     const isInBatch = this.#parsed !== undefined, texts = query === undefined ? this.#readTexts(data) : [query];
     if (texts.length === 0) return this.#write(...args);

@@ -58,40 +58,40 @@ function readStreamState({ state, destroyed, readableEnded, writableEnded }: Sub
   return state === 'done' || (destroyed && !isCopyTo) || readableEnded || writableEnded ? 'closing' : 'open';
 }
 
-/** One of Assent's own requests. It keeps only the first value, and costs much less than pg's `Query`. */
-class OwnQuery {
-  value?: string | null;
+interface Rows {
+  rows: (string | null)[][];
+}
+
+interface OwnQuery {
+  text: string;
+  result: Rows;
   /** pg sets it. */
-  callback!: (error?: unknown) => void;
-  readonly #tap: Tap;
+  callback: (error: unknown, result?: Rows) => void;
+}
 
-  constructor(readonly text: string, tap: Tap) {
-    this.#tap = tap;
-  }
+function keepRow(this: OwnQuery, { fields }: { fields: (string | null)[] }): void {
+  this.result.rows.push(fields);
+}
 
-  submit(connection: { query(text: string): void }): void {
-    this.#tap.isOwn = true;
-    try {
-      connection.query(this.text);
-    } finally {
-      this.#tap.isOwn = false;
-    }
-  }
+function reportError(this: OwnQuery, error: unknown): void {
+  this.callback(error);
+}
 
-  handleDataRow({ fields }: { fields: (string | null)[] }): void {
-    if (this.value === undefined) this.value = fields[0] ?? null;
-  }
+function reportResult(this: OwnQuery): void {
+  this.callback(null, this.result);
+}
 
-  handleError(error: unknown): void {
-    this.callback(error);
-  }
+function ignore(): void {}
 
-  handleReadyForQuery(): void {
-    this.callback();
-  }
-
-  handleRowDescription(): void {}
-  handleCommandComplete(): void {}
+/**
+ * Returns one of Assent's own requests, which costs much less than pg's `Query`. It has no prototype of its own, because a tracer
+ * may copy it to add a comment.
+ */
+function makeOwnQuery(text: string, submit: (this: OwnQuery) => void): object {
+  return {
+    text, rowMode: 'array', types: AS_TEXT, result: { rows: [] }, callback: undefined, submit,
+    handleDataRow: keepRow, handleError: reportError, handleReadyForQuery: reportResult, handleRowDescription: ignore, handleCommandComplete: ignore,
+  };
 }
 
 class PgLink extends Link {
@@ -109,12 +109,16 @@ class PgLink extends Link {
   #hasReplied = false;
   #hasSeenTag = false;
   readonly #tap: Tap;
+  readonly #submitOwn: (this: OwnQuery) => void;
   #onQuiet?: () => void;
 
   constructor(readonly raw: PgClient) {
     super();
     const client = raw, connection = pgPatches.read(raw, 'connection'), emit = pgPatches.bind(connection, 'emit');
-    this.#tap = new Tap(connection, pgPatches, () => (this.isBroken = true));
+    const tap = (this.#tap = new Tap(connection, pgPatches, () => (this.isBroken = true)));
+    this.#submitOwn = function () {
+      tap.sendOwn(this.text);
+    };
     pgPatches.replace(connection, 'emit', (...event) =>
       this.#tap.admit(event[0], event[1]) && (this.#scope ? inScope(this.#scope, () => emit(...event)) : emit(...event)));
     client.on('notice', notice => {
@@ -251,17 +255,17 @@ class PgLink extends Link {
   }
 
   protected send(text: string, onReply: (reply: Reply) => void): void {
-    type Rows = { rows: (string | null)[][] };
     this.#hasWarned = false;
-    const own = this.raw.pipeline ? undefined : new OwnQuery(text, this.#tap); // A pipeline takes only pg's own class.
-    this.raw.query(own ?? { text, rowMode: 'array', types: AS_TEXT }, (error?: ServerMessage, results?: Rows | Rows[]) => {
+    // A pipeline takes only pg's own class.
+    const query = this.raw.pipeline ? { text, rowMode: 'array', types: AS_TEXT } : makeOwnQuery(text, this.#submitOwn);
+    this.raw.query(query, (error: ServerMessage | null, results: Rows | Rows[]) => {
       const warned = this.#hasWarned;
       this.#hasReplied = true;
       if (error && this.classify(error) === 'read-only') this.isUnfit = true;
       if (error?.severity) return onReply({ kind: ERROR, text: error.message, sqlstate: error.code, warned });
       if (error) return onReply({ kind: LOST, text: error.message });
       const result = Array.isArray(results) ? results.find(({ rows }) => rows.length > 0) : results;
-      onReply({ kind: OK, text: own?.value ?? result?.rows[0]?.[0] ?? undefined, warned });
+      onReply({ kind: OK, text: result?.rows[0]?.[0] ?? undefined, warned });
     });
   }
 

@@ -9,6 +9,7 @@ import { listOrms, openOrm } from './orms.mjs';
 
 const client = makeClient();
 await createNotes(bankA);
+await bankA.pool.query('DELETE FROM notes');
 
 const { connect } = pg.Client.prototype;
 pg.Client.prototype.connect = function (...args) {
@@ -25,6 +26,7 @@ for (const name of listOrms(bankA)) {
     for (const [work, options] of [[() => insert(db)], [() => db.transaction(insert)], [read], [read, { readOnly: true }]]) {
       counts.push(await countRequests(() => client.transaction(work, options)));
     }
+    // Here Prisma 8 reads with cursors, and puts each one in a transaction of its own.
     assert.deepEqual(counts, name === 'Prisma 8' ? [6, 6, 5, 5] : [3, 5, 2, 2]);
   });
 }
