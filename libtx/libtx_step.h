@@ -49,6 +49,8 @@ enum tx_ability {
     /* PostgreSQL, with TX_COPY_VALUE: the COPY may stand anywhere in the script, after statements that return
        rows. That saves the server work. */
     TX_LATE_COPY = 128,
+    /* PostgreSQL: the driver leaves its own transaction only by sending ROLLBACK. See txn_drive(). */
+    TX_REOPENS = 256,
 };
 
 /* `abilities` is a sum of enum tx_ability. `backend` is the number that the server gave the driver when it
@@ -85,6 +87,9 @@ enum txn_enlist_flag {
        MariaDB and MySQL with TX_ANNOUNCES: the session is not a new one, and a statement that runs during the
        commit is announced too. That saves requests. */
     TXN_ANNOUNCED = 16,
+    /* PostgreSQL: if the latest enlist ends with TX_EIO, the transaction goes on without that branch. No
+       TX_CLOSE comes, so close the connection yourself. */
+    TXN_OPTIONAL = 32,
 };
 
 /* Makes `conn` the transaction's branch on `resource`, and starts to begin it. It may directly follow
@@ -159,7 +164,7 @@ struct tx_request {
     int wait_ms;            /* never negative; TX_QUERY, TX_SCRIPT: how long the library waits for the reply */
     uint64_t id;            /* TX_QUERY, TX_SCRIPT: for txn_reply() */
     const char *sql;        /* TX_QUERY, TX_SCRIPT: ASCII, without parameters; valid until the reply */
-    tx_conn *conn;          /* TX_QUERY, TX_SCRIPT, TX_CLOSE */
+    tx_conn *conn;          /* TX_QUERY, TX_SCRIPT, TX_CLOSE; TX_WAIT: see txn_drive() */
     void *user;             /* from tx_conn_new() */
     struct tx_error result; /* TX_DONE, only once for each operation. Without an operation: TX_EINVAL */
 };
@@ -216,7 +221,10 @@ TX_API unsigned tx_conn_take_events(tx_conn *conn);
 
 /* Like txn_step(), but executes the requests of watched connections itself if it can. It also waits, unless the
  * caller owes a reply; a signal, or 100 ms, ends that with TX_WAIT. Once used, it replaces txn_step() until
- * TX_DONE. No other thread may use or close a watched connection meanwhile. */
+ * TX_DONE. No other thread may use or close a watched connection meanwhile.
+ *
+ * With TX_REOPENS it adds BEGIN to a request that prepares or commits the branch. If a TX_WAIT then names the
+ * connection, roll that empty transaction back instead of waiting. It may also be left after TX_DONE. */
 TX_API enum tx_action txn_drive(txn *t, struct tx_request *request);
 
 /* A driver with TX_WARNINGS and its own notice receiver calls this for each WARNING during txn_drive(). */

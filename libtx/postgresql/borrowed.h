@@ -41,7 +41,8 @@ struct borrowed {
     atomic_uint n_unclaimed; /* results since then that somebody else has read */
     atomic_bool warned;
     bool is_unsent, is_listening;
-    bool is_reading; /* txn_drive() is inside PQgetResult() */
+    bool is_reopened; /* TX_REOPENS: the caller has yet to hear of the empty transaction */
+    bool is_reading;  /* txn_drive() is inside PQgetResult() */
 };
 
 /* Returns NULL if `conn` is NULL or not watched. */

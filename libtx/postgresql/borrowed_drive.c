@@ -54,12 +54,27 @@ static bool drive_listen(const struct libpq *pq, void *pgconn)
 
 /* One request */
 
+#define REOPEN "; BEGIN"
+
+/* Returns whether REOPEN follows the request. COMMIT PREPARED allows no further statement. */
+static bool drive_reopens(const struct exchange *x)
+{
+    const char *last;
+
+    if ((x->conn->abilities & TX_REOPENS) == 0)
+        return false;
+    last = strrchr(x->sql, ';');
+    last = last != NULL ? last + strspn(last, "; ") : x->sql;
+    return strcmp(last, "COMMIT") == 0 || strncmp(last, "PREPARE TRANS", strlen("PREPARE TRANS")) == 0;
+}
+
 static void drive_reply(struct txn *t, const struct exchange *x)
 {
     char sqlstate[sizeof x->reply.sqlstate];
     const struct tx_reply reply = {x->reply.kind, borrowed_of(x->conn)->warned, NULL, sqlstate, 0};
 
     memcpy(sqlstate, x->reply.sqlstate, sizeof sqlstate);
+    borrowed_of(x->conn)->is_reopened = reply.kind == TX_REPLY_OK && drive_reopens(x);
     (void)txn_reply(t, x->id, &reply, NULL);
 }
 
@@ -91,6 +106,8 @@ static bool drive_send(struct txn *t, const struct tx_request *r)
     struct borrowed *w = (struct borrowed *)r->conn->watch;
     struct exchange *x = r->conn->branch->exchange;
     void *pgconn = w != NULL ? w->pgconn : NULL;
+    char reopening[CONN_SQL_SIZE + sizeof REOPEN];
+    const char *sql = r->sql;
     int left;
 
     if (pgconn == NULL || !drive_can_send(&w->pq, pgconn))
@@ -103,7 +120,11 @@ static bool drive_send(struct txn *t, const struct tx_request *r)
     w->warned = false;
     x->reply.kind = TX_REPLY_OK;
     x->reply.sqlstate[0] = '\0';
-    left = w->pq.sendQuery(pgconn, r->sql) ? w->pq.flush(pgconn) : -1;
+    if (drive_reopens(x)) {
+        strcpy(stpcpy(reopening, sql), REOPEN);
+        sql = reopening;
+    }
+    left = w->pq.sendQuery(pgconn, sql) ? w->pq.flush(pgconn) : -1;
     w->is_unsent = left > 0;
     if (left < 0) {
         (void)drive_lose(x, w->pq.errorMessage(pgconn));
@@ -209,7 +230,22 @@ static bool drive_sleep(struct txn *t, struct drive_wait *wait, int wait_ms)
     return n_ready > 0;
 }
 
-/* Returns false if the caller must get this TX_WAIT. */
+/* Turns the request into a TX_WAIT for the caller's ROLLBACK, if the connection needs one. */
+static bool drive_yield(struct tx_conn *conn, struct tx_request *r)
+{
+    struct borrowed *w = borrowed_of(conn);
+
+    if (w == NULL || !w->is_reopened)
+        return false;
+    w->is_reopened = false;
+    if (r->action != TX_WAIT) /* it is handed out again */
+        conn->branch->exchange->state = EXCHANGE_TO_SEND;
+    *r = (struct tx_request){.action = TX_WAIT, .conn = conn, .user = conn->user, .result = r->result};
+    return true;
+}
+
+/* Returns false if the caller must get this TX_WAIT. Its ROLLBACKs wait until all votes are in, so that they
+ * overlap the decision. */
 static bool drive_await(struct txn *t, struct tx_request *r, uint64_t until_ms)
 {
     struct drive_wait wait;
@@ -217,6 +253,10 @@ static bool drive_await(struct txn *t, struct tx_request *r, uint64_t until_ms)
     int wait_ms = r->wait_ms;
 
     drive_list_open(t, &wait);
+    for (size_t i = 0; wait.n == 0 && i < t->n_branches; i++) {
+        if (t->branches[i]->exchange != NULL && drive_yield(t->branches[i]->exchange->conn, r))
+            return false;
+    }
     if (wait.awaits_caller) {
         r->wait_ms = wait.n > 0 ? MIN(wait_ms, DRIVE_HANDOVER_MS) : wait_ms;
         return false;
@@ -240,6 +280,7 @@ enum tx_action txn_drive(txn *t, struct tx_request *request)
     do
         action = txn_step(t, request);
     while (action == TX_WAIT ? drive_await(t, request, until_ms)
-                             : (action == TX_QUERY || action == TX_SCRIPT) && drive_send(t, request));
-    return action;
+                             : (action == TX_QUERY || action == TX_SCRIPT) &&
+                                   !drive_yield(request->conn, request) && drive_send(t, request));
+    return request->action;
 }

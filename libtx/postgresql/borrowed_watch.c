@@ -166,6 +166,7 @@ static void borrowed_notify(struct tx_conn *conn, enum conn_event event)
     } else if (event == CONN_DETACHED) {
         w->phase = w->phase == BORROWED_ENDED ? BORROWED_ENDED : BORROWED_FREE;
         w->late_tag = NULL;
+        w->is_reopened = false;
     }
     pthread_mutex_unlock(&w->mutex);
 }

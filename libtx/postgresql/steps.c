@@ -488,7 +488,7 @@ const struct conn_kind pg_conn_kind = {
     .driver = &steps_driver,
     .link_size = sizeof(struct steps_link),
     .memory_size = sizeof(struct steps_memory),
-    .flags = TXN_ADOPT | TXN_BEGUN | TXN_IDLE | TXN_READ_ONLY | TXN_ANNOUNCED,
+    .flags = TXN_ADOPT | TXN_BEGUN | TXN_IDLE | TXN_READ_ONLY | TXN_ANNOUNCED | TXN_OPTIONAL,
     .snapshot = &pg_snapshot_steps,
     .announce = steps_announce,
 };

@@ -62,19 +62,39 @@ static void begin_start_branches(struct txn *t)
     }
 }
 
+/* TXN_OPTIONAL. The branch has neither work nor a place in the list of open transactions. */
+static bool begin_drop_if_optional(struct txn_branch *b)
+{
+    struct txn *t = b->txn;
+
+    if ((b->exchange->flags & TXN_OPTIONAL) == 0 || b->cause.code != TX_EIO ||
+        b != t->branches[t->n_branches - 1])
+        return false;
+    b->driver->release(b);
+    conn_detach(b);
+    free(b->exchange);
+    txn_drop_branch(t, b);
+    t->steps->n_begun = t->n_branches;
+    return true;
+}
+
+/* May free the branch. */
 static void begin_end_branch(struct txn_branch *b)
 {
     struct tx_error *result = &b->txn->steps->result;
 
     b->op = OP_NONE;
     b->state = branch_next(OP_BEGIN, b->answer);
-    if (b->answer == ANSWER_YES)
+    if (b->answer == ANSWER_YES) {
         conn_notify(b->exchange, CONN_WORKING);
-    if (b->answer == ANSWER_YES || result->code != TX_OK)
         return;
-    *result = b->cause;
-    txn_fail_with(b->txn, result, cause_blame(b->detail, b->resource));
-    txn_note_cause(b->txn, cause_blame(b->detail, b->resource));
+    }
+    if (result->code == TX_OK) {
+        *result = b->cause;
+        txn_note_cause(b->txn, cause_blame(b->detail, b->resource));
+    }
+    if (!begin_drop_if_optional(b))
+        txn_fail_with(b->txn, &b->cause, cause_blame(b->detail, b->resource));
 }
 
 /* Returns true if the branch waits for a reply. */

@@ -587,3 +587,83 @@ TEST(test_interfaces_do_not_mix)
     kit_commit(t, TXN_COMPLETED);
     PQfinish(handle);
 }
+
+TEST(test_optional_branch_may_be_lost)
+{
+    struct tx_request r;
+    txn *t = begin(1);
+
+    assert_error(txn_enlist(t, banks[1], conns[1].conn, TXN_OPTIONAL, &e), TX_OK, "");
+    assert_int_equal(txn_step(t, &r), TX_QUERY);
+    assert_int_equal(txn_reply(t, r.id, &(struct tx_reply){.kind = TX_REPLY_LOST}, &e), TX_OK);
+    assert_error(step_run(t, &e), TX_EIO, "bank_b");
+    step_close(&conns[1]);
+    step_open_pg(&conns[1], kit_connect(&kit, 1), ALL_ABILITIES, true);
+    assert_error(txn_enlist(t, banks[1], conns[1].conn, TXN_OPTIONAL, &e), TX_OK, "");
+    assert_done(t);
+    move("again");
+    assert_error(commit(t), TX_OK, "");
+    assert_int_equal(kit_receipts(&kit, "again"), 2);
+}
+
+TEST(test_optional_branch_hides_no_other_failure)
+{
+    struct tx_request first, second;
+    txn *t = start(1);
+
+    assert_error(txn_enlist(t, banks[1], conns[1].conn, TXN_OPTIONAL, &e), TX_OK, "");
+    while (txn_step(t, &first) == TX_WAIT)
+        step_serve(t, &first);
+    assert_int_equal(txn_step(t, &second), TX_QUERY);
+    assert_int_equal(txn_reply(t, second.id, &(struct tx_reply){.kind = TX_REPLY_LOST}, &e), TX_OK);
+    assert_int_equal(txn_step(t, &second), TX_WAIT);
+    assert_int_equal(txn_reply(t, first.id, &(struct tx_reply){.kind = TX_REPLY_LOST}, &e), TX_OK);
+    assert_error(step_run(t, &e), TX_EIO, "bank_b");
+    assert_error(commit(t), TX_EROLLBACK, "bank_a");
+}
+
+/* Commits with txn_drive(), and returns the number of ROLLBACKs that it has asked for. */
+static int drive_commit(txn *t)
+{
+    struct tx_request r;
+    int n = 0;
+
+    assert_error(txn_start_commit(t, TXN_COMPLETED, &e), TX_OK, "");
+    while (txn_drive(t, &r) != TX_DONE) {
+        assert_int_equal(r.action, TX_WAIT);
+        if (r.conn == NULL)
+            continue;
+        assert_int_equal(PQtransactionStatus(((struct step_conn *)r.user)->pg), PQTRANS_INTRANS);
+        kit_exec(((struct step_conn *)r.user)->pg, "ROLLBACK");
+        if (++n == 2) /* both have come before the decision, if the coordinator was frozen */
+            world_process_signal(kit.coordinator, SIGCONT);
+    }
+    assert_int_equal(r.result.code, TX_OK);
+    txn_free(t);
+    return n;
+}
+
+TEST(test_reopened_transactions_end_during_the_decision)
+{
+    txn *t;
+
+    for (int i = 0; i < 2; i++) {
+        step_close(&conns[i]);
+        step_open_pg(&conns[i], kit_connect(&kit, i), ALL_ABILITIES | TX_REOPENS, true);
+        assert_error(tx_conn_watch_libpq(conns[i].conn, conns[i].pg, "libpq.so.5", PQlibVersion(), &e), TX_OK,
+                     "");
+    }
+    transfer("known");
+    t = begin(1);
+    kit_exec(conns[0].pg, "SELECT pg_current_xact_id()");
+    assert_int_equal(drive_commit(t), 0);
+    assert_int_equal(PQtransactionStatus(conns[0].pg), PQTRANS_INTRANS);
+    kit_exec(conns[0].pg, "ROLLBACK");
+
+    t = begin(2);
+    move("reopened");
+    freeze_coordinator();
+    assert_int_equal(drive_commit(t), 2);
+    assert_int_equal(kit_receipts(&kit, "reopened"), 2);
+    assert_int_equal(PQtransactionStatus(conns[1].pg), PQTRANS_IDLE);
+}
