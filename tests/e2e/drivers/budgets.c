@@ -42,7 +42,14 @@ static const struct budget {
     {"announcing_mariadb", "mysql",      {{13, 1100}, { 5, 1000}, { 6, 1800}}},
     {"checking_mariadb",   "mysql",      {{11, 1200}, { 6, 1100}, { 6, 1000}}},
 
-    /* Python */
+    /* Python. Two round trips of psycopg2's transfer overlap the decision, and count here all the same. */
+    {"asyncpg",            "postgresql", {{ 7,  800}, { 4,  700}, { 4,  600}}},
+    {"psycopg",            "postgresql", {{ 7,  500}, { 4,  400}, { 3,  400}}},
+    {"psycopg2",           "postgresql", {{11,  600}, { 6,  500}, { 5,  500}}},
+    {"psycopg2_threaded",  "postgresql", {{13,  600}, { 6,  500}, { 5,  500}}},
+    {"psycopg2_unwatched", "postgresql", {{17, 1900}, { 7, 2600}, { 7, 3200}}},
+    {"psycopg_async",      "postgresql", {{ 7,  500}, { 4,  400}, { 3,  400}}},
+    {"psycopg_unwatched",  "postgresql", {{ 7,  700}, { 4,  600}, { 3,  600}}},
     {"aiomysql",           "mariadb",    {{ 7, 1800}, { 4, 1900}, { 3, 1700}}},
     {"mysqlclient",        "mariadb",    {{ 7, 2200}, { 4, 2100}, { 3, 1900}}},
     {"pymysql",            "mariadb",    {{ 7, 1800}, { 4, 1900}, { 3, 1700}}},

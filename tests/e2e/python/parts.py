@@ -12,7 +12,7 @@ PARTS = {
     "install": ["test_install.py"],
     "frameworks": ["test_django*", "test_sqlalchemy*", "test_framework_*", "test_example_apps.py",
                    "test_asgi.py", "test_gevent.py", "test_grpc.py", "test_patches.py", "test_redis_queues.py",
-                   "test_traces.py", "test_workers.py"],
+                   "test_prices.py", "test_traces.py", "test_workers.py"],
     "tests": ["*"],
 }
 # Run these last, because they leave threads, and psycopg2 commits differently in a process with several.

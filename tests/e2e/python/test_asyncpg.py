@@ -79,7 +79,7 @@ async def test_server_warns_of_nothing(s, commits):
 async def test_leaves_the_statement_cache_and_the_codecs_alone(s):
     conn = await s.connect(statement_cache_size=2)
     await conn.set_type_codec("text", schema="pg_catalog", encoder=str, decoder=lambda text: "converted")
-    prepared = "SELECT array_agg(name::varchar ORDER BY name) FROM pg_prepared_statements"
+    prepared = "SELECT array_agg(name::varchar ORDER BY name) FROM pg_prepared_statements WHERE NOT from_sql"
     await conn.fetchval(DEBIT.replace("10", "0"))
     before = await conn.fetchval(prepared)
     for _ in range(2):

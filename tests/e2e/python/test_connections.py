@@ -9,6 +9,7 @@ import signal
 import threading
 
 import assent
+import assent.testing
 import psycopg
 import psycopg2
 import pytest
@@ -213,7 +214,9 @@ def test_in_doubt_and_the_look_up(client, a, b, meddler):
     assert_usable(a)
 
 
-def test_the_connections_modes_apply(client, driver, a):
+@pytest.mark.parametrize("is_real", [True, False])
+def test_the_connections_modes_apply(client, driver, a, is_real):
+    client = client if is_real else assent.testing.Client()
     if driver is psycopg:
         a.isolation_level, a.read_only, a.deferrable = psycopg.IsolationLevel.REPEATABLE_READ, True, True
     else:

@@ -3,6 +3,7 @@
 import importlib.util
 import sys
 import types
+from unittest import mock
 
 import assent
 import assent.httpx
@@ -14,12 +15,16 @@ import jobs_celery
 import psycopg
 import pytest
 import rq  # noqa: F401 (for its version)
+from assent._drivers import make_link
+from assent._drivers.link import Purpose
 from assent._drivers.patches import Library, find_library
 from assent._integrations.django import guards, requests
 from assent._integrations.threads import follow_threads
+from assent._native.asyncio import TASKS
+from assent._native.libtx import TX_COPY_VALUE
 from assent._rules.facts import LIBRARIES
 from assent.django import atomic
-from banks import MOVED, UNCHANGED, balances
+from banks import MOVED, UNCHANGED, assert_usable, balances
 from django.db import connections
 from drivers import done, entered
 from engines import SYNC, open_banks, transfer
@@ -166,3 +171,22 @@ def test_a_second_copy_does_not_act_beside_the_first(copy):
     with pytest.raises(copy.UsageError, match="another copy"):
         assent.retry(work)()
     assert runs == [1, 1]
+
+
+@pytest.mark.parametrize("driver", [psycopg])
+@pytest.mark.parametrize("is_heeded", [True, False])
+def test_psycopgs_own_begin_stands_in_for_its_private_state(client, a, untested, monkeypatch, is_heeded):
+    untested("psycopg")
+    if not is_heeded:
+        monkeypatch.setattr(psycopg.Connection, "commit", lambda _: None)
+    with mock.patch.object(a, "tpc_begin", wraps=a.tpc_begin) as tpc_begin, client.transaction() as t:
+        t.enlist("bank_a", a)
+    assert tpc_begin.called != is_heeded
+    assert_usable(a)
+
+
+@with_drivers("asyncpg")
+async def test_an_untested_asyncpg_needs_no_private_name(s, untested, monkeypatch):
+    untested("asyncpg")
+    assert make_link("bank_a", s.conn, Purpose.OWN, TASKS).abilities == TX_COPY_VALUE
+    await s.assert_moves()

@@ -8,12 +8,13 @@ from unittest import mock
 import assent
 import asyncpg
 import MySQLdb
+import psycopg
 import psycopg2
 import pytest
 from assent._drivers import AsyncpgLink, Psycopg2Link
 from assent._native.libtx import libtx
-from banks import (BANK_B, BANK_M, MOVED, UNCHANGED, admin, assert_usable, balances, count_prepared, move, sql,
-                   wait_until)
+from banks import (BANK_A, BANK_B, BANK_M, MOVED, UNCHANGED, admin, assert_usable, balances, count_prepared,
+                   kill_session, move, sql, wait_until)
 from engines import open_banks, transfer
 from scene import CREDIT, DEBIT, LOCK_OTHER, with_drivers
 from test_asyncpg import blocking_other
@@ -21,19 +22,61 @@ from test_asyncpg import blocking_other
 
 @pytest.mark.parametrize("driver", [psycopg2])
 @pytest.mark.parametrize("way", ["plain", "autocommit", "with", "modes"])
-def test_psycopg2_leaves_its_transaction_with_the_vote(client, a, b, monkeypatch, way):
-    monkeypatch.setattr(Psycopg2Link, "can_be_driven", lambda _: False)
+@pytest.mark.parametrize("is_driven", [False, True])
+def test_psycopg2_leaves_its_transaction_with_the_vote(client, a, b, monkeypatch, is_driven, way):
+    monkeypatch.setattr(Psycopg2Link, "can_be_driven", lambda _: is_driven)
     b.autocommit = way == "autocommit"
     if way == "modes":
         b.isolation_level = "SERIALIZABLE"
     with b if way == "with" else contextlib.nullcontext(), client.transaction() as t:
         move(t, a, b)
     last = sql(admin(BANK_B), "SELECT query FROM pg_stat_activity WHERE pid = %s", b.info.backend_pid)
-    assert last.startswith("ROLLBACK" if way in ("with", "modes") else "COMMIT PREPARED")
+    assert last.startswith("ROLLBACK" if way in ("with", "modes") and not is_driven else "COMMIT PREPARED")
     assert (balances(), b.autocommit) == (MOVED, way == "autocommit")
     b.autocommit = False
     with b:
         assert_usable(b)
+
+
+@pytest.mark.parametrize("driver", [psycopg2])
+@pytest.mark.parametrize("is_driven", [False, True])
+def test_psycopg2_cleans_up_if_no_wait_follows_the_votes(a, b, monkeypatch, is_driven):
+    monkeypatch.setattr(Psycopg2Link, "can_be_driven", lambda _: is_driven)
+    with assent.Client(parallel_commit=True) as client:
+        for _ in range(3):
+            with client.transaction() as t:
+                move(t, a, b)
+            last = sql(admin(BANK_B), "SELECT query FROM pg_stat_activity WHERE pid = %s", b.info.backend_pid)
+            assert last.startswith("COMMIT PREPARED")
+    assert balances() == [970, 1030]
+    assert_usable(b)
+
+
+@pytest.mark.parametrize("driver", [psycopg2])
+def test_psycopg2_adds_no_begin_after_it_has_left_early(client, a, b, monkeypatch):
+    """libtx drives the vote, but leaves the commit to the driver, because the encoding has changed."""
+    monkeypatch.setattr(Psycopg2Link, "can_be_driven", lambda _: True)
+    b.isolation_level = "SERIALIZABLE"
+    b.set_client_encoding("LATIN1")
+    with client.transaction() as t:
+        move(t, a, b)
+        sql(b, "SET LOCAL client_encoding = UTF8")
+    assert "cannot run inside" not in sql(admin(BANK_B), "SELECT pg_read_file('/proc/self/fd/2', -2000, 2000)")
+    assert balances() == MOVED
+    assert_usable(b)
+
+
+@pytest.mark.parametrize("is_noticed", [True, False])
+@with_drivers("psycopg", "psycopg_async")
+async def test_a_dead_connection_of_psycopg_can_be_replaced(s, monkeypatch, is_noticed):
+    kill_session(BANK_A, s.conn.info.backend_pid)
+    if not is_noticed:  # as if the network had dropped it
+        monkeypatch.setattr("assent._drivers.psycopg.poll", lambda *_: False)
+    async with s.transaction() as t:
+        with pytest.raises(psycopg.OperationalError):
+            await s.enlist(t)
+        await s.move(t, await s.connect())
+    assert (s.conn.broken, s.balances()) == (True, MOVED)
 
 
 @pytest.mark.parametrize("driver", [psycopg2])

@@ -1,12 +1,14 @@
 """Waits for a synchronous standby. If a cancel ends one, the server reports that only in a notice."""
 
+import asyncio
 import concurrent.futures
 import contextlib
 import os
 
 import assent
 import pytest
-from banks import BANK_B, UNCHANGED, admin, balances, growing_timeouts_ms, move, sql, wait_until
+from banks import BANK_B, UNCHANGED, admin, balances, growing_timeouts_ms, move, sql, stopped, wait_until
+from scene import CREDIT, port_of, with_drivers
 
 
 @contextlib.contextmanager
@@ -25,12 +27,15 @@ def require_standby(name):
     sql(admin(BANK_B), "CHECKPOINT")  # the checkpointer puts the setting into effect
 
 
+def cancel_waits(pid, commit):
+    cancel = "SELECT count(pg_cancel_backend(pid)) FROM pg_stat_activity WHERE (pid, wait_event) = (%s, %s)"
+    wait_until(lambda: not sql(admin(BANK_B), cancel, pid, "SyncRep") and commit.done())
+
+
 def commit_and_cancel_waits(t, conn):
     pid = conn.info.backend_pid
-    cancel = "SELECT count(pg_cancel_backend(pid)) FROM pg_stat_activity WHERE (pid, wait_event) = (%s, %s)"
     with concurrent.futures.ThreadPoolExecutor(1) as threads, synchronous("absent"):
-        commit = threads.submit(t.commit)
-        wait_until(lambda: not sql(admin(BANK_B), cancel, pid, "SyncRep") and commit.done())
+        cancel_waits(pid, commit := threads.submit(t.commit))
     commit.result()
 
 
@@ -74,3 +79,40 @@ def test_remote_apply_waits_until_the_standby_shows_the_commit(client, a, b, sco
                 sql(standby, "SELECT pg_wal_replay_resume()")
             commit.result()
         assert sql(standby, "SELECT balance FROM accounts WHERE id = 1") == 1010
+
+
+@contextlib.asynccontextmanager
+async def connected_to_b(s):
+    conn = await s.driver.connect(port_of(BANK_B))
+    try:
+        yield conn
+    finally:
+        conn.terminate()
+
+
+@pytest.mark.parametrize("messages", ["notice", "error"])
+@with_drivers("asyncpg")
+async def test_asyncpg_hears_of_an_unconfirmed_prepare(s, messages):
+    async with connected_to_b(s) as b:
+        with pytest.raises(assent.RolledBack, match="synchronous standby"):
+            async with s.transaction() as t:
+                await s.enlist(t)
+                await t.enlist("bank_b", b)
+                await s.sql(CREDIT)
+                await b.execute(f"SET client_min_messages = {messages}; {CREDIT}")
+                with synchronous("absent"):
+                    commit = asyncio.create_task(t.commit())
+                    await asyncio.to_thread(cancel_waits, b.get_server_pid(), commit)
+                await commit
+    assert balances() == UNCHANGED
+
+
+@with_drivers("asyncpg")
+async def test_asyncpg_commits_beside_a_standby_without_the_agent(s):
+    async with connected_to_b(s) as b:
+        with synchronous("standby"), stopped("AGENT"):
+            for _ in range(3):
+                async with s.transaction() as t:
+                    await t.enlist("bank_b", b)
+                    await b.execute(CREDIT)
+    assert balances() == [1000, 1030]

@@ -20,6 +20,7 @@ if TYPE_CHECKING:
 Method = TypeVar("Method", bound=Callable[..., Coroutine[Any, Any, Any]])
 
 
+@functools.cache
 def _tasks() -> "Tasks":
     from .._native.asyncio import TASKS  # Importing asyncio imports ssl, which gevent must patch first.
     return TASKS

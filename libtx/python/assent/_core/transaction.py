@@ -368,7 +368,8 @@ class Core(abc.ABC):
 
     async def _empty_outbox(self) -> None:
         try:
-            await self._send_commands(self.outbox.close())
+            if commands := self.outbox.close():
+                await self._send_commands(commands)
         except GeneratorExit:
             raise
         except BaseException:  # Without this rollback, the enlisted connections would be closed.

@@ -7,9 +7,10 @@ import weakref
 from collections.abc import AsyncIterator
 from typing import Any
 
-from .._native.libtx import TXN_ADOPT, TXN_BEGUN, TXN_IDLE, TX_COPY_VALUE, TX_POSTGRESQL, TxReply
+from .._native.libtx import (TXN_ADOPT, TXN_BEGUN, TXN_IDLE, TX_COPY_VALUE, TX_LATE_COPY, TX_POSTGRESQL,
+                             TX_WARNINGS, TxReply)
 from .._native.runtime import Runtime
-from .asyncpg_session import SESSIONS, call_muted, find_session
+from .asyncpg_session import SESSIONS, find_session, hear_warnings, muting
 from .coroutine_link import CoroutineLink
 from .link import Purpose, failed, succeeded, unwrap
 from .patches import find_library
@@ -28,6 +29,16 @@ def _read_first_value(copy: bytes) -> bytes | None:
     return row[COPY_ROW.size:][:length]
 
 
+async def _collect(copy: Any, sql: str, **options: object) -> bytes:
+    """Call one of asyncpg's methods for COPY TO, and return the output."""
+    async def keep(chunk: bytes) -> None:
+        chunks.append(bytes(chunk))
+
+    chunks: list[bytes] = []
+    await copy(sql, output=keep, **options)
+    return b"".join(chunks)
+
+
 class AsyncpgLink(CoroutineLink):
     """asyncpg allows savepoints and cursors only inside its own `Transaction`, so the link holds one open.
 
@@ -36,7 +47,7 @@ class AsyncpgLink(CoroutineLink):
     """
 
     kind = TX_POSTGRESQL
-    abilities = TX_COPY_VALUE  # asyncpg does not promise to report a warning before the result.
+    abilities = TX_COPY_VALUE
 
     _sessions = SESSIONS
     _can_mute = False  # asyncpg's `Transaction` sends its statements through execute()
@@ -49,6 +60,9 @@ class AsyncpgLink(CoroutineLink):
         self._server_error = sys.modules["asyncpg"].PostgresError
         if self.is_gone():
             self.refuse("the connection is closed, or was released to its pool")
+        if find_library("asyncpg").is_tested:  # Both need private names, and no warning may get lost.
+            hear_warnings()
+            self.abilities |= TX_LATE_COPY | TX_WARNINGS
         self._find_session()
         if conn.is_in_transaction():
             if purpose is not Purpose.MANAGED:
@@ -95,7 +109,7 @@ class AsyncpgLink(CoroutineLink):
         """asyncpg waits for a cancelled statement, and then refuses a new one if another is running."""
         try:
             if find_library("asyncpg").predates("0.32"):  # It checks the timeout last.
-                await self._copy("SELECT ''", timeout=0)  # sends nothing
+                await _collect(self.connection.copy_from_query, "SELECT ''", timeout=0)  # sends nothing
             else:
                 await self.connection.execute("SHOW transaction_isolation")  # takes no snapshot
         except self.driver_error:
@@ -113,7 +127,8 @@ class AsyncpgLink(CoroutineLink):
             return
         try:
             transaction = conn.transaction()
-            await call_muted(self._session, "BEGIN;", transaction.start)  # It refuses unless conn is idle.
+            with muting(self._session, "BEGIN;"):
+                await transaction.start()  # It refuses unless conn is idle.
             self._transaction, self._can_mute = transaction, not conn.is_in_transaction()
             self.flags = TXN_IDLE if self._can_mute else TXN_BEGUN
             if self.purpose is Purpose.SNAPSHOT and not self._can_mute:
@@ -122,27 +137,26 @@ class AsyncpgLink(CoroutineLink):
             self.close()
 
     async def run(self, sql: str, is_script: bool) -> TxReply:
+        self._session.is_warned = False
         try:
-            if not is_script:
-                return succeeded(_read_first_value(await self._copy(sql, format="binary")))
-            if sql.startswith("COPY ("):  # The comment hides the end of asyncpg's own COPY statement.
-                return succeeded(await self._copy(sql.removeprefix("COPY (") + " --"))
-            await self.connection.execute(sql)
-            self._has_begun = self._has_begun or self.connection.is_in_transaction()
-            return succeeded(None)
+            return succeeded(await self._fetch(sql, is_script), self._session.is_warned)
         except self._server_error as error:
             if not error.severity:  # asyncpg has made it up, for a lost connection
                 raise
             return failed(error.message, error.sqlstate)
 
-    async def _copy(self, query: str, **options: object) -> bytes:
+    async def _fetch(self, sql: str, is_script: bool) -> bytes | None:
         """Unlike fetchval(), COPY takes one round trip, prepares nothing, and ignores the user's codecs."""
-        async def collect(chunk: bytes) -> None:
-            chunks.append(bytes(chunk))
-
-        chunks: list[bytes] = []
-        await self.connection.copy_from_query(query, output=collect, **options)
-        return b"".join(chunks)
+        conn = self.connection
+        if not is_script:
+            return _read_first_value(await _collect(conn.copy_from_query, sql, format="binary"))
+        if sql.startswith("COPY ("):  # The comment hides the end of asyncpg's own COPY statement.
+            return await _collect(conn.copy_from_query, sql.removeprefix("COPY (") + " --")
+        if "COPY (" in sql:
+            return await _collect(conn._copy_out, sql, timeout=None)
+        await conn.execute(sql)
+        self._has_begun = self._has_begun or conn.is_in_transaction()
+        return None
 
     async def seize(self) -> bool:
         # A lost connection keeps its last status, but a terminated one has none.
@@ -157,12 +171,14 @@ class AsyncpgLink(CoroutineLink):
     async def give_back(self, is_clean: bool) -> None:
         """A `Transaction` ends only by sending COMMIT or ROLLBACK, and without BEGIN the server logs a warning.
 
-        So a framework gets its connection back in an empty transaction, which it ends itself.
+        So an adopted connection goes back in an empty transaction, which its framework ends itself.
         """
         if self.is_gone() or (self._transaction is None and self.flags != TXN_ADOPT):
             return
         if self._can_mute and not self.connection.is_in_transaction():
-            return await call_muted(self._session, "ROLLBACK;", self._transaction.rollback)
+            with muting(self._session, "ROLLBACK;"):
+                await self._transaction.rollback()
+            return
         async with self._closing_on_failure():
             if not self.connection.is_in_transaction():
                 await self.connection.execute("BEGIN")

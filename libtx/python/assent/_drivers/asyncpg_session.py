@@ -1,11 +1,12 @@
 """Follows asyncpg's connections between their transactions, which saves the link its own round trips."""
 
+import contextlib
 import contextvars
 import functools
 import gc
 import sys
 import weakref
-from collections.abc import Awaitable, Callable
+from collections.abc import Iterator
 from typing import Any
 
 from .patches import find_library
@@ -20,6 +21,7 @@ class Session:
     last_link: "weakref.ref[Any] | None" = None
     n_calls = 0  # under way
     is_settled = False  # False: a cancelled or earlier statement, or a cursor's, may still be running
+    is_warned = False  # The server has sent a WARNING. See hear_warnings().
 
     def __call__(self, connection: object) -> None:
         pass
@@ -59,11 +61,12 @@ def list_present(*methods: str) -> list[str]:
     return [name for name in methods if name != "fetchmany" or not find_library("asyncpg").predates("0.30")]
 
 
-async def call_muted(session: Session, sql: str, method: Callable[[], Awaitable[None]]) -> None:
-    """Call a method of asyncpg's `Transaction`, but drop its statement if that reaches execute() as `sql`."""
+@contextlib.contextmanager
+def muting(session: Session, sql: str) -> Iterator[None]:
+    """Drop the statement of asyncpg's `Transaction`, if that reaches execute() as `sql`."""
     token = _MUTED.set((session, sql))
     try:
-        await method()
+        yield
     finally:
         _MUTED.reset(token)
 
@@ -103,3 +106,16 @@ def _count_calls() -> None:
         own_methods = ("execute", "prepare", *COPYING_METHODS) if owner is connection else ()
         for name in list_present(*FETCHING_METHODS, *own_methods):
             library.wrap(owner, name, _count)
+
+
+@functools.cache
+def hear_warnings() -> None:
+    """A log listener would run later, maybe after the request's result was read."""
+    def process(self: Any, fields: dict[str, str], /, *arguments: Any) -> Any:
+        if fields.get("V", "WARNING") == "WARNING" and (session := SESSIONS.get(find_settings(self))):
+            session.is_warned = True
+        return original(self, fields, *arguments)
+
+    library, owner = find_library("asyncpg"), sys.modules["asyncpg"].Connection
+    original = library.read_method(owner, "_process_log_message")
+    library.replace(owner, "_process_log_message", process)

@@ -81,6 +81,7 @@ class Link(abc.ABC):
     flags = 0  # for txn_enlist(); begin() sets them
     awaited: Awaited  # set when send() or receive() returns None
     driving: AbstractContextManager[Any] = nullcontext()  # held while libtx itself may use the connection
+    is_reopened = False  # The vote has begun an empty transaction, for leave_early().
     has_strays = False  # give_back() has found that a statement ran after the branch's end
 
     def __init__(self, resource: str, connection: Any, purpose: Purpose, runtime: Runtime) -> None:
@@ -106,6 +107,14 @@ class Link(abc.ABC):
 
     def receive(self) -> TxReply | None:
         """Return the reply, or None if it is not there yet. Never blocks."""
+        raise NotImplementedError
+
+    def leave_early(self) -> None:
+        """Clear `is_reopened`, and do a part of `give_back()` while libtx waits for others."""
+        raise NotImplementedError
+
+    def lose_begin(self, why: str) -> Exception:
+        """With TXN_OPTIONAL: leave the connection as if the driver had lost its BEGIN, and return its error."""
         raise NotImplementedError
 
     @abc.abstractmethod

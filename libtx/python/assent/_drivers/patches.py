@@ -18,16 +18,17 @@ _VERSIONS = {"python": ("sys", "version"), "pymysql": ("pymysql", "VERSION"),
              "mysqlclient": ("MySQLdb", "version_info"), "rq": ("rq", "VERSION")}
 
 
-def _parse(version: object) -> tuple[int, ...]:
+@functools.cache
+def _parse(version: str) -> tuple[int, ...]:
     """Return the major and minor number, or () if there are none."""
-    return tuple(map(int, re.findall(r"\d+", str(version))[:2]))
+    return tuple(map(int, re.findall(r"\d+", version)[:2]))
 
 
 class Library:
     def __init__(self, name: str) -> None:
         module, attribute = _VERSIONS.get(name, (name, "__version__"))
         self.name, self._known = name, LIBRARIES[name]
-        self.version = _parse(getattr(sys.modules.get(module), attribute, ""))
+        self.version = _parse(str(getattr(sys.modules.get(module), attribute, "")))
         self.is_tested = _parse(self._known.oldest) <= self.version <= _parse(self._known.newest)
         self._proven: set[str] = set()
         if self.version and self.version < _parse(self._known.broken_below):

@@ -7,10 +7,10 @@ import time
 from collections.abc import Container
 from typing import Any, NoReturn
 
-from .._native.libtx import (TXN_ADOPT, TXN_BEGUN, TXN_IDLE, TX_SAW_STRAY, TX_SCRIPT_VALUE, TX_WARNINGS,
-                             TxReply, libtx)
+from .._native.libtx import (TXN_ADOPT, TXN_BEGUN, TXN_IDLE, TXN_OPTIONAL, TXN_READ_ONLY, TX_SAW_STRAY,
+                             TX_SCRIPT_VALUE, TX_WARNINGS, TxReply, libtx)
 from .._native.runtime import Runtime
-from .._native.system import POLLIN, POLLOUT
+from .._native.system import POLLIN, POLLOUT, poll
 from .._rules.gate import POOL_REMEDY, REMEDY
 from .._rules.runs import is_older_than_run, note_adoption
 from .libpq import LibpqLink
@@ -28,6 +28,8 @@ CLEAN_UP_SECONDS = 2  # the wait for a cancelled statement
 RESET_SECONDS = 30
 LOCK_POLL_MS = 5
 ENDING_METHODS = "commit", "rollback", "tpc_prepare", "tpc_commit", "tpc_rollback"
+TPC_NAME = "assent"  # It never reaches the server.
+STOP_COMMIT = "make commit() raise without tpc_begin()"
 # A write holds a stronger lock. Above READ COMMITTED, the conflict may be about the values that were read.
 NOTHING_TO_LOSE = ("SELECT 1 WHERE pg_catalog.current_setting('transaction_isolation') = 'read committed' AND "
                    "NOT EXISTS (SELECT FROM pg_catalog.pg_locks WHERE pid = pg_catalog.pg_backend_pid() AND "
@@ -49,6 +51,29 @@ def _guard_close() -> Container[object]:
     original = (owner := sys.modules["psycopg"].Connection).close
     find_library("psycopg").wrap(owner, "close", lambda _: close)
     return find_bound(original)
+
+
+@functools.cache
+def _list_ending_methods(connection_class: type) -> list[str]:
+    library = find_library("psycopg")
+    return [name for name in ENDING_METHODS if not (name.startswith("tpc_") and library.predates("3.1"))
+            and library.read_method(connection_class, name)]
+
+
+@functools.cache
+def _make_tpc_state() -> object:
+    """Return what tpc_begin() stores: the transaction's name, and that it is not prepared."""
+    return sys.modules["psycopg"].Xid.from_string(TPC_NAME), False
+
+
+def _write_modes(conn: Any) -> str:
+    """Return BEGIN's options, except for READ ONLY, which libtx adds."""
+    modes = [] if conn.isolation_level is None else [f"ISOLATION LEVEL {conn.isolation_level.name}"]
+    if conn.read_only is not None and not conn.read_only:
+        modes.append("READ WRITE")
+    if conn.deferrable is not None:
+        modes.append("DEFERRABLE" if conn.deferrable else "NOT DEFERRABLE")
+    return " ".join(modes).replace("_", " ")
 
 
 class _Passage:
@@ -88,6 +113,8 @@ class PsycopgLink(LibpqLink):
     abilities = TX_SCRIPT_VALUE | TX_WARNINGS
 
     _has_tpc = False
+    _has_set_tpc = False  # in place of tpc_begin()
+    _unsent_begin = b""  # It precedes libtx's first request.
     _is_guarded = False
     _had_autocommit = False
     _reply: TxReply | None = None  # from the results so far
@@ -122,7 +149,7 @@ class PsycopgLink(LibpqLink):
         return self._pgconn.pgconn_ptr, file, pq.version()
 
     def can_be_driven(self) -> bool:
-        return not self._is_shared and self.connection not in _guard_close()
+        return not (self._is_shared or self._unsent_begin) and self.connection not in _guard_close()
 
     async def _await(self, result: Any) -> None:
         """Finish a call of one of the connection's methods."""
@@ -148,22 +175,55 @@ class PsycopgLink(LibpqLink):
                 note_adoption(self.resource, conn)
             self.flags = TXN_ADOPT
         elif self.purpose is Purpose.OWN or (self.purpose is Purpose.MANAGED and has_modes):
-            tpc_begin = self._library.read_method(conn, "tpc_begin")
-            self._had_autocommit = conn.autocommit
-            if self._had_autocommit:
-                await self._set_autocommit(False)
-            # This also stops a commit() that was looked up earlier. The name never reaches the server.
-            self._has_tpc = True
-            await self._await(tpc_begin("assent"))
-            self.flags = TXN_BEGUN | TXN_IDLE
+            await self._begin_tpc()
         else:
             self.flags = TXN_IDLE
         conn.add_notice_handler(self._note)
         self._is_guarded = True
-        for name in ENDING_METHODS:
-            if not (name.startswith("tpc_") and self._library.predates("3.1")):
-                self._library.replace(conn, name, functools.partial(self._forbid, name))
+        for name in _list_ending_methods(conn.__class__):
+            setattr(conn, name, functools.partial(self._forbid, name))
         _lent[id(conn)] = self
+
+    async def _begin_tpc(self) -> None:
+        """Enter psycopg's two-phase state, which also stops a commit() that was looked up earlier.
+
+        tpc_begin() costs a request. It still runs if the server may have hung up, to raise the exact error.
+        """
+        conn = self.connection
+        tpc_begin = self._library.read_method(conn, "tpc_begin")
+        self._had_autocommit = conn.autocommit
+        if self._had_autocommit:
+            await self._set_autocommit(False)
+        self._has_tpc = True
+        self.flags = TXN_IDLE | (TXN_READ_ONLY if conn.read_only else 0)
+        if poll([(self._pgconn.socket, POLLIN)], 0) or not await self._set_tpc():
+            await self._await(tpc_begin(TPC_NAME))
+            self.flags |= TXN_BEGUN
+        elif modes := _write_modes(conn):
+            self._unsent_begin = f"BEGIN {modes}; ".encode()
+            self.flags |= TXN_BEGUN | TXN_OPTIONAL
+        else:
+            self.flags |= TXN_OPTIONAL
+
+    def lose_begin(self, why: str) -> Exception:
+        self._pgconn.finish()  # Unlike close(), this makes it count as broken.
+        error: Exception = sys.modules["psycopg"].OperationalError(why)
+        return error
+
+    async def _set_tpc(self) -> bool:
+        """Return False if this version keeps its state in another way."""
+        conn = self.connection
+        if vars(conn).get("_tpc", True) is not None:
+            return False
+        self._has_set_tpc = True
+        conn._tpc = _make_tpc_state()
+        if self._library.needs_proof(STOP_COMMIT):
+            try:
+                await self._await(conn.commit())  # The connection is idle, so this sends nothing.
+                conn._tpc, self._has_set_tpc = None, False
+            except sys.modules["psycopg"].ProgrammingError:
+                self._library.confirm(STOP_COMMIT, True)
+        return self._has_set_tpc
 
     async def _has_only_read(self) -> bool:
         """Only the server knows whether a SELECT has written or locked something."""
@@ -191,6 +251,7 @@ class PsycopgLink(LibpqLink):
 
     def send(self, sql: bytes, is_script: bool, wait_ms: int) -> TxReply | None:
         self._reply, self._is_warned = None, False
+        sql, self._unsent_begin = self._unsent_begin + sql, b""
         try:
             self._pgconn.send_query(sql)
             self._flush()
@@ -266,7 +327,9 @@ class PsycopgLink(LibpqLink):
                 self._is_guarded = False
                 conn.remove_notice_handler(self._note)
             self.has_strays |= bool(self.tx_conn.take_events() & TX_SAW_STRAY)
-            if (self._has_tpc or not is_clean) and not conn.closed:
+            if self._has_set_tpc and is_clean and self._pgconn.transaction_status == PQTRANS_IDLE:
+                conn._tpc, self._has_tpc = None, False
+            if (self._has_tpc or self._had_autocommit or not is_clean) and not conn.closed:
                 conn.lock = _Passage(self._lock, self.runtime)
                 await self._end_own_transaction(is_clean)
             # psycopg looks for notifications only after a statement of its own.
@@ -284,7 +347,8 @@ class PsycopgLink(LibpqLink):
         if not is_clean and self._pgconn.transaction_status == PQTRANS_IDLE:
             self._pgconn.send_query(b"BEGIN")
             await self._discard_results(RESET_SECONDS)
-        await self._await(conn.tpc_rollback() if self._has_tpc else conn.rollback())
+        if self._has_tpc or not is_clean:
+            await self._await(conn.tpc_rollback() if self._has_tpc else conn.rollback())
         if self._had_autocommit:
             await self._set_autocommit(True)
 

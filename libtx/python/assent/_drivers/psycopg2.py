@@ -7,12 +7,15 @@ import threading
 import weakref
 from typing import Any
 
-from .._native.libtx import TXN_ADOPT, TXN_BEGUN, TXN_IDLE, TX_SAW_STRAY, TX_WARNINGS, TxReply
+from .._native.libtx import (TXN_ADOPT, TXN_BEGUN, TXN_IDLE, TXN_READ_ONLY, TX_REOPENS, TX_SAW_STRAY,
+                             TX_WARNINGS, TxReply)
 from .._native.runtime import Runtime
 from .._rules.sql import ends_transaction
 from .libpq import LibpqLink
 from .link import Purpose, failed, lost, succeeded, unwrap
 from .watchdog import Watch, shut_down
+
+LEAVE_MS = 2000  # the longest that a silent server's clean-up delays the other branches
 
 _own_cursors: weakref.WeakSet[object] = weakref.WeakSet()
 
@@ -20,13 +23,13 @@ _own_cursors: weakref.WeakSet[object] = weakref.WeakSet()
 class Psycopg2Link(LibpqLink):
     """psycopg2's methods cannot be replaced. But after tpc_begin() it refuses commit() and rollback().
 
-    It keeps its own idea of the transaction, so it adds no BEGIN to COMMIT PREPARED.
+    It keeps its own idea of the transaction, so it adds no BEGIN to COMMIT PREPARED. It leaves that transaction
+    only by sending ROLLBACK, and without BEGIN the server logs a warning. So the vote or COMMIT carries one.
     """
 
     abilities = TX_WARNINGS
 
     _has_tpc = False
-    _had_autocommit = False
     _is_seized = False
     _has_left_early = False
 
@@ -38,6 +41,8 @@ class Psycopg2Link(LibpqLink):
             raise TypeError(f"{resource}: expected a synchronous connection, but this one has async_=True")
         if conn.closed:
             self.refuse("the connection is closed")
+        if type(conn) is names.connection:  # A subclass's own methods must not run during the commit.
+            self.abilities |= TX_REOPENS
         self.find_tx_conn(conn, conn.get_backend_pid())
         status = conn.get_transaction_status()
         if status == names.TRANSACTION_STATUS_INTRANS and purpose is Purpose.MANAGED:
@@ -45,6 +50,7 @@ class Psycopg2Link(LibpqLink):
         elif status != names.TRANSACTION_STATUS_IDLE or conn.status != names.STATUS_READY:
             self.refuse("the psycopg2 connection is in a transaction already; even a SELECT begins one. "
                         "Enlist it before its first statement, or call its commit() or rollback() first")
+        self._had_autocommit = conn.autocommit
         self._cursor = conn.cursor(cursor_factory=names.cursor)
         _own_cursors.add(self._cursor)
         names.register_type(names.BYTES, self._cursor)  # in place of the program's own typecaster for text
@@ -55,39 +61,70 @@ class Psycopg2Link(LibpqLink):
 
     def can_be_driven(self) -> bool:
         """The connection's lock is private, and nothing else stops another thread's older cursor or close()."""
-        return (self._is_seized and self._names.get_wait_callback() is None
-                and [threading.current_thread()] == threading.enumerate())
+        return self._names.get_wait_callback() is None and [threading.current_thread()] == threading.enumerate()
 
     async def begin(self) -> None:
         conn = self.connection
         if self.flags == TXN_ADOPT:
             return
-        self._had_autocommit = conn.autocommit
         if self._had_autocommit:
             conn.autocommit = False
         conn.tpc_begin("assent")  # Sends only BEGIN. The name never reaches the server.
         self._has_tpc = True
-        self.flags = TXN_BEGUN | TXN_IDLE
+        self.flags = TXN_BEGUN | TXN_IDLE | (TXN_READ_ONLY if conn.readonly else 0)
         if self.purpose is Purpose.SNAPSHOT:
             self._cursor.execute("ROLLBACK")  # psycopg2 does not notice this
 
-    def _may_leave_early(self) -> bool:
+    def _can_use_autocommit(self) -> bool:
         """With modes, a change of `autocommit` sends SQL. Inside `with conn:` it does not prevent BEGIN."""
         conn, is_outside = self.connection, False
-        if (self._has_tpc and self.tx_conn.is_watched and type(conn) is self._names.connection
-                and (conn.isolation_level, conn.readonly, conn.deferrable) == (None, None, None)):
+        if self._has_tpc and (conn.isolation_level, conn.readonly, conn.deferrable) == (None, None, None):
             with contextlib.suppress(self.driver_error), conn:  # psycopg2 refuses nesting, and this commit.
                 is_outside = True
         return is_outside
 
-    def _leave_early(self) -> None:
-        """The vote has carried the BEGIN that give_back() would send. COMMIT PREPARED cannot do that."""
+    def _reopens(self, sql: bytes) -> bool:
+        """After a vote, further requests follow, and psycopg2 must not add a BEGIN to them."""
+        if not (self.abilities & TX_REOPENS and self.tx_conn.is_watched) or self.purpose is Purpose.SNAPSHOT:
+            return False
+        return sql.endswith(b"COMMIT") or (b"PREPARE TRANSACTION" in sql and self._can_use_autocommit())
+
+    def leave_early(self) -> None:
+        conn, self.is_reopened = self.connection, False
         try:
-            self._has_tpc, self._has_left_early = False, True
-            self.connection.tpc_rollback()
-            self.connection.autocommit = True
+            can_use_autocommit = self._can_use_autocommit()
+            watch = Watch(conn.fileno(), LEAVE_MS)
+            try:
+                self._roll_back()
+            finally:
+                watch.end()
+            self._has_left_early = True
+            if can_use_autocommit:
+                conn.autocommit = True
         except self.driver_error:  # The vote stands.
             self.close()
+
+    def _roll_back(self) -> None:
+        """Leave psycopg2's transaction, and the server's."""
+        conn = self.connection
+        is_idle = conn.get_transaction_status() == self._names.TRANSACTION_STATUS_IDLE
+        if conn.status != self._names.STATUS_READY:
+            if is_idle:
+                self._cursor.execute("BEGIN")
+            (conn.tpc_rollback if self._has_tpc else conn.rollback)()
+        elif not is_idle and conn.autocommit:  # It has adopted a BEGIN that was sent as SQL.
+            self._cursor.execute("ROLLBACK")
+        self._has_tpc = False
+
+    def _make_way(self, sql: bytes) -> None:
+        """COMMIT PREPARED and ROLLBACK PREPARED cannot run in a transaction, even in an empty one."""
+        conn = self.connection
+        if (sql.startswith((b"COMMIT PREPARED", b"ROLLBACK PREPARED"))
+                and conn.get_transaction_status() == self._names.TRANSACTION_STATUS_INTRANS):
+            self.leave_early()
+        if self._has_left_early and not conn.autocommit and conn.status == self._names.STATUS_READY:
+            self._has_left_early = False
+            self._cursor.execute("ROLLBACK")  # psycopg2 begins first, and does not notice this
 
     def send(self, sql: bytes, is_script: bool, wait_ms: int) -> TxReply:
         """Notices come as text in the server's language, so each of them counts as a warning."""
@@ -99,12 +136,12 @@ class Psycopg2Link(LibpqLink):
         watch = Watch(conn.fileno(), wait_ms)
         try:
             conn.notices = notices
-            leaves = b"PREPARE TRANSACTION" in sql and self._may_leave_early()
-            cursor.execute(sql + b"; BEGIN" if leaves else sql)
+            self._make_way(sql)
+            reopens = self._reopens(sql)
+            cursor.execute(sql + b"; BEGIN" if reopens else sql)
+            self.is_reopened |= reopens
             row = cursor.fetchone() if not is_script and cursor.description else None
             reply = succeeded(row[0] if row else None, bool(notices))
-            if leaves:
-                self._leave_early()
         except self.driver_error as error:
             sqlstate, diagnosis = getattr(error, "pgcode"), getattr(error, "diag")
             reply = failed(diagnosis.message_primary, sqlstate) if sqlstate else lost(str(error))
@@ -130,16 +167,11 @@ class Psycopg2Link(LibpqLink):
 
     async def give_back(self, is_clean: bool) -> None:
         conn = self.connection
-        if self._has_left_early and not conn.closed:
-            conn.autocommit = self._had_autocommit
-        elif (self._has_tpc or self._is_seized) and not conn.closed and conn.status != self._names.STATUS_READY:
-            # psycopg2 leaves its transaction only by sending ROLLBACK. Without BEGIN the server logs a warning.
-            if conn.get_transaction_status() == self._names.TRANSACTION_STATUS_IDLE:
-                self._cursor.execute("BEGIN")
-            (conn.tpc_rollback if self._has_tpc else conn.rollback)()
+        if (self._has_tpc or self._is_seized) and not (self._has_left_early or conn.closed):
+            self._roll_back()
         self.has_strays |= bool(self.tx_conn.take_events() & TX_SAW_STRAY)
-        if self._had_autocommit and not conn.closed:
-            conn.autocommit = True
+        if conn.autocommit != self._had_autocommit and not conn.closed:
+            conn.autocommit = self._had_autocommit
 
     def find_blind_spot(self) -> str | None:
         """A connection has no list of its cursors. The search is slow, but follows only a loss."""

@@ -6,7 +6,7 @@ from collections.abc import Callable, Coroutine, Sequence
 from typing import Any, TypeVar
 
 from ..errors import RolledBack
-from .runtime import IDLE_WAIT_MS, Awaited, Cooperative
+from .runtime import Awaited, Cooperative
 from .system import POLLOUT, close_socket, copy_socket, poll
 
 T = TypeVar("T")
@@ -49,7 +49,7 @@ class Tasks(Cooperative):
                 return
         await self._sleep(awaited, timeout_ms)
 
-    async def _sleep(self, awaited: Sequence[Awaited], timeout_ms: int) -> None:
+    async def _sleep(self, awaited: Sequence[Awaited], timeout_ms: int | None) -> None:
         def wake(*_: object) -> None:
             if not woken.done():
                 woken.set_result(None)
@@ -68,12 +68,13 @@ class Tasks(Cooperative):
                 try:
                     copies.append((copy := copy_socket(each[0]), each[1]))
                 except OSError:  # It is closed already, or descriptors have run out.
-                    timeout_ms = min(timeout_ms, POLL_EVERY_MS)
+                    timeout_ms = POLL_EVERY_MS if timeout_ms is None else min(timeout_ms, POLL_EVERY_MS)
                     continue
                 loop.add_reader(copy, wake)
                 if each[1] & POLLOUT:
                     loop.add_writer(copy, wake)
-            timer = loop.call_later(timeout_ms / 1000, wake)
+            if timeout_ms is not None:
+                timer = loop.call_later(timeout_ms / 1000, wake)
             await woken
         finally:
             if timer:
@@ -104,7 +105,7 @@ class Tasks(Cooperative):
             task = asyncio.create_task(begin())
             while not task.done():
                 try:
-                    await self.wait([task], IDLE_WAIT_MS)
+                    await self._sleep([task], None)
                 except asyncio.CancelledError as exception:
                     cancel = cancel or exception
         if cancel is None:

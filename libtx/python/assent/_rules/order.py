@@ -21,6 +21,8 @@ class CommitOrder:
         self._locking.add(resource)
 
     def choose_last(self) -> list[str]:
+        if not self.resources:
+            return []
         used = [resource for resource in self.resources if resource in self.used]
         if self.marked:
             return [resource for resource in used if resource in self.marked]

@@ -12,6 +12,7 @@ from .gate import Gate
 from .sql import Effect, find_effect
 
 _NOT_REPEATED = "assent.retry has not run the function again, because "
+_UNCHANGED = contextlib.nullcontext()
 
 
 class Block(Protocol):
@@ -207,7 +208,7 @@ def _ignoring(runs: tuple[Run, ...]) -> Iterator[None]:
 
 def sending_own_sql() -> contextlib.AbstractContextManager[None]:
     """Keep the package's own statements from counting as the program's."""
-    return _ignoring(runs) if (runs := _list_runs()) else contextlib.nullcontext()
+    return _ignoring(runs) if (runs := _list_runs()) else _UNCHANGED
 
 
 def notice_commits() -> None:

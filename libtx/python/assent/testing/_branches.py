@@ -9,7 +9,8 @@ from typing import Any, NoReturn
 from .._drivers import find_link_class, make_link
 from .._drivers.link import Link, Purpose, unwrap
 from .._drivers.sentry import finish, note_refusal
-from .._native.libtx import TXN_ADOPT, TXN_BEGUN, TX_POSTGRESQL, TX_REPLY_LOST, TX_REPLY_OK, TX_SAW_COMMIT
+from .._native.libtx import (TXN_ADOPT, TXN_BEGUN, TXN_READ_ONLY, TX_POSTGRESQL, TX_REPLY_LOST, TX_REPLY_OK,
+                             TX_SAW_COMMIT)
 from .._native.runtime import IDLE_WAIT_MS, Runtime
 from .._rules.causes import blame, read_codes
 from ..errors import Error, Hazard, Heuristic, RolledBack, StatementError, UsageError
@@ -173,6 +174,8 @@ class LinkBranch(Branch):
         else:
             if not self.link.flags & (TXN_ADOPT | TXN_BEGUN):
                 await self.run("BEGIN")
+            if self.link.flags & TXN_READ_ONLY:
+                await self.run("SET TRANSACTION READ ONLY")
             # PostgreSQL would refuse SET TRANSACTION after a savepoint. Only a commit keeps the first value.
             await self.run(f"SET assent.testing = {self._mark}_kept; SET LOCAL assent.testing = {self._mark}")
 

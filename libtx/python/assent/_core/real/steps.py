@@ -100,7 +100,10 @@ class Steps:
                 return
             if action == TX_WAIT:
                 request.action = 0
-                await self._wait(request.wait_ms)
+                if request.conn:
+                    self._links[request.conn].is_reopened = True
+                if not self._end_reopened():
+                    await self._wait(request.wait_ms)
                 continue
             link = self._links[request.conn]
             if action == TX_CLOSE:
@@ -111,6 +114,14 @@ class Steps:
                 self._at_work = link, request.id
                 request.action = 0
                 self._answer(link, request.id, link.send(request.sql, action == TX_SCRIPT, request.wait_ms))
+
+    def _end_reopened(self) -> bool:
+        """Return True if that has taken time."""
+        for link in self._links.values():
+            if link.is_reopened:
+                link.leave_early()
+                return True
+        return False
 
     async def _wait(self, wait_ms: int) -> None:
         # An event loop pays for each descriptor, and a reply usually comes first. So txn_fd() is added later.

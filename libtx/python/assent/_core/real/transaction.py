@@ -7,9 +7,9 @@ from typing import Any
 
 from ..._drivers.link import Link, Purpose
 from ..._native.handle import Handle
-from ..._native.libtx import (TXN_BEGUN, TXN_COMPLETED, TXN_CONTEXT_SIZE, TXN_DECISION_LOGGED,
-                              TX_RESULT_COMMITTED, TxCause, TxError, TxnStatement, encode, encode_foreign,
-                              libtx)
+from ..._native.libtx import (TXN_BEGUN, TXN_COMPLETED, TXN_CONTEXT_SIZE, TXN_DECISION_LOGGED, TXN_IDLE,
+                              TXN_OPTIONAL, TX_EIO, TX_RESULT_COMMITTED, TxCause, TxError, TxnStatement, encode,
+                              encode_foreign, libtx)
 from ..._native.rows import Rows, read_rows
 from ..._native.runtime import Runtime
 from ..._rules.causes import Cause, read_cause
@@ -100,16 +100,20 @@ class LibtxCore(Core):
 
     async def _enlist(self, resource: str, connection: object, is_managed: bool, is_begun: bool) -> None:
         def start(error: TxError) -> int:
-            flags = TXN_BEGUN if is_begun else link.flags
             code: int = self._libtx.txn_enlist(self._pointer, encode("the resource", resource),
-                                               link.tx_conn.address, flags, error)
+                                               link.tx_conn.address, link.flags, error)
             refusals.append(code)
             return code
 
         refusals: list[int] = []
         link = await self._steps.borrow(resource, connection, Purpose.MANAGED if is_managed else Purpose.OWN)
+        if is_begun:
+            link.flags = TXN_BEGUN | TXN_IDLE
         try:
-            await self._run(start)
+            await self._run(start, accepted=TX_EIO if link.flags & TXN_OPTIONAL else 0)
+            if self._steps.result.code:
+                refusals.append(TX_EIO)
+                raise link.lose_begin(self._steps.result.to_exception().text)
         finally:
             if any(refusals):
                 await self._steps.give_back(link, is_clean=True)
@@ -188,13 +192,14 @@ class LibtxCore(Core):
         if function(self._pointer, *arguments, error):
             raise self._explain(error)
 
-    async def _run(self, start: Callable[[TxError], int]) -> None:
+    async def _run(self, start: Callable[[TxError], int], accepted: int = 0) -> None:
+        """Raise the operation's error, unless its code is `accepted`."""
         try:
             await self._steps.run(start, interrupt=self._libtx.txn_interrupt)
         except BaseException as mishap:  # The program cannot tell whether the call has taken effect.
             self.gate.forbid_commit(f"rolled back, because a call was interrupted by {mishap!r}")
             raise
-        if self._steps.result.code:
+        if self._steps.result.code not in (0, accepted):
             raise self._explain(self._steps.result)
 
     def _explain(self, error: TxError) -> Error:

@@ -6,6 +6,7 @@ from typing import Any
 
 from sqlalchemy.engine import Connection
 
+from ..._drivers.asyncpg_session import find_session, muting
 from ..._drivers.patches import find_library
 from ...errors import Error, UsageError
 
@@ -116,7 +117,7 @@ def release(connection: Connection) -> None:
 
 
 def settle(connection: Connection) -> None:
-    """After the branch, end the empty transaction that the link leaves to asyncpg's adapter.
+    """After the branch, make asyncpg's adapter leave its transaction, which is empty or gone.
 
     The session would do that too, but a cancellation or a lost connection could then make its commit fail.
     """
@@ -125,6 +126,7 @@ def settle(connection: Connection) -> None:
     if (conn := find_driver_connection(connection)) is None:
         return
     try:
-        connection.connection.dbapi_connection.rollback()
+        with contextlib.nullcontext() if conn.is_in_transaction() else muting(find_session(conn), "ROLLBACK;"):
+            connection.connection.dbapi_connection.rollback()
     except Exception:
         conn.terminate()
