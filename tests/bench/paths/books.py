@@ -55,7 +55,8 @@ class Books:
         """The first resource pays, and the second gets the money or a job."""
         expected = collections.Counter(before)
         for client, count in enumerate(commits if path.has_accounts and not path.is_reading else []):
+            account = 1 if load.is_hot else client + 1
             for resource, sign in zip(path.resources, (-1, 1)):
-                expected[resource, 0 if resource == "jobs" else 1 if load.is_hot else client + 1] += sign * count
+                expected[resource, 0 if resource == "jobs" else account] += sign * count
         if self.read(path) != dict(expected):
             sys.exit(f"{path.name}, {variant}: the servers do not have exactly the counted commits")

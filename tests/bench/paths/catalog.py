@@ -26,8 +26,8 @@ class Setting:
     left_out: tuple[str, ...]  # baselines that are not the fastest here
 
 
-DISTANCE = Setting("distance", 3, (ONE, SEVERAL, HOT), 5, 0.3, 0.3, ("in_turn", "narayana_journal"))
-SATURATED = Setting("saturated", 1, (MANY,), 7, 0.5, 1, ("narayana_files",))
+DISTANCE = Setting("distance", 3, (ONE, SEVERAL, HOT), 5, 0.35, 0.4, ("in_turn", "narayana_journal"))
+SATURATED = Setting("saturated", 1, (MANY,), 7, 0.6, 1, ("narayana_files",))
 SETTINGS = {setting.name: setting for setting in (DISTANCE, SATURATED)}
 
 
@@ -154,3 +154,5 @@ PATHS = sorted([
 ], key=lambda path: GROUPS.index(path.group))
 
 PATHS_BY_NAME = {path.name: path for path in PATHS}
+ON_THE_PAGE = {(setting.name, path.name, str(load))
+               for path in PATHS for setting in path.settings for load in path.list_loads(setting.loads)}

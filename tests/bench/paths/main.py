@@ -10,7 +10,7 @@ import time
 
 import parts
 import results
-from catalog import PATHS, SETTINGS, Load, Path, Setting
+from catalog import ON_THE_PAGE, PATHS, SETTINGS, Load, Path, Setting
 from report import Report
 
 PARTS = [*SETTINGS, *parts.OTHER_PARTS]
@@ -104,7 +104,8 @@ def fill_tables(page: str, report: Report) -> str:
 
 def render(new: list[results.Record], root: pathlib.Path) -> dict[str, str]:
     """Return the published files, with these records in place of the older ones."""
-    records = results.merge(json.loads((root / PUBLISHED).read_text()), new)
+    records = [record for record in results.merge(json.loads((root / PUBLISHED).read_text()), new)
+               if "load" not in record or results.identify(record) in ON_THE_PAGE]
     report = Report(records)
     return {PUBLISHED: results.format_published(records),
             **{page: fill_tables((root / page).read_text(), report) for page in PAGES}}

@@ -8,10 +8,12 @@ import re
 import statistics
 import subprocess
 
-from catalog import DISTANCE, HOT, MANY, ONE, PATHS, PATHS_BY_NAME, SATURATED, SETTINGS, SEVERAL, Load, Path, Setting
+from catalog import (DISTANCE, HOT, MANY, ONE, PATHS, PATHS_BY_NAME, SATURATED, SETTINGS, SEVERAL, Load, Path,
+                     Setting)
 from results import Record
 
 RATE = "transactions_per_second"
+FIGURES = [RATE, "p50_ms", "p99_ms", "forced_writes"]
 CPU_KINDS = ["application", "databases", "coordinators", "agents"]
 SUMMARY = {
     "java.postgresql.write": "Java, one write : the driver's own transaction",
@@ -22,6 +24,11 @@ SUMMARY = {
     "go.pgxpool.transfer": "Go, the same",
     "python.psycopg.job": 'psycopg, a row and a Redis job : "commit, then push"',
 }
+STEPS = {"work": "`BEGIN` and `UPDATE` in each database, ms", "prepare": "`PREPARE TRANSACTION` in both, ms",
+         "decide": "the decision, ms", "commit": "`COMMIT PREPARED` in both, ms"}
+COUNTS = {"client_messages": "messages to and from the coordinator",
+          "forced_writes": "forced writes at the coordinator",
+          "database_syncs": "forced writes in the databases"}
 FAULTS = {"kill": "kill -9", "freeze": "SIGSTOP", "stop": "SIGTERM", "transfer": "`node transfer`"}
 
 
@@ -108,12 +115,13 @@ class Report:
             for text in (load, "tx/s", "ms")])
 
     def tabulate_saturated(self) -> str:
-        return self.tabulate_setting(SATURATED, [f"{MANY.clients} clients", "tx/s", "ms", "processor time, µs"])
+        return self.tabulate_setting(SATURATED,
+                                     [f"{MANY.clients} clients", "tx/s", "ms", "processor time, µs"])
 
     def tabulate_summary(self) -> str:
         columns = (DISTANCE, ONE), (DISTANCE, HOT), (SATURATED, MANY)
-        return make_table(["throughput : baseline", "distance, 1 client", f"distance, {HOT.clients} on a hot row",
-                           f"saturated, {MANY.clients} clients"],
+        return make_table(["throughput : baseline", "distance, 1 client",
+                           f"distance, {HOT.clients} on a hot row", f"saturated, {MANY.clients} clients"],
                           [[label, *(self.find_ratio(setting, PATHS_BY_NAME[name], "assent", load)
                                      for setting, load in columns)] for name, label in SUMMARY.items()])
 
@@ -132,14 +140,11 @@ class Report:
         return "; ".join(texts[key] for key in sorted(texts, key=lambda key: (key != "machine", key))) + "."
 
     def tabulate_profile(self) -> str:
-        modes = self.list_records("profile")
-        rows = [[label, *(f"{mode['steps_p50_ms'][step]:.2f}" for mode in modes.values())] for step, label in
-                dict(work="`BEGIN` and `UPDATE` in each database, ms", prepare="`PREPARE TRANSACTION` in both, ms",
-                     decide="the decision, ms", commit="`COMMIT PREPARED` in both, ms").items()]
-        rows += [[label, *(f"{abs(mode[key]):.{digits}f}" for mode in modes.values())] for key, digits, label in (
-            ("p50_ms", 2, "**total, ms**"), ("client_messages", 0, "messages to and from the coordinator"),
-            ("forced_writes", 0, "forced writes at the coordinator"),
-            ("database_syncs", 0, "forced writes in the databases"))]
+        modes = dict(sorted(self.list_records("profile").items(), key=lambda item: item[0] != "floor"))
+        rows = [[label, *(f"{mode['steps_p50_ms'][step]:.2f}" for mode in modes.values())]
+                for step, label in STEPS.items()]
+        rows.append(["**total, ms**", *(f"{mode['p50_ms']:.2f}" for mode in modes.values())])
+        rows += [[label, *(str(round(mode[key])) for mode in modes.values())] for key, label in COUNTS.items()]
         return make_table(["one client, one coordinator", *(f"`{mode}`" for mode in modes)], rows)
 
     def tabulate_failover(self) -> str:
@@ -152,7 +157,7 @@ class Report:
                            for name, label in FAULTS.items() if (fault := faults.get(name))])
 
     def tabulate_recovery(self) -> str:
-        return make_table(["branches in doubt", "connections", "agent, s", "floor, s", "agent's rate : floor's"],
+        return make_table(["branches in doubt", "connections", "agent, s", "floor, s", "rate : floor"],
                           [[f"{row['branches']:,}", str(row["connections"]),
                             *(f"{row[key]:.2f}" for key in ("agent_seconds", "floor_seconds", "rate_to_floor"))]
                            for row in self.list_records("recovery").values()])
@@ -163,13 +168,14 @@ class Report:
                   *(f"{kind} µs" for kind in CPU_KINDS)]]
         for key, cell in self.cells.items():
             lines += [[*key, variant, cell.format_ratio(variant),
-                       *(cell.format(variant, figure) for figure in (RATE, "p50_ms", "p99_ms", "forced_writes")),
+                       *(cell.format(variant, figure) for figure in FIGURES),
                        *(cell.format_cpu_us(variant, [kind]) for kind in CPU_KINDS)]
                       for variant in (*cell.path.rows, *cell.path.bases) if variant in cell.rounds[0]]
         widths = [max(map(len, column)) for column in zip(*lines)]
         details = "\n".join("  ".join(text.ljust(width) if i < 4 else text.rjust(width)
                                       for i, (text, width) in enumerate(zip(line, widths))) for line in lines)
-        others = [self.tabulate(part) for part in ("profile", "failover", "recovery") if self.list_records(part)]
+        others = [self.tabulate(part) for part in ("profile", "failover", "recovery")
+                  if self.list_records(part)]
         return "\n\n".join(([details, self.tabulate_settings()] if self.cells else []) + others)
 
     def plot(self) -> str:

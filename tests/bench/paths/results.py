@@ -31,11 +31,12 @@ def read_journal(file: pathlib.Path) -> list[Record]:
     return [json.loads(line) for line in file.read_text().split("\n")[:-1]]
 
 
+def identify(record: Record) -> tuple[str, str, str]:
+    return record["part"], record["path"], record.get("load", "")
+
+
 def merge(old: list[Record], new: list[Record]) -> list[Record]:
     """New records replace all old ones about the same thing, so that no ratio mixes two runs."""
-    def identify(record: Record) -> tuple[str, ...]:
-        return record["part"], record["path"], record.get("load", "")
-
     replaced = set(map(identify, new))
     return sorted([record for record in old if identify(record) not in replaced] + new, key=identify)
 

@@ -68,7 +68,8 @@ class Worker:
                           {resource: self.connect(driver, resource, number) for resource in resources})
                    for number in range(int(clients))]
         start = time.perf_counter()
-        jobs = [(self.bind(teller, workload, variant), int(count), start + float(seconds)) for teller in tellers]
+        jobs = [(self.bind(teller, workload, variant), int(count), start + float(seconds))
+                for teller in tellers]
         if driver.is_async:
             latencies = self.loop.run(gather(repeat_async(*job) for job in jobs))
         else:
