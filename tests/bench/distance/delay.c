@@ -7,7 +7,7 @@
  *
  * The file $DISTANCE_FORCED_WRITES holds the number of forced writes so far, as a native 64-bit integer. */
 #include <arpa/inet.h>
-#include <err.h>
+#include <errno.h>
 #include <fcntl.h>
 #include <linux/filter.h>
 #include <linux/if_ether.h>
@@ -39,10 +39,16 @@ static int packets, listener, counter_file, probe_socket;
 static _Atomic int64_t one_way_ns, write_ns;
 static _Atomic uint64_t *forced_writes;
 
+static _Noreturn void fail(const char *what, const char *why)
+{
+    fprintf(stderr, "delay: %s: %s\n", what, why);
+    _exit(1);
+}
+
 static int check(long result, const char *what)
 {
     if (result < 0)
-        err(1, "%s", what);
+        fail(what, strerror(errno));
     return (int)result;
 }
 
@@ -222,7 +228,7 @@ static void calibrate(_Atomic int64_t *delay_ns, void (*probe)(void))
     }
     excess_ns = (int64_t)bench_median(took_ns, PROBES) - aim_ns;
     if (excess_ns < 0)
-        errx(1, "the delay has no effect; start this program with tests/bench/distance/run");
+        fail("the delay has no effect", "start this program with tests/bench/distance/run");
     *delay_ns -= excess_ns < aim_ns / 2 ? excess_ns : aim_ns / 2;
 }
 
@@ -234,7 +240,7 @@ static int run_command(char **argv)
     if (pid == 0) {
         prctl(PR_SET_PDEATHSIG, SIGKILL);
         execvp(argv[0], argv);
-        err(127, "%s", argv[0]);
+        fail(argv[0], strerror(errno));
     }
     check(waitpid(pid, &status, 0), "waitpid");
     return WIFEXITED(status) ? WEXITSTATUS(status) : 1;
@@ -243,11 +249,10 @@ static int run_command(char **argv)
 int main(int argc, char **argv)
 {
     pthread_t network, disk;
-    unsigned lost;
     int code;
 
     if (argc < 5)
-        errx(2, "usage: delay INTERFACE ROUND_TRIP_US FORCED_WRITE_US COMMAND...");
+        fail("usage", "delay INTERFACE ROUND_TRIP_US FORCED_WRITE_US COMMAND...");
     one_way_ns = strtol(argv[2], NULL, 10) * 1000 / 2;
     write_ns = strtol(argv[3], NULL, 10) * 1000;
     open_packets(argv[1]);
@@ -256,12 +261,12 @@ int main(int argc, char **argv)
     intercept_forced_writes();
     if (pthread_create(&network, NULL, return_packets, NULL) != 0 ||
         pthread_create(&disk, NULL, answer_forced_writes, NULL) != 0)
-        errx(1, "cannot start a thread");
+        fail("pthread_create", "cannot start a thread");
     calibrate(&one_way_ns, probe_one_way);
     calibrate(&write_ns, probe_forced_write);
 
     code = run_command(argv + 4);
-    if ((lost = count_lost_packets()) > 0)
-        errx(1, "%u packets were lost, so the figures are too low. Raise net.core.rmem_max.", lost);
+    if (count_lost_packets() > 0)
+        fail("packets were lost, so the figures are too low", "raise net.core.rmem_max");
     return code;
 }
