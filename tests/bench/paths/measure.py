@@ -3,6 +3,7 @@
 import itertools
 import json
 import random
+import signal
 import sys
 from typing import Any
 
@@ -66,6 +67,7 @@ class Bench:
 
 
 def main() -> None:
+    signal.signal(signal.SIGINT, signal.SIG_DFL)  # Ctrl-C needs no traceback.
     plan = json.loads(sys.argv[1])
     paths = [PATHS_BY_NAME[name] for name in plan["paths"]]
     books = Books({resource for path in paths for resource in path.resources})
