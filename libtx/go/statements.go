@@ -18,6 +18,7 @@ type statements struct {
 	turnstile  *turnstile
 	texts      []string
 	mayRewrite bool           // the driver may send other SQL
+	marker     *string        // if not nil, it gets libtx's script for PostgreSQL, which the call must send first
 	owner      *rules.Nested  // or nil
 	session    *rules.Session // or nil
 }
@@ -49,6 +50,21 @@ func (g *turnstile) announce(ctx context.Context, texts ...string) error {
 		}
 	}
 	return nil
+}
+
+func (s statements) announce(ctx context.Context, texts []string) error {
+	g := s.turnstile
+	if s.mayRewrite {
+		return g.announce(ctx, "")
+	}
+	if s.marker == nil || g.wire == nil {
+		return g.announce(ctx, texts...)
+	}
+	err := g.begin(ctx)
+	if err == nil {
+		*s.marker = g.tx.txn.Announce(g.link, texts[0])
+	}
+	return err
 }
 
 // exec runs an ExecContext of database/sql.
@@ -141,7 +157,7 @@ func (t *Tx) identifyGoroutine() int64 {
 func (s statements) run(ctx context.Context, statement *rules.Statement,
 	call func(context.Context) (func() error, error)) (func() error, error) {
 	g := s.turnstile
-	if err := g.precede(ctx, statement, s.mayRewrite); err != nil {
+	if err := s.precede(ctx, statement); err != nil {
 		return nil, err
 	}
 	noteResult := func(err error) error {
@@ -158,12 +174,11 @@ func (s statements) run(ctx context.Context, statement *rules.Statement,
 }
 
 // precede asks the gate, and sends the requests that it and libtx need before the statement.
-func (g *turnstile) precede(ctx context.Context, statement *rules.Statement, mayRewrite bool) error {
+func (s statements) precede(ctx context.Context, statement *rules.Statement) error {
+	g := s.turnstile
 	plan, err := g.tx.gate.CheckStatement(statement)
-	if err == nil && mayRewrite {
-		err = g.announce(ctx, "")
-	} else if err == nil {
-		err = g.announce(ctx, statement.Texts...)
+	if err == nil {
+		err = s.announce(ctx, statement.Texts)
 	}
 	if err != nil {
 		return err

@@ -55,6 +55,11 @@ func TestRequestsForOneDatabase(t *testing.T) {
 		equal(t, s.countRequests(proxy, query(selected)), 2)
 		equal(t, s.countRequests(proxy, query(returning)), 3)
 		equal(t, s.countRequests(proxy, query(returning), serializable), 3)
+		equal(t, s.countRequests(proxy, func(ctx context.Context) error { // GORM writes like this.
+			tx := must(db.BeginTx(ctx, nil))
+			must(tx.ExecContext(ctx, debit))
+			return tx.Commit()
+		}), 5)
 		equal(t, s.countRequests(proxy, func(ctx context.Context) error {
 			s.bank.conn(assent.FromContext(ctx))
 			return nil
