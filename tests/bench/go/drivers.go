@@ -30,7 +30,7 @@ type pool interface {
 	enlist(t *assent.Tx, resource string) conn
 	acquire() (c conn, release func())
 	// transact runs work in the driver's own transaction.
-	transact(work func(c conn, account int), account int)
+	transact(isReadOnly bool, work func(c conn, account int), account int)
 }
 
 type sqlConn struct {
@@ -58,8 +58,8 @@ func (p sqlPool) acquire() (conn, func()) {
 	return sqlConn{ctx, c}, func() { check(c.Close()) }
 }
 
-func (p sqlPool) transact(work func(conn, int), account int) {
-	tx := must(p.BeginTx(ctx, nil))
+func (p sqlPool) transact(isReadOnly bool, work func(conn, int), account int) {
+	tx := must(p.BeginTx(ctx, &sql.TxOptions{ReadOnly: isReadOnly}))
 	work(sqlConn{ctx, tx}, account)
 	check(tx.Commit())
 }
@@ -88,8 +88,12 @@ func (p pgxPool) acquire() (conn, func()) {
 	return pgxConn{c}, c.Release
 }
 
-func (p pgxPool) transact(work func(conn, int), account int) {
-	tx := must(p.Begin(ctx))
+func (p pgxPool) transact(isReadOnly bool, work func(conn, int), account int) {
+	var options pgx.TxOptions
+	if isReadOnly {
+		options.AccessMode = pgx.ReadOnly
+	}
+	tx := must(p.BeginTx(ctx, options))
 	work(pgxConn{tx}, account)
 	check(tx.Commit(ctx))
 }

@@ -57,11 +57,15 @@ func choose(client *assent.Client, j *journal, b banks, workload, variant string
 	case "write assent":
 		return func(account int) { b[0].throughAssent(client, b[0].debit, account) }
 	case "write plain":
-		return func(account int) { b[0].pool.transact(b[0].debit, account) }
+		return func(account int) { b[0].pool.transact(false, b[0].debit, account) }
 	case "read assent":
 		return func(account int) { b[0].throughAssent(client, b[0].read, account) }
 	case "read plain":
-		return func(account int) { b[0].pool.transact(b[0].read, account) }
+		return func(account int) { b[0].pool.transact(false, b[0].read, account) }
+	case "read_only assent":
+		return func(account int) { b[0].throughAssent(client, b[0].read, account, assent.ReadOnly()) }
+	case "read_only plain":
+		return func(account int) { b[0].pool.transact(true, b[0].read, account) }
 	case "outside wrapped":
 		return func(account int) { b[0].read(sqlConn{ctx, b[0].handle}, account) }
 	case "outside plain":

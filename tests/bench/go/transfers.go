@@ -33,11 +33,11 @@ func (d *dialect) debit(c conn, account int)  { c.exec(d.update, -1, account) }
 func (d *dialect) credit(c conn, account int) { c.exec(d.update, 1, account) }
 func (d *dialect) read(c conn, account int)   { c.readNumber(d.query, account) }
 
-func (b *bank) throughAssent(client *assent.Client, work func(conn, int), account int) {
+func (b *bank) throughAssent(client *assent.Client, work func(conn, int), account int, options ...assent.TxOption) {
 	check(client.Transact(ctx, func(t *assent.Tx) error {
 		work(b.pool.enlist(t, b.resource), account)
 		return nil
-	}))
+	}, options...))
 }
 
 // banks are those of an order. A transfer goes from the first to the second.

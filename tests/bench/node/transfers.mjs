@@ -42,9 +42,9 @@ async function move(banks, a, b, account) {
   await b.query(banks.update, [1, account]);
 }
 
-async function plainly(work, banks, account) {
+async function plainly(begin, work, banks, account) {
   const a = await banks.connect(banks.pools[0]);
-  await a.query('BEGIN');
+  await a.query(begin);
   await work(banks, a, account);
   await a.query('COMMIT');
   a.release();
@@ -76,13 +76,14 @@ async function byHand(journal, onBoth, banks, account) {
 /** Returns functions of the banks and an account, by workload and variant. */
 export function listTransactions(client, journal) {
   const enlist = (t, banks, i) => t.connect(banks.resources[i], banks.pools[i]);
-  const inOneBank = work => ({
-    assent: (banks, account) => client.transaction(async t => work(banks, await enlist(t, banks, 0), account)),
-    plain: plainly.bind(null, work),
+  const inOneBank = (work, begin = 'BEGIN', options = {}) => ({
+    assent: (banks, account) => client.transaction(async t => work(banks, await enlist(t, banks, 0), account), options),
+    plain: plainly.bind(null, begin, work),
   });
   return {
     write: inOneBank(write),
     read: inOneBank(read),
+    read_only: inOneBank(read, 'START TRANSACTION READ ONLY', { readOnly: true }),
     transfer: {
       assent: (banks, account) => client.transaction(async t => move(banks, await enlist(t, banks, 0), await enlist(t, banks, 1), account)),
       wrapped: (banks, account) => client.transaction(() => move(banks, ...banks.attached, account)),

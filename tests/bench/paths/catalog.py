@@ -92,7 +92,7 @@ NARAYANAS = ("narayana_files", "narayana_journal", "narayana_parallel")
 
 
 def in_one_database(language: str, driver: str, label: str, resources: tuple[str, ...],
-                    settings: tuple[Setting, ...] = BOTH, can_declare: bool = False) -> list[Path]:
+                    settings: tuple[Setting, ...] = BOTH, can_declare: bool = True) -> list[Path]:
     kinds = [("write", WRITE, label), ("read", READ, label), ("read_only", READ, f"{label}, read-only")]
     return [Path(language, driver, workload, resources, group, {"assent": text}, ("plain",), settings)
             for workload, group, text in kinds[:3 if can_declare else 2]]
@@ -116,13 +116,13 @@ TXBENCH = Path("c", "libpq", "transfer", (), POSTGRESQL,
 
 # A label in italics does not use Assent.
 PATHS = sorted([
-    *in_one_database("java", "postgresql", "Java", A, can_declare=True),
-    *in_one_database("python", "psycopg", "Python, psycopg", A, can_declare=True),
+    *in_one_database("java", "postgresql", "Java", A),
+    *in_one_database("python", "psycopg", "Python, psycopg", A),
     *in_one_database("node", "pg", "Node, pg", A),
     *in_one_database("go", "pgxpool", "Go, pgx", A),
-    *in_one_database("java", "mysql", "Java, MySQL", Y, can_declare=True),
-    *in_one_database("python", "psycopg2", "Python, psycopg2", A, settings=(), can_declare=True),
-    *in_one_database("python", "pymysql", "Python, PyMySQL", Y, settings=()),
+    *in_one_database("java", "mysql", "Java, MySQL", Y),
+    *in_one_database("python", "psycopg2", "Python, psycopg2", A, settings=()),
+    *in_one_database("python", "pymysql", "Python, PyMySQL", Y, settings=(), can_declare=False),
     *in_one_database("node", "mysql2", "Node, mysql2", Y, settings=()),
     *in_one_database("go", "pgx", "Go, pgx under database/sql", A, settings=()),
     *in_one_database("go", "pq", "Go, lib/pq", A, settings=()),
