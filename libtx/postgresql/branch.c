@@ -40,7 +40,8 @@ static bool pg_may_take(const struct pg_branch *l, enum pg_shortcut kind)
     return l->hints.takes_shortcuts && !l->must_undo && !shortcut_is_paused(&l->history->shortcuts, kind);
 }
 
-/* Only the full question looks for locks, and assigns an xid to a branch that has written without one. */
+/* Allows the short question for a known writer or a lone branch. Only the full one looks for locks, and assigns
+ * an xid to a branch that has written without one. */
 static bool pg_may_ask_short(const struct txn_branch *b)
 {
     const struct pg_branch *l = b->link;

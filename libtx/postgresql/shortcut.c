@@ -9,10 +9,11 @@
 
 enum { FIRST_PAUSE_MS = 60000, PAUSE_DOUBLINGS = 6 };
 
-/* A condition fails by reading a parameter of this name, which appears in the server's log in every language.
- */
-#define MISS "assent: harmless, the commit goes on with a longer check"
-/* COPY cannot run a prepared statement, so the value passes through this parameter. */
+/* A condition fails by reading a parameter of this name, which appears in the server's message in every
+ * language. Look only for its beginning, because libtx cuts a long translation. */
+#define MISS_BEGINNING "assent: harmless"
+#define MISS MISS_BEGINNING ", the commit goes on with a longer check"
+/* The value passes through this parameter, because COPY cannot run a prepared statement. */
 #define VALUE "assent.value"
 
 bool shortcut_is_paused(const struct shortcuts *s, enum pg_shortcut kind)
@@ -43,8 +44,8 @@ static int shortcut_select(const struct pg_command *c, enum shortcut_form form, 
     return (int)(at - out);
 }
 
-/* The names come from a transaction's id, so they differ from any that another tx_conn has left in the session.
- * `marker` is a literal, or NULL. */
+/* Prepares the statement on its first use, and executes it. The names come from a transaction's id, so they
+ * differ from any that another tx_conn has left in the session. `marker` is a literal, or NULL. */
 static int shortcut_execute(struct shortcuts *s, const struct txid *id, const struct pg_command *c,
                             enum shortcut_form form, const char *marker, char *out)
 {
@@ -98,7 +99,8 @@ bool shortcut_take(struct shortcuts *s, enum pg_shortcut kind, const struct pg_r
         s->prepared &= ~s->pending;
     if (is_gone)
         s->prepared = 0;
-    else if (!shortcut_has_error(r, "42704", MISS) && !shortcut_has_error(r, "42501", PG_SIZE_FUNCTION))
+    else if (!shortcut_has_error(r, "42704", MISS_BEGINNING) &&
+             !shortcut_has_error(r, "42501", PG_SIZE_FUNCTION))
         return false;
     s->paused_until_ms[kind] = clock_now_ms() + ((uint64_t)FIRST_PAUSE_MS << s->n_misses[kind]);
     if (s->n_misses[kind] < PAUSE_DOUBLINGS)

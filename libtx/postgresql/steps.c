@@ -121,7 +121,9 @@ static bool steps_needs_guard(const struct txn_branch *b)
     return b->op != OP_COMMIT_PREPARED && b->op != OP_ROLLBACK_PREPARED;
 }
 
-/* `prefix` is "", or ends with a semicolon. Only a driver that takes shortcuts gets one. */
+/* `prefix` is "", or ends with a semicolon. Only a driver that takes shortcuts gets one. A staged vote without
+ * a marker sets its savepoint after the guard, so that a new session fails with GUARD_MOVED and counts as lost.
+ */
 static void steps_send_guarded(struct txn_branch *b, const char *prefix, const struct guard_mark *mark)
 {
     struct steps_link *l = b->link;
@@ -129,6 +131,10 @@ static void steps_send_guarded(struct txn_branch *b, const char *prefix, const s
     const char *separator = *c->statement != '\0' ? "; " : "";
     char guard[GUARD_SQL_SIZE], sql[CONN_SQL_SIZE];
 
+    if (steps_is_staged(b) && !mark->is_set) {
+        prefix = "";
+        separator = "; " SHORTCUT_SAVE;
+    }
     guard_sql(mark, steps_is_staged(b) ? l->branch.hints.pid : 0, b->op, c->columns, guard);
     if (*prefix == '\0' && *c->statement == '\0') {
         steps_send(b, STAGE_COMMAND, TX_QUERY, guard);
@@ -156,8 +162,8 @@ static void steps_send_shortcut(struct txn_branch *b)
     steps_send(b, STAGE_COMMAND, TX_SCRIPT, sql);
 }
 
-/* Commits after a question that has found the connection in the branch. Nothing can come between the two with
- * TXN_ANNOUNCED. Otherwise the question's savepoint replaces the marker, which is cheaper. */
+/* Commits after a question that has found the connection in the branch. It sends no guard without a marker,
+ * because nothing has come between the two. Otherwise it prefers the question's savepoint, which is cheaper. */
 static void steps_send_commit(struct txn_branch *b)
 {
     const struct steps_link *l = b->link;
@@ -347,7 +353,7 @@ static bool steps_is_certain_reader(const struct txn_branch *b)
     return steps_has_flag(b, TXN_READ_ONLY) && !l->mark.is_set && l->status == BLOCK_OPEN;
 }
 
-/* A staged vote needs the full guard. */
+/* Excludes a staged vote, because that needs the full guard. */
 static bool steps_takes_shortcuts(const struct txn_branch *b)
 {
     return (steps_can(b, TX_SCRIPT_VALUE) || (steps_can(b, TX_COPY_VALUE) && steps_can(b, TX_LATE_COPY))) &&

@@ -68,7 +68,7 @@ static void steps_send_begin(struct txn_branch *b)
     steps_send(b, STAGE_BEGIN, TX_SCRIPT, sql);
 }
 
-/* A standby can be promoted, so each branch asks it again, unless the branch cannot write anyway. */
+/* Asks a standby again for each branch that may write, because it can be promoted. */
 static bool steps_must_ask_session(const struct txn_branch *b)
 {
     const struct steps_memory *m = steps_memory(b);
@@ -170,7 +170,9 @@ void steps_take_undo_begin(struct txn_branch *b, const struct conn_reply *reply)
     steps_end(b, b->cause.code == TX_EIO ? ANSWER_LOST : ANSWER_NO);
 }
 
-/* The marker precedes the first savepoint, so that a return to one cannot remove it. */
+/* Returns the marker's script before the first text that could end the branch or set a savepoint, because a
+ * return to a savepoint would remove a later marker. It does the same for any statement after the question,
+ * which a bare COMMIT would not check. */
 const char *steps_announce(struct tx_conn *conn, const char *sql)
 {
     const struct txn_branch *b = conn->branch;
@@ -183,7 +185,7 @@ const char *steps_announce(struct tx_conn *conn, const char *sql)
     l->has_stray |= b->op != OP_NONE;
     if (l->has_stray)
         return NULL;
-    text = pg_read_text(sql);
+    text = b->state == BRANCH_WRITER ? TEXT_OTHER : pg_read_text(sql);
     l->has_statement = true;
     l->status = BLOCK_UNKNOWN;
     l->may_write |= text == TEXT_WRITE;

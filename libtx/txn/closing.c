@@ -38,8 +38,8 @@ int txn_exec_at_commit(txn *t, const struct txn_typed_statement *statements, siz
     return remote_exec_result(&r, error);
 }
 
-/* Returns the statement that makes an open branch prepare, or NULL. An older agent would not answer it with its
- * vote. */
+/* Returns the statement that makes an open branch prepare, or NULL. It skips an older agent, which would not
+ * answer with its vote. */
 static const char *closing_find_empty(const struct txn_branch *b)
 {
     const struct remote_link *l = remote_link_of(b);
@@ -52,7 +52,8 @@ static const char *closing_find_empty(const struct txn_branch *b)
     return kind != NULL ? kind->empty_statement : NULL;
 }
 
-/* Does nothing if memory is short, because the leader can ask for the votes instead. */
+/* Adds the empty statements. It does nothing if memory is short, because the leader can ask for the votes
+ * instead. */
 static void closing_add_empty(struct txn *t)
 {
     struct txn_typed_statement empty[BRANCH_LIMIT];
@@ -95,8 +96,8 @@ bool closing_step(struct txn *t, uint64_t *due_ms)
         return true;
     if (!remote_exec_step(&t->closing->exec, due_ms))
         return false;
-    if (remote_exec_result(&t->closing->exec, &e) ==
-        TX_EINVAL) /* the only error that leaves the commit allowed */
+    /* Forbid the commit after TX_EINVAL too. Every other error has done that already. */
+    if (remote_exec_result(&t->closing->exec, &e) == TX_EINVAL)
         txn_fail(t, &e);
     closing_drop(t);
     return true;

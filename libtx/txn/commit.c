@@ -315,15 +315,17 @@ static void commit_begin_phase(struct commit *c)
     }
 }
 
-/* Advances the statements of closing.h. Only the direct branches' votes overlap them, so a later
- * phase gets its time limit anew when they are over. */
+/* Advances the statements of closing.h. When they are over, it restarts the time limit of a phase that has
+ * waited for them, and notes if one may have committed its own branch. */
 static void commit_run_closing(struct commit *c)
 {
-    bool was_running = c->txn->closing != NULL;
-
     c->closing_due_ms = UINT64_MAX;
-    if (closing_step(c->txn, &c->closing_due_ms) && was_running && c->is_entering)
+    if (c->txn->closing == NULL || !closing_step(c->txn, &c->closing_due_ms))
+        return;
+    if (c->is_entering)
         c->deadline_ms = clock_now_ms() + commit_phase_timeout_ms(c, c->phase);
+    if (txn_is_damaged(c->txn) && c->ended.code != TX_EHEURISTIC)
+        c->ended = c->txn->failure;
 }
 
 bool commit_step(struct commit *c)

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "libtx/shared/db/kind.h"
 #include "libtx/shared/util/crash_point.h"
 #include "libtx/shared/util/log.h"
 #include "libtx/shared/util/memory.h"
@@ -470,10 +471,23 @@ static void exec_decline(struct agent_server *s, const struct reply_to *to)
     exec_reply(s, to, &m);
 }
 
+/* Returns the text to execute, or NULL. Lets a kind's empty statement bypass the allowlist, because libtx
+ * itself sends it to ask an open branch for its vote. */
+static const char *exec_resolve(struct agent *a, const struct wire_exec *x, struct tx_error *e)
+{
+    bool may_be_empty = x->awaits_vote && x->number > 1 && x->n_values == 0;
+    const struct resource *r = may_be_empty ? agent_resource(a, x->resource) : NULL;
+    const char *empty = r != NULL && r->ops != NULL ? kind_get(r->ops->kind)->empty_statement : NULL;
+
+    if (empty != NULL && strcmp(x->statement, empty) == 0)
+        return empty;
+    return allowlist_resolve(a->options.allowlist, x->statement, e);
+}
+
 void agent_exec_statement(struct agent_server *s, const struct wire_exec *x, const struct reply_to *from)
 {
     struct tx_error e = {0};
-    const char *sql = allowlist_resolve(s->agent->options.allowlist, x->statement, &e);
+    const char *sql = exec_resolve(s->agent, x, &e);
     const struct branch_rule *rule;
     struct agent_branch *branch;
 

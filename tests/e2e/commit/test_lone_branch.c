@@ -110,6 +110,29 @@ TEST(test_a_miss_pauses_the_readers_shortcut)
     }
 }
 
+/* libtx keeps only the beginning of a message, and Georgian takes three bytes for a letter. */
+TEST(test_a_miss_is_recognized_in_a_long_translation)
+{
+    struct step_reply result;
+    struct tx_request r;
+    char text[512];
+    txn *t;
+
+    read_until_expected();
+    t = begin_with(0);
+    assert_int_equal(work("INSERT INTO receipts VALUES ('translated')"), TX_REPLY_OK);
+    assert_error(txn_start_commit(t, TXN_COMPLETED, &e), TX_OK, "");
+    assert_int_equal(txn_step(t, &r), TX_SCRIPT);
+    step_execute(db, r.action, r.sql, &result);
+    assert_string_equal(result.reply.sqlstate, "42704");
+    snprintf(text, sizeof text, "შეცდომა: უცნობი კონფიგურაციის პარამეტრი: %s", strchr(result.reply.text, '"'));
+    result.reply.text = text;
+    assert_int_equal(txn_reply(t, r.id, &result.reply, &e), TX_OK);
+    assert_done(t);
+    txn_free(t);
+    assert_int_equal(kit_receipts(&kit, "translated"), 1);
+}
+
 /* The table is newer than what libtx remembers, and the write takes no xid. */
 TEST(test_a_write_through_a_foreign_table_is_no_read)
 {
@@ -180,6 +203,28 @@ TEST(test_an_empty_branch_leaves_the_other_one_lone)
     assert_done(t);
     assert_error(end(t, false), TX_OK, "");
     assert_string_equal(sent, "COMMIT\n");
+}
+
+/* A bare COMMIT would roll the failed transaction back without an error. */
+TEST(test_a_stray_statement_while_the_other_branch_is_asked)
+{
+    struct tx_request writer, reader;
+    txn *t = begin_with(TXN_ANNOUNCED);
+
+    assert_int_equal(work("INSERT INTO receipts VALUES ('strayed')"), TX_REPLY_OK);
+    assert_error(txn_enlist(t, banks[1], conns[1].conn, 0, &e), TX_OK, "");
+    assert_done(t);
+    assert_error(txn_start_commit(t, TXN_COMPLETED, &e), TX_OK, "");
+    while (txn_step(t, &writer) == TX_WAIT)
+        step_serve(t, &writer);
+    assert_ptr_equal(writer.user, db);
+    step_serve(t, &writer);
+    assert_int_equal(txn_step(t, &reader), TX_QUERY);
+    assert_int_equal(txn_step(t, &writer), TX_WAIT);
+    assert_int_equal(work("SELECT 1 / 0"), TX_REPLY_ERROR);
+    step_serve(t, &reader);
+    assert_error(step_run(t, &e), TX_EROLLBACK, "a statement had failed");
+    txn_free(t);
 }
 
 /* The status is 'T' throughout, so only the marker shows the COMMIT. */

@@ -19,7 +19,8 @@ struct scene {
     int code;      /* of txn_commit() */
     bool is_first; /* no statement precedes it in its branch */
     bool is_last;
-    bool is_long; /* it runs for so long that the client replaces its connection to the silent agent */
+    bool is_at_commit; /* see txn_exec_at_commit() */
+    bool is_long;      /* it runs for so long that the client replaces its connection to the silent agent */
 };
 
 struct play {
@@ -60,8 +61,12 @@ static void *execute(void *arg)
 {
     struct play *p = arg;
     const struct txn_statement s = {banks[p->scene->bank], p->scene->sql, 0, NULL, NULL};
+    const struct txn_typed_statement typed = {banks[p->scene->bank], p->scene->sql, 0, NULL, NULL};
 
-    p->rc = txn_exec_all(p->t, &s, 1, p->scene->is_last, NULL);
+    if (!p->scene->is_at_commit)
+        p->rc = txn_exec_all(p->t, &s, 1, p->scene->is_last, NULL);
+    else if ((p->rc = txn_exec_at_commit(p->t, &typed, 1, NULL)) == TX_OK)
+        p->rc = txn_commit(p->t, TXN_COMPLETED, NULL);
     return NULL;
 }
 
@@ -128,7 +133,7 @@ static void play(struct scene s, bool commits)
     assert_true(world_wait(KIT_SETTLE_MS, is_sleeping, &s));
     inject(&s);
     assert_int_equal(pthread_join(thread, NULL), 0);
-    rc = commits ? txn_commit(p.t, TXN_COMPLETED, &e) : txn_rollback(p.t, &e);
+    rc = s.is_at_commit ? p.rc : commits ? txn_commit(p.t, TXN_COMPLETED, &e) : txn_rollback(p.t, &e);
     txn_free(p.t);
     tx_client_close(client);
     assert_int_equal(kit_receipts(&kit, "ended") + kit_receipts(&kit, "x") > 0, s.code != TX_EROLLBACK);
@@ -180,6 +185,12 @@ TEST(test_restarted_agent_repeats_the_statement)
 TEST(test_agent_loses_its_session)
 {
     play((struct scene){MARIADB, "CALL ends()", SESSION_ENDS, .code = TX_EHAZARD}, false);
+}
+
+TEST(test_statement_at_the_commit)
+{
+    play((struct scene){MARIADB, "CALL ends()", AGENT_RESTARTS, .code = TX_EHAZARD, .is_at_commit = true},
+         true);
 }
 
 /* The rollback is certain */

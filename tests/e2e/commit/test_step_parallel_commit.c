@@ -40,10 +40,16 @@ static txn *begin_transfer(void)
 
     ok(txn_start(client, &t, &e));
     for (int i = 0; i < 2; i++)
-        ok(txn_enlist(t, banks[i], conns[i].conn, 0, &e));
+        ok(txn_enlist(t, banks[i], conns[i].conn, conns[i].flags, &e));
     ok(step_run(t, &e));
-    for (int i = 0; i < 2; i++)
+    for (int i = 0; i < 2; i++) {
+        if (conns[i].flags == TXN_ANNOUNCED) {
+            kit_exec(conns[i].pg, "BEGIN");
+            assert_null(tx_conn_announce(conns[i].conn, "UPDATE"));
+            tx_conn_note_result(conns[i].conn, NULL, 'T');
+        }
         kit_move(conns[i].pg, txn_id(t), i == 0 ? -1 : 1);
+    }
     return t;
 }
 
@@ -194,7 +200,7 @@ static txn *prepare_silently(struct tx_request *r)
     struct step_reply answer;
 
     start_commit(t, TXN_DECISION_LOGGED);
-    while (txn_step(t, r) != TX_SCRIPT || r->user != &conns[1]) {
+    while (txn_step(t, r) != TX_SCRIPT || r->user != &conns[1] || !has_entered(PHASE_STAGE)) {
         assert_int_not_equal(r->action, TX_DONE);
         step_serve(t, r);
     }
@@ -228,14 +234,26 @@ TEST_AS("a cancelled PREPARE is not a no", test_an_unclear_vote_is_not_a_no, .st
 TEST_AS("a driver's own error is not a no", test_an_unclear_vote_is_not_a_no, .state = "HY000");
 TEST_AS("an error that may be a crash is not a no", test_an_unclear_vote_is_not_a_no, .state = "53000");
 
-TEST(test_a_prepare_repeated_after_a_reconnect_is_not_a_no)
+static void repeat_after_a_reconnect(unsigned flags)
 {
     struct tx_request r;
-    txn *t = prepare_silently(&r);
+    txn *t;
 
+    conns[1].flags = flags;
+    t = prepare_silently(&r);
     PQreset(conns[1].pg);
     step_serve(t, &r);
     expect_logged_abort(t);
+}
+
+TEST(test_a_prepare_repeated_after_a_reconnect_is_not_a_no)
+{
+    repeat_after_a_reconnect(0);
+}
+
+TEST(test_a_repeated_prepare_without_a_marker_is_not_a_no)
+{
+    repeat_after_a_reconnect(TXN_ANNOUNCED);
 }
 
 /* Recovery would see that the named session is gone, and abort while the real one prepares. */

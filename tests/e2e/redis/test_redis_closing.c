@@ -1,5 +1,6 @@
 /* Tests that Redis gets its last commands, and votes, while a database prepares. */
 #include <signal.h>
+#include <stdio.h>
 #include <string.h>
 
 #include "libtx/txn/txn.h"
@@ -88,17 +89,48 @@ TEST(test_the_database_prepares_meanwhile_and_redis_votes_early)
     assert_orders(2);
 }
 
-TEST(test_an_open_branch_votes_early_too)
+static void commit_open_branch(const struct txn_typed_statement *s)
 {
     txn *t = kit_begin(client);
 
     kit_enlist(t, "bank_a", db.pg);
     kit_exec(db.pg, "INSERT INTO receipts VALUES ('open')");
-    assert_int_equal(txn_exec_all_typed(t, &push, 1, 0, &e), TX_OK);
+    if (txn_exec_all_typed(t, s, 1, 0, &e) != TX_OK)
+        fail_msg("%s", e.msg);
     assert_int_equal(txn_commit(t, TXN_COMPLETED, &e), TX_OK);
     assert_non_null(txn_find_branch(t, "jobs")->early_vote);
     txn_free(t);
     assert_orders(1);
+}
+
+TEST(test_an_open_branch_votes_early_too)
+{
+    commit_open_branch(&push);
+}
+
+TEST(test_an_agent_with_named_statements_lets_only_the_empty_one_pass)
+{
+    const struct txn_value unnamed[] = {
+        {.type = TXN_TEXT, .data = "3"}, {.type = TXN_TEXT, .data = "LPUSH"}, job[0], job[1]};
+    struct world_process *strict;
+    char path[WORLD_PATH_SIZE];
+    FILE *f;
+
+    snprintf(path, sizeof path, "%s/statements", world_dir(kit.world));
+    assert_non_null(f = fopen(path, "w"));
+    fputs("push = LPUSH\n", f);
+    fclose(f);
+    world_process_kill(kit.redis_agent);
+    strict = world_agent_new(kit.world, "strict", &kit.redis, 1, WORLD_ARGS("--statements", path));
+    world_process_start_ready(strict, NULL);
+    kit_await_agents(&kit);
+    commit_open_branch(&(struct txn_typed_statement){"jobs", "@push", 2, job, NULL});
+    assert_int_equal(commit(begin(&(struct txn_typed_statement){"jobs", "PIPELINE", 4, unnamed, NULL})),
+                     TX_EROLLBACK);
+    assert_non_null(strstr(e.msg, "only named statements"));
+    assert_orders(1);
+    world_process_kill(strict);
+    world_process_start_ready(kit.redis_agent, NULL);
 }
 
 TEST(test_freeing_the_transaction_meanwhile_rolls_back)
