@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 KINDS = {
-    "differences": ("corrected", "lifted", "changed-in-0.3.0"),
+    "differences": ("corrected", "lifted", "forbidden", "changed-in-0.3.0"),
     "left-out": ("private", "packaging", "scenarios", "libraries", "hangs"),
 }
 
