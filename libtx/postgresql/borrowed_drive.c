@@ -70,11 +70,12 @@ static bool drive_reopens(const struct exchange *x)
 
 static void drive_reply(struct txn *t, const struct exchange *x)
 {
+    struct borrowed *w = (struct borrowed *)x->conn->watch;
     char sqlstate[sizeof x->reply.sqlstate];
-    const struct tx_reply reply = {x->reply.kind, borrowed_of(x->conn)->warned, NULL, sqlstate, 0};
+    const struct tx_reply reply = {x->reply.kind, w->warned, NULL, sqlstate, 0};
 
     memcpy(sqlstate, x->reply.sqlstate, sizeof sqlstate);
-    borrowed_of(x->conn)->is_reopened = reply.kind == TX_REPLY_OK && drive_reopens(x);
+    w->is_reopened = reply.kind == TX_REPLY_OK && drive_reopens(x);
     (void)txn_reply(t, x->id, &reply, NULL);
 }
 
