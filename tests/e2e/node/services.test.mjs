@@ -183,6 +183,17 @@ test('mysql2: only MariaDB loses its connection to the vote', async () => {
   assert.equal((await bankM.value(bankM.session, pool)) !== before, process.env.STAGE_BANK_M_KIND === 'mariadb');
 });
 
+test('mysql2: a pool that refuses to wait keeps no connection', async () => {
+  for (const options of [{ waitForConnections: false }, { queueLimit: 1 }]) {
+    const pool = bankM.makePool(options, 2);
+    await client.transaction(async t => {
+      const call = t.call('stock');
+      call.accept((await client.join(call.context, async s => (await s.connect('bank_m', pool)).query(add(ID, 1)))).vote);
+      await Promise.all(Array.from({ length: 2 + (options.queueLimit ?? 0) }, () => pool.query('DO 0')));
+    });
+  }
+});
+
 for (const bank of [bankA, bankM]) {
   test(`${bank.driver}: a second call that waits for the first one's row names that cause`, () => assertAll(0, async () => {
     const stock = await serve(client, (request, response) => deposit(bank).then(() => response.end()));

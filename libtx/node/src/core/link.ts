@@ -36,7 +36,7 @@ export abstract class Link implements Session {
   /** The driver's connection. */
   abstract readonly raw: object;
   source!: Home;
-  /** The most connections that its pool opens, if that is known. 0 stands for no limit. */
+  /** The most connections that its pool opens, if it may be kept after a vote. 0 stands for no limit. */
   poolSize?: number;
   /** Of the transaction that it serves. */
   gate?: Gate;

@@ -11,7 +11,7 @@ import { UsageError } from '../errors';
 import { Occupancy } from '../rules/pools';
 import { OutsideSession } from '../rules/runs';
 import type { Dialect } from '../rules/sql';
-import { findMysqlLink, mysqlPatches } from './mysql2';
+import { findMysqlLink, mysqlPatches, refusesWaiters } from './mysql2';
 import { findPgLink, pgPatches } from './pg';
 
 /** A pool. Its connections are pg's `Client`, or mysql2's connection of the callback interface. */
@@ -57,7 +57,7 @@ export function makeSource<Raw extends object>(lessor: Lessor<Raw>): Source<Raw>
         source.occupancy.limit = Number(limit) || Infinity;
         const link = source.dialect === 'postgresql' ? findPgLink(raw) : findMysqlLink(raw);
         link.source = source;
-        link.poolSize = readPoolSize(limit);
+        link.poolSize = refusesWaiters(raw) ? undefined : readPoolSize(limit);
         return link;
       } catch (error) {
         source.give(raw);

@@ -23,7 +23,7 @@ interface MysqlError extends Error {
 interface Connection extends EventEmitter, Record<'query' | 'execute' | 'escape' | 'escapeId' | 'format', Method> {
   threadId: number;
   config: { queryFormat?: unknown };
-  _pool?: { config: { resetOnRelease?: boolean; connectionLimit?: number } } | null;
+  _pool?: { config: { resetOnRelease?: boolean; connectionLimit?: number; waitForConnections?: boolean; queueLimit?: number } } | null;
   stream?: { destroy(): void };
   /** Queues every command. One that prepares a statement has its text in `query`. */
   addCommand(command: { sql?: string; query?: string }): unknown;
@@ -270,6 +270,12 @@ class MysqlLink extends Link {
 const links = share('mysql2 links', () => new WeakMap<Connection, MysqlLink>());
 
 export const readMysqlLimit = (raw: object): number | undefined => (raw as Connection)._pool?.config.connectionLimit;
+
+/** Whether the connection's pool fails a borrower who would have to wait. */
+export function refusesWaiters(raw: object): boolean {
+  const config = (raw as Connection)._pool?.config;
+  return config?.waitForConnections === false || Boolean(config?.queueLimit);
+}
 
 export function findMysqlLink(raw: object): Link {
   const connection = raw as Connection;
