@@ -75,7 +75,7 @@ static enum mariadb_sql mariadb_ask_counts(struct mariadb_branch *m)
     return m->is_announced && m->facts.dialect->flushes_all_counters ? SQL_ASK_SINCE_FLUSH : SQL_ASK;
 }
 
-/* The only branch has nobody to wait for, so a reader can commit in the statement that checks its counters. */
+/* Commits a lone reader in the statement that checks its counters, because it has nobody to wait for. */
 static enum mariadb_sql mariadb_ask_reader(struct txn_branch *b)
 {
     struct mariadb_branch *m = b->link;
@@ -86,8 +86,8 @@ static enum mariadb_sql mariadb_ask_reader(struct txn_branch *b)
     return SQL_END_READ_ONLY;
 }
 
-/* If the session is gone already, a writer must find out now: a one-phase commit would be in doubt. A receipt
- * that takes a request of its own shows that too. */
+/* Checks that a writer's session still exists, because a one-phase commit would otherwise be in doubt. A
+ * receipt that takes a request of its own serves as that check. */
 static enum mariadb_sql mariadb_ask_writer(struct mariadb_branch *m)
 {
     bool has_own_request = m->facts.has_sent_no_xa && !m->facts.dialect->has_compounds;
@@ -371,8 +371,8 @@ static enum mariadb_sql mariadb_continue_compare(struct txn_branch *b, struct ma
     return next;
 }
 
-/* Without autocommit, even the receipt's failed INSERT has begun a transaction in the other session, which
- * would refuse the next branch. So roll that back, if the session has written nothing. */
+/* Rolls back the other session's transaction if that session has written nothing. Without autocommit, even the
+ * receipt's failed INSERT has begun one, which would refuse the next branch. */
 static enum mariadb_sql mariadb_continue_ending(struct mariadb_branch *m, struct mariadb_reply *r)
 {
     if (m->question == QUESTION_CLEAN_UP) {

@@ -203,8 +203,8 @@ static int mariadb_sql_parts(const struct mariadb_facts *f, enum mariadb_sql whi
     }
 }
 
-/* No agent can finish a branch while its session exists, and a service may freeze or lose its network after it
- * has voted. So the server ends a kept session that stays idle, until the branch is finished. */
+/* Makes the server end a kept session that stays idle before its branch is finished. A service may freeze or
+ * lose its network after it has voted, and no agent can finish a branch while its session exists. */
 static int mariadb_sql_limit_idling(const struct mariadb_facts *f, enum mariadb_sql which, char *to,
                                     size_t size)
 {

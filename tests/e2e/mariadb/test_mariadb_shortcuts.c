@@ -325,6 +325,22 @@ TEST(test_hidden_writer_has_a_receipt)
     }
 }
 
+/* libtx looks only for FLUSH STATUS, so TRUNCATE must leave the session's own counters alone. */
+TEST(test_truncated_status_keeps_a_hidden_write_only_mysql)
+{
+    world_await_old_flush(kit.bank[1]);
+    for (int is_alone = 0; is_alone < 2; is_alone++) {
+        txn *t;
+
+        assert_reads(0, true);
+        world_sql(kit.bank[1], "TRUNCATE performance_schema.status_by_thread");
+        t = begin(0, is_alone);
+        work(HIDDEN_WRITE);
+        world_sql(kit.bank[1], "TRUNCATE performance_schema.status_by_thread");
+        assert_ends(t, TX_OK, 1, 1);
+    }
+}
+
 /* Node announces libtx's requests too. */
 static void announce_request(const char *sql)
 {
