@@ -130,7 +130,8 @@ TX_API void tx_conn_keep(tx_conn *conn, unsigned pool_size);
 
 /* Returns 1 if the connection is still enlisted after the vote's TX_DONE. A further operation has then started.
  * Send the vote, free the other connections, and run the steps in the background until the next TX_DONE, whose
- * result is 0. They finish the branch, or ask for TX_CLOSE if the caller has not decided within a second. */
+ * result is 0. They finish the branch, or ask for TX_CLOSE if the caller has not decided within a second.
+ * txn_interrupt() ends that wait early. */
 TX_API int tx_conn_is_kept(const tx_conn *conn);
 
 #ifdef __cplusplus

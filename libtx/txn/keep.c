@@ -11,8 +11,8 @@ enum {
     PLACE_LIMIT = 32, /* places in a row */
     /* A place rests after a wait in vain, so that slow callers occupy it for a small part of the time. */
     REST_MS = 10000,
-    /* A wait that ends this late shows a process that is frozen between requests. Each of its branches would
-     * delay its caller until the server ends the session, so the whole row rests. */
+    /* The whole row rests after a wait that ends this late. The process is then frozen between requests, so
+     * each of its branches would delay its caller until the server ends the session. */
     FROZEN_MS = KEEP_IDLE_S * 1000,
     FROZEN_REST_MS = 600000,
 };
@@ -101,7 +101,7 @@ static uint16_t keep_bit(const struct txn_branch *b)
     return (uint16_t)(1U << (b->number - b->txn->join->first_branch));
 }
 
-/* Needs no answer. If the message is lost, agents find the branches a little later. */
+/* Sends the message once, and awaits no answer. If it is lost, agents find the branches a little later. */
 static void keep_notify(const struct txn *t, const struct wire_message *m)
 {
     struct rpc rpc;
@@ -221,9 +221,15 @@ static bool keep_advance(struct txn *t, uint64_t *until_ms)
     return is_over;
 }
 
+static void keep_interrupt(struct txn *t)
+{
+    if (rpc_is_open(&t->join->rpc))
+        keep_end_wait(t);
+}
+
 void keep_start(struct txn *t)
 {
-    static const struct operation operation = {.advance = keep_advance};
+    static const struct operation operation = {.advance = keep_advance, .interrupt = keep_interrupt};
 
     if (t->over && keep_next(t, &(size_t){0}) != NULL)
         steps_start(t, &operation);

@@ -1,6 +1,9 @@
 """The checks of a service that keeps its MariaDB connection until the caller decides. Its pool has two."""
 
 import contextlib
+import json
+import os
+import subprocess
 import time
 
 import middleware
@@ -53,6 +56,12 @@ def count(log, part):
     return sum(part in text for _, _, text in log)
 
 
+def count_sessions():
+    status = subprocess.check_output([f"{os.environ['ASSENT_BUILD']}/txadmin", "status", "--json"],
+                                     env={**os.environ, "ASSENT_IDENTITY": os.environ["STAGE_OPERATOR_KEY"]})
+    return json.loads(status)["ledger"]["open_sessions"]
+
+
 def check_commit_needs_no_login_and_four_requests(s):
     """The next call may come just before the connection is back, so the pool may open its second one."""
     log = s.record(*[lambda t: s.vote(t, "@@wait_timeout")] * CALLS)
@@ -99,9 +108,12 @@ def check_slow_callers_leave_the_pool_to_others(s):
     s.restart()  # It would keep no connection for a while.
 
 
-def check_closing_client_still_commits(s):
+def check_closing_client_ends_its_session_and_still_commits(s):
     """This comes last."""
     with s.client.transaction() as t:
         s.vote(t)
+        before = count_sessions()
         s.adapter.ask([["close"]])
+        assert s.adapter.stop() == 0
+        assert count_sessions() < before or s.facts.get("leaves_its_loop")
     s.expect_rows("service")

@@ -334,6 +334,54 @@ TEST(test_only_half_of_a_pool_is_kept)
     }
 }
 
+static void restart_coordinator(const char *env)
+{
+    assert_int_equal(world_process_stop(kit.coordinator), 0);
+    world_process_start_ready(kit.coordinator, env);
+    kit_await_agents(&kit);
+}
+
+/* A leader of 0.4.0 gives no verdict. In the first round it takes over between the join and the vote. */
+TEST(test_agents_finish_the_branch_under_an_older_leader)
+{
+    txn *t = kit_begin(caller);
+    tx_call *c = call(t);
+    txn *joined = start_join(c);
+
+    tx_conn_keep(write_receipt(joined, 1, "a")->conn, 0);
+    restart_coordinator("ASSENT_WIRE=7-10");
+    assert_ok(txn_start_vote(joined, &e));
+    assert_ok(step_run(joined, &e));
+    assert_ok(txn_accept(c, txn_vote_text(joined), &e));
+    finish_kept(joined);
+    assert_int_equal(conns[0].mariadb != NULL, world_is_mysql());
+    (void)assert_commit(t, TX_OK, "");
+    assert_receipts("", "a");
+
+    t = kit_begin(caller);
+    joined = vote_and_keep(t, "b", 0, false);
+    assert_false(tx_conn_is_kept(conns[1].conn));
+    assert_int_equal(conns[1].mariadb != NULL, world_is_mysql());
+    txn_free(joined);
+    (void)assert_commit(t, TX_OK, "");
+    assert_int_equal(kit_receipts(&kit, "b"), 1);
+    restart_coordinator(NULL);
+}
+
+TEST(test_interrupt_leaves_a_kept_branch_to_agents)
+{
+    txn *t = kit_begin(caller), *joined = vote_and_keep(t, "b", 0, false);
+    struct tx_request r;
+
+    txn_interrupt(joined);
+    assert_int_equal(txn_step(joined, &r), world_is_mysql() ? TX_DONE : TX_CLOSE);
+    if (r.action == TX_CLOSE)
+        step_serve(joined, &r);
+    finish_kept(joined);
+    (void)assert_commit(t, TX_OK, "");
+    assert_receipts("", "b");
+}
+
 /* This comes last, because the process then keeps no connection for minutes. */
 TEST(test_server_ends_the_session_of_a_frozen_service)
 {

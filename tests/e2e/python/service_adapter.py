@@ -144,7 +144,8 @@ class Keeper(FastAPI):
     def open_databases(self, ports, is_async):
         self.databases = (AsyncEngines if is_async else MariadbEngines)(ports, is_async)
         self.options = {"engines": self.databases.by_resource}
-        self.facts = {"own_requests": 1}  # the handler's savepoint
+        # The request is the handler's savepoint. Unlike asyncio.run(), this program's exit awaits no task.
+        self.facts = {"own_requests": 1, "leaves_its_loop": is_async}
 
 
 def handle_errors(get_response):

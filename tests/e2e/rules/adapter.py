@@ -78,14 +78,18 @@ class Adapter:
         if outcome.rows != ["a:next", "b:next"]:
             return f"the pools' next user has the rows {outcome.rows} ({outcome.message})"
 
+    def stop(self):
+        """Let the adapter exit, and return its status."""
+        if not self._process:
+            return 0
+        self._process.stdin.close()
+        return self._process.wait(ANSWER_PATIENCE_S)
+
     def finish(self):
         """Return a complaint if work is left open, a row has come late, or the adapter exits with an error."""
         is_settled = wait_for(lambda: not self.banks.has_open_work())
         late = [number for number, rows in self._results.items() if self.banks.read_rows(number) != rows]
-        status = 0
-        if self._process:
-            self._process.stdin.close()
-            status = self._process.wait(ANSWER_PATIENCE_S)
+        status = self.stop()
         if not is_settled:
             return "a transaction stays open or prepared"
         if late:

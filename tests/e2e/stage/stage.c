@@ -81,7 +81,7 @@ static void open_stage(struct world *w)
     struct world_server *banks[] = {open_bank(w, "bank_a", "STAGE_BANK_A"),
                                     open_bank(w, "bank_b", "STAGE_BANK_B"),
                                     open_mariadb_bank(w, "bank_m", "STAGE_BANK_M_PORT")};
-    char key[WORLD_PATH_SIZE], conninfo[WORLD_PATH_SIZE];
+    char conninfo[WORLD_PATH_SIZE];
     struct world_server *standby;
 
     start_daemon(world_coordinator_new(w, "coordinator", test_flags), "STAGE_COORDINATOR_PID");
@@ -92,7 +92,6 @@ static void open_stage(struct world *w)
     start_daemon(world_agent_new(w, "agent", banks, sizeof banks / sizeof *banks, agent_test_flags),
                  "STAGE_AGENT_PID");
     setenv("ASSENT_COORDINATORS", world_coordinators(w), 1);
-    setenv("STAGE_OPERATOR_KEY", world_identity(w, "operator", key), 1);
 }
 
 static void open_rules_stage(struct world *w, size_t n_banks, const char *const *agent_flags)
@@ -128,6 +127,7 @@ static bool command_succeeds(char **argv)
 
 int main(int argc, char **argv)
 {
+    char key[WORLD_PATH_SIZE];
     struct world *w;
     bool ok;
 
@@ -146,6 +146,7 @@ int main(int argc, char **argv)
     } else {
         open_stage(w);
     }
+    setenv("STAGE_OPERATOR_KEY", world_identity(w, "operator", key), 1);
     ok = command_succeeds(argv + 2);
     return world_free(w, !ok) && ok ? 0 : 1;
 }

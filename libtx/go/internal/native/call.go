@@ -118,8 +118,8 @@ func (t *txn) handOverKept() bool {
 }
 
 func (t *txn) finishKept() {
-	defer t.client.release()
-	_ = t.end(context.Background(), func(*C.struct_tx_error) C.int { return 0 })
+	defer t.client.keepers.Done()
+	_ = t.end(t.client.keeping, func(*C.struct_tx_error) C.int { return 0 })
 }
 
 func (t *txn) Refuse(reason error) {

@@ -9,6 +9,7 @@ import "C"
 import (
 	"context"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 	"unsafe"
@@ -27,7 +28,10 @@ type client struct {
 	handle   *C.tx_client
 	poller   *poller
 	sessions sessionCache
-	keepers  atomic.Int64 // the goroutines of finishKept; one less after Close
+
+	keepers     sync.WaitGroup  // the goroutines of finishKept
+	keeping     context.Context // theirs
+	stopKeeping context.CancelFunc
 }
 
 // lend converts a text for a call that keeps no pointer to it.
@@ -119,16 +123,15 @@ func NewClient(o Options) (seam.Backend, error) {
 		C.tx_client_close(handle)
 		return nil, fault.New(fault.Fields{Code: fault.IO, Message: "cannot create an epoll descriptor", Err: err})
 	}
-	return &client{handle: handle, poller: poller, sessions: sessionCache{byKey: map[any]session{}}}, nil
+	c := &client{handle: handle, poller: poller, sessions: sessionCache{byKey: map[any]session{}}}
+	c.keeping, c.stopKeeping = context.WithCancel(context.Background())
+	return c, nil
 }
 
-// Close takes effect when no connection waits for its verdict any more.
-func (c *client) Close() { c.release() }
-
-func (c *client) release() {
-	if c.keepers.Add(-1) >= 0 {
-		return
-	}
+// Close leaves the kept branches to agents, because the process may exit next.
+func (c *client) Close() {
+	c.stopKeeping()
+	c.keepers.Wait()
 	c.sessions.trim(0)
 	c.poller.close()
 	C.tx_client_close(c.handle)

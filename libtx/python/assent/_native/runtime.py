@@ -96,8 +96,8 @@ class Threads(BlockingRuntime):
         return function()
 
     def spawn(self, work: Coroutine[Any, Any, None]) -> None:
-        try:
-            threading.Thread(target=contextvars.copy_context().run, args=(run_now, work), daemon=True).start()
+        try:  # Let the exit wait for the thread, because it may have to close the client.
+            threading.Thread(target=contextvars.copy_context().run, args=(run_now, work), daemon=False).start()
         except RuntimeError:  # The system has refused another thread, or the interpreter is ending.
             run_now(work)
 

@@ -12,7 +12,10 @@ import assent.internal.backend.Errors;
 import assent.internal.backend.JoinFailure;
 import assent.internal.backend.Txn;
 import java.time.Duration;
+import java.util.Map;
 import java.util.Set;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.atomic.AtomicInteger;
 
@@ -27,6 +30,7 @@ public final class LibtxBackend implements Backend {
     private final Ticker ticker = new Ticker();
     private final Sessions sessions = new Sessions();
     private final Pinger pinger;
+    private final Map<LibtxTxn, CompletableFuture<Void>> keepers = new ConcurrentHashMap<>();
 
     private final AtomicInteger uses = new AtomicInteger(1);
     private final AtomicBoolean isClosed = new AtomicBoolean();
@@ -170,8 +174,18 @@ public final class LibtxBackend implements Backend {
     @Override
     public void close() {
         if (isClosed.compareAndSet(false, true)) {
+            // End the kept connections first, because the process may exit next.
+            keepers.keySet().forEach(LibtxTxn::stopKeeping);
+            keepers.values().forEach(CompletableFuture::join);
             release();
         }
+    }
+
+    /** Has a worker finish the branches that a vote has kept. */
+    void startKeeper(LibtxTxn keeper, Runnable finish) {
+        CompletableFuture<Void> done = CompletableFuture.runAsync(finish, threads).exceptionally(failure -> null);
+        keepers.put(keeper, done);
+        done.thenRun(() -> keepers.remove(keeper));
     }
 
     private void retain() {

@@ -301,10 +301,20 @@ final class LibtxTxn implements Txn {
             }
         }
         try {
-            backend.threads().execute(() -> keeper.end(() -> {}));
+            backend.startKeeper(keeper, () -> keeper.end(() -> {}));
         } catch (OutOfMemoryError e) { // The system has refused another thread.
             keeper.end(() -> keeper.peers.forEach(Peer::drop));
         }
+    }
+
+    /** Makes a keeper leave its branches to agents, unless it has the verdict. */
+    void stopKeeping() {
+        query(() -> {
+            if (!steps.isClosed()) {
+                Libtx.interrupt(handle);
+            }
+            return null;
+        });
     }
 
     // At any time
