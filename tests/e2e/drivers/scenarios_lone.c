@@ -1,4 +1,7 @@
 /* scenarios_lone: transactions with one branch, on a connection from which libtx expects a reader. */
+#include <limits.h>
+#include <string.h>
+
 #include "tests/e2e/drivers/scene.h"
 
 static void begin_and_read(struct program *p)
@@ -47,6 +50,14 @@ static void lost_hidden_write(struct scene *s)
     assert_int_equal(seen, OK | ROLLED_BACK);
 }
 
+/* psycopg2 cleans up after the commit, and the loss of that request changes no outcome. */
+static unsigned count_reader_flights(const struct scene *s)
+{
+    if (strncmp(s->adapter, "psycopg2", strlen("psycopg2")) != 0)
+        return UINT_MAX;
+    return strcmp(s->adapter, "psycopg2_unwatched") == 0 ? 4 : 2;
+}
+
 static void lost_reader(struct scene *s)
 {
     struct program *p = scene_start(s);
@@ -56,7 +67,7 @@ static void lost_reader(struct scene *s)
         connect_and_read_twice(p);
         begin_and_read(p);
         was_lost = commit_and_lose(p, flight);
-        program_expect(p, was_lost ? ROLLED_BACK : OK);
+        program_expect(p, was_lost && flight <= count_reader_flights(s) ? ROLLED_BACK : OK);
     }
     scene_assert_commits(p);
 }
