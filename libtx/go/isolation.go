@@ -55,7 +55,7 @@ func (g *turnstile) setIsolation(ctx context.Context) error {
 	}
 	var err error
 	if g.kind == seam.MySQL {
-		err = g.front.link.RestoreIsolation(ctx)
+		g.front.link.NoteBegin()
 	} else {
 		err = g.link.Run(ctx, "SET TRANSACTION ISOLATION LEVEL "+g.tx.isolation.String(), true).Err
 	}

@@ -66,12 +66,25 @@ static const struct budget {
     {"pg_prisma7",         "postgresql", {{ 5,  400}, { 3,  300}, { 2,  300}}},
     {"pg_sequelize",       "postgresql", {{ 5,  400}, { 3,  300}, { 2,  300}}},
     {"pg_typeorm",         "postgresql", {{ 5,  400}, { 3,  300}, { 2,  300}}},
+    {"mysql2",             "mariadb",    {{ 7, 1800}, { 4, 1900}, { 3, 1700}}},
+    {"mysql2_attached",    "mariadb",    {{ 7, 1800}, { 4, 1900}, { 3, 1700}}},
+    {"mysql2_drizzle",     "mariadb",    {{ 7, 1800}, { 4, 1900}, { 3, 1700}}},
+    {"mysql2_knex",        "mariadb",    {{ 7, 1800}, { 4, 1900}, { 3, 1700}}},
+    {"mysql2_kysely",      "mariadb",    {{ 7, 1800}, { 4, 1900}, { 3, 1700}}},
+    {"mysql2_sequelize",   "mariadb",    {{ 7, 1800}, { 4, 1900}, { 3, 1700}}},
+    {"mysql2_typeorm",     "mariadb",    {{ 7, 1800}, { 4, 1900}, { 3, 1700}}},
+    {"mysql2",             "mysql",      {{ 9, 1100}, { 5, 1000}, { 6, 1800}}},
+    {"mysql2_attached",    "mysql",      {{ 9, 1100}, { 5, 1000}, { 6, 1800}}},
 
     /* Go */
     {"pgx",                "postgresql", {{ 5,  400}, { 3,  200}, { 2,  200}}},
     {"pgx_handle",         "postgresql", {{ 5,  400}, { 3,  200}, { 2,  200}}},
     {"pgxpool",            "postgresql", {{ 5,  400}, { 3,  200}, { 2,  200}}},
     {"pq",                 "postgresql", {{ 5,  400}, { 3,  200}, { 2,  200}}},
+    {"mysql",              "mariadb",    {{ 7, 1800}, { 4, 1900}, { 3, 1700}}},
+    {"mysql_handle",       "mariadb",    {{ 7, 1800}, { 4, 1900}, { 3, 1700}}},
+    {"mysql",              "mysql",      {{ 9, 1100}, { 5, 1000}, { 6, 1800}}},
+    {"mysql_handle",       "mysql",      {{ 9, 1100}, { 5, 1000}, { 6, 1800}}},
 
     /* Java */
     {"pgjdbc",             "postgresql", {{ 5,  400}, { 3,  300}, { 2,  200}}},

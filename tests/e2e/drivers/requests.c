@@ -68,8 +68,8 @@ static const struct price {
     {"pg_attached",        "postgresql", { 3,        0,        0,        0,        0}},
     {"mysql2",             "mariadb",    { 4,        0,        0,        0,        0}},
     {"mysql2_attached",    "mariadb",    { 4,        0,        0,        0,        0}},
-    {"mysql2",             "mysql",      { 9,        0,        0,        0,        0}},
-    {"mysql2_attached",    "mysql",      { 9,        0,        0,        0,        0}},
+    {"mysql2",             "mysql",      { 6,        0,        0,        0,        0}},
+    {"mysql2_attached",    "mysql",      { 6,        0,        0,        0,        0}},
     /* Node's ORMs */
     {"pg_drizzle",         "postgresql", { 3,        0,        0,        0,        0}},
     {"pg_knex",            "postgresql", { 3,        0,        0,        0,        0}},
@@ -89,8 +89,8 @@ static const struct price {
     {"pq",                 "postgresql", { 3,        0,        0,        0,        0}},
     {"mysql",              "mariadb",    { 4,        0,        0,        0,        0}},
     {"mysql_handle",       "mariadb",    { 4,        0,        0,        0,        0}},
-    {"mysql",              "mysql",      { 9,        0,        0,        0,        0}},
-    {"mysql_handle",       "mysql",      { 9,        0,        0,        0,        0}},
+    {"mysql",              "mysql",      { 6,        0,        0,        0,        0}},
+    {"mysql_handle",       "mysql",      { 6,        0,        0,        0,        0}},
     /* Java */
     {"pgjdbc",             "postgresql", { 3,        0,        0,        0,        0}},
     {"connector_j",        "mariadb",    { 4,        0,        0,        0,        0}},

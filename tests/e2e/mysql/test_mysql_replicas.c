@@ -9,6 +9,7 @@
 
 #include "tests/lib/banks_kit.h"
 #include "tests/lib/commit_kit.h"
+#include "tests/lib/step_kit.h"
 
 #define REPLICA "the server is a replica"
 #define LACKS "its server lacks commits"
@@ -343,4 +344,31 @@ TEST(test_a_slow_commit_in_one_phase_is_not_in_doubt)
     kit_await_admin(&kit, WORLD_ARGS("sessions"), 0, "There are no sessions");
     kit_await_admin(&kit, WORLD_ARGS("doctor"), 0, "");
     assert_false(world_process_logged(kit.agent[1], "event=heuristic"));
+}
+
+/* The replica evaluates the receipt's key again, in which a warm connection checks the source's settings. */
+TEST(test_statements_reach_a_lax_replica)
+{
+    tx_client *client = open_client(KIT_SETTLE_MS);
+    struct step_reply reply;
+    struct step_conn conn;
+
+    world_sql(replica, "SET GLOBAL sync_binlog = 0");
+    world_sql(source, "SET GLOBAL binlog_format = STATEMENT");
+    step_open_mariadb(&conn, kit_connect_mariadb(world_server_port(source)), false);
+    step_renew_mariadb(&conn, TX_RAISES_ERRORS | TX_ANNOUNCES | TX_ONE_SESSION);
+    for (int i = 0; i < 3; i++) {
+        txn *t = kit_begin(client);
+
+        assert_int_equal(txn_enlist(t, "bank_b", conn.conn, TXN_ANNOUNCED, NULL), TX_OK);
+        assert_int_equal(step_run(t, NULL), TX_OK);
+        step_work(&conn, "UPDATE accounts SET balance = balance + 1 WHERE id = 1", &reply);
+        assert_int_equal(txn_start_commit(t, TXN_COMPLETED, NULL), TX_OK);
+        assert_int_equal(step_run(t, NULL), TX_OK);
+        txn_free(t);
+    }
+    catch_up(replica, source);
+    assert_int_equal(world_sql_number(replica, "SELECT COUNT(*) FROM assent.receipt WHERE gid <> ''"), 3);
+    step_close(&conn);
+    tx_client_close(client);
 }

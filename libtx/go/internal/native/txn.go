@@ -134,6 +134,8 @@ func (t *txn) Enlist(ctx context.Context, resource string, link seam.Link, modes
 	var wire seam.Wire
 	if s.wire != nil && s.wire.Status() == 'I' {
 		flags, wire = C.TXN_ANNOUNCED, s.wire
+	} else if s.kind == seam.MySQL {
+		flags = C.TXN_ANNOUNCED // It counts only with TX_ANNOUNCES.
 	} else if link.WasIdle() {
 		flags = C.TXN_IDLE
 	}

@@ -188,7 +188,8 @@ class LibtxTransaction implements BackendTransaction {
 
   enlist(resource: string, link: Link, modes: Modes): Promise<void> {
     const { number, handle, onResult, onStatement } = findConn(link), defers = link.canDeferBegin;
-    addon.enlist(this.#txn, resource, handle, (defers ? TXN_ANNOUNCED : link.isIdle ? TXN_IDLE : 0) | (modes.readOnly ? TXN_READ_ONLY : 0));
+    const flags = defers || link.dialect === 'mysql' ? TXN_ANNOUNCED : link.isIdle ? TXN_IDLE : 0;
+    addon.enlist(this.#txn, resource, handle, flags | (modes.readOnly ? TXN_READ_ONLY : 0));
     if (defers) link.deferBegin!(makeBegin(modes), onStatement);
     this.#links.set(number, link);
     link.onResult = onResult;

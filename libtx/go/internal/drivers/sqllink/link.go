@@ -26,8 +26,8 @@ type Link struct {
 	isPQ        bool
 	isMySQL     bool // the driver is go-sql-driver
 	hasPanicked bool
-	isSoiled    bool   // it must not return to the pool
-	ownLevel    string // the session's isolation level, while it has another; it must not return then either
+	isSoiled    bool // it must not return to the pool
+	hasLevel    bool // the session's next transaction would get PresetIsolation's level; it must not return then either
 
 	mu         sync.Mutex
 	statements map[*sql.Stmt]bool // true: the program has closed it
@@ -236,7 +236,7 @@ func (l *Link) Release(mustClose bool) {
 		}()
 		return
 	}
-	if mustClose || l.isSoiled || l.ownLevel != "" {
+	if mustClose || l.isSoiled || l.hasLevel {
 		_ = l.Conn.Raw(func(any) error { return driver.ErrBadConn })
 	}
 	_ = l.Conn.Close()
