@@ -112,6 +112,8 @@ class Psycopg2Link(LibpqLink):
             if is_idle:
                 self._cursor.execute("BEGIN")
             (conn.tpc_rollback if self._has_tpc else conn.rollback)()
+            with contextlib.suppress(self.driver_error):
+                conn.poll()  # Collect notifications, which the server has held back until that rollback.
         elif not is_idle and conn.autocommit:  # It has adopted a BEGIN that was sent as SQL.
             self._cursor.execute("ROLLBACK")
         self._has_tpc = False
