@@ -311,3 +311,22 @@ def test_ctrl_c_does_not_hide_a_heuristic_outcome(client, a, b, monkeypatch, cap
         move(t, a, b)
         unseen_sql(a, "COMMIT")
     assert isinstance(caught.value.__cause__, assent.Heuristic) and t.id in caplog.text
+
+
+@pytest.mark.parametrize("driver", [psycopg2])
+@pytest.mark.parametrize("is_in_with", [False, True])
+@pytest.mark.parametrize("is_default", [False, True])
+def test_psycopg2_keeps_its_sessions_modes_under_autocommit(client, a, is_default, is_in_with):
+    """psycopg2 makes them the session's defaults only if autocommit is on already."""
+    modes = ("SELECT concat_ws(' ', current_setting('transaction_isolation'), "
+             "current_setting('transaction_read_only'), current_setting('transaction_deferrable'))")
+    a.autocommit = is_default
+    a.set_session("SERIALIZABLE", readonly=True, deferrable=True)
+    a.autocommit = True
+    before = sql(a, modes)
+    with a if is_in_with else contextlib.nullcontext():
+        with client.transaction() as t:
+            t.enlist("bank_a", a)
+            assert sql(a, modes) == "serializable on on"
+        assert a.status == psycopg2.extensions.STATUS_READY
+    assert sql(a, modes) == before == ("serializable on on" if is_default else "read committed off off")

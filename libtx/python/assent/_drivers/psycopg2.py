@@ -16,6 +16,7 @@ from .link import Purpose, failed, lost, succeeded, unwrap
 from .watchdog import Watch, shut_down
 
 LEAVE_MS = 2000  # the longest that a silent server's clean-up delays the other branches
+DEFAULTS = [f"default_transaction_{mode}" for mode in ("isolation", "read_only", "deferrable")]
 
 _own_cursors: weakref.WeakSet[object] = weakref.WeakSet()
 
@@ -32,6 +33,7 @@ class Psycopg2Link(LibpqLink):
     _has_tpc = False
     _is_seized = False
     _has_left_early = False
+    _restoration = ""  # SQL that gives the session its DEFAULTS back
 
     def __init__(self, resource: str, connection: Any, purpose: Purpose, runtime: Runtime) -> None:
         super().__init__(resource, conn := unwrap(connection, "fileno"), purpose, runtime)
@@ -68,6 +70,8 @@ class Psycopg2Link(LibpqLink):
         if self.flags == TXN_ADOPT:
             return
         if self._had_autocommit:
+            if self._has_modes():
+                self._save_defaults()
             conn.autocommit = False
         conn.tpc_begin("assent")  # Sends only BEGIN. The name never reaches the server.
         self._has_tpc = True
@@ -75,10 +79,25 @@ class Psycopg2Link(LibpqLink):
         if self.purpose is Purpose.SNAPSHOT:
             self._cursor.execute("ROLLBACK")  # psycopg2 does not notice this
 
+    def _has_modes(self) -> bool:
+        conn = self.connection
+        return (conn.isolation_level, conn.readonly, conn.deferrable) != (None, None, None)
+
+    def _save_defaults(self) -> None:
+        """psycopg2 resets them when autocommit goes off, and does not set them when it comes back."""
+        self._run_alone("SELECT " + ", ".join(f"pg_catalog.current_setting('{name}')" for name in DEFAULTS))
+        pairs = zip(DEFAULTS, self._cursor.fetchone(), strict=True)
+        self._restoration = "; ".join(f"SET {name} = '{value.decode()}'" for name, value in pairs)
+
+    def _run_alone(self, sql: str) -> None:
+        self._cursor.execute(sql)
+        if self.connection.status != self._names.STATUS_READY:  # `with conn:` overrides autocommit.
+            self.connection.commit()
+
     def _can_use_autocommit(self) -> bool:
         """With modes, a change of `autocommit` sends SQL. Inside `with conn:` it does not prevent BEGIN."""
         conn, is_outside = self.connection, False
-        if self._has_tpc and (conn.isolation_level, conn.readonly, conn.deferrable) == (None, None, None):
+        if self._has_tpc and not self._has_modes():
             with contextlib.suppress(self.driver_error), conn:  # psycopg2 refuses nesting, and this commit.
                 is_outside = True
         return is_outside
@@ -174,6 +193,8 @@ class Psycopg2Link(LibpqLink):
         self.has_strays |= bool(self.tx_conn.take_events() & TX_SAW_STRAY)
         if conn.autocommit != self._had_autocommit and not conn.closed:
             conn.autocommit = self._had_autocommit
+            if self._restoration:
+                self._run_alone(self._restoration)
 
     def find_blind_spot(self) -> str | None:
         """A connection has no list of its cursors. The search is slow, but follows only a loss."""
