@@ -15,6 +15,8 @@ final class Announcer {
     /** Stands for the driver's own statements, none of which ends a transaction. */
     private static final String DRIVERS_TEXT = "SELECT";
 
+    private static final String PROTOCOL_VIOLATION = "08P01";
+
     private final Txn txn;
     private final PooledLink link;
     private final Wire wire;
@@ -68,7 +70,7 @@ final class Announcer {
      * refused the BEGIN, it has run the statement alone, which counts as the branch's end.
      */
     void noteFailure(SQLException error) {
-        if (hasBegun || link.isAborted() || wire.isClosed()) {
+        if (hasBegun || link.isAborted() || wire.isClosed() && !showsLoneStatement(error)) {
             return;
         }
         if (wire.isIdle() && wire.findAnswer(error) == null) {
@@ -80,6 +82,17 @@ final class Announcer {
             }
         }
         hasBegun = true;
+    }
+
+    /** Finds pgjdbc's own complaint about a tag in the place of BEGIN's. HikariCP closes the connection after it. */
+    private boolean showsLoneStatement(SQLException error) {
+        for (Throwable each : error) {
+            if (each instanceof SQLException next && PROTOCOL_VIOLATION.equals(next.getSQLState())
+                    && wire.findAnswer(next) == null) {
+                return wire.findAnswer(error) != null;
+            }
+        }
+        return false;
     }
 
     /**

@@ -2,12 +2,14 @@ package assent.internal.drivers;
 
 import assent.internal.patches.Patches;
 import java.lang.reflect.Field;
+import java.lang.reflect.Method;
 import java.sql.SQLException;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.stream.Stream;
 import org.postgresql.core.Query;
 import org.postgresql.core.QueryExecutor;
+import org.postgresql.core.TransactionState;
 
 /**
  * Replaces the BEGIN that one of pgjdbc's connections sends with a transaction's first statement. The driver's own has
@@ -33,6 +35,22 @@ final class PgjdbcBegin {
     PgjdbcBegin(QueryExecutor executor) {
         this.executor = executor;
         this.fields = FIELDS.get(executor.getClass());
+    }
+
+    /**
+     * Returns whether the driver may have sent BEGIN as a request of its own, and has no answer yet. Older versions put
+     * it into the statement's request. Their getter of the state waits for the running call.
+     */
+    static boolean isUnanswered(QueryExecutor executor) {
+        try {
+            Field state = executor.getClass().getSuperclass().getDeclaredField("transactionState");
+            Method mode = executor.getClass().getDeclaredMethod("updateQueryMode", int.class);
+            int simple = QueryExecutor.QUERY_EXECUTE_AS_SIMPLE;
+            return state.trySetAccessible() && state.get(executor) == TransactionState.IDLE
+                    && mode.trySetAccessible() && mode.invoke(executor, simple).equals(simple);
+        } catch (ReflectiveOperationException e) {
+            return false;
+        }
     }
 
     /** Returns false, and changes nothing, if it cannot. The driver must be a tested version. */

@@ -13,6 +13,7 @@ import java.util.List;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.TimeUnit;
+import java.util.concurrent.locks.LockSupport;
 import java.util.function.Consumer;
 import org.postgresql.core.BaseConnection;
 import org.postgresql.core.Field;
@@ -50,6 +51,7 @@ final class PgjdbcWire implements Wire {
     private final boolean wasReadOnly;
     private String modes = ""; // of the transaction, each after a space
     private PgjdbcBegin begin; // null unless there is an isolation level
+    private volatile boolean leavesBeginToDriver; // until the next request of Assent's own
     private volatile Consumer<String> debugListener;
 
     private PgjdbcWire(BaseConnection connection) throws SQLException {
@@ -150,6 +152,7 @@ final class PgjdbcWire implements Wire {
     /** The driver applies a read-only pool's setting only to a BEGIN of its own. */
     @Override
     public void afterBegin(String isolation, boolean isReadOnly) throws SQLException {
+        leavesBeginToDriver = true;
         modes = isReadOnly || isReadOnly() ? " READ ONLY" : "";
         if (isolation != null) {
             modes = " ISOLATION LEVEL " + isolation + modes;
@@ -181,6 +184,7 @@ final class PgjdbcWire implements Wire {
 
     @Override
     public Link.Done execute(String sql) throws SQLException {
+        leavesBeginToDriver = false;
         PreferQueryMode ownMode = executor.getPreferQueryMode();
         FirstValue result = new FirstValue();
         setMode(PreferQueryMode.SIMPLE);
@@ -270,15 +274,28 @@ final class PgjdbcWire implements Wire {
     /** A pooler takes a cancel request only before the close. The second one stops a statement that was just sent. */
     @Override
     public void disconnect(boolean isBusy) {
-        if (isBusy) {
+        boolean mustCancel = isBusy && awaitBegin();
+        if (mustCancel) {
             CompletableFuture.runAsync(this::cancel, PooledLink.CLOSERS)
                     .completeOnTimeout(null, CANCEL_WAIT_MS, TimeUnit.MILLISECONDS)
                     .join();
         }
         executor.abort();
-        if (isBusy) {
+        if (mustCancel) {
             cancel();
         }
+    }
+
+    /** Returns false if a cancel could still hit BEGIN. The server would then commit the statement behind it alone. */
+    private boolean awaitBegin() {
+        long startNs = System.nanoTime();
+        while (leavesBeginToDriver && PgjdbcBegin.isUnanswered(executor)) {
+            if (System.nanoTime() - startNs > TimeUnit.MILLISECONDS.toNanos(CANCEL_WAIT_MS)) {
+                return false;
+            }
+            LockSupport.parkNanos(TimeUnit.MILLISECONDS.toNanos(1));
+        }
+        return true;
     }
 
     private void cancel() {

@@ -9,6 +9,7 @@ import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import assent.spring.AssentTransactionManager;
 import assent.tests.Bank;
 import assent.tests.Driver;
+import com.zaxxer.hikari.SQLExceptionOverride;
 import jakarta.transaction.HeuristicMixedException;
 import jakarta.transaction.RollbackException;
 import java.io.ByteArrayInputStream;
@@ -16,10 +17,12 @@ import java.io.StringWriter;
 import java.sql.Connection;
 import java.sql.SQLException;
 import java.util.List;
+import java.util.concurrent.atomic.AtomicReference;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 import org.postgresql.PGConnection;
+import org.postgresql.core.BaseConnection;
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.transaction.support.TransactionTemplate;
 
@@ -162,10 +165,25 @@ class BeginTest {
         }
     }
 
-    /** The server runs the statement that travels behind the BEGIN. */
-    @Test
-    void aRefusedBeginIsAHazard() throws Exception {
+    /** The server runs the statement that travels behind the BEGIN. A thread of the pool then closes the connection. */
+    @ParameterizedTest
+    @ValueSource(booleans = {false, true})
+    void aRefusedBeginIsAHazard(boolean isClosedFirst) throws Exception {
         try (Rig rig = new Rig(Driver.PGJDBC); Relay relay = new Relay(rig.pool)) {
+            AtomicReference<BaseConnection> raw = new AtomicReference<>();
+            rig.pool.setExceptionOverride(new SQLExceptionOverride() {
+                @java.lang.Override
+                public Override adjudicate(SQLException error) {
+                    if (!isClosedFirst) {
+                        return Override.DO_NOT_EVICT;
+                    }
+                    raw.get().getQueryExecutor().close();
+                    return Override.CONTINUE_EVICT;
+                }
+            });
+            try (Connection pooled = rig.pool.getConnection()) {
+                raw.set(pooled.unwrap(BaseConnection.class));
+            }
             rig.manager.begin();
             Connection connection = rig.source.getConnection();
             relay.edit = request -> request.replace("BEGIN", "BOGUS");

@@ -10,16 +10,20 @@ import assent.tests.Stage;
 import java.sql.Connection;
 import java.sql.SQLException;
 import java.sql.Statement;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.FutureTask;
+import java.util.concurrent.atomic.AtomicBoolean;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.EnumSource;
+import org.junit.jupiter.params.provider.ValueSource;
 
 /** The end stops a running statement, so that the server frees the rows. */
 @Tag("mysql")
 class StopTest {
     private static final int TIMEOUT_SECONDS = 2;
+    private static final String CANCEL_REQUEST = "\4\322\26\56";
 
     /** The first transfer opens the connections. A slow machine may still reach the timeout before the work. */
     private static void assertTimesOut(Rig rig, Work work) throws Exception {
@@ -116,13 +120,58 @@ class StopTest {
         }
     }
 
+    /** After a cancelled BEGIN, the server would commit the statement behind it. */
+    @Test
+    void noCancelCanHitTheDriversBegin() throws Exception {
+        CompletableFuture<Void> isHeld = new CompletableFuture<>();
+        CompletableFuture<Void> mayPass = new CompletableFuture<>();
+        AtomicBoolean isCancelled = new AtomicBoolean();
+        try (Rig rig = new Rig(Driver.PGJDBC); Relay relay = new Relay(rig.pool)) {
+            rig.manager.begin();
+            Statement statement = rig.source.getConnection().createStatement();
+            relay.edit = request -> {
+                isCancelled.compareAndSet(false, request.contains(CANCEL_REQUEST));
+                if (request.contains("BEGIN") && isHeld.complete(null)) {
+                    mayPass.join();
+                }
+                return request;
+            };
+            FutureTask<Boolean> debit = new FutureTask<>(() -> statement.execute(Rig.DEBIT));
+            new Thread(debit).start();
+            isHeld.join();
+            rig.assertCannotCommit();
+            assertThatThrownBy(debit::get).hasCauseInstanceOf(SQLException.class);
+            assertThat(isCancelled).isFalse();
+            mayPass.complete(null);
+            rig.assertRecovers();
+        } finally {
+            mayPass.complete(null);
+        }
+    }
+
+    @ParameterizedTest
+    @ValueSource(strings = {"", "&preferQueryMode=simple"})
+    void theEndStopsAFirstStatement(String settings) throws Exception {
+        try (Rig rig = new Rig(Driver.PGJDBC, settings)) {
+            rig.manager.begin();
+            FutureTask<Boolean> sleeper = startSleeping(rig, rig.source.getConnection().createStatement());
+            rig.assertCannotCommit();
+            assertThatThrownBy(sleeper::get).hasCauseInstanceOf(SQLException.class);
+            Stage.eventually("the statement has stopped", () -> countSleepers(rig) == 0);
+        }
+    }
+
     private static FutureTask<Boolean> startSleeping(Rig rig, Statement statement) {
         String sql = rig.driver.choose("SELECT pg_sleep(3600)", "SELECT 1 FROM accounts WHERE SLEEP(3600)");
         FutureTask<Boolean> sleeper = new FutureTask<>(() -> statement.execute(sql));
         new Thread(sleeper).start();
-        Stage.eventually("the statement sleeps", () -> rig.bank.ask(rig.driver.choose(
-                "SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep'",
-                "SELECT count(*) FROM information_schema.processlist WHERE state = 'User sleep'")) > 0);
+        Stage.eventually("the statement sleeps", () -> countSleepers(rig) > 0);
         return sleeper;
+    }
+
+    private static long countSleepers(Rig rig) {
+        return rig.bank.ask(rig.driver.choose(
+                "SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep'",
+                "SELECT count(*) FROM information_schema.processlist WHERE state = 'User sleep'"));
     }
 }
