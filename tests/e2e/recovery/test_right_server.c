@@ -395,6 +395,7 @@ TEST(test_an_agent_leaves_a_database_that_became_read_only)
     start_serving_agent(0, BY_PROXY);
     assert_int_equal(commit_mark(k, ONE_PHASE), TX_OK);
     world_sql(servers[k][RIGHT], "ALTER DATABASE bank SET default_transaction_read_only = on");
+    kit_await_admin(&kit, WORLD_ARGS("resources"), 0, "default_transaction_read_only is on");
     kit_await_admin(&kit, WORLD_ARGS("doctor"), 3, "default_transaction_read_only is on");
     kit_assert_admin(&kit, WORLD_ARGS("resource", "test", resources[k]), 3, "move the resource's address");
     assert_int_not_equal(commit_mark(k, ONE_PHASE), TX_OK);
