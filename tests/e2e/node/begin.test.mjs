@@ -66,6 +66,22 @@ test("a first statement has the results and errors that it has in the driver's o
   }
 });
 
+test("a BEGIN or SAVEPOINT that travels with libtx's script has one result", async () => {
+  const { pool } = await makeKnown();
+  for (const [open, close] of [['BEGIN', 'COMMIT'], ['SAVEPOINT s', 'RELEASE s']]) {
+    for (const earlier of [[], [READ]]) {
+      await client.transaction(async () => {
+        const connection = await pool.connect();
+        for (const sql of earlier) await connection.query(sql);
+        const { command, rows } = await connection.query(open);
+        assert.deepEqual({ command, rows }, { command: 'SAVEPOINT', rows: [] });
+        await connection.query(close);
+        connection.release();
+      });
+    }
+  }
+});
+
 const FIRST_WRITES = [
   connection => connection.query(WRITE),
   connection => connection.query(`${WRITE}; SELECT 1`),

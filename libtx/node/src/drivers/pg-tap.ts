@@ -23,9 +23,9 @@ const WITHOUT_STATEMENT = new Set([CLOSE, DESCRIBE, EXECUTE, FLUSH, SYNC, TERMIN
 /** The type, and the length of the rest. */
 const HEAD_BYTES = 5;
 const RESULT_EVENTS = new Set<unknown>(['parseComplete', 'bindComplete', 'rowDescription', 'dataRow', 'commandComplete']);
-/** The extended protocol has other errors for parameters, several statements and zero bytes. */
+/** These texts stay simple queries, because the extended protocol has other errors for parameters, several statements and zero bytes. */
 const NEEDS_SIMPLE_PROTOCOL = /\$\d|;\s*\S|\0/;
-/** An ORM's BEGIN becomes this. It has no syntax error that would keep the statements before it from running. */
+/** An ORM's BEGIN becomes this. It shares the script's query, because it cannot have a syntax error that would stop the script. */
 const OWN_SAVEPOINT = /^SAVEPOINT assent_\d+$/;
 
 function encode(type: number, body: string): Buffer {
@@ -67,8 +67,8 @@ export class Tap {
   #isOwn = false;
   /** The name in the latest Parse, until its Sync. */
   #parsed?: string;
-  /** pg's writes that wait for the answer to a query of the tap, and are dropped if that fails. Without any, pg gets that answer's end. */
-  #held?: { writes: unknown[][]; hasFailed: boolean };
+  /** pg's writes that wait for the answer to a query of the tap, and are dropped if that fails. Without any, pg gets that answer's last tag. */
+  #held?: { writes: unknown[][]; hasFailed: boolean; lastTag?: unknown };
   #status = 'I';
 
   constructor(connection: PgConnection, patches: Patches, onBreak: () => void) {
@@ -137,7 +137,7 @@ export class Tap {
       return OWN_SAVEPOINT.test(query ?? '') ? this.#sendFirst(`${script}; ${query}`, []) : this.#sendFirst(script, [args]);
     }
     if (!isFirst) return this.#write(...args);
-    // A simple query cannot follow instead. A pooler that collects messages until their Sync would let it pass BEGIN.
+    // Convert a simple query, because a pooler that collects messages until their Sync would let it overtake BEGIN.
     const isExtended = query === undefined ? data instanceof Buffer && data[0] !== QUERY : !NEEDS_SIMPLE_PROTOCOL.test(query);
     if (!isExtended || this.#isDiverted) return this.#sendFirst(this.#begin, [args]);
     const rest = query === undefined ? [data as Buffer] : [encodeParse(query), RUN_AND_SYNC];
@@ -212,14 +212,16 @@ export class Tap {
     if (this.#state === 'broken') return name !== 'readyForQuery';
     if (name === 'errorMessage') {
       if (held) held.hasFailed = true;
-      // Without BEGIN, each further statement would commit by itself. A diverted socket would never return to pg.
+      // Close the connection: without BEGIN, each further statement would commit by itself, and a diverted socket would never return to pg.
       if (this.#state === 'sent' || this.#isDiverted) this.#break();
     } else if (RESULT_EVENTS.has(name)) {
       if (name === 'commandComplete' && this.#state === 'sent') this.#state = 'done';
-      return held?.writes.length === 0 && (message as { text?: string }).text === 'SAVEPOINT';
+      if (name === 'commandComplete' && held) held.lastTag = message;
+      return false;
     } else if (name === 'readyForQuery' && held) {
       this.#held = undefined;
-      if (held.hasFailed || held.writes.length === 0) return true;
+      if (held.hasFailed) return true;
+      if (held.writes.length === 0) return (this.#connection.emit('commandComplete', held.lastTag), true);
       this.#flush(held.writes);
       return false;
     }

@@ -256,7 +256,7 @@ class PgLink extends Link {
 
   protected send(text: string, onReply: (reply: Reply) => void): void {
     this.#hasWarned = false;
-    // A pipeline takes only pg's own class.
+    // Let pg build the query in a pipeline, which takes only its own class.
     const query = this.raw.pipeline ? { text, rowMode: 'array', types: AS_TEXT } : makeOwnQuery(text, this.#submitOwn);
     this.raw.query(query, (error: ServerMessage | null, results: Rows | Rows[]) => {
       const warned = this.#hasWarned;
