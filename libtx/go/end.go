@@ -66,6 +66,12 @@ func (t *Tx) finish(workErr error, isAbort bool) {
 		if (t.gate.HasProbe(b.resource) || !b.isTidy()) && !t.tidy(b, workErr == nil && !isAbort) {
 			continue
 		}
+		// Close the connection if its marker has not left, because libtx would conclude that the program has ended the branch.
+		if b.marker != "" && b.wire.Status() == 'T' {
+			t.txn.Abandon(b.link)
+			go b.link.Release(true)
+			continue
+		}
 		if b.hasBegun {
 			t.txn.NoteStatus(b.link, b.wire.Status())
 		}

@@ -118,7 +118,8 @@ func (f frontConn) PrepareContext(ctx context.Context, query string) (driver.Stm
 		if s.stmt, s.isKept = f.kept[query]; s.isKept {
 			return nil
 		}
-		if f.turnstile.wire != nil { // A failure must fail the branch, and lib/pq starts a COPY here.
+		// Announce the statement already, because a failure must fail the branch, and lib/pq starts a COPY here.
+		if f.turnstile.wire != nil {
 			if err := f.turnstile.announce(ctx, query); err != nil {
 				return err
 			}

@@ -44,7 +44,8 @@ func (g *turnstile) begin(ctx context.Context) error {
 	if found, isServers := rules.FindServerError(err); isServers && !found.IsTemporary() && g.tx.isolation != sql.LevelDefault {
 		err = g.explainIsolation(err)
 	}
-	g.tx.gate.ForbidCommit(g.resource, g.noteError(ctx, err)) // No failed transaction remembers it.
+	// Forbid the commit here, because the server has no failed transaction that would.
+	g.tx.gate.ForbidCommit(g.resource, g.noteError(ctx, err))
 	return err
 }
 

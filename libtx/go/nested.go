@@ -30,16 +30,11 @@ func beginNested(ctx context.Context, front frontConn, options sql.TxOptions) (*
 	// PostgreSQL's REPEATABLE READ would refuse the update of a row that another sql.Tx has changed since the read.
 	locksReads := options.Isolation == sql.LevelSerializable ||
 		options.Isolation == sql.LevelRepeatableRead && front.turnstile.kind == seam.PostgreSQL
-	var begin, marker string
+	var begin string
 	front.owner, begin = t.gate.PlanNested(resource, locksReads)
 	passage := front.passage(begin, nil)
-	passage.marker = &marker
-	err := passage.Do(ctx, func(ctx context.Context) error {
-		if marker != "" {
-			marker += "; "
-		}
-		return front.link.Run(ctx, marker+begin, true).Err
-	})
+	passage.isMarked = true
+	err := passage.Do(ctx, func(ctx context.Context) error { return front.turnstile.runMarked(ctx, begin) })
 	if err != nil {
 		return nil, err
 	}

@@ -18,7 +18,7 @@ type statements struct {
 	turnstile  *turnstile
 	texts      []string
 	mayRewrite bool           // the driver may send other SQL
-	marker     *string        // if not nil, it gets libtx's script for PostgreSQL, which the call must send first
+	isMarked   bool           // the call uses runMarked
 	owner      *rules.Nested  // or nil
 	session    *rules.Session // or nil
 }
@@ -36,11 +36,14 @@ func (g *turnstile) NoteTag(tag string) { g.tx.txn.NoteTag(g.link, tag) }
 // announce precedes each statement, and takes "" for an unknown one. libtx may need to mark the branch first, or to read
 // the session's counters.
 func (g *turnstile) announce(ctx context.Context, texts ...string) error {
-	if g.kind != seam.MySQL && g.wire == nil {
-		return nil
+	if g.wire != nil {
+		if err := g.planMarker(ctx, texts); err != nil || g.marker == "" {
+			return err
+		}
+		return g.runMarked(ctx, "")
 	}
-	if err := g.begin(ctx); err != nil {
-		return err
+	if g.kind != seam.MySQL {
+		return nil
 	}
 	for _, text := range texts {
 		for first := g.tx.txn.Announce(g.link, text); first != ""; first = g.tx.txn.Announce(g.link, text) {
@@ -52,19 +55,37 @@ func (g *turnstile) announce(ctx context.Context, texts ...string) error {
 	return nil
 }
 
+// planMarker is announce for a wire, but leaves the marker to runMarked.
+func (g *turnstile) planMarker(ctx context.Context, texts []string) error {
+	err := g.begin(ctx)
+	for i := 0; err == nil && g.marker == "" && i < len(texts); i++ {
+		g.marker = g.tx.txn.Announce(g.link, texts[i])
+	}
+	return err
+}
+
+// runMarked sends the marker, if it is due, together with a script. It keeps the marker after a failure, because libtx
+// returns it only once, and pgx sends nothing if ctx has ended.
+func (g *turnstile) runMarked(ctx context.Context, script string) error {
+	if g.marker != "" && script != "" {
+		script = "; " + script
+	}
+	err := g.link.Run(ctx, g.marker+script, true).Err
+	if err == nil {
+		g.marker = ""
+	}
+	return err
+}
+
 func (s statements) announce(ctx context.Context, texts []string) error {
 	g := s.turnstile
 	if s.mayRewrite {
 		return g.announce(ctx, "")
 	}
-	if s.marker == nil || g.wire == nil {
-		return g.announce(ctx, texts...)
+	if s.isMarked && g.wire != nil {
+		return g.planMarker(ctx, texts)
 	}
-	err := g.begin(ctx)
-	if err == nil {
-		*s.marker = g.tx.txn.Announce(g.link, texts[0])
-	}
-	return err
+	return g.announce(ctx, texts...)
 }
 
 // exec runs an ExecContext of database/sql.

@@ -20,11 +20,12 @@ type turnstile struct {
 	wire       seam.Wire     // nil unless the branch is announced
 	front      *Conn         // nil unless the link is of database/sql
 	line       chan struct{} // a mutex for the statements that wait for an sql.Tx, so that its end wakes only one
-	lock       chan struct{} // a mutex whose wait a context can end: full while held. It guards the next four fields
+	lock       chan struct{} // a mutex whose wait a context can end: full while held. It guards the next five fields
 	stream     *stream       // the open result
 	buffer     func() error  // reads the rest of that result into memory; nil if it cannot
 	hasWritten bool          // a statement's result has shown a write
 	hasBegun   bool          // on wire
+	marker     string        // libtx's script for the wire, until the server has run it
 
 	mu       sync.Mutex
 	calls    int                // how many hold the lock or wait for it

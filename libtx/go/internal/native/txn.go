@@ -273,7 +273,7 @@ func (t *txn) Announce(link seam.Link, text string) (first string) {
 func (t *txn) Abandon(link seam.Link) {
 	t.withPeer(link, func(p *peer) {
 		if p.isClosed = true; p.session.socket != nil {
-			_ = p.session.socket.Close() // Nothing else ends lib/pq's wait for a silent server.
+			_ = p.session.socket.Close() // Close it, because nothing else ends lib/pq's wait for a silent server.
 		}
 	})
 }
@@ -290,7 +290,8 @@ func (t *txn) ID() string {
 func (t *txn) Check() error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.handle == nil || C.txn_check(t.handle, nil) == 0 { // The message's buffer would be allocated for each call.
+	// Ask without the message first, because its buffer would be allocated for each call.
+	if t.handle == nil || C.txn_check(t.handle, nil) == 0 {
 		return nil
 	}
 	var e C.struct_tx_error

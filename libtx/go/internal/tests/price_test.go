@@ -185,6 +185,39 @@ func TestFailuresOfTheFirstStatement(t *testing.T) {
 	})
 }
 
+// endingContext ends just after the turnstile has checked it.
+type endingContext struct {
+	context.Context
+	cancel context.CancelFunc
+}
+
+func (c endingContext) Err() error {
+	defer c.cancel()
+	return c.Context.Err()
+}
+
+// pgx sends nothing if the context has ended. A branch without its marker would look as if the program had ended it.
+func TestContextEndsBeforeTheMarkerLeaves(t *testing.T) {
+	s := newScene(t, "pgx")
+	for _, goesOn := range []bool{false, true} {
+		goesOn := goesOn
+		err := s.client.Transact(ctx, func(tx *assent.Tx) error {
+			conn := s.bank.conn(tx)
+			must(conn.ExecContext(ctx, debit))
+			inner, cancel := context.WithCancel(ctx)
+			defer cancel()
+			is(t, second(conn.ExecContext(endingContext{inner, cancel}, "SET LOCAL lock_timeout = 0")), context.Canceled)
+			if goesOn {
+				must(conn.ExecContext(ctx, debit))
+			}
+			return nil
+		})
+		is(t, err, assent.ErrRolledBack)
+	}
+	is(t, s.transfer(ctx, nothing), nil)
+	s.expectTransfers(1)
+}
+
 func TestStandbyRefusesSerializable(t *testing.T) {
 	for _, name := range []string{"pgx", "pq"} {
 		client, db := newClient(t, assent.Options{}), assent.Open("bank_b", sql.OpenDB(connect(name, "standby", false)))

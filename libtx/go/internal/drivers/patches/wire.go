@@ -74,7 +74,7 @@ func FindPgxWire(conn any) *Wire {
 	frontend := reach(root, "frontend")
 	read, written := pointTo[int](reach(frontend, "cr", "rp")), pointTo[int](reach(frontend, "cr", "wp"))
 	isPartial, sink := pointTo[bool](reach(frontend, "partialMsg")), pointTo[io.Writer](reach(frontend, "w"))
-	// The program's BuildFrontend may have put a layer of its own between the messages and the socket.
+	// Check that the frontend writes to the socket, because the program's BuildFrontend may have put a layer in between.
 	if socket := readSocket(conn, "conn"); read != nil && written != nil && isPartial != nil && sink != nil &&
 		reflect.ValueOf(socket).Kind() == reflect.Pointer && *sink == io.Writer(socket) {
 		w.Source = pointTo[io.Reader](reach(frontend, "cr", "r"))

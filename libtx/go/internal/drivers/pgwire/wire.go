@@ -13,7 +13,8 @@ import (
 )
 
 const (
-	sqlStateNotice = "00000" // Older drivers show a notice's severity only in the server's language.
+	// This code marks a mere notice, because older drivers show the severity only in the server's language.
+	sqlStateNotice = "00000"
 
 	// libtx's check for a reader fails with this if the branch has written after all.
 	sqlStateUndefinedObject = "42704"
@@ -97,7 +98,8 @@ func (w *wire) Begin(ctx context.Context, link seam.Link, modes seam.Modes) erro
 		return nil
 	}
 	if w.ahead != nil && !w.isKnown {
-		text = "BEGIN; SELECT pg_catalog.pg_backend_pid(); END; " + text // A query in the branch would fix its level.
+		// Ask in a transaction of its own, because a query in the branch would fix its level.
+		text = "BEGIN; SELECT pg_catalog.pg_backend_pid(); END; " + text
 	}
 	reply := link.Run(ctx, text, true)
 	if reply.Err != nil {

@@ -77,7 +77,7 @@ func (l *Link) Describe(ctx context.Context) (seam.Session, error) {
 	}
 	if l.isPQ {
 		session := pgwire.Describe(patches.FindPQWire(l.key), patches.ReadPQSocket(l.key), patches.ReadPQBackend(l.key))
-		session.MustCancel = true // Only then does lib/pq ask the server to stop the statement.
+		session.MustCancel = true // Cancel the context too, so that lib/pq asks the server to stop the statement.
 		return session, nil
 	}
 	if l.isMySQL {
