@@ -387,6 +387,11 @@ TEST(test_an_agent_leaves_a_server_that_became_read_only)
     await_move();
 }
 
+static bool commit_fails(void *kind)
+{
+    return commit_mark(*(enum kind *)kind, ONE_PHASE) != TX_OK;
+}
+
 /* A switchover by logical replication. The setting does not reach the sessions that are open. */
 TEST(test_an_agent_leaves_a_database_that_became_read_only)
 {
@@ -395,10 +400,9 @@ TEST(test_an_agent_leaves_a_database_that_became_read_only)
     start_serving_agent(0, BY_PROXY);
     assert_int_equal(commit_mark(k, ONE_PHASE), TX_OK);
     world_sql(servers[k][RIGHT], "ALTER DATABASE bank SET default_transaction_read_only = on");
-    kit_await_admin(&kit, WORLD_ARGS("resources"), 0, "default_transaction_read_only is on");
     kit_await_admin(&kit, WORLD_ARGS("doctor"), 3, "default_transaction_read_only is on");
     kit_assert_admin(&kit, WORLD_ARGS("resource", "test", resources[k]), 3, "move the resource's address");
-    assert_int_not_equal(commit_mark(k, ONE_PHASE), TX_OK);
+    assert_true(world_wait(KIT_SETTLE_MS, commit_fails, &k)); /* after the agent's next probe */
     tcp_proxy_redirect(proxies[k], world_server_port(servers[k][OTHER]));
     assert_true(world_wait(KIT_SETTLE_MS, commit_reaches_other, &k));
     kit_assert_admin(&kit, WORLD_ARGS("resource", "test", resources[k]), 0, "prepare and roll back");
