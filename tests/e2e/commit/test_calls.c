@@ -2,6 +2,7 @@
 #include <pthread.h>
 #include <signal.h>
 
+#include "libtx/txn/join.h"
 #include "tests/e2e/commit/call_parties.h"
 
 static void assert_join_fails(const char *context, const char *callers, int code, const char *part)
@@ -569,6 +570,7 @@ TEST(test_unlisted_duplicate_is_rolled_back)
     /* A stopped agent keeps the COMMIT in the ledger, while the other one's scan discovers a duplicate. */
     world_process_signal(kit.agent[1], SIGSTOP);
     assert_ok(txn_commit(t, TXN_DECISION_LOGGED, &e));
+    duplicates[1]->join->has_asked = true; /* on a slow machine it would ask the leader, and not prepare */
     (void)vote_yes(duplicates[1], unused);
     while (world_prepared_count(kit.bank[0]) > 0)
         world_sleep_ms(20);
