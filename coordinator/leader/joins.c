@@ -246,7 +246,8 @@ static bool keeping_lasts(const struct leader *ld, const struct keeping *k)
 
 static void answer_voting(struct leader *ld, const struct reply_to *to, enum tx_outcome outcome)
 {
-    leader_reply(ld, to, &(struct wire_message){.type = WIRE_OUTCOME_IS, .outcome_is.outcome = outcome});
+    leader_reply(ld, to,
+                 &(struct wire_message){.type = WIRE_OUTCOME_IS, .outcome_is.outcome = (uint8_t)outcome});
 }
 
 /* Does nothing unless the service still waits. TX_OUTCOME_FORGOTTEN makes it disconnect. */

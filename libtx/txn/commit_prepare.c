@@ -49,7 +49,7 @@ bool commit_step_identify(struct commit *c)
 
 void commit_enter_caller(struct commit *c)
 {
-    const struct wire_message m = {.type = WIRE_VOTING, .voting = {c->txn->local_id, c->txn->id, 0, NULL}};
+    const struct wire_message m = {.type = WIRE_VOTING, .voting = {.id = c->txn->local_id, .root = c->txn->id}};
 
     c->txn->join->has_asked = true;
     c->calling =

@@ -259,7 +259,8 @@ bool join_check_size(struct commit *c)
 static void join_report_branches(struct txn *t, const struct call_vote *vote, bool is_yes)
 {
     struct branch_ref own[JOIN_BRANCH_LIMIT];
-    struct wire_message m = {.type = WIRE_VOTING, .voting = {t->local_id, t->id, 0, own}};
+    struct wire_message m = {.type = WIRE_VOTING,
+                             .voting = {.id = t->local_id, .root = t->id, .branches = own}};
 
     for (const struct branch_ref *b = vote->branches; b < vote->branches + vote->n_branches; b++) {
         if (b->kind == BRANCH_DIRECT && b->number >= t->join->first_branch &&
