@@ -31,7 +31,7 @@ enum pg_shortcut {
     SHORTCUT_NONE = SHORTCUT_KINDS,
 };
 
-enum { PG_COLUMNS_SQL_SIZE = 2560, PG_STATEMENT_SIZE = GID_SIZE + 32 };
+enum { PG_COLUMNS_SQL_SIZE = 2048, PG_STATEMENT_SIZE = GID_SIZE + 32 };
 
 /* What one operation executes, in this order. A driver decides how to send it. */
 struct pg_command {
