@@ -55,6 +55,10 @@ class PatchesTest {
         Patches patches = (Patches) field.get(null);
         patches.verify("999.0");
         assertThat(patches.isVerified()).isTrue();
+        // Have the next test verify the real version, because an untested one lacks some shortcuts.
+        Field isVerified = Patches.class.getDeclaredField("isVerified");
+        isVerified.setAccessible(true);
+        isVerified.set(patches, false);
     }
 
     @Test
