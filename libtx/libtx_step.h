@@ -79,11 +79,10 @@ enum txn_enlist_flag {
     TXN_IDLE = 4,
     /* The application has declared the branch read-only, so the library begins it that way. */
     TXN_READ_ONLY = 8,
-    /* PostgreSQL with TX_SCRIPT_VALUE, on a connection that is in no transaction. The caller sends BEGIN
-       itself, with or before its first statement, and with READ ONLY for TXN_READ_ONLY. Until the transaction
-       is over, no statement bypasses tx_conn_announce(), and none runs during the commit or rollback. The
-       status after each goes to tx_conn_note_result(). The begin then takes no request, and the server checks
-       less.
+    /* The caller sees every statement, which saves requests and checks.
+       PostgreSQL needs TX_SCRIPT_VALUE and an idle connection. Send BEGIN yourself, with or before the first
+       statement, and add READ ONLY for TXN_READ_ONLY. Pass each statement to tx_conn_announce(), and the status
+       after it to tx_conn_note_result(). Run no statement during the commit or rollback.
        MariaDB and MySQL with TX_ANNOUNCES: the session is not a new one, and a statement that runs during the
        commit is announced too. That saves requests. */
     TXN_ANNOUNCED = 16,

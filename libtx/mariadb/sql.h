@@ -104,7 +104,7 @@ struct mariadb_facts {
     bool may_reconnect;  /* for_any_driver, without TX_ONE_SESSION */
     bool allows_undo;    /* the branch may commit after a failed statement or ROLLBACK TO SAVEPOINT */
     bool in_branch;      /* during the commit, a statement has shown that the session is in the branch */
-    bool is_uncounted;   /* the begin has read no counters, so `begun` is unknown until OP_ASK */
+    bool is_uncounted;   /* the branch began without reading the counters; OP_ASK fills in `begun` */
     bool is_unverified;  /* nobody has checked `session` and its settings for this branch; see begin.h */
     bool has_resumed;    /* the vote has sent SQL_LEARN */
     bool is_read_only;   /* the begin sends SET TRANSACTION READ ONLY */

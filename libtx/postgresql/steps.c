@@ -189,12 +189,10 @@ static void steps_send_command(struct txn_branch *b)
         steps_send_shortcut(b);
     else if (b->op == OP_COMMIT || b->op == OP_COMMIT_READ_ONLY)
         steps_send_commit(b);
+    else if (l->branch.must_undo)
+        steps_send_guarded(b, SHORTCUT_UNDO, &l->mark);
     else
-        steps_send_guarded(b,
-                           l->branch.must_undo ? SHORTCUT_UNDO
-                           : l->mark.is_set    ? ""
-                                               : SHORTCUT_SAVE,
-                           &l->mark);
+        steps_send_guarded(b, l->mark.is_set ? "" : SHORTCUT_SAVE, &l->mark);
 }
 
 static void steps_take_response(struct txn_branch *b)

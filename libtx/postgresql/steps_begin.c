@@ -1,8 +1,8 @@
 /* steps_begin: begins and marks a branch of the caller's own driver.
  *
- * A connection's first use asks for its session beforehand, because a query inside the branch would fix the
- * isolation level. If the driver hides the pid, a pooler could go unnoticed. So each branch then asks inside
- * too.
+ * Before a connection's first branch, libtx asks the server which session it has. Inside the branch that query
+ * would fix the isolation level. If the driver hides the pid, libtx cannot detect a pooler, so it also asks
+ * inside each branch.
  */
 #include <stdlib.h>
 #include <string.h>
