@@ -33,6 +33,8 @@ MOVED_PAGES := $(patsubst %,guide/%.md,deadlocks go locks node participant pytho
 RENAMED_PAGES := consistency:guide/consistent-reads databases:operations/resources operations:operations/daemons \
                  packages:operations/install proof:reference/guarantees setup:operations/install \
                  status-page:operations/monitoring testing:internals/contributing
+# OLD:NEW for the pages that have gone into another one, both relative to docs/.
+GONE_PAGES :=
 # FOLDER:OLD. The README of tests/FOLDER is also installed in tests/OLD, where release 0.2.0 has it.
 MOVED_READMES := e2e/packages:deb tools/lint:lint tools/manual:manual tools/mutants:mutants
 
@@ -46,6 +48,7 @@ install-manual: man
 	  install -D -m$$mode $$file "$(ROOT)/share/assent/$$file" || exit; done
 	ln -sf $(MOVED_PAGES) "$(ROOT)/share/assent/docs"
 	for page in $(RENAMED_PAGES); do ln -sf $${page#*:}.md "$(ROOT)/share/assent/docs/$${page%:*}.md" || exit; done
+	for page in $(GONE_PAGES); do ln -sf ../$${page#*:}.md "$(ROOT)/share/assent/docs/$${page%:*}.md" || exit; done
 	for move in $(MOVED_READMES); do old="$(ROOT)/share/assent/tests/$${move#*:}"; \
 	  install -d "$$old" && ln -sf ../$${move%:*}/README.md "$$old" || exit; done
 	install -d "$(ROOT)/share/doc" && ln -sfnT ../assent/docs "$(ROOT)/share/doc/assent"
