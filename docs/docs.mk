@@ -19,7 +19,7 @@ site:
 
 # These keep their paths below share/assent, so that the links between them work there.
 MANUAL = README.md LICENSE $(filter-out docs/tools/%,$(wildcard docs/*.md docs/*/*.*)) \
-         $(wildcard tests/*/README.md tests/*/*/README.md) tests/bench/bench.json \
+         $(wildcard tests/*/README.md tests/*/*/README.md) tests/model/rules.md tests/bench/bench.json \
          $(shell find examples \( -name __pycache__ -o -name target -o -name node_modules \) -prune -o -type f -print)
 
 # Earlier releases installed these files directly in docs/. Each path stays, as a link.
@@ -34,7 +34,7 @@ RENAMED_PAGES := consistency:guide/consistent-reads databases:operations/resourc
                  packages:operations/install proof:reference/guarantees setup:operations/install \
                  status-page:operations/monitoring testing:internals/contributing
 # OLD:NEW for the pages that have gone into another one, both relative to docs/.
-GONE_PAGES :=
+GONE_PAGES := internals/rules:../tests/model/rules
 # FOLDER:OLD. The README of tests/FOLDER is also installed in tests/OLD, where release 0.2.0 has it.
 MOVED_READMES := e2e/packages:deb tools/lint:lint tools/manual:manual tools/mutants:mutants
 
