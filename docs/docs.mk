@@ -35,6 +35,8 @@ RENAMED_PAGES := consistency:guide/consistent-reads databases:operations/resourc
                  status-page:operations/monitoring testing:internals/contributing
 # OLD:NEW for the pages that have gone into another one, both relative to docs/.
 GONE_PAGES := internals/rules:../tests/model/rules
+GONE_PAGES += $(patsubst %,guide/quickstart-%:guide/quickstart,c python node go java)
+GONE_PAGES += $(patsubst %,guide/%-services:guide/services,python node go java)
 # FOLDER:OLD. The README of tests/FOLDER is also installed in tests/OLD, where release 0.2.0 has it.
 MOVED_READMES := e2e/packages:deb tools/lint:lint tools/manual:manual tools/mutants:mutants
 

@@ -16,6 +16,7 @@ from pygments.lexers import get_all_lexers, get_lexer_by_name
 PARSER = MarkdownIt("commonmark").enable(["table", "strikethrough"])
 LEXERS = {alias for _, aliases, _, _ in get_all_lexers(plugins=False) for alias in aliases}
 TABS = {"python": "Python", "js": "Node", "go": "Go", "java": "Java", "c": "C"}
+DETAILS = rf"<details><summary>({'|'.join(TABS.values())})</summary>((?s:.*?))</details>\s*"
 PROSE_WORDS = 8  # a table's cell with this many words gets a minimum width
 
 
@@ -37,21 +38,35 @@ def highlight(code: str, language: str) -> str:
     return str(pygments.highlight(code, lexer, HtmlFormatter(wrapcode=True)))
 
 
+def render_tabs(tabs: dict[str, str], name: str) -> str:
+    """`tabs` has the HTML for each language."""
+    inputs = labels = blocks = ""
+    for language, html in tabs.items():
+        checked = "" if inputs else " checked"
+        inputs += f'<input type="radio" name="{name}" id="{name}_{language}" value="{language}"{checked}>'
+        labels += f'<label for="{name}_{language}">{TABS[language]}</label>'
+        blocks += f'<div class="tabbed-block">{html}</div>'
+    return (f'<div class="tabbed-set tabbed-alternate" data-tabs="{name}">{inputs}'
+            f'<div class="tabbed-labels">{labels}</div><div class="tabbed-content">{blocks}</div></div>')
+
+
 def render_fences(fences: list[Token], name: str) -> str:
     """Render adjacent code blocks, as tabs if each has another binding's language."""
     languages = [language_of(fence) for fence in fences]
     if not 1 < len(fences) == len(TABS.keys() & languages):
         return "".join(highlight(fence.content, language_of(fence)) for fence in fences)
-    inputs = labels = blocks = ""
+    tabs = {}
     for fence, language in zip(fences, languages):
-        checked = "" if inputs else " checked"
         # The tab replaces a first comment that only names the language.
-        code = re.sub(rf"\A(#|//|/\*) {TABS[language]}( \*/)?\n", "", fence.content)
-        inputs += f'<input type="radio" name="{name}" id="{name}_{language}" value="{language}"{checked}>'
-        labels += f'<label for="{name}_{language}">{TABS[language]}</label>'
-        blocks += f'<div class="tabbed-block">{highlight(code, language)}</div>'
-    return (f'<div class="tabbed-set tabbed-alternate" data-tabs="{name}">{inputs}'
-            f'<div class="tabbed-labels">{labels}</div><div class="tabbed-content">{blocks}</div></div>')
+        tabs[language] = highlight(re.sub(rf"\A(#|//|/\*) {TABS[language]}( \*/)?\n", "", fence.content), language)
+    return render_tabs(tabs, name)
+
+
+def render_details(run: re.Match[str]) -> str:
+    """Render adjacent <details> elements as tabs."""
+    languages = {label: language for language, label in TABS.items()}
+    tabs = {languages[label]: html for label, html in re.findall(DETAILS, run[0])}
+    return render_tabs(tabs, f"__details_{run.start()}")
 
 
 class Document:
@@ -93,4 +108,4 @@ class Document:
                 anchor = tokens[-2].attrs["id"]
                 tokens.append(raw_html(f'<a class="headerlink" href="#{anchor}" title="Link to here"></a>'))
             tokens += [raw_html(render_fences(list(run), f"__tabs_{len(tokens)}"))] if kind == "fence" else run
-        return str(PARSER.renderer.render(tokens, PARSER.options, {}))
+        return re.sub(f"(?:{DETAILS})+", render_details, PARSER.renderer.render(tokens, PARSER.options, {}))

@@ -1,4 +1,4 @@
-// wrapFetch(), and the code of docs/guide/node-services.md.
+// wrapFetch(), and the code of docs/guide/services.md.
 import assert from 'node:assert/strict';
 import { Readable } from 'node:stream';
 import { buffer, text } from 'node:stream/consumers';
@@ -162,7 +162,7 @@ test('a late request reaches another address, but follows no redirect into a ser
 });
 
 test('the blocks of the manual move 10 each', async () => {
-  const [service, ...callers] = readBlocks('docs/guide/node-services.md'), app = makeApp();
+  const [service, ...callers] = readBlocks('docs/guide/services.md'), app = makeApp();
   const given = { app, client, pgPool: pool, mysqlPool: attach('bank_m', bankM.makePool()), stockUrl: await listen(app) };
   await runBlock(service.code, given);
   for (const { code } of callers) await assertChange([bankA, bankM], 1, [-10, 10], () => runBlock(code, given));

@@ -4,7 +4,7 @@ import re
 
 from banks import ROOT
 
-# The quick starts and the page on traces have tests of their own.
+# The quick start and the page on traces have tests of their own.
 PAGES = [page for page in (ROOT / "README.md", *sorted(ROOT.glob("docs/*/*.md")))
          if not page.name.startswith(("quickstart", "traces"))]
 BLOCKS = {f"{page.name}-{number}": block for page in PAGES for number, block

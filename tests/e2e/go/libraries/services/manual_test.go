@@ -21,13 +21,13 @@ import (
 func TestManualShowsTestedCode(t *testing.T) {
 	read := func(path string) string { return strings.Join(strings.Fields(string(must(os.ReadFile(path)))), " ") }
 	tested := read("manual_test.go") + read("grpc_test.go")
-	blocks := regexp.MustCompile("```go (.*?) ```").FindAllStringSubmatch(read(os.Getenv("ASSENT_ROOT")+"/docs/guide/go-services.md"), -1)
+	blocks := regexp.MustCompile("```go (.*?) ```").FindAllStringSubmatch(read(os.Getenv("ASSENT_ROOT")+"/docs/guide/services.md"), -1)
 	if len(blocks) == 0 {
-		t.Error("docs/guide/go-services.md has no code")
+		t.Error("docs/guide/services.md has no code")
 	}
 	for _, block := range blocks {
 		if !strings.Contains(tested, block[1]) {
-			t.Errorf("no test runs this code of docs/guide/go-services.md: %s", block[1])
+			t.Errorf("no test runs this code of docs/guide/services.md: %s", block[1])
 		}
 	}
 }

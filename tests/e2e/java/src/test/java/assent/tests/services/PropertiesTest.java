@@ -109,7 +109,7 @@ class PropertiesTest extends Scene {
                     Path.of("tests/e2e/java/src/test/java/assent/tests/services", name + ".java")));
         }
         List<MatchResult> blocks = Pattern.compile("(?s)```java\n(.*?)```")
-                .matcher(Files.readString(Path.of("docs/guide/java-services.md")))
+                .matcher(Files.readString(Path.of("docs/guide/services.md")))
                 .results()
                 .toList();
         assertThat(blocks).isNotEmpty().allSatisfy(block ->
