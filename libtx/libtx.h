@@ -127,7 +127,10 @@ struct tx_client_options {
     /* end */
 };
 
-/* The symbols of the next three functions end in this suffix, which stands for the struct's layout. */
+/* The symbols of the next three functions end in this suffix, which stands for the struct's layout. So the
+ * library reads only the fields that a program was built with, and an older library fails with an undefined
+ * symbol. Options after parallel_commit need GCC or Clang, and TX_INTERFACE 2. With dlsym(), look up
+ * tx_client_create() instead. */
 /* make manual: suffix, from libtx/client/options.toml */
 #define TX_OPTIONS_SUFFIX ""
 /* end */
@@ -212,7 +215,12 @@ typedef int txn_work(txn *t, void *arg, struct tx_error *error);
  * first.
  *
  * The library sees the errors of the statements on enlisted connections, and opens a lost one again when `work`
- * enlists it. At the transaction's timeout it cancels a running statement, and frees the locks.
+ * enlists it. That enlisting call still fails, and `work` starts again at once, which counts as an attempt only
+ * if `attempts` is 1. libtx(3) says which settings the new session gets. At the transaction's timeout the
+ * library cancels a running statement, and frees the locks.
+ *
+ * `work` may commit by itself, to choose TXN_DECISION_LOGGED or to call txn_cause() or txn_trace() afterwards.
+ * That commit's result then counts. `work` is not repeated if its thread has committed another transaction.
  *
  * `id` may be NULL. Otherwise it gets what txn_id() returns after the last attempt. Returns:
  * 0              committed
@@ -239,13 +247,17 @@ TX_API const char *txn_id(txn *t);
  * it, so it must contain no secret. Sends no message; call it right after txn_begin(). The library copies the
  * text, and replaces control characters and bytes that are not UTF-8. NULL or "" removes the name.
  *
+ * The name is logged with the decision, and travels before that with the heartbeats. So an undecided
+ * transaction may lack it for up to five seconds, or while its client has 32 older named transactions open.
+ *
  * An error does not affect the transaction. TX_ETOOBIG: the name is set, but cut to at most 63 bytes.
  * TX_EINVAL: the transaction is over. */
 TX_API int txn_set_name(txn *t, const char *name);
 
 /* Gives the transaction a timeout of its own, shorter or longer than the client's transaction_timeout_ms, and
  * counted from its begin. 0 selects the client's. Sends no message; call it right after txn_begin() or
- * txn_start(). The client's timeout still limits how long a branch stays prepared without a decision.
+ * txn_start(). The client's timeout still limits how long a branch stays prepared without a decision, as it is
+ * after a service's vote or a statement with `last`. A joined transaction also ends at its caller's timeout.
  *
  * TX_EINVAL leaves the transaction as it was: it is over, or already has a branch, a lock or a call. */
 TX_API TX_MUST_USE int txn_set_timeout(txn *t, unsigned timeout_ms);
@@ -261,7 +273,7 @@ TX_API TX_MUST_USE int txn_check(const txn *t, struct tx_error *error);
 
 /* Makes the branch on `resource` commit after those in the other databases, so that its row locks protect
  * their data too. Only Redis commits later still. Several marked branches commit together. Sends no message.
- * libtx(3) says which branches need no mark, and which failures break the order.
+ * docs/guide/consistent-reads.md says which branches need no mark, and which failures break the order.
  *
  * TX_EINVAL leaves the transaction as it was: it is over, or has no branch on the resource yet. */
 TX_API TX_MUST_USE int txn_commit_last(txn *t, const char *resource, struct tx_error *error);
@@ -469,8 +481,8 @@ TX_API TX_MUST_USE int tx_snapshot_new(tx_client *client, tx_snapshot **out, str
  * transactions in all its databases or in none. They see every transaction whose txn_commit() returned 0 before
  * this call. The caller must not end the read-only transactions itself. After an error none of them is open.
  *
- * Commits in these resources pause during the call. So the coordinators' setting snapshot_clients must name the
- * client's key; otherwise this returns TX_EDENIED. */
+ * Returns TX_EDENIED unless the coordinators' setting snapshot_clients names the client's key, because commits
+ * in these resources pause during the call. */
 TX_API TX_MUST_USE int tx_snapshot_open(tx_snapshot *s, struct tx_error *error);
 
 /* Ends the read-only transactions. The snapshot is closed even after an error, and can be opened again.

@@ -56,9 +56,9 @@ TX_API TX_MUST_USE int txn_accept(tx_call *call, const char *vote, struct tx_err
  * place. This withdraws an accepted vote. The commit then fails with `why` in its message. `was_sent` is 0 only
  * if the request has certainly not left, as after a refused connection.
  *
- * A service that does not join may have committed by itself. So the failure counts as temporary only if the
- * request was not sent, the service's last answer to this client had a vote, or the leader has admitted this
- * call's join. */
+ * The failure counts as temporary only if the request was not sent, the service's last answer to this client
+ * had a vote, or the leader has admitted this call's join. Otherwise the service may have committed by itself,
+ * without joining. */
 TX_API void tx_call_fail(tx_call *call, const char *why, int was_sent);
 
 /* Reports a lost request or response, if the service certainly joins. The commit then fails with `why` in its
@@ -98,8 +98,8 @@ TX_API TX_MUST_USE int txn_join(tx_client *client, const char *context, const ch
  * 0 is a yes vote, and not a commit: the caller decides later. The errors are TX_EROLLBACK, TX_EDEADLOCK,
  * TX_EHEURISTIC, TX_EHAZARD, TX_EINVAL and TX_ENOMEM, as in txn_commit().
  *
- * The connections are free afterwards. But MariaDB ties a prepared branch to its session, so the library ends
- * that connection, unless tx_conn_keep() has offered it. */
+ * The connections are free afterwards. But the library ends a MariaDB connection with a prepared branch, so
+ * that an agent can finish the branch, unless tx_conn_keep() has offered it. */
 TX_API TX_MUST_USE int txn_vote(txn *t, struct tx_error *error);
 
 /* Forbids a joined transaction's yes vote, and gives the caller a reason. Call txn_rollback() next. `cause` may
@@ -131,7 +131,7 @@ TX_API void tx_conn_keep(tx_conn *conn, unsigned pool_size);
 /* Returns 1 if the connection is still enlisted after the vote's TX_DONE. A further operation has then started.
  * Send the vote, free the other connections, and run the steps in the background until the next TX_DONE, whose
  * result is 0. They finish the branch, or ask for TX_CLOSE if the caller has not decided within a second.
- * txn_interrupt() ends that wait early. */
+ * txn_interrupt() ends that wait early. If you call txn_free() before that TX_DONE, close the connection. */
 TX_API int tx_conn_is_kept(const tx_conn *conn);
 
 #ifdef __cplusplus

@@ -7,7 +7,7 @@
 
 #include <mysql.h>
 
-/* Oracle's libmysqlclient has the same names, but other structures. */
+/* Refuse Oracle's libmysqlclient, which has the same names, but other structures. */
 #ifndef MARIADB_BASE_VERSION
 #error "Oracle's mysql.h: build with libmariadb, which also talks to MySQL, or use libtx_step.h with TX_MYSQL"
 #endif
@@ -43,8 +43,8 @@ extern "C" {
  * it, because such a server could otherwise lose the branch in a crash. That costs two more forced writes. It
  * is not needed if innodb_flush_log_at_trx_commit is 3.
  *
- * In MariaDB, no other session can finish a branch while the session that prepared it is connected. So
- * txn_commit() finishes the branch itself, even with TXN_DECISION_LOGGED. If the session cannot finish the
+ * In MariaDB, txn_commit() finishes the branch itself, even with TXN_DECISION_LOGGED, because no other session
+ * can do that while the session that prepared the branch is connected. If the session cannot finish the
  * branch (TX_EINDOUBT, an error at the end, results that the application had not read), the library ends the
  * connection: the next call on it fails, and the application must open a new one.
  *
@@ -61,10 +61,14 @@ TX_API TX_MUST_USE int txn_enlist_mariadb(txn *t, const char *resource, MYSQL *c
 /* The values differ from those of enum txn_enlist_flag, so that a mix-up is refused. */
 enum txn_mariadb_flag {
     /* The application checks the result of every statement, also of a ROLLBACK, which the server refuses. If it
-     * goes on after an error, the branch can still commit, unless the server has rolled all of it back. */
+     * goes on after an error, the branch can still commit, unless the server has rolled all of it back. So
+     * call txn_rollback() after you or a procedure have sent ROLLBACK, and after an error while unique_checks
+     * and foreign_key_checks are both off. */
     TXN_CHECKS_ERRORS = 256,
     /* With TXN_CHECKS_ERRORS: the branch counts as a writer, even if it changes no row. The library then reads
-     * none of the session's counters, which saves most of the server's work. */
+     * none of the session's counters, which saves most of the server's work. Such a branch cannot commit with
+     * READ ONLY or on a read-only server. On MariaDB, if it turns off both unique_checks and
+     * foreign_key_checks, turn one on again, or its commit may be refused. */
     TXN_WRITES = 512,
 };
 

@@ -5,10 +5,39 @@
  *
  * A txn_start…() function or txn_enlist() starts an operation. The caller then repeats txn_step() until that
  * returns TX_DONE with the operation's result. A transaction has one operation at a time; until it is done,
- * call only txn_step(), txn_reply(), txn_fd(), txn_interrupt(), txn_check() and txn_set_timeout(). One thread
- * can have many transactions in flight.
+ * call only txn_step(), txn_reply(), txn_fd(), txn_interrupt(), txn_check() and txn_set_timeout(), and execute
+ * nothing of your own on its connections. One thread can have many transactions in flight.
  *
  * If a function that starts an operation returns an error, it has started nothing.
+ *
+ * Rules for bindings
+ *
+ * - Send the SQL unchanged and without parameters. Never split a script: it first checks that the connection is
+ *   still in its branch, and a stray query in between could commit half a transaction.
+ * - Bypass the driver's statement cache, because nearly every request is different.
+ * - Read all results before you reply. MariaDB sends a further one after the row of a compound statement.
+ * - Never judge a reply, repeat a request, or reconnect under the same tx_conn.
+ * - Run the steps until TX_DONE, even if the task or context is cancelled.
+ * - Pass a commit's result to tx_result_of(). TX_ETIMEOUT from a commit means committed, so do not raise it as
+ *   a timeout that a program would retry.
+ * - Refuse the application's COMMIT and ROLLBACK, then refuse all its further statements, and roll back. The
+ *   library does not see those statements. If a ROLLBACK does reach PostgreSQL, the result is TX_EHAZARD,
+ *   because later writes may have committed by themselves.
+ * - Call txn_check() when one of the application's statements fails, to recognize TX_EDEADLOCK.
+ * - Call tx_client_close() only after the client's last transaction and snapshot is freed, and its last lock
+ *   released. If the program or a finalizer closes the client earlier, refuse new work and put that call off.
+ * - Do not enlist a connection that is busy, in COPY or in pipeline mode. If the driver cannot show whether a
+ *   connection is in a transaction, take it from the pool yourself.
+ * - Keep the driver from adding its own BEGIN, because COMMIT PREPARED cannot run in a transaction. For psycopg
+ *   3 that means autocommit. psycopg2 needs tpc_begin() instead, because under autocommit its rollback() does
+ *   nothing.
+ * - If the driver or framework tracks transactions itself, enlist and commit inside its own block, such as
+ *   Django's atomic(), or asyncpg's transaction() with TXN_ADOPT. Savepoints and cursors then work. In Django,
+ *   honor needs_rollback.
+ * - Take a transaction's connections from their pools together, or always in the same order. Assent cannot see
+ *   a deadlock that leads through a pool.
+ * - Set a blocking driver's own timeouts, or end its connection when the request's wait_ms is over. The library
+ *   cannot interrupt it.
  */
 #ifndef LIBTX_STEP_H
 #define LIBTX_STEP_H
@@ -31,18 +60,24 @@ enum tx_kind { TX_POSTGRESQL = 1, TX_MARIADB = 2, TX_MYSQL = 3 };
 
 /* What a driver can do. */
 enum tx_ability {
-    /* PostgreSQL. Each of these saves a round trip. */
+    /* PostgreSQL. Each of these saves a round trip. A WARNING can mean that the server has stopped waiting for
+     * a synchronous standby, so without TX_WARNINGS an agent confirms the standby. */
     TX_SCRIPT_VALUE = 1, /* the reply to a TX_SCRIPT has the value of the first statement that returns a row */
     TX_WARNINGS = 2,     /* the reply says whether the server has sent a WARNING */
     /* MariaDB and MySQL: a failed statement raises an exception, so the application cannot overlook it. If it
-     * goes on, the branch can still commit. */
+     * goes on after an error or ROLLBACK TO, the branch can still commit, unless the server has rolled all of
+     * it back. Call tx_conn_announce() before each statement.
+     *
+     * Always roll back after an error while unique_checks and foreign_key_checks are both off. A failed INSERT
+     * into an empty table then undoes the branch's earlier work, and MariaDB does not report that. */
     TX_RAISES_ERRORS = 4,
     /* PostgreSQL: tx_conn_note_result() gets every result of the application. That saves the server work. */
     TX_TAGS = 8,
     /* PostgreSQL, in place of TX_SCRIPT_VALUE: if a TX_SCRIPT begins with "COPY (", the reply has its output.
      */
     TX_COPY_VALUE = 16,
-    /* MariaDB and MySQL, with TX_RAISES_ERRORS: tx_conn_announce() precedes each statement. */
+    /* MariaDB and MySQL, with TX_RAISES_ERRORS: tx_conn_announce() precedes each statement. Without that call,
+     * a branch that has written may count as empty. */
     TX_ANNOUNCES = 32,
     /* MariaDB: the driver never reconnects or resets the session during an operation. That saves checks. */
     TX_ONE_SESSION = 64,
@@ -55,7 +90,10 @@ enum tx_ability {
 
 /* `abilities` is a sum of enum tx_ability. `backend` is the number that the server gave the driver when it
  * connected (PQbackendPID(), mysql_thread_id()), or 0 if the driver hides it. Requests carry `user`. The caller
- * frees *out with tx_conn_free(). TX_EINVAL, TX_ENOMEM. */
+ * frees *out with tx_conn_free(). TX_EINVAL, TX_ENOMEM.
+ *
+ * On PostgreSQL, `backend` 0 rules out parallel commit, and costs each enlist a query. That query runs inside
+ * the branch, so SET TRANSACTION can no longer change the isolation level. */
 TX_API TX_MUST_USE int tx_conn_new(tx_conn **out, enum tx_kind kind, unsigned abilities, uint64_t backend,
                                    void *user, struct tx_error *error);
 
@@ -69,8 +107,11 @@ TX_API void tx_conn_free(tx_conn *conn);
  * with txn_free(). If the result is an error of txn_begin(), the transaction is over. TX_ENOMEM. */
 TX_API TX_MUST_USE int txn_start(tx_client *client, txn **out, struct tx_error *error);
 
+/* TXN_ADOPT and TXN_BEGUN refuse a connection that is in no transaction. If a PostgreSQL connection is in one
+ * without TXN_ADOPT, the library commits earlier reads, and rolls back and refuses earlier writes. */
 enum txn_enlist_flag {
-    /* PostgreSQL: the connection is in a transaction whose work or options must be kept. */
+    /* PostgreSQL: the connection is in a transaction whose work or options must be kept. If the application
+       later ends this branch by itself, the result may be TX_EHAZARD even after a rollback. */
     TXN_ADOPT = 1,
     /* PostgreSQL: the driver has just sent BEGIN, perhaps with options, and nothing else. */
     TXN_BEGUN = 2,
@@ -80,11 +121,15 @@ enum txn_enlist_flag {
     /* The application has declared the branch read-only, so the library begins it that way. */
     TXN_READ_ONLY = 8,
     /* The caller sees every statement, which saves requests and checks.
-       PostgreSQL needs TX_SCRIPT_VALUE and an idle connection. Send BEGIN yourself, with or before the first
-       statement, and add READ ONLY for TXN_READ_ONLY. Pass each statement to tx_conn_announce(), and the status
-       after it to tx_conn_note_result(). Run no statement during the commit or rollback.
-       MariaDB and MySQL with TX_ANNOUNCES: the session is not a new one, and a statement that runs during the
-       commit is announced too. That saves requests. */
+
+       PostgreSQL needs TX_SCRIPT_VALUE, an idle connection, and a driver that never reconnects by itself. Send
+       BEGIN yourself, with READ ONLY for TXN_READ_ONLY. Send it only once the first statement is announced,
+       because a branch without statements gets no COMMIT or ROLLBACK. Pass each statement to
+       tx_conn_announce(), and the status after it to tx_conn_note_result(). Run no statement during the commit
+       or rollback.
+
+       MariaDB and MySQL need TX_ANNOUNCES, and a driver that has not reconnected since tx_conn_new(); a reset
+       is harmless. If a statement runs during the commit, announce it too. */
     TXN_ANNOUNCED = 16,
     /* PostgreSQL: if the latest enlist ends with TX_EIO, the transaction goes on without that branch. No
        TX_CLOSE comes, so close the connection yourself. */
@@ -94,6 +139,12 @@ enum txn_enlist_flag {
 /* Makes `conn` the transaction's branch on `resource`, and starts to begin it. It may directly follow
  * txn_start() or another txn_enlist(). One run of steps then begins all these branches at the same time. After
  * TX_DONE the caller executes its statements on the connection, and leaves COMMIT and ROLLBACK to the library.
+ * If the application has ended the branch and begun another transaction there, a rollback ends that one too.
+ *
+ * A PostgreSQL branch holds an ACCESS SHARE lock on the catalog pg_transform, by which the library recognizes
+ * it after RESET ALL. If PUBLIC may not read that catalog or execute query_to_xml(), RESET ALL inside a branch
+ * forbids the commit. Behind a pooler or after RESET ALL, a branch that the application has rolled back may be
+ * reported as TX_EHAZARD.
  *
  * TX_EINVAL leaves the transaction as it was: an argument is wrong, the connection is enlisted or was given up,
  * or the transaction has a branch of txn_enlist_pg() or txn_enlist_mariadb(). After TX_EREFUSED (more than 64
@@ -113,7 +164,8 @@ TX_API void tx_conn_note_write(tx_conn *conn);
  * branch. `sql` is the whole text, or NULL if it is unknown. The vote then notices a ROLLBACK that a procedure
  * hides. With TX_ANNOUNCES the branch counts as empty until the first call. An INSERT, UPDATE, DELETE or
  * REPLACE in that call may make it a writer, even if no row changes. That saves most of the server's work.
- * A PostgreSQL branch needs this call only with TXN_ANNOUNCED, and may get a script for after its BEGIN.
+ * A PostgreSQL branch needs this call only with TXN_ANNOUNCED. It may get a script for after its BEGIN; report
+ * none of that script's results.
  *
  * Returns NULL, or a statement that is valid until the next call, commit or rollback. Execute that first,
  * discard its result, and call again. It may run during txn_start_exec(), a lock's steps or another enlist. */
@@ -121,8 +173,17 @@ TX_API TX_MUST_USE const char *tx_conn_announce(tx_conn *conn, const char *sql);
 
 /* PostgreSQL: reports a result of one of the application's statements, not of the library's requests. `tag` is
  * the command tag, or NULL. `status` is the transaction status after it: 'I', 'T', 'E', or 0 if unknown. After
- * an error, pass 'E' in place of 0. The library then notices the application's COMMIT or ROLLBACK even if the
- * connection breaks, and needs no tx_conn_note_write(). */
+ * an error from the server, pass 'E' in place of 0; leave out the driver's own errors. If the status arrives
+ * later, pass it in a further call without a tag. Report the results in order, and before the next step. The
+ * library then notices the application's COMMIT or ROLLBACK even if the connection breaks, and needs no
+ * tx_conn_note_write().
+ *
+ * Report NOTIFY and LISTEN even without TX_TAGS. PostgreSQL cannot prepare such a branch, so the library then
+ * stops presuming that the MariaDB branches of TX_ANNOUNCES write.
+ *
+ * With TX_SCRIPT_VALUE or TX_LATE_COPY, the library keeps a few prepared statements in the session, except
+ * behind a pooler. If the application deallocates them, report that tag, also outside of a branch, to save a
+ * round trip. */
 TX_API void tx_conn_note_result(tx_conn *conn, const char *tag, int status);
 
 /* The results are those of txn_commit() and txn_rollback(). TX_EINVAL: the transaction is over, has an
@@ -142,14 +203,26 @@ TX_API TX_MUST_USE int txn_start_require_lock(txn *t, const tx_lock *lock, struc
 
 /* Makes an operation that waits for a session, a begin, a lock or a remote statement end soon, with
  * TX_EROLLBACK. The transaction can then only be rolled back; if it had no session yet, it is over. Keep
- * running the steps. A commit or rollback is not affected, and neither is a transaction without an operation.
- */
+ * running the steps, and call it from their thread. A commit or rollback is not affected, and neither is a
+ * transaction without an operation.
+ *
+ * A begin waits one more second for the replies, and then gives up the connections that still owe one. A lock's
+ * request is withdrawn. Agents cancel a statement and roll back the remote branches; the result is
+ * TX_EHEURISTIC or TX_EHAZARD if the statement has or may have ended its own branch. */
 TX_API void txn_interrupt(txn *t);
 
 /* Steps */
 
 /* What the caller must do. After TX_QUERY, TX_SCRIPT and TX_CLOSE it calls txn_step() again at once. It need
- * not reply first, so that several databases can work at the same time. */
+ * not reply first, so that several databases can work at the same time.
+ *
+ * Only PostgreSQL gets TX_SCRIPT, so MariaDB and MySQL need no multi-statements. MariaDB's TX_QUERY may be a
+ * compound statement, which needs CLIENT_MULTI_RESULTS. Values have a text type, but with TX_MYSQL they are
+ * binary strings of ASCII characters.
+ *
+ * TX_CLOSE must really end the session, because it may hold locks, and no agent can finish its prepared MariaDB
+ * branch before. If the driver cannot close a connection, shut down its socket or make the pool discard it. Do
+ * not leave that to a garbage collector. */
 enum tx_action {
     TX_QUERY = 1, /* execute one statement, and reply with the first value of its first row */
     TX_SCRIPT,    /* execute a string of statements in one call, unchanged and as text, and reply */
@@ -172,9 +245,18 @@ struct tx_request {
 TX_API enum tx_action txn_step(txn *t, struct tx_request *request);
 
 /* Returns the descriptor to watch for reading. Do not read or close it, and stop watching it before txn_free().
- * It stays the same from the transaction's first operation on; before that this returns -1. */
+ * It stays the same from the transaction's first operation on; before that this returns -1. Each transaction
+ * has its own, so allow for that in the limit of open files. */
 TX_API int txn_fd(const txn *t);
 
+/* Reply TX_REPLY_ERROR only if you know that the server sent the error: PostgreSQL's have a severity, and
+ * MariaDB's a number outside of the ranges below. For every error of the driver itself, and if in doubt, reply
+ * TX_REPLY_LOST. That is always safe, but costs the connection, and may leave a commit in doubt. Never make up
+ * a code: "EPIPE" would pass for a SQLSTATE.
+ *
+ * As a safety net, the library counts a malformed reply and these errors as TX_REPLY_LOST:
+ * PostgreSQL   no SQLSTATE of five characters, or one of the classes 00, 01, 02, 08 and HY
+ * MariaDB      a number below 1000, from 2000 to 2999, from 5000 to 5999, or above 65535 */
 enum tx_reply_kind {
     TX_REPLY_LOST, /* no answer from the server, for whatever reason: it may or may not have executed the SQL */
     TX_REPLY_ERROR, /* the server answered with an error */
@@ -186,7 +268,7 @@ struct tx_reply {
     int warned;           /* with TX_WARNINGS: 1 if the server sent a WARNING during this request */
     const char *text;     /* the value, or the error's message; NULL if there is none */
     const char *sqlstate; /* TX_REPLY_ERROR from PostgreSQL */
-    unsigned number;      /* TX_REPLY_ERROR from MariaDB or MySQL: the error's number */
+    unsigned number;      /* TX_REPLY_ERROR from MariaDB or MySQL: the error's number; otherwise 0 */
 };
 
 /* Answers the request with this id. The library copies the reply. Call txn_step() next.
@@ -220,7 +302,9 @@ TX_API unsigned tx_conn_take_events(tx_conn *conn);
 
 /* Like txn_step(), but executes the requests of watched connections itself if it can. It also waits, unless the
  * caller owes a reply; a signal, or 100 ms, ends that with TX_WAIT. Once used, it replaces txn_step() until
- * TX_DONE. No other thread may use or close a watched connection meanwhile.
+ * TX_DONE. No other thread may use or close a watched connection meanwhile. The caller still gets TX_CLOSE, and
+ * the requests of a connection that is unwatched, busy, in pipeline mode, or in an encoding other than UTF8 and
+ * SQL_ASCII.
  *
  * With TX_REOPENS it adds BEGIN to a request that prepares or commits the branch. If a TX_WAIT then names the
  * connection, roll that empty transaction back instead of waiting. It may also be left after TX_DONE. */
@@ -229,8 +313,15 @@ TX_API enum tx_action txn_drive(txn *t, struct tx_request *request);
 /* A driver with TX_WARNINGS and its own notice receiver calls this for each WARNING during txn_drive(). */
 TX_API void tx_conn_note_warning(tx_conn *conn);
 
-/* Writes of remote statements */
+/* Writes of remote statements
+ *
+ * A return to a savepoint on a connection does not undo remote statements, so a binding watches whether they
+ * write while a connection has a savepoint. */
 
+/* A statement that wrote nothing may still have taken locks, advanced a sequence or changed a setting. A
+ * notification counts as a write. The answer is unknown for agents before 0.5.0, Redis, services, and commands
+ * such as SET and SAVEPOINT. It can also be unknown after a branch has used a foreign table, with track_counts
+ * off, and after a warning of MariaDB or MySQL. */
 enum txn_wrote {
     TXN_WROTE_UNKNOWN,   /* nobody has asked, or the agent cannot tell */
     TXN_WROTE_NOTHING,   /* it is certain that the statement has changed nothing that a commit would keep */
@@ -238,7 +329,10 @@ enum txn_wrote {
 };
 
 /* While `on` is 1, agents find out whether each remote statement writes, which costs their databases a little
- * work. Sends nothing. Call it between operations. */
+ * work. Sends nothing. Call it between operations.
+ *
+ * On MariaDB and MySQL, the agent refuses FOUND_ROWS() after a watched query without SQL_CALC_FOUND_ROWS,
+ * because the check overwrites its value. */
 TX_API void txn_watch_writes(txn *t, int on);
 TX_API enum txn_wrote txn_rows_wrote(const txn_rows *rows);
 
@@ -251,35 +345,45 @@ struct tx_cause {
     int is_temporary;  /* 1: nothing is committed, and running the whole transaction again can succeed */
 };
 
-/* Describes the error that the transaction's latest call or operation has returned. Pass sizeof *cause as
- * `size`. */
+/* Describes the latest error that a call or operation on the transaction has returned. A later call that
+ * succeeds, such as the rollback, leaves the cause as it is. But once any work is or may be committed, no cause
+ * is temporary. Pass sizeof *cause as `size`. */
 TX_API void txn_cause(const txn *t, struct tx_cause *cause, size_t size);
 
 /* Returns 1 if running a transaction again can get past this error of one of the application's own statements,
  * such as a serialization failure. Pass PostgreSQL's SQLSTATE and 0, or NULL and MariaDB's or MySQL's number.
- */
+ * Run the transaction again only if its rollback has returned 0. */
 TX_API int tx_is_temporary(const char *sqlstate, unsigned number);
 
 /* Tasks, greenlets and goroutines */
 
 /* Deadlock detection attributes locks and waits to the calling thread. After this call it attributes them to
  * `owner` instead, any number from 1 to 2^62 that the program uses for no other task. 0 restores the thread.
- * An operation belongs to the owner at its start. */
+ * An operation belongs to the owner at its start, and without one counts as a thread of its own. */
 TX_API void tx_set_owner(uint64_t owner);
 
-/* If `owner` waits in tx_lock_acquire(), that call soon returns TX_ELOCKED. Any thread may call it. */
+/* If `owner` waits in tx_lock_acquire(), that call soon returns TX_ELOCKED. Any thread may call it. It has no
+ * effect before that wait begins, or while the client opens its session, so repeat it until tx_lock_acquire()
+ * has returned. If the lock came first, release it. */
 TX_API void tx_lock_interrupt(tx_client *client, uint64_t owner);
 
 /* Snapshots. Each function does for a snapshot what its namesake does for a transaction. */
 
-/* The connection must be in no transaction. Sends nothing; tx_snapshot_start_open() checks the database. */
+/* Adds a connection, which no transaction or other snapshot can take until tx_snapshot_free(). It must be in no
+ * transaction, so the driver must add no BEGIN. Sends nothing; tx_snapshot_start_open() checks the database. A
+ * snapshot cannot mix such connections with those of tx_snapshot_add_pg() or tx_snapshot_add_mariadb(). */
 TX_API TX_MUST_USE int tx_snapshot_add(tx_snapshot *s, const char *resource, tx_conn *conn,
                                        struct tx_error *error);
-/* The results are those of tx_snapshot_open() and tx_snapshot_close(). Close an open snapshot before
- * tx_snapshot_free(), which would make its connections unusable. */
+/* The results are those of tx_snapshot_open() and tx_snapshot_close(). Each operation occupies a thread of the
+ * library. Serve its requests promptly, because other programs' commits wait for one of them. Closing ends the
+ * transactions on all connections that still work.
+ *
+ * Close an open snapshot before tx_snapshot_free(), which would make its connections unusable. During an
+ * operation it does the same, and may wait for the coordinator. */
 TX_API TX_MUST_USE int tx_snapshot_start_open(tx_snapshot *s, struct tx_error *error);
 TX_API TX_MUST_USE int tx_snapshot_start_close(tx_snapshot *s, struct tx_error *error);
 TX_API enum tx_action tx_snapshot_step(tx_snapshot *s, struct tx_request *request);
+/* TX_EINVAL: the reply is malformed and counts as lost, or no request awaits it and nothing changes. */
 TX_API int tx_snapshot_reply(tx_snapshot *s, uint64_t id, const struct tx_reply *reply, struct tx_error *error);
 TX_API int tx_snapshot_fd(const tx_snapshot *s);
 

@@ -1,4 +1,4 @@
-"""What libtx needs from a driver. See "Rules for bindings" in libtx_step(3)."""
+"""What libtx needs from a driver. See "Rules for bindings" in libtx_step.h."""
 
 import abc
 import ctypes
