@@ -324,7 +324,7 @@ make manual           regenerate sample files and tables (also: check-manual)
 make bench NAME=list  list the benchmarks; another NAME runs one
 make clean            remove build/ and node_modules/
 
-docs/internals/contributing.md describes the longer checks:
+tests/README.md describes the longer checks:
   test-python test-python-newest test-node test-go test-go-newest test-upgrade
   test-java test-node-libraries test-go-libraries test-services test-platforms
   test-postgresql test-mysql test-valkey test-page test-monitoring

@@ -19,7 +19,7 @@ site:
 
 # These keep their paths below share/assent, so that the links between them work there.
 MANUAL = README.md LICENSE $(filter-out docs/tools/%,$(wildcard docs/*.md docs/*/*.*)) \
-         $(wildcard tests/*/README.md tests/*/*/README.md) tests/model/rules.md tests/bench/bench.json \
+         $(wildcard tests/README.md tests/*/README.md tests/*/*/README.md) tests/model/rules.md tests/bench/bench.json \
          $(shell find examples \( -name __pycache__ -o -name target -o -name node_modules \) -prune -o -type f -print)
 
 # Earlier releases installed these files directly in docs/. Each path stays, as a link.

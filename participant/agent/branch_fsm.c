@@ -98,6 +98,8 @@ static const struct branch_rule agent_branch_rules[] = {
 
     ROW(SETTLING, DONE, PREPARED, REPORT, "is prepared: votes yes"),
     ROW(SETTLING, ANSWERED_NOT_FOUND, REFUSED, REPORT, "it can no longer be prepared: votes no"),
+    /* Waits for the leader after a failure, and never retries by itself. Another agent may have resolved the
+     * branch, and the session that a retry would end may be doing other work by then. */
     ROW(SETTLING, UNKNOWN, UNSETTLED, 0, "no vote; the coordinator asks again if it needs one"),
     ROW(SETTLING, FAILED, UNSETTLED, STUCK, "its session cannot be ended: no vote, and reports why"),
     ROW(SETTLING, TASK_RESOLVE_STAGED, SETTLING, 0, "a duplicate; its vote is under way"),
