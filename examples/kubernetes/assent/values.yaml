@@ -32,6 +32,7 @@ coordinators:
     size: 1Gi
     className: "" # default: the cluster's default class
   # "required" leaves a pod pending instead of putting two on one node, or of filling the zones unevenly.
+  # In production, set "nodes: required".
   spread:
     nodes: preferred
     zones: preferred
@@ -50,7 +51,7 @@ agents:
   #  - {name: PGSSLMODE, value: verify-full}
   # Sources of a projected volume at /files, for certificates or named statements.
   files: []
-  #  - configMap: {name: database-ca}
+  #  - configMap: {name: database-ca} # for TLS, add "sslmode=verify-full sslrootcert=/files/ca.crt" to the database's settings
   resources:
     requests: {cpu: 100m, memory: 64Mi}
 
