@@ -40,7 +40,7 @@ $(UNITS) $(E2ES) $(UPGRADES): ALL_LDFLAGS += $(FAST_LINKER)
 # Tests link against archives of everything except the main programs, so each takes only the objects it uses.
 # conn_limit.o is left out, because it replaces accept4() for the whole process.
 # ar gets q instead of r because some files in different directories have the same name.
-PRODUCT := $(sort $(COORD) $(AGENT) $(LIBTX) $(filter-out %/conn_limit.o,$(DAEMON)) $(filter-out %/txadmin.o,$(ADMIN)))
+PRODUCT := $(sort $(COORD) $(AGENT) $(LIBTX) $(filter-out %/conn_limit.o,$(DAEMON)) $(filter-out %/main.o,$(ADMIN)))
 $(B)/tests/all.a: $(PRODUCT) $(TLIB) $(FUZZ)
 $(B)/tests/lib.a: $(TLIB) $(FUZZ)
 $(B)/tests/product.a: $(PRODUCT)

@@ -1,7 +1,8 @@
-/* txadmin: the operator's command line. This header declares the arguments and the commands.
+/* txadmin: the operator's command line. This header declares its arguments and exit statuses.
  *
- * txadmin.c reads the arguments and runs a command from its table. A command (cmd_*.c) asks the coordinator
- * (request.h) and prints the answer (output.h, table.h, list.h). */
+ * commands/main.c reads the arguments and runs a command from its table. setup/ and dev/ have the two commands
+ * that create a node, and commands/ has the others. This folder has what they share: a command asks the
+ * coordinator (request.h) and prints the answer (output.h, table.h, list.h). */
 #ifndef ASSENT_TXADMIN_TXADMIN_H
 #define ASSENT_TXADMIN_TXADMIN_H
 
@@ -71,47 +72,4 @@ struct arguments {
     const char *operands[OPERAND_LIMIT];
 };
 
-/* The commands. Each prints its result and returns txadmin's exit status. */
-
-enum exit_status cmd_status(const struct arguments *a);
-enum exit_status cmd_transactions(const struct arguments *a);
-enum exit_status cmd_deadlocks(const struct arguments *a);
-enum exit_status cmd_show(const struct arguments *a);
-enum exit_status cmd_resources(const struct arguments *a);
-enum exit_status cmd_resource(const struct arguments *a);
-enum exit_status cmd_sessions(const struct arguments *a);
-enum exit_status cmd_resolve(const struct arguments *a);
-enum exit_status cmd_forget(const struct arguments *a);
-enum exit_status cmd_doctor(const struct arguments *a);
-enum exit_status cmd_backup(const struct arguments *a);
-enum exit_status cmd_confirm_restore(const struct arguments *a);
-enum exit_status cmd_restore_point(const struct arguments *a);
-enum exit_status cmd_snapshot(const struct arguments *a);
-enum exit_status cmd_node(const struct arguments *a);
-enum exit_status cmd_keygen(const struct arguments *a);
-enum exit_status cmd_key(const struct arguments *a);
-enum exit_status cmd_setup(const struct arguments *a);
-enum exit_status cmd_dev(const struct arguments *a);
-enum exit_status cmd_locks(const struct arguments *a);
-enum exit_status cmd_unlock(const struct arguments *a);
-/* Returns the exit status of the program that it ran, which may be any number. */
-enum exit_status cmd_lock(const struct arguments *a);
-/* node form, and keygen --kubernetes. The caller of the latter has initialized libsodium. */
-enum exit_status node_form(const struct arguments *a);
-enum exit_status keygen_kubernetes(const struct arguments *a);
-struct tx_error;
-/* Adds the value of one --database to a struct setup_options; the callback of a CONF_EACH option. */
-int setup_collect_database(void *options, const char *rest, const char *value, struct tx_error *e);
-
-/* What several commands share */
-
-/* Prints a transaction as the command show does. Also used before an operator decides a transaction. */
-void show_print(const cJSON *transaction);
-/* Returns whether the transaction has a heuristic outcome, and the coordinator knows that its databases agree.
- */
-bool show_is_harmless(const cJSON *transaction);
-/* Returns whether a branch of the transaction is still being committed or rolled back. */
-bool show_is_finishing(const cJSON *transaction);
-/* Prints the group's nodes, and a warning if something is wrong with the group. */
-void nodes_print(const cJSON *answer);
 #endif

@@ -1,6 +1,6 @@
 /*
- * fuzz_txadmin: fuzzes how txadmin's verbs handle the answers of two nodes (txadmin.h). fuzz_net.h provides the
- * network and the clock.
+ * fuzz_txadmin: fuzzes how txadmin's verbs handle the answers of two nodes (commands.h). fuzz_net.h provides
+ * the network and the clock.
  *
  * Input: the verb, its options, and the answer to each request.
  * Checks: requests are well-formed, and txadmin ends with one of its defined exit codes.
@@ -9,8 +9,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "coordinator/txadmin/commands/commands.h"
 #include "coordinator/txadmin/credentials.h"
-#include "coordinator/txadmin/txadmin.h"
+#include "coordinator/txadmin/doctor.h"
 #include "tests/fuzz/fuzz_net.h"
 #include "tests/fuzz/fuzz_wire.h"
 #include "tests/fuzz/targets.h"

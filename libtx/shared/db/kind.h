@@ -17,7 +17,7 @@
  *   kind_NAME      its abilities, in kind.c
  *   rm_NAME_ops    its driver (participant/rm/rm.h)
  *   settings_NAME  the syntax and the check of its settings (participant/settings/pairs.h)
- *   setup_NAME     what `txadmin setup` does for it (coordinator/txadmin/setup.h)
+ *   setup_NAME     what `txadmin setup` does for it (coordinator/txadmin/setup/setup.h)
  *
  * COMMA and OR are the separators for a sentence. A table leaves them empty. */
 /* clang-format off */

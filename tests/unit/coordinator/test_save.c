@@ -1,8 +1,8 @@
 /* test_save: txadmin starts a backup or a restore point again if the coordinator drops the ledger between two
  * pieces, as after a change of leader. It refuses a backup about which an old node warns. The coordinator is
  * scripted. */
+#include "coordinator/txadmin/commands/commands.h"
 #include "coordinator/txadmin/credentials.h"
-#include "coordinator/txadmin/txadmin.h"
 #include "tests/lib/test.h"
 #include "tests/unit/coordinator_kit.h"
 

@@ -3,10 +3,10 @@
 #include <sys/syscall.h>
 #include <time.h>
 
+#include "coordinator/txadmin/commands/short_id.h"
 #include "coordinator/txadmin/credentials.h"
 #include "coordinator/txadmin/output.h"
 #include "coordinator/txadmin/request.h"
-#include "coordinator/txadmin/short_id.h"
 #include "coordinator/txadmin/txadmin.h"
 #include "libtx/client/rpc_internal.h"
 #include "tests/lib/test.h"

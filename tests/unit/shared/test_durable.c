@@ -6,9 +6,9 @@
 #include <unistd.h>
 
 #include "coordinator/group/restore.h"
-#include "coordinator/txadmin/cmd_restore_point.h"
+#include "coordinator/txadmin/commands/restore_point.h"
+#include "coordinator/txadmin/commands/save.h"
 #include "coordinator/txadmin/output.h"
-#include "coordinator/txadmin/save.h"
 #include "libtx/shared/net/keys.h"
 #include "tests/lib/test.h"
 

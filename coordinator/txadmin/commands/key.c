@@ -1,0 +1,380 @@
+/* key: the commands keygen and key, which manage the keys and their roles. */
+#include <inttypes.h>
+#include <poll.h>
+#include <sodium.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "coordinator/txadmin/commands/action.h"
+#include "coordinator/txadmin/commands/commands.h"
+#include "coordinator/txadmin/list.h"
+#include "coordinator/txadmin/output.h"
+#include "coordinator/txadmin/request.h"
+#include "coordinator/txadmin/table.h"
+#include "libtx/client/servers.h"
+#include "libtx/shared/net/keys.h"
+#include "libtx/shared/util/json.h"
+
+enum {
+    KEY_LINE_SIZE = 1024,
+    KEY_WAIT_MS = 15000, /* a running application receives the key within 5 s, an agent at once */
+    KEY_POLL_MS = 100,   /* pause between two requests to the leader */
+    PROGRESS_MS = 2000,  /* pause between two progress messages */
+    NAMES_SIZE = 768,
+};
+
+/* Actions that need no coordinator */
+
+/* Prints the public key. `line` is the complete line for a keys file, or NULL. */
+static enum exit_status print_key(const struct arguments *a, const char *key, const char *line)
+{
+    cJSON *answer;
+
+    if (a->json) {
+        answer = cJSON_CreateObject();
+        cJSON_AddTrueToObject(answer, "ok");
+        cJSON_AddStringToObject(answer, "key", key);
+        if (line != NULL)
+            cJSON_AddStringToObject(answer, "line", line);
+        return request_print_answer(answer);
+    }
+    if (line != NULL)
+        printf("# for a keys file; or at run time: txadmin key add %s %s %s%s%s\n", a->name, a->role, key,
+               a->resources != NULL ? " " : "", a->resources != NULL ? a->resources : "");
+    printf("%s\n", line != NULL ? line : key);
+    return EXIT_DONE;
+}
+
+/* Writes a line for a keys file: NAME ROLE KEY [RESOURCES]. Checks it with the rules of such a file. */
+static int make_line(const char *const field[4], char out[KEY_LINE_SIZE], struct tx_error *e)
+{
+    struct key_entry entry;
+    int n = snprintf(out, KEY_LINE_SIZE, "%s %s %s%s%s", field[0], field[1], field[2],
+                     field[3] != NULL ? " " : "", field[3] != NULL ? field[3] : "");
+    int rc = n >= 0 && n < KEY_LINE_SIZE ? key_entry_parse(out, &entry, e)
+                                         : err_set(e, TX_EINVAL, "name, role and resources are too long");
+
+    if (rc == TX_OK)
+        key_entry_format(&entry, out, KEY_LINE_SIZE);
+    return rc;
+}
+
+/* Lets only the owner write a keys file that the shell has just created for `keygen >> keys`. With the umask
+ * 002 the group could write it, and every program would refuse it. A file with content keeps its mode, because
+ * somebody else may have added a key. */
+static void protect_new_keys_file(int fd)
+{
+    struct stat st;
+
+    if (fstat(fd, &st) == 0 && S_ISREG(st.st_mode) && st.st_size == 0 && (st.st_mode & 022) != 0)
+        (void)fchmod(fd, st.st_mode & 0755);
+}
+
+/* Creates the key file only after it has checked all arguments. */
+enum exit_status cmd_keygen(const struct arguments *a)
+{
+    struct identity identity;
+    struct tx_error e;
+    char key[KEY_TEXT_SIZE], line[KEY_LINE_SIZE];
+    const bool whole = a->name != NULL && a->role != NULL;
+    int rc = TX_OK;
+
+    if (sodium_init() < 0)
+        return request_report_error(a, EXIT_REFUSED,
+                                    &(struct tx_error){TX_EIO, "libsodium cannot be used on this machine"});
+    if (a->kubernetes != NULL)
+        return keygen_kubernetes(a);
+    if (a->n_operands == 0) {
+        complain("usage: txadmin [OPTION...] keygen FILE, or txadmin keygen --kubernetes NAME");
+        return EXIT_USAGE;
+    }
+    if (!whole && (a->name != NULL || a->role != NULL || a->resources != NULL))
+        return request_report_error(
+            a, EXIT_USAGE,
+            &(struct tx_error){TX_EINVAL, "give --name and --role together to get a line for the keys file"});
+    identity_generate(&identity);
+    key_format(identity.public_key, key);
+    if (whole)
+        rc = make_line((const char *const[]){a->name, a->role, key, a->resources}, line, &e);
+    if (rc != TX_OK)
+        return request_report_error(a, EXIT_USAGE, &e);
+    rc = identity_write(&identity, a->operands[0], &e);
+    identity_wipe(&identity);
+    if (rc != TX_OK)
+        return request_report_error(a, EXIT_REFUSED, &e);
+    if (whole && !a->json)
+        protect_new_keys_file(STDOUT_FILENO);
+    return print_key(a, key, whole ? line : NULL);
+}
+
+static enum exit_status key_show(const struct arguments *a)
+{
+    struct identity identity;
+    struct tx_error e;
+    char key[KEY_TEXT_SIZE];
+    int rc;
+
+    if (sodium_init() < 0)
+        return request_report_error(a, EXIT_REFUSED,
+                                    &(struct tx_error){TX_EIO, "libsodium cannot be used on this machine"});
+    rc = identity_load(&identity, a->operands[1], &e);
+    if (rc != TX_OK)
+        return request_report_error(a, EXIT_REFUSED, &e);
+    key_format(identity.public_key, key);
+    identity_wipe(&identity);
+    return print_key(a, key, NULL);
+}
+
+/* txadmin key list */
+
+static void add_key_row(struct table *table, const cJSON *k)
+{
+    bool revoked = json_is_true(k, "revoked");
+
+    table_add(table, json_text(k, "name"));
+    table_add(table, or_dash(json_text(k, "roles")));
+    table_add(table, json_text(k, "key"));
+    table_add(table, revoked ? "revoked" : "active");
+    table_add(table, cJSON_HasObjectItem(k, "added_ms") ? age_text(number_of(k, "added_ms")) : "-");
+    table_add(table, revoked ? age_text(number_of(k, "revoked_ms")) : "-");
+    table_add(table, or_dash(json_text(k, "resources")));
+}
+
+static enum exit_status key_list(const struct arguments *a)
+{
+    static const struct list list = {
+        "keys", "NAME|ROLES|KEY|STATE|>ADDED|>REVOKED|RESOURCES", add_key_row,
+        "No key is known: the coordinators are insecure, or their keys files are empty."};
+
+    return list_print(a, request_question("keys"), &list);
+}
+
+/* txadmin key add, which waits until all programs have received a coordinator's key.
+ *
+ * Applications and agents trust only the coordinators' keys that a coordinator has sent them. If a node
+ * switches to its new key before they have received it, they refuse that node. If all nodes do so, applications
+ * and agents are locked out.
+ */
+
+/* Lists the programs that lack the key, as in "session 5 (shop), agent agent_a, …". */
+static void list_names(const cJSON *untold, char out[NAMES_SIZE])
+{
+    const cJSON *u;
+    size_t at = 0, named = 0;
+
+    *out = '\0';
+    cJSON_ArrayForEach(u, json_member(untold, "some"))
+    {
+        const char *comma = named++ > 0 ? ", " : "";
+
+        if (at >= NAMES_SIZE)
+            return;
+        if (cJSON_HasObjectItem(u, "agent"))
+            at += (size_t)snprintf(out + at, NAMES_SIZE - at, "%sagent %s", comma, json_text(u, "agent"));
+        else
+            at += (size_t)snprintf(out + at, NAMES_SIZE - at, "%ssession %" PRIu64 " (%s)", comma,
+                                   number_of(u, "session"), or_dash(json_text(u, "name")));
+    }
+    if (named < number_of(untold, "untold") && at < NAMES_SIZE)
+        snprintf(out + at, NAMES_SIZE - at, ", …");
+}
+
+static cJSON *ask_untold(const struct arguments *a, uint64_t version)
+{
+    cJSON *question = request_question("key_untold"), *answer;
+    struct arguments quiet = *a;
+
+    quiet.json = false;
+    json_add_number(question, "version", version);
+    return request_ask(&quiet, question, &answer) == EXIT_DONE ? answer : NULL;
+}
+
+/* Returns how many programs have not received the key. Prints their names every two seconds, and on the `last`
+ * attempt. */
+static uint64_t count_untold(const struct arguments *a, uint64_t version, bool last, uint64_t *printed_ms)
+{
+    cJSON *untold = ask_untold(a, version);
+    char names[NAMES_SIZE];
+    uint64_t n = untold != NULL ? number_of(untold, "untold") : 1;
+
+    list_names(untold, names);
+    if (n > 0 && last)
+        complain("the key is added, but some programs have not received it yet: %s. They will not trust a node "
+                 "that restarts with it until they are restarted themselves",
+                 untold != NULL ? names : "the coordinator did not name them");
+    else if (untold != NULL && n > 0 && clock_now_ms() - *printed_ms >= PROGRESS_MS) {
+        complain("waiting until all programs have received the key; missing: %s", names);
+        *printed_ms = clock_now_ms();
+    }
+    cJSON_Delete(untold);
+    return n;
+}
+
+/* Call this with the answer to `key add` for a coordinator's key. Waits until all sessions and agents have
+ * received the key, at most for a->timeout_ms, or 15 s if no timeout was given. Adds "untold" to the answer,
+ * the number of those that have not received it, and prints their names. */
+static void key_await_delivery(const struct arguments *a, cJSON *answer)
+{
+    uint64_t version = number_of(answer, "keys_version"), now = clock_now_ms(), printed_ms = now, n = 1;
+    uint64_t end = now + (a->timeout_given ? a->timeout_ms : KEY_WAIT_MS);
+
+    if (version == 0)
+        return;
+    while (n > 0 && now < end) {
+        now = clock_now_ms();
+        n = count_untold(a, version, now >= end, &printed_ms);
+        if (n > 0 && now < end)
+            poll(NULL, 0, KEY_POLL_MS);
+    }
+    json_add_number(answer, "untold", n);
+}
+
+static enum exit_status key_add(const struct arguments *a)
+{
+    const char *resources = a->n_operands > 4 ? a->operands[4] : NULL;
+    char line[KEY_LINE_SIZE], done[KEY_LINE_SIZE];
+    struct tx_error e;
+    enum exit_status status;
+    cJSON *question, *answer;
+
+    if (make_line((const char *const[]){a->operands[1], a->operands[2], a->operands[3], resources}, line, &e) !=
+        TX_OK)
+        return request_report_error(a, EXIT_USAGE, &e);
+    question = request_question("key_add");
+    cJSON_AddStringToObject(question, "name", a->operands[1]);
+    cJSON_AddStringToObject(question, "roles", a->operands[2]);
+    cJSON_AddStringToObject(question, "key", a->operands[3]);
+    cJSON_AddStringToObject(question, "resources", resources != NULL ? resources : "");
+    status = request_ask(a, question, &answer);
+    if (status != EXIT_DONE)
+        return status;
+    resources = json_text(answer, "resources");
+    snprintf(done, sizeof done, "%s now has the role %s%s%s.", a->operands[1], a->operands[2],
+             *resources != '\0' ? ", and may serve " : "", resources);
+    key_await_delivery(a, answer);
+    return request_print_act(a, answer, done);
+}
+
+/* txadmin key revoke */
+
+/* Keeps only the keys to revoke: the given key, or all active keys with the given name. */
+static void keep_named(cJSON *keys, const char *named, bool is_key)
+{
+    cJSON *k = keys->child, *next;
+
+    for (; k != NULL; k = next) {
+        bool wanted = strcmp(json_text(k, is_key ? "key" : "name"), named) == 0;
+
+        next = k->next;
+        if (!wanted || (json_is_true(k, "revoked") && !is_key))
+            cJSON_Delete(cJSON_DetachItemViaPointer(keys, k));
+    }
+}
+
+static enum exit_status revoke_one(const struct arguments *a, const char *key, const char *name)
+{
+    cJSON *question = request_question("key_revoke");
+    char done[KEY_LINE_SIZE];
+
+    cJSON_AddStringToObject(question, "key", key);
+    if (a->force)
+        cJSON_AddTrueToObject(question, "force");
+    snprintf(done, sizeof done, "Revoked: %s%s%s", name, *name != '\0' ? " " : "", key);
+    return request_act(a, question, done);
+}
+
+static enum exit_status revoke_all(const struct arguments *a, const cJSON *keys)
+{
+    enum exit_status status = EXIT_DONE;
+    const cJSON *k;
+
+    cJSON_ArrayForEach(k, keys)
+    {
+        if (status == EXIT_DONE)
+            status = revoke_one(a, json_text(k, "key"), json_text(k, "name"));
+    }
+    return status;
+}
+
+/* Without --yes, shows the keys to revoke and asks for a confirmation. */
+static enum exit_status confirm_revocation(const struct arguments *a, const cJSON *keys)
+{
+    struct table table;
+    const cJSON *k;
+
+    if (a->yes)
+        return EXIT_DONE;
+    table_init(&table, "NAME|ROLES|KEY|STATE|>ADDED|>REVOKED|RESOURCES");
+    cJSON_ArrayForEach(k, keys)
+    {
+        add_key_row(&table, k);
+    }
+    table_print(&table);
+    return confirm("This permanently refuses all programs with these keys.\nTheir undecided transactions are "
+                   "rolled back.");
+}
+
+/* A key that the ledger does not know can be revoked, too. Afterwards no keys file can add it. */
+static void add_unknown_key(cJSON *keys, const char *key)
+{
+    cJSON *k = cJSON_CreateObject();
+
+    cJSON_AddStringToObject(k, "key", key);
+    cJSON_AddItemToArray(keys, k);
+}
+
+static enum exit_status fetch_all(const struct arguments *a, cJSON **answer)
+{
+    cJSON *question = request_question("keys");
+    struct arguments unlimited = *a;
+    enum exit_status status;
+
+    unlimited.limit = 0;
+    status = list_fetch(&unlimited, question, "keys", answer);
+    cJSON_Delete(question);
+    return status;
+}
+
+static enum exit_status key_revoke(const struct arguments *a)
+{
+    enum exit_status status = a->yes ? EXIT_DONE : confirm_possible();
+    const char *named = a->operands[1];
+    uint8_t key[KEY_SIZE];
+    bool is_key = key_parse(named, key);
+    cJSON *answer, *keys;
+
+    if (status == EXIT_DONE)
+        status = fetch_all(a, &answer);
+    if (status != EXIT_DONE)
+        return status;
+    keys = json_member(answer, "keys");
+    keep_named(keys, named, is_key);
+    if (cJSON_GetArraySize(keys) == 0 && is_key)
+        add_unknown_key(keys, named);
+    if (cJSON_GetArraySize(keys) == 0)
+        status = request_report_error(
+            a, EXIT_REFUSED,
+            &(struct tx_error){TX_ENOTFOUND, "no active key has this name; see txadmin key list"});
+    else
+        status = confirm_revocation(a, keys);
+    if (status == EXIT_DONE)
+        status = revoke_all(a, keys);
+    cJSON_Delete(answer);
+    return status;
+}
+
+enum exit_status cmd_key(const struct arguments *a)
+{
+    static const struct action actions[] = {
+        {"list", "", 1, 1, key_list},
+        {"add", " NAME ROLE[,ROLE] KEY [RESOURCES]", 4, 5, key_add},
+        {"revoke", " NAME|KEY", 2, 2, key_revoke},
+        {"show", " FILE", 2, 2, key_show},
+        {NULL, NULL, 0, 0, NULL},
+    };
+
+    return action_run(a, "key", actions);
+}

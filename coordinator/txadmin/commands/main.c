@@ -1,0 +1,427 @@
+/* main: reads txadmin's arguments, and runs a command from its table. */
+#include <ctype.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "coordinator/txadmin/commands/commands.h"
+#include "coordinator/txadmin/commands/short_id.h"
+#include "coordinator/txadmin/credentials.h"
+#include "coordinator/txadmin/dev/dev.h"
+#include "coordinator/txadmin/doctor.h"
+#include "coordinator/txadmin/output.h"
+#include "coordinator/txadmin/setup/setup.h"
+#include "libtx/libtx.h"
+#include "libtx/shared/db/kind.h"
+#include "libtx/shared/net/keys.h"
+#include "libtx/shared/util/conf.h"
+
+struct command {
+    const char *name, *operands; /* printed in the usage text */
+    int min_operands, max_operands;
+    const char *options; /* names of the options that this command takes besides the general ones, each followed
+                            by a blank */
+    const char *summary;
+    enum exit_status (*run)(const struct arguments *a);
+    const char *help;
+};
+
+static const struct command commands[] = {
+    {"dev", "[NAME=URL...]", 0, SETUP_DATABASE_LIMIT, "env listen agent-listen http-listen ",
+     "run everything for development, until Ctrl-C", cmd_dev,
+     "Starts a coordinator and an agent, prints how to connect, and shows each transaction. It needs no root.\n"
+     "Without URLs it also starts two scratch PostgreSQL servers. With URLs it says what those databases "
+     "lack.\n"
+     "It takes free ports from 7601 on, and removes its files from TMPDIR when it stops.\n"
+     "\n"
+     "txadmin dev\n"
+     "txadmin dev orders=postgresql://app:secret@localhost/orders jobs=redis://localhost\n"
+     "eval \"$(txadmin dev --env)\"   # in another terminal"},
+    {"setup", "", 0, 0, "database applications admin print-sql directory listen agent-listen ",
+     "set up a single node on this machine", cmd_setup,
+     "Prepares your databases, creates keys and settings in /etc/assent, starts a coordinator and an agent,\n"
+     "and runs doctor. On a terminal it asks for what is missing. Run it again to add a database.\n"
+     "\n"
+     "sudo txadmin setup --applications app --database 'bank_a postgresql host=localhost dbname=bank'\n"
+     "sudo txadmin setup --database 'jobs redis host=localhost'"},
+    {"status", "", 0, 0, "", "show the state of the coordinator, its log and recovery", cmd_status,
+     "Each node reports its own state. Only the leader counts resources and branches in doubt."},
+    {"transactions", "", 0, 0, "in-doubt older resource all limit ", "list unfinished transactions",
+     cmd_transactions,
+     "Lists transactions that are preparing, staged, in doubt, or decided but unfinished, and heuristic\n"
+     "outcomes. --all adds finished transactions that their application has not acknowledged yet.\n"
+     "Transactions that are still open appear when they are older than deadlock_timeout."},
+    {"show", "ID", 1, 1, "", "show a transaction's branches, locks, waiters and next step", cmd_show,
+     "Asks the agents which locks each branch holds and which sessions wait for them.\n"
+     "For a Redis branch it lists the commands and their keys, without the values.\n"
+     "ID may be the unique beginning or end of an id, also in resolve and forget."},
+    {"deadlocks", "", 0, 0, "limit ", "list the latest deadlocks across databases", cmd_deadlocks,
+     "The first row of a deadlock is its victim. Each row waits for the next, and the last for the first.\n"
+     "Only operators see the statements. A new leader starts with an empty list."},
+    {"resources", "", 0, 0, "limit ", "list databases and services, and the agents that serve them",
+     cmd_resources, "IN DOUBT counts the branches that are prepared there and not finished."},
+    {"resource", "ACTION ...", 1, 4, "limit yes ", "define, drain and test resources", cmd_resource,
+     "resource list                         same as txadmin resources\n"
+     "resource add NAME KIND [\"SETTINGS\"]   define a resource; agents with --serve NAME open it\n"
+     "                                      KIND is " KIND_DATABASE_LIST " or service\n"
+     "resource alter NAME \"SETTINGS\"        change its settings; agents reopen it\n"
+     "resource remove NAME                  remove it; agents close it\n"
+     "resource drain NAME                   refuse new branches, wait for the others, and disconnect\n"
+     "resource resume NAME                  end a drain\n"
+     "resource abandon NAME                 give up its unfinished branches, because it is lost for good\n"
+     "resource accept NAME                  keep its server, although doctor says that it lacks commits\n"
+     "resource test NAME                    let its agents test it; exit status 3 if a check fails\n"
+     "\n"
+     "SETTINGS is one argument, such as \"host=db1 dbname=bank user=assent_agent\"; see txagentd(8).\n"
+     "It must not contain a password: name a file on the agent's machine with password_file=FILE."},
+    {"sessions", "", 0, 0, "limit ", "list the sessions of applications", cmd_sessions,
+     "SILENT is the time since the application's last message. When it reaches the session's timeout,\n"
+     "the session expires and its undecided transactions are rolled back."},
+    {"resolve", "ID [commit|abort|rollback]", 0, 2, "all yes ", "decide a transaction in doubt by hand",
+     cmd_resolve,
+     "resolve ID commit|abort   decide it yourself; rollback means abort\n"
+     "resolve ID                follow the advice of txadmin show\n"
+     "resolve --all             follow the advice for every transaction that is left to an operator;\n"
+     "                          exit status 3 if some remain\n"
+     "resolve --all --json      only print the plan; add --yes to carry it out\n"
+     "\n"
+     "Use it if an application will not come back in time, or after a restore. It asks before it acts.\n"
+     "It refuses a transaction that is already decided, or that its application is committing.\n"
+     "Abort also ends open remote branches. Commit splits the transaction if a branch was never prepared."},
+    {"forget", "ID", 0, 1, "all yes ", "drop a heuristic outcome after you have repaired the data", cmd_forget,
+     "forget ID      drop one outcome\n"
+     "forget --all   drop all outcomes in which every branch has followed the decision\n"
+     "\n"
+     "A heuristic outcome stays on the list until you forget it. The command asks before it acts."},
+    {"lock", "NAME -- COMMAND...", 1, 1, "shared wait nonblock conflict-exit-code lease ",
+     "run a command under a lock", cmd_lock,
+     "Waits for the lock, runs COMMAND with the fencing token in ASSENT_LOCK_TOKEN, and exits with its\n"
+     "status. Passes signals on. If the lock is lost, it ends COMMAND and exits with 6.\n"
+     "It needs a key with the role client."},
+    {"locks", "[NAME]", 0, 1, "limit ", "list the owners and waiters of locks", cmd_locks,
+     "Waiters are listed in the order in which they get the lock. An owner is \"finishing\" if it is a\n"
+     "decided transaction with unfinished branches."},
+    {"unlock", "NAME", 1, 1, "yes ", "break a lock", cmd_unlock,
+     "Takes the lock from its owners, whose transactions are then rolled back at their commit.\n"
+     "A transaction that is already decided keeps the lock until its branches are finished.\n"
+     "The command asks before it acts."},
+    {"doctor", "", 0, 0, "", "find problems and say how to fix them", cmd_doctor,
+     "Checks the coordinators and, through the agents, the settings of each resource.\n"
+     "The exit status is 3 if there are errors, and 0 if there are only warnings."},
+    {"backup", "FILE", 1, 1, "previous salvage ", "save the group's state to a file", cmd_backup,
+     "If all nodes lose their data, txcoordd --restore FILE rebuilds the group. Decisions made after\n"
+     "the backup are missing then, so read the manual's operations/backup.md before you restore.\n"
+     "It needs a leader, and refuses to replace a newer backup or one of another group.\n"
+     "If FILE is -, the backup goes to standard output. It is complete only if the exit status is 0."},
+    {"confirm-restore", "", 0, 0, "yes ", "say that the group from before a restore is gone",
+     cmd_confirm_restore,
+     "Until then a restored group rolls back no branch that the original group may have committed.\n"
+     "In a rehearsal, run it only if no agent reaches a database of the original. It asks before it acts."},
+    {"restore-point", "NAME|list|show NAME", 1, 2, "dir without max-pause ",
+     "mark a moment to which all databases can be restored", cmd_restore_point,
+     "restore-point NAME        pause commits briefly, mark every database's log, and save the ledger\n"
+     "restore-point list        list the points in --dir; needs no coordinator\n"
+     "restore-point show NAME   show what a restore needs, for a target or the newest point of a name\n"
+     "\n"
+     "You can use a name again: each point gets its own target, which is NAME with a random suffix.\n"
+     "With --dir=-, the new point's two files go to standard output as a tar archive.\n"
+     "After setup --directory DIR, the default of --dir is DIR/restore-points.\n"
+     "Redis is always left out. The manual's operations/restore-points.md describes the restore."},
+    {"snapshot", "[-- COMMAND...]", 0, 0, "without max-pause ",
+     "read or dump all PostgreSQL databases as of one moment", cmd_snapshot,
+     "Prints a snapshot for each database, and keeps them open until you press Ctrl-C. Or it runs COMMAND\n"
+     "for each database, with PGHOST, PGPORT, PGDATABASE, ASSENT_RESOURCE and ASSENT_SNAPSHOT set.\n"
+     "It replaces {resource} and {snapshot} in COMMAND, and adds the snapshot's option to pg_dump:\n"
+     "\n"
+     "  txadmin snapshot -- pg_dump -U backup -Fc -f {resource}.dump"},
+    {"keygen", "FILE", 0, 1, "name role resources kubernetes ", "create a key pair", cmd_keygen,
+     "Writes the secret key to FILE with mode 0600, and never overwrites a file. Prints the public key.\n"
+     "With --name and --role it prints a whole line for a keys file. An agent's key also needs\n"
+     "--resources. This command needs no coordinator.\n"
+     "\n"
+     "With --kubernetes it writes no file, and prints all keys of an installation as Secrets:\n"
+     "\n"
+     "  txadmin keygen --kubernetes assent | kubectl create -f -"},
+    {"key", "list|add|revoke|show ...", 1, 5, "limit yes force ", "manage keys and their roles", cmd_key,
+     "key list                            list the group's keys\n"
+     "key add NAME ROLE KEY [RESOURCES]   accept a key, or give an agent's key more RESOURCES\n"
+     "key revoke NAME|KEY                 permanently revoke one key, or all keys of a name; asks first\n"
+     "key show FILE                       print the public key of a key file; needs no coordinator\n"
+     "\n"
+     "ROLE is client, agent, operator, observer or coordinator. RESOURCES are those that an agent may\n"
+     "serve, or *. Separate several with commas. Revoking a client's key rolls back its undecided\n"
+     "transactions. To replace a coordinator's key, add the new key under the same name, restart the\n"
+     "node with it, and then revoke the old key."},
+    {"node", "list|form|add|...", 1, 7, "wait nodes create ", "manage the nodes of the group", cmd_node,
+     "node list [--wait]             list the nodes, the leader, and how far the others lag\n"
+     "node form ADDRESS...           make these nodes members of one group; safe to repeat\n"
+     "node init                      start a new group on the waiting node that --coordinators names\n"
+     "node add ID PEER_ADDRESS       add a node that runs with an empty data directory\n"
+     "node remove ID                 remove a node, even a dead one\n"
+     "node transfer [ID]             make this node the leader, or else the most up-to-date one\n"
+     "node replace OLD NEW ADDRESS   add a node in place of another, even a dead one\n"
+     "\n"
+     "node form takes the nodes' listen addresses, waits for all missing nodes, and then adds them. It never\n"
+     "removes a node. It starts a new group only with --create, and only if all nodes are empty.\n"
+     "If a node has lost its data, remove it, start it with an empty data directory, and add it again.\n"
+     "Run 1, 3 or 5 nodes: a group of 2 or 4 survives no more failures than one of 1 or 3."},
+};
+
+enum { COMMAND_COUNT = sizeof commands / sizeof *commands };
+
+static struct arguments parsed = {.lock = {.wait_ms = LOCK_OPTION_UNSET, .conflict_status = LOCK_OPTION_UNSET}};
+static bool wants_help, wants_version;
+
+/* The first GENERAL_OPTIONS rows apply to every command. */
+static const struct conf_key options[] = {
+    {"coordinators", CONF_STRING, &parsed.coordinators, NULL, "LIST",
+     "addresses of coordinators, separated by commas", 0, 0, NULL},
+    {"json", CONF_BOOL, &parsed.json, NULL, NULL, "print JSON", 0, 0, NULL},
+    {"timeout", CONF_DURATION, &parsed.timeout_ms, NULL, "TIME",
+     "give up after this time [10s; 2min for node changes, drains and --wait]", 1, 3600000, NULL},
+    {"identity", CONF_STRING, &parsed.identity, NULL, "FILE", "your key file", 0, 0, NULL},
+    {"keys", CONF_STRING, &parsed.keys, NULL, "FILE", "the coordinators' keys [" SECURITY_KEYS_FILE "]", 0, 0,
+     NULL},
+    {"insecure", CONF_BOOL, &parsed.insecure, NULL, NULL,
+     "use no encryption; for coordinators on this machine only", 0, 0, NULL},
+    {"help", CONF_BOOL, &wants_help, NULL, NULL, "print this, or a verb's help", 0, 0, NULL},
+    {"version", CONF_BOOL, &wants_version, NULL, NULL, "print the version", 0, 0, NULL},
+    {"in-doubt", CONF_BOOL, &parsed.in_doubt, NULL, NULL,
+     "only transactions with a prepared or unfinished branch", 0, 0, NULL},
+    {"older", CONF_DURATION, &parsed.older_ms, NULL, "TIME", "only transactions of at least this age", 0, 0,
+     NULL},
+    {"resource", CONF_STRING, &parsed.resource, NULL, "NAME",
+     "only transactions with a branch in this resource", 0, 0, NULL},
+    {"all", CONF_BOOL, &parsed.all, NULL, NULL, "all transactions, as described above", 0, 0, NULL},
+    {"limit", CONF_UINT, &parsed.limit, NULL, "N", "print at most N rows [all]", 1, 1000000, NULL},
+    {"yes", CONF_BOOL, &parsed.yes, NULL, NULL, "act without asking", 0, 0, NULL},
+    {"force", CONF_BOOL, &parsed.force, NULL, NULL,
+     "revoke even your own key, the last operator key, or one that a node uses", 0, 0, NULL},
+    {"name", CONF_STRING, &parsed.name, NULL, "NAME", "name of the key's owner", 0, 0, NULL},
+    {"role", CONF_STRING, &parsed.role, NULL, "ROLE", "client, agent, operator, observer or coordinator", 0, 0,
+     NULL},
+    {"resources", CONF_STRING, &parsed.resources, NULL, "LIST", "resources that an agent may serve, or *", 0, 0,
+     NULL},
+    {"kubernetes", CONF_STRING, &parsed.kubernetes, NULL, "NAME", "print Secrets for the Helm release NAME", 0,
+     0, NULL},
+    {"create", CONF_BOOL, &parsed.create, NULL, NULL, "let node form start a new group", 0, 0, NULL},
+    {"previous", CONF_STRING, &parsed.previous, NULL, "FILE",
+     "fail if this backup is newer; - is standard input", 0, 0, NULL},
+    {"salvage", CONF_BOOL, &parsed.salvage, NULL, NULL,
+     "save the log of a node whose majority is lost for good", 0, 0, NULL},
+    {"dir", CONF_STRING, &parsed.dir, NULL, "DIR", "where restore points are stored [~/assent-restore-points]",
+     0, 0, NULL},
+    {"without", CONF_STRING, &parsed.without, NULL, "LIST", "leave out these resources, separated by commas", 0,
+     0, NULL},
+    {"max-pause", CONF_DURATION, &parsed.max_pause_ms, NULL, "TIME",
+     "give up rather than hold commits for longer [1s]", 10, 5000, NULL},
+    {"wait", CONF_BOOL, &parsed.wait, NULL, NULL, "wait until all nodes are up and have caught up", 0, 0, NULL},
+    {"nodes", CONF_UINT, &parsed.nodes, NULL, "N", "with --wait: also until the group has exactly N nodes", 1,
+     5, NULL},
+    {"shared", CONF_BOOL, &parsed.lock.shared, NULL, NULL, "share the lock with other shared owners", 0, 0,
+     NULL},
+    {"wait", CONF_DURATION, &parsed.lock.wait_ms, NULL, "TIME", "wait at most this long for the lock [forever]",
+     0, 24 * 86400000, NULL},
+    {"nonblock", CONF_BOOL, &parsed.lock.nonblock, NULL, NULL, "do not wait for the lock", 0, 0, NULL},
+    {"conflict-exit-code", CONF_UINT, &parsed.lock.conflict_status, NULL, "N",
+     "exit status if others hold the lock [1]", 0, 255, NULL},
+    {"lease", CONF_DURATION, &parsed.lock.lease_ms, NULL, "TIME",
+     "release the lock if this process is silent for this long [30s]", 1000, 3600000, NULL},
+    {"database", CONF_EACH, &parsed.setup, NULL, "TEXT",
+     "'NAME KIND SETTINGS'; KIND is " KIND_DATABASE_CHOICE "; repeat for each database", 0, 0,
+     setup_collect_database},
+    {"applications", CONF_STRING, &parsed.setup.applications, NULL, "LIST",
+     "database users of your applications, separated by commas", 0, 0, NULL},
+    {"admin", CONF_STRING, &parsed.setup.admin, NULL, "USER",
+     "database user that runs the SQL [postgres; root for MariaDB and MySQL; default for Redis]", 0, 0, NULL},
+    {"print-sql", CONF_BOOL, &parsed.setup.print_sql, NULL, NULL,
+     "print the SQL or Redis commands instead of running them, and start nothing", 0, 0, NULL},
+    {"directory", CONF_STRING, &parsed.setup.directory, NULL, "DIR",
+     "keep the node here, without root and systemd", 0, 0, NULL},
+    {"listen", CONF_STRING, &parsed.setup.listen, NULL, "URL",
+     "the coordinator's address [for setup: tcp://127.0.0.1:7401]", 0, 0, NULL},
+    {"agent-listen", CONF_STRING, &parsed.setup.agent_listen, NULL, "URL",
+     "the agent's address [for setup: tcp://127.0.0.1:7501]", 0, 0, NULL},
+    {"http-listen", CONF_STRING, &parsed.http_listen, NULL, "IP:PORT", "the status page's address", 0, 0, NULL},
+    {"env", CONF_BOOL, &parsed.env, NULL, NULL,
+     "wait until a running txadmin dev is ready, and print its variables", 0, 0, NULL},
+    {0},
+};
+
+enum { TIMEOUT_MS = 10000, OPTION_COUNT = sizeof options / sizeof *options - 1, GENERAL_OPTIONS = 8 };
+
+/* Help */
+
+/* Whether `list` contains the whole word `name`. */
+static bool contains_word(const char *list, const char *name)
+{
+    size_t n = strlen(name);
+
+    for (const char *p = list; (p = strstr(p, name)) != NULL; p += n) {
+        if ((p == list || p[-1] == ' ') && p[n] == ' ')
+            return true;
+    }
+    return false;
+}
+
+/* Two options are named --wait: `lock` takes the one with a duration, and `node` the one without a value. */
+static bool command_takes(const struct command *command, const struct conf_key *k)
+{
+    return contains_word(command->options, k->name) &&
+           (strcmp(k->name, "wait") != 0 || (k->type == CONF_DURATION) == (command->run == cmd_lock));
+}
+
+static void print_option(const struct conf_key *k)
+{
+    char left[40];
+
+    snprintf(left, sizeof left, "--%s%s%s", k->name, k->argument != NULL ? " " : "",
+             k->argument != NULL ? k->argument : "");
+    printf("  %-20s  %s\n", left, k->help);
+}
+
+static void print_general_options(void)
+{
+    printf("\nGeneral options:\n");
+    for (int i = 0; i < GENERAL_OPTIONS; i++)
+        print_option(&options[i]);
+}
+
+static void print_help(void)
+{
+    printf("txadmin: inspect and manage an Assent coordinator group and its transactions\n\n"
+           "usage: txadmin [OPTION...] VERB [ARGUMENT...]\n\n");
+    for (int i = 0; i < COMMAND_COUNT; i++) {
+        char left[64];
+
+        snprintf(left, sizeof left, "%s %s", commands[i].name, commands[i].operands);
+        printf(strlen(left) < 25 ? "  %-25s%s\n" : "  %s\n                           %s\n", left,
+               commands[i].summary);
+    }
+    printf("  %-25s%s\n", "help VERB", "explain a verb");
+    print_general_options();
+    printf("\nASSENT_COORDINATORS, ASSENT_IDENTITY, ASSENT_KEYS and ASSENT_INSECURE in the environment supply\n"
+           "missing options. The default coordinator is tcp://127.0.0.1:7401. See txadmin(8).\n");
+}
+
+static void print_command_help(const struct command *command)
+{
+    printf("usage: txadmin [OPTION...] %s%s%s\n\n%c%s.\n\n%s\n", command->name,
+           *command->operands != '\0' ? " " : "", command->operands, toupper((unsigned char)*command->summary),
+           command->summary + 1, command->help);
+    if (*command->options != '\0')
+        printf("\nOptions:\n");
+    for (int i = GENERAL_OPTIONS; i < OPTION_COUNT; i++) {
+        if (command_takes(command, &options[i]))
+            print_option(&options[i]);
+    }
+    print_general_options();
+}
+
+/* Arguments */
+
+static const struct command *command_find(const char *name)
+{
+    for (int i = 0; i < COMMAND_COUNT; i++) {
+        if (strcmp(commands[i].name, name) == 0)
+            return &commands[i];
+    }
+    return NULL;
+}
+
+/* Accepts the general options and those of the command. `command` is NULL until the command has been read. */
+static int option_read(int argc, char **argv, int *at, const struct command *command, struct tx_error *e)
+{
+    struct conf_key accepted[OPTION_COUNT + 1] = {0};
+    char invocation[64];
+
+    for (int i = 0, n = 0; i < OPTION_COUNT; i++) {
+        if (i < GENERAL_OPTIONS || (command != NULL && command_takes(command, &options[i])))
+            accepted[n++] = options[i];
+    }
+    snprintf(invocation, sizeof invocation, "txadmin%s%s", command != NULL ? " " : "",
+             command != NULL ? command->name : "");
+    return conf_read_option(accepted, invocation, argc, argv, at, e);
+}
+
+/* A public key is an operand even if it begins with "-". */
+static bool is_option(const char *word)
+{
+    uint8_t key[KEY_SIZE];
+
+    return word[0] == '-' && word[1] != '\0' && !key_parse(word, key);
+}
+
+/* The first word that is not an option is the command. General options may appear before or after it. */
+static int arguments_read(int argc, char **argv, const struct command **command, struct tx_error *e)
+{
+    int rc = TX_OK;
+
+    for (int i = 1; i < argc && rc == TX_OK && parsed.program == NULL; i++) {
+        if (strcmp(argv[i], "--") == 0 && *command != NULL &&
+            strstr((*command)->operands, "-- COMMAND") != NULL) {
+            parsed.program = argv + i + 1;
+        } else if (is_option(argv[i])) {
+            rc = option_read(argc, argv, &i, *command, e);
+        } else if (*command == NULL && strcmp(argv[i], "help") == 0) {
+            wants_help = true;
+        } else if (*command == NULL) {
+            *command = command_find(argv[i]);
+            if (*command == NULL)
+                rc = err_set(e, TX_EINVAL, "unknown verb \"%s\"; txadmin --help lists them", argv[i]);
+        } else if (parsed.n_operands < OPERAND_LIMIT) {
+            parsed.operands[parsed.n_operands++] = argv[i];
+        }
+    }
+    return rc;
+}
+
+/* Fills in the general options that the command line has left out. */
+static int arguments_complete(struct tx_error *e)
+{
+    const char *list = getenv("ASSENT_COORDINATORS");
+
+    parsed.timeout_given = parsed.timeout_ms != 0;
+    if (!parsed.timeout_given)
+        parsed.timeout_ms = TIMEOUT_MS;
+    if (parsed.coordinators != NULL)
+        return TX_OK;
+    return conf_value_set(&options[0], NULL, list != NULL && *list != '\0' ? list : TXADMIN_DEFAULT_COORDINATOR,
+                          e);
+}
+
+static enum exit_status command_run(const struct command *command)
+{
+    if (command == NULL)
+        complain("a verb is missing; txadmin --help lists the verbs");
+    else if (parsed.n_operands < command->min_operands || parsed.n_operands > command->max_operands)
+        complain("usage: txadmin [OPTION...] %s%s%s", command->name, *command->operands != '\0' ? " " : "",
+                 command->operands);
+    else if (strncmp(command->operands, "ID", 2) != 0 || parsed.n_operands == 0 ||
+             short_id_check(parsed.operands[0]))
+        return command->run(&parsed);
+    return EXIT_USAGE;
+}
+
+int main(int argc, char **argv)
+{
+    const struct command *command = NULL;
+    enum exit_status status = EXIT_DONE;
+    struct tx_error e;
+
+    if (arguments_read(argc, argv, &command, &e) != TX_OK || arguments_complete(&e) != TX_OK) {
+        complain("%s", e.msg);
+        status = EXIT_USAGE;
+    } else if (wants_version) {
+        printf("txadmin %s\n", TX_VERSION);
+    } else if (wants_help && command != NULL) {
+        print_command_help(command);
+    } else if (wants_help) {
+        print_help();
+    } else {
+        status = command_run(command);
+    }
+    credentials_close();
+    conf_release(options);
+    return (int)status;
+}

@@ -1,0 +1,535 @@
+/* resolve_all: the commands resolve --all and forget --all. Each makes a plan, shows it, and carries it out. */
+#include "coordinator/txadmin/commands/resolve_all.h"
+
+#include <stdio.h>
+#include <string.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "coordinator/txadmin/commands/commands.h"
+#include "coordinator/txadmin/list.h"
+#include "coordinator/txadmin/output.h"
+#include "coordinator/txadmin/request.h"
+#include "coordinator/txadmin/table.h"
+
+enum {
+    PROGRESS_S = 10,
+    FINISH_POLL_MS = 200,
+};
+
+/* What both commands share */
+
+/* Returns a copy of `a` without --json and --limit. The command uses it for its individual requests, because it
+ * must print only one JSON document, at the end. */
+static struct arguments batch_arguments(const struct arguments *a)
+{
+    struct arguments quiet = *a;
+
+    quiet.json = false;
+    quiet.limit = 0;
+    return quiet;
+}
+
+/* Call this at the end of a command. With --json it prints a failure in the format of a coordinator's answer.
+ * Returns `status`. */
+static enum exit_status batch_end(const struct arguments *a, enum exit_status status)
+{
+    static const int codes[] = {[EXIT_REFUSED] = TX_EREFUSED,
+                                [EXIT_USAGE] = TX_EINVAL,
+                                [EXIT_SILENCE] = TX_EUNREACHABLE,
+                                [EXIT_DENIED] = TX_EDENIED};
+
+    if (a->json && status != EXIT_DONE && status != EXIT_FINDINGS)
+        request_print_failure(codes[status]);
+    return status;
+}
+
+/* Makes the agents scan for prepared branches, then fetches all transactions, or only those that an operator
+ * must decide. After EXIT_DONE the caller frees *answer. It has the lists "transactions" and "resources"; the
+ * latter shows which agents did not answer. */
+static enum exit_status batch_fetch(const struct arguments *a, bool left_to_operator, cJSON **answer)
+{
+    struct arguments quiet = batch_arguments(a);
+    cJSON *question = request_question("transactions"), *list;
+    enum exit_status status = request_ask(&quiet, request_question("look"), answer);
+
+    if (status == EXIT_DONE) {
+        cJSON_AddBoolToObject(question, "left_to_operator", left_to_operator);
+        status = list_fetch(&quiet, question, "transactions", &list);
+        if (status != EXIT_DONE) {
+            cJSON_Delete(*answer);
+        } else {
+            cJSON_AddItemToObject(*answer, "transactions",
+                                  cJSON_DetachItemFromObjectCaseSensitive(list, "transactions"));
+            cJSON_Delete(list);
+        }
+    }
+    cJSON_Delete(question);
+    return status;
+}
+
+/* Prints "12 of 50" on standard error: on a terminal after each step, otherwise every ten seconds. Call it with
+ * a `total` of 0 at the end. */
+static void batch_progress(const char *what, size_t n, size_t total)
+{
+    static time_t last;
+    bool terminal = isatty(STDERR_FILENO);
+    time_t now = time(NULL);
+
+    if (total == 0) {
+        fputs(terminal ? "\r\033[K" : "", stderr);
+        last = now;
+    } else if (terminal) {
+        fprintf(stderr, "\r%s: %zu of %zu", what, n, total);
+    } else if (last != 0 && now - last >= PROGRESS_S) {
+        fprintf(stderr, "%s: %zu of %zu\n", what, n, total);
+        last = now;
+    }
+    if (last == 0)
+        last = now;
+}
+
+/* resolve --all. The coordinator's advice (coordinator/admin/advice.h) says what to do with each
+ * transaction. txadmin asks for the advice again right before it acts, since somebody else may have changed
+ * something meanwhile.
+ */
+
+struct batch {
+    struct arguments a; /* a copy without --json, for the individual requests */
+    cJSON *fetched;     /* the answer of batch_fetch() */
+    cJSON *items;       /* the plan: [{id, age_ms, application, action, reason, risk, done}] */
+    size_t n, n_resolvable, n_done;
+};
+
+static bool is_resolvable(const cJSON *item)
+{
+    const char *action = json_text(item, "action");
+
+    return strcmp(action, "commit") == 0 || strcmp(action, "abort") == 0 || strcmp(action, "forget") == 0;
+}
+
+static void replace_text(cJSON *o, const char *name, const char *text)
+{
+    cJSON_DeleteItemFromObjectCaseSensitive(o, name);
+    cJSON_AddStringToObject(o, name, text);
+}
+
+/* Making the plan */
+
+/* Asks the coordinator what to do with the transaction, and notes its advice in `item`. */
+static enum exit_status take_advice(const struct arguments *a, cJSON *item)
+{
+    static const char *const names[] = {"action", "reason", "risk"};
+    cJSON *question = request_question("show"), *answer;
+    const cJSON *advice;
+    enum exit_status status;
+
+    cJSON_AddStringToObject(question, "id", json_text(item, "id"));
+    cJSON_AddTrueToObject(question, "brief");
+    status = request_ask(a, question, &answer);
+    if (status != EXIT_DONE) {
+        replace_text(item, "action", "none");
+        replace_text(item, "reason", complaint());
+        return status;
+    }
+    advice = json_member(json_member(answer, "transaction"), "advice");
+    for (size_t i = 0; i < sizeof names / sizeof *names; i++)
+        replace_text(item, names[i], json_text(advice, names[i]));
+    if (json_is_true(advice, "over"))
+        cJSON_AddTrueToObject(item, "over");
+    cJSON_Delete(answer);
+    return EXIT_DONE;
+}
+
+static enum exit_status make_plan(struct batch *b)
+{
+    const cJSON *transactions = json_member(b->fetched, "transactions"), *t;
+    size_t total = (size_t)cJSON_GetArraySize(transactions);
+    enum exit_status status = EXIT_DONE;
+
+    cJSON_ArrayForEach(t, transactions)
+    {
+        cJSON *item = cJSON_CreateObject();
+
+        cJSON_AddStringToObject(item, "id", json_text(t, "id"));
+        json_add_number(item, "age_ms", number_of(t, "age_ms"));
+        cJSON_AddStringToObject(item, "application", json_text(t, "application"));
+        cJSON_AddItemToArray(b->items, item);
+        batch_progress("Inspecting transactions", ++b->n, total);
+        status = take_advice(&b->a, item);
+        if (status != EXIT_DONE && status != EXIT_REFUSED)
+            break;
+        b->n_resolvable += is_resolvable(item);
+        if (json_is_true(item, "over")) {
+            cJSON_Delete(cJSON_DetachItemViaPointer(b->items, item));
+            b->n--;
+            total--;
+        }
+    }
+    batch_progress("", 0, 0);
+    return status == EXIT_REFUSED ? EXIT_DONE : status;
+}
+
+static void print_plan(const struct batch *b)
+{
+    struct table table;
+    const cJSON *item;
+
+    table_init(&table, "TRANSACTION|>AGE|APPLICATION|TO DO|WHY");
+    cJSON_ArrayForEach(item, b->items)
+    {
+        table_add(&table, json_text(item, "id"));
+        table_add(&table, age_text(number_of(item, "age_ms")));
+        table_add(&table, or_dash(json_text(item, "application")));
+        table_add(&table, json_text(item, "action"));
+        table_add(&table, json_text(item, "reason"));
+    }
+    table_print(&table);
+}
+
+/* Carrying out the plan */
+
+static enum exit_status follow_advice(const struct arguments *a, const cJSON *item)
+{
+    bool forget = strcmp(json_text(item, "action"), "forget") == 0;
+    cJSON *question = request_question(forget ? "forget" : "resolve"), *answer;
+    enum exit_status status;
+
+    cJSON_AddStringToObject(question, "id", json_text(item, "id"));
+    if (!forget)
+        cJSON_AddStringToObject(question, "verdict", json_text(item, "action"));
+    status = request_ask(a, question, &answer);
+    if (status == EXIT_DONE)
+        cJSON_Delete(answer);
+    return status;
+}
+
+/* Resolves one transaction if its advice is unchanged. Returns false if no coordinator answers any more. */
+static bool resolve_item(struct batch *b, cJSON *item)
+{
+    char planned[16];
+    enum exit_status status;
+
+    snprintf(planned, sizeof planned, "%s", json_text(item, "action"));
+    status = take_advice(&b->a, item);
+    if (status != EXIT_DONE)
+        return status == EXIT_REFUSED;
+    if (strcmp(planned, json_text(item, "action")) != 0)
+        return true; /* the advice has changed; its new reason is printed at the end */
+    status = follow_advice(&b->a, item);
+    if (status == EXIT_DONE) {
+        cJSON_ReplaceItemInObjectCaseSensitive(item, "done", cJSON_CreateTrue());
+        b->n_done++;
+    } else {
+        replace_text(item, "reason", complaint());
+    }
+    return status == EXIT_DONE || status == EXIT_REFUSED;
+}
+
+static void run_plan(struct batch *b)
+{
+    bool answers = true;
+    size_t n = 0;
+    cJSON *item;
+
+    cJSON_ArrayForEach(item, b->items)
+    {
+        cJSON_AddFalseToObject(item, "done");
+        if (!answers || !is_resolvable(item))
+            continue;
+        batch_progress("Resolving", ++n, b->n_resolvable);
+        answers = resolve_item(b, item);
+    }
+    batch_progress("", 0, 0);
+}
+
+/* Reporting the result */
+
+static bool awaits_agents(const cJSON *transaction)
+{
+    const cJSON *branch;
+
+    if (strcmp(json_text(transaction, "origin"), "operator") != 0)
+        return false;
+    cJSON_ArrayForEach(branch, json_member(transaction, "branches"))
+    {
+        const char *state = json_text(branch, "state");
+
+        if (strcmp(state, "committing") == 0 || strcmp(state, "rolling back") == 0)
+            return true;
+    }
+    return false;
+}
+
+/* Returns the transactions that an operator has decided and agents have not finished yet: [{id, next}]. */
+static cJSON *fetch_unfinished(const struct arguments *a)
+{
+    cJSON *question = request_question("transactions"), *list, *out = cJSON_CreateArray();
+    const cJSON *t;
+
+    if (list_fetch(a, question, "transactions", &list) == EXIT_DONE) {
+        cJSON_ArrayForEach(t, json_member(list, "transactions"))
+        {
+            cJSON *item;
+
+            if (!awaits_agents(t))
+                continue;
+            item = cJSON_CreateObject();
+            cJSON_AddStringToObject(item, "id", json_text(t, "id"));
+            cJSON_AddStringToObject(item, "next", json_text(t, "next"));
+            cJSON_AddItemToArray(out, item);
+        }
+        cJSON_Delete(list);
+    }
+    cJSON_Delete(question);
+    return out;
+}
+
+/* Waits for agents to finish the transactions that an operator has decided. Gives up if their number has not
+ * fallen for a->timeout_ms. Returns those that are left. */
+static cJSON *await_finished(const struct arguments *a)
+{
+    const struct timespec pause = {.tv_nsec = FINISH_POLL_MS * 1000000};
+    cJSON *left = fetch_unfinished(a);
+    int n = cJSON_GetArraySize(left), before = n;
+
+    for (unsigned waited_ms = 0; n > 0 && waited_ms < a->timeout_ms; waited_ms += FINISH_POLL_MS) {
+        batch_progress("Transactions that agents are still finishing", (size_t)n, (size_t)before);
+        nanosleep(&pause, NULL);
+        cJSON_Delete(left);
+        left = fetch_unfinished(a);
+        waited_ms = cJSON_GetArraySize(left) < n ? 0 : waited_ms;
+        n = cJSON_GetArraySize(left);
+    }
+    batch_progress("", 0, 0);
+    return left;
+}
+
+/* Returns the resources that could not be asked: [{resource, unanswered}]. */
+static cJSON *list_unanswered(const struct batch *b)
+{
+    cJSON *out = cJSON_CreateArray();
+    const cJSON *r;
+
+    cJSON_ArrayForEach(r, json_member(b->fetched, "resources"))
+    {
+        if (*json_text(r, "unanswered") != '\0')
+            cJSON_AddItemToArray(out, cJSON_Duplicate(r, true));
+    }
+    return out;
+}
+
+static void add_left(struct table *table, const char *what, const char *why)
+{
+    table_add(table, what);
+    table_add(table, why);
+}
+
+static void print_left(const struct batch *b, const cJSON *answer)
+{
+    struct table table;
+    const cJSON *item;
+
+    table_init(&table, "LEFT|WHY");
+    cJSON_ArrayForEach(item, b->items)
+    {
+        if (!json_is_true(item, "done"))
+            add_left(&table, json_text(item, "id"), json_text(item, "reason"));
+    }
+    cJSON_ArrayForEach(item, json_member(answer, "unfinished"))
+    {
+        add_left(&table, json_text(item, "id"), json_text(item, "next"));
+    }
+    cJSON_ArrayForEach(item, json_member(answer, "unanswered"))
+    {
+        char why[512];
+
+        snprintf(why, sizeof why, "its prepared branches cannot be listed: %s", json_text(item, "unanswered"));
+        add_left(&table, json_text(item, "resource"), why);
+    }
+    if (b->n_done > 0)
+        printf("Resolved %s. Applications can ask for the outcomes until txadmin forget --all.\n",
+               count_text(b->n_done, "transaction"));
+    if (table_empty(&table))
+        printf("Nothing is left to an operator.\n");
+    table_print(&table);
+}
+
+/* Prints what was done and what is left. */
+static enum exit_status report_resolved(const struct arguments *a, struct batch *b)
+{
+    cJSON *answer = cJSON_CreateObject(), *still, *silent = list_unanswered(b);
+    size_t left;
+
+    still = b->n_done > 0 ? await_finished(&b->a) : cJSON_CreateArray();
+    left = b->n - b->n_done + (size_t)cJSON_GetArraySize(still) + (size_t)cJSON_GetArraySize(silent);
+    cJSON_AddTrueToObject(answer, "ok");
+    json_add_number(answer, "left", left);
+    cJSON_AddItemToObject(answer, "unfinished", still);
+    cJSON_AddItemToObject(answer, "unanswered", silent);
+    if (!a->json) {
+        print_left(b, answer);
+        cJSON_Delete(answer);
+    } else {
+        cJSON_AddItemToObject(answer, "transactions", cJSON_Duplicate(b->items, true));
+        (void)request_print_answer(answer);
+    }
+    return left == 0 ? EXIT_DONE : EXIT_FINDINGS;
+}
+
+/* Shows the plan, and asks for a confirmation if one is needed. Returns EXIT_DONE if the plan may be carried
+ * out. */
+static enum exit_status confirm_plan(const struct arguments *a, const struct batch *b)
+{
+    char question[256];
+    enum exit_status status;
+
+    if (a->json || b->n_resolvable == 0)
+        return EXIT_DONE;
+    print_plan(b);
+    if (a->yes)
+        return EXIT_DONE;
+    status = confirm_possible();
+    snprintf(question, sizeof question,
+             "This resolves %s as the table says. It cannot be undone.\nTransactions marked "
+             "wait or look stay as they are.",
+             count_text(b->n_resolvable, "transaction"));
+    return status == EXIT_DONE ? confirm(question) : status;
+}
+
+enum exit_status resolve_all(const struct arguments *a)
+{
+    struct batch b = {.a = batch_arguments(a), .items = cJSON_CreateArray()};
+    enum exit_status status = batch_fetch(a, true, &b.fetched);
+
+    if (status == EXIT_DONE) {
+        status = make_plan(&b);
+        if (status == EXIT_DONE)
+            status = confirm_plan(a, &b);
+        /* With --json but without --yes, only report what would be done. */
+        if (status == EXIT_DONE && (a->yes || !a->json))
+            run_plan(&b);
+        if (status == EXIT_DONE)
+            status = report_resolved(a, &b);
+        cJSON_Delete(b.fetched);
+    }
+    cJSON_Delete(b.items);
+    return batch_end(a, status);
+}
+
+/* forget --all */
+
+/* Whether every branch ended as decided, after an operator's decision or a hazard. */
+static bool ended_as_decided(const cJSON *t)
+{
+    const char *as = strcmp(json_text(t, "verdict"), "commit") == 0 ? "heuristic commit" : "heuristic rollback";
+    bool forced = strcmp(json_text(t, "origin"), "operator") == 0;
+    const cJSON *branch;
+
+    if (strcmp(json_text(t, "state"), "heuristic") != 0 || !(forced || show_is_harmless(t)))
+        return false;
+    cJSON_ArrayForEach(branch, json_member(t, "branches"))
+    {
+        const char *state = json_text(branch, "state");
+
+        if (strcmp(state, as) != 0 && (forced || strcmp(state, "committed") != 0))
+            return false;
+    }
+    return true;
+}
+
+/* Refuses if an agent has not answered. Its database may still have a prepared branch, which recovery would
+ * roll back once the transaction is forgotten. */
+static enum exit_status all_have_answered(const cJSON *fetched)
+{
+    const cJSON *r;
+
+    cJSON_ArrayForEach(r, json_member(fetched, "resources"))
+    {
+        if (*json_text(r, "unanswered") == '\0')
+            continue;
+        complain("%s may still have a branch of these transactions, and cannot be asked: %s",
+                 json_text(r, "resource"), json_text(r, "unanswered"));
+        return EXIT_REFUSED;
+    }
+    return EXIT_DONE;
+}
+
+static enum exit_status forget_transaction(const struct arguments *a, const char *id)
+{
+    cJSON *question = request_question("forget"), *answer;
+    enum exit_status status;
+
+    cJSON_AddStringToObject(question, "id", id);
+    status = request_ask(a, question, &answer);
+    if (status == EXIT_DONE)
+        cJSON_Delete(answer);
+    return status;
+}
+
+static enum exit_status confirm_forgetting(const struct arguments *a, size_t n)
+{
+    char question[256];
+    enum exit_status status;
+
+    if (a->yes || n == 0)
+        return EXIT_DONE;
+    status = confirm_possible();
+    snprintf(question, sizeof question,
+             "This drops the records of %s whose branches all ended as decided."
+             "\nApplications can no longer look up these outcomes.",
+             count_text(n, "transaction"));
+    return status == EXIT_DONE ? confirm(question) : status;
+}
+
+static enum exit_status print_forgotten(const struct arguments *a, size_t n)
+{
+    cJSON *answer;
+
+    if (!a->json) {
+        printf("Forgotten: %s.\n", count_text(n, "transaction"));
+        return EXIT_DONE;
+    }
+    answer = cJSON_CreateObject();
+    cJSON_AddTrueToObject(answer, "ok");
+    cJSON_AddNumberToObject(answer, "forgotten", (double)n);
+    return request_print_answer(answer);
+}
+
+static enum exit_status forget_transactions(const struct arguments *a, const cJSON *transactions)
+{
+    struct arguments quiet = batch_arguments(a);
+    enum exit_status status = EXIT_DONE;
+    size_t n = 0, total = 0;
+    const cJSON *t;
+
+    cJSON_ArrayForEach(t, transactions)
+    {
+        total += ended_as_decided(t);
+    }
+    status = confirm_forgetting(a, total);
+    cJSON_ArrayForEach(t, transactions)
+    {
+        if (status != EXIT_DONE || !ended_as_decided(t))
+            continue;
+        batch_progress("Forgetting", n + 1, total);
+        status = forget_transaction(&quiet, json_text(t, "id"));
+        n += status == EXIT_DONE;
+    }
+    batch_progress("", 0, 0);
+    return status == EXIT_DONE ? print_forgotten(a, n) : status;
+}
+
+enum exit_status forget_all(const struct arguments *a)
+{
+    cJSON *fetched;
+    enum exit_status status = batch_fetch(a, false, &fetched);
+
+    if (status != EXIT_DONE)
+        return batch_end(a, status);
+    status = all_have_answered(fetched);
+    if (status == EXIT_DONE)
+        status = forget_transactions(a, json_member(fetched, "transactions"));
+    cJSON_Delete(fetched);
+    return batch_end(a, status);
+}

@@ -1,0 +1,117 @@
+/* short_id: looks a part of an id up in the leader's list of transactions. */
+#include "coordinator/txadmin/commands/short_id.h"
+
+#include <ctype.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "coordinator/txadmin/list.h"
+#include "coordinator/txadmin/output.h"
+#include "coordinator/txadmin/request.h"
+
+enum {
+    SHORTEST_PART = 4, /* a shorter one would too often match by accident */
+    FETCHED_LIMIT = 10000,
+    CANDIDATE_LIMIT = 10,
+};
+
+bool short_id_check(const char *text)
+{
+    size_t n = strlen(text);
+
+    if (n >= TXID_TEXT_SIZE || strspn(text, "0123456789abcdefABCDEF-") < n)
+        complain("\"%s\" is not a transaction's id; txadmin transactions lists them", text);
+    else if (n < SHORTEST_PART)
+        complain("\"%s\" is not a transaction's id; give at least %d characters of its beginning or end", text,
+                 SHORTEST_PART);
+    else
+        return true;
+    return false;
+}
+
+/* Filters the list once more, because older coordinators ignore "id_part". */
+static void drop_others(cJSON *transactions, const char *part)
+{
+    for (cJSON *t = transactions != NULL ? transactions->child : NULL, *next; t != NULL; t = next) {
+        next = t->next;
+        if (!txid_has_part(json_text(t, "id"), part))
+            cJSON_Delete(cJSON_DetachItemViaPointer(transactions, t));
+    }
+}
+
+/* Returns TX_OK if the answer, which has only matches, proves that the part means a single transaction. */
+static int judge_matches(const cJSON *answer, const char *part, enum short_id_use use, struct tx_error *e)
+{
+    int n = cJSON_GetArraySize(json_member(answer, "transactions"));
+    const char *unseen = json_text(answer, "unseen");
+    bool is_cut = json_is_true(answer, "truncated");
+
+    if (n > 1)
+        return err_set(e, TX_EINVAL, "\"%s\" matches %s%d transactions; give more of the id", part,
+                       is_cut ? "at least " : "", n);
+    if (is_cut)
+        return err_set(e, TX_EINVAL, "there are too many transactions to look \"%s\" up; give the whole id",
+                       part);
+    if (n == 0)
+        return err_set(e, TX_ENOTFOUND,
+                       "no listed transaction's id begins or ends with \"%s\"; give the whole id", part);
+    if (use == SHORT_ID_CERTAIN && *unseen != '\0')
+        return err_set(
+            e, TX_EREFUSED,
+            "\"%s\" may also match a transaction that is not listed: %s. Give the whole id, or leave "
+            "out --yes",
+            part, unseen);
+    return TX_OK;
+}
+
+static void print_candidates(cJSON *transactions)
+{
+    const cJSON *t;
+    int n = 0;
+
+    clean_texts(transactions);
+    cJSON_ArrayForEach(t, transactions)
+    {
+        if (n++ == CANDIDATE_LIMIT) {
+            fprintf(stderr, "  ...\n");
+            return;
+        }
+        fprintf(stderr, "  %s  %s%s%s\n", json_text(t, "id"), json_text(t, "state"),
+                *json_text(t, "name") != '\0' ? "  " : "", json_text(t, "name"));
+    }
+}
+
+enum exit_status short_id_expand(const struct arguments *a, enum short_id_use use, char id[TXID_TEXT_SIZE])
+{
+    char part[TXID_TEXT_SIZE] = "";
+    struct arguments limited = *a;
+    cJSON *question, *answer, *matches;
+    enum exit_status status;
+    struct tx_error e;
+    struct txid whole;
+
+    for (size_t i = 0; i < sizeof part - 1 && a->operands[0][i] != '\0'; i++)
+        part[i] = (char)tolower((unsigned char)a->operands[0][i]);
+    if (txid_parse(part, &whole)) {
+        txid_format(&whole, id);
+        return EXIT_DONE;
+    }
+    question = request_question("transactions");
+    cJSON_AddTrueToObject(question, "all");
+    cJSON_AddStringToObject(question, "id_part", part);
+    limited.limit = FETCHED_LIMIT;
+    status = list_fetch(&limited, question, "transactions", &answer);
+    cJSON_Delete(question);
+    if (status != EXIT_DONE)
+        return status;
+    matches = json_member(answer, "transactions");
+    drop_others(matches, part);
+    if (judge_matches(answer, part, use, &e) == TX_OK) {
+        snprintf(id, TXID_TEXT_SIZE, "%s", json_text(cJSON_GetArrayItem(matches, 0), "id"));
+    } else {
+        status = request_report_error(a, EXIT_REFUSED, &e);
+        print_candidates(matches);
+    }
+    cJSON_Delete(answer);
+    return status;
+}

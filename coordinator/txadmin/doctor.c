@@ -1,0 +1,161 @@
+/* doctor: prints the findings of the coordinator and the agents, each with its remedy. */
+#include "coordinator/txadmin/doctor.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "coordinator/txadmin/list.h"
+#include "coordinator/txadmin/output.h"
+#include "coordinator/txadmin/request.h"
+#include "libtx/shared/protocol/protocol.h"
+
+static void print_finding(const cJSON *f)
+{
+    printf("  %-8s %-25s %s\n", json_text(f, "level"), json_text(f, "check"), json_text(f, "text"));
+    if (*json_text(f, "remedy") == '\0' || strcmp(json_text(f, "level"), "ok") == 0)
+        return;
+    printf("  %-8s %-25s → %s\n", "", "", json_text(f, "remedy"));
+}
+
+static void print_subject(const cJSON *subject, bool first)
+{
+    const cJSON *f;
+
+    printf("%s%s\n", first ? "" : "\n", json_text(subject, "subject"));
+    cJSON_ArrayForEach(f, json_member(subject, "findings"))
+    {
+        print_finding(f);
+    }
+}
+
+static void print_summary(const cJSON *answer)
+{
+    uint64_t errors = number_of(answer, "errors"), warnings = number_of(answer, "warnings");
+    const char *leader = json_text(answer, "follows");
+
+    if (*leader != '\0')
+        printf("\nResources were not checked; the leader does that: txadmin --coordinators=%s doctor\n",
+               leader);
+    if (errors == 0 && warnings == 0)
+        printf("\nAll is well.\n");
+    else
+        printf("\n%s, %s.\n", count_text(errors, "error"), count_text(warnings, "warning"));
+}
+
+static cJSON *doctor_question(void)
+{
+    cJSON *question = request_question("doctor");
+
+    cJSON_AddTrueToObject(question, "paged");
+    return question;
+}
+
+/* Only the leader can examine resources. So if the operator named several nodes and a follower found no error,
+ * the leader's answer replaces the follower's. If the leader is silent, nothing changes. */
+static void prefer_leader(const struct arguments *a, cJSON **answer)
+{
+    struct arguments leader = *a;
+    cJSON *better;
+
+    leader.coordinators = cJSON_GetStringValue(json_member(*answer, "follows"));
+    leader.json = false; /* a failure must not print a second JSON document */
+    if (leader.coordinators == NULL || strchr(a->coordinators, ',') == NULL || number_of(*answer, "errors") > 0)
+        return;
+    if (request_ask(&leader, doctor_question(), &better) != EXIT_DONE)
+        return;
+    cJSON_Delete(*answer);
+    *answer = better;
+}
+
+static bool advises_resolving(const cJSON *answer)
+{
+    const cJSON *f;
+
+    cJSON_ArrayForEach(f, json_member(cJSON_GetArrayItem(json_member(answer, "subjects"), 0), "findings"))
+    {
+        if (strcmp(json_text(f, "check"), "left by a restore") == 0)
+            return true;
+    }
+    return false;
+}
+
+/* The leader remembers a branch for a while after the last scan that saw it. So before doctor sends the
+ * operator to `resolve --all`, it has the agents scan as that command does, and asks again. If that fails,
+ * nothing changes. */
+static void confirm_leftovers(const struct arguments *a, cJSON **answer)
+{
+    struct arguments quiet = *a;
+    cJSON *newer;
+
+    quiet.json = false;
+    if (!advises_resolving(*answer) || *json_text(*answer, "follows") != '\0' ||
+        request_ask(&quiet, request_question("look"), &newer) != EXIT_DONE)
+        return;
+    cJSON_Delete(newer);
+    if (request_ask(&quiet, doctor_question(), &newer) != EXIT_DONE)
+        return;
+    cJSON_Delete(*answer);
+    *answer = newer;
+    prefer_leader(a, answer);
+}
+
+static void add_page_count(cJSON *answer, const cJSON *page, const char *name)
+{
+    uint64_t sum = number_of(answer, name) + number_of(page, name);
+
+    cJSON_DeleteItemFromObjectCaseSensitive(answer, name);
+    json_add_number(answer, name, sum);
+}
+
+/* Adds the resources that did not fit into the first answer. Frees the answer if that fails. */
+static enum exit_status add_further_pages(const struct arguments *a, cJSON *answer)
+{
+    char next[NAME_LIMIT + 1];
+
+    snprintf(next, sizeof next, "%s", json_text(answer, "next"));
+    cJSON_DeleteItemFromObjectCaseSensitive(answer, "next");
+    while (*next != '\0') {
+        cJSON *question = request_question("doctor_page"), *page;
+        enum exit_status status;
+
+        cJSON_AddStringToObject(question, "after", next);
+        status = request_ask(a, question, &page);
+        if (status != EXIT_DONE) {
+            cJSON_Delete(answer);
+            return status;
+        }
+        list_move_items(json_member(page, "subjects"), json_member(answer, "subjects"));
+        add_page_count(answer, page, "errors");
+        add_page_count(answer, page, "warnings");
+        snprintf(next, sizeof next, "%s", json_text(page, "next"));
+        cJSON_Delete(page);
+    }
+    return EXIT_DONE;
+}
+
+enum exit_status cmd_doctor(const struct arguments *a)
+{
+    cJSON *answer;
+    const cJSON *subject;
+    enum exit_status status = request_ask(a, doctor_question(), &answer);
+    bool first = true;
+
+    if (status != EXIT_DONE)
+        return status;
+    prefer_leader(a, &answer);
+    confirm_leftovers(a, &answer);
+    status = add_further_pages(a, answer);
+    if (status != EXIT_DONE)
+        return status;
+    if (a->json)
+        return request_print_answer(answer);
+    cJSON_ArrayForEach(subject, json_member(answer, "subjects"))
+    {
+        print_subject(subject, first);
+        first = false;
+    }
+    print_summary(answer);
+    status = number_of(answer, "errors") > 0 ? EXIT_FINDINGS : EXIT_DONE;
+    cJSON_Delete(answer);
+    return status;
+}

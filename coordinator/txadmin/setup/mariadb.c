@@ -1,0 +1,323 @@
+/* mariadb: reads the settings of a MariaDB or MySQL server as the agent will, and runs a client on
+ * exactly that server. */
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "coordinator/txadmin/setup/setup.h"
+#include "libtx/shared/util/textfile.h"
+#include "participant/mariadb/settings.h"
+
+#define MARIADB_SOCKET "/run/mysqld/mysqld.sock" /* where Debian's server has its socket */
+
+/* These open an SQL comment whose text only the one server executes. */
+#define ONLY_MARIADB "/*M!"
+#define ONLY_MYSQL "/*!80000"
+
+enum { USUAL_PORT = 3306 };
+
+/* Settings */
+
+static int read_settings(const struct setup *s, struct setup_database *d, const char *text, struct tx_error *e)
+{
+    struct rm_mariadb_settings m;
+    int rc = setup_copy_pairs(d, text, e);
+
+    (void)s;
+    if (rc != TX_OK)
+        return rc;
+    rc = rm_mariadb_settings_parse(&m, d->resolved, e);
+    if (rc == TX_OK && m.dbname != NULL && strchr(m.dbname, ',') != NULL)
+        rc = err_set(e, TX_EINVAL, "a %s dbname must not contain a comma", d->kind->title);
+    if (rc == TX_OK && (m.passfile != NULL || m.password != NULL))
+        rc = rm_mariadb_settings_password(&m, d->password, e);
+    rm_mariadb_settings_release(&m);
+    return rc;
+}
+
+/* The script's preamble */
+
+/* An account is a user and a host, so an application's user stands for all accounts of that name. */
+static void put_applications(FILE *f, const struct setup *s)
+{
+    char list[SETUP_TEXT_SIZE], *rest = strcpy(list, s->applications);
+
+    fputs("SET @applications = NULL;\n", f);
+    while (rest != NULL) {
+        setup_put_quoted(f, "SET @name = ", textfile_trim(strsep(&rest, ",")), ";\n");
+        fputs("SELECT CONCAT_WS(',', @applications, COALESCE(GROUP_CONCAT(QUOTE(user), '@', QUOTE(host)), "
+              "QUOTE(@name)))\n"
+              "INTO @applications FROM mysql.user WHERE CAST(user AS BINARY) = @name;\n",
+              f);
+    }
+}
+
+/* A hash keeps the password out of the binary log, but a server that validates passwords refuses hashes (1290).
+ */
+static const char create_mariadb_user[] =
+    "DELIMITER //\n"
+    "BEGIN NOT ATOMIC\n"
+    "    DECLARE statement TEXT CHARACTER SET utf8mb4\n"
+    "        DEFAULT CONCAT('CREATE USER IF NOT EXISTS ', @agent, ' IDENTIFIED BY ');\n"
+    "    DECLARE EXIT HANDLER FOR 1819 SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT =\n"
+    "        'The server''s password validation rejects the agent''s password. Write one that it accepts into "
+    "'\n"
+    "        'mariadb.pass in the node''s directory, or into your own passfile';\n"
+    "    BEGIN\n"
+    "        DECLARE EXIT HANDLER FOR 1290 EXECUTE IMMEDIATE CONCAT(statement, QUOTE(@password));\n"
+    "        EXECUTE IMMEDIATE CONCAT(statement, 'PASSWORD ', QUOTE(PASSWORD(@password)));\n"
+    "    END;\n"
+    "END //\n"
+    "DELIMITER ;\n\n";
+
+/* MySQL writes only the password's hash to its binary log. But with IF NOT EXISTS and an existing user, 8.0
+ * writes the password itself. */
+static const char create_mysql_user[] =
+    "SELECT IF(COUNT(*) > 0, 'DO 0', CONCAT('CREATE USER ', @agent, ' IDENTIFIED BY ', QUOTE(@password)))\n"
+    "INTO @statement FROM mysql.user WHERE CAST(CONCAT(QUOTE(user), '@', QUOTE(host)) AS BINARY) = @agent;\n"
+    "PREPARE create_user FROM @statement;\n"
+    "EXECUTE create_user;\n"
+    "DEALLOCATE PREPARE create_user;\n\n";
+
+/* The parts of the preamble that differ between the two servers. */
+struct preamble {
+    const struct mariadb_dialect *other; /* the server that the script is not meant for */
+    const char *only_other;              /* opens a comment that only that server executes */
+    const char *sql_mode; /* with it, backslashes are escape characters, and a GRANT to an unknown user fails */
+    const char *create_user;
+};
+
+static void put_preamble(FILE *f, const struct preamble *p, const struct setup *s,
+                         const struct setup_database *d, const char *password)
+{
+    char value[SETUP_TEXT_SIZE];
+    const char *host = setup_database_value(d, "host", NULL, value);
+
+    /* The other server stops here, before the script changes anything. */
+    fprintf(f, "%s SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = 'This server is %s. Write %s as the kind' */;\n",
+            p->only_other, p->other->name, p->other->kind);
+    fprintf(f, "SET NAMES utf8mb4, sql_mode = '%s';\n", p->sql_mode);
+    if (host != NULL && setup_is_loopback(host))
+        setup_put_quoted(f, "SET @host = IF(@@skip_name_resolve, ",
+                         strcmp(host, "::1") == 0 ? host : "127.0.0.1", ", 'localhost');\n");
+    else
+        setup_put_quoted(f, "SET @host = ", host != NULL ? "%" : "localhost", ";\n");
+    setup_put_quoted(f, "SET @agent = CONCAT(QUOTE(", setup_database_value(d, "user", SETUP_AGENT_ROLE, value),
+                     "), '@', QUOTE(@host));\n");
+    setup_put_quoted(f, "SET @databases = ", setup_database_value(d, "dbname", "", value), ";\n");
+    put_applications(f, s);
+    setup_put_quoted(f, "SET @password = ", password, ";\n");
+    fputs(p->create_user, f);
+}
+
+static void put_mariadb_preamble(FILE *f, const struct setup *s, const struct setup_database *d,
+                                 const char *password)
+{
+    static const struct preamble p = {&dialect_mysql, ONLY_MYSQL, "NO_AUTO_CREATE_USER", create_mariadb_user};
+
+    put_preamble(f, &p, s, d, password);
+}
+
+static void put_mysql_preamble(FILE *f, const struct setup *s, const struct setup_database *d,
+                               const char *password)
+{
+    static const struct preamble p = {&dialect_mariadb, ONLY_MARIADB, "", create_mysql_user};
+
+    put_preamble(f, &p, s, d, password);
+}
+
+/* The client. It must not read option files: they can name another server, or change how the script runs. */
+
+struct client_options {
+    const char *argv[40];
+    size_t n;
+    bool is_oracles;
+    char port[8], password[SETUP_TEXT_SIZE], certificate[SETUP_TEXT_SIZE], key[SETUP_TEXT_SIZE];
+};
+
+/* Does nothing if the value is NULL or empty. */
+static void pass_option(struct client_options *c, const char *flag, const char *value)
+{
+    if (value == NULL || *value == '\0')
+        return;
+    c->argv[c->n++] = flag;
+    c->argv[c->n++] = value;
+}
+
+static void take_option(const char *line, const char *prefix, char out[SETUP_TEXT_SIZE])
+{
+    for (; *prefix != '\0'; prefix++, line++) {
+        if (*line != *prefix && !(*line == '_' && *prefix == '-'))
+            return;
+    }
+    snprintf(out, SETUP_TEXT_SIZE, "%.*s", (int)strcspn(line, "\n"), line);
+}
+
+/* Takes the administrator's password and certificate from the option files. If that fails, the login does
+ * without them. `flag` may be NULL. */
+static void read_option_files(struct client_options *c, const char *flag)
+{
+    FILE *f =
+        setup_capture_program((const char *const[]){"my_print_defaults", "client", "client-server",
+                                                    "client-mariadb", "mysql", "mariadb-client", flag, NULL},
+                              NULL);
+    char line[SETUP_TEXT_SIZE];
+
+    if (f == NULL)
+        return;
+    while (fgets(line, sizeof line, f) != NULL) {
+        take_option(line, "--password=", c->password);
+        take_option(line, "--ssl-cert=", c->certificate);
+        take_option(line, "--ssl-key=", c->key);
+    }
+    fclose(f);
+}
+
+/* Either client can set up either server, but their options differ. `mysql` may be the name of both. */
+static bool find_client(struct client_options *c, const char *name)
+{
+    FILE *f = setup_capture_program((const char *const[]){name, "--no-defaults", "--version", NULL}, NULL);
+    char line[SETUP_TEXT_SIZE];
+
+    if (f == NULL)
+        return false;
+    c->argv[0] = name;
+    c->is_oracles = fgets(line, sizeof line, f) != NULL && strstr(line, "-MariaDB") == NULL;
+    fclose(f);
+    return true;
+}
+
+/* One statement that fails with `message` if the server's condition holds. MySQL has IF only in stored
+ * programs, but it quotes a value that it rejects. The message must have no comma. */
+#define FAIL_IF(mariadb_condition, mysql_condition, message)                                           \
+    ONLY_MARIADB " IF " mariadb_condition " THEN SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = '" message \
+                 "'; END IF */" ONLY_MYSQL " SET sql_mode = IF(" mysql_condition ", '" message         \
+                 "', @@sql_mode) */"
+
+/* Without verification, MariaDB's client falls back to clear text. The agent does not. */
+#define IS_CLEAR(schema) \
+    "(SELECT variable_value = '' FROM " schema ".session_status WHERE variable_name = 'SSL_CIPHER')"
+static const char is_encrypted[] = FAIL_IF(IS_CLEAR("information_schema"), IS_CLEAR("performance_schema"),
+                                           "the settings require TLS but the server has none");
+
+/* A container or a tunnel may have the port, while the server behind the socket does not listen on it. */
+#define LACKS_USUAL_PORT                                                            \
+    "@@skip_networking OR @@port <> 3306 OR COALESCE(@@bind_address, '') NOT RLIKE" \
+    " '(^|,)([*]|localhost|0[.]0[.]0[.]0|127[.]0[.]0[.]1|::1?)?(,|$)'"
+static const char has_usual_port[] = FAIL_IF(
+    LACKS_USUAL_PORT, LACKS_USUAL_PORT,
+    "the server at " MARIADB_SOCKET " does not listen on localhost:3306. Add --admin USER to log in over TCP");
+
+/* Makes the client connect as the agent does, and as securely. */
+static void pass_connection(struct client_options *c, const struct rm_mariadb_settings *m)
+{
+    bool verifies = m->ssl_verify && m->ssl_ca != NULL;
+
+    snprintf(c->port, sizeof c->port, "%u", m->port);
+    pass_option(c, "--host", m->host);
+    pass_option(c, "--port", m->host != NULL ? c->port : NULL);
+    pass_option(c, "--socket", m->unix_socket);
+    pass_option(c, "--protocol", m->host != NULL ? "tcp" : "socket");
+    if (m->tls) {
+        pass_option(c, "--ssl-ca", verifies || !c->is_oracles ? m->ssl_ca : NULL);
+        pass_option(c, "--ssl-cert", m->ssl_cert != NULL ? m->ssl_cert : c->certificate);
+        pass_option(c, "--ssl-key", m->ssl_cert != NULL ? m->ssl_key : c->key);
+    }
+    if (c->is_oracles && m->tls) {
+        c->argv[c->n++] = verifies ? "--ssl-mode=VERIFY_IDENTITY" : "--ssl-mode=REQUIRED";
+    } else if (c->is_oracles) {
+        c->argv[c->n++] = "--get-server-public-key"; /* for caching_sha2_password without TLS */
+    } else {
+        pass_option(c, "--init-command", m->tls ? is_encrypted : NULL);
+        if (m->tls || m->prefers_tls)
+            c->argv[c->n++] = "--ssl";
+        c->argv[c->n++] = verifies ? "--ssl-verify-server-cert" : "--skip-ssl-verify-server-cert";
+    }
+}
+
+static int run_client(const struct setup *s, const char *kind, const struct rm_mariadb_settings *m,
+                      FILE *script, struct tx_error *e)
+{
+    struct client_options c = {.argv = {NULL, "--no-defaults", "-N", "--comments", "--connect-timeout=30"},
+                               .n = 5};
+    bool by_socket = m->host != NULL && setup_is_loopback(m->host) && m->port == USUAL_PORT &&
+                     setup_may_use_socket(s, MARIADB_SOCKET);
+    bool needs_no_password = by_socket || (m->host == NULL && s->is_system && s->options->admin == NULL);
+    bool has_password = getenv("MYSQL_PWD") != NULL;
+    int rc;
+
+    if (!find_client(&c, kind) && !find_client(&c, "mariadb") && !find_client(&c, "mysql"))
+        return err_set(e, TX_EIO, "cannot run %s: it is not installed. Install MariaDB's or MySQL's client",
+                       kind);
+    read_option_files(&c, NULL);
+    if (strcmp(c.password, "*****") == 0) /* Oracle's my_print_defaults hides it */
+        read_option_files(&c, "--show");
+    pass_option(&c, "--default-character-set", "utf8mb4"); /* as in the agent, whatever the locale */
+    pass_option(&c, "--user", s->options->admin != NULL ? s->options->admin : "root");
+    pass_option(&c, "--database", m->dbname);
+    if (by_socket) {
+        pass_option(&c, "--socket", MARIADB_SOCKET);
+        pass_option(&c, "--protocol", "socket");
+        pass_option(&c, "--init-command", has_usual_port);
+    } else {
+        pass_connection(&c, m);
+    }
+    /* Unlike psql, the client prompts for a password only with --password. */
+    if (!has_password && !needs_no_password && isatty(STDIN_FILENO))
+        c.argv[c.n++] = "--password";
+    else if (!has_password && *c.password != '\0' && setenv("MYSQL_PWD", c.password, 1) != 0)
+        return err_set(e, TX_ENOMEM, "out of memory");
+    rc = setup_run_program(s, c.argv, script, e);
+    if (!has_password)
+        unsetenv("MYSQL_PWD");
+    return rc;
+}
+
+static int run_sql(const struct setup *s, const struct setup_database *d, FILE *script, struct tx_error *e)
+{
+    struct rm_mariadb_settings m;
+    int rc = rm_mariadb_settings_parse(&m, d->resolved, e);
+
+    if (rc == TX_OK)
+        rc = run_client(s, d->kind->name, &m, script, e);
+    rm_mariadb_settings_release(&m);
+    return rc;
+}
+
+static int prepare_mariadb(const struct setup *s, const struct setup_database *d, struct tx_error *e)
+{
+    return setup_run_script(s, d, &(struct setup_script){"mariadb", put_mariadb_preamble, run_sql}, e);
+}
+
+static int prepare_mysql(const struct setup *s, const struct setup_database *d, struct tx_error *e)
+{
+    return setup_run_script(s, d, &(struct setup_script){"mysql", put_mysql_preamble, run_sql}, e);
+}
+
+static const char *const server_variables[] = {"MYSQL_HOST", "MARIADB_HOST", "MYSQL_TCP_PORT",
+                                               "MYSQL_UNIX_PORT", NULL};
+static const char *const login_variables[] = {"MYSQL_PWD", NULL};
+
+const struct setup_kind setup_mariadb = {
+    .syntax = PAIRS_MYSQL,
+    .usual_port = USUAL_PORT,
+    .has_dbname = true,
+    .has_direct_branches = true,
+    .password_keyword = "passfile",
+    .server_variables = server_variables,
+    .login_variables = login_variables,
+    .read = read_settings,
+    .prepare = prepare_mariadb,
+};
+
+const struct setup_kind setup_mysql = {
+    .syntax = PAIRS_MYSQL,
+    .usual_port = USUAL_PORT,
+    .has_dbname = true,
+    .has_direct_branches = true,
+    .password_keyword = "passfile",
+    .server_variables = server_variables,
+    .login_variables = login_variables,
+    .read = read_settings,
+    .prepare = prepare_mysql,
+};

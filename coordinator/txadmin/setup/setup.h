@@ -1,0 +1,258 @@
+/* setup: the parts of the command setup, which turns a fresh installation into a working single node.
+ *
+ * Every step keeps what an earlier run has made, so the operator can repeat the command after a failure, or to
+ * add a database. Functions that return an int return 0, or an error code with the cause and the remedy in `e`.
+ */
+#ifndef ASSENT_TXADMIN_SETUP_H
+#define ASSENT_TXADMIN_SETUP_H
+
+#include <limits.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/types.h>
+
+#include "coordinator/txadmin/txadmin.h"
+#include "libtx/shared/db/kind.h"
+#include "libtx/shared/net/keys.h"
+#include "libtx/shared/util/conninfo.h"
+#include "participant/settings/pairs.h"
+
+enum {
+    SETUP_DIRECTORY_LIMIT = 255, /* longest path of the node's directory, in bytes */
+    SETUP_PASSWORD_SIZE = 65,
+    SETUP_START_TIMEOUT_MS = 60000,
+    SETUP_TEXT_SIZE = PAIR_VALUE_SIZE,         /* buffer size for an option, a typed answer or a setting */
+    SETUP_SETTINGS_SIZE = 8 * SETUP_TEXT_SIZE, /* for all settings of a database */
+};
+
+#define SETUP_SYSTEM_DIRECTORY "/etc/assent"
+#define SETUP_AGENT_ROLE "assent_agent"
+#define SETUP_EXAMPLE "'bank_a postgresql host=localhost dbname=bank'"
+
+struct setup_database {
+    char name[NAME_LIMIT + 1];
+    const struct resource_kind *kind;
+    const struct setup_kind *steps;
+    char password_file[NAME_LIMIT +
+                       sizeof ".pass"]; /* in the node's directory; the agent's password, if setup creates it */
+    char settings[SETUP_SETTINGS_SIZE]; /* the operator's connection settings, as keyword=value pairs */
+    char resolved[SETUP_SETTINGS_SIZE +
+                  2 * SETUP_TEXT_SIZE]; /* the same after their defaults: the user, and a PostgreSQL service */
+    char password[SETUP_TEXT_SIZE];     /* from the settings, the service or the passfile; may be empty */
+};
+
+struct setup_owner {
+    uid_t uid;
+    gid_t gid;
+};
+
+/* With this owner, a file stays with the user who runs setup. */
+#define SETUP_SAME_OWNER ((struct setup_owner){(uid_t)-1, (gid_t)-1})
+
+struct setup {
+    const struct setup_options *options;
+    bool is_system;                            /* the node uses /etc/assent and systemd */
+    char directory[SETUP_DIRECTORY_LIMIT + 1]; /* an absolute path */
+    /* The node belongs to txadmin dev: its daemons end with this process, and app.key also suits txadmin. */
+    bool is_temporary;
+    struct setup_owner coordinator, agent, person;
+    struct setup_database databases[SETUP_DATABASE_LIMIT];
+    size_t n_databases;
+    char resources[KEY_GRANT_LIMIT + 1]; /* the databases' names, separated by commas */
+    char applications[SETUP_TEXT_SIZE];
+    FILE *progress; /* for progress messages: stdout, or stderr if stdout carries JSON or SQL */
+    unsigned start_timeout_ms;
+};
+
+struct setup_setting {
+    const char *file, *key, *value; /* a NULL value is skipped */
+};
+
+/* How txadmin reaches the node. `arguments` points into the other fields. */
+struct setup_access {
+    char address[SETUP_TEXT_SIZE], identity[PATH_MAX], keys[PATH_MAX];
+    struct arguments arguments;
+};
+
+/* What setup does for one kind of database. The functions may change the environment, so no other thread may
+ * run yet. */
+struct setup_kind {
+    enum pairs_syntax syntax;
+    /* For the settings that setup suggests on a terminal. */
+    unsigned usual_port;
+    bool has_dbname;
+
+    bool has_direct_branches; /* applications connect to the server themselves, so their users need rights */
+    const char *password_keyword; /* the setting that names the agent's password file */
+    bool has_libpq_passfile;      /* that file has libpq's format, and not only the password */
+    /* For setup_forget_servers() and setup_forget_logins(). Each list ends with NULL, and may be NULL. */
+    const char *const *server_variables, *const *login_variables;
+
+    /* Fills in the database's settings, resolved settings and password from the operator's text. */
+    int (*read)(const struct setup *s, struct setup_database *d, const char *text, struct tx_error *e);
+    /* Creates the agent's user and whatever else the server needs, or prints the commands for that. */
+    int (*prepare)(const struct setup *s, const struct setup_database *d, struct tx_error *e);
+};
+
+#define SETUP_DECLARE_KIND(name) extern const struct setup_kind setup_##name;
+KIND_DATABASES(SETUP_DECLARE_KIND, , )
+
+/* setup.c */
+
+/* Runs the command. */
+enum exit_status cmd_setup(const struct arguments *a);
+
+/* kinds.c */
+
+/* Returns NULL if setup does not know a kind of this name. */
+const struct setup_kind *setup_find_kind(const char *name);
+/* Returns the name of the kind that setup suggests. */
+const char *setup_default_kind(void);
+/* Removes the environment variables that could lead a client or the agent to another server or database. */
+void setup_forget_servers(void);
+/* Removes those with the administrator's credentials, which an agent that setup starts would inherit. */
+void setup_forget_logins(void);
+
+/* plan.c: the databases and applications to set up */
+
+/* Adds the value of one --database to a struct setup_options; the callback of a CONF_EACH option. */
+int setup_collect_database(void *options, const char *rest, const char *value, struct tx_error *e);
+/* Fills in the databases and applications from the options, and asks on a terminal for what is missing. */
+int setup_read_plan(struct setup *s, struct tx_error *e);
+/* These add one database, for which there must be room. `text` is "NAME KIND SETTINGS". */
+int setup_read_database(struct setup *s, const char *text, struct tx_error *e);
+int setup_add_database(struct setup *s, const struct setup_database *d, struct tx_error *e);
+
+/* merge.c */
+
+/* Returns the given settings as text, together with those that the database already has in the agent's file.
+ * Prints which of those stay and go. The caller frees *out. */
+int setup_merge_settings(const struct setup *s, const struct setup_database *d, const struct pairs *given,
+                         char **out, struct tx_error *e);
+
+/* conninfo.c: connection settings */
+
+/* Returns the keyword's last value in `out`, or `otherwise` if that is missing or empty. */
+const char *setup_find_pair(const char *pairs, const char *keyword, const char *otherwise,
+                            char out[SETUP_TEXT_SIZE]);
+/* The same for the settings with which the agent will connect. */
+const char *setup_database_value(const struct setup_database *d, const char *keyword, const char *otherwise,
+                                 char out[SETUP_TEXT_SIZE]);
+void setup_put_pair(FILE *f, const char *keyword, const char *value);
+/* Like setup_put_pair(), but makes a file's name absolute, because the agent has another working directory. */
+void setup_put_setting(FILE *f, const char *keyword, const char *value);
+/* Writes each of d->settings after a blank, except for passwords. */
+void setup_print_settings(FILE *f, const struct setup_database *d);
+/* Copies the operator's settings into d->settings as pairs, and with the agent's user into d->resolved. */
+int setup_copy_pairs(struct setup_database *d, const char *text, struct tx_error *e);
+/* Terminates the text and closes a stream from fmemopen(). Fails if the text did not fit into its `size`. */
+int setup_close_text(FILE *f, size_t size, struct tx_error *e);
+bool setup_is_loopback(const char *host);
+/* Whether to log in through the socket of a local server. In a default installation the superuser has no other
+ * way in. */
+bool setup_may_use_socket(const struct setup *s, const char *path);
+
+/* files.c: the node's directory. `name` is a file in it. */
+
+/* Checks that a value fits into a settings file. `what` names it in the message. */
+int setup_check_text(const char *what, const char *text, struct tx_error *e);
+/* The same for text from setup_put_pair(), which may also contain double quotes. */
+int setup_check_pairs(const char *what, const char *text, struct tx_error *e);
+/* The same without the limit on the length. */
+int setup_check_characters(const char *what, const char *text, struct tx_error *e);
+/* Writes the text in single quotes, as libpq's settings, psql's \set and MariaDB read it. */
+void setup_quote(FILE *f, const char *text);
+const char *setup_path(const struct setup *s, const char *name, char out[PATH_MAX]);
+bool setup_has_file(const struct setup *s, const char *name);
+/* Replaces the file atomically and durably. An existing file keeps its owner and mode. */
+int setup_write_file(const struct setup *s, const char *name, const char *text, mode_t mode,
+                     struct setup_owner owner, struct tx_error *e);
+/* Reads a daemon's setting. Leaves `out` unchanged if the file or the setting is missing. */
+int setup_read_setting(const struct setup *s, const char *name, const char *key, char out[SETUP_TEXT_SIZE],
+                       struct tx_error *e);
+/* The same for a resource's kind and settings. */
+int setup_read_resource(const struct setup *s, const char *resource, char out[SETUP_SETTINGS_SIZE],
+                        struct tx_error *e);
+/* Sets s->resources to all databases in the agent's settings, including those of earlier runs. */
+int setup_read_resources(struct setup *s, struct tx_error *e);
+/* Replaces or appends a daemon's setting. Keeps its comment, and all other lines. */
+int setup_write_setting(const struct setup *s, const char *name, const char *key, const char *value,
+                        struct tx_error *e);
+int setup_write_settings(const struct setup *s, const struct setup_setting *settings, size_t n,
+                         struct tx_error *e);
+
+/* node.c: keys, passwords and settings */
+
+/* Leaves `out` unchanged if there is no such user. `name` may be NULL. */
+bool setup_find_user(const char *name, struct setup_owner *out);
+/* Finds the directory and the users. Refuses a node that setup did not create. */
+int setup_open_node(struct setup *s, struct tx_error *e);
+/* Reads the agent's password for this kind of database, and creates it the first time. */
+int setup_load_password(const struct setup *s, const struct setup_database *d, char out[SETUP_PASSWORD_SIZE],
+                        struct tx_error *e);
+int setup_create_keys(const struct setup *s, struct tx_error *e);
+int setup_read_public_key(const char *path, char out[KEY_TEXT_SIZE], struct tx_error *e);
+/* Writes the daemons' paths and addresses. */
+int setup_configure_daemons(const struct setup *s, struct tx_error *e);
+/* Writes the database's line in the agent's settings. Adds `user`, and d->password_file under
+ * `password_keyword`, unless they are NULL. */
+int setup_write_resource(const struct setup *s, const struct setup_database *d, const char *user,
+                         const char *password_keyword, struct tx_error *e);
+/* Prepares the databases, and writes the keys and all settings. */
+int setup_create_node(const struct setup *s, struct tx_error *e);
+
+/* start.c */
+
+/* Prints the error, and returns its exit status. */
+enum exit_status setup_failed(const struct arguments *a, const struct tx_error *e);
+/* Returns the key's item in an answer to "keys", or NULL. */
+const cJSON *setup_find_key(const cJSON *answer, const char *key);
+/* Starts both daemons, and waits until the agent has tried each database. Prints any error. Ignores
+ * ASSENT_COORDINATORS, which may name another group. */
+enum exit_status setup_start_node(struct setup *s, const struct arguments *a, struct setup_access *out);
+
+/* sql.c: for the kinds that have a script sql/setup-KIND.sql */
+
+struct setup_script {
+    const char *client; /* the program that the operator should use for printed SQL */
+    /* Writes the SQL that sets the script's variables and creates the agent's user. An existing user keeps its
+     * password, because another agent may be using it. */
+    void (*put_preamble)(FILE *f, const struct setup *s, const struct setup_database *d, const char *password);
+    /* Runs the SQL as the administrator. */
+    int (*run)(const struct setup *s, const struct setup_database *d, FILE *sql, struct tx_error *e);
+};
+
+/* Finds a file of sql/. */
+int setup_find_script(const char *name, char out[PATH_MAX], struct tx_error *e);
+/* Runs the preamble and the script, or prints them. */
+int setup_run_script(const struct setup *s, const struct setup_database *d, const struct setup_script *script,
+                     struct tx_error *e);
+/* Writes `text` as setup_quote() does, between two other texts. */
+void setup_put_quoted(FILE *f, const char *before, const char *text, const char *after);
+
+/* programs.c */
+
+/* Finds a file of this installation. Both directories are relative to that of txadmin: one for an installed
+ * txadmin, one for the build tree. */
+int setup_find_file(const char *installed, const char *built, const char *name, char out[PATH_MAX],
+                    struct tx_error *e);
+/* Runs a program from PATH, with `input` as its standard input, or txadmin's own if that is NULL. Fails unless
+ * it exits with 0. */
+int setup_run_program(const struct setup *s, const char *const *argv, FILE *input, struct tx_error *e);
+/* Returns the output of a program from PATH, or NULL if it fails. The caller closes the stream. `input` is as
+ * for setup_run_program(). */
+FILE *setup_capture_program(const char *const *argv, FILE *input);
+bool setup_is_installed(const char *program);
+/* These two are for a child after fork(). The first gives it a session of its own, and sends its output to the
+ * log. The second has it get a signal when `parent` ends; a later change of its user undoes that. */
+bool setup_detach(const char *log_path);
+bool setup_end_with_parent(pid_t parent, int number);
+void setup_print_log_end(const struct setup *s, const char *path);
+/* Starts the daemon and waits until it is ready. A daemon that already runs is left alone, unless `restart` is
+ * set. */
+int setup_start_daemon(const struct setup *s, const char *daemon, bool restart, struct tx_error *e);
+/* These two are for a node without systemd. The first returns 0 if the daemon does not run. */
+pid_t setup_find_daemon(const struct setup *s, const char *daemon);
+void setup_kill_daemon(const struct setup *s, const char *daemon);
+
+#endif

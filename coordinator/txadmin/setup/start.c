@@ -1,0 +1,171 @@
+/* start: starts a node's daemons, and waits until the agent has tried its databases. */
+#include <poll.h>
+#include <string.h>
+
+#include "coordinator/txadmin/list.h"
+#include "coordinator/txadmin/output.h"
+#include "coordinator/txadmin/request.h"
+#include "coordinator/txadmin/setup/setup.h"
+
+enum { LIST_POLL_MS = 100 };
+
+enum exit_status setup_failed(const struct arguments *a, const struct tx_error *e)
+{
+    return request_report_error(a, e->code == TX_EINVAL ? EXIT_USAGE : EXIT_REFUSED, e);
+}
+
+typedef bool list_condition(const cJSON *answer, const char *wanted, unsigned waited_ms);
+
+/* Fetches a list repeatedly until `is_complete` accepts it or the timeout expires. After EXIT_DONE the caller
+ * frees *answer. */
+static enum exit_status await_list(const struct arguments *a, const char *name, list_condition *is_complete,
+                                   const char *wanted, cJSON **answer)
+{
+    cJSON *question = request_question(name);
+    enum exit_status status = list_fetch(a, question, name, answer);
+
+    for (unsigned ms = 0; status == EXIT_DONE && !is_complete(*answer, wanted, ms) && ms < a->timeout_ms;
+         ms += LIST_POLL_MS) {
+        cJSON_Delete(*answer);
+        poll(NULL, 0, LIST_POLL_MS);
+        status = list_fetch(a, question, name, answer);
+    }
+    cJSON_Delete(question);
+    return status;
+}
+
+const cJSON *setup_find_key(const cJSON *answer, const char *key)
+{
+    const cJSON *k;
+
+    cJSON_ArrayForEach(k, json_member(answer, "keys"))
+    {
+        if (strcmp(json_text(k, "key"), key) == 0)
+            return k;
+    }
+    return NULL;
+}
+
+static bool lists_key(const cJSON *answer, const char *key, unsigned waited_ms)
+{
+    (void)waited_ms;
+    return setup_find_key(answer, key) != NULL;
+}
+
+static enum exit_status extend_grant(const struct setup *s, const struct arguments *a, const cJSON *k)
+{
+    char joined[KEY_GRANT_LIMIT + 1];
+    enum exit_status status;
+    cJSON *question, *answer;
+
+    if (k == NULL)
+        return setup_failed(
+            a, &(struct tx_error){
+                   TX_ENOTFOUND, "the coordinator does not know the agent's key. Add it with txadmin key add"});
+    if (grant_join(json_text(k, "resources"), s->resources, joined, NULL) == TX_OK &&
+        strcmp(joined, json_text(k, "resources")) == 0)
+        return EXIT_DONE;
+    question = request_question("key_add");
+    cJSON_AddStringToObject(question, "name", json_text(k, "name"));
+    cJSON_AddStringToObject(question, "roles", json_text(k, "roles"));
+    cJSON_AddStringToObject(question, "key", json_text(k, "key"));
+    cJSON_AddStringToObject(question, "resources", s->resources);
+    status = request_ask(a, question, &answer);
+    if (status == EXIT_DONE)
+        cJSON_Delete(answer);
+    return status;
+}
+
+/* Lets the agent's key serve databases that were added after the key was made. */
+static enum exit_status grant_resources(const struct setup *s, const struct arguments *a)
+{
+    char path[SETUP_TEXT_SIZE] = "", key[KEY_TEXT_SIZE];
+    struct tx_error e;
+    enum exit_status status;
+    cJSON *answer;
+
+    if (setup_read_setting(s, "txagentd.conf", "identity", path, &e) != TX_OK ||
+        setup_read_public_key(path, key, &e) != TX_OK)
+        return setup_failed(a, &e);
+    status =
+        await_list(a, "keys", lists_key, key, &answer); /* a new node first copies its keys file into the log */
+    if (status != EXIT_DONE)
+        return status;
+    status = extend_grant(s, a, setup_find_key(answer, key));
+    cJSON_Delete(answer);
+    return status;
+}
+
+/* Returns whether the agent has connected to each of its databases, or failed to. Only reports that arrived
+ * during the wait count, because older ones may predate the agent's restart. */
+static bool has_tried_all(const cJSON *answer, const char *resources, unsigned waited_ms)
+{
+    size_t untried = *resources != '\0';
+    const cJSON *r;
+
+    for (const char *p = resources; *p != '\0'; p++)
+        untried += *p == ',';
+    cJSON_ArrayForEach(r, json_member(answer, "resources"))
+    {
+        if (untried > 0 && grant_has(resources, json_text(r, "resource")) && json_is_true(r, "alive") &&
+            number_of(r, "heard_ms") < waited_ms && json_is_true(r, "listed") &&
+            strcmp(json_text(r, "error"), TEXT_NOT_CONNECTED) != 0)
+            untried--;
+    }
+    return untried == 0;
+}
+
+static void explain_failed_logins(const struct setup *s, const cJSON *answer)
+{
+    const cJSON *r;
+
+    cJSON_ArrayForEach(r, json_member(answer, "resources"))
+    {
+        const char *error = json_text(r, "error");
+
+        if (strstr(error, "password authentication failed") != NULL ||
+            strstr(error, "(using password") != NULL ||
+            strstr(error, "refuses the user or the password") != NULL)
+            complain("%s: if the agent's role existed before, it has kept its old password. Give it the one in "
+                     "%s/%s.pass, or name your own password_file=FILE",
+                     json_text(r, "resource"), s->directory, json_text(r, "kind"));
+    }
+}
+
+static enum exit_status start_agent(const struct setup *s, const struct arguments *a)
+{
+    enum exit_status status = grant_resources(s, a);
+    cJSON *answer;
+    struct tx_error e;
+
+    if (status != EXIT_DONE)
+        return status;
+    if (setup_start_daemon(s, "txagentd", true, &e) != TX_OK)
+        return setup_failed(a, &e);
+    status = await_list(a, "resources", has_tried_all, s->resources, &answer);
+    if (status != EXIT_DONE)
+        return status;
+    if (!s->is_temporary)
+        explain_failed_logins(s, answer);
+    cJSON_Delete(answer);
+    return EXIT_DONE;
+}
+
+enum exit_status setup_start_node(struct setup *s, const struct arguments *a, struct setup_access *out)
+{
+    struct tx_error e;
+
+    *out = (struct setup_access){.address = TXADMIN_DEFAULT_COORDINATOR,
+                                 .arguments = {.coordinators = out->address,
+                                               .identity = a->identity != NULL ? a->identity : out->identity,
+                                               .keys = out->keys,
+                                               .timeout_ms = a->timeout_ms,
+                                               .json = a->json}};
+    setup_path(s, "ops.key", out->identity);
+    setup_path(s, "keys", out->keys);
+    if (setup_read_setting(s, "txagentd.conf", "coordinators", out->address, &e) != TX_OK ||
+        setup_read_resources(s, &e) != TX_OK ||
+        setup_start_daemon(s, "txcoordd", s->options->listen != NULL, &e) != TX_OK)
+        return setup_failed(a, &e);
+    return start_agent(s, &out->arguments);
+}
