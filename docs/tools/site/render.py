@@ -33,6 +33,12 @@ def language_of(fence: Token) -> str:
     return str(fence.info).partition(" ")[0]
 
 
+def is_list_of_messages(cell: Token) -> bool:
+    """Check for code spans with only commas between them, of which one has several words."""
+    return bool(re.fullmatch(r"`[^`]+`(, `[^`]+`)+", cell.content)) and any(
+        token.content.count(" ") > 1 for token in cell.children or ())
+
+
 def highlight(code: str, language: str) -> str:
     lexer = get_lexer_by_name(language if language in LEXERS else "text")
     return str(pygments.highlight(code, lexer, HtmlFormatter(wrapcode=True)))
@@ -80,6 +86,9 @@ class Document:
         for opening, inline in itertools.pairwise(self.tokens):
             if opening.type == "heading_open":
                 self._add_heading(opening, plain_text(inline.children))
+            elif opening.type == "td_open" and is_list_of_messages(inline):
+                opening.attrSet("class", "prose messages")
+                inline.children = [token for token in inline.children or () if token.type == "code_inline"]
             elif opening.type == "td_open" and len(inline.content.split()) >= PROSE_WORDS:
                 opening.attrSet("class", "prose")
 
