@@ -8,7 +8,7 @@
 
 #include "coordinator/admin/commands.h"
 #include "coordinator/admin/restore_point.h"
-#include "coordinator/leader/transient.h"
+#include "coordinator/leader/operator/transient.h"
 #include "coordinator/ledger/backup.h"
 #include "coordinator/ledger/salvage.h"
 

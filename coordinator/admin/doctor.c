@@ -18,9 +18,9 @@
 #include <sys/statvfs.h>
 
 #include "coordinator/admin/commands.h"
-#include "coordinator/leader/drains.h"
-#include "coordinator/leader/suspects.h"
-#include "coordinator/leader/view_agents.h"
+#include "coordinator/leader/operator/drains.h"
+#include "coordinator/leader/txn/suspects.h"
+#include "coordinator/leader/view/agents.h"
 #include "libtx/shared/db/kind.h"
 #include "libtx/shared/util/utf8.h"
 

@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "coordinator/admin/commands.h"
-#include "coordinator/leader/transient.h"
+#include "coordinator/leader/operator/transient.h"
 
 enum {
     UNTOLD_NAMED = 10, /* programs that the answer to key_untold names */

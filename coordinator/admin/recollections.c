@@ -6,7 +6,8 @@
 
 #include "coordinator/admin/advice.h"
 #include "coordinator/admin/commands.h"
-#include "coordinator/leader/view_agents.h"
+#include "coordinator/leader/recovery/recovery.h"
+#include "coordinator/leader/view/agents.h"
 
 enum { RECOLLECTION_LIMIT = 200 /* most resources to ask; stays below the leader's PENDING_LIMIT */ };
 

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "coordinator/leader/transient.h"
+#include "coordinator/leader/operator/transient.h"
 #include "libtx/shared/util/utf8.h"
 
 /* Answers */

@@ -5,8 +5,8 @@
 #include <string.h>
 
 #include "coordinator/admin/commands.h"
-#include "coordinator/leader/drains.h"
-#include "coordinator/leader/view_agents.h"
+#include "coordinator/leader/operator/drains.h"
+#include "coordinator/leader/view/agents.h"
 #include "libtx/shared/db/kind.h"
 #include "libtx/shared/util/conninfo.h"
 

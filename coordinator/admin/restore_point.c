@@ -6,7 +6,7 @@
 #include <string.h>
 #include <utlist.h>
 
-#include "coordinator/leader/commit_pause.h"
+#include "coordinator/leader/pause/commit_pause.h"
 #include "coordinator/ledger/backup.h"
 #include "libtx/shared/db/kind.h"
 #include "libtx/shared/util/json.h"

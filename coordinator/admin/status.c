@@ -6,7 +6,7 @@
 #include <sys/param.h>
 
 #include "coordinator/admin/commands.h"
-#include "coordinator/leader/suspects.h"
+#include "coordinator/leader/txn/suspects.h"
 
 /* status: {} -> node, log, peers, ledger, counters, resources */
 

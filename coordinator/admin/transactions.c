@@ -5,8 +5,8 @@
 #include <string.h>
 
 #include "coordinator/admin/commands.h"
-#include "coordinator/leader/deadlock.h"
-#include "coordinator/leader/open_branches.h"
+#include "coordinator/leader/deadlock/deadlock.h"
+#include "coordinator/leader/agents/open_branches.h"
 
 /* Transactions as JSON */
 

@@ -10,8 +10,8 @@
 #include <sys/statvfs.h>
 #include <time.h>
 
-#include "coordinator/leader/suspects.h"
-#include "coordinator/leader/view_agents.h"
+#include "coordinator/leader/txn/suspects.h"
+#include "coordinator/leader/view/agents.h"
 #include "coordinator/wal/snapshot.h"
 #include "libtx/shared/daemon/prometheus.h"
 

@@ -1,38 +1,21 @@
-/* leader: creates the leader's parts, and passes requests, ticks and applied records to them. */
+/* leader: creates the leader, and passes requests and the passing of time to its parts. */
 #include "coordinator/leader/leader.h"
 
 #include <stdlib.h>
 
-#include "coordinator/leader/agents.h"
-#include "coordinator/leader/client_pause.h"
-#include "coordinator/leader/commit_pause.h"
-#include "coordinator/leader/deadlock.h"
-#include "coordinator/leader/decide.h"
-#include "coordinator/leader/delegations.h"
-#include "coordinator/leader/denials.h"
-#include "coordinator/leader/drains.h"
-#include "coordinator/leader/identify.h"
-#include "coordinator/leader/joins.h"
-#include "coordinator/leader/leader_internal.h"
-#include "coordinator/leader/lineage.h"
-#include "coordinator/leader/locate.h"
-#include "coordinator/leader/locks.h"
-#include "coordinator/leader/lookups.h"
-#include "coordinator/leader/name_clash.h"
-#include "coordinator/leader/nodes.h"
-#include "coordinator/leader/open_branches.h"
-#include "coordinator/leader/original.h"
-#include "coordinator/leader/pending.h"
-#include "coordinator/leader/primary.h"
-#include "coordinator/leader/quota.h"
-#include "coordinator/leader/recovery.h"
-#include "coordinator/leader/reports.h"
-#include "coordinator/leader/resources.h"
-#include "coordinator/leader/restore_xid.h"
-#include "coordinator/leader/sessions.h"
-#include "coordinator/leader/transactions.h"
-#include "coordinator/leader/trust.h"
-#include "coordinator/leader/txn_events.h"
+#include "coordinator/leader/agents/agents.h"
+#include "coordinator/leader/agents/reports.h"
+#include "coordinator/leader/calls/joins.h"
+#include "coordinator/leader/clients/decide.h"
+#include "coordinator/leader/clients/delegations.h"
+#include "coordinator/leader/clients/identify.h"
+#include "coordinator/leader/clients/locate.h"
+#include "coordinator/leader/clients/locks.h"
+#include "coordinator/leader/clients/lookups.h"
+#include "coordinator/leader/clients/sessions.h"
+#include "coordinator/leader/parts.h"
+#include "coordinator/leader/pause/client_pause.h"
+#include "coordinator/leader/txn/transactions.h"
 #include "libtx/shared/protocol/wire_table.h"
 
 enum {
@@ -65,52 +48,6 @@ static void set_defaults(struct leader_options *o)
         o->max_agents = 1000;
 }
 
-static void parts_new(struct leader *ld)
-{
-    ld->answer = agents_answer_new();
-    ld->client_pauses = client_pause_new();
-    ld->pauses = commit_pause_new();
-    ld->deadlocks = deadlock_new();
-    ld->denials = denials_new();
-    ld->delegations = delegations_new();
-    ld->joins = joins_new();
-    ld->lineages = lineage_new();
-    ld->locks = locks_new();
-    ld->lookups = lookups_new();
-    ld->name_clashes = name_clash_new();
-    ld->nodes = nodes_new();
-    ld->open_branches = open_branches_new();
-    ld->pending = pending_new();
-    ld->quotas = quota_new();
-    ld->recovery = recovery_new();
-    ld->restore_xids = restore_xid_new();
-    ld->sessions = sessions_new();
-    ld->trust = trust_new();
-}
-
-static void parts_free(struct leader *ld)
-{
-    free(ld->answer);
-    free(ld->client_pauses);
-    free(ld->pauses);
-    free(ld->deadlocks);
-    free(ld->denials);
-    free(ld->delegations);
-    free(ld->joins);
-    free(ld->lineages);
-    free(ld->locks);
-    free(ld->lookups);
-    free(ld->name_clashes);
-    free(ld->nodes);
-    free(ld->open_branches);
-    free(ld->pending);
-    free(ld->quotas);
-    free(ld->recovery);
-    free(ld->restore_xids);
-    free(ld->sessions);
-    free(ld->trust);
-}
-
 int leader_new(struct leader **out, uint64_t group, const struct leader_options *options,
                const struct leader_ops *ops, struct tx_error *e)
 {
@@ -137,23 +74,7 @@ int leader_new(struct leader **out, uint64_t group, const struct leader_options 
 /* Clears everything but the ledger. */
 static void leader_clear(struct leader *ld, bool notify)
 {
-    transactions_clear(ld, notify);
-    commit_pause_clear(ld, notify);
-    client_pause_clear(ld);
-    locks_clear(ld, notify);
-    joins_clear(ld, notify);
-    sessions_clear(ld, notify);
-    recovery_clear(ld);
-    restore_xid_clear(ld);
-    pending_clear(ld, notify);
-    delegations_clear(ld);
-    deadlock_clear(ld);
-    lookups_clear(ld, notify);
-    agents_clear(ld, notify);
-    open_branches_clear(ld);
-    resources_clear(ld);
-    denials_clear(ld);
-    trust_clear(ld);
+    PARTS_CALL(clear, ld, notify);
     buf_reset(&ld->batch.entry);
     ld->batch.n_records = 0;
     ld->batch.lazy_since = 0;
@@ -227,7 +148,7 @@ static void take_pull(struct leader *ld, const struct sender *sender, const stru
 
 static void take_resolved(struct leader *ld, const struct txid *id)
 {
-    struct client_session *cs = sessions_touch(ld, id->session, id->nonce);
+    struct client_session *cs = leader_touch_session(ld, id->session, id->nonce);
 
     if (cs != NULL)
         transactions_resolved(ld, cs, &(struct range){id->sequence, id->sequence});
@@ -235,12 +156,12 @@ static void take_resolved(struct leader *ld, const struct txid *id)
 
 static void take_lock(struct leader *ld, const struct reply_to *from, const struct wire_lock *m)
 {
-    struct client_session *cs = sessions_touch(ld, m->id.session, m->id.nonce);
+    struct client_session *cs = leader_touch_session(ld, m->id.session, m->id.nonce);
 
     if (!leader_check_group(ld, &m->id))
         leader_reply_error(ld, from, TX_ENOTLEADER, "this coordinator belongs to another group");
     else if (cs == NULL)
-        sessions_not_open(ld, from, m->id.session);
+        leader_reply_session_over(ld, from, m->id.session);
     else
         locks_request(ld, cs, from, m);
 }
@@ -316,26 +237,11 @@ void leader_tick(struct leader *ld, uint64_t now, uint64_t wall)
     set_time(ld, now, wall);
     if (!ld->leading)
         return;
-    if (now - ld->ticked_ms > STANDSTILL_MS) {
-        sessions_refresh(ld);
-        agents_refresh(ld);
-    }
+    if (now - ld->ticked_ms > STANDSTILL_MS)
+        PARTS_CALL(refresh, ld);
     ld->awake_ms += now - ld->ticked_ms < LATE_TICK_MS ? now - ld->ticked_ms : LATE_TICK_MS;
     ld->ticked_ms = now;
-    sessions_tick(ld);
-    transactions_tick(ld);
-    joins_tick(ld);
-    recovery_tick(ld);
-    original_tick(ld);
-    restore_xid_tick(ld);
-    primary_tick(ld);
-    lineage_tick(ld);
-    drains_tick(ld);
-    pending_tick(ld);
-    delegations_tick(ld);
-    deadlock_tick(ld);
-    agents_tick(ld);
-    trust_tick(ld);
+    PARTS_CALL(tick, ld);
 }
 
 void leader_flush(struct leader *ld, uint64_t now)
@@ -343,220 +249,23 @@ void leader_flush(struct leader *ld, uint64_t now)
     ld->now = now;
     if (!ld->leading)
         return;
-    commit_pause_flush(ld);
-    locks_flush(ld);
+    PARTS_CALL(flush, ld);
     if (ld->batch.lazy_since != 0 && (ld->batch.n_records > 0 || now + 1 - ld->batch.lazy_since >= LAZY_MS)) {
         ld->batch.lazy_since = 0;
-        sessions_flush(ld);
-        transactions_flush(ld);
+        PARTS_CALL(log_waiting, ld);
     }
     if (ld->batch.n_records > 0)
         leader_propose(ld);
-    sessions_list_nodes(ld);
-    agents_flush(ld);
+    PARTS_CALL(send, ld);
 }
 
 /* The log */
 
-static void count_applied_record(struct leader *ld, const struct record *r, const struct ledger_result *result)
-{
-    struct leader_counters *c = &ld->counters;
-
-    c->records++;
-    switch (r->type) {
-    case RECORD_OPEN_SESSION:
-        c->sessions_opened += result->session != 0;
-        break;
-    case RECORD_REVOKE_KEY:
-        c->sessions_expired += result->n_expired;
-        break;
-    case RECORD_EXPIRE_SESSION:
-        c->sessions_expired++;
-        break;
-    case RECORD_HEURISTIC:
-    case RECORD_GIVE_UP:
-        c->heuristic++;
-        break;
-    case RECORD_DECIDE:
-        if (!result->first)
-            break;
-        c->staged += result->verdict == VERDICT_STAGED;
-        c->committed += result->verdict == VERDICT_COMMIT;
-        c->aborted += result->verdict == VERDICT_ABORT;
-        c->recovered += r->decide.origin == ORIGIN_RECOVERY || r->decide.origin == ORIGIN_INSPECTION;
-        break;
-    default:
-        break;
-    }
-}
-
-static enum decision_cause cause_of_decision(const struct leader *ld, const struct record *r)
-{
-    const struct leader_txn *t;
-
-    switch (r->decide.origin) {
-    case ORIGIN_CLIENT:
-        return CAUSE_APPLICATION;
-    case ORIGIN_OPERATOR:
-        return CAUSE_OPERATOR;
-    case ORIGIN_COORDINATOR:
-        t = transactions_find(ld, r->session, r->sequence);
-        return t != NULL && t->cause > CAUSE_REFUSED ? t->cause : CAUSE_REFUSED;
-    default:
-        return CAUSE_RECOVERY;
-    }
-}
-
-static void count_as_leader(struct leader *ld, const struct record *r, const struct ledger_result *result)
-{
-    ld->counters.led.heuristic += r->type == RECORD_HEURISTIC || r->type == RECORD_GIVE_UP;
-    ld->counters.led.sessions_expired += r->type == RECORD_EXPIRE_SESSION;
-    ld->counters.led.sessions_expired += r->type == RECORD_REVOKE_KEY ? result->n_expired : 0;
-    if (r->type != RECORD_DECIDE || !result->first)
-        return;
-    if (result->verdict != r->decide.verdict) /* the ledger aborted the transaction because it lost a lock */
-        ld->counters.led.aborts[CAUSE_REFUSED]++;
-    else if (result->verdict == VERDICT_COMMIT)
-        ld->counters.led.commits[cause_of_decision(ld, r)]++;
-    else if (result->verdict == VERDICT_ABORT)
-        ld->counters.led.aborts[cause_of_decision(ld, r)]++;
-}
-
-static bool adopt_one(void *arg, const struct decision *decision)
-{
-    struct leader *ld = arg;
-
-    if (!decision->ended)
-        transactions_adopt(ld, decision);
-    return true;
-}
-
-/* Updates the leader's own state after a record that was just applied. */
-static void follow_up(struct leader *ld, const struct record *r, const struct ledger_result *result)
-{
-    switch (r->type) {
-    case RECORD_OPEN_SESSION:
-        sessions_opened(ld, r, result->session);
-        break;
-    case RECORD_CLOSE_SESSION:
-    case RECORD_EXPIRE_SESSION:
-        sessions_ended(ld, r->session);
-        break;
-    case RECORD_DECIDE:
-        if (result->first)
-            txn_events_note_decided(ld, r);
-        joins_decided(ld, r);
-        transactions_decided(ld, r, result);
-        break;
-    case RECORD_END:
-        recovery_forget_ended(ld, r);
-        transactions_ended(ld, r);
-        break;
-    case RECORD_HEURISTIC:
-        transactions_heuristic(ld, r);
-        break;
-    case RECORD_GIVE_UP:
-        transactions_heuristic(ld, r);
-        lineage_reset(ld, r->heuristic.resource); /* no check of its server will come */
-        break;
-    case RECORD_DRAIN:
-        drains_changed(ld, r->resource.name);
-        break;
-    case RECORD_ADD_RESOURCE:
-        resources_added(ld, r->resource.name);
-        break;
-    case RECORD_DECLARE_RESOURCE:
-    case RECORD_ALTER_RESOURCE:
-        resources_changed(ld, r->resource.name);
-        break;
-    case RECORD_REMOVE_RESOURCE:
-        resources_removed(ld, r->resource.name);
-        lineage_reset(ld, r->resource.name);
-        break;
-    case RECORD_POSITION:
-        if (*r->position.text == '\0' && *r->position.problem == '\0')
-            lineage_reset(ld, r->position.resource);
-        break;
-    case RECORD_DROP_SESSION:
-    case RECORD_ACKNOWLEDGE:
-    case RECORD_FORGET:
-    case RECORD_LOCK:
-    case RECORD_BREAK_LOCK:
-    case RECORD_JOIN_TERM:
-    case RECORD_CONFIRM_RESTORE:
-        break;
-    case RECORD_ADD_NODE:
-    case RECORD_REMOVE_NODE:
-        sessions_nodes_changed(ld);
-        break;
-    case RECORD_ADD_KEY:
-        if ((r->key.roles & ROLE_COORDINATOR) != 0)
-            sessions_nodes_changed(ld);
-        agents_keys_changed(ld);
-        break;
-    case RECORD_GRANT_KEY:
-        agents_granted(ld, r->key.name);
-        break;
-    case RECORD_REVOKE_KEY:
-        sessions_nodes_changed(ld);
-        sessions_revoked(ld);
-        agents_revoked(ld, r->key.key);
-        break;
-    case RECORD_RESTORE:
-        trust_restored(ld);
-        /* Resume the backup's decisions after its last piece: the ledger was still empty when this node took
-         * the lead. */
-        if (r->restore.at + r->restore.len == r->restore.total && ld->txns == NULL)
-            ledger_each_decision(ld->ledger, adopt_one, ld);
-        break;
-    }
-}
-
-int leader_apply(struct leader *ld, uint64_t now, uint64_t index, const void *data, size_t len,
-                 struct tx_error *e)
-{
-    struct ledger_result result;
-    struct record r;
-    int rc;
-
-    ld->now = now;
-    ld->counters.entries++;
-    ld->applied_index = index;
-    rc = record_open(&ld->reader, data, len, e);
-    if (rc != 0)
-        return rc;
-    while ((rc = record_next(&ld->reader, &r, e)) > 0) {
-        if (ld->leading && r.type == RECORD_ACKNOWLEDGE)
-            txn_events_note_acknowledged(ld, &r);
-        if (ledger_apply(ld->ledger, index, &r, &result) != 0)
-            return err_set(e, TX_ENOMEM, "apply entry %llu: out of memory", (unsigned long long)index);
-        count_applied_record(ld, &r, &result);
-        if (ld->leading) {
-            count_as_leader(ld, &r, &result);
-            follow_up(ld, &r, &result);
-        }
-    }
-    return rc;
-}
-
 void leader_proposed(struct leader *ld, uint64_t now, uint64_t proposal_id, bool committed)
 {
     ld->now = now;
-    if (!ld->leading)
-        return;
-    if (committed) {
-        sessions_proposed(ld, proposal_id);
-    } else {
-        transactions_lost(ld, proposal_id);
-        sessions_lost(ld, proposal_id);
-        resources_lost(ld, proposal_id);
-    }
-    trust_proposed(ld, proposal_id, committed);
-    commit_pause_proposed(ld, proposal_id, committed);
-    joins_proposed(ld, proposal_id, committed);
-    locks_proposed(ld, proposal_id, committed);
-    pending_proposed(ld, proposal_id, committed);
-    lookups_proposed(ld, proposal_id, committed);
+    if (ld->leading)
+        PARTS_CALL(proposed, ld, proposal_id, committed);
 }
 
 void leader_snapshot(const struct leader *ld, struct buf *out)
@@ -581,10 +290,7 @@ void leader_set_role(struct leader *ld, uint64_t now, uint64_t wall, bool leadin
         return;
     }
     ld->leading_since = ld->ticked_ms = now;
-    sessions_begin(ld);
-    ledger_each_decision(ld->ledger, adopt_one, ld);
-    nodes_begin(ld);
-    trust_begin(ld);
+    PARTS_CALL(begin, ld);
 }
 
 /* For operators */

@@ -74,7 +74,7 @@ struct ledger_resource {
     uint64_t added_ms, altered_ms; /* altered_ms: 0 if never */
 };
 
-/* The server on which a resource's branches were last committed (leader/lineage.h). */
+/* The server on which a resource's branches were last committed (leader/recovery/lineage.h). */
 struct ledger_position {
     const char *text;    /* only agents interpret it; "": none */
     const char *problem; /* why an operator must accept the server; "": no need */
@@ -184,7 +184,7 @@ enum drain_state ledger_drain_state(const struct ledger *l, const char *resource
 /* Returns whether a restore is confirmed, a resource is draining, or a branch was given up. Then snapshots have
  * version RECORD_SWITCHES. */
 bool ledger_has_switches(const struct ledger *l);
-/* Counts the leaders that have admitted joins (leader/joins.h). If it is not 0, the log and its snapshots have
+/* Counts the leaders that have admitted joins (leader/calls/joins.h). If it is not 0, the log and its snapshots have
  * version RECORD_JOINS. */
 uint64_t ledger_join_term(const struct ledger *l);
 /* NULL if the ledger does not know the key. */

@@ -78,7 +78,7 @@ bool propose_timeout; /* the leader's own ABORT, after a timeout or a request th
 #define propose_timeout propose_abort
 #endif
 
-/* The leader's memory, lost by failover (coordinator/leader/transactions.c, commit.c). */
+/* The leader's memory, lost by failover (coordinator/leader/txn). */
 mtype flight = NONE;
 bool asked_votes;
 
@@ -269,7 +269,7 @@ inline make_record(v)
 #define forget_looks() skip
 #endif
 
-/* ledger_decide() and transactions_decided() */
+/* ledger_decide() and decisions_applied() */
 inline ledger_decide(v)
 {
     if
@@ -417,7 +417,7 @@ end:
 #endif
             flight = DECIDING; BY_SCAN; propose_abort = true }
 #endif
-    /* transactions_adopt() */
+    /* decisions_adopt() */
 #ifndef BREAK_NO_ADOPTION
     :: d_step { flight == NONE && (log_record == COMMIT || log_record == ABORT) && !log_ended ->
             flight = RESOLVING; ADOPT }
@@ -769,7 +769,7 @@ end:
     od
 }
 
-/* A restore point or a snapshot (coordinator/leader/commit_pause.c) */
+/* A restore point or a snapshot (coordinator/leader/pause/commit_pause.c) */
 
 #ifdef HOLD
 #ifdef BREAK_HOLD_UNAPPLIED

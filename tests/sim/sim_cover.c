@@ -1,4 +1,4 @@
-/* sim_cover: coverage of the transition table in coordinator/leader/commit_fsm.c. */
+/* sim_cover: coverage of the transition table in coordinator/leader/core/commit_fsm.c. */
 #include "tests/sim/sim_cover.h"
 
 #include "tests/sim/sim_cover_judge.h"

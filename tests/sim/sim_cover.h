@@ -2,7 +2,7 @@
 #ifndef ASSENT_SIM_COVER_H
 #define ASSENT_SIM_COVER_H
 
-#include "coordinator/leader/commit_fsm.h"
+#include "coordinator/leader/core/commit_fsm.h"
 #include "tests/sim/sim.h"
 
 /* Records the transition that `c` has just made. */

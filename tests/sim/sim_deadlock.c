@@ -5,7 +5,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-#include "coordinator/leader/deadlock.h"
+#include "coordinator/leader/deadlock/deadlock.h"
 #include "coordinator/ledger/ledger_locks.h"
 #include "tests/sim/sim_check.h"
 #include "tests/sim/sim_rows.h"

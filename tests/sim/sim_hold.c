@@ -5,8 +5,9 @@
 #include <assert.h>
 #include <stdlib.h>
 
-#include "coordinator/leader/commit_pause.h"
-#include "coordinator/leader/original.h"
+#include "coordinator/leader/leader.h"
+#include "coordinator/leader/pause/commit_pause.h"
+#include "coordinator/leader/recovery/original.h"
 #include "libtx/txn/snapshot_pause.h"
 #include "tests/sim/sim_calls.h"
 #include "tests/sim/sim_check.h"

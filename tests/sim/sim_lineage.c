@@ -3,8 +3,9 @@
 
 #include <string.h>
 
-#include "coordinator/leader/lineage.h"
-#include "coordinator/leader/routes.h"
+#include "coordinator/leader/core/routes.h"
+#include "coordinator/leader/leader.h"
+#include "coordinator/leader/recovery/lineage.h"
 #include "tests/sim/sim_check.h"
 #include "tests/sim/sim_fleet.h"
 #include "tests/sim/sim_primary.h"

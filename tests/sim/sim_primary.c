@@ -4,7 +4,8 @@
 
 #include <string.h>
 
-#include "coordinator/leader/lineage.h"
+#include "coordinator/leader/leader.h"
+#include "coordinator/leader/recovery/lineage.h"
 #include "tests/sim/sim_check.h"
 #include "tests/sim/sim_fleet.h"
 #include "tests/sim/sim_world.h"

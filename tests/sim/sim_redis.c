@@ -5,9 +5,10 @@
 #include <inttypes.h>
 #include <string.h>
 
-#include "coordinator/leader/recovery.h"
-#include "coordinator/leader/resources.h"
-#include "coordinator/leader/transactions.h"
+#include "coordinator/leader/core/resources.h"
+#include "coordinator/leader/recovery/recovery.h"
+#include "coordinator/leader/txn/decisions.h"
+#include "coordinator/leader/txn/transactions.h"
 #include "tests/sim/sim_check.h"
 #include "tests/sim/sim_ranks.h"
 
@@ -70,7 +71,7 @@ void sim_redis_note_logged(const struct txid *id)
 
 /* The leader */
 
-__typeof__(transactions_adopt) __real_transactions_adopt, __wrap_transactions_adopt;
+__typeof__(decisions_adopt) __real_decisions_adopt, __wrap_decisions_adopt;
 __typeof__(recovery_take_report) __real_recovery_take_report, __wrap_recovery_take_report;
 __typeof__(resources_commit_order) __real_resources_commit_order, __wrap_resources_commit_order;
 __typeof__(commit_fsm_awaited) __real_commit_fsm_awaited, __wrap_commit_fsm_awaited;
@@ -78,14 +79,14 @@ __typeof__(commit_fsm_awaited) __real_commit_fsm_awaited, __wrap_commit_fsm_awai
 /* The fiber that is inside each call, or NULL. A flag would stay set if the node crashed there. */
 static const struct fiber *adopting, *recovering;
 
-void __wrap_transactions_adopt(struct leader *ld, const struct decision *decision)
+void __wrap_decisions_adopt(struct leader *ld, const struct decision *decision)
 {
     const struct decision seen = sim_ranks_adopt(decision);
 
     if (decision->verdict == VERDICT_COMMIT && must_wait(&decision->id))
         sim_count(FAULT_redis_waits_adopted);
     adopting = fiber_current();
-    __real_transactions_adopt(ld, &seen);
+    __real_decisions_adopt(ld, &seen);
     adopting = NULL;
 }
 

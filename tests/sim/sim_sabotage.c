@@ -4,7 +4,7 @@
  */
 #include <string.h>
 
-#include "coordinator/leader/commit_fsm.h"
+#include "coordinator/leader/core/commit_fsm.h"
 #include "coordinator/ledger/ledger_table.h"
 #include "coordinator/wal/recover.h"
 #include "coordinator/wal/wal.h"

@@ -1,6 +1,6 @@
 /* sim_sabotage_deadlock: breaks the rules of the leader's deadlock detector on purpose. */
-#include "coordinator/leader/named_waits.h"
-#include "coordinator/leader/wait_graph.h"
+#include "coordinator/leader/deadlock/named_waits.h"
+#include "coordinator/leader/deadlock/wait_graph.h"
 #include "tests/sim/sim.h"
 
 __typeof__(cycles_find) __real_cycles_find, __wrap_cycles_find;

@@ -1,8 +1,8 @@
 /* sim_sabotage_gate: breaks the rules that keep work on the right server. See sim_sabotage.c. */
 #include <stdlib.h>
 
-#include "coordinator/leader/position.h"
-#include "coordinator/leader/primary.h"
+#include "coordinator/leader/recovery/position.h"
+#include "coordinator/leader/recovery/primary.h"
 #include "participant/rm/gate.h"
 #include "tests/sim/sim.h"
 
@@ -83,8 +83,7 @@ static void break_verdicts(const struct agent_resource *of)
 {
     for (struct agent_resource *ar = of->served->agents; ar != NULL; ar = ar->resource_next) {
         if (sim_options.sabotage == SABOTAGE_BAR_FORGOTTEN && ar->server.standing == STANDING_OTHER) {
-            free(ar->verdict);
-            ar->verdict = primary_verdict_new();
+            ar->verdict = (struct server_verdict){0};
         }
         if (sim_options.sabotage == SABOTAGE_SECOND_SERVER && ar->server.standing == STANDING_PRIMARY &&
             !server_id_is_same(ar->server.id, of->server.id))

@@ -1,7 +1,7 @@
 /* sim_sabotage_joins: breaks the leader's rules for the branches of services. */
 #include <sys/param.h>
 
-#include "coordinator/leader/joins.h"
+#include "coordinator/leader/calls/joins.h"
 #include "tests/sim/sim.h"
 
 __typeof__(ledger_join_term) __real_ledger_join_term, __wrap_ledger_join_term;

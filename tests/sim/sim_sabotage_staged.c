@@ -2,7 +2,8 @@
  * sim_sabotage_staged: breaks the coordinator's rules for staged transactions on purpose. sim_sabotage.c breaks
  * the ledger's rules for decisions, and sim_sabotage_client.c the client's.
  */
-#include "coordinator/leader/parallel_commit.h"
+#include "coordinator/leader/txn/branch_tasks.h"
+#include "coordinator/leader/txn/parallel_commit.h"
 #include "coordinator/ledger/ledger.h"
 #include "tests/sim/sim.h"
 
@@ -14,8 +15,8 @@ void __real_parallel_commit_take_vote(struct leader *d, struct leader_txn *f, st
                                       const struct wire_report *r);
 void __wrap_parallel_commit_take_vote(struct leader *d, struct leader_txn *f, struct commit_branch *b,
                                       const struct wire_report *r);
-void __real_parallel_commit_inspect(struct leader *d, struct leader_txn *f);
-void __wrap_parallel_commit_inspect(struct leader *d, struct leader_txn *f);
+void __real_branch_tasks_inspect(struct leader *d, struct leader_txn *f);
+void __wrap_branch_tasks_inspect(struct leader *d, struct leader_txn *f);
 
 /* With STAGED_IS_PRESUMED, answers as if a staged transaction had no record. */
 static enum ledger_status presume(const struct ledger *l, const struct txid *id, enum ledger_status status)
@@ -49,8 +50,8 @@ void __wrap_parallel_commit_take_vote(struct leader *d, struct leader_txn *f, st
     __real_parallel_commit_take_vote(d, f, b, &other);
 }
 
-void __wrap_parallel_commit_inspect(struct leader *d, struct leader_txn *f)
+void __wrap_branch_tasks_inspect(struct leader *d, struct leader_txn *f)
 {
     if (sim_options.sabotage != SABOTAGE_NO_RECOVERY)
-        __real_parallel_commit_inspect(d, f);
+        __real_branch_tasks_inspect(d, f);
 }

@@ -6,7 +6,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "coordinator/leader/commit_fsm.h"
+#include "coordinator/leader/core/commit_fsm.h"
 #include "tests/lib/test.h"
 
 /* The states of a transaction's two branches, as the table's guards distinguish them. */

@@ -1,5 +1,5 @@
 /* test_commit_pause: the leader holds back commits for restore points and snapshots. */
-#include "coordinator/leader/commit_pause.h"
+#include "coordinator/leader/pause/commit_pause.h"
 #include "tests/lib/test.h"
 #include "tests/unit/coordinator/staged_kit.h"
 

@@ -3,7 +3,7 @@
 #include <stdbool.h>
 #include <stdlib.h>
 
-#include "coordinator/leader/cycles.h"
+#include "coordinator/leader/deadlock/cycles.h"
 #include "tests/lib/test.h"
 
 enum { NODES = 12, GRAPHS = 2000, FAR = 1000, RING = 50000 };

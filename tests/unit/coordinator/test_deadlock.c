@@ -2,7 +2,7 @@
  * fake clock. Transaction i uses backend i + 1 in both banks. */
 #include <unistd.h>
 
-#include "coordinator/leader/deadlock.h"
+#include "coordinator/leader/deadlock/deadlock.h"
 #include "libtx/client/open_txns.h"
 #include "libtx/shared/protocol/call_context.h"
 #include "tests/lib/test.h"

@@ -1,6 +1,6 @@
 /* test_leader_joined_branches: how the leader decides and finishes the branches that services have made, and
  * those that a COMMIT does not list. */
-#include "coordinator/leader/decision_facts.h"
+#include "coordinator/leader/txn/decision_facts.h"
 #include "tests/lib/test.h"
 #include "tests/unit/coordinator/leader_kit.h"
 

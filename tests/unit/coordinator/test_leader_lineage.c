@@ -1,5 +1,5 @@
 /* Tests how the leader checks a resource's server, and what waits for that. */
-#include "coordinator/leader/lineage.h"
+#include "coordinator/leader/recovery/lineage.h"
 #include "tests/lib/test.h"
 #include "tests/unit/coordinator/leader_kit.h"
 

@@ -1,5 +1,5 @@
 /* Tests the leader's verdicts on the servers that two agents of bank_b reach. */
-#include "coordinator/leader/lineage.h"
+#include "coordinator/leader/recovery/lineage.h"
 #include "tests/lib/test.h"
 #include "tests/unit/coordinator/leader_kit.h"
 

@@ -1,6 +1,6 @@
 /* test_leader_resolve_staged: how a staged transaction is decided without its client: from agents' reports, by
  * a new leader, or by an operator. */
-#include "coordinator/leader/decision_facts.h"
+#include "coordinator/leader/txn/decision_facts.h"
 #include "tests/lib/test.h"
 #include "tests/unit/coordinator/staged_kit.h"
 

@@ -1,6 +1,6 @@
 /* test_leader_resources: resources that operators declare: when agents receive their definitions, and which
  * changes the leader refuses. */
-#include "coordinator/leader/drains.h"
+#include "coordinator/leader/operator/drains.h"
 #include "tests/lib/test.h"
 #include "tests/unit/coordinator/staged_kit.h"
 

@@ -1,5 +1,5 @@
 /* test_open_branches: what the leader does with the open branches that agents report. */
-#include "coordinator/leader/open_branches.h"
+#include "coordinator/leader/agents/open_branches.h"
 #include "libtx/shared/protocol/wire_list.h"
 #include "tests/lib/test.h"
 #include "tests/unit/coordinator/leader_kit.h"

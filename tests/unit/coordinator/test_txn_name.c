@@ -3,7 +3,7 @@
  */
 #include <string.h>
 
-#include "coordinator/leader/txn_name.h"
+#include "coordinator/leader/txn/txn_name.h"
 #include "libtx/client/open_txns.h"
 #include "libtx/client/stats.h"
 #include "tests/lib/test.h"

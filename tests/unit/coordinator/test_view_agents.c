@@ -1,5 +1,5 @@
 /* test_view_agents: how the leader shows operators the agents of a resource. */
-#include "coordinator/leader/view_agents.h"
+#include "coordinator/leader/view/agents.h"
 #include "tests/lib/test.h"
 #include "tests/unit/coordinator/leader_kit.h"
 

@@ -1,7 +1,7 @@
 /* test_view_matrix: for each state of a branch and of its resource, the views of transactions and resources
  * agree, and the next step names what the transaction waits for. The branch is in bank_b. */
-#include "coordinator/leader/resources.h"
-#include "coordinator/leader/suspects.h"
+#include "coordinator/leader/core/resources.h"
+#include "coordinator/leader/txn/suspects.h"
 #include "tests/lib/test.h"
 #include "tests/unit/coordinator/staged_kit.h"
 

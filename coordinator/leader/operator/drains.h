@@ -1,0 +1,17 @@
+/* drains: carries out an operator's drain of a resource (enum drain_state). The ledger has the state. The
+ * leader passes it to the resource's agents in rounds of questions, and changes it when their answers allow
+ * that. */
+#ifndef ASSENT_LEADER_OPERATOR_DRAINS_H
+#define ASSENT_LEADER_OPERATOR_DRAINS_H
+
+#include "coordinator/leader/core/state.h"
+#include "coordinator/leader/view/obstacle.h"
+
+extern const struct leader_part drains_part;
+
+/* A RECORD_DRAIN was applied. */
+void drains_changed(struct leader *ld, const char *resource);
+/* Writes what the resource's drain still waits for. Returns false if it is complete, or if there is none. */
+bool drains_explain(const struct leader *ld, const char *resource, char out[VIEW_OBSTACLE_SIZE]);
+
+#endif

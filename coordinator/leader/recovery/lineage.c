@@ -1,0 +1,550 @@
+/* lineage: runs the checks that show whether a resource's server has all commits.
+ *
+ * A resource has one check under way at most:
+ *
+ *   ask ──▶ the same server ─────────────────────────▶ log the new position ──▶ passed
+ *       ├─▶ a successor ──▶ scan ──▶ ask again ──────▶ the same, unless the scan saw a forgotten branch
+ *       └─▶ commits are missing ──▶ a problem
+ *
+ * A successor is a server that has replaced the one in the position, such as a promoted standby. A problem is
+ * the finding that the server lacks commits.
+ *
+ * A problem ends when the right server answers again. In these cases it is logged instead, and stays until an
+ * operator accepts a server:
+ *
+ * - Branches were committed on both servers, or an operator has resolved one. Then neither is complete.
+ * - The wrong server is a copy with the right one's name. It could pass a later check without having the
+ *   commits, because it issues their xids again, or deletes receipts of their age. */
+#include "coordinator/leader/recovery/lineage.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "coordinator/leader/core/balance.h"
+#include "coordinator/leader/core/pending.h"
+#include "coordinator/leader/core/resources.h"
+#include "coordinator/leader/core/state.h"
+#include "coordinator/leader/recovery/position.h"
+#include "libtx/shared/util/json.h"
+#include "libtx/shared/util/utf8.h"
+
+/* Begins the stored text of a problem that does not prove a loss. */
+#define UNPROVEN_MARK "unproven: "
+
+enum {
+    LINEAGE_IDLE_MS = 5000,  /* time between two checks without commits; a restored dump needs no reconnect */
+    LINEAGE_PACE_MS = 1000,  /* time between two checks that nobody waits for */
+    LINEAGE_RETRY_MS = 200,  /* pause after a check that got no answer */
+    LINEAGE_VALID_MS = 2000, /* a server is trusted this long after a check, unless an agent reconnects */
+    /* A younger branch may have been committed and forgotten while the scan's report was on its way. */
+    LINEAGE_OLD_MS = 500,
+};
+
+/* A branch that is known to be committed. A check asks whether the server has it. */
+struct reference_commit {
+    char gid[GID_SIZE]; /* "": none */
+    char evidence[EVIDENCE_LIMIT + 1];
+};
+
+/* The checks of one resource. */
+struct lineage {
+    struct leader *leader;
+    struct served_resource *served;
+    /* Checks are numbered from 1, and 0 means none. */
+    uint64_t begun, passed; /* the last check that began, and the last one that passed */
+    uint64_t for_ends;      /* the check that end records wait for */
+    uint64_t for_branches;  /* the check that branches without a record wait for */
+    uint64_t ended_ms;      /* when the last check ended */
+    /* Commits that wait for a check are numbered too (leader_txn.unchecked). */
+    uint64_t first_later;                   /* the first one after the last check began */
+    uint64_t first_waiting;                 /* the first one that may still wait */
+    char agent[NAME_LIMIT + 1];             /* the agent that the last check asked */
+    uint64_t generation;                    /* that agent's agent_server.generation when the check began */
+    unsigned asked_changes, passed_changes; /* served->changes when the checks `begun` and `passed` began */
+    bool is_busy;                           /* a question or a proposal is under way */
+    bool is_outdated;                       /* lineage_reset() came during the check */
+    bool has_failed;                        /* the last check got no answer */
+    bool has_scanned; /* this check has found a successor, and the agent has scanned it for prepared branches */
+    bool saw_forgotten;                    /* that scan reported a branch whose record the ledger has dropped */
+    bool saw_committed;                    /* that scan reported a branch that the ledger has as committed */
+    bool is_used;                          /* a branch was committed since `problem` was set */
+    struct reference_commit newest, asked; /* for the next check, and in the present one */
+    char problem[TEXT_LIMIT + 1];          /* why the server is not trusted; "": it is */
+};
+
+struct lineages {
+    uint64_t n_unchecked; /* numbers the commits that wait for a check of their server */
+};
+
+static void check_ask(struct lineage *g);
+
+static struct lineage *lineage_find(const struct leader *ld, const char *resource)
+{
+    const struct served_resource *s = resources_find(ld, resource);
+
+    return s != NULL ? s->lineage : NULL;
+}
+
+/* Returns an agent that can check the server, or NULL. Prefers the first agent, then one that is connected. */
+static const struct agent_resource *checking_agent(const struct leader *ld, const struct served_resource *s)
+{
+    const struct agent_resource *ar = resources_first_agent_of(ld, s), *down = NULL;
+
+    if (ar != NULL && ar->checks_lineage && ar->up)
+        return ar;
+    DL_FOREACH2(s->agents, ar, resource_next)
+    {
+        if (!ar->checks_lineage || !ar->kind_matches || !leader_agent_is_alive(ld, ar->agent))
+            continue;
+        if (ar->up)
+            return ar;
+        down = ar;
+    }
+    return down;
+}
+
+/* An agent of an older version has taken over, so no check will come. */
+static bool is_left_unchecked(const struct leader *ld, const struct served_resource *s)
+{
+    return checking_agent(ld, s) == NULL && resources_first_agent_of(ld, s) != NULL;
+}
+
+/* Returns NULL if the resource's server is not checked. A resource with a position is checked even if no agent
+ * is known, because an agent's reports can reach a new leader before its list of resources. */
+static struct lineage *lineage_get(struct leader *ld, struct served_resource *s)
+{
+    if (ledger_get_resource(ld->ledger, s->name) == NULL || is_left_unchecked(ld, s) ||
+        (checking_agent(ld, s) == NULL && *ledger_get_position(ld->ledger, s->name).text == '\0'))
+        return NULL;
+    if (s->lineage == NULL && leader_check_record_version(ld, RECORD_POSITIONS, NULL) == TX_OK) {
+        s->lineage = resources_attach(s, sizeof *s->lineage);
+        s->lineage->leader = ld;
+        s->lineage->served = s;
+    }
+    return s->lineage;
+}
+
+static struct ledger_position position_of(const struct lineage *g)
+{
+    return ledger_get_position(g->leader->ledger, g->served->name);
+}
+
+static bool is_unchanged(const struct lineage *g)
+{
+    return g->passed != 0 && g->passed_changes == g->served->changes;
+}
+
+static bool can_check(const struct lineage *g, const struct agent_resource *ar)
+{
+    return ar->checks_lineage && balance_is_responsive(g->leader, ar);
+}
+
+static struct agent_resource *asked_agent(const struct lineage *g)
+{
+    struct known_agent *a;
+
+    HASH_FIND_STR(g->leader->agents, g->agent, a);
+    return a != NULL ? resources_find_at_agent(a, g->served->name) : NULL;
+}
+
+/* Returns the agent whose commits have waited longest for a check, or NULL. If an agent cannot check its server
+ * any more, the other agents' checks count for it. */
+static const struct agent_resource *longest_waiting_agent(const struct lineage *g)
+{
+    const struct agent_resource *waiting = NULL;
+
+    for (const struct agent_resource *ar = g->served->agents; ar != NULL; ar = ar->resource_next) {
+        if (ar->check.needed != 0 && can_check(g, ar) &&
+            (waiting == NULL || ar->check.oldest < waiting->check.oldest))
+            waiting = ar;
+    }
+    return waiting;
+}
+
+/* While there is a problem, the agent that found it makes the checks. Otherwise another agent's check would end
+ * the problem while the first agent still gets tasks. */
+static const struct agent_resource *next_agent(const struct lineage *g)
+{
+    const struct agent_resource *ar = g->problem[0] != '\0' ? asked_agent(g) : NULL;
+
+    if (ar == NULL || !can_check(g, ar))
+        ar = longest_waiting_agent(g);
+    return ar != NULL ? ar : checking_agent(g->leader, g->served);
+}
+
+/* A check */
+
+static void flush_ends(struct lineage *g)
+{
+    leader_propose_soon(g->leader);
+    (void)leader_barrier(g->leader); /* an end record may release locks */
+}
+
+static void release_ends(struct lineage *g)
+{
+    if (g->for_ends == 0)
+        return;
+    g->for_ends = 0;
+    for (struct agent_resource *ar = g->served->agents; ar != NULL; ar = ar->resource_next)
+        ar->check.needed = 0;
+    flush_ends(g);
+}
+
+static void check_end(struct lineage *g, bool has_failed)
+{
+    if (g->newest.gid[0] == '\0' && !g->is_outdated)
+        g->newest = g->asked;
+    g->is_busy = false;
+    g->has_failed = has_failed;
+    g->ended_ms = g->leader->now;
+}
+
+static void note_passed(const struct lineage *g, struct server_check *check)
+{
+    check->passed = g->begun;
+    check->passed_ms = g->leader->now;
+    check->changes = g->asked_changes;
+    check->oldest = g->first_later;
+    if (check->needed <= g->begun)
+        check->needed = 0;
+}
+
+static void release_covered_ends(struct lineage *g)
+{
+    const struct agent_resource *waiting = longest_waiting_agent(g);
+
+    if (waiting == NULL && g->for_ends <= g->passed) {
+        release_ends(g);
+    } else {
+        g->first_waiting =
+            waiting != NULL && waiting->check.oldest < g->first_later ? waiting->check.oldest : g->first_later;
+        flush_ends(g);
+    }
+}
+
+static void check_pass(struct lineage *g)
+{
+    struct agent_resource *ar = asked_agent(g);
+
+    /* A new server has passed the check. Other agents may still reach the old one, so discard their checks. */
+    if (g->has_scanned && g->asked_changes == g->served->changes)
+        g->asked_changes = ++g->served->changes;
+    g->asked.gid[0] = g->problem[0] = '\0';
+    g->is_used = false;
+    g->passed = g->begun;
+    g->passed_changes = g->asked_changes;
+    if (ar != NULL)
+        note_passed(g, &ar->check);
+    release_covered_ends(g);
+    check_end(g, false);
+}
+
+static void check_logged(void *arg, int rc, enum verdict unused)
+{
+    struct lineage *g = arg;
+
+    (void)unused;
+    if (rc == TX_OK && !g->is_outdated && *position_of(g).problem == '\0')
+        check_pass(g);
+    else
+        check_end(g, true);
+}
+
+static uint64_t log_position(struct leader *ld, const char *resource, const char *text, const char *problem)
+{
+    struct record r = {.type = RECORD_POSITION, .position = {resource, text, problem}};
+
+    return leader_log(ld, &r);
+}
+
+static void check_log(struct lineage *g, const char *text, const char *problem)
+{
+    if (leader_check_record_version(g->leader, RECORD_POSITIONS, NULL) != TX_OK) {
+        check_pass(g); /* a node went back to an older version before the first position */
+        return;
+    }
+    pending_add_proposal(g->leader, log_position(g->leader, g->served->name, text, problem), check_logged, g);
+}
+
+static void check_refuse(struct lineage *g, const char *mark, const char *problem, bool is_lasting)
+{
+    utf8_format(g->problem, sizeof g->problem, "%s%s", mark, problem);
+    if (is_lasting || g->is_used || g->for_ends != 0)
+        check_log(g, position_of(g).text, g->problem);
+    else
+        check_end(g, false);
+}
+
+static void check_inspect_request(struct lineage *g, const struct agent_question *question,
+                                  leader_answer_cb answer)
+{
+    const struct agent_resource *ar = asked_agent(g);
+    struct leader_inspection q = {.question = *question, .generation = g->generation};
+
+    if (ar == NULL) {
+        check_end(g, true);
+    } else {
+        q.agent = ar->agent->name;
+        pending_add_inspection(g->leader, &q, answer, g);
+    }
+}
+
+static void check_scanned(void *arg, const char *json)
+{
+    struct lineage *g = arg;
+    cJSON *answer = json != NULL ? json_parse(json) : NULL;
+
+    g->has_scanned = answer != NULL && json_member(answer, ANSWER_ERROR) == NULL;
+    cJSON_Delete(answer);
+    if (g->has_scanned)
+        check_ask(g);
+    else
+        check_end(g, true);
+}
+
+/* A successor may have the position's commit and lack a later one. If it has that branch at all, the branch is
+ * prepared again. So the check passes only after a scan that reports no such branch. If the record is still
+ * there, an agent commits the branch, and the next check passes. */
+static void check_scan(struct lineage *g)
+{
+    const struct agent_question question = {.kind = QUESTION_SCAN, .resource = g->served->name};
+
+    g->saw_forgotten = g->saw_committed = false;
+    check_inspect_request(g, &question, check_scanned);
+}
+
+/* If the server has stayed the same, a missing reference commit is ignored: its client has reported a commit
+ * that did not happen in this resource. */
+static void check_judge(struct lineage *g, const struct agent_resource *ar, const struct position_answer *a)
+{
+    const char *old = position_of(g).text;
+    bool is_same = !a->is_successor && resources_is_checked(ar);
+
+    if (a->lacks != NULL)
+        check_refuse(g, a->is_unproven ? UNPROVEN_MARK : "", a->lacks, !a->is_successor);
+    else if (a->lacks_reference && *old != '\0' && !is_same)
+        check_refuse(g, "", "it lacks one of the last commits", true);
+    else if (a->is_successor && !g->has_scanned)
+        check_scan(g);
+    else if (a->is_successor && g->saw_forgotten)
+        check_refuse(g, "", "it took over with prepared branches of transactions that were finished before",
+                     true);
+    else if (a->is_successor && g->saw_committed)
+        check_end(g, true);
+    else if (strcmp(a->position, old) != 0)
+        check_log(g, a->position, "");
+    else
+        check_pass(g);
+}
+
+/* An answer does not count if the agent has reconnected since, or if another server has become the primary. */
+static void check_answered(void *arg, const char *json)
+{
+    struct lineage *g = arg;
+    const struct agent_resource *ar = json != NULL ? asked_agent(g) : NULL;
+    bool is_wanted = ar != NULL && ar->up && ar->server.generation == g->generation && !g->is_outdated &&
+                     *position_of(g).problem == '\0';
+    cJSON *answer = is_wanted ? json_parse(json) : NULL;
+    struct position_answer a;
+
+    if (is_wanted && position_read_answer(g->leader, ar, answer, &a))
+        check_judge(g, ar, &a);
+    else
+        check_end(g, true);
+    cJSON_Delete(answer);
+}
+
+static void check_ask(struct lineage *g)
+{
+    char position[TEXT_LIMIT + 1];
+    struct agent_question question = position_make_question(g->leader, g->served->name, position);
+
+    question.lineage.gid = g->asked.gid;
+    question.lineage.evidence = g->asked.evidence;
+    check_inspect_request(g, &question, check_answered);
+}
+
+static bool check_is_due(const struct lineage *g)
+{
+    uint64_t idle_ms = g->leader->now - g->ended_ms;
+    bool has_problem = g->problem[0] != '\0';
+
+    if (g->has_failed && idle_ms < LINEAGE_RETRY_MS)
+        return false;
+    if (g->for_ends != 0 || g->for_branches > (has_problem ? g->begun : g->passed))
+        return true;
+    if (*position_of(g).text != '\0' && !is_unchanged(g) &&
+        (!has_problem || g->asked_changes != g->served->changes))
+        return true;
+    if (has_problem || g->newest.gid[0] != '\0')
+        return idle_ms >= LINEAGE_PACE_MS;
+    return *position_of(g).text != '\0' && idle_ms >= LINEAGE_IDLE_MS;
+}
+
+static void check_begin_if_due(struct lineage *g)
+{
+    const struct agent_resource *ar = next_agent(g);
+
+    if (g->is_busy || ar == NULL || !ar->up || *position_of(g).problem != '\0' || !check_is_due(g) ||
+        pending_is_full(g->leader))
+        return;
+    g->begun++;
+    g->first_later = g->leader->lineages->n_unchecked + 1;
+    memcpy(g->agent, ar->agent->name, sizeof g->agent);
+    g->generation = ar->server.generation;
+    g->is_busy = true;
+    g->is_outdated = g->has_scanned = false;
+    g->asked_changes = g->served->changes;
+    g->asked = g->newest;
+    g->newest.gid[0] = '\0';
+    check_ask(g);
+}
+
+static void lineage_tick(struct leader *ld)
+{
+    for (struct served_resource *s = ld->served; s != NULL; s = s->hh.next) {
+        if (lineage_get(ld, s) != NULL)
+            check_begin_if_due(s->lineage);
+        if (s->lineage != NULL && (*position_of(s->lineage).problem != '\0' || is_left_unchecked(ld, s)))
+            release_ends(s->lineage);
+    }
+}
+
+/* Commits */
+
+/* If the agent cannot check its server, the check of an agent that can counts for it. */
+static bool is_recently_checked(const struct lineage *g, const struct agent_resource *ar)
+{
+    if (ar == NULL || !ar->checks_lineage)
+        ar = checking_agent(g->leader, g->served);
+    return ar != NULL && resources_is_checked(ar) && g->leader->now - ar->check.passed_ms < LINEAGE_VALID_MS;
+}
+
+/* ◆ Only an agent can commit a branch on another server than the one that prepared it. That server must be in
+ * the log before the transaction's record is dropped. Otherwise the first server could come back, and pass the
+ * check. */
+void lineage_note_commit(struct leader *ld, struct leader_txn *t, const struct commit_branch *b,
+                         const struct known_agent *by)
+{
+    struct lineage *g = lineage_get(ld, resources_get(ld, b->resource));
+    struct agent_resource *ar = by != NULL ? resources_find_at_agent(by, b->resource) : NULL;
+    const char *evidence;
+
+    if (g == NULL || *position_of(g).problem != '\0')
+        return;
+    evidence = ledger_branch_evidence(ld->ledger, &t->id, b->number, b->resource);
+    gid_format(&t->id, b->number, g->newest.gid);
+    snprintf(g->newest.evidence, sizeof g->newest.evidence, "%s", evidence != NULL ? evidence : "");
+    g->is_used = g->problem[0] != '\0';
+    if (by == NULL || (!g->is_used && is_recently_checked(g, ar)))
+        return;
+    t->unchecked = ++ld->lineages->n_unchecked;
+    g->for_ends = g->begun + 1;
+    if (ar != NULL && ar->check.needed == 0)
+        ar->check.oldest = t->unchecked;
+    if (ar != NULL)
+        ar->check.needed = g->for_ends;
+    check_begin_if_due(g);
+}
+
+const char *lineage_delaying_end(const struct leader *ld, const struct leader_txn *t)
+{
+    for (size_t i = 0; t->unchecked != 0 && i < t->commit.n; i++) {
+        const struct lineage *g = lineage_find(ld, t->commit.branches[i].resource);
+
+        if (g != NULL && g->for_ends != 0 && t->unchecked >= g->first_waiting)
+            return g->served->name;
+    }
+    return NULL;
+}
+
+/* Branches that scans report */
+
+void lineage_note_prepared_again(struct leader *ld, const struct wire_report *r)
+{
+    struct lineage *g = lineage_find(ld, r->resource);
+
+    if (g != NULL)
+        g->saw_committed = true;
+}
+
+uint64_t lineage_note_forgotten(struct leader *ld, const struct wire_report *r)
+{
+    struct lineage *g = lineage_get(ld, resources_get(ld, r->resource));
+
+    if (g == NULL)
+        return *ledger_get_position(ld->ledger, r->resource).problem != '\0' ? 1 : 0;
+    if (*position_of(g).text == '\0' && *position_of(g).problem == '\0')
+        return 0;
+    g->saw_forgotten = g->saw_forgotten || r->age_ms >= LINEAGE_OLD_MS;
+    g->for_branches = g->begun + 1;
+    return g->for_branches;
+}
+
+bool lineage_has_passed(const struct leader *ld, const char *resource, uint64_t check)
+{
+    const struct lineage *g = lineage_find(ld, resource);
+
+    return g != NULL && g->passed >= check && is_unchanged(g) && lineage_problem(ld, resource) == NULL;
+}
+
+/* For operators */
+
+static const char *stored_problem(const struct leader *ld, const char *resource)
+{
+    const char *logged = ledger_get_position(ld->ledger, resource).problem;
+    const struct lineage *g = lineage_find(ld, resource);
+
+    if (*logged != '\0')
+        return logged;
+    return g != NULL && g->problem[0] != '\0' ? g->problem : NULL;
+}
+
+bool lineage_is_unproven(const struct leader *ld, const char *resource)
+{
+    const char *problem = stored_problem(ld, resource);
+
+    return problem != NULL && strncmp(problem, UNPROVEN_MARK, strlen(UNPROVEN_MARK)) == 0;
+}
+
+const char *lineage_problem(const struct leader *ld, const char *resource)
+{
+    const char *problem = stored_problem(ld, resource);
+
+    return lineage_is_unproven(ld, resource) ? problem + strlen(UNPROVEN_MARK) : problem;
+}
+
+void lineage_keep_problem(struct leader *ld, const char *resource)
+{
+    const struct lineage *g = lineage_find(ld, resource);
+
+    if (g != NULL && g->problem[0] != '\0' && *position_of(g).problem == '\0' &&
+        leader_check_record_version(ld, RECORD_POSITIONS, NULL) == TX_OK)
+        (void)log_position(ld, resource, position_of(g).text, g->problem);
+}
+
+uint64_t lineage_accept(struct leader *ld, const char *resource)
+{
+    return log_position(ld, resource, "", "");
+}
+
+void lineage_reset(struct leader *ld, const char *resource)
+{
+    struct lineage *g = lineage_find(ld, resource);
+
+    if (g == NULL)
+        return;
+    g->newest.gid[0] = g->problem[0] = '\0';
+    g->is_outdated = true;
+    g->is_used = false;
+    g->passed = g->for_branches = 0;
+    for (struct agent_resource *ar = g->served->agents; ar != NULL; ar = ar->resource_next)
+        ar->check.passed = 0;
+    release_ends(g);
+}
+
+const struct leader_part lineage_part = {
+    PART_STATE(lineages),
+    .tick = lineage_tick,
+};

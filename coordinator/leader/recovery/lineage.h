@@ -1,0 +1,47 @@
+/* lineage: whether a resource's server has the commits that the group has finished there
+ * (docs/internals/architecture.md, "A server that lacks commits").
+ *
+ * The record of a COMMIT is dropped when its branches are committed. An old primary or a restored copy may
+ * still have such a branch prepared, and presumed abort would roll it back. So the ledger keeps a position for
+ * each resource, which names a server and a recently committed branch, the reference commit. An agent checks
+ * its server against the position, and returns the next one (rm_ops.lineage()).
+ *
+ * Nothing is checked while only agents of older versions serve a resource, or a node cannot read
+ * RECORD_POSITION. */
+#ifndef ASSENT_LEADER_RECOVERY_LINEAGE_H
+#define ASSENT_LEADER_RECOVERY_LINEAGE_H
+
+#include "coordinator/leader/core/state.h"
+
+extern const struct leader_part lineage_part;
+
+/* Notes that a branch of the transaction is committed, according to the agent `by`, or to its client if that is
+ * NULL. */
+void lineage_note_commit(struct leader *ld, struct leader_txn *t, const struct commit_branch *b,
+                         const struct known_agent *by);
+/* Returns a resource whose check the transaction's end record must wait for, or NULL. When the wait is over,
+ * the queued end records are proposed. */
+const char *lineage_delaying_end(const struct leader *ld, const struct leader_txn *t);
+
+/* Notes a prepared branch that counts as committed, and still has its record. */
+void lineage_note_prepared_again(struct leader *ld, const struct wire_report *r);
+/* Notes a prepared branch whose outcome the ledger has forgotten. Returns the number of the check that must
+ * pass before the branch may be rolled back, or 0 if it needs none. */
+uint64_t lineage_note_forgotten(struct leader *ld, const struct wire_report *r);
+/* Returns whether a server has passed that check or a later one, and has not changed since. Only the agent that
+ * made the check may roll the branch back (FOR_CHECKED). */
+bool lineage_has_passed(const struct leader *ld, const char *resource, uint64_t check);
+
+/* Returns why the resource's server is not trusted to have all commits, or NULL. */
+const char *lineage_problem(const struct leader *ld, const char *resource);
+/* Returns whether the problem is only that another database answers, which may have all the data. */
+bool lineage_is_unproven(const struct leader *ld, const char *resource);
+/* Logs the present problem, so that it stays until an operator accepts a server. */
+void lineage_keep_problem(struct leader *ld, const char *resource);
+/* Proposes to clear the resource's position and problem, so that the present server is trusted. Returns the
+ * entry's proposal id. */
+uint64_t lineage_accept(struct leader *ld, const char *resource);
+/* Forgets what this leader has learned, because the resource was removed or its server accepted. */
+void lineage_reset(struct leader *ld, const char *resource);
+
+#endif

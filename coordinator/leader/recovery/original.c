@@ -1,0 +1,85 @@
+/* original: watches each resource of a restored group for new branches of earlier sessions. */
+#include "coordinator/leader/recovery/original.h"
+
+#include "coordinator/leader/core/pending.h"
+#include "coordinator/leader/core/resources.h"
+#include "libtx/shared/db/postgresql.h"
+#include "libtx/shared/util/json.h"
+
+enum { SCAN_AGAIN_MS = 5000 };
+
+static bool is_from_before(const struct ledger *l, const struct txid *id)
+{
+    return ledger_awaits_confirmation(l) && id->session <= ledger_generation(l) && id->sequence != TXID_TRIAL;
+}
+
+void original_note_branch(struct original_watch *w, const struct ledger *l, const struct txid *id)
+{
+    w->is_at_work |= w->scanned_ms != 0 && is_from_before(l, id);
+}
+
+/* A recovery to a point begins a new timeline, so a server on the first one has not gone back. */
+static bool has_not_gone_back(const struct ledger *l, const struct wire_report *r)
+{
+    struct pg_xid_info branch;
+
+    return ledger_was_ended_by_restore(l, r->id.session) && pg_xid_info_parse(r->evidence, &branch) &&
+           branch.timeline == 1;
+}
+
+/* ◆ The wait lets a running original finish the branches that the first scan has met by chance. */
+enum original_verdict original_judge(const struct original_watch *w, const struct ledger *l,
+                                     const struct wire_report *r, uint64_t now, uint64_t wait_ms)
+{
+    const struct decision *d = ledger_decision(l, r->id.session, r->id.sequence);
+
+    if (!is_from_before(l, &r->id) || d != NULL)
+        return ORIGINAL_ABSENT;
+    if (w->is_at_work || has_not_gone_back(l, r))
+        return ORIGINAL_PRESENT;
+    return w->scanned_ms != 0 && now - w->scanned_ms >= wait_ms ? ORIGINAL_ABSENT : ORIGINAL_WATCHING;
+}
+
+struct original_watch *original_get_watch(struct leader *ld, const char *resource)
+{
+    struct served_resource *s = resources_get(ld, resource);
+
+    if (s->original == NULL) {
+        s->original = resources_attach(s, sizeof *s->original);
+        s->original->leader = ld;
+    }
+    return s->original;
+}
+
+static void original_scanned(void *arg, const char *json)
+{
+    struct original_watch *w = arg;
+    cJSON *answer = json != NULL ? json_parse(json) : NULL;
+
+    if (answer != NULL && json_member(answer, ANSWER_ERROR) == NULL && w->scanned_ms == 0)
+        w->scanned_ms = w->leader->now;
+    cJSON_Delete(answer);
+}
+
+/* Asks for the first scan of each resource. */
+static void original_tick(struct leader *ld)
+{
+    if (!ledger_awaits_confirmation(ld->ledger))
+        return;
+    for (struct served_resource *s = ld->served; s != NULL; s = s->hh.next) {
+        const struct leader_inspection q = {
+            .question = {.kind = QUESTION_SCAN, .resource = s->name, .repeats_resource = true}};
+        const struct agent_resource *ar = resources_first_agent_of(ld, s);
+        struct original_watch *w = original_get_watch(ld, s->name);
+
+        if (w->scanned_ms != 0 || (w->asked_ms != 0 && ld->now - w->asked_ms < SCAN_AGAIN_MS) || ar == NULL ||
+            !ar->up || pending_is_full(ld))
+            continue;
+        w->asked_ms = ld->now;
+        pending_add_inspection(ld, &q, original_scanned, w);
+    }
+}
+
+const struct leader_part original_part = {
+    .tick = original_tick,
+};

@@ -1,0 +1,624 @@
+/* recovery: keeps the branches that scans discover, and has each committed, rolled back or left waiting. */
+#include "coordinator/leader/recovery/recovery.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "coordinator/leader/core/resources.h"
+#include "coordinator/leader/core/state.h"
+#include "coordinator/leader/core/tasks.h"
+#include "coordinator/leader/recovery/lineage.h"
+#include "coordinator/leader/recovery/original.h"
+#include "coordinator/leader/recovery/restore_xid.h"
+#include "coordinator/leader/txn/branch_tasks.h"
+#include "coordinator/leader/txn/decisions.h"
+#include "coordinator/leader/txn/parallel_commit.h"
+#include "coordinator/leader/txn/quota.h"
+#include "coordinator/leader/txn/transactions.h"
+#include "coordinator/leader/txn/txn_name.h"
+
+enum {
+    DISCOVERED_MS = 30000, /* a discovered branch is forgotten when no scan has seen it for this long */
+};
+
+/* The key includes the resource. Otherwise an agent's report on a branch in its own resource could pass for
+ * one on a branch of the same number in another resource. */
+struct discovered_key {
+    struct txid id;
+    uint64_t branch;
+    char resource[NAME_LIMIT + 1]; /* padded with zeros */
+};
+
+/* A branch that an agent's scan saw prepared. */
+struct discovered_branch {
+    struct discovered_key key;
+    struct discovered_txn *parent;
+    struct discovered_branch *prev, *next;             /* links in parent.branches */
+    struct discovered_branch *heard_prev, *heard_next; /* links in leader.recovery.by_age */
+    uint64_t age_ms, heard_ms;     /* the branch's age at its latest report, and the time of that report */
+    char reporter[NAME_LIMIT + 1]; /* the agent that sent that report */
+    char *problem;
+    uint8_t began;    /* enum began; only for a session from before a restore */
+    uint8_t kind;     /* enum task_kind */
+    uint8_t original; /* enum original_verdict, at its latest report */
+    /* These three are for a branch whose outcome the ledger has forgotten (lineage.h). */
+    uint64_t check;      /* the check of its server that it waits for; 0: none */
+    bool is_doubted;     /* its server was found to lack commits while it waited */
+    enum verdict choice; /* an operator's verdict, which is not logged */
+    /* A copy of the branch's evidence, because the ledger's record may be gone when the task is sent. */
+    char evidence[EVIDENCE_LIMIT + 1];
+    struct task task; /* used if no transaction handles the branch */
+    UT_hash_handle hh;
+};
+
+/* A transaction with prepared branches that scans have discovered. */
+struct discovered_txn {
+    struct txid id;
+    uint64_t since_ms; /* when this leader first heard of the transaction */
+    char *label;       /* the business name, or NULL; a copy, since it must outlive the session */
+    struct discovered_branch *branches;
+    UT_hash_handle hh;
+};
+
+struct resource_recovery {
+    size_t n_discovered; /* branches that scans have discovered in the resource */
+};
+
+struct recovery {
+    /* The prepared branches that scans have discovered. by_age orders them by their latest report. */
+    struct discovered_branch *branches, *by_age;
+    struct discovered_txn *txns;
+    size_t n_unchecked; /* branches that wait for a `check` */
+};
+
+static struct resource_recovery *resource_recovery_get(struct leader *ld, const char *resource)
+{
+    struct served_resource *s = resources_get(ld, resource);
+
+    if (s->recovery == NULL)
+        s->recovery = resources_attach(s, sizeof *s->recovery);
+    return s->recovery;
+}
+
+static struct discovered_key key_of(const struct txid *id, uint16_t branch, const char *resource)
+{
+    struct discovered_key key = {.id = *id, .branch = branch};
+
+    strncpy(key.resource, resource, NAME_LIMIT); /* pads with zeros */
+    return key;
+}
+
+static struct discovered_branch *recovery_find_branch(const struct leader *ld, const struct txid *id,
+                                                      uint16_t branch, const char *resource)
+{
+    struct discovered_key key = key_of(id, branch, resource);
+    struct discovered_branch *discovered;
+
+    HASH_FIND(hh, ld->recovery->branches, &key, sizeof key, discovered);
+    return discovered;
+}
+
+static struct discovered_txn *discovered_txn_find(const struct leader *ld, const struct txid *id)
+{
+    struct discovered_txn *t;
+
+    HASH_FIND(hh, ld->recovery->txns, id, sizeof *id, t);
+    return t;
+}
+
+static struct discovered_branch *branches_of(const struct leader *ld, const struct txid *id)
+{
+    const struct discovered_txn *t = discovered_txn_find(ld, id);
+
+    return t == NULL ? NULL : t->branches;
+}
+
+static void discovered_txn_join(struct leader *ld, struct discovered_branch *discovered)
+{
+    struct discovered_txn *t = discovered_txn_find(ld, &discovered->key.id);
+
+    if (t == NULL) {
+        t = leader_alloc(1, sizeof *t);
+        t->id = discovered->key.id;
+        t->since_ms = ld->now;
+        HASH_ADD(hh, ld->recovery->txns, id, sizeof t->id, t);
+    }
+    discovered->parent = t;
+    DL_APPEND(t->branches, discovered);
+}
+
+static void discovered_txn_leave(struct leader *ld, struct discovered_branch *discovered)
+{
+    DL_DELETE(discovered->parent->branches, discovered);
+    if (discovered->parent->branches != NULL)
+        return;
+    HASH_DEL(ld->recovery->txns, discovered->parent);
+    free(discovered->parent->label);
+    free(discovered->parent);
+}
+
+/* Returns whether there is room for another branch of the resource. The table has max_transactions slots. One
+ * resource may use as many of them as it leaves free for the others. So an agent that reports branches without
+ * end cannot keep those of other agents from being finished. The next scan reports a skipped branch again. */
+static bool recovery_has_room(struct leader *ld, const char *resource)
+{
+    size_t n = HASH_COUNT(ld->recovery->branches);
+
+    return n < ld->options.max_transactions &&
+           resource_recovery_get(ld, resource)->n_discovered < ld->options.max_transactions - n;
+}
+
+static struct discovered_branch *recovery_note_branch(struct leader *ld, const struct wire_report *r)
+{
+    struct discovered_branch *discovered = recovery_find_branch(ld, &r->id, r->branch, r->resource);
+
+    if (discovered == NULL) {
+        if (!recovery_has_room(ld, r->resource))
+            return NULL;
+        resource_recovery_get(ld, r->resource)->n_discovered++;
+        discovered = leader_alloc(1, sizeof *discovered);
+        discovered->key = key_of(&r->id, r->branch, r->resource);
+        HASH_ADD(hh, ld->recovery->branches, key, sizeof discovered->key, discovered);
+        discovered_txn_join(ld, discovered);
+        original_note_branch(original_get_watch(ld, r->resource), ld->ledger, &r->id);
+    } else {
+        DL_DELETE2(ld->recovery->by_age, discovered, heard_prev, heard_next);
+    }
+    DL_APPEND2(ld->recovery->by_age, discovered, heard_prev, heard_next);
+    txn_name_keep(ld, &r->id, &discovered->parent->label);
+    discovered->original = (uint8_t)original_judge(original_get_watch(ld, r->resource), ld->ledger, r, ld->now,
+                                                   ld->options.agent_timeout_ms);
+    discovered->age_ms = r->age_ms;
+    discovered->heard_ms = ld->now;
+    return discovered;
+}
+
+static void discovered_set_check(struct leader *ld, struct discovered_branch *discovered, uint64_t check)
+{
+    ld->recovery->n_unchecked -= discovered->check != 0;
+    discovered->check = check;
+    ld->recovery->n_unchecked += discovered->check != 0;
+}
+
+static void discovered_free(struct leader *ld, struct discovered_branch *discovered)
+{
+    discovered_set_check(ld, discovered, 0);
+    tasks_cancel(&discovered->task);
+    resource_recovery_get(ld, discovered->key.resource)->n_discovered--;
+    discovered_txn_leave(ld, discovered);
+    DL_DELETE2(ld->recovery->by_age, discovered, heard_prev, heard_next);
+    HASH_DEL(ld->recovery->branches, discovered);
+    free(discovered->problem);
+    free(discovered);
+}
+
+bool recovery_forget_branch(struct leader *ld, const struct txid *id, uint16_t branch, const char *resource)
+{
+    struct discovered_branch *discovered = recovery_find_branch(ld, id, branch, resource);
+
+    if (discovered == NULL)
+        return false;
+    for (struct agent_resource *ar = resources_get(ld, resource)->agents; ar != NULL; ar = ar->resource_next)
+        ar->finished_since_scan += ar->finished_since_scan < ar->in_doubt;
+    discovered_free(ld, discovered);
+    return true;
+}
+
+void recovery_forget_resource(struct leader *ld, const char *resource)
+{
+    struct discovered_branch *discovered, *next;
+
+    HASH_ITER(hh, ld->recovery->branches, discovered, next)
+    {
+        if (strcmp(discovered->key.resource, resource) == 0)
+            discovered_free(ld, discovered);
+    }
+}
+
+void recovery_forget_ended(struct leader *ld, const struct record *r)
+{
+    const struct leader_txn *t = decisions_find_ending(ld, r);
+
+    for (size_t i = 0; t != NULL && i < t->commit.n; i++)
+        (void)recovery_forget_branch(ld, &t->id, t->commit.branches[i].number, t->commit.branches[i].resource);
+}
+
+size_t recovery_collect_branches(const struct leader *ld, const struct txid *id, struct branch_ref *out)
+{
+    size_t n = 0;
+
+    for (const struct discovered_branch *discovered = branches_of(ld, id);
+         discovered != NULL && n < BRANCH_LIMIT; discovered = discovered->next)
+        out[n++] = (struct branch_ref){.number = (uint16_t)discovered->key.branch,
+                                       .kind = BRANCH_DIRECT,
+                                       .resource = discovered->key.resource};
+    return n;
+}
+
+bool recovery_is_omitted(const struct leader *ld, const struct txid *id, uint16_t branch)
+{
+    return decision_omits_branch(ledger_decision(ld->ledger, id->session, id->sequence), branch);
+}
+
+const char *recovery_awaited(const struct leader *ld, const struct txid *id, const struct commit_fsm *listed,
+                             enum commit_order order)
+{
+    for (const struct discovered_branch *b = branches_of(ld, id); b != NULL; b = b->next) {
+        if (resources_commit_order(ld, b->key.resource) < order &&
+            !recovery_is_omitted(ld, id, (uint16_t)b->key.branch) &&
+            (listed == NULL || commit_fsm_find(listed, (uint16_t)b->key.branch, b->key.resource) == NULL))
+            return b->key.resource;
+    }
+    return NULL;
+}
+
+static struct wire_task discovered_item(const struct leader *ld, const struct task *task)
+{
+    const struct discovered_branch *discovered =
+        (const struct discovered_branch *)((const char *)task - offsetof(struct discovered_branch, task));
+
+    (void)ld;
+    return (struct wire_task){.kind = discovered->kind,
+                              .id = discovered->key.id,
+                              .label = discovered->parent->label,
+                              .branch = (uint16_t)discovered->key.branch,
+                              .branch_kind = BRANCH_DIRECT,
+                              .resource = discovered->key.resource,
+                              .evidence = *discovered->evidence != '\0' ? discovered->evidence : NULL};
+}
+
+/* Copies the evidence, because somebody else may finish the branch, and the record may be gone when the task is
+ * sent. The evidence then shows the agent that the branch was finished. */
+static void recovery_hand_out(struct leader *ld, struct discovered_branch *discovered, enum task_kind kind,
+                              enum task_for for_whom)
+{
+    const char *evidence = ledger_branch_evidence(ld->ledger, &discovered->key.id,
+                                                  (uint16_t)discovered->key.branch, discovered->key.resource);
+
+    if ((kind == TASK_ROLLBACK && discovered->original != ORIGINAL_ABSENT &&
+         discovered->choice == VERDICT_NONE) ||
+        !tasks_due(ld, &discovered->task))
+        return;
+    discovered->kind = (uint8_t)kind;
+    if (evidence != NULL)
+        snprintf(discovered->evidence, sizeof discovered->evidence, "%s", evidence);
+    discovered->task.resource = discovered->key.resource;
+    discovered->task.id = &discovered->key.id;
+    discovered->task.for_whom = (uint8_t)for_whom;
+    discovered->task.who = discovered->reporter;
+    discovered->task.item = discovered_item;
+    tasks_add(ld, &discovered->task);
+}
+
+/* Only the agent that reported the branch gets the task, because the operator's choice is about that server.
+ * Other agents may reach the right server. A commit that must wait for another branch follows a later scan. */
+static void hand_out_choice(struct leader *ld, struct discovered_branch *discovered)
+{
+    enum commit_order order = resources_commit_order(ld, discovered->key.resource);
+
+    if (discovered->choice == VERDICT_COMMIT && recovery_awaited(ld, &discovered->key.id, NULL, order) != NULL)
+        return;
+    recovery_hand_out(ld, discovered, discovered->choice == VERDICT_COMMIT ? TASK_COMMIT : TASK_ROLLBACK,
+                      FOR_NAMED);
+}
+
+static void propose_abort(struct leader *ld, const struct txid *id, enum origin origin, const char *reason)
+{
+    struct branch_ref branches[BRANCH_LIMIT];
+    const struct leader_txn_start start = {.id = *id,
+                                           .verdict = VERDICT_ABORT,
+                                           .origin = origin,
+                                           .agents_finish = true,
+                                           .n = recovery_collect_branches(ld, id, branches),
+                                           .branches = branches};
+    struct leader_txn *t;
+
+    if (!quota_admits_recovery(ld, start.branches, start.n))
+        return;
+    t = transactions_add(ld, &start);
+    transactions_reason(t, "%s", reason);
+    transactions_step(ld, t, COMMIT_CHOSEN);
+}
+
+/* Proposes ABORT if the client has not requested the commit within the transaction's timeout. If the client
+ * still does so later, it gets the logged decision. */
+static void abort_old(struct leader *ld, const struct discovered_branch *discovered)
+{
+    const struct session *s = ledger_session(ld->ledger, discovered->key.id.session);
+    char reason[TEXT_LIMIT + 1];
+
+    if (s == NULL || discovered->age_ms <= s->transaction_timeout_ms)
+        return;
+    snprintf(reason, sizeof reason, "prepared for %llu s without a commit; the transaction's timeout is %u ms",
+             (unsigned long long)(discovered->age_ms / 1000), s->transaction_timeout_ms);
+    propose_abort(ld, &discovered->key.id, ORIGIN_RECOVERY, reason);
+}
+
+/* ◆ Returns whether the transaction began after the restore.
+ *
+ * Normally one branch that began later is enough, because an application requests the commit only when every
+ * branch has done its work. But a parallel commit is requested while the branches prepare, and a branch that
+ * wrote nothing to its own server's tables gets its xid only then. So no branch may have begun earlier, and
+ * agents get time to report all of them.
+ */
+static bool began_later(const struct leader *ld, const struct discovered_branch *discovered)
+{
+    bool later = false;
+
+    if (restore_xid_has_aborted(ld, &discovered->key.id))
+        return discovered->began != BEGAN_EARLIER;
+    for (const struct discovered_branch *b = discovered->parent->branches; b != NULL; b = b->next) {
+        if (b->began == BEGAN_EARLIER)
+            return false;
+        later = later || b->began == BEGAN_LATER;
+    }
+    return later && ld->now - discovered->parent->since_ms >= ld->options.agent_timeout_ms;
+}
+
+/* Handles a branch whose session is from before a restore. An operator must decide it, and may be doing so
+ * right now. But if the transaction began after the restore, nobody can have decided it, and its client is
+ * refused, so the leader aborts it. Nodes of an older version would ignore that ABORT in the log, so all nodes
+ * must be new enough. */
+static void abort_later(struct leader *ld, struct discovered_branch *discovered, const struct wire_report *r)
+{
+    discovered->began = (uint8_t)restore_xid_compare(ld, r);
+    if (transactions_find(ld, r->id.session, r->id.sequence) != NULL || !began_later(ld, discovered) ||
+        leader_check_record_version(ld, RECORD_GRANTS, NULL) != TX_OK)
+        return;
+    propose_abort(ld, &r->id, ORIGIN_INSPECTION,
+                  "its session is from before the restore, and it began after that");
+}
+
+/* ◆ The ledger may have dropped a COMMIT of this transaction. So the abort is presumed only after a check,
+ * begun after this report, has shown that the server has all commits. */
+static void take_forgotten(struct leader *ld, struct discovered_branch *discovered, const struct wire_report *r)
+{
+    uint64_t check = discovered->choice == VERDICT_NONE ? lineage_note_forgotten(ld, r) : 0;
+
+    if (check == 0 || discovered->check == 0)
+        discovered_set_check(ld, discovered, check);
+    if (discovered->choice != VERDICT_NONE)
+        hand_out_choice(ld, discovered);
+    else if (check == 0)
+        recovery_hand_out(ld, discovered, TASK_ROLLBACK, FOR_REPORTER_OR_ANY);
+    else
+        tasks_cancel(&discovered->task);
+}
+
+/* Returns whether the branch waits for an operator, because its server lacks commits. */
+static bool recovery_needs_choice(const struct leader *ld, const struct discovered_branch *discovered)
+{
+    return discovered->check != 0 && lineage_problem(ld, discovered->key.resource) != NULL;
+}
+
+bool recovery_choose(struct leader *ld, const struct txid *id, enum verdict verdict)
+{
+    bool has_chosen = false;
+
+    for (struct discovered_branch *b = branches_of(ld, id); b != NULL; b = b->next) {
+        if (!recovery_needs_choice(ld, b))
+            continue;
+        has_chosen = true;
+        lineage_keep_problem(ld, b->key.resource);
+        b->choice = verdict;
+        discovered_set_check(ld, b, 0);
+        hand_out_choice(ld, b);
+    }
+    return has_chosen;
+}
+
+/* Rolls back the branches whose check has passed. A branch that was seen while its server lacked commits is
+ * dropped when that problem is over. It was probably on the other server; if not, the next scan reports it
+ * again. */
+static void release_checked(struct leader *ld)
+{
+    struct discovered_branch *b, *next;
+
+    HASH_ITER(hh, ld->recovery->branches, b, next)
+    {
+        if (b->check == 0)
+            continue;
+        if (recovery_needs_choice(ld, b)) {
+            b->is_doubted = true;
+        } else if (b->is_doubted) {
+            discovered_free(ld, b);
+        } else if (lineage_has_passed(ld, b->key.resource, b->check)) {
+            b->task.check = b->check;
+            discovered_set_check(ld, b, 0);
+            recovery_hand_out(ld, b, TASK_ROLLBACK, FOR_CHECKED);
+        }
+    }
+}
+
+/* Commits a branch that an operator's decision does not list, or that is prepared again. If it must wait for
+ * another branch, a later scan reports it again. `t` may be NULL. */
+static void take_committed(struct leader *ld, const struct leader_txn *t, struct discovered_branch *discovered)
+{
+    enum commit_order order = resources_commit_order(ld, discovered->key.resource);
+
+    if ((t != NULL ? branch_tasks_awaited(ld, t, order)
+                   : recovery_awaited(ld, &discovered->key.id, NULL, order)) == NULL)
+        recovery_hand_out(ld, discovered, TASK_COMMIT, FOR_REPORTER_OR_ANY);
+}
+
+void recovery_take_report(struct leader *ld, const struct known_agent *a, const struct wire_report *r)
+{
+    enum ledger_status status = ledger_branch_status(ld->ledger, &r->id);
+    struct leader_txn *t = transactions_find(ld, r->id.session, r->id.sequence);
+    struct commit_branch *b = t == NULL ? NULL : commit_fsm_find(&t->commit, r->branch, r->resource);
+    struct discovered_branch *discovered = status == STATUS_FOREIGN ? NULL : recovery_note_branch(ld, r);
+    bool is_given_up = status != STATUS_COMMIT && ledger_was_given_up(ld->ledger, &r->id, r->branch);
+
+    if (discovered == NULL)
+        return;
+    memcpy(discovered->reporter, a->name, sizeof discovered->reporter);
+    if (status == STATUS_LOST && !is_given_up) {
+        abort_later(ld, discovered, r);
+    } else if (status == STATUS_OPEN) {
+        if (t == NULL)
+            abort_old(ld, discovered);
+    } else if (status == STATUS_STAGED) {
+        if (b != NULL && commit_fsm_staged(&t->commit))
+            parallel_commit_take_vote(ld, t, b, r);
+    } else if (t != NULL && t->commit.state == COMMIT_RESOLVING && b != NULL && b->state == BRANCH_FINISHING) {
+        branch_tasks_hand_out_one(ld, t, b);
+    } else if (is_given_up) {
+        take_committed(ld, NULL, discovered);
+    } else if (r->id.sequence != TXID_TRIAL && ledger_outcome(ld->ledger, &r->id) == STATUS_FORGOTTEN) {
+        take_forgotten(ld, discovered, r);
+    } else if (status == STATUS_COMMIT && !recovery_is_omitted(ld, &r->id, r->branch)) {
+        lineage_note_prepared_again(ld, r);
+        take_committed(ld, t, discovered);
+    } else {
+        recovery_hand_out(ld, discovered, TASK_ROLLBACK, FOR_REPORTER_OR_ANY);
+    }
+}
+
+void recovery_roll_back(struct leader *ld, const struct txid *id, uint16_t branch, const char *resource,
+                        const char *evidence)
+{
+    const struct wire_report r = {.kind = REPORT_FOUND, .id = *id, .branch = branch, .resource = resource};
+    struct discovered_branch *discovered = recovery_note_branch(ld, &r);
+
+    if (discovered == NULL)
+        return;
+    snprintf(discovered->evidence, sizeof discovered->evidence, "%s", evidence);
+    recovery_hand_out(ld, discovered, TASK_ROLLBACK, FOR_REPORTER_OR_ANY);
+}
+
+void recovery_take_stuck(struct leader *ld, const struct wire_report *r)
+{
+    struct discovered_branch *discovered = recovery_find_branch(ld, &r->id, r->branch, r->resource);
+
+    if (discovered == NULL)
+        return;
+    tasks_stuck(&discovered->task);
+    leader_txn_set_text(&discovered->problem, r->text);
+}
+
+void leader_scan_ended(struct leader *ld, const char *resource, uint64_t asked_ms)
+{
+    struct discovered_branch *discovered, *next;
+
+    DL_FOREACH_SAFE2(ld->recovery->by_age, discovered, next, heard_next)
+    {
+        if (discovered->heard_ms >= asked_ms)
+            return;
+        if (strcmp(discovered->key.resource, resource) == 0 &&
+            ledger_branch_status(ld->ledger, &discovered->key.id) == STATUS_LOST)
+            discovered_free(ld, discovered);
+    }
+}
+
+static void recovery_tick(struct leader *ld)
+{
+    if (ld->recovery->n_unchecked > 0)
+        release_checked(ld);
+    while (ld->recovery->by_age != NULL && ld->now - ld->recovery->by_age->heard_ms > DISCOVERED_MS)
+        discovered_free(ld, ld->recovery->by_age);
+}
+
+static void recovery_clear(struct leader *ld, bool notify)
+{
+    struct discovered_branch *discovered, *next;
+
+    (void)notify;
+    HASH_ITER(hh, ld->recovery->branches, discovered, next)
+    {
+        discovered_free(ld, discovered);
+    }
+}
+
+/* For operators */
+
+const struct discovered_branch *recovery_branches_of(const struct leader *ld, const struct txid *id)
+{
+    return branches_of(ld, id);
+}
+
+const struct discovered_branch *recovery_next_branch(const struct discovered_branch *b)
+{
+    return b->next;
+}
+
+struct discovered_view recovery_view_branch(const struct leader *ld, const struct discovered_branch *b)
+{
+    return (struct discovered_view){.number = (uint16_t)b->key.branch,
+                                    .resource = b->key.resource,
+                                    .problem = b->problem,
+                                    .age_ms = b->age_ms,
+                                    .heard_ms = b->heard_ms,
+                                    .awaits_check = b->check != 0,
+                                    .needs_choice = recovery_needs_choice(ld, b),
+                                    .is_watched = b->original == ORIGINAL_WATCHING,
+                                    .awaits_confirmation = b->original == ORIGINAL_PRESENT &&
+                                                           ledger_awaits_confirmation(ld->ledger),
+                                    .choice = b->choice};
+}
+
+bool recovery_has_branch(const struct leader *ld, const struct txid *id, uint16_t branch, const char *resource)
+{
+    return recovery_find_branch(ld, id, branch, resource) != NULL;
+}
+
+void recovery_each_txn(const struct leader *ld, void (*f)(void *arg, const struct txid *id), void *arg)
+{
+    for (const struct discovered_txn *t = ld->recovery->txns; t != NULL; t = t->hh.next)
+        f(arg, &t->id);
+}
+
+const char *recovery_label(const struct leader *ld, const struct txid *id)
+{
+    const struct discovered_txn *t = discovered_txn_find(ld, id);
+
+    return t != NULL ? t->label : NULL;
+}
+
+const struct txid *recovery_newest_in(const struct leader *ld, const char *resource)
+{
+    const struct discovered_branch *last = NULL;
+
+    for (const struct discovered_branch *b = ld->recovery->branches; b != NULL; b = b->hh.next) {
+        if (strcmp(b->key.resource, resource) == 0 && (last == NULL || b->heard_ms > last->heard_ms))
+            last = b;
+    }
+    return last != NULL ? &last->key.id : NULL;
+}
+
+const struct txid *recovery_forgotten_in(const struct leader *ld, const char *resource)
+{
+    for (const struct discovered_branch *b = ld->recovery->branches; b != NULL; b = b->hh.next) {
+        if (strcmp(b->key.resource, resource) == 0 && (b->check != 0 || b->choice != VERDICT_NONE))
+            return &b->key.id;
+    }
+    return NULL;
+}
+
+bool recovery_has_waiting(const struct leader *ld, const struct served_resource *s, uint64_t *oldest_ms)
+{
+    enum commit_order order = resources_commit_order(ld, s->name);
+    bool has_waiting = false;
+
+    if (order != ORDER_LAST || s->recovery == NULL || s->recovery->n_discovered == 0)
+        return false;
+    *oldest_ms = 0;
+    for (const struct discovered_branch *b = ld->recovery->branches; b != NULL; b = b->hh.next) {
+        const struct leader_txn *t;
+
+        if (strcmp(b->key.resource, s->name) != 0)
+            continue;
+        t = transactions_find(ld, b->key.id.session, b->key.id.sequence);
+        if (t != NULL && branch_tasks_awaited(ld, t, order) != NULL)
+            has_waiting = true;
+        else if (b->age_ms > *oldest_ms)
+            *oldest_ms = b->age_ms;
+    }
+    return has_waiting;
+}
+
+const struct leader_part recovery_part = {
+    PART_STATE(recovery),
+    .tick = recovery_tick,
+    .clear = recovery_clear,
+};

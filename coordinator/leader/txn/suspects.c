@@ -1,0 +1,66 @@
+/* suspects: judges from a decision's record whether its databases may disagree. */
+#include "coordinator/leader/txn/suspects.h"
+
+#include <string.h>
+
+#include "coordinator/leader/txn/txn_name.h"
+
+static bool is_safe_abort(const char *reason)
+{
+    return reason != NULL && strcmp(reason, REASON_SAFE_ABORT) == 0;
+}
+
+const char *suspects_reword(const char *reason)
+{
+    return is_safe_abort(reason) ? "an operator aborted it with txadmin resolve" : reason;
+}
+
+static bool branches_followed(const struct decision *decision)
+{
+    enum heuristic decided = decision->verdict == VERDICT_COMMIT ? HEURISTIC_COMMIT : HEURISTIC_ROLLBACK;
+
+    for (size_t i = 0; i < decision->n_branches; i++) {
+        if (decision->branches[i].heuristic != HEURISTIC_NONE && decision->branches[i].heuristic != decided)
+            return false;
+    }
+    return true;
+}
+
+enum suspicion suspects_judge(const struct decision *decision)
+{
+    if (decision->heuristic == HEURISTIC_NONE)
+        return SUSPICION_NONE;
+    if (!branches_followed(decision))
+        return SUSPICION_BRANCH;
+    /* Agents report a rollback as heuristic only if they had to commit. So this ABORT was presumed when the
+     * record of a COMMIT was already gone. */
+    if (decision->origin != ORIGIN_OPERATOR)
+        return decision->verdict == VERDICT_COMMIT ? SUSPICION_NONE : SUSPICION_BRANCH;
+    if (decision->verdict == VERDICT_COMMIT)
+        return SUSPICION_FORCED_COMMIT;
+    return is_safe_abort(txn_name_reason(decision)) ? SUSPICION_NONE : SUSPICION_FORCED_ABORT;
+}
+
+struct suspect_walk {
+    size_t unseen, suspects; /* unseen: heuristic outcomes that the walk has not reached yet */
+};
+
+static bool count_suspect(void *arg, const struct decision *decision)
+{
+    struct suspect_walk *walk = arg;
+
+    walk->unseen -= decision->heuristic != HEURISTIC_NONE;
+    walk->suspects += suspects_judge(decision) != SUSPICION_NONE;
+    return walk->unseen > 0;
+}
+
+size_t suspects_count(const struct ledger *l)
+{
+    struct ledger_counts n;
+    struct suspect_walk walk = {0};
+
+    ledger_count(l, &n);
+    walk.unseen = n.heuristic;
+    ledger_each_decision(l, count_suspect, &walk);
+    return walk.suspects;
+}
