@@ -121,7 +121,7 @@ static bool check_sender_group(struct leader *ld, uint64_t group)
     return group == 0 || leader_check_group(ld, &(struct txid){.group = group});
 }
 
-/* A client stays with its group. Another one knows neither its decisions nor its locks, and the agents would
+/* Refuses a client of another group. This one knows neither its decisions nor its locks, and the agents would
  * not finish that group's branches. */
 static void take_open_session(struct leader *ld, const struct sender *sender, const struct reply_to *from,
                               const struct wire_open_session *m)

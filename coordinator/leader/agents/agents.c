@@ -42,8 +42,8 @@ static void agent_free(struct leader *ld, struct known_agent *a)
     free(a);
 }
 
-/* Anybody who knows a transaction's id can send an agent statements under it. So each TASK_PREPARE names the
- * transaction's client, and the agent prepares only what that client has sent. A joined branch names its
+/* Names the transaction's client in each TASK_PREPARE, so that the agent prepares only what that client has
+ * sent. Anybody who knows a transaction's id can send an agent statements under it. A joined branch names its
  * service's client already. */
 static void add_owners(const struct leader *ld, struct wire_task *items, size_t n)
 {
@@ -147,8 +147,8 @@ void agents_keys_changed(struct leader *ld)
     ld->tasks_dirty = true;
 }
 
-/* The leader dropped the resources that these agents' keys did not permit, so the agents must list them
- * again. */
+/* Makes the agents list their resources again, because the leader has dropped those that their keys did not
+ * permit. */
 void agents_granted(struct leader *ld, const char *key_name)
 {
     struct known_agent *a, *next;
@@ -324,9 +324,9 @@ void agents_wait(struct leader *ld, struct known_agent *a, const struct reply_to
                  const struct wire_pull *m)
 {
     a->to = *from;
-    /* The agent repeats its reports until it gets an answer, so a PULL with reports is answered by the next
-     * tick, and at once if it has many. A list of open branches needs an answer before the next one arrives.
-     * A stopping agent waits for an answer before it exits. */
+    /* Answer by the next tick if the agent waits for it: it repeats its reports until then, needs an answer to
+     * a list of open branches before it sends the next, and exits only after one. Many reports are answered at
+     * once. */
     if (m->n_reports > 0 || m->unprepared.len > 0 || m->availability.stopping)
         a->due_ms = ld->now;
     else if (!a->parked || m->availability.renew_ms == 0) /* frequent PULLs must not postpone the keepalive */

@@ -153,7 +153,8 @@ void open_branches_take(struct leader *ld, struct known_agent *a, const struct w
     }
 }
 
-/* A decision cannot include a branch that is still open, and an ended session gets no new decision. */
+/* Returns whether an open branch can no longer commit. A decision cannot include it, and an ended session gets
+ * no new decision. */
 static bool is_abandoned(const struct leader *ld, const struct txid *id)
 {
     enum ledger_status status = ledger_branch_status(ld->ledger, id);

@@ -73,7 +73,8 @@ static void log_heuristic(struct leader *ld, const struct wire_report *r, enum h
     if (!quota_keep_heuristic(ld, r->resource) || status == STATUS_FOREIGN || status == STATUS_OPEN ||
         status == STATUS_LOST || was_forgotten(ld, r, kind))
         return;
-    /* ◆ The record would add the branch to the COMMIT, and a later scan would commit it. */
+    /* ◆ Log nothing for an omitted branch. The record would add it to the COMMIT, and a later scan would commit
+     * it. */
     if (kind != HEURISTIC_COMMIT && recovery_is_omitted(ld, &r->id, r->branch))
         return;
     record.heuristic.branch = r->branch;

@@ -256,8 +256,8 @@ static void keeping_answer(struct leader *ld, struct keeping *k, enum tx_outcome
     answer_voting(ld, &k->to, outcome);
 }
 
-/* ◆ One answer finishes all kept branches. So it is a commit only if the decision lists each of them, and none
- * must wait for another branch. */
+/* ◆ Answers with a commit only if the decision lists each kept branch, and none must wait for another branch,
+ * because one answer finishes them all. */
 static enum tx_outcome choose_answer(const struct leader *ld, const struct leader_txn *decided, unsigned first,
                                      uint16_t kept)
 {
@@ -376,7 +376,7 @@ static void take_kept(struct leader *ld, struct join *j, const struct reply_to *
         answer_voting(ld, from, k != NULL && k->state == KEEPING_ANSWERED ? k->answer : TX_OUTCOME_FORGOTTEN);
 }
 
-/* A branch counts as finished only if the service has got a verdict for it. */
+/* Counts the branches as finished only if the service has got a verdict for them. */
 static void take_let_go(struct keeping *k, uint16_t finished)
 {
     if (k->state == KEEPING_ANSWERED && k->answer != TX_OUTCOME_FORGOTTEN)
@@ -422,9 +422,9 @@ static bool has_keeping(const struct leader *ld, const struct joined_txn *t)
     return false;
 }
 
-/* ◆ Joins are dropped only when their transaction is no longer open, which is final. Otherwise the numbers
- * would start again, and a duplicate could get those of a listed branch. An expired context is not enough: the
- * clock may step back, and the transaction may have a later one. */
+/* ◆ Drops a transaction's joins only when it is no longer open, which is final. Otherwise the numbers would
+ * start again, and a duplicate could get those of a listed branch. An expired context is not enough: the clock
+ * may step back, and the transaction may have a later one. */
 static void joins_tick(struct leader *ld)
 {
     struct joined_txn *t, *next;
@@ -477,7 +477,8 @@ static int refuse_for_now(struct admission *a, const char *why)
     return err_set(&a->error, TX_EREFUSED, "%s", why);
 }
 
-/* Only an insecure node accepts a session without a key. It cannot check signatures or `callers`. */
+/* Checks the caller's session, signature and name. A sender without a key, which only an insecure node accepts,
+ * skips the last two. */
 static int check_signer(const struct leader *ld, struct admission *a)
 {
     const struct session *s = ledger_session(ld->ledger, a->context.signer);
@@ -550,7 +551,8 @@ static int admit(struct leader *ld, struct admission *a)
 
     if (!call_context_parse(a->request->context, &a->context))
         return err_set(&a->error, TX_EPROTO, "the text is not the context of a call");
-    /* This comes from outside, so it must not count as a sign of a lost group (leader_check_group()). */
+    /* Avoid leader_check_group(): the context comes from outside, so it must not count as a sign of a lost
+     * group. */
     if (a->context.id.group != ld->group)
         return err_set(&a->error, TX_EDENIED,
                        "the context belongs to another group; caller and service need the same coordinators");

@@ -142,8 +142,7 @@ static const char *why_malformed(const struct wire_decide *m)
     return m->verdict == VERDICT_STAGED ? why_not_stageable(m) : NULL;
 }
 
-/* Right after a change of leaders, live agents may not have connected to the new one yet. Returns whether they
- * have had agent_timeout_ms to do so. */
+/* Returns whether live agents have had agent_timeout_ms to connect to this leader. */
 static bool agents_known(const struct leader *ld)
 {
     return ld->now - ld->leading_since >= ld->options.agent_timeout_ms;
@@ -177,8 +176,8 @@ static bool has_connected_agent(const struct leader *ld, const char *resource)
     return false;
 }
 
-/* Agents refuse to begin remote branches during a drain, so those that they hold may still commit. The leader
- * does not know when a direct branch began. */
+/* Returns whether a drain refuses the branch. Until the drain is done, remote branches may commit, because
+ * agents begin no new ones. Direct ones may not, because the leader does not know when they began. */
 static bool is_drained_out(const struct leader *ld, const struct branch_ref *b)
 {
     enum drain_state state = ledger_drain_state(ld->ledger, b->resource);
@@ -234,7 +233,7 @@ static void decide_refuse(struct leader_txn *t)
     t->origin = ORIGIN_COORDINATOR;
 }
 
-/* No agent begins a branch in a drained resource, so the abort need not wait for one to roll it back. */
+/* Counts remote branches in a drained resource as rolled back, because no agent has begun them. */
 static void leave_drained_out(const struct leader *ld, struct leader_txn *t)
 {
     for (struct commit_branch *b = t->commit.branches; b < t->commit.branches + t->commit.n; b++) {

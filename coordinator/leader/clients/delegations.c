@@ -71,7 +71,7 @@ static void delegation_end(struct delegation *d, int code, const char *text)
 
 /* Choosing an agent */
 
-/* Agents announce their availability since version 9, which also brought the delegations. */
+/* Recognizes an agent of version 9 or later by its availability, which came with the delegations. */
 static bool agent_knows_delegations(const struct known_agent *a)
 {
     return a->availability.renew_ms != 0;
@@ -133,7 +133,8 @@ static void delegation_end_without_agent(struct delegation *d, const struct cand
 
 static void delegation_answered(void *arg, const char *json);
 
-/* Each delegation starts at another agent, so a client that asks again gets past one whose connection hangs. */
+/* Asks the next agent. Each delegation starts at another one, so that a client that asks again gets past one
+ * whose connection hangs. */
 static void delegation_ask_next(struct delegation *d)
 {
     struct leader *ld = d->leader;
@@ -249,8 +250,8 @@ static bool delegation_find_victim(const struct leader *ld, const struct sender 
     return true;
 }
 
-/* The session may have ended, because a one-phase commit does not need it. But only while the ledger has it can
- * authorize_request() check its owner. */
+/* Returns whether the ledger has the session, because only then can authorize_request() check its owner. It may
+ * have ended, since a one-phase commit does not need it. */
 static bool delegation_has_known_session(const struct leader *ld, const struct txid *id)
 {
     const struct session *s = ledger_session(ld->ledger, id->session);

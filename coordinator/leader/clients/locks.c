@@ -110,7 +110,7 @@ static bool is_suspect(const struct leader *ld, const struct pending_lock *c)
 
 /* Answers */
 
-/* A suspect counts as queued at first, so that its client watches it. */
+/* Reports a suspect as queued at first, so that its client watches it. */
 static struct wire_locked answer_of_request(const struct leader *ld, const struct pending_lock *c)
 {
     if (!is_suspect(ld, c))
@@ -120,8 +120,8 @@ static struct wire_locked answer_of_request(const struct leader *ld, const struc
     return (struct wire_locked){.state = LOCK_DEADLOCK, .text = "unconfirmed"};
 }
 
-/* A client takes an answer to mean that its request has renewed the session. So it gets TX_EUNKNOWN while the
- * session's expiry is proposed and not yet logged. */
+/* Answers TX_EUNKNOWN while the session's expiry is proposed and not yet logged. The client would take any
+ * other answer to mean that its request has renewed the session. */
 static void answer_request(struct leader *ld, const struct pending_lock *c)
 {
     const struct wire_message m = {.type = WIRE_LOCKED, .locked = answer_of_request(ld, c)};

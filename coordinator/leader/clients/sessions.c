@@ -281,8 +281,7 @@ static void stop_heartbeat(struct leader *ld, struct client_session *cs)
     cs->heartbeat_waits = cs->heartbeat_sent = false;
 }
 
-/* The answer waits until the acknowledgements are in the log, because the client forgets them when it gets
- * the answer. */
+/* Answers only when the acknowledgements are in the log, because the client then forgets them. */
 void sessions_heartbeat(struct leader *ld, const struct reply_to *from, const struct wire_heartbeat *m)
 {
     struct client_session *cs = leader_touch_session(ld, m->session, m->nonce);

@@ -63,8 +63,7 @@ void leader_set_members(struct leader *ld, uint64_t now, const uint64_t *ids, si
         nodes_begin(ld);
 }
 
-/* A node may report its address again before the record is applied. The record is then logged twice, which is
- * harmless. */
+/* May log the address twice, if the node reports it again before the record is applied. That is harmless. */
 void leader_set_node_address(struct leader *ld, uint64_t now, uint64_t id, const char *address)
 {
     const struct ledger_node *n = ledger_get_node(ld->ledger, id);

@@ -25,7 +25,8 @@ struct leader_part {
     void (*flush)(struct leader *ld);
     void (*log_waiting)(struct leader *ld);
     void (*send)(struct leader *ld);
-    /* Handles the end of the proposal with this number from leader_log(). Unless `committed`, it may be lost. */
+    /* Handles the end of the proposal with this number from leader_log(). Unless `committed`, it may be lost.
+     */
     void (*proposed)(struct leader *ld, uint64_t proposal_id, bool committed);
     /* Empties the part's state when the node stops leading. With `notify`, waiting requests get an error. */
     void (*clear)(struct leader *ld, bool notify);

@@ -131,8 +131,9 @@ static void pending_proposed(struct leader *ld, uint64_t proposal_id, bool commi
 
 /* Questions to agents */
 
-/* Every node numbers its questions from 1, and an agent resends its answers to a new leader. The nonce keeps an
- * answer about an earlier server from counting for the present one. */
+/* Returns a nonce that keeps an answer about an earlier server from counting for the present one. The
+ * question's number is not enough: every node counts from 1, and an agent resends its answers to a new
+ * leader. */
 static uint64_t inspection_nonce(const struct pending_inspection *i)
 {
     return i->generation != 0 ? i->generation ^ (i->since_ms << 24) : 0;

@@ -145,8 +145,9 @@ bool resources_is_service(const struct agent_resource *ar)
     return kind_get(ar->kind)->is_embedded;
 }
 
-/* A resource with an unfinished branch cannot be removed. But a commit may be requested while the removal is on
- * its way to the log, and an operator may commit a branch that a scan has discovered anywhere. */
+/* Returns ORDER_UNKNOWN for an unregistered resource. That can happen although one with an unfinished branch
+ * cannot be removed: a commit may be requested while the removal is on its way to the log, and an operator may
+ * commit a branch that a scan has discovered anywhere. */
 enum commit_order resources_commit_order(const struct leader *ld, const char *resource)
 {
     const struct ledger_resource *r = ledger_get_resource(ld->ledger, resource);
@@ -260,9 +261,10 @@ static void register_resource(struct leader *ld, struct served_resource *s, cons
     s->proposal_id = leader_log(ld, &record);
 }
 
-/* MariaDB and MySQL have the same branches and receipts, and an agent is up only if its server is of its kind.
- * So the change is no greater than a new address in the agent's settings. An agent that has reached a server of
- * the registered kind prevents it, and a new leader first gives such an agent the time to connect. */
+/* Returns whether the agent's kind may replace the registered one. That is allowed between MariaDB and MySQL,
+ * which have the same branches and receipts, because an agent is up only if its server is of its kind. An agent
+ * that has reached a server of the registered kind prevents it, and a new leader first gives such an agent the
+ * time to connect. */
 static bool is_kind_corrected(const struct leader *ld, const struct agent_resource *ar)
 {
     const struct ledger_resource *r;

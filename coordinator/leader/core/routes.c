@@ -26,7 +26,8 @@ static struct agent_resource *find_named(const struct served_resource *s, const 
     return ar;
 }
 
-/* A dead agent and its replacement may have the same address, so the better state wins. */
+/* Returns the agent in the best state at this address, because a dead agent and its replacement may share
+ * it. */
 static struct agent_resource *find_owning_agent(const struct leader *ld, const struct served_resource *s,
                                                 const char *address)
 {
@@ -97,7 +98,8 @@ static struct agent_resource *choose_finisher(const struct leader *ld, const str
     return owning == NULL && is_new_leader(ld) ? NULL : choose_any(ld, s, task);
 }
 
-/* Only the owning agent can prepare a branch. Another agent can still find out whether it is prepared. */
+/* Chooses the owning agent, which alone can prepare the branch. If that has failed, chooses another, which can
+ * still find out whether it is prepared. */
 static struct agent_resource *choose_voter(const struct leader *ld, const struct served_resource *s,
                                            const struct task *task)
 {
@@ -114,7 +116,8 @@ static struct agent_resource *choose_voter(const struct leader *ld, const struct
     return owning;
 }
 
-/* Agents may reach different servers. One that does not see the branch would report its rollback as done. */
+/* Prefers the agent that reported the branch. Another may reach a server without it, and would report its
+ * rollback as done. */
 static struct agent_resource *choose_reporter(const struct leader *ld, const struct served_resource *s,
                                               const struct task *task)
 {
@@ -165,7 +168,7 @@ static bool goes_round(const struct leader *ld, const struct task *task, const s
     if (task->tries == 0 || task->for_whom > FOR_FIRST_OR_ANY)
         return false;
     if (task->is_remote &&
-        task->who == NULL) /* in MariaDB only the owning agent can finish it, so each agent must try */
+        task->who == NULL) /* try each agent, because in MariaDB only the owning one can finish it */
         return true;
     return task->stuck || task->tries >= PREFERRED_TRIES || !balance_is_responsive(ld, preferred) ||
            routes_is_doubtful(task, preferred->agent);

@@ -74,7 +74,8 @@ static void reassign(const struct leader *ld, struct served_resource *s, struct 
     }
 }
 
-/* This is the only walk through a whole backlog, and it happens only when an agent's state changes. */
+/* Assigns the queued tasks anew if an agent's state has changed. This is the only walk through a whole
+ * backlog. */
 static void follow_agents(const struct leader *ld, struct served_resource *s)
 {
     if (!routes_refresh(ld, s))
@@ -126,7 +127,7 @@ static size_t tasks_take_from(struct leader *ld, struct agent_resource *ar, enum
         if (!may_take(ld, task, ar))
             continue;
         items[n] = task->item(ld, task);
-        /* ◆ The check says nothing about a server that the agent reaches later. */
+        /* ◆ Bind the task to the checked server, because the agent may reach another one later. */
         if (task->for_whom == FOR_CHECKED)
             items[n].generation = ar->server.generation;
         n++;

@@ -130,7 +130,7 @@ static void open_txn_set_branches(struct leader *ld, struct open_txn *t, const s
     }
 }
 
-/* A client may report the transactions of its present session, and those of its own ended ones. */
+/* Returns whether the transaction belongs to the client's present session, or to one of its own ended ones. */
 static bool may_report(const struct leader *ld, const struct client_session *cs, const struct txid *id)
 {
     const struct session *own = ledger_session(ld->ledger, cs->id),
@@ -231,7 +231,7 @@ void deadlock_take_stamps(struct leader *ld, const struct client_session *cs, co
     }
 }
 
-/* A root counts only if this leader has admitted the join. Otherwise any client could pose as a part of a
+/* Accepts a root only if this leader has admitted the join. Otherwise any client could pose as a part of a
  * transaction, and have the real parts cancelled when they wait for it. */
 void deadlock_take_parts(struct leader *ld, const struct client_session *cs, const struct wire_list *list)
 {
@@ -495,8 +495,8 @@ static bool has_named_wait(const struct leader *ld)
     return false;
 }
 
-/* Without a wait for a named lock, a cycle that no database sees needs a transaction with several branches
- * or parts. */
+/* Asks only about transactions with several branches or parts, unless one waits for a named lock. The others
+ * cannot form a cycle that no database sees. */
 static void round_begin(struct leader *ld)
 {
     size_t least_branches = has_named_wait(ld) ? 1 : 2;

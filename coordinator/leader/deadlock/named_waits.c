@@ -20,8 +20,8 @@ struct txid named_waits_id(const struct leader *ld, const struct locker *k)
     return (struct txid){ld->group, k->session, k->sequence, cs != NULL ? cs->nonce : 0};
 }
 
-/* A shared claim waits for shared owners only because of an exclusive claim before it. That claim counts only
- * if its client reports it. */
+/* Counts a shared claim as blocked by shared owners only if an exclusive claim comes before it, and that
+ * claim's client reports it. */
 bool named_waits_is_blocked(const struct leader *ld, struct open_txn *txns, const struct lock_claim *c,
                             uint64_t since_ms)
 {
@@ -40,7 +40,7 @@ bool named_waits_is_blocked(const struct leader *ld, struct open_txn *txns, cons
     return false;
 }
 
-/* The rule of locker_is_stalled_by(), which also covers a thread in a remote statement. */
+/* Extends the rule of locker_is_stalled_by() to a thread in a remote statement. */
 bool named_waits_stalls(const struct leader *ld, const struct open_txn *t, const struct locker *k)
 {
     const struct locker *waiter = t->thread != 0 && t->thread == k->thread ? locker_of_txn(ld, t) : NULL;

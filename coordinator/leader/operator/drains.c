@@ -37,7 +37,7 @@ static enum drain_state state_of(const struct served_drain *d)
     return ledger_drain_state(d->leader->ledger, d->served->name);
 }
 
-/* A client has just been refused, and rolls the branch back on its own connection. Such branches must not
+/* Returns whether the branch's client has just been refused, and rolls it back itself. Such branches must not
  * count, or clients that retry would keep the drain from ending. */
 static bool is_being_refused(const struct leader *ld, const struct leader_txn *t, const struct commit_branch *b)
 {
@@ -45,7 +45,8 @@ static bool is_being_refused(const struct leader *ld, const struct leader_txn *t
            ld->now - t->since_ms < 2ULL * ld->options.grace_ms;
 }
 
-/* A finished branch counts until its transaction ends, because a new leader would hand it out again. */
+/* Counts the transactions with a branch in the resource. Even a finished one counts until its transaction ends,
+ * because a new leader would hand it out again. */
 static size_t count_transactions(const struct leader *ld, const char *resource)
 {
     size_t n = 0;
@@ -91,7 +92,8 @@ static void round_end(struct served_drain *d)
         return;
     d->last = *r;
     d->due_ms = ld->now + (is_released(r) ? DRAIN_IDLE_MS : DRAIN_BUSY_MS);
-    /* A new leader first lets all agents connect, because any of them may hold a branch. */
+    /* Finish only after all agents have had time to connect to a new leader, because any of them may hold a
+     * branch. */
     if (r->state == DRAIN_BEGUN && is_empty(r) && !transient_is_new(ld, ld->now) &&
         count_transactions(ld, d->served->name) == 0)
         propose(d, DRAIN_CHANGE_FINISH);
@@ -116,7 +118,8 @@ static void round_take_answer(void *arg, const char *json)
         round_end(d);
 }
 
-/* An agent that has stopped in good order counts as alive for a while, but has no connections. */
+/* Leaves out an agent that has stopped in good order. It counts as alive for a while, but has no
+ * connections. */
 static bool is_running(const struct leader *ld, const struct known_agent *a)
 {
     return leader_agent_is_alive(ld, a) && !(a->availability.stopping && ld->now - a->heard_ms > PULL_OPEN_MS);
@@ -164,7 +167,8 @@ void drains_changed(struct leader *ld, const char *resource)
     d->due_ms = 0;
 }
 
-/* After a drain, one more round tells the agents. Those that miss it wait for DRAIN_LEASE_MS. */
+/* Begins the rounds that are due. One more after a drain informs the agents; those that miss it wait for
+ * DRAIN_LEASE_MS. */
 static void drains_tick(struct leader *ld)
 {
     for (struct served_resource *s = ld->served; s != NULL; s = s->hh.next) {

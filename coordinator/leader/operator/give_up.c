@@ -20,8 +20,8 @@ static void log_give_up(struct leader *ld, const struct leader_txn *t, const str
     (void)leader_log(ld, &r);
 }
 
-/* A commit also counts as unfinished while it waits for the check of its server. An aborted branch needs no
- * record, because recovery rolls it back if it returns. Only an operator's own decision stays listed. */
+/* Logs a hazard for a commit that is unfinished, or that waits for the check of its server. Simply drops an
+ * aborted branch, because recovery rolls it back if it returns; only an operator's own abort stays listed. */
 static void give_up_branch(struct leader *ld, struct leader_txn *t, struct commit_branch *b,
                            struct leader_given_up *n)
 {

@@ -137,7 +137,7 @@ static int admit_key_change(struct leader *ld, uint64_t now, uint64_t wall, stru
     return rc;
 }
 
-/* The ledger holds a limited number of keys, and revoked ones stay in it. */
+/* Checks the ledger's limit on keys, in which revoked ones count too. */
 static int room_for_key(const struct leader *ld, struct tx_error *e)
 {
     struct ledger_counts c;

@@ -200,7 +200,8 @@ int leader_drain_resource(struct leader *ld, uint64_t now, uint64_t wall, const 
     return rc;
 }
 
-/* If the agents now see no prepared branch, this ignores the ones that earlier scans saw on another server. */
+/* Checks that an operator may accept the server. If the agents now see no prepared branch, ignores those that
+ * earlier scans saw on another server. */
 static int may_accept_resource(const struct leader *ld, const char *name, struct tx_error *e)
 {
     const struct agent_resource *ar = resources_first_agent(ld, name), *other;

@@ -41,7 +41,8 @@ static bool find_open_branch(const struct leader *ld, const struct txid *id, str
     return false;
 }
 
-/* The leader lacks a join that is still on its way, or that an earlier leader has admitted. */
+/* Also consults the client's report and the scans, because the leader lacks a join that is still on its way, or
+ * that an earlier leader has admitted. */
 static bool has_called_services(const struct leader *ld, const struct txid *id)
 {
     struct open_txn_view reported;
@@ -65,8 +66,8 @@ static int refuse_as_unprepared(const struct leader *ld, const struct txid *id, 
     return err_set(e, TX_ENOTFOUND, "no agent sees a prepared branch of it");
 }
 
-/* An operator may decide a transaction that has no decision, if nobody is committing it and agents see a branch
- * of it. An open branch allows only ABORT, and so does a call to a service unless a restore has lost the
+/* Checks that the transaction has no decision, that nobody is committing it, and that agents see a branch of
+ * it. An open branch allows only ABORT, and so does a call to a service unless a restore has lost the
  * decision. */
 static int may_resolve(const struct leader *ld, const struct txid *id, enum verdict verdict,
                        size_t n_discovered, struct tx_error *e)

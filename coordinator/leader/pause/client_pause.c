@@ -77,7 +77,7 @@ static void forget_oldest_ended(struct leader *ld)
         client_pause_free(ld, c);
 }
 
-/* A misspelled resource name must fail: the pause would not cover that database. */
+/* Refuses an unknown resource, because with a misspelled name the pause would not cover that database. */
 static int check_request(const struct leader *ld, const struct wire_pause *m, struct tx_error *e)
 {
     for (size_t i = 0; i < m->n_resources; i++) {

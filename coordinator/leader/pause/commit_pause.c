@@ -254,8 +254,8 @@ static struct pause_attempt *attempt_find(const struct leader *ld, uint64_t id)
     return a;
 }
 
-/* ◆ This node may have been deposed without knowing it. If an entry that it proposes now is committed while it
- * still leads, no other leader has committed anything during the pause. */
+/* ◆ Confirms the pause with a new log entry, because this node may have been deposed without knowing it. If the
+ * entry is committed while the node still leads, no other leader has committed anything during the pause. */
 void commit_pause_release(struct leader *ld, uint64_t id)
 {
     struct pause_attempt *a = attempt_find(ld, id);

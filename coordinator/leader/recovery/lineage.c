@@ -104,7 +104,7 @@ static const struct agent_resource *checking_agent(const struct leader *ld, cons
     return down;
 }
 
-/* An agent of an older version has taken over, so no check will come. */
+/* Returns whether no check will come, because an agent of an older version has taken over. */
 static bool is_left_unchecked(const struct leader *ld, const struct served_resource *s)
 {
     return checking_agent(ld, s) == NULL && resources_first_agent_of(ld, s) != NULL;
@@ -162,8 +162,8 @@ static const struct agent_resource *longest_waiting_agent(const struct lineage *
     return waiting;
 }
 
-/* While there is a problem, the agent that found it makes the checks. Otherwise another agent's check would end
- * the problem while the first agent still gets tasks. */
+/* Chooses the agent for the next check. While there is a problem, that is the agent that found it. Otherwise
+ * another agent's check would end the problem while the first agent still gets tasks. */
 static const struct agent_resource *next_agent(const struct lineage *g)
 {
     const struct agent_resource *ar = g->problem[0] != '\0' ? asked_agent(g) : NULL;
@@ -227,7 +227,8 @@ static void check_pass(struct lineage *g)
 {
     struct agent_resource *ar = asked_agent(g);
 
-    /* A new server has passed the check. Other agents may still reach the old one, so discard their checks. */
+    /* Discard the other agents' checks after a new server has passed, because they may still reach the old
+     * one. */
     if (g->has_scanned && g->asked_changes == g->served->changes)
         g->asked_changes = ++g->served->changes;
     g->asked.gid[0] = g->problem[0] = '\0';
@@ -303,9 +304,9 @@ static void check_scanned(void *arg, const char *json)
         check_end(g, true);
 }
 
-/* A successor may have the position's commit and lack a later one. If it has that branch at all, the branch is
- * prepared again. So the check passes only after a scan that reports no such branch. If the record is still
- * there, an agent commits the branch, and the next check passes. */
+/* Has the agent scan a successor, which may have the position's commit and lack a later one. Such a branch is
+ * prepared again, if the server has it at all, so the check passes only if the scan reports none. If the record
+ * is still there, an agent commits the branch, and the next check passes. */
 static void check_scan(struct lineage *g)
 {
     const struct agent_question question = {.kind = QUESTION_SCAN, .resource = g->served->name};
@@ -314,8 +315,8 @@ static void check_scan(struct lineage *g)
     check_inspect_request(g, &question, check_scanned);
 }
 
-/* If the server has stayed the same, a missing reference commit is ignored: its client has reported a commit
- * that did not happen in this resource. */
+/* Takes the check's next step. Ignores a missing reference commit if the server has stayed the same: its client
+ * has then reported a commit that did not happen in this resource. */
 static void check_judge(struct lineage *g, const struct agent_resource *ar, const struct position_answer *a)
 {
     const char *old = position_of(g).text;
@@ -338,7 +339,7 @@ static void check_judge(struct lineage *g, const struct agent_resource *ar, cons
         check_pass(g);
 }
 
-/* An answer does not count if the agent has reconnected since, or if another server has become the primary. */
+/* Ignores the answer if the agent has reconnected since, or if another server has become the primary. */
 static void check_answered(void *arg, const char *json)
 {
     struct lineage *g = arg;
@@ -413,7 +414,8 @@ static void lineage_tick(struct leader *ld)
 
 /* Commits */
 
-/* If the agent cannot check its server, the check of an agent that can counts for it. */
+/* Returns whether the agent's server has just passed a check. If the agent cannot check, another agent's check
+ * counts for it. */
 static bool is_recently_checked(const struct lineage *g, const struct agent_resource *ar)
 {
     if (ar == NULL || !ar->checks_lineage)
@@ -421,9 +423,9 @@ static bool is_recently_checked(const struct lineage *g, const struct agent_reso
     return ar != NULL && resources_is_checked(ar) && g->leader->now - ar->check.passed_ms < LINEAGE_VALID_MS;
 }
 
-/* ◆ Only an agent can commit a branch on another server than the one that prepared it. That server must be in
- * the log before the transaction's record is dropped. Otherwise the first server could come back, and pass the
- * check. */
+/* ◆ After an agent's commit, delays the transaction's end until a check has logged the server. Only an agent
+ * can commit a branch on another server than the one that prepared it. If the record were dropped first, the
+ * first server could come back, and pass the check. */
 void lineage_note_commit(struct leader *ld, struct leader_txn *t, const struct commit_branch *b,
                          const struct known_agent *by)
 {

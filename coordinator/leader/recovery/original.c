@@ -18,7 +18,8 @@ void original_note_branch(struct original_watch *w, const struct ledger *l, cons
     w->is_at_work |= w->scanned_ms != 0 && is_from_before(l, id);
 }
 
-/* A recovery to a point begins a new timeline, so a server on the first one has not gone back. */
+/* Returns whether the server is still on its first timeline. A recovery to a point would have begun a new
+ * one. */
 static bool has_not_gone_back(const struct ledger *l, const struct wire_report *r)
 {
     struct pg_xid_info branch;
@@ -27,7 +28,8 @@ static bool has_not_gone_back(const struct ledger *l, const struct wire_report *
            branch.timeline == 1;
 }
 
-/* ◆ The wait lets a running original finish the branches that the first scan has met by chance. */
+/* ◆ Waits before it presumes an abort, so that a running original can finish the branches that the first scan
+ * has met by chance. */
 enum original_verdict original_judge(const struct original_watch *w, const struct ledger *l,
                                      const struct wire_report *r, uint64_t now, uint64_t wait_ms)
 {

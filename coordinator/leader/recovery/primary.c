@@ -95,7 +95,8 @@ static void set_standing(struct leader *ld, struct agent_resource *ar, enum stan
         ar->verdict.is_barred = standing == STANDING_OTHER;
 }
 
-/* ◆ Agents on any other server lose their work in the same turn of the event loop. */
+/* ◆ Makes this server the primary, and stops the work of agents on any other in the same turn of the event
+ * loop. */
 static void set_primary(struct primary *p, struct server_id server)
 {
     p->server = server;
@@ -124,7 +125,8 @@ static void take_confirmation(struct primary *p, struct agent_resource *waiting,
         set_standing(p->leader, waiting, STANDING_OTHER);
 }
 
-/* A new leader lets the primary's agents connect before it gives work to any other server. */
+/* Judges a server by its own answer. A new leader first lets the primary's agents connect, before it gives work
+ * to any other server. */
 static void take_check(struct primary *p, struct agent_resource *ar, const struct position_answer *a)
 {
     bool is_early = p->server.run == 0 && p->leader->now - p->leader->leading_since < APPEAR_MS;
@@ -137,8 +139,8 @@ static void take_check(struct primary *p, struct agent_resource *ar, const struc
         set_primary(p, ar->server.id);
 }
 
-/* An agent that was cut off may be the only one that repeats its verdict to a new leader. Then only the
- * resource's lineage problem shows that the verdict is outdated. */
+/* Deposes an inherited primary that lacks commits. An agent that was cut off may be the only one that repeats
+ * its verdict to a new leader, and then only the resource's lineage problem shows that it is outdated. */
 static void take_recheck(struct primary *p, struct agent_resource *ar, const struct position_answer *a)
 {
     p->is_rechecked = a->lacks == NULL;
@@ -179,8 +181,8 @@ static void question_answered(void *arg, const char *json)
     cJSON_Delete(answer);
 }
 
-/* An agent on the primary must connect anew, because the resource's address may have moved while its
- * connections stayed open. */
+/* Asks an agent about its server. One on the primary must connect anew, because the resource's address may have
+ * moved while its connections stayed open. */
 static void question_ask(struct primary *p, const struct agent_resource *waiting,
                          const struct agent_resource *asked)
 {
@@ -259,8 +261,9 @@ static void primary_tick(struct leader *ld)
 
 /* Agents' reports */
 
-/* A server that has restarted gets a new check, because it may have become the primary's standby and then its
- * successor. But an agent that reaches another database keeps STANDING_OTHER. */
+/* Returns whether the agent keeps STANDING_OTHER, as it does on the same server or in another database. A
+ * server that has restarted gets a new check, because it may have become the primary's standby and then its
+ * successor. */
 static bool stays_barred(const struct primary *p, const struct agent_resource *ar, struct server_id now)
 {
     return ar->verdict.is_barred && ar->verdict.instance == ar->instance &&
@@ -268,7 +271,8 @@ static bool stays_barred(const struct primary *p, const struct agent_resource *a
            (now.run == ar->server.id.run || server_id_databases_differ(now.database, p->server.database));
 }
 
-/* If the agent has a verdict for a generation that is new to this leader, an earlier leader gave it. */
+/* Starts anew for a generation that this leader has not seen. If the agent has a verdict for it, adopts that
+ * from the earlier leader. */
 static void take_generation(struct primary *p, struct agent_resource *ar, const struct wire_resource *r)
 {
     ar->verdict = (struct server_verdict){

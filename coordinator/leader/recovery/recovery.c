@@ -291,8 +291,8 @@ static void recovery_hand_out(struct leader *ld, struct discovered_branch *disco
     tasks_add(ld, &discovered->task);
 }
 
-/* Only the agent that reported the branch gets the task, because the operator's choice is about that server.
- * Other agents may reach the right server. A commit that must wait for another branch follows a later scan. */
+/* Hands the operator's verdict to the agent that reported the branch, because other agents may reach another
+ * server. A commit that must wait for another branch follows a later scan. */
 static void hand_out_choice(struct leader *ld, struct discovered_branch *discovered)
 {
     enum commit_order order = resources_commit_order(ld, discovered->key.resource);
@@ -370,8 +370,8 @@ static void abort_later(struct leader *ld, struct discovered_branch *discovered,
                   "its session is from before the restore, and it began after that");
 }
 
-/* ◆ The ledger may have dropped a COMMIT of this transaction. So the abort is presumed only after a check,
- * begun after this report, has shown that the server has all commits. */
+/* ◆ Presumes the abort only after a check, begun after this report, has shown that the server has all commits.
+ * The ledger may have dropped a COMMIT of this transaction. */
 static void take_forgotten(struct leader *ld, struct discovered_branch *discovered, const struct wire_report *r)
 {
     uint64_t check = discovered->choice == VERDICT_NONE ? lineage_note_forgotten(ld, r) : 0;

@@ -71,7 +71,7 @@ static void restore_xid_tick(struct leader *ld)
     }
 }
 
-/* ◆ Only a logged decision counts, not a proposed one. Until it is in the log, an operator may still decide
+/* ◆ Counts only a logged decision, not a proposed one. Until it is in the log, an operator may still decide
  * otherwise at another leader. */
 void restore_xid_decided(struct leader *ld, const struct record *r, const struct ledger_result *result)
 {
@@ -98,7 +98,7 @@ bool restore_xid_has_aborted(const struct leader *ld, const struct txid *id)
     return false;
 }
 
-/* After a database failover the xids continue on another timeline, so the leader asks for a new restore xid. */
+/* Asks for a new restore xid after a database failover, because the xids continue on another timeline. */
 enum began restore_xid_compare(struct leader *ld, const struct wire_report *r)
 {
     struct restore_xid *m = resources_get(ld, r->resource)->restore_xid;

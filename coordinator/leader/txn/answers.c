@@ -27,7 +27,7 @@ static void explain_presumed_abort(const struct leader *ld, uint64_t session, st
     out->cause = has_expired ? WIRE_CAUSE_UNAVAILABLE : WIRE_CAUSE_REFUSED;
 }
 
-/* Adds the cause. The log may have cut the reason short, so this leader's own copy is better. */
+/* Adds the cause. Prefers this leader's own copy of the reason, because the log may have cut it short. */
 static void explain_logged_abort(const struct decision *decision, const struct leader_txn *t,
                                  char resource[NAME_LIMIT + 1], struct wire_decided *out)
 {

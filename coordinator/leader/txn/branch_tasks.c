@@ -4,9 +4,9 @@
 #include "coordinator/leader/core/tasks.h"
 #include "libtx/shared/util/crash_point.h"
 
-/* TASK_PREPARE carries the evidence that the client sent. All other tasks get the evidence from the
- * transaction's record. That record stays until every branch is finished. An operator's FORGET can end it
- * earlier only if all branches are heuristic, and decisions_heuristic() has finished those. */
+/* Builds the task's message. TASK_PREPARE carries the evidence that the client sent, and all other tasks that
+ * of the transaction's record. That record stays until every branch is finished. An operator's FORGET can end
+ * it earlier only if all branches are heuristic, and decisions_heuristic() has finished those. */
 static struct wire_task branch_task_item(const struct leader *ld, const struct task *task)
 {
     const struct branch_task *branch_task =

@@ -102,8 +102,8 @@ void decisions_ended(struct leader *ld, const struct record *r)
         transactions_step(ld, t, COMMIT_ENDED);
 }
 
-/* The branch is finished once its heuristic outcome is in the log. That holds even if another leader proposed
- * the record, or if the task was resent meanwhile. */
+/* Counts the branch as finished, now that its heuristic outcome is in the log. That holds even if another
+ * leader proposed the record, or if the task was resent meanwhile. */
 void decisions_heuristic(struct leader *ld, const struct record *r)
 {
     const struct decision *decision = ledger_decision(ld->ledger, r->session, r->sequence);

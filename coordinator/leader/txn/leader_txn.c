@@ -46,7 +46,7 @@ static const char *best_evidence(const struct branch_ref *ref)
     return ref->early_vote != NULL && *ref->early_vote != '\0' ? ref->early_vote : ref->evidence;
 }
 
-/* The client reports the votes of direct branches, and the early votes of remote ones. */
+/* Counts a direct branch as prepared, and a remote one if the client has its early vote. */
 static enum commit_branch_state reported_vote(const struct branch_ref *ref)
 {
     return ref->kind == BRANCH_DIRECT || ref->early_vote != NULL ? BRANCH_VOTED_YES : BRANCH_VOTING;

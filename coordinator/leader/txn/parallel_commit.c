@@ -37,8 +37,9 @@ void parallel_commit_resume(struct leader *ld, struct leader_txn *t)
         transactions_step(ld, t, COMMIT_CLIENT_SILENT);
 }
 
-/* A transaction that has proposed a verdict keeps waiting for it. But the ledger refuses an abort that this
- * leader proposed before it knew of the staged record. Then the transaction returns to the staged state. */
+/* Moves the transaction to the staged state, unless it is there or waits for a verdict that it has proposed. It
+ * also moves after an abort that this leader proposed before it knew of the staged record, because the ledger
+ * refuses that. */
 void parallel_commit_applied(struct leader *ld, struct leader_txn *t, const struct record *r)
 {
     bool refused = r->decide.verdict == VERDICT_ABORT && t->commit.verdict == VERDICT_ABORT;
@@ -54,7 +55,7 @@ void parallel_commit_applied(struct leader *ld, struct leader_txn *t, const stru
 
 /* Verdicts */
 
-/* The decision may name only staged branches, each of them once. */
+/* Checks that the decision names only staged branches, each of them once. */
 static int check_staged_branches(const struct leader_txn *t, const struct wire_decide *m, struct tx_error *e)
 {
     for (size_t i = 0; i < m->n_branches; i++) {
@@ -92,7 +93,8 @@ void parallel_commit_force(struct leader *ld, struct leader_txn *t, enum verdict
     transactions_step(ld, t, verdict == VERDICT_COMMIT ? COMMIT_ASKED : COMMIT_CHOSEN);
 }
 
-/* Agents finish all branches from now on: the client is gone, or will get its answer with the decision. */
+/* Also leaves all branches to the agents, because the client is gone, or gets its answer only with the
+ * decision. */
 void parallel_commit_take_vote(struct leader *ld, struct leader_txn *t, struct commit_branch *b,
                                const struct wire_report *r)
 {

@@ -195,8 +195,8 @@ static void quota_release(struct quota_client *client, struct quota *s)
 
 /* Counting a transaction in the quotas */
 
-/* A branch that waits for another branch's commit does not count. Otherwise one database's outage would use up
- * the quota of a Redis that other databases' transactions need too. */
+/* Leaves out a branch that waits for another branch's commit. Otherwise one database's outage would use up the
+ * quota of a Redis that other databases' transactions need too. */
 static bool quota_is_unfinished(const struct leader_txn *t, const struct commit_branch *b)
 {
     return b->state != BRANCH_DONE && b->state != BRANCH_VOTED_READ_ONLY && b->state != BRANCH_VOTED_NO &&

@@ -32,8 +32,8 @@ enum suspicion suspects_judge(const struct decision *decision)
         return SUSPICION_NONE;
     if (!branches_followed(decision))
         return SUSPICION_BRANCH;
-    /* Agents report a rollback as heuristic only if they had to commit. So this ABORT was presumed when the
-     * record of a COMMIT was already gone. */
+    /* Suspect an ABORT. Agents report a rollback as heuristic only if they had to commit, so it was presumed
+     * when the record of a COMMIT was already gone. */
     if (decision->origin != ORIGIN_OPERATOR)
         return decision->verdict == VERDICT_COMMIT ? SUSPICION_NONE : SUSPICION_BRANCH;
     if (decision->verdict == VERDICT_COMMIT)

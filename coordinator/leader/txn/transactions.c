@@ -56,7 +56,8 @@ static struct leader_txn **schedule_of(struct leader *ld, const struct leader_tx
     return t->seldom ? &ld->due_seldom : &ld->due;
 }
 
-/* All transactions in a list get the same delay, so appending keeps the list sorted. */
+/* Appends the transaction to the list for its next check. That keeps the list sorted, because all in it get the
+ * same delay. */
 static void schedule(struct leader *ld, struct leader_txn *t)
 {
     t->seldom = is_left_to_agents(ld, t);
@@ -152,7 +153,8 @@ static size_t leave_unknown_out(const struct leader *ld, struct branch_ref *bran
     return left;
 }
 
-/* Recovery and operators know a branch only from a scan, so its service comes from the joins. */
+/* Sets each joined branch's service. Falls back on the joins, because recovery and operators know a branch only
+ * from a scan. */
 static void name_services(const struct leader *ld, const struct leader_txn *t, struct branch_ref *branches,
                           size_t n)
 {
@@ -219,9 +221,9 @@ void transactions_flush(struct leader *ld)
     }
 }
 
-/* If too many heuristic outcomes are kept already, the transaction stays unfinished and counts in its client's
- * quota until an operator has deleted some. Otherwise a client could fill the ledger by having branches
- * committed that it never prepared: each of them leaves a heuristic outcome. */
+/* Logs nothing if too many heuristic outcomes are kept already. The transaction then stays unfinished, and
+ * counts in its client's quota until an operator has deleted some. Otherwise a client could fill the ledger by
+ * having branches committed that it never prepared: each of them leaves a heuristic outcome. */
 void transactions_note_heuristic(struct leader *ld, struct leader_txn *t, struct commit_branch *b,
                                  enum heuristic kind, const char *text)
 {
@@ -278,9 +280,8 @@ void transactions_step(struct leader *ld, struct leader_txn *t, enum commit_even
 
 /* Sessions */
 
-/* The client is gone, so agents must finish its branches. A transaction without a decision will never be
- * committed: the end of the session is in the log (the fence). The fence does not abort a staged transaction,
- * but its client can no longer report whether the branches are prepared, so agents must find out. */
+/* Aborts a transaction that waits for votes, because the end of its session is in the log (the fence). The
+ * fence does not abort a staged transaction, so agents must find out whether its branches are prepared. */
 void transactions_session_over(struct leader *ld, struct client_session *cs)
 {
     struct leader_txn *t, *next;

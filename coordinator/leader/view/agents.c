@@ -46,8 +46,8 @@ static size_t append_agent(const struct leader *ld, const struct agent_resource 
     return ar->agent->availability.stopping && out[n].state >= AGENT_SILENT ? n : n + 1;
 }
 
-/* An orchestrator replaces a dead agent with one of another name. So each agent takes the place of the last one
- * that fell silent before it joined. Removes that one from `dead`, and returns how many are left. */
+/* Removes from `dead` the last agent that fell silent before the successor joined, and returns how many are
+ * left. An orchestrator replaces a dead agent with one of another name. */
 static size_t drop_predecessor(const struct known_agent *successor, const struct agent_resource **dead,
                                size_t n)
 {

@@ -202,7 +202,8 @@ static bool next_unfinished_branch(struct view *v)
     return true;
 }
 
-/* A decision alone does not free the locks in a resource that is down. */
+/* Adds what keeps a prepared branch's resource from working, because a decision alone does not free its
+ * locks. */
 static void add_prepared_obstacle(struct view *v)
 {
     const struct leader_branch *b = find_worst(v, is_prepared);
@@ -237,8 +238,8 @@ static void next_in_doubt(struct view *v)
     add_prepared_obstacle(v);
 }
 
-/* The client got its answer when the transaction was staged, and now reports whether all branches are prepared.
- * If that report is lost, agents inspect the branches. */
+/* Describes the wait for the client's report that all branches are prepared. If that report is lost, agents
+ * inspect the branches. */
 static void next_staged(struct view *v)
 {
     uint64_t timeout = v->session != NULL ? v->session->transaction_timeout_ms : 0;

@@ -282,7 +282,7 @@ static void set_decided(struct view *v)
         v->t.state = decision->verdict == VERDICT_COMMIT ? VIEW_TXN_COMMITTING : VIEW_TXN_ABORTING;
 }
 
-/* Only the leader has a struct leader_txn; other nodes know no more than "staged". */
+/* Shows just "staged" on a follower, because only the leader has a struct leader_txn. */
 static void set_staged(struct view *v)
 {
     v->t.state = v->txn != NULL ? txn_state(v->txn) : VIEW_TXN_STAGED;
