@@ -38,7 +38,7 @@ __all__ = [
     "TooBig", "Unreachable", "UsageError",
 ]
 
-# Pickles name a class's module, and every release must be able to read those of the others.
+# Give these classes fixed module names, because pickles hold them and must load in every release.
 Outcome.__module__, Rows.__module__, Stats.__module__ = (
     f"{__name__}._backend", f"{__name__}._rows", f"{__name__}._stats")
 for _name in "backend", "client", "rows", "stats":

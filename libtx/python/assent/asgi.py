@@ -51,7 +51,7 @@ class _Caller:
         return message
 
     async def is_gone(self) -> bool:
-        """Call this after the application, because it drops an unread body. It waits for no message."""
+        """True if the caller has disconnected. It drops an unread body, so call it after the application."""
         for _ in "the body", "the disconnect":
             if self._is_gone:
                 break
@@ -130,12 +130,12 @@ class JoinMiddleware:
             scope.update({"headers": _drop(headers, _CONTEXT), REQUEST_KEY: request})
             try:
                 await self._serve(request, scope, _Caller(receive), send)
-            finally:  # If one of them tries again, the request must not commit alone.
+            finally:  # Restore the context, so that an outer middleware's retry does not commit alone.
                 scope["headers"] = headers
                 scope.pop(REQUEST_KEY, None)
 
     async def _serve(self, request: Request, scope: _Message, caller: _Caller, send: _Send) -> None:
-        """The vote waits until the application returns, because a dependency may commit after the response."""
+        """Vote only when the application returns, because a dependency may commit after the response."""
         response = _HeldResponse(request)
         try:
             async with request.joined_async():

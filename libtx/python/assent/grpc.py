@@ -187,7 +187,8 @@ def _wrap_handler(service: Service, handler: Any, details: Any) -> Any:
         return refuse(f"{details.method} is synchronous, so the interceptor needs assent.Client")
     else:
         def behavior(message: Any, context: Any) -> Any:
-            return contextvars.copy_context().run(serve, message, context)  # The thread serves others later.
+            # Run it in a copy of the context, because the thread serves others later.
+            return contextvars.copy_context().run(serve, message, context)
     return grpc.unary_unary_rpc_method_handler(behavior, handler.request_deserializer,
                                                handler.response_serializer)
 

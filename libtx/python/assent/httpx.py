@@ -72,7 +72,7 @@ class _Exchange:
             raise
 
     def _trace(self, event: str, details: object) -> Any:
-        """An inner transport that resends reports only its last error."""
+        """Note whether any attempt has begun to send, because a transport reports only its last error."""
         self._has_begun |= "send_request" in event
         own = self._request.extensions.get("trace")
         return own(event, details) if own else None
@@ -92,7 +92,7 @@ class _Exchange:
 
     def _watch_decoding(self, response: httpx.Response) -> None:
         def read(*arguments: object, **options: object) -> object:
-            del vars(response)[name]  # It would keep the response from being pickled.
+            del vars(response)[name]  # Remove it, because it would keep the response from being pickled.
             return watch(self._call, method(*arguments, **options))
 
         name = "aiter_bytes" if self._is_async else "iter_bytes"
@@ -154,7 +154,7 @@ class AsyncTransport(httpx.AsyncBaseTransport):
 
 
 def _refuse_bypasses(initialize: Callable[..., None]) -> Callable[..., None]:
-    """A client prefers its proxies and mounts to its transport, which cannot notice that."""
+    """Refuse a client whose proxies or mounts would bypass our transport, which cannot notice that itself."""
     def check(client: object, *arguments: object, **options: Any) -> None:
         if isinstance(options.get("transport"), hooks):
             mounts = options.get("mounts") or {}

@@ -18,7 +18,10 @@ _REDIRECTED_BY = "assent_redirected_by"  # a request's attribute
 
 
 def _was_sent(failure: BaseException, adapter: requests.adapters.BaseAdapter) -> bool:
-    """An adapter that resends reports only its last error."""
+    """True if the request may have left.
+
+    Assume so for an adapter that resends, which hides its earlier errors.
+    """
     if getattr(getattr(adapter, "max_retries", None), "total", None) != 0:
         return True
     reason = getattr(next(iter(failure.args), None), "reason", failure)
@@ -29,7 +32,7 @@ def _was_sent(failure: BaseException, adapter: requests.adapters.BaseAdapter) ->
 
 
 def _watch_body(call: Call, response: requests.Response) -> None:
-    """A program reads through iter_content(), which replaces the errors of `raw`, or from `raw` itself."""
+    """Watch both ways to read the body: `raw`, and iter_content(), which replaces the errors of `raw`."""
     def read(method: Callable[..., object], *arguments: object, **options: object) -> object:
         with reading(call):
             result = method(*arguments, **options)
@@ -37,7 +40,8 @@ def _watch_body(call: Call, response: requests.Response) -> None:
 
     def iterate(*arguments: Any, **options: Any) -> Iterator[object]:
         yield from watch_chunks(call, iter_content(*arguments, **options))
-        vars(response).pop("iter_content", None)  # The cycle would keep a large body in memory.
+        # Remove it, because the cycle would keep a large body in memory.
+        vars(response).pop("iter_content", None)
 
     iter_content, vars(response)["iter_content"] = response.iter_content, iterate
     if isinstance(raw := response.raw, urllib3.HTTPResponse):
@@ -54,7 +58,7 @@ class _Adapter(requests.adapters.BaseAdapter):
     def send(self, request: requests.PreparedRequest, *arguments: Any, **options: Any) -> requests.Response:
         if (call := self._services.open_call(request.url or "")) is None:
             return self._adapter.send(request, *arguments, **options)
-        copy = request.copy()  # A redirect inherits the headers of the original.
+        copy = request.copy()  # Change only a copy, because a redirect inherits the headers of the original.
         add_headers(copy.headers, call)
         try:
             response = self._adapter.send(copy, *arguments, **options)

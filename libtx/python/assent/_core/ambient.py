@@ -1,7 +1,7 @@
 """Finds the transactions whose blocks surround the calling thread or task.
 
 A process may have several copies of this package, each with its own state. They do not see each other's
-transactions, so one refuses to act where another's would matter.
+transactions, so each copy refuses work that would have to take part in another copy's transaction.
 """
 
 import sys

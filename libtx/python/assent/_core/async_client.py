@@ -22,12 +22,12 @@ Method = TypeVar("Method", bound=Callable[..., Coroutine[Any, Any, Any]])
 
 @functools.cache
 def _tasks() -> "Tasks":
-    from .._native.asyncio import TASKS  # Importing asyncio imports ssl, which gevent must patch first.
+    from .._native.asyncio import TASKS  # Import it late: asyncio imports ssl, which gevent must patch first.
     return TASKS
 
 
 def _must_be_awaited(method: Method) -> Method:
-    """A call without `await` does nothing, and the block would commit the rest."""
+    """Record each call until it is awaited, so that a forgotten `await` forbids the commit."""
     @functools.wraps(method)
     async def run(self: "AsyncTransaction", *arguments: object, **keywords: object) -> object:
         self._unawaited.remove(method.__name__)
@@ -71,7 +71,7 @@ class AsyncTransaction(BaseTransaction):
             return  # a forked child on its way out
         self._core.check_process()
         if exception is not None:
-            self._core.interrupt()  # the call of another task
+            self._core.interrupt()  # End the call that another task may be running.
         try:
             if not isinstance(exception, GeneratorExit) or self._tasks.is_running():
                 await self._finish(self._core.leave, exception)
@@ -91,7 +91,7 @@ class AsyncTransaction(BaseTransaction):
                 self._mutex.release()
 
         async def acquire() -> bool:
-            """Only the end of the loop cancels this, and the transaction must end then too."""
+            """Return False if the loop's end cancels the wait, because the transaction must still end."""
             try:
                 return await self._mutex.acquire()
             except self._tasks.Cancelled:

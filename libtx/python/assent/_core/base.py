@@ -1,4 +1,4 @@
-"""What the synchronous and the asynchronous API have in common: all that never waits."""
+"""The parts of the synchronous and the asynchronous API that never wait, and so can be shared."""
 
 import contextlib
 import os
@@ -73,7 +73,7 @@ class BaseClient:
         core.backend, core.scope.joined, core.service_run = self._backend, core, Run(previous=None)
         try:
             watch_statements()
-        except LibraryError:  # Forbid only the caller's retry, because this library's writes would go unseen.
+        except LibraryError:  # Join anyway, but forbid a retry, because this library's writes would go unseen.
             core.has_loose_work = True
         return core
 

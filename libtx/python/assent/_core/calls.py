@@ -52,7 +52,10 @@ class Call(abc.ABC):
 
     @abc.abstractmethod
     def _record_failure(self, why: bytes, was_sent: bool) -> bool:
-        """See tx_call_fail(). Return True if this forbids a retry, unless the rollback shows a join."""
+        """See tx_call_fail().
+
+        Return True if the failure forbids a retry. The rollback lifts that if it finds that the service joined.
+        """
 
     def __enter__(self) -> Self:
         return self
@@ -90,7 +93,10 @@ class Call(abc.ABC):
         return self._core.is_open and not self._is_answered
 
     def _fail(self, why: str, evidence: object = None, was_sent: bool = True) -> None:
-        """The program gets no whole response. `evidence` is the exception or response that it gets instead."""
+        """Fail a call that got no complete response.
+
+        `evidence` is the exception or response that came instead.
+        """
         if (core := self._core).is_inherited():
             return
         with core.calls_mutex:
@@ -104,7 +110,7 @@ class Call(abc.ABC):
                 core.losses.append(evidence)
 
     def _fail_for(self, exception: BaseException, was_sent: bool = True) -> None:
-        """A cancellation counts as a loss, because a timeout may have caused it."""
+        """Fail the call. A cancellation counts as a lost request, because a timeout may have caused it."""
         is_loss = is_transport_error(exception) or not isinstance(exception, Exception)
         self._fail(describe(exception), exception if is_loss else None, was_sent)
 

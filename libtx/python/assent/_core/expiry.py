@@ -10,7 +10,7 @@ from .._native.system import read_clock_ms
 # make manual: python_timeout, from libtx/client/options.toml
 DEFAULT_TIMEOUT_MS = 60000
 # end
-GRACE_MS = 1000  # A block whose wait for a lock ends at the timeout keeps its connections.
+GRACE_MS = 1000  # Expire this much later, so that a lock wait that ends at the timeout keeps its connections.
 POLL_MS = 5
 
 
@@ -30,11 +30,11 @@ class Expiry:
         self._set_timer(self._timeout_ms + GRACE_MS)
 
     def read_left_ms(self) -> int:
-        """Before the start, the whole timeout is left."""
+        """Return the time left, which is the whole timeout before `start()`."""
         return self._timeout_ms - (read_clock_ms() - self._start_ms if self._expire else 0)
 
     def explain(self) -> str | None:
-        """Return None before the timeout."""
+        """Return the message for an expired transaction, or None before the timeout."""
         if (age_ms := read_clock_ms() - self._start_ms) <= self._timeout_ms:
             return None
         return (f"rolled back: the transaction is {age_ms} ms old, and its timeout is {self._timeout_ms} ms; "
@@ -53,7 +53,7 @@ class Expiry:
 
     def _ring(self) -> None:
         try:
-            self._is_at_work = True  # first, because stop() clears `_expire` before it reads this
+            self._is_at_work = True  # Set it first, because stop() clears `_expire` before it reads this.
             if (expire := self._expire) and self._pid == os.getpid():
                 if not ((why := self.explain()) and expire(why)):
                     self._set_timer(GRACE_MS)

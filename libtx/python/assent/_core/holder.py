@@ -1,4 +1,4 @@
-"""What holds a client's lock in a backend."""
+"""The interface of a backend's named locks."""
 
 import abc
 import time
@@ -7,7 +7,7 @@ from .._native.runtime import Runtime
 from .._rules.gate import Gate
 
 RELEASED = "the lock is released, because its block has ended"
-WATCH_SLICE_MS = 500  # so that signals, a cancellation and the end of the lock's block are noticed
+WATCH_SLICE_MS = 500  # Watch in slices, to notice signals, a cancellation and the end of the lock's block.
 
 
 class Holder(abc.ABC):
@@ -17,7 +17,7 @@ class Holder(abc.ABC):
 
     @abc.abstractmethod
     async def acquire(self, name: bytes, shared: int, wait_ms: int, caller: object = None) -> None:
-        """See tx_lock_acquire(). For deadlocks, the lock counts as that of `caller`, if there is one."""
+        """See tx_lock_acquire(). Deadlock detection takes `caller`, if given, for the lock's owner."""
 
     @abc.abstractmethod
     async def watch_briefly(self, runtime: Runtime, wait_ms: int) -> None:

@@ -28,7 +28,7 @@ class _Borrower(Holder):
     """One block's use of a lock that a transaction keeps."""
 
     _kept: Kept[Holder] | None = None
-    _own: Holder | None = None  # until the transaction has it, or if that has ended first
+    _own: Holder | None = None  # Set until the transaction takes the lock over, or if it has ended before that.
     _is_released = False
 
     def __init__(self, backend: Backend, runtime: Runtime, cores: list[Core]) -> None:
@@ -40,7 +40,7 @@ class _Borrower(Holder):
         self._locks, self._user = core.gate.locks, User(self._runtime.current(), bool(shared))
         awaited = [each for each in self._cores if each.is_open
                    and each.gate.locks.check_own(key, label, self._user, each.find_caller(), wait_ms != 0)]
-        # Transactions may now wait for each other in a cycle that nobody sees, so their timeout ends the wait.
+        # Wait no longer than the transaction's timeout, because deadlock detection cannot see every cycle here.
         deadline_ms = read_clock_ms() + min(math.inf if wait_ms < 0 else wait_ms, core.expiry.read_left_ms())
         while not self._locks.is_closed:
             self._kept = self._locks.enter(key, label, self._user, may_wait=wait_ms != 0)
@@ -52,7 +52,8 @@ class _Borrower(Holder):
         if self._kept and not shared and (weaker := self._locks.give_up_shared(key)):
             await weaker.release(self._runtime)
         if not (self._kept and self._kept.holder):
-            # A cancellation ends all waits of its caller, so only one at a time counts as the transaction's.
+            # Wait under the transaction's name only if no other request does, because a cancellation ends all
+            # waits under that name.
             is_only_request = self._kept and self._locks.count_requests() == 1
             if is_only_request and core.runtime is self._runtime and core not in awaited:
                 caller = core.find_caller()

@@ -33,7 +33,8 @@ class Outbox:
     def __init__(self, savepoints: Savepoints) -> None:
         self._savepoints = savepoints
         self.resources: set[str] = set()
-        self._mutex = threading.RLock()  # A pipeline does not hold the transaction's mutex.
+        # Separate from the transaction's mutex, which a pipeline does not hold.
+        self._mutex = threading.RLock()
         self._is_closed = False
         self._entries: list[tuple[Command, Callable[[], bool]]] = []
         self._databases: dict[str, int] = {}
@@ -64,7 +65,10 @@ class Outbox:
         return [command for command, has_survived in entries if has_survived()]
 
     def make_rounds(self, commands: list[Command]) -> Iterator[tuple[dict[str, TxnStatement], bool]]:
-        """libtx takes one statement for each resource at a time. All resources end in the last round."""
+        """Yield rounds of at most one statement for each resource, as libtx requires.
+
+        Each comes with a flag for the last round, which holds the last statement of every resource.
+        """
         queues: dict[str, list[Command]] = {}
         for command in commands:
             queues.setdefault(command.resource, []).append(command)

@@ -24,7 +24,7 @@ _random = random.SystemRandom()  # It leaves the program's seeded generator alon
 
 
 async def _repeat(call: Callable[[], Awaitable[T]], attempts: int, runtime: Runtime) -> T:
-    # The function may write in an open transaction, and nothing would undo its first run.
+    # Inside an open transaction, call the function only once, because nothing would undo its writes.
     if find_open_blocks() or is_in_other_copy("transaction"):
         return await call()
     watch_statements()
@@ -61,7 +61,7 @@ def _wrap(function: Callable[P, T], attempts: int) -> Callable[P, T]:
         async def call() -> T | StopIteration:
             try:
                 return function(*arguments, **keywords)
-            except StopIteration as stop:  # A coroutine would turn it into a RuntimeError.
+            except StopIteration as stop:  # Carry it past the coroutine, which would make it a RuntimeError.
                 stops.append(stop)
                 return stop
 
@@ -80,7 +80,7 @@ def _wrap(function: Callable[P, T], attempts: int) -> Callable[P, T]:
     if inspect.isgeneratorfunction(inner) or inspect.isasyncgenfunction(inner):
         raise TypeError(f"cannot retry the generator {function!r}, whose caller has used its values already. "
                         "Move the transaction into a function of its own")
-    wrap_imported_drivers()  # They must report the statements before the first call.
+    wrap_imported_drivers()  # Wrap them now, to see the statements that precede the first call.
     is_async = inspect.iscoroutinefunction(function) or inspect.iscoroutinefunction(type(function).__call__)
     return cast(Callable[P, T], repeat_async) if is_async else repeat
 

@@ -23,7 +23,7 @@ class Scope:
             _SCOPES.set((*_list_open(), (self, is_guest)))
 
     def close(self) -> None:
-        """Call this also in the context that has opened it."""
+        """End the scope. Call it also in the context that opened it, to remove it from there."""
         self.is_closed = True
         _SCOPES.set(tuple(each for each in _SCOPES.get() if each[0] is not self))
 
@@ -39,22 +39,28 @@ def _list_open() -> list[tuple[Scope, bool]]:
 
 
 def list_scopes() -> list[Scope]:
-    """The innermost comes first. A closed one means that the caller has outlived its block."""
+    """Return the scopes, innermost first. A closed one means that the caller has outlived its block."""
     return [scope for scope, is_guest in reversed(_SCOPES.get()) if not (is_guest and scope.is_closed)]
 
 
 def list_surrounding() -> list[Scope]:
-    """A guest may be a pool's thread that works for somebody else by now."""
+    """Return the caller's own and inherited scopes, innermost first.
+
+    Leave out those in which it is only a guest, because a pool's thread may work for somebody else by now.
+    """
     return [*(scope for scope, is_guest in reversed(_SCOPES.get()) if not is_guest), *INHERITED.get()]
 
 
 def list_heritage() -> tuple[Scope, ...]:
-    """Return a thread's `INHERITED`. Work that follows a commit, as in a hook, is outside of that block."""
+    """Return `INHERITED` for a new thread.
+
+    Leave out an open block that has committed, because later work, as in a hook, is not part of it.
+    """
     return tuple(scope for scope in list_surrounding()
                  if scope.is_closed or not ((owner := scope.find_owner()) and owner.is_committed))
 
 
 def forget_ended() -> None:
-    """Call this when a request begins. A server may give it the context of the connection's last request."""
+    """Drop the closed scopes when a request begins, because a server may reuse the last request's context."""
     _SCOPES.set(tuple(_list_open()))
     INHERITED.set(tuple(scope for scope in INHERITED.get() if not scope.is_closed))

@@ -173,7 +173,7 @@ class Core(abc.ABC):
                     await self._execute(statements, is_last)
         except UsageError as cause:
             self.gate.forbid_commit(f"rolled back: {cause}")
-        except Error:  # The transaction can only roll back now, and its commit reports why.
+        except Error:  # Go on, because the transaction can only roll back now, and its commit reports why.
             pass
 
     def _leave_to_commit(self, statements: Mapping[str, TxnStatement]) -> bool:
@@ -181,7 +181,7 @@ class Core(abc.ABC):
         return False
 
     def _must_queue(self, resource: str, statement: str) -> bool:
-        """A command must not overtake those of a pipeline."""
+        """Return True if the statement must go to the outbox, so that it cannot overtake a pipeline's."""
         return resource in self.outbox.resources
 
     def interrupt(self) -> None:
@@ -219,7 +219,7 @@ class Core(abc.ABC):
             self.find_caller = weakref.ref(self.runtime.current())
 
     def _expire(self, why: str) -> bool:
-        """Return False if a call is under way, and so a connection is left for later."""
+        """Cut idle connections. Return False if one is busy, so that the timer tries again."""
         self.gate.shut(why)
         if self._is_busy:
             return False
@@ -245,10 +245,10 @@ class Core(abc.ABC):
             if self._parent_call:
                 self._fail_parent(self._deadlock or exception or self.verdict)
             await self._release_locks()
-        # Any exception means "rolled back", so the program may replace only that verdict with its own.
+        # Raise the real outcome unless it is a rollback, because any other exception means "rolled back".
         if isinstance(exception, Exception) and not isinstance(self.verdict, RolledBack):
             self._raise_outcome_instead(exception)
-        # A victim's driver reports only that its statement was cancelled.
+        # Raise the deadlock instead, because the victim's driver reports only a cancelled statement.
         if self._deadlock and isinstance(exception, Exception) and not isinstance(exception, _FINAL):
             raise self._deadlock from exception
 
@@ -318,7 +318,7 @@ class Core(abc.ABC):
                 await self._check_lock(holder)
         except GeneratorExit:
             raise
-        except BaseException:  # Without this rollback, the enlisted connections would be closed.
+        except BaseException:  # Roll back, or the clean-up would close the enlisted connections.
             await self._conclude(commit=False)
             raise
 
@@ -327,7 +327,7 @@ class Core(abc.ABC):
             await holder.watch_briefly(self.runtime, 0)
         except LockLost as loss:
             self.gate.forbid_commit(f"rolled back: {loss.text}", Cause(retryable=True))
-        except Error:  # Without a leader, nobody else can get the lock either.
+        except Error:  # Go on, because without a leader nobody else can get the lock either.
             pass
 
     async def _release_locks(self) -> None:
@@ -337,13 +337,13 @@ class Core(abc.ABC):
                     stack.push_async_callback(holder.release, self.runtime)
 
     def _close_dirty(self, links: list[Link]) -> None:
-        """Keep a session's locks and settings from its next user, if we have refused their clean-up."""
+        """Close the connections whose clean-up the gate refused, so that no later user inherits their state."""
         for link in links:
             if link.resource in self.gate.dirty:
                 link.close()
 
     async def _stop_statements(self) -> RolledBack | None:
-        """Return the gate's objection to a commit."""
+        """Refuse new statements and let the admitted ones settle. Return the gate's objection to a commit."""
         await self.expiry.stop()
         self.gate.is_ending = True
         for sentry in self.sentries:
@@ -372,7 +372,7 @@ class Core(abc.ABC):
                 await self._send_commands(commands)
         except GeneratorExit:
             raise
-        except BaseException:  # Without this rollback, the enlisted connections would be closed.
+        except BaseException:  # Roll back, or the clean-up would close the enlisted connections.
             await self._conclude(commit=False)
             raise
 
@@ -434,7 +434,11 @@ class Core(abc.ABC):
                 and isinstance(self.verdict, RolledBack | None))
 
     def _keep_outcome_visible(self, mishap: BaseException) -> None:
-        """Nothing may replace Ctrl-C or a cancellation, so an outcome that needs attention rides along."""
+        """Raise the outcome in place of a `mishap` that would hide it.
+
+        Ctrl-C and a cancellation must pass, so log an outcome that needs attention and attach it as their
+        cause.
+        """
         if isinstance(mishap, Exception):
             self._raise_outcome_instead(mishap)
         elif isinstance(self.verdict, (InDoubt, Heuristic, Hazard)) and mishap.__cause__ is not self.verdict:
@@ -442,7 +446,10 @@ class Core(abc.ABC):
             mishap.__cause__ = self.verdict
 
     def _raise_outcome_instead(self, mishap: Exception) -> None:
-        """Return only if `mishap` reports the outcome truly."""
+        """Raise the outcome with `mishap` as its cause.
+
+        Return if there is none, or if `mishap` is the outcome.
+        """
         if mishap is self.verdict:
             return
         if self.is_committed:
@@ -464,7 +471,7 @@ class Core(abc.ABC):
             span.end(self._id, failures[0] if failures else None)
 
     def trace_refusal(self) -> None:
-        """A framework refuses the commit. It rolls back next, or has done so already."""
+        """Record a span for a commit that a framework refuses, before or after the framework's rollback."""
         self._start_span()
         if not self.is_open:
             self._end_span()
@@ -482,7 +489,7 @@ class Core(abc.ABC):
         return call
 
     def follow_call(self, call: Call) -> None:
-        """A hook is about to send its request."""
+        """Register a call that a hook is about to send, so that the transaction's end can fail it."""
         with self.calls_mutex:
             if self.gate.is_ending:
                 raise UsageError("the transaction is ending, so the request would commit alone. Wait for other "
@@ -504,7 +511,8 @@ class Core(abc.ABC):
             self.gate.check_call([*(sentry.find_obstacle() for sentry in self.sentries),
                                   framework.find_obstacle() if framework else None, self._grounds])
         except RolledBack as error:
-            if error.retryable:  # Only the rollback can show that a silent service has joined.
+            # Keep it for _settle_retry(), because only the rollback can show that a silent service has joined.
+            if error.retryable:
                 self.losses.append(error)
                 error.retryable = not (self.has_loose_work or self.silent_service)
             raise
@@ -516,7 +524,7 @@ class Core(abc.ABC):
                    for each in self.losses)
 
     def _settle_retry(self, failure: BaseException) -> None:
-        """Call this after the end, when `has_loose_work` is final."""
+        """Decide whether `failure` allows a retry. Call it after the end, when `has_loose_work` is final."""
         if isinstance(failure, Error):
             failure.retryable = (failure.retryable or self.is_loss(failure)) and not self.has_loose_work
         if self.has_loose_work and self.silent_service:
@@ -529,7 +537,7 @@ class Core(abc.ABC):
 
     @property
     def vote(self) -> str:
-        """A yes is withheld if a check after the PREPARE has failed."""
+        """Return the vote, but withhold a yes if a check after the PREPARE has failed."""
         return "" if self.is_prepared and self.verdict else self._vote
 
     def refuse(self, why: str, exception: BaseException | None = None) -> None:
@@ -544,7 +552,7 @@ class Core(abc.ABC):
         self.refuse(describe(exception), exception)
 
     def decline(self, why: str, exception: BaseException | None = None) -> None:
-        """Like `refuse()`, but the rollback is a yes if `gate.is_unwritten` has lasted."""
+        """Like `refuse()`, but vote yes after the rollback if the transaction has written nothing."""
         may_abstain = not self.is_refused
         self.refuse(why, exception)
         self._may_abstain = may_abstain
@@ -554,7 +562,11 @@ class Core(abc.ABC):
                 and all(not part.is_open and part._has_only_read() for part in self._parts))
 
     def _can_abstain(self) -> bool:
-        """A part leaves the decision to its parent. After a temporary failure, a retry may get an answer."""
+        """Return True if a transaction that has only read may vote yes although it rolls back.
+
+        A part may, because its parent decides. Any other needs `decline()` with a cause that a retry cannot
+        cure.
+        """
         is_wanted = self.parent is not None or (self._may_abstain and not self._choose_grounds()[1].retryable)
         gate = self.gate
         return is_wanted and self._has_only_read() and not (gate.objection or gate.failure or gate.make_error())
@@ -578,11 +590,17 @@ class Core(abc.ABC):
         return {sentry.resource for sentry in self.sentries if sentry.has_written}
 
     def has_changed_rows(self) -> bool:
-        """It stays true after a yes vote, because the caller has yet to commit."""
+        """Return True if it or a part has changed rows.
+
+        A yes vote counts, because the caller has yet to commit.
+        """
         return bool(self.is_prepared or self._written_by_parts or self._list_written())
 
     def _refuse_blind_branch(self, resource: str) -> None:
-        """An UPDATE of a row that another branch has inserted would find nothing, without an error."""
+        """Refuse a new branch on a resource that another block of this request has written.
+
+        It could not see those rows, so an UPDATE of them would find nothing, without an error.
+        """
         core: Core | None = self
         while core:
             if resource in core._written_by_parts or (core is not self and resource in core._list_written()):
@@ -601,7 +619,10 @@ class Core(abc.ABC):
                 self.verdict = read_cause(cause).mark(RolledBack(f"rolled back: {cause.text}", self._id))
 
     def _fail_parent(self, failure: BaseException | None) -> None:
-        """A framework may roll back before it knows the exception, so the part's vote can lack the cause."""
+        """Pass a failed part's cause to its parent.
+
+        The part's vote may lack the cause, because a framework can roll back before it knows the exception.
+        """
         if not (self.parent and self._parent_call) or (self.is_prepared and not self.verdict):
             return
         self._grounds = None
@@ -613,12 +634,16 @@ class Core(abc.ABC):
             self.parent._refusing_parts.append(self)
             objection = f"rolled back, because a transaction inside the joined one has failed: {why}"
             self.parent._part_failure = self.parent._part_failure or (objection, cause)
-            if not self._abstains or cause.retryable:  # Otherwise a lookup may go on with further parts.
+            # A part that abstains leaves its parent open, so that a lookup can go on with further parts.
+            if not self._abstains or cause.retryable:
                 self.parent._grounds = self.parent._grounds or (why, cause)
                 self.parent.gate.forbid_commit(objection)
 
     def _hear_refusing_parts(self) -> None:
-        """Their votes list what may still be prepared. Call it after the grounds are set, so those stay."""
+        """Accept the votes of the failed parts, which list the branches that may still be prepared.
+
+        Call it after the grounds are set, so that these votes do not replace them.
+        """
         for part in self._refusing_parts:
             with contextlib.suppress(Error):
                 if part._parent_call and part.vote:
@@ -648,15 +673,15 @@ class Core(abc.ABC):
     def commit_last(self, resource: str) -> None:
         name = encode("the resource", resource)
         self._check_idle()
-        if resource in self.outbox.resources:  # Redis is last anyway.
+        if resource in self.outbox.resources:  # Do nothing, because Redis commits last anyway.
             return
-        # A framework's resource may have no branch yet, so its mark waits for the commit.
+        # Leave a framework's resource until the commit, because it may have no branch yet.
         if resource not in self.order.resources:
             self._commit_last(name)
         self.order.marked.add(resource)
 
     def admit(self, resource: str, sql: object, is_postgresql: bool = False) -> None:
-        """A framework calls this before each statement, because sentries miss old cursors and cached ones."""
+        """Check a framework's statement before it is sent, because sentries miss old and cached cursors."""
         if self.gate.is_ending or not self.is_open:
             return
         if sentry := next((each for each in self.sentries if each.resource == resource), None):
@@ -755,7 +780,10 @@ class Core(abc.ABC):
             raise UsageError("another call on the transaction is still running; wait for it first")
 
     async def _alone(self, work: Callable[..., Awaitable[T]], *arguments: object) -> T:
-        """It is no context manager, because a signal's handler could keep one from clearing the flag."""
+        """Run `work` with the busy flag set.
+
+        This is not a context manager, because a signal's handler could keep one from clearing the flag.
+        """
         self._check_idle()
         try:
             self._is_busy = True

@@ -47,7 +47,7 @@ def _find_driver(given: type) -> tuple[type[Link], type[Sentry], type] | None:
 
 
 def find_link_class(resource: str, connection: Any, is_async: bool) -> type[Link]:
-    """`__class__` sees through a transparent proxy, such as tracing libraries hand out."""
+    """Return the connection's link class. Use `__class__`, which sees through a tracing library's proxy."""
     driver = _find_driver(connection.__class__)
     if driver and driver[0].is_async == is_async:
         return driver[0]

@@ -40,7 +40,7 @@ async def _collect(copy: Any, sql: str, **options: object) -> bytes:
 
 
 class AsyncpgLink(CoroutineLink):
-    """asyncpg allows savepoints and cursors only inside its own `Transaction`, so the link holds one open.
+    """Holds one of asyncpg's `Transaction`s open, because savepoints and cursors work only inside one.
 
     The link never looks behind a pool's proxy. A proxy that was released refuses every call, which protects the
     connection's next user.
@@ -75,7 +75,8 @@ class AsyncpgLink(CoroutineLink):
         self._session = session = find_session(conn)
         last = session.last_link() if session.last_link else None
         if last and last.tx_conn.resource is not None and last.is_gone():
-            self._tx_conns.pop(session, None)  # It was released too early, and its block is still open.
+            # Start afresh: the last link's connection was released while its block is still open.
+            self._tx_conns.pop(session, None)
         self.find_tx_conn(session, conn.get_server_pid())
         session.last_link = weakref.ref(self)
 
@@ -87,7 +88,7 @@ class AsyncpgLink(CoroutineLink):
 
     @contextlib.asynccontextmanager
     async def _closing_on_failure(self) -> AsyncIterator[None]:
-        """libtx reports the loss at its next request, if it matters."""
+        """Close the connection after an error or a timeout. libtx reports the loss at its next request."""
         import asyncio
         try:
             async with asyncio.timeout(PATIENCE_SECONDS):
@@ -96,7 +97,10 @@ class AsyncpgLink(CoroutineLink):
             self.close()
 
     async def _is_busy(self) -> bool:
-        """If this misses a statement, asyncpg refuses libtx's next request, which then counts as lost."""
+        """Return True if another task's statement is running.
+
+        If this misses one, asyncpg refuses libtx's next request, which then counts as lost.
+        """
         if self._session.is_settled and not self._session.n_calls:
             return False
         async with self._closing_on_failure():
@@ -106,7 +110,10 @@ class AsyncpgLink(CoroutineLink):
         return False
 
     async def _probe(self) -> bool:
-        """asyncpg waits for a cancelled statement, and then refuses a new one if another is running."""
+        """Return True if asyncpg refuses a trial statement because another is running.
+
+        It first waits for a statement that was cancelled.
+        """
         try:
             if find_library("asyncpg").predates("0.32"):  # It checks the timeout last.
                 await _collect(self.connection.copy_from_query, "SELECT ''", timeout=0)  # sends nothing
@@ -120,7 +127,7 @@ class AsyncpgLink(CoroutineLink):
 
     async def begin(self) -> None:
         conn = self.connection
-        if await self._is_busy():  # A start() that fails would spoil the connection.
+        if await self._is_busy():  # Check first, because a failed start() would spoil the connection.
             self.flags = 0
             self.refuse("the connection is busy with another task's statement")
         if self.flags == TXN_ADOPT:
@@ -141,12 +148,16 @@ class AsyncpgLink(CoroutineLink):
         try:
             return succeeded(await self._fetch(sql, is_script), self._session.is_warned)
         except self._server_error as error:
-            if not error.severity:  # asyncpg has made it up, for a lost connection
+            # Count it as lost: asyncpg itself raises such errors for a broken connection.
+            if not error.severity:
                 raise
             return failed(error.message, error.sqlstate)
 
     async def _fetch(self, sql: str, is_script: bool) -> bytes | None:
-        """Unlike fetchval(), COPY takes one round trip, prepares nothing, and ignores the user's codecs."""
+        """Execute the SQL, and read its value through COPY.
+
+        Unlike fetchval(), COPY takes one round trip, prepares nothing, and ignores the user's codecs.
+        """
         conn = self.connection
         if not is_script:
             return _read_first_value(await _collect(conn.copy_from_query, sql, format="binary"))
@@ -159,7 +170,7 @@ class AsyncpgLink(CoroutineLink):
         return None
 
     async def seize(self) -> bool:
-        # A lost connection keeps its last status, but a terminated one has none.
+        # Ignore the error of a terminated connection, which has no status. A lost one keeps its last.
         with contextlib.suppress(self.driver_error, AttributeError):
             self._has_left = self._has_begun and not self.connection.is_in_transaction()
         if not await self._is_busy():
@@ -169,9 +180,9 @@ class AsyncpgLink(CoroutineLink):
         return False
 
     async def give_back(self, is_clean: bool) -> None:
-        """A `Transaction` ends only by sending COMMIT or ROLLBACK, and without BEGIN the server logs a warning.
+        """End the link's `Transaction`, or leave an empty transaction for the connection's framework to end.
 
-        So an adopted connection goes back in an empty transaction, which its framework ends itself.
+        A `Transaction` ends only by sending COMMIT or ROLLBACK, and without BEGIN the server logs a warning.
         """
         if self.is_gone() or (self._transaction is None and self.flags != TXN_ADOPT):
             return
@@ -189,7 +200,8 @@ class AsyncpgLink(CoroutineLink):
         return "a method that was saved before enlist()" if self._has_left and self.is_gone() else None
 
     def cut(self) -> None:
-        if self.connection.is_in_transaction():  # Otherwise libtx must ask how the branch ended.
+        # Keep an idle connection, because libtx must ask how the branch ended.
+        if self.connection.is_in_transaction():
             self.close()
 
     def abort(self) -> None:

@@ -42,7 +42,10 @@ class AsyncpgSentry(Sentry):
 
     @classmethod
     def note_unwatched(cls, target: Any, method: str, sql: Any) -> None:
-        """A proxy's call also reaches its connection, and counts there."""
+        """Report a call outside of any block.
+
+        Skip a proxy's, which is reported when it reaches the connection.
+        """
         if not list_watching() or method in ("prepare", "copy_from_table"):
             return
         if isinstance(target, sys.modules["asyncpg.pool"].PoolConnectionProxy):
@@ -71,8 +74,12 @@ class AsyncpgSentry(Sentry):
                 and await self.sees((await connection.prepare(HARMLESS)).fetch))
 
     def note_result(self, target: Any, method: str, sql: Any, result: Any) -> Any:
-        """Of the fetches, only a prepared statement's shows its tag. But a write returns only changed rows."""
-        self._failure = None  # In an aborted transaction, only the return to a savepoint succeeds.
+        """Note whether the statement has changed rows.
+
+        Only a prepared statement's fetch shows its tag. For the others, count a write that returns a row.
+        """
+        # Clear it, because only the return to a savepoint succeeds in an aborted transaction.
+        self._failure = None
         if self.has_written or method not in ("fetch", "fetchrow", "fetchval"):
             return super().note_result(target, method, sql, result)
         if tag := hasattr(target, "get_statusmsg") and target.get_statusmsg():
@@ -88,7 +95,7 @@ class AsyncpgSentry(Sentry):
             return True
 
     def _may_abort(self, error: Exception) -> bool:
-        """The driver's own errors can have an SQLSTATE too, but no severity."""
+        """Return True for a server's error or a closed connection. The driver's own errors have no severity."""
         return bool(getattr(error, "severity", None)) or self.is_released()
 
     def _is_aborted(self) -> bool:

@@ -41,9 +41,9 @@ def find_session(connection: Any) -> Session:
 
 
 def find_connection(target: Any) -> Any:
-    """Takes a connection or a prepared statement, which has no public attribute for its connection.
+    """Return the open connection behind a connection or a prepared statement, or None.
 
-    Returns None if that is closed.
+    Ask the garbage collector, because a prepared statement has no public attribute for its connection.
     """
     connection_class = sys.modules["asyncpg"].Connection
     for each in [target] if issubclass(type(target), connection_class) else gc.get_referents(target):
@@ -57,7 +57,7 @@ def find_settings(target: Any) -> object:
 
 
 def list_present(*methods: str) -> list[str]:
-    """Leave out those that this version is known to lack."""
+    """Return the methods, except those that this version of asyncpg is known to lack."""
     return [name for name in methods if name != "fetchmany" or not find_library("asyncpg").predates("0.30")]
 
 
@@ -110,7 +110,7 @@ def _count_calls() -> None:
 
 @functools.cache
 def hear_warnings() -> None:
-    """A log listener would run later, maybe after the request's result was read."""
+    """Patch asyncpg to note warnings at once. A log listener might run only after the result was read."""
     def process(self: Any, fields: dict[str, str], /, *arguments: Any) -> Any:
         if fields.get("V", "WARNING") == "WARNING" and (session := SESSIONS.get(find_settings(self))):
             session.is_warned = True

@@ -54,7 +54,8 @@ class CoroutineLink(Link):
             self.abort()
         finally:
             if self._future is not None:
-                with contextlib.suppress(RuntimeError):  # The loop is closed, or the driver goes on waiting.
+                # Raised if the event loop is closed, or if the coroutine ignores close().
+                with contextlib.suppress(RuntimeError):
                     self._future.cancel()
                     self._resume()
                     self._context.run(self._request.close)

@@ -24,7 +24,8 @@ class Purpose(enum.Enum):
 def _encode(text: str | bytes | None) -> bytes | None:
     if isinstance(text, str):
         return text.encode(errors="replace")
-    if text is not None and not isinstance(text, bytes):  # ctypes would take a number for an address.
+    # Refuse it, because ctypes would take a number for an address.
+    if text is not None and not isinstance(text, bytes):
         raise TypeError(f"the driver has returned {type(text).__name__} in place of text")
     return text
 
@@ -39,7 +40,7 @@ def failed(text: str | bytes | None, sqlstate: str | bytes | None = None, number
 
 
 def lost(text: str | bytes | None) -> TxReply:
-    """There is no answer, so the server may or may not have executed the SQL."""
+    """Return the reply for a request without an answer. The server may or may not have executed the SQL."""
     return TxReply(TX_REPLY_LOST, False, _encode(text))
 
 
@@ -133,7 +134,10 @@ class Link(abc.ABC):
         """Close the connection without waiting, even in the middle of a request, or for the second time."""
 
     def cut(self) -> None:
-        """Make the server roll back. A timer calls it between statements, for a blocking driver in a thread."""
+        """Make the server roll back.
+
+        A timer calls it between statements, from another thread if the driver blocks.
+        """
         self.close()
 
     def find_blind_spot(self) -> str | None:
@@ -141,7 +145,7 @@ class Link(abc.ABC):
         return None
 
     def has_reconnected(self) -> bool:
-        """libtx notices a new session in a branch, but not in a snapshot."""
+        """Return True if the session is a new one. libtx notices that in a branch, but not in a snapshot."""
         return False
 
     def close(self) -> None:
@@ -152,7 +156,7 @@ class Link(abc.ABC):
             pass
 
     def find_tx_conn(self, session: object, backend: int) -> None:
-        """`session` lives as long as the driver's connection, and is no proxy."""
+        """Set `tx_conn` for `session`, which must live as long as the connection and must not be a proxy."""
         known = self._tx_conns.get(session)
         if known is not None and known.resource is not None:
             self.refuse(f"the connection is enlisted already, for {known.resource}")

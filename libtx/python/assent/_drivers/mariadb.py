@@ -24,11 +24,11 @@ SERVER_IS_GONE = 2006, 2013  # CR_SERVER_GONE_ERROR, CR_SERVER_LOST
 
 
 class MariadbLink(Link):
-    """A branch begins with XA START, so it cannot adopt a transaction, not even a framework's."""
+    """Refuses a connection in a transaction, even a framework's, because a branch must begin with XA START."""
 
     kind = TX_MYSQL  # also fits MariaDB, at the price of one question per session
     abilities = TX_RAISES_ERRORS | TX_ANNOUNCES | TX_ONE_SESSION
-    flags = TXN_ANNOUNCED  # find_tx_conn() notices a new session, and the vote one that XA START has opened
+    flags = TXN_ANNOUNCED  # Safe, because find_tx_conn() or the vote notices a new session.
     package: ClassVar[str]
     library_name: ClassVar[str]
     converters: ClassVar[str] = "decoders"  # the connection's attribute
@@ -46,7 +46,8 @@ class MariadbLink(Link):
             self.abilities &= ~TX_ANNOUNCES
         self._thread_id = conn.thread_id()
         self.find_tx_conn(conn, self._thread_id)
-        # mysqlclient hides the status, and the others miss what a SELECT has begun. libtx refuses those.
+        # Refuse an open transaction if the driver shows it. libtx refuses the rest: mysqlclient hides the
+        # status, and the others miss a transaction that a SELECT has begun.
         if getattr(conn, "server_status", 0) & SERVER_STATUS_IN_TRANS:
             self.refuse("the connection is in a transaction already. Enlist it before its first statement, or "
                         "call its commit() or rollback() first")
@@ -59,7 +60,8 @@ class MariadbLink(Link):
 
     async def begin(self) -> None:
         ping = self.connection.ping
-        self._replace("ping", lambda reconnect=False: ping(False))  # A new session would be outside the block.
+        # Never reconnect, because a new session would be outside the block.
+        self._replace("ping", lambda reconnect=False: ping(False))
         for name in "begin", "commit", "rollback":
             self._replace(name, functools.partial(self._forbid, name))
 
@@ -126,7 +128,7 @@ class BlockingLink(MariadbLink):
         return None
 
     def receive(self) -> TxReply | None:
-        """Once a reply has begun, the driver blocks until its end."""
+        """Read the reply if it has begun to arrive. Limit the time, because the driver blocks until its end."""
         try:
             if not poll([(fd := self._find_socket(), POLLIN)], 0):
                 return None
@@ -143,7 +145,7 @@ class BlockingLink(MariadbLink):
         return reply if is_in_time else lost(f"no answer within {self._wait_ms} ms")
 
     def disconnect(self) -> None:
-        """The driver refuses a second close(). In the program's clean-up, that error would hide the outcome."""
+        """Close the connection, and silence a second close(), whose error would hide the outcome."""
         def close_quietly() -> None:
             with contextlib.suppress(driver_error):
                 close()
@@ -155,14 +157,15 @@ class BlockingLink(MariadbLink):
 
 
 class PymysqlLink(BlockingLink):
-    """No public method sends a statement without reading its result."""
+    """Uses private names, because no public method sends a statement without reading its result."""
 
     package = library_name = "pymysql"
 
     def __init__(self, resource: str, connection: Any, purpose: Purpose, runtime: Runtime) -> None:
         super().__init__(resource, connection, purpose, runtime)
         self._send_command = self._library.read_method(self.connection, "_execute_command")
-        for name in "_sock", "_result":  # A refusal must not wait until the commit.
+        # Check these names now, so that a refusal does not wait until the commit.
+        for name in "_sock", "_result":
             self._library.read(self.connection, name)
 
     def _find_socket(self) -> int:
@@ -189,7 +192,7 @@ class MysqlclientLink(BlockingLink):
     converters = "converter"
 
     def _is_open(self) -> bool:
-        """In version 2.2, `open` stays true for good after ping(True)."""
+        """Ask thread_id() too, because in version 2.2 `open` stays true for good after ping(True)."""
         try:
             self.connection.thread_id()
         except self.driver_error:
@@ -197,10 +200,10 @@ class MysqlclientLink(BlockingLink):
         return bool(self.connection.open)
 
     async def begin(self) -> None:
-        """After one ping(True), a statement after a loss would reconnect, and run outside the block.
+        """Make each statement after a lost connection repeat that error, until libtx has the connection closed.
 
-        So the loss repeats until libtx has the connection closed. Closing it now would make the cursor's
-        close() raise too, which hides the first error.
+        After one ping(True), the statement would reconnect and run outside the block. Closing the connection at
+        once would make the cursor's close() raise too, which hides the first error.
         """
         def query_unless_lost(sql: bytes) -> object:
             if losses:
@@ -253,10 +256,11 @@ class AiomysqlLink(CoroutineLink, MariadbLink):
         return not self.connection.closed
 
     async def begin(self) -> None:
-        """aiomysql does not notice two statements at once, and could give libtx the other one's reply."""
+        """Serialize the statements, because aiomysql could otherwise give libtx another statement's reply."""
         async def locked_query(*arguments: object, **options: object) -> object:
             if sentry := MariadbSentry.find(self.connection):
-                sentry.check_not_ending()  # It might get the lock only after the block has ended.
+                # Check now, because the lock may come only after the block has ended.
+                sentry.check_not_ending()
             async with self._query_lock:
                 return await query(*arguments, **options)
 
@@ -266,7 +270,7 @@ class AiomysqlLink(CoroutineLink, MariadbLink):
 
     @contextlib.contextmanager
     def _without_warnings(self) -> Iterator[None]:
-        """The cursor would fetch the server's warnings about libtx's SQL, and a filter may make them errors."""
+        """Keep the cursor from fetching warnings about libtx's SQL, because a filter may make them errors."""
         async def show_none() -> None:
             pass
 

@@ -49,7 +49,7 @@ class MariadbSentry(Sentry):
 
     @classmethod
     def is_in_transaction(cls, connection: Any) -> bool:
-        """The drivers miss some changes of the status, so this relies on seeing each commit."""
+        """Without autocommit, assume an open transaction, because the drivers' status can be out of date."""
         status = getattr(connection, "server_status", 0)
         return bool(status & SERVER_STATUS_IN_TRANS) or not cls.is_autocommit(connection)
 
@@ -67,7 +67,11 @@ class MariadbSentry(Sentry):
             super().admit(sql)
 
     def announce(self, sql: Any) -> Iterator[bytes]:
-        """BEGIN gets the error that it would get in a branch. Under `assent.testing`, it could commit."""
+        """Yield the statements that must precede this one.
+
+        Refuse BEGIN with the error that it would get in a branch, because under `assent.testing` it could
+        commit.
+        """
         if sql is self._preface:
             return
         if only_begins(text := read_sql(sql, self.connection)):
@@ -99,7 +103,7 @@ class MariadbSentry(Sentry):
         return self.connection.query(preface)
 
     async def finish_probes(self) -> None:
-        """If another task's statement is running, the probe stays without an answer."""
+        """Send the remaining probes, unless another task's statement is running."""
         for preface in () if self.running else self.gate.savepoints.list_probes(self.resource, None):
             try:
                 with self.sending(preface):
@@ -137,7 +141,7 @@ class MysqlclientSentry(MariadbSentry):
 
     @classmethod
     def is_autocommit(cls, connection: Any) -> bool:
-        """A closed connection cannot tell."""
+        """Assume autocommit for a closed connection, which cannot be asked."""
         return not connection.open or super().is_autocommit(connection)
 
     def send(self, preface: bytes) -> None:
@@ -145,4 +149,4 @@ class MysqlclientSentry(MariadbSentry):
         self.connection.store_result()
 
     def _has_escapes(self) -> bool:
-        return len(self.connection.escape_string("\\")) > 1  # It hides the status.
+        return len(self.connection.escape_string("\\")) > 1  # Try it, because mysqlclient hides the status.

@@ -1,4 +1,4 @@
-"""Installs every patch of another library, and reads its private names. If one does not fit, it raises.
+"""Installs every patch of another library, and reads its private names. Raises if one does not fit.
 
 It trusts the versions that we test. For any other, each patch must show once that it still works.
 """
@@ -50,7 +50,7 @@ class Library:
         return getattr(owner, name)
 
     def read_optional(self, owner: object, name: str) -> Any:
-        """Return None if it is not set. So a change of the name goes unnoticed, except by our tests."""
+        """Return the attribute, or None if it is not set. Only our tests notice if the library renames it."""
         return getattr(owner, name, None)
 
     def read_method(self, owner: object, name: str) -> Any:
@@ -106,5 +106,5 @@ class Library:
 
 @functools.cache
 def find_library(name: str) -> Library:
-    """The program must have imported it."""
+    """Return the record of a library, which the program must have imported."""
     return Library(name)

@@ -30,7 +30,8 @@ LOCK_POLL_MS = 5
 ENDING_METHODS = "commit", "rollback", "tpc_prepare", "tpc_commit", "tpc_rollback"
 TPC_NAME = "assent"  # It never reaches the server.
 STOP_COMMIT = "make commit() raise without tpc_begin()"
-# A write holds a stronger lock. Above READ COMMITTED, the conflict may be about the values that were read.
+# Returns a row if the transaction has only read: it holds no stronger lock than a SELECT's. It must also be
+# READ COMMITTED, because at a higher level the conflict may be about the values that were read.
 NOTHING_TO_LOSE = ("SELECT 1 WHERE pg_catalog.current_setting('transaction_isolation') = 'read committed' AND "
                    "NOT EXISTS (SELECT FROM pg_catalog.pg_locks WHERE pid = pg_catalog.pg_backend_pid() AND "
                    "locktype <> 'virtualxid' AND mode <> 'AccessShareLock')")
@@ -40,7 +41,7 @@ _lent: dict[int, "PsycopgLink"] = {}  # by the id() of the connection
 
 @functools.cache
 def _guard_close() -> Container[object]:
-    """psycopg's close() takes no lock, so another thread could free the PGconn under libtx.
+    """Make psycopg's close() wait for libtx, so that another thread cannot free the PGconn under it.
 
     Return the connections for which the guard comes too late.
     """
@@ -108,7 +109,7 @@ class _Passage:
 
 
 class PsycopgLink(LibpqLink):
-    """psycopg asks libpq for the state of the transaction, so it follows what libtx does."""
+    """Sends libtx's SQL past psycopg, which stays in step because it asks libpq for the transaction's state."""
 
     abilities = TX_SCRIPT_VALUE | TX_WARNINGS
 
@@ -158,7 +159,8 @@ class PsycopgLink(LibpqLink):
         self.connection.autocommit = value
 
     async def _try_lock(self) -> None:
-        self._lock_attempts.extend(map(self._lock.acquire, [False]))  # No signal's handler can run in between.
+        # Lock and record in one C call, so that no signal's handler can run in between.
+        self._lock_attempts.extend(map(self._lock.acquire, [False]))
 
     @property
     def _has_lock(self) -> bool:
@@ -187,7 +189,8 @@ class PsycopgLink(LibpqLink):
     async def _begin_tpc(self) -> None:
         """Enter psycopg's two-phase state, which also stops a commit() that was looked up earlier.
 
-        tpc_begin() costs a request. It still runs if the server may have hung up, to raise the exact error.
+        Set the state directly, because tpc_begin() costs a request. Fall back on tpc_begin() if that fails, or
+        to get the driver's exact error if the server may have hung up.
         """
         conn = self.connection
         tpc_begin = self._library.read_method(conn, "tpc_begin")
@@ -211,7 +214,7 @@ class PsycopgLink(LibpqLink):
         return error
 
     async def _set_tpc(self) -> bool:
-        """Return False if this version keeps its state in another way."""
+        """Set psycopg's two-phase state directly. Return False if this version keeps it in another way."""
         conn = self.connection
         if vars(conn).get("_tpc", True) is not None:
             return False
@@ -226,7 +229,7 @@ class PsycopgLink(LibpqLink):
         return self._has_set_tpc
 
     async def _has_only_read(self) -> bool:
-        """Only the server knows whether a SELECT has written or locked something."""
+        """Ask the server whether the transaction has only read, because even a SELECT can write or lock."""
         if self.connection not in PsycopgSentry.readers:
             return False
         try:
@@ -299,7 +302,7 @@ class PsycopgLink(LibpqLink):
             return True
         with contextlib.suppress(self.driver_error):
             await self.runtime.call(conn.cancel)
-        # Another thread now releases the lock. A suspended stream() never does, so its rows are discarded.
+        # Wait for the other thread to release the lock. A suspended stream() never does, so discard its rows.
         deadline = time.monotonic() + CLEAN_UP_SECONDS
         while not self._has_lock and time.monotonic() < deadline:
             await self.runtime.wait([], LOCK_POLL_MS)
@@ -332,7 +335,7 @@ class PsycopgLink(LibpqLink):
             if (self._has_tpc or self._had_autocommit or not is_clean) and not conn.closed:
                 conn.lock = _Passage(self._lock, self.runtime)
                 await self._end_own_transaction(is_clean)
-            # psycopg looks for notifications only after a statement of its own.
+            # Deliver the notifications, because psycopg looks for them only after a statement of its own.
             while self._has_lock and not conn.closed and (notification := self._pgconn.notifies()):
                 self._pgconn.notify_handler(notification)
         finally:
@@ -343,7 +346,8 @@ class PsycopgLink(LibpqLink):
 
     async def _end_own_transaction(self, is_clean: bool) -> None:
         conn = self.connection
-        # psycopg must send a rollback, to drop prepared statements that refer to objects which are gone.
+        # Send BEGIN, so that psycopg really rolls back and drops its prepared statements. They may refer to
+        # objects that are gone.
         if not is_clean and self._pgconn.transaction_status == PQTRANS_IDLE:
             self._pgconn.send_query(b"BEGIN")
             await self._discard_results(RESET_SECONDS)
@@ -353,7 +357,8 @@ class PsycopgLink(LibpqLink):
             await self._set_autocommit(True)
 
     def cut(self) -> None:
-        if self._pgconn.transaction_status != PQTRANS_IDLE:  # Otherwise libtx must ask how the branch ended.
+        # Keep an idle connection, because libtx must ask how the branch ended.
+        if self._pgconn.transaction_status != PQTRANS_IDLE:
             shut_down(self.connection.fileno)
 
     def disconnect(self) -> None:

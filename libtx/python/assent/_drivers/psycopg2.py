@@ -22,10 +22,11 @@ _own_cursors: weakref.WeakSet[object] = weakref.WeakSet()
 
 
 class Psycopg2Link(LibpqLink):
-    """psycopg2's methods cannot be replaced. But after tpc_begin() it refuses commit() and rollback().
+    """Calls tpc_begin(), so that psycopg2 refuses commit() and rollback(). Its methods cannot be replaced.
 
-    It keeps its own idea of the transaction, so it adds no BEGIN to COMMIT PREPARED. It leaves that transaction
-    only by sending ROLLBACK, and without BEGIN the server logs a warning. So the vote or COMMIT carries one.
+    psycopg2 tracks the transaction itself, so it adds no BEGIN to COMMIT PREPARED. It leaves that transaction
+    only by sending ROLLBACK, and without BEGIN the server logs a warning. So the link appends a BEGIN to the
+    vote or COMMIT.
     """
 
     abilities = TX_WARNINGS
@@ -62,7 +63,10 @@ class Psycopg2Link(LibpqLink):
         return self.connection.pgconn_ptr, str(sys.modules[version.__module__].__file__), version()
 
     def can_be_driven(self) -> bool:
-        """The connection's lock is private, and nothing else stops another thread's older cursor or close()."""
+        """Return True only in a program with one thread and no wait callback.
+
+        The connection's lock is private, so libtx could not keep out another thread's older cursor or close().
+        """
         return self._names.get_wait_callback() is None and [threading.current_thread()] == threading.enumerate()
 
     async def begin(self) -> None:
@@ -84,7 +88,7 @@ class Psycopg2Link(LibpqLink):
         return (conn.isolation_level, conn.readonly, conn.deferrable) != (None, None, None)
 
     def _save_defaults(self) -> None:
-        """psycopg2 resets them when autocommit goes off, and does not set them when it comes back."""
+        """Save the session's DEFAULTS, because psycopg2 resets them for good when autocommit goes off."""
         self._run_alone("SELECT " + ", ".join(f"pg_catalog.current_setting('{name}')" for name in DEFAULTS))
         pairs = zip(DEFAULTS, self._cursor.fetchone(), strict=True)
         self._restoration = "; ".join(f"SET {name} = '{value.decode()}'" for name, value in pairs)
@@ -95,15 +99,23 @@ class Psycopg2Link(LibpqLink):
             self.connection.commit()
 
     def _can_use_autocommit(self) -> bool:
-        """With modes, a change of `autocommit` sends SQL. Inside `with conn:` it does not prevent BEGIN."""
+        """Return True if switching `autocommit` on sends no SQL and keeps psycopg2 from sending BEGIN.
+
+        It sends SQL if the connection has modes, and does not prevent BEGIN inside `with conn:`.
+        """
         conn, is_outside = self.connection, False
         if self._has_tpc and not self._has_modes():
-            with contextlib.suppress(self.driver_error), conn:  # psycopg2 refuses nesting, and this commit.
+            # Test for an outer `with conn:`. psycopg2 refuses to nest them, and also refuses this block's
+            # commit.
+            with contextlib.suppress(self.driver_error), conn:
                 is_outside = True
         return is_outside
 
     def _reopens(self, sql: bytes) -> bool:
-        """After a vote, further requests follow, and psycopg2 must not add a BEGIN to them."""
+        """Return True if a BEGIN should be appended to this request.
+
+        A vote gets one only if autocommit can keep psycopg2 from adding a BEGIN to the requests that follow.
+        """
         if not (self.abilities & TX_REOPENS and self.tx_conn.is_watched) or self.purpose is Purpose.SNAPSHOT:
             return False
         return sql.endswith(b"COMMIT") or (b"PREPARE TRANSACTION" in sql and self._can_use_autocommit())
@@ -120,7 +132,7 @@ class Psycopg2Link(LibpqLink):
             self._has_left_early = True
             if can_use_autocommit:
                 conn.autocommit = True
-        except self.driver_error:  # The vote stands.
+        except self.driver_error:  # Only close the connection, because the vote stays valid.
             self.close()
 
     def _roll_back(self) -> None:
@@ -138,7 +150,7 @@ class Psycopg2Link(LibpqLink):
         self._has_tpc = False
 
     def _make_way(self, sql: bytes) -> None:
-        """COMMIT PREPARED and ROLLBACK PREPARED cannot run in a transaction, even in an empty one."""
+        """Leave any transaction before COMMIT PREPARED or ROLLBACK PREPARED, which cannot run inside one."""
         conn = self.connection
         if (sql.startswith((b"COMMIT PREPARED", b"ROLLBACK PREPARED"))
                 and conn.get_transaction_status() == self._names.TRANSACTION_STATUS_INTRANS):
@@ -148,7 +160,10 @@ class Psycopg2Link(LibpqLink):
             self._cursor.execute("ROLLBACK")  # psycopg2 begins first, and does not notice this
 
     def send(self, sql: bytes, is_script: bool, wait_ms: int) -> TxReply:
-        """Notices come as text in the server's language, so each of them counts as a warning."""
+        """Execute the request.
+
+        Count every notice as a warning, because its text is in the server's language.
+        """
         conn, cursor = self.connection, self._cursor
         if conn.closed:
             return lost("the connection is closed")
@@ -169,7 +184,7 @@ class Psycopg2Link(LibpqLink):
         finally:
             conn.notices = kept
             is_in_time = watch.end()
-        # After a failed PREPARE, ROLLBACK warns of a missing transaction.
+        # Pass the notices on, except those of a plain ROLLBACK: after a failed PREPARE it warns needlessly.
         if not sql.startswith(b"ROLLBACK") or b"PREPARE" in sql:
             for notice in notices:
                 kept.append(notice)
@@ -197,7 +212,7 @@ class Psycopg2Link(LibpqLink):
                 self._run_alone(self._restoration)
 
     def find_blind_spot(self) -> str | None:
-        """A connection has no list of its cursors. The search is slow, but follows only a loss."""
+        """After a loss, search the heap for an older cursor, because a connection does not list them."""
         if self.connection.closed and self.purpose is Purpose.OWN:
             for each in gc.get_referrers(self.connection):
                 if type(each) is self._names.cursor and each not in _own_cursors and self._is_suspect(each):
@@ -205,13 +220,16 @@ class Psycopg2Link(LibpqLink):
         return None
 
     def _is_suspect(self, cursor: Any) -> bool:
-        """On a watched connection, libtx misses only a statement whose answer is lost."""
+        """Return True if the cursor may have ended the branch unseen.
+
+        On a watched connection, check only its last statement: libtx misses only one whose answer is lost.
+        """
         if not (cursor.query and self.tx_conn.is_watched):
             return bool(cursor.query)
         return ends_transaction(cursor.query.decode("latin-1"), is_postgresql=True)
 
     def cut(self) -> None:
-        """An idle connection stays, because libtx must ask how its branch ended."""
+        """Shut the socket down. Keep an idle connection, because libtx must ask how its branch ended."""
         if self.connection.get_transaction_status() != self._names.TRANSACTION_STATUS_IDLE:
             shut_down(self.connection.fileno)
 

@@ -23,7 +23,7 @@ def _make_cursor_class() -> type:
 
 
 def _note_refusal() -> None:
-    """The error names no connection."""
+    """Report a refused rollback() to each open block, because the error names no connection."""
     sentries = [each for each in list(SENTRIES.values()) if isinstance(each, Psycopg2Sentry)]
     for block in find_open_blocks():
         own = [each for each in sentries if each.gate is block.gate]
@@ -35,7 +35,7 @@ def _note_refusal() -> None:
 
 @functools.cache
 def _watch_refusals() -> None:
-    """psycopg2 refuses rollback() in C. The only trace is the error that it makes."""
+    """Watch for the error with which psycopg2 refuses rollback(), because its C code leaves no other trace."""
     def note(error: Exception, /, *arguments: object, **options: object) -> None:
         initialize(error, *arguments, **options)
         if arguments[:1] == ("rollback cannot be used during a two-phase transaction",):
@@ -46,7 +46,10 @@ def _watch_refusals() -> None:
 
 
 class Psycopg2Sentry(Sentry):
-    """The plain cursor is a class in C. The block gets a subclass, but an older plain cursor stays unseen."""
+    """Gives the block a subclass of the plain cursor, whose C class cannot be patched.
+
+    Older ones stay unseen.
+    """
 
     library_name = "psycopg2"
     sql_methods = "execute", "executemany", "copy_expert"
@@ -62,7 +65,7 @@ class Psycopg2Sentry(Sentry):
 
     @classmethod
     def find(cls, target: Any) -> Sentry | None:
-        """Another thread waits for the end of the commit, as with psycopg 3."""
+        """Return the sentry. Make another thread wait for the end of the commit, as with psycopg 3."""
         while (sentry := super().find(target.connection)) and sentry.gate.is_ending:
             run_now(find_runtime().wait([], POLL_MS))
         return sentry
@@ -71,7 +74,7 @@ class Psycopg2Sentry(Sentry):
         super().post()
         self._factory = self.connection.cursor_factory
         plain = _make_cursor_class().__bases__[0]
-        # A class such as RealDictConnection chooses its own cursor only while there is no factory.
+        # Set the factory only for plain cursors, because it would override a class such as RealDictConnection.
         if (self._factory in (None, plain) and not self.connection.closed
                 and self.connection.cursor().__class__ is plain):
             self.connection.cursor_factory = _make_cursor_class()
@@ -84,7 +87,8 @@ class Psycopg2Sentry(Sentry):
     async def sees_calls(self) -> bool:
         if not await super().sees_calls():
             return False
-        if self.link is None or self.link.purpose is not Purpose.OWN:  # Then rollback() may work.
+        # Skip the trial, because rollback() might really roll back.
+        if self.link is None or self.link.purpose is not Purpose.OWN:
             return True
         with contextlib.suppress(sys.modules["psycopg2"].ProgrammingError):
             return await self.sees(self.connection.rollback)
@@ -93,7 +97,8 @@ class Psycopg2Sentry(Sentry):
     async def settle(self, runtime: Runtime) -> None:
         deadline = time.monotonic() + SETTLE_SECONDS
         while self.running and self.connection.info.transaction_status != PQTRANS_ACTIVE:
-            if time.monotonic() > deadline:  # The statement must not arrive between two requests.
+            # Close the connection, so that the statement cannot arrive between two of libtx's requests.
+            if time.monotonic() > deadline:
                 self.connection.close()
                 return
             await runtime.wait([], POLL_MS)

@@ -17,7 +17,7 @@ _returns: weakref.WeakKeyDictionary[Any, Callable[[], None]] = weakref.WeakKeyDi
 
 
 async def is_in_own_block(connection: Any) -> bool:
-    """psycopg shows a transaction() only in the reason that it gives for refusing a change."""
+    """Return True inside transaction(). psycopg shows that only in its reason for refusing a change."""
     try:
         if isinstance(connection, sys.modules["psycopg"].AsyncConnection):
             await connection.set_autocommit(connection.autocommit)
@@ -41,7 +41,7 @@ def _note_entry(block: Any) -> None:
 
 
 def _note_pool(connection: Any) -> None:
-    """psycopg_pool sets the name while the program has the connection."""
+    """Note the connection's pool. psycopg_pool sets `_pool` while the program has the connection."""
     if (pool := find_library("psycopg").read_optional(connection, "_pool")) is not None:
         find_source(connection).pool = find_source(pool)
 
@@ -88,7 +88,7 @@ def _wrap_driver() -> None:
         wrap_class(PsycopgSentry, library, library.read(psycopg, name))
     for name in "Connection", "AsyncConnection":
         watch_end(library, library.read(psycopg, name), "rollback", is_committed=False)
-    # transaction() sends its SQL without a cursor.
+    # Wrap transaction() too, because it sends its SQL without a cursor.
     plain, asynchronous = library.read(psycopg, "Transaction"), library.read(psycopg, "AsyncTransaction")
     library.wrap(plain, "__enter__", _watch_entry)
     library.wrap(plain, "__exit__", _watch_exit)
@@ -107,7 +107,7 @@ class PsycopgSentry(Sentry):
 
     @classmethod
     def will_commit(cls, connection: Any) -> bool:
-        """The block may be older than our wrappers."""
+        """Read psycopg's own count of blocks, because one may have begun before our wrappers were installed."""
         return bool(find_library("psycopg").read(connection, "_num_transactions"))
 
     @classmethod
@@ -139,7 +139,7 @@ class PsycopgSentry(Sentry):
         connection = self.connection
         if not (await super().sees_calls() and await self.sees(lambda: connection.execute("SELECT 1"))):
             return False
-        if not self.is_in_transaction(connection):  # Then transaction() would commit.
+        if not self.is_in_transaction(connection):  # Skip the trial, because transaction() would commit.
             return True
         if isinstance(connection, sys.modules["psycopg"].AsyncConnection):
             async with connection.transaction():
@@ -151,5 +151,5 @@ class PsycopgSentry(Sentry):
         return self.gate.savepoints.is_any_open() and await is_in_own_block(self.connection)
 
     def admit(self, sql: Any) -> None:
-        if not self.gate.is_ending:  # Otherwise the statement waits for the lock that the link holds.
+        if not self.gate.is_ending:  # During the end, let it pass: it waits for the lock that the link holds.
             super().admit(sql)

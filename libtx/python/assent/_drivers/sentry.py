@@ -65,7 +65,8 @@ def _make_wrapper(kind: type["Sentry"], owner: Any, name: str, original: Any) ->
             return method(self, *arguments, **options)
         ticket = object()
         try:
-            sentry.running.add(ticket)  # first, because the block's end sets its flag before it reads this
+            # Add it first, because the block's end sets its flag before it reads this.
+            sentry.running.add(ticket)
             if sends:
                 sentry.admit(sql)
                 for preface in sentry.announce(sql):
@@ -103,7 +104,7 @@ def _make_wrapper(kind: type["Sentry"], owner: Any, name: str, original: Any) ->
 
 
 def wrap_class(kind: type["Sentry"], library: Library, owner: Any, names: Iterable[str] = ()) -> None:
-    """`names` replaces the kind's own lists."""
+    """Wrap the methods that the kind lists, or only `names` if given."""
     if owner in _wrapped:
         return
     names = list(names) or [*kind.sql_methods, *kind.other_methods, *kind.reading_methods]
@@ -111,7 +112,7 @@ def wrap_class(kind: type["Sentry"], library: Library, owner: Any, names: Iterab
         library.read_method(owner, name)
     for name in names:
         library.wrap(owner, name, lambda original: _make_wrapper(kind, owner, name, original))
-    _wrapped.add(owner)  # last, because a second wrapper is harmless and a missing one is not
+    _wrapped.add(owner)  # Add it last, because a second wrapper is harmless and a missing one is not.
 
 
 def watch_end(library: Library, owner: Any, name: str, is_committed: bool) -> None:
@@ -131,7 +132,10 @@ def watch_end(library: Library, owner: Any, name: str, is_committed: bool) -> No
 
 
 def note_refusal(connection: object, method: str) -> None:
-    """The program may ignore the refusal. After commit() that is harmless: it wants to keep the work."""
+    """Report a refused rollback() to the gate, because the program may ignore the error.
+
+    A refused commit() needs no report, because the program wants to keep the work.
+    """
     if method.endswith("rollback") and (sentry := SENTRIES.get(id(connection))):
         sentry.gate.note_ending_method(sentry.resource)
 
@@ -207,14 +211,14 @@ class Sentry(abc.ABC):
 
     @classmethod
     def report_outside(cls, connection: object, sql: Any) -> None:
-        """None stands for a call without SQL."""
+        """Report a statement outside of any block to `retry()`. `sql` is None for a call without SQL."""
         if id(connection) not in SENTRIES:
             note_outside(None if sql is None else read_sql(sql, connection), connection, cls)
 
     # The connection
 
     def refuse_other_copy(self) -> None:
-        """It would adopt and commit the work of the other copy's transaction."""
+        """Refuse a connection that another copy of the package has enlisted, or we would commit its work."""
         for sentries in _ALL_SENTRIES:
             if sentries is not SENTRIES and (other := sentries.get(id(self.connection))):
                 raise UsageError(f"{self.resource}: the connection is enlisted already, for {other.resource}, "
@@ -235,7 +239,7 @@ class Sentry(abc.ABC):
             del SENTRIES[id(self.connection)]
 
     async def try_patches(self) -> None:
-        """The first connection of an untested version shows whether the wrappers still see its calls."""
+        """On the first connection of an untested version, check that the wrappers still see its calls."""
         if (library := find_library(self.library_name)).needs_proof(SEE_STATEMENTS):
             try:
                 library.confirm(SEE_STATEMENTS, await self.sees_calls())
@@ -291,7 +295,7 @@ class Sentry(abc.ABC):
         raise NotImplementedError
 
     def note_result(self, target: Any, method: str, sql: Any, result: Any) -> Any:
-        """Return the result."""
+        """Note whether the call has changed rows or used NOTIFY or LISTEN. Return `result`."""
         if method[:7] == "execute" and (not self.has_written or self._is_unwatched()):
             tag = result if isinstance(result, str) else getattr(target, "statusmessage", None)
             self.has_written |= bool(WRITING_TAG.match(tag or ""))
@@ -303,7 +307,7 @@ class Sentry(abc.ABC):
         return self.link is not None and not self.link.tx_conn.is_watched
 
     def note_error(self, sql: Any, error: Exception) -> None:
-        """The call has failed. `sql` is None if it has only read a result."""
+        """Note a call's failure. `sql` is None if the call has only read a result."""
         if isinstance(error, (Error, Seen)):
             return
         sqlstate, number = read_codes(error)

@@ -9,8 +9,8 @@ from .._rules.runs import sending_own_sql
 from ..errors import Error, RolledBack
 from .link import Link
 
-# This number and PostgreSQL's one code also stand for the program's own READ ONLY, which a new connection must
-# not lift. So the server is asked.
+# Ask the server after this error, and after PostgreSQL's read-only code. The program's own READ ONLY causes
+# them too, and a new connection must not lift that.
 ER_READ_ONLY_TRANSACTION = 1792
 IS_POSTGRESQL_READ_ONLY = (
     "SELECT 1 FROM pg_catalog.pg_settings WHERE name = 'default_transaction_read_only' AND "
@@ -20,7 +20,8 @@ IS_MARIADB_READ_ONLY = ("SHOW GLOBAL VARIABLES "
 
 
 def _is_server_read_only(connection: Any, kind: int) -> bool:
-    with contextlib.suppress(Exception), sending_own_sql():  # One that cannot answer is of no use either.
+    # Count a failure as read-only, because that connection is of no use either.
+    with contextlib.suppress(Exception), sending_own_sql():
         with contextlib.closing(connection.cursor()) as cursor:
             cursor.execute(IS_POSTGRESQL_READ_ONLY if kind == TX_POSTGRESQL else IS_MARIADB_READ_ONLY)
             rows = cursor.fetchall()
@@ -43,7 +44,11 @@ class Suspects:
             self._unfit[link.resource] = link
 
     def note_error(self, link: Link, error: Error) -> None:
-        """libtx blames the link. Without a database's code, the fault may be the server's identity."""
+        """Note an error for which libtx blames the link.
+
+        A lasting one without a database's code marks the link as unfit, because it may lead to the wrong
+        server.
+        """
         self.note_codes(link, error.sqlstate, error.number)
         if isinstance(error, RolledBack) and not (error.sqlstate or error.number or error.retryable):
             self._unfit[link.resource] = link
@@ -54,7 +59,7 @@ class Suspects:
     def close_if_unfit(self, resource: str, dbapi_connection: object) -> bool:
         """Call it for a suspect, after the transaction. Return True if it has closed the connection."""
         link, doubtful = self._unfit.pop(resource, None), self._doubtful.pop(resource, None)
-        if dbapi_connection is None:  # It is back in its pool, and may have another user.
+        if dbapi_connection is None:  # Leave it alone: it is back in its pool, and may have another user.
             return False
         if link is None and doubtful and _is_server_read_only(dbapi_connection, doubtful.kind):
             link = doubtful

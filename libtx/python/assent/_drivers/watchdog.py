@@ -43,19 +43,23 @@ def shut_down(fileno: Callable[[], int]) -> None:
 
 
 class Watch:
-    """Whoever removes it from `_deadlines` closes its copy of the descriptor, so nothing needs a lock."""
+    """Shuts a socket down after `wait_ms`, unless `end()` comes first.
+
+    Whoever removes it from `_deadlines` closes its copy of the descriptor, so nothing needs a lock.
+    """
 
     def __init__(self, fd: int, wait_ms: int) -> None:
         def cut() -> None:
             shut_down_socket(copy)
             close_socket(copy)
 
-        # The driver closes its own descriptor if the connection breaks, and the number gets reused.
+        # Use a copy, because the driver closes its descriptor if the connection breaks, and the number is
+        # reused.
         self.fd = copy = copy_socket(fd)
         self._cancel = call_later(wait_ms, cut)
 
     def end(self) -> bool:
-        """Return False if the time was over."""
+        """Stop watching. Return False if the time was over."""
         if not self._cancel():
             return False
         close_socket(self.fd)

@@ -35,7 +35,7 @@ def find_transaction() -> BaseTransaction | None:
 
 
 def open_call(service: str) -> Call | None:
-    """Return None outside of a transaction."""
+    """Open a call for a hook's request, or return None outside of a transaction."""
     if (transaction := find_transaction()) is None:
         return None
     transaction._core.follow_call(call := transaction.call(service))
@@ -48,7 +48,7 @@ def _read_header(headers: Mapping[str, str | bytes], name: str) -> str:
 
 
 def add_headers(headers: MutableMapping[str, str], call: Call) -> None:
-    """A cache would answer without the service, or hand the vote to others."""
+    """Add the context, and forbid caching: a cache would answer without the service, or share the vote."""
     own = _read_header(headers, "Cache-Control")
     missing = [each for each in ("no-cache", "no-store") if each not in own.lower().replace(",", " ").split()]
     headers["Cache-Control"] = ", ".join(filter(None, [own, *missing]))
@@ -56,7 +56,10 @@ def add_headers(headers: MutableMapping[str, str], call: Call) -> None:
 
 
 def has_stray_context(headers: Mapping[str, str]) -> bool:
-    """True if it must not leave. Outside of a transaction the program may be a proxy, which passes it on."""
+    """Return True if the request has a context that must be removed.
+
+    Outside of a transaction it stays, because the program may be a proxy that passes it on.
+    """
     if not ((context := _read_header(headers, CONTEXT_HEADER)) and list_surrounding()):
         return False
     call = OPEN_CALLS.get(context)
@@ -64,7 +67,7 @@ def has_stray_context(headers: Mapping[str, str]) -> bool:
 
 
 def check_redirect(service: str | None, method: str, url: str) -> None:
-    """Call this before a request to an address that is no service. `service` has redirected it there."""
+    """Refuse a write that `service` has redirected to an address that is not a service."""
     if service and method.upper() not in _READING_METHODS and (transaction := find_transaction()):
         parts = urllib.parse.urlsplit(url)
         why = (f'{service} has redirected a {method} to "{parts.scheme}://{parts.netloc.rpartition("@")[2]}'
@@ -75,7 +78,7 @@ def check_redirect(service: str | None, method: str, url: str) -> None:
 
 @contextlib.contextmanager
 def reading(call: Call) -> Iterator[None]:
-    """Surround a read of the response's body. After an error the program may send the request again."""
+    """Fail the call if a read of its response's body fails, because the program may send the request again."""
     try:
         yield
     except GeneratorExit:  # The program does not want the rest.
@@ -144,5 +147,5 @@ class Services:
         return self._names[max(bases)] if bases else None
 
     def open_call(self, url: str) -> Call | None:
-        """Return None if the request must pass unchanged."""
+        """Open a call if the URL is a service's. Return None if the request must pass unchanged."""
         return open_call(name) if (name := self.find(url)) else None

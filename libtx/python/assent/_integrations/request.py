@@ -41,7 +41,7 @@ def refuse_hook(hook: str,
 
 
 def admit_task(task: str, remedy: str) -> None:
-    """It is sent at once. In a joined transaction, it must not overtake rows that it may look for."""
+    """Allow a task that is sent at once, unless it could overtake a joined transaction's changed rows."""
     if (joined := find_joined()) is None:
         return
     if any(core.has_changed_rows() for core in (joined, *list_cores()) if core.is_joined):
@@ -91,12 +91,15 @@ class Request:
         return "" if self._is_vote_void else str(self.transaction.vote)
 
     def note_failure(self, exception: BaseException) -> None:
-        """A temporary one stays, because the later ones may only be its effects."""
+        """Note the exception, but keep an earlier temporary one, because later ones may only be its effects."""
         if self.failure is None or not read_cause(self.failure).retryable:
             self.failure = exception
 
     def note_raised(self, exception: BaseException, status: int | None) -> None:
-        """It has left the handler. Give a status only if the exception is the framework's way to answer."""
+        """Note an exception that has left the handler.
+
+        Give a status only if it is the framework's way to answer.
+        """
         if status is None or status >= 400:
             self.note_failure(exception)
             self._raised_status = status or 500
@@ -156,7 +159,8 @@ class Request:
         try:
             yield
         except BaseException as mishap:
-            self._is_vote_void = self.core.is_prepared  # The caller must not commit what counts as failed here.
+            # Void a yes vote, because the caller must not commit what has failed here.
+            self._is_vote_void = self.core.is_prepared
             if exception is not None or not isinstance(mishap, Error):
                 raise
             self.error = mishap
@@ -219,12 +223,12 @@ class Request:
         await end(None)
 
     async def _call_blocking(self, function: Callable[[], None]) -> None:
-        """Even after a cancellation, the function must end before the next one begins."""
+        """Call it in a thread, and wait for its end even after a cancellation, so that no two overlap."""
         await _tasks().protect(_call_in_thread(function))
 
 
 class BodyLimit:
-    """Takes a response in pieces for a stream if it does not end within the limits."""
+    """Counts a response's pieces, and treats the response as a stream if it exceeds the limits."""
 
     def __init__(self, request: Request, content_type: str, has_length: bool) -> None:
         self._request = request
@@ -259,7 +263,7 @@ def _borrowing(context: contextvars.Context) -> Iterator[None]:
 
 
 async def _call_in_thread(function: Callable[[], None]) -> None:
-    """In a pool, handlers that wait for a row or a connection could starve the vote that frees it."""
+    """Call it in a new thread. In a pool, handlers that wait for a row could starve the vote that frees it."""
     import asyncio
     from concurrent.futures import Future
 

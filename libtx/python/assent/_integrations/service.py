@@ -12,7 +12,7 @@ from .threads import follow_threads
 
 
 def _guard_frameworks() -> None:
-    """The handler may use an ORM that its middleware knows nothing about."""
+    """Guard the imported ORMs, because the handler may use one that its middleware knows nothing about."""
     if "django.db" in sys.modules:
         from .django import guards  # noqa: F401
     if "sqlalchemy" in sys.modules:

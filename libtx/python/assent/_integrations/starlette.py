@@ -48,7 +48,7 @@ def _watch_exceptions(call: Callable[..., Awaitable[None]]) -> Callable[..., Awa
 
 
 def _watch_task(run: Callable[[object], Awaitable[None]]) -> Callable[[object], Awaitable[None]]:
-    """A task that only writes in the transaction is correct, and nothing shows any other effect."""
+    """Only warn of a background task, because one that just writes in the transaction is correct."""
     async def warn_and_run(task: object) -> None:
         if find_joined():
             function = getattr(task, "func", task)

@@ -22,7 +22,7 @@ def _bind(function: Callable[..., Any], scopes: tuple[Scope, ...]) -> Callable[.
         inherited, served = INHERITED.set(scopes), REQUEST.set(request)
         try:
             return function(*arguments, **options)
-        finally:  # A pool's thread serves others later.
+        finally:  # Reset them, because a pool's thread serves others later.
             INHERITED.reset(inherited)
             REQUEST.reset(served)
 
@@ -33,7 +33,7 @@ def _bind(function: Callable[..., Any], scopes: tuple[Scope, ...]) -> Callable[.
 def _wrap_start(start: Callable[[threading.Thread], None]) -> Callable[[threading.Thread], None]:
     def start_inside(thread: threading.Thread) -> None:
         def run_once() -> None:
-            vars(thread).pop("run", None)  # It refers to the thread.
+            vars(thread).pop("run", None)  # Remove it, because it forms a cycle with the thread.
             run()
 
         if not _IS_SUBMITTING.get() and (scopes := list_heritage()):

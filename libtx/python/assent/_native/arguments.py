@@ -15,7 +15,7 @@ TX_WAIT_FOREVER = -1
 
 
 def script_name() -> str | None:
-    """libtx's default would call every program "python3"."""
+    """Return the script's name for `application_name`, because libtx's default would be "python3"."""
     name = os.path.basename(sys.argv[0]) if sys.argv else ""
     return re.sub(r"[^A-Za-z0-9_.-]", "_", name)[:MAX_NAME_BYTES] if name[:1].isalnum() else None
 

@@ -14,7 +14,7 @@ T = TypeVar("T")
 POLL_EVERY_MS = 5
 
 _log = logging.getLogger("assent")
-_spawned: "set[asyncio.Task[None]]" = set()  # The loop has only weak references.
+_spawned: "set[asyncio.Task[None]]" = set()  # Keeps the tasks alive; the loop's references are weak.
 
 
 class Tasks(Cooperative):
@@ -42,7 +42,10 @@ class Tasks(Cooperative):
         return asyncio.Lock()
 
     async def wait(self, awaited: Sequence[Awaited], timeout_ms: int) -> None:
-        """In a busy loop, a reply usually arrives during one round, and looking costs less than registering."""
+        """Yield once and poll before registering the sockets.
+
+        In a busy loop a reply usually arrives within one round, and polling is cheaper.
+        """
         if awaited and isinstance(awaited[0], tuple):
             await asyncio.sleep(0)
             if poll([each for each in awaited if isinstance(each, tuple)], 0):
@@ -63,8 +66,8 @@ class Tasks(Cooperative):
                 if not isinstance(each, tuple):
                     each.add_done_callback(wake)
                     continue
-                # Another task may close the connection. The loop would then mistake the next socket with that
-                # number for ours, and never wake its reader. So the loop gets a number of our own.
+                # Give the loop a copy of the descriptor. If another task closed the original, the loop would
+                # mistake the next socket with that number for ours, and never wake its reader.
                 try:
                     copies.append((copy := copy_socket(each[0]), each[1]))
                 except OSError:  # It is closed already, or descriptors have run out.
@@ -92,7 +95,7 @@ class Tasks(Cooperative):
         """Let the work finish before the caller's cancellation takes effect.
 
         shield() would let the caller go on at once, and return a connection to its pool in mid-commit.
-        The end of asyncio.run() cancels the work's own task too. If that task has not begun, another one does.
+        The end of asyncio.run() cancels the work's own task too, so start another if it has not begun.
         """
         has_begun, cancel = False, None
 

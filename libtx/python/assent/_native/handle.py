@@ -28,7 +28,8 @@ class Handle:
         return os.getpid() != self._pid
 
     def acquire(self) -> ctypes.c_void_p:
-        if self.is_inherited():  # before the lock: its owner may be a thread that no longer exists
+        # Check before locking, because the owner may be a thread that no longer exists.
+        if self.is_inherited():
             raise UsageError("the lock was taken before fork() and belongs to the parent process")
         with self._lock:
             if self._is_closed:

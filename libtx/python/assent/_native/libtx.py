@@ -213,7 +213,7 @@ def encode(what: str, text: str) -> bytes:
 
 
 def encode_foreign(what: str, text: str) -> bytes:
-    """For a label, or a text from the network that libtx judges. No character makes it fail."""
+    """Return a C string for a label, or for a text from the network. Bad characters become "?"."""
     if not isinstance(text, str):
         raise TypeError(f"{what} must be a str, not {type(text).__name__}")
     return text.replace("\0", "?").encode(errors="replace")

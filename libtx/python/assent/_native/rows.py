@@ -53,7 +53,7 @@ def _encode_parameter(number: int, value: object) -> tuple[int, bytes | None]:
     if isinstance(value, (bytes, bytearray, memoryview)):
         return TXN_BYTES, bytes(value)
     if isinstance(value, bool):
-        value = int(value)  # the one spelling that all databases accept
+        value = int(value)  # Send 0 or 1, the only spelling that all databases accept.
     return _choose_type(number, value), encode(f"parameter {number}", str(value))
 
 

@@ -19,7 +19,7 @@ from ..errors import LibraryError
 from .libtx import libtx
 from .system import POLLIN, close_socket, find_unpatched, open_socket_pair, poll, shut_down_socket
 
-if TYPE_CHECKING:  # Importing asyncio imports ssl, which gevent must patch first.
+if TYPE_CHECKING:  # Do not import asyncio at run time: it imports ssl, which gevent must patch first.
     import asyncio
 
 T = TypeVar("T")
@@ -112,14 +112,17 @@ class Threads(BlockingRuntime):
 
 
 class Operation(Generic[T]):
-    """A call in a thread of its own. In a pool, waits for a lock could starve the call that releases it."""
+    """Runs a call in a thread of its own.
+
+    In a pool, waits for a lock could starve the call that releases it.
+    """
 
     is_done = False
     _failure: BaseException | None = None
     _value: T
 
     def __init__(self, function: Callable[[], T], owner: int) -> None:
-        # The thread has its own end, so either side may be the first to close.
+        # Give the thread its own end of a socket pair, so that either side may close first.
         with contextlib.ExitStack() as undo:
             ours, theirs = open_socket_pair()
             undo.callback(close_socket, ours)
@@ -136,7 +139,7 @@ class Operation(Generic[T]):
         except BaseException as failure:
             self._failure = failure
         self.is_done = True
-        shut_down_socket(end)  # Closing alone wakes nobody if a forked child has a copy.
+        shut_down_socket(end)  # Wake the waiter. Closing alone does not if a forked child has a copy.
         close_socket(end)
 
     def result(self) -> T:
@@ -149,7 +152,7 @@ class Operation(Generic[T]):
 
 
 class Cooperative(Runtime):
-    """Greenlets or tasks share the thread, so none of them may block it."""
+    """Runs blocking calls in other threads, because greenlets or tasks share this one."""
 
     _owners: "weakref.WeakKeyDictionary[Any, int]" = weakref.WeakKeyDictionary()
     _numbers = itertools.count(1)
@@ -219,7 +222,7 @@ _greenlets = functools.cache(Greenlets)
 
 
 def find_runtime() -> BlockingRuntime:
-    """Return the runtime of a synchronous caller. A server may patch its worker after the client was made."""
+    """Return a synchronous caller's runtime. Check each time, because a server may apply gevent late."""
     if gevent := sys.modules.get("gevent"):
         monkey = sys.modules.get("gevent.monkey")
         if (monkey and monkey.is_module_patched("socket")) or isinstance(gevent.getcurrent(), gevent.Greenlet):

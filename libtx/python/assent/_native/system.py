@@ -25,7 +25,7 @@ def find_unpatched(module: str, name: str) -> Any:
 
 
 def sleep(wait_ms: int) -> None:
-    """Block the thread. A program's tests often replace time.sleep()."""
+    """Block the thread without time.sleep(), which a program's tests often replace."""
     with (lock := find_unpatched("_thread", "allocate_lock")()):
         lock.acquire(timeout=wait_ms / 1000)
 
@@ -40,7 +40,7 @@ def shut_down_socket(fd: int) -> None:
             borrowed.detach()
 
 
-# The libraries that freeze time for a program's tests must leave `read_clock_ns` alone.
+# Read the clock in a way that libraries which freeze time for a program's tests do not replace.
 if sys.platform == "win32":
     read_clock_ns = functools.partial(time.monotonic_ns)  # freezegun would find a plain reference
 else:
@@ -83,7 +83,7 @@ else:
         socket.close(fd)
 
     def poll(sockets: Sequence[tuple[int, int]], timeout_ms: int) -> bool:
-        if not sockets:  # Windows refuses to wait for none.
+        if not sockets:  # Only sleep, because Windows refuses to wait on an empty set.
             sleep(timeout_ms)
             return False
         with selectors.DefaultSelector() as selector:

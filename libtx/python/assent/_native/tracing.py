@@ -29,7 +29,7 @@ class Span:
         self._attributes: dict[str, object] = {}
 
     def read_trace(self, transaction: ctypes.c_void_p) -> None:
-        """Call it before txn_free(). libtx has no trace of a transaction that it has not ended."""
+        """Copy libtx's trace, which exists once libtx has ended the transaction. Call it before txn_free()."""
         trace = TxTrace()
         if libtx().txn_trace(transaction, trace, ctypes.sizeof(trace)) == 0:
             self._attributes = {

@@ -58,14 +58,14 @@ def is_temporary_exception(exception: BaseException) -> bool:
     cause = _unwrap(exception)
     if any((type(each).__module__, type(each).__name__) in _POOL_TIMEOUTS for each in (exception, cause)):
         return True
-    # libpq has no SQLSTATE for a connection that breaks or cannot be made.
+    # Count a broken or failed connection as 08006, because libpq gives it no SQLSTATE.
     if not sqlstate and _find_packages(cause) & _POSTGRESQL_DRIVERS and type(cause).__name__ in _LOSSES:
         sqlstate = CONNECTION_FAILURE
     return is_temporary(sqlstate, number)
 
 
 def is_transport_error(exception: BaseException) -> bool:
-    """Those of sockets, urllib, requests and asyncio's timeouts are an `OSError`."""
+    """True for a network error. Sockets, urllib, requests and asyncio's timeouts raise an `OSError`."""
     return isinstance(exception, OSError) or any((kind.__module__.partition(".")[0], kind.__name__) in _BREAKS
                                                  for kind in type(exception).__mro__)
 
@@ -77,7 +77,7 @@ def read_cause(exception: BaseException) -> Cause:
 
 
 def describe(exception: BaseException) -> str:
-    """Further lines often quote a statement or a row."""
+    """Return the exception's type and first line, because further lines often quote a statement or a row."""
     if isinstance(exception, Error):
         return exception.text
     try:

@@ -34,7 +34,7 @@ class Gate:
     """`forbid_commit()` lets the statements go on. `shut()` also refuses them, except for a clean-up."""
 
     is_ending = False  # the commit or rollback has begun
-    is_unwritten = False  # Set it at the start, to have the statements read until one of them may write.
+    is_unwritten = False  # Set it at the start. The gate clears it at the first statement that may write.
     objection: str | None = None  # why the commit must roll back, although the backend may know no reason
     cause: Cause | None = None  # of the objection
     _reason: tuple[str, str | None] | None = None  # why it is shut
@@ -54,14 +54,14 @@ class Gate:
             self.objection, self.cause = reason, cause
 
     def shut(self, why: str, resource: str | None = None) -> None:
-        """The first reason stays."""
+        """Forbid the commit, and refuse all further statements but a clean-up. The first reason stays."""
         self._reason = self._reason or (why, resource)
 
     def note_failure(self, why: str, cause: Cause) -> None:
         self.failure = self.failure or (why, cause)
 
     def make_error(self) -> RolledBack | None:
-        """Return None unless it is shut."""
+        """Return the error for a shut gate, or None if it is open."""
         if self._reason is None:
             return None
         error = RolledBack(self._reason[0])
@@ -73,7 +73,7 @@ class Gate:
             raise error
 
     def check_commit(self) -> bool:
-        """Return True if nothing forbids it."""
+        """Return True if nothing forbids the commit."""
         if self.savepoints.has_bypassed():
             self.forbid_commit(_UNDONE_IN_PART)
         if self.savepoints.has_leftovers():
@@ -103,7 +103,7 @@ class Gate:
         if ends_transaction(sql, is_postgresql, has_escapes) and (is_postgresql or not only_begins(sql)):
             self.note_own_end(resource, "SQL such as COMMIT or ROLLBACK")
         elif resource in self.unbranched and not is_postgresql and find_hidden(sql) is Hidden.COMMIT:
-            self.note_own_end(resource, _HIDDEN_END)  # Nothing could undo it afterwards.
+            self.note_own_end(resource, _HIDDEN_END)  # Refuse it now, because nothing could undo it afterwards.
         elif self._reason is None:
             self.savepoints.note_local(resource, sql, is_postgresql, has_escapes,
                                        is_branch=resource not in self.unbranched)
@@ -111,14 +111,17 @@ class Gate:
             if is_undone_by_rollback(sql, is_postgresql):
                 self.dirty.add(resource)
             return
-        if was_shut and may_clean_up(sql, is_postgresql):  # A connection outlives asyncpg's refused reset().
+        # Mark the session as dirty if a refused statement may have been its clean-up, such as asyncpg's
+        # reset().
+        if was_shut and may_clean_up(sql, is_postgresql):
             self.dirty.add(resource)
         self.check_open()
 
     def note_result(self, resource: str, sql: str | None, is_postgresql: bool, number: int | None,
                     message: str) -> None:
-        """Only a failure matters. `sql` is None for a later result of an earlier text."""
-        # The server refuses a hidden ROLLBACK, but keeps the work. A deadlock leaves another state.
+        """Note a statement's failure. `sql` is None for a later result of an earlier text."""
+        # Shut the gate if the server has refused a hidden ROLLBACK, because it keeps the work. After a
+        # deadlock, the message names another state than ACTIVE.
         if number == ER_XAER_RMFAIL and "ACTIVE" in message and (sql is None or find_hidden(sql)):
             self.note_own_end(resource, _HIDDEN_END)
         if number == ER_SP_DOES_NOT_EXIST and self.savepoints.has_dropped_hidden(resource):
@@ -154,5 +157,5 @@ class Gate:
         self.savepoints.note_remote(resource, sql, wrote)
 
     def note_call(self) -> None:
-        """A service has got a context, from a call or an export."""
+        """Note that a service has got a context, from a call or an export."""
         self.savepoints.note_branch_work()

@@ -15,7 +15,7 @@ class Journal:
         return len(self._survivals)
 
     def watch(self) -> Callable[[], bool]:
-        """The result says whether work from this moment has survived."""
+        """Return a check of whether the work done at this moment has survived."""
         self._alive.append(position := self.position)
         self._survivals.append(True)
         return lambda: self._survivals[position]
@@ -24,7 +24,7 @@ class Journal:
         return bool(self._alive) and self._alive[-1] >= position
 
     def undo(self, position: int, end: int | None = None) -> None:
-        """Work from `end` on stays."""
+        """Mark the work from `position` up to `end` as undone."""
         later = []
         while self.has_work_since(position):
             if end is not None and self._alive[-1] >= end:

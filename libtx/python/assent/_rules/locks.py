@@ -46,13 +46,13 @@ class KeptLocks(Generic[H]):
         return sum(kept.holder is None for kept in list(self._locks.values()))
 
     def note_own(self, key: Hashable, user: User) -> None:
-        """The transaction itself has taken the lock."""
+        """Note that the transaction has taken the lock with `Transaction.lock()`."""
         with self._mutex:
             if user not in (users := self._own.setdefault(key, [])):
                 users.append(user)
 
     def check_own(self, key: Hashable, name: str, user: User, opener: object, may_wait: bool) -> bool:
-        """Return True if the user must wait for the transaction's end. Raise if that end needs the user."""
+        """Return True if the user must wait for the transaction's end. Raise if that wait could never end."""
         rivals = [each for each in self._own.get(key, ()) if not (each.is_shared and user.is_shared)]
         if rivals and (user.caller is opener or any(each.caller is user.caller for each in rivals)):
             error = (Deadlock if may_wait else Locked)(
@@ -77,7 +77,7 @@ class KeptLocks(Generic[H]):
             return kept
 
     def give_up_shared(self, key: Hashable) -> H | None:
-        """Return the holder that an exclusive request must release first, because it would wait for it."""
+        """Give up a kept shared lock, which would block an exclusive request. Return its holder to release."""
         with self._mutex:
             kept = self._locks.get(key)
             if kept is None or not kept.is_shared or any(user.is_shared for user in kept.users):
@@ -88,7 +88,7 @@ class KeptLocks(Generic[H]):
             return holder
 
     def covers(self, key: Hashable, is_shared: bool) -> bool:
-        """True if the transaction need not take this lock itself. It would wait for the kept one."""
+        """True if a kept lock already serves this request, so that the transaction need not take it."""
         if (kept := self._locks.get(key)) is None or kept.holder is None or kept.is_required_elsewhere:
             return False
         return is_shared or not kept.is_shared

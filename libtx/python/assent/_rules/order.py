@@ -4,7 +4,7 @@ from .sql import locks_rows
 
 
 class CommitOrder:
-    """A framework enlists at the first use, so the order of enlisting does not show the program's intent."""
+    """Chooses by row locks and the program's marks, because a framework enlists in the order of first use."""
 
     def __init__(self) -> None:
         self.resources: list[str] = []  # the framework's, from the outermost of its nested blocks inwards
@@ -17,7 +17,7 @@ class CommitOrder:
             self._locking.add(resource)
 
     def note_unseen(self, resource: str) -> None:
-        """Its transaction has begun without us, so it may hold locks."""
+        """Assume that the resource holds locks, because its transaction began unseen."""
         self._locking.add(resource)
 
     def choose_last(self) -> list[str]:

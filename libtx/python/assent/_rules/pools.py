@@ -28,7 +28,7 @@ _waits: dict[object, _Wait] = {}  # It needs no lock, because each wait enters b
 
 
 def _find_stuck() -> list[_Wait]:
-    """A wait can end if anybody outside of the set has a connection of its pool, or if one is free."""
+    """Return the waits that cannot end, because the waiters hold every connection of the pools they want."""
     stuck = list(_waits.copy().values())
     while True:
         held = collections.Counter(pool.key for wait in stuck for pool in wait.held)
@@ -39,7 +39,7 @@ def _find_stuck() -> list[_Wait]:
 
 
 def watch_holders(pool: Pool) -> Callable[[], bool]:
-    """Return a check whether one of the transactions that now wait for it, with other connections, still does.
+    """Return a check that holds while any present waiter for this pool, with other connections, still waits.
 
     A transaction without a connection lets them go first. Otherwise a full queue would use up its retries,
     because each newcomer takes the last victim's connection and becomes the next victim.

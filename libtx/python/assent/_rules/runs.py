@@ -63,7 +63,7 @@ _aliases: dict[str, Source] = {}
 
 
 def find_source(thing: object) -> Source:
-    """A string is an alias of Django."""
+    """Return the source of a connection, pool or engine. A string stands for an alias of Django."""
     if isinstance(thing, str):
         return _aliases.setdefault(thing, Source())
     return _sources.get(thing) or _sources.setdefault(thing, Source())
@@ -81,15 +81,16 @@ class Run:
         self.exhausted: list[BaseException] = []  # exceptions for which an inner helper has used all attempts
         self.is_replaced = False
 
-        # Writes outside of Assent's transactions. A strong reference could keep a connection's locks alive.
+        # Writes outside of Assent's transactions. The references are weak, to keep no connection's locks alive.
         self.committed: set[Source] = set()
         self.uncommitted: dict[weakref.ref[Any], tuple[Driver, Source]] = {}  # by connection
-        self.spoiled: weakref.WeakSet[object] = weakref.WeakSet()  # those that have an earlier run's
+        # Connections with an earlier run's uncommitted write.
+        self.spoiled: weakref.WeakSet[object] = weakref.WeakSet()
         if previous:
             self.spoiled |= {*previous.spoiled, *filter(None, (each() for each in previous.uncommitted))}
 
     def notice_commits(self) -> None:
-        """A transaction has committed if it is over and nobody has seen its rollback."""
+        """Count each watched transaction as committed if it is over and nobody has seen its rollback."""
         for reference, (driver, source) in list(self.uncommitted.items()):
             if (connection := reference()) is None or not driver.is_in_transaction(connection):
                 self.committed.add(source)
@@ -131,14 +132,15 @@ def may_repeat(run: Run, failure: Exception) -> bool:
 
 
 def _is_temporary(run: Run, failure: Exception) -> bool:
-    # A context admits one join. Beside a caller's transaction, a joined one is its service's, in a test.
+    # Leave out joined transactions, because a context admits only one join. One beside a caller's transaction
+    # belongs to its service, in a test.
     blocks = [block for block in run.blocks if not block.is_joined]
     if run.blocks and not blocks:
         return False
     if not all(block.is_undone for block in blocks) or any(failure is each for each in run.exhausted):
         return False
     if isinstance(failure, Error):
-        # Its transaction may have run in another thread, which may have committed others unseen.
+        # Do not retry for a transaction that this run has not seen: its thread may have committed others too.
         is_unseen = not run.blocks and (isinstance(failure, RolledBack) or failure.transaction_id is not None)
         return failure.retryable and not is_unseen
     is_temporary = is_temporary_exception(failure) or any(block.is_loss(failure) for block in blocks)
@@ -154,7 +156,7 @@ def find_open_blocks() -> list[Block]:
 def note_begin(block: Block) -> None:
     _BLOCKS.set(tuple(map(weakref.ref, [*find_open_blocks(), block])))
     for run in RUNS.get():
-        run.blocks.append(block)  # first, because the helper sets the flag before it reads the list
+        run.blocks.append(block)  # Append it first, because retry() sets the flag before it reads the list.
         if run.is_replaced:
             raise UsageError("this task is left from a failed run that assent.retry has repeated, so its work "
                              "would be done twice. Wait for all tasks inside the retried function")
@@ -165,7 +167,7 @@ def is_older_than_run(connection: object) -> bool:
 
 
 def note_adoption(resource: str, connection: object) -> None:
-    """The connection brings an open transaction into a block."""
+    """Note that a connection brings an open transaction into a block. Refuse an older one in a repeated run."""
     for run in RUNS.get():
         if connection in run.begun:
             continue
@@ -212,13 +214,13 @@ def sending_own_sql() -> contextlib.AbstractContextManager[None]:
 
 
 def notice_commits() -> None:
-    """Call this before a connection may begin another transaction."""
+    """Look for commits that went unseen. Call it before a connection may begin another transaction."""
     for run in list_watching():
         run.notice_commits()
 
 
 def note_outside(sql: str | None, connection: object, driver: Driver) -> None:
-    """Call this before the statement is sent. Raises if that would repeat an earlier run's write."""
+    """Note a statement before it is sent. Raise if it would repeat an earlier run's write."""
     notice_commits()
     effect = find_effect(sql, driver.is_postgresql)
     if Effect.WRITES in effect:
@@ -236,7 +238,7 @@ def note_outside(sql: str | None, connection: object, driver: Driver) -> None:
 
 
 def note_end(connection: object, is_committed: bool) -> None:
-    """Call this before the connection commits or rolls back."""
+    """Note the end of a connection's transaction, before it commits or rolls back."""
     notice_commits()
     for run in list_watching():
         if run.uncommitted.pop(weakref.ref(connection), None) and is_committed:
@@ -246,7 +248,7 @@ def note_end(connection: object, is_committed: bool) -> None:
 
 
 def note_savepoint(connection: object) -> Callable[[], None]:
-    """Return the function that reports a return to it."""
+    """Note a savepoint, and return the function that reports a return to it."""
     def note_return() -> None:
         for run in without_writes:
             run.uncommitted.pop(reference, None)
@@ -257,7 +259,7 @@ def note_savepoint(connection: object) -> Callable[[], None]:
 
 
 def note_enlisted(connection: object) -> None:
-    """The block has adopted the connection's writes."""
+    """Note that a block has enlisted the connection, and so has adopted its writes."""
     (source := find_source(connection)).is_given = True
     if source.pool:
         source.pool.is_given = True

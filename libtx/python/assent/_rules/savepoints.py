@@ -10,7 +10,7 @@ from .causes import Cause
 from .journal import Journal
 from .sql import Hidden, find_hidden, find_savepoint_commands, is_one_statement, only_reads
 
-# If a text has returned to an older savepoint, the server has dropped this one, and the release fails.
+# A savepoint of our own that detects a hidden return to an older one: that drops it, so its release fails.
 SET_PROBE, RELEASE_PROBE = b"SAVEPOINT assent_probe", b"RELEASE SAVEPOINT assent_probe"
 
 
@@ -31,7 +31,7 @@ class Framework(Protocol):
         """Return why the current block can only roll back."""
 
     def watch_savepoints(self) -> Callable[[], bool]:
-        """The result says at the commit whether work from this moment has survived."""
+        """Return a check, for the commit, of whether the work done at this moment has survived."""
 
 
 class Probe(NamedTuple):
@@ -77,7 +77,7 @@ class _Stack:
         return True
 
     def return_to_unknown(self, name: str) -> None:
-        """Such a savepoint may precede everything."""
+        """Undo all work, because an unknown savepoint may precede it. Only the last released one is known."""
         self.journal.undo(self._released[1] if self._released[0] == name else 0)
 
     def forget(self, name: str) -> None:
@@ -99,7 +99,9 @@ class _Connection(_Stack):
 class Savepoints:
     def __init__(self) -> None:
         self.framework: Framework | None = None
-        self.bypasses: list[Callable[[], bool]] = []  # False: a framework's nested block has stranded this work
+        # One check for each piece of work that a framework's nested block cannot undo. False means that such a
+        # block has rolled back and stranded the work.
+        self.bypasses: list[Callable[[], bool]] = []
         self._journal = journal = Journal()
         self._local: dict[str, _Connection] = collections.defaultdict(lambda: _Connection(journal))
         self._remote: dict[str, _Stack] = {}
@@ -119,7 +121,7 @@ class Savepoints:
 
     def note_local(self, resource: str, sql: str, is_postgresql: bool, has_escapes: bool | None = None,
                    is_branch: bool = True) -> None:
-        """`is_branch`: the server refuses a whole COMMIT or ROLLBACK."""
+        """Follow a connection's savepoints. `is_branch`: the server refuses a whole COMMIT or ROLLBACK."""
         if not is_postgresql and (hidden := find_hidden(sql, has_escapes)):
             self._note_hidden(self._local[resource], hidden, is_branch)
         for verb, name in find_savepoint_commands(sql, is_postgresql, has_escapes):
@@ -135,7 +137,7 @@ class Savepoints:
             connection.first_hidden = position
 
     def note_failure(self, resource: str, sql: str, is_postgresql: bool) -> None:
-        """The text may have failed before its SAVEPOINT, so that name may still mean an older one."""
+        """Forget the savepoints that a failed text names, because each name may still mean an older one."""
         for verb, name in find_savepoint_commands(sql, is_postgresql):
             if verb == "SAVEPOINT":
                 self._local[resource].forget(name)
@@ -173,31 +175,31 @@ class Savepoints:
         if commands and is_one_statement(sql, is_postgresql):
             stack.apply(*commands[0])
             return
-        if commands or find_hidden(sql):  # Any name may mean a later savepoint now, so trust no return to it.
+        if commands or find_hidden(sql):  # Forget all savepoints, because the text may have moved any of them.
             stack = self._remote[resource] = _Stack(stack.journal)
         if wrote is not Wrote.NOTHING:
             self.note_branch_work(functools.partial(_has_left_write, stack.journal.watch(), sql, wrote))
 
     def note_branch_work(self, would_commit: Callable[[], bool] = always) -> None:
-        """It takes effect in its branch at once, where no savepoint of this transaction can undo it."""
+        """Note work that takes effect in another branch at once, where none of our savepoints can undo it."""
         self.note_bypass(would_commit)
         self.note_work(would_commit)
 
     def note_bypass(self, would_commit: Callable[[], bool] = always) -> None:
-        """A framework's nested block cannot undo this work."""
+        """Note work that a framework's nested block cannot undo."""
         if self.framework:
             has_survived = self.framework.watch_savepoints()
             self.bypasses.append(lambda: has_survived() or not would_commit())
 
     def note_work(self, would_commit: Callable[[], bool]) -> None:
-        """A connection's savepoint cannot undo this work."""
+        """Note work that a connection's savepoint cannot undo."""
         self._work.append((would_commit, self._journal.watch()))
 
     def has_bypassed(self) -> bool:
         return not all(is_fine() for is_fine in list(self.bypasses))
 
     def has_leftovers(self) -> bool:
-        """A probe without an answer counts as a return."""
+        """True if a return to a savepoint has stranded work. A probe without an answer counts as a return."""
         for resource, connection in list(self._local.items()):
             if connection.probe:
                 self.note_release(resource, is_gone=True)
@@ -205,5 +207,5 @@ class Savepoints:
 
 
 def _has_left_write(has_survived: Callable[[], bool], sql: str, wrote: Wrote) -> bool:
-    """The remote branch's own savepoints can undo it."""
+    """True if a remote statement has written, and its branch's own savepoints have not undone that."""
     return has_survived() and (wrote is Wrote.SOMETHING or not only_reads(sql))

@@ -17,7 +17,7 @@ _IRREVERSIBLE = re.compile(r"transaction_\w+|seed")
 
 
 def _insert_parameters(sql: str, parameters: object) -> str:
-    """Only names and booleans matter, which are the first and last arguments of set_config()."""
+    """Insert names and False, which set_config() takes first and last. All other values become NULL."""
     def replace(found: re.Match[str]) -> str:
         if found[0] == "%%":
             return "%"
@@ -41,7 +41,7 @@ def list_local_settings(sql: str, parameters: object) -> list[str]:
 
 
 def make_query(names: Iterable[str]) -> str:
-    """A custom setting that was set once reads as empty afterwards, so that also stands for an unset one."""
+    """Return the query for these settings. An unset one reads as empty, as a custom one does after a reset."""
     return "SELECT " + ", ".join(f"coalesce(current_setting('{name}', true), '')" for name in names)
 
 
@@ -53,7 +53,7 @@ def make_change(values: Mapping[str, str]) -> str:
 
 
 class LocalSettings:
-    """`user` is a transaction of the program."""
+    """Tracks the local settings of each `user`, which is a transaction of the program."""
 
     def __init__(self) -> None:
         self.usual: dict[str, str] = {}  # the earlier value of each setting that a user has changed
@@ -71,7 +71,7 @@ class LocalSettings:
             self.usual = {}
 
     def note_values(self, user: object, values: dict[str, str]) -> None:
-        """The user's statement may have changed them."""
+        """Note the settings' values after a statement of the user that may have changed them."""
         self._own[user] = self._current = values
 
     def note_rollback(self) -> None:

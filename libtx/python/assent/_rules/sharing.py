@@ -8,7 +8,7 @@ import dataclasses
 
 from .sql import changes_old_rows, locks_rows, only_reads, returns_rows
 
-PATIENCE_MS = 2000  # with a transaction that has the turn and sends nothing
+PATIENCE_MS = 2000  # how long others wait for a transaction that has the turn and sends nothing
 PASSED = ("a session or connection has locked rows, but another task or thread has written before it went on. "
           "In a joined request they share one connection, so end the first one's transaction before it waits "
           "for the second")
@@ -33,7 +33,10 @@ class Sharing:
         return not sql or locks_rows(sql) or changes_old_rows(sql, self._is_postgresql)
 
     def _list_rivals(self, user: object, caller: object) -> list[_Turn]:
-        """On connections of their own, one caller's transactions would hang if they locked the same rows."""
+        """Return the turns of other callers' transactions.
+
+        Skip the caller's own, because on separate connections they would hang if they locked the same rows.
+        """
         return [turn for other, turn in list(self._turns.items())
                 if other is not user and turn.caller is not caller]
 

@@ -99,12 +99,12 @@ def _begins(words: list[str]) -> bool:
 
 
 def _is_compound(words: list[str]) -> bool:
-    """A colon follows a label."""
+    """True for a compound statement of MariaDB: by its first word, or by the colon after a label."""
     return (words[0] in _COMPOUNDS and not _begins(words)) or words[1:2] == [":"]
 
 
 def _list_statements(text: str, is_postgresql: bool, has_escapes: bool | None = None) -> Iterator[list[str]]:
-    """In MariaDB, the rest of the text counts as a part of its first compound statement."""
+    """Yield each statement's words. In MariaDB, a compound statement takes in the rest of the text."""
     token = _compile_token(is_postgresql, not is_postgresql if has_escapes is None else has_escapes)
     for words in (statements := filter(None, _split(text, token))):
         while not is_postgresql and words[:2] == ["SET", "STATEMENT"] and "FOR" in words[:-1]:
@@ -146,7 +146,10 @@ def _may_have(keyword: re.Pattern[str], text: str) -> bool:
 
 
 def ends_transaction(text: str, is_postgresql: bool, has_escapes: bool | None = None) -> bool:
-    """`has_escapes`: a backslash escapes in a plain string. None stands for the server's default."""
+    """True if the text would end the transaction.
+
+    `has_escapes`: a backslash escapes in a plain string. None stands for the server's default.
+    """
     if not _may_have(_KEYWORD, text):
         return False
     statements = _list_statements(text, is_postgresql, has_escapes)
@@ -199,7 +202,10 @@ def _find_hidden(words: list[str]) -> Hidden:
 
 
 def find_hidden(text: str, has_escapes: bool | None = None) -> Hidden:
-    """PostgreSQL's functions and blocks cannot touch their caller's savepoints, so this is for MariaDB."""
+    """Return what a MariaDB text may do unseen.
+
+    PostgreSQL's functions cannot touch their caller's savepoints.
+    """
     if not _may_have(_HIDING_KEYWORD, text):
         return Hidden.NOTHING
     return max(map(_find_hidden, _list_statements(text, False, has_escapes)), default=Hidden.NOTHING)
@@ -219,7 +225,7 @@ def _is_read(words: list[str], allowed: Container[str] = _HARMLESS) -> bool:
 
 
 def only_reads(text: str) -> bool:
-    """A remote resource's kind is unknown, so this must hold by the rules of both."""
+    """True for one plain read by the rules of both databases, because a remote resource's kind is unknown."""
     readings = (list(_list_statements(text, is_postgresql)) for is_postgresql in (True, False))
     return all(len(statements) == 1 and _is_read(statements[0]) for statements in readings)
 
@@ -241,7 +247,7 @@ def returns_rows(text: str, is_postgresql: bool) -> bool:
 # The state of a session
 
 def _calls_only_for_session(words: list[str]) -> bool:
-    """It is a read, but may also call the functions for a session's state."""
+    """True for a read that may also call the functions for a session's state."""
     pairs = zip(["", *words], words)
     plain = [word for before, word in pairs if "PG_CATALOG" != word and (before, word) != ("PG_CATALOG", ".")]
     return _is_read(["SELECT", *plain[1:]] if words[0] in ("DO", "SET") else plain or words, _SESSION_CALLS)
@@ -287,7 +293,7 @@ def is_undone_by_rollback(text: str, is_postgresql: bool) -> bool:
 
 
 def _find_last_argument(words: list[str]) -> str:
-    """Return its first word. `words` follow a call's opening parenthesis."""
+    """Return the first word of a call's last argument. `words` follow its opening parenthesis."""
     depth, start = 0, 0
     for i, word in enumerate(words):
         depth += (word == "(") - (word == ")")
@@ -327,7 +333,7 @@ def _is_passive(words: list[str], is_postgresql: bool) -> bool:
 
 
 def find_effect(text: str | None, is_postgresql: bool) -> Effect:
-    """None stands for a call without SQL, such as a driver's method for COPY."""
+    """Return what the text does. None stands for a call without SQL, such as a driver's method for COPY."""
     if text is None:
         return Effect.WRITES
     statements = list(_list_statements(text, is_postgresql))

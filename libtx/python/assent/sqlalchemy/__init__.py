@@ -90,7 +90,7 @@ async def _async_block(client: AsyncClient, session: Any, engines: _AsyncEngines
 
 
 def _find_request(engines: Mapping[Any, Any], is_async: bool) -> Request | None:
-    """In a joined request, the block is one of the session's own transactions on the request's branches."""
+    """Return the joined request, if any. There the block is one of the session's own transactions."""
     if request := find_request():
         if request.core.runtime.is_async != is_async:
             raise UsageError(f"the block needs assent.{'AsyncClient' if is_async else 'Client'}, but the "

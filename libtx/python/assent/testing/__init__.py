@@ -29,7 +29,10 @@ _RUNNERS = {"_pytest.config", "_pytest.main", "_pytest.runner", "unittest.main",
 
 
 def _is_test_run() -> bool:
-    """A runner must be among the callers in some thread. Production code often imports one."""
+    """True if a test runner is on some thread's stack.
+
+    An import is not enough: production code has those too.
+    """
     callers = {frame.f_globals.get("__name__")
                for top in sys._current_frames().values() for frame, _ in traceback.walk_stack(top)}
     # `manage.py test` reads the settings before it loads the runner.

@@ -37,7 +37,7 @@ class StandInSnapshot(Snapshot):
                 try:
                     await branch.seize()
                     await branch.roll_back()
-                except Failed:  # A lost connection spoils no earlier read.
+                except Failed:  # Ignore a lost connection, because the earlier reads are still valid.
                     pass
         finally:
             await give_back_all(self._branches, is_clean=True)

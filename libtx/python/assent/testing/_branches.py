@@ -91,7 +91,7 @@ class Branch(abc.ABC):
 
     @abc.abstractmethod
     async def give_back(self, is_clean: bool) -> None:
-        """Follows even a failed `begin()`."""
+        """Return the connection to the program, even after a failed `begin()`."""
 
     async def _use_savepoint(self, command: str) -> None:
         try:
@@ -119,7 +119,7 @@ class LinkBranch(Branch):
             while reply is None:
                 await link.runtime.wait([link.awaited], IDLE_WAIT_MS)
                 reply = link.receive()
-        except BaseException:  # Nobody knows what the driver has sent or read.
+        except BaseException:  # Close the connection, because the driver's state is unknown.
             link.close()
             raise
         text: bytes | None = reply.text
@@ -132,7 +132,10 @@ class LinkBranch(Branch):
                      reply.kind == TX_REPLY_LOST)
 
     async def _is_in_mysql_transaction(self) -> bool:
-        """MySQL lacks @@in_transaction, but refuses to set some variables in a transaction."""
+        """Ask the server.
+
+        MySQL lacks @@in_transaction, so try to set a variable that it refuses in a transaction.
+        """
         self._is_mariadb = b"MariaDB" in (await self.run("SELECT @@version") or b"")
         if self._is_mariadb:
             return await self.run("SELECT @@in_transaction") != b"0"
@@ -157,7 +160,7 @@ class LinkBranch(Branch):
         self.link.watch()
         self.link.tx_conn.take_events()
         await self.link.begin()
-        # On MariaDB and MySQL, BEGIN would commit it, and not every driver shows it.
+        # Refuse an open transaction on MariaDB and MySQL: BEGIN would commit it, and not every driver shows it.
         if not self._is_postgresql and await self._is_in_mysql_transaction():
             self.link.refuse("the connection is in a transaction already; end that first")
         self._is_open = True
@@ -268,7 +271,7 @@ class SavepointBranch(Branch):
                          "block. Leave the block to commit, or raise an exception to roll back")
 
     async def _begin_outer(self) -> None:
-        """MariaDB and MySQL accept a savepoint outside of a transaction, and forget it."""
+        """Check that a transaction is open, because MariaDB and MySQL would otherwise forget a savepoint."""
         await self.run(f"SAVEPOINT {self._mark}")
         await self._use_savepoint("RELEASE")
 
@@ -333,7 +336,7 @@ class SqliteBranch(SavepointBranch):
             is_idle = not self._connection.in_transaction
         except sys.modules["sqlite3"].ProgrammingError:
             raise UsageError(f"{self.resource}: the connection is closed") from None
-        if is_idle:  # Releasing the outermost savepoint would commit.
+        if is_idle:  # Begin first, because releasing the outermost savepoint would commit.
             await self.run("BEGIN")
         await super().begin()
         self._changes = self._connection.total_changes

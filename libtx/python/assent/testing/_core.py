@@ -158,7 +158,7 @@ class StandInCore(Core):
         return self._key if self._is_logged else ""
 
     def _set_name(self, name: bytes) -> None:
-        """Only txadmin and the daemons' logs show it."""
+        """Do nothing, because only txadmin and the daemons' logs show the name."""
 
     # Work
 
@@ -221,7 +221,7 @@ class StandInCore(Core):
                                 "connection and execute the statement on that"))
 
     def _must_queue(self, resource: str, statement: str) -> bool:
-        """A single word counts as a command of Redis."""
+        """True for a command of Redis, which any single word counts as."""
         is_command = statement.isalpha() and resource not in self._resources
         return is_command or super()._must_queue(resource, statement)
 
@@ -234,7 +234,7 @@ class StandInCore(Core):
         self._commands = commands
 
     async def _run_commands(self) -> None:
-        """Like the real ones, they follow the databases' commits."""
+        """Run the queued commands. Call it after the databases' commits, which the real ones follow too."""
         for service in self._services:
             await service._run_commands()
         commands, self._commands = self._commands, []
@@ -353,7 +353,7 @@ class StandInCore(Core):
         return None
 
     async def _vote_on_obstacles(self) -> None:
-        """The real client prepares the branches that have written or locked, unless there is only one."""
+        """Check the branches that the real client would prepare for what PREPARE would refuse."""
         linked = {branch.resource: branch for branch in self._branches if isinstance(branch, LinkBranch)}
         writers = {resource for resource, branch in linked.items() if branch.has_written}
         writers |= self._list_written() - linked.keys()
@@ -392,7 +392,7 @@ class StandInCore(Core):
             self._vote = call.make_vote((RolledBack, *self._choose_grounds()))
 
     async def _keep_work(self, root: "StandInCore") -> None:
-        """The program gets its connections back now, so only a savepoint can wait for the decision."""
+        """Hold the work in savepoints until the decision if possible, because the connections go back now."""
         if self._join and (root.runtime.is_async or not self.runtime.is_async):
             self._held = [branch for branch in self._branches if isinstance(branch, SavepointBranch)]
             for branch in self._held:
@@ -448,7 +448,7 @@ class StandInCore(Core):
             except Ended as cause:
                 if not isinstance(self.verdict, (Heuristic, cause.outcome)):
                     self.verdict = cause.explain(cause.outcome, "", self._read_id())
-            except Failed:  # The server rolls back for a lost connection.
+            except Failed:  # Ignore it, because the server rolls back for a lost connection.
                 pass
         await self._undo_services()
 

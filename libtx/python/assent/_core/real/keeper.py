@@ -18,7 +18,7 @@ class LibtxKeeper:
         steps = self._steps
         with sending_own_sql():
             try:
-                await steps.run(lambda _: 0)  # The vote has started the operation.
+                await steps.run(lambda _: 0)  # Start nothing, because the vote has started the operation.
             finally:
                 if not steps.is_done:
                     steps.close_all()

@@ -18,7 +18,7 @@ class LibtxHolder(Holder):
 
     def _free(self, pointer: ctypes.c_void_p) -> None:
         try:
-            libtx().tx_lock_release(pointer, None)  # after an error, libtx keeps trying
+            libtx().tx_lock_release(pointer, None)  # Ignore errors, because libtx keeps trying.
         finally:
             run_now(self._client.release(THREADS))
 

@@ -26,20 +26,20 @@ def _close_all(handles: dict[int, Handle]) -> None:
 
 
 def _pin_key_paths(options: TxClientOptions) -> None:
-    """A forked child reads the keys again, perhaps in another directory."""
+    """Make the keys' paths absolute, because a forked child may read them again in another directory."""
     def pin(path: bytes | None) -> bytes | None:
         return os.path.join(os.getcwdb(), path) if path and not os.path.isabs(path) else path
 
     if options.keys is None:
         options.keys = os.fsencode(os.getenv("ASSENT_KEYS", "")) or None
-    # With the option `identity`, libtx would ignore ASSENT_INSECURE.
+    # Leave `identity` unset under ASSENT_INSECURE, because the option would override that variable.
     if options.identity is None and os.getenv("ASSENT_INSECURE", "") in ("", "0", "false", "no", "off"):
         options.identity = os.fsencode(os.getenv("ASSENT_IDENTITY", "")) or None
     options.identity, options.keys = pin(options.identity), pin(options.keys)
 
 
 class Session(Backend):
-    """It has no lock, which a child could inherit from a thread that it does not have."""
+    """Uses no lock, because a forked child could inherit one that is held by a thread it does not have."""
 
     def __init__(self, options: TxClientOptions) -> None:
         _pin_key_paths(options)
@@ -72,7 +72,7 @@ class Session(Backend):
         return handle
 
     async def connect(self, runtime: Runtime) -> None:
-        """libtx opens a session either with a client or for a transaction. So the spare one will not do."""
+        """Open a new, connected client, because the spare one connects only when a transaction begins."""
         if os.getpid() not in self._handles and not self.is_closed:
             await runtime.call_detached(lambda: self._adopt(self._open(connects=True)))
 

@@ -48,7 +48,8 @@ class LibtxSnapshot(Snapshot):
                                    "snapshot; discard what was read, and open it again")
             error.resource = reconnected[0]
             raise error
-        if is_read and steps.result.code == StatementError.code:  # A lost connection spoils no earlier read.
+        # Ignore a lost connection, because the earlier reads are still valid.
+        if is_read and steps.result.code == StatementError.code:
             raise steps.result.to_exception()
 
     async def _free(self) -> None:

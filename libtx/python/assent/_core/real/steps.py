@@ -15,7 +15,7 @@ from ..._native.system import POLLIN
 from ...errors import UsageError
 
 MAX_MISHAPS = 100  # exceptions in one operation; more mean that waiting itself is broken
-REPLIES_FIRST_MS = 20  # the longest delay with which a task that awaits a database hears from libtx
+REPLIES_FIRST_MS = 20  # how long a task waits for the databases alone, before it also listens to libtx
 
 _log = logging.getLogger("assent")
 
@@ -34,7 +34,7 @@ class Steps:
         self._fd = getattr(library, prefix + "_fd")
         self._runtime = runtime
         self._links: dict[int, Link] = {}  # by the address of their tx_conn
-        # An exception can arrive between any two lines. So the loop keeps its place in these:
+        # The loop keeps its place in these fields, because an exception can arrive between any two lines.
         self._request = TxRequest()  # its action is 0 once it has been handled
         self._unanswered: dict[Link, int] = {}  # with the request's id
         self._at_work: tuple[Link, int] | None = None  # the link whose code is running
@@ -46,7 +46,7 @@ class Steps:
         return bool(self._request.action == TX_DONE)
 
     def forget_result(self) -> None:
-        """If an exception keeps the next `run()` from starting, the last one's result must not count for it."""
+        """Clear the last result, so that it cannot pass for that of a `run()` that fails to start."""
         self.result.code, self._request.action = UsageError.code, TX_DONE
 
     async def run(self, start: Callable[..., int], *arguments: object,
@@ -77,14 +77,14 @@ class Steps:
         failures = 0
         while self.pointer and failures < MAX_MISHAPS:
             try:
-                if self._at_work:  # Nobody knows what the driver has sent or read.
+                if self._at_work:  # Report the request as lost, because the driver's state is unknown.
                     self._request.action = 0
                     self._answer(*self._at_work, lost(f"interrupted by {mishap!r}"))
-                if self._request.action == TX_WAIT:  # The replies below may be all that it waits for.
+                if self._request.action == TX_WAIT:  # Skip the wait, because the replies below may end it.
                     self._request.action = 0
                 if interrupt:
                     interrupt(self.pointer)
-                self._receive()  # anyio cancels every wait anew, so none may ever return
+                self._receive()  # Read the replies here, because anyio cancels every later wait too.
                 return await self._advance()
             except GeneratorExit:
                 raise
@@ -116,7 +116,7 @@ class Steps:
                 self._answer(link, request.id, link.send(request.sql, action == TX_SCRIPT, request.wait_ms))
 
     def _end_reopened(self) -> bool:
-        """Return True if that has taken time."""
+        """End one empty transaction that a vote has reopened. Return True if there was one."""
         for link in self._links.values():
             if link.is_reopened:
                 link.leave_early()
@@ -124,7 +124,8 @@ class Steps:
         return False
 
     async def _wait(self, wait_ms: int) -> None:
-        # An event loop pays for each descriptor, and a reply usually comes first. So txn_fd() is added later.
+        # Wait for the replies alone at first, and add txn_fd() later. Each descriptor costs an event loop time,
+        # and a reply usually comes first.
         if self._runtime.is_async and self._unanswered and wait_ms > REPLIES_FIRST_MS:
             if await self._wait_for_replies(REPLIES_FIRST_MS):
                 return
@@ -132,7 +133,7 @@ class Steps:
         await self._wait_for_replies(wait_ms, (self._fd(self.pointer), POLLIN))
 
     async def _wait_for_replies(self, wait_ms: int, *others: Awaited) -> bool:
-        """Return True if one has come."""
+        """Wait for the databases or `others`. Return True if a reply has come."""
         awaited = [link.awaited for link in self._unanswered]
         await self._runtime.wait([*awaited, *others], wait_ms)
         self._receive()
@@ -192,7 +193,7 @@ class Steps:
             link.close()
 
     async def give_back(self, link: Link, is_clean: bool) -> None:
-        """Raises no error, which would hide the outcome."""
+        """Return the connection to the program, or close it. Raise no error, which would hide the outcome."""
         try:
             del self._links[link.tx_conn.address]
             link.tx_conn.resource = None
@@ -201,14 +202,15 @@ class Steps:
             self._links.pop(link.tx_conn.address, None)
             link.close()
             with contextlib.suppress(Exception):
-                await link.give_back(is_clean)  # its lock and guards
+                await link.give_back(is_clean)  # Release its lock and remove its guards.
             if not isinstance(cause, Exception):
                 raise
-            if not isinstance(cause, link.driver_error):  # The outcome reports a lost connection if it matters.
+            # Do not log a lost connection, because the outcome reports it if it matters.
+            if not isinstance(cause, link.driver_error):
                 _log.warning("%s: closed the connection, because its clean-up failed: %r", link.resource, cause)
 
     async def give_back_all(self, is_clean: bool) -> None:
-        """Even if Ctrl-C interrupts one of them."""
+        """Give back every connection, even if Ctrl-C interrupts one of them."""
         if self._links:
             try:
                 await self.give_back(next(iter(self._links.values())), is_clean)

@@ -69,7 +69,8 @@ class LibtxCore(Core):
         self._pointer = self._steps.pointer
         self._is_over = False  # libtx has ended every branch
         self._latest_error: tuple[str, Cause] | None = None
-        self._lent: object = None  # A coroutine that is closed leaves its operation running until txn_free().
+        # Keeps the arguments alive, because an operation runs until txn_free() even if its coroutine is closed.
+        self._lent: object = None
         self._closing: object = None  # what txn_exec_at_commit() has borrowed
 
     async def _begin(self) -> None:
@@ -90,7 +91,7 @@ class LibtxCore(Core):
             self._vote = str(self._libtx.txn_vote_text(self._pointer) or b"", "ascii")
 
     def _set_name(self, name: bytes) -> None:
-        self._libtx.txn_set_name(self._pointer, name)  # it cuts a long one
+        self._libtx.txn_set_name(self._pointer, name)  # libtx truncates a long name.
 
     def interrupt(self) -> None:
         if self.is_open:
@@ -128,7 +129,8 @@ class LibtxCore(Core):
             return {name: (read_rows(each.rows[0]), Wrote(self._libtx.txn_rows_wrote(each.rows[0])))
                     for name, each in statements.items()}
         finally:
-            if self._steps.is_done:  # Otherwise libtx may still write them.
+            # Free the rows only after the end, because libtx may write them until then.
+            if self._steps.is_done:
                 for statement in statements.values():
                     self._libtx.txn_rows_free(statement.rows[0])
 
@@ -150,7 +152,8 @@ class LibtxCore(Core):
     def _open_call(self, service: bytes | None) -> Call:
         try:
             return LibtxCall(self, self._pointer, service)
-        except RolledBack:  # An operation has failed. Only its own thread may ask libtx for the cause.
+        except RolledBack:
+            # Reuse the failed operation's cause, because only its own thread may ask libtx for it.
             if self._latest_error:
                 self.gate.note_failure(*self._latest_error)
                 self._check_call()
@@ -172,7 +175,7 @@ class LibtxCore(Core):
             await holder.handle.release(self.runtime)
 
     async def _work(self, blocking: Any, starting: Any, *arguments: object) -> None:
-        """Call the one form of a function that suits the caller. The blocking one saves the steps."""
+        """Call `blocking` in a plain thread, which saves the steps. In a task or greenlet, run `starting`."""
         def start(error: TxError) -> int:
             try:
                 self._libtx.tx_set_owner(owner)
@@ -196,14 +199,14 @@ class LibtxCore(Core):
         """Raise the operation's error, unless its code is `accepted`."""
         try:
             await self._steps.run(start, interrupt=self._libtx.txn_interrupt)
-        except BaseException as mishap:  # The program cannot tell whether the call has taken effect.
+        except BaseException as mishap:  # Forbid the commit, because the call may or may not have taken effect.
             self.gate.forbid_commit(f"rolled back, because a call was interrupted by {mishap!r}")
             raise
         if self._steps.result.code not in (0, accepted):
             raise self._explain(self._steps.result)
 
     def _explain(self, error: TxError) -> Error:
-        # The transaction may go on after a UsageError, and reading its id would change how it commits.
+        # Give a UsageError no id: the transaction may go on, and reading its id changes how it commits.
         if error.code == UsageError.code:
             return error.to_exception()
         exception = _read_cause(self._libtx.txn_cause, self._pointer).mark(error.to_exception(self._read_id()))
@@ -262,7 +265,7 @@ class LibtxCore(Core):
         finally:
             try:
                 self._record_outcome(commit)
-            except BaseException:  # A signal's handler has interrupted it.
+            except BaseException:  # Record it again, because a signal's handler has interrupted the first try.
                 self._record_outcome(commit)
                 raise
 
@@ -283,9 +286,10 @@ class LibtxCore(Core):
         else:
             self.is_committed = commit and self._libtx.tx_result_of(code) == TX_RESULT_COMMITTED
             self.is_completed = commit and code == 0 and self.wait
-        if code and self.is_committed:  # An exception would invite a second run.
+        if code and self.is_committed:  # Only log it, because an exception would invite a second run.
             _log.warning("%s", result.to_exception(self._read_id()))
-        elif code and code != UsageError.code:  # The latter: an exception came before the start.
+        elif code and code != UsageError.code:
+            # UsageError means that an exception kept the operation from starting.
             self.verdict = self._explain(result)
 
     def _hand_over_kept(self) -> None:

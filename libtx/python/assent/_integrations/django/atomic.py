@@ -108,7 +108,7 @@ class _Work:
         self.markers: list[_Marker] = []
 
     def add(self, aliases: Sequence[str]) -> None:
-        """An alias that an inner block adds stays until the end, because a branch cannot end earlier."""
+        """Add these aliases until the transaction's end, because a branch cannot end with an inner block."""
         new = [alias for alias in aliases if alias not in self.databases]
         for alias in new:
             _check_alias(alias, self.transaction._core.is_real)
@@ -138,7 +138,7 @@ class _Work:
         return any(database.is_rollback_wanted for database in self.databases.values())
 
     def find_broken(self) -> Database | None:
-        """Django would roll it back silently. Here that drops the other databases' work too."""
+        """Return a database that Django would roll back silently, which here drops the others' work too."""
         return next((database for database in self.databases.values() if database.needs_rollback), None)
 
     # Inner blocks
@@ -177,7 +177,7 @@ class _Work:
             raise failure
 
     def watch_parts(self, block: _InnerBlock) -> None:
-        """One of Django's own blocks around this one can still undo it in a single database."""
+        """Mark an inner block's work, to notice if an outer Django block undoes it in only one database."""
         used = [self.databases[alias] for alias in block.aliases if self.databases[alias].is_active]
         if len(used) > 1 and any(database.has_foreign_block for database in used):
             self.markers.append(_Marker(parts=len(used)))
@@ -208,7 +208,7 @@ class _Work:
                 raise
         self.outermost.remove(alias)
         if not self.outermost:
-            _current.work = None  # A hook may open a new block.
+            _current.work = None  # Clear it first, because a hook may open a new block.
             self.leave(exception)
         elif exception is not None or (alias and self.databases[alias].needs_rollback):
             self.databases[alias or min(filter(None, self.outermost))].forbid_partial_rollback()
@@ -242,14 +242,15 @@ class _Work:
 
     def find_objection(self) -> RolledBack | None:
         objection, broken = self.transaction._core.gate.make_error(), self.find_broken()
-        # A pool calls rollback() on a connection that Django closes. The gate blames the program for that.
+        # Prefer the damage to the gate's objection after Django has closed the connection, because the gate
+        # blames the program for the pool's rollback().
         if broken and (objection is None or broken.wrapper.closed_in_transaction):
             objection = RolledBack(f"rolled back: {broken.describe_damage()}")
             objection.resource, objection.__cause__ = broken.resource, broken.caught_error
         return objection
 
     def refuse(self, exception: BaseException) -> None:
-        """The vote of a joined transaction must name the cause."""
+        """Give a joined transaction the cause, which its vote must name."""
         if self.transaction._core.is_joined:
             self.transaction._core.refuse_for(exception)
 
@@ -279,13 +280,13 @@ class _Work:
     def close_databases(self) -> None:
         if not self.transaction._core.is_real and self.transaction._core.is_kept:
             return self.commit_one_by_one()
-        with contextlib.ExitStack() as stack:  # Even if Ctrl-C interrupts one of them.
+        with contextlib.ExitStack() as stack:  # Close every database, even if Ctrl-C interrupts one of them.
             for database in self.databases.values():
                 stack.enter_context(database.dropping_on_error())
                 stack.callback(database.close, self.transaction._core.is_kept)
 
     def commit_one_by_one(self) -> None:
-        """The testing client leaves the connections to Django."""
+        """Let Django commit each database, because the testing client leaves the connections to it."""
         core = self.transaction._core
         has_committed = bool(core.gate.savepoints.bypasses)
         failure = None
@@ -308,7 +309,7 @@ def find_work() -> _Work | None:
 
 
 def begin_work(aliases: Sequence[str], name: str | None) -> _Work:
-    """If this raises after an adoption, the end of Django's block ends the transaction."""
+    """Begin a transaction over these aliases. If that fails after an adoption, Django's block ends it."""
     work = _current.work = _Work(LazyTransaction(get_client(), name))
     try:
         work.add(aliases)

@@ -41,7 +41,7 @@ def _check_coordinators() -> None:
 def check_client(**_: object) -> list[Any]:
     try:
         _check_coordinators()
-        if not _is_testing_client():  # It refuses to exist outside of a test run.
+        if not _is_testing_client():  # Skip the testing client, which refuses to exist outside of a test run.
             make_client(coordinators=_NOWHERE).close()
     except (ImproperlyConfigured, Error) as error:
         return [checks.Error(str(error), hint=_WITHOUT_KEYS, id="assent.E001")]
@@ -56,7 +56,7 @@ def check_deployment(**_: object) -> list[Any]:
 
 
 def _may_share_resource(*aliases: str) -> bool:
-    """Two aliases of one database can, unless one block names both."""
+    """True if two aliases lead to one database, and ATOMIC_REQUESTS does not put both in one block."""
     first, second = (connections[alias].settings_dict for alias in aliases)
     return (all(first[key] == second[key] for key in ("HOST", "PORT", "NAME"))
             and all(first["OPTIONS"].get(key) == second["OPTIONS"].get(key) for key in _ADDRESS_OPTIONS)
@@ -84,7 +84,7 @@ def _find_faults(alias: str, resources: dict[str, str]) -> Iterator[tuple[int, s
 
 
 def check_databases(**_: object) -> list[Any]:
-    """A `with` block shows its aliases only when it runs. So an alias that one could name gets warnings."""
+    """Check the aliases. One that only a `with` block might name gets warnings, because that shows too late."""
     if getattr(settings, "ROOT_URLCONF", None):
         get_resolver().url_patterns  # imports the views, with their decorators
     messages = [checks.Error(f'assent.django.atomic() names the alias "{alias}", which is not in DATABASES.',

@@ -50,7 +50,7 @@ class _FirstUse:
 @functools.cache
 def _make_watching_class(wrapper_class: Any) -> type:
     def validate_no_broken_transaction(wrapper: Any) -> None:
-        """A cursor from before the block never reads the attribute, but calls this for each statement."""
+        """Count this as a first use too, because a cursor from before the block never reads the attribute."""
         wrapper_class.validate_no_broken_transaction(wrapper)
         wrapper.connection
 
@@ -59,13 +59,13 @@ def _make_watching_class(wrapper_class: Any) -> type:
 
 
 def _has_block_state(wrapper: Any) -> bool:
-    """Setting an attribute that Django no longer reads would go unnoticed."""
+    """Check that Django still has these attributes, because setting one that it ignores would go unnoticed."""
     names = {"connection", *_BLOCK_STATE, *_FLAGS} - ({"atomic_blocks"} if _django.predates("4.1") else set())
     return names.issubset(vars(wrapper))
 
 
 def is_in_transaction(wrapper: Any, connection: Any) -> bool:
-    """Asks the driver, not Django. Only PostgreSQL's drivers know it without a round trip."""
+    """Ask the driver whether it is in a transaction. Only PostgreSQL's know that without a round trip."""
     return (wrapper.vendor == "postgresql" and connection is not None
             and connection.info.transaction_status in _OPEN_STATUSES)
 
@@ -131,7 +131,8 @@ class Database:
         if not self.is_adopted:
             self._start_waiting()
         self._hooks = contextlib.ExitStack()
-        wrapper.execute_wrappers.insert(0, self._watch_statement)  # Django removes others from the end.
+        # Insert it at the front, because Django removes others from the end.
+        wrapper.execute_wrappers.insert(0, self._watch_statement)
         self._hooks.callback(wrapper.execute_wrappers.remove, self._watch_statement)
         if owner._core.is_joined and not owner._core.parent and wrapper.vendor == "postgresql":
             wrapper.execute_wrappers.insert(1, watch := LocalSettingsWatch(wrapper, lambda: self.has_savepoint))
@@ -168,7 +169,10 @@ class Database:
 
     @property
     def caught_error(self) -> Exception | None:
-        """Django keeps it from version 4.2 on, even beyond its transaction."""
+        """Return the error that has broken this block.
+
+        Django 4.2 and later keep it, even beyond a transaction.
+        """
         error = getattr(self.wrapper, "rollback_exc", None)
         return None if error is self._earlier_error else error
 
@@ -180,7 +184,7 @@ class Database:
                 f'put transaction.atomic("{alias}") inside the `try`. To give up, call set_rollback(True)')
 
     def add_own_hook(self, hook: Callable[[], None]) -> None:
-        """It passes in a joined transaction too, so it must be removed before the end."""
+        """Add a hook that even a joined transaction accepts. The caller must remove it before the end."""
         token = IS_OWN_HOOK.set(True)
         try:
             self.wrapper.on_commit(hook)
@@ -195,7 +199,7 @@ class Database:
         self._hooks.enter_context(_django.replacing(self.wrapper, name, replacement))
 
     def _watch_statement(self, execute: Callable[..., object], sql: object, *arguments: object) -> object:
-        self.wrapper.connection  # This can be the first use, on a cursor from before the block.
+        self.wrapper.connection  # Trigger the first use, in case the cursor is from before the block.
         if self.is_active:
             self._owner._core.admit(self.resource, sql, self.wrapper.vendor == "postgresql")
         elif hasattr(self.wrapper, "assent_database"):
@@ -203,7 +207,7 @@ class Database:
         return execute(sql, *arguments)
 
     def _watch_rollback(self, original: Callable[[], None]) -> None:
-        """Django refuses it inside a block, but would commit if the program ignores that."""
+        """Shut the gate at a rollback() in a block, because the program may ignore Django's refusal."""
         if self.wrapper.in_atomic_block:
             self._owner._core.gate.note_own_end(self.resource, "transaction.rollback()")
         original()
@@ -221,7 +225,7 @@ class Database:
         self._journal.undo(self._positions.get(sid, self._first_position))
 
     def _guard_connect(self, original: Callable[[], None]) -> None:
-        """Some backends reconnect after an error. Django would forget the block, and commit each statement."""
+        """Refuse a reconnect inside the block, after which Django would commit each statement."""
         if not self.wrapper.in_atomic_block:
             original()
         elif not self.is_active:
@@ -275,7 +279,7 @@ class Database:
             wrapper.errors_occurred = True
 
     def refuse_stray_work(self) -> None:
-        """Such a statement has preceded the branch and its savepoints."""
+        """Refuse a statement that has bypassed Django, because it ran before the branch and its savepoints."""
         if not (self.is_active or self._is_in_test) and is_in_transaction(self.wrapper, self.found_connection):
             raise UsageError(f"{self.wrapper.alias}: a statement has bypassed Django, on a cursor or "
                              "connection from before the block, so the block rolls back. Get that object "
@@ -320,7 +324,11 @@ class Database:
     # A transaction that Django has begun
 
     def adopt(self, n_inner_blocks: int) -> None:
-        """Enlist only at the end if a savepoint may be open. A return to it would erase the branch's marker."""
+        """Adopt Django's transaction.
+
+        If a savepoint may be open, enlist only at the end, because a return to it would erase the branch's
+        marker.
+        """
         wrapper, core = self.wrapper, self._owner._core
         self._inner += [None] * n_inner_blocks
         core.order.note_unseen(self.resource)
@@ -336,7 +344,8 @@ class Database:
         try:
             with self.wrapper.wrap_database_errors:
                 self._owner._enlist_managed(self.resource, self.wrapper.connection)
-        except BaseException as failure:  # The server may have rolled back Django's earlier work.
+        except BaseException as failure:
+            # Forbid the commit, because the server may have rolled back Django's earlier work.
             self._owner._core.gate.forbid_commit(f"rolled back, because enlisting has failed: {failure}")
             raise
         self._must_enlist = False
@@ -387,7 +396,8 @@ class Database:
         if not wrapper.is_usable():
             raise DatabaseError("a statement has failed in this transaction, or the connection is lost")
         if not self._is_in_test and wrapper.features.can_defer_constraint_checks:
-            observers = wrapper.queries_log, wrapper.execute_wrappers  # A test may count its queries.
+            # Hide the check from a test that counts its queries.
+            observers = wrapper.queries_log, wrapper.execute_wrappers
             wrapper.queries_log, wrapper.execute_wrappers = collections.deque(), []
             try:
                 wrapper.check_constraints()
@@ -438,7 +448,10 @@ class Database:
             self.wrapper.close()
 
     def _drop_if_broken(self) -> None:
-        """psycopg 3 sends nothing for Django's commit, so Django cannot notice that the server has hung up."""
+        """Close a connection whose server has hung up.
+
+        Django misses that, because psycopg 3 sends no commit.
+        """
         wrapper = self.wrapper
         if wrapper.vendor == "postgresql" and wrapper.connection is not None:
             if poll([(wrapper.connection.fileno(), POLLIN)], 0) and not wrapper.is_usable():
@@ -446,7 +459,7 @@ class Database:
 
     @contextlib.contextmanager
     def dropping_on_error(self) -> Iterator[None]:
-        """A broken connection must neither hide the outcome nor serve the next request."""
+        """Close the connection after an error, so that it neither hides the outcome nor serves again."""
         try:
             yield
         except Exception as error:

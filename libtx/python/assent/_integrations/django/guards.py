@@ -65,7 +65,7 @@ def _validates_each_statement() -> bool:
 
 
 def note_raised(http: Any, exception: BaseException | None) -> None:
-    """Django turns it into a response before the middleware sees it. A view may serve an inner request too."""
+    """Note a view's exception before Django turns it into a response. A view may serve an inner request too."""
     if (request := find_request()) and exception:
         if http is getattr(request, "http", None) or REQUEST_KEY in getattr(http, "scope", ()):
             statuses = (status for kind, status in _STATUSES.items() if isinstance(exception, kind))
@@ -80,7 +80,7 @@ def _note_uncaught(request: object = None, **_: object) -> None:
 
 
 def _watch_views(process: Callable[..., object]) -> Callable[..., object]:
-    """A process_exception() of ours would run only if no other middleware has answered."""
+    """Wrap Django's handling of exceptions, because another middleware could preempt a hook of ours."""
     def run(handler: object, exception: Exception, request: object) -> object:
         note_raised(request, exception)
         return process(handler, exception, request)

@@ -39,7 +39,7 @@ class _DjangoRequest(Request):
         self._leave(exception)
 
     async def _call_blocking(self, function: Callable[[], None]) -> None:
-        """The block belongs to the thread in which Django runs the request's queries."""
+        """Call it in the thread in which Django runs the request's queries, because the block belongs there."""
         await sync_to_async(function, thread_sensitive=True)()
 
     def collect(self, response: Any) -> Any:
@@ -72,7 +72,7 @@ class _DjangoRequest(Request):
         return response
 
     def judge_response(self, response: Any) -> None:
-        """REST framework catches an exception inside the view, and marks the response that replaces it."""
+        """Judge the response. One that REST framework has made from an exception counts as a raised error."""
         if getattr(response, "exception", None) is True:
             self._raised_status = self._raised_status or 400
         self.judge(response.status_code, "view")
@@ -108,7 +108,7 @@ def _mark(response: Any) -> Any:
 
 @contextlib.contextmanager
 def _hiding_context(http: Any) -> Iterator[None]:
-    """Restore it at the end. If an outer middleware tries again, the request must not commit alone."""
+    """Hide the context, and restore it, so that an outer middleware's retry does not commit alone."""
     context, scope = http.META.pop(_CONTEXT), getattr(http, "scope", {})
     vars(http).pop("headers", None)  # Django's cached view of META
     if "headers" in scope:
@@ -135,7 +135,7 @@ def _serve(get_response: Callable[[Any], Any], http: Any) -> Any:
 
 
 async def _serve_async(get_response: Callable[[Any], Any], http: Any) -> Any:
-    """The request needs a thread to itself. Django 3.2 would run other requests' queries in the same one."""
+    """Serve the request in a thread of its own, because Django 3.2 would share one with other requests."""
     if _CONTEXT not in http.META:
         return _mark(await get_response(http))
     request = _DjangoRequest(http)
@@ -149,7 +149,8 @@ async def _serve_async(get_response: Callable[[Any], Any], http: Any) -> Any:
         except Error as error:
             response = request.explain_failed_join(error)
         finally:
-            if thread.token:  # The thread ends here, before Django would close its connections.
+            # Close the connections here, because the thread ends before Django would close them.
+            if thread.token:
                 await sync_to_async(_close_connections, thread_sensitive=True)()
     return request.add_vote(response)
 

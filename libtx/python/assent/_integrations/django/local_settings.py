@@ -27,7 +27,7 @@ class LocalSettingsWatch:
         return result
 
     def _restore(self, sql: str) -> None:
-        """The first statement outside of the block is the one that ends its savepoint."""
+        """Restore the settings at the first statement after the block, unless a rollback does that."""
         usual, self._usual = self._usual, {}
         if usual and all(verb != "ROLLBACK" for verb, _ in find_savepoint_commands(sql, is_postgresql=True)):
             self._query(make_change(usual))

@@ -23,7 +23,7 @@ def _is_psycopg2(connection: object) -> bool:
 
 def _watch_statements(execute: Callable[..., object]) -> Callable[..., object]:
     def run(cursor: Any, sql: object, *arguments: object, **options: object) -> object:
-        # SQLite's connections allow no weak reference.
+        # Skip SQLite, whose connections allow no weak reference.
         if list_watching() and cursor.db.vendor in VENDORS and (connection := cursor.db.connection) is not None:
             find_source(connection).origin = alias = find_source(cursor.db.alias)
             alias.is_given |= "ASSENT_RESOURCE" in cursor.db.settings_dict

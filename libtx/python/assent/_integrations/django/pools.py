@@ -27,7 +27,7 @@ def _find_pool(wrapper: Any) -> Pool | None:
 
 
 def _is_connected(wrapper: Any) -> bool:
-    """Reading the attribute `connection` would count as a first use."""
+    """Look without reading the attribute `connection`, which would count as a first use."""
     database = getattr(wrapper, "assent_database", None)
     return (database.found_connection if database else vars(wrapper).get("connection")) is not None
 

@@ -26,7 +26,10 @@ _DIVERT_MESSAGE = "divert a message for Redis into the transaction"
 
 
 def _confirm(core: Core, library: Library, claim: str, is_true: bool) -> None:
-    """If it is false, the task may be on its way already, so no retry must repeat it."""
+    """Confirm a patch.
+
+    If it has failed, forbid the commit and a retry, because the task may be sent already.
+    """
     if not is_true:
         core.has_loose_work = True
         core.gate.forbid_commit(f"rolled back, because this version of {library.name} cannot {claim}")
@@ -41,7 +44,7 @@ def _send_through(publish: Callable[..., object], send: Callable[..., object], p
 
     calls: list[object] = []
     channel = producer.channel  # The caller has it to itself.
-    # The caller's producer may be in a batch(), which would send the message by itself.
+    # Use a producer of our own, because the caller's may be in a batch(), which would send the message.
     own = type(producer)(channel, producer.exchange, producer.routing_key, producer.serializer,
                          auto_declare=False, compression=producer.compression)
     with find_library("kombu").replacing(channel, "basic_publish", note):
@@ -65,7 +68,7 @@ def _try_diverting() -> bool:
 
 
 def _divert_publishing(channel: Any, core: Core, resource: str) -> Callable[..., object]:
-    """Only the message waits. Kombu's routes are written at once, because it declares each only once."""
+    """Return a publisher that queues only the message. Routes are written at once: Kombu declares each once."""
     kombu = find_library("kombu")
     publish = functools.partial(kombu.read_method(type(channel), "basic_publish"), channel)
 
@@ -101,7 +104,7 @@ class _Sender:
 
     def __call__(self, producer: Any, name: str, message: Any, *arguments: object, **options: object) -> object:
         def send_once(own_producer: Any) -> None:
-            """Another attempt would take a new channel, which sends at once."""
+            """Send without retries, because another attempt would take a new channel, which sends at once."""
             results.append(self._send(own_producer, name, message, *arguments, **options | {"retry": False}))
 
         if self._is_retry(message):
@@ -118,7 +121,10 @@ class _Sender:
         return results[0]
 
     def _is_retry(self, message: Any) -> bool:
-        """Task.retry() sends the running task again and then raises. The rollback must not lose that task."""
+        """True if Task.retry() is resending the running task.
+
+        It raises next, and a rollback must not lose that.
+        """
         running = self._app.current_worker_task
         return running is not None and bool(running.request.id == message.properties["correlation_id"])
 
@@ -166,5 +172,6 @@ def find_task_enlistment(function: object) -> Enlistment | None:
     if not hasattr(app := getattr(owner, "app", owner), "amqp"):
         return None
     app = getattr(app, "amqp").app
-    # An eager task runs at once, so it must wait for the commit unless it never could.
+    # Leave an eager task until after the commit, because it runs at once. A joined transaction has no such
+    # time.
     return None if app.conf.task_always_eager and not find_joined() else find_enlistment(app)

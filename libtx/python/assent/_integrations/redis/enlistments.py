@@ -23,7 +23,8 @@ class Enlistment(NamedTuple):
 
 def add_enlistment(core: Core, resource: str, key: object) -> None:
     core.scope.enlistments[key] = Enlistment(core, resource)
-    if core.parent:  # A task that follows the block must not overtake the caller's commit either.
+    # Enlist it in the parent too, so that a task after the block cannot overtake the caller's commit.
+    if core.parent:
         core.parent.scope.enlistments.setdefault(key, Enlistment(core, resource))
     core.scope.open(is_guest=True)
 

@@ -72,7 +72,7 @@ def _try_diverting(pipeline: Any) -> bool:
 
 
 def divert_pipeline(core: Core, resource: str, pipeline: Any) -> None:
-    """Raises before it changes anything."""
+    """Send the pipeline's commands to the transaction. If this raises, it has changed nothing."""
     if inspect.iscoroutinefunction(pipeline.reset) and not core.runtime.is_async:
         raise TypeError(f"{resource}: expected a synchronous pipeline, not one of redis.asyncio. Use "
                         "assent.AsyncClient")

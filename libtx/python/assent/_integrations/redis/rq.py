@@ -19,7 +19,7 @@ from .pipeline import divert_pipeline, find_resource
 
 
 def _name_server(client: Any) -> tuple[str, ...]:
-    """django-rq makes a new client for each queue, so only the address identifies the server."""
+    """Identify the client's server by its address, because django-rq makes a new client for each queue."""
     pool = getattr(client, "connection_pool", None)
     options = getattr(pool, "connection_kwargs", {})
     return tuple(map(str, (getattr(pool, "service_name", None), options.get("path"), options.get("host"),
@@ -27,13 +27,16 @@ def _name_server(client: Any) -> tuple[str, ...]:
 
 
 def _find_enlisted_queue(client: object) -> Enlistment | None:
-    """A pipeline may serve other commands. It counts only in a service, which would otherwise refuse."""
+    """Find the enlistment for a queue's server.
+
+    A pipeline may serve other commands, so it counts only in a service, which would otherwise refuse the job.
+    """
     server = _name_server(client)
     return find_enlistment(("queue", server)) or (find_enlistment(server) if find_joined() else None)
 
 
 def _admit_job(client: object) -> Enlistment | None:
-    """Return None if the job may be queued at once."""
+    """Return the enlistment that takes the job, or None if the job may be queued at once."""
     if enlistment := _find_enlisted_queue(client):
         enlistment.check_open("job")
         return enlistment
@@ -56,7 +59,7 @@ def _choose_pipeline(queue: Any, pipeline: object) -> object:
 
 
 def _refuse_bypass(resource: str, given: dict[str, Any]) -> None:
-    # A scheduled job meets its limit only when it falls due.
+    # Allow a scheduled job's limit, which applies only when the job falls due.
     is_limited = "datetime" not in given and getattr(given.get("job"), "rate_limit_key", None)
     if is_limited or given.get("unique"):
         raise UsageError(f"{resource}: the job is not queued, because RQ cannot put one with "
@@ -96,7 +99,7 @@ def _refuse_requeueing(requeue: Callable[..., object]) -> Callable[..., object]:
 
 
 def _skip_delay(enqueue_call: Callable[..., object]) -> Callable[..., object]:
-    """django-rq would put the job off until after the commit, where a crash loses it."""
+    """Queue the job now, because django-rq would put it off until after the commit, where a crash loses it."""
     def enqueue(queue: Any, /, *arguments: object, **options: object) -> object:
         is_ours = queue.is_async and _find_enlisted_queue(queue.connection)
         if is_ours or find_resource(options.get("pipeline")):
@@ -117,7 +120,7 @@ def _guard_django_rq() -> None:
 
 
 def _notice_django_rq(initialize: Callable[..., None]) -> Callable[..., None]:
-    """The program may import it only after enlist(), and we cannot import it without its settings."""
+    """Guard django-rq at each new queue: it may be imported after enlist(), and needs its settings for that."""
     def run(*arguments: object, **options: object) -> None:
         _guard_django_rq()
         initialize(*arguments, **options)
@@ -140,7 +143,7 @@ def _install(queue_class: Any) -> None:
 
 @functools.cache
 def _import_if_installed() -> None:
-    """The program may import RQ only after enlist()."""
+    """Import RQ now, because the program may import it only after enlist()."""
     from importlib import metadata  # slow to import
     with contextlib.suppress(ImportError):
         metadata.distribution("rq")
@@ -148,7 +151,7 @@ def _import_if_installed() -> None:
 
 
 def guard_queues() -> None:
-    """Calls stay as they are, unless their server is enlisted or the code has joined a transaction."""
+    """Patch RQ's queues. A call changes only if its server is enlisted or the code has joined a transaction."""
     if queue_class := getattr(sys.modules.get("rq.queue"), "Queue", None):
         _install(queue_class)
 

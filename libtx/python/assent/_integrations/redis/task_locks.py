@@ -37,7 +37,7 @@ class _TaskLock:
     is_held: bool = True
 
     def __call__(self) -> None:
-        """If the outcome is unknown, a second task does less harm than a missing one."""
+        """Release the lock if its task is dropped or in doubt, because a second task is better than none."""
         if not self.is_held or ((self.core.is_open or self.core.is_committed) and self.has_survived()):
             return
         self.is_held = False
@@ -51,7 +51,7 @@ class _TaskLock:
 
 
 def _find_sending_task() -> Any:
-    """Task classes override apply_async() without any hook, so only the stack shows one at work."""
+    """Find the task in apply_async() on the stack, because task classes override that without any hook."""
     frame = inspect.currentframe()
     while frame := frame and frame.f_back:
         if frame.f_code.co_name == "apply_async":
@@ -68,7 +68,7 @@ def _watch_commands(execute: Callable[..., object]) -> Callable[..., object]:
         locking = f"the task {task.name}, which takes a lock when it is sent,"
         remedy = "Enlist the application, and send a plain task that sends this one"
         if not (enlistment := find_enlistment(task.app.amqp.app)):
-            admit_task(locking, remedy)  # A later refusal would leave its lock behind.
+            admit_task(locking, remedy)  # Check now, because a later refusal would leave its lock behind.
             return execute(client, *words, **options)
         refuse_hook(locking, remedy)
         enlistment.check_open("task")

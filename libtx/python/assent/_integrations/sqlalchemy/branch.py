@@ -109,7 +109,7 @@ class Branch:
     # The program's transactions
 
     def begin(self) -> str:
-        """A commit leaves its savepoint until now, which saves most requests a round trip."""
+        """Set a new savepoint. Release the last one only now, which saves most requests a round trip."""
         if self._outermost and not self._open:
             self._execute(f"RELEASE SAVEPOINT {self._outermost}")
             self._outermost = None
@@ -120,7 +120,7 @@ class Branch:
         return savepoint
 
     def switch_settings(self, user: object) -> None:
-        """Call this before the user's statement, and before its savepoint."""
+        """Apply the user's local settings. Call it before the user's statement, and before its savepoint."""
         if values := self._settings.find_change(user):
             self._execute(make_change(values))
             self._settings.note_change(values)
@@ -161,11 +161,14 @@ class Branch:
         self._open.discard(savepoint)
 
     def abandon(self, savepoint: str) -> None:
-        """The garbage collector may call this, so the rollback waits for the next use."""
+        """Leave the rollback to the next use, because the garbage collector may be the caller."""
         self._abandoned.append(savepoint)
 
     def roll_back(self, savepoint: str) -> None:
-        """A failure only forbids the vote, because an exception would hide the reason for the rollback."""
+        """Roll back to the savepoint.
+
+        A failure only forbids the vote, so that it cannot hide the first error.
+        """
         try:
             if not self.invalidated and self.check_alone(savepoint):
                 self._execute(f"ROLLBACK TO SAVEPOINT {savepoint}")
@@ -217,5 +220,5 @@ class Branch:
                     self.dialect.reset_isolation_level(conn)
                 else:
                     getattr(self.dialect, SETTERS[mode])(conn, False)
-        except Exception:  # The vote stands.
+        except Exception:  # Only drop the connection, because the vote stays valid.
             self.connection.invalidate()

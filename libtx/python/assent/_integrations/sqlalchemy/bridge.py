@@ -42,7 +42,8 @@ class Bridge:
     def __init__(self, transaction: Transaction | AsyncTransaction, session: Session,
                  engines: Mapping[str, Engine]) -> None:
         self.transaction = transaction
-        transaction._core.refusal = _NO_END  # It would miss the changes that the session has not flushed yet.
+        # Refuse an early commit, which would miss the changes that the session has not flushed yet.
+        transaction._core.refusal = _NO_END
         self.is_real = transaction._core.is_real
         self.session = session
         self.engines = engines
@@ -98,7 +99,8 @@ class Bridge:
         self.connections.append(connection)
         try:
             self.enlist(connection)
-        except BaseException:  # The session keeps the connection, and would commit it on its own.
+        except BaseException:
+            # Roll back and invalidate, or the session would keep the connection and commit it on its own.
             try:
                 self.on_rollback()
             finally:
@@ -124,7 +126,7 @@ class Bridge:
             self.listeners.enter_context(_library.replacing(connection.connection, name, guard))
 
     def admit_replica(self, connection: Connection) -> None:
-        """It has nothing to commit, so the session can end it as usual."""
+        """Leave a read-only connection without a resource to the session, because it has nothing to commit."""
         if not is_read_only(connection):
             raise UsageError("the session uses an engine without a resource name, for the database "
                              f"{connection.engine.url.database!r}. Add it to the engines of atomic(). If it "
@@ -133,7 +135,10 @@ class Bridge:
         self.watch.ignore(connection)
 
     def guard_end(self, resource: str, dbapi_connection: object, name: str) -> None:
-        """SQLAlchemy's own calls follow an event, which has ended the transaction."""
+        """Refuse the program's commit() or rollback().
+
+        SQLAlchemy's own calls come after the transaction's end.
+        """
         gate = self.transaction._core.gate
         if self.transaction.is_open and not gate.is_ending:
             if name == "rollback":
@@ -142,7 +147,7 @@ class Bridge:
         getattr(dbapi_connection, name)()
 
     def invalidate_own(self) -> None:
-        """If the program went on with them, an AUTOCOMMIT engine would commit each statement."""
+        """Invalidate the session's connections, or an AUTOCOMMIT engine would commit each further statement."""
         for connection in self.connections:
             if self.is_real and not (connection.closed or self.watch.is_given(connection)):
                 connection.invalidate()
@@ -153,7 +158,7 @@ class Bridge:
                              "use session.begin_nested()", self.transaction.id)
 
     def before_statement(self, connection: Connection, statement: str) -> None:
-        """The program may have kept a connection. Once its branch is gone, AUTOCOMMIT applies again."""
+        """Check a statement, even after the branch is gone, when AUTOCOMMIT would apply again."""
         if self.has_autocommit and self.failure is None:
             self.check_alive()
         if (resource := self.find_resource(connection.engine)) in self.branches:
@@ -175,10 +180,10 @@ class Bridge:
         return bool(self.session.in_nested_transaction())
 
     def find_obstacle(self) -> None:
-        """A session has no mark for a rollback. It rolls back at once."""
+        """Return None, because a session has no mark for a rollback: it rolls back at once."""
 
     def watch_savepoints(self) -> Callable[[], bool]:
-        """It watches for commits, because SQLAlchemy has no event for some of its rollbacks."""
+        """Return a check that the open savepoints have committed, because some rollbacks raise no event."""
         around, each = [], self.session.get_nested_transaction()
         while each is not None:
             if each.nested:
@@ -206,7 +211,7 @@ class Bridge:
             raise UsageError(_NO_END)
 
     def commit_early(self, session: Session) -> None:
-        """on_commit() never runs without a connection, or inside a test's outer transaction."""
+        """Commit here if on_commit() will not run: without a connection, or inside a test's transaction."""
         if self.stage is not _Stage.COMMITTING or (self.is_real and self.connections):
             return
         for _ in range(MAX_FLUSHES):
@@ -229,7 +234,7 @@ class Bridge:
                 _library.replacing(connection.connection, "commit", lambda: stand_in(connection)))
 
     def commit_others_first(self, connection: Connection) -> None:
-        """The testing client leaves the commits to the session, which takes them in any order."""
+        """Commit the others before one that must be last, because the session commits in any order."""
         last = [self.branches.get(resource) for resource in self.transaction._core.order.choose_last()]
         for other in self.connections if connection in last else ():
             if other not in last and other.in_transaction() and not self.watch.is_joined(other):
@@ -311,13 +316,14 @@ class Bridge:
             self.on_rollback()
         self.check_alive()
         for resource, connection in () if self.is_real else self.branches.items():
-            if connection.invalidated or is_lost(connection):  # The session would commit the others first.
+            # Refuse now, because the session would commit the others first.
+            if connection.invalidated or is_lost(connection):
                 error = RolledBack(f"{resource}: the connection is lost", self.transaction.id)
                 raise Cause(resource, retryable=True).mark(error)
         self.stage = _Stage.COMMITTING
 
     def clean_up(self) -> None:
-        """SQLAlchemy leaves this undone if a listener or a cancellation interrupts the end of the session."""
+        """Finish the session's end, in case a listener or a cancellation has interrupted it."""
         if self.stage is _Stage.COMMITTED and (unclosed := self.session.get_transaction()) is not None:
             if self.session.expire_on_commit:
                 self.session.expire_all()

@@ -17,13 +17,13 @@ _MARIADB_READ_ONLY = ("SHOW VARIABLES WHERE Variable_name IN "
 
 
 def find_driver_connection(connection: Connection) -> Any:
-    """Return None if it is back in its pool."""
+    """Return the driver's connection, or None if it is back in its pool."""
     pooled = connection.connection
     return None if pooled.dbapi_connection is None else pooled.driver_connection
 
 
 def is_mariadb(connection: Connection) -> bool:
-    """Or MySQL. Either dialect can lead to either server."""
+    """True for MariaDB or MySQL, because either dialect can lead to either server."""
     return connection.dialect.name in ("mysql", "mariadb")
 
 
@@ -37,7 +37,8 @@ def is_read_only(connection: Connection) -> bool:
     """True if the server refuses this connection's writes, as a replica does."""
     if not (is_mariadb(connection) or connection.dialect.name == "postgresql"):
         return False
-    with contextlib.closing(connection.connection.cursor()) as cursor:  # Listeners must not see it.
+    # Use the driver's cursor, so that listeners do not see it.
+    with contextlib.closing(connection.connection.cursor()) as cursor:
         cursor.execute(_MARIADB_READ_ONLY if is_mariadb(connection) else "SHOW transaction_read_only")
         return any(row[-1] in ("on", "ON") for row in cursor.fetchall())
 
@@ -54,14 +55,14 @@ def is_lost(connection: Connection) -> bool:
 
 
 def begin_adapter(connection: Connection) -> bool:
-    """SQLAlchemy's adapter for asyncpg begins at its first statement, and cannot do that inside a branch.
+    """Make SQLAlchemy's adapter for asyncpg begin now, because it cannot do that inside a branch.
 
     Return True if this call has made it begin.
     """
     if (connection.dialect.driver != "asyncpg" or is_autocommit(connection)
             or find_driver_connection(connection).is_in_transaction()):
         return False
-    try:  # The program's listeners must not see it, because their SQL would precede the branch.
+    try:  # Hide it from the program's listeners, because their SQL would precede the branch.
         with contextlib.closing(connection.connection.cursor()) as cursor:
             cursor.execute(HARMLESS)
     except Exception:  # Let SQLAlchemy meet the error too. It translates that, and renews a stale pool.
@@ -95,7 +96,7 @@ def choose_commit(connection: Connection) -> Callable[[Connection], None] | None
 
 
 def _commit_unless_idle(connection: Connection) -> None:
-    """psycopg may suspend although it has nothing to send, and a cancellation could arrive there."""
+    """Skip an idle connection's commit, in which psycopg may suspend, and a cancellation could arrive."""
     if find_driver_connection(connection).info.transaction_status.name != "IDLE":
         connection.connection.dbapi_connection.commit()
 

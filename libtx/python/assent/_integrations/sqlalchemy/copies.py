@@ -32,7 +32,10 @@ class _Borrowed:
 
 
 class _OwnersSavepoint:
-    """The session ends its connections' savepoints in any order, so it must not get two on the same one."""
+    """A dummy savepoint for a guest.
+
+    The session ends savepoints in any order, so a connection gets only one.
+    """
 
     is_active = False
 
@@ -61,7 +64,7 @@ class Guest:
 
 
 def check_sharing(resource: str, options: Container[str], has_listeners: bool) -> None:
-    """For copies whose options differ. A listener could turn an option into state, such as a tenant."""
+    """Refuse copies whose options set a mode, or that have listeners, which could turn an option into state."""
     modes = [mode for mode in _MODES if mode in options]
     if modes or has_listeners:
         why = f"one of them sets {modes[0]}" if modes else "listeners set up the connection for each of them"

@@ -9,7 +9,7 @@ from ..._rules.runs import find_source
 
 
 def read_engines(engines: Mapping[Any, Any]) -> dict[str, Engine]:
-    """A test's fixture may give connections, which stand for their engines."""
+    """Return the engines by resource. A connection, as from a test's fixture, stands for its engine."""
     named = {}
     for resource, given in engines.items():
         engine = getattr(given, "sync_engine", None) or getattr(given, "engine", None)
@@ -23,7 +23,7 @@ def read_engines(engines: Mapping[Any, Any]) -> dict[str, Engine]:
 
 
 def find_resource(engines: Mapping[str, Engine], engine: Engine) -> str | None:
-    """Copies from execution_options() share their engine's pool, even after dispose() has replaced it."""
+    """Find the engine's resource, also by its pool, which copies from execution_options() always share."""
     names = ([name for name, named in engines.items() if named is engine]
              or [name for name, named in engines.items() if named.pool is engine.pool])
     return names[-1] if names else None

@@ -154,7 +154,7 @@ class Lease:
         self._branch.end(self._user)
 
     def rollback(self) -> None:
-        """After the handler's end, the unfinished transaction has forbidden the vote already."""
+        """Roll back to the savepoint, unless the handler has ended: that has forbidden the vote already."""
         if self._savepoint:
             with self._turns.exclusive():
                 if not self._turns.request.is_stopped:

@@ -37,7 +37,10 @@ class Borrower:
         self._held.append(_describe(resource, engine.pool))
 
     def is_calling(self) -> bool:
-        """A task inherits `BORROWER`, but the transaction goes on while that task waits."""
+        """True in the transaction's own thread or task.
+
+        Another task inherits `BORROWER` too, but its wait does not hold the transaction up.
+        """
         try:
             return self._core.is_open and self._core.find_caller() is self._core.runtime.current()
         except RuntimeError:  # a thread without an event loop

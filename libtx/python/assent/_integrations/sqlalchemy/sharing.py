@@ -87,13 +87,13 @@ class Share(Turns):
         return branch
 
     def stop(self) -> None:
-        """Call this before the vote."""
+        """Check that the branches' work is finished. Call it before the vote."""
         with self.exclusive():
             for branch in self._branches.values():
                 branch.check_finished()
 
     def release(self) -> None:
-        """Call this after the vote."""
+        """Give the connections back. Call it after the vote."""
         keeper = self.request.core.keeper
         try:
             self._release(self._branches.keys() - (keeper.resources if keeper else set()))
@@ -128,7 +128,7 @@ def _find_resource(request: Request, engine: Engine) -> str | None:
 
 
 def _connect_unwatched(connect: Callable[[], Any]) -> Any:
-    """The dialect's first connection runs statements of its own."""
+    """Connect without watching, because the dialect's first connection runs statements of its own."""
     token = _is_connecting.set(True)
     try:
         return connect()
@@ -152,13 +152,13 @@ def _route_connections(original: Callable[..., Any]) -> Callable[..., Any]:
 
 @functools.cache
 def watch_engines() -> None:
-    """Until a block begins or a request joins, engines pay nothing for this module."""
+    """Patch the engines. That waits for the first block or join, so that other programs pay nothing."""
     _library.wrap(Engine, "raw_connection", _route_connections)
 
 
 @functools.cache
 def _divert_modes(dialect: Any) -> None:
-    """A driver may commit to change a mode. So a lease only notes the mode, and checks it at its next use."""
+    """Make a lease only note a mode, and check it at its next use, because a driver may commit to set one."""
     def set_mode(mode: str, original: Callable[[Any, Any], None], conn: Any, value: Any) -> None:
         if isinstance(conn, Lease):
             conn.modes[mode] = value

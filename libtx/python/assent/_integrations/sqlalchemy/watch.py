@@ -108,7 +108,7 @@ class Watch:
         if bind is None or self._is_connecting or not (self._session.is_active and self.bridge.can_connect()):
             return bind
         bind = self._choose(bind)
-        # The caller need not be the session. Only by connecting here do we know whose connection begins next.
+        # Connect here, to know whose connection begins next. The caller need not be the session.
         if bind in self._guests or (_has_listeners(bind, "begin") and self.bridge.find_resource(bind.engine)):
             self._connect(bind)
         return bind
@@ -156,18 +156,18 @@ class Watch:
 
 
 def _has_listeners(target: Any, name: str) -> bool:
-    """Those of SQLAlchemy itself and of this module do not count."""
+    """True if the program has a listener for the event. Those of SQLAlchemy and of this module do not count."""
     return any(not str(getattr(listener, "__module__", "")).startswith(("sqlalchemy.", __name__))
                for listener in getattr(target.dispatch, name))
 
 
 def _find_original(connection: Connection) -> Any:
-    """Version 1.4 copies a connection to add options."""
+    """Return the connection that owns the transaction, because version 1.4 copies one to add options."""
     return getattr(connection.get_transaction(), "connection", connection)
 
 
 def enable_events(engine: Engine) -> None:
-    """The listeners of the class `Connection` run only if the engine has one too. Other engines pay nothing."""
+    """Give the engine a dummy listener, because the listeners of the class `Connection` run only then."""
     if _do_nothing not in list(engine.dispatch.engine_disposed):
         try:
             event.listen(engine, "engine_disposed", _do_nothing)
@@ -195,7 +195,7 @@ def _hears_connections() -> bool:
 
 
 def listens_to_connections(name: str) -> Callable[[Callable[..., None]], None]:
-    """In version 2.1, such a listener switches the events of every engine on. This undoes that."""
+    """Listen on the class `Connection`, and undo the switch of every engine's events that version 2.1 makes."""
     def listen(listener: Callable[..., None]) -> None:
         had_events = getattr(Connection, "_has_events", False)
         event.listen(Connection, name, listener)
@@ -211,7 +211,7 @@ def listens_to_connections(name: str) -> Callable[[Callable[..., None]], None]:
 @listens_to_connections("begin")
 def _on_begin(connection: Connection) -> None:
     if (connecting := _connecting.get()) is not None and connecting[1] is connection.engine:
-        _connecting.set(None)  # The program's listeners may open other connections.
+        _connecting.set(None)  # Clear it first, because the program's listeners may open other connections.
         connecting[0].bridge.on_begin(connection)
 
 
@@ -223,7 +223,7 @@ def _before_statement(connection: Connection, cursor: object, statement: str, *_
 
 @listens_to_connections("set_connection_execution_options")
 def _on_options(connection: Connection, options: dict[str, Any]) -> None:
-    """Version 2 refuses this itself. Version 1.4 copies the connection, and lets its driver end the branch."""
+    """Refuse a late isolation_level, as version 2 does. Version 1.4 would let the driver end the branch."""
     original = _find_original(connection)
     if "isolation_level" in options and original is not connection and original in _watches:
         raise UsageError("isolation_level cannot change once the connection's branch has begun. Set it on the "
