@@ -110,7 +110,7 @@ void addon_call_back(struct addon *a, napi_ref function, napi_value (*make_argum
         return;
     argument = make_argument != NULL ? make_argument(data) : NULL;
     napi_get_reference_value(a->env, function, &callee);
-    /* Node also runs the application's next ticks in this call, so an exception may be the application's. */
+    /* Report an exception as uncaught: it may be the application's, whose next ticks also run in this call. */
     if (napi_make_callback(a->env, NULL, callee, callee, argument != NULL, &argument, &result) != napi_ok &&
         napi_get_and_clear_last_exception(a->env, &result) == napi_ok)
         napi_fatal_exception(a->env, result);
@@ -133,7 +133,7 @@ void addon_dispose_all(struct addon *a, enum object_kind kind)
         LIST_FIRST(&a->objects[kind])->dispose(LIST_FIRST(&a->objects[kind]));
 }
 
-/* No JavaScript runs on this thread any more, so this may block. */
+/* Frees all objects at the thread's end. It may block, because no JavaScript runs here any more. */
 static void addon_clean_up(napi_async_cleanup_hook_handle handle, void *data)
 {
     struct addon *a = data;

@@ -1,5 +1,5 @@
-/* addon: libtx for the npm package. src/addon.ts describes the functions, and is their only caller: it checks
- * the arguments, and uses no object after freeing it.
+/* addon: libtx for the npm package. src/native/addon.ts describes the functions. Their only caller is the
+ * package itself, which checks the arguments, and uses no object after freeing it.
  *
  * Objects have no finalizers. JavaScript frees them, and the end of their thread frees the rest. */
 #ifndef ASSENT_NODE_ADDON_H
@@ -13,7 +13,7 @@
 
 enum { MAX_ARGUMENTS = 7 };
 
-/* The end of a thread frees them in this order, because each kind may use the later ones. */
+/* The end of a thread frees objects in this order, because each kind may use the later ones. */
 enum object_kind {
     OBJECT_OPERATION,
     OBJECT_TRANSACTION,
@@ -66,7 +66,7 @@ napi_value addon_add_object(struct addon *a, enum object_kind kind, struct objec
 napi_value addon_make_error(struct addon *a, const struct tx_error *e, const txn *t);
 napi_value addon_make_error_with_cause(struct addon *a, const struct tx_error *e, const struct tx_cause *cause);
 
-/* Both return NULL. */
+/* Both throw an error in JavaScript, and return NULL. */
 napi_value addon_throw(struct addon *a, const struct tx_error *e, const txn *t);
 napi_value addon_throw_no_memory(struct addon *a);
 

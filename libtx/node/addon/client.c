@@ -264,7 +264,8 @@ static napi_value client_release_lock(const struct call *c)
 
 static napi_value client_close(const struct call *c)
 {
-    addon_dispose_all(c->addon, OBJECT_SPARE); /* some watch this client's descriptors */
+    /* Close the spares first, because some watch this client's descriptors. */
+    addon_dispose_all(c->addon, OBJECT_SPARE);
     return operation_start(c, work_close);
 }
 

@@ -220,8 +220,8 @@ static void spare_dispose(struct object *o)
     uv_close((uv_handle_t *)&t->poll, transaction_close_timer);
 }
 
-/* Keeps the handles, because the client gives the descriptor to a later transaction, and closes it only at its
- * own end. A new watch would take five system calls. */
+/* Frees the txn, but keeps its libuv handles as a spare, because new ones would take five system calls. The
+ * client gives the descriptor to a later transaction, and closes it only at its own end. */
 static void transaction_dispose(struct object *o)
 {
     struct transaction *t = o->pointer;
@@ -319,7 +319,7 @@ static void transaction_on_poll(uv_poll_t *poll, int status, int events)
     if (uv_is_active((uv_handle_t *)&t->timer))
         addon_call_back(t->addon, t->wake, NULL, NULL);
     else
-        uv_poll_stop(poll); /* no step would clear the descriptor */
+        uv_poll_stop(poll); /* Stop watching, because no step would clear the descriptor. */
 }
 
 static napi_value transaction_step(const struct call *c)
@@ -332,7 +332,7 @@ static napi_value transaction_step(const struct call *c)
     case TX_WAIT:
         if (!uv_is_active((uv_handle_t *)&t->poll))
             uv_poll_start(&t->poll, UV_READABLE, transaction_on_poll);
-        /* A timer of 0 ms could run again and again before the loop looks at its sockets. */
+        /* Wait at least 1 ms, because a timer of 0 ms could repeat before the loop looks at its sockets. */
         uv_timer_start(&t->timer, transaction_on_timer, r.wait_ms > 0 ? (uint64_t)r.wait_ms : 1, 0);
         return NULL;
     case TX_DONE:
@@ -363,8 +363,8 @@ static napi_value transaction_reply(const struct call *c)
     napi_valuetype type;
 
     if (text == NULL && (napi_typeof(c->env, c->arguments[3], &type) != napi_ok || type == napi_string))
-        reply.kind = TX_REPLY_LOST; /* without memory for the value, we do not have the answer */
-    /* After a malformed reply the operation's result reports the error. */
+        reply.kind = TX_REPLY_LOST; /* Report it as lost, because there was no memory to copy the value. */
+    /* Ignore the code: the operation's result reports a malformed reply. */
     (void)txn_reply(call_transaction(c)->txn, (uint64_t)call_number(c, 1), &reply, NULL);
     free(text);
     return NULL;

@@ -1,6 +1,6 @@
 /** The errors. Run a transaction again only if its error is `retryable`. */
 
-/** On the prototype of each class here: its name. */
+/** The key under which each class's prototype holds the class's name. */
 const KIND = Symbol.for('assent.error');
 
 const readKind = (prototype: object): unknown => Object.getOwnPropertyDescriptor(prototype, KIND)?.value;

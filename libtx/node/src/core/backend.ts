@@ -30,11 +30,11 @@ export type EndSpan = (error?: unknown) => void;
 export interface Backend {
   /** The age at which a transaction rolls back. */
   readonly timeoutMs: number;
-  /** `begin()` follows, and then `free()` in any case. */
+  /** Creates a transaction. The caller then calls `begin()`, and always `free()`. */
   makeTransaction(request?: JoinRequest): BackendTransaction;
   /**
-   * After `signal` has aborted, it settles soon. If it still returns a lock, the caller releases that.
-   * Deadlock detection counts the lock and the wait for `keeper`.
+   * Takes a lock. It settles soon after `signal` aborts; if it still returns a lock, the caller releases that. Deadlock detection
+   * attributes the lock and the wait to `keeper`.
    */
   lock(request: LockRequest, signal: AbortSignal, keeper?: BackendTransaction): Promise<BackendLock>;
   outcome(id: string): Promise<Outcome>;
@@ -42,7 +42,7 @@ export interface Backend {
   close(): Promise<void>;
 }
 
-/** It gets one asynchronous call at a time. */
+/** One transaction in a backend. It gets only one asynchronous call at a time. */
 export interface BackendTransaction {
   begin(name: string | undefined): Promise<void>;
   /** The caller sets the isolation level, unless the link can defer its BEGIN and the backend has `defersBegin`. */
@@ -54,7 +54,9 @@ export interface BackendTransaction {
   execute(resource: string, text: string, values: Value[], watch: boolean): Promise<[Result, Wrote]>;
   lock(request: LockRequest): Promise<void>;
   requireLock(lock: BackendLock): Promise<void>;
-  /** A link that is left in a transaction must be destroyed. The caller releases the others. A joined transaction only votes. */
+  /**
+   * Commits, or only votes in a joined transaction. It destroys each link that stays in a transaction; the caller releases the others.
+   */
   commit(wait: boolean): Promise<void>;
   rollback(): Promise<void>;
   free(): void;
@@ -66,7 +68,7 @@ export interface BackendTransaction {
   readId(): string;
   commitLast(resource: string): void;
   export(resource: string): string;
-  /** Another call may be running. */
+  /** Opens a call to a service. It works even while another operation is running. */
   openCall(service: string): BackendCall;
   /** Gives the reason for a joined transaction's rollback. It has no effect while a call is running. */
   refuse(refusal: Refusal): void;
@@ -76,7 +78,7 @@ export interface BackendTransaction {
   forbidRetry(): void;
   /** Whether `forbidRetry()` was called here, or in a service that has voted, or whether a silent service may have committed. It is final after the rollback. */
   readonly isRetryForbidden: boolean;
-  /** A joined transaction has its vote once it is over. */
+  /** Returns the vote of a joined transaction that is over. */
   readVote(): string;
   /** Only libtx has this. Starts the commit's span, if the program has a tracer. End it before `free()`. */
   startSpan?(): EndSpan | undefined;

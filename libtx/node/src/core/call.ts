@@ -29,7 +29,7 @@ export class Call {
     if (gate.temporaryError === this.#loss) gate.temporaryError = undefined;
     this.state = 'answered';
     try {
-      // A vote still counts just before a rollback. The service's rows are then freed at once.
+      // Pass the vote on even just before a rollback, so that the service's rows are freed at once.
       if (!isFreed) this.#backend.accept(checkText('the vote', vote ?? ''));
     } catch (error) {
       if ((error as AssentError).code === TX_EPROTO || isFinal(error)) {
@@ -46,7 +46,7 @@ export class Call {
     checkText('the reason', why);
     if (this.#transaction.isFreed) return;
     this.#backend.noteLost(why);
-    // The program will probably throw its HTTP client's error, which does not show that a retry is safe.
+    // Record the loss for retry(), because the program will probably throw its HTTP client's error, which does not look retryable.
     this.#loss ??= this.#makeLoss(why);
     this.#transaction.gate.temporaryError ??= this.#loss;
   }

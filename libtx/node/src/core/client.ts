@@ -16,10 +16,10 @@ import { checkOptions, checkSignal, checkSwitch, checkText, type LockOptions, ma
 
 const TRANSACTION_OPTIONS = ['name', 'isolation', 'readOnly', 'signal', 'wait'];
 
-/** The garbage collector must not close a client that holds a lock. */
+/** Keeps each client alive while it holds a lock, so that the garbage collector does not close it. */
 const heldLocks = new Map<Lock, BaseClient>();
 
-/** libtx's errors arise in the event loop. This appends the functions that await the failed call to their stack. */
+/** Appends the awaiting functions to an error's stack, which lacks them because libtx's errors arise in the event loop. */
 function addCallers(error: unknown): unknown {
   if (error instanceof AssentError) {
     const here = { stack: '' };
@@ -91,7 +91,7 @@ export class BaseClient {
     if (typeof work !== 'function') throw new UsageError('client.join() needs a function as its second argument');
     const request = { context: checkText('the context', context), callers: checkJoinOptions(options, 'signal') };
     checkSignal(options.signal);
-    // The request belongs to its caller, and not to a transaction or retry() around this code.
+    // Leave the current scope, because the request belongs to its caller, not to a transaction or retry() around this code.
     return this.#count(() => withoutScope(async () => {
       const transaction = new Transaction(this.#backend, this.#findSource, false, request);
       this.#joined.add(transaction);

@@ -14,12 +14,12 @@ export interface Statement extends Query {
   isSent?: boolean;
 }
 
-/** The way from one such connection to its branch. */
+/** Carries the statements of one such connection to its branch. */
 export interface Channel {
   /** Whether the connection comes from an attached pool, so that it may begin transactions. */
   readonly isBorrowed: boolean;
   submit(statement: Statement): Promise<unknown>;
-  /** With `isClosed`, the borrower believes that it has closed the session. */
+  /** Gives the connection back. `isClosed` means that the borrower has asked to close the session. */
   release(isClosed?: boolean): void;
 }
 
@@ -28,10 +28,12 @@ const WRAPPER = Symbol.for('assent.connection');
 /** Whether the connection is one of Assent's, and not the driver's own. */
 export const isWrapper = (connection: unknown): boolean => WRAPPER in Object(connection);
 
-/** The key is the connections' prototype. With one entry for each connection, V8 would see each wrapper as another class. */
+/** Cached by the connections' prototype. With one entry for each connection, V8 would see each wrapper as another class. */
 const knownRefusals = new WeakMap<object, object>();
 
-/** Returns the prototype of an emitter that refuses the other methods of a driver's connection. The types promise them all. */
+/**
+ * Returns an emitter's prototype on which the driver's other methods throw `UsageError`, because the types promise that they exist.
+ */
 export function refuseMethods(connection: object): object {
   const kind = Object.getPrototypeOf(connection) as object;
   if (knownRefusals.has(kind)) return knownRefusals.get(kind)!;

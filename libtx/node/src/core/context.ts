@@ -1,4 +1,7 @@
-/** What surrounds the running code: its transaction, and the runs of `retry()`. It has one storage, as each one slows all promises. */
+/**
+ * The scope of the running code: its transaction, and the runs of `retry()`. They share one `AsyncLocalStorage`, because each storage
+ * slows all promises.
+ */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { UsageError } from '../errors';
 import type { Run } from '../rules/runs';
@@ -26,12 +29,15 @@ const NO_SCOPE: Scope = { version: VERSION, runs: [], traces: [] };
 
 const scopes = shareWithAllVersions('scopes', () => new AsyncLocalStorage<Scope>());
 
-/** It throws in a transaction or retry of another version, because this one could not take part in that. */
+/**
+ * Returns the current scope. It throws in a transaction or retry of another version of the package, in which this one cannot take
+ * part.
+ */
 export function readScope(): Scope {
   return checkScope(({ transaction }) => !transaction);
 }
 
-/** The same for code that begins something of its own. It may do that after the end of another version's transaction. */
+/** Like `readScope()`, for code that begins work of its own. It also accepts another version's transaction if that has ended. */
 export function readOwnScope(): Scope {
   return checkScope(({ transaction, traces }) => !transaction || !(transaction.isJoined || traces.some(({ isOpen }) => isOpen)));
 }
@@ -53,7 +59,7 @@ export function inScope<T>(scope: Scope, call: () => T): T {
   return scope === (scopes.getStore() ?? NO_SCOPE) ? call() : scopes.run(scope, call);
 }
 
-/** For calls that may open a pool's connection. Its callbacks would belong to the current scope for as long as it lives. */
+/** Runs `call` outside of any scope. Use it if a pool may open a connection, whose callbacks would keep the current scope for good. */
 export function withoutScope<T>(call: () => T): T {
   return inScope(NO_SCOPE, call);
 }
@@ -90,7 +96,9 @@ export function findTransaction(what: string): Transaction | undefined {
 /** The resources that are attached with `strict`. */
 export const strictResources = share('strict', () => new Set<string>());
 
-/** Code without a transaction may have lost it on the way. A strict resource serves it only in `outside()`. */
+/**
+ * Refuses code without a transaction on a strict resource, except in `outside()`, because a callback may have lost its transaction.
+ */
 export function checkIntent(what: string, resource: string): void {
   if (!strictResources.has(resource) || readScope().transaction !== undefined) return;
   throw new UsageError(`${what}: ${resource} is strict, and this code is in no transaction. If a callback has lost it, wrap that in ` +

@@ -7,7 +7,7 @@ import type { Statement } from './connection';
 import { allowUnhandled } from './leftovers';
 import type { Link } from './link';
 
-/** A call that ends within this time keeps its connection. */
+/** How long a rollback waits for a running call before it closes that call's connection. */
 const GRACE_MS = 100;
 
 /** A promise that notices whether anybody waits for it. */
@@ -26,7 +26,7 @@ class Watched<T> extends Promise<T> {
     return super.then(onValue, onError);
   }
 
-  /** The guard reports an unawaited failure. Node would end the process, perhaps during the commit. */
+  /** Marks a rejection as handled, because Node would end the process, perhaps during the commit. The guard reports it instead. */
   silence(): void {
     super.then(undefined, () => {});
   }
@@ -59,10 +59,10 @@ export class Guard {
   screen(link: Link, { what, sql, send }: Query): Promise<unknown> {
     const gate = this.#gate, permit = gate.checkStatement(what, link, sql);
     if (!permit) return send();
-    // The answer to another resource's call may come inside the savepoint, and its caller may then add a hook.
+    // Note other resources' running calls, because their answers may come inside the savepoint, and their callers may then add hooks.
     for (const call of permit.step ? this.#running : []) if (call.link !== link) gate.history.noteSender(call);
     if (permit.dueProbe) this.#releaseProbe(permit.dueProbe);
-    if (permit.needsProbe) link.readRow(SET_PROBE).catch(() => {}); // Then its release fails too.
+    if (permit.needsProbe) link.readRow(SET_PROBE).catch(() => {}); // Ignore a failure, because the probe's release then fails too.
     let isSent = false;
     return new Promise(resolve => {
       resolve(send());
@@ -136,8 +136,9 @@ export class Guard {
     if (!link) return error;
     const fault = link.classify(error);
     this.#gate.noteFailure(link, statement?.sql ?? '', error, fault, link.hasBorrowers);
-    if (fault === 'timeout') this.#running.add({ what, link, fail: () => {} }); // so that cancel() cancels it
-    // A victim's driver reports only that its statement was cancelled.
+    // Keep it listed as running, so that cancel() stops it.
+    if (fault === 'timeout') this.#running.add({ what, link, fail: () => {} });
+    // Report the deadlock instead, because the victim's driver reports only a cancelled statement.
     const deadlock = this.#findDeadlock();
     return deadlock ? Object.assign(deadlock, { cause: error }) : error;
   }

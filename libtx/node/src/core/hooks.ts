@@ -10,7 +10,7 @@ export function refuseHookIfJoined(what: string, transaction = readScope().trans
     'Add a job to a queue in the transaction, or do the work in the caller');
 }
 
-/** A hook's error must not look like a failed commit, or stop the other hooks. */
+/** Runs the hooks in order. An error becomes a warning, so that it neither looks like a failed commit nor stops the other hooks. */
 export async function runHooks(hooks: Hook[]): Promise<void> {
   for (const hook of hooks) {
     await outside(hook).catch((cause: unknown) => {

@@ -9,7 +9,7 @@ import type { Lock } from './lock';
 export type Kept = KeptLock<Lock>;
 
 export class Keeper {
-  /** Two clients may belong to different groups. */
+  /** By backend and name, because two clients may belong to different groups. */
   readonly #locks = new Map<Backend, Map<string, Kept>>();
   /** The turns that `t.lock()` has taken with the locks of transactions around this one. */
   readonly turns = new Set<Kept>();
@@ -20,7 +20,7 @@ export class Keeper {
   /** By name: its calls of `t.lock()` that have not failed. */
   readonly #ownCounts = new Map<string, number>();
 
-  /** It commits only if these are still held. */
+  /** The locks that must still be held when the transaction commits. */
   get held(): Lock[] {
     return this.#locks.size === 0 ? [] : this.#list().flatMap(kept => kept.held ?? []);
   }
@@ -39,7 +39,7 @@ export class Keeper {
     return kept;
   }
 
-  /** Runs a `t.lock()`. */
+  /** Runs a `t.lock()`, and records its name unless it fails. */
   noteOwn(name: string, take: () => Promise<void>): Promise<void> {
     const count = (change: number) => this.#ownCounts.set(name, (this.#ownCounts.get(name) ?? 0) + change);
     count(1);
@@ -49,7 +49,10 @@ export class Keeper {
     });
   }
 
-  /** A wait for such a lock need not be a deadlock, because it may come from a task that the function does not await. */
+  /**
+   * Whether `t.lock()` has asked for this lock. A wait for it need not be a deadlock: the waiter may be a task that the function does
+   * not await.
+   */
   isOwn(name: string): boolean {
     return !!this.#ownCounts.get(name);
   }
@@ -64,7 +67,7 @@ export class Keeper {
     return this.waits.size > 0 && ![...this.waits.values()].some(name => this.isOwn(name));
   }
 
-  /** A failed release must not hide the transaction's outcome, and libtx goes on trying. */
+  /** Releases the locks that are due. It ignores a failure, which would hide the transaction's outcome; libtx keeps trying. */
   end(): Promise<unknown> | undefined {
     if (this.#locks.size === 0 && this.turns.size === 0) return undefined;
     const due = this.#list().map(kept => kept.end());
@@ -73,7 +76,10 @@ export class Keeper {
   }
 }
 
-/** Finds the lock in the nearest transaction around the code but for `own`. Its function may be waiting for that code. */
+/**
+ * Finds the lock in the nearest surrounding transaction other than `own`. The caller borrows it, because that transaction may be
+ * waiting for the caller.
+ */
 export function findOuterLock(backend: Backend, name: string, own: Keeper | undefined): { kept: Kept; gate: Gate } | undefined {
   for (const { transaction } of [...readOwnScope().traces].reverse()) {
     const kept = transaction?.gate.isOpen && transaction.keeper !== own && transaction.keeper.find(backend, name);
@@ -82,7 +88,9 @@ export function findOuterLock(backend: Backend, name: string, own: Keeper | unde
   return undefined;
 }
 
-/** Resolves with `false` if the keeping transaction has ended. `signal` must not have aborted yet. */
+/**
+ * Waits for a turn with a kept lock. Resolves with `false` if the keeping transaction has ended. `signal` must not have aborted yet.
+ */
 export function takeTurn(kept: Kept, { name, shared, waitMs }: LockRequest, signal?: AbortSignal): Promise<boolean> {
   let timer: NodeJS.Timeout | undefined, onAbort: () => void;
   return new Promise<boolean>((resolve, reject: (error: Error) => void) => {

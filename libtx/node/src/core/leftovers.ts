@@ -11,7 +11,10 @@ import { nodePatches } from './patches';
 /** Marks the errors and the filter. Copies of the package share one filter. */
 const MARK = Symbol.for('assent.leftover');
 
-/** A query builder may wrap the error. But an `AggregateError` may also hold the program's own ones. */
+/**
+ * Whether all root causes of a rejection are marked. It looks inside wrappers, and an `AggregateError` may also hold the program's own
+ * errors.
+ */
 function isLeftover(reason: unknown): boolean {
   try {
     const roots = unwrap(reason, error => MARK in error || !((error as Error).cause instanceof Object || error instanceof AggregateError));
@@ -21,7 +24,7 @@ function isLeftover(reason: unknown): boolean {
   }
 }
 
-/** Another package may have replaced the filter since the last call. */
+/** Installs the filter unless it is in place. It checks each time, because another package may have replaced it. */
 function installFilter(): void {
   const emitter = process as { emit: (...event: unknown[]) => unknown }, emit = nodePatches.findMethod(emitter, 'emit');
   if (MARK in emit) return;
@@ -30,7 +33,10 @@ function installFilter(): void {
   }, { [MARK]: true }));
 }
 
-/** Use it only for an error that adds nothing to the one from `client.transaction()`. */
+/**
+ * Marks an error so that its unhandled rejection does not end the process. Use it only if it adds nothing to the error of
+ * `client.transaction()`.
+ */
 export function allowUnhandled(error: Error): Error {
   installFilter();
   return Object.defineProperty(error, MARK, { value: true });

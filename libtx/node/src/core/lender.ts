@@ -116,11 +116,11 @@ export class Lender {
   #enqueue(borrower: Borrower, statement: Statement): Promise<unknown> {
     const { transaction } = readScope(), isOwner = borrower === this.#owner;
     this.#unused.delete(borrower);
-    // Code without a scope may be a callback that has lost it, and its connection says where it belongs.
+    // Refuse only code of another scope. Code without one may be a callback that has lost it, so trust its connection.
     if (!isOwner && transaction !== undefined && transaction?.gate !== this.#gate) {
       throw new UsageError(`${statement.what}: the connection belongs to another transaction than this code. Take one from the pool here. ${HOW_TO_BIND}`);
     }
-    // The reader may be waiting for this statement, which would wait for the reader.
+    // Refuse the statement while another borrower's stream is open, because each might wait for the other.
     for (const [{ readStream }, reader] of this.#streams) {
       if (reader === borrower || readStream?.() !== 'open') continue;
       throw new UsageError(`${statement.what}: a cursor or stream occupies the transaction's only connection. Read it to its end first`);
@@ -142,7 +142,7 @@ export class Lender {
       else if (!open || job.request?.kind !== 'begin') return this.#start(job);
       blocked.set(job.borrower, job);
     }
-    // A BEGIN that is older than the open transaction cannot come from its function.
+    // Let a BEGIN go ahead only if it is newer than the open transaction, because an older one cannot come from its function.
     const jobs = [...blocked.values()], inner = jobs.find(({ request, calledAt }) => request && calledAt > open!.openedAt);
     const locker = jobs.find(({ hasWaited }) => hasWaited);
     clearTimeout(this.#timer);

@@ -38,7 +38,7 @@ export abstract class Link implements Session {
   source!: Home;
   /** The most connections that its pool opens, if it may be kept after a vote. 0 stands for no limit. */
   poolSize?: number;
-  /** Of the transaction that it serves. */
+  /** The gate and guard of the transaction that it serves. */
   gate?: Gate;
   guard?: Guard;
   /** Whether an attached pool has lent it in that transaction. */
@@ -122,7 +122,7 @@ export abstract class Link implements Session {
   /** Stops the running statement. The session ends too, because a late cancel could hit the next one. */
   async abandon(): Promise<void> {
     this.isBroken = true;
-    if (!this.#isClosed) await this.cancel().catch(() => {}); // then the statement runs to its end, and rolls back
+    if (!this.#isClosed) await this.cancel().catch(() => {}); // If the cancel fails, the statement runs to its end and rolls back.
     this.destroy();
   }
 
@@ -130,7 +130,10 @@ export abstract class Link implements Session {
     return this.source.destroy(this.raw);
   }
 
-  /** An exception of the application's listeners on the pool must not hide the transaction's outcome. */
+  /**
+   * Calls the pool, and turns an exception of the application's listeners into a warning, so that it cannot hide the transaction's
+   * outcome.
+   */
   #callPool(call: () => unknown): void {
     const warn = (error: unknown) => process.emitWarning(`cannot return a connection to its pool: ${String(error)}`, 'AssentWarning');
     try {

@@ -7,7 +7,7 @@ const CHECK_INTERVAL_MS = 500;
 export class Lock {
   /** The fencing token. It is greater than that of every earlier owner. */
   readonly token: bigint;
-  /** In a transaction it is the lock that the transaction keeps, and `#onRelease` decides when that ends. */
+  /** In a transaction, this is the `Lock` that the transaction keeps, and `#onRelease` decides when to release it. */
   readonly #lock: BackendLock | Lock;
   readonly #onRelease: () => unknown;
   readonly #uses = new Set<Promise<unknown>>();
@@ -58,7 +58,7 @@ export class Lock {
     return this.#release;
   }
 
-  /** @internal The release waits for `call`. */
+  /** @internal Runs `call` with the backend's lock. A release waits until it has ended. */
   async use(call: (lock: BackendLock) => Promise<void>): Promise<void> {
     if (this.#release) throw new UsageError('the lock is released');
     const promise = this.#lock instanceof Lock ? this.#lock.use(call) : call(this.#lock);

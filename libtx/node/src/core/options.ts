@@ -53,7 +53,7 @@ export const TRANSACTION_TIMEOUT_MS = 60000;
 /** Returns the argument of `addon.newClient()`. */
 export function checkClientOptions(options: ClientOptions): Record<string, string | number> {
   checkOptions(options, Object.keys(CONVERTERS));
-  // libtx's default would call every program "node".
+  // Default to the script's name, because libtx would call every program "node".
   const script = basename(process.argv[1] ?? '').replace(/[^\w.-]/g, '_').slice(0, 63);
   const read = (name: string) => (name === 'applicationName' ? (options[name] ?? script) : options[name as keyof ClientOptions]);
   return Object.fromEntries(Object.entries(CONVERTERS).map(([name, convert]) => [name, convert(name, read(name) as never)]));

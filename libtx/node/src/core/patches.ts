@@ -1,6 +1,6 @@
 /**
- * Installs every patch of another library, and reads its private names. A patch that does nothing would let writes commit
- * alone, so each doubt is an error. No release is refused for being new.
+ * Installs every patch of another library, and reads its private names. It throws if a patch may not work, because writes would then
+ * commit alone. No release is refused for being new.
  */
 import { readFileSync } from 'node:fs';
 import { UsageError } from '../errors';
@@ -15,7 +15,7 @@ function compare(version: string, limit: string): number {
   return limit.split('.').reduce((order, part, i) => order || (numbers[i] ?? 0) - Number(part), 0);
 }
 
-/** Finds nothing in a bundle, or if the process has loaded several versions. */
+/** Returns the version of a loaded package, or `undefined` in a bundle or if the process has loaded several versions. */
 function findLoadedVersion(name: string): string | undefined {
   try {
     const folder = `/node_modules/${name}/`, files = Object.keys(require.cache).map(file => file.replaceAll('\\', '/'));
@@ -97,7 +97,7 @@ export class Patches {
     if (!this.#isTested) this.checkFired(name, false);
   }
 
-  /** For a patch's first use. */
+  /** Refuses the release if the patch of `name` has not run by its first use. */
   checkFired(name: string, hasFired: boolean): void {
     if (!hasFired) this.fail(`bypasses ${name}, which Assent relies on`);
   }

@@ -49,7 +49,9 @@ function isReplaced(run: Run): boolean {
   return run.state === 'replaced';
 }
 
-/** A timer inherits the runs around it, so a poller would collect one in each round. */
+/**
+ * Drops the runs that no longer matter. A timer inherits the runs around it, so a poller would otherwise collect one in each round.
+ */
 function dropFinished(runs: Run[]): Run[] {
   const replaced = runs.find(isReplaced);
   return runs.filter(run => run.state === 'current' || run === replaced);
@@ -67,7 +69,7 @@ export async function retry<T>(work: () => T | PromiseLike<T>, options: RetryOpt
   if (!Number.isInteger(attempts) || attempts < 1) throw new UsageError(`attempts is ${attempts}; pass a whole number from 1 up`);
   checkSignal(signal);
   const outer = readOwnScope();
-  if (outer.traces.some(isOpen)) return work(); // It may write in that transaction, and nothing would undo its first run.
+  if (outer.traces.some(isOpen)) return work(); // Run it only once, because nothing would undo its writes in the open transaction.
   for (let attempt = 1, pauseMs = FIRST_PAUSE_MS; ; attempt++, pauseMs = Math.min(2 * pauseMs, MAX_PAUSE_MS)) {
     const run = new Run();
     try {

@@ -33,5 +33,5 @@ export interface LinkSource {
   takeLink(): Promise<Link>;
 }
 
-/** Throws if `pool` is none. */
+/** Returns the source for a pool, or throws if the argument is not a pool. */
 export type FindSource = (pool: unknown) => LinkSource;

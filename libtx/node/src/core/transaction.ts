@@ -35,7 +35,9 @@ export interface TransactionOptions {
 /** How long an abort or the time limit waits for an answer that is due. */
 const PATIENCE_MS = 2000;
 
-/** The inner transaction may have read the data before the outer one's commit. */
+/**
+ * The reason for refusing the commit of a transaction that has borrowed a lock. It may have read the data before the lender committed.
+ */
 const HOW_TO_BORROW = 'it has used a lock of the transaction that has started it, and that one has ended first. ' +
   'Await it there, or start it in afterCommit()';
 
@@ -47,7 +49,7 @@ export class Transaction {
   readonly isNested: boolean;
   /** @internal Whether it is a service's part of a caller's transaction. */
   readonly isJoined: boolean;
-  /** @internal A joined transaction has it once it is over. */
+  /** @internal The vote of a joined transaction, once it is over. */
   vote = '';
   /** @internal Whether the backend has let go of it. */
   isFreed = false;
@@ -58,14 +60,14 @@ export class Transaction {
   readonly #guard: Guard;
   readonly #taker: Taker;
   readonly #keeper = new Keeper();
-  /** Those around its begin. */
+  /** The runs of `retry()` that surrounded its begin. */
   readonly #runs = readScope().runs;
-  /** Only a joined transaction has one. */
+  /** Records what a joined transaction's function does outside of the transaction. */
   readonly #serviceRun?: Run;
   readonly #branches = new Map<string, { source: LinkSource; lender: Promise<Lender> }>();
-  /** With their resources. */
+  /** Maps each lender to its resource. */
   readonly #lenders = new Map<Lender, string>();
-  /** With their resources. */
+  /** Maps each link to its resource. */
   readonly #links = new Map<Link, string>();
   readonly #calls: Call[] = [];
   /** The backend's first error after which it can only roll back. */
@@ -78,7 +80,7 @@ export class Transaction {
   #isExpired = false;
   /** Settles when the latest call has. Each call waits for it, so connections are taken in the order of the calls. */
   #lastCall: Promise<unknown> = Promise.resolve();
-  /** The call that the backend is running. A wait for a pool is none. */
+  /** The call that the backend is running. A wait for a pool does not count. */
   #operation?: Promise<unknown>;
   #id?: string;
 
@@ -162,7 +164,7 @@ export class Transaction {
       await (this.#operation = this.#beginBranch(resource, link));
     } catch (error) {
       this.#taker.noteGiven(link);
-      link.destroy(); // It may be in somebody's forgotten transaction.
+      link.destroy(); // Close it, because it may be in somebody's forgotten transaction.
       this.#branches.delete(resource);
       throw error;
     }
@@ -171,7 +173,7 @@ export class Transaction {
     return lender;
   }
 
-  /** No pool can cancel a request, so this returns a victim's connection when it arrives. */
+  /** Takes a link from the pool. If the wait is given up, it releases the link on arrival, because no pool can cancel a request. */
   async #takeLink(what: string, resource: string, source: LinkSource): Promise<Link> {
     for (let mustYield; ; ) {
       const taken = withoutScope(() => source.takeLink());
@@ -193,7 +195,7 @@ export class Transaction {
     }
   }
 
-  /** MariaDB and MySQL take the level before the transaction begins, and PostgreSQL after it. */
+  /** Enlists the link and sets its isolation level: before the begin for MariaDB and MySQL, and after it for PostgreSQL. */
   #beginBranch(resource: string, link: Link): Promise<void> {
     const { isolation } = this.#modes, enlist = () => this.#backend.enlist(resource, link, this.#modes);
     if (!isolation || !this.#backend.canIsolate || (this.#backend.defersBegin && link.canDeferBegin)) return enlist();
@@ -254,8 +256,8 @@ export class Transaction {
     if (!(await takeTurn(kept, request))) return this.#lock(readRest());
     if (lender) lenders.add(lender);
     const held = kept.covers(request.shared) ? kept.held : undefined;
-    if (!held) await kept.giveUp()?.release().catch(() => {}); // libtx goes on trying.
-    // Other inner transactions cannot see each other's work, so this one has its turn until its end.
+    if (!held) await kept.giveUp()?.release().catch(() => {}); // Ignore a failure, because libtx keeps trying.
+    // Keep a borrowed lock's turn until this transaction ends, because other inner transactions cannot see its work.
     if (held && lender && this.#gate.isOpen) turns.add(kept);
     else await kept.leave()?.release();
     if (held) return this.#require(held);
@@ -322,7 +324,7 @@ export class Transaction {
       this.#gate.refuse(what, `a joined transaction cannot change its isolation level. Pass isolation: '${isolation}' where it joins`);
     }
     const result = unlessAborted(withTransaction(this, () => work(this)), signal);
-    // The guard would take the function's error for a driver's.
+    // Keep the function's error from the guard, which would take it for a driver's.
     await this.#guard.track(what, undefined, () => result.then(() => {}, (error: unknown) => this.#gate.noteInnerRollback(what, error)));
     return result;
   }
@@ -384,7 +386,7 @@ export class Transaction {
         throw this.#chooseError(await this.#rollBack(this.#gate.replaceRefusal(error), signal));
       }
       this.#gate.close();
-      // A hook, and the next owner of a lock, must see the changes.
+      // Wait for the branches if there is a hook or a kept lock, because the hook and the lock's next owner must see the changes.
       await this.#commit((wait ?? true) || this.#gate.history.hooks.length > 0 || this.#keeper.held.length > 0);
       endSpan?.();
       return value;
@@ -402,7 +404,7 @@ export class Transaction {
   }
 
   #checkFinished(): void {
-    this.#guard.checkFinished(); // A running call is the better explanation.
+    this.#guard.checkFinished(); // Check this first, because a running call is the better explanation.
     for (const [lender, resource] of this.#lenders) lender.checkFinished(resource);
   }
 
@@ -452,7 +454,8 @@ export class Transaction {
     }
     for (const lock of this.#keeper.held) {
       void this.#guard.trackOwn(undefined, lock.check().catch((error: unknown) => {
-        const isGone = error instanceof LockLostError || error instanceof UsageError; // Its client's close() releases it.
+        // A UsageError means that its client's close() has released it.
+        const isGone = error instanceof LockLostError || error instanceof UsageError;
         if (isGone) this.#gate.forbidCommit(`a lock of client.lock() is lost: ${readMessage(error)}`, error, true);
       }));
     }
@@ -461,7 +464,7 @@ export class Transaction {
   async #expire(): Promise<never> {
     this.#isExpired = true;
     const retryable = this.#keeper.expire();
-    // A wait for a lock ends at the same time, and its error says more.
+    // Give the running call time to fail first: a wait for a lock ends now too, and its error says more.
     await Promise.race([this.#operation?.catch(() => {}), sleep(PATIENCE_MS, undefined, { ref: false })]);
     await nextTurn();
     throw this.#label(Object.assign(new RolledBackError(
@@ -487,7 +490,7 @@ export class Transaction {
       this.#endServiceRun();
       await this.#backend.commit(wait);
     } catch (error) {
-      // Without a database's code, the fault may be the server's identity or role.
+      // Mark the blamed link as unfit if the error has no code from the database, because it may lead to the wrong server or a standby.
       const { resource, sqlstate, number } = error as AssentError;
       for (const [link, its] of this.#links) link.isUnfit ||= its === resource && !sqlstate && !number;
       throw this.#label(error as Error);
@@ -499,7 +502,7 @@ export class Transaction {
     for (const link of [...this.#links.keys()].filter(({ awaitsReply }) => awaitsReply)) link.destroy();
   }
 
-  /** Returns the error to report. Any error but one about the outcome means "rolled back". */
+  /** Rolls back, and returns the error to report. To the program, any error that names no other outcome means "rolled back". */
   async #rollBack(error: unknown, signal: AbortSignal | undefined): Promise<unknown> {
     const isAborted = signal?.aborted && error === signal.reason;
     const deadlock = isAborted || error instanceof DeadlockError ? undefined : this.#backend.findDeadlock();
@@ -524,7 +527,7 @@ export class Transaction {
       const text = `${resource}: a statement may have ended the connection's transaction, and committed its work. Check the data`;
       return this.#label(Object.assign(new HazardError(text, { cause: error }), { resource }));
     }
-    // A query builder may have wrapped the victim's error.
+    // Report the deadlock itself, because a query builder may have wrapped the victim's error.
     return deadlock && !isFinal(error) ? this.#label(Object.assign(deadlock, { cause: error })) : error;
   }
 

@@ -40,7 +40,7 @@ export function checkMs(what: string, value: number | undefined, least: number):
   throw new UsageError(`${what} is ${String(value)}; pass a whole number of milliseconds from ${least} to ${MAX_MS}`);
 }
 
-/** The text "false" from a file of settings must not switch anything on. */
+/** Accepts only a boolean, because the text "false" from a file of settings would count as true. */
 export function checkSwitch(what: string, value: boolean | undefined): boolean | undefined {
   if (value === undefined || typeof value === 'boolean') return value;
   throw new UsageError(`${what} must be true or false, not a ${typeof value}`);
@@ -51,7 +51,7 @@ export function checkSignal(signal: AbortSignal | undefined): void {
   signal?.throwIfAborted();
 }
 
-/** A misspelt option would silently do nothing. */
+/** Refuses unknown options, because a misspelt one would silently do nothing. */
 export function checkOptions(options: object, known: readonly string[]): void {
   if (typeof options !== 'object' || options === null) throw new UsageError('the options must be an object');
   for (const name of Object.keys(options)) {
@@ -80,7 +80,7 @@ function encodeValue(value: unknown, index: number): Value {
   if (typeof value === 'string') return text(TXN_TEXT, value);
   if (typeof value === 'boolean') return text(TXN_NUMBER, value ? '1' : '0'); // all databases accept these
   if (typeof value === 'bigint') return text(TXN_NUMBER, String(value));
-  // As a float, 0.1 would make MariaDB compute a DECIMAL column's new value in floating point.
+  // Send a plain decimal as a number. As a float, 0.1 would make MariaDB compute a DECIMAL column's new value in floating point.
   if (typeof value === 'number') return text(/^[-.\d]+$/.test(String(value)) ? TXN_NUMBER : TXN_FLOAT, String(value));
   if (types.isUint8Array(value)) return { type: TXN_BYTES, data: Buffer.from(value) };
   if (types.isDate(value) && !Number.isNaN(value.getTime())) {

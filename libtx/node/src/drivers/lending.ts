@@ -40,7 +40,7 @@ interface Query {
 const fences = share('fences', () => new WeakMap<object, { outside?: OutsideSession }>());
 const borrowed = new WeakMap<object, { release: () => void; transaction: Transaction }>();
 
-/** A setting may be a text from the environment, or `Infinity`. */
+/** Converts a pool's limit to a number up to 65535. The setting may be a text from the environment, or `Infinity`. */
 function readPoolSize(limit: unknown): number | undefined {
   const size = Number(limit ?? NaN);
   return size >= 0 ? Math.min(size, 0xffff) : undefined;

@@ -48,7 +48,7 @@ const readText = (field: { string(encoding: string): string | null }) => field.s
 
 function disconnect(connection: Connection): void {
   connection.destroy();
-  connection.stream?.destroy(); // mysql2 only shuts it down for writing, which a busy server does not answer
+  connection.stream?.destroy(); // Close the socket fully. mysql2 only shuts it down for writing, which a busy server does not answer.
 }
 
 /** Sends SQL as it is, and reads values as text, whatever the pool's options are. */
@@ -82,9 +82,12 @@ class MysqlLink extends Link {
   readonly backend: number;
   readonly #promised: ReturnType<Connection['promise']>;
   readonly #refusals: Record<'callback' | 'promise', object>;
-  /** For each query without a callback. The driver tells them nothing when it loses the connection. */
+  /** Fails each running query without a callback, because the driver reports a lost connection only to callbacks. */
   readonly #onLoss = new Set<(error: Error) => void>();
-  /** A lock that the session holds. Its number could be a stranger's, behind a load balancer or after a restart. */
+  /**
+   * The name of a lock that identifies the session for KILL. The session's number could be another's, behind a load balancer or after
+   * a restart.
+   */
   readonly #tag = `assent.${randomUUID()}`;
   #hasSeenCommand = false;
 
@@ -98,7 +101,8 @@ class MysqlLink extends Link {
       this.isBroken = true;
       for (const report of this.#onLoss) report(error);
     });
-    // libtx would take a branch for empty if it missed a statement, so this also covers the driver's own connection object.
+    // Patch the command queue, to see the statements on the driver's own connection object too. If libtx missed one, it would take the
+    // branch for empty.
     const addCommand = mysqlPatches.bind(connection, 'addCommand');
     mysqlPatches.replace(connection, 'addCommand', command => {
       const sql = command.sql ?? command.query;
@@ -108,13 +112,13 @@ class MysqlLink extends Link {
     });
   }
 
-  /** Without the tag, a cancel only closes the socket. */
+  /** Takes the tag's lock. If that fails, a cancel can only close the socket. */
   takeTag(): void {
     sendPlain(this.raw, `DO GET_LOCK('${this.#tag}', 0)`, () => {});
     mysqlPatches.checkFired('addCommand()', this.#hasSeenCommand);
   }
 
-  /** A pool of the promise interface wraps the borrowed connection by itself. */
+  /** Gives a borrower the callback interface, because a pool of the promise interface wraps that by itself. */
   wrap(channel: Channel): object {
     return channel.isBorrowed ? this.#wrapForCallbacks(channel) : this.#wrapForPromises(channel, this.#wrapForCallbacks(channel));
   }
@@ -127,7 +131,7 @@ class MysqlLink extends Link {
       threadId: this.backend,
       config: this.raw.config,
       release: () => channel.release(),
-      // The branch outlives its borrower.
+      // Only release it, because the branch outlives its borrower.
       ...(channel.isBorrowed && { destroy: () => channel.release(true) }),
     });
   }
@@ -173,7 +177,7 @@ class MysqlLink extends Link {
   }
 
   #note(sql: string, outcome: Outcome): Outcome {
-    // The affected rows also count those that an UPDATE has only matched, or that SELECT INTO has read.
+    // Trust `affectedRows` only for these verbs. It also counts rows that an UPDATE has only matched, or that SELECT INTO has read.
     const countsExactly = /^\s*(insert|delete|replace)\b/i.test(sql);
     this.hasWritten ||= !!outcome[0]?.[countsExactly ? 'affectedRows' : 'changedRows'];
     return outcome;
@@ -196,7 +200,7 @@ class MysqlLink extends Link {
       const relay = (name: string | symbol, ...values: unknown[]) => {
         if (name === 'error') reject(values[0] as Error);
         else if (name === 'end' && !callback) resolve([]);
-        // These two events follow when the guard has seen the outcome.
+        // Hold back these two events until the guard has seen the outcome.
         return name === 'error' || name === 'end' || inScope(scope, () => emit(name, ...values));
       };
       const done = callback && onResult;
@@ -204,7 +208,7 @@ class MysqlLink extends Link {
       if (replacement || method === 'execute') {
         const rest = args.filter(argument => argument !== callback);
         const command = (replacement ? this.raw.query(replacement, done) : this.raw.execute(...rest, ...(done ? [done] : []))) as Command;
-        Object.assign(facade, { _connection: this.raw }); // Its stream pauses this connection.
+        Object.assign(facade, { _connection: this.raw }); // Give its stream the connection to pause.
         command.emit = relay;
       } else {
         this.raw.query(Object.assign(facade, { onResult: done, emit: relay }));
@@ -230,7 +234,8 @@ class MysqlLink extends Link {
   classify(error: unknown): Fault | undefined {
     const { code, errno = 0, sqlMessage } = Object(error) as MysqlError;
     if (code === 'PROTOCOL_SEQUENCE_TIMEOUT') return 'timeout';
-    // After a deadlock, every statement gets this error with another state. The server does not translate the state.
+    // Check the state in the message, because after a deadlock every statement gets this error with another state. The server does not
+    // translate it.
     if (errno === ER_XAER_RMFAIL && sqlMessage?.includes('ACTIVE')) return 'refused end';
     if (errno === ER_SP_DOES_NOT_EXIST && sqlMessage?.includes('SAVEPOINT')) return 'no savepoint';
     return READ_ONLY_NUMBERS.has(errno) ? 'read-only' : undefined;
@@ -246,7 +251,7 @@ class MysqlLink extends Link {
     });
   }
 
-  /** The pool may have no connection left, so this opens one with the class that pooled ones extend. */
+  /** Kills the session from a new connection outside of the pool, because the pool may have none left. */
   protected cancel(): Promise<void> {
     return new Promise(resolve => {
       const Plain = ('_pool' in this.raw ? Object.getPrototypeOf(this.raw.constructor) : this.raw.constructor) as new (options: object) => Connection;
@@ -280,7 +285,8 @@ export function refusesWaiters(raw: object): boolean {
 export function findMysqlLink(raw: object): Link {
   const connection = raw as Connection;
   const known = links.get(connection), link = known ?? new MysqlLink(connection);
-  if (!known || connection._pool?.config.resetOnRelease) link.takeTag(); // A reset frees the session's locks.
+  // Take it again after a reset, which frees the session's locks.
+  if (!known || connection._pool?.config.resetOnRelease) link.takeTag();
   if (!known) links.set(connection, link);
   return link;
 }

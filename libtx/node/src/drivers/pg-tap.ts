@@ -58,7 +58,7 @@ export class Tap {
   readonly #write: (...args: unknown[]) => boolean;
   readonly #parse: (chunk: Buffer) => void;
   readonly #onBreak: () => void;
-  /** It is missing outside of a branch, and after the script. libtx then guards the commit on the server. */
+  /** Unset outside of a branch, and once the script is sent. libtx then guards the commit on the server. */
   #announce?: Announce;
   #begin = '';
   /** due: BEGIN has not left. sent: it has no answer yet. done: also outside of a branch. */
@@ -89,7 +89,7 @@ export class Tap {
     return this.#announce !== undefined;
   }
 
-  /** The session must be idle. */
+  /** Starts watching a branch. The session must be idle. */
   start(begin: string, announce: Announce): void {
     this.#begin = begin;
     this.#announce = announce;
@@ -107,7 +107,7 @@ export class Tap {
     if (this.#state === 'due') this.#state = 'done';
   }
 
-  /** Call it only when pg submits the request. */
+  /** Sends one of Assent's own requests unscreened. Call it only when pg submits that request. */
   sendOwn(sql: string): void {
     this.#isOwn = true;
     try {
@@ -183,7 +183,7 @@ export class Tap {
     return true;
   }
 
-  /** Answers in the server's place. */
+  /** Refuses a statement, by emitting the error that the server would send. */
   #refuse(): boolean {
     this.#held = { writes: [], hasFailed: true };
     this.#parsed = undefined;

@@ -51,7 +51,10 @@ export const pgPatches = new Patches('pg', 'pg');
 const CANCEL_REQUEST_CODE = 80877102;
 const AS_TEXT = { getTypeParser: () => String };
 
-/** A cursor has a `state`, and the stream of a COPY has only Node's flags. */
+/**
+ * Returns the state of a cursor or stream, or `undefined` for a plain query. A cursor has a `state`; the stream of a COPY has only
+ * Node's flags.
+ */
 function readStreamState({ state, destroyed, readableEnded, writableEnded }: Submittable): 'open' | 'closing' | undefined {
   if (state === undefined && destroyed === undefined) return undefined;
   const isCopyTo = state === undefined && writableEnded === undefined; // Destroying it does not end the COPY.
@@ -104,7 +107,10 @@ class PgLink extends Link {
   /** The scope for the events and callbacks of cursors and streams. The socket's own has no transaction. */
   #scope?: Scope;
   #status?: string;
-  /** A stray query may be ahead of our request. These tags are ours if its callback runs by the next `readyForQuery`. */
+  /**
+   * The tags received while our request waits. They are ours if its callback runs by the next `readyForQuery`, and otherwise a stray
+   * query's.
+   */
   readonly #unclaimedTags: string[] = [];
   #hasReplied = false;
   #hasSeenTag = false;
@@ -128,13 +134,13 @@ class PgLink extends Link {
     });
     this.backend = client.processID;
     this.#refusals = refuseMethods(client);
-    // The pool does not listen while a client is checked out, so a lost connection would end the process.
+    // Listen for errors, because the pool does not while a client is checked out, and a lost connection would end the process.
     client.on('error', () => {
       this.isBroken = true;
       this.#onQuiet?.();
     });
     client.on('drain', () => this.#onQuiet?.());
-    // The severity is translated. Lesser notices have codes of class 00.
+    // Check the code too, because the severity may be translated. Notices below WARNING have codes of class 00.
     client.on('notice', ({ severity, code }) => (this.#hasWarned ||= severity === 'WARNING' || !code?.startsWith('00')));
     connection.on('commandComplete', ({ text }) => {
       this.#hasSeenTag = true;
@@ -181,7 +187,8 @@ class PgLink extends Link {
   }
 
   wrap(channel: Channel): object {
-    pgPatches.checkFired("the events of a client's connection", this.#hasSeenTag); // The first branch's BEGIN has had a tag.
+    // The first branch's BEGIN must have shown a tag by now.
+    pgPatches.checkFired("the events of a client's connection", this.#hasSeenTag);
     const connection = Object.create(this.#refusals) as EventEmitter & Record<string, unknown>;
     connection.query = (...args: unknown[]) => this.#query(channel, args);
     connection.escapeIdentifier = (text: string) => this.raw.escapeIdentifier(text);
@@ -210,7 +217,10 @@ class PgLink extends Link {
     return void result.then(value => callBack(() => callback(null, value)), error => callBack(() => callback(error)));
   }
 
-  /** The driver reports to the object itself. This listens in, and reports only the errors that keep it from the driver. */
+  /**
+   * Submits a query object, cursor or stream, and watches its result. The driver reports to the object; this does so only if the
+   * driver never gets it.
+   */
   #submit(channel: Channel, query: Submittable, callback: Callback | undefined): Submittable {
     const handleError = pgPatches.findMethod(query, 'handleError'), handleReadyForQuery = pgPatches.findMethod(query, 'handleReadyForQuery');
     const cursor = query.cursor ?? query, scope = readScope();
@@ -244,7 +254,7 @@ class PgLink extends Link {
   override release(): void {
     this.#scope = this.#onQuiet = undefined;
     this.#tap.stop();
-    this.#listeners = new Map(); // After clear(), V8 would keep the entries until a full collection.
+    this.#listeners = new Map(); // Replace the map, because after clear() V8 would keep the entries until a full collection.
     super.release();
   }
 

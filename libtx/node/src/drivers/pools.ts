@@ -58,14 +58,20 @@ export function findSource(pool: unknown): Source<Pooled> {
 
 export const isAttached = (core: object): boolean => resources.has(sources.get(core)!);
 
-/** A release may open a connection for a waiter, or call one back. Neither must inherit the releaser's transaction. */
+/**
+ * Fences the client, and runs its `release()` outside of any scope, so that a waiter which it serves does not inherit the releaser's
+ * transaction.
+ */
 function lendOutside(client: Pooled, source: Source<Pooled>): Pooled {
   const release = pgPatches.findMethod(client, 'release');
   pgPatches.replace(client, 'release', destroy => withoutScope(() => release(destroy)));
   return raiseFence(client, source);
 }
 
-/** Tries whether the driver's own `method` takes its connection with `hook`. A subclass may do other things first. */
+/**
+ * Checks that the driver's own `method` takes its connection with `hook`. It skips a subclass's override, which may do other things
+ * first.
+ */
 function probePool(patches: Patches, pool: object, method: string, hook: string): void {
   let original: unknown, hasFired = false;
   for (let owner: object | null = pool; owner; owner = Object.getPrototypeOf(owner) as object | null) {
@@ -94,7 +100,10 @@ function attachPg(pool: PgCore, source: Source<Pooled>, borrow: () => Promise<Po
   });
 }
 
-/** The pool itself also calls its `getConnection()`, for a waiter. */
+/**
+ * Makes a pool of mysql2 lend the branch. It remembers the waiters' callbacks, because the pool calls `getConnection()` again with
+ * them.
+ */
 function attachMysql(pool: MysqlCore, source: Source<Pooled>, borrow: () => Promise<Pooled> | undefined): void {
   for (const method of ['query', 'execute']) probePool(mysqlPatches, pool, method, 'getConnection');
   const getConnection = mysqlPatches.bind(pool, 'getConnection'), releaseConnection = mysqlPatches.bind(pool, 'releaseConnection');
@@ -110,7 +119,7 @@ function attachMysql(pool: MysqlCore, source: Source<Pooled>, borrow: () => Prom
     withoutScope(() => getConnection(waiter));
   });
   mysqlPatches.replace(pool, 'releaseConnection', connection => {
-    if (isWrapper(connection)) (connection as Pooled).release(); // It must not get into the pool.
+    if (isWrapper(connection)) (connection as Pooled).release(); // Keep a wrapper out of the pool.
     else withoutScope(() => releaseConnection(connection));
   });
 }
@@ -124,12 +133,12 @@ export function attachPool(resource: string, pool: object): boolean {
   const borrow = () => borrowBranch(resource, primaries.get(source) ?? source) as Promise<Pooled> | undefined, take = source.take.bind(source);
   if ('getConnection' in core) attachMysql(core, source, borrow);
   else attachPg(core, source, borrow);
-  source.take = () => outside(take); // It calls the method that has just been replaced.
+  source.take = () => outside(take); // Run it in outside(), because it calls the method that was just replaced.
   resources.set(source, resource);
   return true;
 }
 
-/** In a transaction, the pool then lends the primary's branch. */
+/** Attaches a replica's pool, which lends the primary's branch inside a transaction. */
 export function attachReplica(resource: string, pool: object, primary: object): boolean {
   if (!attachPool(resource, pool)) return false;
   primaries.set(findSource(pool), findSource(primary));

@@ -143,7 +143,8 @@ class Screen {
         if (error instanceof RefusedError && error.message.includes(script.digest)) {
           error.message += `. The missing line is "${formatLine(script)}"; \`npx --no assent-scripts\` prints all of them`;
         }
-        t.gate.forbidCommit(`${this.resource} has not taken a job: ${(error as Error).message}`, error); // It may have half of a flow.
+        // Forbid the commit, because Redis may have got half of a flow.
+        t.gate.forbidCommit(`${this.resource} has not taken a job: ${(error as Error).message}`, error);
         throw error;
       }
     }
@@ -156,7 +157,7 @@ class Screen {
   }
 }
 
-/** Redis would number the job only at the commit. So we choose its id, and tell the screen what to answer. */
+/** Chooses the job's id and tells the screen what to answer, because Redis would number the job only at the commit. */
 function chooseIds(patches: Patches, owner: Methods, method: string, idPosition: number): void {
   const add = patches.findMethod(owner, method);
   patches.replace(owner, method, function (...args) {
@@ -168,7 +169,7 @@ function chooseIds(patches: Patches, owner: Methods, method: string, idPosition:
   });
 }
 
-/** BullMQ awaits other things before it sends. The guard must see the call at once, in case nobody awaits it. */
+/** Shows the guard each call at once, in case nobody awaits it, because BullMQ awaits other things before it sends. */
 function trackCalls(patches: Patches, screen: Screen, queue: Methods, method: string): void {
   const add = patches.findMethod(queue, method), what = `queue.${method}()`;
   patches.replace(queue, method, function (...args) {
@@ -192,7 +193,7 @@ function trackCalls(patches: Patches, screen: Screen, queue: Methods, method: st
   });
 }
 
-/** Returns false if `queue` is something else. */
+/** Attaches a queue. Returns false if `queue` is something else. */
 export function attachQueue(resource: string, queue: object): boolean {
   if (typeof (queue as Methods).addBulk !== 'function') return false;
   const internals = queue as Internals, { backend, scripts: sender } = internals, found = backend?.connection ?? internals.connection;
@@ -212,7 +213,7 @@ export function attachQueue(resource: string, queue: object): boolean {
 
   const screen = new Screen(resource, internals, client, scripts), view = screen.cover();
   const ready = patches.read(connection, 'client').then(() => view);
-  ready.catch(() => {}); // BullMQ reports a failed connection to those who use the queue.
+  ready.catch(() => {}); // Ignore it, because BullMQ reports a failed connection to those who use the queue.
   patches.redefine(connection, 'client', () => ready);
   if (senderQueue) patches.redefine(senderQueue, 'client', () => ready);
   for (const method of ['add', 'addBulk']) trackCalls(patches, screen, queue as Methods, method);

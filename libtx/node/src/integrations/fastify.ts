@@ -2,12 +2,12 @@
 import { channel } from 'node:diagnostics_channel';
 import type { IncomingMessage } from 'node:http';
 
-/** Node drops the subscribers of a channel that nobody references. */
+/** Keeps a reference to the channel, because Node otherwise drops its subscribers. */
 const errors = channel('tracing:fastify.request.handler:error');
 const listeners = new WeakMap<object, (error: unknown) => void>();
 let isSubscribed = false;
 
-/** Call it before the handler starts. It does nothing without Fastify. */
+/** Reports the request's handler errors to `onError`. Call it before the handler starts. It does nothing without Fastify. */
 export function followFastify(request: IncomingMessage, onError: (error: unknown) => void): void {
   listeners.set(request, onError);
   if (isSubscribed) return;

@@ -83,11 +83,14 @@ function isUnsent(error: unknown): boolean {
 
 const explain = (error: unknown) => readMessage((Object(error) as Error).cause ?? error);
 
-/** One call of the program's `fetch` in a transaction. Plain `fetch` would take a context along a redirect, and drop that redirect's vote. */
+/**
+ * One call of the program's `fetch` in a transaction. It follows redirects itself, because plain `fetch` would take a context along,
+ * and drop that redirect's vote.
+ */
 class Journey {
   readonly #given: Partial<Request>;
   readonly #mode: Request['redirect'];
-  /** The signal of our own Request would stop following the program's when the garbage collector frees it. */
+  /** The program's own signal. That of our Request would stop following it when the garbage collector frees the Request. */
   readonly #signal: RequestInit['signal'];
 
   constructor(
@@ -113,7 +116,7 @@ class Journey {
     if (context && this.transaction.awaitsVote(context)) return base(input, init); // It is the request of t.call(), or of another hook.
     headers.delete(CONTEXT_HEADER);
     const cleaned = context === null ? init : { ...init, headers };
-    // A redirect's body would fail the check of a download's integrity.
+    // Leave a download with `integrity` to fetch, because a redirect's body would fail that check.
     if (this.#mode !== 'follow' || ((init?.integrity ?? given.integrity) && isRead(method))) return base(input, cleaned);
     const body = init?.body ?? null, copy = body === null && given.body ? given.clone!() : undefined;
     const hop: Hop = { url, method, headers, isStream: Symbol.asyncIterator in Object(body), readBody: once(() => copy?.arrayBuffer() ?? body) };

@@ -22,7 +22,7 @@ export function setHeaderList(response: ServerResponse, args: unknown[]): void {
   }
 }
 
-/** A handler might forward its headers to a third party. */
+/** Removes the context from the request, because a handler might forward its headers to a third party. */
 export function hideContext(request: IncomingMessage): void {
   const name = CONTEXT_HEADER.toLowerCase();
   // Node builds both from `rawHeaders` when they are first read.
@@ -31,7 +31,7 @@ export function hideContext(request: IncomingMessage): void {
   for (let i = rawHeaders.length - 2; i >= 0; i -= 2) if (rawHeaders[i].toLowerCase() === name) rawHeaders.splice(i, 2);
 }
 
-/** HTTP/2 has no status messages, and Node warns of each use. */
+/** Whether the response has a status message. HTTP/2 has none, and Node warns of each use. */
 export const hasStatusMessage = (response: ServerResponse): boolean => response.req?.httpVersionMajor !== 2;
 
 export function setStatus(response: ServerResponse, code: number, message: string): void {

@@ -6,13 +6,13 @@ import { nodePatches } from '../core/patches';
 import { UsageError } from '../errors';
 import { hasStatusMessage, setHeaderList, setStatus } from './headers';
 
-/** For the data of `write()`. An endless stream must not fill the memory. */
+/** The limit for the data of `write()`, so that an endless stream cannot fill the memory. */
 const MAX_WRITTEN_BYTES = 16 * 1024 * 1024;
-/** After `flushHeaders()` a handler may be waiting for its client, which waits for the vote. */
+/** How long a response may stay open after `flushHeaders()`: the handler may be waiting for its client, which waits for the vote. */
 const FLUSH_PATIENCE_MS = 1000;
 const HEADER_SETTERS = ['setHeader', 'setHeaders', 'appendHeader', 'removeHeader'];
 
-/** A writer may reuse its buffer after the callback. */
+/** Copies a chunk, because a writer may reuse its buffer after the callback. */
 function copyChunk(data: unknown, encoding: unknown): Buffer {
   if (!data || typeof data === 'function') return Buffer.alloc(0);
   if (typeof data === 'string') return Buffer.from(data, typeof encoding === 'string' ? (encoding as BufferEncoding) : 'utf8');
@@ -26,7 +26,9 @@ export class HeldResponse {
   /** It is set once the handler believes that the headers have left. */
   status?: { code: number; message: string };
   isEnded = false;
-  /** Express would close the connection after an error if the headers had left, and the vote with its cause would be lost. */
+  /**
+   * Makes `headersSent` false after an error. Otherwise Express would close the connection, and the vote with its cause would be lost.
+   */
   hidesHeaders = false;
   readonly #response: ServerResponse;
   readonly #chunks: Uint8Array[] = [];
@@ -35,7 +37,7 @@ export class HeldResponse {
   #state: 'holding' | 'passing' | 'replaced' = 'holding';
   #finish!: () => void;
   #abandon!: (error: Error) => void;
-  /** Later middleware may wrap `end()` too, and has already done its part. */
+  /** The `end()` below any later middleware. We skip that middleware, because it has already done its part. */
   readonly #endBelow: (body?: Buffer) => unknown;
 
   constructor(response: ServerResponse) {
@@ -46,7 +48,7 @@ export class HeldResponse {
     this.#divert('write', (...args) => this.#write(args));
     this.#divert('end', (...args) => this.#end(args));
     this.#divert('flushHeaders', () => this.#flushHeaders());
-    // A handler that outlives its transaction cannot know that we have answered, so a late header must not throw.
+    // Ignore a late header instead of throwing, because a handler that outlives its transaction cannot know that we have answered.
     for (const name of HEADER_SETTERS) if (name in response) this.#divert(name, () => response, () => this.#mayChangeHeaders);
     Object.defineProperties(response, {
       headersSent: { get: () => !!this.status && !this.hidesHeaders, configurable: true },
@@ -60,7 +62,7 @@ export class HeldResponse {
     return /^[^\p{Cc}\ufffd<]*$/u.test(text) ? text : '';
   }
 
-  /** Earlier middleware may send our replacement later, and then calls `writeHead()`. */
+  /** Whether our replacement has yet to leave. Earlier middleware may send it later, and then calls `writeHead()`. */
   get #isReplacing(): boolean {
     return this.#state === 'replaced' && !this.#response.headersSent;
   }

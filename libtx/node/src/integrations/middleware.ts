@@ -20,7 +20,7 @@ const PATIENCE_MS = 5000;
 
 const joinedRequests = new WeakSet<IncomingMessage>();
 
-/** Events come from the socket, without the transaction. The listeners that are added from now on get it back. */
+/** Runs the listeners that are added from now on in the transaction, because the socket's events come without it. */
 function bindListeners(emitter: EventEmitter, scope: Scope, outer: Scope): void {
   const earlier = new Set(emitter.eventNames().flatMap(name => emitter.rawListeners(name))), emit = nodePatches.bind(emitter, 'emit');
   nodePatches.replace(emitter, 'emit', (name, ...values: unknown[]) => {
@@ -31,7 +31,10 @@ function bindListeners(emitter: EventEmitter, scope: Scope, outer: Scope): void 
   });
 }
 
-/** A handler may answer inside its ORM's transaction, or go on after `end()`. That work and its errors still count. */
+/**
+ * Waits for the work that a handler does after `end()`, as when it answers inside its ORM's transaction. That work and its errors
+ * still count.
+ */
 async function awaitQuiet({ gate, guard }: Transaction): Promise<void> {
   await nextTurn();
   if (!gate.isOpen || !guard.awaitIdle()) return;
@@ -40,7 +43,10 @@ async function awaitQuiet({ gate, guard }: Transaction): Promise<void> {
   for (let idle; !isLate && gate.isOpen && (idle = guard.awaitIdle()); await nextTurn()) await Promise.race([idle, deadline]);
 }
 
-/** Only a closed client has no vote. After 503 the caller retries, and may reach another replica. */
+/**
+ * Returns the status for a failed request. A closed client, which has no vote, gives 503, so that the caller retries and may reach
+ * another replica.
+ */
 function chooseStatus({ reason, vote }: { reason: unknown; vote: string }, hasJoined: boolean): number {
   if (hasJoined) return 409;
   return !vote ? 503 : reason instanceof DeniedError ? 403 : 409;
@@ -90,7 +96,7 @@ class Exchange {
     await new Promise<void>((resolve, reject) => {
       this.#stop = reject;
       held.ended.then(resolve, reject);
-      // Express catches its handlers' errors. Without it, nobody else would report them.
+      // Catch the handler's errors, because without Express nobody else would report them.
       new Promise(run => run(this.next())).catch((error: unknown) => {
         process.emitWarning(Object.assign(new Error(`a handler has failed: ${readMessage(error)}`, { cause: error }), { name: 'AssentWarning' }));
         this.#noteError(error);
@@ -106,7 +112,9 @@ class Exchange {
     throw this.#failure ? this.#failure.error : error;
   }
 
-  /** Error middleware may still answer, unless the response has begun. */
+  /**
+   * Notes a handler's error. It stops the request only if the response has begun, because error middleware may otherwise still answer.
+   */
   #noteError(error: unknown): void {
     this.#failure ??= { error };
     if (!this.#held!.status) return;
@@ -135,7 +143,7 @@ export function joinRequests(
     }
     joinedRequests.add(request);
     hideContext(request);
-    // Node refuses a wrong status only when the response leaves.
+    // Catch a failure to send, because Node refuses a wrong status only when the response leaves.
     new Exchange(request, response, next).serve(client, String(context), options).catch((error: Error) => {
       process.emitWarning(`cannot send the response of a joined request: ${error.message}`, 'AssentWarning');
       response.destroy();

@@ -47,7 +47,9 @@ export interface QueryRunner {
 const HOW_TO_SUBSCRIBE = "a query runner of TypeORM has rolled back after a commit of its own, and its subscribers would hear of the " +
   'rollback first. Use one runner for each transaction';
 
-/** A subscriber may key its state by the runner, and run queries with it. So it gets the same one, with a new connection. */
+/**
+ * Runs `work` with the same runner on a new connection, because a subscriber may key its state by the runner, and run queries with it.
+ */
 async function reopen(runner: QueryRunner, data: unknown, work: () => Promise<void>): Promise<void> {
   const unconnected = { databaseConnection: undefined, databaseConnectionPromise: undefined }, before = { data: runner.data, isReleased: runner.isReleased };
   if (!runner.isReleased) await runner.release();
@@ -63,7 +65,7 @@ async function reopen(runner: QueryRunner, data: unknown, work: () => Promise<vo
 export function deferTypeormHooks(patches: Patches, runner: QueryRunner, subscribers: Subscriber[]): void {
   const start = patches.bind(runner, 'startTransaction'), broadcast = patches.bind(runner.broadcaster, 'broadcast');
   let deferredIn: Gate | undefined;
-  // A subscriber hears of every commit, so the refusal comes when a transaction starts.
+  // Refuse at the transaction's start, because a subscriber hears of every commit.
   patches.replace(runner, 'startTransaction', async (...options) => {
     if (subscribers.some(each => each.afterTransactionCommit)) refuseHookIfJoined("TypeORM's afterTransactionCommit()");
     return start(...options);

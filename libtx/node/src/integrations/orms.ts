@@ -41,7 +41,7 @@ type Lending = ReturnType<typeof attachSource<Raw>>;
 
 const knexPools = share('Knex pools', () => new WeakMap<KnexPool, { resource: string; lending: Lending }>());
 
-/** A clone from `withUserParams()` has a copy of the client, and shares only the pool. So an earlier one takes part through that. */
+/** Attaches Knex's pool too, because an earlier clone from `withUserParams()` has its own client, and shares only the pool. */
 function attachKnexPool(patches: Patches, resource: string, pool: KnexPool, lending: Lending): void {
   const acquire = patches.bind(pool, 'acquire'), release = patches.bind(pool, 'release');
   patches.replace(pool, 'acquire', () => ({ promise: lending.borrow(() => acquire().promise) }));
@@ -131,7 +131,7 @@ function screenRunners(patches: Patches, source: DataSource, lending: Lending): 
   });
 }
 
-/** A data source has its pools only from `initialize()` to `destroy()`, so this changes its driver. */
+/** Attaches a data source by patching its driver, because its pools exist only from `initialize()` to `destroy()`. */
 export function attachTypeorm(resource: string, target: object): boolean {
   if (!('createQueryRunner' in target && 'driver' in target)) return false;
   const { options, driver } = target as unknown as DataSource;

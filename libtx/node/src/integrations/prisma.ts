@@ -55,10 +55,10 @@ const handlers = share('Prisma handlers', () => new WeakSet<object>());
 const watchedPools = share('Prisma pools', () => new WeakSet<object>());
 const attachedClient = share('Prisma client', () => ({ isConnecting: false }));
 
-/** The adapter adds this listener when it connects. A minifier renames it, and then only its queries show it. */
+/** Recognizes the listener that the adapter adds when it connects. After a minifier has renamed it, only its queries show it. */
 const isPrismaListener = (listener: unknown) => (listener as { name?: string }).name === 'onIdleClientError';
 
-/** The adapter sends its own parsers with each query. */
+/** Recognizes a query of Prisma's adapter by the parsers that it sends along. */
 function isPrismaQuery({ types }: Query): boolean {
   try {
     const parse = (oid: number, text: string) => types?.getTypeParser(oid, 'text')(text);

@@ -35,7 +35,7 @@ function readDatabase({ options, config }: DriverPool): string | undefined {
   return /\/([^/?]*)(\?|$)/.exec(options?.connectionString ?? '')?.[1] ?? (options ?? config?.connectionConfig)?.database;
 }
 
-/** Drizzle asks for its rows as arrays. */
+/** Checks for a read of Drizzle, which asks for its rows as arrays, on a pool that is not attached. */
 function checkRead(pool: DriverPool, query: { rowMode?: string; rowsAsArray?: boolean } | undefined, resources: Map<unknown, string>): void {
   if (!(query?.rowMode === 'array' || query?.rowsAsArray) || isAttached(pool) || suspects.has(pool) || !isInTransaction()) return;
   suspects.add(pool);
@@ -86,7 +86,7 @@ function findRouters(layer: Layer | undefined): unknown[] {
   return [...('$primary' in client && '$replica' in client ? [query?.$allOperations] : []), ...findRouters(layer.previous)];
 }
 
-/** Covers all clients that `$extends()` has made or will make from the same origin. */
+/** Bypasses `readReplicas()` in a transaction, for all clients that `$extends()` has made or will make from the same origin. */
 export function skipPrismaReplicas(patches: Patches, prisma: ExtendedPrisma): void {
   const origin = patches.read(prisma, '_originalClient'), request = patches.findMethod(origin, '_request'), seen = new WeakSet<Extensions>();
   patches.replace(origin, '_request', function (parameters) {

@@ -16,7 +16,8 @@ function relay(findSource: () => Stream, onError: OnError): Stream {
           throw error;
         });
         if (done) break;
-        if (value.length > 0) return controller.enqueue(new Uint8Array(value)); // It takes the memory away, so it gets a copy.
+        // Pass a copy, because enqueue() takes the memory away.
+        if (value.length > 0) return controller.enqueue(new Uint8Array(value));
       }
       controller.close();
       (controller.byobRequest as { respond(size: number): void } | null | undefined)?.respond(0);

@@ -90,7 +90,9 @@ interface Addon {
 const classes = new Map(Object.values(errors).map(kind => [new kind().code, kind]));
 classes.set(new errors.UsageError().code, errors.UsageError);
 
-/** Names Node's options and calls. A database's message may quote the program's data, so it stays as it is. */
+/**
+ * Replaces libtx's names of options and calls with Node's. It leaves a database's message alone, which may quote the program's data.
+ */
 function reword(kind: typeof errors.AssentError, text: string): string {
   if (kind === errors.StatementError) return text;
   text = text.replace(/\bthe (connect|session|transaction|commit) timeout\b/g, '$1TimeoutMs')

@@ -1,4 +1,4 @@
-/** The real backend. It runs the steps that libtx hands out, and judges nothing. */
+/** The real backend. It runs the steps that libtx hands out, and leaves all decisions to libtx. */
 import { addon, type Done, type Handle, setUpAddon } from './addon';
 import type { Backend, BackendCall, BackendLock, BackendTransaction, EndSpan, JoinRequest, LockRequest, Outcome } from '../core/backend';
 import { isFinal, type Refusal } from '../rules/causes';
@@ -31,11 +31,11 @@ async function closeClient(client: Handle<'client'>): Promise<void> {
 const forgottenClients = new FinalizationRegistry<Handle<'client'>>(client => void closeClient(client).catch(() => {}));
 const forgottenConns = new FinalizationRegistry<Handle<'conn'>>(conn => addon.free(conn));
 
-/** libtx remembers facts about a session for as long as the driver keeps its connection. */
+/** The `tx_conn` of each link, in which libtx remembers facts about the session for as long as the driver keeps it. */
 const conns = new WeakMap<Link, { handle: Handle<'conn'>; number: number } & Required<Pick<Link, 'onResult' | 'onStatement'>>>();
 let lastNumber = 0;
 
-/** Stands for a thread in deadlock detection. JavaScript has no identity for a task, so it is a transaction or a single lock. */
+/** An owner for deadlock detection: a transaction or a single lock. In C it is a thread, but JavaScript has no identity for a task. */
 class Owner {
   readonly number = ++lastNumber;
   interruptCount = 0;
@@ -79,7 +79,7 @@ export class LibtxBackend implements Backend {
   async lock(request: LockRequest, signal: AbortSignal, keeper?: BackendTransaction): Promise<BackendLock> {
     const owner = (keeper as LibtxTransaction | undefined)?.owner ?? new Owner(), readRest = startWait(request);
     let timer: NodeJS.Timeout | undefined;
-    // An interrupt has no effect before the wait begins.
+    // Repeat the interrupt, because it has no effect before the wait begins.
     const interrupt = () => (timer = setInterval(() => {
       owner.interruptCount++;
       addon.interruptLock(this.client, owner.number);
@@ -142,7 +142,7 @@ class LibtxTransaction implements BackendTransaction {
   readonly #kept = new Set<Link>();
   #finished?: Promise<void>;
 
-  /** The addon holds the transaction until `free()`, and with it the backend. */
+  /** Starts the transaction. Until `free()`, the addon's callback keeps it and its backend alive. */
   constructor(readonly backend: LibtxBackend, readonly request: JoinRequest | undefined) {
     this.#txn = addon.start(backend.client, () => this.#step(), request?.context, request?.callers);
   }
@@ -246,7 +246,7 @@ class LibtxTransaction implements BackendTransaction {
     try {
       start();
     } catch (error) {
-      for (const link of this.#links.values()) link.destroy(); // They are still in their branches.
+      for (const link of this.#links.values()) link.destroy(); // Close them, because they are still in their branches.
       throw error;
     }
     return this.#run();

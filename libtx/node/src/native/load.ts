@@ -33,7 +33,10 @@ function readText(file: string): string | undefined {
   }
 }
 
-/** The system may load an addon for another C library, which then crashes. Node's report is too slow for this check. */
+/**
+ * Checks the processor and the C library, because the system may load a mismatched addon, which then crashes. Node's report is too
+ * slow for this.
+ */
 function mayFit(needed: string): boolean {
   const [processor, , libc] = needed.split(' '), usesMusl = readText('/proc/self/maps')?.includes('/ld-musl-');
   return processor === process.arch && (usesMusl === undefined || usesMusl === (libc === 'musl'));

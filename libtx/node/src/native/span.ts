@@ -15,7 +15,7 @@ const STATUS_ERROR = 2;
 
 let hasWarned = false;
 
-/** Neither this function nor its result throws. */
+/** Starts a span, and returns the function that ends it. Neither throws. */
 export function startSpan(name: string, readTrace: () => CommitTrace | undefined): EndSpan | undefined {
   const provider = (globalThis as { [API]?: { trace?: TracerProvider } })[API]?.trace;
   const span = provider && shield(() => provider.getTracer('assent', VERSION).startSpan(name));
@@ -39,14 +39,17 @@ function describe(span: Span, trace: CommitTrace | undefined, error: unknown): v
   if (outcome && error) span.setAttribute('error.type', outcome).setStatus({ code: STATUS_ERROR });
 }
 
-/** The binding may have seen a possible commit that libtx has not. The span must not call that a rollback. */
+/**
+ * Names an outcome that is not a clean rollback. It overrides libtx's, because the binding may have seen a possible commit that libtx
+ * has not.
+ */
 function nameDoubt(error: unknown): string | undefined {
   if (error instanceof HazardError) return 'hazard';
   if (error instanceof HeuristicError) return 'heuristic';
   return error instanceof InDoubtError ? 'in_doubt' : undefined;
 }
 
-/** A tracer's error would make a committed transaction look failed, and the program might repeat it. */
+/** Turns a tracer's error into a warning. Otherwise a committed transaction would look failed, and the program might repeat it. */
 function shield<T>(call: () => T): T | undefined {
   try {
     return call();

@@ -22,10 +22,10 @@ interface DriverError {
 
 const MAX_WRAPPERS = 8;
 const CONNECTION_FAILURE = '08006';
-/** The drivers have no code for these. */
+/** Matches the messages for a lost connection, for which the drivers have no code. */
 const LOSS = /^(Connection (terminated|lost)|Client has encountered a connection error|Can't add new command when connection)/;
 
-/** An HTTP request fails with the same codes as a driver, and is no reason to retry. */
+/** The errors that have come from a driver. An HTTP request fails with the same codes, but is no reason to retry. */
 const driverErrors = new WeakSet<object>();
 
 export function noteDriverError(error: unknown): void {
@@ -68,12 +68,12 @@ function findCauses(error: unknown): (AssentError | DriverError)[] {
   return [error, droppedCauses.get(error as object)].flatMap(each => unwrap(each, isKnown));
 }
 
-/** One temporary error among several is enough, because it makes the statements after it fail too. */
+/** Whether any of the error's causes is temporary. One is enough, because it makes the statements after it fail too. */
 export function isTemporaryError(error: unknown): boolean {
   return findCauses(error).some(cause => (cause instanceof AssentError ? cause.retryable : isTemporaryDriverError(cause)));
 }
 
-/** A program may throw any value. */
+/** Returns a message for any value that a program may throw. */
 export function readMessage(error: unknown): string {
   const { message } = Object(error) as Partial<Error>;
   return typeof message === 'string' && message ? message : typeof error === 'string' ? error : inspect(error, { breakLength: Infinity });

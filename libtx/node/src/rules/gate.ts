@@ -19,10 +19,10 @@ const HOW_TO_HOOK = 'a rollback to a savepoint has dropped a function of afterCo
 const HOW_TO_NAME = 'a statement has missed a savepoint that Assent may have renamed or released. ' +
   'Set a savepoint and return to it either both inside of compound statements and procedures, or both outside';
 
-/** The server rolls back the whole branch. */
+/** With this error the server rolls back the whole branch. */
 const MYSQL_DEADLOCK = 1213;
 
-/** A return to an earlier savepoint drops this one. That shows the returns of a text that hides them. */
+/** A savepoint of our own that detects a text's hidden return to an earlier one: that drops it, so its release fails. */
 export const SET_PROBE = 'SAVEPOINT assent_probe', RELEASE_PROBE = `RELEASE ${SET_PROBE}`;
 
 /**
@@ -122,7 +122,7 @@ export class Gate {
     throw this.#ban;
   }
 
-  /** Throws if the transaction cannot commit any more. A service without the middleware would commit each further request. */
+  /** Throws if the transaction cannot commit any more, because a service without the middleware would commit the request alone. */
   checkCall(what: string): void {
     this.checkOpen(what);
     const failure = this.finalVeto ?? this.#doom ?? [...this.#aborted].find(([session]) => !this.history.hasSavepointOn(session))?.[1];
@@ -140,13 +140,19 @@ export class Gate {
     this.mayAbstain = false;
   }
 
-  /** Notes a call that has no yes vote. With `isLost`, the program will throw its HTTP client's error, which does not show that a retry can help. */
+  /**
+   * Notes a call that has no yes vote. With `isLost` it keeps the error for retry(), because the program will throw its HTTP client's
+   * error, which does not look retryable.
+   */
   noteFailedCall(error: unknown, isLost: boolean): void {
     if (isLost && this.isOpen && !this.#doom) [this.temporaryError, this.#failed] = [error, undefined];
     this.#noteDoom(error);
   }
 
-  /** Notes that a handler's own transaction has failed inside the joined one. A lookup may end like that. */
+  /**
+   * Notes that a handler's own transaction has failed inside the joined one. The service may still abstain, because a lookup can end
+   * like that.
+   */
   noteInnerRollback(what: string, error: unknown): void {
     const { mayAbstain } = this, isTemporary = isTemporaryError(error);
     if (isTemporary) this.temporaryError = error;
@@ -159,13 +165,13 @@ export class Gate {
     this.mayAbstain &&= !mayWrite(sql, session.dialect);
   }
 
-  /** Also refuses all further calls, because a helper may ignore its error and assume that its work is undone. */
+  /** Forbids the commit and refuses all further calls, because a helper may ignore its error and assume that its work is undone. */
   ban(why: string, cause?: unknown): void {
     this.forbidCommit(why, cause);
     this.#ban = this.#veto;
   }
 
-  /** The same for a temporary error, which `retry()` must see even if an ORM replaces it. */
+  /** Like `ban()` for a temporary error. It keeps the error for `retry()`, because an ORM may replace it. */
   abort(error: AssentError): void {
     this.#ban = this.#veto ??= error;
     this.#noteDoom(error);
@@ -178,7 +184,10 @@ export class Gate {
     throw error;
   }
 
-  /** The transaction fails with the same error, whether its function has caught a refusal or not. */
+  /**
+   * Replaces a refused call's error with the ban, so that the transaction fails with the same error whether or not its function has
+   * caught it.
+   */
   replaceRefusal(error: unknown): unknown {
     return error instanceof UsageError && error === this.#ban?.cause ? this.#ban : error;
   }
@@ -205,7 +214,7 @@ export class Gate {
     for (const session of this.passedLocks.values()) if (session !== target && !isRead(sql)) this.forbidCommit(HOW_TO_KEEP_LOCKS);
   }
 
-  /** unknown: the driver has failed, and the server may have run the statement. */
+  /** Notes a statement's result. 'unknown' means that the driver has failed, and the server may have run the statement. */
   noteResult(permit: Permit, result: 'done' | 'failed' | 'unknown'): void {
     const { session, step, sql, controls } = permit;
     if (step) this.history.noteAnswer(session, step, sql, controls, result !== 'done');
@@ -214,7 +223,8 @@ export class Gate {
 
   #takeProbe(session: Session): Probe | undefined {
     const probe = this.#probes.get(session);
-    if (this.#probes.delete(session)) this.noteRenaming(session); // The release also drops the savepoints that the text has set.
+    // Count it as a renaming, because the probe's release also drops the savepoints that the text has set.
+    if (this.#probes.delete(session)) this.noteRenaming(session);
     return probe;
   }
 
@@ -255,7 +265,10 @@ export class Gate {
     }
   }
 
-  /** Notes that a statement, whose text may be unknown, was never sent. The pool must not get a session that it was to clean. */
+  /**
+   * Notes that a statement, whose text may be unknown, was never sent. If it may have been a clean-up, the session stays out of the
+   * pool.
+   */
   noteRefusal(session: Session, sql?: string): void {
     if (sql === undefined || mayCleanUp(sql, session.dialect)) session.isUnfit = true;
   }
@@ -283,7 +296,7 @@ export class Gate {
 
   /** Returns the reason why the transaction must not commit now, if there is one. */
   checkCommit(): AssentError | undefined {
-    // libtx would report the lost connection as a rollback, and invite a retry.
+    // Forbid the commit here, because libtx would report the lost connection as a rollback, and invite a retry.
     if ([...this.#suspects].some(({ session }) => session.isBroken)) this.forbidCommit('a query that may have ended its transaction has no answer');
     if (this.#probes.size > 0) this.forbidCommit("a query has run after the transaction's function returned. Await it");
     if (this.history.hasStrandedWrite) this.forbidCommit(HOW_TO_UNDO);
@@ -296,7 +309,10 @@ export class Gate {
     if (this.isOpen) this.#state = 'closed';
   }
 
-  /** The same for a rollback. That does not wait for the program's work, whose clean-up would come too late. */
+  /**
+   * Like `close()`, for a rollback. It keeps the changed sessions out of their pools, because the program's clean-up would come too
+   * late.
+   */
   cancel(): void {
     this.#state = 'cancelled';
     for (const session of this.#changed) session.isUnfit = true;

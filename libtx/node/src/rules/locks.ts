@@ -43,7 +43,7 @@ export class KeptLock<Held> {
     return () => this.#waiters.delete(waiter) && this.#admit();
   }
 
-  /** If `held` is missing, the turn is exclusive, and its holder asks the coordinators. */
+  /** Keeps the lock that the coordinators have granted. Until then the turn was exclusive, so that only its holder asked them. */
   keep(held: Held, isShared: boolean): void {
     this.#held = held;
     this.#isHeldShared = this.#isTurnShared = isShared;

@@ -8,9 +8,9 @@ import type { Gate } from './gate';
 
 /** One pool, as the transactions use it. Its lists are arrays, because a long-lived `Set` keeps former members until a full collection. */
 export class Occupancy {
-  /** It is infinite if the pool has none, or does not report it. */
+  /** The most connections that the pool opens. It is infinite if the pool has no limit, or does not report it. */
   limit = Infinity;
-  /** For each connection in a transaction. */
+  /** One entry for each connection that a transaction holds. */
   readonly holders: Taker[] = [];
   readonly waiters: Taker[] = [];
 }
@@ -66,7 +66,7 @@ export class Taker {
     pool.holders.push(this);
   }
 
-  /** Call it before the pool has the connection back. */
+  /** Notes a connection's return. Call it before the pool has the connection back. */
   noteGiven(connection: object): void {
     const pool = this.held.get(connection);
     if (pool) remove(pool.holders, this);

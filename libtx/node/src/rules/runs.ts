@@ -34,7 +34,7 @@ export class Run {
     if (this.hasLastingWork || this.exhausted.has(error as object)) return false;
     if (this.#errors.has(error as object)) return this.#errors.get(error as object)!;
     if (error instanceof AggregateError) return error.errors.length > 0 && error.errors.every(member => this.mayRepeat(member));
-    // If it comes from a transaction that this run has not seen, others may have committed unseen.
+    // Do not repeat after a transaction that this run has not seen, because others may have committed unseen too.
     return error instanceof AssentError && error.retryable && !(error instanceof RolledBackError) && !error.transactionId;
   }
 }

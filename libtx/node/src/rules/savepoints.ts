@@ -69,7 +69,7 @@ class Stack {
   readonly #savepoints: Savepoint[] = [];
   readonly #indexes = new Map<string, number[]>();
 
-  /** No savepoint is older. It is infinite if there is none. */
+  /** The time of its oldest savepoint, or an earlier one. It is infinite if there is none. */
   get oldestAt(): number {
     return this.unanswered > 0 ? 0 : Math.min(this.hiddenAt, this.#savepoints[0]?.at ?? Infinity);
   }
@@ -97,7 +97,7 @@ class Stack {
 }
 
 export class History {
-  /** Includes the dropped ones. */
+  /** The number of hooks, including the dropped ones. */
   hookCount = 0;
   /** A rollback has dropped a hook that may come from other work beside the savepoint. */
   hasDoubtfulHook = false;
@@ -156,7 +156,7 @@ export class History {
     return latestAt > from ? { from, to: ++this.#clock } : undefined;
   }
 
-  /** Nobody knows which savepoint of the span it was, and so which hooks are undone. */
+  /** Notes a return to an unknown savepoint of the span. Its writes count as stranded, and its hooks as doubtful. */
   noteHiddenReturn(span: Span): void {
     this.#strand(span);
     if (takeEvents(this.#hooks, span).length > 0) this.hasDoubtfulHook = true;
@@ -170,7 +170,7 @@ export class History {
     return { at: ++this.#clock, turns: this.#turns };
   }
 
-  /** An unknown savepoint counts as older than all remote writes. */
+  /** Applies an answered statement's savepoint commands. An unknown savepoint counts as older than all remote writes. */
   noteAnswer(session: Session, step: Step, sql: string, controls: Control[], hasFailed: boolean): void {
     const stack = this.#sessions.get(session)!, isSeveral = mayBeSeveral(sql);
     const mayHaveWorked = !hasFailed || isSeveral; // Of several statements, the first may have worked.
@@ -182,7 +182,7 @@ export class History {
       if (kind === 'undo') this.#noteReturn(named, step);
       if (kind === 'undo' && named && !isSeveral) session.hasNotified = named.hadNotified!;
       if (!mayHaveWorked) continue;
-      // After a failure, the name may still stand for the older savepoint.
+      // After a failure keep the older savepoint, for which the name may still stand.
       if (kind === 'save') stack.push(hasFailed && named ? { ...named } : { ...step, name, answeredAt: ++this.#clock, hadNotified: session.hasNotified });
       else if (named) stack.unwind(named, kind);
     }
@@ -223,7 +223,7 @@ export class History {
     const write = this.noteLastingWrite();
     remote.writes.push(write);
     return (wrote = 'unknown') => {
-      if (/\bsavepoint\s/i.test(text)) remote.stack = new Stack(); // It may have moved one of the known savepoints.
+      if (/\bsavepoint\s/i.test(text)) remote.stack = new Stack(); // Forget its savepoints, because the text may have moved one.
       if (wrote === 'nothing' || (wrote === 'unknown' && isRead(text))) this.#setState(write, 'undone');
     };
   }

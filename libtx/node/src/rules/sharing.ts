@@ -33,7 +33,7 @@ export interface Wire {
 
 /** The holder of one connection. */
 export interface Borrower {
-  /** After a BEGIN that was refused, an ORM still sends its ROLLBACK. */
+  /** It has sent a BEGIN, even a refused one, so its ROLLBACK must be accepted. An ORM sends that in either case. */
   hasTriedToBegin?: boolean;
   /** Its latest mark of each name. */
   marks?: Map<string | undefined, Mark>;
@@ -66,7 +66,10 @@ export interface Mark {
   readonly outsideWork: number;
 }
 
-/** In PostgreSQL it fails after a failed statement, as RELEASE would. It takes no snapshot. */
+/**
+ * The statement to send in place of a dropped one. In PostgreSQL it fails after a failed statement, as RELEASE would, and takes no
+ * snapshot.
+ */
 const NO_OPERATION = { postgresql: READ_ISOLATION.postgresql, mysql: 'DO 0' };
 
 export class Sharing {
@@ -209,7 +212,10 @@ export class Sharing {
     return popped.filter(({ owner }) => owner !== target.owner);
   }
 
-  /** RELEASE would drop the later savepoints of other borrowers too. Then the savepoint stays, unused. */
+  /**
+   * Releases the mark. If other borrowers have later savepoints, it leaves its own on the server, because RELEASE would drop theirs
+   * too.
+   */
   async #release(mark: Mark, send: (sql?: string) => Promise<unknown>): Promise<unknown> {
     const hasOthers = this.#marks.slice(this.#marks.lastIndexOf(mark)).some(({ owner }) => owner !== mark.owner);
     const result = await send(hasOthers ? undefined : `RELEASE SAVEPOINT ${mark.savepoint}`);
@@ -222,7 +228,7 @@ export class Sharing {
     if (mark.name !== undefined) this.#push(mark);
     try {
       const result = await send(`ROLLBACK TO SAVEPOINT ${mark.savepoint}`);
-      // PostgreSQL would hold each further savepoint inside this one.
+      // Release it too, or PostgreSQL would nest each further savepoint inside this one.
       if (mark.name === undefined) await send(`RELEASE SAVEPOINT ${mark.savepoint}`);
       return result;
     } catch (error) {

@@ -16,7 +16,7 @@ export interface TenantSetting {
 }
 
 const KEYWORD = /(?:begin|start|commit|rollback|end|abort|prepare|xa|savepoint|release|call|execute)\b/i;
-/** The longest is ROLLBACK WORK TO SAVEPOINT name. */
+/** How many tokens of a statement matter. The longest is ROLLBACK WORK TO SAVEPOINT name. */
 const HEAD_TOKENS = 5;
 const COMPOUND_VERBS = ['if', 'case', 'loop', 'while', 'repeat', 'for', 'declare', '<'];
 const HIDING_WORDS = ['rollback', 'savepoint', 'call', 'execute'];
@@ -69,7 +69,7 @@ function* readTokens(text: string, dialect: Dialect): Generator<string> {
   }
 }
 
-/** In MariaDB, any BEGIN but that of a transaction opens a compound statement, and so does a label. */
+/** Whether the head opens a compound statement of MariaDB. Any BEGIN but that of a transaction does, and so does a label. */
 function isCompound([verb, second]: string[]): boolean {
   return COMPOUND_VERBS.includes(verb) || second === ':' || (verb === 'begin' && (second ?? 'work') !== 'work');
 }
@@ -110,7 +110,7 @@ function classify(head: string[], dialect: Dialect): Control | undefined {
   return ends ? { kind: 'end' } : undefined;
 }
 
-/** Assumes the server's default rules for backslashes. */
+/** Returns what the text's statements do to the transaction. It assumes the server's default rules for backslashes. */
 export function findControls(text: string, dialect: Dialect): Control[] {
   return KEYWORD.test(text) ? readHeads(text, dialect).flatMap(head => classify(head, dialect) ?? []) : [];
 }
@@ -251,7 +251,8 @@ export function mayBeSeveral(text: string): boolean {
 
 /** Whether MariaDB or MySQL may reach a ROLLBACK, or a COMMIT that the text spells out. DDL can only mention one. */
 export function mayRollBack(text: string): boolean {
-  if (mayBeSeveral(text)) return /rollback|\bcommit\b|call|execute/i.test(text); // The session's sql_mode decides where a quotation ends.
+  // Search the raw text, because the session's sql_mode decides where a quotation ends.
+  if (mayBeSeveral(text)) return /rollback|\bcommit\b|call|execute/i.test(text);
   const tokens = [...readTokens(text, 'mysql')];
   if (['create', 'alter', 'drop', 'grant', 'revoke'].includes(tokens[0])) return false;
   return tokens.some(token => ['rollback', 'call', 'execute'].includes(token));

@@ -30,7 +30,10 @@ function makeRead(settings: Setting[], dialect: Dialect): string {
   return `SELECT ${dialect === 'mysql' ? 'DATABASE()' : settings.map(({ name }) => `current_setting('${name}', true)`).join()}`;
 }
 
-/** A session of MariaDB or MySQL cannot return to having no database. It then keeps its current one, as in a pool. */
+/**
+ * Returns the statement that sets the borrower's values. A session of MariaDB or MySQL cannot return to having no database, so it then
+ * keeps its current one, as in a pool.
+ */
 function makeWrite(settings: Setting[], borrower: Borrower, dialect: Dialect): string | undefined {
   if (settings.length === 0) return undefined;
   const database = findSlot(settings[0], borrower).value;
@@ -44,10 +47,10 @@ export class Tenants {
   /** What `owner` sets holds for the whole transaction. */
   constructor(readonly session: Session, readonly wire: Wire, readonly owner: Borrower) {}
 
-  /** Call it before each statement. If it returns a promise, the statement must wait for that. */
+  /** Gives the connection this borrower's settings before a statement. If it returns a promise, the statement must wait for that. */
   prepare(borrower: Borrower, what: string, sql: string, request: Request | undefined): Promise<void> | undefined {
     if (request?.kind === 'release' || request?.kind === 'undo') return void this.#noteEnd(borrower, request.kind, request.savepoint);
-    // SET LOCAL without a transaction of the borrower can only be meant for the whole transaction.
+    // Leave a SET LOCAL outside of a borrower's transaction alone, because it can only be meant for the whole transaction.
     const found = borrower === this.owner ? [] : findTenantSettings(sql, this.session.dialect);
     const changes = found.filter(({ isLocal }) => !isLocal || borrower.marks?.has(undefined));
     if (changes.length === 0 && this.#settings.size === 0) return undefined;
@@ -74,7 +77,7 @@ export class Tenants {
     }
   }
 
-  /** PostgreSQL's return to a savepoint restores the values that the borrower had then. */
+  /** Drops the borrower's local settings at its transaction's end. After a rollback, PostgreSQL has already restored its values. */
   #noteEnd(borrower: Borrower, kind: 'release' | 'undo', savepoint: string | undefined): void {
     if (this.session.dialect === 'mysql' || !borrower.marks?.has(savepoint)) return;
     for (const setting of this.#settings.values()) {
@@ -83,7 +86,9 @@ export class Tenants {
     }
   }
 
-  /** What a borrower leaves in its connection stays for the next ones, as in a pool. Closing the connection removes it. */
+  /**
+   * Passes a borrower's settings on to the next borrowers, as a pool would. It drops them if the borrower has closed its connection.
+   */
   noteRelease(borrower: Borrower, isClosed: boolean): void {
     for (const setting of this.#settings.values()) {
       const slot = setting.own.get(borrower);

@@ -278,12 +278,12 @@ class StandInTransaction implements BackendTransaction {
   }
 
   free(): void {
-    for (const link of this.#joined) link.isUnfit = false; // Closing it would end the test's own transaction.
+    for (const link of this.#joined) link.isUnfit = false; // Keep it, because closing it would end the test's own transaction.
     for (const owner of this.#owners) owner.release();
     this.#noteEnd(this.decided);
   }
 
-  /** It cannot prepare, so it keeps all links of a joined transaction. */
+  /** Holds all links of a joined transaction until the decision, because it cannot prepare. */
   findHold(): Promise<void> | undefined {
     return this.decided;
   }

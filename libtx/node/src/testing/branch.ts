@@ -121,7 +121,10 @@ export class Branch {
     };
   }
 
-  /** A failure shows again in the next statement. Savepoints need no order, because their end frees no lock. */
+  /**
+   * Reads a value that changes at the first write. It skips savepoints, which need no order because their end frees no lock. A failure
+   * shows again in the next statement.
+   */
   async #readWrites(): Promise<string | undefined> {
     return this.join ? undefined : (await this.#run(READ_WRITES[this.link.dialect])).text;
   }
