@@ -24,7 +24,8 @@ func (t *Tx) Call(service string, send func(callContext string) (vote string, er
 
 // requests are a transaction's calls to services.
 type requests struct {
-	mu      sync.Mutex          // makes the gate and the backend learn of a failure at once
+	// Held while a failure is reported, so that the gate and the backend learn of it together.
+	mu      sync.Mutex
 	running map[string]*request // by context
 	silent  string              // a service that may have committed alone, or ""
 }
@@ -39,7 +40,7 @@ type request struct {
 
 func (r *request) Send(send func(callContext string) (vote string, err error)) error {
 	t := r.tx
-	t.turnstile.count(1) // The transaction's end must see a running call, but other calls must not wait for it.
+	t.turnstile.count(1) // Count the call without taking the lock: the end must see it, but other calls must not wait.
 	defer t.turnstile.count(-1)
 	if err := t.turnstile.Do(t.ctx, r.open); err != nil {
 		return err
@@ -81,7 +82,8 @@ func (r *request) accept(vote string) error {
 		_ = t.gate.Stop(err)
 	case !t.turnstile.count(0):
 		return t.turnstile.explainSeal()
-	case errors.Is(err, ErrProtocol): // The service may have committed alone, so no later error may cause a retry.
+	// Stop the transaction for good: the service may have committed alone, so no later error may cause a retry.
+	case errors.Is(err, ErrProtocol):
 		_ = t.gate.Stop(&Error{Code: ErrRolledBack, Message: "rolled back, because " + r.service + " has not voted", Err: err})
 	}
 	return t.reject("", err)
@@ -99,7 +101,7 @@ func (r *request) Fail(cause error) error {
 		Retryable: !errors.Is(cause, context.Canceled)})
 }
 
-// noteLoss needs the lock of the requests.
+// noteLoss reports a lost request to the backend. The caller holds requests.mu.
 func (r *request) noteLoss(why string, wasSent bool) {
 	t := r.tx
 	delete(t.requests.running, r.call.Context())
@@ -113,7 +115,7 @@ func (r *request) noteLoss(why string, wasSent bool) {
 	}
 }
 
-// giveUpRequests fails those that outlast the transaction, because their services may commit alone too.
+// giveUpRequests fails the requests that are still running at the end, because their services may commit alone.
 func (t *Tx) giveUpRequests() {
 	t.requests.mu.Lock()
 	defer t.requests.mu.Unlock()
@@ -122,7 +124,7 @@ func (t *Tx) giveUpRequests() {
 	}
 }
 
-// forbidRetry replaces a Retryable error if a service may have lasting work. Only the end makes that certain, because
+// forbidRetry replaces a Retryable error if a service may have committed work by itself. Call it after the end, because
 // the leader's answer to the rollback can prove that a silent service has joined.
 func (t *Tx) forbidRetry(err error) error {
 	var own *Error

@@ -113,7 +113,7 @@ func (c *Client) release() {
 // An Outcome is what the coordinators know about a transaction.
 type Outcome int
 
-// The zero value is none of these, so an overlooked error does not read as an outcome.
+// The outcomes start at 1, so that the zero value after an overlooked error is not taken for one.
 const (
 	Committed Outcome = iota + 1
 	Aborted

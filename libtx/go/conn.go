@@ -60,7 +60,7 @@ type connKey struct {
 	db       *sql.DB
 }
 
-// findConn returns nil unless the transaction has the handle's connection already. It never waits.
+// findConn returns the transaction's connection for the handle, or nil if it has none yet. It never waits.
 func (t *Tx) findConn(h *handle) *Conn {
 	found, _ := t.conns.Load(connKey{h.resource, h.primary})
 	conn, _ := found.(*Conn)

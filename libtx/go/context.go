@@ -93,7 +93,7 @@ func findOpenTx(ctx context.Context) (*Tx, seam.Origin) {
 // isOpen reports whether the transaction's function may still be running.
 func (t *Tx) isOpen() bool { return t.turnstile.count(0) || t.gate.CheckHalt() != nil }
 
-// refuseOtherCopy also forbids the commit of the context's transaction.
+// refuseOtherCopy returns the error for a transaction of another copy of this module, and forbids its commit.
 func refuseOtherCopy(ctx context.Context) error {
 	err := invalid("the context's transaction belongs to another copy of the module than %s, and this call would "+
 		"commit without it; import the module by one path in the whole program", reflect.TypeOf(Error{}).PkgPath())
@@ -124,8 +124,8 @@ func (t *Tx) reject(resource string, err error) error {
 	return err
 }
 
-// checkNesting refuses a transaction that would commit alone inside another one. Transact inside Transact is no such
-// mistake, because each call there names its transaction.
+// checkNesting refuses a transaction that would commit alone inside another one. It allows Transact inside Transact,
+// because each call there names its transaction.
 func (t *Tx) checkNesting() error {
 	outer, origin := findOpenTx(t.ctx)
 	if origin == seam.OtherCopy {

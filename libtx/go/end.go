@@ -25,7 +25,7 @@ func (t *Tx) watchLimits() (stop func()) {
 			if _ = t.gate.Stop(reason); errors.Is(reason, errTooOld) {
 				close(t.tooOld)
 			}
-			t.keepTrace() // The function may still ask for the commit.
+			t.keepTrace() // Keep the trace for a span, because the function may still ask for the commit.
 			t.finish(nil, true)
 		})
 	}
@@ -66,7 +66,7 @@ func (t *Tx) finish(workErr error, isAbort bool) {
 		if (t.gate.HasProbe(b.resource) || !b.isTidy()) && !t.tidy(b, workErr == nil && !isAbort) {
 			continue
 		}
-		// Close the connection if its marker has not left, because libtx would conclude that the program has ended the branch.
+		// Close the connection if its marker was never sent, or libtx would think that the program ended the branch.
 		if b.marker != "" && b.wire.Status() == 'T' {
 			t.txn.Abandon(b.link)
 			go b.link.Release(true)
@@ -100,7 +100,8 @@ func (t *Tx) finish(workErr error, isAbort bool) {
 	case t.join != nil:
 		t.ending.err = t.txn.Vote()
 	default:
-		t.ending.err = t.txn.Commit(t.waits || keepsLocks) // A lock's next owner must see the changes.
+		// Wait for the branches if it keeps locks, because a lock's next owner must see the changes.
+		t.ending.err = t.txn.Commit(t.waits || keepsLocks)
 	}
 }
 

@@ -1,8 +1,8 @@
 package assent
 
-// A Conn must return *sql.Rows and *sql.Stmt. Those of the real connection would bypass the turnstile: nobody could close
-// a statement's rows before the commit, and lib/pq would take their end for the answer to PREPARE TRANSACTION. So they
-// come from a second sql.DB, the front, whose driver passes each call through the turnstile to the real connection.
+// A Conn returns its *sql.Rows and *sql.Stmt from a second sql.DB, the front, whose driver passes each call through the
+// turnstile to the real connection. Those of the real connection would bypass the turnstile: nobody could close a
+// statement's rows before the commit, and lib/pq would take their end for the answer to PREPARE TRANSACTION.
 
 import (
 	"context"
@@ -24,7 +24,7 @@ var (
 )
 
 func (c *Conn) openFront(ctx context.Context) *sql.DB {
-	if ctx.Err() != nil { // The front would fail without calling its driver, so the turnstile would miss the error.
+	if ctx.Err() != nil { // Show the error to the turnstile, because the front would fail without calling its driver.
 		_ = c.turnstile.Do(ctx, func(ctx context.Context) error { return ctx.Err() })
 	}
 	c.mu.Lock()
@@ -76,7 +76,7 @@ func (f frontConn) Open(string) (driver.Conn, error) {
 	return f, nil
 }
 
-// hideBadConn keeps the front from repeating a call.
+// hideBadConn removes driver.ErrBadConn from the error's chain, so that database/sql does not repeat the call.
 func hideBadConn(err error) error {
 	var e *Error
 	if !errors.Is(err, driver.ErrBadConn) || !errors.As(err, &e) {
@@ -134,8 +134,8 @@ func (f frontConn) PrepareContext(ctx context.Context, query string) (driver.Stm
 
 const maxKeptStatements = 64
 
-// keep saves a handle's statement until the transaction ends, because each call prepares it for a new router. A COPY
-// of lib/pq can run only once, and a comment may precede it.
+// keep saves a handle's statement until the transaction ends, because each call prepares it for a new router. It skips
+// any text that contains COPY, even after a comment, because lib/pq can run such a statement only once.
 func (c *Conn) keep(query string, stmt *sql.Stmt) bool {
 	if len(c.kept) == maxKeptStatements || strings.Contains(strings.ToUpper(query), "COPY") {
 		return false

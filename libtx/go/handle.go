@@ -68,7 +68,7 @@ func Open(resource string, db *sql.DB, options ...OpenOption) *sql.DB {
 
 var handles sync.Map // each open *handle by its outer sql.DB
 
-// findHandle returns nil for a pool of the program.
+// findHandle returns the handle behind db, or nil if db is one of the program's pools.
 func findHandle(db *sql.DB) *handle {
 	found, _ := handles.Load(db)
 	h, _ := found.(*handle)
@@ -91,8 +91,8 @@ func (h *handle) Connect(context.Context) (driver.Conn, error) {
 	return &router{handle: h}, nil
 }
 
-// moveLimit gives the handle's SetMaxOpenConns to the pool. A transaction needs a router for each call, and a limit on
-// routers would let those who wait for its rows take them all.
+// moveLimit moves the handle's SetMaxOpenConns to the pool. With a limit on routers, the calls that wait for a
+// transaction's rows could take them all, and leave none for that transaction's next call.
 func (h *handle) moveLimit() {
 	if limit := h.outer.Stats().MaxOpenConnections; limit > 0 {
 		h.db.SetMaxOpenConns(limit)
@@ -116,7 +116,7 @@ type target interface {
 // A router is lent for one call, or for the life of an sql.Tx or sql.Conn. database/sql calls it under a lock.
 type router struct {
 	handle *handle
-	loans  int // how many have ended
+	loans  int // how many loans have ended
 	loan
 }
 
@@ -165,7 +165,8 @@ func (r *router) findTx(ctx context.Context, query string) (*Tx, error) {
 	return nil, findRuns(ctx).NoteOutside(query, r.plainWork)
 }
 
-// isHarmless includes the query that ORMs send at their start, with a context of their own.
+// isHarmless reports whether a strict handle lets the query run without a transaction: a plain read, or the version
+// query that ORMs send at their start with a context of their own.
 func isHarmless(query string) bool {
 	return rules.IsLockFreeRead(query) || rules.IsVersionQuery(query)
 }
@@ -178,7 +179,7 @@ func (r *router) route(ctx context.Context, query string) (to target, err error)
 	return to, r.noteRefusal(ctx, query, err)
 }
 
-// noteRefusal returns err, which has kept a statement from its connection unless it is nil.
+// noteRefusal returns err. If that is not nil, it tells the gate that the statement was never sent.
 func (r *router) noteRefusal(ctx context.Context, query string, err error) error {
 	if err == nil {
 		return nil
@@ -262,7 +263,7 @@ func (r *router) BeginTx(ctx context.Context, options driver.TxOptions) (driver.
 	return routedTx{r, r.plainTx}, r.check(ctx, err)
 }
 
-// Ping writes nothing, so it needs no transaction.
+// Ping checks the branch's connection or a pooled one. It accepts any context, because it writes nothing.
 func (r *router) Ping(ctx context.Context) error {
 	t := r.tx
 	if t == nil && r.pooled == nil {

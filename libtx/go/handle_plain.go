@@ -29,7 +29,8 @@ func copyResult(result sql.Result, err error) (driver.Result, error) {
 	return copied, nil
 }
 
-// A plainResult is a copy. The original would wait for the connection's next borrower, and block the router meanwhile.
+// A plainResult is a copy of a result. Reading the original would wait for the connection's next borrower, and block
+// the router meanwhile.
 type plainResult struct {
 	id, rows       int64
 	idErr, rowsErr error

@@ -29,8 +29,8 @@ type boundStmt interface {
 	driver.StmtQueryContext
 }
 
-// PrepareContext writes nothing, so it needs no transaction. If the right target is in doubt, it leaves the work to
-// the first call.
+// PrepareContext accepts any context, because it writes nothing. If the right target is in doubt, it leaves the
+// preparing to the statement's first call.
 func (r *router) PrepareContext(ctx context.Context, query string) (driver.Stmt, error) {
 	s := &routedStmt{router: r, text: query, loan: r.loans}
 	t := r.tx
@@ -40,8 +40,8 @@ func (r *router) PrepareContext(ctx context.Context, query string) (driver.Stmt,
 			return s, nil
 		}
 	}
-	// Leave a wait for the pool to the first call too. GORM makes all who need the same text wait for this call, and they
-	// may hold the pool's connections.
+	// Leave it to the first call too if it might wait for the pool. GORM makes every caller with the same text wait for
+	// this call, and those callers may hold the pool's connections.
 	if t != nil && t.findConn(r.handle) == nil && r.handle.primary.Stats().MaxOpenConnections > 0 {
 		r.tx = t
 		return s, nil
@@ -90,7 +90,8 @@ func (s *routedStmt) Close() error {
 	return s.unbind()
 }
 
-// callStmt makes one call. Only a statement of the sql.DB itself outlives a loan, and any connection will do for that.
+// callStmt runs one call of the statement. If the statement has outlived its loan, it belongs to the sql.DB itself, so
+// outside of a transaction it runs on any connection of the pool.
 func callStmt[T any](ctx context.Context, s *routedStmt, call func(boundStmt) (T, error)) (result T, err error) {
 	r := s.router
 	t, err := r.findTx(ctx, s.text)
@@ -109,7 +110,7 @@ func callStmt[T any](ctx context.Context, s *routedStmt, call func(boundStmt) (T
 	if err == nil {
 		result, err = call(plainStmt{stmt: s.shared})
 	}
-	if errors.Is(err, driver.ErrBadConn) { // The pool has made all attempts.
+	if errors.Is(err, driver.ErrBadConn) { // Hide driver.ErrBadConn, because the pool has already made all its retries.
 		err = errors.New(err.Error())
 	}
 	return result, err

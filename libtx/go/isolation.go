@@ -31,7 +31,7 @@ func checkIsolation(level sql.IsolationLevel) error {
 		"LevelRepeatableRead or LevelSerializable", level)
 }
 
-// begin precedes the first use of an announced branch, so an unused one costs no request.
+// begin sends the BEGIN of an announced branch at its first use, so that an unused branch costs no request.
 func (g *turnstile) begin(ctx context.Context) error {
 	if g.wire == nil || g.hasBegun {
 		return nil
@@ -44,12 +44,12 @@ func (g *turnstile) begin(ctx context.Context) error {
 	if found, isServers := rules.FindServerError(err); isServers && !found.IsTemporary() && g.tx.isolation != sql.LevelDefault {
 		err = g.explainIsolation(err)
 	}
-	// Forbid the commit here, because the server has no failed transaction that would.
+	// Forbid the commit here, because the server has no failed transaction that would refuse it.
 	g.tx.gate.ForbidCommit(g.resource, g.noteError(ctx, err))
 	return err
 }
 
-// setIsolation follows the backend's begin.
+// setIsolation sets the isolation level after the backend's begin. MariaDB and MySQL have got it before.
 func (g *turnstile) setIsolation(ctx context.Context) error {
 	if g.tx.isolation == sql.LevelDefault || g.wire != nil {
 		return nil

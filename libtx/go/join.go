@@ -35,7 +35,8 @@ func (c *Client) Join(ctx context.Context, callContext string, work func(ctx con
 	return vote, err
 }
 
-// A join never commits alone, so it may run inside another transaction, as it does if a test calls a handler directly.
+// A join skips the check for nesting, because it never commits alone. A test that calls a handler directly runs it
+// inside another transaction.
 func init() {
 	seam.Join = func(ctx context.Context, client any, callContext string, work func(context.Context) error, options any,
 		vote *string) error {
@@ -115,7 +116,7 @@ func (t *Tx) explainRefusal(workErr error) *Error {
 	return reason
 }
 
-// describeWithoutID leaves out what the caller's own error says.
+// describeWithoutID returns the error's text without the prefix and the id, which the caller's own error has.
 func describeWithoutID(err error, id string) string {
 	return strings.NewReplacer("assent: ", "", " (transaction "+id+")", "").Replace(err.Error())
 }

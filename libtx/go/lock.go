@@ -111,7 +111,7 @@ func (l *Lock) Err() error { return l.use(seam.Holder.Check) }
 
 // Watch waits until Err or ctx has an error, and returns that.
 func (l *Lock) Watch(ctx context.Context) error {
-	ticker := time.NewTicker(watchInterval) // A wait in libtx would occupy a thread.
+	ticker := time.NewTicker(watchInterval) // Poll, because a wait in libtx would occupy a thread.
 	defer ticker.Stop()
 	for {
 		if err := l.Err(); err != nil {

@@ -12,8 +12,8 @@ import (
 
 // This file has the locks of Client.Lock that a transaction keeps until its end.
 
-// findKeeper returns the nearest of t and the transactions that enclose it which keeps this lock, or nil. A new request
-// would wait for an enclosing one's end, while that waits for this code.
+// findKeeper returns the nearest transaction that keeps this lock, from t outwards, or nil. The caller must use that
+// lock: a new request would wait for the keeper's end, while the keeper waits for this code.
 func (t *Tx) findKeeper(key rules.LockKey) *Tx {
 	for t != nil && !t.locks.Has(key) {
 		t = t.enclosing
@@ -101,8 +101,8 @@ func (t *Tx) useKeptLock(ctx context.Context, c *Client, kept *rules.KeptLock[*L
 	return &Lock{client: c, token: kept.Lock.token, holder: kept.Lock.holder, release: release}, nil
 }
 
-// askForKeptLock waits in the transaction's name, so that libtx finds deadlocks. A wait for the transaction's own lock
-// is the exception: it may come from a goroutine that the function does not wait for.
+// askForKeptLock waits in the transaction's name, so that libtx finds deadlocks. It leaves the name out if the
+// transaction's own Tx.Lock is in the way, because the waiter may be a goroutine that the function does not wait for.
 func (t *Tx) askForKeptLock(ctx context.Context, c *Client, request seam.LockRequest) (*Lock, error) {
 	if c != t.client || !t.locks.IsBlockedByOwn(request.Name, request.IsShared) {
 		request.Within = t.txn
@@ -117,7 +117,7 @@ func (t *Tx) askForKeptLock(ctx context.Context, c *Client, request seam.LockReq
 	return c.takeLock(ctx, request)
 }
 
-// takeOverKeptLock precedes Tx.Lock, which would otherwise wait for a kept lock with the same name.
+// takeOverKeptLock makes the transaction require a kept lock of this name, so that Tx.Lock does not wait for it.
 func (t *Tx) takeOverKeptLock(ctx context.Context, request seam.LockRequest) error {
 	key := rules.LockKey{Client: t.client, Name: request.Name}
 	keeper := t.findKeeper(key)
@@ -134,7 +134,8 @@ func (t *Tx) takeOverKeptLock(ctx context.Context, request seam.LockRequest) err
 	return kept.Lock.use(func(holder seam.Holder) error { return t.txn.RequireLock(ctx, holder) })
 }
 
-// checkKeptLocks sends no message. Requiring the locks would force a PREPARE, which refuses NOTIFY and temporary tables.
+// checkKeptLocks fails if a kept lock is known to be lost, and sends no message. RequireLock would force a PREPARE,
+// which refuses NOTIFY and temporary tables.
 func (t *Tx) checkKeptLocks() error {
 	for _, kept := range t.locks.List() {
 		if err := kept.Lock.Err(); errors.Is(err, ErrLockLost) {

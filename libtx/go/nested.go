@@ -27,7 +27,8 @@ func beginNested(ctx context.Context, front frontConn, options sql.TxOptions) (*
 		return nil, t.reject(resource, invalid("%s: an sql.Tx inside a transaction is a savepoint, which cannot have "+
 			"the isolation level %v; pass that level to Do with assent.Isolation", resource, options.Isolation))
 	}
-	// PostgreSQL's REPEATABLE READ would refuse the update of a row that another sql.Tx has changed since the read.
+	// Lock the reads at PostgreSQL's REPEATABLE READ too, because a real transaction at that level would refuse to
+	// update a row that another sql.Tx has changed since the read.
 	locksReads := options.Isolation == sql.LevelSerializable ||
 		options.Isolation == sql.LevelRepeatableRead && front.turnstile.kind == seam.PostgreSQL
 	var begin string
@@ -41,7 +42,7 @@ func beginNested(ctx context.Context, front frontConn, options sql.TxOptions) (*
 	return &nestedTx{front, ctx}, nil
 }
 
-// send runs inside the turnstile. It skips an empty text.
+// send executes a savepoint's statement, unless the text is empty. It runs inside the turnstile.
 func (n *nestedTx) send(ctx context.Context, text string) error {
 	if text == "" {
 		return nil
@@ -78,7 +79,8 @@ func (n *nestedTx) warnOfHooks() {
 
 func (n *nestedTx) Rollback() error {
 	g := n.front.turnstile
-	g.tx.gate.ForbidCommit(g.resource, n.ctx.Err()) // After that error database/sql rolls back by itself, and tells nobody.
+	// Forbid the commit if the context has ended, because database/sql then rolls back by itself and reports nothing.
+	g.tx.gate.ForbidCommit(g.resource, n.ctx.Err())
 	return n.end(func(ctx context.Context) error {
 		text, err := g.tx.gate.PlanRollback(n.front.owner)
 		if err == nil {

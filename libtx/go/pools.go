@@ -13,7 +13,8 @@ var (
 	lastBorrower atomic.Int64
 )
 
-// database/sql serves a random waiter, so one yield is too few. The limit ends the loop if the other waits for a login.
+// maxYields limits how often a borrower gives a connection back for another transaction. Once is not enough, because
+// database/sql serves a random waiter. The limit ends the loop if the other one is waiting for a login.
 const maxYields = 64
 
 // borrow takes a connection, and may wait for the pool. It fails if that wait could never end.

@@ -76,7 +76,7 @@ func encodeArgument(arg any) (seam.Value, error) {
 		}
 	case float32, float64:
 		return seam.Value{Type: seam.Float, Data: fmt.Sprint(v)}, nil
-	case bool: // 0 and 1 are the only spelling that all databases accept.
+	case bool: // Send 0 or 1, the only spelling that all databases accept.
 		if v {
 			return encodeArgument(1)
 		}

@@ -12,8 +12,9 @@ import (
 	"assent/internal/seam"
 )
 
-// A driver.Valuer returns JSON as bytes, but a JSON column takes only text. A binary column stores that text unchanged,
-// except that PostgreSQL's bytea interprets backslashes. Only then must the server say which type it expects.
+// This file sends JSON as text, because a driver.Valuer returns it as bytes and a JSON column takes only text. A binary
+// column stores that text unchanged, except that PostgreSQL's bytea interprets backslashes. So if the value has one, it
+// asks the server which type it expects.
 
 // retypeJSON turns the nth value of a statement into text if it is JSON, unless that would change it.
 func (t *Tx) retypeJSON(ctx context.Context, resource, text string, n int, value *seam.Value) error {
@@ -33,7 +34,8 @@ func (t *Tx) mayBeBytea(ctx context.Context, resource, text string, n int) (bool
 	if !rules.IsPreparable(text) {
 		return !strings.Contains(strings.ToLower(text), fmt.Sprintf("$%d::json", n)), nil
 	}
-	name := fmt.Sprint("assent_json_", time.Now().UnixNano()) // An interrupted probe may stay in the agent's session.
+	// Use a new name, because an interrupted probe may stay in the agent's session.
+	name := fmt.Sprint("assent_json_", time.Now().UnixNano())
 	if _, err := t.txn.Exec(ctx, resource, "PREPARE "+name+" AS "+text, nil); err != nil {
 		return true, err
 	}

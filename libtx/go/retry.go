@@ -65,7 +65,8 @@ func callInRun(ctx context.Context, r *rules.Run, work func(ctx context.Context)
 
 // sleep waits for a random time between half of the limit and the limit.
 func sleep(ctx context.Context, limit time.Duration) {
-	random := rand.New(rand.NewSource(time.Now().UnixNano())) // Before Go 1.20, the shared one is equal in all processes.
+	// Seed a new generator, because before Go 1.20 the shared one is equal in all processes.
+	random := rand.New(rand.NewSource(time.Now().UnixNano()))
 	timer := time.NewTimer(limit - time.Duration(random.Int63n(int64(limit/2))))
 	defer timer.Stop()
 	select {
@@ -84,7 +85,8 @@ func watchRunningTx() (isLeftAlone func() bool) {
 	return func() bool { return t.calls.Load() == calls }
 }
 
-// findRuns also finds the runs around a call that lacks their context.
+// findRuns returns the runs of Retry around a call. It also asks the goroutine, because the call may lack their
+// context.
 func findRuns(ctx context.Context) rules.Runs {
 	inContext, _ := ctx.Value(runsKey{}).([]rules.AnyRun)
 	onGoroutine, _ := running.FindRetry().(rules.Runs)

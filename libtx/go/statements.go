@@ -33,8 +33,8 @@ func (g *turnstile) NoteRows(text string, n int64) {
 
 func (g *turnstile) NoteTag(tag string) { g.tx.txn.NoteTag(g.link, tag) }
 
-// announce precedes each statement, and takes "" for an unknown one. libtx may need to mark the branch first, or to read
-// the session's counters.
+// announce shows libtx the statements that are about to run, and sends what libtx needs first: the branch's marker, or
+// a read of the session's counters. "" stands for an unknown statement.
 func (g *turnstile) announce(ctx context.Context, texts ...string) error {
 	if g.wire != nil {
 		if err := g.planMarker(ctx, texts); err != nil || g.marker == "" {
@@ -114,7 +114,7 @@ func (s statements) Open(ctx context.Context, call func(context.Context) (func()
 		return stream, err
 	}
 	g := s.turnstile
-	g.count(1) // The transaction's end must see the call.
+	g.count(1) // Count the waiting call, so that the transaction's end sees it.
 	defer g.count(-1)
 	select {
 	case g.line <- struct{}{}:
@@ -136,7 +136,7 @@ func (s statements) Open(ctx context.Context, call func(context.Context) (func()
 	}
 }
 
-// try returns a wait instead of running the call, unless it is the call's turn.
+// try runs the call if it is its turn. Otherwise it returns what the call must wait for.
 func (s statements) try(ctx context.Context, expired *rules.Wait,
 	call func(context.Context) (func() error, error)) (stream seam.Stream, wait *rules.Wait, err error) {
 	g, isSent := s.turnstile, false
@@ -166,7 +166,8 @@ func (s statements) read(ctx context.Context) *rules.Statement {
 	return statement
 }
 
-// identifyGoroutine spares the goroutine of the transaction's function the cost of a stack trace.
+// identifyGoroutine returns a number for this goroutine. That of the transaction's function gets a fixed one, which
+// saves a stack trace.
 func (t *Tx) identifyGoroutine() int64 {
 	if t.isOwnGoroutine() {
 		return math.MaxInt64
@@ -208,7 +209,7 @@ func (s statements) precede(ctx context.Context, statement *rules.Statement) err
 		g.hasWritten = false
 	}
 	if statement.IsMySQL && statement.ChoosesSchema() {
-		g.front.kept = nil // A prepared statement stays with the database in which it was prepared.
+		g.front.kept = nil // Forget the kept statements, because each stays with the database in which it was prepared.
 	}
 	if plan.MustCheckProbe {
 		g.checkProbe(ctx)

@@ -16,7 +16,7 @@ func (t *Tx) keepTrace() {
 	}
 }
 
-// startSpan returns nil unless a span records the commit.
+// startSpan starts the commit's span, and returns the function that ends it, or nil if no span records.
 func (t *Tx) startSpan() (end func(result error)) {
 	tracer := t.client.tracer.Load()
 	txn, ok := t.txn.(seam.TracedTxn)
@@ -35,7 +35,7 @@ func (t *Tx) startSpan() (end func(result error)) {
 	trace := txn.KeepTrace()
 	return func(result error) {
 		defer containTracerPanic()
-		// This package also detects commits that libtx cannot see.
+		// Override libtx's outcome, because this package also detects commits that libtx cannot see.
 		if e, ok := result.(*Error); ok && e.Code == ErrHazard {
 			trace.Outcome = "hazard"
 		} else if ok && e.Code == ErrHeuristic {
@@ -45,7 +45,7 @@ func (t *Tx) startSpan() (end func(result error)) {
 	}
 }
 
-// A committed transaction that looks failed would be repeated.
+// containTracerPanic only logs a tracer's panic, because a committed transaction that looks failed would be repeated.
 func containTracerPanic() {
 	if cause := recover(); cause != nil {
 		log.Printf("assent: the tracer has panicked; the transaction is not affected: %v", cause)

@@ -230,5 +230,5 @@ func (g *turnstile) isTidy() bool {
 func (g *turnstile) drain() {
 	g.lock <- struct{}{}
 	defer func() { <-g.lock }()
-	_ = g.stream.closeLocked() // It has noted the error.
+	_ = g.stream.closeLocked() // Ignore the error, which closeLocked has reported to the gate.
 }

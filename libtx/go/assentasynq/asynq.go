@@ -40,7 +40,7 @@ type router struct {
 	rdb      *redis.Client
 }
 
-// findTx returns nil and no error outside of a transaction.
+// findTx returns the call's transaction, or nil and no error outside of one.
 func (r router) findTx(ctx context.Context) (*assent.Tx, error) {
 	found, origin, err := seam.Find(ctx)
 	t, _ := found.(*assent.Tx)
@@ -78,7 +78,7 @@ func (r router) process(ctx context.Context, command redis.Cmder) error {
 		}
 		return r.rdb.Process(ctx, command)
 	case registersQueue(command):
-		// asynq registers a queue only once for each client, so a rollback must not undo that.
+		// Send it at once, because asynq registers a queue only once for each client, so a rollback must not undo that.
 		return r.askRedis(ctx, t, func(ctx context.Context) error { return r.rdb.Process(ctx, command) })
 	case name == "evalsha":
 		return redisfront.ErrNoScript

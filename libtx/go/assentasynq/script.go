@@ -55,8 +55,9 @@ type rehearsal struct {
 	freeKeys []string // the keys that those checks have found missing
 }
 
-// asynq expects the script's reply at once, but the script runs only at the commit. These lines surround its source, and
-// give it a redis.call that writes nothing. ARGV[1] has a digit for each key, which is 1 if the key counts as present.
+// These lines surround the script's source, and give it a redis.call that writes nothing. asynq expects the reply at
+// once, but the real script runs only at the commit. ARGV[1] has a digit for each key, which is 1 if the key counts as
+// present.
 const (
 	beforeSource = `
 local server, marks, ARGV, writes, free = redis, ARGV[1], {unpack(ARGV, 2)}, 0, {}

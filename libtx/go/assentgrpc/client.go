@@ -67,13 +67,13 @@ func (c caller) invoke(ctx context.Context, method string, request, reply any, c
 	switch {
 	case sendErr == nil:
 		return err
-	case err == nil: // The service has voted yes, but the program takes the request as failed.
+	case err == nil: // Withdraw the yes vote, because the program takes the request as failed.
 		err = call.Fail(sendErr)
 	}
 	return statusError{err, status.Convert(sendErr)}
 }
 
-// findVote returns an error if the call is lost.
+// findVote returns the vote in the trailer, or an error if the call is lost.
 func findVote(ctx context.Context, trailer metadata.MD, err error) (string, error) {
 	if votes := trailer[voteKey]; len(votes) > 0 && votes[0] != "" {
 		return votes[0], nil

@@ -25,7 +25,7 @@ func addToList(header http.Header, name, word string) {
 	header.Set(name, word)
 }
 
-// dropVotes also finds a name that the handler has written into the map in another case, and a trailer.
+// dropVotes removes the vote from the header, even as a trailer or under a name in another case.
 func dropVotes(header http.Header) {
 	for name := range header {
 		if strings.EqualFold(strings.TrimPrefix(name, http.TrailerPrefix), VoteHeader) {

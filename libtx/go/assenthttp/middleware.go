@@ -64,7 +64,7 @@ func (j *joiner) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if held == nil && errors.Is(err, assent.ErrDenied) {
 		status = http.StatusForbidden
 	}
-	if vote == "" { // The client is closed, for example. The caller's retry may reach another replica.
+	if vote == "" { // The client is closed, for example. Answer 503, so that a retry may reach another replica.
 		status = http.StatusServiceUnavailable
 	}
 	markJoined(w.Header(), vote)

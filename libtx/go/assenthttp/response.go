@@ -43,7 +43,7 @@ func (h *heldResponse) Unwrap() http.ResponseWriter { return h.to }
 func (h *heldResponse) WriteHeader(status int) {
 	switch {
 	case h.status != 0:
-	case status < 100 || status > 999: // net/http would panic too, but after the vote.
+	case status < 100 || status > 999: // Panic now, because net/http would do so only after the vote.
 		panic(fmt.Sprintf("assenthttp: %d is not a status code", status))
 	case status == http.StatusSwitchingProtocols:
 		_ = h.refuse("switches protocols")
@@ -66,7 +66,8 @@ func (h *heldResponse) Write(data []byte) (int, error) {
 
 func (h *heldResponse) Flush() { _ = h.FlushError() }
 
-// FlushError sends nothing. Proxies and encoders also flush a complete response, so only time reveals a stream.
+// FlushError sends nothing, and refuses a response that stays open too long after it. A flush alone shows no stream,
+// because proxies and encoders also flush a complete response.
 func (h *heldResponse) FlushError() error {
 	const streams = "streams its response"
 	h.WriteHeader(http.StatusOK)
@@ -87,7 +88,7 @@ func (h *heldResponse) FlushError() error {
 	return h.err
 }
 
-// stopWaiting follows the handler's end. It returns the final value of err.
+// stopWaiting stops the timer after the handler's end. It returns the final value of err.
 func (h *heldResponse) stopWaiting() error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -108,7 +109,8 @@ func (h *heldResponse) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	return nil, nil, h.refuse("takes over the connection")
 }
 
-// refuse also ends the handler's context, because an endless stream would keep the transaction's rows locked.
+// refuse refuses the response and ends the handler's context, because an endless stream would keep the transaction's
+// rows locked.
 func (h *heldResponse) refuse(what string) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -24,7 +24,8 @@ func newError(code assent.Code, format string, args ...any) *assent.Error {
 func (b backend) Begin(context.Context, string) (seam.Txn, error) { return b.newTxn() }
 
 func (b backend) newTxn() (*txn, error) {
-	var random [12]byte // The tests of several packages may share a server, where XA needs unique names.
+	// Use a random id, because the tests of several packages may share a server, where XA needs unique names.
+	var random [12]byte
 	if _, err := rand.Read(random[:]); err != nil {
 		return nil, newError(assent.ErrIO, "cannot make a transaction id: %v", err)
 	}

@@ -30,7 +30,7 @@ type owner struct {
 	task     *owner // the transaction that keeps the lock, or else the owner itself
 }
 
-// newOwner takes the transaction that waits for the owner's lock and keeps it, or nil.
+// newOwner returns an owner. within is the transaction that waits for its lock and keeps it, or nil.
 func newOwner(within seam.Txn) *owner {
 	o := &owner{isShared: map[string]bool{}}
 	o.task = o
@@ -102,7 +102,7 @@ func (o *owner) take(ctx context.Context, request seam.LockRequest) error {
 	return nil
 }
 
-// hold never turns an exclusive lock into a shared one. It needs locksMu.
+// hold records a lock, but never turns an exclusive one into a shared one. It needs locksMu.
 func (o *owner) hold(name string, isShared bool) {
 	wasShared, held := o.isShared[name]
 	o.isShared[name], holders[o] = isShared && (wasShared || !held), true

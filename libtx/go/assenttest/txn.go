@@ -178,7 +178,8 @@ func (t *txn) Rollback(context.Context) error { return t.end(assent.Aborted, nil
 func (t *txn) end(outcome assent.Outcome, err error) error {
 	t.closeCalls()
 	causes := make([]chan error, len(t.branches))
-	for i := range t.branches { // A silent server must not keep the rows of the others.
+	// End the branches in parallel, so that a hung server does not delay freeing the other locks.
+	for i := range t.branches {
 		causes[i] = make(chan error, 1)
 		go func(i int) { causes[i] <- t.branches[i].end() }(i)
 	}

@@ -20,7 +20,8 @@ import (
 
 const interruptInterval = 10 * time.Millisecond
 
-// Go has no identity for a goroutine, so each transaction is an owner, and each Lock outside of one.
+// lastOwner numbers the owners for deadlock detection: each transaction, and each Lock outside of one. Go has no
+// identity for a goroutine.
 var lastOwner atomic.Uint64
 
 // client implements seam.Backend.
@@ -81,7 +82,8 @@ var goNames = strings.NewReplacer("the transaction timeout", "Options.Transactio
 	"the commit timeout", "Options.CommitTimeout", "application_name:", "Options.ApplicationName:",
 	"enlist it or execute a statement on it", "call Tx.Conn or Tx.Exec for it")
 
-// reword names Go's options and calls. A database's message may quote the program's data, so it stays as it is.
+// reword replaces libtx's names of options and calls with Go's. It leaves a database's message alone, which may quote
+// the program's data.
 func reword(e *C.struct_tx_error) string {
 	text := C.GoString(&e.msg[0])
 	switch e.code {
@@ -93,7 +95,7 @@ func reword(e *C.struct_tx_error) string {
 	return goNames.Replace(text)
 }
 
-// explainAlone is for errors outside of a transaction, which have no txn_cause().
+// explainAlone describes an error outside of a transaction, for which there is no txn_cause().
 func explainAlone(e *C.struct_tx_error) fault.Fields {
 	found := fault.Fields{Code: int(e.code), Message: reword(e)}
 	switch e.code {
@@ -196,7 +198,7 @@ func (c *client) lockAs(ctx context.Context, owner C.uint64_t, request seam.Lock
 			}
 			return holder{handle}, nil
 		case <-cancelled:
-		case <-again: // An interrupt has no effect before the wait begins.
+		case <-again: // Repeat the interrupt, because it has no effect before the wait begins.
 		}
 		C.tx_lock_interrupt(c.handle, owner)
 	}
@@ -218,7 +220,7 @@ func (h holder) Release() error {
 	var e C.struct_tx_error
 	if C.tx_lock_release(h.handle, &e) != 0 {
 		found := explainAlone(&e)
-		found.Retryable = false // The work under the lock may be committed.
+		found.Retryable = false // Forbid a retry, because the work under the lock may be committed.
 		return fault.New(found)
 	}
 	return nil

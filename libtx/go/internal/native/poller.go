@@ -64,7 +64,7 @@ func (p *poller) watch(fd int, wakeup chan<- struct{}) error {
 	p.mu.Lock()
 	p.wakeups[int32(fd)] = wakeup
 	p.mu.Unlock()
-	const edgeTriggered = 1 << 31 // The type of syscall.EPOLLET differs between processors.
+	const edgeTriggered = 1 << 31 // Spell out syscall.EPOLLET, whose type differs between processors.
 	return syscall.EpollCtl(p.fd, syscall.EPOLL_CTL_ADD, fd,
 		&syscall.EpollEvent{Events: syscall.EPOLLIN | edgeTriggered, Fd: int32(fd)})
 }

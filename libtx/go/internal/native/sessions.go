@@ -12,8 +12,8 @@ import (
 	"assent/internal/seam"
 )
 
-// No pool reports that it has closed a connection, so a full cache forgets any one session. That costs a live one a few
-// queries at its next use.
+// A full cache forgets an arbitrary session, because no pool reports that it has closed a connection. If that session
+// is still alive, its next use costs a few more queries.
 const maxIdleSessions = 256
 
 // A session is libtx's memory of a database session. It keeps the key alive, so no other connection gets that address.
@@ -35,7 +35,7 @@ type sessionCache struct {
 }
 
 func newSession(key any, facts seam.Session) (session, error) {
-	// Never TX_TAGS: pgx shows only the last tag of a call and none after an error, and database/sql shows none.
+	// Leave out TX_TAGS: pgx shows only the last tag of a call and none after an error, and database/sql shows none.
 	var abilities C.uint
 	if facts.HasScriptValue {
 		abilities |= C.TX_SCRIPT_VALUE
@@ -43,7 +43,8 @@ func newSession(key any, facts seam.Session) (session, error) {
 	if facts.Wire != nil {
 		abilities |= C.TX_WARNINGS
 	}
-	if facts.Kind == seam.MySQL { // Tx forbids the commit after an error, and knows which ones a savepoint has undone.
+	// Promise TX_RAISES_ERRORS: Tx forbids the commit after an error that no savepoint has undone.
+	if facts.Kind == seam.MySQL {
 		abilities |= C.TX_RAISES_ERRORS
 	}
 	if facts.IsPlain {
@@ -68,7 +69,7 @@ func (c *sessionCache) take(key any) (session, bool) {
 	return s, ok
 }
 
-// put must precede the connection's return to its pool.
+// put caches a session. Call it before the connection returns to its pool.
 func (c *sessionCache) put(s session) {
 	c.trim(maxIdleSessions - 1)
 	c.mu.Lock()

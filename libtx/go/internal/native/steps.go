@@ -35,7 +35,8 @@ type peer struct {
 	err      error // the driver's first error in this operation
 }
 
-// newPeer avoids a context that can end, because a driver watches that with another goroutine during each request.
+// newPeer gives the peer a context that can end only if closing the socket is not enough, because a driver watches such
+// a context with another goroutine during each request.
 func newPeer(resource string, s session, link seam.Link) *peer {
 	p := &peer{resource: resource, session: s, link: link, ctx: context.Background()}
 	if s.socket == nil || s.mustCancel {
@@ -44,7 +45,7 @@ func newPeer(resource string, s session, link seam.Link) *peer {
 	return p
 }
 
-// close does not wait, because a driver may be stuck on a dead network.
+// close gives the connection up, and releases it in the background, because a driver may be stuck on a dead network.
 func (p *peer) close() {
 	if p.isClosed {
 		return
@@ -141,8 +142,8 @@ func (t *txn) findPeer() *peer {
 	panic("assent: libtx has named a connection that is not enlisted")
 }
 
-// executeHere saves two hand-overs between goroutines. It releases mu. Meanwhile executeAside and tick run the steps,
-// so that a silent server holds up neither the other branches nor a timeout.
+// executeHere runs the request on the transaction's goroutine, which saves two hand-overs. It releases mu meanwhile,
+// and executeAside and tick run the steps, so that a silent server delays neither the other branches nor a timeout.
 func (t *txn) executeHere(p *peer) seam.Reply {
 	t.tickWithin(blindInterval)
 	t.isExecuting = true
@@ -168,7 +169,8 @@ func (t *txn) executeAside(p *peer) {
 	}
 }
 
-// tickWithin keeps an earlier tick. An early step is harmless, and setting a timer can wake another thread.
+// tickWithin makes the timer fire within the limit. It keeps an earlier tick, because an early step is harmless, and
+// setting a timer can wake another thread.
 func (t *txn) tickWithin(limit time.Duration) {
 	switch at := time.Now().Add(limit); {
 	case t.timer == nil:
@@ -258,7 +260,7 @@ func (t *txn) reply(p *peer, answer seam.Reply) {
 	if p.isBusy = false; p.err == nil {
 		p.err = answer.Err
 	}
-	C.txn_reply(t.handle, p.request, &reply, nil) // If it fails, the operation's result says so.
+	C.txn_reply(t.handle, p.request, &reply, nil) // Ignore the code: the operation's result reports a failure.
 }
 
 func (t *txn) takeResult(ctx context.Context) error {

@@ -17,12 +17,12 @@ func (t *txn) KeepTrace() *seam.Trace {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.trace == nil {
-		t.trace = &seam.Trace{Outcome: "in_doubt"} // It stays if libtx cannot describe the end.
+		t.trace = &seam.Trace{Outcome: "in_doubt"} // This outcome stays if libtx cannot describe the end.
 	}
 	return t.trace
 }
 
-// readTrace runs before txn_free(). The caller holds mu.
+// readTrace copies libtx's trace for the span. Call it before txn_free(), with mu held.
 func (t *txn) readTrace() {
 	if t.trace == nil {
 		return

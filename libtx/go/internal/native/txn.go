@@ -32,7 +32,7 @@ type txn struct {
 
 	forbidsRetry bool // after the end; needs mu
 
-	request       *C.struct_tx_request // apart, because cgo checks the whole object for pointers
+	request       *C.struct_tx_request // allocated separately, because cgo checks the whole object for pointers
 	ctx           context.Context      // the operation's context, until its end has interrupted the operation
 	isDone        bool                 // the operation's result is in request
 	isExecuting   bool                 // the transaction's goroutine is in executeHere
@@ -69,7 +69,7 @@ func (t *txn) open(ctx context.Context, name string,
 	if name != "" {
 		var a arena
 		defer a.free()
-		C.txn_set_name(handle, a.bytes(strings.ReplaceAll(name, "\x00", "?"))) // It cuts a long one.
+		C.txn_set_name(handle, a.bytes(strings.ReplaceAll(name, "\x00", "?"))) // libtx truncates a long name.
 	}
 	return t, nil
 }
@@ -84,13 +84,15 @@ func (t *txn) explain(e *C.struct_tx_error) fault.Fields {
 func (t *txn) explainCause(e *C.struct_tx_error, cause *C.struct_tx_cause) fault.Fields {
 	err := fault.Fields{Code: int(e.code), Message: reword(e), Resource: C.GoString(&cause.resource[0]),
 		SQLState: C.GoString(&cause.sqlstate[0]), Number: int(cause.number), Retryable: cause.is_temporary != 0}
-	if err.Code != fault.Locked { // The transaction may go on, and reading its id would change how it commits.
+	// Leave the id out of ErrLocked: the transaction may go on, and reading its id changes how it commits.
+	if err.Code != fault.Locked {
 		err.TransactionID = C.GoString(C.txn_id(t.handle))
 	}
 	return err
 }
 
-// describe closes the link if it fails. It ends with ctx, even if the driver does not.
+// describe calls link.Describe, and closes the link if that fails. It returns when ctx ends, even if the driver does
+// not.
 func describe(ctx context.Context, link seam.Link) (seam.Session, error) {
 	var facts seam.Session
 	done := make(chan error, 1)
@@ -135,7 +137,7 @@ func (t *txn) Enlist(ctx context.Context, resource string, link seam.Link, modes
 	if s.wire != nil && s.wire.Status() == 'I' {
 		flags, wire = C.TXN_ANNOUNCED, s.wire
 	} else if s.kind == seam.MySQL {
-		flags = C.TXN_ANNOUNCED // It counts only with TX_ANNOUNCES.
+		flags = C.TXN_ANNOUNCED // libtx ignores it without TX_ANNOUNCES.
 	} else if link.WasIdle() {
 		flags = C.TXN_IDLE
 	}
@@ -145,7 +147,8 @@ func (t *txn) Enlist(ctx context.Context, resource string, link seam.Link, modes
 	var a arena
 	name := a.text(resource)
 	err := t.run(ctx, &a, func(e *C.struct_tx_error) C.int { return C.txn_enlist(t.handle, name, s.handle, flags, e) })
-	if fault.Is(err, fault.Statement) && !p.isClosed { // It would fail again, for example if it was left in a transaction.
+	// Discard the connection, because it would fail again, for example if it was left in a transaction.
+	if fault.Is(err, fault.Statement) && !p.isClosed {
 		link.Discard()
 	}
 	return s.kind, wire, err
@@ -233,7 +236,7 @@ func (t *txn) CommitLast(resource string) error {
 	return t.call(resource, func(name *C.char, e *C.struct_tx_error) C.int { return C.txn_commit_last(t.handle, name, e) })
 }
 
-// withPeer does nothing if the link is given up, or the transaction is over.
+// withPeer calls use with the link's peer, unless the link is given up or the transaction is over.
 func (t *txn) withPeer(link seam.Link, use func(*peer)) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -308,7 +311,7 @@ func (t *txn) Commit(wait bool) error {
 	}
 	err := t.end(context.Background(), func(e *C.struct_tx_error) C.int { return C.txn_start_commit(t.handle, when, e) })
 	if e, ok := fault.Find(err); ok && C.tx_result_of(C.int(e.Code)) == C.TX_RESULT_COMMITTED {
-		return nil // An error would invite a second run.
+		return nil // Report success, because an error would invite a second run.
 	}
 	return err
 }
@@ -317,7 +320,8 @@ func (t *txn) Rollback(ctx context.Context) error {
 	t.isRollingBack = true
 	err := t.end(ctx, func(e *C.struct_tx_error) C.int { return C.txn_start_rollback(t.handle, e) })
 	for _, p := range t.peers {
-		if p.isClosed && p.session.tag != "" { // Without a commit, no branch is prepared.
+		// Kill the session to free its locks. That is safe, because no branch is prepared.
+		if p.isClosed && p.session.tag != "" {
 			go p.link.(seam.Killable).KillSession(p.session.tag)
 		}
 	}
@@ -333,7 +337,9 @@ func (t *txn) end(ctx context.Context, start func(*C.struct_tx_error) C.int) err
 		hasStarted = code == 0
 		return code
 	})
-	if e, ok := fault.Find(err); ok && e.SQLState == "" && e.Number == 0 { // The fault may be the server's identity or role.
+	// Discard the blamed connection if the error has no code from the database, because it may lead to the wrong
+	// server or a standby.
+	if e, ok := fault.Find(err); ok && e.SQLState == "" && e.Number == 0 {
 		for _, p := range t.peers {
 			if p.resource == e.Resource && !p.isClosed {
 				p.link.Discard()

@@ -2,8 +2,8 @@ package rules
 
 import "assent/internal/fault"
 
-// CheckCall returns an error if the transaction cannot commit. A service that lacks its middleware would keep the
-// request's work all the same. The error is temporary exactly if the first failure was.
+// CheckCall returns an error if the transaction cannot commit, because a service that lacks its middleware would commit
+// the request alone. The error is temporary exactly if the first failure was.
 func (g *Gate) CheckCall(service string) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -37,7 +37,7 @@ func (b *branch) checkForGood() error {
 	return b.checkStranded()
 }
 
-// noteWrites precedes each statement of a joined transaction.
+// noteWrites notes whether a statement of a joined transaction may write, after which the service cannot abstain.
 func (g *Gate) noteWrites(s *Statement) {
 	for i := 0; i < len(s.Texts) && !g.mustRefuse; i++ {
 		g.mustRefuse = !(lexer{rest: s.Texts[i], isMySQL: s.IsMySQL}).isRead() && !isHousekeeping(s.Texts[i])

@@ -116,7 +116,7 @@ func IsLoss(err error) bool {
 		}
 	}
 	var network *net.OpError
-	// The two texts are all that go-sql-driver and pgx offer.
+	// Compare the texts, because go-sql-driver and pgx offer nothing else.
 	return errors.As(err, &network) || err.Error() == "invalid connection" ||
 		strings.HasSuffix(err.Error(), "conn closed")
 }
@@ -128,7 +128,8 @@ func ExplainConnect(ctx context.Context, resource string, err error) error {
 	}
 	reason := ctx.Err()
 	if deadline, ok := ctx.Deadline(); ok && reason == nil && !time.Now().Before(deadline) {
-		reason = context.DeadlineExceeded // The socket's copy of the deadline can fire first.
+		// Check the time too, because the socket's copy of the deadline can fire first.
+		reason = context.DeadlineExceeded
 	}
 	if reason != nil && !errors.Is(err, reason) {
 		err = interrupted{err, reason}

@@ -96,7 +96,7 @@ func (g *Gate) NoteEnd() {
 	g.state.Halt = nil
 }
 
-// ForbidCommit lets further calls through, unlike Stop. It does nothing if err is nil.
+// ForbidCommit forbids the commit, unless err is nil. Unlike Stop, it lets further calls through.
 func (g *Gate) ForbidCommit(resource string, err error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -130,7 +130,7 @@ func (g *Gate) NoteError(ctx context.Context, resource string, err, deadlock err
 			Retryable: true, Err: err})
 	case found.Number == numberRefusedInBranch, found.SQLState == SQLStateInFailedTransaction:
 		return err
-	case isServers: // A savepoint can undo it.
+	case isServers: // Only record it, because a savepoint can undo it.
 		if g.state.Refusal = (Failure{resource, err}); found.IsTemporary() {
 			g.state.Conflict = g.state.Refusal
 		}

@@ -5,8 +5,9 @@ import (
 	"strings"
 )
 
-// A handler's own transactions end PostgreSQL's SET LOCAL, such as its choice of a tenant. In a joined transaction they
-// end nothing, so the old values are restored before the connection's next statement.
+// This file restores the settings that a handler's SET LOCAL has changed, such as its choice of a tenant, before the
+// connection's next statement. The handler expects its own transaction's end to do that, but inside a joined
+// transaction that ends nothing on the server.
 
 // A local is a setting's value from before SET LOCAL.
 type local struct {

@@ -88,7 +88,7 @@ func (l *Locks[L]) Leave(k *KeptLock[L]) (mustRelease bool) {
 	return k.IsGranted && k.users == 0 && l.isOver
 }
 
-// CountOwn takes 1 before the transaction asks for a lock of its own, and -1 if that has failed.
+// CountOwn counts the locks of Tx.Lock. Pass 1 before the request, and -1 if that has failed.
 func (l *Locks[L]) CountOwn(name string, isShared bool, change int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -112,8 +112,8 @@ func (l *Locks[L]) Has(key LockKey) bool {
 	return l.byKey[key] != nil
 }
 
-// Find returns a granted lock that the transaction wants for itself, or nil. A shared one would block the request for an
-// exclusive one. If that has no users, Find forgets it, and the caller must release it.
+// Find returns the kept lock for a request of Tx.Lock, or nil unless it is granted. If it is shared and unused, and the
+// request is exclusive, Find forgets it, and the caller must release it, because it would block the request.
 func (l *Locks[L]) Find(key LockKey, isShared bool) (k *KeptLock[L], mustRelease bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

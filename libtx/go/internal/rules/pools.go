@@ -35,15 +35,15 @@ type PoolWait struct {
 	err error // why Cancel was called
 }
 
-// Holds reports whether b has a connection. Otherwise BeginWait never ends its wait.
+// Holds reports whether b has a connection. BeginWait can end its wait only if it has.
 func (p *Pools) Holds(b *Borrower) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return len(b.held) > 0
 }
 
-// BeginWait precedes the request. If that closes a circle, it ends the wait of the youngest transaction in there.
-// Nothing else can close one: a transaction that gets a connection stops waiting.
+// BeginWait notes a request before it is made. If that closes a circle, it ends the wait of the youngest transaction in
+// there. Nothing else can close one: a transaction that gets a connection stops waiting.
 func (p *Pools) BeginWait(b *Borrower, wait *PoolWait) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -113,7 +113,7 @@ func (p *Pools) MustYield(b *Borrower, wait *PoolWait) bool {
 	return false
 }
 
-// EndWait follows the request. If that has failed because BeginWait has ended it, EndWait returns the reason.
+// EndWait notes the request's result. If it has failed because BeginWait has ended it, EndWait returns the reason.
 func (p *Pools) EndWait(b *Borrower, wait *PoolWait, hasConnection bool) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -130,7 +130,7 @@ func (p *Pools) EndWait(b *Borrower, wait *PoolWait, hasConnection bool) error {
 	return nil
 }
 
-// Leave must precede the return of the transaction's connections.
+// Leave forgets the transaction's connections. Call it before they return to their pools.
 func (p *Pools) Leave(b *Borrower) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -78,7 +78,7 @@ func (rs Runs) With(more Runs) Runs {
 	return all
 }
 
-// NoteWork precedes work that may commit. It refuses that if one of the runs has been repeated.
+// NoteWork counts work that is about to run and may commit. It refuses the work if one of the runs has been repeated.
 func (rs Runs) NoteWork() error {
 	isLate := false
 	for _, r := range rs {
@@ -99,7 +99,8 @@ func (rs Runs) NoteRollback() {
 	}
 }
 
-// NoteOutside precedes a statement outside of a transaction. plain is the driver's own transaction around it, or nil.
+// NoteOutside counts a statement outside of a transaction as work, unless it is harmless. Call it before the statement
+// runs. plain is the driver's own transaction around it, or nil.
 func (rs Runs) NoteOutside(text string, plain *PlainTx) error {
 	if plain != nil {
 		rs = rs.With(plain.Runs)
@@ -128,5 +129,5 @@ type PlainTx struct {
 	written Runs // those that count it as work
 }
 
-// NoteRollback must be called at most once.
+// NoteRollback takes its writes back from the runs. Call it at most once.
 func (p *PlainTx) NoteRollback() { p.written.NoteRollback() }

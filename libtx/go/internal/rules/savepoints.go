@@ -114,8 +114,8 @@ func (b *branch) apply(effect Effect, start savepoint) savepoint {
 	return found
 }
 
-// noteEffects follows a call on a connection. If it has failed, any of its statements may or may not have run, so it
-// assumes whichever is more likely to forbid the commit. It returns an error if work is lost.
+// noteEffects applies a call's savepoint commands. If the call has failed, any of its statements may or may not have
+// run, so it assumes whichever is more likely to forbid the commit. It returns an error if work is lost.
 func (h *history) noteEffects(b *branch, s *Statement, hasFailed bool) (lost error) {
 	if s.probe != nil {
 		b.probe = s.probe
@@ -218,7 +218,7 @@ func (g *Gate) NoteRemote(resource, text string, wrote Wrote) {
 	if wrote == WroteSomething || wrote == WroteUnknown && !IsRead(text) {
 		g.addCall(b, "")
 	}
-	if len(b.savepoints) > 0 { // The text may have moved a savepoint that a later return names.
+	if len(b.savepoints) > 0 { // Move the savepoints that the text names, because it may have set them anew.
 		for _, name := range listSavepoints(text) {
 			b.push(name, savepoint{calls: g.calls})
 		}
@@ -263,7 +263,7 @@ type probe struct {
 	lost        error // or nil
 }
 
-// makeProbe returns nil if even a return to the oldest savepoint would leave nothing behind.
+// makeProbe returns a probe for a text, or nil if even a return to the oldest savepoint would leave nothing behind.
 func (h *history) makeProbe(b *branch, owner *Nested) *probe {
 	if len(b.savepoints) == 0 {
 		return nil

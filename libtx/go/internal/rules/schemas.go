@@ -2,8 +2,8 @@ package rules
 
 import "strings"
 
-// Each sql.Tx and sql.Conn may choose a tenant's schema for the session that it takes to be its own. Inside a transaction
-// they share one, so the statements of one must not run under the choice of another.
+// This file keeps the statements of one sql.Tx or sql.Conn from running under another's choice of a tenant's schema.
+// Each takes the session for its own, but inside a transaction they share one.
 
 // A Session is an sql.Tx or sql.Conn inside a transaction. Its zero value is ready.
 type Session struct{ schema string }
@@ -65,7 +65,7 @@ func (b *branch) checkSchema(s *Statement) error {
 		"chosen "+now.schema+" on the connection that they share; finish the work for one tenant before you begin the next")
 }
 
-// noteSchema follows a statement that has succeeded.
+// noteSchema records the schema that a successful statement has chosen.
 func (b *branch) noteSchema(s *Statement) {
 	if !s.ChoosesSchema() {
 		return

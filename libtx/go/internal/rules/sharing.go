@@ -94,7 +94,7 @@ func (g *Gate) NoteRenewal(s *Statement) {
 	b.push(n.name, n.start)
 }
 
-// noteWork follows each statement.
+// noteWork counts a statement that has ended, and notes whose work it was.
 func (b *branch) noteWork(s *Statement, hasFailed bool) {
 	n := s.Owner
 	if n != nil {
@@ -114,7 +114,7 @@ func (b *branch) noteWork(s *Statement, hasFailed bool) {
 	b.work++
 }
 
-// noteBegin follows the first statement of a nested transaction, if that has succeeded.
+// noteBegin marks a nested transaction as open, after its first statement has succeeded.
 func (b *branch) noteBegin(n *Nested) {
 	b.open++
 	_, n.start = b.find(n.name)
@@ -225,8 +225,8 @@ type Wait struct {
 	statements int // the holder's count at the start
 }
 
-// FindWait must precede CheckStatement. It returns nil if the statement's turn has come. expired is the statement's
-// previous Wait if that has lasted too long, or else nil.
+// FindWait returns what the statement must wait for, or nil if its turn has come. Call it before CheckStatement.
+// expired is the statement's previous Wait if that has lasted too long, or else nil.
 func (g *Gate) FindWait(s *Statement, expired *Wait) *Wait {
 	g.mu.Lock()
 	defer g.mu.Unlock()

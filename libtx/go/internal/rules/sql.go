@@ -103,7 +103,7 @@ func (l *lexer) skipBlock() (verb Verb) {
 	return verb
 }
 
-// classify looks ahead on a copy of the lexer.
+// classify returns the effect of the statement that starts with first. It looks ahead on a copy of the lexer.
 func (l lexer) classify(first string) Effect {
 	ends := isOneOf(first, "COMMIT", "ROLLBACK")
 	switch {

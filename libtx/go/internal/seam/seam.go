@@ -28,7 +28,7 @@ const RollbackGrace = 2 * time.Second
 // IdleHolderLimit is how long a statement waits for an sql.Tx that holds rows and sends nothing. Only tests change it.
 var IdleHolderLimit = time.Second
 
-// ToMilliseconds rounds up, because 0 has a meaning of its own.
+// ToMilliseconds rounds up, so that a short time does not become 0, which has a meaning of its own.
 func ToMilliseconds(d time.Duration) int {
 	return int(math.Max(0, math.Min(math.Ceil(float64(d)/float64(time.Millisecond)), math.MaxInt32)))
 }
@@ -52,7 +52,8 @@ var (
 	// Find returns the *assent.Tx that a call with this context comes from, or nil. It refuses the origin OtherCopy.
 	Find func(ctx context.Context) (tx any, origin Origin, err error)
 
-	// NoteOutside precedes a write outside of any transaction, which assent.Retry must not repeat. It may refuse that.
+	// NoteOutside reports that a write outside of any transaction follows, which assent.Retry must not repeat. It may
+	// refuse the write.
 	NoteOutside func(ctx context.Context) error
 
 	// FindCaller returns the *assent.Tx that a request to a service belongs to, or nil. It refuses a request that might
@@ -181,7 +182,8 @@ type Session struct {
 	Wire           Wire     // or nil
 }
 
-// FindSocket returns nil for a tunnel or another type of the program's own, whose Close may wait or leave a Read waiting.
+// FindSocket returns the TCP or Unix socket behind conn. It returns nil for a tunnel or another type of the program's
+// own, whose Close may wait or leave a Read waiting.
 func FindSocket(conn net.Conn) net.Conn {
 	switch c := conn.(type) {
 	case *net.TCPConn, *net.UnixConn:
@@ -234,7 +236,7 @@ type Link interface {
 	// Key returns a pointer that identifies the database session across uses of the pool, or nil.
 	Key() any
 
-	// Describe is called only if the key is unknown.
+	// Describe returns the facts about the session. It is called only if the key is unknown.
 	Describe(ctx context.Context) (Session, error)
 
 	// Run executes SQL unchanged, and reads all results. If the server is silent, it may outlast ctx.
@@ -265,7 +267,7 @@ type Killable interface {
 	// TagSession returns a name by which KillSession finds the session, or "" if the server refuses.
 	TagSession(ctx context.Context) string
 
-	// KillSession may be called after Release.
+	// KillSession ends the session with this tag. It may be called after Release.
 	KillSession(tag string)
 }
 
@@ -279,13 +281,13 @@ type Keepable interface {
 
 // A Backend is libtx, or its stand-in for tests. Its errors are of the type *assent.Error.
 type Backend interface {
-	// Begin gets "" for a transaction without a name.
+	// Begin begins a transaction. name is "" if it has none.
 	Begin(ctx context.Context, name string) (Txn, error)
 
-	// Join returns a vote with its error, if it has one. callers is nil to admit all.
+	// Join joins a caller's transaction. With an error it may also return a vote. callers is nil to admit all.
 	Join(ctx context.Context, name, callContext string, callers []string) (t Txn, vote string, err error)
 
-	// Lock may go on in the background after ctx is cancelled: the caller does not wait, and releases a late lock.
+	// Lock takes a named lock. It may go on after ctx is cancelled: the caller does not wait, and releases a late lock.
 	Lock(ctx context.Context, request LockRequest) (Holder, error)
 
 	// Outcome returns an assent.Outcome.
@@ -323,7 +325,7 @@ type Txn interface {
 	NoteTag(link Link, tag string)
 	NoteStatus(link Link, status byte)
 
-	// NoteNotify follows a NOTIFY or LISTEN that has succeeded. It may use the link.
+	// NoteNotify reports a NOTIFY or LISTEN that has succeeded. It may use the link.
 	NoteNotify(ctx context.Context, link Link) error
 
 	// Announce is tx_conn_announce(). "" stands for NULL.
@@ -332,7 +334,7 @@ type Txn interface {
 	// Abandon makes the rollback treat an enlisted link as lost. The caller must release it.
 	Abandon(link Link)
 
-	// ID may also be called after the end.
+	// ID returns the transaction's id, also after the end.
 	ID() string
 
 	// Check returns an error if the transaction is the victim of a deadlock.

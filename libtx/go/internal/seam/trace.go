@@ -23,6 +23,7 @@ type Trace struct {
 
 // A TracedTxn is a Txn that can describe its end.
 type TracedTxn interface {
-	// KeepTrace may be called at any time. If that is before the transaction's end, the end fills the result.
+	// KeepTrace returns the trace that the transaction's end fills. It may be called at any time, but a first call
+	// after the end gets an unfilled one.
 	KeepTrace() *Trace
 }

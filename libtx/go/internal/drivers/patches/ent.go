@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// ent's OnCommit wraps the commit in the program's functions, and tells the driver nothing. So the stack is all that
-// shows such a hook. It lies between the frames of these generated methods.
+// This file finds ent's OnCommit hooks on the stack, between the frames of these generated methods. Nothing else shows
+// them: ent wraps the commit in the program's functions, and tells the driver nothing.
 const entCommitFunc, entCommit = ".CommitFunc.Commit", ".(*Tx).Commit"
 
 // FindEntHooks returns the frames of the OnCommit hooks that have led to this call.

@@ -33,7 +33,7 @@ func findVersion(module string) string {
 	return versions[module]
 }
 
-// isBelow compares the leading numbers of two versions. A text without any is below nothing.
+// isBelow compares the leading numbers of two versions. It returns false if version has no numbers.
 func isBelow(version, limit string) bool {
 	var have, want [3]int
 	if n, _ := fmt.Sscanf(version, "v%d.%d.%d", &have[0], &have[1], &have[2]); n == 0 {

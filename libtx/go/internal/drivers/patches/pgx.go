@@ -6,8 +6,8 @@ import (
 	"sync"
 )
 
-// The gate must read each statement, but pgx has no public way to learn the SQL behind a prepared statement's name.
-// pgx 4 and early versions of pgx 5 also hide that of a batch.
+// This file reads the SQL behind a prepared statement's name from a private field, because the gate must see each
+// statement. It does the same for a batch, whose SQL is private in pgx 4 and early versions of pgx 5.
 
 const preparedField = "preparedStatements"
 

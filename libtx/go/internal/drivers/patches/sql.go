@@ -5,8 +5,8 @@ import (
 	"reflect"
 )
 
-// These save requests or goroutines. Each takes the driver's connection, which must be unused: lib/pq writes its fields
-// from another goroutine during a COPY.
+// The functions in this file read a driver's private fields, to save requests or goroutines. The connection must be
+// unused, because lib/pq writes its fields from another goroutine during a COPY.
 
 // readNumber returns 0 if the connection has none of the fields.
 func readNumber(conn any, names ...string) uint32 {

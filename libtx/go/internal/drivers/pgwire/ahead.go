@@ -1,8 +1,8 @@
 package pgwire
 
-// Neither driver can send BEGIN in the round trip of a statement. So this file writes it to the socket, and removes its
-// answers from what the driver reads next. It uses the extended protocol without a Sync: if BEGIN fails, the server
-// skips the statement, which would otherwise commit alone. PostgreSQL manual, "Message Flow", "Extended Query".
+// This file writes BEGIN to the socket, and removes its answers from what the driver reads next, because neither driver
+// can send it in the round trip of a statement. It uses the extended protocol without a Sync: if BEGIN fails, the
+// server skips the statement, which would otherwise commit alone. PostgreSQL manual, "Message Flow", "Extended Query".
 
 import (
 	"encoding/binary"
@@ -35,7 +35,8 @@ type ahead struct {
 	size, seen int
 }
 
-// send returns false if it has sent nothing. A failure closes the connection, so the driver's next call reports it.
+// send writes BEGIN, or returns false if the driver has unread bytes. A failure closes the connection, so the driver's
+// next call reports it.
 func (a *ahead) send(text string) bool {
 	if !a.parts.IsDrained() {
 		return false

@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// This code marks a mere notice, because older drivers show the severity only in the server's language.
+	// Recognize a mere notice by this code, because older drivers show the severity only in the server's language.
 	sqlStateNotice = "00000"
 
 	// libtx's check for a reader fails with this if the branch has written after all.
@@ -90,8 +90,8 @@ func (w *wire) Run(ctx context.Context, link seam.Link, text string, isScript bo
 
 func (w *wire) Status() byte { return *w.parts.Status }
 
-// Begin sends BEGIN ahead only if the server has no reason to refuse it, because that would cost the connection. A
-// pooler may not follow a simple query after an extended one without a Sync.
+// Begin sends BEGIN ahead only if the server has no reason to refuse it, because that would cost the connection. It
+// never does so through a pooler, which may mishandle a simple query after an extended one without a Sync.
 func (w *wire) Begin(ctx context.Context, link seam.Link, modes seam.Modes) error {
 	text, isSerializable := "BEGIN"+modes.String(), modes.Isolation == sql.LevelSerializable
 	if w.isDirect && (w.allowsSerializable || !isSerializable) && w.ahead.send(text) {

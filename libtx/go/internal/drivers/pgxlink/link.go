@@ -38,7 +38,7 @@ type Method struct {
 	functions sync.Map
 }
 
-// Call takes the receiver first.
+// Call calls the method. The first argument is the receiver.
 func (m *Method) Call(args ...reflect.Value) []reflect.Value {
 	function, ok := m.functions.Load(args[0].Type())
 	if !ok {
@@ -94,7 +94,7 @@ func (r reflectedResults) ResultReader() Result {
 
 // Run executes text with the simple protocol, for a caller that does not import pgx. Reflection calls the public methods.
 func Run(ctx context.Context, conn PgConn, text string) seam.Reply {
-	// As a value of the interface's own type, ctx needs no check of its methods.
+	// Pass ctx as a value of the interface's own type, which saves reflection a check of its methods.
 	reader := exec.Call(reflect.ValueOf(conn), reflect.ValueOf(&ctx).Elem(), reflect.ValueOf(text))[0]
 	return ReadValue[Result](reflectedResults{reader.Interface().(resultList)})
 }
@@ -160,7 +160,7 @@ func (l *link[C]) Run(ctx context.Context, text string, _ bool) seam.Reply {
 	return l.run(ctx, l.Conn, text)
 }
 
-// Release relies on the pool to drop a closed connection.
+// Release returns the connection to the pool, which drops it if it is closed.
 func (l *link[C]) Release(mustClose bool) {
 	if mustClose || l.isSoiled {
 		ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)

@@ -1,7 +1,8 @@
 package pgxlink
 
-// pgx's own results would read from the connection after it has gone to another transaction. These pass every call
-// through the turnstile. Tag stands for pgconn.CommandTag, and Field for the description of a column.
+// The results in this file pass every call through the turnstile, because pgx's own would read from the connection
+// after it has gone to another transaction. Tag stands for pgconn.CommandTag, and Field for the description of a
+// column.
 
 import (
 	"context"
@@ -79,7 +80,7 @@ func Query[Tag interface{ RowsAffected() int64 }, Field any](ctx context.Context
 		if r.raw, err = query(ctx); err != nil {
 			return nil, err
 		}
-		r.fields = append(r.fields, r.raw.FieldDescriptions()...) // The connection reuses its slice.
+		r.fields = append(r.fields, r.raw.FieldDescriptions()...) // Copy them, because the connection reuses its slice.
 		return func() error {
 			r.raw.Close()
 			r.tag = r.raw.CommandTag()
@@ -157,7 +158,7 @@ type row struct {
 
 var errNotScanned = errors.New("nobody has seen the result of QueryRow; call its Scan")
 
-// QueryRow gets pgx.ErrNoRows, which is an answer and must not forbid the commit.
+// QueryRow runs a query for one row. noRows is pgx.ErrNoRows, which counts as an answer and does not forbid the commit.
 func QueryRow(ctx context.Context, turnstile seam.Passage, noRows error, query func(context.Context) Scanner) Scanner {
 	r := &row{noRows: noRows}
 	r.reader = open(ctx, turnstile, func(ctx context.Context) (func() error, error) {
@@ -166,7 +167,7 @@ func QueryRow(ctx context.Context, turnstile seam.Passage, noRows error, query f
 			if r.isScanned {
 				return nil
 			}
-			_ = r.raw.Scan() // Nothing else frees the connection.
+			_ = r.raw.Scan() // Scan anyway, because nothing else frees the connection.
 			return errNotScanned
 		}, nil
 	})
@@ -198,7 +199,7 @@ type Batch struct {
 	text       string       // of the latest one
 }
 
-// SendBatch needs the Close of pgx.BatchResults from send.
+// SendBatch sends a batch through the turnstile. send must return the Close of its pgx.BatchResults.
 func SendBatch(ctx context.Context, turnstile seam.Turnstile, batch patches.Batch,
 	send func(context.Context) (close func() error)) *Batch {
 	texts, err := patches.ListBatch(batch)

@@ -7,7 +7,7 @@ import (
 	"assent/internal/seam"
 )
 
-// PresetIsolation precedes the begin, after which MariaDB and MySQL refuse a level.
+// PresetIsolation sets the level on MariaDB and MySQL. Call it before the begin, after which they refuse a level.
 func (l *Link) PresetIsolation(ctx context.Context, level sql.IsolationLevel) error {
 	if level == sql.LevelDefault {
 		return nil
@@ -19,5 +19,5 @@ func (l *Link) PresetIsolation(ctx context.Context, level sql.IsolationLevel) er
 	return l.Run(ctx, "SET TRANSACTION ISOLATION LEVEL "+level.String(), true).Err
 }
 
-// NoteBegin reports that the branch has used the level up.
+// NoteBegin reports that the branch has begun, so the preset level no longer waits for the session's next transaction.
 func (l *Link) NoteBegin() { l.hasLevel = false }

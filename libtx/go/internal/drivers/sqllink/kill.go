@@ -9,15 +9,16 @@ import (
 	"time"
 )
 
-// go-sql-driver cancels a statement by closing the socket. MariaDB and MySQL let it run on, with the branch's locks, so
-// another connection must kill the session. Behind a load balancer or after a restart, the session's number can be a
-// stranger's. Each session therefore holds a user-level lock with a random name, its tag, and the server looks that up.
+// This file kills a cancelled statement's session from another connection. go-sql-driver only closes the socket, and
+// MariaDB and MySQL let the statement run on with the branch's locks. The server finds the session by its tag, a
+// user-level lock with a random name, because behind a load balancer or after a restart its number can be another's.
 
 const killTimeout = 10 * time.Second
 
 var tagPattern = regexp.MustCompile(`^assent\.[0-9a-f]{32}$`)
 
-// TagSession returns "" if the server refuses. A session that has a tag keeps it, so that locks do not pile up.
+// TagSession takes the session's tag and returns it, or "" if the server refuses. A session that has a tag keeps it, so
+// that locks do not pile up.
 func (l *Link) TagSession(ctx context.Context) string {
 	var random [16]byte
 	if _, err := rand.Read(random[:]); err != nil {
@@ -41,6 +42,7 @@ func (l *Link) KillSession(tag string) {
 	holder := "IS_USED_LOCK('" + tag + "')"
 	var number sql.NullString
 	if conn.QueryRowContext(ctx, "SELECT "+holder).Scan(&number) == nil && number.Valid {
-		_, _ = conn.ExecContext(ctx, "KILL "+holder) // not the number: a proxy may route each statement anew
+		// Look it up again, because a proxy may send this to another server.
+		_, _ = conn.ExecContext(ctx, "KILL "+holder)
 	}
 }

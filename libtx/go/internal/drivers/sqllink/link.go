@@ -186,7 +186,7 @@ func (l *Link) Prepare(ctx context.Context, query string) (*sql.Stmt, error) {
 	return stmt, err
 }
 
-// Retire may be called at any time.
+// Retire marks a statement for closing at the next Prepare or Tidy. It may be called at any time.
 func (l *Link) Retire(stmt *sql.Stmt) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -209,7 +209,7 @@ func (l *Link) takeStatements(all bool) (taken []*sql.Stmt) {
 
 func (l *Link) closeStatements(all bool) (first error) {
 	for _, stmt := range l.takeStatements(all) {
-		// After an error database/sql may have closed the connection, whose statements must not be used then.
+		// Skip it if database/sql has closed the connection after an error, because it must not be used then.
 		if l.Conn.Raw(func(any) error { return nil }) != nil {
 			continue
 		}
@@ -226,11 +226,12 @@ func (l *Link) NotePanic() { l.hasPanicked = true }
 // IsTidy reports whether Tidy has nothing to do.
 func (l *Link) IsTidy() bool { return l.statements == nil }
 
-// Tidy must precede the commit: closing a statement of lib/pq ends its COPY.
+// Tidy closes all statements. Call it before the commit, because closing a statement of lib/pq ends its COPY.
 func (l *Link) Tidy() error { return l.closeStatements(true) }
 
 func (l *Link) Release(mustClose bool) {
-	if l.hasPanicked { // A panic in a driver.Valuer can leave the sql.Conn locked, and its Close never returns.
+	// Close it in the background, because a panic in a driver.Valuer can leave the sql.Conn locked for good.
+	if l.hasPanicked {
 		go func() {
 			_ = l.Conn.Raw(func(raw any) error { _ = raw.(driver.Conn).Close(); return driver.ErrBadConn })
 		}()
@@ -244,8 +245,8 @@ func (l *Link) Release(mustClose bool) {
 
 var connMethod, pgConnMethod = &pgxlink.Method{Name: "Conn"}, &pgxlink.Method{Name: "PgConn"}
 
-// findPgConn returns nil unless the driver is pgx. Through database/sql, pgx would prepare and cache each of libtx's
-// queries, and could not return a script's value. Reflection reaches its public methods without an import.
+// findPgConn returns pgx's own connections, or nil for another driver. Requests use them directly, because through
+// database/sql pgx would prepare and cache each one, and could not return a script's value. Reflection saves an import.
 func findPgConn(raw any) (any, pgxlink.PgConn) {
 	value := reflect.ValueOf(raw)
 	if path := value.Type().Elem().PkgPath(); path != "github.com/jackc/pgx/v4/stdlib" &&
