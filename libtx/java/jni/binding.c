@@ -9,7 +9,7 @@ struct block {
     _Alignas(max_align_t) char bytes[];
 };
 
-/* The library keeps no reference to a class, so that it keeps no class loader alive. */
+/* Registers the native methods. It keeps no reference to a class, so that it keeps no class loader alive. */
 JNIEXPORT jint JNICALL JNI_OnLoad(JavaVM *vm, void *reserved)
 {
     const JNINativeMethod *const tables[] = {client_methods, transaction_methods, poller_methods};

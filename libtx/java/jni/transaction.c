@@ -163,7 +163,8 @@ static void reply(JAVA_STATIC, jlong handle, jlong id, jint kind, jboolean has_w
     r.sqlstate = arena_copy(env, &arena, sqlstate);
     if (arena.has_failed)
         r.kind = TX_REPLY_LOST;
-    (void)txn_reply(to_txn(handle), (uint64_t)id, &r, NULL); /* if it fails, the operation's result says so */
+    /* Ignore the code: the operation's result reports a failure. */
+    (void)txn_reply(to_txn(handle), (uint64_t)id, &r, NULL);
     arena_release(&arena);
 }
 
@@ -231,7 +232,7 @@ static void set_name(JAVA_STATIC, jlong handle, jbyteArray name)
 {
     struct arena arena = {0};
 
-    (void)txn_set_name(to_txn(handle), arena_copy(env, &arena, name)); /* it cuts a long one */
+    (void)txn_set_name(to_txn(handle), arena_copy(env, &arena, name)); /* libtx truncates a long name */
     arena_release(&arena);
 }
 

@@ -77,7 +77,8 @@ public final class AssentException extends RuntimeException {
         this.blame = blame;
         this.transactionId = transactionId;
         if (cause != null && code.mayBeCommitted()) {
-            addSuppressed(cause); // Retry libraries take a cause such as a lost connection for a rollback.
+            // Attach it as suppressed, because retry libraries take a cause such as a lost connection for a rollback.
+            addSuppressed(cause);
         }
     }
 

@@ -10,7 +10,10 @@ import java.time.Duration;
  * catches it. The exception is {@link AssentException.Code#LOCKED}.
  */
 public interface AssentTransaction extends Transaction {
-    /** Returns the id for txadmin and {@link Assent#outcome}. Calling it before the commit has the outcome logged. */
+    /**
+     * Returns the id for txadmin and {@link Assent#outcome}. A call before the commit makes the coordinators log the
+     * outcome.
+     */
     String id();
 
     /** Sets the name that txadmin shows, such as "checkout 4711". It must contain no secret. */

@@ -36,7 +36,7 @@ import org.springframework.util.ReflectionUtils;
     "org.springframework.boot.transaction.jta.autoconfigure.JtaAutoConfiguration"})
 @EnableConfigurationProperties(AssentProperties.class)
 public final class AssentAutoConfiguration {
-    /** Spring Data looks for this name. */
+    /** The manager's bean name, which Spring Data looks for. */
     static final String MANAGER_NAME = "transactionManager";
 
     AssentAutoConfiguration() {}
@@ -95,8 +95,8 @@ public final class AssentAutoConfiguration {
     }
 
     /**
-     * Beside a JTA manager, Spring Boot expects JMS to take part through XA, and no longer makes the listeners'
-     * sessions transacted. A message would then be lost when its transaction rolls back.
+     * Keeps the JMS listeners' sessions transacted. Beside a JTA manager, Spring Boot expects XA and turns that off, so
+     * a message would be lost when its transaction rolls back.
      */
     @Bean
     @ConditionalOnClass(name = "org.springframework.jms.config.DefaultJmsListenerContainerFactory")

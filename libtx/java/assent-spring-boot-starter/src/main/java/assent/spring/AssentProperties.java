@@ -59,7 +59,7 @@ record AssentProperties(
                 .build();
     }
 
-    /** A properties file keeps the spaces at a line's end. */
+    /** Strips the file name, because a properties file keeps the spaces at a line's end. */
     private static Path toPath(String file) {
         return StringUtils.hasText(file) ? Path.of(file.strip()) : null;
     }

@@ -16,7 +16,7 @@ import org.springframework.context.annotation.Bean;
 public final class AssentTracingAutoConfiguration {
     AssentTracingAutoConfiguration() {}
 
-    /** It runs when all beans exist, so it adds no dependency between them, and reaches a program's own client too. */
+    /** Connects the tracing once all beans exist, which adds no dependency, and covers a program's own client too. */
     @Bean
     SmartInitializingSingleton assentTracing(ObjectProvider<Assent> clients, ObjectProvider<OpenTelemetry> instances) {
         return () -> clients.forEach(client -> {

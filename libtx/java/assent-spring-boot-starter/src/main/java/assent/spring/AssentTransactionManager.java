@@ -126,7 +126,7 @@ public final class AssentTransactionManager extends JtaTransactionManager
         }
     }
 
-    /** The timeout belongs to the thread. If it stayed set, a transaction with REQUIRES_NEW would inherit it. */
+    /** Begins a transaction, then resets the thread's timeout, so that one with REQUIRES_NEW does not inherit it. */
     private AssentTransaction begin(int timeoutSeconds) {
         UserTransaction user = assent.userTransaction();
         try {
@@ -212,7 +212,7 @@ public final class AssentTransactionManager extends JtaTransactionManager
         }
     }
 
-    /** Spring ignores the level of a method that only takes part, and in a service every method does. */
+    /** Raises the isolation level for a method that only takes part, as all do in a service. Spring ignores theirs. */
     private void raiseIsolation(int level) {
         TransactionSynchronizationRegistry registry = assent.synchronizationRegistry();
         if (!(registry.getResource(ISOLATION_KEY) instanceof Integer current) || current < level) {
@@ -251,7 +251,10 @@ public final class AssentTransactionManager extends JtaTransactionManager
                 status.isNewTransaction() ? new EarlyCleanup(scope) : new DeferredHooks(assent.transaction()));
     }
 
-    /** Spring does not mark a transaction that it has not begun if a hook throws a TransactionException. */
+    /**
+     * Also marks the transaction for rollback if a hook has failed. After a TransactionException, Spring does not do so
+     * for a transaction that it has not begun.
+     */
     @Override
     protected void registerAfterCompletionWithExistingTransaction(
             Object object, List<TransactionSynchronization> synchronizations) {
@@ -322,8 +325,8 @@ public final class AssentTransactionManager extends JtaTransactionManager
     }
 
     /**
-     * Spring neither commits nor rolls back if a beforeCommit() hook throws a TransactionException. The thread's later
-     * work would take part in that transaction, and never commit.
+     * Rolls back a transaction that Spring has left open, as it does if a beforeCommit() hook throws a
+     * TransactionException. Otherwise the thread's later work would take part in it, and never commit.
      */
     private void rollBackIfOpen(AssentTransaction transaction) {
         if (isOpen(transaction)) {

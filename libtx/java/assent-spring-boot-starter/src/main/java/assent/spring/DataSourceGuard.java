@@ -46,7 +46,7 @@ final class DataSourceGuard {
         return !targets.isEmpty() && targets.stream().allMatch(this::accepts);
     }
 
-    /** Spring has suspended all that it can, so a connection that is still bound belongs to another manager. */
+    /** Refuses to begin while a connection is bound. That is another manager's, as Spring has suspended all others. */
     void checkBeforeBegin() {
         for (Object key : TransactionSynchronizationManager.getResourceMap().keySet()) {
             if (key instanceof DataSource dataSource && !isOutside(dataSource)
@@ -65,13 +65,13 @@ final class DataSourceGuard {
         }
     }
 
-    /** Only warns, because a callback may just have read, and programs rely on that. */
+    /** Warns of a callback's data source that takes no part. It does not refuse, because the callback may only read. */
     void checkAfterLastFlush(Warnings warnings) {
         findStrangers().forEach(stranger -> warnings.logOnce("An entity's callback has used " + describe(stranger)
                 + ", which takes no part in the transaction, so a rollback does not undo writes there. " + REMEDY));
     }
 
-    /** Sees what has used Spring's DataSourceUtils, as JdbcTemplate, JdbcClient and jOOQ do. */
+    /** Returns the data sources in use that take no part. It sees only DataSourceUtils, as in JdbcTemplate or jOOQ. */
     private List<DataSource> findStrangers() {
         List<DataSource> strangers = new ArrayList<>(0);
         for (Object key : TransactionSynchronizationManager.getResourceMap().keySet()) {
@@ -109,13 +109,13 @@ final class DataSourceGuard {
         }
     }
 
-    /** Spring binds a connection to the target of a scoped proxy. */
+    /** Returns whether it is meant to take no part. Checks a scoped proxy's target too, because Spring binds that. */
     boolean isOutside(DataSource dataSource) {
         return outside.contains(dataSource) || outside.stream()
                 .anyMatch(known -> TransactionSynchronizationUtils.unwrapResourceIfNecessary(known) == dataSource);
     }
 
-    /** Avoids toString(), in which some pools show their URL with its password. */
+    /** Names a data source without toString(), in which some pools show their URL with its password. */
     private static String describe(DataSource dataSource) {
         return dataSource instanceof EnlistingDataSource own
                 ? "the resource \"" + own.resource() + "\""

@@ -48,7 +48,7 @@ final class DeferredHooks implements TransactionSynchronization {
         TransactionSynchronizationManager.registerSynchronization(this);
     }
 
-    /** Nothing is committed yet. Spring passes an exception from here to the method's caller. */
+    /** Refuses a service's hooks that need the outcome. Nothing is committed yet, and the caller gets the exception. */
     @Override
     public void afterCommit() {
         if (transaction.isJoined() && !isDoomed()) {
@@ -102,7 +102,7 @@ final class DeferredHooks implements TransactionSynchronization {
         return hook.getClass().getName().startsWith(LISTENER_PREFIX);
     }
 
-    /** The listeners' class is not public. Returns null if it no longer has this method, so that all are refused. */
+    /** Reads the phase by reflection, as the class is not public. Returns null without the getter, which refuses it. */
     private static Object phaseOf(TransactionSynchronization listener) {
         return Patches.findGetter(listener.getClass(), "getTransactionPhase")
                 .map(method -> ReflectionUtils.invokeMethod(method, listener))

@@ -14,7 +14,7 @@ import org.springframework.transaction.support.TransactionSynchronizationManager
 final class EndedConnections {
     private EndedConnections() {}
 
-    /** Follows the commit or rollback. At a suspension, Spring lets go of each connection that nobody uses. */
+    /** Drops the ended connections after the commit or rollback. A suspension makes Spring let go of them. */
     static void drop() {
         boolean hasAny = false;
         for (Object resource : TransactionSynchronizationManager.getResourceMap().values()) {

@@ -43,8 +43,8 @@ final class EntityManagers {
     }
 
     /**
-     * Is called when Spring's outermost scope in a transaction has begun. Spring joins the entity manager of
-     * open-in-view only at its next use, so a change to an entity that the request has loaded earlier would be lost.
+     * Joins the entity manager of open-in-view when Spring's outermost scope in a transaction has begun. Spring would
+     * wait for its next use, so a change to an entity that the request has loaded earlier would be lost.
      */
     static void enterScope(TransactionStatus scope) {
         Map<EntityManagerFactory, EntityManagerHolder> inView = findBound(EntityManagers::takesPart);
@@ -106,7 +106,7 @@ final class EntityManagers {
         });
     }
 
-    /** This entity manager belongs to a suspended or ending transaction, and would not flush for the new one. */
+    /** Unbinds the entity manager of a suspended or ending transaction, because it would not flush for the new one. */
     private static void setAside(EntityManagerFactory factory, EntityManagerHolder holder) {
         TransactionSynchronizationManager.unbindResource(factory);
         TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
@@ -118,8 +118,8 @@ final class EntityManagers {
     }
 
     /**
-     * In a transaction that Spring has not begun, each scope gets an entity manager of its own. The next one must see
-     * this one's changes, or it would overwrite them.
+     * Flushes at the scope's end, in a transaction that Spring has not begun. There each scope gets its own entity
+     * manager, and the next one would otherwise overwrite this one's changes.
      */
     private static void flushAtEnd(TransactionStatus scope, Set<EntityManagerFactory> inView) {
         TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {

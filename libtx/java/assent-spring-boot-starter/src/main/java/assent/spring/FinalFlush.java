@@ -58,7 +58,7 @@ final class FinalFlush implements Synchronization {
         });
     }
 
-    /** Precedes the flush, because Hibernate's synchronizations are interposed. */
+    /** Opens the scope. This runs before the flush, because Hibernate's synchronizations are interposed. */
     @Override
     public void beforeCompletion() {
         if (!TransactionSynchronizationManager.isSynchronizationActive()) {

@@ -19,7 +19,7 @@ import org.springframework.transaction.support.TransactionSynchronizationManager
  * @param closer Spring's synchronization, which is suspended
  */
 record LateClose(EntityManagerFactory factory, EntityManagerHolder holder, TransactionSynchronization closer) {
-    /** Precedes the commit. Takes the entity managers off the thread, except for those of open-in-view. */
+    /** Takes the entity managers off the thread before the commit, except for those of open-in-view. */
     static List<LateClose> takeOver(Collection<?> inView) {
         List<LateClose> taken = new ArrayList<>();
         List<TransactionSynchronization> others = new ArrayList<>();
@@ -44,7 +44,7 @@ record LateClose(EntityManagerFactory factory, EntityManagerHolder holder, Trans
         return taken;
     }
 
-    /** Returns the factory, or null. A synchronization shows it only by what it unbinds at a suspension. */
+    /** Suspends a synchronization that closes an entity manager. Returns the factory that this unbinds, or null. */
     private static EntityManagerFactory suspendIfCloser(
             TransactionSynchronization candidate, Collection<EntityManagerFactory> factories) {
         if (factories.isEmpty() || candidate.getClass().getEnclosingClass() != EntityManagerFactoryUtils.class) {
@@ -60,14 +60,14 @@ record LateClose(EntityManagerFactory factory, EntityManagerHolder holder, Trans
         return null;
     }
 
-    /** Follows the commit. A lazy load in a hook's new transaction joins the session to that one. */
+    /** Turns flushing off after the commit, because a lazy load in a hook's new transaction joins the session to it. */
     void stopFlushing() {
         if (holder.getEntityManager().isOpen()) {
             holder.getEntityManager().unwrap(Session.class).setHibernateFlushMode(FlushMode.MANUAL);
         }
     }
 
-    /** Keeps the thread's current entity manager, which the closer would unbind. */
+    /** Closes the entity manager, but keeps the thread's current one bound, which the closer would unbind. */
     void close() {
         Object current = TransactionSynchronizationManager.unbindResourceIfPossible(factory);
         closer.afterCompletion(TransactionSynchronization.STATUS_UNKNOWN);

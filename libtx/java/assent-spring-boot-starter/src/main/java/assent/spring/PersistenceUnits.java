@@ -42,7 +42,7 @@ final class PersistenceUnits implements BeanPostProcessor, SmartInitializingSing
         return bean;
     }
 
-    /** A router without a default leaves it open whether its unit should take part. */
+    /** Returns whether the unit takes part. On a router without a default, it does unless a local manager may exist. */
     private boolean enlists(DataSource source) {
         return SettingsCheck.enlists(source) || SettingsCheck.isUndecided(source)
                 && DataSourceGuard.leadsToWrappedPool(source) && !mayHaveLocalManager();

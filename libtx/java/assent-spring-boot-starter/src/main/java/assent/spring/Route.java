@@ -37,7 +37,7 @@ record Route(Manager manager, DataSource source, RoutedUnit unit) {
                 .toList();
     }
 
-    /** Spring binds the connections of the others to their targets. */
+    /** Excludes the proxies whose connections Spring binds to their targets. */
     private static boolean isOrdinary(DataSource source) {
         return !(source instanceof TransactionAwareDataSourceProxy || source instanceof ScopedObject);
     }

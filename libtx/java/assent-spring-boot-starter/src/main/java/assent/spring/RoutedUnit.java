@@ -31,7 +31,7 @@ import org.springframework.transaction.support.TransactionSynchronizationManager
 
 /** A persistence unit with a router or tenants. {@code JpaTransactionManager} would lend its connection to JDBC. */
 record RoutedUnit(EntityManagerFactory factory, Sourcing sourcing) {
-    /** Of several units on one data source, the primary one lends its connection. */
+    /** Returns each data source's unit. Of several units on one, the primary one lends its connection. */
     static Map<DataSource, RoutedUnit> findAll(ListableBeanFactory beans) {
         Collection<EntityManagerFactory> factories = beans.getBeansOfType(EntityManagerFactory.class).values();
         EntityManagerFactory primary = beans.getBeanProvider(EntityManagerFactory.class).getIfUnique();
@@ -116,7 +116,7 @@ record RoutedUnit(EntityManagerFactory factory, Sourcing sourcing) {
             return findSession().flatMap(own -> SessionConnection.find(own, sourcing)).isPresent();
         }
 
-        /** Needs the transaction on the thread. */
+        /** Returns the lease of the session's first connection. Needs the transaction on the thread. */
         Optional<Lease> firstChoice() {
             return Optional.ofNullable(session)
                     .flatMap(own -> SessionConnection.find(own, sourcing))
@@ -157,7 +157,7 @@ record RoutedUnit(EntityManagerFactory factory, Sourcing sourcing) {
             }
         }
 
-        /** Creates no entity manager. Hibernate cannot tell whether it has a current session without creating one. */
+        /** Finds the session without creating an entity manager. Hibernate may still create its current session. */
         private Optional<SharedSessionContractImplementor> findSession() {
             if (session == null) {
                 findBound().or(this::openCurrent).ifPresent(this::adopt);
@@ -166,8 +166,8 @@ record RoutedUnit(EntityManagerFactory factory, Sourcing sourcing) {
         }
 
         /**
-         * Under JTA, Spring does not bind the result of {@code getCurrentSession()} to the thread. In a service, that
-         * session would pass this scope's tenant and flush mode on to the later scopes, so leave it to the program.
+         * Returns {@code getCurrentSession()}, which Spring does not bind to the thread under JTA. It skips that in a
+         * service, because the session would pass this scope's tenant and flush mode on to the later scopes.
          */
         private Optional<EntityManager> openCurrent() {
             try {

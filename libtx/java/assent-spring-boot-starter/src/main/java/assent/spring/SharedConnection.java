@@ -48,7 +48,7 @@ final class SharedConnection implements ConnectionHandle, TransactionSynchroniza
                 && bound.getConnectionHandle() instanceof SharedConnection shared && (!shared.isUsed || shared.isOver);
     }
 
-    /** Is called when Spring's outermost scope in a transaction has begun. It takes no connection from a pool. */
+    /** Binds this to the thread when Spring's outermost scope has begun. It takes no connection from a pool. */
     void bind() {
         displaced = TransactionSynchronizationManager.unbindResourceIfPossible(route.source());
         holder.setSynchronizedWithTransaction(true);
@@ -73,7 +73,7 @@ final class SharedConnection implements ConnectionHandle, TransactionSynchroniza
         }
     }
 
-    /** Follows the last hook of a new transaction. */
+    /** Takes this off the thread after a new transaction's last hook, and binds again what it has displaced. */
     void unbind() {
         suspend();
         if (displaced != null) {
@@ -82,14 +82,14 @@ final class SharedConnection implements ConnectionHandle, TransactionSynchroniza
         }
     }
 
-    /** Precedes the close of the unit's entity manager. The callbacks of the last flush may still use JDBC. */
+    /** Keeps the session before the unit's entity manager closes, because the last flush's callbacks may use JDBC. */
     void keepSession() {
         if (lender != null) {
             lender.keepSession();
         }
     }
 
-    /** An exception here would leave the transaction open. Without the hint, the primary answers. */
+    /** Asks for the replica. It only logs a failure, because an exception would leave the transaction open. */
     private void chooseReplica() {
         try {
             Optional<Connection> lazy = lender == null ? Optional.empty() : lender.peek();
@@ -134,7 +134,7 @@ final class SharedConnection implements ConnectionHandle, TransactionSynchroniza
         return own;
     }
 
-    /** The transaction's connection is gone, so find a new one to the same tenant or shard. */
+    /** Finds a new connection to the same tenant or shard, because the transaction's own is gone. */
     private Connection connectForHook() throws SQLException {
         lent = lender == null ? null : lender.borrowAfterEnd().orElse(null);
         if (lent != null) {

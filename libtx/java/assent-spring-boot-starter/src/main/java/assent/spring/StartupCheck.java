@@ -95,7 +95,7 @@ final class StartupCheck implements SmartInitializingSingleton {
         });
     }
 
-    /** Other JTA managers enlist JMS, so an application that comes from one relies on that. */
+    /** Refuses a JMS factory that is not listed as outside, because users of other JTA managers expect it to enlist. */
     private void checkBrokers() {
         for (String name : listBrokers()) {
             if (!outside.contains(name)) {
@@ -114,7 +114,7 @@ final class StartupCheck implements SmartInitializingSingleton {
                 : List.of();
     }
 
-    /** A pool may be a bean beside its wrapper, unless Spring would inject it by default. */
+    /** Refuses data sources that take no part. Allows a wrapper's pool, unless Spring would inject that by default. */
     private void checkDataSources(DataSourceGuard guard) {
         Map<String, DataSource> all = beans.getBeansOfType(DataSource.class, false, true);
         outside.stream().filter(all::containsKey).map(all::get).forEach(guard::leaveOutside);
@@ -157,7 +157,7 @@ final class StartupCheck implements SmartInitializingSingleton {
         }
     }
 
-    /** An asynchronous method with a future does its work before it returns. */
+    /** Returns whether a method is reactive. One with a future is not, because it does its work before it returns. */
     private static boolean isReactive(Method method) {
         Class<?> result = method.getReturnType();
         return !Modifier.isPrivate(method.getModifiers())

@@ -12,7 +12,7 @@ import org.springframework.transaction.support.TransactionSynchronization;
 record ViewCleanup(TransactionSynchronization cleanup) implements TransactionSynchronization {
     private static final String CLEANUP_PREFIX = "org.springframework.orm.jpa.EntityManagerFactoryUtils$";
 
-    /** Takes the synchronizations of a scope that has ended. The result serves only for the calls after the end. */
+    /** Wraps Spring's cleanups among an ended scope's hooks. Use the result only for the calls after the end. */
     static List<TransactionSynchronization> wrap(List<TransactionSynchronization> hooks) {
         return hooks.stream()
                 .map(hook -> hook.getClass().getName().startsWith(CLEANUP_PREFIX) ? new ViewCleanup(hook) : hook)

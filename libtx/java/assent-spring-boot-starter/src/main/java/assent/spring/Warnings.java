@@ -11,7 +11,7 @@ final class Warnings {
 
     private final Set<String> logged = ConcurrentHashMap.newKeySet();
 
-    /** The message may name only parts of the program, because it is kept for good. */
+    /** Logs each message once. It is kept for good, so it must name only parts of the program, never data. */
     void logOnce(String message) {
         if (logged.add(message)) {
             LOG.warn(message);

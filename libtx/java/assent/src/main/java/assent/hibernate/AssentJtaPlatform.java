@@ -44,7 +44,7 @@ public final class AssentJtaPlatform implements JtaPlatform, SettingsCheck.OwnPl
         return getCurrentStatus() == Status.STATUS_ACTIVE;
     }
 
-    /** An interposed synchronization runs last, so Hibernate also flushes what the program's own have changed. */
+    /** Registers it as interposed, which runs last, so that Hibernate also flushes the changes of the others. */
     @Override
     public void registerSynchronization(Synchronization synchronization) {
         SettingsCheck.verifyVersion();

@@ -72,7 +72,7 @@ public final class AssentFilter implements Filter {
         } else if (request.getDispatcherType() == DispatcherType.REQUEST) {
             serve(httpRequest, httpResponse, chain);
         } else {
-            // A container may clear the headers before it shows an error page.
+            // Set the vote again, because a container may clear the headers before it shows an error page.
             if (request.getAttribute(VOTE_ATTRIBUTE) instanceof String vote) {
                 httpResponse.setHeader(Call.VOTE_HEADER, vote);
             }

@@ -23,7 +23,7 @@ final class HandledErrors {
         return name != null && ATTRIBUTES.contains(name) && !isAnswer(error);
     }
 
-    /** A handler may redirect with a ResponseStatusException, or with an exception that has @ResponseStatus. */
+    /** Recognizes an exception that is an answer, such as a redirect by ResponseStatusException or @ResponseStatus. */
     private static boolean isAnswer(Throwable error) {
         Stream<Annotation> annotations = Stream
                 .<Class<?>>iterate(error.getClass(), c -> c != null, Class::getSuperclass)
@@ -34,7 +34,7 @@ final class HandledErrors {
                 .anyMatch(status -> status instanceof Integer code && code < HttpServletResponse.SC_BAD_REQUEST);
     }
 
-    /** Of these two aliases, one has the default 500. */
+    /** Returns the statuses of both aliases, of which one has the default 500. */
     private static Stream<Object> listStatuses(Annotation annotation) {
         return Stream.of("value", "code")
                 .flatMap(name -> get(annotation, name).flatMap(status -> get(status, "value")).stream());

@@ -81,7 +81,7 @@ final class HeldResponse extends HttpServletResponseWrapper {
         return writer;
     }
 
-    /** Spring flushes after each body, so a flush alone is no sign of a stream. */
+    /** Sends nothing, and does not take the flush for a stream, because Spring flushes after each body. */
     @Override
     public void flushBuffer() {
         checkRoom(0);
@@ -163,7 +163,7 @@ final class HeldResponse extends HttpServletResponseWrapper {
         }
     }
 
-    /** The exception is unchecked, because a PrintWriter would hide an IOException from an endless loop. */
+    /** Refuses a stream or too large a body. It throws unchecked, because a PrintWriter would hide an IOException. */
     private void checkRoom(int size) {
         String type = getContentType();
         if (type != null && type.regionMatches(true, 0, EVENT_STREAM, 0, EVENT_STREAM.length())) {

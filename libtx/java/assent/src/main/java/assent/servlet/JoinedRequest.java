@@ -49,7 +49,7 @@ final class JoinedRequest extends ContextlessRequest {
         throw response.refuse("switches protocols");
     }
 
-    /** A container closes its own response at the end of a forward, so the vote would come too late. */
+    /** Refuses a forward, because a container closes its own response at the end of one, before the vote. */
     @Override
     public RequestDispatcher getRequestDispatcher(String path) {
         RequestDispatcher dispatcher = super.getRequestDispatcher(path);

@@ -34,7 +34,7 @@ final class LockOwner implements NamedLock {
             this.mode = mode;
         }
 
-        /** An owner that holds the lock already does not queue behind those who wait for it. */
+        /** Returns the requests that block this one. An owner that holds the lock does not queue behind its waiters. */
         List<Request> findBlockers() {
             boolean holds = REQUESTS.stream().anyMatch(r -> r.owner == owner && r.isGranted && r.name.equals(name));
             List<Request> earlier = holds ? List.of() : REQUESTS.subList(0, REQUESTS.indexOf(this));
@@ -131,7 +131,7 @@ final class LockOwner implements NamedLock {
         return token;
     }
 
-    /** There is no session that could expire. */
+    /** Does nothing, because there is no session that could expire. */
     @Override
     public void check() {}
 

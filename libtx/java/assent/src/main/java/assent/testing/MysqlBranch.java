@@ -43,7 +43,7 @@ final class MysqlBranch extends LocalBranch {
         run("XA COMMIT " + xid + " ONE PHASE");
     }
 
-    /** The program does not know the xid, so it cannot have ended the branch. */
+    /** Rolls back and never reports damage, because the program cannot end the branch without knowing the xid. */
     @Override
     Optional<Code> sendRollback() {
         attempt("XA END " + xid); // It fails after the vote, and after a deadlock.
@@ -51,7 +51,7 @@ final class MysqlBranch extends LocalBranch {
         return Optional.empty();
     }
 
-    /** Only SHOW has these counters on both servers, and a link returns only a first column. */
+    /** Sums the counters in a variable, because only SHOW has them on both servers, and a link returns one column. */
     private String count(String counters) {
         run("SET @assent_count = 0");
         run("SHOW SESSION STATUS WHERE IF(Variable_name IN (" + counters

@@ -31,7 +31,7 @@ final class PostgresqlBranch extends LocalBranch {
         link.listenToDebug(this::noteDebug);
     }
 
-    /** No query shows a pending NOTIFY, so this has the server trace them. */
+    /** Begins, and has the server trace each NOTIFY, because no query shows a pending one. */
     @Override
     void begin() {
         if (!isIdle()) {
@@ -42,7 +42,7 @@ final class PostgresqlBranch extends LocalBranch {
                 + "; SET LOCAL trace_notify = on; SET LOCAL client_min_messages = debug1");
     }
 
-    /** Keeps the finding in a setting, so that a return to a savepoint undoes both. */
+    /** Notes a NOTIFY or LISTEN in a setting, so that a return to a savepoint undoes the note too. */
     private void noteDebug(String message) {
         if (message.startsWith("Async_Notify(") || message.startsWith("Async_Listen(")) {
             attempt("SET LOCAL assent.notified = on"); // After a failure the vote fails too.
@@ -91,7 +91,7 @@ final class PostgresqlBranch extends LocalBranch {
         return hasEnded ? Optional.of(Code.HAZARD) : Optional.empty();
     }
 
-    /** RESET ALL empties the setting, but ends nothing. */
+    /** Returns whether the program has ended the transaction. An empty setting may only mean RESET ALL. */
     private boolean hasEnded() {
         String state = readState();
         return isIdle() || committed.equals(state) || rolledBack.equals(state);

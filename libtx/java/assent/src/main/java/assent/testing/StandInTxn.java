@@ -218,7 +218,7 @@ final class StandInTxn implements Txn {
         }
     }
 
-    /** A nested service without a vote may have committed by itself, so the caller must not retry. */
+    /** Votes no, and forbids a retry if a nested service has not voted, because that may have committed by itself. */
     private void voteNo(AssentException reason) {
         boolean lacksVote = calls.stream().anyMatch(call -> call.state() == StandInCall.State.VOTELESS);
         vote = joinedCall.voteNo(lacksVote && !reason.mayBeCommitted() ? Code.PROTOCOL : reason.code(), reason);
@@ -264,7 +264,7 @@ final class StandInTxn implements Txn {
         }
     }
 
-    /** libtx logs no commit without a write, and that of a single resource only if the program has read the id. */
+    /** Commits. Notes if libtx would log nothing: without a write, or for one resource if nobody has read the id. */
     private Optional<AssentException> commitAsUsual() {
         long writers = allBranches.countWriters() + remoteResources.size();
         Optional<AssentException> damage = commitBranches();
@@ -346,11 +346,11 @@ final class StandInTxn implements Txn {
         return id;
     }
 
-    /** Only txadmin would show the name. */
+    /** Does nothing, because only txadmin would show the name. */
     @Override
     public void setName(String name) {}
 
-    /** The vote asks the server instead. */
+    /** Does nothing, because the vote asks the server whether it has written. */
     @Override
     public void noteWrite(Link link) {}
 

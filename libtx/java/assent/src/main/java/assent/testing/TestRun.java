@@ -19,7 +19,7 @@ final class TestRun {
                 "TestingAssent is in use. Its commits are not atomic, so never use it in production");
     }
 
-    /** JUnit 4 does not count, because some libraries bring it into production. */
+    /** Looks for JUnit Jupiter or TestNG. JUnit 4 does not count, because some libraries bring it into production. */
     private static boolean hasTestFramework() {
         return Stream.of("org/junit/jupiter/api/Test.class", "org/testng/TestNG.class")
                 .anyMatch(name -> TestRun.class.getClassLoader().getResource(name) != null);

@@ -119,7 +119,7 @@ public final class AssentInterceptor implements ClientHttpRequestInterceptor {
         return send((ServiceCall) transaction.call(service.get()), resolved, body, execution);
     }
 
-    /** Keeps the context of a call that the program has opened by hand, or that a gateway passes on. */
+    /** Drops a context that an interceptor has issued. Keeps that of a call opened by hand, or from a gateway. */
     private static HttpRequest dropCopiedContext(HttpRequest request) {
         String context = request.getHeaders().getFirst(Call.CONTEXT_HEADER);
         if (context == null || !ISSUED.contains(context)) {
@@ -139,7 +139,7 @@ public final class AssentInterceptor implements ClientHttpRequestInterceptor {
         };
     }
 
-    /** Does not refuse the request, because such a client works as long as no server redirects. */
+    /** Warns once of a client that follows redirects. It is not refused, because it works until a server redirects. */
     private void warnOfRedirects(HttpRequest request) {
         if (!hasWarned.get() && Transports.followsRedirects(request) && !hasWarned.getAndSet(true)) {
             LogFactory.getLog(AssentInterceptor.class).warn("An HTTP client in a transaction follows redirects, which "

@@ -19,7 +19,7 @@ import org.springframework.context.annotation.Bean;
 @ConditionalOnBooleanProperty("assent.join.enabled")
 @EnableConfigurationProperties(AssentWebProperties.class)
 public final class AssentJoinAutoConfiguration {
-    /** Follows Spring Security's -100, so that a stranger's request never reaches the coordinators. */
+    /** Puts the filter after Spring Security's (-100), so that a stranger's request never reaches the coordinators. */
     private static final int ORDER = -90;
 
     AssentJoinAutoConfiguration() {}

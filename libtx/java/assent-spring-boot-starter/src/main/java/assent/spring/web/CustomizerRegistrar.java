@@ -58,7 +58,7 @@ final class CustomizerRegistrar implements ImportBeanDefinitionRegistrar {
         return Proxy.newProxyInstance(loader, new Class<?>[] {type}, handler);
     }
 
-    /** It comes first, so that it sees a URL before a load balancer rewrites it. */
+    /** Adds the interceptor as the first, so that it sees a URL before a load balancer rewrites it. */
     @SuppressWarnings("removal") // RestTemplate
     private static void customize(Object client, AssentInterceptor interceptor) {
         if (client instanceof RestClient.Builder builder) {

@@ -65,7 +65,7 @@ final class FailedResponse implements ClientHttpResponse {
         return error;
     }
 
-    /** An interceptor cannot see its client's converters. This client has the default ones, and sends nothing. */
+    /** Decodes the body with the default converters, because an interceptor cannot see its client's. Sends nothing. */
     private Object decode(ResolvableType type) {
         return RestClient.builder()
                 .requestFactory(new SimpleClientHttpRequestFactory()) // has no threads

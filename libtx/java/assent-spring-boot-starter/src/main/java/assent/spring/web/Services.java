@@ -17,7 +17,7 @@ import java.util.regex.Pattern;
 final class Services {
     private static final Map<String, String> DEFAULT_PORTS = Map.of("http", "80", "https", "443");
 
-    /** URI.getHost() is null for a name with an underscore, as containers often have. */
+    /** Parses host and port, because URI.getHost() is null for a name with an underscore, as containers often have. */
     private static final Pattern AUTHORITY = Pattern.compile("(?:.*@)?(\\[.+]|[^:@]+)(?::(\\d+)?)?");
 
     private record Service(String name, String origin, List<String> path) {
@@ -120,7 +120,7 @@ final class Services {
         return scheme + "://" + authority.group(1) + ":" + port;
     }
 
-    /** Servlet containers decode a path, and ignore what follows a semicolon in a segment. */
+    /** Splits the path as servlet containers do: they decode it, and ignore what follows a semicolon in a segment. */
     private static List<String> segments(URI url) {
         return Arrays.stream(url.getPath().split("[/\\\\]"))
                 .map(segment -> segment.split(";", 2)[0])

@@ -45,13 +45,13 @@ final class Transports {
                 || CONNECT_TIMEOUTS.contains(error.getClass().getSimpleName());
     }
 
-    /** HttpURLConnection connects again if the server hangs up, and then reports only the second error. */
+    /** Recognizes the error of a second attempt. HttpURLConnection resends if the server hangs up, and hides that. */
     private static boolean followsAResend(Throwable error) {
         return Arrays.stream(error.getStackTrace()).anyMatch(frame -> frame.getClassName().startsWith("sun.net.www.")
                 && (frame.getMethodName().startsWith("parseHTTP") || frame.getMethodName().equals("followRedirect")));
     }
 
-    /** HttpURLConnection takes a closed connection for the end of the body, whatever its Content-Length says. */
+    /** Recognizes HttpURLConnection, which takes a closed connection for the body's end, despite Content-Length. */
     static boolean hidesEarlyEnd(ClientHttpResponse response) {
         return response.getClass().getName().equals("org.springframework.http.client.SimpleClientHttpResponse");
     }

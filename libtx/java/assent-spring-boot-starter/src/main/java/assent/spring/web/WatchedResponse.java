@@ -46,7 +46,7 @@ final class WatchedResponse implements ClientHttpResponse {
         return response.getHeaders();
     }
 
-    /** HttpURLConnection throws here if an error has no body, which is no failure. */
+    /** Does not watch the opening of an error's body, because HttpURLConnection throws if there is none. */
     @Override
     public InputStream getBody() throws IOException {
         return new Body(getStatusCode().isError() ? response.getBody() : watch(response::getBody));
@@ -99,7 +99,7 @@ final class WatchedResponse implements ClientHttpResponse {
             in.close();
         }
 
-        /** A negative size is the end. */
+        /** Counts the bytes that were read. At the end, which is a negative size, it throws if some are missing. */
         private long count(long size) throws EOFException {
             if (size < 0 && missingBytes > 0) {
                 throw new EOFException("the response lacks its last " + missingBytes + " bytes");

@@ -34,6 +34,6 @@ public interface Backend {
     /** Waits for a coordinator's answer. */
     void ping();
 
-    /** Is called once, after every transaction has ended, every lock is closed, and every other call has returned. */
+    /** Closes the backend. It is called once, after all transactions, locks and other calls have ended. */
     void close();
 }

@@ -44,7 +44,7 @@ public interface Link {
     /** The server may or may not have executed the request. */
     record Lost(Throwable cause) implements Reply {}
 
-    /** Never waits. */
+    /** Describes the session. Never waits. */
     Session session();
 
     /** Returns whether the driver knows that the session is in no transaction. Never waits. */

@@ -89,7 +89,7 @@ public interface Txn {
     /** Makes the end call {@code txn_trace()}. */
     default void keepTrace() {}
 
-    /** Is empty unless the transaction has ended after {@link #keepTrace}. The stand-in has no trace. */
+    /** Returns the trace if the transaction has ended after {@link #keepTrace}. The stand-in has none. */
     default Optional<Trace> trace() {
         return Optional.empty();
     }

@@ -48,7 +48,10 @@ public final class HeldLock implements NamedLock {
         }
     }
 
-    /** Rounds up, because 0 means not to wait. A deadline that has passed gives a negative duration. */
+    /**
+     * Converts a wait to milliseconds, or -1 for no limit. It rounds up, because 0 means not to wait. A negative wait,
+     * as from a deadline that has passed, becomes 0.
+     */
     static int toWaitMs(Duration wait) {
         if (wait.compareTo(LONGEST_WAIT) >= 0) {
             return -1;
@@ -74,7 +77,10 @@ public final class HeldLock implements NamedLock {
         use(NamedLock::check);
     }
 
-    /** The client keeps trying if the release fails. An error would suggest that the protected work has failed. */
+    /**
+     * Releases the lock. It only logs a failure, because the client keeps trying, and an error would suggest that the
+     * protected work has failed.
+     */
     @Override
     public void close() {
         guard.writeLock().lock();

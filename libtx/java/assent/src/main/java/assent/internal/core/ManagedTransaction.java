@@ -91,7 +91,8 @@ final class ManagedTransaction implements AssentTransaction {
             throw new IllegalStateException("commit() or rollback() has already been called for this transaction");
         }
         Throwable failure = wantsCommit && thrown == null ? callBeforeCompletion() : thrown;
-        if (participants.gate().mayAbstain() && callBeforeCompletion() != null) { // The flush shows an ORM's writes.
+        // Flush even before an abstention, to find an ORM's pending writes.
+        if (participants.gate().mayAbstain() && callBeforeCompletion() != null) {
             participants.gate().noteOwnWork();
         }
         participants.cleanUp(wantsCommit || manager.getTransaction() == this);
@@ -116,7 +117,7 @@ final class ManagedTransaction implements AssentTransaction {
         return manager.tracing().inSpan(name, participants.txn(), () -> participants.end(true, failure));
     }
 
-    /** An ORM flushes here, so the thread must be in this transaction even if it is suspended. */
+    /** Runs the callbacks with the thread in this transaction, even if it is suspended, because an ORM flushes here. */
     private Throwable callBeforeCompletion() {
         ManagedTransaction previous = manager.associate(this);
         try {

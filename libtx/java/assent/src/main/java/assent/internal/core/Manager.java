@@ -47,12 +47,12 @@ public final class Manager implements TransactionManager, Owners {
         return tracing;
     }
 
-    /** Adds a judge of the routers whose pools are all wrapped, or meant to stay outside. */
+    /** Adds a check that approves routers whose pools are all wrapped, or meant to stay outside. */
     public void addVoucher(Predicate<DataSource> voucher) {
         vouchers.add(voucher);
     }
 
-    /** Asks these judges. */
+    /** Returns whether a check from {@link #addVoucher} approves the router. */
     public boolean isVouchedFor(DataSource router) {
         return vouchers.stream().anyMatch(voucher -> voucher.test(router));
     }
@@ -77,7 +77,10 @@ public final class Manager implements TransactionManager, Owners {
         }
     }
 
-    /** See {@link assent.Assent#join}. A test may call a handler directly, so the thread can be in a transaction. */
+    /**
+     * See {@link assent.Assent#join}. It suspends the thread's own transaction, which a test that calls a handler
+     * directly may have.
+     */
     public Vote join(String context, Set<String> callers, Work<?, ?> work) {
         Runs.Run run = Runs.begin();
         try {
@@ -125,7 +128,7 @@ public final class Manager implements TransactionManager, Owners {
         return Optional.ofNullable(thrown);
     }
 
-    /** A null timeout means the client's. */
+    /** Begins or joins a transaction. A null timeout means the client's. */
     private ManagedTransaction open(boolean isJoined, Duration timeout, BiFunction<Backend, Duration, Txn> start) {
         Backend acquired = backend.acquire();
         Txn txn = null;
@@ -209,7 +212,7 @@ public final class Manager implements TransactionManager, Owners {
         return transaction;
     }
 
-    /** Returns the thread's previous transaction. Both may be null. */
+    /** Puts the thread in this transaction, and returns its previous one. Both may be null. */
     ManagedTransaction associate(ManagedTransaction transaction) {
         ManagedTransaction previous = current.get();
         current.set(transaction);

@@ -129,7 +129,7 @@ final class Participants implements Owner {
         }, false);
     }
 
-    /** Runs an operation of the backend. Its error forbids the commit, unless a lock was merely taken. */
+    /** Runs an operation of the backend. Any error but {@code LOCKED} forbids the commit. */
     <T> T operate(Function<Txn, T> operation) {
         return operate(operation, true);
     }
@@ -186,7 +186,10 @@ final class Participants implements Owner {
         cleanups.push(cleanup);
     }
 
-    /** Runs the clean-ups, the latest first. They use the program's objects, so another thread may not run them. */
+    /**
+     * Runs the clean-ups, the latest first, but only on the transaction's own thread, because they use the program's
+     * objects. If one is skipped or fails, it discards the changed sessions.
+     */
     void cleanUp(boolean isOwnThread) {
         boolean isClean = isOwnThread || cleanups.isEmpty();
         while (isOwnThread && !cleanups.isEmpty()) {
@@ -214,8 +217,9 @@ final class Participants implements Owner {
     void expire() {
         if (!isEnding.getAndSet(true)) {
             gate.halt(explainTimeout());
-            branches.values().forEach(Branch::discardIfChanged); // The program's clean-up will come too late.
-            txn.keepTrace(); // The program may still try to commit, and that has a span.
+            // Discard the changed sessions, because the program's clean-up will come too late.
+            branches.values().forEach(Branch::discardIfChanged);
+            txn.keepTrace(); // Keep the trace for a span, because the program may still try to commit.
             settle(false, null);
         }
     }
@@ -276,7 +280,10 @@ final class Participants implements Owner {
         }
     }
 
-    /** An operation that has passed its check may not have started yet, so one interrupt may not be enough. */
+    /**
+     * Interrupts the running operation repeatedly until {@code operating} is free, and takes that lock. A single
+     * interrupt may come too early, between the operation's check and its start.
+     */
     private void interruptOperation() {
         boolean wasInterrupted = false;
         for (boolean isLocked = false; !isLocked; ) {

@@ -18,7 +18,7 @@ public final class ServiceCall implements HookCall {
         this.call = call;
     }
 
-    /** Does not wait for an operation, so that calls can run at the same time. */
+    /** Opens a call. It does not wait for a running operation, so that calls can run at the same time. */
     static Call open(Participants participants, String service) {
         participants.checkOpen();
         participants.gate().checkCall(service, participants.txn().isRetryForbidden());
@@ -37,7 +37,7 @@ public final class ServiceCall implements HookCall {
         participants.callsInFlight().add(this);
     }
 
-    /** Precedes the rollback, so that another error's retry does not repeat a service that does not join. */
+    /** Fails the call before the rollback, so that no retry repeats the work of a service that may not have joined. */
     void abandon() {
         call.fail("the transaction has ended first", true);
         participants.gate().noteSilence(service);
@@ -54,9 +54,11 @@ public final class ServiceCall implements HookCall {
             call.accept(vote);
             hasVote = true;
         } catch (AssentException e) {
-            if (e.code() == Code.PROTOCOL) { // The service may have committed alone, so no error may cause a retry.
+            // Halt the transaction: the service may have committed alone, so no later error may cause a retry.
+            if (e.code() == Code.PROTOCOL) {
                 participants.gate().halt(e);
-            } else if (e.code() == Code.INVALID) { // The timeout may have ended the transaction meanwhile.
+            } else if (e.code() == Code.INVALID) {
+                // Report the timeout instead, if that has ended the transaction meanwhile.
                 participants.checkOpen();
             }
             throw participants.gate().reject(e);

@@ -32,7 +32,7 @@ public final class SharedBackend {
         }
     }
 
-    /** Also works after the close, because a metrics registry may outlive the client. */
+    /** Returns the counters, also after the close, because a metrics registry may outlive the client. */
     public Stats stats() {
         if (!tryAcquire()) {
             return lastStats;
@@ -51,7 +51,7 @@ public final class SharedBackend {
         }
     }
 
-    /** The caller must {@link #release} the result. */
+    /** Returns the backend for one use, which the caller must end with {@link #release}. */
     Backend acquire() {
         if (isClosed.get() || !tryAcquire()) {
             throw Errors.of(Code.INVALID, "the client is closed");

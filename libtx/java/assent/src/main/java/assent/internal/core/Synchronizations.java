@@ -22,19 +22,19 @@ final class Synchronizations {
         (isInterposed ? interposed : ordinary).add(callback);
     }
 
-    /** Also calls those that others add meanwhile. Returns the first exception, or null. */
+    /** Calls each {@code beforeCompletion()}, also of those added meanwhile. Returns the first exception, or null. */
     Throwable callBefore(BooleanSupplier isDoomed) {
         try {
             for (Synchronization next = next(); next != null && !isDoomed.getAsBoolean(); next = next()) {
                 next.beforeCompletion();
             }
             return null;
-        } catch (Throwable thrown) { // Other languages on the JVM throw checked exceptions undeclared.
+        } catch (Throwable thrown) { // Catch all, because other JVM languages throw checked exceptions undeclared.
             return thrown;
         }
     }
 
-    /** An exception must not make a committed transaction look failed, so it is only logged. */
+    /** Calls each {@code afterCompletion()}. It only logs an exception, so that a commit does not look failed. */
     void callAfter(int status) {
         for (Synchronization callback : close()) {
             try {

@@ -36,7 +36,7 @@ final class Timeouts {
     private void sweep() {
         while (!isClosed) {
             LockSupport.parkNanos(INTERVAL_NS);
-            Thread.interrupted(); // It would end every further pause at once.
+            Thread.interrupted(); // Clear an interrupt, which would end every further pause at once.
             for (Participants transaction : watched) {
                 if (transaction.isOverdue()) {
                     expire(transaction);
@@ -45,7 +45,7 @@ final class Timeouts {
         }
     }
 
-    /** A silent database must not delay the other timeouts, so each rollback gets a thread. */
+    /** Rolls back in a thread of its own, so that a silent database does not delay the other timeouts. */
     private void expire(Participants transaction) {
         forget(transaction);
         try {

@@ -25,7 +25,8 @@ import java.util.UUID;
 
 /** Converts the arguments of a remote statement. */
 final class Values {
-    private static final int MAX_PLAIN_SCALE = 1000; // Beyond it, the digits could fill the memory.
+    // Beyond it, send an exponent, because the digits could fill the memory.
+    private static final int MAX_PLAIN_SCALE = 1000;
 
     // The databases keep microseconds.
     private static final DateTimeFormatter TIME = new DateTimeFormatterBuilder()
@@ -39,7 +40,7 @@ final class Values {
 
     private Values() {}
 
-    /** Java passes a single null argument as a null array. */
+    /** Converts the arguments. A null array counts as one null, because Java passes a single null that way. */
     static List<Value> encode(String resource, Object[] arguments) {
         List<Value> values = new ArrayList<>();
         for (Object argument : arguments != null ? arguments : new Object[1]) {
@@ -62,7 +63,7 @@ final class Values {
             return text(Type.TEXT, value.toString());
         } else if (value instanceof Enum<?> constant) {
             return text(Type.TEXT, constant.name());
-        } else if (value instanceof Boolean isTrue) { // 0 and 1 are the only spelling that all databases accept.
+        } else if (value instanceof Boolean isTrue) { // Send 0 or 1, the only spelling that all databases accept.
             return text(Type.NUMBER, isTrue ? "1" : "0");
         } else if (value instanceof Long || value instanceof Integer || value instanceof Short || value instanceof Byte
                 || value instanceof BigInteger) {

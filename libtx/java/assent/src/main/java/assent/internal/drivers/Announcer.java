@@ -34,7 +34,7 @@ final class Announcer {
         return hasBegun && wire.isIdle();
     }
 
-    /** Precedes a call that sends these texts. There are none if it works without SQL. */
+    /** Shows libtx the texts that a call is about to send. The list is empty for a call without SQL. */
     void announce(List<Script> scripts) throws SQLException {
         noteDriversWork(true);
         if (scripts.isEmpty()) {
@@ -52,7 +52,7 @@ final class Announcer {
                 wire.executeInside(marker.get());
             }
         } catch (SQLException e) {
-            if (wire.isIdle()) { // libtx counts on the marker, and offers it only once.
+            if (wire.isIdle()) { // Give the connection up, because libtx relies on the marker and offers it only once.
                 link.abort();
             }
             throw e;
@@ -60,14 +60,15 @@ final class Announcer {
         hasBegun |= marker.isPresent();
     }
 
-    /** Follows an announced call that has succeeded. */
+    /** Notes that an announced call has succeeded, so the branch has begun. */
     void noteSuccess() {
         hasBegun = true;
     }
 
     /**
-     * Follows one that has failed. The driver may have refused it before it sent BEGIN. If instead the server has
-     * refused the BEGIN, it has run the statement alone, which counts as the branch's end.
+     * Counts the branch as begun after an announced call has failed. If the driver has refused the call before it sent
+     * BEGIN, this sends that. If the server has refused the BEGIN, it has run the statement alone, and the idle session
+     * then counts as the branch's end.
      */
     void noteFailure(SQLException error) {
         if (hasBegun || link.isAborted() || wire.isClosed() && !showsLoneStatement(error)) {
@@ -96,8 +97,8 @@ final class Announcer {
     }
 
     /**
-     * Follows any other call, because the driver begins the transaction for some of them. libtx must know of that work,
-     * because the marker's script for a first statement would commit it.
+     * Announces a transaction that the driver has begun for a call without the program's SQL. Otherwise libtx would
+     * take the next statement for the first, and the marker's script would commit that work.
      *
      * @param mayWrite the call may have stored a large object, before which the driver's BEGIN lacks READ ONLY
      */
@@ -112,7 +113,9 @@ final class Announcer {
         }
     }
 
-    /** Precedes the commit or rollback. An unused branch gets no status, so that it costs no request. */
+    /**
+     * Reports the session's status before the commit or rollback, unless the branch is unused, which saves a request.
+     */
     void finish() {
         if (hasBegun || !wire.isIdle()) {
             txn.noteStatus(link, wire.status());

@@ -15,7 +15,7 @@ import javax.sql.DataSource;
 
 /** A connection that a transaction has taken from a pool. The rules learn of the wait, and may refuse it. */
 record Borrowing(Connection pooled, Pools.Claim claim) {
-    /** JDBC cannot ask for a pool's limit. These are the public getters of HikariCP, DBCP 2 and Tomcat's pool. */
+    /** Finds a pool's getter for its limit, which JDBC lacks. These are those of HikariCP, DBCP 2 and Tomcat's pool. */
     private static final ClassValue<Optional<Method>> LIMITS = new ClassValue<>() {
         @Override
         protected Optional<Method> computeValue(Class<?> type) {

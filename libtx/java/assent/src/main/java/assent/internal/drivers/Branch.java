@@ -39,7 +39,7 @@ public final class Branch {
     private final Probe probe;
     private final ReentrantLock lock = new ReentrantLock();
     private final AtomicBoolean isSealed = new AtomicBoolean();
-    // What the end must close, each with the handle whose close() does that too, or with this branch.
+    // What the end must close. The value is the handle whose close() also closes it, or else this branch.
     private final Map<Leftover, Object> leftovers = new ConcurrentHashMap<>();
     private final List<Lease> occupants = new CopyOnWriteArrayList<>();
     private volatile boolean hasWritten;
@@ -187,7 +187,7 @@ public final class Branch {
         }
     }
 
-    /** The program has not seen the result of the running call. */
+    /** Forbids the commit, because the program has not seen the result of the running call. */
     private void forbidWhileInUse() {
         owner.gate().forbidCommit(Errors.on(resource, Code.INVALID,
                 resource + ": another thread was still using the connection; wait for it before the commit"));
@@ -226,7 +226,10 @@ public final class Branch {
         return isSealed.get() || link.isAborted();
     }
 
-    /** Throws unless the transaction takes more work. The refused call may have been part of a clean-up. */
+    /**
+     * Throws unless the transaction takes more work. If the transaction refuses, this discards the connection, because
+     * the call may have been part of a clean-up.
+     */
     void checkOpen() throws SQLException {
         try {
             owner.checkOpen();
@@ -275,7 +278,8 @@ public final class Branch {
         try {
             owner.gate().checkStatement(resource, script);
         } catch (AssentException e) {
-            if (script.onlyVerb().isEmpty()) { // The other statements may have been a clean-up.
+            // Discard the connection, because the text's other statements may have been a clean-up.
+            if (script.onlyVerb().isEmpty()) {
                 discard();
             }
             throw Refusals.of(Refusals.INVALID_TERMINATION, e);
@@ -338,7 +342,9 @@ public final class Branch {
         }
     }
 
-    /** The first check keeps a late call from looking like a running one. */
+    /**
+     * Takes the lock for a call. It refuses a late call before locking, so that it does not look like a running one.
+     */
     private void enter() throws SQLException {
         if (isOver()) {
             checkOpen();
@@ -364,15 +370,15 @@ public final class Branch {
             probe.prepareFor(scripts);
             announce(scripts);
         } else {
-            checkNotEnded(); // The driver would begin a new transaction.
+            checkNotEnded(); // Check first, because the driver would begin a new transaction.
             announcer.announce(scripts);
         }
     }
 
-    /** libtx may need the session's counters from before a statement. */
+    /** Shows libtx each text, and first reads the session's counters if libtx asks for that. */
     private void announce(List<Script> scripts) throws SQLException {
         for (Script script : scripts) {
-            // libtx does not know the escapes of JDBC, behind which a CALL usually stands.
+            // Announce an escape of JDBC as unknown, because libtx cannot read it, and it usually hides a CALL.
             String text = script.text().stripLeading().startsWith("{") ? null : script.text();
             Optional<String> first = owner.txn().announce(link, text);
             for (; first.isPresent(); first = owner.txn().announce(link, text)) {

@@ -127,7 +127,7 @@ final class ConnectionHandle extends Handle {
         });
     }
 
-    /** The caller wants the session to end, and gets that. */
+    /** Ends the session as the caller asks, and stops the transaction. */
     private Object abort() {
         branch.faults().refuseEnd("abort()", null);
         branch.link().abort(true);
@@ -141,7 +141,7 @@ final class ConnectionHandle extends Handle {
 
     private Object prepare(Method method, Object[] arguments) throws SQLException {
         Script script = branch.scan((String) arguments[0]);
-        // A statement that cannot be prepared is missing from the transaction, like one that fails.
+        // Count a failure like that of a statement, because the transaction then lacks this work.
         return branch.pass(Risk.EXECUTES, () ->
                 new StatementHandle(this, method.getReturnType(), (Statement) call(method, arguments), script).open());
     }
@@ -173,7 +173,7 @@ final class ConnectionHandle extends Handle {
         if (argument instanceof BranchSavepoint savepoint && savepoint.branch() == branch) {
             return savepoint.send(command);
         }
-        // Like a failed statement, this forbids the commit.
+        // Throw inside execute(), so that this forbids the commit like a failed statement.
         return branch.execute(List.of(), () -> {
             throw new SQLException("the savepoint is from another transaction or resource", Refusals.INVALID_SAVEPOINT);
         });

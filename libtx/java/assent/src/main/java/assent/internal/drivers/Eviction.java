@@ -25,7 +25,7 @@ final class Eviction {
         }
     }
 
-    /** JDBC has no call for an eviction, but a pool discards a connection that reports its loss. */
+    /** Makes a pool discard a closed connection, by provoking an error on it. JDBC has no call for an eviction. */
     private static void reportLoss(Connection pooled) {
         try (pooled) {
             pooled.prepareStatement("SELECT 1").close();
@@ -37,12 +37,15 @@ final class Eviction {
     private static final class Hikari {
         private Hikari() {}
 
-        /** HikariCP ignores a request to evict somebody else's wrapper. */
+        /** Returns whether the wrapper is HikariCP's own, because it ignores a request to evict any other. */
         private static boolean isOwn(Connection pooled) {
             return pooled.getClass().getName().startsWith(HikariDataSource.class.getPackageName());
         }
 
-        /** HikariCP closes its wrapper when it evicts a connection by itself. */
+        /**
+         * Evicts a connection from HikariCP. Returns false for another pool or wrapper, or for a closed wrapper, which
+         * HikariCP may have evicted by itself.
+         */
         static boolean evict(DataSource pool, Connection pooled) {
             try {
                 if (pool instanceof HikariDataSource hikari && isOwn(pooled) && !pooled.isClosed()) {

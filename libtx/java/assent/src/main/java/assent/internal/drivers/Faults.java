@@ -77,7 +77,7 @@ final class Faults {
         link.abort(true);
     }
 
-    /** Takes the exception of a call that has sent these scripts, or none. */
+    /** Reports the exception of a call that has sent these scripts, or none, to the gate. */
     SQLException judge(SQLException error, Risk risk, List<Script> scripts) {
         if (error.getCause() instanceof AssentException) {
             return error;
@@ -95,7 +95,8 @@ final class Faults {
         }
         Optional<AssentException> deadlock = owner.txn().check();
         if (isLost) {
-            link.abort(risk != Risk.DESCRIBES); // After the driver's own timeout the statement runs on.
+            // Stop the statement too, because it runs on after the driver's own timeout.
+            link.abort(risk != Risk.DESCRIBES);
             if (hidesEnd(scripts)) {
                 return reportEnd(error);
             }
@@ -133,9 +134,10 @@ final class Faults {
             return error;
         }
         AssentException first = gate.noteFailure(resource, refusal);
-        if (number == MYSQL_DEADLOCK) { // The server has rolled the whole branch back.
+        if (number == MYSQL_DEADLOCK) { // Halt, because the server has rolled the whole branch back.
             gate.halt(refusal);
-        } else if (number == MYSQL_REFUSED_IN_BRANCH && first.isRetryable()) { // So it may have after a lock's timeout.
+        } else if (number == MYSQL_REFUSED_IN_BRANCH && first.isRetryable()) {
+            // Halt, because the earlier error, such as a lock's timeout, may have rolled the branch back too.
             gate.halt(first);
         } else if (number == MYSQL_REFUSED_IN_BRANCH && !isImplicitCommit(scripts)) {
             return refuseEnd("a statement", error);
@@ -145,17 +147,23 @@ final class Faults {
         return error;
     }
 
-    /** A savepoint can undo a refused implicit commit, but not a refused ROLLBACK. */
+    /**
+     * Returns whether the refused statement was an implicit commit. A savepoint can undo that refusal, but not the
+     * refusal of a ROLLBACK.
+     */
     private static boolean isImplicitCommit(List<Script> scripts) {
         return scripts.stream().anyMatch(Script::impliesCommit) && scripts.stream().noneMatch(Script::hidesRollback);
     }
 
-    /** A text with a backslash may have changed its meaning since it was prepared or added to a batch. */
+    /**
+     * Scans the texts again for an end of the transaction, because a backslash may have changed its meaning since a
+     * text was prepared or added to a batch.
+     */
     private boolean hidesEnd(List<Script> scripts) {
         return scripts.stream().anyMatch(script -> link.wire().scan(script.text()).endsTransaction());
     }
 
-    /** The driver only knows that its connection was closed. */
+    /** Returns the reason for the abort, if there is one, because the driver only knows that its connection closed. */
     private SQLException explainAbort(SQLException error) {
         try {
             owner.checkOpen();
@@ -174,7 +182,7 @@ final class Faults {
         return saysSo || link.wire().isClosed() && !isEvicted();
     }
 
-    /** A pool closes a connection after some ordinary errors, as HikariCP does after SQLSTATE 0A000. */
+    /** Returns whether the pool has closed the connection, as HikariCP does after SQLSTATE 0A000. */
     private boolean isEvicted() {
         try {
             return link.pooled().isClosed();
@@ -183,7 +191,10 @@ final class Faults {
         }
     }
 
-    /** After a switchover, only a new connection reaches the primary. */
+    /**
+     * Discards the connection unless the program has asked for a read-only one, because after a switchover only a new
+     * connection reaches the primary.
+     */
     private void discardUnlessReadOnly() {
         try {
             if (!owner.isReadOnly() && !link.wire().isReadOnly()) {

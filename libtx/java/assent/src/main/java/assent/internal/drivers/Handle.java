@@ -56,7 +56,7 @@ class Handle implements InvocationHandler {
         this.target = target;
     }
 
-    /** Returns the object for the program. The first call precedes all others. */
+    /** Returns the object for the program. The first call creates it, and must not overlap another. */
     final Object proxy() {
         if (proxy == null) {
             proxy = Proxies.create(type, this);
@@ -132,7 +132,10 @@ class Handle implements InvocationHandler {
         return isInMemory(result) ? result : new Handle(branch, this, guarded, result).proxy();
     }
 
-    /** The drivers for MariaDB and MySQL copy a large object, unless Connector/J emulates locators. */
+    /**
+     * Returns whether a large object is a copy that needs no handle. The drivers for MariaDB and MySQL copy it, unless
+     * Connector/J emulates locators.
+     */
     private boolean isInMemory(Object result) {
         return (result instanceof Blob || result instanceof Clob) && branch.link().session().kind() == Link.Kind.MYSQL
                 && !result.getClass().getName().endsWith("FromLocator");

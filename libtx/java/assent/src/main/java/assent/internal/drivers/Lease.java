@@ -63,12 +63,12 @@ public final class Lease {
         this.giveWay = giveWay;
         for (Lease other : handle.branch.occupants()) {
             other.isDisplaced = true;
-            handle.branch.discard(); // The two clean-ups may come in the wrong order.
+            handle.branch.discard(); // Discard it, because the two clean-ups may come in the wrong order.
         }
         handle.branch.occupants().add(this);
     }
 
-    /** Precedes a call on any handle of the branch. */
+    /** Asks this lease to give way before another handle of the branch makes a call. */
     void giveWayTo(ConnectionHandle user) {
         if (user != handle) {
             giveWay.run();
@@ -109,7 +109,7 @@ public final class Lease {
         connection.setAutoCommit(false);
     }
 
-    /** Precedes the connection's return to its source. */
+    /** Ends the lease, and undoes {@link #beginReading}. Call it before the connection returns to its source. */
     public void finish() throws SQLException {
         if (handle != null) {
             List<Lease> all = handle.branch.occupants();

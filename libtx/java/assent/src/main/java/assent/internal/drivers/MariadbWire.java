@@ -20,7 +20,7 @@ final class MariadbWire extends MysqlWire {
     private final Connection connection;
     private final Configuration configuration;
 
-    /** A redirection by the server gives the connection a new context. */
+    /** Identifies the session by its context, which a redirect replaces. */
     private MariadbWire(Connection connection) {
         super(connection, connection.getContext(), connection.getThreadId());
         this.connection = connection;
@@ -58,7 +58,10 @@ final class MariadbWire extends MysqlWire {
         return connection.isReadOnly();
     }
 
-    /** While a call is running, the driver's abort() first connects to the server, and kills a session by number. */
+    /**
+     * Closes the socket directly if it can, because during a call the driver's abort() first connects to the server,
+     * and kills a session by number.
+     */
     @Override
     void closeSocket() throws SQLException {
         Client client = connection.getClient();

@@ -17,13 +17,13 @@ import java.util.WeakHashMap;
 abstract class MysqlWire implements Wire {
     private static final int KILL_TIMEOUT_MS = 10_000;
 
-    // Behind a load balancer or after a restart, a session's number can be a stranger's. So each session holds a
-    // user-level lock with a random name, its tag, by which another connection can kill it.
+    // Each session's tag: a user-level lock with a random name, by which another connection can kill it. Its number
+    // could be another session's, behind a load balancer or after a restart.
     private static final Map<Object, String> TAGS = Collections.synchronizedMap(new WeakHashMap<>());
 
     private final Connection connection;
     private final Link.Session session;
-    private boolean hasPendingLevel; // No branch has used it up, so the session's next transaction would.
+    private boolean hasPendingLevel; // The level is set but unused, so the session's next transaction would get it.
 
     MysqlWire(Connection connection, Object key, long thread) {
         this.connection = connection;
@@ -52,7 +52,10 @@ abstract class MysqlWire implements Wire {
         return Script.scan(sql, Syntax.MYSQL);
     }
 
-    /** The drivers do not know after an error, or while rows are streaming. libtx checks the branch at its end. */
+    /**
+     * Returns false, because the drivers cannot tell after an error or while rows are streaming. libtx checks the
+     * branch at its end.
+     */
     @Override
     public final boolean isIdle() {
         return false;
@@ -67,7 +70,7 @@ abstract class MysqlWire implements Wire {
         }
     }
 
-    /** The servers refuse a level after the begin. The begin itself makes the branch read-only. */
+    /** Sets the level now, because the servers refuse it after the begin. The begin itself sets read-only mode. */
     @Override
     public final void beforeBegin(String isolation, boolean isReadOnly) throws SQLException {
         tagSession();
@@ -91,7 +94,8 @@ abstract class MysqlWire implements Wire {
         try {
             execute("DO GET_LOCK('" + tag + "', 0)");
         } catch (SQLException e) {
-            if (findAnswer(e) == null) { // A server without such locks lets a statement run to its end.
+            // Go on without a tag if the server refuses it. An abort then lets a statement run to its end.
+            if (findAnswer(e) == null) {
                 throw e;
             }
         }
@@ -102,7 +106,8 @@ abstract class MysqlWire implements Wire {
         try (Statement statement = connection.createStatement()) {
             statement.setEscapeProcessing(false);
             statement.setFetchSize(0);
-            if (sql.startsWith("INSERT")) { // Connector/J's execute() would first ask whether the session may write.
+            // Use executeUpdate(), because Connector/J's execute() would first ask whether the session may write.
+            if (sql.startsWith("INSERT")) {
                 statement.executeUpdate(sql);
                 return new Link.Done(null, false);
             }
@@ -129,10 +134,13 @@ abstract class MysqlWire implements Wire {
         return value instanceof Number ? value.toString().getBytes(StandardCharsets.UTF_8) : rows.getBytes(1);
     }
 
-    /** The drivers give their own errors no number, one of a client library, or the SQLSTATE of a lost connection. */
+    /**
+     * Finds the server's error. It skips the drivers' own, which have no number, a client library's number, or the
+     * SQLSTATE of a lost connection.
+     */
     @Override
     public final Link.Failed findAnswer(SQLException error) {
-        for (Throwable link : error) { // A batch's error may only point to the server's.
+        for (Throwable link : error) { // Search the chain, because a batch's error may only point to the server's.
             if (link instanceof SQLException own && !PooledLink.isConnectionError(own)) {
                 int number = own.getErrorCode();
                 if (number >= 1000 && number <= 0xffff && number / 1000 != 2 && number / 1000 != 5) {

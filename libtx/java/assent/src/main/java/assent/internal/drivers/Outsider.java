@@ -29,7 +29,8 @@ final class Outsider implements InvocationHandler {
         final Origin origin;
         final Owners owners;
         final Runs.Session session = new Runs.Session();
-        volatile boolean hasRefused; // The refused statement may have been a clean-up of the session.
+        // After a refusal, close() evicts the connection, because the statement may have been a clean-up.
+        volatile boolean hasRefused;
 
         Loan(Connection pooled, Origin origin, Owners owners) {
             this.pooled = pooled;
@@ -89,7 +90,7 @@ final class Outsider implements InvocationHandler {
         return result;
     }
 
-    /** The driver's own objects have no guard, so unwrapping counts too. */
+    /** Returns whether a method may write. That includes unwrap(), because the driver's own objects have no guard. */
     private static boolean mayWrite(String method) {
         return switch (method) {
             case "insertRow", "updateRow", "deleteRow", "unwrap" -> true;

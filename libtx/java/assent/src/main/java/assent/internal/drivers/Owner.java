@@ -23,7 +23,7 @@ public interface Owner {
      */
     void beforeEnd(Runnable cleanup);
 
-    /** Only for the methods that may be called at any time. */
+    /** Returns the backend's transaction. Use only those of its methods that may be called at any time. */
     Txn txn();
 
     /** Returns the rules, to which a branch reports what happens. */

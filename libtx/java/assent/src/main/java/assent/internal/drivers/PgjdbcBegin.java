@@ -16,7 +16,7 @@ import org.postgresql.core.TransactionState;
  * no isolation level, and its setter takes a request, and another one to undo.
  */
 final class PgjdbcBegin {
-    /** Later versions of Java warn if a program sets a final field. */
+    /** The newest Java on which this replaces BEGIN, because later ones warn if a program sets a final field. */
     private static final int NEWEST_JAVA = 25;
 
     private static final ClassValue<List<Field>> FIELDS = new ClassValue<>() {
@@ -39,7 +39,7 @@ final class PgjdbcBegin {
 
     /**
      * Returns whether the driver may have sent BEGIN as a request of its own, and has no answer yet. Older versions put
-     * it into the statement's request. Their getter of the state waits for the running call.
+     * it into the statement's request. This reads the state's field, because the getter waits for the running call.
      */
     static boolean isUnanswered(QueryExecutor executor) {
         try {
@@ -53,7 +53,7 @@ final class PgjdbcBegin {
         }
     }
 
-    /** Returns false, and changes nothing, if it cannot. The driver must be a tested version. */
+    /** Replaces the BEGIN, or returns false and changes nothing. The driver must be a tested version. */
     boolean replace(String sql) throws SQLException {
         if (Runtime.version().feature() > NEWEST_JAVA || fields.size() != 2) {
             return false;

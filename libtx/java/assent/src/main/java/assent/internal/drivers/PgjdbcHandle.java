@@ -56,7 +56,8 @@ final class PgjdbcHandle extends Handle {
             case "getLogger" -> connection.getLogger();
             case "execSQLQuery", "execSQLUpdate" ->
                     branch.execute(List.of(branch.scan((String) arguments[0])), () -> guard(call(method, arguments)));
-            case "cancelQuery" -> branch.isOver() ? null : call(method, arguments); // The running call holds the lock.
+            // Skip the lock, which the running call holds.
+            case "cancelQuery" -> branch.isOver() ? null : call(method, arguments);
             case "setAutosave", "getReplicationAPI", "getReplicationProtocol", "getTypeInfo" ->
                     throw refuse(this, method);
             default -> super.dispatch(method, arguments);
@@ -110,7 +111,7 @@ final class PgjdbcHandle extends Handle {
                     : branch.pass(Risk.EXECUTES, () -> forward(method, arguments));
         }
 
-        /** The driver leaves the warnings of a COPY with the connection. */
+        /** Makes the call. After endCopy() it collects the warnings, which the driver leaves with the connection. */
         private Object forward(Method method, Object[] arguments) throws SQLException {
             Object result = call(method, arguments);
             if (method.getName().equals("endCopy")) {

@@ -78,7 +78,8 @@ final class PgjdbcWire implements Wire {
                 "getPreferQueryMode", "getStandardConformingStrings", "getTransactionState", "isClosed",
                 "sendQueryCancel", "wrap");
         new NativeQuery("", SqlCommand.BLANK);
-        // The driver would no longer call an override whose signature has changed, and the compiler has copied flags.
+        // Check the overridden methods and the flags: the driver would not call an override whose signature has
+        // changed, and the compiler has copied the flags' values.
         ResultHandlerBase.class.getMethod("handleResultRows", Query.class, Field[].class, List.class,
                 ResultCursor.class);
         ResultHandlerBase.class.getMethod("handleWarning", SQLWarning.class);
@@ -96,7 +97,7 @@ final class PgjdbcWire implements Wire {
         return new Link.Session(executor, Link.Kind.POSTGRESQL, pid, true, true, false);
     }
 
-    /** A statement may or may not expand JDBC's escapes, so neither form of the text may end the transaction. */
+    /** Scans the text both with and without JDBC's escapes expanded, because a statement may send either form. */
     @Override
     public Script scan(String sql) {
         boolean isStandard = executor.getStandardConformingStrings();
@@ -108,7 +109,7 @@ final class PgjdbcWire implements Wire {
         try {
             Script expanded = Script.scan(Parser.replaceProcessing(sql, true, isStandard), syntax);
             return expanded.endsTransaction() ? expanded : script;
-        } catch (SQLException malformed) { // The driver then sends no expanded text.
+        } catch (SQLException malformed) { // Use the plain text, because the driver then sends no expanded one.
             return script;
         }
     }
@@ -142,14 +143,14 @@ final class PgjdbcWire implements Wire {
         return isReadOnly();
     }
 
-    /** With autosave the driver would undo a failed statement, and with it the failure of one of libtx's checks. */
+    /** Turns autocommit and autosave off. Autosave would undo a failed statement, even one of libtx's checks. */
     @Override
     public void beforeBegin(String isolation, boolean isReadOnly) throws SQLException {
         connection.setAutosave(AutoSave.NEVER);
         connection.setAutoCommit(false);
     }
 
-    /** The driver applies a read-only pool's setting only to a BEGIN of its own. */
+    /** Gives the branch its modes. It includes a read-only pool's, which the driver applies only to its own BEGIN. */
     @Override
     public void afterBegin(String isolation, boolean isReadOnly) throws SQLException {
         leavesBeginToDriver = true;
@@ -167,7 +168,7 @@ final class PgjdbcWire implements Wire {
         }
     }
 
-    /** Returns false if the driver's BEGIN cannot have them, as with readOnlyMode=ignore. */
+    /** Makes the driver's BEGIN carry the modes. Returns false if it cannot, as with readOnlyMode=ignore. */
     private boolean leaveModesToDriver(boolean hasIsolation) throws SQLException {
         if (hasIsolation) {
             begin = new PgjdbcBegin(executor);
@@ -248,7 +249,7 @@ final class PgjdbcWire implements Wire {
 
     @Override
     public Link.Failed findAnswer(SQLException error) {
-        for (Throwable link : error) { // A batch's error only points to the server's.
+        for (Throwable link : error) { // Search the chain, because a batch's error only points to the server's.
             if (link instanceof PSQLException own && own.getServerErrorMessage() != null) {
                 return new Link.Failed(own.getServerErrorMessage().getMessage(), own.getSQLState(), 0, error);
             }
@@ -256,7 +257,7 @@ final class PgjdbcWire implements Wire {
         return null;
     }
 
-    /** Switching autocommit on would commit an open transaction. */
+    /** Restores the settings, but only of an idle session, because turning autocommit on would commit. */
     @Override
     public boolean restore() throws SQLException {
         if (!isIdle()) {
@@ -271,7 +272,10 @@ final class PgjdbcWire implements Wire {
         return true;
     }
 
-    /** A pooler takes a cancel request only before the close. The second one stops a statement that was just sent. */
+    /**
+     * Cancels a running statement before the close, because a pooler takes the request only then, and again after it,
+     * to stop a statement that was just sent.
+     */
     @Override
     public void disconnect(boolean isBusy) {
         boolean mustCancel = isBusy && awaitBegin();
@@ -286,7 +290,10 @@ final class PgjdbcWire implements Wire {
         }
     }
 
-    /** Returns false if a cancel could still hit BEGIN. The server would then commit the statement behind it alone. */
+    /**
+     * Waits for the answer to BEGIN. Returns false if a cancel could still hit it, because the server would then commit
+     * the statement behind it alone.
+     */
     private boolean awaitBegin() {
         long startNs = System.nanoTime();
         while (leavesBeginToDriver && PgjdbcBegin.isUnanswered(executor)) {
@@ -321,7 +328,7 @@ final class PgjdbcWire implements Wire {
             }
         }
 
-        /** The severity is in the server's language, but a mere notice has the SQLSTATE of a success. */
+        /** Tells a warning from a mere notice by its SQLSTATE, because the severity is in the server's language. */
         @Override
         public void handleWarning(SQLWarning warning) {
             warnings.add(warning);

@@ -86,7 +86,8 @@ final class PooledLink implements Link {
 
     @Override
     public Reply run(String sql, boolean isScript) {
-        boolean wasInterrupted = Thread.interrupted(); // On a virtual thread it would close the socket.
+        // Put an interrupt aside, because on a virtual thread it would close the socket.
+        boolean wasInterrupted = Thread.interrupted();
         try {
             return watch(() -> wire.execute(sql));
         } catch (SQLException e) {
@@ -124,7 +125,7 @@ final class PooledLink implements Link {
         abort(false);
     }
 
-    /** {@code isBusy}: the server may be executing one of the program's statements. */
+    /** Ends the session in the background. {@code isBusy}: the server may be executing the program's statement. */
     synchronized void abort(boolean isBusy) {
         if (!isReleased && disconnection == null) {
             disconnection = new CompletableFuture<>();
@@ -169,7 +170,7 @@ final class PooledLink implements Link {
                 .join();
     }
 
-    /** Returns false if the pool has not got the connection. */
+    /** Restores the settings and returns the connection to its pool. Returns false if it must be evicted instead. */
     private boolean giveBack() {
         try {
             if (wire.isClosed() || !wire.restore()) {

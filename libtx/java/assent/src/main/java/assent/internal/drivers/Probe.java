@@ -29,7 +29,7 @@ final class Probe {
         this.link = link;
     }
 
-    /** Precedes the program's texts. A failure forbids the commit. */
+    /** Checks an earlier probe and sets a new one, as far as these texts need that. A failure forbids the commit. */
     void prepareFor(List<Script> scripts) throws SQLException {
         if (isSet && scripts.stream().anyMatch(script -> !script.effects().isEmpty())) {
             check();
@@ -43,7 +43,7 @@ final class Probe {
         }
     }
 
-    /** Precedes the commit. It gives the connection up if the server does not answer in time. */
+    /** Checks an open probe before the commit. It gives the connection up if the server does not answer in time. */
     void finish(long limitNs) {
         if (!isSet) {
             return;
@@ -62,10 +62,10 @@ final class Probe {
         }
     }
 
-    /** The release also deletes the savepoints that the text has set. The program must not go on without them. */
+    /** Forbids the commit if the program misses a savepoint, because the probe's release may have deleted it. */
     void noteFailure(SQLException error) {
         Link.Failed answer = hasReleased ? link.wire().findAnswer(error) : null;
-        // A missing function has the same number.
+        // Check the message too, because a missing function has the same number.
         if (lacksSavepoint(answer) && answer.message().contains("SAVEPOINT")) {
             forbidCommit("keep the savepoints that a procedure or block sets after remote work", answer);
         }
@@ -87,7 +87,7 @@ final class Probe {
         return reply instanceof Link.Failed failed && failed.number() == NO_SUCH_SAVEPOINT;
     }
 
-    /** Returns the driver's exception. */
+    /** Forbids the commit because this step has failed, and returns the driver's exception. */
     private SQLException forbidCommit(String step, Link.Reply reply) {
         Throwable cause = reply instanceof Link.Failed failed ? failed.cause() : ((Link.Lost) reply).cause();
         SQLException error = cause instanceof SQLException own ? own : new SQLException(cause);

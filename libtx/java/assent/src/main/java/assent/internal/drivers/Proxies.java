@@ -32,7 +32,9 @@ final class Proxies {
         }
     }
 
-    /** Answers equals() and hashCode() by identity. pgjdbc sends an array's toString() as its value. */
+    /**
+     * Answers equals() and hashCode() by identity, and passes toString() on, which pgjdbc sends as an array's value.
+     */
     static Object answerAsObject(Object proxy, Object target, Method method, Object[] arguments) {
         return switch (method.getName()) {
             case "equals" -> proxy == arguments[0];

@@ -43,7 +43,8 @@ final class StatementHandle extends Handle implements Branch.Leftover {
             case "execute", "executeQuery", "executeUpdate", "executeLargeUpdate" -> execute(
                     arguments == null ? prepared() : List.of(branch.scan((String) arguments[0])), method, arguments);
             case "executeBatch", "executeLargeBatch" -> {
-                branch.owner().gate().noteChange(); // Even a batch that fails keeps some of its rows.
+                // Note it first, because even a failed batch keeps some of its rows.
+                branch.owner().gate().noteChange();
                 yield execute(branch.pass(Risk.FETCHES, this::takeBatch), method, null);
             }
             case "addBatch" -> addBatch(method, arguments);
@@ -51,7 +52,8 @@ final class StatementHandle extends Handle implements Branch.Leftover {
                 batch.clear();
                 return call(method, arguments);
             });
-            case "cancel" -> branch.isOver() ? null : call(method, arguments); // The running call holds the lock.
+            // Skip the lock, which the running call holds.
+            case "cancel" -> branch.isOver() ? null : call(method, arguments);
             case "close" -> branch.tidy(() -> {
                 branch.forget(this);
                 return call(method, arguments);

@@ -29,7 +29,10 @@ final class Streams implements Branch.Leftover {
         this.stream = stream;
     }
 
-    /** Returns any other result unchanged. The end closes a stream that writes, which may have a buffer. */
+    /**
+     * Wraps a stream, and returns any other result unchanged. The transaction's end closes a stream that writes,
+     * because it may have a buffer.
+     */
     static Object guard(Branch branch, Object result) {
         if (!(result instanceof Closeable stream)) {
             return result;

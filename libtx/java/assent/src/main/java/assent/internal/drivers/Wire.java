@@ -57,7 +57,7 @@ interface Wire {
     /** See {@link Link#isIdle}. */
     boolean isIdle();
 
-    /** Only PostgreSQL's driver knows more than {@link #isIdle}. */
+    /** Returns the session's status. Only PostgreSQL's driver knows more than {@link #isIdle}. */
     default Link.Status status() {
         return isIdle() ? Link.Status.IDLE : Link.Status.OPEN;
     }
@@ -72,10 +72,10 @@ interface Wire {
         return false;
     }
 
-    /** Precedes the branch's begin. {@code isolation} is SQL's name for the level, or null. */
+    /** Prepares the session for the branch's begin. {@code isolation} is SQL's name for the level, or null. */
     void beforeBegin(String isolation, boolean isReadOnly) throws SQLException;
 
-    /** Follows the begin, with the same arguments. If the session is still idle, the driver must begin with them. */
+    /** Applies the same modes after the begin. If the session is still idle, the driver must begin with them. */
     void afterBegin(String isolation, boolean isReadOnly) throws SQLException;
 
     /** Sends SQL unchanged, and reads all its results. */

@@ -35,7 +35,7 @@ final class Failure extends Exception {
                 return code;
             }
         }
-        // The rest are about the leader. None may become TIMEOUT, which after a commit means success.
+        // Map the rest, which are about the leader, to UNREACHABLE, because TIMEOUT after a commit means success.
         return number == TX_ECORRUPT ? Code.IO : Code.UNREACHABLE;
     }
 
@@ -78,7 +78,10 @@ final class Failure extends Exception {
                 code, reword(), new Blame(blame.resource(), blame.sqlState(), blame.number(), false), id, cause);
     }
 
-    /** Names Java's options and methods. A database's message may quote the program's data, so it stays as it is. */
+    /**
+     * Replaces libtx's names of options and calls with Java's. It leaves a database's message alone, which may quote
+     * the program's data.
+     */
     private String reword() {
         if (code == Code.STATEMENT) {
             return getMessage();

@@ -56,7 +56,10 @@ public final class LibtxBackend implements Backend {
         }
     }
 
-    /** Returns Assent's version. The jar's manifest would not survive a merge into the application's jar. */
+    /**
+     * Returns Assent's version from the native library, because the jar's manifest would not survive a merge into the
+     * application's jar.
+     */
     public static String version() {
         Loader.load();
         return Libtx.version();

@@ -18,13 +18,13 @@ final class LibtxLock implements NamedLock {
         this.handle = handle;
     }
 
-    /** A worker waits for the lock, so that this thread can notice its interrupt. */
+    /** Takes the lock. A worker does the waiting, so that this thread can notice its interrupt. */
     static NamedLock acquire(LibtxBackend backend, long client, byte[] name, boolean isShared, int waitMs) {
         long owner = Threads.owner();
         CompletableFuture<Long> result =
                 backend.threads().submit(() -> Libtx.lockAcquire(client, owner, name, isShared, waitMs));
         InterruptedException interrupt = awaitOrInterrupt(result);
-        while (!result.isDone()) { // An interrupt has no effect before the wait begins.
+        while (!result.isDone()) { // Repeat the interrupt, because it has no effect before the wait begins.
             LockSupport.parkNanos(INTERRUPT_INTERVAL_NS);
             Libtx.lockInterrupt(client, owner);
         }
@@ -39,7 +39,7 @@ final class LibtxLock implements NamedLock {
         }
     }
 
-    /** Returns null if the result has come first. */
+    /** Waits for the result. Returns the interrupt if that comes first, or else null. */
     private static InterruptedException awaitOrInterrupt(CompletableFuture<?> result) {
         try {
             result.get();
@@ -80,7 +80,7 @@ final class LibtxLock implements NamedLock {
                 return null;
             });
         } catch (Failure e) {
-            throw e.toFinalException("", null); // The work under the lock may be committed.
+            throw e.toFinalException("", null); // Forbid a retry, because the work under the lock may be committed.
         } finally {
             backend.release();
         }

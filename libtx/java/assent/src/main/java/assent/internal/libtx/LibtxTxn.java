@@ -63,7 +63,7 @@ final class LibtxTxn implements Txn {
             try {
                 rollback(e);
             } catch (AssentException over) {
-                // Most of these errors have ended the transaction, and it has no branch.
+                // Ignore it: most errors of the begin have ended the transaction already, and it has no branch.
             }
             throw e;
         }
@@ -85,7 +85,8 @@ final class LibtxTxn implements Txn {
             try {
                 steps.run(false);
             } catch (Failure e) {
-                if (e.code() == Code.STATEMENT) { // It would fail again, for example if it was left in a transaction.
+                // Evict the connection, because it would fail again, for example if it was left in a transaction.
+                if (e.code() == Code.STATEMENT) {
                     peer.evict();
                 }
                 throw e;
@@ -173,7 +174,8 @@ final class LibtxTxn implements Txn {
         try {
             end(() -> Libtx.startCommit(handle, awaitsBranches));
         } catch (AssentException e) {
-            if (e.code() != Code.TIMEOUT) { // That one is committed, and an error would invite a second run.
+            // Swallow TIMEOUT: it means committed, and an error would invite a second run.
+            if (e.code() != Code.TIMEOUT) {
                 throw e;
             }
         }
@@ -239,7 +241,10 @@ final class LibtxTxn implements Txn {
         }
     }
 
-    /** Without a code from the database, the fault may be the server's identity or role. */
+    /**
+     * Evicts the blamed connection if the error has no code from the database, because it may lead to the wrong server
+     * or a standby.
+     */
     private void evictBlamed(Blame blame) {
         for (Peer peer : peers) {
             if (blame.resource().equals(peer.resource()) && blame.sqlState().isEmpty() && blame.number() == 0) {
@@ -248,7 +253,9 @@ final class LibtxTxn implements Txn {
         }
     }
 
-    /** Unless libtx has ended the branches, their connections must not return to a pool. */
+    /**
+     * Saves the results, and closes the steps. It first drops the connections, unless libtx has ended their branches.
+     */
     private List<Peer> close(boolean isOver) {
         if (!isOver) {
             peers.forEach(Peer::drop);
@@ -322,7 +329,8 @@ final class LibtxTxn implements Txn {
     @Override
     public String id() {
         return query(() -> {
-            if (!isEnding) { // txn_id() must not change the kind of a commit that is under way.
+            // Use the saved id during the end, because txn_id() would change how the transaction commits.
+            if (!isEnding) {
                 id = Libtx.id(handle);
             }
             return id;
@@ -445,7 +453,7 @@ final class LibtxTxn implements Txn {
     }
 
     private AssentException explain(Failure failure) {
-        // After LOCKED the transaction may go on, and reading its id would change how it commits.
+        // Leave the id out of LOCKED: the transaction may go on, and reading its id changes how it commits.
         String known = failure.code() == Code.LOCKED ? "" : Libtx.id(handle);
         if (steps.wasInterrupted(failure)) {
             return failure.toFinalException(known, new InterruptedException());

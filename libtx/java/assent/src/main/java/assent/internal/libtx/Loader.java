@@ -48,7 +48,7 @@ final class Loader {
                     + system + " with " + processor + ". Build and run the program in such a container. "
                     + ALTERNATIVE);
         }
-        // The system may load a library that was built for another C library, which then crashes.
+        // Choose by the C library too, because the system may load a build for another one, which then crashes.
         return ("amd64".equals(processor) ? "linux-x86_64" : "linux-aarch64") + (usesMusl() ? "-musl" : "");
     }
 
@@ -56,7 +56,7 @@ final class Loader {
         try (InputStream maps = new FileInputStream("/proc/self/maps")) {
             return new String(maps.readAllBytes(), StandardCharsets.ISO_8859_1).contains("/ld-musl-");
         } catch (IOException e) {
-            return false; // Loading the library will show it.
+            return false; // Assume glibc. If that is wrong, loading the library shows it.
         }
     }
 

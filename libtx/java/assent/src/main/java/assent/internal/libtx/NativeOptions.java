@@ -48,7 +48,7 @@ final class NativeOptions {
     private static Optional<String> findProgramName() {
         String command = System.getProperty("sun.java.command", "");
         String classPath = System.getProperty("java.class.path", "");
-        // The arguments follow after a blank, and may hold secrets.
+        // Leave out the arguments, which follow after a blank and may hold secrets.
         boolean runsJar = classPath.endsWith(".jar") && command.startsWith(classPath);
         String main = runsJar ? classPath : command.split(" ", 2)[0];
         main = main.substring(main.lastIndexOf('/') + 1);

@@ -71,7 +71,8 @@ final class Peer {
     Link.Reply execute() {
         try {
             return link.isAborted() ? new Link.Lost(null) : link.run(sql, isScript);
-        } catch (RuntimeException | Error e) { // libtx must get a reply, and this one is always safe.
+        } catch (RuntimeException | Error e) {
+            // Report it as lost: libtx must get a reply, and that one is always safe.
             return new Link.Lost(e);
         }
     }
@@ -118,7 +119,10 @@ final class Peer {
         }
     }
 
-    /** Is the last call, and needs no lock. The transaction is freed, and no request is running. */
+    /**
+     * Releases the connection. This is the last call and needs no lock: the transaction is freed, and no request is
+     * running.
+     */
     void release(Sessions sessions) {
         mustClose |= link.isAborted();
         if (conn != null && mustClose) {

@@ -37,7 +37,7 @@ final class Pinger {
         }
     }
 
-    /** A look-up lasts up to the commit timeout, which is longer than a ping waits. So pings share one. */
+    /** Starts a look-up, or shares the running one, which can last the commit timeout and so outlast a ping. */
     private synchronized CompletableFuture<Void> startLookup() {
         if (lookup == null || lookup.isDone()) {
             lookup = CompletableFuture.runAsync(this::lookUp, backend.threads());
@@ -55,7 +55,7 @@ final class Pinger {
             if (e.code() != Code.NOT_FOUND) {
                 throw e;
             }
-            id = null; // A leader has answered, but the group was replaced or restored.
+            id = null; // Take a new id next time. A leader has answered, but the group was replaced or restored.
         }
     }
 }

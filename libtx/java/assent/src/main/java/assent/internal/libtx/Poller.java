@@ -18,7 +18,7 @@ final class Poller {
         return poller != 0 && Libtx.pollerWatch(poller, fd);
     }
 
-    /** Must follow {@link #watch} before the descriptor's transaction is freed. */
+    /** Undoes {@link #watch}. Call it before the descriptor's transaction is freed. */
     synchronized void forget(int fd) {
         if (handle != 0) {
             Libtx.pollerForget(handle, fd);
@@ -44,12 +44,12 @@ final class Poller {
                 LockSupport.unpark(sleepers.get(fds[i]));
             }
         }
-        synchronized (this) { // close() may still be in pollerStop().
+        synchronized (this) { // Take the lock, because close() may still be in pollerStop().
             Libtx.pollerFree(poller);
         }
     }
 
-    /** No transaction is left. */
+    /** Stops the thread. Call it when no transaction is left. */
     synchronized void close() {
         if (handle != 0) {
             Libtx.pollerStop(handle);

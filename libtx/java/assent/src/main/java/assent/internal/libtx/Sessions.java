@@ -46,7 +46,10 @@ final class Sessions {
         }
     }
 
-    /** The caller must keep the session's key alive, until it frees the result or puts it back. */
+    /**
+     * Returns the session's {@code tx_conn}, known or new. The caller must keep the session's key alive until it frees
+     * the result or puts it back.
+     */
     synchronized Conn take(Link.Session session) throws Failure {
         for (Reference<?> dead = garbage.poll(); dead != null; dead = garbage.poll()) {
             Conn conn = idle.remove(dead);
@@ -64,7 +67,7 @@ final class Sessions {
         return fresh;
     }
 
-    /** Must precede the connection's return to its pool. */
+    /** Keeps a {@code tx_conn} for its session's next use. Call it before the connection returns to its pool. */
     synchronized void put(Conn conn) {
         if (idle.putIfAbsent(conn, conn) != null) {
             conn.free();

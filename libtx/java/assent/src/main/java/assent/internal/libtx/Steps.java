@@ -181,7 +181,7 @@ final class Steps {
         }
     }
 
-    /** Returns the peer whose request this worker owes next, or null. */
+    /** Executes a request on a worker, and runs the next steps. Returns the peer to serve next, or null. */
     private Peer executeAside(Peer peer) {
         Link.Reply reply = peer.execute();
         Peer next = null;
@@ -190,7 +190,8 @@ final class Steps {
         lock.lock();
         try {
             peer.complete(txn, reply);
-            // Nobody awaits a connection that is given up. The caller may be polling, and would miss this step.
+            // Run the next steps here, because the caller may be polling and would miss this reply. Skip them for a
+            // connection that is given up, for which nobody waits.
             if (peer.conn() != 0 && caller != null) {
                 next = advance(true);
             }
@@ -253,7 +254,7 @@ final class Steps {
     }
 
     /**
-     * Must precede the freeing of the transaction. Returns the peers that the caller must release afterwards. The
+     * Ends the steps, before the transaction is freed. Returns the peers that the caller must release afterwards. The
      * others are given up, and their workers release them when their requests return.
      */
     List<Peer> close() {

@@ -54,7 +54,7 @@ public final class Patches {
     }
 
     /**
-     * Precedes the first use of the library's internals.
+     * Checks the library's version, before the first use of its internals.
      *
      * @param description has the version among other words. Without one, the library counts as untested
      * @throws AssentException if Assent cannot work with this version
@@ -84,7 +84,7 @@ public final class Patches {
                 + ". Use version " + tested + facts.newest() + ", or upgrade Assent");
     }
 
-    /** A bound stands for all versions that begin with it. */
+    /** Compares only as many numbers as the bound has, so that it stands for all versions that begin with it. */
     private static int compare(String version, String bound) {
         int[] bounds = parse(bound);
         return Arrays.compare(Arrays.copyOf(parse(version), bounds.length), bounds);

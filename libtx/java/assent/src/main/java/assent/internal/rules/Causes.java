@@ -6,7 +6,7 @@ import java.util.List;
 
 /** Walks the causes of an exception. */
 public final class Causes {
-    private static final int MAX_DEPTH = 64; // Causes can form a circle.
+    private static final int MAX_DEPTH = 64; // Limit the walk, because causes can form a circle.
 
     private Causes() {}
 

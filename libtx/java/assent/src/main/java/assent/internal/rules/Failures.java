@@ -38,7 +38,7 @@ final class Failures {
         isMarked = true;
     }
 
-    /** After an error PostgreSQL refuses every statement, which says nothing new. */
+    /** Remembers an error, unless it is only PostgreSQL's refusal of every statement after an earlier one. */
     synchronized void noteError(AssentException error) {
         if (!isEcho(error)) {
             lastError = error;
@@ -93,7 +93,7 @@ final class Failures {
         return blameLastError("the transaction was marked for rollback", null);
     }
 
-    /** Names the statement's error if the commit has only met its echo. */
+    /** Reports the failed statement's error if the commit has only got PostgreSQL's "transaction is aborted". */
     synchronized AssentException explainCommit(AssentException error) {
         AssentException first = lastErrors.get(error.resource().orElse(""));
         if (first == null || error.code() != Code.ROLLED_BACK || !isEcho(error)) {
@@ -116,7 +116,9 @@ final class Failures {
         return blameLastError(thrown.toString(), thrown);
     }
 
-    /** A framework may have dropped the error that has made it give up. */
+    /**
+     * Explains a rollback with the last known error, because a framework may have dropped the one that made it give up.
+     */
     private AssentException blameLastError(String reason, Throwable thrown) {
         AssentException known = veto != null ? veto : lastError;
         if (known == null) {

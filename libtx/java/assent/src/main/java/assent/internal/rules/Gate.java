@@ -24,8 +24,8 @@ public final class Gate {
     private final Runs.Run run = Runs.current();
     private final Failures failures = new Failures();
     private final Savepoints savepoints = new Savepoints();
-    // Nothing is changed, and the only errors were duplicate keys. No part can then commit without another, so it is
-    // harmless to catch them. Lock tables work like that: a duplicate key means that the lock is taken.
+    // True while nothing is changed, and the only errors were duplicate keys. The program may then catch them and
+    // commit, because no part can commit without another. Lock tables take a duplicate key to mean "locked".
     private volatile boolean isEmpty;
     private volatile boolean hasOwnWork; // a statement that is no plain read, or a remote branch
     private volatile boolean isLookup;
@@ -34,7 +34,7 @@ public final class Gate {
     /** Opens the gate of a transaction that this thread has begun or joined. */
     public Gate(boolean isJoined) {
         this.isJoined = isJoined;
-        this.isEmpty = !isJoined; // A caller may have written.
+        this.isEmpty = !isJoined; // A joined one never counts as empty, because its caller may have written.
         run.noteWork();
     }
 
@@ -80,7 +80,7 @@ public final class Gate {
         }
     }
 
-    /** A single write shows its changes in its result. */
+    /** Returns whether a text may change rows unseen. A single write does not, because its result shows them. */
     private static boolean hidesChanges(Script script) {
         return !script.isWrite() && !script.isSavepointStatement() && !script.isRead();
     }
@@ -149,9 +149,9 @@ public final class Gate {
     public void checkCall(String service, boolean isRetryForbidden) {
         AssentException ignored = savepoints.findVeto().orElse(null);
         if (ignored != null || isDoomed()) {
-            noteChange(); // Even an empty transaction must not commit without the call.
+            noteChange(); // Forbid the commit even of an empty transaction, because it lacks the call.
             AssentException reason = failures.explain(null, null, ignored);
-            run.noteError(reason); // The rollback may still permit the retry.
+            run.noteError(reason); // Note it, because the rollback may still permit the retry.
             throw new AssentException(reason.code(), reason.getMessage() + ". The request to " + service + " is not "
                     + "sent", isRetryForbidden ? asLasting(reason) : Blame.of(reason), "", reason);
         }
@@ -187,7 +187,10 @@ public final class Gate {
         return run.hasOtherWork();
     }
 
-    /** A retry can run inside of this transaction if that is suspended, or belongs to another client. */
+    /**
+     * Notes a write, and keeps an inner retry from repeating it. One can run while this transaction is suspended, or
+     * belongs to another client.
+     */
     private void noteWrite() {
         noteChange();
         Runs.current().noteWriteFor(run);
@@ -284,7 +287,7 @@ public final class Gate {
                 : Optional.of(failures.explain(thrown, deadlock, ignored));
     }
 
-    /** Names a statement's error if the failed commit has only met its echo. */
+    /** Reports the failed statement's error if the commit has only got PostgreSQL's "transaction is aborted". */
     public AssentException explainCommit(AssentException error) {
         return failures.explainCommit(error);
     }

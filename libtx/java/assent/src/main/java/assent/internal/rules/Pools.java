@@ -25,8 +25,9 @@ public final class Pools {
         private int held;
 
         /**
-         * Precedes the request for a connection. Throws if this wait would complete a cycle. An older wait is never
-         * ended, because after an interrupt Java 17 can spin in HikariCP's queue until another thread comes.
+         * Notes a request for a connection, before it is made. Throws if this wait would complete a cycle. It never
+         * ends an older wait, because after an interrupt Java 17 can spin in HikariCP's queue until another thread
+         * comes.
          *
          * @param limit the most connections that the pool opens, or 0 if that is unknown
          */
@@ -76,7 +77,7 @@ public final class Pools {
             }
         }
 
-        /** Precedes the connection's return, so that a free connection never counts as held. */
+        /** Notes the connection's return. Call it beforehand, so that a free connection never counts as held. */
         public void release() {
             synchronized (HOLDERS) {
                 if (isHeld) {

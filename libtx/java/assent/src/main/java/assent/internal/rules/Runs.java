@@ -81,7 +81,7 @@ public final class Runs {
             }
         }
 
-        /** Is called by the thread that has begun the run. */
+        /** Ends the run. Only the thread that has begun it may call this. */
         public synchronized void finish() {
             isFinished = true;
             errors.clear();
@@ -103,7 +103,9 @@ public final class Runs {
             count(-1, null);
         }
 
-        /** Notes a write in a transaction that {@code owner} has begun. Repeating an inner run would not undo it. */
+        /**
+         * Counts a write in {@code owner}'s transaction against the runs inside it, whose repetition would not undo it.
+         */
         void noteWriteFor(Run owner) {
             count(1, owner);
         }
@@ -149,7 +151,8 @@ public final class Runs {
             if (run == NONE && writers.isEmpty() || sql != null && Reads.isRead(sql)) {
                 return;
             }
-            if (isAutoCommit || sql == null || !isPlainWrite(sql)) { // Other statements may commit, as DDL does.
+            // Count it as committed, because other statements may commit, as DDL does.
+            if (isAutoCommit || sql == null || !isPlainWrite(sql)) {
                 noteCommit();
                 run.noteWork();
             } else if (writers.add(run)) {

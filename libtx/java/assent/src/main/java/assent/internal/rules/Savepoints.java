@@ -156,7 +156,7 @@ final class Savepoints {
         return connection.failure;
     }
 
-    /** {@code target} is null for an unknown savepoint, which may precede all work. */
+    /** Marks the outside work after a savepoint as stranded. Null stands for an unknown one, and strands all work. */
     private void strand(String resource, Savepoint target) {
         while (!unstranded.isEmpty() && (target == null || unstranded.getLast().number > target.mark)) {
             Work work = unstranded.removeLast();

@@ -21,7 +21,7 @@ public final class ServerErrors {
         return number == 1062;
     }
 
-    /** A server's error may lack its SQLSTATE, and these sets reject null. */
+    /** Checks for null first, because a server's error may lack its SQLSTATE, and these sets reject null. */
     private static boolean isOneOf(String sqlState, Set<String> states) {
         return sqlState != null && states.contains(sqlState);
     }

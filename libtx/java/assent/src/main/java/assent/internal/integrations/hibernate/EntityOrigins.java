@@ -26,7 +26,7 @@ import org.hibernate.event.spi.FlushEntityEventListener;
  * manager would keep one connection for all of them. Ours ask the router anew, so a flush may reach another shard.
  */
 final class EntityOrigins {
-    /** The pairs of resources that have the same rows. Asking the servers takes a connection. */
+    /** Caches the pairs of resources that have the same rows, because asking the servers takes a connection. */
     private static final Map<Sourcing, Set<String>> MIRRORS = Collections.synchronizedMap(new WeakHashMap<>());
 
     private final SharedSessionContractImplementor session;
@@ -43,7 +43,7 @@ final class EntityOrigins {
         events.getEventListenerGroup(EventType.FLUSH_ENTITY).appendListener(new Listener(sourcing));
     }
 
-    /** Precedes the session's statements on a pool. */
+    /** Notes the pool of the session's next statements, and remembers where its present entities come from. */
     void moveTo(Optional<Origin> next) {
         if (!next.map(Origin::resource).equals(latest.map(Origin::resource))) {
             for (var pair : session.getPersistenceContextInternal().reentrantSafeEntityEntries()) {
@@ -108,7 +108,7 @@ final class EntityOrigins {
         }
     }
 
-    /** Follows Hibernate's own check for changes, which precedes all statements of a flush. */
+    /** Collects the changed entities. It runs after Hibernate's own check for changes, and before any statement. */
     private record Listener(Sourcing sourcing) implements FlushEntityEventListener {
         @Override
         public void onFlushEntity(FlushEntityEvent event) {

@@ -55,7 +55,7 @@ final class FlushAtClose implements InvocationHandler {
         }
     }
 
-    /** Under another name an event would go unnoticed, and its session would drop its changes. */
+    /** Checks the events' names, because a renamed event would go unnoticed, and its session would drop its changes. */
     private static void tryVersion() throws ReflectiveOperationException {
         for (String name : List.of("create", "merge", "delete")) {
             Patches.require(EventType.values().stream().anyMatch(type -> type.eventName().equals(name)),
@@ -71,7 +71,7 @@ final class FlushAtClose implements InvocationHandler {
         events.getEventListenerGroup(type).appendListener(role.cast(listener));
     }
 
-    /** A listener's first argument is the event, whose base class depends on Hibernate's version. */
+    /** Watches the event's session. It gets that by reflection, because the event's base class differs by version. */
     @Override
     public Object invoke(Object listener, Method method, Object[] arguments) throws ReflectiveOperationException {
         if (method.getDeclaringClass() == Object.class) {

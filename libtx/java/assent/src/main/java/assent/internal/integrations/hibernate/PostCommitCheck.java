@@ -36,7 +36,7 @@ final class PostCommitCheck implements PostInsertEventListener, PostUpdateEventL
         PostCommitCheck check = new PostCommitCheck(events, manager);
         events.getEventListenerGroup(EventType.POST_INSERT).appendListener(check);
         events.getEventListenerGroup(EventType.POST_UPDATE).appendListener(check);
-        // A listener for POST_DELETE would make Hibernate load each entity before it deletes it.
+        // Listen for DELETE, because a listener for POST_DELETE would make Hibernate load each entity first.
         events.getEventListenerGroup(EventType.DELETE).appendListener(check);
     }
 

@@ -54,7 +54,7 @@ public final class QueuedChanges implements PersistEventListener, MergeEventList
 
     @Override
     public void onPersist(PersistEvent event, PersistContext cascade) {
-        // The call that has begun the cascade is reported.
+        // Do nothing, because the call that has begun the cascade is reported.
     }
 
     @Override

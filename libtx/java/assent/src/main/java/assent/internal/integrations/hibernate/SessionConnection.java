@@ -27,7 +27,7 @@ import org.hibernate.resource.jdbc.spi.LogicalConnectionImplementor;
 public final class SessionConnection implements SessionEventListener {
     private static final long serialVersionUID = 1;
 
-    /** Hibernate keeps its connection while a statement is registered. This one only answers the calls of a close. */
+    /** A dummy statement that makes Hibernate keep its connection while it is registered. It only answers a close. */
     private static final Statement PIN = (Statement) Proxy.newProxyInstance(
             SessionConnection.class.getClassLoader(), new Class<?>[] {Statement.class},
             (proxy, method, arguments) -> switch (method.getName()) {
@@ -57,7 +57,7 @@ public final class SessionConnection implements SessionEventListener {
         this.origins = new EntityOrigins(session, sourcing);
     }
 
-    /** A new session only has a connection if the program has given it one. */
+    /** Watches a new session, unless the program has given it a connection of its own. */
     static void watch(SharedSessionContractImplementor session, Sourcing sourcing) {
         if (!session.getJdbcCoordinator().getLogicalConnection().isPhysicallyConnected()) {
             SessionConnection state = new SessionConnection(session, sourcing);
@@ -77,7 +77,7 @@ public final class SessionConnection implements SessionEventListener {
     public static Optional<SessionConnection> open(SharedSessionContractImplementor session, Sourcing sourcing) {
         if (find(session, sourcing).isEmpty()) {
             LogicalConnectionImplementor logical = session.getJdbcCoordinator().getLogicalConnection();
-            logical.manualDisconnect(); // A connection from before the begin cannot take part.
+            logical.manualDisconnect(); // Drop a connection from before the begin, which cannot take part.
             logical.getPhysicalConnection();
         }
         return find(session, sourcing).filter(state -> !state.isConnecting);
@@ -111,7 +111,10 @@ public final class SessionConnection implements SessionEventListener {
 
     // Hibernate's events
 
-    /** Isolated work, such as fetching ids, raises this event too, in a transaction of its own. */
+    /**
+     * Notes which transaction the new connection is for. It ignores isolated work, such as fetching ids, which raises
+     * this event too.
+     */
     @Override
     public void jdbcConnectionAcquisitionStart() {
         Owner current = sourcing.manager().findOwner().orElse(null);
@@ -177,7 +180,10 @@ public final class SessionConnection implements SessionEventListener {
         return sourcing.manager().findOwner().isPresent();
     }
 
-    /** Precedes a statement, whose text is empty if it follows later. Isolated work has another connection. */
+    /**
+     * Checks a statement before it runs. {@code sql} is empty if the text follows later. It skips isolated work, which
+     * has another connection.
+     */
     void beforeStatement(Connection connection, String sql) {
         if (!isOfOwner || !logical().isPhysicallyConnected() || connection != peek()
                 || sourcing.manager().findOwner().orElse(null) != owner) {
@@ -235,7 +241,10 @@ public final class SessionConnection implements SessionEventListener {
         }
     }
 
-    /** A stateless session keeps no entities, and a tenant's session never changes its pool. */
+    /**
+     * Returns whether to track the entities' shards. A stateless session keeps no entities, and a tenant's session
+     * never changes its pool.
+     */
     private boolean hasOrigins() {
         return sourcing.isRouted() && session instanceof Session;
     }
@@ -266,7 +275,8 @@ public final class SessionConnection implements SessionEventListener {
             if (isIdle()) {
                 disconnect();
             }
-        } catch (JDBCException e) { // It forbids the commit, unless a savepoint undoes it together with the set-up.
+        } catch (JDBCException e) {
+            // Only log it: the failure forbids the commit, unless a savepoint undoes it together with the set-up.
             System.getLogger("assent").log(System.Logger.Level.DEBUG, "cannot clean up a connection", e);
         }
     }

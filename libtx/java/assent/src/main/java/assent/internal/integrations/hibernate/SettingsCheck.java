@@ -33,7 +33,7 @@ public final class SettingsCheck implements Integrator {
     /** Marks the platform that Assent provides. */
     public interface OwnPlatform {}
 
-    /** Precedes a session's work. Throws if Hibernate has passed this class over. */
+    /** Throws if Hibernate has not called this class. Call it before a session's work. */
     public static void verifyVersion() {
         if (!PATCHES.isVerified()) {
             PATCHES.verify(Version.getVersionString());
@@ -118,7 +118,7 @@ public final class SettingsCheck implements Integrator {
     }
 
     private static boolean hasManager(JtaPlatform platform) {
-        // Other platforms search JNDI or load classes, and throw if they find nothing.
+        // Catch the exception of other platforms, which search JNDI or load classes, and throw if they find nothing.
         try {
             return platform != null && platform.retrieveTransactionManager() instanceof Manager;
         } catch (HibernateException e) {

@@ -36,7 +36,7 @@ final class GlobalInstance {
         return () -> instance.get(null) != null;
     }
 
-    /** OpenTelemetry's Java agent sets no instance. Unless it is disabled, it replaces get() and the contexts. */
+    /** Detects OpenTelemetry's Java agent by its contexts. It sets no instance, and replaces get() instead. */
     private static boolean isJavaAgentActive() {
         return Libraries.HAS_OPENTELEMETRY_AGENT
                 && Context.current().getClass().getName().startsWith("io.opentelemetry.javaagent.");

@@ -77,7 +77,7 @@ public final class OpenTelemetryTracing implements Tracing {
                 .setAttribute("assent.finish_us", trace.finishUs());
     }
 
-    /** The error has the last word, because the binding may have seen a possible commit that libtx has not. */
+    /** Overrides libtx's outcome, because the binding may have seen a possible commit that libtx has not. */
     private static void markFailed(Span span, AssentException error) {
         String outcome = switch (error.code()) {
             case IN_DOUBT -> "in_doubt";

@@ -104,7 +104,7 @@ public record Script(String text, Syntax syntax, List<Effect> effects, String on
                 "RENAME", "REPAIR", "REVOKE", "TRUNCATE");
     }
 
-    /** The drivers remove the braces of an escape, and with them the words "oj" and "fn". */
+    /** Skips what may precede a statement, such as an escape's brace and "oj" or "fn", which the drivers remove. */
     private static boolean precedesStatement(String token, Lexer lexer) {
         if (token.equals("{")) {
             lexer.accept("oj", "fn");
@@ -175,7 +175,7 @@ public record Script(String text, Syntax syntax, List<Effect> effects, String on
         }
     }
 
-    /** Returns null for an ordinary statement. */
+    /** Returns a statement's effect, or null for an ordinary one. */
     private static Effect classify(String first, Lexer rest) {
         return switch (first.toUpperCase(Locale.ROOT)) {
             case "SAVEPOINT" -> new Effect(Verb.SAVEPOINT, readName(rest));
