@@ -29,13 +29,14 @@
 #include "coordinator/leader/txn/quota.h"
 #include "coordinator/leader/txn/upkeep.h"
 
+/* Each comment names the stage at which a part must follow another. */
 const struct leader_part *const leader_parts[] = {
     &sessions_part,
-    &upkeep_part, /* after the sessions, which a resumed transaction looks up */
+    &upkeep_part, /* begin: after `sessions`, which a resumed transaction looks up */
     &nodes_part,
-    &trust_part,        /* before `pending`, whose callbacks may begin the next change of keys */
-    &commit_pause_part, /* after `upkeep`, or clearing a pause would propose the verdicts that it has delayed */
-    &client_pause_part, /* after `commit_pause`, whose attempts point to the clients' pauses */
+    &trust_part,
+    &commit_pause_part, /* clear: after `upkeep`, or ending a pause would propose the delayed verdicts */
+    &client_pause_part, /* clear: after `commit_pause`, whose attempts point to the clients' pauses */
     &locks_part,
     &joins_part,
     &recovery_part,
@@ -44,16 +45,16 @@ const struct leader_part *const leader_parts[] = {
     &primary_part,
     &lineage_part,
     &drains_part,
-    &pending_part,
-    &delegations_part, /* after `pending`, whose questions point into it */
+    &pending_part,     /* proposed: after `trust`, because a callback may begin the next change of keys */
+    &delegations_part, /* clear: after `pending`, whose questions point into it */
     &deadlock_part,    /* likewise */
     &lookups_part,
     &agents_part,
-    &open_branches_part, /* after `agents`, which forgets each agent's branches */
+    &open_branches_part, /* clear: after `agents`, which forgets each agent's branches */
     &name_clash_part,
     &denials_part,
     &quota_part,
-    &resources_part, /* last, because the others point into its memory */
+    &resources_part, /* clear: last, because the others point into its memory */
     NULL,
 };
 

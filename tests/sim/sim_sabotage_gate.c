@@ -1,5 +1,4 @@
 /* sim_sabotage_gate: breaks the rules that keep work on the right server. See sim_sabotage.c. */
-#include <stdlib.h>
 
 #include "coordinator/leader/recovery/position.h"
 #include "coordinator/leader/recovery/primary.h"

@@ -324,9 +324,9 @@ void agents_wait(struct leader *ld, struct known_agent *a, const struct reply_to
                  const struct wire_pull *m)
 {
     a->to = *from;
-    /* Answer by the next tick if the agent waits for it: it repeats its reports until then, needs an answer to
-     * a list of open branches before it sends the next, and exits only after one. Many reports are answered at
-     * once. */
+    /* Answer by the next tick if the agent waits for that, and at once if it has many reports. It repeats
+     * reports until they are answered, and sends one list of open branches at a time. A stopping agent exits
+     * only after an answer. */
     if (m->n_reports > 0 || m->unprepared.len > 0 || m->availability.stopping)
         a->due_ms = ld->now;
     else if (!a->parked || m->availability.renew_ms == 0) /* frequent PULLs must not postpone the keepalive */

@@ -3,7 +3,6 @@
 
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include "coordinator/leader/core/resources.h"
 #include "libtx/shared/protocol/wire_list.h"

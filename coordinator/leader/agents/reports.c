@@ -1,7 +1,6 @@
 /* reports: turns agents' reports into votes, finished branches and heuristic outcomes. */
 #include "coordinator/leader/agents/reports.h"
 
-#include <stdlib.h>
 #include <string.h>
 
 #include "coordinator/auth/authorize.h"

@@ -444,7 +444,7 @@ static void joins_tick(struct leader *ld)
     }
 }
 
-/* With `notify`, services that wait for a verdict are told to disconnect. */
+/* With `notify`, asks the services that wait for a verdict to disconnect. */
 static void joins_clear(struct leader *ld, bool notify)
 {
     struct joined_txn *t, *next;

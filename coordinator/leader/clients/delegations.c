@@ -208,7 +208,7 @@ static bool delegation_agent_responds(const struct delegation *d)
     return false;
 }
 
-/* Tells a client to ask again if the agent that has its delegation stops responding. */
+/* Asks a client to repeat its request if the agent that has its delegation stops responding. */
 static void delegations_tick(struct leader *ld)
 {
     for (struct delegation *d = ld->delegations->open; d != NULL; d = d->next) {

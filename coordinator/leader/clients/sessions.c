@@ -1,7 +1,6 @@
 /* sessions: opens, renews, closes and expires sessions, and logs their acknowledgements. */
 #include "coordinator/leader/clients/sessions.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -540,7 +539,7 @@ static void sessions_clear(struct leader *ld, bool notify)
             leader_reply_deposed(ld, &cs->closer);
         if (notify && cs->heartbeat_waits)
             leader_reply_deposed(ld, &cs->heartbeat);
-        transactions_leave_session(cs);
+        transactions_leave_session(cs); /* they are cleared later */
         client_session_free(ld, cs);
     }
     HASH_ITER(hh, ld->sessions->openings, o, next_opening)

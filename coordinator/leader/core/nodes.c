@@ -29,7 +29,7 @@ static bool remove_non_member(void *arg, const struct ledger_node *n)
     return true;
 }
 
-/* Updates the ledger's list of nodes. Call it when this node becomes the leader. */
+/* Updates the ledger's list of nodes. */
 static void nodes_begin(struct leader *ld)
 {
     if (ld->n_members > 0)

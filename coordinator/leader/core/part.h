@@ -1,5 +1,5 @@
-/* part: how the leader calls its parts. Lower folders never name a higher one: parts.c lists every part, and
- * fills in the hooks. */
+/* part: how the leader calls its parts. Lower folders never include or call a higher one: parts.c lists every
+ * part, and fills in the hooks. */
 #ifndef ASSENT_LEADER_CORE_PART_H
 #define ASSENT_LEADER_CORE_PART_H
 
@@ -25,8 +25,7 @@ struct leader_part {
     void (*flush)(struct leader *ld);
     void (*log_waiting)(struct leader *ld);
     void (*send)(struct leader *ld);
-    /* Handles the end of the proposal with this number from leader_log(). Unless `committed`, it may be lost.
-     */
+    /* Handles the end of a proposal from leader_log(). Unless `committed`, it may be lost. */
     void (*proposed)(struct leader *ld, uint64_t proposal_id, bool committed);
     /* Empties the part's state when the node stops leading. With `notify`, waiting requests get an error. */
     void (*clear)(struct leader *ld, bool notify);

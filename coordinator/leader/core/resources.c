@@ -261,10 +261,10 @@ static void register_resource(struct leader *ld, struct served_resource *s, cons
     s->proposal_id = leader_log(ld, &record);
 }
 
-/* Returns whether the agent's kind may replace the registered one. That is allowed between MariaDB and MySQL,
- * which have the same branches and receipts, because an agent is up only if its server is of its kind. An agent
- * that has reached a server of the registered kind prevents it, and a new leader first gives such an agent the
- * time to connect. */
+/* Returns whether the agent's kind may replace the registered one. Only MariaDB and MySQL may replace each
+ * other, because they have the same branches and receipts. The agent must have reached its server, which proves
+ * the kind. Another agent that has reached a server of the registered kind prevents the change, so a new leader
+ * first gives it the time to connect. */
 static bool is_kind_corrected(const struct leader *ld, const struct agent_resource *ar)
 {
     const struct ledger_resource *r;

@@ -495,8 +495,8 @@ static bool has_named_wait(const struct leader *ld)
     return false;
 }
 
-/* Asks only about transactions with several branches or parts, unless one waits for a named lock. The others
- * cannot form a cycle that no database sees. */
+/* Asks only about transactions with several branches or parts, because the others cannot form a cycle that no
+ * database sees. While any transaction waits for a named lock, it asks about all. */
 static void round_begin(struct leader *ld)
 {
     size_t least_branches = has_named_wait(ld) ? 1 : 2;

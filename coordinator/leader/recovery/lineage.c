@@ -18,7 +18,6 @@
 #include "coordinator/leader/recovery/lineage.h"
 
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "coordinator/leader/core/balance.h"
@@ -304,9 +303,9 @@ static void check_scanned(void *arg, const char *json)
         check_end(g, true);
 }
 
-/* Has the agent scan a successor, which may have the position's commit and lack a later one. Such a branch is
- * prepared again, if the server has it at all, so the check passes only if the scan reports none. If the record
- * is still there, an agent commits the branch, and the next check passes. */
+/* Requests a scan of a successor, because it may have the position's commit and lack a later one. That later
+ * commit's branch is then prepared again, or missing. So the check passes only if the scan reports no finished
+ * branch. If the record is still there, an agent commits the branch, and the next check passes. */
 static void check_scan(struct lineage *g)
 {
     const struct agent_question question = {.kind = QUESTION_SCAN, .resource = g->served->name};
@@ -423,9 +422,9 @@ static bool is_recently_checked(const struct lineage *g, const struct agent_reso
     return ar != NULL && resources_is_checked(ar) && g->leader->now - ar->check.passed_ms < LINEAGE_VALID_MS;
 }
 
-/* ◆ After an agent's commit, delays the transaction's end until a check has logged the server. Only an agent
- * can commit a branch on another server than the one that prepared it. If the record were dropped first, the
- * first server could come back, and pass the check. */
+/* ◆ After an agent's commit, delays the transaction's end until a check has logged the server, unless it has
+ * just passed one. Only an agent can commit a branch on another server than the one that prepared it. If the
+ * record were dropped first, the first server could come back, and pass the check. */
 void lineage_note_commit(struct leader *ld, struct leader_txn *t, const struct commit_branch *b,
                          const struct known_agent *by)
 {

@@ -18,8 +18,8 @@ void original_note_branch(struct original_watch *w, const struct ledger *l, cons
     w->is_at_work |= w->scanned_ms != 0 && is_from_before(l, id);
 }
 
-/* Returns whether the server is still on its first timeline. A recovery to a point would have begun a new
- * one. */
+/* Returns whether the group was restored to a point, but the server is still on its first timeline. A recovery
+ * to that point would have begun a new one. */
 static bool has_not_gone_back(const struct ledger *l, const struct wire_report *r)
 {
     struct pg_xid_info branch;

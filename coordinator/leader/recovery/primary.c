@@ -10,9 +10,6 @@
  * none of this: agents repeat their verdicts to a new leader. */
 #include "coordinator/leader/recovery/primary.h"
 
-#include <stdlib.h>
-#include <string.h>
-
 #include "coordinator/leader/core/balance.h"
 #include "coordinator/leader/core/pending.h"
 #include "coordinator/leader/core/resources.h"
@@ -271,8 +268,8 @@ static bool stays_barred(const struct primary *p, const struct agent_resource *a
            (now.run == ar->server.id.run || server_id_databases_differ(now.database, p->server.database));
 }
 
-/* Starts anew for a generation that this leader has not seen. If the agent has a verdict for it, adopts that
- * from the earlier leader. */
+/* Marks the server of a new generation as unchecked. Of an earlier leader's verdict, it keeps STANDING_OTHER as
+ * a bar, and STANDING_PRIMARY if no primary is known. */
 static void take_generation(struct primary *p, struct agent_resource *ar, const struct wire_resource *r)
 {
     ar->verdict = (struct server_verdict){

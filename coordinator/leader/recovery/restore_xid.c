@@ -2,8 +2,6 @@
 #include "coordinator/leader/recovery/restore_xid.h"
 
 #include <cjson/cJSON.h>
-#include <stdio.h>
-#include <stdlib.h>
 
 #include "coordinator/leader/core/pending.h"
 #include "coordinator/leader/core/resources.h"
@@ -98,7 +96,8 @@ bool restore_xid_has_aborted(const struct leader *ld, const struct txid *id)
     return false;
 }
 
-/* Asks for a new restore xid after a database failover, because the xids continue on another timeline. */
+/* Discards the restore xid after a database failover, because the xids continue on another timeline. The next
+ * tick asks for a new one. */
 enum began restore_xid_compare(struct leader *ld, const struct wire_report *r)
 {
     struct restore_xid *m = resources_get(ld, r->resource)->restore_xid;

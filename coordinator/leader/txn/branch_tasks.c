@@ -91,7 +91,7 @@ void branch_tasks_ask_votes(struct leader *ld, struct leader_txn *t)
             queue_task(ld, t, &t->commit.branches[i], TASK_PREPARE);
 }
 
-/* Asks again at each call, because an agent's silence does not count as a vote. */
+/* The caller repeats this until each branch has a vote, because an agent's silence does not count as one. */
 void branch_tasks_inspect(struct leader *ld, struct leader_txn *t)
 {
     for (size_t i = 0; i < t->commit.n; i++) {

@@ -4,7 +4,6 @@
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include "coordinator/leader/txn/answers.h"
 #include "coordinator/leader/txn/branch_tasks.h"

@@ -2,7 +2,6 @@
 #include "coordinator/leader/view/next.h"
 
 #include <stdarg.h>
-#include <stdio.h>
 #include <string.h>
 
 #include "coordinator/leader/agents/open_branches.h"

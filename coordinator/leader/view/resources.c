@@ -2,7 +2,6 @@
 #include "coordinator/leader/view/resources.h"
 
 #include <stdio.h>
-#include <string.h>
 #include <sys/param.h>
 
 #include "coordinator/leader/agents/denials.h"
@@ -12,7 +11,6 @@
 #include "coordinator/leader/recovery/recovery.h"
 #include "coordinator/leader/view/obstacle.h"
 #include "coordinator/leader/view/transactions.h"
-#include "libtx/shared/db/kind.h"
 
 static void count_unfinished(struct leader *ld)
 {
