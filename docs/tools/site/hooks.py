@@ -157,12 +157,12 @@ def on_page_content(html: str, page: Page, **_: Any) -> str:
 
 
 def on_post_build(config: MkDocsConfig) -> None:
-    """Keep source code and repeated text out of the search, and add SEARCH_WORDS as tags, which outweigh titles."""
+    """Keep source code out of the search, and add SEARCH_WORDS as tags, which outweigh titles."""
     path = Path(config.site_dir, "search/search_index.json")
     index = json.loads(path.read_text("utf-8"))
     index["docs"] = [entry for entry in index["docs"]
                      if not entry["location"].startswith("source/") or ".md.html" in entry["location"]]
-    # Cut each page's own entry down to its introduction. It repeats the text of all sections, which doubles the index.
+    # Cut each page's own entry down to its introduction, because the sections have the rest of its text.
     for page, first_section in itertools.pairwise(index["docs"]):
         if first_section["location"].startswith(page["location"] + "#"):
             page["text"] = first_section["text"]

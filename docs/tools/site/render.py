@@ -64,7 +64,8 @@ def render_fences(fences: list[Token], name: str) -> str:
     tabs = {}
     for fence, language in zip(fences, languages):
         # The tab replaces a first comment that only names the language.
-        tabs[language] = highlight(re.sub(rf"\A(#|//|/\*) {TABS[language]}( \*/)?\n", "", fence.content), language)
+        code = re.sub(rf"\A(#|//|/\*) {TABS[language]}( \*/)?\n", "", fence.content)
+        tabs[language] = highlight(code, language)
     return render_tabs(tabs, name)
 
 
