@@ -121,8 +121,8 @@ struct tx_client_options {
     /* No key and no encryption, for coordinators on this machine only. 1 means on. Default:
      * $ASSENT_INSECURE. */
     int insecure;
-    /* Saves TXN_DECISION_LOGGED a round trip; libtx(3) has the risks. 1 means on, and -1 off. Default:
-     * $ASSENT_PARALLEL_COMMIT, else off. */
+    /* With TXN_DECISION_LOGGED, a commit returns one round trip earlier; libtx(3) has the risks. 1 means on,
+     * and -1 off. Default: $ASSENT_PARALLEL_COMMIT, else off. */
     int parallel_commit;
     /* end */
 };

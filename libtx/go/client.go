@@ -34,7 +34,8 @@ type Options struct {
 	Keys string
 	// No key and no encryption, for coordinators on this machine only. Default: $ASSENT_INSECURE.
 	Insecure bool
-	// Saves NoWait() a round trip; libtx(3) has the risks. Default: $ASSENT_PARALLEL_COMMIT, else off.
+	// With NoWait(), a commit returns one round trip earlier; libtx(3) has the risks. Default:
+	// $ASSENT_PARALLEL_COMMIT, else off.
 	ParallelCommit *bool
 	// The wait for a coordinator, before ErrUnreachable. Default: 5s.
 	ConnectTimeout time.Duration

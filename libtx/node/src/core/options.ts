@@ -29,7 +29,8 @@ export interface ClientOptions {
   commitTimeoutMs?: number;
   /** No key and no encryption, for coordinators on this machine only. Default: `$ASSENT_INSECURE`. */
   insecure?: boolean;
-  /** Saves `wait: false` a round trip; libtx(3) has the risks. Default: `$ASSENT_PARALLEL_COMMIT`, else off. */
+  /** With `wait: false`, a commit returns one round trip earlier; libtx(3) has the risks. Default:
+   * `$ASSENT_PARALLEL_COMMIT`, else off. */
   parallelCommit?: boolean;
 }
 

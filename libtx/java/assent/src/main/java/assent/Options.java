@@ -221,8 +221,8 @@ public final class Options {
         }
 
         /**
-         * Saves {@code returnWhenLogged()} a round trip; libtx(3) has the risks. Default:
-         * {@code $ASSENT_PARALLEL_COMMIT}, else off.
+         * With {@code returnWhenLogged()}, a commit returns one round trip earlier; libtx(3) has the risks.
+         * Default: {@code $ASSENT_PARALLEL_COMMIT}, else off.
          */
         public Builder parallelCommit(Boolean value) {
             parallelCommit = value;
