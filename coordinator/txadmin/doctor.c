@@ -89,9 +89,8 @@ static void confirm_leftovers(const struct arguments *a, cJSON **answer)
 
     quiet.json = false;
     if (!advises_resolving(*answer) || *json_text(*answer, "follows") != '\0' ||
-        request_ask(&quiet, request_question("look"), &newer) != EXIT_DONE)
+        request_run(&quiet, request_question("look")) != EXIT_DONE)
         return;
-    cJSON_Delete(newer);
     if (request_ask(&quiet, doctor_question(), &newer) != EXIT_DONE)
         return;
     cJSON_Delete(*answer);

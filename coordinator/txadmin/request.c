@@ -258,6 +258,16 @@ enum exit_status request_ask(const struct arguments *a, cJSON *question, cJSON *
     return status == EXIT_DONE ? request_check(a, answer) : status;
 }
 
+enum exit_status request_run(const struct arguments *a, cJSON *question)
+{
+    cJSON *answer;
+    enum exit_status status = request_ask(a, question, &answer);
+
+    if (status == EXIT_DONE)
+        cJSON_Delete(answer);
+    return status;
+}
+
 enum exit_status request_print_answer(cJSON *answer)
 {
     char *text = cJSON_Print(answer);

@@ -11,6 +11,8 @@ cJSON *request_question(const char *command);
  * caller frees *answer; unless --json was given, its texts are safe to print on a terminal. After any other
  * status the error is already printed, with --json as an answer with "ok": false. */
 enum exit_status request_ask(const struct arguments *a, cJSON *question, cJSON **answer);
+/* Like request_ask(), for a caller that needs only the status. */
+enum exit_status request_run(const struct arguments *a, cJSON *question);
 /* Like request_ask(), but also returns EXIT_DONE for an answer with "ok": false, and cleans no texts. */
 enum exit_status request_exchange(const struct arguments *a, cJSON *question, cJSON **answer);
 /* Like request_exchange(), but prints nothing. After a failure, complaint() has the message, and `e` the code.

@@ -192,16 +192,12 @@ static void print_plan(const struct batch *b)
 static enum exit_status follow_advice(const struct arguments *a, const cJSON *item)
 {
     bool forget = strcmp(json_text(item, "action"), "forget") == 0;
-    cJSON *question = request_question(forget ? "forget" : "resolve"), *answer;
-    enum exit_status status;
+    cJSON *question = request_question(forget ? "forget" : "resolve");
 
     cJSON_AddStringToObject(question, "id", json_text(item, "id"));
     if (!forget)
         cJSON_AddStringToObject(question, "verdict", json_text(item, "action"));
-    status = request_ask(a, question, &answer);
-    if (status == EXIT_DONE)
-        cJSON_Delete(answer);
-    return status;
+    return request_run(a, question);
 }
 
 /* Resolves one transaction if its advice is unchanged. Returns false if no coordinator answers any more. */
@@ -457,14 +453,10 @@ static enum exit_status all_have_answered(const cJSON *fetched)
 
 static enum exit_status forget_transaction(const struct arguments *a, const char *id)
 {
-    cJSON *question = request_question("forget"), *answer;
-    enum exit_status status;
+    cJSON *question = request_question("forget");
 
     cJSON_AddStringToObject(question, "id", id);
-    status = request_ask(a, question, &answer);
-    if (status == EXIT_DONE)
-        cJSON_Delete(answer);
-    return status;
+    return request_run(a, question);
 }
 
 static enum exit_status confirm_forgetting(const struct arguments *a, size_t n)

@@ -106,9 +106,8 @@ static enum exit_status start_node(struct dev *d, const struct arguments *a)
 static enum exit_status add_participant_key(const struct dev *d, const struct arguments *a)
 {
     char path[PATH_MAX], key[KEY_TEXT_SIZE];
-    cJSON *question, *answer;
+    cJSON *question;
     struct identity identity;
-    enum exit_status status;
     struct tx_error e;
     int rc;
 
@@ -123,10 +122,7 @@ static enum exit_status add_participant_key(const struct dev *d, const struct ar
     cJSON_AddStringToObject(question, "roles", "agent");
     cJSON_AddStringToObject(question, "key", key);
     cJSON_AddStringToObject(question, "resources", "*");
-    status = request_ask(&d->access.arguments, question, &answer);
-    if (status == EXIT_DONE)
-        cJSON_Delete(answer);
-    return status;
+    return request_run(&d->access.arguments, question);
 }
 
 /* The daemons' state is either on disk or no longer needed, so they get no time to stop. */

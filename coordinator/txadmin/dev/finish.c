@@ -43,10 +43,7 @@ static bool revoke_application_key(const struct dev *d)
         return true;
     question = request_question("key_revoke");
     cJSON_AddStringToObject(question, "key", key);
-    if (request_ask(&d->access.arguments, question, &answer) != EXIT_DONE)
-        return false;
-    cJSON_Delete(answer);
-    return true;
+    return request_run(&d->access.arguments, question) == EXIT_DONE;
 }
 
 static bool is_participant(const struct arguments *node, const char *name)

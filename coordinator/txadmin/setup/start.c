@@ -55,8 +55,7 @@ static bool lists_key(const cJSON *answer, const char *key, unsigned waited_ms)
 static enum exit_status extend_grant(const struct setup *s, const struct arguments *a, const cJSON *k)
 {
     char joined[KEY_GRANT_LIMIT + 1];
-    enum exit_status status;
-    cJSON *question, *answer;
+    cJSON *question;
 
     if (k == NULL)
         return setup_failed(
@@ -70,10 +69,7 @@ static enum exit_status extend_grant(const struct setup *s, const struct argumen
     cJSON_AddStringToObject(question, "roles", json_text(k, "roles"));
     cJSON_AddStringToObject(question, "key", json_text(k, "key"));
     cJSON_AddStringToObject(question, "resources", s->resources);
-    status = request_ask(a, question, &answer);
-    if (status == EXIT_DONE)
-        cJSON_Delete(answer);
-    return status;
+    return request_run(a, question);
 }
 
 /* Lets the agent's key serve databases that were added after the key was made. */
