@@ -10,6 +10,7 @@
 #include "coordinator/txadmin/list.h"
 #include "coordinator/txadmin/output.h"
 #include "coordinator/txadmin/request.h"
+#include "coordinator/txadmin/scan.h"
 #include "coordinator/txadmin/table.h"
 
 enum {
@@ -44,30 +45,6 @@ static enum exit_status batch_end(const struct arguments *a, enum exit_status st
     return status;
 }
 
-/* Makes the agents scan for prepared branches, then fetches all transactions, or only those that an operator
- * must decide. After EXIT_DONE the caller frees *answer. It has the lists "transactions" and "resources"; the
- * latter shows which agents did not answer. */
-static enum exit_status batch_fetch(const struct arguments *a, bool left_to_operator, cJSON **answer)
-{
-    struct arguments quiet = batch_arguments(a);
-    cJSON *question = request_question("transactions"), *list;
-    enum exit_status status = request_ask(&quiet, request_question("look"), answer);
-
-    if (status == EXIT_DONE) {
-        cJSON_AddBoolToObject(question, "left_to_operator", left_to_operator);
-        status = list_fetch(&quiet, question, "transactions", &list);
-        if (status != EXIT_DONE) {
-            cJSON_Delete(*answer);
-        } else {
-            cJSON_AddItemToObject(*answer, "transactions",
-                                  cJSON_DetachItemFromObjectCaseSensitive(list, "transactions"));
-            cJSON_Delete(list);
-        }
-    }
-    cJSON_Delete(question);
-    return status;
-}
-
 /* Prints "12 of 50" on standard error: on a terminal after each step, otherwise every ten seconds. Call it with
  * a `total` of 0 at the end. */
 static void batch_progress(const char *what, size_t n, size_t total)
@@ -96,7 +73,7 @@ static void batch_progress(const char *what, size_t n, size_t total)
 
 struct batch {
     struct arguments a; /* a copy without --json, for the individual requests */
-    cJSON *fetched;     /* the answer of batch_fetch() */
+    cJSON *fetched;     /* the answer of scan_transactions() */
     cJSON *items;       /* the plan: [{id, age_ms, application, action, reason, risk, done}] */
     size_t n, n_resolvable, n_done;
 };
@@ -301,20 +278,6 @@ static cJSON *await_finished(const struct arguments *a)
     return left;
 }
 
-/* Returns the resources that could not be asked: [{resource, unanswered}]. */
-static cJSON *list_unanswered(const struct batch *b)
-{
-    cJSON *out = cJSON_CreateArray();
-    const cJSON *r;
-
-    cJSON_ArrayForEach(r, json_member(b->fetched, "resources"))
-    {
-        if (*json_text(r, "unanswered") != '\0')
-            cJSON_AddItemToArray(out, cJSON_Duplicate(r, true));
-    }
-    return out;
-}
-
 static void add_left(struct table *table, const char *what, const char *why)
 {
     table_add(table, what);
@@ -354,7 +317,8 @@ static void print_left(const struct batch *b, const cJSON *answer)
 /* Prints what was done and what is left. */
 static enum exit_status report_resolved(const struct arguments *a, struct batch *b)
 {
-    cJSON *answer = cJSON_CreateObject(), *still, *silent = list_unanswered(b);
+    cJSON *answer = cJSON_CreateObject(), *still;
+    cJSON *silent = cJSON_DetachItemFromObjectCaseSensitive(b->fetched, "unanswered");
     size_t left;
 
     still = b->n_done > 0 ? await_finished(&b->a) : cJSON_CreateArray();
@@ -396,7 +360,7 @@ static enum exit_status confirm_plan(const struct arguments *a, const struct bat
 enum exit_status resolve_all(const struct arguments *a)
 {
     struct batch b = {.a = batch_arguments(a), .items = cJSON_CreateArray()};
-    enum exit_status status = batch_fetch(a, true, &b.fetched);
+    enum exit_status status = scan_transactions(&b.a, "left_to_operator", &b.fetched);
 
     if (status == EXIT_DONE) {
         status = make_plan(&b);
@@ -438,17 +402,13 @@ static bool ended_as_decided(const cJSON *t)
  * roll back once the transaction is forgotten. */
 static enum exit_status all_have_answered(const cJSON *fetched)
 {
-    const cJSON *r;
+    const cJSON *r = cJSON_GetArrayItem(json_member(fetched, "unanswered"), 0);
 
-    cJSON_ArrayForEach(r, json_member(fetched, "resources"))
-    {
-        if (*json_text(r, "unanswered") == '\0')
-            continue;
-        complain("%s may still have a branch of these transactions, and cannot be asked: %s",
-                 json_text(r, "resource"), json_text(r, "unanswered"));
-        return EXIT_REFUSED;
-    }
-    return EXIT_DONE;
+    if (r == NULL)
+        return EXIT_DONE;
+    complain("%s may still have a branch of these transactions, and cannot be asked: %s",
+             json_text(r, "resource"), json_text(r, "unanswered"));
+    return EXIT_REFUSED;
 }
 
 static enum exit_status forget_transaction(const struct arguments *a, const char *id)
@@ -514,8 +474,9 @@ static enum exit_status forget_transactions(const struct arguments *a, const cJS
 
 enum exit_status forget_all(const struct arguments *a)
 {
+    struct arguments quiet = batch_arguments(a);
     cJSON *fetched;
-    enum exit_status status = batch_fetch(a, false, &fetched);
+    enum exit_status status = scan_transactions(&quiet, NULL, &fetched);
 
     if (status != EXIT_DONE)
         return batch_end(a, status);

@@ -5,24 +5,19 @@
 #include "coordinator/txadmin/list.h"
 #include "coordinator/txadmin/output.h"
 #include "coordinator/txadmin/request.h"
+#include "coordinator/txadmin/scan.h"
 #include "libtx/shared/db/kind.h"
 #include "libtx/shared/util/clock.h"
 
-/* Without an answer it returns true. */
+/* Assumes that there are some if the node does not answer. */
 static bool has_open_sessions(const struct arguments *node)
 {
-    cJSON *question = request_question("sessions"), *answer;
-    enum exit_status status = list_fetch(node, question, "sessions", &answer);
-    const cJSON *session;
-    bool has_open = false;
+    cJSON *answer;
+    bool has_open;
 
-    cJSON_Delete(question);
-    if (status != EXIT_DONE)
+    if (request_ask(node, request_question("status"), &answer) != EXIT_DONE)
         return true;
-    cJSON_ArrayForEach(session, json_member(answer, "sessions"))
-    {
-        has_open = has_open || strcmp(json_text(session, "state"), "open") == 0;
-    }
+    has_open = number_of(json_member(answer, "ledger"), "open_sessions") > 0;
     cJSON_Delete(answer);
     return has_open;
 }
@@ -69,25 +64,20 @@ static bool is_participant(const struct arguments *node, const char *name)
 static enum dev_remainder find_remainder(const struct arguments *node)
 {
     enum dev_remainder remainder = DEV_NOTHING_LEFT;
-    cJSON *question, *answer;
     const cJSON *item;
+    cJSON *answer;
 
-    if (request_ask(node, request_question("look"), &answer) != EXIT_DONE)
+    if (scan_transactions(node, "in_doubt", &answer) != EXIT_DONE)
         return DEV_UNFINISHED;
-    cJSON_ArrayForEach(item, json_member(answer, "resources"))
+    cJSON_ArrayForEach(item, json_member(answer, "unanswered"))
     {
         /* Skip a participant that the user has stopped. If it has not finished a commit, the list below says
          * so. */
-        if (*json_text(item, "unanswered") == '\0' || is_participant(node, json_text(item, "resource")))
+        if (is_participant(node, json_text(item, "resource")))
             continue;
         complain_quietly("cannot check %s: %s", json_text(item, "resource"), json_text(item, "unanswered"));
         remainder = DEV_UNCHECKED;
     }
-    cJSON_Delete(answer);
-    question = request_question("transactions");
-    cJSON_AddTrueToObject(question, "in_doubt");
-    if (request_ask(node, question, &answer) != EXIT_DONE)
-        return DEV_UNFINISHED;
     item = cJSON_GetArrayItem(json_member(answer, "transactions"), 0);
     if (item != NULL && remainder == DEV_NOTHING_LEFT)
         complain_quietly("transaction %s is unfinished", json_text(item, "id"));
