@@ -78,35 +78,41 @@ void dev_print_welcome(const struct dev *d)
 
 /* The daemons' logs */
 
-/* Copies the value of the next pair, and advances past it. No value contains a quotation mark (log.h). */
-static void take_value(const char **pairs, char out[LOG_TEXT_SIZE])
+/* Returns the key's value in `out`, or "" if the key is missing. No value contains a quotation mark (log.h). */
+static const char *find_value(const char *pairs, const char *key, char out[LOG_TEXT_SIZE])
 {
-    const char *value = strchrnul(*pairs, '=');
-    bool is_quoted;
-    size_t n;
+    const char *equals;
 
-    value += *value != '\0';
-    is_quoted = *value == '"';
-    value += is_quoted;
-    n = strcspn(value, is_quoted ? "\"" : " \n");
-    snprintf(out, LOG_TEXT_SIZE, "%.*s", (int)n, value);
-    *pairs = value + n;
+    while ((equals = strchr(pairs, '=')) != NULL) {
+        const char *name = pairs + strspn(pairs, "\" ");
+        bool is_quoted = equals[1] == '"';
+        const char *value = equals + 1 + is_quoted;
+        size_t n = strcspn(value, is_quoted ? "\"" : " \n");
+
+        if ((size_t)(equals - name) == strlen(key) && strncmp(name, key, strlen(key)) == 0) {
+            snprintf(out, LOG_TEXT_SIZE, "%.*s", (int)n, value);
+            return out;
+        }
+        pairs = value + n;
+    }
+    return "";
 }
 
 static void print_transaction(const char *pairs)
 {
-    enum { ID, OUTCOME, RESOURCES, APPLICATION, NAME, REASON, VALUES };
-    char v[VALUES][LOG_TEXT_SIZE];
+    char value[LOG_TEXT_SIZE];
 
-    for (size_t i = 0; i < VALUES; i++)
-        take_value(&pairs, v[i]);
-    printf("%-11s  %-13s  %s  %s", v[OUTCOME], or_dash(v[RESOURCES]), v[ID], or_dash(v[APPLICATION]));
-    if (*v[NAME] != '\0')
-        printf(" \"%s\"", v[NAME]);
-    if (strcmp(v[OUTCOME], "local") == 0)
-        printf(": rolled back, or wrote to one database at most\n");
-    else
-        printf("%s%s\n", *v[REASON] != '\0' ? ": " : "", v[REASON]);
+    printf("%-11s", find_value(pairs, "outcome", value));
+    printf("  %-13s", or_dash(find_value(pairs, "resources", value)));
+    printf("  %s", find_value(pairs, "transaction", value));
+    printf("  %s", or_dash(find_value(pairs, "application", value)));
+    if (*find_value(pairs, "name", value) != '\0')
+        printf(" \"%s\"", value);
+    if (strcmp(find_value(pairs, "outcome", value), "local") == 0)
+        printf(": rolled back, or wrote to one database at most");
+    else if (*find_value(pairs, "reason", value) != '\0')
+        printf(": %s", value);
+    printf("\n");
 }
 
 /* A line is "TIME PROGRAM LEVEL event=NAME PAIRS". */
