@@ -2,19 +2,20 @@
 #include "participant/mariadb/settings.h"
 
 #include <ctype.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
 #include "libtx/shared/util/conf.h"
 #include "libtx/shared/util/conninfo.h"
-#include "libtx/shared/util/secret_file.h"
+#include "libtx/shared/util/textfile.h"
 #include "participant/settings/keywords.h"
+#include "participant/settings/password.h"
 
-static const char *settings_file_keyword(const struct rm_mariadb_settings *s)
+static struct password_source settings_password_source(const struct rm_mariadb_settings *s)
 {
-    return s->says_password_file ? "password_file" : "passfile";
+    return (struct password_source){s->password, s->passfile,
+                                    s->says_password_file ? "password_file" : "passfile"};
 }
 
 static int settings_validate(const struct rm_mariadb_settings *s, struct tx_error *e)
@@ -25,9 +26,7 @@ static int settings_validate(const struct rm_mariadb_settings *s, struct tx_erro
         return err_set(e, TX_EINVAL, "write either host or unix_socket, but not both");
     if (s->dbname != NULL && strchr(s->dbname, '`') != NULL)
         return err_set(e, TX_EINVAL, "dbname: a name with ` is not possible");
-    if (s->password != NULL && s->passfile != NULL)
-        return err_set(e, TX_EINVAL, "password and %s; one of them is enough", settings_file_keyword(s));
-    return TX_OK;
+    return password_check_source(settings_password_source(s), e);
 }
 
 static const char *system_authorities(void)
@@ -40,8 +39,9 @@ static const char *system_authorities(void)
     return access(red_hat, F_OK) == 0 ? red_hat : "/etc/ssl/certs/ca-certificates.crt";
 }
 
-/* Without a file of authorities, some versions of the client library accept a self-signed certificate even when
- * asked to verify. So verification always gets one. A lone ssl-key must contain the certificate too. */
+/* Fills in the TLS settings that others imply. Verification always gets a file of authorities, because without
+ * one some versions of the client library accept a self-signed certificate. A lone ssl-key must contain the
+ * certificate too. */
 static int settings_complete_tls(struct rm_mariadb_settings *s, const struct pairs *p, struct tx_error *e)
 {
     bool must_verify = s->ssl_verify && pairs_find(p, "ssl-verify") != NULL;
@@ -60,7 +60,7 @@ static int settings_complete_tls(struct rm_mariadb_settings *s, const struct pai
     return TX_OK;
 }
 
-/* pairs_parse() has turned every mode but PREFERRED into other settings. */
+/* Takes ssl-mode as PREFERRED, because pairs_parse() has turned every other mode into other settings. */
 static int settings_prefer_tls(void *settings, const char *rest, const char *mode, struct tx_error *e)
 {
     (void)rest;
@@ -131,14 +131,11 @@ void rm_mariadb_settings_release(struct rm_mariadb_settings *s)
 int rm_mariadb_settings_password(const struct rm_mariadb_settings *s, char out[RM_MARIADB_USER_SIZE],
                                  struct tx_error *e)
 {
-    const char *given = s->password != NULL ? s->password : getenv("MYSQL_PWD");
-    int rc;
+    struct password_source source = settings_password_source(s);
 
-    snprintf(out, RM_MARIADB_USER_SIZE, "%s", given == NULL ? "" : given);
-    if (s->passfile == NULL)
-        return TX_OK;
-    rc = secret_file_read_password(s->passfile, out, RM_MARIADB_USER_SIZE, e);
-    return rc == TX_OK ? rc : err_wrap(e, rc, "%s", settings_file_keyword(s));
+    if (source.text == NULL)
+        source.text = getenv("MYSQL_PWD");
+    return password_read(source, out, RM_MARIADB_USER_SIZE, e);
 }
 
 int rm_mariadb_settings_load(const struct rm_mariadb_settings *s, char password[RM_MARIADB_USER_SIZE],

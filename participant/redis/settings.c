@@ -8,8 +8,8 @@
 #include <sys/un.h>
 
 #include "libtx/shared/util/conf.h"
-#include "libtx/shared/util/secret_file.h"
 #include "participant/settings/keywords.h"
+#include "participant/settings/password.h"
 
 enum { REDIS_RECEIPTS_MS = 86400000, REDIS_PORT = 6379, REDIS_SENTINEL_PORT = 26379 };
 
@@ -58,6 +58,11 @@ static int redis_settings_read_sentinels(struct redis_settings *s, struct tx_err
     return TX_OK;
 }
 
+static struct password_source redis_settings_password_source(const struct redis_settings *s)
+{
+    return (struct password_source){s->password, s->password_file, "password_file"};
+}
+
 static int redis_settings_validate(const struct redis_settings *s, struct tx_error *e)
 {
     struct sockaddr_un address;
@@ -72,9 +77,7 @@ static int redis_settings_validate(const struct redis_settings *s, struct tx_err
                        "Redis has no TLS on a unix_socket; remove the ssl settings, or write host");
     if ((s->ssl_cert == NULL) != (s->ssl_key == NULL))
         return err_set(e, TX_EINVAL, "ssl-cert and ssl-key belong together; write both");
-    if (s->password != NULL && s->password_file != NULL)
-        return err_set(e, TX_EINVAL, "password and password_file; one of them is enough");
-    return TX_OK;
+    return password_check_source(redis_settings_password_source(s), e);
 }
 
 static int redis_settings_store(struct redis_settings *s, const struct pairs *p, struct tx_error *e)
@@ -152,22 +155,13 @@ void redis_settings_release(struct redis_settings *s)
 
 int redis_settings_password(const struct redis_settings *s, char out[REDIS_PASSWORD_SIZE], struct tx_error *e)
 {
-    int rc = TX_OK;
-
-    if (s->password_file != NULL)
-        rc = secret_file_read_password(s->password_file, out, REDIS_PASSWORD_SIZE, e);
-    else
-        snprintf(out, REDIS_PASSWORD_SIZE, "%s", s->password != NULL ? s->password : "");
-    return rc == TX_OK ? rc : err_wrap(e, rc, "password_file");
+    return password_read(redis_settings_password_source(s), out, REDIS_PASSWORD_SIZE, e);
 }
 
 int redis_settings_sentinel_password(const struct redis_settings *s, char out[REDIS_PASSWORD_SIZE],
                                      struct tx_error *e)
 {
-    int rc = TX_OK;
+    const struct password_source source = {NULL, s->sentinel_password_file, "sentinel_password_file"};
 
-    *out = '\0';
-    if (s->sentinel_password_file != NULL)
-        rc = secret_file_read_password(s->sentinel_password_file, out, REDIS_PASSWORD_SIZE, e);
-    return rc == TX_OK ? rc : err_wrap(e, rc, "sentinel_password_file");
+    return password_read(source, out, REDIS_PASSWORD_SIZE, e);
 }

@@ -1,0 +1,24 @@
+/* password: checks that a password has one source, and reads it from there. */
+#include "participant/settings/password.h"
+
+#include <stdio.h>
+
+#include "libtx/shared/util/secret_file.h"
+
+int password_check_source(struct password_source source, struct tx_error *e)
+{
+    if (source.text != NULL && source.file != NULL)
+        return err_set(e, TX_EINVAL, "password and %s; one of them is enough", source.file_keyword);
+    return TX_OK;
+}
+
+int password_read(struct password_source source, char *out, size_t size, struct tx_error *e)
+{
+    int rc;
+
+    snprintf(out, size, "%s", source.text != NULL ? source.text : "");
+    if (source.file == NULL)
+        return TX_OK;
+    rc = secret_file_read_password(source.file, out, size, e);
+    return rc == TX_OK ? rc : err_wrap(e, rc, "%s", source.file_keyword);
+}
