@@ -363,9 +363,11 @@ static void point_skip(struct point *p, const struct leader_resource *r)
 
     p->is_partial = p->skipped != NULL || p->is_partial;
     p->skipped = kind_get(r->kind);
-    snprintf(reason, sizeof reason, "%s has no %s", p->skipped->title,
-             p->step == POINT_CHECK ? "restore points, so a restore keeps its keys and jobs as they are"
-                                    : "snapshots");
+    if (p->step == POINT_CHECK)
+        snprintf(reason, sizeof reason, "%s has no restore points, so a restore keeps its %s as they are",
+                 p->skipped->title, p->skipped->contents);
+    else
+        snprintf(reason, sizeof reason, "%s has no snapshots", p->skipped->title);
     cJSON_AddStringToObject(o, "resource", r->name);
     cJSON_AddStringToObject(o, "reason", reason);
     if (!cJSON_AddItemToArray(list != NULL ? list : cJSON_AddArrayToObject(p->request.answer, "skipped"), o))

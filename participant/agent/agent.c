@@ -127,19 +127,21 @@ static enum verdict agent_task_verdict(const struct wire_task *task)
     return task->kind == TASK_COMMIT ? VERDICT_COMMIT : VERDICT_NONE;
 }
 
-/* Refuses to prepare or commit a Redis branch if the leader is too old to commit such a branch last. A prepared
- * branch stays as it is, until a rollback or a newer leader finishes it. Returns whether the task was refused.
- */
+/* Refuses to prepare or commit a branch that must commit last, if the leader is too old for that. A prepared
+ * branch stays as it is, until a rollback or a newer leader finishes it. Returns whether the task was
+ * refused. */
 static bool agent_refuse_unordered(struct agent_branch *branch, enum task_kind kind)
 {
+    struct tx_error e;
     const struct wire_report report = {.kind = kind == TASK_PREPARE ? REPORT_REFUSED : REPORT_STUCK,
                                        .id = branch->key.id,
                                        .branch = (uint16_t)branch->key.number,
                                        .resource = branch->resource->name,
-                                       .text = agent_why_unordered(branch->resource),
+                                       .text = e.msg,
                                        .cause = WIRE_CAUSE_REFUSED};
 
-    if (report.text == NULL || (kind != TASK_PREPARE && kind != TASK_COMMIT) || branch->state == AT_COMMITTED)
+    if (agent_check_order(branch->resource, &e) == TX_OK || (kind != TASK_PREPARE && kind != TASK_COMMIT) ||
+        branch->state == AT_COMMITTED)
         return false;
     agent_log(branch, LOG_WARN, "refused", report.text);
     agent_report(branch->agent, &report);

@@ -369,8 +369,8 @@ static int exec_check_first(const struct resource *r, const struct wire_exec *x,
                        "restarted");
     if (exec_check_epoch(r->agent, x, e) != TX_OK)
         return TX_EROLLBACK;
-    if (agent_why_unordered(r) != NULL)
-        return err_set(e, TX_EREFUSED, "%s", agent_why_unordered(r));
+    if (agent_check_order(r, e) != TX_OK)
+        return TX_EREFUSED;
     gid_format(&x->id, x->branch, gid);
     return r->ops->admit == NULL ? TX_OK : r->ops->admit(r->rm, gid, e);
 }

@@ -37,6 +37,7 @@ static const struct resource_kind kind_redis = {
     .name = "redis",
     .alias = "valkey",
     .title = "Redis",
+    .contents = "keys and jobs",
     .commits_last = true,
     .can_be_unfit = true,
     .empty_statement = "PIPELINE",

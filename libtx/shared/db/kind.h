@@ -38,6 +38,7 @@ struct resource_kind {
     const char *name;  /* in settings, messages between programs, and the ledger; NULL if the kind is unknown */
     const char *alias; /* another name that an operator may type, or NULL */
     const char *title; /* for people, in the middle of a sentence */
+    const char *contents;                  /* what it stores, as a plural; needed if restore points skip it */
     const struct mariadb_dialect *dialect; /* NULL unless the server speaks MariaDB's protocol */
     enum kind_errors errors;
 
