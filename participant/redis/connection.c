@@ -258,15 +258,6 @@ void redis_send(struct redis_rm *rm, enum redis_need need, struct redis_words *h
     redis_serve_soon(rm);
 }
 
-void redis_ask(struct redis_rm *rm, const char *const *words, redis_reply_cb done, void *arg)
-{
-    struct redis_words w = {0};
-
-    while (*words != NULL)
-        redis_put_text(&w, *words++);
-    redis_send(rm, REDIS_ANY_SERVER, &w, NULL, done, arg);
-}
-
 void redis_await_up(struct redis_rm *rm, redis_reply_cb done, void *arg)
 {
     struct redis_request *r = memory_require(1, sizeof *r, "a request to Redis");

@@ -154,8 +154,6 @@ enum redis_need {
 /* Sends the words of `head` and then those of `tail`, which may be NULL. Releases `head`. */
 void redis_send(struct redis_rm *rm, enum redis_need need, struct redis_words *head,
                 const struct redis_words *tail, redis_reply_cb done, void *arg);
-/* Sends a command whose words end with NULL, also to an unfit server. */
-void redis_ask(struct redis_rm *rm, const char *const *words, redis_reply_cb done, void *arg);
 /* Sends nothing, but calls `done` without a reply. Its `error` is NULL if the resource is up, and its gate is
  * open. */
 void redis_await_up(struct redis_rm *rm, redis_reply_cb done, void *arg);

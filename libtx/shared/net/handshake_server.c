@@ -356,7 +356,6 @@ static enum secure_event take_hello(struct secure_server *s, const uint8_t *mess
     struct secure_parties parties = {.server_key = s->self->public_key};
     uint8_t secret[WELCOME_SECRET];
 
-    s->counts.handshakes++;
     if (p == NULL)
         return SECURE_NOTHING;
     parties.initiator_ephemeral = p->initiator;
@@ -407,7 +406,6 @@ static enum secure_event admit_initiator(struct secure_server *s, uint64_t now_m
     struct secure_session *n;
 
     if (!s->accept(s->ctx, secret)) {
-        s->counts.refused++;
         if (s->refused != NULL && !s->refused(s->ctx, secret))
             return SECURE_NOTHING;
         write_refusal(s, r, tx);
@@ -445,8 +443,6 @@ static enum secure_event take_auth(struct secure_server *s, uint64_t now_ms, uin
         if (secure_verify(secret + KEY_SIZE, &parties))
             event = admit_initiator(s, now_ms, connection, secret, was.rx, was.tx, r);
     }
-    if (event == SECURE_NOTHING)
-        s->counts.forged++;
     sodium_memzero(&was, sizeof was);
     return event;
 }
@@ -471,10 +467,7 @@ static enum secure_event server_take_data(struct secure_server *s, uint64_t now_
         return write_reset(id, r);
     switch (secure_link_open(&n->link, request, message, len, &r->len)) {
     case SECURE_DUPLICATE:
-        s->counts.replayed++;
-        return SECURE_NOTHING;
     case SECURE_FORGED:
-        s->counts.forged++;
         return SECURE_NOTHING;
     case SECURE_GENUINE:
         break;
