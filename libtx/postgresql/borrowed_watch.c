@@ -7,9 +7,8 @@
 #include "libtx/postgresql/borrowed.h"
 #include "libtx/postgresql/shortcut.h"
 #include "libtx/postgresql/steps.h"
+#include "libtx/postgresql/track.h"
 #include "libtx/shared/util/err.h"
-
-#define FORGETTING_TAG "DEALLOCATE ALL"
 
 /* Takes no lock: a forked child may close a connection whose mutex another thread of its parent held. */
 static void borrowed_release(struct conn_watch *watch)
@@ -22,28 +21,19 @@ static void borrowed_release(struct conn_watch *watch)
 
 /* libpq's events */
 
-/* Returns 'I', 'T', 'E', or 0 if the server has not sent it yet. It usually arrives with the last result, and
- * PQisBusy() parses it. Only the status distinguishes ROLLBACK from ROLLBACK TO. */
-static int borrowed_status(const struct libpq *pq, void *pgconn)
+/* Returns BLOCK_UNKNOWN if the server has not sent the status yet. It usually arrives with the last result, and
+ * PQisBusy() parses it. */
+static enum pg_block borrowed_status(const struct libpq *pq, void *pgconn)
 {
-    static const char letters[] = {[LIBPQ_IDLE] = 'I', [LIBPQ_INTRANS] = 'T', [LIBPQ_INERROR] = 'E'};
+    static const enum pg_block blocks[] = {
+        [LIBPQ_IDLE] = BLOCK_NONE, [LIBPQ_INTRANS] = BLOCK_OPEN, [LIBPQ_INERROR] = BLOCK_FAILED};
     size_t status;
 
     if (pq->pipelineStatus != NULL && pq->pipelineStatus(pgconn) != 0)
-        return 0; /* it would be that of the last synchronization */
+        return BLOCK_UNKNOWN; /* libpq's status is that of the last synchronization */
     (void)pq->isBusy(pgconn);
     status = (size_t)pq->transactionStatus(pgconn);
-    return status < sizeof letters ? letters[status] : 0;
-}
-
-/* Returns a static copy of the tag if its command may have ended the transaction, or NULL. */
-static const char *borrowed_ending_tag(const char *tag, int status)
-{
-    if (strcmp(tag, "ROLLBACK") == 0)
-        return status != 'T' ? "ROLLBACK" : NULL;
-    if (strcmp(tag, "COMMIT") == 0)
-        return "COMMIT";
-    return strcmp(tag, "PREPARE TRANSACTION") == 0 ? "PREPARE TRANSACTION" : NULL;
+    return status < sizeof blocks / sizeof *blocks ? blocks[status] : BLOCK_UNKNOWN;
 }
 
 static bool borrowed_is_own(const struct borrowed *w)
@@ -63,11 +53,12 @@ static void borrowed_keep_value(struct borrowed *w, void *result)
     w->has_value = true;
 }
 
-/* The caller may send BEGIN, ROLLBACK and DEALLOCATE ALL to make its driver leave the transaction. A BEGIN from
- * another thread shows that the driver has left it. */
+/* Reports a command that came after the end of the branch. Ignores BEGIN and DEALLOCATE ALL, which the caller
+ * may send to make its driver leave the transaction. A BEGIN from another thread shows that the driver has left
+ * it. */
 static void borrowed_note_stray(struct borrowed *w, const char *tag)
 {
-    if (strcmp(tag, FORGETTING_TAG) == 0)
+    if (strcmp(tag, SHORTCUT_FORGETTING_TAG) == 0)
         return;
     if (strcmp(tag, "BEGIN") != 0)
         w->events |= TX_SAW_STRAY;
@@ -75,23 +66,23 @@ static void borrowed_note_stray(struct borrowed *w, const char *tag)
         w->phase = BORROWED_FREE;
 }
 
-static void borrowed_note_success(struct borrowed *w, void *result, const char *tag, int status)
+static void borrowed_note_success(struct borrowed *w, void *result, const char *tag, enum pg_block status)
 {
     bool resumes = borrowed_is_own(w) && w->is_resuming && strcmp(tag, "ROLLBACK") == 0;
-    const char *end = resumes ? NULL : borrowed_ending_tag(tag, status);
+    const char *end = resumes ? NULL : pg_tag_ending(tag, status);
 
     if (strcmp(tag, "COMMIT") == 0)
         w->events |= TX_SAW_COMMIT;
-    if (status == 'I')
+    if (status == BLOCK_NONE)
         w->events |= TX_SAW_IDLE;
-    if (w->phase != BORROWED_WORKING && (strcmp(tag, FORGETTING_TAG) == 0 || strcmp(tag, "DISCARD ALL") == 0))
+    if (w->phase != BORROWED_WORKING && shortcut_tag_forgets(tag))
         w->has_forgotten = true;
     if (resumes)
         w->phase = BORROWED_ENDING; /* the error before it was only a shortcut's miss */
     else if (borrowed_is_own(w))
         borrowed_keep_value(w, result);
     else if (w->phase == BORROWED_WORKING)
-        tx_conn_note_result(w->conn, tag, status);
+        tx_conn_note_result(w->conn, tag, (int)status);
     else if (w->phase == BORROWED_ENDING)
         w->late_tag = end;
     else if (w->phase == BORROWED_ENDED && end == NULL)
@@ -100,11 +91,12 @@ static void borrowed_note_success(struct borrowed *w, void *result, const char *
         w->phase = BORROWED_ENDED;
 }
 
-/* A failed PREPARE TRANSACTION or COMMIT ends the transaction too. */
+/* Counts an error while the branch is ending as its end, because a failed PREPARE TRANSACTION or COMMIT ends
+ * the transaction too. */
 static void borrowed_note_error(struct borrowed *w)
 {
     if (w->phase == BORROWED_WORKING)
-        tx_conn_note_result(w->conn, NULL, 'E');
+        tx_conn_note_result(w->conn, NULL, BLOCK_FAILED);
     else if (w->phase == BORROWED_ENDING)
         w->phase = BORROWED_ENDED;
 }
@@ -113,8 +105,8 @@ static void borrowed_note_result(struct borrowed *w, const struct libpq_result_e
 {
     int kind = w->pq.resultStatus(e->result);
     const char *tag = kind == LIBPQ_COMMAND_OK || kind == LIBPQ_TUPLES_OK ? w->pq.cmdStatus(e->result) : "";
-    int status =
-        *tag != '\0' ? borrowed_status(&w->pq, e->pgconn) : 0; /* may call the driver, so no lock yet */
+    /* Read the status before taking the lock, because libpq may call the driver. */
+    enum pg_block status = *tag != '\0' ? borrowed_status(&w->pq, e->pgconn) : BLOCK_UNKNOWN;
 
     w->n_unclaimed++;
     pthread_mutex_lock(&w->mutex);
@@ -157,7 +149,7 @@ static void borrowed_notify(struct tx_conn *conn, enum conn_event event)
         w->late_tag = NULL;
     } else if (event == CONN_WORKING) {
         if (w->has_forgotten)
-            tx_conn_note_result(conn, FORGETTING_TAG, 0);
+            tx_conn_note_result(conn, SHORTCUT_FORGETTING_TAG, 0);
         w->has_forgotten = false;
         w->phase = BORROWED_WORKING;
         w->events = 0;
@@ -187,7 +179,8 @@ unsigned tx_conn_take_events(tx_conn *conn)
     return events;
 }
 
-/* libpq cannot remove an event procedure, so a PGconn keeps its watch for good. NULL: out of memory. */
+/* Finds or creates the watch. A PGconn keeps it for good, because libpq cannot remove an event procedure. NULL:
+ * out of memory. */
 static struct borrowed *borrowed_find(const struct libpq *pq, void *pgconn)
 {
     struct borrowed *w = pq->instanceData(pgconn, borrowed_event);

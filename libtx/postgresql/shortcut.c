@@ -113,8 +113,13 @@ bool shortcut_has_left(const struct pg_response *r)
     return shortcut_has_error(r, "25P01", "SAVEPOINT") || shortcut_has_error(r, "3B001", SHORTCUT_SAVEPOINT);
 }
 
+bool shortcut_tag_forgets(const char *tag)
+{
+    return strcmp(tag, SHORTCUT_FORGETTING_TAG) == 0 || strcmp(tag, "DISCARD ALL") == 0;
+}
+
 void shortcut_note_tag(struct shortcuts *s, const char *tag)
 {
-    if (strcmp(tag, "DEALLOCATE ALL") == 0 || strcmp(tag, "DISCARD ALL") == 0)
+    if (shortcut_tag_forgets(tag))
         s->prepared = 0;
 }

@@ -14,6 +14,8 @@
 #include "libtx/postgresql/reply.h"
 #include "libtx/postgresql/sql.h"
 
+#define SHORTCUT_FORGETTING_TAG "DEALLOCATE ALL"
+
 /* All three fail outside of a transaction block. The last two also fail in a transaction other than the one
  * that ran the first. */
 #define SHORTCUT_SAVEPOINT "assent_vote"
@@ -51,5 +53,7 @@ bool shortcut_take(struct shortcuts *s, enum pg_shortcut kind, const struct pg_r
 bool shortcut_has_left(const struct pg_response *r);
 /* Avoids a miss if this command tag shows that the statements are gone. */
 void shortcut_note_tag(struct shortcuts *s, const char *tag);
+/* Returns whether the tag's command drops all of the session's prepared statements. */
+bool shortcut_tag_forgets(const char *tag);
 
 #endif

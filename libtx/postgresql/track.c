@@ -33,13 +33,28 @@ bool pg_tag_commits(const char *tag)
     return track_is(tag, "COMMIT") || track_is(tag, "PREPARE TRANSACTION");
 }
 
+bool pg_tag_begins(const char *tag)
+{
+    return track_is(tag, "BEGIN") || track_is(tag, "START TRANSACTION");
+}
+
+const char *pg_tag_ending(const char *tag, enum pg_block status)
+{
+    if (track_is(tag, "ROLLBACK"))
+        return status != BLOCK_OPEN ? "ROLLBACK" : NULL;
+    if (!pg_tag_commits(tag))
+        return NULL;
+    return track_is(tag, "COMMIT") ? "COMMIT" : "PREPARE TRANSACTION";
+}
+
 bool pg_track_has_ended(const struct pg_track *t)
 {
     return t->fate != PG_HELD && t->fate != PG_DOUBTFUL;
 }
 
-/* A failed transaction accepts only commands that end it. So if another command succeeds after an error, that
- * error came from the COMMIT itself, and the transaction was over with it. */
+/* Returns the fate after a successful command. A failed transaction accepts only commands that end it. So if
+ * another command succeeds after an error, that error came from the COMMIT itself, and the transaction was over
+ * with it. */
 static enum pg_fate track_next(const struct pg_track *t, const char *tag)
 {
     if (pg_track_has_ended(t))
@@ -71,7 +86,8 @@ static void track_forget(struct pg_track *t)
     t->in_block = t->savepoint = t->wrote = t->notified = false;
 }
 
-/* Call it after updating the fate. A command that follows an error shows that the block is over. */
+/* Notes whether a command after a ROLLBACK may have committed work. Call it after updating the fate. A command
+ * that follows an error shows that the block is over. */
 static void track_note_later(struct pg_track *t, const char *tag, bool begins)
 {
     bool ends = pg_tag_commits(tag);
@@ -87,7 +103,7 @@ static void track_note_later(struct pg_track *t, const char *tag, bool begins)
 
 void pg_track_command(struct pg_track *t, const char *tag)
 {
-    bool begins = track_is(tag, "BEGIN") || track_is(tag, "START TRANSACTION");
+    bool begins = pg_tag_begins(tag);
 
     if (*tag == '\0')
         return;

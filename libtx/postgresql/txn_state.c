@@ -7,8 +7,9 @@
 
 #include "libtx/postgresql/query.h"
 
-/* Only the status distinguishes ROLLBACK TO from ROLLBACK once the connection is lost. It usually arrives with
- * the last result, and PQisBusy() parses it. In a pipeline it would be stale. */
+/* Records the status after a doubtful ROLLBACK, because nothing else distinguishes it from ROLLBACK TO once the
+ * connection is lost. The status usually arrives with the last result, and PQisBusy() parses it. In a pipeline
+ * it would be stale. */
 static void watch_status(struct pg_watch *w)
 {
     if (w->branch == NULL || w->track.fate != PG_DOUBTFUL || PQpipelineStatus(w->conn) != PQ_PIPELINE_OFF)
@@ -22,9 +23,9 @@ static void watch_session_state(struct pg_watch *w, const char *tag)
 {
     bool sets = strcmp(tag, "SET") == 0 || strcmp(tag, "RESET") == 0 || strcmp(tag, "DISCARD ALL") == 0;
 
-    if (strcmp(tag, "BEGIN") == 0 || strcmp(tag, "START TRANSACTION") == 0)
+    if (pg_tag_begins(tag))
         w->saved.is_in_block = true;
-    else if (strcmp(tag, "ROLLBACK") == 0 || pg_tag_commits(tag))
+    else if (pg_tag_ending(tag, BLOCK_UNKNOWN) != NULL)
         w->saved.is_in_block = false;
     else if (sets && !w->saved.is_in_block && w->branch == NULL)
         w->saved.has_varied = true;
@@ -64,8 +65,7 @@ static void watch_result(struct pg_watch *w, const PGresult *res)
     w->has_left = pg_track_has_ended(&w->track);
 }
 
-/* The connection has a new session, perhaps on another server. The old session has ended, and its transaction
- * with it. */
+/* Forgets the old session and its transaction. The connection has a new session, perhaps on another server. */
 static void watch_reset(struct pg_watch *w)
 {
     pg_track_lost(&w->track);
