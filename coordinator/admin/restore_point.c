@@ -91,8 +91,8 @@ static void member_late(struct point_member *m)
 
 /* One step in all resources */
 
-/* ◆ Each leader numbers its questions from 1, so a late answer to an earlier leader can match this question's
- * number. Comparing the target rejects such an answer. */
+/* ◆ Compares the target, to reject a late answer to an earlier leader. Each leader numbers its questions from
+ * 1, so such an answer can match this question's number. */
 static void member_answered(void *arg, const char *json)
 {
     struct point_member *m = arg;
@@ -345,8 +345,8 @@ bool point_leaves_out(const cJSON *question, const char *resource)
     return false;
 }
 
-/* Only a kind that commits last is safe to leave out. For any other kind, the agent's refusal fails the
- * attempt. */
+/* Skips only a kind that commits last, because no other is safe to leave out. For any other kind, the agent's
+ * refusal fails the attempt. */
 bool point_skips_kind(const char *kind)
 {
     const struct resource_kind *k = kind_get(kind);

@@ -50,8 +50,8 @@ static cJSON *doctor_question(void)
     return question;
 }
 
-/* Only the leader can examine resources. So if the operator named several nodes and a follower found no error,
- * the leader's answer replaces the follower's. If the leader is silent, nothing changes. */
+/* Replaces a follower's answer with the leader's, because only the leader can examine resources. Does so only
+ * if the operator named several nodes, the follower found no error, and the leader answers. */
 static void prefer_leader(const struct arguments *a, cJSON **answer)
 {
     struct arguments leader = *a;
@@ -79,9 +79,8 @@ static bool advises_resolving(const cJSON *answer)
     return false;
 }
 
-/* The leader remembers a branch for a while after the last scan that saw it. So before doctor sends the
- * operator to `resolve --all`, it has the agents scan as that command does, and asks again. If that fails,
- * nothing changes. */
+/* Has the agents scan and asks again, before doctor sends the operator to `resolve --all`. The leader remembers
+ * a branch for a while after the last scan that saw it. If a request fails, the first answer stays. */
 static void confirm_leftovers(const struct arguments *a, cJSON **answer)
 {
     struct arguments quiet = *a;

@@ -128,7 +128,8 @@ static void move_answer(cJSON **to, cJSON **from)
     *from = NULL;
 }
 
-/* An unknown outcome stays the result unless a later answer is definite: the change may have taken effect. */
+/* Keeps an unknown outcome as the result unless a later answer is definite, because the change may have taken
+ * effect. */
 static enum exit_status ask_group(struct asking *q)
 {
     enum exit_status status;

@@ -58,8 +58,9 @@ static void agent_fill_open(struct agent *a, struct wire_pull *pull)
     pull->unprepared = (struct wire_list){list->data, list->failed ? 0 : list->len};
 }
 
-/* The list may be out of date, so it only shortens the timeout of a branch that is still active. Unlike
- * TASK_ROLLBACK, it never touches a branch that has since been prepared, or committed in one phase. */
+/* Shortens the timeout of a listed branch that is still active, and does no more, because the list may be out
+ * of date. Unlike TASK_ROLLBACK, it never touches a branch that has since been prepared, or committed in one
+ * phase. */
 static void agent_take_abandoned(struct agent *a, const struct wire_list *list)
 {
     static const char why[] =
@@ -180,8 +181,8 @@ static void agent_take_task(struct agent *a, const struct wire_task *task)
                       "the branch was begun by a client that does not own the transaction");
         agent_log(branch, LOG_WARN, "audit", branch->text);
         agent_event(branch, ON_INCOMPLETE);
-        /* A last statement that is under way may still prepare the branch. Clearing `asked` keeps the agent
-         * from reporting that as a vote. */
+        /* Clear `asked`, so that the agent reports no vote if a last statement that is under way still prepares
+         * the branch. */
         branch->asked = false;
         return;
     }

@@ -244,9 +244,9 @@ bool agent_exec_is_repeated(const struct agent_branch *branch, uint32_t number)
     return b != NULL && number == b->number && (branch->state == AT_ACTIVE || b->last || b->ended);
 }
 
-/* ◆ Before its restart, the agent may have executed this first statement and prepared the branch. A commit
- * would then apply that earlier work, and not what this process executes, or has executed for a late duplicate.
- */
+/* ◆ Refuses a first statement with the epoch of an earlier process, which may have executed it and prepared the
+ * branch. A commit would then apply that earlier work, and not what this process executes, or has executed for
+ * a late duplicate. */
 static int exec_check_epoch(const struct agent *a, const struct wire_exec *x, struct tx_error *e)
 {
     if (x->number != 1 || x->epoch == 0 || branch_table_issued_epoch(&a->branches, x->epoch))
@@ -430,8 +430,8 @@ static bool exec_is_down(const struct resource *r)
     return r->up ? rm_gate_refusal(r->gate, 0) != NULL : strcmp(r->error, TEXT_NOT_CONNECTED) != 0;
 }
 
-/* A stopping agent waits for the transactions that have a branch here. So it must begin a further branch of
- * theirs if no other agent can. Otherwise the agent and the transaction would wait for each other. */
+/* Lets a stopping agent begin a further branch of a transaction that has one here, if no other agent can. The
+ * agent waits for that transaction, so otherwise each would wait for the other. */
 static bool exec_is_draining(const struct agent *a, const struct wire_exec *x)
 {
     return a->stopping && !(x->insists && drain_awaits_transaction(a, &x->id));

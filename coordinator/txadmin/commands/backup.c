@@ -60,7 +60,8 @@ static int check_previous(const struct backup_run *run, const struct saved_bytes
     bool is_new_log = false;
     int rc = check_successor(&run->previous, run->previous_name, bytes, &is_new_log, e);
 
-    /* On standard output the operator's script replaces the file, so keep_old_backup() cannot copy it. */
+    /* Refuse on standard output: there the operator's script replaces the file, so keep_old_backup() cannot
+     * copy it. */
     if (is_new_log && run->path == NULL && !run->arguments->salvage)
         return err_set(e, TX_EREFUSED,
                        "%s: this backup is from before a restore, and may have decisions that the group lacks. "
@@ -80,8 +81,8 @@ static enum exit_status write_copy(void *backup, FILE *f)
     return EXIT_DONE;
 }
 
-/* The group may have been restored from an older backup than this one, which then has decisions that no later
- * backup has. */
+/* Copies a backup from before a restore to a new name. If the group was restored from an older one, this backup
+ * has decisions that no later one has. */
 static int keep_old_backup(struct backup_run *run, struct backup *old, struct tx_error *e)
 {
     for (unsigned n = 1; n == 1 || access(run->kept_path, F_OK) == 0; n++) {
@@ -93,7 +94,8 @@ static int keep_old_backup(struct backup_run *run, struct backup *old, struct tx
     return err_set(e, TX_EIO, "%s is from before a restore, and cannot be copied. Move it away", run->path);
 }
 
-/* A damaged file may be replaced. One that this program cannot read may be a good backup. */
+/* Checks whether the existing file may be replaced. Accepts a damaged one, but refuses one that this program
+ * cannot read, which may be a good backup. */
 static int prepare_replacement(struct backup_run *run, const struct saved_bytes *bytes, struct tx_error *e)
 {
     bool is_new_log = false;
@@ -120,7 +122,8 @@ static int prepare_replacement(struct backup_run *run, const struct saved_bytes 
 
 /* Fetching */
 
-/* Before 0.4.0 every node answers, and only warns if it has no leader or is far behind. */
+/* Asks for the backup, and refuses an answer with a warning. Before 0.4.0 every node answers, and only warns if
+ * it has no leader or is far behind. */
 static enum exit_status begin_fetch(struct backup_run *run)
 {
     const struct arguments *a = run->arguments;

@@ -317,7 +317,7 @@ static enum exit_status confirm_revocation(const struct arguments *a, const cJSO
                    "rolled back.");
 }
 
-/* A key that the ledger does not know can be revoked, too. Afterwards no keys file can add it. */
+/* Adds a key that the ledger does not know to those to revoke, so that no keys file can add it later. */
 static void add_unknown_key(cJSON *keys, const char *key)
 {
     cJSON *k = cJSON_CreateObject();

@@ -24,14 +24,14 @@ static const struct owner {
     {"coordinator", "node5.key", "node5", ROLE_COORDINATOR},
     {"agent", "agent.key", "agent", ROLE_AGENT},
     {"operator", "operator.key", "operator", ROLE_OPERATOR},
-    /* An operator cannot revoke their own key, so there is a second one. */
+    /* Add a second operator key, because an operator cannot revoke their own. */
     {"spare-operator", "operator.key", "spare-operator", ROLE_OPERATOR},
     {"client", "client.key", "client", ROLE_CLIENT},
 };
 
 enum { OWNER_COUNT = sizeof owners / sizeof *owners };
 
-/* The name begins the names of Secrets and Services, and is the value of a label. */
+/* Accepts only what can begin the name of a Secret or a Service, and be the value of a label. */
 static bool is_release_name(const char *name)
 {
     size_t n = strlen(name);
@@ -107,7 +107,7 @@ static void print_key_secrets(const char *release)
     sodium_memzero(identities, sizeof identities);
 }
 
-/* The token has no newline, because Prometheus may send the Secret's value as it is. */
+/* Prints the token without a newline, because Prometheus may send the Secret's value as it is. */
 static void print_token_secret(const char *release)
 {
     uint8_t random[32];

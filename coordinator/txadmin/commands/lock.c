@@ -93,7 +93,7 @@ static uint64_t review_owners(const cJSON *answer, bool shows)
     return newest;
 }
 
-/* The request carries the newest fencing token that the operator has seen, so a later owner keeps the lock. */
+/* Sends the newest fencing token that the operator has seen, so that a later owner keeps the lock. */
 static enum exit_status break_owners(const struct arguments *a, uint64_t token)
 {
     enum exit_status status = EXIT_DONE;
@@ -226,7 +226,7 @@ static _Noreturn void exec_program(const struct locked_run *r, pid_t parent)
         execvp(r->a->program[0], r->a->program);
     cause = errno;
     complain("cannot run %s: %s", r->a->program[0], strerror(cause));
-    /* With _exit(), ThreadSanitizer would report the parent's threads as leaked. */
+    /* Use _Exit(), because with _exit() ThreadSanitizer would report the parent's threads as leaked. */
     _Exit(cause == ENOENT ? STATUS_NOT_FOUND : STATUS_NOT_EXECUTABLE);
 }
 

@@ -223,7 +223,7 @@ static enum progress form_check_version(struct form *f, const struct listed_node
                        n->address);
 }
 
-/* No node that has answered belongs to a group. */
+/* Creates the group. Call it only if no node that has answered belongs to one. */
 static enum progress form_create(struct form *f)
 {
     const struct listed_node *founder = &f->nodes[0];
@@ -364,8 +364,8 @@ static enum progress form_check_empty_voter(struct form *f, struct listed_node *
                        n->id, n->address, n->id);
 }
 
-/* The group learns a new member's address a moment after it has joined. A later run needs it if the member is
- * down then. */
+/* Waits until the group has recorded the new members' addresses, a moment after they have joined. A later run
+ * needs the address of a member that is down. */
 static enum progress form_await_addresses(struct form *f)
 {
     for (size_t i = 0; i < f->n; i++) {
@@ -466,7 +466,7 @@ static const struct listed_node *form_find_listed(const struct form *f, const cJ
     return NULL;
 }
 
-/* A member that is down is no failure: during a rolling restart, one always is. */
+/* Reports success even if a member is down, because during a rolling restart one always is. */
 static cJSON *form_make_result(const struct form *f)
 {
     cJSON *result = cJSON_CreateObject(), *added, *down, *unlisted;

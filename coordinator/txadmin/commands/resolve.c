@@ -156,7 +156,7 @@ enum exit_status cmd_forget(const struct arguments *a)
         return EXIT_USAGE;
     if (a->all)
         return forget_all(a);
-    /* An outage hides no heuristic outcome, because the ledger has them all. */
+    /* Accept a short id even during an outage, because the ledger has all heuristic outcomes. */
     status = find_id(a, SHORT_ID_LISTED, id);
     if (status == EXIT_DONE && !a->yes) {
         status = show_first(a, id, &answer);

@@ -101,8 +101,8 @@ static bool may_replace(const char *path)
     return false;
 }
 
-/* Opens the file, and waits for its lock. The lock's last owner may have renamed or removed the file meanwhile.
- * A file system without locks must still take backups. */
+/* Opens the file, and waits for its lock. Starts again if the lock's last owner has renamed or removed the
+ * file. Goes on without a lock if the file system has none. */
 static int open_locked(const char *path)
 {
     for (;;) {

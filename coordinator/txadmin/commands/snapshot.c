@@ -48,7 +48,7 @@ static int program_set_environment(const cJSON *resource)
         if (setenv(program_values[i].variable, value, 1) < 0)
             return errno;
     }
-    /* PGHOSTADDR and PGSERVICE would override PGHOST. */
+    /* Remove PGHOSTADDR and PGSERVICE, which would override PGHOST. */
     unsetenv("PGHOSTADDR");
     unsetenv("PGSERVICE");
     return 0;
@@ -220,7 +220,7 @@ static bool snapshot_run(struct open_snapshot *s, const cJSON *resource)
     return status == 0 && !is_stopped;
 }
 
-/* A changed table does not stop the later programs, because the operator may not need that table. */
+/* Runs the later programs even if a table has changed, because the operator may not need that table. */
 static enum exit_status snapshot_run_all(struct open_snapshot *s)
 {
     enum exit_status status = EXIT_DONE;

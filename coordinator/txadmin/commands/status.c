@@ -85,7 +85,7 @@ static void print_in_doubt(const cJSON *resources)
 static void print_resources(const cJSON *s)
 {
     const cJSON *resources = json_member(s, "resources"), *ledger = json_member(s, "ledger");
-    /* Coordinators before 0.3.0 don't count suspects. */
+    /* Fall back to the heuristic outcomes, because coordinators before 0.3.0 don't count suspects. */
     uint64_t suspects = json_number(json_member(ledger, "suspect"), number_of(ledger, "heuristic"));
 
     if (strcmp(json_text(s, "role"), "leader") == 0) {

@@ -24,8 +24,8 @@ static void print_problem(const char *resource, const cJSON *problem)
     print_remedy(json_text(problem, "remedy"));
 }
 
-/* For a resource that is down, doctor only recommends `resource test`, which needs a running node. So this runs
- * it. Returns whether it has printed a problem. */
+/* Runs `resource test` for a resource that is down. doctor only recommends that command, but the node will be
+ * gone before the user can run it. Returns whether it has printed a problem. */
 static bool print_failed_checks(const struct arguments *node, const char *resource)
 {
     cJSON *question = request_question("test_resource"), *answer;

@@ -125,7 +125,7 @@ static enum exit_status add_participant_key(const struct dev *d, const struct ar
     return request_run(&d->access.arguments, question);
 }
 
-/* The daemons' state is either on disk or no longer needed, so they get no time to stop. */
+/* Kills the daemons at once, because their state is either on disk or no longer needed. */
 static void stop_node(struct dev *d)
 {
     setup_kill_daemon(&d->setup, "txagentd");
@@ -134,7 +134,7 @@ static void stop_node(struct dev *d)
     credentials_close();
 }
 
-/* The earlier node runs once more, with its own databases. */
+/* Starts the earlier run's node once more, with its own databases, to finish its transactions. */
 static void finish_earlier_run(struct dev *d, const struct arguments *a)
 {
     char planned[sizeof d->setup.resources];

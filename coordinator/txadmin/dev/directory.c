@@ -33,8 +33,8 @@ static int name_directory(struct dev *d, struct tx_error *e)
     return setup_check_text("TMPDIR", path, e);
 }
 
-/* Anybody can create this name in /tmp, and the user's shell evaluates a file in it. TX_ENOTFOUND: the
- * directory or the file does not exist. */
+/* Opens a file only if the directory is the user's alone. Anybody can create that name in /tmp, and the user's
+ * shell evaluates a file in it. TX_ENOTFOUND: the directory or the file does not exist. */
 static int open_own_file(const struct dev *d, const char *name, int flags, int *out, struct tx_error *e)
 {
     int directory = open(d->directory, O_PATH | O_NOFOLLOW | O_CLOEXEC), rc = TX_OK;
@@ -77,7 +77,7 @@ int dev_lock_directory(struct dev *d, struct tx_error *e)
                        strerror(errno));
     if (open_own_file(d, LOCK_FILE, O_RDWR | O_CREAT, &d->lock_file, e) != TX_OK)
         return e->code;
-    /* A run that was just ending may have removed the file. */
+    /* Check that the locked file still has a name, because a run that was just ending may have removed it. */
     if (set_lock(d->lock_file, BYTE_RUNNING, F_WRLCK) && fstat(d->lock_file, &st) == 0 && st.st_nlink > 0)
         return TX_OK;
     return err_set(
@@ -135,7 +135,7 @@ static int check_ready(const struct dev *d, struct tx_error *e)
     return rc;
 }
 
-/* A run that is starting has timeouts of its own, so that time does not count. */
+/* Does not count the time in which a run is starting, because that run has timeouts of its own. */
 static int await_ready(const struct dev *d, unsigned timeout_ms, struct tx_error *e)
 {
     for (unsigned absent_ms = 0; absent_ms < timeout_ms; poll(NULL, 0, DEV_POLL_MS)) {
@@ -180,7 +180,7 @@ static int bind_socket(const struct sockaddr *address, socklen_t length)
     return -1;
 }
 
-/* A server binds its port some time later. An abstract socket, which stays open, marks it as taken. */
+/* Marks the port as taken with an abstract socket that stays open, because the server binds it only later. */
 int dev_reserve_port(unsigned *out, struct tx_error *e)
 {
     for (*out = FIRST_PORT; *out <= LAST_PORT; ++*out) {

@@ -22,7 +22,8 @@ static bool has_open_sessions(const struct arguments *node)
     return has_open;
 }
 
-/* This ends the applications' sessions, so nothing more can commit, and undecided branches are rolled back. */
+/* Revokes the key to end the applications' sessions. Then nothing more can commit, and undecided branches are
+ * rolled back. */
 static bool revoke_application_key(const struct dev *d)
 {
     char path[PATH_MAX], key[KEY_TEXT_SIZE];

@@ -21,7 +21,8 @@
 
 /* Programs */
 
-/* Distributions keep the server's programs out of PATH. This appends the directory of the newest version. */
+/* Appends the directory of the newest PostgreSQL to PATH, because distributions keep the server's programs out
+ * of it. */
 static void extend_path(void)
 {
     const char *path = getenv("PATH");
@@ -41,7 +42,7 @@ static void extend_path(void)
     globfree(&found);
 }
 
-/* PostgreSQL refuses to run as root. */
+/* Chooses another user in place of root, because PostgreSQL refuses to run as root. */
 static struct setup_owner find_server_owner(void)
 {
     struct setup_owner owner = SETUP_SAME_OWNER;
@@ -110,7 +111,7 @@ static int start_server(const struct dev *d, struct dev_server *s, const char *c
     char port[16];
 
     snprintf(port, sizeof port, "%u", s->port);
-    /* With mmap, a killed server leaves nothing in /dev/shm. */
+    /* Use mmap, so that a killed server leaves nothing in /dev/shm. */
     s->pid =
         start_program(d, ARGUMENTS("postgres", "-D", s->resource, "-h", "127.0.0.1", "-p", port, "-k", "",
                                    "--max_prepared_transactions=100", "--dynamic_shared_memory_type=mmap"));
@@ -156,7 +157,7 @@ static int add_server(struct dev *d, struct dev_server *s, struct tx_error *e)
     return setup_read_database(&d->setup, text, e);
 }
 
-/* The user's PGSSLMODE, PGDATA and the like are meant for other servers. */
+/* Removes the user's PGSSLMODE, PGDATA and the like, which are meant for other servers. */
 static void forget_postgresql_variables(void)
 {
     char **kept = environ;
@@ -198,7 +199,8 @@ void dev_stop_scratch(struct dev *d)
     }
 }
 
-/* Root must not walk a tree that another user can change meanwhile, so the owner removes it. */
+/* Removes the files as their owner, because root must not walk a tree that another user can change
+ * meanwhile. */
 void dev_remove_scratch(const struct dev *d)
 {
     char path[PATH_MAX];

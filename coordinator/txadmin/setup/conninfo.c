@@ -40,8 +40,8 @@ static bool is_relative_file(const char *keyword, const char *value)
                                         "sslcrl",      "sslcrldir",   "password_file", "sentinel_password_file",
                                         "scripts_file"};
 
-    /* @ begins an abstract socket's name, : follows an OpenSSL engine's, and "system" is OpenSSL's own store.
-     */
+    /* Skip values that are no relative paths: @ begins an abstract socket's name, : follows an OpenSSL
+     * engine's, and "system" is OpenSSL's own store. */
     if (*value == '\0' || *value == '/' || *value == '@' || strchr(value, ':') != NULL ||
         strcmp(value, "system") == 0)
         return false;
@@ -56,7 +56,8 @@ void setup_put_setting(FILE *f, const char *keyword, const char *value)
 {
     char here[PATH_MAX], path[2 * PATH_MAX];
 
-    /* A password file that does not exist may be the password itself. Messages quote only absolute paths. */
+    /* Leave a missing password file relative, because it may be the password itself, and messages quote only
+     * absolute paths. */
     if (is_relative_file(keyword, value) && (strstr(keyword, "password") == NULL || access(value, F_OK) == 0) &&
         getcwd(here, sizeof here) != NULL) {
         snprintf(path, sizeof path, "%s/%s", here, value);

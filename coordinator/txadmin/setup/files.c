@@ -97,7 +97,8 @@ struct setting_search {
     char *resources;       /* collects the names of all resources; may be NULL */
 };
 
-/* Only a resource's pairs can contain a double quote. Each # in them is in single quotes. */
+/* Writes the value in double quotes, unless it contains one. Only a resource's pairs can, and they need no
+ * quotes, because each # in them is in single quotes. */
 static void put_new_value(struct setting_search *search, const char *comment)
 {
     if (search->new_value == NULL)

@@ -37,7 +37,7 @@ static int read_settings(const struct setup *s, struct setup_database *d, const 
 
 /* The script's preamble */
 
-/* An account is a user and a host, so an application's user stands for all accounts of that name. */
+/* Sets @applications to all accounts with the applications' user names. An account is a user and a host. */
 static void put_applications(FILE *f, const struct setup *s)
 {
     char list[SETUP_TEXT_SIZE], *rest = strcpy(list, s->applications);
@@ -52,8 +52,8 @@ static void put_applications(FILE *f, const struct setup *s)
     }
 }
 
-/* A hash keeps the password out of the binary log, but a server that validates passwords refuses hashes (1290).
- */
+/* Creates the user with a hash, to keep the password out of the binary log. Falls back to the password if the
+ * server validates passwords, and so refuses hashes (1290). */
 static const char create_mariadb_user[] =
     "DELIMITER //\n"
     "BEGIN NOT ATOMIC\n"
@@ -70,8 +70,8 @@ static const char create_mariadb_user[] =
     "END //\n"
     "DELIMITER ;\n\n";
 
-/* MySQL writes only the password's hash to its binary log. But with IF NOT EXISTS and an existing user, 8.0
- * writes the password itself. */
+/* Looks the user up instead of using IF NOT EXISTS. With that clause and an existing user, MySQL 8.0 writes the
+ * password to its binary log, and not only its hash. */
 static const char create_mysql_user[] =
     "SELECT IF(COUNT(*) > 0, 'DO 0', CONCAT('CREATE USER ', @agent, ' IDENTIFIED BY ', QUOTE(@password)))\n"
     "INTO @statement FROM mysql.user WHERE CAST(CONCAT(QUOTE(user), '@', QUOTE(host)) AS BINARY) = @agent;\n"
@@ -93,7 +93,7 @@ static void put_preamble(FILE *f, const struct preamble *p, const struct setup *
     char value[SETUP_TEXT_SIZE];
     const char *host = setup_database_value(d, "host", NULL, value);
 
-    /* The other server stops here, before the script changes anything. */
+    /* Make the other server stop here, before the script changes anything. */
     fprintf(f, "%s SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = 'This server is %s. Write %s as the kind' */;\n",
             p->only_other, p->other->name, p->other->kind);
     fprintf(f, "SET NAMES utf8mb4, sql_mode = '%s';\n", p->sql_mode);
@@ -173,7 +173,8 @@ static void read_option_files(struct client_options *c, const char *flag)
     fclose(f);
 }
 
-/* Either client can set up either server, but their options differ. `mysql` may be the name of both. */
+/* Finds out whether the program is MariaDB's or MySQL's client, because their options differ. Either can set up
+ * either server, and both may be named `mysql`. */
 static bool find_client(struct client_options *c, const char *name)
 {
     FILE *f = setup_capture_program((const char *const[]){name, "--no-defaults", "--version", NULL}, NULL);
@@ -194,13 +195,15 @@ static bool find_client(struct client_options *c, const char *name)
                  "'; END IF */" ONLY_MYSQL " SET sql_mode = IF(" mysql_condition ", '" message         \
                  "', @@sql_mode) */"
 
-/* Without verification, MariaDB's client falls back to clear text. The agent does not. */
+/* Fails on an unencrypted connection, as the agent does. Without verification, MariaDB's client would fall back
+ * to clear text. */
 #define IS_CLEAR(schema) \
     "(SELECT variable_value = '' FROM " schema ".session_status WHERE variable_name = 'SSL_CIPHER')"
 static const char is_encrypted[] = FAIL_IF(IS_CLEAR("information_schema"), IS_CLEAR("performance_schema"),
                                            "the settings require TLS but the server has none");
 
-/* A container or a tunnel may have the port, while the server behind the socket does not listen on it. */
+/* Fails unless the server behind the socket listens on the usual port, which a container or a tunnel may have
+ * instead. */
 #define LACKS_USUAL_PORT                                                            \
     "@@skip_networking OR @@port <> 3306 OR COALESCE(@@bind_address, '') NOT RLIKE" \
     " '(^|,)([*]|localhost|0[.]0[.]0[.]0|127[.]0[.]0[.]1|::1?)?(,|$)'"
@@ -262,7 +265,7 @@ static int run_client(const struct setup *s, const char *kind, const struct rm_m
     } else {
         pass_connection(&c, m);
     }
-    /* Unlike psql, the client prompts for a password only with --password. */
+    /* Pass --password on a terminal, because the client prompts only with that option. */
     if (!has_password && !needs_no_password && isatty(STDIN_FILENO))
         c.argv[c.n++] = "--password";
     else if (!has_password && *c.password != '\0' && setenv("MYSQL_PWD", c.password, 1) != 0)

@@ -106,7 +106,8 @@ static int sort_old(const struct pairs *old, const struct pairs *given, struct p
     return TX_OK;
 }
 
-/* An empty value only removes the old one. But libpq needs it to override a service's value. */
+/* Appends the given settings. Leaves out an empty value, which only removes the old one, unless libpq needs it
+ * to override a service's value. */
 static int append_given(struct pairs *merged, const struct pairs *given, struct tx_error *e)
 {
     bool has_service = pairs_has(merged, PG_SERVICE, NULL) ||

@@ -197,7 +197,8 @@ int setup_create_keys(const struct setup *s, struct tx_error *e)
 
     if (setup_has_file(s, "keys"))
         return TX_OK;
-    /* Only for a new node: an older one may have restore points in the home directory. */
+    /* Create the directory of restore points only for a new node. An older one may have them in the home
+     * directory. */
     if (!s->is_system && durable_make_directory(setup_path(s, TXADMIN_NODE_POINTS, points), 0700) != 0)
         return err_set(e, TX_EIO, "cannot create %s: %s", points, strerror(errno));
     fprintf(s->progress, "Creating keys in %s\n", s->directory);

@@ -27,8 +27,8 @@ static const char *agent_home(const struct setup *s)
     return user != NULL ? user->pw_dir : NULL;
 }
 
-/* PQconndefaults() ignores errors in service files, and only an attempt to connect reports them. This attempt
- * stops at the invalid sslmode, after libpq has read the service and before it connects. */
+/* Checks the service with an attempt to connect, because PQconndefaults() ignores errors in service files. The
+ * attempt stops at the invalid sslmode, after libpq has read the service and before it connects. */
 static int check_service(const char *service, struct tx_error *e)
 {
     PGconn *none = PQconnectStartParams((const char *const[]){"service", "sslmode", NULL},
@@ -123,7 +123,7 @@ static int resolve_settings(const struct setup *s, struct setup_database *d, str
     fprintf(f, " %s", d->settings);
     if (setup_close_text(f, sizeof d->resolved, rc == TX_OK ? e : NULL) != TX_OK || rc != TX_OK)
         return e->code;
-    /* libpq's default for the database is the user's name. */
+    /* Require a dbname with the agent's role, because libpq would take the role's name for the database. */
     if (setup_database_value(d, "dbname", NULL, dbname) == NULL &&
         strcmp(setup_database_value(d, "user", SETUP_AGENT_ROLE, user), SETUP_AGENT_ROLE) == 0)
         return err_set(e, TX_EINVAL, "the settings need a dbname, as in " SETUP_EXAMPLE);
@@ -245,7 +245,8 @@ static void put_network_login(FILE *f, const struct setup *s, const struct setup
     char keyword[PAIR_KEYWORD_SIZE], value[PAIR_VALUE_SIZE], authority[PATH_MAX];
     const char *home = agent_home(s), *rest = d->resolved;
 
-    /* Debian's psql would choose its own host and port from ~/.postgresqlrc and the local clusters. */
+    /* Set libpq's defaults first, or Debian's psql would choose its own host and port from ~/.postgresqlrc and
+     * the local clusters. */
     fputs(" host='' port=5432", f);
     snprintf(authority, sizeof authority, "%s/.postgresql/root.crt", home != NULL ? home : "");
     if (home != NULL && access(authority, R_OK) == 0)
@@ -256,7 +257,8 @@ static void put_network_login(FILE *f, const struct setup *s, const struct setup
     }
 }
 
-/* A container or a tunnel may have the port, while the server behind the socket does not listen on it. */
+/* Fails unless the server behind the socket listens on localhost. A container or a tunnel may have the port
+ * instead. */
 static const char listens_locally[] =
     "DO $$BEGIN IF pg_catalog.current_setting('listen_addresses') OPERATOR(pg_catalog.!~)"
     " '(^|,)\\s*(\\*|localhost|0\\.0\\.0\\.0|127\\.0\\.0\\.1|::1?)\\s*(,|$)' THEN RAISE"

@@ -61,7 +61,7 @@ static int redis_client_init(struct redis_client *c, const struct redis_settings
     if (!setup_is_installed(program))
         return err_set(e, TX_EIO,
                        "neither redis-cli nor valkey-cli is installed. Install one, or use --print-sql");
-    /* Without a password the client would ignore the name, and act as the default user. */
+    /* Require a password, or the client would ignore the name and act as the default user. */
     if (admin != NULL && getenv("REDISCLI_AUTH") == NULL)
         return err_set(e, TX_EINVAL, "put the password of the --admin user into REDISCLI_AUTH");
     snprintf(c->port, sizeof c->port, "%u", port);
@@ -147,7 +147,7 @@ static void read_servers(struct redis_servers *servers, FILE *replies)
             a.port = (unsigned)strtoul(port, NULL, 10);
             add_server(servers, &a);
         } else if (*servers->refusal == '\0' && strchr(line, ' ') != NULL) {
-            /* Only an error has blanks. It can quote the password after a comma. */
+            /* Keep the start of an error, the only reply with blanks. Its rest can quote the password. */
             snprintf(servers->refusal, sizeof servers->refusal, "%.*s", (int)strcspn(line, ",.\n"), line);
         }
     }
@@ -156,7 +156,7 @@ static void read_servers(struct redis_servers *servers, FILE *replies)
 static int ask_sentinel(struct redis_servers *servers, const struct redis_settings *r,
                         const struct redis_address *a, struct tx_error *e)
 {
-    /* These variables hold the password for the servers, which is not meant for a Sentinel. */
+    /* Remove the variables with the servers' password, which is not meant for a Sentinel. */
     static const char *const prefix[] = {"env", "-u", "REDISCLI_AUTH", "-u", "VALKEYCLI_AUTH"};
     char password[REDIS_PASSWORD_SIZE], commands[10 * PAIR_VALUE_SIZE], *end = commands;
     struct redis_client c;
@@ -200,7 +200,7 @@ static int discover_servers(struct redis_servers *servers, const struct redis_se
 
 /* The agent's user */
 
-/* Without a password, the command only adds the rights. It contains only the password's hash. */
+/* Writes ACL SETUSER with the password's hash. Without a password, the command only adds the rights. */
 static const char *format_setuser(char out[REDIS_SCRIPT_SIZE], const char *user, const char *password)
 {
     uint8_t hash[crypto_hash_sha256_BYTES];
@@ -231,7 +231,7 @@ static int create_user(struct redis_client *c, const char *user, const char *pas
                    c->reply[0]);
 }
 
-/* Redis keeps its users in an ACL file if it has one, and otherwise in its configuration file. */
+/* Saves the users in the server's ACL file if it has one, and otherwise in its configuration file. */
 static void save_users(struct redis_client *c, const char *resource)
 {
     const char *command;
@@ -278,7 +278,8 @@ static int prepare_server(struct redis_client *c, const char *name, const char *
     return TX_OK;
 }
 
-/* Redis replicates neither users nor settings, and any replica may become the primary. */
+/* Prepares the primary and each replica, because Redis replicates neither users nor settings, and any replica
+ * may become the primary. */
 static int prepare_all_servers(const struct setup *s, const struct setup_database *d,
                                const struct redis_settings *r, const char *password, struct tx_error *e)
 {
@@ -319,7 +320,7 @@ static int run_commands(const struct setup *s, const struct setup_database *d, c
     return prepare_server(&c, d->name, r->user, password, e);
 }
 
-/* The client has no comments, so the explanation goes to standard error. */
+/* Prints the explanation to standard error, because the client accepts no comments. */
 static int print_commands(const struct setup_database *d, const char *user, const char *password,
                           struct tx_error *e)
 {
