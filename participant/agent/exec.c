@@ -454,9 +454,10 @@ static bool exec_should_decline(const struct agent_server *s, const struct wire_
            (x->epoch == 0 || branch_table_issued_epoch(&a->branches, x->epoch));
 }
 
-/* ◆ A late copy of the statement may arrive when the resource is up again. If its epoch were still good, it
- * would be prepared under the name of the branch that ran elsewhere, and recovery would commit it too. The
- * table keeps no entry for the branch, because this agent may later have to finish the other agent's. */
+/* ◆ Declines the statement, and outdates its epoch. A late copy may arrive when the resource is up again. With
+ * a good epoch it would be prepared under the name of the branch that ran elsewhere, and recovery would commit
+ * it too. The table keeps no entry for the branch, because this agent may later have to finish the other
+ * agent's. */
 static void exec_decline(struct agent_server *s, const struct reply_to *to)
 {
     const struct wire_message m = {.type = WIRE_ROWS,
@@ -499,7 +500,7 @@ void agent_exec_statement(struct agent_server *s, const struct wire_exec *x, con
     if (branch == NULL && e.code == TX_EDENIED)
         agent_exec_log_denial(s, "exec", x->resource, e.msg);
     if (branch == NULL) {
-        /* TX_EROLLBACK means that the agent has lost the branch. */
+        /* Count TX_EROLLBACK as temporary, because it means that the agent has lost the branch. */
         bool is_temporary =
             e.code == TX_EROLLBACK || (e.code == TX_EUNREACHABLE && agent_is_draining(s->agent, x->resource));
 

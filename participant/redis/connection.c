@@ -174,8 +174,8 @@ static void redis_replied(void *arg, redisReply *reply)
         return;
     }
     r->reply = reply;
-    /* An error reply needs no confirmation from the replicas. It is held back only to keep the replies in
-     * order. */
+    /* Hold an error reply back only to keep the replies in order. It needs no confirmation from the
+     * replicas. */
     if (rm->sentinels == NULL || r->need == REDIS_CHECKING || (is_first && reply->type == REDIS_REPLY_ERROR)) {
         redis_deliver_first(&rm->sent);
         return;

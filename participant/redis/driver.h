@@ -36,7 +36,7 @@ enum {
     REDIS_RECONNECT_MS = 500, /* that pause while no request waits */
     REDIS_CHECK_MS = 1000,    /* time between two checks of the server */
     REDIS_SILENCE_MS = 10000, /* the agent closes a connection if a reply takes this long */
-    /* The server serves nobody else while it applies a branch, so a branch must be small. */
+    /* Keep a branch small, because the server serves nobody else while it applies one. */
     REDIS_COMMAND_LIMIT = 10000,
     REDIS_BRANCH_BYTES_LIMIT = 8 << 20,
     REDIS_BRANCH_ARGUMENT_LIMIT = 200000,
