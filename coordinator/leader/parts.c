@@ -29,14 +29,14 @@
 #include "coordinator/leader/txn/quota.h"
 #include "coordinator/leader/txn/upkeep.h"
 
-/* Each comment names the stage at which a part must follow another. */
+/* Keep the order where a comment gives a reason for it. */
 const struct leader_part *const leader_parts[] = {
     &sessions_part,
-    &upkeep_part, /* begin: after `sessions`, which a resumed transaction looks up */
+    &upkeep_part, /* begins after `sessions`, which a resumed transaction looks up */
     &nodes_part,
     &trust_part,
-    &commit_pause_part, /* clear: after `upkeep`, or ending a pause would propose the delayed verdicts */
-    &client_pause_part, /* clear: after `commit_pause`, whose attempts point to the clients' pauses */
+    &commit_pause_part, /* is cleared after `upkeep`, so that it proposes no delayed verdict */
+    &client_pause_part, /* is cleared after `commit_pause`, whose attempts point into it */
     &locks_part,
     &joins_part,
     &recovery_part,
@@ -45,16 +45,16 @@ const struct leader_part *const leader_parts[] = {
     &primary_part,
     &lineage_part,
     &drains_part,
-    &pending_part,     /* proposed: after `trust`, because a callback may begin the next change of keys */
-    &delegations_part, /* clear: after `pending`, whose questions point into it */
+    &pending_part,     /* follows `trust`, because a callback may begin the next change of keys */
+    &delegations_part, /* is cleared after `pending`, whose questions point into it */
     &deadlock_part,    /* likewise */
     &lookups_part,
     &agents_part,
-    &open_branches_part, /* clear: after `agents`, which forgets each agent's branches */
+    &open_branches_part, /* is cleared after `agents`, which forgets each agent's branches */
     &name_clash_part,
     &denials_part,
     &quota_part,
-    &resources_part, /* clear: last, because the others point into its memory */
+    &resources_part, /* is cleared last, because the others point into its memory */
     NULL,
 };
 

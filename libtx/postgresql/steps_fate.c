@@ -45,8 +45,8 @@ static void steps_consult_tags(struct txn_branch *b, enum pg_block status)
         l->found = FOUND_LEFT;
 }
 
-/* Returns how the connection has left the branch. A statement may be in flight after a ROLLBACK, so that is
- * never harmless. */
+/* Returns how the connection has left the branch. Reports a ROLLBACK as PG_OVERRUN, because another statement
+ * may be in flight after it. */
 static enum pg_fate steps_fate_by_tags(const struct txn_branch *b)
 {
     enum pg_fate fate = pg_track_fate(&steps_memory(b)->track, BLOCK_NONE);

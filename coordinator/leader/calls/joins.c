@@ -57,7 +57,7 @@ struct joined_txn {
 };
 
 struct joins {
-    uint64_t term;        /* this leader's join term; 0: it has none yet */
+    uint64_t term;        /* selects this leader's range of branch numbers; 0: it has none yet */
     uint64_t proposal_id; /* identifies the log entry that takes the term; 0: none is under way */
     uint64_t next_term;   /* the term that this entry takes */
     uint64_t swept_ms;

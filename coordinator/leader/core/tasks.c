@@ -142,12 +142,10 @@ static size_t tasks_take_from(struct leader *ld, struct agent_resource *ar, enum
     return n;
 }
 
-/* Removes tasks that their owners have not queued again, so that they no longer count as under way.
+/* Stops counting a task as under way if it has had no report for SENT_TASK_EXPIRY_MS.
  *
- * If an agent does not report on a task, it may not have received it, so the owner queues it again after
- * RESEND_MS. But the agent may also be slow, and must not get more and more. So the task counts as under way
- * until SENT_TASK_EXPIRY_MS.
- */
+ * That is longer than RESEND_MS, after which its owner may queue it again. The agent may merely be slow, and
+ * would then get new tasks faster than it finishes them. */
 static void expire_sent_tasks(const struct leader *ld, struct task_lists *lists)
 {
     struct task *oldest;

@@ -8,7 +8,7 @@
 #include "coordinator/leader/core/resources.h"
 
 enum {
-    RESOURCE_PART = 3, /* a resource is full when its transactions reach this multiple of the free slots */
+    RESOURCE_PART = 3, /* a resource is full at RESOURCE_PART transactions for each free slot */
     /* A client that has used up its quota may still take 1/SMALL_PART of the free slots in each resource. */
     SMALL_PART = 16,
     JOIN_SLOTS = 4, /* the slots for joins, as a multiple of max_transactions */

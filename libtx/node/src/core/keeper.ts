@@ -89,7 +89,8 @@ export function findOuterLock(backend: Backend, name: string, own: Keeper | unde
 }
 
 /**
- * Waits for a turn with a kept lock. Resolves with `false` if the keeping transaction has ended. `signal` must not have aborted yet.
+ * Waits until no other task uses a lock that their transaction keeps. Resolves with `false` if that has ended.
+ * `signal` must not have aborted yet.
  */
 export function takeTurn(kept: Kept, { name, shared, waitMs }: LockRequest, signal?: AbortSignal): Promise<boolean> {
   let timer: NodeJS.Timeout | undefined, onAbort: () => void;

@@ -35,7 +35,7 @@ def _is_test_run() -> bool:
     """
     callers = {frame.f_globals.get("__name__")
                for top in sys._current_frames().values() for frame, _ in traceback.walk_stack(top)}
-    # `manage.py test` reads the settings before it loads the runner.
+    # Recognize `manage.py test` by its command, because it reads the settings before it loads the runner.
     return bool(callers & _RUNNERS) or ("django.core.management" in callers and sys.argv[1:2] == ["test"])
 
 

@@ -19,8 +19,8 @@ import java.util.Map;
 import java.util.Optional;
 
 /**
- * Follows a transaction's savepoints, to know which errors a ROLLBACK TO has undone, and which outside work it has
- * stranded. Outside work is a remote write, an export or a call, which no connection's savepoint covers. Any thread
+ * Follows a transaction's savepoints, to know which errors a ROLLBACK TO has undone. It also finds stranded work: a
+ * remote write, an export or a call that came after the savepoint, and that the ROLLBACK TO cannot undo. Any thread
  * may use this class.
  */
 final class Savepoints {
