@@ -29,13 +29,20 @@ def note(transfer, event, detail=""):
 
 
 class HoldingConnection(pymysql.Connection):
-    transfer = moment = None
+    """Overrides the two methods with which Assent sends its own statements and reads their results."""
 
-    def query(self, sql, *arguments):
-        if self.moment == "decided" and "XA COMMIT" in sql:
+    transfer = moment = None
+    last_sql = ""
+
+    def _execute_command(self, command, sql):
+        self.last_sql = str(sql)
+        if self.moment == "decided" and "XA COMMIT" in self.last_sql:
             self.hold()
-        result = super().query(sql, *arguments)
-        if self.moment == "prepared" and "XA PREPARE" in sql:
+        super()._execute_command(command, sql)
+
+    def next_result(self, *arguments):
+        result = super().next_result(*arguments)
+        if self.moment == "prepared" and "XA PREPARE" in self.last_sql:
             self.hold()
         return result
 
