@@ -120,9 +120,10 @@ TEST(test_those_who_hold_connections_go_on)
         assert_int_equal(pthread_create(&tellers[i].thread, NULL, run_teller, &tellers[i]), 0);
     }
     assert_true(world_wait(KIT_SETTLE_MS, all_have_begun, NULL));
+    /* Take turns, so that no holder is idle for its whole timeout on a slow machine. */
+    for (int n = 0; n < HOLDERS * STATEMENTS; n++)
+        expect(txn_exec(holders[n % HOLDERS], "bank_a", "SELECT 1", 0, NULL, NULL, &e), &e);
     for (int i = 0; i < HOLDERS; i++) {
-        for (int n = 0; n < STATEMENTS; n++)
-            expect(txn_exec(holders[i], "bank_a", "SELECT 1", 0, NULL, NULL, &e), &e);
         if (i % 2 == 0) {
             expect(write_receipt(holders[i], "bank_b", THREADS + i, &e), &e);
             expect(txn_commit(holders[i], TXN_COMPLETED, &e), &e);
