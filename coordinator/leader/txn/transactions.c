@@ -152,8 +152,8 @@ static size_t leave_unknown_out(const struct leader *ld, struct branch_ref *bran
     return left;
 }
 
-/* Sets each joined branch's service. Falls back on the joins, because recovery and operators know a branch only
- * from a scan. */
+/* Sets the service of each joined branch. If the transaction does not name it, looks it up among the admitted
+ * joins. That happens when recovery or an operator decides, because a scan reports no service. */
 static void name_services(const struct leader *ld, const struct leader_txn *t, struct branch_ref *branches,
                           size_t n)
 {

@@ -7,7 +7,7 @@
 
 extern const struct leader_part upkeep_part;
 
-/* Resumes every decision in the ledger that has not ended. No transaction may exist yet. */
+/* Resumes every unfinished decision in the ledger. Call it only while the leader has no transactions. */
 void upkeep_adopt_all(struct leader *ld);
 
 #endif

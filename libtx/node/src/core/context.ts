@@ -30,8 +30,8 @@ const NO_SCOPE: Scope = { version: VERSION, runs: [], traces: [] };
 const scopes = shareWithAllVersions('scopes', () => new AsyncLocalStorage<Scope>());
 
 /**
- * Returns the current scope. It throws in a transaction or retry of another version of the package, in which this one cannot take
- * part.
+ * Returns the current scope. Throws inside a transaction or retry that another version of this package has begun,
+ * because two versions cannot share one.
  */
 export function readScope(): Scope {
   return checkScope(({ transaction }) => !transaction);

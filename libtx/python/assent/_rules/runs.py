@@ -81,7 +81,8 @@ class Run:
         self.exhausted: list[BaseException] = []  # exceptions for which an inner helper has used all attempts
         self.is_replaced = False
 
-        # Writes outside of Assent's transactions. The references are weak, to keep no connection's locks alive.
+        # Track the writes outside of Assent's transactions. Refer to connections weakly, so that a dropped one
+        # closes and releases its locks.
         self.committed: set[Source] = set()
         self.uncommitted: dict[weakref.ref[Any], tuple[Driver, Source]] = {}  # by connection
         # Connections with an earlier run's uncommitted write.

@@ -242,8 +242,8 @@ class _Work:
 
     def find_objection(self) -> RolledBack | None:
         objection, broken = self.transaction._core.gate.make_error(), self.find_broken()
-        # Prefer the damage to the gate's objection after Django has closed the connection, because the gate
-        # blames the program for the pool's rollback().
+        # If Django has closed the connection, report that. The gate's error would be misleading, because it
+        # takes the pool's rollback() for the program's own.
         if broken and (objection is None or broken.wrapper.closed_in_transaction):
             objection = RolledBack(f"rolled back: {broken.describe_damage()}")
             objection.resource, objection.__cause__ = broken.resource, broken.caught_error

@@ -264,7 +264,10 @@ final class StandInTxn implements Txn {
         }
     }
 
-    /** Commits. Notes if libtx would log nothing: without a write, or for one resource if nobody has read the id. */
+    /**
+     * Commits, and notes whether libtx would have logged a decision. It logs none if nothing was written, or if only
+     * one resource was written and nobody has read the id.
+     */
     private Optional<AssentException> commitAsUsual() {
         long writers = allBranches.countWriters() + remoteResources.size();
         Optional<AssentException> damage = commitBranches();

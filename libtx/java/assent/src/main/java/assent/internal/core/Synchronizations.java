@@ -34,7 +34,7 @@ final class Synchronizations {
         }
     }
 
-    /** Calls each {@code afterCompletion()}. It only logs an exception, so that a commit does not look failed. */
+    /** Calls each {@code afterCompletion()}. Logs their exceptions, since throwing would suggest a rollback. */
     void callAfter(int status) {
         for (Synchronization callback : close()) {
             try {
