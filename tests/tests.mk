@@ -117,16 +117,9 @@ test asan: %: build-% ; @$(MAKE) --no-print-directory V=$* run-tests
 # The simulator takes minutes, so `make unit` leaves it out.
 unit: ; @$(MAKE) --no-print-directory UNIT_ONLY=1 test
 
-# The demonstration and the soak test
+# The soak test
 
-$(B)/tests/demo/demo: $(call obj,$(wildcard tests/demo/*.c)) $(B)/tests/all.a ; $(link_harness)
 $(B)/tests/soak/soak: $(call obj,$(wildcard tests/soak/*.c)) $(B)/tests/all.a ; $(link_harness)
-
-# The demonstration lets an application die between its PREPAREs, so it runs the build that has crash points.
-demo:
-	@tests/tools/install-deps demo
-	@$(call build,test,demo/demo) && tests/tools/in-temporary build/test/tests/demo/demo
-run: ; @tests/tools/install-deps demo && $(call released,demo/demo) --run
 
 # Random faults under load: make soak MINUTES=10 SEED=1. More options: build/test/tests/soak/soak --help.
 # WITH_MYSQL=1 makes one of the three servers MySQL, as `make test-mysql` installs it.
@@ -136,6 +129,6 @@ soak: deps
 	@$(if $(WITH_MYSQL),tests/tools/with-mysql $(MYSQL_PREFIX)) build/test/tests/soak/soak $(if $(WITH_MYSQL),--mysql on) \
 	  --minutes $(or $(MINUTES),1) $(if $(SEED),--seed $(SEED)) $(SOAK_ARGS)
 
-.PHONY: build-tests run-tests build-test build-asan test asan unit demo run soak
+.PHONY: build-tests run-tests build-test build-asan test asan unit soak
 
-include tests/e2e/e2e.mk tests/sim/sim.mk tests/fuzz/fuzz.mk tests/tools/tools.mk tests/bench/bench.mk
+include tests/demo/demo.mk tests/e2e/e2e.mk tests/sim/sim.mk tests/fuzz/fuzz.mk tests/tools/tools.mk tests/bench/bench.mk
