@@ -1,7 +1,8 @@
 """Runs the gates of .ci/gates.toml, one after the other. Their output is in build/ci.
 
-Without an argument it runs `make test`, the linters and the manual's checks. Other gates follow
-while their limits fit into 50 minutes. Those with the most recent changes come first.
+Without an argument it runs `make test`, `make test-long`, the linters and the manual's checks.
+Other gates follow while their limits fit into 50 minutes. Those with the most recent changes
+come first.
 """
 
 import argparse
@@ -154,6 +155,7 @@ class Run:
         return run_gate(gate, limit_minutes * 60, {
             "CFLAGS": "-g1",  # reports need only line numbers, which compile faster
             **os.environ,
+            "WERROR": "-Werror",
             "SINCE": self.plan.since or "",
             "ASSENT_AGAIN": str(self.plan.second_tries),
         })

@@ -1,4 +1,4 @@
-# The test programs, `make unit` and `make test`. The Makefile includes this file and provides its variables and rules.
+# The test programs, `make unit`, `make test` and `make test-long`. The Makefile includes this file and provides its variables and rules.
 
 TLIB := $(call obj,$(wildcard tests/lib/*.c))
 FUZZ := $(call obj,$(filter-out tests/fuzz/libfuzzer.c,$(wildcard tests/fuzz/*.c)))
@@ -74,13 +74,30 @@ endef
 
 # Which programs run
 
+# The programs with real servers in `make test`. They must pass on a busy machine, without root or namespaces, and with
+# only what `install-deps test` installs. Every other program is in `make test-long`.
+QUICK_wrap      := commit/test_commit commit/test_run commit/test_exec_all commit/test_locks commit/test_orderly
+QUICK_embed     := commit/test_participant commit/test_service
+QUICK_recover   := recovery/test_outages recovery/test_heuristic recovery/test_open_branches admin/test_admin
+QUICK_failover  := group/test_group
+QUICK_resources := postgresql/test_rm_pg mariadb/test_mariadb mariadb/test_mariadb_direct redis/test_redis_driver \
+                   commit/test_mixed_resources
+QUICK := $(foreach use,wrap embed recover failover resources,$(QUICK_$(use):%=tests/e2e/%.c))
+
+# The programs in tests/e2e/mysql need MySQL, so only `make test-mysql` runs them. The simulator has a short run in the
+# quick suite, and a full one in the long suite.
+SUITE_all   := $(filter-out tests/e2e/mysql/%,$(E2E_SOURCES)) $(UNIT_SOURCES)
+SUITE_unit  := $(filter-out %/test_sim.c,$(UNIT_SOURCES))
+SUITE_quick := $(QUICK) $(UNIT_SOURCES)
+SUITE_long  := $(filter-out $(QUICK) $(SUITE_unit),$(SUITE_all))
+SUITE := all
+
 # T='wal e2e/mariadb' selects the programs whose source path or name contains one of these words. Only the command line
 # sets it, because the environment may have a T for another purpose.
 T :=
-# The programs in tests/e2e/mysql need MySQL, so only `make test-mysql` runs them.
-candidates = $(if $(UNIT_ONLY),$(filter-out %/test_sim.c,$(UNIT_SOURCES)),$(filter-out tests/e2e/mysql/%,$(E2E_SOURCES)) $(UNIT_SOURCES))
+candidates = $(SUITE_$(SUITE))
 matches = $(strip $(foreach c,$(candidates),$(if $(findstring $(1),$(c))$(findstring $(1),$(call program,$(c))),$(c))))
-no_match = $(error T=$(1) matches no test program in $(if $(UNIT_ONLY),tests/unit (test_sim runs in `make test`),tests/unit or \
+no_match = $(error T=$(1) matches no test program in $(if $(filter unit,$(SUITE)),tests/unit (test_sim runs in `make test`),tests/unit or \
              tests/e2e). Give a part of its path, such as T=test_wal or T=unit/libtx. `make help` lists the other suites)
 matching = $(call program,$(if $(T),$(sort $(foreach w,$(T),$(or $(call matches,$(w)),$(call no_match,$(w))))),$(candidates)))
 
@@ -94,12 +111,17 @@ SLOWEST := $(patsubst %,$(B)/tests/unit/test_%,sim parallel_commit rpc) \
 slowest_first = $(filter $(1),$(SLOWEST)) $(filter-out $(SLOWEST),$(1))
 # PART=2/3 keeps the second of every three programs.
 in_part = $(if $(PART),$(shell printf '%s\n' $(1) | awk -v part=$(PART) 'split(part, p, "/") && NR % p[2] == p[1] % p[2]'),$(1))
-SELECTED := $(if $(filter test asan build-test build-asan build-tests run-tests,$(MAKECMDGOALS)), \
+SELECTED := $(if $(filter build-test build-asan build-tests run-tests list-tests,$(MAKECMDGOALS)), \
               $(call in_part,$(call slowest_first,$(matching))))
 
 # Running them
 
-build-tests: $(SELECTED) $(if $(filter $(E2ES),$(SELECTED)),all) \
+# The smallest set of install-deps that serves the selected programs, and the parts of the product that they run.
+NEEDS = $(if $(filter-out $(call program,$(SUITE_quick)),$(SELECTED)),all,$(if $(filter $(E2ES),$(SELECTED)),test,unit))
+BUILT_all  := all
+BUILT_test := $(filter-out %/txbench,$(PROGRAMS)) $(addprefix $(B)/examples/,participant service transfer)
+
+build-tests: $(SELECTED) $(BUILT_$(NEEDS)) \
              $(if $(filter %/test_soak,$(SELECTED)),$(B)/tests/soak/soak) $(if $(filter %/test_sim,$(SELECTED)),$(B)/tests/sim/sim)
 run-tests run-mallocs: export ASAN_OPTIONS := detect_leaks=1:detect_stack_use_after_return=1
 run-tests run-mallocs: export UBSAN_OPTIONS := print_stacktrace=1
@@ -107,15 +129,26 @@ run-tests run-mallocs: export UBSAN_OPTIONS := print_stacktrace=1
 DRIVERS := $(if $(ASSENT_TEST),,$(B)/tests/e2e/test_drivers)
 each_adapter = $(patsubst %,'$(DRIVERS):%.*',$(or $(shell $(DRIVERS) --adapters),$(error $(DRIVERS) lists no adapters)))
 RUNS = $(foreach p,$(SELECTED),$(if $(filter $(DRIVERS),$(p)),$(each_adapter),$(p)))
+ifeq ($(SUITE),quick)
+run-tests: export ASSENT_SHORT_SIM := 1
+run-tests: export ASSENT_CLOSING_TEXT := `make test-long` has the other $(words $(SUITE_long)) programs: every crash point, network \
+  and disk faults, restores, standbys, poolers, security, and the full simulation. It needs root or user namespaces.
+endif
 run-tests:
 	@tests/tools/run-tests $(B)/log $(RUNS)
+list-tests: ; @printf '%s\n' $(SELECTED:$(B)/tests/%=%)
 
 build-test build-asan: build-%:
-	@tests/tools/install-deps $(if $(filter $(E2ES),$(SELECTED)),,unit)
+	@tests/tools/install-deps $(filter-out all,$(NEEDS))
 	@$(MAKE) --no-print-directory -j$(JOBS) V=$* build-tests
-test asan: %: build-% ; @$(MAKE) --no-print-directory V=$* run-tests
-# The simulator takes minutes, so `make unit` leaves it out.
-unit: ; @$(MAKE) --no-print-directory UNIT_ONLY=1 test
+
+# $(call run_suite,VARIANT,SUITE)
+run_suite = +$(MAKE) --no-print-directory SUITE=$(2) build-$(1) && $(MAKE) --no-print-directory SUITE=$(2) V=$(1) run-tests
+unit:      ; @$(call run_suite,test,unit)
+# A selection by name searches both suites.
+test:      ; @$(call run_suite,test,$(if $(T)$(ASSENT_TEST),all,quick))
+test-long: ; @$(call run_suite,test,$(if $(T),all,long))
+asan:      ; @$(call run_suite,asan,all)
 
 # The soak test
 
@@ -129,6 +162,7 @@ soak: deps
 	@$(if $(WITH_MYSQL),tests/tools/with-mysql $(MYSQL_PREFIX)) build/test/tests/soak/soak $(if $(WITH_MYSQL),--mysql on) \
 	  --minutes $(or $(MINUTES),1) $(if $(SEED),--seed $(SEED)) $(SOAK_ARGS)
 
-.PHONY: build-tests run-tests build-test build-asan test asan unit soak
+.PHONY: build-tests run-tests list-tests build-test build-asan test test-long asan unit soak
 
 include tests/demo/demo.mk tests/e2e/e2e.mk tests/sim/sim.mk tests/fuzz/fuzz.mk tests/tools/tools.mk tests/bench/bench.mk
+-include tests/e2e/debian/debian.mk

@@ -11,28 +11,23 @@
 
 #include "tests/lib/test.h"
 
-/* The address sanitizer makes the simulator five times slower. */
-#ifdef __SANITIZE_ADDRESS__
-#define SEEDS "--seeds", "8"
-#define SABOTAGES                                 \
-    {                                             \
-        "DROP_UNRESOLVED", "VOTE_LOST", "NO_SCAN" \
-    }
-#elif defined ASSENT_COVERAGE
-#define SEEDS "--seeds", "100"
-#define SABOTAGES \
-    {             \
-        "all"     \
-    }
+#ifdef ASSENT_COVERAGE
+#define SEEDS "100"
 #else
-#define SEEDS "--seeds", "320"
-#define SABOTAGES \
-    {             \
-        "all"     \
-    }
+#define SEEDS "320"
 #endif
 
 enum { ARGUMENTS = 8 };
+
+/* Returns true in `make test`, and under the address sanitizer, which makes the simulator five times slower. */
+static bool is_short(void)
+{
+#ifdef __SANITIZE_ADDRESS__
+    return true;
+#else
+    return getenv("ASSENT_SHORT_SIM") != NULL;
+#endif
+}
 
 /* Writes the path of the simulator from the same build variant as this test. */
 static void program(char path[4096])
@@ -80,23 +75,33 @@ TEST(test_a_seed_is_one_run)
     assert_int_equal(run((const char *const[]){"--seeds", "4", "--twice", "--quiet", "--no-rows", NULL}), 0);
 }
 
-/* From 300 seeds on, the run also fails unless every fault and situation in FAULT_LIST occurs. This runs at a
- * lower priority, because the tests beside it have timeouts. */
+/* From 300 seeds on, the run also fails unless every fault and situation in FAULT_LIST occurs. The long run
+ * has a lower priority, because the tests beside it have timeouts. */
 TEST(test_seeds_hold)
 {
-    assert_int_equal(setpriority(PRIO_PROCESS, 0, 5), 0);
-    assert_int_equal(run((const char *const[]){SEEDS, "--from", "5", "--quiet", NULL}), 0);
+    const char *seeds = is_short() ? "8" : SEEDS;
+
+    if (!is_short() && getpriority(PRIO_PROCESS, 0) < 5)
+        assert_int_equal(setpriority(PRIO_PROCESS, 0, 5), 0);
+    assert_int_equal(run((const char *const[]){"--seeds", seeds, "--from", "5", "--quiet", NULL}), 0);
 }
 
+static int sabotage(const char *name)
+{
+    return run((const char *const[]){"--sabotage", name, "--quiet", "--no-rows", NULL});
+}
+
+/* A single broken rule fails the run. With "all", the run passes if each one is caught. */
 TEST(test_broken_rules_are_found_out)
 {
-    static const char *const names[] = SABOTAGES;
-    bool all = strcmp(names[0], "all") == 0; /* "all" exits with 0 if all are caught; a single one with 1 */
-
 #ifdef ASSENT_COVERAGE
     skip(); /* code reached only through sabotage must not count as covered */
 #endif
-    for (size_t i = 0; i < sizeof names / sizeof *names; i++)
-        assert_int_equal(run((const char *const[]){"--sabotage", names[i], "--quiet", "--no-rows", NULL}),
-                         all ? 0 : 1);
+    if (is_short()) {
+        assert_int_equal(sabotage("DROP_UNRESOLVED"), 1);
+        assert_int_equal(sabotage("VOTE_LOST"), 1);
+        assert_int_equal(sabotage("NO_SCAN"), 1);
+    } else {
+        assert_int_equal(sabotage("all"), 0);
+    }
 }
