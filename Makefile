@@ -10,7 +10,8 @@ PREFIX   ?= /usr/local
 DESTDIR  ?=
 CC       ?= cc
 OBJCOPY  ?= objcopy
-WERROR   ?= -Werror
+# .ci/run sets this to -Werror. A newer compiler's warnings must not stop a user's build.
+WERROR   ?=
 # Searching the built-in rules for every header would slow down each run of make.
 MAKEFLAGS += --no-builtin-rules
 
@@ -43,7 +44,9 @@ EXAMPLES := $(patsubst %.c,$(B)/%,$(wildcard examples/*.c))
 PROGRAMS := $(B)/txcoordd $(B)/txagentd $(B)/txadmin $(B)/txbench
 LIBS     := $(B)/libtx.so $(B)/libtx.a $(B)/libtx-core.so $(B)/libtx-core.a
 
-all: check-raft $(PROGRAMS) $(LIBS) $(EXAMPLES)
+all: binaries
+# Everything but the man pages, which need lowdown.
+binaries: check-raft $(PROGRAMS) $(LIBS) $(EXAMPLES)
 programs: $(PROGRAMS)
 
 # libraft before 0.22 loses acknowledged commits; refuse to build with it.
@@ -67,7 +70,7 @@ $(B)/participant/redis/scripts.o: $(wildcard participant/redis/*.lua)
 
 $(B)/txcoordd: $(B)/coordinator/main.o $(COORD) $(SHARED) $(DAEMON)
 	$(say) LINK $@
-	$(Q)$(CC) $(ALL_LDFLAGS) -o $@ $^ -lraft -lmicrohttpd -lgnutls -luv -lcjson $(MSG_LIBS)
+	$(Q)$(CC) $(ALL_LDFLAGS) -o $@ $^ $(RAFT_LIBS) -lmicrohttpd -lgnutls -luv -lcjson $(MSG_LIBS)
 $(B)/txagentd: $(B)/participant/main.o $(AGENT) $(SHARED) $(DAEMON)
 	$(say) LINK $@
 	$(Q)$(CC) $(ALL_LDFLAGS) -o $@ $^ $(AGENT_LIBS)
@@ -183,6 +186,7 @@ ALL_CFLAGS = -std=c11 $(FLAGS_$(V)) -fPIC -fvisibility=hidden -pthread -Wall -We
              -Wmissing-prototypes -Wstrict-prototypes $(WERROR) -MMD -MP $(CPPFLAGS) $(CFLAGS)
 ALL_LDFLAGS = $(FLAGS_$(V)) -pthread $(LDFLAGS)
 
+RAFT_LIBS := -lraft
 MSG_LIBS := -lnanomsg -lsodium
 CORE_LIBS := -lsodium
 # The libraries of the wheel, the npm package and the jar need only glibc. Their libsodium is hidden, because the process
@@ -315,9 +319,10 @@ make demo             kill every part in turn while money moves; check the books
 make demo-services    place orders through services in four languages
 make run              start servers and daemons to try by hand
 make unit             run the tests that need no server, in about a minute
-make test             run those, the simulator and the tests with real servers
+make test             run those and the main tests with real servers: 5 minutes
   T=wal                 only the programs with this in their path (also: unit)
   ASSENT_TEST='*torn*'  only the tests with this name in them
+make test-long        run the rest of the simulator and of the server tests
 make lint             run the static analyzers (also: lint-python, -node, -java)
 make site             build the manual as a web site with search, in build/site
 make manual           regenerate sample files and tables (also: check-manual)
@@ -329,7 +334,7 @@ tests/README.md describes the longer checks:
   test-java test-node-libraries test-go-libraries test-services test-platforms
   test-postgresql test-mysql test-valkey test-page test-monitoring
   test-quickstart test-chart test-deb test-dist test-image test-kubernetes
-  test-paused-owner
+  test-paused-owner test-debian-13
   asan tsan memcheck mallocs fuzz coverage mutants
   sim sim-nightly soak model model-full proof systemd-score
 .ci/run --changed runs those that your recent work touches.
@@ -338,5 +343,5 @@ help: ; @:$(info $(HELP))
 
 -include $(shell find $(B) -name '*.d' 2>/dev/null)
 
-.PHONY: all programs check-raft deps dev-deps install install-core uninstall install-python uninstall-python deb wheel node-files jar-library jar-files jar dist image systemd-score clean help
+.PHONY: all binaries programs check-raft deps dev-deps install install-core uninstall install-python uninstall-python deb wheel node-files jar-library jar-files jar dist image systemd-score clean help
 .SECONDARY:

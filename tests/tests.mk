@@ -49,7 +49,7 @@ $(B)/tests/%.a:
 	$(Q)rm -f $@ && ar qcs $@ $^
 $(E2ES) $(UPGRADES): $(B)/tests/all.a
 	$(say) LINK $@
-	$(Q)$(CC) $(ALL_LDFLAGS) -o $@ $(filter %.o,$^) $(filter %.a,$^) -lcmocka -lraft $(AGENT_LIBS)
+	$(Q)$(CC) $(ALL_LDFLAGS) -o $@ $(filter %.o,$^) $(filter %.a,$^) -lcmocka $(RAFT_LIBS) $(AGENT_LIBS)
 
 # Unit tests link a copy of the product whose allocations can be made to fail (tests/unit/countdown.h).
 COUNTDOWN := $(B)/tests/unit/countdown.o
@@ -60,7 +60,7 @@ $(B)/tests/counted.a: $(B)/tests/product.a tests/unit/countdown.names
 $(B)/tests/unit/%.o: CPPFLAGS += -include tests/unit/compare.h
 $(UNITS): $(COUNTDOWN) $(B)/tests/unit/compare.o $(B)/tests/lib.a $(B)/tests/counted.a
 	$(say) LINK $@
-	$(Q)$(CC) $(ALL_LDFLAGS) $(call wraps,$(COUNTDOWN)) -o $@ $(filter %.o,$^) $(filter %.a,$^) -lcmocka -lraft $(AGENT_LIBS)
+	$(Q)$(CC) $(ALL_LDFLAGS) $(call wraps,$(COUNTDOWN)) -o $@ $(filter %.o,$^) $(filter %.a,$^) -lcmocka $(RAFT_LIBS) $(AGENT_LIBS)
 
 $(E2ES) $(UPGRADES): $(B)/tests/lib/test_e2e.o
 $(B)/tests/e2e/test_drivers: $(call obj,$(wildcard tests/e2e/drivers/*.c))

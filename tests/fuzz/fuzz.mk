@@ -4,7 +4,7 @@
 $(B)/fuzz $(B)/tests/unit/test_fuzz_corpus: ALL_LDFLAGS += $(call wraps,$(FUZZ))
 $(B)/fuzz: $(B)/tests/fuzz/libfuzzer.o $(FUZZ) $(B)/tests/product.a
 	$(say) LINK $@
-	$(Q)$(CC) $(ALL_LDFLAGS) -fsanitize=fuzzer -o $@ $^ -lraft $(AGENT_LIBS)
+	$(Q)$(CC) $(ALL_LDFLAGS) -fsanitize=fuzzer -o $@ $^ $(RAFT_LIBS) $(AGENT_LIBS)
 
 # This build also keeps the product free of clang's warnings.
 FUZZ_CC ?= clang

@@ -89,8 +89,8 @@ run-mutants: export MUTANTS_COMPILE = $(CC) $(ALL_CFLAGS) -c
 run-mutants: export MUTANTS_LINK = $(CC) $(ALL_LDFLAGS) -Wl,--strip-debug
 run-mutants: export MUTANTS_UNIT_WRAPS = $(call wraps,$(COUNTDOWN))
 run-mutants: export MUTANTS_SIM_WRAPS = $(call wraps,$(SIM))
-run-mutants: export MUTANTS_LIBS = -lcmocka -lraft $(AGENT_LIBS)
-run-mutants: export MUTANTS_SIM_LIBS = -lraft -lcjson $(MSG_LIBS)
+run-mutants: export MUTANTS_LIBS = -lcmocka $(RAFT_LIBS) $(AGENT_LIBS)
+run-mutants: export MUTANTS_SIM_LIBS = $(RAFT_LIBS) -lcjson $(MSG_LIBS)
 run-mutants: ; @nice -n 10 tests/tools/mutants/run $(B)
 $(B)/tests/tools/mutants/mistakes: $(call obj,tests/tools/mutants/mistakes.c tests/tools/mutants/tokens.c)
 	$(say) LINK $@
