@@ -305,10 +305,10 @@ TEST(test_headers_alone)
     free(shell("! command -v c++ || c++ -Wall -Werror -fsyntax-only $(pkg-config --cflags libpq libmariadb) "
                "-I%s/usr/include %s/h.cc",
                root, root));
-    free(shell(
-        "for compiler in cc 'cc -std=c99 -pedantic -DTX_INTERFACE=1' $(command -v c++); do $compiler -Wall"
-        " -Wextra -Werror -fsyntax-only -I%s/usr/include %s/tests/e2e/packages/old_source.c || exit; done",
-        root, source));
+    free(shell("cxx=$(command -v c++); for compiler in cc 'cc -std=c99 -pedantic -DTX_INTERFACE=1'"
+               " ${cxx:+'c++ -x c++'}; do $compiler -Wall -Wextra -Werror -fsyntax-only -I%s/usr/include"
+               " %s/tests/e2e/packages/old_source.c || exit; done",
+               root, source));
 }
 
 /* systemd must accept the units without a warning, and rate their exposure at SCORE tenths or less. A unit
