@@ -1,26 +1,43 @@
 /* demo: money moves between two PostgreSQL servers while everything is killed in turn. `make demo`.
  *
  * Four applications transfer money from bank_a to bank_b. Each part gets a kill -9 and is started again: the
- * coordinator, an agent, a database, and an application between its two PREPAREs. At the end the books are
- * checked: every transfer is in both databases or in none, as was reported to its application.
+ * leader of three coordinators, an agent, a database, and an application between its two PREPAREs. At the end
+ * the books are checked: every transfer is in both databases or in none, as was reported to its application.
  *
- * With --run: starts the same servers and daemons, prints their addresses, and waits for Ctrl-C. `make run`.
+ * With --run: starts the servers, their agents and one coordinator, prints their addresses, and waits for
+ * Ctrl-C. `make run`.
  */
+#include <inttypes.h>
 #include <signal.h>
+#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
 #include "tests/demo/demo.h"
+#include "tests/lib/transfer.h"
 
-enum { STORY_END_S = 26, SETTLE_MS = 60000 };
+enum { NODES = 3, SETTLE_MS = 60000 };
+
+/* The measurements around the leader's death. Times are those of transfer_now_us(), or 0 before the event. */
+struct failover {
+    uint64_t killed_us;              /* just before the signal */
+    uint64_t dead_us;                /* after the process has ended */
+    uint64_t resumed_us;             /* the first commit of a transfer that began after dead_us */
+    size_t in_flight[DEMO_OUTCOMES]; /* the transfers that were running at killed_us, by outcome */
+    bool has_resumed[DEMO_APPLICATIONS];
+    long long all_resumed_ms; /* by the databases' clock: a time when every application had resumed */
+    long long left_prepared;  /* the branches from before all_resumed_ms that are still prepared */
+};
 
 struct story {
     struct deployment deployment;
     struct world_process *application[DEMO_APPLICATIONS];
     unsigned generation; /* applications started so far: part of their keys */
-    struct keys committed, aborted, in_doubt;
+    struct keys reported[DEMO_OUTCOMES];
+    unsigned live_nodes, leader;
+    struct failover failover;
     uint64_t started;
 };
 
@@ -36,127 +53,205 @@ static void application_start(struct story *s, int i, const char *env)
                                                       world_server_conninfo(s->deployment.bank[1], "app", b)));
 }
 
-/* Reads the outcomes that an application has printed so far. */
-static void hear(struct story *s, struct world_process *application, unsigned timeout_ms)
+static void measure_failover(struct failover *f, int application, enum demo_outcome outcome, uint64_t begin_us,
+                             uint64_t end_us)
 {
-    char line[WORLD_LINE_SIZE], word[32];
+    if (f->killed_us == 0 || end_us < f->killed_us)
+        return;
+    f->in_flight[outcome] += begin_us < f->killed_us;
+    if (outcome != DEMO_COMMITTED || begin_us < f->dead_us)
+        return;
+    f->has_resumed[application] = true;
+    if (f->resumed_us == 0 || end_us < f->resumed_us)
+        f->resumed_us = end_us;
+}
+
+/* Reads the outcomes that application `i` has printed. With a timeout, it reads until the application ends. */
+static void hear(struct story *s, int i, unsigned timeout_ms)
+{
+    char line[WORLD_LINE_SIZE];
+    uint64_t begin_us, end_us;
+    unsigned outcome;
     long long key;
 
-    while (world_client_hear(application, line, timeout_ms)) {
-        if (sscanf(line, "%31s %lld", word, &key) != 2)
-            continue;
-        if (strcmp(word, "committed") == 0)
-            keys_add(&s->committed, key);
-        else if (strcmp(word, "aborted") == 0)
-            keys_add(&s->aborted, key);
-        else
-            keys_add(&s->in_doubt, key);
+    while (world_client_hear(s->application[i], line, timeout_ms)) {
+        if (sscanf(line, "%u %lld %" SCNu64 " %" SCNu64, &outcome, &key, &begin_us, &end_us) != 4 ||
+            outcome >= DEMO_OUTCOMES)
+            world_fail(s->deployment.world, "an application printed \"%s\" instead of an outcome", line);
+        keys_add(&s->reported[outcome], key);
+        measure_failover(&s->failover, i, outcome, begin_us, end_us);
     }
 }
 
-static void progress(struct story *s)
+/* Starts a line. On a terminal, it overwrites the previous counts. */
+static void print_counts(const struct story *s)
 {
-    if (!isatty(STDOUT_FILENO))
-        return;
-    printf("\r  %2llu s  %6zu committed  %3zu aborted  %2lld prepared right now ",
-           (unsigned long long)(world_now_ms() - s->started) / 1000, s->committed.n, s->aborted.n,
-           world_prepared_count(s->deployment.bank[0]));
+    printf("%s%3" PRIu64 " s %6zu committed  ", isatty(STDOUT_FILENO) ? "\r" : "",
+           (world_now_ms() - s->started) / 1000, s->reported[DEMO_COMMITTED].n);
     fflush(stdout);
 }
 
-static void say(struct story *s, const char *text)
+__attribute__((format(printf, 2, 3))) static void say(const struct story *s, const char *format, ...)
 {
-    printf("%s  %2llu s  %6zu committed  %3zu aborted  %s\n", isatty(STDOUT_FILENO) ? "\r" : "",
-           (unsigned long long)(world_now_ms() - s->started) / 1000, s->committed.n, s->aborted.n, text);
+    va_list args;
+
+    print_counts(s);
+    va_start(args, format);
+    vprintf(format, args);
+    va_end(args);
+    printf("\n");
     fflush(stdout);
 }
 
-static void kill_coordinator(struct story *s)
+/* Lets the applications work, and counts their transfers. */
+static void watch(struct story *s, unsigned duration_ms)
 {
-    world_process_kill(s->deployment.coordinator);
+    for (uint64_t end = world_now_ms() + duration_ms; world_now_ms() < end;) {
+        world_sleep_ms(50);
+        for (int i = 0; i < DEMO_APPLICATIONS; i++)
+            hear(s, i, 0);
+        if (isatty(STDOUT_FILENO))
+            print_counts(s);
+    }
 }
 
-static void start_coordinator(struct story *s)
+static void watch_until(struct story *s, bool (*holds)(struct story *s), const char *event)
 {
-    world_process_start_ready(s->deployment.coordinator, NULL);
+    for (uint64_t end = world_now_ms() + SETTLE_MS; !holds(s); watch(s, 100)) {
+        if (world_now_ms() > end)
+            world_fail(s->deployment.world, "gave up waiting for %s after %d s", event, SETTLE_MS / 1000);
+    }
+}
+
+static bool has_committed(struct story *s)
+{
+    return s->reported[DEMO_COMMITTED].n > 0;
+}
+
+static bool find_leader(struct story *s)
+{
+    s->leader = world_group_leader(s->deployment.world, s->live_nodes);
+    return s->leader != 0;
+}
+
+static bool all_have_resumed(struct story *s)
+{
+    for (int i = 0; i < DEMO_APPLICATIONS; i++) {
+        if (!s->failover.has_resumed[i])
+            return false;
+    }
+    return true;
+}
+
+static bool old_branches_are_finished(struct story *s)
+{
+    struct failover *f = &s->failover;
+
+    f->left_prepared = 0;
+    for (int b = 0; b < 2; b++)
+        f->left_prepared +=
+            world_sql_number(s->deployment.bank[b],
+                             "SELECT count(*) FROM pg_prepared_xacts WHERE prepared < to_timestamp(%lld / 1e3)",
+                             f->all_resumed_ms);
+    return f->left_prepared == 0;
+}
+
+/* Reports while the old leader is still dead, to show that the others need nothing from it. */
+static void report_failover(struct story *s)
+{
+    struct failover *f = &s->failover;
+
+    watch_until(s, all_have_resumed, "commits without the old leader");
+    f->all_resumed_ms =
+        world_sql_number(s->deployment.bank[0], "SELECT (extract(epoch FROM now()) * 1e3)::bigint");
+    watch_until(s, find_leader, "a new leader");
+    say(s, "  node %u is the new leader; commits paused for %" PRIu64 " ms", s->leader,
+        (f->resumed_us - f->killed_us) / 1000);
+    say(s, "  in flight: %zu committed, %zu rolled back, %zu unknown", f->in_flight[DEMO_COMMITTED],
+        f->in_flight[DEMO_ROLLED_BACK], f->in_flight[DEMO_UNKNOWN]);
+    watch_until(s, old_branches_are_finished, "the new leader to finish the prepared branches");
+    say(s, "  left in doubt in the databases: %lld", f->left_prepared);
+}
+
+static void kill_leader(struct story *s)
+{
+    unsigned victim;
+
+    watch_until(s, find_leader, "a leader");
+    victim = s->leader;
+    s->failover.killed_us = transfer_now_us();
+    world_process_kill(s->deployment.node[victim]);
+    s->failover.dead_us = transfer_now_us();
+    s->live_nodes--;
+    say(s, "kill -9 of the leading coordinator, node %u", victim);
+    report_failover(s);
+    watch(s, 4000);
+    say(s, "  node %u is still dead; starting it again", victim);
+    world_process_start(s->deployment.node[victim], NULL);
+    s->live_nodes++;
+    watch_until(s, find_leader, "the old leader to rejoin");
+    say(s, "  node %u is back; node %u leads", victim, s->leader);
 }
 
 static void kill_agent(struct story *s)
 {
     world_process_kill(s->deployment.agent[0]);
-}
-
-static void start_agent(struct story *s)
-{
+    say(s, "kill -9 of bank_a's agent");
+    watch(s, 2000);
     world_process_start_ready(s->deployment.agent[0], NULL);
+    say(s, "  the agent is back");
 }
 
 static void kill_bank(struct story *s)
 {
     world_server_kill(s->deployment.bank[1]);
-}
-
-static void start_bank(struct story *s)
-{
+    say(s, "kill -9 of bank_b's PostgreSQL");
+    watch(s, 2000);
     world_server_start(s->deployment.bank[1]);
+    say(s, "  bank_b is back");
 }
 
-/* Replaces the first application with one that dies between the two PREPAREs of its fiftieth transfer. */
-static void doom_application(struct story *s)
+static bool first_application_is_dead(struct story *s)
+{
+    return !world_process_running(s->application[0]);
+}
+
+/* Kills the first application at any point, and its successor between the PREPAREs of its fiftieth transfer. */
+static void kill_applications(struct story *s)
 {
     world_process_kill(s->application[0]);
-    hear(s, s->application[0], 0);
+    hear(s, 0, SETTLE_MS);
+    say(s, "kill -9 of an application");
     application_start(s, 0, "ASSENT_CRASH=client.one_prepared:50=kill");
-}
-
-static void replace_application(struct story *s)
-{
-    if (world_process_wait(s->application[0], 10000) != -SIGKILL)
+    watch_until(s, first_application_is_dead, "an application to die between its PREPAREs");
+    if (world_process_wait(s->application[0], SETTLE_MS) != -SIGKILL)
         world_fail(s->deployment.world, "the application did not die between its PREPAREs");
-    hear(s, s->application[0], 0);
+    hear(s, 0, SETTLE_MS);
+    say(s, "kill -9 of its successor, between its two PREPAREs");
+    watch(s, 2000);
     application_start(s, 0, NULL);
+    say(s, "  a new application takes over");
 }
 
-/* The timeline of the demonstration. */
-static const struct scene {
-    unsigned at_s;
-    void (*act)(struct story *s);
-    const char *text;
-} scenes[] = {
-    {3, kill_coordinator, "kill -9 of the coordinator"},
-    {5, start_coordinator, "the coordinator is back"},
-    {8, kill_agent, "kill -9 of bank_a's agent"},
-    {10, start_agent, "the agent is back"},
-    {13, kill_bank, "kill -9 of bank_b's PostgreSQL"},
-    {15, start_bank, "bank_b is back"},
-    {18, doom_application, "kill -9 of an application; another one will die between its PREPAREs"},
-    {20, replace_application, "it died with only one database prepared; a new one takes over"},
-};
-
+/* Each scene waits for its own events, so a busy machine only makes the story longer. */
 static void play(struct story *s)
 {
-    size_t next = 0;
+    static void (*const scenes[])(struct story * s) = {kill_leader, kill_agent, kill_bank, kill_applications};
 
     s->started = world_now_ms();
     for (int i = 0; i < DEMO_APPLICATIONS; i++)
         application_start(s, i, NULL);
-    while (world_now_ms() - s->started < STORY_END_S * 1000) {
-        for (int i = 0; i < DEMO_APPLICATIONS; i++)
-            hear(s, s->application[i], 0);
-        world_sleep_ms(50);
-        if (next < sizeof scenes / sizeof *scenes && world_now_ms() - s->started >= scenes[next].at_s * 1000) {
-            scenes[next].act(s);
-            say(s, scenes[next].text);
-            next++;
-        }
-        progress(s);
+    watch_until(s, has_committed, "the first commit");
+    for (size_t i = 0; i < sizeof scenes / sizeof *scenes; i++) {
+        watch(s, 2500);
+        scenes[i](s);
     }
+    watch(s, 3000);
     for (int i = 0; i < DEMO_APPLICATIONS; i++)
         world_process_signal(s->application[i], SIGTERM);
     for (int i = 0; i < DEMO_APPLICATIONS; i++) {
-        hear(s, s->application[i], 1000);
-        world_process_wait(s->application[i], 40000);
-        hear(s, s->application[i], 0);
+        hear(s, i, SETTLE_MS);
+        world_process_wait(s->application[i], SETTLE_MS);
     }
     say(s, "the applications have stopped");
 }
@@ -199,10 +294,11 @@ static bool check(struct story *s)
     after = world_sum_balances(s->deployment.world);
     prepared = world_prepared_count(s->deployment.bank[0]) + world_prepared_count(s->deployment.bank[1]);
     mixed = count_mixed(receipts);
-    lies = wrong(&s->committed, receipts, true) + wrong(&s->aborted, receipts, false);
-    printf("\n  %-52s %12zu\n", "transfers reported as committed", s->committed.n);
-    printf("  %-52s %12zu\n", "transfers reported as rolled back", s->aborted.n);
-    printf("  %-52s %12zu\n", "transfers reported as in doubt", s->in_doubt.n);
+    lies = wrong(&s->reported[DEMO_COMMITTED], receipts, true) +
+           wrong(&s->reported[DEMO_ROLLED_BACK], receipts, false);
+    printf("\n  %-52s %12zu\n", "transfers reported as committed", s->reported[DEMO_COMMITTED].n);
+    printf("  %-52s %12zu\n", "transfers reported as rolled back", s->reported[DEMO_ROLLED_BACK].n);
+    printf("  %-52s %12zu\n", "transfers reported as unknown", s->reported[DEMO_UNKNOWN].n);
     printf("  %-52s %12zu\n", "transfers found in bank_a", receipts[0].n);
     printf("  %-52s %12zu\n", "transfers found in bank_b", receipts[1].n);
     printf("  %-52s %12zu\n", "transfers found in one bank only", mixed);
@@ -212,26 +308,24 @@ static bool check(struct story *s)
     printf("  %-52s %12lld\n", "branches in doubt at the end", prepared);
     for (int b = 0; b < 2; b++)
         keys_release(&receipts[b]);
-    return mixed == 0 && lies == 0 && before == after && prepared == 0 && s->committed.n > 0;
+    return mixed == 0 && lies == 0 && before == after && prepared == 0;
 }
 
 static int demo(void)
 {
-    struct story s;
+    struct story s = {.live_nodes = NODES};
     bool ok;
 
-    memset(&s, 0, sizeof s);
-    printf("Starting two PostgreSQL servers, a coordinator and two agents …\n");
+    printf("Starting two PostgreSQL servers, three coordinators and two agents …\n");
     fflush(stdout);
-    demo_open(&s.deployment, (struct deployment_options){.name = "demo"});
+    demo_open(&s.deployment, (struct deployment_options){.name = "demo", .nodes = NODES});
     printf("%d applications transfer money from bank_a to bank_b.\n\n", DEMO_APPLICATIONS);
     play(&s);
     ok = check(&s);
     printf(ok ? "\nThe books balance.\n" : "\nTHE BOOKS DO NOT BALANCE.\n");
     fflush(stdout);
-    keys_release(&s.committed);
-    keys_release(&s.aborted);
-    keys_release(&s.in_doubt);
+    for (int i = 0; i < DEMO_OUTCOMES; i++)
+        keys_release(&s.reported[i]);
     world_free(s.deployment.world, !ok);
     return ok ? 0 : 1;
 }

@@ -24,9 +24,12 @@ static inline void demo_open(struct deployment *d, struct deployment_options opt
     deployment_open(d, &options);
 }
 
+enum demo_outcome { DEMO_COMMITTED, DEMO_ROLLED_BACK, DEMO_UNKNOWN, DEMO_OUTCOMES };
+
 /*
- * The application. It transfers money from bank_a to bank_b until it is stopped, and prints "committed KEY",
- * "aborted KEY" or "in-doubt KEY" for each transfer. argv: name, number, conninfo a, conninfo b.
+ * The application. It transfers money from bank_a to bank_b until it is stopped. For each transfer it prints
+ * four numbers: the outcome, the receipt's key, and transfer_now_us() at the beginning and at the end.
+ * argv: name, number, conninfo a, conninfo b.
  */
 int transfer_main(int argc, char **argv);
 

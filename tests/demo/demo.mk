@@ -1,11 +1,23 @@
 # `make demo` and `make run`. Included by tests/tests.mk.
 
-$(B)/tests/demo/demo: $(call obj,$(wildcard tests/demo/*.c)) $(B)/tests/all.a ; $(link_harness)
+# Name the objects instead of taking all.a, so that a new user does not wait for the rest of the test library.
+DEMO_LIB := deployment keys message_proxy sp transfer world \
+            $(addprefix world_,assent client disk fault identity keys mariadb net postgresql process redis server template under)
+$(B)/tests/demo/demo: $(call obj,$(wildcard tests/demo/*.c) $(DEMO_LIB:%=tests/lib/%.c)) $(CLIENT)
+	$(say) LINK $@
+	$(Q)$(CC) $(ALL_LDFLAGS) -o $@ $^ $(AGENT_LIBS)
+
+build-demo: check-raft $(addprefix $(B)/,txcoordd txagentd txadmin tests/demo/demo)
 
 # The demonstration lets an application die between its PREPAREs, so it runs the build that has crash points.
 demo:
 	@tests/tools/install-deps demo
-	@$(call build,test,demo/demo) && tests/tools/in-temporary build/test/tests/demo/demo
-run: ; @tests/tools/install-deps demo && $(call released,demo/demo) --run
+	@+tests/tools/build-quietly -j$(JOBS) V=test build-demo
+	@tests/tools/in-temporary build/test/tests/demo/demo
+	@printf '\nTo write a program of your own, see docs/guide/quickstart.md.\nNext, try: make test\n'
+run:
+	@tests/tools/install-deps demo
+	@+tests/tools/build-quietly -j$(JOBS) V=release binaries build-demo
+	@tests/tools/in-temporary build/release/tests/demo/demo --run
 
-.PHONY: demo run
+.PHONY: build-demo demo run

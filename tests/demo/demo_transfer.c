@@ -1,7 +1,8 @@
 /*
  * demo_transfer: the application of the demonstration. It runs as its own process and does not know that others
- * get killed. It reconnects when necessary and trusts the result of txn_commit().
+ * get killed. It reconnects when necessary and trusts the result of txn_run().
  */
+#include <inttypes.h>
 #include <libpq-fe.h>
 #include <signal.h>
 #include <stdio.h>
@@ -9,6 +10,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "libtx/libtx_pg.h"
 #include "tests/demo/demo.h"
 #include "tests/lib/transfer.h"
 
@@ -33,27 +35,45 @@ static PGconn *connected(PGconn *conn, const char *conninfo)
     return NULL;
 }
 
+struct payment {
+    PGconn *const *conn;
+    long long key;
+    int amount, account[2];
+};
+
 /* Each side updates a balance and inserts a receipt for the final check. */
-static int transfer(tx_client *client, PGconn *const conn[2], long long key, unsigned *seed)
+static int pay(txn *t, void *arg, struct tx_error *e)
 {
-    struct transfer t = {.n_branches = 2, .when = TXN_COMPLETED};
-    int amount = rand_r(seed) % 100 + 1;
-    struct tx_error e;
+    const struct payment *p = arg;
+    char sql[TRANSFER_SQL_SIZE];
 
     for (int i = 0; i < 2; i++) {
-        t.branch[i].conn = conn[i];
-        snprintf(t.branch[i].sql, TRANSFER_SQL_SIZE,
+        int rc = txn_enlist_pg(t, i == 0 ? "bank_a" : "bank_b", p->conn[i], e);
+
+        if (rc != TX_OK)
+            return rc;
+        snprintf(sql, sizeof sql,
                  "UPDATE accounts SET balance = balance + %d WHERE id = %d; INSERT INTO receipts VALUES (%lld)",
-                 i == 0 ? -amount : amount, rand_r(seed) % DEMO_ACCOUNTS + 1, key);
+                 i == 0 ? -p->amount : p->amount, p->account[i], p->key);
+        PQclear(PQexec(p->conn[i], sql)); /* if it fails, the commit rolls back */
     }
-    return transfer_run(client, &t, &e);
+    return TX_OK;
 }
 
-static const char *result_word(int rc)
+/* Makes a single attempt, because a retry would hide what a kill has cost. */
+static void transfer(tx_client *client, PGconn *const conn[2], long long key, unsigned *seed)
 {
-    if (rc == TX_OK || rc == TX_ETIMEOUT)
-        return "committed";
-    return rc == TX_EINDOUBT ? "in-doubt" : "aborted";
+    struct payment p = {.conn = conn, .key = key, .amount = rand_r(seed) % 100 + 1};
+    uint64_t begin_us = transfer_now_us();
+    enum demo_outcome outcome;
+    struct tx_error e;
+    int rc;
+
+    for (int i = 0; i < 2; i++)
+        p.account[i] = rand_r(seed) % DEMO_ACCOUNTS + 1;
+    rc = txn_run(client, pay, &p, 1, NULL, &e);
+    outcome = rc == TX_OK ? DEMO_COMMITTED : rc == TX_EROLLBACK ? DEMO_ROLLED_BACK : DEMO_UNKNOWN;
+    world_client_report("%u %lld %" PRIu64 " %" PRIu64, outcome, key, begin_us, transfer_now_us());
 }
 
 int transfer_main(int argc, char **argv)
@@ -75,8 +95,7 @@ int transfer_main(int argc, char **argv)
             usleep(50000);
             continue;
         }
-        key++;
-        world_client_report("%s %lld", result_word(transfer(client, conn, key, &seed)), key);
+        transfer(client, conn, ++key, &seed);
     }
     tx_client_close(client);
     PQfinish(conn[0]);
