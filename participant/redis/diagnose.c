@@ -103,7 +103,7 @@ static void redis_report_memory(cJSON *answer, const char *info)
     double used = strtod(redis_info_field(info, "used_memory", field, sizeof field), NULL);
     double limit = strtod(redis_info_field(info, "maxmemory", field, sizeof field), NULL);
 
-    if (limit <= 0 || 100 * used / limit < REDIS_FULL_PERCENT)
+    if (limit <= 0 || 100 * used / limit < (int)REDIS_FULL_PERCENT)
         return;
     snprintf(text, sizeof text, "the server uses %.0f%% of maxmemory, and refuses new branches at 100%%",
              100 * used / limit);

@@ -57,7 +57,7 @@ static size_t parse_list(const char *key, char *list, const char *const *names, 
 /* Measures each mode under each fault. Returns false if any transaction went wrong. */
 static bool measure(const unsigned *modes, size_t n_modes, const unsigned *faults, size_t n_faults)
 {
-    static struct cell cells[FAILOVER_MODES * FAILOVER_FAULTS];
+    static struct cell cells[(int)FAILOVER_MODES * FAILOVER_FAULTS];
     const char *flags[] = {"--election", set.election, "--heartbeat", set.heartbeat, NULL};
     struct deployment s;
     size_t n = 0;

@@ -53,9 +53,9 @@ static void footprint_clients(const struct deployment *s)
             world_fail(s->world, "%s", e.msg);
     }
     footprint_print("idle client: file descriptors",
-                    (footprint_count_entries(s, "/proc/self/fd") - files) / FOOTPRINT_CLIENTS, "");
+                    (footprint_count_entries(s, "/proc/self/fd") - files) / (int)FOOTPRINT_CLIENTS, "");
     footprint_print("idle client: threads",
-                    (footprint_count_entries(s, "/proc/self/task") - threads) / FOOTPRINT_CLIENTS, "");
+                    (footprint_count_entries(s, "/proc/self/task") - threads) / (int)FOOTPRINT_CLIENTS, "");
     for (size_t i = 0; i < FOOTPRINT_CLIENTS; i++)
         tx_client_close(clients[i]);
 }
@@ -115,7 +115,7 @@ static bool footprint_slots(void)
     double few = footprint_shared_kib(w, "few", 1), many = footprint_shared_kib(w, "many", 1 + FOOTPRINT_SLOTS);
 
     printf("PostgreSQL\n");
-    footprint_print("shared memory per prepared-transaction slot", (many - few) / FOOTPRINT_SLOTS, " KiB");
+    footprint_print("shared memory per prepared-transaction slot", (many - few) / (int)FOOTPRINT_SLOTS, " KiB");
     return world_free(w, false);
 }
 

@@ -190,7 +190,7 @@ static void distance_print_row(struct sites *s, const struct distance_mode *m)
     for (int path = 0; path < PATH_COUNT; path++) {
         s->one_way_ms[path] = DISTANCE_ROUND_TRIP_MS / 2;
         far_ms = distance_fastest_ms(s, client, m);
-        printf(" %21.1f", far_ms > near_ms ? (far_ms - near_ms) / DISTANCE_ROUND_TRIP_MS : 0);
+        printf(" %21.1f", far_ms > near_ms ? (far_ms - near_ms) / (int)DISTANCE_ROUND_TRIP_MS : 0);
         s->one_way_ms[path] = 0;
     }
     putchar('\n');
@@ -264,7 +264,7 @@ static double begin_round_trips(struct sites *s, tx_client *client, bool is_step
 
         fastest = ms < fastest ? ms : fastest;
     }
-    return fastest / DISTANCE_ROUND_TRIP_MS;
+    return fastest / (int)DISTANCE_ROUND_TRIP_MS;
 }
 
 static void begin_print_rows(struct sites *s)

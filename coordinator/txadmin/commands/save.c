@@ -52,7 +52,8 @@ static enum exit_status piece_fetch(struct ledger_fetch *fetch, uint64_t at)
     status = request_exchange(fetch->arguments, question, &fetch->answer);
     if (status != EXIT_DONE)
         return status;
-    fetch->is_dropped = at > 0 && cJSON_GetNumberValue(json_member(fetch->answer, "code")) == TX_EREFUSED &&
+    fetch->is_dropped = at > 0 &&
+                        cJSON_GetNumberValue(json_member(fetch->answer, "code")) == (int)TX_EREFUSED &&
                         clock_now_ms() + RESTART_PAUSE_MS < fetch->deadline_ms;
     if (!fetch->is_dropped)
         return request_check(fetch->arguments, &fetch->answer);

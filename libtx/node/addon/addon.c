@@ -180,9 +180,12 @@ static void addon_export(napi_env env, napi_value exports, const struct function
     }
 }
 
+/* Some versions of the macro below define this function without a prototype. */
+NAPI_MODULE_EXPORT int32_t node_api_module_get_api_version_v1(void);
+
 NAPI_MODULE_INIT()
 {
-    static const struct function functions[] = {{"setUp", addon_set_up}, {"free", addon_free_object}, {NULL}};
+    static const struct function functions[] = {{"setUp", addon_set_up}, {"free", addon_free_object}, {0}};
     struct addon *a = calloc(1, sizeof *a);
 
     if (a == NULL || napi_get_uv_event_loop(env, &a->loop) != napi_ok ||

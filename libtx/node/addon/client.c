@@ -312,5 +312,5 @@ const struct function client_functions[] = {
     {"readToken", client_read_token},
     {"setOwner", client_set_owner},
     {"resultOf", client_result_of},
-    {NULL},
+    {0},
 };

@@ -618,5 +618,5 @@ const struct function transaction_functions[] = {
     {"forbidRetry", transaction_forbid_retry},
     {"isRetryForbidden", transaction_is_retry_forbidden},
     {"readVote", transaction_read_vote},
-    {NULL},
+    {0},
 };

@@ -175,7 +175,7 @@ TEST(test_a_failure_is_json_too)
 
     assert_int_equal(code, SILENCE);
     assert_true(cJSON_IsFalse(cJSON_GetObjectItem(answer, "ok")));
-    assert_true(cJSON_GetNumberValue(cJSON_GetObjectItem(answer, "code")) == TX_EUNREACHABLE);
+    assert_true(cJSON_GetNumberValue(cJSON_GetObjectItem(answer, "code")) == (int)TX_EUNREACHABLE);
     assert_non_null(strstr(cJSON_GetStringValue(cJSON_GetObjectItem(answer, "error")), "127.0.0.1:1"));
     cJSON_Delete(answer);
     answer = world_admin_json(kit.world, WORLD_ARGS("transactions", "--limit", "5"), &code);

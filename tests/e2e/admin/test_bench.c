@@ -149,7 +149,7 @@ static cJSON *profile(void)
             bench_rows(WORLD_ARGS("--profile=true", "--modes=floor,direct", "--branches=1,2", status, length));
         cJSON_ArrayForEach(row, rows)
         {
-            is_enough = is_enough && number(row, "transactions") >= LEAST_TRANSFERS;
+            is_enough = is_enough && number(row, "transactions") >= (int)LEAST_TRANSFERS;
         }
         if (is_enough)
             return rows;
@@ -196,7 +196,7 @@ TEST(test_commit_alone)
     row = find(alone, "floor", 2);
     /* A median cannot exceed twice the mean, which is at most a transfer's time without the sleep. */
     assert_true(number(row, "p50_ms") > 0);
-    assert_true(number(row, "p50_ms") <= 2 * (1000 / number(row, "transactions_per_second") - SLEEP_MS));
+    assert_true(number(row, "p50_ms") <= 2 * (1000 / number(row, "transactions_per_second") - (int)SLEEP_MS));
     (void)find(alone, "floor", 1);
     cJSON_Delete(alone);
     cJSON_Delete(steps);

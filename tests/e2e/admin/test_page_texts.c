@@ -198,7 +198,7 @@ static void assert_malformed(const struct wire_message *m)
 
 TEST(test_bad_names_are_rejected)
 {
-    static const char *const names[] = {"a" GAP, "a\x1b", "<b>"};
+    static const char *const names[] = {("a" GAP), "a\x1b", "<b>"};
 
     for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
         struct wire_message m = {.type = WIRE_OPEN_SESSION, .open_session = {1, 5000, 5000, names[i], 0}};

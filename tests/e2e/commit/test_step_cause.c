@@ -83,7 +83,7 @@ SUITE(.open = open_group, .set_up = set_up, .tear_down = tear_down);
 
 TEST(test_deferred_constraint)
 {
-    for (int i = 0; i < 2 * WAYS; i++) {
+    for (unsigned i = 0; i < 2 * WAYS; i++) {
         txn *t = begin_on_b(i / 2, i % 2);
 
         run_on_b(t, i / 2, DUPLICATE);
@@ -98,7 +98,7 @@ TEST(test_serialization_failure)
                                        "SELECT count(*) FROM skew", "INSERT INTO skew VALUES (1)"};
     PGconn *other = kit_connect(&kit, 1);
 
-    for (int i = 0; i < 2 * WAYS; i++) {
+    for (unsigned i = 0; i < 2 * WAYS; i++) {
         txn *t = begin_on_b(i / 2, i % 2);
 
         kit_exec(other, "BEGIN");

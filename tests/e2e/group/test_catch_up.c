@@ -77,7 +77,7 @@ TEST(test_disk_use_is_bounded)
     for (unsigned id = 1; id <= NODES; id++)
         assert_true(most[id] <= DISK_LIMIT);
     /* Without truncation, the log alone would have exceeded the limit. */
-    assert_true(status_number("log", "snapshots") * (64 << 10) > DISK_LIMIT);
+    assert_true(status_number("log", "snapshots") * (64 << 10) > (int)DISK_LIMIT);
 }
 
 /* A node that needs entries which the log has dropped */

@@ -40,7 +40,7 @@ FIXTURE(open_raises)
 
     set_up(state);
     step_open_mariadb(&conn, my, false);
-    start = how % START_ANNOUNCED;
+    start = (enum start)(how % START_ANNOUNCED);
     conn.flags = how >= START_ANNOUNCED ? TXN_ANNOUNCED : 0;
     step_renew_mariadb(&conn, TX_RAISES_ERRORS | (start != START_COUNTED ? TX_ANNOUNCES | TX_ONE_SESSION : 0));
 }

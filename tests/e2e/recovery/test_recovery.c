@@ -136,7 +136,7 @@ static void assert_all_listed(void)
     answer = world_admin_json(world, WORLD_ARGS("transactions", "--limit", "1500"), NULL);
     assert_int_equal(cJSON_GetArraySize(transactions_of(answer)), 1500);
     assert_true(cJSON_IsTrue(cJSON_GetObjectItem(answer, "truncated")));
-    assert_true(cJSON_GetNumberValue(cJSON_GetObjectItem(answer, "total")) == COMMITS);
+    assert_true(cJSON_GetNumberValue(cJSON_GetObjectItem(answer, "total")) == (int)COMMITS);
     cJSON_Delete(answer);
 }
 

@@ -93,9 +93,11 @@ static void pass(uint64_t ms)
 
 static void report(int agent, uint64_t sequence, enum report_kind what)
 {
-    pull(agent,
-         &(struct wire_report){
-             .kind = what, .id = kit_id(k, sequence), .branch = 1, .resource = "bank", .age_ms = OLD_MS});
+    pull(agent, &(struct wire_report){.kind = (uint8_t)what,
+                                      .id = kit_id(k, sequence),
+                                      .branch = 1,
+                                      .resource = "bank",
+                                      .age_ms = OLD_MS});
     turn();
 }
 
@@ -141,7 +143,7 @@ FIXTURE(tear_down)
 static uint32_t ask_commit(uint64_t sequence, enum branch_kind branch_kind, int holder)
 {
     const struct branch_ref branch = {.number = 1,
-                                      .kind = branch_kind,
+                                      .kind = (uint8_t)branch_kind,
                                       .resource = "bank",
                                       .agent = holder != NOBODY ? addresses[holder] : NULL};
     struct wire_message m = {.type = WIRE_DECIDE};
