@@ -31,7 +31,7 @@ EMBED  := $(call tree,$(addprefix participant/,service agent) participant/rm/gat
 BENCH  := $(call tree,libtx/txbench)
 ADDON  := $(call tree,libtx/node)
 JNI    := $(call tree,libtx/java)
-CLIENT := $(filter-out $(DAEMON) $(EMBED) $(BENCH) $(ADDON) $(JNI) $(call tree,libtx/go),$(call tree,libtx))
+CLIENT := $(filter-out $(DAEMON) $(EMBED) $(BENCH) $(ADDON) $(JNI) $(call tree,libtx/go libtx/packaging),$(call tree,libtx))
 LIBTX  := $(CLIENT) $(EMBED)
 # libtx-core leaves out what needs libpq, libmariadb or nanomsg.
 CORE   := $(filter-out $(foreach d,postgresql mariadb,$(patsubst %,$(B)/libtx/$(d)/%.o,cancel libpq libmariadb library query reconnect snapshot status txn_state)) \
@@ -46,14 +46,8 @@ LIBS     := $(B)/libtx.so $(B)/libtx.a $(B)/libtx-core.so $(B)/libtx-core.a
 
 all: binaries
 # Everything but the man pages, which need lowdown.
-binaries: check-raft $(PROGRAMS) $(LIBS) $(EXAMPLES)
+binaries: $(PROGRAMS) $(LIBS) $(EXAMPLES)
 programs: $(PROGRAMS)
-
-# libraft before 0.22 loses acknowledged commits; refuse to build with it.
-check-raft:
-	@pkg-config --atleast-version=$(RAFT_MIN) raft || { \
-	  echo "Assent needs libraft $(RAFT_MIN) or later (found: $$(pkg-config --modversion raft 2>/dev/null || echo none))."; \
-	  echo "On Debian 12 it is in bookworm-backports: 'make deps' installs it and everything else."; exit 1; }
 
 deps:
 	@tests/tools/install-deps
@@ -169,7 +163,6 @@ jar-files: jar-library
 
 # Flags and libraries
 
-RAFT_MIN := 0.22.1
 PACKAGES := libpq libmariadb nanomsg libcjson libuv libsodium libmicrohttpd gnutls
 FLAGS_release := -O2
 FLAGS_wheel   := -O2 -fstack-protector-strong -U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=2
@@ -186,7 +179,6 @@ ALL_CFLAGS = -std=c11 $(FLAGS_$(V)) -fPIC -fvisibility=hidden -pthread -Wall -We
              -Wmissing-prototypes -Wstrict-prototypes $(WERROR) -MMD -MP $(CPPFLAGS) $(CFLAGS)
 ALL_LDFLAGS = $(FLAGS_$(V)) -pthread $(LDFLAGS)
 
-RAFT_LIBS := -lraft
 MSG_LIBS := -lnanomsg -lsodium
 CORE_LIBS := -lsodium
 # The libraries of the wheel, the npm package and the jar need only glibc. Their libsodium is hidden, because the process
@@ -201,6 +193,37 @@ AGENT_LIBS := -lmicrohttpd -lgnutls -lhiredis $(MARIADB_LIBS) $(TX_LIBS)
 # Prints one line per file; VERBOSE=1 shows the commands.
 Q    := $(if $(VERBOSE),,@)
 say  := $(if $(VERBOSE),@:,@printf '  %-4s %s\n')
+
+# libraft
+
+# Only this release will do: older ones lose acknowledged commits, and later code has other rules for memory. If the system
+# lacks it, it is built from its source, and that copy stays in use until `make clean`.
+SYSTEM_RAFT := $(shell pkg-config --libs 'raft = 0.22.1' 2>/dev/null)
+OWN_RAFT    := build/raft/libraft.a
+RAFT_LIBS   := $(if $(RAFT_SOURCE)$(wildcard $(OWN_RAFT))$(filter raft,$(MAKECMDGOALS)),$(OWN_RAFT),$(or $(SYSTEM_RAFT),$(OWN_RAFT)))
+
+raft: $(OWN_RAFT)
+# Force the rule if the file is missing, because .SECONDARY would skip it while the objects are up to date.
+.PHONY: $(filter-out $(wildcard $(OWN_RAFT)),$(OWN_RAFT))
+$(OWN_RAFT): libtx/packaging/raft/build
+	$(say) CC $@
+	$(Q)CC='$(CC)' AR='$(AR)' $< $(@D)
+
+ifeq ($(RAFT_LIBS),$(OWN_RAFT))
+CPPFLAGS += -isystem build/raft
+check-raft $(call tree,coordinator tests): $(OWN_RAFT)
+install: install-raft-license
+install-raft-license: $(OWN_RAFT) ; install -D -m644 build/raft/LICENSE "$(ROOT)/share/assent/LICENSE.libraft"
+.PHONY: install-raft-license
+else
+CPPFLAGS += $(shell pkg-config --cflags raft)
+$(B)/raft-probe: $(call obj,coordinator/raft/probe/main.c coordinator/raft/library_check.c libtx/shared/util/err.c libtx/shared/util/utf8.c)
+	$(say) LINK $@
+	$(Q)$(CC) $(ALL_LDFLAGS) -o $@ $^ $(RAFT_LIBS)
+# Only the probe's output counts, because a cross-compiled one cannot run. The coordinator checks again when it starts.
+check-raft: $(B)/raft-probe ; @! $< 2>/dev/null | grep . >&2
+$(B)/txcoordd: | check-raft
+endif
 
 # Installation
 
@@ -315,6 +338,7 @@ make image            build the container image, in build/image; IMAGE= BASE=
 make dist             build all release files and their checksums, in build/dist
 make deps             install the missing tools and servers with apt
 make dev-deps         only those for the build and for txadmin dev
+make raft             build and use libraft from its source; RAFT_SOURCE=FILE
 make demo             kill every part in turn while money moves; check the books
 make demo-services    place orders through services in four languages
 make run              start servers and daemons to try by hand
@@ -334,7 +358,7 @@ tests/README.md describes the longer checks:
   test-java test-node-libraries test-go-libraries test-services test-platforms
   test-postgresql test-mysql test-valkey test-page test-monitoring
   test-quickstart test-chart test-deb test-dist test-image test-kubernetes
-  test-paused-owner test-debian-13
+  test-paused-owner test-debian-13 test-toolchain
   asan tsan memcheck mallocs fuzz coverage mutants
   sim sim-nightly soak model model-full proof systemd-score
 .ci/run --changed runs those that your recent work touches.
@@ -343,5 +367,5 @@ help: ; @:$(info $(HELP))
 
 -include $(shell find $(B) -name '*.d' 2>/dev/null)
 
-.PHONY: all binaries programs check-raft deps dev-deps install install-core uninstall install-python uninstall-python deb wheel node-files jar-library jar-files jar dist image systemd-score clean help
+.PHONY: all binaries programs raft check-raft deps dev-deps install install-core uninstall install-python uninstall-python deb wheel node-files jar-library jar-files jar dist image systemd-score clean help
 .SECONDARY:

@@ -1,4 +1,4 @@
-# Runs each gate of `.ci/run --all` in a job of its own, on Debian 12.
+# Runs each gate of `.ci/run --all` in a job of its own, on Debian 12, and the README's two commands on Ubuntu.
 name: gates
 on:
   push:
@@ -8,6 +8,20 @@ permissions:
   contents: read
 
 jobs:
+  ubuntu:
+    runs-on: ubuntu-24.04
+    # Use a plain container, because the runner's own MySQL conflicts with MariaDB's packages.
+    container:
+      image: buildpack-deps:noble-scm
+      options: --init
+    env:
+      WERROR: -Werror
+    steps:
+      - uses: actions/checkout@v4
+      - run: apt-get update && apt-get install -y make
+      - run: make demo
+      - run: make test
+
   list:
     runs-on: ubuntu-24.04
     outputs:

@@ -8,6 +8,7 @@
 #include <sys/random.h>
 
 #include "coordinator/raft/install_snapshot.h"
+#include "coordinator/raft/library_check.h"
 #include "coordinator/raft/membership.h"
 #include "coordinator/raft/receive.h"
 #include "coordinator/raft/step.h"
@@ -267,8 +268,11 @@ static int open_wal(struct replog *r, const struct replog_options *options, stru
 
 static int open_raft(struct replog *r, const struct replog_options *options, struct tx_error *e)
 {
+    int rc = library_check_raft(e);
     unsigned seed;
 
+    if (rc != 0)
+        return rc;
     if (getrandom(&seed, sizeof seed, 0) != (ssize_t)sizeof seed)
         return err_set(e, TX_EIO, "getrandom() failed");
     if (raft_init(&r->raft, NULL, NULL, options->node_id, options->address) != 0)

@@ -256,6 +256,14 @@ test-platforms: build-small-stage
 	@tests/tools/install-deps platforms $(CURDIR)/build/platforms/libsodium-arm64
 	@JOBS=$(JOBS) PYTHON=$(PYTHON) tests/tools/in-temporary tests/e2e/platforms/run $(PYTEST_ARGS)
 
+# The build with a newer compiler, without the system's libraft, and on other distributions
+
+test-toolchain: deps
+	@tests/tools/install-deps test-toolchain
+	@+tests/tools/build-quietly -j$(JOBS) V=test build/test/txcoordd
+	@PYTHON=$(PYTHON) tests/tools/in-temporary tests/tools/run-pytest tests/e2e/toolchain $(PYTEST_ARGS)
+.PHONY: test-toolchain
+
 # The quick start, word for word. LANGUAGES='go java' selects pages.
 
 test-quickstart: deps ; @tests/e2e/quickstart/run $(LANGUAGES)
@@ -271,11 +279,12 @@ test-deb: deps
 	@tests/tools/install-deps test-deb
 	@tests/e2e/packages/run $(STEPS)
 
-# The release files. `make -o dist test-dist` checks those that are there.
+# The release files. `make -o dist test-dist` checks those that are there. It needs root.
 
 test-dist: dist build-small-stage node-tools
 	@tests/tools/install-deps python
-	@PYTHON=$(PYTHON) HELM_DIR=$(abspath $(HELM_DIR)) tests/tools/in-temporary tests/e2e/dist/run
+	@PYTHON=$(PYTHON) HELM_DIR=$(abspath $(HELM_DIR)) MYSQL=$(MYSQL) MYSQL_PREFIX=$(abspath $(MYSQL_PREFIX)) \
+	  tests/tools/in-temporary tests/e2e/dist/run
 
 # The container image. Without BASE, the base image is made from Debian's packages, so nothing is pulled.
 
