@@ -45,6 +45,8 @@ PROGRAMS := $(B)/txcoordd $(B)/txagentd $(B)/txadmin $(B)/txbench
 LIBS     := $(B)/libtx.so $(B)/libtx.a $(B)/libtx-core.so $(B)/libtx-core.a
 
 all: binaries
+# Compile these two even if nothing links them, because `make lint` reads the object of each file.
+all: $(call obj,coordinator/raft/probe/main.c libtx/packaging/dist/plugin_dir.c)
 # Everything but the man pages, which need lowdown.
 binaries: $(PROGRAMS) $(LIBS) $(EXAMPLES)
 programs: $(PROGRAMS)
