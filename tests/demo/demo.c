@@ -36,6 +36,7 @@ struct story {
     struct world_process *application[DEMO_APPLICATIONS];
     unsigned generation; /* applications started so far: part of their keys */
     struct keys reported[DEMO_OUTCOMES];
+    size_t awaited_commits;
     unsigned live_nodes, leader;
     struct failover failover;
     uint64_t started;
@@ -125,7 +126,15 @@ static void watch_until(struct story *s, bool (*holds)(struct story *s), const c
 
 static bool has_committed(struct story *s)
 {
-    return s->reported[DEMO_COMMITTED].n > 0;
+    return s->reported[DEMO_COMMITTED].n >= s->awaited_commits;
+}
+
+/* Waits for more commits than can be in flight, so that at least one is of a new transfer. */
+static void await_commits(struct story *s)
+{
+    watch(s, 50);
+    s->awaited_commits = s->reported[DEMO_COMMITTED].n + DEMO_APPLICATIONS + 1;
+    watch_until(s, has_committed, "commits");
 }
 
 static bool find_leader(struct story *s)
@@ -206,9 +215,10 @@ static void kill_bank(struct story *s)
 {
     world_server_kill(s->deployment.bank[1]);
     say(s, "kill -9 of bank_b's PostgreSQL");
-    watch(s, 2000);
+    watch(s, 1000);
     world_server_start(s->deployment.bank[1]);
-    say(s, "  bank_b is back");
+    await_commits(s);
+    say(s, "  bank_b is back, and transfers commit again");
 }
 
 static bool first_application_is_dead(struct story *s)
@@ -241,7 +251,7 @@ static void play(struct story *s)
     s->started = world_now_ms();
     for (int i = 0; i < DEMO_APPLICATIONS; i++)
         application_start(s, i, NULL);
-    watch_until(s, has_committed, "the first commit");
+    await_commits(s);
     for (size_t i = 0; i < sizeof scenes / sizeof *scenes; i++) {
         watch(s, 2500);
         scenes[i](s);
