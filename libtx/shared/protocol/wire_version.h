@@ -9,7 +9,7 @@
  *
  * To change a message in a release: raise WIRE_VERSION, let the message's encoder and decoder check the version
  * of their writer or reader (wire_field.h). Version 7 is that of release 0.1.0, 8 that of 0.2.0, 9 that of
- * 0.3.0, 10 that of 0.4.0, and 11 that of 0.5.0. All stay supported.
+ * 0.3.0, 10 that of 0.4.0, and 11 that of 0.5.0 and 0.6.0. All stay supported.
  */
 #ifndef ASSENT_PROTOCOL_WIRE_VERSION_H
 #define ASSENT_PROTOCOL_WIRE_VERSION_H
