@@ -119,7 +119,7 @@ SELECTED := $(if $(filter build-test build-asan build-tests run-tests list-tests
 # The smallest set of install-deps that serves the selected programs, and the parts of the product that they run.
 NEEDS = $(if $(filter-out $(call program,$(SUITE_quick)),$(SELECTED)),all,$(if $(filter $(E2ES),$(SELECTED)),test,unit))
 BUILT_all  := all
-BUILT_test := $(filter-out %/txbench,$(PROGRAMS)) $(addprefix $(B)/examples/,participant service transfer)
+BUILT_test := binaries
 
 build-tests: $(SELECTED) $(BUILT_$(NEEDS)) \
              $(if $(filter %/test_soak,$(SELECTED)),$(B)/tests/soak/soak) $(if $(filter %/test_sim,$(SELECTED)),$(B)/tests/sim/sim)
@@ -140,7 +140,7 @@ list-tests: ; @printf '%s\n' $(SELECTED:$(B)/tests/%=%)
 
 build-test build-asan: build-%:
 	@tests/tools/install-deps $(filter-out all,$(NEEDS))
-	@$(MAKE) --no-print-directory -j$(JOBS) V=$* build-tests
+	@+tests/tools/build-quietly -j$(JOBS) V=$* build-tests
 
 # $(call run_suite,VARIANT,SUITE)
 run_suite = +$(MAKE) --no-print-directory SUITE=$(2) build-$(1) && $(MAKE) --no-print-directory SUITE=$(2) V=$(1) run-tests
@@ -164,5 +164,5 @@ soak: deps
 
 .PHONY: build-tests run-tests list-tests build-test build-asan test test-long asan unit soak
 
-include tests/demo/demo.mk tests/e2e/e2e.mk tests/sim/sim.mk tests/fuzz/fuzz.mk tests/tools/tools.mk tests/bench/bench.mk
--include tests/e2e/debian/debian.mk
+include tests/demo/demo.mk tests/e2e/e2e.mk tests/e2e/debian/debian.mk
+include tests/sim/sim.mk tests/fuzz/fuzz.mk tests/tools/tools.mk tests/bench/bench.mk

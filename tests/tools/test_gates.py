@@ -147,6 +147,12 @@ def test_second_tries_are_listed_and_a_whole_run_has_none(repo):
     assert not any(line.startswith("second try") for line in repo.run("--all"))
 
 
+def test_warnings_are_errors(repo):
+    repo.set_gates(a={"run": "echo $WERROR >build/ran"})
+    repo.run()
+    assert repo.ran == ["-Werror"]
+
+
 def test_linters_start_from_the_release_except_in_a_whole_run(repo):
     repo.set_gates(a={"run": "echo since=$SINCE >build/ran"})
     release = repo.git("rev-parse", "HEAD").strip()
@@ -268,6 +274,15 @@ def test_every_part_of_a_suite_has_a_gate(gates, target, script):
 def test_every_part_of_the_python_suite_has_a_gate(gates):
     known = runpy.run_path("tests/e2e/python/parts.py")["PARTS"]
     assert set(known) <= list_parts(gates, "python")
+
+
+def test_every_program_is_in_a_suite_that_always_runs(gates):
+    def list_programs(suite):
+        return set(subprocess.check_output(["make", "-s", "list-tests", f"SUITE={suite}"], text=True).split())
+
+    assert list_programs("quick") | list_programs("long") == list_programs("all")
+    assert list_programs("quick") & list_programs("long") == {"unit/test_sim"}
+    assert {"make test", "make test-long"} <= {gate.command for gate in gates if gate.when is table.When.ALWAYS}
 
 
 def test_every_release_has_its_gates(gates):
