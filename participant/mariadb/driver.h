@@ -138,6 +138,7 @@ struct rm_mariadb_request {
     char *cast_sql; /* owned; replaces the statement's text (placeholders.h), unless it is NULL */
     bool statement_sent;
     unsigned sets; /* result sets that the statement has returned so far */
+    bool yielded;  /* the present call has ended, and the next turn of the loop handles its result */
 };
 
 /* The memory of a prepared statement; see query.c. */

@@ -28,6 +28,8 @@ enum {
     BIND_ROOM = 128,
     ROW_MAX_BYTES = ROWS_LIMIT + (1 << 20), /* bytes that the library may read for a row */
     ROW_LARGE = 1 << 20,
+    /* A connection fetches rows for this long before it lets the loop run. */
+    TURN_NS = 5000000,
     NET_FULL = 1, /* the value of NET.error if the buffer can't grow; 2: the connection has failed */
 };
 
@@ -656,10 +658,20 @@ static bool io_fetches(const struct rm_mariadb_conn *c)
     return c->call == RM_MARIADB_FETCH || c->call == RM_MARIADB_STMT_FETCH;
 }
 
+/* Whether the fetch that has just ended returned a row. After an error, the socket may be closed. */
+static bool io_has_row(const struct rm_mariadb_conn *c)
+{
+    return c->call == RM_MARIADB_FETCH ? c->row != NULL : c->status == 0 || c->status == MYSQL_DATA_TRUNCATED;
+}
+
 /* Runs the request until it ends or must wait. `status` has the MYSQL_WAIT_* events that the present call waits
- * for, or is 0 if that call has ended. */
+ * for, or is 0 if that call has ended.
+ *
+ * It also yields between rows, because the library never waits if the server is faster than the agent. It then
+ * watches for a writable socket, since the remaining rows may all be in the library's buffer. */
 static void io_advance(struct rm_mariadb_conn *c, int status)
 {
+    uint64_t end_ns = uv_hrtime() + TURN_NS;
     enum rm_mariadb_call next;
 
     while (status == 0) {
@@ -673,6 +685,9 @@ static void io_advance(struct rm_mariadb_conn *c, int status)
             return;
         }
         status = io_start(c, next);
+        c->request.yielded = status == 0 && io_fetches(c) && uv_hrtime() > end_ns && io_has_row(c);
+        if (c->request.yielded)
+            status = MYSQL_WAIT_WRITE;
     }
     if (io_fetches(c) && rm_mariadb_result_limit_fills_memory(c, c->my->net.max_packet))
         rm_conn_close(&c->base, TX_ETOOBIG, RM_MEMORY_TEXT);
@@ -699,7 +714,7 @@ static void io_ready(uv_poll_t *handle, int status, int events)
     else if (c->call == RM_MARIADB_CONNECT && c->connected != NULL) /* connected without waiting */
         io_advance(c, 0);
     else if (c->call != RM_MARIADB_NOTHING)
-        io_advance(c, io_continue(c, ready));
+        io_advance(c, c->request.yielded ? 0 : io_continue(c, ready));
     else
         io_advance(c, io_start(c, io_first(c)));
 }

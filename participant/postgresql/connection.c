@@ -7,10 +7,10 @@
 #include <string.h>
 #include <sys/ioctl.h>
 
-#include "libtx/shared/daemon/tcp_idle.h"
 #include "libtx/shared/db/postgresql.h"
 #include "libtx/shared/util/memory.h"
 #include "participant/postgresql/driver.h"
+#include "participant/postgresql/input.h"
 #include "participant/postgresql/watch.h"
 
 enum {
@@ -28,18 +28,13 @@ enum {
  * closed. As soon as it knows the size of a row, it allocates memory for all of it. The functions here notice
  * that before the memory is filled. After a large row within the limit, the connection is not reused. */
 
-/* Returns how many bytes the connection has received. A Unix socket has no such counter, so each call adds
- * the bytes that are waiting to be read. */
-static uint64_t received(struct pg_conn *c)
+/* Returns how many bytes the connection has received, including those that wait in its socket. */
+static uint64_t received(const struct pg_conn *c)
 {
-    struct silence s;
     int waiting = 0;
 
-    if (silence_of(c->base.fd, &s))
-        return s.bytes;
     (void)ioctl(c->base.fd, FIONREAD, &waiting);
-    c->waited += (uint64_t)waiting;
-    return c->waited;
+    return c->read_bytes + (uint64_t)waiting;
 }
 
 static bool brings_rows(const struct pg_conn *c)
@@ -236,7 +231,7 @@ static void conn_read(struct pg_conn *c)
         rm_conn_close(&c->base, TX_ETOOBIG, RM_LARGE_ROW_TEXT);
         return;
     }
-    if (!PQconsumeInput(c->pg)) {
+    if (!pg_input_consume(c->pg, &c->read_bytes)) {
         /* Results that arrived before the connection closed may include the outcome, so take them first. */
         if (!c->in_flight || PQisBusy(c->pg)) {
             rm_conn_lost(&c->base, "connection lost");

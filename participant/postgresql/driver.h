@@ -203,8 +203,9 @@ struct pg_conn {
     struct pg_cache cache;
     struct pg_reply reply;
     /* Totals of the bytes received on the connection, for measuring the size of a row: when the statement
-     * began, at its last result, and now. `waited` is kept only for a Unix socket. */
-    uint64_t statement_at, result_at, waited;
+     * began, and at its last result. */
+    uint64_t statement_at, result_at;
+    uint64_t read_bytes;             /* the total that libpq has read from the socket */
     size_t blocks;                   /* memory_large_blocks() before input was read, plus 1; 0: not measured */
     bool has_large_buffer;           /* libpq's input buffer has grown for a large row */
     bool sent_large;                 /* libpq's output buffer has grown for a large statement */

@@ -8,15 +8,14 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "participant/postgresql/input.h"
 #include "tests/lib/banks_kit.h"
 #include "tests/lib/tcp_proxy.h"
 
 #ifdef __SANITIZE_ADDRESS__ /* AddressSanitizer holds on to 256 MiB of freed memory */
 enum { PEAK_MIB = 512, RESTING_MIB = 512 };
 #else
-/* A fast server may send a whole oversized row before the agent notices. The peak allows for that row, but no
- * copy. */
-enum { PEAK_MIB = 400, RESTING_MIB = 40 };
+enum { PEAK_MIB = 100, RESTING_MIB = 40 };
 #endif
 
 enum {
@@ -143,9 +142,29 @@ static void refuse_row(int bank, const char *sql, int n)
 TEST(test_a_row_that_is_too_large)
 {
     refuse_row(0, "SELECT repeat('x', 300000000)", 0);
+    /* The small row hides that libpq has allocated room for the next one. */
+    refuse_row(0, "SELECT repeat('x', n) FROM unnest(ARRAY[1, 300000000]) AS n", 0);
     refuse_row(1, "SELECT repeat('x', 300000000)", 0);
     refuse_row(1, "SELECT repeat('x', ?)", 1);
     kit_assert_sound(&kit);
+}
+
+/* The pauses let the server fill the socket. The total shows that no read of libpq escapes the limit. */
+TEST(test_libpq_reads_a_row_in_portions)
+{
+    PGconn *conn = kit_connect(&kit, 0);
+    uint64_t total = 0;
+
+    assert_true(PQsendQuery(conn, "SELECT repeat('x', 20000000)"));
+    while (PQisBusy(conn)) {
+        uint64_t before = total;
+
+        world_sleep_ms(2);
+        assert_true(pg_input_consume(conn, &total));
+        assert_true(total - before <= PG_INPUT_MAX_BYTES);
+    }
+    assert_true(total > 20000000);
+    PQfinish(conn);
 }
 
 /* The second answer is ready while the agent still sends the first on the same connection. */

@@ -18,6 +18,15 @@ struct mallinfo2 mallinfo2(void)
     return (struct mallinfo2){.hblkhd = in_use};
 }
 
+static uint64_t step_ns; /* how far the clock moves each time it is read */
+
+uint64_t uv_hrtime(void)
+{
+    static uint64_t now_ns;
+
+    return now_ns += step_ns;
+}
+
 static const char *answer_rows(const char *sql)
 {
     return *sql == 'S' ? next_rows : *sql == 'D' ? "=DISCARD ALL" : "=0";
@@ -27,7 +36,7 @@ static const char *answer_rows(const char *sql)
 static bool is_too_large(struct pg_conn *c, uint64_t bytes)
 {
     rm_pg_result_limit_reset(c);
-    c->waited += bytes;
+    c->read_bytes += bytes;
     return rm_pg_result_limit_row_too_large(c);
 }
 
@@ -150,6 +159,38 @@ TEST(test_many_rows)
     play(&kit_pg, &many);
     play(&kit_mariadb, &many);
     play(&kit_mariadb, &(struct large_case){end - 1600, MEMORY_MOST + 1, "too little memory", true, false});
+}
+
+/* Returns how many turns of the loop MariaDB's driver takes for five rows that arrive together. */
+static unsigned count_turns(bool has_values, uint64_t row_ns)
+{
+    const struct rm_statement s = {.text = has_values ? "SELECT ?" : "SELECT 1",
+                                   .n_values = has_values,
+                                   .values = (const char *const[]){"1"}};
+    struct rm_branch *w;
+    unsigned turns = 0;
+
+    kit_begin(&k, &kit_mariadb, 4, NULL);
+    k.answer = answer_rows;
+    next_rows = "(1)(2)(3)(4)(5)";
+    w = kit_work(&k);
+    step_ns = row_ns;
+    assert_int_equal(kit_ops->exec(w, &s, kit_rows, &k, &k.e), TX_OK);
+    for (; *k.cells == '\0' && turns < 1000; turns++) {
+        uv_run(&k.loop, UV_RUN_NOWAIT);
+        kit_fire();
+    }
+    step_ns = 0;
+    kit_assert_has(k.cells, "1 2 3 4 5");
+    kit_end(&k);
+    kit_ops->end(w);
+    return turns;
+}
+
+TEST(test_the_loop_runs_between_slow_rows)
+{
+    assert_int_equal(count_turns(false, 1000000000), count_turns(false, 0) + 5);
+    assert_int_equal(count_turns(true, 1000000000), count_turns(true, 0) + 5);
 }
 
 static struct rm_branch *read_large_row(const char *report, const char *expected)
