@@ -179,7 +179,8 @@ static void report_failover(struct story *s)
     say(s, "  in flight: %zu committed, %zu rolled back, %zu unknown", f->in_flight[DEMO_COMMITTED],
         f->in_flight[DEMO_ROLLED_BACK], f->in_flight[DEMO_UNKNOWN]);
     watch_until(s, old_branches_are_finished, "the new leader to finish the prepared branches");
-    say(s, "  left in doubt in the databases: %lld", f->left_prepared);
+    say(s, "  left in doubt in the databases, %" PRIu64 " ms after the kill: %lld",
+        (transfer_now_us() - f->killed_us) / 1000, f->left_prepared);
 }
 
 static void kill_leader(struct story *s)
