@@ -5,7 +5,7 @@ from machine import Machine
 def test_clang_19_has_no_warnings(machine: Machine) -> None:
     # The bindings' C files need their languages' headers.
     machine.run('''sources=$(find * -name '*.c' | grep -vE '(^|/)(go|java|node)/')
-        make --keep-going --silent V=test CC=clang-19 CFLAGS=-fsyntax-only WERROR=-Werror \
+        make --keep-going --silent V=test CC=clang-19 CFLAGS='-fsyntax-only -Ilibtx' WERROR=-Werror \
             $(sed 's|^|build/test/|; s|c$|o|' <<<"$sources")''')
 
 
