@@ -48,8 +48,12 @@ all: binaries
 # Compile these two even if nothing links them, because `make lint` reads the object of each file.
 all: $(call obj,coordinator/raft/probe/main.c libtx/packaging/dist/plugin_dir.c)
 # Everything but the man pages, which need lowdown.
-binaries: $(PROGRAMS) $(LIBS) $(EXAMPLES)
-programs: $(PROGRAMS)
+binaries: check-libraries $(PROGRAMS) $(LIBS) $(EXAMPLES)
+programs: check-libraries $(PROGRAMS)
+
+check-libraries:
+	@pkg-config --exists --print-errors --short-errors $(PACKAGES) hiredis || \
+	  { echo 'Some libraries are missing. Run "make deps" first.' >&2; false; }
 
 deps:
 	@tests/tools/install-deps
@@ -207,7 +211,7 @@ RAFT_LIBS   := $(if $(RAFT_SOURCE)$(wildcard $(OWN_RAFT))$(filter raft,$(MAKECMD
 raft: $(OWN_RAFT)
 # Force the rule if the file is missing, because .SECONDARY would skip it while the objects are up to date.
 .PHONY: $(filter-out $(wildcard $(OWN_RAFT)),$(OWN_RAFT))
-$(OWN_RAFT): libtx/packaging/raft/build
+$(OWN_RAFT): libtx/packaging/raft/build | $(if $(wildcard $(OWN_RAFT)),,check-libraries)
 	$(say) CC $@
 	$(Q)CC='$(CC)' AR='$(AR)' $< $(@D)
 
@@ -369,5 +373,5 @@ help: ; @:$(info $(HELP))
 
 -include $(shell find $(B) -name '*.d' 2>/dev/null)
 
-.PHONY: all binaries programs raft check-raft deps dev-deps install install-core uninstall install-python uninstall-python deb wheel node-files jar-library jar-files jar dist image systemd-score clean help
+.PHONY: all binaries programs raft check-libraries check-raft deps dev-deps install install-core uninstall install-python uninstall-python deb wheel node-files jar-library jar-files jar dist image systemd-score clean help
 .SECONDARY:

@@ -48,6 +48,12 @@ def test_a_bad_source_leaves_nothing(machine: Machine, source: str, cause: str) 
     assert machine.run("ls build/raft") == ""
 
 
+def test_missing_libraries_stop_the_build_before_the_download(machine: Machine) -> None:
+    serve(machine, "/missing", "/missing")
+    output = machine.run("PKG_CONFIG_LIBDIR=/missing make", fails=True)
+    assert 'Run "make deps" first' in output and "downloading" not in output
+
+
 def test_the_client_library_needs_no_libraft(machine: Machine) -> None:
     machine.offer_raft("0.15.0")
     assert "raft/build" in machine.run("make --dry-run programs")
