@@ -16,6 +16,7 @@
 #include "coordinator/raft/transport.h"
 #include "libtx/shared/util/buf.h"
 #include "tests/lib/test.h"
+#include "tests/lib/until.h"
 
 enum { PATIENCE_MS = 5000 };
 
@@ -40,6 +41,14 @@ static unsigned ports;
 static bool secured;
 static const uint8_t *revoked; /* a key that no node trusts */
 static bool renewed;           /* all keys count as belonging to the same node */
+
+static uint64_t stopped_ms; /* the time at which the transport's clock stands; 0: it runs */
+
+/* Replaces libuv's function for the transport. The loop's timers do not call it, and so keep running. */
+uint64_t uv_now(const uv_loop_t *handle)
+{
+    return stopped_ms != 0 ? stopped_ms : handle->time;
+}
 
 /* Trusts every key except the revoked one. */
 static bool on_accept(void *ctx, const uint8_t key[KEY_SIZE])
@@ -142,6 +151,7 @@ FIXTURE(set_up)
     identity_generate(&c.identity);
     revoked = NULL;
     renewed = false;
+    stopped_ms = 0;
     uv_loop_init(&loop);
     node_listen(&a, 1);
     node_listen(&b, 2);
@@ -205,21 +215,19 @@ TEST(test_burst)
 {
     static uint8_t data[512 << 10];
     const unsigned n = 24;
-    unsigned arrived = 0;
+    unsigned before;
 
+    /* Stop the clock, because on a busy machine the transport would drop the burst's end as stale. */
+    stopped_ms = uv_now(&loop);
     send_until_heard(&a, &b, b.address, "hello");
-    /* A busy machine can delay a burst until the transport drops its end as stale. One must arrive whole. */
-    for (int burst = 0; arrived < n; burst++) {
-        unsigned before = b.received;
-
-        if (burst == 10)
-            fail_msg("%u of %u messages have come", arrived, n);
-        for (unsigned i = 0; i < n; i++)
-            transport_send(a.peers, b.id, b.address, data, sizeof data);
-        for (int i = 0; i < PATIENCE_MS && b.received < before + n; i++)
-            turn();
-        arrived = b.received - before;
-    }
+    transport_send(a.peers, b.id, b.address, "last", 4);
+    UNTIL (strcmp(b.last, "last") == 0, 12 * PATIENCE_MS)
+        turn();
+    before = b.received;
+    for (unsigned i = 0; i < n; i++)
+        transport_send(a.peers, b.id, b.address, data, sizeof data);
+    UNTIL (b.received == before + n, 12 * PATIENCE_MS)
+        turn();
     assert_int_equal(b.last_len, sizeof data);
     assert_true(transport_traffic(a.peers).sent_messages >= n);
     assert_true(transport_traffic(b.peers).received_messages >= n);
