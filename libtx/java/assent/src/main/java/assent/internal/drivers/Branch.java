@@ -246,9 +246,8 @@ public final class Branch {
     <T> T pass(Risk risk, SqlCall<T> call) throws SQLException {
         enter();
         try {
-            T result = call.run();
-            announcer.noteDriversWork(risk != Risk.DESCRIBES);
-            return result;
+            announcer.begin();
+            return call.run();
         } catch (SQLException e) {
             throw faults.judge(e, risk, List.of());
         } finally {
@@ -304,14 +303,12 @@ public final class Branch {
             } catch (SQLException e) {
                 noteResult(scripts, mark, true);
                 probe.noteFailure(e);
-                announcer.noteFailure(e);
                 throw faults.judge(e, Risk.EXECUTES, scripts);
             } catch (RuntimeException | Error e) {
                 faults.noteCrash(e);
                 throw e;
             }
             noteResult(scripts, mark, false);
-            announcer.noteSuccess();
             checkNotEnded();
             return result;
         } finally {
@@ -371,6 +368,7 @@ public final class Branch {
             announce(scripts);
         } else {
             checkNotEnded(); // Check first, because the driver would begin a new transaction.
+            announcer.begin();
             announcer.announce(scripts);
         }
     }

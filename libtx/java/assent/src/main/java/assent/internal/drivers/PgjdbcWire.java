@@ -13,7 +13,6 @@ import java.util.List;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.TimeUnit;
-import java.util.concurrent.locks.LockSupport;
 import java.util.function.Consumer;
 import org.postgresql.core.BaseConnection;
 import org.postgresql.core.Field;
@@ -32,8 +31,8 @@ import org.postgresql.util.PSQLException;
 import org.postgresql.util.PSQLWarning;
 
 /**
- * pgjdbc. Autocommit is off throughout, so the driver sends BEGIN with the first statement. Assent's SQL goes straight
- * to the driver's executor, which then adds no BEGIN and caches nothing.
+ * pgjdbc. Autocommit is off throughout, because cursors and large objects need that. Assent's SQL goes straight to the
+ * driver's executor, which then adds no BEGIN and caches nothing.
  */
 final class PgjdbcWire implements Wire {
     private static final long CANCEL_WAIT_MS = 1000;
@@ -48,10 +47,7 @@ final class PgjdbcWire implements Wire {
     private final QueryExecutor executor;
     private final boolean hadAutoCommit;
     private final AutoSave ownAutoSave;
-    private final boolean wasReadOnly;
     private String modes = ""; // of the transaction, each after a space
-    private PgjdbcBegin begin; // null unless there is an isolation level
-    private volatile boolean leavesBeginToDriver; // until the next request of Assent's own
     private volatile Consumer<String> debugListener;
 
     private PgjdbcWire(BaseConnection connection) throws SQLException {
@@ -59,7 +55,6 @@ final class PgjdbcWire implements Wire {
         this.executor = connection.getQueryExecutor();
         this.hadAutoCommit = connection.getAutoCommit();
         this.ownAutoSave = connection.getAutosave();
-        this.wasReadOnly = connection.isReadOnly();
     }
 
     /** Returns null for another driver. */
@@ -153,39 +148,22 @@ final class PgjdbcWire implements Wire {
     /** Gives the branch its modes. It includes a read-only pool's, which the driver applies only to its own BEGIN. */
     @Override
     public void afterBegin(String isolation, boolean isReadOnly) throws SQLException {
-        leavesBeginToDriver = true;
         modes = isReadOnly || isReadOnly() ? " READ ONLY" : "";
         if (isolation != null) {
             modes = " ISOLATION LEVEL " + isolation + modes;
         }
-        if (modes.isEmpty()) {
-            return;
-        }
-        if (!isIdle()) {
+        if (!modes.isEmpty() && !isIdle()) {
             execute("SET TRANSACTION" + modes);
-        } else if (!leaveModesToDriver(isolation != null)) {
-            execute("BEGIN" + modes);
         }
-    }
-
-    /** Makes the driver's BEGIN carry the modes. Returns false if it cannot, as with readOnlyMode=ignore. */
-    private boolean leaveModesToDriver(boolean hasIsolation) throws SQLException {
-        if (hasIsolation) {
-            begin = new PgjdbcBegin(executor);
-            return PATCHES.isTested() && begin.replace("BEGIN" + modes);
-        }
-        connection.setReadOnly(true);
-        return isReadOnly();
     }
 
     @Override
-    public void executeInside(String sql) throws SQLException {
-        execute(isIdle() ? "BEGIN" + modes + "; " + sql : sql);
+    public void begin() throws SQLException {
+        execute("BEGIN" + modes);
     }
 
     @Override
     public Link.Done execute(String sql) throws SQLException {
-        leavesBeginToDriver = false;
         PreferQueryMode ownMode = executor.getPreferQueryMode();
         FirstValue result = new FirstValue();
         setMode(PreferQueryMode.SIMPLE);
@@ -263,10 +241,6 @@ final class PgjdbcWire implements Wire {
         if (!isIdle()) {
             return false;
         }
-        if (begin != null) {
-            begin.restore();
-        }
-        connection.setReadOnly(wasReadOnly);
         connection.setAutosave(ownAutoSave);
         connection.setAutoCommit(hadAutoCommit);
         return true;
@@ -278,31 +252,15 @@ final class PgjdbcWire implements Wire {
      */
     @Override
     public void disconnect(boolean isBusy) {
-        boolean mustCancel = isBusy && awaitBegin();
-        if (mustCancel) {
+        if (isBusy) {
             CompletableFuture.runAsync(this::cancel, PooledLink.CLOSERS)
                     .completeOnTimeout(null, CANCEL_WAIT_MS, TimeUnit.MILLISECONDS)
                     .join();
         }
         executor.abort();
-        if (mustCancel) {
+        if (isBusy) {
             cancel();
         }
-    }
-
-    /**
-     * Waits for the answer to BEGIN. Returns false if a cancel could still hit it, because the server would then commit
-     * the statement behind it alone.
-     */
-    private boolean awaitBegin() {
-        long startNs = System.nanoTime();
-        while (leavesBeginToDriver && PgjdbcBegin.isUnanswered(executor)) {
-            if (System.nanoTime() - startNs > TimeUnit.MILLISECONDS.toNanos(CANCEL_WAIT_MS)) {
-                return false;
-            }
-            LockSupport.parkNanos(TimeUnit.MILLISECONDS.toNanos(1));
-        }
-        return true;
     }
 
     private void cancel() {

@@ -67,7 +67,7 @@ interface Wire {
     /** Returns whether the pool has asked for a connection that only reads. */
     boolean isReadOnly() throws SQLException;
 
-    /** Returns whether the driver's own BEGIN says READ ONLY. Never waits. */
+    /** Returns whether the pool's setting makes the branch begin with READ ONLY. Never waits. */
     default boolean beginsReadOnly() {
         return false;
     }
@@ -75,16 +75,14 @@ interface Wire {
     /** Prepares the session for the branch's begin. {@code isolation} is SQL's name for the level, or null. */
     void beforeBegin(String isolation, boolean isReadOnly) throws SQLException;
 
-    /** Applies the same modes after the begin. If the session is still idle, the driver must begin with them. */
+    /** Applies the same modes after the begin. If the session is still idle, it keeps them for {@link #begin}. */
     void afterBegin(String isolation, boolean isReadOnly) throws SQLException;
 
     /** Sends SQL unchanged, and reads all its results. */
     Link.Done execute(String sql) throws SQLException;
 
-    /** Like {@link #execute}, but first begins the branch if that was left to the driver. */
-    default void executeInside(String sql) throws SQLException {
-        execute(sql);
-    }
+    /** PostgreSQL: begins the branch on a session that the backend has left idle, and waits for the answer. */
+    default void begin() throws SQLException {}
 
     /** See {@link Link#listenToDebug}. */
     default void listenToDebug(Consumer<String> listener) {}

@@ -22,7 +22,6 @@ public final class Patches {
     private final Facts.Library facts;
     private final Trial trial;
     private volatile boolean isVerified; // A class loader has only one version of a library.
-    private volatile boolean isTested;
 
     /** Finds out whether an untested version has all that Assent needs. */
     @FunctionalInterface
@@ -48,11 +47,6 @@ public final class Patches {
         return isVerified;
     }
 
-    /** Returns whether {@link #verify} has found a tested version. */
-    public boolean isTested() {
-        return isTested;
-    }
-
     /**
      * Checks the library's version, before the first use of its internals.
      *
@@ -65,8 +59,7 @@ public final class Patches {
         if (version != null && !facts.brokenBelow().isEmpty() && compare(version, facts.brokenBelow()) < 0) {
             throw refuse(version, facts.reason());
         }
-        isTested = version != null && compare(version, facts.oldest()) >= 0 && compare(version, facts.newest()) <= 0;
-        if (!isTested) {
+        if (version == null || compare(version, facts.oldest()) < 0 || compare(version, facts.newest()) > 0) {
             try {
                 trial.run();
             } catch (Exception | LinkageError e) {

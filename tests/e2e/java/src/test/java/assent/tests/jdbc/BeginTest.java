@@ -7,9 +7,8 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import assent.spring.AssentTransactionManager;
-import assent.tests.Bank;
 import assent.tests.Driver;
-import com.zaxxer.hikari.SQLExceptionOverride;
+import assent.tests.Stage;
 import jakarta.transaction.HeuristicMixedException;
 import jakarta.transaction.RollbackException;
 import java.io.ByteArrayInputStream;
@@ -17,16 +16,19 @@ import java.io.StringWriter;
 import java.sql.Connection;
 import java.sql.SQLException;
 import java.util.List;
-import java.util.concurrent.atomic.AtomicReference;
+import java.util.concurrent.atomic.AtomicInteger;
+import java.util.function.UnaryOperator;
+import javax.sql.DataSource;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.CsvSource;
 import org.junit.jupiter.params.provider.ValueSource;
 import org.postgresql.PGConnection;
-import org.postgresql.core.BaseConnection;
 import org.springframework.jdbc.core.JdbcTemplate;
+import org.springframework.jdbc.datasource.DelegatingDataSource;
 import org.springframework.transaction.support.TransactionTemplate;
 
-/** pgjdbc sends a branch's BEGIN with the first statement. */
+/** No statement runs before its branch has begun. */
 class BeginTest {
     private static final String READ = "SELECT balance FROM accounts WHERE id = 1";
     private static final String MODES =
@@ -67,16 +69,16 @@ class BeginTest {
                 enlistOther.run();
                 jdbc.queryForList(READ);
             });
-            relay.assertRequests(3, write);
+            relay.assertRequests(4, write);
             unused.assertRequests(0, write);
-            relay.assertRequests(2, read);
+            relay.assertRequests(3, read);
             unused.assertRequests(0, read);
 
             spring.setReadOnly(true);
-            relay.assertRequests(2, read);
+            relay.assertRequests(3, read);
             assertThat(relay.lastRequest).isEqualTo("Q\0\0\0\13COMMIT\0");
             spring.setIsolationLevel(Connection.TRANSACTION_SERIALIZABLE);
-            relay.assertRequests(2 + SettingsTest.ISOLATION_REQUESTS, read);
+            relay.assertRequests(3, read);
         }
     }
 
@@ -135,7 +137,7 @@ class BeginTest {
     }
 
     @Test
-    void anErrorBeforeTheBeginOnlyForbidsTheCommit() throws Exception {
+    void anErrorInTheFirstUseOnlyForbidsTheCommit() throws Exception {
         List<Use> failures = List.of(
                 c -> c.prepareStatement("SELECT ?").executeQuery(),
                 c -> c.prepareStatement("SELECT nothing").getMetaData(),
@@ -165,31 +167,78 @@ class BeginTest {
         }
     }
 
-    /** The server runs the statement that travels behind the BEGIN. A thread of the pool then closes the connection. */
+    /** A cancel leaves the session idle or in a failed transaction, depending on its moment. */
     @ParameterizedTest
-    @ValueSource(booleans = {false, true})
-    void aRefusedBeginIsAHazard(boolean isClosedFirst) throws Exception {
+    @ValueSource(strings = {"BOGUS", "BEGIN; SELECT 1 / 0"})
+    void aRefusedBeginCommitsNothing(String failing) throws Exception {
+        String message = "Q\0\0\0" + (char) (failing.length() + 5) + failing;
         try (Rig rig = new Rig(Driver.PGJDBC); Relay relay = new Relay(rig.pool)) {
-            AtomicReference<BaseConnection> raw = new AtomicReference<>();
-            rig.pool.setExceptionOverride(new SQLExceptionOverride() {
-                @java.lang.Override
-                public Override adjudicate(SQLException error) {
-                    if (!isClosedFirst) {
-                        return Override.DO_NOT_EVICT;
-                    }
-                    raw.get().getQueryExecutor().close();
-                    return Override.CONTINUE_EVICT;
+            for (Use use : FIRST_USES) {
+                rig.manager.begin();
+                Connection connection = rig.source.getConnection();
+                relay.edit = request -> request.replace("Q\0\0\0\12BEGIN", message);
+                assertThatThrownBy(() -> use.on(connection)).isInstanceOf(SQLException.class);
+                assertThatThrownBy(rig::transfer).isInstanceOf(SQLException.class);
+                relay.edit = request -> request;
+                if (!failing.startsWith("BEGIN")) {
+                    connection.rollback(connection.setSavepoint());
+                    rig.transfer();
                 }
-            });
-            try (Connection pooled = rig.pool.getConnection()) {
-                raw.set(pooled.unwrap(BaseConnection.class));
+                assertThat(rig.assertCannotCommit().mayBeCommitted()).isFalse();
             }
-            rig.manager.begin();
-            Connection connection = rig.source.getConnection();
-            relay.edit = request -> request.replace("BEGIN", "BOGUS");
-            assertRefused("2D000", () -> run(connection, Rig.DEBIT));
-            assertThatThrownBy(rig.manager::commit).isInstanceOf(HeuristicMixedException.class);
-            assertThat(rig.bank.settledBalance(1)).isEqualTo(Bank.OPENING_BALANCE - 1);
+            rig.assertRecovers();
+        }
+    }
+
+    /** A known session skips the questions of its first branch, so another request discovers the loss. */
+    @ParameterizedTest
+    @CsvSource({"PGJDBC, DEFAULT", "PGJDBC, SERIALIZABLE", "CONNECTOR_J, DEFAULT", "CONNECTOR_J, SERIALIZABLE",
+        "MARIADB, DEFAULT", "MARIADB, SERIALIZABLE"})
+    void aDeadConnectionIsRetriedAfterEveryFirstUse(Driver driver, String level) throws Exception {
+        AtomicInteger toKill = new AtomicInteger();
+        UnaryOperator<DataSource> killer = pool -> new DelegatingDataSource(pool) {
+            @Override
+            public Connection getConnection() throws SQLException {
+                Connection pooled = super.getConnection();
+                if (toKill.getAndDecrement() > 0) {
+                    kill(driver, pooled);
+                }
+                return pooled;
+            }
+        };
+        List<Use> uses = driver.choose(FIRST_USES, List.of(Connection::setSavepoint, c -> run(c, "SET @a = 1")));
+        try (Rig rig = new Rig(driver, "", killer)) {
+            TransactionTemplate spring = new TransactionTemplate(new AssentTransactionManager(rig.assent));
+            spring.setIsolationLevelName("ISOLATION_" + level);
+            rig.assertRecovers();
+            for (Use use : uses) {
+                toKill.set(2); // a known session, then a new one
+                rig.assent.retry(3, () -> spring.execute(status -> {
+                    try {
+                        use.on(rig.source.getConnection());
+                        return rig.transfer();
+                    } catch (Exception e) {
+                        throw new IllegalStateException(e);
+                    }
+                }));
+            }
+            rig.assertMoved(1 + uses.size());
+        }
+    }
+
+    private static void kill(Driver driver, Connection pooled) throws SQLException {
+        String id = ask(pooled, driver.choose("SELECT pg_backend_pid()", "SELECT CONNECTION_ID()"));
+        driver.bank().execute(driver.choose("SELECT pg_terminate_backend(" + id + ")", "KILL " + id));
+        Stage.eventually("the session is over", () -> driver.bank().ask("SELECT count(*) FROM "
+                + driver.choose("pg_stat_activity WHERE pid = ", "information_schema.processlist WHERE id = ") + id)
+                == 0);
+    }
+
+    @Test
+    void theFirstStatementMaySetTheIsolationLevel() throws Exception {
+        try (Rig rig = new Rig(Driver.PGJDBC)) {
+            assertThat(findModes(rig, c -> run(c, "SET TRANSACTION ISOLATION LEVEL SERIALIZABLE"), false, false))
+                    .isEqualTo("serializable, off");
         }
     }
 

@@ -31,9 +31,6 @@ import org.springframework.jdbc.datasource.DelegatingDataSource;
 /** The settings of pools, drivers and transactions. */
 @Tag("mysql")
 class SettingsTest {
-    /** What an isolation level costs on PostgreSQL. */
-    static final int ISOLATION_REQUESTS = Runtime.version().feature() > 25 ? 1 : 0;
-
     private static final String READ = "SELECT balance FROM accounts WHERE id = 2";
 
     @ParameterizedTest
@@ -254,9 +251,9 @@ class SettingsTest {
     @EnumSource(Driver.class)
     void aTransferTakesNoNeedlessRequests(Driver driver) throws Exception {
         try (Rig rig = new Rig(driver); Relay relay = new Relay(rig.pool)) {
-            int usual = driver != Driver.PGJDBC && Stage.isMySql() ? 6 : driver.choose(3, 4);
+            int usual = driver != Driver.PGJDBC && Stage.isMySql() ? 6 : 4;
             assertRequests(rig, relay, usual, () -> {});
-            assertRequests(rig, relay, usual + driver.choose(ISOLATION_REQUESTS, 1),
+            assertRequests(rig, relay, usual + driver.choose(0, 1),
                     () -> rig.assent.transaction().setIsolation(Connection.TRANSACTION_READ_COMMITTED));
         }
     }

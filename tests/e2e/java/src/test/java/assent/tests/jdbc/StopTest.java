@@ -12,7 +12,6 @@ import java.sql.SQLException;
 import java.sql.Statement;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.FutureTask;
-import java.util.concurrent.atomic.AtomicBoolean;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
@@ -23,7 +22,6 @@ import org.junit.jupiter.params.provider.ValueSource;
 @Tag("mysql")
 class StopTest {
     private static final int TIMEOUT_SECONDS = 2;
-    private static final String CANCEL_REQUEST = "\4\322\26\56";
 
     /** The first transfer opens the connections. A slow machine may still reach the timeout before the work. */
     private static void assertTimesOut(Rig rig, Work work) throws Exception {
@@ -120,28 +118,24 @@ class StopTest {
         }
     }
 
-    /** After a cancelled BEGIN, the server would commit the statement behind it. */
     @Test
-    void noCancelCanHitTheDriversBegin() throws Exception {
+    void theEndStopsAnUnansweredBegin() throws Exception {
         CompletableFuture<Void> isHeld = new CompletableFuture<>();
         CompletableFuture<Void> mayPass = new CompletableFuture<>();
-        AtomicBoolean isCancelled = new AtomicBoolean();
         try (Rig rig = new Rig(Driver.PGJDBC); Relay relay = new Relay(rig.pool)) {
             rig.manager.begin();
-            Statement statement = rig.source.getConnection().createStatement();
+            Connection connection = rig.source.getConnection();
             relay.edit = request -> {
-                isCancelled.compareAndSet(false, request.contains(CANCEL_REQUEST));
                 if (request.contains("BEGIN") && isHeld.complete(null)) {
                     mayPass.join();
                 }
                 return request;
             };
-            FutureTask<Boolean> debit = new FutureTask<>(() -> statement.execute(Rig.DEBIT));
+            FutureTask<Boolean> debit = new FutureTask<>(() -> connection.createStatement().execute(Rig.DEBIT));
             new Thread(debit).start();
             isHeld.join();
             rig.assertCannotCommit();
             assertThatThrownBy(debit::get).hasCauseInstanceOf(SQLException.class);
-            assertThat(isCancelled).isFalse();
             mayPass.complete(null);
             rig.assertRecovers();
         } finally {
