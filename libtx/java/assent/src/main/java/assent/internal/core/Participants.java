@@ -7,6 +7,7 @@ import assent.internal.backend.Errors;
 import assent.internal.backend.Link;
 import assent.internal.backend.Txn;
 import assent.internal.drivers.Branch;
+import assent.internal.drivers.Independents;
 import assent.internal.drivers.Owner;
 import assent.internal.rules.Gate;
 import assent.internal.rules.Pools;
@@ -34,6 +35,7 @@ final class Participants implements Owner {
     private final SharedBackend backend;
     private final Txn txn;
     private final boolean isJoined;
+    private final boolean isBegunByLibrary = Independents.isCaller();
     private final Duration timeout;
     private final long deadlineNs;
     private final Gate gate;
@@ -373,6 +375,11 @@ final class Participants implements Owner {
     @Override
     public int isolation() {
         return isolation;
+    }
+
+    @Override
+    public boolean isBegunByLibrary() {
+        return isBegunByLibrary;
     }
 
     @Override

@@ -56,6 +56,9 @@ public final class EnlistingDataSource implements DataSource, AutoCloseable {
         if (owner.isEmpty()) {
             return Outsider.wrap(pool.getConnection(), new Origin(resource, pool), owners);
         }
+        if (!owner.get().isBegunByLibrary() && Independents.isCaller()) {
+            return Outsider.wrapForLibrary(pool.getConnection(), new Origin(resource, pool), owners);
+        }
         try {
             return owner.get().connect(resource, pool);
         } catch (AssentException e) {

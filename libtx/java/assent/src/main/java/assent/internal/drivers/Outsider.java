@@ -28,14 +28,16 @@ final class Outsider implements InvocationHandler {
         final Connection pooled;
         final Origin origin;
         final Owners owners;
+        final boolean isForLibrary;
         final Runs.Session session = new Runs.Session();
         // After a refusal, close() evicts the connection, because the statement may have been a clean-up.
         volatile boolean hasRefused;
 
-        Loan(Connection pooled, Origin origin, Owners owners) {
+        Loan(Connection pooled, Origin origin, Owners owners, boolean isForLibrary) {
             this.pooled = pooled;
             this.origin = origin;
             this.owners = owners;
+            this.isForLibrary = isForLibrary;
         }
     }
 
@@ -47,8 +49,16 @@ final class Outsider implements InvocationHandler {
     }
 
     static Connection wrap(Connection pooled, Origin origin, Owners owners) {
-        Outsider connection = new Outsider(pooled, null, new Loan(pooled, origin, owners), null);
-        return (Connection) connection.createProxy(Connection.class);
+        return wrap(new Loan(pooled, origin, owners, false));
+    }
+
+    private static Connection wrap(Loan loan) {
+        return (Connection) new Outsider(loan.pooled, null, loan, null).createProxy(Connection.class);
+    }
+
+    /** Like {@link #wrap}, but the {@link Independents} may use the connection during a transaction. */
+    static Connection wrapForLibrary(Connection pooled, Origin origin, Owners owners) {
+        return wrap(new Loan(pooled, origin, owners, true));
     }
 
     private Object createProxy(Class<?> type) {
@@ -114,7 +124,7 @@ final class Outsider implements InvocationHandler {
 
     private void checkNoTransaction() throws SQLException {
         Optional<? extends Owner> owner = loan.owners.findOwner();
-        if (owner.isPresent()) {
+        if (owner.isPresent() && !(loan.isForLibrary && Independents.isRunning())) {
             SQLException refusal = Refusals.of(Refusals.INVALID_STATE, loan.origin.resource(), "this connection was "
                     + "borrowed outside of the transaction, so its work would commit alone; call getConnection() after "
                     + "the begin");

@@ -35,6 +35,9 @@ public interface Owner {
     /** Returns a constant of {@link Connection}; {@code TRANSACTION_NONE} leaves each session its own level. */
     int isolation();
 
+    /** Returns whether one of the {@link Independents} has begun the transaction, and so works in it. */
+    boolean isBegunByLibrary();
+
     /** Returns whether the databases must refuse writes. */
     boolean isReadOnly();
 

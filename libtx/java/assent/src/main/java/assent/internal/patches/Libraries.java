@@ -6,6 +6,8 @@ public final class Libraries {
     public static final boolean HAS_CONNECTOR_J = has("com.mysql.cj.jdbc.JdbcConnection");
     public static final boolean HAS_MARIADB = has("org.mariadb.jdbc.Connection");
     public static final boolean HAS_HIKARI = has("com.zaxxer.hikari.HikariDataSource");
+    public static final boolean HAS_INDEPENDENTS =
+            has("org.jobrunr.storage.StorageProvider") || has("net.javacrumbs.shedlock.core.LockProvider");
     public static final boolean HAS_OPENTELEMETRY = has("io.opentelemetry.api.GlobalOpenTelemetry");
     public static final boolean HAS_OPENTELEMETRY_AGENT = has("io.opentelemetry.javaagent.OpenTelemetryAgent");
 

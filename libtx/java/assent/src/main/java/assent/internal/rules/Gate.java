@@ -111,8 +111,9 @@ public final class Gate {
     /** Halts the transaction, because the program has tried to end it. {@code cause} may be null. */
     public AssentException refuseEnd(String resource, String means, Throwable cause) {
         return halt(new AssentException(Code.ROLLED_BACK, "rolled back, because the program tried to end the "
-                + "transaction on " + resource + " with " + means + "; " + LEAVE_THE_END, Blame.on(resource), "",
-                cause));
+                + "transaction on " + resource + " with " + means + "; " + LEAVE_THE_END + ". If a library must "
+                + "commit by itself, call it while the transaction is suspended, as with Propagation.NOT_SUPPORTED",
+                Blame.on(resource), "", cause));
     }
 
     /** Halts the transaction after an end that a statement's text has hidden. {@code cause} may be null. */

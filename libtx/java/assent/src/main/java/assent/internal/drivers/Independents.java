@@ -1,0 +1,47 @@
+package assent.internal.drivers;
+
+import assent.internal.patches.Libraries;
+import java.lang.reflect.InvocationHandler;
+import java.lang.reflect.Proxy;
+import java.sql.Wrapper;
+import java.util.List;
+
+/**
+ * Recognizes the libraries that commit their own connections. Only the stack shows them in time: until its commit(),
+ * such a connection gets the same calls as one that must take part in the transaction.
+ */
+public final class Independents {
+    private static final StackWalker STACK = StackWalker.getInstance(StackWalker.Option.RETAIN_CLASS_REFERENCE);
+    private static final List<String> LIBRARIES = List.of("org.jobrunr.storage.sql.",
+            "net.javacrumbs.shedlock.provider.jdbc.", "net.javacrumbs.shedlock.provider.jdbctemplate.");
+    private static final List<String> FORWARDERS =
+            List.of("assent.internal.", "assent.spring.", "org.springframework.");
+
+    /** Asks for the transaction's connection, which Spring then shares with the program. */
+    private static final String SHARER = "org.springframework.jdbc.datasource.DataSourceUtils";
+
+    private Independents() {}
+
+    /** Returns whether such a library makes the present call, directly or through Spring, routers and proxies. */
+    public static boolean isCaller() {
+        return Libraries.HAS_INDEPENDENTS && STACK.walk(frames -> frames
+                .dropWhile(frame -> isForwarder(frame.getDeclaringClass()))
+                .limit(1)
+                .anyMatch(Independents::isLibrary));
+    }
+
+    /** Returns whether this thread is anywhere inside a call of such a library's storage. */
+    static boolean isRunning() {
+        return STACK.walk(frames -> frames.anyMatch(Independents::isLibrary));
+    }
+
+    private static boolean isLibrary(StackWalker.StackFrame frame) {
+        return LIBRARIES.stream().anyMatch(frame.getClassName()::startsWith);
+    }
+
+    private static boolean isForwarder(Class<?> type) {
+        return Wrapper.class.isAssignableFrom(type) || InvocationHandler.class.isAssignableFrom(type)
+                || Proxy.isProxyClass(type)
+                || FORWARDERS.stream().anyMatch(type.getName()::startsWith) && !type.getName().equals(SHARER);
+    }
+}
