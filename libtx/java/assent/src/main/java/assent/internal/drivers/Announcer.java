@@ -1,6 +1,5 @@
 package assent.internal.drivers;
 
-import assent.internal.backend.Link;
 import assent.internal.backend.Txn;
 import assent.internal.rules.sql.Script;
 import java.sql.SQLException;
