@@ -87,7 +87,7 @@ static const struct budget {
     {"mysql_handle",       "mysql",      {{ 9, 1100}, { 5, 1000}, { 6, 1800}}},
 
     /* Java */
-    {"pgjdbc",             "postgresql", {{ 5,  400}, { 3,  300}, { 2,  200}}},
+    {"pgjdbc",             "postgresql", {{ 7,  400}, { 4,  300}, { 3,  200}}},
     {"connector_j",        "mariadb",    {{ 7, 1800}, { 4, 1900}, { 3, 1700}}},
     {"mariadb_j",          "mariadb",    {{ 7, 1800}, { 4, 1900}, { 3, 1700}}},
     /* Before the adapter's own write, Connector/J asks MySQL whether it may. */

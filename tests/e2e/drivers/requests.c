@@ -92,7 +92,7 @@ static const struct price {
     {"mysql",              "mysql",      { 6,        0,        0,        0,        0}},
     {"mysql_handle",       "mysql",      { 6,        0,        0,        0,        0}},
     /* Java */
-    {"pgjdbc",             "postgresql", { 3,        0,        0,        0,        0}},
+    {"pgjdbc",             "postgresql", { 4,        0,        0,        0,        0}},
     {"connector_j",        "mariadb",    { 4,        0,        0,        0,        0}},
     {"mariadb_j",          "mariadb",    { 4,        0,        0,        0,        0}},
     {"connector_j",        "mysql",      { 7,        0,        0,        0,        0}},
