@@ -10,7 +10,7 @@
 
 #include "libtx/shared/db/mariadb_dialect.h"
 
-enum { MARIADB_SQL_SIZE = 2560 };
+enum { MARIADB_SQL_SIZE = 2816 };
 
 struct mariadb_script {
     char sql[MARIADB_SQL_SIZE];

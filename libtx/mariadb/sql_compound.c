@@ -26,7 +26,12 @@
     "SELECT " ROLLBACKS ", IF(" HAS_CHECKS ", " UNDONE ", 0) INTO " STORED_ROLLBACKS \
     ", " STORED_UNDONE FROM_ENDS " LIMIT 1"
 
-#define STORED_TIMEOUT "@assent_wait_timeout"
+/* In a transaction, the last two settings override both wait_timeout and idle_transaction_timeout. */
+#define EACH_TIMEOUT(f)                                                                                      \
+    f("wait_timeout", "@assent_idle") ", " f("idle_write_transaction_timeout", "@assent_idle_write") ", " f( \
+        "idle_readonly_transaction_timeout", "@assent_idle_read")
+#define LIMIT_TIMEOUT(name, stored) stored " = @@" name ", @@" name " = %d"
+#define RESTORE_TIMEOUT(name, stored) "@@" name " = " stored
 
 /* The columns of SQL_BEGIN. They have NOT @@log_bin, because the server returns 0 for a plain @@log_bin next to
  * a SUM. */
@@ -209,10 +214,9 @@ static int mariadb_sql_limit_idling(const struct mariadb_facts *f, enum mariadb_
                                     size_t size)
 {
     if (f->is_kept && (which == SQL_PREPARE || which == SQL_CHECK_AND_PREPARE))
-        return snprintf(to, size, "; SET " STORED_TIMEOUT " = @@wait_timeout, SESSION wait_timeout = %d",
-                        KEEP_IDLE_S);
+        return snprintf(to, size, "; SET " EACH_TIMEOUT(LIMIT_TIMEOUT), KEEP_IDLE_S, KEEP_IDLE_S, KEEP_IDLE_S);
     if (f->is_kept && (which == SQL_XA_COMMIT || which == SQL_XA_ROLLBACK))
-        return snprintf(to, size, "; SET SESSION wait_timeout = " STORED_TIMEOUT);
+        return snprintf(to, size, "; SET " EACH_TIMEOUT(RESTORE_TIMEOUT));
     return 0;
 }
 

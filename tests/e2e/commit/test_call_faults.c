@@ -382,11 +382,43 @@ TEST(test_interrupt_leaves_a_kept_branch_to_agents)
     assert_receipts("", "b");
 }
 
+static void set_idle_timeouts(int any_s, int write_s, int read_s)
+{
+    if (!world_is_mysql())
+        world_sql(kit.bank[1],
+                  "SET GLOBAL idle_transaction_timeout = %d, GLOBAL idle_write_transaction_timeout = %d,"
+                  " GLOBAL idle_readonly_transaction_timeout = %d",
+                  any_s, write_s, read_s);
+}
+
+TEST(test_kept_connection_gets_its_timeouts_back)
+{
+    txn *t = kit_begin(caller), *joined;
+    struct step_reply r;
+
+    set_idle_timeouts(1000, 2000, 3000);
+    joined = vote_and_keep(t, "b", 0, false);
+    set_idle_timeouts(0, 0, 0);
+    assert_ok(txn_commit(t, TXN_DECISION_LOGGED, &e));
+    txn_free(t);
+    finish_kept(joined);
+    assert_receipts("", "b");
+    if (world_is_mysql() || conns[0].mariadb == NULL) /* on a stalled machine, the service has disconnected */
+        return;
+    step_execute(&conns[0], TX_QUERY,
+                 "SELECT CONCAT_WS(' ', @@wait_timeout, @@idle_transaction_timeout,"
+                 " @@idle_write_transaction_timeout, @@idle_readonly_transaction_timeout)",
+                 &r);
+    assert_string_equal(r.reply.text, "28800 1000 2000 3000");
+}
+
 /* This comes last, because the process then keeps no connection for minutes. */
 TEST(test_server_ends_the_session_of_a_frozen_service)
 {
-    txn *t = kit_begin(caller), *joined = vote_and_keep(t, "b", 0, false);
+    txn *t = kit_begin(caller), *joined;
 
+    set_idle_timeouts(1000, 2000, 3000); /* each of them overrides wait_timeout */
+    joined = vote_and_keep(t, "b", 0, false);
     assert_int_equal(tx_conn_is_kept(conns[0].conn), !world_is_mysql());
     (void)assert_commit(t, TX_OK, "");
     assert_receipts("", "b");
