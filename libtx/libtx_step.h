@@ -14,6 +14,8 @@
  *
  * - Send the SQL unchanged and without parameters. Never split a script: it first checks that the connection is
  *   still in its branch, and a stray query in between could commit half a transaction.
+ * - On PostgreSQL, send each TX_SCRIPT by the simple protocol. Never put your own BEGIN or savepoint commands
+ *   into a string with other statements, because Pgpool-II would not pass them to its standby.
  * - Bypass the driver's statement cache, because nearly every request is different.
  * - Read all results before you reply. MariaDB sends a further one after the row of a compound statement.
  * - Never judge a reply, repeat a request, or reconnect under the same tx_conn.
@@ -92,8 +94,7 @@ enum tx_ability {
  * connected (PQbackendPID(), mysql_thread_id()), or 0 if the driver hides it. Requests carry `user`. The caller
  * frees *out with tx_conn_free(). TX_EINVAL, TX_ENOMEM.
  *
- * On PostgreSQL, `backend` 0 rules out parallel commit, and costs each enlist a query. That query runs inside
- * the branch, so SET TRANSACTION can no longer change the isolation level. */
+ * On PostgreSQL, `backend` 0 rules out parallel commit, and costs each enlist up to two more requests. */
 TX_API TX_MUST_USE int tx_conn_new(tx_conn **out, enum tx_kind kind, unsigned abilities, uint64_t backend,
                                    void *user, struct tx_error *error);
 
@@ -123,10 +124,11 @@ enum txn_enlist_flag {
     /* The caller sees every statement, which saves requests and checks.
 
        PostgreSQL needs TX_SCRIPT_VALUE, an idle connection, and a driver that never reconnects by itself. Send
-       BEGIN yourself, with READ ONLY for TXN_READ_ONLY. Send it only once the first statement is announced,
-       because a branch without statements gets no COMMIT or ROLLBACK. Pass each statement to
-       tx_conn_announce(), and the status after it to tx_conn_note_result(). Run no statement during the commit
-       or rollback.
+       BEGIN yourself, with READ ONLY for TXN_READ_ONLY. Await its answer, unless the first statement is under
+       the same Sync, and pass the status after it to tx_conn_note_result(). A branch with neither that status
+       nor a statement gets no COMMIT or ROLLBACK. If BEGIN is refused, announce nothing; you may send it again.
+       Pass each statement to tx_conn_announce(), and the status after it to tx_conn_note_result(). Run no
+       statement during the commit or rollback.
 
        MariaDB and MySQL need TX_ANNOUNCES, and a driver that has not reconnected since tx_conn_new(); a reset
        is harmless. If a statement runs during the commit, announce it too. */

@@ -81,6 +81,7 @@ bool pg_branch_start(struct txn_branch *b, struct pg_command *out)
         pg_system_age(l->system, clock_now_ms());
     pg_choose_command(b, out);
     l->shortcut = out->shortcut;
+    l->must_end_standby = out->reopens;
     return true;
 }
 

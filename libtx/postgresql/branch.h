@@ -7,6 +7,7 @@
 #ifndef ASSENT_LIBTX_POSTGRESQL_BRANCH_H
 #define ASSENT_LIBTX_POSTGRESQL_BRANCH_H
 
+#include "libtx/postgresql/pgpool.h"
 #include "libtx/postgresql/shortcut.h"
 
 #define PG_ENDED_REMEDY "; leave COMMIT and ROLLBACK to libtx"
@@ -43,6 +44,8 @@ struct pg_branch {
     enum pg_shortcut shortcut; /* of the present command */
     bool must_undo;            /* a shortcut has missed, so SHORTCUT_UNDO must precede the next command */
     bool was_asked;
+    struct pgpool_probe probe;
+    bool must_end_standby; /* the present command has PGPOOL_REOPEN */
 
     enum pg_level level;   /* from OP_ASK or OP_PREPARE */
     bool confirming;       /* OP_COMMIT: committed, but the synchronous standby may not have it yet */

@@ -17,6 +17,9 @@
 
 enum { PG_BEGIN_SIZE = GID_SIZE + 64 };
 
+/* What the open query of a command is for. The first one is the command itself; see pgpool.h for the others. */
+enum pg_query_purpose { FOR_COMMAND, FOR_ROUTE, FOR_PROBE, FOR_STANDBY };
+
 struct pg_link {
     struct pg_branch branch; /* must be first */
     struct pg_watch *watch;  /* tracks the application's connection; NULL once the transaction is over */
@@ -27,6 +30,9 @@ struct pg_link {
      * NULL. */
     PGcancel *cancel;
     struct pg_query query;
+    enum pg_query_purpose purpose;
+    struct pg_response kept;  /* the command's response, during FOR_STANDBY */
+    struct pg_track track;    /* from before FOR_PROBE */
     struct pg_status *status; /* the look-up of a lost commit's outcome (OP_STATUS), or NULL */
 };
 
@@ -137,7 +143,7 @@ static bool pg_start_check(struct txn_branch *b)
         return true;
     }
     gid_format(&b->txn->id, b->number, gid);
-    snprintf(sql, sizeof sql, "SELECT " PG_MARKER_IS "'%s'", gid);
+    snprintf(sql, sizeof sql, "SELECT " PG_MARKER_IS "'%s'" PGPOOL_ON_PRIMARY, gid);
     pg_query_start(&l->query, pg_branch_conn(b), sql);
     return false;
 }
@@ -200,10 +206,9 @@ static bool pg_writes(struct txn_branch *b)
 
 static const char *pg_session(struct txn_branch *b)
 {
-    struct pg_system *system = &((struct pg_link *)b->link)->watch->system;
+    struct pg_watch *w = ((struct pg_link *)b->link)->watch;
 
-    pg_system_age(system, clock_now_ms());
-    return system->backend;
+    return pg_find_backend(&w->system, &w->session, clock_now_ms());
 }
 
 static const char *pg_identity(struct txn_branch *b)
@@ -223,6 +228,20 @@ static bool pg_is_likely_reader(struct txn_branch *b)
     return !w->track.notified && pg_expects_reader(&w->history);
 }
 
+static void pg_send_command(struct pg_link *l, const char *prefix, struct pg_command *command)
+{
+    if (l->branch.hints.has_pgpool && *command->statement == '\0')
+        strcat(command->columns, PGPOOL_ON_PRIMARY);
+    pg_query_start_command(&l->query, l->watch->conn, prefix, command);
+}
+
+static void pg_send_aside(struct pg_link *l, enum pg_query_purpose purpose, const char *sql)
+{
+    l->purpose = purpose;
+    l->track = l->watch->track;
+    pg_query_start(&l->query, l->watch->conn, sql);
+}
+
 /* Returns true if the answer is known already, so that nothing was sent. */
 static bool pg_start_command(struct txn_branch *b)
 {
@@ -238,7 +257,13 @@ static bool pg_start_command(struct txn_branch *b)
                                         .is_recovering = pg_is_recovering(w->conn),
                                         .wrote = w->track.wrote || b->wrote,
                                         .notified = w->track.notified,
-                                        .takes_shortcuts = true};
+                                        .takes_shortcuts = true,
+                                        .has_pgpool = w->session.pgpool == PGPOOL_PRESENT};
+    if (w->session.pgpool == PGPOOL_UNKNOWN && (b->op == OP_ASK || b->op == OP_PREPARE)) {
+        pg_send_aside(l, FOR_ROUTE,
+                      "SELECT " PGPOOL_ROUTE_COLUMN PGPOOL_ON_PRIMARY); /* see pg_learn_session() */
+        return false;
+    }
     if (!pg_branch_start(b, &command))
         return true;
     w->wait_has_ended = false;
@@ -247,7 +272,7 @@ static bool pg_start_command(struct txn_branch *b)
         shortcut_sql(&w->history.shortcuts, &b->txn->local_id, &command, FORM_COLUMNS, NULL, sql);
         pg_query_start(&l->query, w->conn, sql);
     } else {
-        pg_query_start_command(&l->query, w->conn, l->branch.must_undo ? SHORTCUT_UNDO : "", &command);
+        pg_send_command(l, l->branch.must_undo ? SHORTCUT_UNDO : "", &command);
     }
     return false;
 }
@@ -303,6 +328,49 @@ static void pg_take_forwarded_notice(struct pg_link *l)
     l->watch->wait_has_ended = false;
 }
 
+/* Leaves in the query's reply what counts if the operation ends here. */
+static void pg_end_aside(struct pg_link *l)
+{
+    struct pg_response *r = &l->query.reply;
+
+    if (l->purpose == FOR_STANDBY && *r->sqlstate != '\0')
+        (void)shutdown(PQsocket(l->watch->conn), SHUT_RDWR);
+    if (l->purpose == FOR_STANDBY)
+        *r = l->kept;
+    else if (l->purpose != FOR_COMMAND)
+        r->rows = false;
+    if (l->purpose == FOR_PROBE) /* its savepoint and its error are not the application's */
+        l->watch->track = l->track;
+    l->purpose = FOR_COMMAND;
+}
+
+/* Takes a query's reply, and returns true if the rules of pgpool.h have sent another one. */
+static bool pg_continue_for_pgpool(struct txn_branch *b)
+{
+    struct pg_link *l = b->link;
+    struct pgpool_probe *probe = &l->branch.probe;
+    const struct pg_response *r = &l->query.reply;
+    enum pg_query_purpose purpose = l->purpose;
+    bool has_failed = r->lost || *r->sqlstate != '\0';
+    bool ends_standby = l->branch.must_end_standby && !r->lost && pg_block_of(l->watch->conn) != BLOCK_FAILED;
+
+    pg_end_aside(l);
+    l->branch.must_end_standby = false;
+    if (ends_standby) {
+        l->kept = *r;
+        pg_send_aside(l, FOR_STANDBY, has_failed ? "ROLLBACK" : PGPOOL_COMMIT);
+        return true;
+    }
+    if (purpose == FOR_ROUTE && !has_failed)
+        pgpool_start(probe, b, &l->watch->session, r->column[0], true);
+    else if (purpose != FOR_PROBE || !pgpool_take(probe, r))
+        return false;
+    if (pgpool_sql(probe) == NULL)
+        return !pg_start_command(b);
+    pg_send_aside(l, FOR_PROBE, pgpool_sql(probe));
+    return true;
+}
+
 static bool pg_step(struct txn_branch *b)
 {
     struct pg_link *l = b->link;
@@ -315,8 +383,10 @@ static bool pg_step(struct txn_branch *b)
     if (!pg_query_step(&l->query))
         return false;
     pg_take_forwarded_notice(l);
+    if (pg_continue_for_pgpool(b))
+        return false;
     if (pg_branch_continue(b, &l->query.reply, &next)) {
-        pg_query_start_command(&l->query, pg_branch_conn(b), "", &next);
+        pg_send_command(l, "", &next);
         return false;
     }
     pg_take_reply(b);
@@ -346,6 +416,7 @@ static void pg_abandon(struct txn_branch *b)
         return;
     }
     pg_query_abandon(&l->query);
+    pg_end_aside(l);
     pg_take_forwarded_notice(l);
     pg_take_reply(b);
 }
@@ -449,23 +520,48 @@ static int pg_check_enlisted(const struct txn *t, PGconn *conn, struct pg_watch 
     return TX_OK;
 }
 
+/* Looks for Pgpool-II on an idle connection, which takes at most one request. */
+static void pg_probe_idle(const struct txn_branch *b, struct pg_watch *w, const char *route)
+{
+    struct pg_response r = {.lost = false};
+    struct pgpool_probe probe;
+    const char *sqlstate;
+    PGresult *res;
+
+    pgpool_start(&probe, b, &w->session, route, false);
+    if (pgpool_sql(&probe) == NULL)
+        return;
+    res = PQexec(w->conn, pgpool_sql(&probe));
+    sqlstate = PQresultErrorField(res, PG_DIAG_SQLSTATE);
+    pg_first_line(r.sqlstate, sizeof r.sqlstate, sqlstate);
+    r.lost = PQstatus(w->conn) != CONNECTION_OK || (sqlstate == NULL && PQntuples(res) == 0);
+    PQclear(res);
+    (void)pgpool_take(&probe, &r);
+}
+
 /* Finds out once which session the connection leads to. It asks only outside a transaction block, because a
- * query would fix the block's snapshot and isolation level. Inside one, an earlier PREPARE may have the answer.
- */
-static int pg_learn_session(struct pg_watch *w, struct tx_error *e)
+ * query would fix the block's snapshot and isolation level. Inside one, an earlier PREPARE may have the answer,
+ * and the commit looks for Pgpool-II. */
+static int pg_learn_session(const struct txn_branch *b, struct pg_watch *w, struct tx_error *e)
 {
     struct pg_backend backend;
     char why[200];
     PGresult *res;
+    bool has_row;
 
-    if (!w->session.is_known && pg_backend_parse(w->system.backend, &backend))
-        w->session = (struct pg_session){.is_known = true, .start = backend.start};
+    if (!w->session.is_known && pg_backend_parse(w->system.backend, &backend)) {
+        w->session.is_known = true;
+        w->session.start = backend.start;
+    }
     if (w->session.is_known || PQtransactionStatus(w->conn) != PQTRANS_IDLE)
         return TX_OK;
-    res = PQexec(w->conn, "SELECT " PG_SESSION_COLUMNS);
+    res = PQexec(w->conn, "SELECT " PG_SESSION_COLUMNS ", " PGPOOL_ROUTE_COLUMN PGPOOL_ON_PRIMARY);
     w->session.is_known = true;
-    if (PQntuples(res) == 1 && PQnfields(res) == 2)
+    has_row = PQntuples(res) == 1 && PQnfields(res) == 3;
+    if (has_row)
         pg_session_learn(&w->session, PQgetvalue(res, 0, 0), PQgetvalue(res, 0, 1), PQbackendPID(w->conn));
+    if (w->session.pgpool == PGPOOL_UNKNOWN)
+        pg_probe_idle(b, w, has_row ? PQgetvalue(res, 0, 2) : "");
     PQclear(res);
     if (PQstatus(w->conn) == CONNECTION_OK)
         return TX_OK;
@@ -478,6 +574,7 @@ static int pg_begin(const struct txn_branch *b, struct tx_error *e)
 {
     struct pg_watch *w = ((struct pg_link *)b->link)->watch;
     bool in_block = PQtransactionStatus(w->conn) == PQTRANS_INTRANS;
+    bool begins_alone = !in_block && w->session.pgpool == PGPOOL_PRESENT;
     char gid[GID_SIZE], sql[PG_BEGIN_SIZE], why[200];
     PGresult *res;
     int rc = TX_OK;
@@ -487,9 +584,14 @@ static int pg_begin(const struct txn_branch *b, struct tx_error *e)
         return TX_OK;
     }
     gid_format(&b->txn->id, b->number, gid);
-    snprintf(sql, sizeof sql, "%sSET LOCAL " PG_MARKER " = '%s'", in_block ? "" : "BEGIN; ", gid);
+    snprintf(sql, sizeof sql, "%sSET LOCAL " PG_MARKER " = '%s'", in_block || begins_alone ? "" : "BEGIN; ",
+             gid);
     w->saved.is_in_block = true;
-    res = PQexec(w->conn, sql);
+    res = PQexec(w->conn, begins_alone ? "BEGIN" : sql);
+    if (begins_alone && PQresultStatus(res) == PGRES_COMMAND_OK) {
+        PQclear(res);
+        res = PQexec(w->conn, sql);
+    }
     if (PQresultStatus(res) != PGRES_COMMAND_OK) {
         pg_first_line(why, sizeof why, PQerrorMessage(w->conn));
         rc = err_set(e, TX_EINVAL, "%s failed: %s", in_block ? "SET LOCAL " PG_MARKER : "BEGIN", why);
@@ -513,7 +615,7 @@ static int pg_join(struct txn *t, const char *resource, struct pg_link *l, struc
     if (run_is_working(t))
         rc = expiry_add(&t->expiry, PQsocket(l->watch->conn), e);
     if (rc == TX_OK)
-        rc = pg_learn_session(l->watch, e);
+        rc = pg_learn_session(b, l->watch, e);
     if (rc == TX_OK && run_is_working(t))
         pg_save_session(l->watch);
     if (rc == TX_OK)

@@ -8,6 +8,8 @@
 #include <string.h>
 #include <sys/socket.h>
 
+#include "libtx/postgresql/pgpool.h"
+
 static void pg_take_error(struct pg_response *r, const PGresult *res)
 {
     const char *sqlstate = PQresultErrorField(res, PG_DIAG_SQLSTATE);
@@ -44,7 +46,8 @@ static void pg_take(struct pg_response *r, PGresult *res)
         pg_take_row(r, res);
         break;
     case PGRES_COMMAND_OK:
-        snprintf(r->tag, sizeof r->tag, "%s", PQcmdStatus(res));
+        if (strcmp(PQcmdStatus(res), PGPOOL_REOPEN_TAG) != 0)
+            snprintf(r->tag, sizeof r->tag, "%s", PQcmdStatus(res));
         break;
     default:
         pg_take_error(r, res);

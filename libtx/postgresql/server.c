@@ -36,3 +36,9 @@ void pg_session_learn(struct pg_session *s, const char *pid, const char *backend
     s->is_pooled = strtol(pid, NULL, 10) != driver_pid;
     s->start = pg_backend_parse(backend, &b) ? b.start : 0;
 }
+
+const char *pg_find_backend(struct pg_system *system, const struct pg_session *session, uint64_t now_ms)
+{
+    pg_system_age(system, now_ms);
+    return session->pgpool == PGPOOL_PRESENT ? "" : system->backend;
+}

@@ -5,8 +5,8 @@
  * another one. So libtx asks again every minute. An identifier that is too old can make a branch look as if it
  * were on another server. That is reported as a hazard, never as success.
  *
- * libtx trusts the backend only if its pid is the one that the driver got when it connected. A pooler reports a
- * pid of its own, and may use another backend for the next transaction.
+ * libtx trusts the backend only if its pid is the one that the driver got when it connected. A pooler that may
+ * use another backend for the next transaction reports a pid of its own. Pgpool-II does neither; see pgpool.h.
  */
 #ifndef ASSENT_LIBTX_POSTGRESQL_SERVER_H
 #define ASSENT_LIBTX_POSTGRESQL_SERVER_H
@@ -37,15 +37,21 @@ struct pg_system_answer {
 };
 void pg_system_learn(struct pg_system *s, const struct pg_system_answer *a, int pid, uint64_t now_ms);
 
+enum pgpool_presence { PGPOOL_UNKNOWN, PGPOOL_ABSENT, PGPOOL_PRESENT };
+
 /* The connection's session, for deadlock detection. It never changes until the connection is reset. */
 struct pg_session {
     bool is_known;
     bool is_pooled; /* a pooler has given the driver a pid of its own */
     int64_t start;  /* as in struct pg_backend; 0: the role may not read it */
+    enum pgpool_presence pgpool;
 };
 
 #define PG_SESSION_COLUMNS "pg_catalog.pg_backend_pid(), " PG_BACKEND_COLUMN
 /* Reads the values of PG_SESSION_COLUMNS. */
 void pg_session_learn(struct pg_session *s, const char *pid, const char *backend, int driver_pid);
+/* Returns the backend that recovery may end after a parallel commit, or "". There is none behind Pgpool-II,
+ * which would take that end for a failure of the primary. */
+const char *pg_find_backend(struct pg_system *system, const struct pg_session *session, uint64_t now_ms);
 
 #endif

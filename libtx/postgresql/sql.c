@@ -13,6 +13,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "libtx/postgresql/pgpool.h"
 #include "libtx/txn/txn.h"
 
 /* True if the session would not hear that the server stopped waiting for its synchronous standby. */
@@ -81,7 +82,7 @@ static void pg_ask_columns(const struct pg_hints *h, bool is_only_branch, struct
 static void pg_clear_command(struct pg_command *c)
 {
     c->columns[0] = c->statement[0] = '\0';
-    c->shows_level = c->may_be_pooled = false;
+    c->shows_level = c->may_be_pooled = c->reopens = false;
     c->shortcut = SHORTCUT_NONE;
 }
 
@@ -111,6 +112,9 @@ void pg_sql(const struct txn_branch *b, enum branch_op op, const struct pg_hints
     } else {
         snprintf(out->statement, sizeof out->statement, "%s", op == OP_ROLLBACK ? "ROLLBACK" : "COMMIT");
     }
+    out->reopens = hints->has_pgpool && (op == OP_PREPARE || op == OP_COMMIT || op == OP_COMMIT_READ_ONLY);
+    if (out->reopens)
+        strcat(out->statement, PGPOOL_REOPEN);
 }
 
 /* A transaction waits for the standby only if it has written to the log. So this one creates and deletes a

@@ -31,7 +31,7 @@ enum pg_shortcut {
     SHORTCUT_NONE = SHORTCUT_KINDS,
 };
 
-enum { PG_COLUMNS_SQL_SIZE = 2048, PG_STATEMENT_SIZE = GID_SIZE + 32 };
+enum { PG_COLUMNS_SQL_SIZE = 2048, PG_STATEMENT_SIZE = GID_SIZE + 48 };
 
 /* What one operation executes, in this order. A driver decides how to send it. */
 struct pg_command {
@@ -40,6 +40,7 @@ struct pg_command {
     bool shows_level;                  /* the session's synchronous_commit, for pg_response.shown */
     enum pg_shortcut shortcut;
     bool may_be_pooled; /* the shortcut must not use a prepared statement */
+    bool reopens;       /* `statement` ends with PGPOOL_REOPEN */
 };
 
 /* What a driver knows about its connection and its transaction. */
@@ -51,6 +52,7 @@ struct pg_hints {
     bool notified;        /* it has certainly sent NOTIFY */
     bool uses_agent;      /* the agent may have to look at the server later (delegation.h) */
     bool takes_shortcuts; /* the driver can send one, and read its columns */
+    bool has_pgpool;      /* see pgpool.h */
 };
 
 /* The columns of OP_ASK. The last three are there only with pg_hints.uses_agent. The short question ends with

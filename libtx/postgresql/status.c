@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "libtx/client/rpc.h"
+#include "libtx/postgresql/pgpool.h"
 #include "libtx/postgresql/query.h"
 
 enum {
@@ -71,7 +72,7 @@ static void pg_status_ask(struct pg_status *s)
 
     snprintf(sql, sizeof sql,
              "SELECT CASE WHEN pg_catalog.pg_is_in_recovery() THEN 'recovery'"
-             " ELSE pg_catalog.pg_xact_status('%s'::pg_catalog.xid8) END, %s",
+             " ELSE pg_catalog.pg_xact_status('%s'::pg_catalog.xid8) END, %s" PGPOOL_ON_PRIMARY,
              s->xid, pg_incarnation(PQserverVersion(s->conn)));
     pg_query_start(&s->query, s->conn, sql);
 }
@@ -126,6 +127,7 @@ static bool pg_status_is_final(struct pg_status *s, enum branch_answer *answer, 
 
         s->confirming = true;
         pg_sql_confirm(s->level, &confirm);
+        strcat(confirm.columns, PGPOOL_ON_PRIMARY);
         pg_query_start_command(&s->query, s->conn, "", &confirm);
         return false;
     }

@@ -115,6 +115,15 @@ static void steps_end_delegation(struct txn_branch *b, enum branch_answer answer
 
 /* Commands */
 
+void steps_send_query(struct txn_branch *b, enum steps_stage stage, const char *select)
+{
+    bool is_plain = steps_memory(b)->session.pgpool == PGPOOL_ABSENT;
+    char sql[CONN_SQL_SIZE];
+
+    snprintf(sql, sizeof sql, "%s%s", select, is_plain ? "" : PGPOOL_ON_PRIMARY);
+    steps_send(b, stage, TX_QUERY, sql);
+}
+
 /* Returns whether the command runs inside the branch's transaction. */
 static bool steps_needs_guard(const struct txn_branch *b)
 {
@@ -137,7 +146,7 @@ static void steps_send_guarded(struct txn_branch *b, const char *prefix, const s
     }
     guard_sql(mark, steps_is_staged(b) ? l->branch.hints.pid : 0, b->op, c->columns, guard);
     if (*prefix == '\0' && *c->statement == '\0') {
-        steps_send(b, STAGE_COMMAND, TX_QUERY, guard);
+        steps_send_query(b, STAGE_COMMAND, guard);
     } else if (*c->columns == '\0' || steps_can(b, TX_SCRIPT_VALUE)) {
         snprintf(sql, sizeof sql, "%s%s%s%s", prefix, guard, separator, c->statement);
         steps_send(b, STAGE_COMMAND, TX_SCRIPT, sql);
@@ -146,7 +155,7 @@ static void steps_send_guarded(struct txn_branch *b, const char *prefix, const s
         l->is_copied = true;
         steps_send(b, STAGE_COMMAND, TX_SCRIPT, sql);
     } else {
-        steps_send(b, STAGE_COLUMNS, TX_QUERY, guard);
+        steps_send_query(b, STAGE_COLUMNS, guard);
     }
 }
 
@@ -167,13 +176,15 @@ static void steps_send_shortcut(struct txn_branch *b)
 static void steps_send_commit(struct txn_branch *b)
 {
     const struct steps_link *l = b->link;
+    char released[sizeof SHORTCUT_RELEASE + PG_STATEMENT_SIZE];
 
+    strcpy(stpcpy(released, SHORTCUT_RELEASE), l->command.statement);
     if (!l->mark.is_set)
-        steps_send(b, STAGE_COMMAND, TX_SCRIPT, "COMMIT");
+        steps_send(b, STAGE_COMMAND, TX_SCRIPT, l->command.statement);
     else if (!l->has_savepoint)
         steps_send_guarded(b, "", &l->mark);
     else if (b->op == OP_COMMIT)
-        steps_send(b, STAGE_COMMAND, TX_SCRIPT, SHORTCUT_RELEASE "COMMIT");
+        steps_send(b, STAGE_COMMAND, TX_SCRIPT, released);
     else
         steps_send_guarded(b, SHORTCUT_RELEASE, &(const struct guard_mark){.is_set = false});
 }
@@ -208,6 +219,7 @@ static void steps_take_failure(struct txn_branch *b)
     struct steps_link *l = b->link;
     bool was_guarded = steps_needs_guard(b) && !l->response.lost;
 
+    l->branch.must_end_standby = false; /* another command or the rollback follows */
     steps_take_response(b);
     if (b->answer == ANSWER_MISSED)
         return;
@@ -250,7 +262,8 @@ static void steps_check_standby(struct txn_branch *b, bool warned)
     struct steps_link *l = b->link;
     bool can_hear = steps_can(b, TX_WARNINGS);
 
-    if (b->op == OP_PREPARE && can_hear && !warned && l->command.shows_level && !b->is_pooled) {
+    if (b->op == OP_PREPARE && can_hear && !warned && l->command.shows_level && !b->is_pooled &&
+        !l->branch.hints.has_pgpool) {
         steps_send(b, STAGE_SHOW, TX_QUERY, "SHOW synchronous_commit");
         return;
     }
@@ -306,17 +319,65 @@ static void steps_take_show(struct txn_branch *b, const struct conn_reply *reply
     steps_take_response(b);
 }
 
+static void steps_send_operation(struct txn_branch *b)
+{
+    if (b->op == OP_ROLLBACK)
+        steps_roll_back(b);
+    else if (pg_branch_start(b, &((struct steps_link *)b->link)->command))
+        steps_send_command(b);
+}
+
+static void steps_take_check(struct txn_branch *b, const struct conn_reply *reply)
+{
+    struct steps_link *l = b->link;
+
+    if (!steps_read(b, reply, false) && b->op != OP_ROLLBACK) {
+        l->branch.shortcut = SHORTCUT_NONE;
+        steps_take_failure(b);
+        if (l->response.lost)
+            steps_explain_loss(b);
+        return;
+    }
+    if (strcmp(l->response.sqlstate, "25P02") == 0)
+        l->found = FOUND_FAILED;
+    steps_send_operation(b);
+}
+
+/* The operation has its answer, whatever this reply is. */
+static void steps_take_standby_end(struct txn_branch *b, const struct conn_reply *reply)
+{
+    if (reply->kind != TX_REPLY_OK)
+        conn_close(b);
+    steps_end(b, b->answer);
+}
+
+/* Returns false if the operation has left no transaction open behind Pgpool-II. */
+static bool steps_end_standby(struct txn_branch *b)
+{
+    struct steps_link *l = b->link;
+
+    if (!l->branch.must_end_standby)
+        return false;
+    l->branch.must_end_standby = false;
+    steps_send(b, STAGE_END_STANDBY, TX_SCRIPT, b->op == OP_ROLLBACK ? "ROLLBACK" : PGPOOL_COMMIT);
+    return true;
+}
+
 /* The operations of struct branch_driver */
 
 static void (*const steps_takers[])(struct txn_branch *b, const struct conn_reply *reply) = {
     [STAGE_SESSION] = steps_take_session,
+    [STAGE_OPEN] = steps_take_open,
+    [STAGE_PROBE] = steps_take_probe,
     [STAGE_BEGIN] = steps_take_begin,
     [STAGE_UNDO_BEGIN] = steps_take_undo_begin,
+    [STAGE_CHECK] = steps_take_check,
     [STAGE_COLUMNS] = steps_take_columns,
     [STAGE_COMMAND] = steps_take_command,
     [STAGE_SHOW] = steps_take_show,
     [STAGE_GUARDED_ROLLBACK] = steps_take_rollback,
     [STAGE_ROLLBACK] = steps_take_rollback,
+    [STAGE_END_STANDBY] = steps_take_standby_end,
     [STAGE_FATE] = steps_take_fate,
 };
 
@@ -382,10 +443,11 @@ static void steps_start(struct txn_branch *b, enum branch_op op, uint64_t deadli
         steps_end(b, op == OP_ASK ? ANSWER_READ_ONLY : ANSWER_YES);
     else if (op == OP_STATUS)
         steps_start_delegation(b, DELEGATION_LOOK_UP, deadline_ms);
-    else if (op == OP_ROLLBACK)
-        steps_roll_back(b);
-    else if (pg_branch_start(b, &l->command))
-        steps_send_command(b);
+    else if (l->branch.hints.has_pgpool && !l->has_started_end && l->status != BLOCK_OPEN)
+        steps_send(b, STAGE_CHECK, TX_SCRIPT, PGPOOL_CHECK);
+    else
+        steps_send_operation(b);
+    l->has_started_end = op != OP_BEGIN;
 }
 
 static bool steps_step(struct txn_branch *b)
@@ -394,7 +456,7 @@ static bool steps_step(struct txn_branch *b)
     const struct conn_reply *reply;
     enum branch_answer answer;
 
-    while (l->stage != STAGE_OVER) {
+    while (l->stage != STAGE_OVER || steps_end_standby(b)) {
         if (steps_has_delegation(l) && delegation_step(&l->delegation, &answer))
             steps_end_delegation(b, answer);
         else if (!steps_has_delegation(l) && (reply = conn_receive(b)) != NULL)
@@ -424,6 +486,7 @@ static void steps_abandon(struct txn_branch *b)
     if (b->op == OP_PREPARE && l->stage == STAGE_COMMAND && conn_withdraw(b)) {
         branch_refuse(b, "prepare: no time was left to send it, see the transaction timeout");
         b->detail = cause_of_code(TX_ETIMEOUT);
+        l->branch.must_end_standby = false;
         steps_end(b, ANSWER_NO);
     } else if (l->stage != STAGE_OVER && !steps_has_delegation(l)) {
         conn_close(b);
@@ -433,6 +496,8 @@ static void steps_abandon(struct txn_branch *b)
         delegation_end(&l->delegation);
         steps_end_delegation(b, ANSWER_LOST);
     }
+    if (l->branch.must_end_standby)
+        conn_close(b);
 }
 
 static bool steps_writes(struct txn_branch *b)
@@ -442,10 +507,7 @@ static bool steps_writes(struct txn_branch *b)
 
 static const char *steps_session(struct txn_branch *b)
 {
-    struct pg_system *system = &steps_memory(b)->system;
-
-    pg_system_age(system, clock_now_ms());
-    return system->backend;
+    return pg_find_backend(&steps_memory(b)->system, &steps_memory(b)->session, clock_now_ms());
 }
 
 static const char *steps_identity(struct txn_branch *b)

@@ -1,8 +1,8 @@
 /* steps_begin: begins and marks a branch of the caller's own driver.
  *
- * Before a connection's first branch, libtx asks the server which session it has. Inside the branch that query
- * would fix the isolation level. If the driver hides the pid, libtx cannot detect a pooler, so it also asks
- * inside each branch.
+ * Before a connection's first branch, libtx asks the server which session it has. If the driver hides the pid,
+ * libtx cannot detect a pooler, so it asks after each BEGIN. That query fixes the isolation level, so the
+ * marker's script then chains a new transaction.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -11,14 +11,17 @@
 #include "libtx/postgresql/steps_internal.h"
 #include "libtx/txn/txn.h"
 
+#define SESSION_COLUMNS                                                                          \
+    PG_SESSION_COLUMNS ", pg_catalog.current_setting('server_version_num'), " GUARD_ALLOWS_TOKEN \
+                       ", pg_catalog.pg_is_in_recovery()"
+
 static void steps_ask_session(struct txn_branch *b)
 {
+    bool needs_route = steps_memory(b)->session.pgpool == PGPOOL_UNKNOWN;
     char sql[CONN_SQL_SIZE];
 
-    guard_row_sql(PG_SESSION_COLUMNS ", pg_catalog.current_setting('server_version_num'), " GUARD_ALLOWS_TOKEN
-                                     ", pg_catalog.pg_is_in_recovery()",
-                  sql);
-    steps_send(b, STAGE_SESSION, TX_QUERY, sql);
+    guard_row_sql(needs_route ? SESSION_COLUMNS ", " PGPOOL_ROUTE_COLUMN : SESSION_COLUMNS, sql);
+    steps_send_query(b, STAGE_SESSION, sql);
 }
 
 static void steps_begun(struct txn_branch *b)
@@ -26,6 +29,7 @@ static void steps_begun(struct txn_branch *b)
     struct steps_link *l = b->link;
     const struct pg_session *session = &steps_memory(b)->session;
 
+    l->branch.hints.has_pgpool = session->pgpool == PGPOOL_PRESENT;
     l->target.stamp = (uint64_t)session->start;
     if (session->is_pooled)
         l->target.backend = l->target.stamp = 0;
@@ -51,7 +55,7 @@ static void steps_mark(const struct txn_branch *b, unsigned flags, char out[CONN
 static void steps_send_begin(struct txn_branch *b)
 {
     struct steps_link *l = b->link;
-    unsigned flags = b->exchange->flags;
+    unsigned flags = b->exchange->flags | (l->has_opened ? TXN_BEGUN : 0);
     char sql[CONN_SQL_SIZE];
 
     if (steps_has_flag(b, TXN_ANNOUNCED)) {
@@ -61,11 +65,16 @@ static void steps_send_begin(struct txn_branch *b)
         steps_begun(b);
         return;
     }
-    /* The session's query has fixed the isolation level of the driver's transaction, so begin a new one. */
-    if (l->stage == STAGE_SESSION && (flags & TXN_BEGUN) != 0)
+    /* The session's query has fixed the isolation level of the open transaction, so begin a new one. */
+    if (l->has_session && (flags & TXN_BEGUN) != 0)
         flags &= ~(unsigned)TXN_IDLE;
     steps_mark(b, flags, sql);
     steps_send(b, STAGE_BEGIN, TX_SCRIPT, sql);
+}
+
+static bool steps_asks_in_block(const struct txn_branch *b)
+{
+    return b->exchange->conn->backend == 0 && !steps_has_flag(b, TXN_ANNOUNCED);
 }
 
 /* Asks a standby again for each branch that may write, because it can be promoted. */
@@ -73,11 +82,40 @@ static bool steps_must_ask_session(const struct txn_branch *b)
 {
     const struct steps_memory *m = steps_memory(b);
 
-    if (m->version == 0)
-        return true;
-    if (b->exchange->conn->backend == 0 && !steps_has_flag(b, TXN_ANNOUNCED))
-        return false; /* it asks inside the branch */
-    return !m->session.is_known || (m->is_recovering && !steps_has_flag(b, TXN_READ_ONLY));
+    return m->version == 0 || !m->session.is_known || m->session.pgpool == PGPOOL_UNKNOWN ||
+           steps_asks_in_block(b) || (m->is_recovering && !steps_has_flag(b, TXN_READ_ONLY));
+}
+
+static bool steps_may_be_in_block(const struct txn_branch *b)
+{
+    return ((const struct steps_link *)b->link)->has_opened || steps_has_flag(b, TXN_BEGUN | TXN_ADOPT) ||
+           !steps_has_flag(b, TXN_IDLE | TXN_ANNOUNCED);
+}
+
+/* Returns whether BEGIN must be a request of its own. */
+static bool steps_must_open(const struct txn_branch *b)
+{
+    const struct steps_link *l = b->link;
+
+    if (l->has_opened || steps_has_flag(b, TXN_BEGUN | TXN_ADOPT | TXN_ANNOUNCED))
+        return false;
+    return steps_asks_in_block(b) || l->branch.probe.stage == PGPOOL_SAVE ||
+           steps_memory(b)->session.pgpool == PGPOOL_PRESENT;
+}
+
+static void steps_continue_begin(struct txn_branch *b)
+{
+    const struct steps_link *l = b->link;
+    const char *probe = pgpool_sql(&l->branch.probe);
+
+    if (steps_must_open(b))
+        steps_send(b, STAGE_OPEN, TX_SCRIPT, "BEGIN");
+    else if (!l->has_session && steps_must_ask_session(b))
+        steps_ask_session(b);
+    else if (probe != NULL)
+        steps_send(b, STAGE_PROBE, TX_SCRIPT, probe);
+    else
+        steps_send_begin(b);
 }
 
 void steps_start_begin(struct txn_branch *b)
@@ -99,10 +137,8 @@ void steps_start_begin(struct txn_branch *b)
         branch_refuse(b, "begin: TXN_ANNOUNCED needs TX_SCRIPT_VALUE, and excludes TXN_ADOPT and TXN_BEGUN");
         b->cause.code = TX_ESTATEMENT;
         steps_end(b, ANSWER_NO);
-    } else if (steps_must_ask_session(b)) {
-        steps_ask_session(b);
     } else {
-        steps_send_begin(b);
+        steps_continue_begin(b);
     }
 }
 
@@ -118,6 +154,8 @@ static void steps_refuse_begin(struct txn_branch *b)
                       "begin: the connection is in no transaction; enlist it without TXN_ADOPT or TXN_BEGUN");
     else
         pg_branch_explain(b, r);
+    b->detail.is_temporary |=
+        r->lost && !r->is_malformed; /* a pooler reports a dead server with its own code */
     b->cause.code = r->lost ? TX_EIO : TX_ESTATEMENT;
     steps_send(b, STAGE_UNDO_BEGIN, TX_SCRIPT, "ROLLBACK");
 }
@@ -135,18 +173,43 @@ void steps_take_session(struct txn_branch *b, const struct conn_reply *reply)
     m->version = l->branch.hints.version = (int)strtol(r->column[2], NULL, 10);
     m->is_recovering = l->branch.hints.is_recovering = *r->column[4] == 't';
     m->allows_token = *r->column[3] == 't';
-    if (l->has_begun)
+    l->has_session = true;
+    if (steps_asks_in_block(b))
         l->target.backend = strtoul(r->column[0], NULL, 10);
     pg_session_learn(&m->session, r->column[0], r->column[1], (int)l->target.backend);
     if (pg_check_version(m->version, &b->cause) != TX_OK) {
         err_wrap(&b->cause, TX_ESTATEMENT, "%s: begin", b->resource);
         m->session.is_known = false;
         steps_send(b, STAGE_UNDO_BEGIN, TX_SCRIPT, "ROLLBACK");
-    } else if (l->has_begun) {
-        steps_begun(b);
-    } else {
-        steps_send_begin(b);
+        return;
     }
+    if (m->session.pgpool == PGPOOL_UNKNOWN)
+        pgpool_start(&l->branch.probe, b, &m->session, r->column[5], steps_may_be_in_block(b));
+    steps_continue_begin(b);
+}
+
+void steps_take_open(struct txn_branch *b, const struct conn_reply *reply)
+{
+    struct steps_link *l = b->link;
+
+    l->has_opened = steps_read(b, reply, false);
+    if (l->has_opened)
+        steps_continue_begin(b);
+    else
+        steps_refuse_begin(b);
+}
+
+void steps_take_probe(struct txn_branch *b, const struct conn_reply *reply)
+{
+    struct steps_link *l = b->link;
+
+    (void)steps_read(b, reply, false);
+    if (!pgpool_take(&l->branch.probe, &l->response)) {
+        steps_refuse_begin(b);
+        return;
+    }
+    memset(&l->response, 0, sizeof l->response);
+    steps_continue_begin(b);
 }
 
 void steps_take_begin(struct txn_branch *b, const struct conn_reply *reply)
@@ -157,8 +220,6 @@ void steps_take_begin(struct txn_branch *b, const struct conn_reply *reply)
     l->has_begun = steps_read(b, reply, false);
     if (!l->has_begun)
         steps_refuse_begin(b);
-    else if (l->target.backend == 0)
-        steps_ask_session(b);
     else
         steps_begun(b);
 }

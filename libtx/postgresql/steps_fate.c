@@ -16,8 +16,18 @@ void tx_conn_note_result(tx_conn *conn, const char *tag, int status)
         return;
     m = (struct steps_memory *)conn->memory;
     is_complete = (conn->abilities & TX_TAGS) != 0;
-    if (conn->branch != NULL && conn->snapshot == NULL)
-        ((struct steps_link *)conn->branch->link)->status = (enum pg_block)status;
+    if (conn->branch != NULL && conn->snapshot == NULL) {
+        struct steps_link *l = conn->branch->link;
+        /* An idle session before the first statement shows a refused BEGIN, and not the branch's end. */
+        bool has_not_begun = steps_has_flag(conn->branch, TXN_ANNOUNCED) && !l->has_statement && tag == NULL &&
+                             status == BLOCK_NONE;
+
+        l->status = has_not_begun ? BLOCK_UNKNOWN : (enum pg_block)status;
+        if (has_not_begun) {
+            m->track.failed = false;
+            return;
+        }
+    }
     if (tag != NULL) {
         shortcut_note_tag(&m->history.shortcuts, tag);
         if (pg_tag_writes(tag))
@@ -58,16 +68,18 @@ static enum pg_fate steps_fate_by_tags(const struct txn_branch *b)
 
 void steps_roll_back(struct txn_branch *b)
 {
-    const struct steps_link *l = b->link;
-    char sql[CONN_SQL_SIZE];
+    struct steps_link *l = b->link;
+    char sql[CONN_SQL_SIZE] = "ROLLBACK";
+    bool is_plain, is_guarded;
 
     steps_consult_tags(b, l->found == FOUND_FAILED ? BLOCK_FAILED : BLOCK_OPEN);
-    if ((steps_can(b, TX_TAGS) && l->found != FOUND_NOTHING) || (!l->mark.is_set && l->found != FOUND_LEFT))
-        steps_send(b, STAGE_ROLLBACK, TX_SCRIPT, "ROLLBACK");
-    else if (guard_rollback_sql(&l->mark, l->is_adopted, l->found, sql))
-        steps_send(b, STAGE_ROLLBACK, TX_SCRIPT, sql);
-    else
-        steps_send(b, STAGE_GUARDED_ROLLBACK, TX_SCRIPT, sql);
+    is_plain =
+        (steps_can(b, TX_TAGS) && l->found != FOUND_NOTHING) || (!l->mark.is_set && l->found != FOUND_LEFT);
+    is_guarded = !is_plain && !guard_rollback_sql(&l->mark, l->is_adopted, l->found, sql);
+    l->branch.must_end_standby = l->branch.hints.has_pgpool && strcmp(sql, "ROLLBACK") != 0;
+    if (l->branch.must_end_standby)
+        strcat(sql, PGPOOL_REOPEN);
+    steps_send(b, is_guarded ? STAGE_GUARDED_ROLLBACK : STAGE_ROLLBACK, TX_SCRIPT, sql);
 }
 
 static void steps_explain_fate(struct txn_branch *b, enum pg_fate fate)
@@ -116,7 +128,7 @@ void steps_take_rollback(struct txn_branch *b, const struct conn_reply *reply)
         steps_roll_back(b);
     } else if (found == FOUND_LEFT) {
         l->found = found;
-        steps_send(b, STAGE_FATE, TX_QUERY, guard_fate_sql);
+        steps_send_query(b, STAGE_FATE, guard_fate_sql);
     } else {
         steps_lose_rollback(b);
     }

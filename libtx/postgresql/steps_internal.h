@@ -10,16 +10,20 @@
 enum steps_stage {
     STAGE_OVER,    /* b->answer is set */
     STAGE_SESSION, /* OP_BEGIN asks which session the connection leads to */
+    STAGE_OPEN,    /* OP_BEGIN sends BEGIN by itself */
+    STAGE_PROBE,   /* OP_BEGIN looks for Pgpool-II */
     STAGE_BEGIN,
     STAGE_UNDO_BEGIN,       /* the server has refused, and may be in a failed transaction */
+    STAGE_CHECK,            /* see PGPOOL_CHECK */
     STAGE_COLUMNS,          /* the command's columns, for a driver that returns no value from a script */
     STAGE_COMMAND,          /* the command, or the rest of it */
     STAGE_SHOW,             /* pg_command.shows_level */
     STAGE_GUARDED_ROLLBACK, /* see guard_rollback_sql() */
     STAGE_ROLLBACK,
-    STAGE_FATE,    /* somebody else has ended the branch; asks how */
-    STAGE_CONFIRM, /* the agent waits for the synchronous standby */
-    STAGE_LOOK_UP, /* the agent finds out what became of a lost COMMIT */
+    STAGE_END_STANDBY, /* b->answer is set; see pgpool.h */
+    STAGE_FATE,        /* somebody else has ended the branch; asks how */
+    STAGE_CONFIRM,     /* the agent waits for the synchronous standby */
+    STAGE_LOOK_UP,     /* the agent finds out what became of a lost COMMIT */
 };
 
 /* What a tx_conn remembers. */
@@ -38,6 +42,9 @@ struct steps_link {
     const struct txn_branch *owner;
     enum steps_stage stage;
     uint64_t deadline_ms;
+    bool has_opened;            /* STAGE_OPEN has succeeded */
+    bool has_session;           /* STAGE_SESSION has succeeded */
+    bool has_started_end;       /* an operation has followed OP_BEGIN */
     bool has_begun;             /* the begin script has succeeded */
     bool has_delegation_failed; /* the branch's cause has that delegation's error */
     bool is_adopted;            /* its marker was set after some of its work */
@@ -87,6 +94,8 @@ static inline void steps_end(struct txn_branch *b, enum branch_answer answer)
 
 /* steps.c */
 
+/* Sends a single SELECT so that it reaches the primary. */
+void steps_send_query(struct txn_branch *b, enum steps_stage stage, const char *select);
 /* Like pg_steps_read(), for the branch's response. Closes a lost connection. */
 bool steps_read(struct txn_branch *b, const struct conn_reply *reply, bool has_row);
 
@@ -95,6 +104,8 @@ bool steps_read(struct txn_branch *b, const struct conn_reply *reply, bool has_r
 /* Starts OP_BEGIN, and takes the replies of its stages. */
 void steps_start_begin(struct txn_branch *b);
 void steps_take_session(struct txn_branch *b, const struct conn_reply *reply);
+void steps_take_open(struct txn_branch *b, const struct conn_reply *reply);
+void steps_take_probe(struct txn_branch *b, const struct conn_reply *reply);
 void steps_take_begin(struct txn_branch *b, const struct conn_reply *reply);
 void steps_take_undo_begin(struct txn_branch *b, const struct conn_reply *reply);
 const char *steps_announce(struct tx_conn *conn, const char *sql);

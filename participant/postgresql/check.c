@@ -254,12 +254,28 @@ static void check_history(struct pg_check *t, const PGresult *r)
                         rm_pg_is_true(r, CHECK_NO_HISTORY) ? NULL : remedy);
 }
 
-/* Probes the pooler, if there is one. Returns false if it shares sessions, so that the agent cannot work. */
+static bool check_is_balanced(struct pg_check *t)
+{
+    PGresult *script = rm_pg_blocking_exec(&t->conn, PG_OWN_NAMES "SELECT " PG_SERVER_MARK);
+    PGresult *single = rm_pg_blocking_exec(&t->conn, "SELECT " PG_SERVER_MARK);
+    const char *primary = rm_pg_value(script, 0), *reader = rm_pg_value(single, 0);
+    bool differ = primary != NULL && reader != NULL && strcmp(primary, reader) != 0;
+
+    PQclear(script);
+    PQclear(single);
+    return differ;
+}
+
+/* Probes the pooler, if there is one. Returns false if the agent cannot work behind it. */
 static bool check_pooler(struct pg_check *t, const PGresult *r)
 {
     char text[CHECK_TEXT];
     enum pg_pooler pooler;
 
+    if (check_is_balanced(t)) {
+        rm_report_check(t->answer, "pooler", PG_BALANCER_TEXT, PG_BALANCER_REMEDY);
+        return false;
+    }
     if (!rm_pg_pooler_is_between(t->conn.pg, rm_pg_text(r, CHECK_PID)))
         return true;
     pooler = rm_pg_pooler_probe(t->settings, false, text, sizeof text);

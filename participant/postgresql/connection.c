@@ -444,6 +444,17 @@ static const char *session_refusal(const PGresult *r)
     return NULL;
 }
 
+static void balancer_replied(struct pg_operation *op, struct pg_conn *c, const struct pg_reply *reply)
+{
+    const char *mark = rm_pg_value(rm_pg_result(reply, reply->n - 1), 0);
+
+    (void)op;
+    if (mark == NULL || strcmp(mark, c->server_mark) != 0) /* libpq's error, if any, replaces this text */
+        rm_conn_lost(&c->base, PG_BALANCER_TEXT ": " PG_BALANCER_REMEDY);
+    else if (rm_pg_pooler_allows(c))
+        rm_pg_conn_ready(c);
+}
+
 static void session_replied(struct pg_operation *op, struct pg_conn *c, const struct pg_reply *reply)
 {
     const PGresult *r = rm_pg_result(reply, reply->n - 1);
@@ -469,8 +480,13 @@ static void session_replied(struct pg_operation *op, struct pg_conn *c, const st
     c->timeline = pg_timeline_parse(PQgetvalue(r, 0, 6));
     snprintf(run, sizeof run, "%s %u %.40s", c->system, (unsigned)c->timeline, rm_pg_text(r, 10));
     c->base.server = server_id_make(run, rm_pg_text(r, 11));
-    if (rm_pg_pooler_allows(c, PQgetvalue(r, 0, 0)))
+    if (rm_pg_is_true(r, 13)) {
+        snprintf(c->server_mark, sizeof c->server_mark, "%s", rm_pg_text(r, 10));
+        c->own.replied = balancer_replied;
+        rm_pg_send(c, "SELECT " PG_SERVER_MARK);
+    } else if (rm_pg_pooler_allows(c)) {
         rm_pg_conn_ready(c);
+    }
 }
 
 static void session_connected(struct pg_conn *c)
@@ -490,8 +506,8 @@ static void session_connected(struct pg_conn *c)
                "SELECT pid, backend_start AT TIME ZONE 'UTC' || '+00', current_user,"
                " current_setting('is_superuser') = 'on', pg_is_in_recovery()," PG_XID_INFO_SYSTEM ","
                " CASE WHEN NOT pg_is_in_recovery() THEN " PG_XID_INFO_TIMELINE " END, " PG_READS_HISTORY
-               ", " PG_SKIPS_STANDBY ", " PG_BACKEND_START
-               ", extract(epoch FROM pg_postmaster_start_time()), current_database(), " PG_HIDES_SETTINGS
+               ", " PG_SKIPS_STANDBY ", " PG_BACKEND_START ", " PG_SERVER_MARK
+               ", current_database(), " PG_HIDES_SETTINGS ", " PG_HAS_STANDBY
                " FROM pg_stat_activity WHERE pid = pg_backend_pid()");
 }
 

@@ -210,6 +210,7 @@ struct pg_conn {
     bool has_large_buffer;           /* libpq's input buffer has grown for a large row */
     bool sent_large;                 /* libpq's output buffer has grown for a large statement */
     bool awaits_probe;               /* the connection cannot be used until the pooler's mode is known */
+    char server_mark[32];            /* the primary's PG_SERVER_MARK */
     uint64_t pid;                    /* the backend's real pid; a pooler gives libpq another one */
     uint64_t stamp;                  /* the value of PG_BACKEND_START */
     char backend[PG_CONDITION_SIZE]; /* SQL condition that identifies this backend by its pid and start */
@@ -277,6 +278,13 @@ void rm_pg_result_limit_note_statement(struct pg_conn *c, const struct rm_statem
     "name the server's own address in the settings, or a pool in session mode (PgBouncer: pool_mode = " \
     "session)"
 
+#define PG_BALANCER_TEXT \
+    "a pooler such as Pgpool-II sends the agent's queries to a standby, whose answers may be outdated"
+#define PG_BALANCER_REMEDY "name the primary's own address in the settings, or set load_balance_mode = off"
+/* SQL: a value that differs between servers. Pgpool-II sends a script to the primary, but may send a single
+ * query for this value to a standby. */
+#define PG_SERVER_MARK "extract(epoch FROM pg_catalog.pg_postmaster_start_time())"
+
 /* Whether the connection goes through a pooler. It does if `pid`, which the server reported, differs from the
  * pid that libpq got when it connected. */
 bool rm_pg_pooler_is_between(const PGconn *pg, const char *pid);
@@ -285,7 +293,7 @@ bool rm_pg_pooler_is_between(const PGconn *pg, const char *pid);
 enum pg_pooler rm_pg_pooler_probe(const char *settings, bool again, char *text, size_t size);
 /* Returns true if the connection may be used now. Returns false while the agent probes the pooler's mode;
  * rm_pg_conn_ready() or rm_conn_lost() follows later. */
-bool rm_pg_pooler_allows(struct pg_conn *c, const char *pid);
+bool rm_pg_pooler_allows(struct pg_conn *c);
 /* Must be called several times a second. Probes the pooler again from time to time, and closes all connections
  * if it has begun to share sessions. */
 void rm_pg_pooler_tick(struct rm_pool *pool);

@@ -135,6 +135,16 @@ static enum pg_pooler probe_after_end(struct pooler_probe *p)
     return mode;
 }
 
+/* Pgpool-II keeps each session. It must not see one ended, because it would then detach the primary. */
+static bool probe_finds_pgpool(struct pooler_probe *p)
+{
+    PGresult *r = rm_pg_blocking_exec(&p->b[1], PG_FIND_PGPOOL);
+    bool is_found = PQresultStatus(r) == PGRES_TUPLES_OK;
+
+    PQclear(r);
+    return is_found;
+}
+
 static enum pg_pooler probe_once(struct pooler_probe *p)
 {
     enum pg_pooler mode;
@@ -144,9 +154,10 @@ static enum pg_pooler probe_once(struct pooler_probe *p)
             return probe_fail(p, i, NULL);
     }
     mode = probe_compare_sessions(p);
-    if (mode == PG_POOLER_KEEPS && !p->again)
-        mode = probe_end_session(p);
-    return mode == PG_POOLER_KEEPS && !p->again ? probe_after_end(p) : mode;
+    if (mode != PG_POOLER_KEEPS || p->again || probe_finds_pgpool(p))
+        return mode;
+    mode = probe_end_session(p);
+    return mode == PG_POOLER_KEEPS ? probe_after_end(p) : mode;
 }
 
 /* Repeats a failed probe, because with shared sessions another agent's probe may end the session in use. If in
@@ -269,9 +280,9 @@ bool rm_pg_pooler_is_between(const PGconn *pg, const char *pid)
     return atoi(pid) != PQbackendPID(pg);
 }
 
-bool rm_pg_pooler_allows(struct pg_conn *c, const char *pid)
+bool rm_pg_pooler_allows(struct pg_conn *c)
 {
-    if (c->rm->pooler == PG_POOLER_KEEPS || !rm_pg_pooler_is_between(c->pg, pid))
+    if (c->rm->pooler == PG_POOLER_KEEPS || c->pid == (uint64_t)PQbackendPID(c->pg))
         return true;
     c->awaits_probe = true;
     if (!c->rm->probes_pooler)

@@ -290,7 +290,7 @@ struct world_output world_psql(struct world *w, const char *conninfo, const char
 
 enum { WORLD_POOLER_PROCESSES = 2, WORLD_POOLER_MS = 10000 };
 
-/* PgBouncer in front of a PostgreSQL server's database bank. Several processes can share the port. */
+/* A pooler in front of a PostgreSQL server's database bank. Several processes can share the port. */
 struct world_pooler {
     struct world_server *server;
     const char *name;
@@ -298,11 +298,15 @@ struct world_pooler {
     struct world_process *process[WORLD_POOLER_PROCESSES];
 };
 
-/* mode: "session", "transaction" or "statement". `name` is a string literal. */
+/* Starts PgBouncer. mode: "session", "transaction" or "statement". `name` is a string literal. */
 void world_pooler_open(struct world_pooler *p, struct world_server *server, const char *name, const char *mode,
                        int processes);
 /* Changes the pool mode of a running pooler. */
 void world_pooler_configure(struct world_pooler *p, const char *mode);
+/* Starts Pgpool-II. With `balances`, it sends every query that it can to the standby. Close it before the world
+ * is freed, because it leaves its shared memory behind if it is killed. */
+void world_pgpool_open(struct world_pooler *p, struct world_server *primary, const struct world_server *standby,
+                       bool balances);
 void world_pooler_close(struct world_pooler *p);
 const char *world_pooler_conninfo(const struct world_pooler *p, const char *user, char out[WORLD_PATH_SIZE]);
 

@@ -1,9 +1,11 @@
-/* world_pooler: runs PgBouncer as the database servers' user, with a generated configuration. */
+/* world_pooler: runs PgBouncer or Pgpool-II as the database servers' user, with a generated configuration. */
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>
 
 #include "tests/lib/world_internal.h"
+
+enum { PGPOOL_MS = 60000 };
 
 static const char *write_file(struct world *w, const char *path, const char *text)
 {
@@ -54,11 +56,47 @@ void world_pooler_open(struct world_pooler *p, struct world_server *server, cons
     }
 }
 
+/* With a list of writing functions, Pgpool also sends queries with other volatile functions to the standby. It
+ * ignores the names of settings that belong to its other versions. */
+void world_pgpool_open(struct world_pooler *p, struct world_server *primary, const struct world_server *standby,
+                       bool balances)
+{
+    struct world *w = primary->world;
+    char name[WORLD_NAME_SIZE], dir[WORLD_PATH_SIZE + WORLD_NAME_SIZE], file[sizeof dir + 16],
+        text[8 * sizeof dir];
+
+    *p = (struct world_pooler){.server = primary, .name = "pgpool", .port = world_port(w)};
+    snprintf(name, sizeof name, "pgpool_%u", p->port);
+    snprintf(dir, sizeof dir, "%s/%s", w->dir, name);
+    snprintf(file, sizeof file, "%s/pgpool.conf", dir);
+    world_server_directory(w, dir);
+    snprintf(text, sizeof text,
+             "backend_clustering_mode = 'streaming_replication'\nlisten_addresses = '%s'\nport = %u\n"
+             "pcp_listen_addresses = ''\npool_passwd = ''\nsr_check_user = 'postgres'\nnum_init_children = 24\n"
+             "socket_dir = '%s'\nunix_socket_directories = '%s'\npcp_socket_dir = '%s'\nlogdir = '%s'\n"
+             "pid_file_name = '%s/pid'\nfailover_on_backend_error = off\nenable_shared_relcache = off\n"
+             "load_balance_mode = %s\nwrite_function_list = 'nextval,setval'\n"
+             "backend_hostname0 = '%s'\nbackend_port0 = %u\nbackend_weight0 = 0\n"
+             "backend_hostname1 = '%s'\nbackend_port1 = %u\nbackend_weight1 = 1\n",
+             w->address, p->port, dir, dir, dir, dir, dir, balances ? "on" : "off", w->address, primary->port,
+             w->address, standby->port);
+    write_file(w, file, text);
+    p->process[0] =
+        world_process_new(w, name, WORLD_ARGS("/usr/sbin/pgpool", "-n", "-f", file, "-F", "/dev/null"));
+    p->process[0]->as_server_user = true;
+    p->process[0]->end_signal = SIGQUIT;
+    world_process_start(p->process[0], NULL);
+    world_process_await(p->process[0], "successfully started", PGPOOL_MS);
+}
+
 void world_pooler_close(struct world_pooler *p)
 {
-    for (int i = 0; i < WORLD_POOLER_PROCESSES; i++) {
-        if (p->process[i] != NULL)
-            world_process_kill(p->process[i]);
+    for (int i = 0; i < WORLD_POOLER_PROCESSES && p->process[i] != NULL; i++) {
+        if (p->process[i]->end_signal != SIGKILL && world_process_running(p->process[i])) {
+            world_process_signal(p->process[i], p->process[i]->end_signal);
+            (void)world_process_wait(p->process[i], PGPOOL_MS);
+        }
+        world_process_kill(p->process[i]);
     }
 }
 

@@ -168,6 +168,15 @@ enum pg_xact pg_xact_one_phase_outcome(enum pg_xact status, const char *then, co
     "OPERATOR(pg_catalog.||) " PG_BACKEND_START "::pg_catalog.text"                                  \
     " FROM pg_catalog.pg_stat_get_activity(pg_catalog.pg_backend_pid()))"
 
+/* SQL: whether a standby streams from this server. Every role sees these columns of its WAL sender. A
+ * background worker may look the same. */
+#define PG_HAS_STANDBY                                                                  \
+    "EXISTS (SELECT FROM pg_catalog.pg_stat_get_activity(NULL) s WHERE s.datid IS NULL" \
+    " AND s.application_name OPERATOR(pg_catalog.<>) '')"
+
+/* A statement that only Pgpool-II answers, and only in the simple protocol. */
+#define PG_FIND_PGPOOL "SHOW pool_version /* assent: harmless, this looks for Pgpool-II */"
+
 /* The text has the form "pid=<10 digits> start=<19 digits>". */
 enum { PG_BACKEND_SIZE = 48 };
 

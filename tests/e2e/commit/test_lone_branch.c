@@ -236,3 +236,59 @@ TEST(test_a_text_with_several_statements_sets_the_marker)
     assert_int_equal(work("SELECT 1; COMMIT AND CHAIN"), TX_REPLY_OK);
     assert_error(end(t, false), TX_EHEURISTIC, "COMMIT was sent");
 }
+
+TEST(test_a_refused_begin_is_no_hazard)
+{
+    for (int goes_on = 0; goes_on < 2; goes_on++) {
+        txn *t = begin_with(TXN_ANNOUNCED);
+
+        tx_conn_note_result(db->conn, NULL, 'E');
+        tx_conn_note_result(db->conn, NULL, 'I');
+        if (goes_on)
+            assert_int_equal(work("INSERT INTO receipts VALUES ('again')"), TX_REPLY_OK);
+        assert_error(goes_on ? txn_start_commit(t, TXN_COMPLETED, &e) : txn_start_rollback(t, &e), TX_OK, "");
+        assert_done(t);
+        txn_free(t);
+        assert_int_equal(kit_receipts(&kit, "again"), goes_on);
+    }
+}
+
+/* PgBouncer reports a dead server as a violation of the protocol. */
+TEST(test_a_connection_that_is_dead_at_the_begin_is_temporary)
+{
+    const struct tx_reply reply = {.kind = TX_REPLY_ERROR, .text = "server conn crashed?", .sqlstate = "08P01"};
+    struct tx_request r;
+    struct tx_cause cause;
+    txn *t = start(0);
+
+    assert_error(txn_enlist(t, banks[0], db->conn, TXN_IDLE, &e), TX_OK, "");
+    while (txn_step(t, &r) == TX_WAIT)
+        step_serve(t, &r);
+    assert_int_equal(txn_reply(t, r.id, &reply, &e), TX_OK);
+    assert_error(step_run(t, &e), TX_EIO, "crashed");
+    txn_cause(t, &cause, sizeof cause);
+    assert_true(cause.is_temporary);
+    txn_free(t);
+}
+
+TEST(test_a_driver_without_the_pid_can_set_the_isolation_level)
+{
+    step_close(db);
+    step_open_pg(db, kit_connect(&kit, 0), 0, false);
+    for (int i = 0; i < 2; i++)
+        run(0, "SET TRANSACTION ISOLATION LEVEL SERIALIZABLE");
+}
+
+/* The lock guards the remote write, so it must last until the decision. A lone reader's commit would release
+ * it. */
+TEST(test_a_reader_beside_a_remote_branch_is_not_lone)
+{
+    txn *t;
+
+    read_until_expected();
+    t = begin_with(0);
+    assert_int_equal(work("SELECT pg_advisory_xact_lock(1)"), TX_REPLY_OK);
+    assert_error(txn_exec(t, banks[1], "UPDATE accounts SET balance = balance", 0, NULL, NULL, &e), TX_OK, "");
+    assert_error(end(t, false), TX_OK, "");
+    assert_non_null(strstr(sent, "PREPARE TRANSACTION"));
+}

@@ -31,7 +31,7 @@ static const struct budget {
     {"steps_pg_copy",      "postgresql", {{11, 3500}, { 4, 3000}, { 4, 3200}}},
     {"steps_pg_late_copy", "postgresql", {{ 9,  800}, { 4,  700}, { 3,  600}}},
     {"announcing_pg",      "postgresql", {{ 9,  300}, { 4,  200}, { 3,  200}}},
-    {"steps_pg_plain",     "postgresql", {{15, 5200}, { 5, 3900}, { 5, 4000}}},
+    {"steps_pg_plain",     "postgresql", {{17, 5200}, { 6, 3900}, { 6, 4000}}},
     {"steps_mariadb",      "mariadb",    {{11, 2500}, { 4, 2200}, { 4, 2300}}},
     {"counting_mariadb",   "mariadb",    {{11, 2900}, { 4, 2600}, { 4, 2300}}},
     {"announcing_mariadb", "mariadb",    {{ 9, 1800}, { 4, 1900}, { 3, 1700}}},

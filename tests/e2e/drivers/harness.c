@@ -14,7 +14,7 @@ struct bank harness_banks[BANKS];
 static const char *const agent_flags[] = {"--scan_interval", "500ms", NULL};
 static struct world_server *standby;
 static pid_t held_receiver; /* the standby's WAL receiver, while it is stopped */
-static struct world_pooler pooler;
+static struct world_pooler pooler, pgpool;
 static PGconn *rivals[2]; /* other clients of the pooler; the first one may occupy a session */
 
 /* Banks */
@@ -133,6 +133,19 @@ void harness_hold_standby(bool hold)
     }
 }
 
+long long harness_count_standby_transactions(void)
+{
+    return world_sql_number(standby, "SELECT count(*) FROM pg_stat_activity"
+                                     " WHERE usename = 'app' AND state LIKE 'idle in transaction%%'");
+}
+
+static void open_pgpool(struct world_server *server)
+{
+    world_sql(server, "SET ROLE app; CREATE TABLE checked (id int UNIQUE DEFERRABLE INITIALLY DEFERRED)");
+    world_pgpool_open(&pgpool, server, standby, true);
+    open_bank(BANK_PGPOOL, server, pgpool.port);
+}
+
 static void open_pooler(struct world_server *server)
 {
     char conninfo[WORLD_PATH_SIZE];
@@ -188,12 +201,12 @@ static void open_direct_bank(enum bank_id id)
 
 struct bank *harness_open_bank(enum bank_id id)
 {
-    enum bank_id direct = id == BANK_POOLED ? BANK_PG_1 : id;
+    enum bank_id direct = id == BANK_POOLED ? BANK_PG_1 : id == BANK_PGPOOL ? BANK_REPLICATED : id;
 
     if (harness_banks[direct].proxy == NULL)
         open_direct_bank(direct);
     if (harness_banks[id].proxy == NULL)
-        open_pooler(harness_banks[direct].server);
+        (id == BANK_POOLED ? open_pooler : open_pgpool)(harness_banks[direct].server);
     return &harness_banks[id];
 }
 
@@ -230,6 +243,7 @@ void harness_close(void)
 {
     harness_hold_standby(false);
     kit_disconnect_both(rivals);
+    world_pooler_close(&pgpool);
     for (struct bank *b = harness_banks; b < harness_banks + BANKS; b++) {
         step_close(&b->observer);
         if (b->proxy != NULL)

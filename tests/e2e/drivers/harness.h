@@ -24,6 +24,7 @@ enum bank_id {
     BANK_MARIADB_2,
     BANK_REPLICATED, /* PostgreSQL with a synchronous standby */
     BANK_POOLED,     /* BANK_PG_1 behind PgBouncer in transaction mode */
+    BANK_PGPOOL,     /* BANK_REPLICATED behind Pgpool-II, which reads from the standby */
     BANKS
 };
 
@@ -58,6 +59,8 @@ bool bank_keeps(struct bank *b, const char *mark);
 
 /* Stops or resumes the standby of BANK_REPLICATED. */
 void harness_hold_standby(bool hold);
+/* Returns how many of the programs' sessions on that standby are in a transaction. */
+long long harness_count_standby_transactions(void);
 /* Makes PgBouncer serve the next transaction from another session than the last one. */
 void harness_swap_pooled_session(void);
 

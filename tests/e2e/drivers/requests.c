@@ -28,7 +28,7 @@ static const struct price {
     {"steps_pg_copy",      "postgresql", { 5,        0,        2,        1,        0}},
     {"steps_pg_late_copy", "postgresql", { 4,        0,        0,        1,        0}},
     {"announcing_pg",      "postgresql", { 4,        0,        0,        0,        0}},
-    {"steps_pg_plain",     "postgresql", { 7,        0,        2,        1,        1}},
+    {"steps_pg_plain",     "postgresql", { 8,        0,        2,        1,        1}},
     {"steps_pg_tags",      "postgresql", { 4,        0,        0,        0,        0}},
     {"announcing_mariadb", "mariadb",    { 4,        0,        0,        0,        0}},
     {"checking_mariadb",   "mariadb",    { 4,        0,        0,        0,        0}},

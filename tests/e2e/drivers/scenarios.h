@@ -30,7 +30,7 @@ struct scene {
     struct program programs[2];
 };
 
-enum route { ROUTE_DIRECT, ROUTE_REPLICATED, ROUTE_POOLED }; /* what the first bank is */
+enum route { ROUTE_DIRECT, ROUTE_REPLICATED, ROUTE_POOLED, ROUTE_PGPOOL }; /* what the first bank is */
 
 /* Why a scenario does not apply to adapters with one of these traits. */
 struct exclusion {

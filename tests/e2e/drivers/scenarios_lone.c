@@ -85,6 +85,35 @@ static void failed_reader(struct scene *s)
     scene_assert_commits(p);
 }
 
+static void end_on_standby_too(struct program *p, const char *command)
+{
+    assert_int_equal(harness_count_standby_transactions(), 1);
+    program_do(p, "%s", command);
+    assert_int_equal(harness_count_standby_transactions(), 0);
+}
+
+/* A transaction that stayed open on the standby would serve the next reader from its old snapshot. The later
+ * rounds take the shortcuts. */
+static void standby_follows(struct scene *s)
+{
+    static const char *const ends[] = {"commit", "commit", "commit", "rollback", "commit logged"};
+    struct program *p = scene_start(s);
+
+    for (int n_writers = 0; n_writers <= 2; n_writers++) {
+        for (size_t i = 0; i < sizeof ends / sizeof *ends; i++) {
+            if (strcmp(ends[i], "commit logged") == 0)
+                program_do(p, "plan logged");
+            if (n_writers == 0)
+                begin_and_read(p);
+            else
+                program_write(p, n_writers);
+            end_on_standby_too(p, ends[i]);
+            if (n_writers > 0)
+                program_assert_outcome(p, OK);
+        }
+    }
+}
+
 /* The list */
 
 static const struct exclusion has_no_check = {TRAIT_MARIADB,
@@ -95,5 +124,8 @@ const struct scenario scenarios_lone[] = {
     SCENARIO("", lost_reader, .exclusion = &has_no_check, .needs_daemons = true),
     SCENARIO("", failed_reader, .exclusion = &has_no_check, .needs_daemons = true),
     POOLED(lost_hidden_write),
+    PGPOOL(standby_follows),
+    PGPOOL(failed_reader),
+    PGPOOL(lost_hidden_write),
     {.next_list = scenarios_faults},
 };

@@ -266,5 +266,9 @@ const struct scenario scenarios_work[] = {
     POOLED(ignored_failure),
     POOLED(deferred_failure),
     POOLED(savepoint_after_failure),
+    PGPOOL(ignored_failure),
+    PGPOOL(deferred_failure),
+    PGPOOL(savepoint),
+    PGPOOL(savepoint_after_failure),
     {.next_list = scenarios_ends},
 };

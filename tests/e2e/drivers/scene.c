@@ -4,7 +4,7 @@
 #include <stdio.h>
 
 const struct exclusion scene_has_no_standby = {TRAIT_MARIADB, "Assent waits only for PostgreSQL's standbys"};
-const struct exclusion scene_has_no_pooler = {TRAIT_MARIADB, "PgBouncer serves only PostgreSQL"};
+const struct exclusion scene_has_no_pooler = {TRAIT_MARIADB, "the poolers serve only PostgreSQL"};
 
 struct program *scene_start(struct scene *s)
 {

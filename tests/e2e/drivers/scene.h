@@ -46,6 +46,7 @@ extern const struct exclusion scene_has_no_standby, scene_has_no_pooler;
 #define WARM(f, e)            SCENARIO("warm_", f, .exclusion = (e), .needs_daemons = true, .is_warm = true)
 #define REPLICATED(f)         SCENARIO("", f, ROUTE_REPLICATED, &scene_has_no_standby, .needs_daemons = true)
 #define POOLED(f)             SCENARIO("pooled_", f, ROUTE_POOLED, &scene_has_no_pooler, .needs_daemons = true)
+#define PGPOOL(f)             SCENARIO("pgpool_", f, ROUTE_PGPOOL, &scene_has_no_pooler, .needs_daemons = true)
 /* clang-format on */
 
 #endif

@@ -9,7 +9,7 @@
 #include "tests/lib/test.h"
 #include "tests/lib/world_internal.h"
 
-enum { ADAPTER_LIMIT = 16, TEST_LIMIT = 1024, TEST_NAME_SIZE = 128 };
+enum { ADAPTER_LIMIT = 16, TEST_LIMIT = 2048, TEST_NAME_SIZE = 128 };
 
 struct adapter {
     const char *name;
@@ -70,8 +70,10 @@ FIXTURE(close_group)
 
 static void set_up_program(struct program *p, struct adapter *a, int i, const struct scenario *s)
 {
-    static const enum bank_id first[] = {
-        [ROUTE_DIRECT] = BANK_PG_1, [ROUTE_REPLICATED] = BANK_REPLICATED, [ROUTE_POOLED] = BANK_POOLED};
+    static const enum bank_id first[] = {[ROUTE_DIRECT] = BANK_PG_1,
+                                         [ROUTE_REPLICATED] = BANK_REPLICATED,
+                                         [ROUTE_POOLED] = BANK_POOLED,
+                                         [ROUTE_PGPOOL] = BANK_PGPOOL};
     bool is_mariadb = (a->traits & TRAIT_MARIADB) != 0;
     char name[WORLD_NAME_SIZE];
 

@@ -1,15 +1,18 @@
 /* test_pooler: PgBouncer stands between the programs and PostgreSQL. An agent accepts session pooling, and
- * refuses transaction and statement pooling. An application can use session or transaction pooling. */
+ * refuses transaction and statement pooling. An application can use session or transaction pooling. The last
+ * tests have Pgpool-II and a standby instead. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "tests/lib/banks_kit.h"
 #include "tests/lib/manual.h"
+#include "tests/lib/until.h"
 
 enum { DONE, REFUSED, USAGE, FINDINGS };
 
-static struct world_server *bank, *other;
+static struct world_server *bank, *other, *standby;
+static struct world_pooler pgpool;
 
 static void add(const char *name, const struct world_server *s)
 {
@@ -70,7 +73,12 @@ static void assert_refused(const char *mode, int processes)
     world_pooler_close(&pooler);
 }
 
-SUITE(.open = open_group);
+FIXTURE(close_pgpool)
+{
+    world_pooler_close(&pgpool);
+}
+
+SUITE(.open = open_group, .tear_down = close_pgpool);
 
 TEST(test_agents_refuse_statement_pooling)
 {
@@ -102,11 +110,18 @@ static void pay(tx_client *client, PGconn *conn, enum txn_return when)
     assert_true(world_wait_nothing_prepared(kit.world, KIT_SETTLE_MS));
 }
 
+/* Leaves the standby out. */
+static long long sum_balances(void)
+{
+    return world_sql_number(bank, "SELECT balance FROM accounts") +
+           world_sql_number(other, "SELECT balance FROM accounts");
+}
+
 /* With TXN_DECISION_LOGGED the agent finishes the branches, and uses the application's role for the direct one.
  */
 static void assert_pays(const char *conninfo)
 {
-    long long before = world_sum_balances(kit.world);
+    long long before = sum_balances();
     PGconn *conn = PQconnectdb(conninfo);
     tx_client *client = kit_client(&kit);
 
@@ -118,7 +133,7 @@ static void assert_pays(const char *conninfo)
     }
     tx_client_close(client);
     PQfinish(conn);
-    assert_int_equal(world_sum_balances(kit.world), before + 24);
+    assert_int_equal(sum_balances(), before + 24);
 }
 
 TEST(test_session_pooling_serves_all)
@@ -190,4 +205,94 @@ TEST(test_hot_row_fills_the_pool)
         assert_true(round < 5);
     tx_client_close(client);
     world_pooler_close(&pooler);
+}
+
+static void open_standby(void)
+{
+    if (standby == NULL)
+        standby = world_standby_new(kit.world, "standby", bank, false);
+}
+
+/* Begins each transaction before it enlists, so libtx can look for Pgpool only during the first commit. */
+static void assert_own_blocks_see_new_rows(tx_client *client, const char *settings)
+{
+    PGconn *conn = PQconnectdb(settings);
+
+    for (int i = 0; i < 6; i++) {
+        long long balance =
+            world_sql_number(bank, "UPDATE accounts SET balance = balance + 1 RETURNING balance");
+        txn *t = kit_begin(client);
+        PGresult *r;
+
+        world_standby_await(standby, bank);
+        kit_exec(conn, "BEGIN ISOLATION LEVEL REPEATABLE READ");
+        kit_enlist(t, "bank", conn);
+        r = PQexec(conn, "SELECT balance FROM accounts");
+        assert_int_equal(PQntuples(r), 1);
+        assert_int_equal(strtoll(PQgetvalue(r, 0, 0), NULL, 10), balance);
+        PQclear(r);
+        kit_commit(t, TXN_COMPLETED);
+    }
+    PQfinish(conn);
+}
+
+static void count_probe(void *count, const char *message)
+{
+    *(int *)count += strstr(message, "SHOW pool_version") != NULL;
+}
+
+TEST(test_a_client_looks_for_pgpool_once)
+{
+    tx_client *client = kit_client(&kit);
+    int n_probes = 0;
+
+    open_standby();
+    for (int i = 0; i < 3; i++) {
+        PGconn *conn = world_server_connect(bank, "postgres");
+        txn *t = kit_begin(client);
+
+        PQsetNoticeProcessor(conn, count_probe, &n_probes);
+        kit_exec(conn, "SET log_statement = 'all'; SET client_min_messages = log");
+        kit_exec(conn, "BEGIN; UPDATE accounts SET balance = balance + 1");
+        kit_enlist(t, "bank", conn);
+        kit_commit(t, TXN_COMPLETED);
+        PQfinish(conn);
+    }
+    tx_client_close(client);
+    assert_int_equal(n_probes, 1);
+}
+
+TEST(test_pgpool_serves_applications)
+{
+    char settings[WORLD_PATH_SIZE];
+    tx_client *client = kit_client(&kit);
+
+    open_standby();
+    world_pgpool_open(&pgpool, bank, standby, true);
+    assert_own_blocks_see_new_rows(client, world_pooler_conninfo(&pgpool, "app", settings));
+    tx_client_close(client);
+}
+
+TEST(test_agents_refuse_pgpools_standby)
+{
+    char settings[WORLD_PATH_SIZE];
+
+    open_standby();
+    world_pgpool_open(&pgpool, bank, standby, true);
+    serve(world_pooler_conninfo(&pgpool, "assent_agent", settings));
+    kit_await_admin(&kit, WORLD_ARGS("resources"), DONE, "Pgpool-II");
+    kit_assert_admin(&kit, WORLD_ARGS("resource", "test", "bank"), FINDINGS, "load_balance_mode = off");
+}
+
+TEST(test_pgpool_without_balancing_serves_all)
+{
+    char settings[WORLD_PATH_SIZE];
+
+    open_standby();
+    world_pgpool_open(&pgpool, bank, standby, false);
+    serve(world_pooler_conninfo(&pgpool, "assent_agent", settings));
+    kit_await_admin(&kit, WORLD_ARGS("resource", "test", "bank"), DONE, "ok");
+    UNTIL (world_resources_up(kit.world, WORLD_ARGS("bank")) == 1, KIT_SETTLE_MS)
+        ;
+    assert_pays(world_pooler_conninfo(&pgpool, "app", settings));
 }

@@ -1,7 +1,8 @@
 /* stage test|rules|integrations|calls COMMAND…: runs a command beside a coordinator and an agent. `test` has
  * two PostgreSQL servers, a standby of bank_b, MariaDB, the example service and Redis. `rules` has four servers
  * of each kind instead, and `integrations` two of each and Redis. `calls` has one of each, whose
- * agent seldom scans. The variables STAGE_* say where they are.
+ * agent seldom scans. The variables STAGE_* say where they are. With STAGE_WITH_PGPOOL=1, `test` also has
+ * Pgpool-II in front of bank_b and its standby.
  *
  * Each server has the database `bank` with the table `accounts`, and the user `app`, who may create tables
  * there. MariaDB listens on 127.0.0.1, at STAGE_BANK_M_PORT. The administrator is `postgres`, or `root` on
@@ -20,6 +21,8 @@ enum { ACCOUNTS = 100, BALANCE = 1000 };
 /* Many tests wait for the deadlock detector or for an agent's scan. */
 static const char *const test_flags[] = {"--snapshot_clients=client", "--deadlock_timeout=200ms", NULL};
 static const char *const agent_test_flags[] = {"--scan_interval=500ms", NULL};
+
+static struct world_pooler pgpool;
 
 static const char *export_number(const char *variable, long number)
 {
@@ -87,6 +90,10 @@ static void open_stage(struct world *w)
     start_daemon(world_coordinator_new(w, "coordinator", test_flags), "STAGE_COORDINATOR_PID");
     standby = world_standby_new(w, "standby", banks[1], false);
     setenv("STAGE_STANDBY", world_server_conninfo(standby, "app", conninfo), 1);
+    if (getenv("STAGE_WITH_PGPOOL") != NULL) {
+        world_pgpool_open(&pgpool, banks[1], standby, true);
+        setenv("STAGE_PGPOOL", world_pooler_conninfo(&pgpool, "app", conninfo), 1);
+    }
     start_stock(w);
     start_jobs(w, agent_test_flags);
     start_daemon(world_agent_new(w, "agent", banks, sizeof banks / sizeof *banks, agent_test_flags),
@@ -148,5 +155,6 @@ int main(int argc, char **argv)
     }
     setenv("STAGE_OPERATOR_KEY", world_identity(w, "operator", key), 1);
     ok = command_succeeds(argv + 2);
+    world_pooler_close(&pgpool);
     return world_free(w, !ok) && ok ? 0 : 1;
 }
