@@ -34,8 +34,8 @@ JNI    := $(call tree,libtx/java)
 CLIENT := $(filter-out $(DAEMON) $(EMBED) $(BENCH) $(ADDON) $(JNI) $(call tree,libtx/go libtx/packaging),$(call tree,libtx))
 LIBTX  := $(CLIENT) $(EMBED)
 # libtx-core leaves out what needs libpq, libmariadb or nanomsg.
-CORE   := $(filter-out $(foreach d,postgresql mariadb,$(patsubst %,$(B)/libtx/$(d)/%.o,cancel libpq libmariadb library query reconnect snapshot status txn_state)) \
-            $(patsubst %,$(B)/libtx/shared/net/%.o,channel_server handshake_server listener),$(CLIENT))
+CORE   := $(filter-out $(foreach d,postgresql mariadb,$(patsubst %,$(B)/libtx/$(d)/%.o,cancel lifetime libpq libmariadb library query reconnect snapshot status txn_state)) \
+            $(patsubst %,$(B)/libtx/shared/net/%.o,channel_server handshake_server listener),$(CLIENT:%/txn/run.o=%/txn/run-core.o))
 ADMIN  := $(call tree,coordinator/txadmin)
 COORD  := $(filter-out %/main.o $(ADMIN),$(call tree,coordinator))
 AGENT  := $(filter-out %/main.o $(call tree,participant/service),$(call tree,participant))
@@ -60,10 +60,16 @@ deps:
 dev-deps:
 	@tests/tools/install-deps dev
 
-$(B)/%.o: %.c
-	$(say) CC $@
-	$(Q)mkdir -p $(@D)
-	$(Q)$(CC) $(ALL_CFLAGS) -c -o $@ $<
+define compile
+$(say) CC $@
+$(Q)mkdir -p $(@D)
+$(Q)$(CC) $(ALL_CFLAGS) -c -o $@ $<
+endef
+$(B)/%.o: %.c ; $(compile)
+
+# Let txn_run() roll back while the stack unwinds. That takes libgcc_s, which libtx-core must not need.
+$(B)/libtx/txn/run.o: ALL_CFLAGS += -fexceptions
+$(B)/libtx/txn/run-core.o: libtx/txn/run.c ; $(compile)
 
 $(B)/coordinator/http/page.o: $(addprefix coordinator/http/page.,html css js)
 $(B)/participant/redis/scripts.o: $(wildcard participant/redis/*.lua)

@@ -214,22 +214,38 @@ typedef int txn_work(txn *t, void *arg, struct tx_error *error);
  * `work` must do nothing outside the transaction that must not happen twice. It should enlist its connections
  * first.
  *
- * The library sees the errors of the statements on enlisted connections, and opens a lost one again when `work`
- * enlists it. That enlisting call still fails, and `work` starts again at once, which counts as an attempt only
- * if `attempts` is 1. libtx(3) says which settings the new session gets. At the transaction's timeout the
- * library cancels a running statement, and frees the locks.
+ * `work` checks each statement, and returns non-zero if one fails. The library has seen the error, and judges
+ * it. At the transaction's timeout it cancels a running statement, and frees the locks. It also rolls back if a
+ * C++ exception or pthread_cancel() ends `work`, except in libtx-core.
+ *
+ * To get past lost connections, `work` takes its connections in each call, and returns them with txn_defer().
+ * Otherwise the library reopens a lost one when `work` enlists it, but only if it can restore the session; see
+ * libtx(3). That enlisting call still fails, and `work` starts again at once, which counts as an attempt only
+ * if `attempts` is 1.
  *
  * `work` may commit by itself, to choose TXN_DECISION_LOGGED or to call txn_cause() or txn_trace() afterwards.
- * That commit's result then counts. `work` is not repeated if its thread has committed another transaction.
+ * That commit's result then counts.
+ *
+ * To combine functions, pass `t` down. A nested txn_run() is an independent transaction: once it has committed,
+ * `work` is not repeated, and the message of a rollback says so.
  *
  * `id` may be NULL. Otherwise it gets what txn_id() returns after the last attempt. Returns:
  * 0              committed
- * TX_EROLLBACK   nothing is committed; msg says why
+ * TX_EROLLBACK   nothing of this transaction is committed; msg says why
  * TX_EINDOUBT    the outcome is unknown; look it up with `id`, or as msg says if that is ""
  * TX_EHEURISTIC, TX_EHAZARD   as from txn_commit()
  * TX_EINVAL      nothing was done: an argument is NULL, or the client is another process's */
 TX_API TX_MUST_USE int txn_run(tx_client *client, txn_work *work, void *arg, unsigned attempts,
                                char id[TXN_ID_SIZE], struct tx_error *error);
+
+/* Has release(arg) called when the transaction is freed, which txn_run() does after each attempt, however that
+ * ends. The latest runs first, and none may use `t`. Use it to close a connection or return it to its pool, and
+ * call it before you enlist that connection. The library then reopens none of the transaction's connections: a
+ * lost one is a temporary error, and `release` should discard it.
+ *
+ * After an error, it has called `release` already. TX_EINVAL: the transaction is over, or `release` is NULL.
+ * TX_ENOMEM forbids the commit. */
+TX_API TX_MUST_USE int txn_defer(txn *t, void (*release)(void *arg), void *arg, struct tx_error *error);
 
 /* Begins a transaction without sending a message. The caller frees it with txn_free(). If the session has
  * expired, the library opens a new one by itself, so TX_ESESSION never appears here. Errors: TX_EUNREACHABLE,

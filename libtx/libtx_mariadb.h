@@ -23,7 +23,8 @@ extern "C" {
  *
  * The caller keeps the connection and uses it as usual, with two exceptions: it leaves XA, COMMIT and
  * ROLLBACK to txn_commit() and txn_rollback(), and does not close the connection before one of them has
- * returned. A transaction can enlist a connection only once, and a resource only once.
+ * returned. Enlisting the same connection under the same name again does nothing, unless only the first call
+ * has TXN_CHECKS_ERRORS.
  *
  * Check what your statements return. If the storage engine had to undo a statement (duplicate key, lock wait,
  * deadlock, …), the branch votes no, even where MariaDB itself would continue. But if the server refused a
@@ -50,7 +51,7 @@ extern "C" {
  *
  * The user needs INSERT and SELECT on assent.receipt (sql/setup-mariadb.sql, sql/setup-mysql.sql).
  *
- * TX_EINVAL: the connection is closed, busy, in a transaction, uses MYSQL_OPT_RECONNECT, or is enlisted twice;
+ * TX_EINVAL: the connection is closed, busy, in a transaction, uses MYSQL_OPT_RECONNECT, or has another branch;
  * the server is older than MariaDB 10.6 or MySQL 8.0.29, or its settings may lose prepared branches
  * (innodb_flush_log_at_trx_commit, sync_binlog, xa_detach_on_prepare).
  *

@@ -28,8 +28,12 @@ extern "C" {
  * rolled back (txn_rollback(): TX_OK), TX_EHEURISTIC if it was committed, or TX_EHAZARD if they cannot find
  * out.
  *
- * A transaction can enlist a connection only once, and a resource only once. TX_EINVAL: the connection is
- * closed, failed, busy, in pipeline mode, in the middle of a COPY, or enlisted twice.
+ * Check the result of every statement. If libpq itself refuses one, for example for too many parameters, the
+ * library notices that only until the connection's next statement.
+ *
+ * Enlisting the same connection under the same name again does nothing. TX_EINVAL: the connection or the
+ * resource has another branch, or the connection is closed, failed, busy, in pipeline mode, or in the middle of
+ * a COPY. If it is lost, txn_cause() calls the error temporary.
  *
  * TX_EINVAL leaves the transaction as it was, without this branch. After TX_EREFUSED (more than 64 branches) or
  * TX_ENOMEM it can only be rolled back. */

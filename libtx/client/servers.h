@@ -53,6 +53,7 @@ bool rpcs_has_other_key(struct rpcs *cs, const struct rpc_server *agent);
 /* Takes a waiter from the pool. A thread needs one to sleep until its RPCs are answered. NULL: out of
  * descriptors or memory. */
 struct waiter *rpcs_waiter_take(struct rpcs *cs);
+/* The thread that took the waiter returns it. It cannot be cancelled in between. */
 void rpcs_waiter_give(struct rpcs *cs, struct waiter *w);
 
 #endif

@@ -75,6 +75,7 @@ struct waiter {
     int fd;     /* eventfd: other threads write to it to end this thread's poll() */
     bool woken; /* one of this waiter's calls has changed */
     bool asleep;
+    int cancel_state;           /* the thread's, from before it took the waiter */
     bool is_external;           /* its caller sleeps in an event loop of its own (poller.h) */
     bool is_reader;             /* it is rpcs.reader */
     bool to_wake;               /* the thread has been notified since it went to sleep */

@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "libtx/client/servers_internal.h"
+#include "libtx/shared/util/thread.h"
 
 /* the mutex */
 
@@ -84,6 +85,7 @@ void waiter_free(struct waiter *w)
 
 struct waiter *rpcs_waiter_take(struct rpcs *cs)
 {
+    int cancel_state = thread_block_cancel();
     struct waiter *w;
 
     rpcs_lock(cs);
@@ -91,18 +93,27 @@ struct waiter *rpcs_waiter_take(struct rpcs *cs)
     if (w != NULL)
         TAILQ_REMOVE(&cs->idle, w, link);
     rpcs_unlock(cs);
-    return w != NULL ? w : waiter_new(cs);
+    w = w != NULL ? w : waiter_new(cs);
+    if (w != NULL)
+        w->cancel_state = cancel_state;
+    else
+        thread_restore_cancel(cancel_state);
+    return w;
 }
 
 void rpcs_waiter_give(struct rpcs *cs, struct waiter *w)
 {
+    int cancel_state;
+
     if (w == NULL)
         return;
+    cancel_state = w->cancel_state;
     rpcs_lock(cs);
     w->woken = false;
     (void)commit_delay_remove(&w->committer);
     TAILQ_INSERT_HEAD(&cs->idle, w, link);
     rpcs_unlock(cs);
+    thread_restore_cancel(cancel_state);
 }
 
 void waiter_poll_again(struct rpcs *cs)

@@ -11,15 +11,18 @@
 #include "libtx/mariadb/cancel.h"
 #include "libtx/mariadb/handles.h"
 #include "libtx/mariadb/library.h"
+#include "libtx/mariadb/lifetime.h"
 #include "libtx/mariadb/query.h"
 #include "libtx/mariadb/reconnect.h"
 #include "libtx/mariadb/status.h"
 #include "libtx/shared/util/err.h"
+#include "libtx/shared/util/thread.h"
 #include "libtx/txn/run.h"
 
 struct mariadb_link {
     struct mariadb_branch branch;
-    MYSQL *conn;                   /* the application's connection */
+    MYSQL *conn; /* the application's connection */
+    struct mariadb_lifetime lifetime;
     struct mariadb_cancel *cancel; /* may be NULL */
     bool over;                     /* the operation ended without asking the server */
     struct mariadb_query query;
@@ -30,6 +33,22 @@ struct mariadb_link {
 
 /* The operations of struct branch_driver */
 
+/* Returns whether the handle may be freed, and then sets the branch's cause. */
+static bool mariadb_is_closed(struct txn_branch *b)
+{
+    enum mariadb_handle_state state = mariadb_lifetime_check(&((struct mariadb_link *)b->link)->lifetime);
+
+    if (state == HANDLE_CLOSED)
+        branch_refuse(b, "the connection was closed before the transaction's end; close it with txn_defer()");
+    else if (state == HANDLE_UNKNOWN)
+        err_set(&b->cause, TX_EHAZARD,
+                "%s: the connection was reset, and then closed or lost; what it wrote after the reset may be "
+                "committed",
+                b->resource);
+    b->was_ended |= state != HANDLE_VALID;
+    return state != HANDLE_VALID;
+}
+
 /* Returns whether a statement can be sent on the connection. */
 static bool mariadb_can_send(struct txn_branch *b)
 {
@@ -37,6 +56,8 @@ static bool mariadb_can_send(struct txn_branch *b)
 
     if (mysql_get_socket(l->conn) < 0)
         return branch_refuse_for_now(b, "the connection is lost");
+    if (l->conn->net.reading_or_writing != 0)
+        return branch_refuse(b, "the connection is busy: a statement has not returned");
     if (l->conn->status != MYSQL_STATUS_READY || (l->conn->server_status & SERVER_MORE_RESULTS_EXIST) != 0)
         return branch_refuse(b, "the connection is busy: a result was not read before the commit");
     return true;
@@ -62,6 +83,8 @@ static bool mariadb_ready(struct txn_branch *b)
 {
     struct mariadb_link *l = b->link;
 
+    if (mariadb_is_closed(b))
+        return false;
     if (mysql_errno(l->conn) != 0)
         snprintf(l->branch.last_error, sizeof l->branch.last_error, "%u %s", mysql_errno(l->conn),
                  mysql_error(l->conn));
@@ -93,11 +116,19 @@ static void mariadb_start(struct txn_branch *b, enum branch_op op, uint64_t dead
         b->answer = ANSWER_LOST;
         return;
     }
+    if (op == OP_ROLLBACK && mariadb_is_closed(b)) {
+        b->answer = ANSWER_NO;
+        l->over = true;
+        return;
+    }
     l->branch.has_reconnected = mariadb_has_reconnected(l);
     first = mariadb_branch_start(b, op);
     l->over = first == SQL_NONE;
     if (!l->over && op == OP_ROLLBACK && !mariadb_can_send(b)) {
         mariadb_break(l->conn); /* so the server rolls back */
+        /* Stop the statement of a cancelled thread, because the server notices the break only after it. */
+        if (mysql_get_socket(l->conn) >= 0 && l->conn->net.reading_or_writing != 0 && l->cancel != NULL)
+            mariadb_cancel_send(l->cancel, 0);
         b->answer = ANSWER_LOST;
         l->over = true;
     }
@@ -173,10 +204,21 @@ static void mariadb_leave(struct txn_branch *b)
     mariadb_break(l->conn);
 }
 
+static void mariadb_let_go(struct txn_branch *b)
+{
+    struct mariadb_link *l = b->link;
+    bool keeps_session = run_may_reopen(b->txn) && mariadb_lifetime_check(&l->lifetime) == HANDLE_VALID;
+
+    mariadb_lifetime_stop(&l->lifetime);
+    if (keeps_session)
+        mariadb_mark_unused(l->conn);
+}
+
 static void mariadb_release(struct txn_branch *b)
 {
     struct mariadb_link *l = b->link;
 
+    mariadb_lifetime_stop(&l->lifetime);
     mariadb_status_free(l->status);
     mariadb_cancel_free(l->cancel);
     free(l);
@@ -198,11 +240,13 @@ static bool mariadb_find_error(struct txn_branch *b, bool has_failed, struct tx_
 {
     struct mariadb_link *l = b->link;
     const struct mariadb_reply *r = &l->query.reply;
-    unsigned number = mysql_errno(l->conn);
-    const char *text = mysql_error(l->conn);
+    const char *text;
+    unsigned number;
 
-    if (!has_failed && l->branch.facts.allows_undo)
+    if ((!has_failed && l->branch.facts.allows_undo) || mariadb_is_closed(b))
         return false;
+    number = mysql_errno(l->conn);
+    text = mysql_error(l->conn);
     if (number == 0 && has_failed && (long long)l->conn->affected_rows < 0 && mariadb_can_send(b)) {
         mariadb_query_run(&l->query, l->conn, NULL, "SHOW ERRORS LIMIT 1");
         number = r->rows ? (unsigned)strtoul(r->column[1], NULL, 10) : r->error;
@@ -227,6 +271,7 @@ static const struct branch_driver mariadb_driver = {
     .abandon = mariadb_abandon,
     .release = mariadb_release,
     .leave = mariadb_leave,
+    .let_go = mariadb_let_go,
     .identity = mariadb_branch_identity,
     .cancel = mariadb_cancel_statement,
     .find_error = mariadb_find_error,
@@ -318,7 +363,11 @@ static int mariadb_join(struct txn *t, const char *resource, struct mariadb_link
         txn_drop_branch(t, b);
         return TX_ENOMEM;
     }
+    if (run_may_reopen(t))
+        mariadb_save_session(l->conn, mariadb_find_dialect(l->conn));
     rc = mariadb_begin(b, e);
+    if (rc == TX_OK && !mariadb_lifetime_start(&l->lifetime, l->conn))
+        rc = err_set(e, TX_ENOMEM, "out of memory");
     if (rc == TX_OK) {
         l->cancel = mariadb_cancel_new(l->conn, &l->origin);
         txn_list_branch(b, l->origin.thread, l->origin.stamp);
@@ -357,14 +406,26 @@ static void mariadb_cancel_any(void *cancel)
     mariadb_cancel_send(cancel, 0);
 }
 
+/* Returns whether the connection is lost, or the application has failed to open it. */
+static bool mariadb_is_down(MYSQL *conn)
+{
+    return conn != NULL && (conn->net.pvio == NULL || mariadb_is_gone(conn));
+}
+
 static int mariadb_enlist_in_run(struct txn *t, const char *resource, MYSQL *conn, unsigned flags,
                                  struct tx_error *e)
 {
     static const struct expiry_canceller canceller = {mariadb_cancel_any, mariadb_cancel_free};
     enum run_connection found = RUN_IDLE;
     const struct mariadb_link *l;
-    int rc = mariadb_enlist(t, resource, conn, flags, e);
+    bool is_handle = mariadb_has_connected(conn), looked_open = is_handle && mysql_get_socket(conn) >= 0;
+    int rc;
 
+    if (is_handle)
+        mariadb_check_unused(conn);
+    rc = mariadb_enlist(t, resource, conn, flags, e);
+    if (rc == TX_EINVAL && !run_may_reopen(t) && mariadb_is_down(conn))
+        return run_note_loss(t, looked_open, e);
     if (rc == TX_EINVAL && mariadb_check_enlisted(t, conn, NULL) == TX_OK && mariadb_is_gone(conn) &&
         txn_check(t, NULL) == TX_OK) {
         found = RUN_RECONNECTED;
@@ -372,13 +433,24 @@ static int mariadb_enlist_in_run(struct txn *t, const char *resource, MYSQL *con
             (rc = mariadb_enlist(t, resource, conn, flags, e)) != TX_OK && mariadb_is_gone(conn))
             rc = e->code = TX_EUNREACHABLE;
     }
+    if (rc != TX_OK && is_handle)
+        mariadb_mark_unused(conn);
     if (rc != TX_OK)
         return rc;
     l = txn_find_branch(t, resource)->link;
     expiry_set_canceller(&t->expiry, &canceller, mariadb_cancel_new(conn, &l->origin));
-    mariadb_save_session(conn, l->origin.dialect);
     conn->affected_rows = 0; /* see mariadb_find_error() */
     return run_note_branch(t, resource, found, e);
+}
+
+/* Returns whether the connection already is the resource's branch, and that checks as much as `flags` asks. */
+static bool mariadb_is_enlisted_as(const struct txn *t, const char *resource, const MYSQL *conn, unsigned flags)
+{
+    const struct txn_branch *b = resource != NULL && !t->over ? txn_find_branch(t, resource) : NULL;
+    const struct mariadb_link *l = b != NULL && b->driver == &mariadb_driver ? b->link : NULL;
+
+    return l != NULL && l->conn == conn && mariadb_lifetime_check(&l->lifetime) == HANDLE_VALID &&
+           (conn->server_status & SERVER_STATUS_IN_TRANS) != 0 && (flags != 0 || !l->branch.facts.allows_undo);
 }
 
 int txn_enlist_mariadb(txn *t, const char *resource, MYSQL *conn, struct tx_error *error)
@@ -389,13 +461,15 @@ int txn_enlist_mariadb(txn *t, const char *resource, MYSQL *conn, struct tx_erro
 int txn_enlist_mariadb_with(txn *t, const char *resource, MYSQL *conn, unsigned flags, struct tx_error *error)
 {
     struct tx_error e;
-    int rc = client_check_process(t->client, &e);
+    int cancel_state = thread_block_cancel(), rc = client_check_process(t->client, &e);
+    bool is_lost = false;
 
     if (rc == TX_OK && flags != 0 && (flags & ~(unsigned)TXN_WRITES) != TXN_CHECKS_ERRORS)
         rc = err_set(&e, TX_EINVAL, "flags: 0x%x is not 0, TXN_CHECKS_ERRORS, or that with TXN_WRITES", flags);
-    if (rc == TX_OK)
+    if (rc == TX_OK && !mariadb_is_enlisted_as(t, resource, conn, flags)) {
         rc = (run_is_working(t) ? mariadb_enlist_in_run : mariadb_enlist)(t, resource, conn, flags, &e);
-    if (rc != TX_OK)
-        err_wrap(&e, rc, "enlist %.63s", resource != NULL ? resource : "NULL");
-    return txn_end_call(t, rc, &e, error);
+        is_lost = rc != TX_OK && mariadb_is_down(conn);
+    }
+    thread_restore_cancel(cancel_state);
+    return txn_end_enlist(t, resource, is_lost, rc, &e, error);
 }

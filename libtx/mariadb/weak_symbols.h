@@ -32,6 +32,9 @@
 #pragma weak mysql_real_connect_cont
 #pragma weak mysql_real_connect_start
 #pragma weak mysql_send_query
+#pragma weak mysql_stmt_close
+#pragma weak mysql_stmt_error
+#pragma weak mysql_stmt_init
 #pragma weak mysql_store_result
 #pragma weak mysql_thread_id
 

@@ -13,6 +13,7 @@
 #include "libtx/postgresql/status.h"
 #include "libtx/postgresql/txn_state.h"
 #include "libtx/shared/util/err.h"
+#include "libtx/shared/util/thread.h"
 #include "libtx/txn/run.h"
 
 enum { PG_BEGIN_SIZE = GID_SIZE + 64 };
@@ -26,6 +27,7 @@ struct pg_link {
     bool over;               /* the operation ended without asking the server */
     bool gone;               /* the connection has left the branch; libtx leaves it alone */
     bool interrupted;        /* the connection was busy at commit or rollback */
+    char refusal[100];       /* why libpq has refused to send the application's last statement, or "" */
     /* Created when the connection is enlisted, because the cancelling thread must not read the PGconn; may be
      * NULL. */
     PGcancel *cancel;
@@ -48,6 +50,21 @@ static bool pg_is_recovering(const PGconn *conn)
     const char *standby = PQparameterStatus(conn, "in_hot_standby"); /* NULL: before PostgreSQL 14 */
 
     return standby != NULL && strcmp(standby, "on") == 0;
+}
+
+/* Returns whether libpq itself has refused the last statement. That fires no event, and leaves only a message,
+ * which the next request clears. Other functions leave messages too, so only these count. */
+static bool pg_find_refusal(struct pg_link *l)
+{
+    static const char *const refusals[] = {"number of parameters must", "is a null pointer",
+                                           "length must be given", "memory for output buffer"};
+    const char *message = PQerrorMessage(l->watch->conn);
+
+    for (size_t i = 0; *message != '\0' && i < sizeof refusals / sizeof *refusals; i++) {
+        if (PQtransactionStatus(l->watch->conn) == PQTRANS_INTRANS && strstr(message, refusals[i]) != NULL)
+            pg_first_line(l->refusal, sizeof l->refusal, message);
+    }
+    return *l->refusal != '\0';
 }
 
 /* OP_CHECK. The application, its driver or its pool may have sent COMMIT or ROLLBACK on the connection.
@@ -134,6 +151,7 @@ static bool pg_start_check(struct txn_branch *b)
     char gid[GID_SIZE], sql[GID_SIZE + 128];
     enum pg_fate fate;
 
+    (void)pg_find_refusal(l);
     l->interrupted = pg_interrupt(b);
     if (pg_block_of(l->watch->conn) == BLOCK_OPEN)
         pg_track_status(&l->watch->track, BLOCK_OPEN);
@@ -176,11 +194,16 @@ static const char *pg_advice(const char *sqlstate)
  * it is still in the branch. */
 static bool pg_ready(struct txn_branch *b)
 {
-    const struct pg_track *t = &((struct pg_link *)b->link)->watch->track;
+    struct pg_link *l = b->link;
+    const struct pg_track *t = &l->watch->track;
     char why[sizeof t->text + 96];
 
     if (PQstatus(pg_branch_conn(b)) != CONNECTION_OK)
         return branch_refuse_for_now(b, "the connection is lost");
+    if (pg_find_refusal(l)) {
+        snprintf(why, sizeof why, "libpq had refused a statement: %s", l->refusal);
+        return branch_refuse(b, why);
+    }
     if (PQtransactionStatus(pg_branch_conn(b)) == PQTRANS_INTRANS)
         return true;
     snprintf(why, sizeof why, "a statement had failed: %s%s%s", t->text,
@@ -425,6 +448,10 @@ static void pg_let_go(struct txn_branch *b)
 {
     struct pg_link *l = b->link;
 
+    /* Inspect what the function has left in the session, because the connection may be lost before its next
+     * use. */
+    if (l->watch != NULL && !l->gone && run_may_reopen(b->txn))
+        pg_save_session(l->watch, clock_now_ms() + b->txn->client->commit_timeout_ms);
     pg_watch_release(l->watch);
     l->watch = NULL;
 }
@@ -452,11 +479,16 @@ static void pg_release(struct txn_branch *b)
 
 static bool pg_find_error(struct txn_branch *b, bool has_failed, struct tx_error *e, struct tx_cause *cause)
 {
-    const struct pg_watch *w = ((const struct pg_link *)b->link)->watch;
+    struct pg_link *l = b->link;
+    const struct pg_watch *w = l->watch;
     const char *advice = pg_advice(w->track.sqlstate);
 
     if (!has_failed || w->conn == NULL) /* the commit reports every error */
         return false;
+    if (pg_find_refusal(l)) {
+        *cause = cause_of_code(err_set(e, TX_ESTATEMENT, "%s", l->refusal));
+        return true;
+    }
     *cause = w->track.failed ? cause_of_database(w->track.sqlstate, 0) : cause_of_code(TX_EUNREACHABLE);
     if (w->track.failed)
         err_set(e, TX_ESTATEMENT, "%s %s%s%s", w->track.sqlstate, w->track.text, *advice != '\0' ? "; " : "",
@@ -586,7 +618,6 @@ static int pg_begin(const struct txn_branch *b, struct tx_error *e)
     gid_format(&b->txn->id, b->number, gid);
     snprintf(sql, sizeof sql, "%sSET LOCAL " PG_MARKER " = '%s'", in_block || begins_alone ? "" : "BEGIN; ",
              gid);
-    w->saved.is_in_block = true;
     res = PQexec(w->conn, begins_alone ? "BEGIN" : sql);
     if (begins_alone && PQresultStatus(res) == PGRES_COMMAND_OK) {
         PQclear(res);
@@ -607,6 +638,7 @@ static int pg_begin(const struct txn_branch *b, struct tx_error *e)
  * server. If that fails, removes the branch again. */
 static int pg_join(struct txn *t, const char *resource, struct pg_link *l, struct tx_error *e)
 {
+    struct pg_saved_session saved;
     struct txn_branch *b;
     int rc = txn_add_branch(t, BRANCH_DIRECT, resource, &pg_driver, l, &b, e);
 
@@ -616,10 +648,12 @@ static int pg_join(struct txn *t, const char *resource, struct pg_link *l, struc
         rc = expiry_add(&t->expiry, PQsocket(l->watch->conn), e);
     if (rc == TX_OK)
         rc = pg_learn_session(b, l->watch, e);
-    if (rc == TX_OK && run_is_working(t))
-        pg_save_session(l->watch);
+    if (rc == TX_OK && run_may_reopen(t))
+        pg_save_session(l->watch, t->begun_ms + t->timeout_ms);
+    saved = l->watch->saved;
     if (rc == TX_OK)
         rc = pg_begin(b, e);
+    l->watch->saved = saved; /* the marker's SET LOCAL is not the application's */
     if (rc != TX_OK) {
         txn_drop_branch(t, b);
         return rc;
@@ -666,14 +700,18 @@ static int pg_enlist_in_run(struct txn *t, const char *resource, PGconn *conn, s
 {
     static const struct expiry_canceller canceller = {pg_send_cancel, pg_free_cancel};
     enum run_connection found = PQtransactionStatus(conn) == PQTRANS_INTRANS ? RUN_IN_BLOCK : RUN_IDLE;
+    bool looked_open = PQstatus(conn) == CONNECTION_OK;
     struct pg_watch *w;
     int rc = pg_enlist(t, resource, conn, e);
 
     if (rc == TX_EINVAL && conn != NULL && PQstatus(conn) == CONNECTION_BAD && txn_check(t, NULL) == TX_OK) {
         if (found == RUN_IN_BLOCK)
             run_note_block(t, resource);
+        if (!run_may_reopen(t))
+            return run_note_loss(t, looked_open, e);
         found = RUN_RECONNECTED;
-        if ((rc = pg_check_enlisted(t, conn, &w, e)) == TX_OK && (rc = pg_reconnect(w, e)) == TX_OK &&
+        if ((rc = pg_check_enlisted(t, conn, &w, e)) == TX_OK &&
+            (rc = pg_reconnect(w, t->begun_ms + t->timeout_ms, e)) == TX_OK &&
             (rc = pg_enlist(t, resource, conn, e)) != TX_OK && PQstatus(conn) == CONNECTION_BAD)
             rc = e->code = TX_EUNREACHABLE;
     }
@@ -683,14 +721,21 @@ static int pg_enlist_in_run(struct txn *t, const char *resource, PGconn *conn, s
     return run_note_branch(t, resource, found, e);
 }
 
+static bool pg_is_enlisted_as(const struct txn *t, const char *resource, const PGconn *conn)
+{
+    const struct txn_branch *b = resource != NULL && !t->over ? txn_find_branch(t, resource) : NULL;
+
+    return b != NULL && b->driver == &pg_driver && conn != NULL && pg_branch_conn(b) == conn &&
+           (pg_branch_fate(b) == PG_HELD || pg_branch_fate(b) == PG_DOUBTFUL);
+}
+
 int txn_enlist_pg(txn *t, const char *resource, PGconn *conn, struct tx_error *error)
 {
     struct tx_error e;
-    int rc = client_check_process(t->client, &e);
+    int cancel_state = thread_block_cancel(), rc = client_check_process(t->client, &e);
 
-    if (rc == TX_OK)
+    if (rc == TX_OK && !pg_is_enlisted_as(t, resource, conn))
         rc = run_is_working(t) ? pg_enlist_in_run(t, resource, conn, &e) : pg_enlist(t, resource, conn, &e);
-    if (rc != TX_OK)
-        err_wrap(&e, rc, "enlist %.63s", resource != NULL ? resource : "NULL");
-    return txn_end_call(t, rc, &e, error);
+    thread_restore_cancel(cancel_state);
+    return txn_end_enlist(t, resource, conn != NULL && PQstatus(conn) == CONNECTION_BAD, rc, &e, error);
 }

@@ -1,9 +1,9 @@
-/* reconnect: opens a lost connection again for txn_run(), with the settings and prepared statements of its old
- * session.
+/* reconnect: opens a lost connection again for txn_run(), if libtx has inspected its session and can restore
+ * it.
  *
- * libtx does not see every change of a setting, such as set_config(). An outdated search_path or role would
- * write into another tenant's tables. So it refuses a session that has set one of those, or that is known to
- * change its settings.
+ * It restores the server's settings and the statements of PQprepare(). Any other state forbids the reconnect,
+ * and so does a result that may have changed the state since the inspection (txn_state.h). No view lists custom
+ * variables, so a session that is seen to change its settings is never reopened.
  */
 #ifndef ASSENT_LIBTX_POSTGRESQL_RECONNECT_H
 #define ASSENT_LIBTX_POSTGRESQL_RECONNECT_H
@@ -11,9 +11,10 @@
 #include "libtx/libtx.h"
 #include "libtx/postgresql/txn_state.h"
 
-/* Reads the session's state if it may have changed. Does nothing unless the connection is idle. */
-void pg_save_session(struct pg_watch *w);
-/* After an error the connection stays lost. TX_EUNREACHABLE; TX_EREFUSED: its settings cannot be restored. */
-int pg_reconnect(struct pg_watch *w, struct tx_error *e);
+/* Inspects the session if it may have changed. Does nothing unless the connection is idle, and breaks it if the
+ * server has not answered by the deadline. */
+void pg_save_session(struct pg_watch *w, uint64_t deadline_ms);
+/* After an error the connection stays lost. TX_EUNREACHABLE; TX_EREFUSED: its state cannot be restored. */
+int pg_reconnect(struct pg_watch *w, uint64_t deadline_ms, struct tx_error *e);
 
 #endif

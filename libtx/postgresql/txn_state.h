@@ -17,12 +17,21 @@
  * over, because another thread may use the connection before the transaction is freed.
  */
 
-/* The session's settings and prepared statements; see reconnect.h. */
+/* What has happened since libtx inspected the session, the worst first. */
+enum pg_saved_age {
+    SAVED_UNKNOWN, /* a result has shown that its state may have changed, or it was never inspected */
+    SAVED_USED,    /* statements have run outside a branch, but none of their results has shown that */
+    SAVED_CURRENT,
+};
+
+/* The session's state; see reconnect.h. */
 struct pg_saved_session {
-    PGresult *rows;   /* NULL: never saved */
-    bool is_current;  /* no statement was prepared or deallocated since */
-    bool has_varied;  /* the application has sent SET outside a transaction block, so `rows` may be outdated */
-    bool is_hidden;   /* the role may not read the settings */
+    PGresult *rows; /* NULL: never saved */
+    enum pg_saved_age age;
+    bool is_pending; /* the open transaction may have changed the state */
+    bool has_varied; /* the application has changed a setting outside a transaction block */
+    bool is_hidden;  /* the role may not inspect the session */
+    bool is_pooled;
     bool is_in_block; /* BEGIN was seen, and no command that may have ended its block */
 };
 

@@ -8,6 +8,7 @@
 #include <sys/random.h>
 
 #include "libtx/shared/util/clock.h"
+#include "libtx/shared/util/thread.h"
 #include "libtx/txn/facts.h"
 
 _Static_assert(TXN_ID_SIZE >= TXID_TEXT_SIZE, "an id fits the caller's buffer");
@@ -22,6 +23,7 @@ struct run_resource {
 struct run {
     txn_work *work;
     void *arg;
+    int cancel_state;    /* the caller's, which applies only while the function runs */
     unsigned call;       /* counts the calls of the function, from 1 */
     bool must_restart;   /* this call has only made a connection fit, so it is no attempt */
     bool has_lost_work;  /* a rollback has undone statements that the function does not repeat */
@@ -35,6 +37,18 @@ struct run {
 bool run_is_working(const struct txn *t)
 {
     return t->expiry.timer != NULL;
+}
+
+bool run_may_reopen(const struct txn *t)
+{
+    return t->run != NULL && t->deferred == NULL;
+}
+
+int run_note_loss(struct txn *t, bool looked_open, struct tx_error *e)
+{
+    t->run->must_restart |= looked_open;
+    e->code = TX_EUNREACHABLE;
+    return e->code;
 }
 
 /* Returns NULL if the table is full. */
@@ -170,8 +184,11 @@ static int run_work(struct run *r, struct txn *t, struct tx_error *e, bool *is_t
 {
     struct tx_error own = {0}, end;
     struct tx_cause cause;
-    int rc = r->work(t, r->arg, &own);
+    int rc;
 
+    thread_restore_cancel(r->cancel_state);
+    rc = r->work(t, r->arg, &own);
+    r->cancel_state = thread_block_cancel();
     if (client_check_process(t->client, e) != TX_OK)
         return TX_EINVAL;
     expiry_stop(&t->expiry);
@@ -195,30 +212,40 @@ static int run_work(struct run *r, struct txn *t, struct tx_error *e, bool *is_t
     return run_judge_end(t, rc);
 }
 
+/* Frees an attempt's transaction. It also runs if an exception or a cancellation leaves the function. */
+static void run_free(struct txn **t)
+{
+    int cancel_state;
+
+    if (*t == NULL || client_check_process((*t)->client, NULL) != TX_OK)
+        return;
+    cancel_state = thread_block_cancel();
+    expiry_stop(&(*t)->expiry);
+    (*t)->run = NULL;
+    txn_free(*t);
+    thread_restore_cancel(cancel_state);
+}
+
 static int run_once(struct run *r, struct tx_client *client, char id[TXN_ID_SIZE], struct tx_error *e,
                     bool *is_temporary)
 {
     uint64_t n_commits = n_thread_commits;
-    struct txn *t;
+    struct txn *t __attribute__((cleanup(run_free))) = NULL;
     int rc = txn_begin(client, &t, e);
 
     *id = '\0';
     r->must_restart = false;
     *is_temporary = cause_of_code(rc).is_temporary;
-    if (rc != TX_OK)
+    if (rc != TX_OK || expiry_start(&t->expiry, &client->expiry_timer, &t->listed, t->timeout_ms, e) != TX_OK)
         return TX_EROLLBACK;
-    rc = TX_EROLLBACK;
-    if (expiry_start(&t->expiry, &client->expiry_timer, &t->listed, t->timeout_ms, e) == TX_OK) {
-        r->call++;
-        t->run = r;
-        rc = run_work(r, t, e, is_temporary);
-        t->run = NULL;
-        strcpy(id, txn_id(t));
-    }
-    txn_free(t);
-    if (rc == TX_EROLLBACK && *is_temporary && n_thread_commits != n_commits) {
+    r->call++;
+    t->run = r;
+    rc = run_work(r, t, e, is_temporary);
+    strcpy(id, txn_id(t));
+    if (rc == TX_EROLLBACK && n_thread_commits != n_commits) {
+        err_wrap(e, rc, "%sthe function has committed another transaction, which stays; only its own is undone",
+                 *is_temporary ? "not repeated, because " : "");
         *is_temporary = false;
-        err_wrap(e, rc, "not repeated, because the function has committed another transaction");
     }
     return rc;
 }
@@ -255,6 +282,7 @@ int txn_run(tx_client *client, txn_work *work, void *arg, unsigned attempts, cha
     if (client_check_process(client, error) != TX_OK)
         return TX_EINVAL;
     attempts = attempts != 0 ? attempts : DEFAULT_ATTEMPTS;
+    r.cancel_state = thread_block_cancel();
     while ((rc = run_once(&r, client, id, &e, &is_temporary)) == TX_EROLLBACK && is_temporary && attempts > 1) {
         if (r.must_restart && n_restarts++ < BRANCH_LIMIT)
             continue;
@@ -265,5 +293,6 @@ int txn_run(tx_client *client, txn_work *work, void *arg, unsigned attempts, cha
         run_pause(pause_ms);
         pause_ms = MIN(2 * pause_ms, MAX_PAUSE_MS);
     }
+    thread_restore_cancel(r.cancel_state);
     return rc == TX_OK ? TX_OK : err_set(error, rc, "%s", e.msg);
 }

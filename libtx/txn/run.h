@@ -4,8 +4,19 @@
 
 #include "libtx/txn/txn.h"
 
+/* The error for a lost connection that libtx does not reopen. The argument says why. */
+#define RUN_LOST_TEXT \
+    "the connection is lost, and %s; reconnect it, or take one in each attempt with txn_defer()"
+
 /* Returns whether txn_run() has begun the transaction, and its function may still enlist connections. */
 bool run_is_working(const struct txn *t);
+
+/* Returns whether the transaction is one of txn_run(), whose function does not supply its own connections. */
+bool run_may_reopen(const struct txn *t);
+/* Reports a lost connection that the function has supplied, and returns the error for the enlisting call. If it
+ * `looked_open`, this call is no attempt: after a restart, a pool may have more such connections than attempts.
+ */
+int run_note_loss(struct txn *t, bool looked_open, struct tx_error *e);
 
 /* Reports that the application had begun a transaction on a connection that has turned out to be lost. */
 void run_note_block(struct txn *t, const char *resource);

@@ -347,3 +347,15 @@ int txn_end_call(struct txn *t, int rc, const struct tx_error *e, struct tx_erro
     txn_note_failed_call(t, rc);
     return err_set(out, rc, "%s", e->msg);
 }
+
+int txn_end_enlist(struct txn *t, const char *resource, bool is_lost, int rc, struct tx_error *e,
+                   struct tx_error *out)
+{
+    if (rc == TX_OK)
+        return TX_OK;
+    err_wrap(e, rc, "enlist %.63s", resource != NULL ? resource : "NULL");
+    (void)txn_end_call(t, rc, e, out);
+    if (rc == TX_EINVAL && is_lost && resource != NULL)
+        txn_note_cause(t, cause_blame(cause_of_code(TX_EUNREACHABLE), resource));
+    return rc;
+}

@@ -11,6 +11,7 @@
 
 #define BRANCH_LIMIT_TEXT "a transaction has at most %d branches; use fewer resources in it"
 
+struct deferred;
 struct join;
 struct operation;
 struct run;
@@ -40,8 +41,9 @@ struct txn {
     struct open_txn_entry listed;
     struct run *run; /* see run.h; NULL: the transaction is not one of txn_run() */
     struct expiry expiry;
-    uint64_t lock_requests;  /* number of lock requests that the transaction has sent */
-    struct tx_error failure; /* the error that forbids the commit, from txn_fail(); code 0: none */
+    struct deferred *deferred; /* the calls of txn_defer(), the latest first */
+    uint64_t lock_requests;    /* number of lock requests that the transaction has sent */
+    struct tx_error failure;   /* the error that forbids the commit, from txn_fail(); code 0: none */
     struct tx_cause failure_cause;
     /* For txn_cause(). `bare_code` is set instead if the latest error has only a code, because any thread may
      * call txn_check(). */
@@ -108,6 +110,9 @@ bool txn_is_damaged(const struct txn *t);
  * commit the rest. If `rc` is an error, `e` describes it and is copied to `out`, which may be NULL. Every error
  * but TX_EINVAL forbids the commit. Returns `rc`. */
 int txn_end_call(struct txn *t, int rc, const struct tx_error *e, struct tx_error *out);
+/* Like txn_end_call(), for a call that enlists a driver's handle. If that `is_lost`, TX_EINVAL is temporary. */
+int txn_end_enlist(struct txn *t, const char *resource, bool is_lost, int rc, struct tx_error *e,
+                   struct tx_error *out);
 
 /* Returns whether a single branch is the whole transaction: nothing else commits with it, and no outcome is
  * logged. Its locks then protect no other branch. */

@@ -1,5 +1,5 @@
-/* txn_end: runs the state machine of commit.h to its end. It has txn_commit(), txn_vote(), txn_rollback()
- * and txn_free(). */
+/* txn_end: runs the state machine of commit.h to its end. It has txn_commit(), txn_vote(), txn_rollback(),
+ * txn_defer() and txn_free(). */
 #include "libtx/txn/txn_end.h"
 
 #include <stdlib.h>
@@ -150,8 +150,47 @@ int txn_rollback(txn *t, struct tx_error *error)
     return txn_may_run(t, error) ? txn_end_run(t, false, TXN_COMPLETED, error) : txn_note_code(t, TX_EINVAL);
 }
 
+/* Freeing */
+
+struct deferred {
+    struct deferred *next;
+    void (*release)(void *arg);
+    void *arg;
+};
+
+int txn_defer(txn *t, void (*release)(void *arg), void *arg, struct tx_error *error)
+{
+    struct deferred *d;
+    struct tx_error e;
+    int rc = txn_check_idle(t, &e);
+
+    if (release == NULL)
+        return err_set(error, txn_note_code(t, TX_EINVAL), "txn_defer() needs a function");
+    d = rc == TX_OK ? malloc(sizeof *d) : NULL;
+    if (d == NULL) {
+        release(arg);
+        return txn_end_call(t, rc != TX_OK ? rc : err_set(&e, TX_ENOMEM, "out of memory"), &e, error);
+    }
+    *d = (struct deferred){t->deferred, release, arg};
+    t->deferred = d;
+    return TX_OK;
+}
+
+static void txn_call_deferred(struct deferred *d)
+{
+    while (d != NULL) {
+        struct deferred call = *d;
+
+        free(d);
+        call.release(call.arg);
+        d = call.next;
+    }
+}
+
 void txn_free(txn *t)
 {
+    struct deferred *deferred;
+
     if (t == NULL || client_check_process(t->client, NULL) != TX_OK || t->run != NULL)
         return;
     if (t->steps != NULL)
@@ -172,5 +211,7 @@ void txn_free(txn *t)
     calls_free(&t->calls);
     join_free(t->join);
     trace_release(&t->trace);
+    deferred = t->deferred;
     free(t);
+    txn_call_deferred(deferred);
 }

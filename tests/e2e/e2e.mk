@@ -28,7 +28,7 @@ MYSQL_TESTS += sql_scripts setup dev:*each* settings:test_urls* tls:test_m*
 MYSQL_TESTS += mariadb_direct mariadb_direct_ended mariadb_direct_lost mariadb_direct_binlog mariadb_steps mariadb_raises mariadb_guess
 MYSQL_TESTS += mariadb_shortcuts
 MYSQL_TESTS += point_in_time tx_snapshot deadlock:test_through_* lock_waits:*_stale_tables* alarms:test_frozen_*
-MYSQL_TESTS += drivers:*_mariadb.* remote_requests watched_writes call_waits run metadata_locks leftovers:*_xa_*
+MYSQL_TESTS += drivers:*_mariadb.* remote_requests watched_writes call_waits run run_reconnect metadata_locks leftovers:*_xa_*
 MYSQL_TESTS += rm_mariadb rm_mariadb_recovery mariadb agent_jobs:*mariadb* mariadb_agent_binlog:test_one_phase*
 MYSQL_TESTS += soak access right_server calls commit_order outage_cause:test_s*ver*
 # The newest mysqlclient has Oracle's library, and runs the shared scenarios.

@@ -21,6 +21,19 @@ int thread_start(pthread_t *thread, void *(*run)(void *arg), void *arg)
     return rc;
 }
 
+int thread_block_cancel(void)
+{
+    int state;
+
+    pthread_setcancelstate(PTHREAD_CANCEL_DISABLE, &state);
+    return state;
+}
+
+void thread_restore_cancel(int state)
+{
+    pthread_setcancelstate(state, &state);
+}
+
 void thread_init_condition(pthread_cond_t *condition)
 {
     pthread_condattr_t attributes;

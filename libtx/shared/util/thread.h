@@ -11,6 +11,11 @@
  * handler. The caller's signal mask stays the same. Returns what pthread_create() returns. */
 int thread_start(pthread_t *thread, void *(*run)(void *arg), void *arg);
 
+/* Postpones a pthread_cancel() of the calling thread, which would leave the client's state half changed.
+ * Returns the argument for thread_restore_cancel(). */
+int thread_block_cancel(void);
+void thread_restore_cancel(int state);
+
 /* Makes a condition for thread_wait_until(). */
 void thread_init_condition(pthread_cond_t *condition);
 /* Waits for the condition, at most until this time of clock_now_ms(); UINT64_MAX: without a limit. */

@@ -6,88 +6,7 @@
 #include <string.h>
 
 #include "libtx/libtx_lock.h"
-#include "tests/lib/banks_kit.h"
-
-KIT(.mariadb = true);
-
-enum { A, B, SHORT_MS = 500 };
-
-#define WRITE "INSERT INTO receipts VALUES ('run')"
-#define LOCK_ROW "UPDATE accounts SET balance = balance WHERE id = 1"
-#define SETTINGS(isolation) "SELECT CONCAT_WS(' ', @@autocommit + 0, @@time_zone, @@sql_mode, @@" isolation ")"
-#define RAISE(sqlstate) "DO $$ BEGIN RAISE 'planned' USING ERRCODE = '" sqlstate "'; END $$"
-#define SIGNAL(number) "SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = " #number ", MESSAGE_TEXT = 'planned'"
-
-static tx_client *client;
-static PGconn *pg;
-static MYSQL *my;
-static struct tx_error e;
-static char id[TXN_ID_SIZE];
-static unsigned n_calls, n_writes, timeout_ms;
-
-FIXTURE(set_up)
-{
-    client = kit_default_client(&kit);
-    pg = kit_connect(&kit, A);
-    my = kit_connect_mariadb(world_server_port(kit.bank[B]));
-    n_calls = n_writes = timeout_ms = 0;
-}
-
-FIXTURE(tear_down)
-{
-    mysql_close(my);
-    PQfinish(pg);
-    tx_client_close(client);
-}
-
-SUITE(.set_up = set_up, .tear_down = tear_down);
-
-/* Returns 1 after an error. */
-static int query(int bank, const char *sql)
-{
-    PGresult *res;
-    int has_failed;
-
-    if (bank == B) {
-        has_failed = mysql_query(my, sql) != 0;
-        if (!has_failed)
-            mysql_free_result(mysql_store_result(my));
-        return has_failed;
-    }
-    res = PQexec(pg, sql);
-    has_failed = PQresultStatus(res) != PGRES_COMMAND_OK && PQresultStatus(res) != PGRES_TUPLES_OK;
-    PQclear(res);
-    return has_failed;
-}
-
-static int write_both(txn *t, void *arg, struct tx_error *error)
-{
-    (void)arg;
-    n_calls++;
-    assert_int_equal(txn_set_timeout(t, timeout_ms), TX_OK);
-    if (txn_enlist_pg(t, "bank_a", pg, error) || txn_enlist_mariadb(t, "bank_b", my, error))
-        return -1;
-    n_writes++;
-    return query(A, WRITE) || query(B, WRITE);
-}
-
-/* Checks the result, and that the receipts agree with it. */
-static void assert_run(txn_work *work, const void *arg, unsigned attempts, int code, const char *part)
-{
-    int rc = txn_run(client, work, (void *)(uintptr_t)arg, attempts, id, &e);
-
-    if (rc != code || (rc != TX_OK && (e.code != rc || strstr(e.msg, part) == NULL)))
-        fail_msg("got %d \"%s\", expected %d \"%s\"", rc, rc != TX_OK ? e.msg : "", code, part);
-    assert_true(world_wait_nothing_prepared(kit.world, KIT_SETTLE_MS));
-    assert_int_equal(kit_receipts(&kit, "run"), code == TX_OK ? 2 : 0);
-}
-
-static void forget_receipts(void)
-{
-    world_sql(kit.bank[A], "DELETE FROM receipts");
-    world_sql(kit.bank[B], "DELETE FROM receipts");
-    n_calls = n_writes = 0;
-}
+#include "tests/e2e/commit/run_kit.h"
 
 TEST(commits_and_gives_the_id)
 {
@@ -320,7 +239,12 @@ TEST(never_commits_without_the_statements_from_before)
 
     kit_exec(pg, "BEGIN; INSERT INTO receipts VALUES ('older')");
     assert_run(fail_a_statement, &once, 0, TX_EROLLBACK, "move them into the function");
+    run_once();
     kit_exec(pg, "BEGIN; INSERT INTO receipts VALUES ('older')");
+    kit_end_session(&kit, A, pg);
+    assert_run(write_both, NULL, 0, TX_EROLLBACK, "move them into the function");
+    /* After a savepoint, the enlisting call sends a request, and so discovers the loss itself. */
+    kit_exec(pg, "BEGIN; SAVEPOINT s; INSERT INTO receipts VALUES ('older')");
     kit_end_session(&kit, A, pg);
     assert_run(write_both, NULL, 0, TX_EROLLBACK, "move them into the function");
 }
@@ -343,166 +267,126 @@ TEST(never_commits_an_earlier_attempts_statements)
     kit_exec(pg, "UPDATE accounts SET balance = balance - 1 WHERE id = 1");
 }
 
-/* Lost connections */
+/* Functions that combine, or do not end as they should */
 
-static void end_session(int bank)
+static int commit_another_and_fail(txn *t, void *arg, struct tx_error *error)
 {
-    if (bank == A) {
-        kit_end_session(&kit, A, pg);
-        return;
-    }
-    world_sql(kit.bank[B], "KILL %lu", mysql_thread_id(my));
-    UNTIL (world_sql_number(kit.bank[B], "SELECT count(*) FROM information_schema.PROCESSLIST WHERE ID = %lu",
-                            mysql_thread_id(my)) == 0,
-           KIT_SETTLE_MS)
-        world_sleep_ms(5);
+    assert_int_equal(txn_run(client, write_alone, arg, 0, NULL, error), TX_OK);
+    return give_up(t, "no money", error);
 }
 
-static int lose_connection(txn *t, void *arg, struct tx_error *error)
+TEST(a_rollback_names_a_nested_commit)
 {
-    int rc = write_both(t, NULL, error), bank = *(const int *)arg;
-
-    if (rc != 0 || n_writes > 1)
-        return rc;
-    end_session(bank);
-    return query(bank, "SELECT 1");
+    assert_run(commit_another_and_fail, "INSERT INTO receipts VALUES ('fee')", 0, TX_EROLLBACK,
+               "has committed another transaction");
+    assert_non_null(strstr(e.msg, "no money"));
 }
 
-TEST(reconnects)
+static int enlist_twice(txn *t, void *arg, struct tx_error *error)
 {
-    for (int bank = A; bank <= B; bank++) {
-        assert_run(lose_connection, &bank, 2, TX_OK, "");
-        assert_int_equal(n_writes, 2);
-        forget_receipts();
-    }
-    end_session(A);
-    end_session(B);
-    assert_run(write_both, NULL, 2, TX_OK, "");
-    assert_int_equal(n_writes, 1);
-    forget_receipts();
-    end_session(A);
-    assert_run(write_both, NULL, 1, TX_EROLLBACK, "run the transaction again");
-    assert_int_equal(n_calls, 1);
+    return write_both(t, arg, error) || txn_enlist_pg(t, "bank_a", pg, error) ||
+           txn_enlist_mariadb(t, "bank_b", my, error);
 }
 
-TEST(gets_past_restarted_servers)
-{
-    for (int bank = A; bank <= B; bank++) {
-        world_server_stop(kit.bank[bank]);
-        assert_int_equal(txn_run(client, write_both, NULL, 3, id, &e), TX_EROLLBACK);
-        assert_non_null(strstr(e.msg, "after 3 attempts: rolled back: enlist bank_"));
-        assert_non_null(strstr(e.msg, "cannot connect"));
-        world_server_start(kit.bank[bank]);
-        assert_run(write_both, NULL, 0, TX_OK, "");
-        forget_receipts();
-    }
-}
-
-static int overlook_errors(txn *t, void *arg, struct tx_error *error)
+static int enlist_with_fewer_promises(txn *t, void *arg, struct tx_error *error)
 {
     (void)arg;
-    n_writes += txn_enlist_pg(t, "bank_a", pg, error) == TX_OK;
-    n_writes += txn_enlist_mariadb(t, "bank_b", my, error) == TX_OK;
-    return query(A, WRITE) + query(B, WRITE) < 0;
+    return txn_enlist_mariadb_with(t, "bank_b", my, TXN_CHECKS_ERRORS, error) ||
+           txn_enlist_mariadb(t, "bank_b", my, error);
 }
 
-TEST(a_new_session_commits_nothing_by_itself)
+TEST(enlisting_again_does_nothing)
 {
-    end_session(A);
-    end_session(B);
-    assert_run(overlook_errors, NULL, 0, TX_OK, "");
-    assert_int_equal(n_writes, 2);
+    assert_run(enlist_with_fewer_promises, NULL, 0, TX_EROLLBACK, "enlisted already");
+    assert_run(enlist_twice, NULL, 0, TX_OK, "");
 }
 
-TEST(other_programs_get_no_reconnect)
+static int send_too_many_values(txn *t, void *checks, struct tx_error *error)
 {
-    txn *t = kit_begin(client);
-
-    end_session(A);
-    end_session(B);
-    assert_int_equal(txn_enlist_pg(t, "bank_a", pg, &e), TX_EINVAL);
-    assert_int_equal(txn_enlist_mariadb(t, "bank_b", my, &e), TX_EINVAL);
-    assert_int_equal(PQstatus(pg), CONNECTION_BAD);
-    txn_free(t);
+    assert_int_equal(write_both(t, NULL, error) || (n_calls > 2 && query(A, "SAVEPOINT s; ROLLBACK TO s")), 0);
+    assert_null(PQexecParams(pg, WRITE, 70000, NULL, NULL, NULL, NULL, 0));
+    return checks != NULL;
 }
 
-TEST(a_new_session_has_the_old_database)
+TEST(sees_that_libpq_has_refused_a_statement)
 {
-    assert_int_equal(query(B, "USE information_schema"), 0);
-    end_session(B);
-    assert_run(write_both, NULL, 0, TX_EROLLBACK, "information_schema");
-}
-
-static void assert_result_after_loss(int bank, int code, const char *part)
-{
+    for (int i = 0; i < 3; i++)
+        assert_run(send_too_many_values, i == 0 ? "" : NULL, 0, TX_EROLLBACK, "number of parameters");
     assert_run(write_both, NULL, 0, TX_OK, "");
-    forget_receipts();
-    end_session(bank);
-    assert_run(write_both, NULL, 0, code, part);
 }
 
-TEST(a_new_session_has_the_old_settings)
+static int close_mariadb(txn *t, void *arg, struct tx_error *error)
 {
-    PGresult *res;
-    MYSQL_RES *rows;
-
-    kit_exec(pg, "SET application_name = 'it''s'; SET lock_timeout = '7s'");
-    PQclear(PQprepare(
-        pg, "sum", "SELECT current_setting('application_name') || current_setting('lock_timeout') || $1 + $2",
-        2, (const Oid[]){23, 20}));
-    assert_int_equal(query(B, "SET autocommit = 0, time_zone = '+03:00', sql_mode = 'ANSI_QUOTES'") ||
-                         query(B, "SET SESSION TRANSACTION ISOLATION LEVEL SERIALIZABLE"),
-                     0);
-    assert_result_after_loss(A, TX_OK, "");
-    res = PQexecPrepared(pg, "sum", 2, (const char *const[]){"1", "2"}, NULL, NULL, 0);
-    assert_int_equal(PQntuples(res), 1);
-    assert_string_equal(PQgetvalue(res, 0, 0), "it's7s3");
-    PQclear(res);
-    forget_receipts();
-    assert_result_after_loss(B, TX_OK, "");
-    assert_int_equal(
-        mysql_query(my, world_is_mysql() ? SETTINGS("transaction_isolation") : SETTINGS("tx_isolation")), 0);
-    rows = mysql_store_result(my);
-    assert_string_equal(mysql_fetch_row(rows)[0], "0 +03:00 ANSI_QUOTES SERIALIZABLE");
-    mysql_free_result(rows);
+    assert_int_equal(write_both(t, NULL, error), 0);
+    if (strcmp(arg, "reset") == 0)
+        assert_int_equal(mysql_reset_connection(my), 0);
+    mysql_close(my);
+    my = kit_connect_mariadb(world_server_port(kit.bank[B]));
+    return strcmp(arg, "fail") == 0;
 }
 
-TEST(never_reconnects_into_another_tenants_tables)
+TEST(never_touches_a_closed_handle)
 {
-    kit_exec(pg, "SET search_path = tenant, public");
-    assert_result_after_loss(A, TX_EROLLBACK, "would lack its search_path");
-    assert_run(write_both, NULL, 0, TX_EROLLBACK, "would lack its search_path");
-    assert_int_equal(PQstatus(pg), CONNECTION_BAD);
-    PQreset(pg);
-    kit_exec(pg, "SET app.tenant = '42'");
-    assert_result_after_loss(A, TX_EROLLBACK, "would lack a SET");
-    PQfinish(pg);
-    pg = world_server_connect(kit.bank[A], "postgres");
-    kit_exec(pg, "SET ROLE app");
-    assert_result_after_loss(A, TX_EROLLBACK, "would lack its current_user");
+    assert_run(close_mariadb, "commit", 0, TX_EROLLBACK, "closed before the transaction's end");
+    assert_run(close_mariadb, "fail", 0, TX_EROLLBACK, "the function has returned 1");
+    assert_run(close_mariadb, "reset", 0, TX_EHAZARD, "was reset, and then closed");
+    assert_run(write_both, NULL, 0, TX_OK, "");
 }
 
-TEST(never_reconnects_without_seeing_the_settings)
+static void count_release(void *count)
 {
-    world_sql(kit.bank[A], "REVOKE SELECT ON pg_settings FROM PUBLIC");
-    kit_exec(pg, "SELECT set_config('search_path', 'tenant, public', false)");
-    assert_result_after_loss(A, TX_EROLLBACK, "SELECT on pg_settings");
-    world_sql(kit.bank[A], "GRANT SELECT ON pg_settings TO PUBLIC");
+    ++*(unsigned *)count;
 }
 
-static int set_locally(txn *t, void *arg, struct tx_error *error)
+struct sleeper {
+    int bank; /* -1: it is cancelled in a call of libtx */
+    unsigned n_releases;
+};
+
+static int sleep_until_cancelled(txn *t, void *arg, struct tx_error *error)
 {
-    if (write_both(t, arg, error) ||
-        query(A, "SAVEPOINT s; ROLLBACK TO s; SET LOCAL search_path = tenant, public"))
+    struct sleeper *s = arg;
+
+    if (txn_defer(t, count_release, &s->n_releases, error) || write_both(t, NULL, error))
         return -1;
-    if (n_writes == 1)
-        end_session(A);
-    return query(A, "SELECT 1");
+    if (s->bank >= 0)
+        return query(s->bank, s->bank == A ? "SELECT pg_sleep(3600)" : "DO SLEEP(3600)");
+    pthread_cancel(pthread_self());
+    if (txn_lock(t, "cancelled", TX_LOCK_EXCLUSIVE, 0, error) == TX_OK)
+        pthread_testcancel();
+    return -1;
 }
 
-TEST(set_local_allows_a_reconnect)
+static void *run_sleeper(void *arg)
 {
-    assert_run(set_locally, NULL, 0, TX_OK, "");
+    return txn_run(client, sleep_until_cancelled, arg, 0, NULL, NULL) == TX_OK ? arg : NULL;
+}
+
+/* A C++ exception unwinds the stack in the same way. */
+TEST(a_cancelled_thread_rolls_back)
+{
+    static const char *const sleeping[] = {
+        "SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep'",
+        "SELECT count(*) FROM information_schema.PROCESSLIST WHERE INFO = 'DO SLEEP(3600)'"};
+
+    for (int bank = -1; bank <= B; bank++) {
+        struct sleeper s = {.bank = bank};
+        pthread_t thread;
+        void *result;
+
+        assert_int_equal(pthread_create(&thread, NULL, run_sleeper, &s), 0);
+        UNTIL (bank < 0 || world_sql_number(kit.bank[bank], "%s", sleeping[bank]) == 1, KIT_SETTLE_MS)
+            world_sleep_ms(5);
+        if (bank >= 0)
+            pthread_cancel(thread);
+        pthread_join(thread, &result);
+        assert_ptr_equal(result, PTHREAD_CANCELED);
+        assert_int_equal(s.n_releases, 1);
+        for (int i = A; i <= B; i++)
+            world_sql(kit.bank[i], WRITE); /* needs the thread's lock, and fails if it has committed */
+        forget_receipts();
+        kit_assert_usable(pg);
+    }
 }
 
 /* The timeout */
