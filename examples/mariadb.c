@@ -37,15 +37,19 @@ static int transfer(txn *t, void *arg, struct tx_error *e)
 {
     const struct transfer *x = arg;
     char sql[96];
+    PGresult *res;
+    int failed;
 
     /* Say that the branch writes and checks its result, which makes a connection's later branches cheaper. */
     if (txn_enlist_pg(t, "bank_a", x->a, e) ||
         txn_enlist_mariadb_with(t, "bank_b", x->b, TXN_CHECKS_ERRORS | TXN_WRITES, e))
         return -1;
     snprintf(sql, sizeof sql, "UPDATE accounts SET balance = balance - %ld WHERE id = 1", x->amount);
-    PQclear(PQexec(x->a, sql)); /* on PostgreSQL, a failed statement makes the commit fail */
+    res = PQexec(x->a, sql);
+    failed = PQresultStatus(res) != PGRES_COMMAND_OK;
+    PQclear(res);
     snprintf(sql, sizeof sql, "UPDATE accounts SET balance = balance + %ld WHERE id = 1", x->amount);
-    return mysql_query(x->b, sql);
+    return failed || mysql_query(x->b, sql);
 }
 
 int main(int argc, char **argv)
