@@ -6,7 +6,6 @@
 #include <string.h>
 #include <sys/socket.h>
 
-#include "libtx/postgresql/pgpool.h"
 #include "libtx/postgresql/query.h"
 #include "libtx/shared/util/clock.h"
 #include "libtx/shared/util/err.h"
@@ -52,7 +51,8 @@ static PGresult *inspect_session(PGconn *conn, uint64_t deadline_ms)
 {
     PGresult *last = NULL, *next = NULL;
 
-    if (!PQsendQuery(conn, SAVE_SQL PGPOOL_ON_PRIMARY))
+    /* Send two statements, which Pgpool-II passes to the primary. */
+    if (!PQsendQuery(conn, "SELECT 1; " SAVE_SQL))
         return NULL;
     do {
         PQclear(last);
