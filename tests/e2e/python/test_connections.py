@@ -330,3 +330,15 @@ def test_psycopg2_keeps_its_sessions_modes_under_autocommit(client, a, is_defaul
             assert sql(a, modes) == "serializable on on"
         assert a.status == psycopg2.extensions.STATUS_READY
     assert sql(a, modes) == before == ("serializable on on" if is_default else "read committed off off")
+
+
+@pytest.mark.parametrize("driver", [psycopg2])
+@pytest.mark.parametrize("is_default", [False, True])
+def test_psycopg2_goes_on_inheriting_the_servers_defaults(client, a, is_default):
+    a.autocommit = is_default
+    a.isolation_level = "READ COMMITTED"
+    a.autocommit = True
+    with client.transaction() as t:
+        t.enlist("bank_a", a)
+    pinned = sql(a, "SELECT string_agg(name, ' ') FROM pg_settings WHERE source = 'session'")
+    assert pinned == ("default_transaction_isolation" if is_default else None)

@@ -16,7 +16,9 @@ from .link import Purpose, failed, lost, succeeded, unwrap
 from .watchdog import Watch, shut_down
 
 LEAVE_MS = 2000  # the longest that a silent server's clean-up delays the other branches
-DEFAULTS = [f"default_transaction_{mode}" for mode in ("isolation", "read_only", "deferrable")]
+# The setting behind each of the connection's modes.
+DEFAULTS = {"isolation_level": "default_transaction_isolation", "readonly": "default_transaction_read_only",
+            "deferrable": "default_transaction_deferrable"}
 
 _own_cursors: weakref.WeakSet[object] = weakref.WeakSet()
 
@@ -34,7 +36,7 @@ class Psycopg2Link(LibpqLink):
     _has_tpc = False
     _is_seized = False
     _has_left_early = False
-    _restoration = ""  # SQL that gives the session its DEFAULTS back
+    _restoration: tuple[str, ...] = ()  # statements that give the session its own DEFAULTS back
 
     def __init__(self, resource: str, connection: Any, purpose: Purpose, runtime: Runtime) -> None:
         super().__init__(resource, conn := unwrap(connection, "fileno"), purpose, runtime)
@@ -84,14 +86,17 @@ class Psycopg2Link(LibpqLink):
             self._cursor.execute("ROLLBACK")  # psycopg2 does not notice this
 
     def _has_modes(self) -> bool:
-        conn = self.connection
-        return (conn.isolation_level, conn.readonly, conn.deferrable) != (None, None, None)
+        return any(getattr(self.connection, mode) is not None for mode in DEFAULTS)
 
     def _save_defaults(self) -> None:
-        """Save the session's DEFAULTS, because psycopg2 resets them for good when autocommit goes off."""
-        self._run_alone("SELECT " + ", ".join(f"pg_catalog.current_setting('{name}')" for name in DEFAULTS))
-        pairs = zip(DEFAULTS, self._cursor.fetchone(), strict=True)
-        self._restoration = "; ".join(f"SET {name} = '{value.decode()}'" for name, value in pairs)
+        """Save the DEFAULTS of the modes, because psycopg2 resets them for good when autocommit goes off.
+
+        Skip inherited values, because after a SET the session would ignore a change of the server's setting.
+        """
+        names = [f"'{name}'" for mode, name in DEFAULTS.items() if getattr(self.connection, mode) is not None]
+        self._run_alone("SELECT name, setting FROM pg_catalog.pg_settings "
+                        f"WHERE source = 'session' AND name IN ({', '.join(names)})")
+        self._restoration = tuple(f"SET {name.decode()} = '{value.decode()}'" for name, value in self._cursor)
 
     def _run_alone(self, sql: str) -> None:
         self._cursor.execute(sql)
@@ -117,6 +122,8 @@ class Psycopg2Link(LibpqLink):
         A vote gets one only if autocommit can keep psycopg2 from adding a BEGIN to the requests that follow.
         """
         if not (self.abilities & TX_REOPENS and self.tx_conn.is_watched) or self.purpose is Purpose.SNAPSHOT:
+            return False
+        if sql.endswith(b"START TRANSACTION"):  # Behind Pgpool-II, libtx ends that one itself.
             return False
         return sql.endswith(b"COMMIT") or (b"PREPARE TRANSACTION" in sql and self._can_use_autocommit())
 
@@ -208,8 +215,8 @@ class Psycopg2Link(LibpqLink):
         self.has_strays |= bool(self.tx_conn.take_events() & TX_SAW_STRAY)
         if conn.autocommit != self._had_autocommit and not conn.closed:
             conn.autocommit = self._had_autocommit
-            if self._restoration:
-                self._run_alone(self._restoration)
+            for statement in self._restoration:
+                self._run_alone(statement)
 
     def find_blind_spot(self) -> str | None:
         """After a loss, search the heap for an older cursor, because a connection does not list them."""
