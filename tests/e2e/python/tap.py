@@ -1,4 +1,4 @@
-"""A proxy that records the requests to a PostgreSQL server."""
+"""A proxy that records the requests to a database server, and can change them."""
 
 import _thread
 import contextlib
@@ -22,7 +22,9 @@ class Tap:
         self._listener = socket.create_server(("127.0.0.1", 0))
         self._requests = []
         self.port = self._listener.getsockname()[1]
-        self.bank = psycopg.conninfo.make_conninfo(bank, port=self.port)
+        self.bank = (bank | {"port": self.port} if isinstance(bank, dict)
+                     else psycopg.conninfo.make_conninfo(bank, port=self.port))
+        self.edit = lambda request: request  # An OSError cuts the connection.
         _thread.start_new_thread(self._accept, ())
 
     def _accept(self):
@@ -41,7 +43,7 @@ class Tap:
                     return
                 if source is client and last is not client:
                     self._requests.append(data)
-                (server if source is client else client).sendall(data)
+                server.sendall(self.edit(data)) if source is client else client.sendall(data)
 
     def take(self):
         """Return the requests since the last call."""

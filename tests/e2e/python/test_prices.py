@@ -47,7 +47,7 @@ def test_a_declared_reader(client, driver, connect, tap):
 
 
 @pytest.mark.parametrize("driver", [psycopg])
-def test_psycopgs_modes_cost_no_request(client, connect, tap):
+def test_psycopgs_modes_cost_one_request(client, connect, tap):
     def read():
         with client.transaction() as t:
             t.enlist("bank_b", conn)
@@ -57,7 +57,7 @@ def test_psycopgs_modes_cost_no_request(client, connect, tap):
     sql(conn := connect(tap.bank), "SET default_transaction_read_only = on")
     conn.commit()
     conn.isolation_level, conn.read_only, conn.deferrable = psycopg.IsolationLevel.SERIALIZABLE, False, False
-    assert_price(tap.measure(read), PRICES["psycopg"][1])
+    assert_price(tap.measure(read), PRICES["psycopg"][1] + 1)
 
 
 def view(request, statement):

@@ -67,16 +67,6 @@ def _make_tpc_state() -> object:
     return sys.modules["psycopg"].Xid.from_string(TPC_NAME), False
 
 
-def _write_modes(conn: Any) -> str:
-    """Return BEGIN's options, except for READ ONLY, which libtx adds."""
-    modes = [] if conn.isolation_level is None else [f"ISOLATION LEVEL {conn.isolation_level.name}"]
-    if conn.read_only is not None and not conn.read_only:
-        modes.append("READ WRITE")
-    if conn.deferrable is not None:
-        modes.append("DEFERRABLE" if conn.deferrable else "NOT DEFERRABLE")
-    return " ".join(modes).replace("_", " ")
-
-
 class _Passage:
     """Stands in for the connection's lock while the link holds that. Only the holder passes without it.
 
@@ -115,7 +105,6 @@ class PsycopgLink(LibpqLink):
 
     _has_tpc = False
     _has_set_tpc = False  # in place of tpc_begin()
-    _unsent_begin = b""  # It precedes libtx's first request.
     _is_guarded = False
     _had_autocommit = False
     _reply: TxReply | None = None  # from the results so far
@@ -150,7 +139,7 @@ class PsycopgLink(LibpqLink):
         return self._pgconn.pgconn_ptr, file, pq.version()
 
     def can_be_driven(self) -> bool:
-        return not (self._is_shared or self._unsent_begin) and self.connection not in _guard_close()
+        return not self._is_shared and self.connection not in _guard_close()
 
     async def _await(self, result: Any) -> None:
         """Finish a call of one of the connection's methods."""
@@ -189,8 +178,8 @@ class PsycopgLink(LibpqLink):
     async def _begin_tpc(self) -> None:
         """Enter psycopg's two-phase state, which also stops a commit() that was looked up earlier.
 
-        Set the state directly, because tpc_begin() costs a request. Fall back on tpc_begin() if that fails, or
-        to get the driver's exact error if the server may have hung up.
+        Set the state directly, because tpc_begin() costs a request. Fall back on tpc_begin() if that fails, for
+        modes that libtx cannot set, or to get the driver's exact error if the server may have hung up.
         """
         conn = self.connection
         tpc_begin = self._library.read_method(conn, "tpc_begin")
@@ -199,12 +188,10 @@ class PsycopgLink(LibpqLink):
             await self._set_autocommit(False)
         self._has_tpc = True
         self.flags = TXN_IDLE | (TXN_READ_ONLY if conn.read_only else 0)
-        if poll([(self._pgconn.socket, POLLIN)], 0) or not await self._set_tpc():
+        needs_modes = (conn.isolation_level, conn.deferrable) != (None, None) or conn.read_only is False
+        if needs_modes or poll([(self._pgconn.socket, POLLIN)], 0) or not await self._set_tpc():
             await self._await(tpc_begin(TPC_NAME))
             self.flags |= TXN_BEGUN
-        elif modes := _write_modes(conn):
-            self._unsent_begin = f"BEGIN {modes}; ".encode()
-            self.flags |= TXN_BEGUN | TXN_OPTIONAL
         else:
             self.flags |= TXN_OPTIONAL
 
@@ -254,7 +241,6 @@ class PsycopgLink(LibpqLink):
 
     def send(self, sql: bytes, is_script: bool, wait_ms: int) -> TxReply | None:
         self._reply, self._is_warned = None, False
-        sql, self._unsent_begin = self._unsent_begin + sql, b""
         try:
             self._pgconn.send_query(sql)
             self._flush()
