@@ -7,9 +7,10 @@ import threading
 import weakref
 
 import assent
+import assent.testing
 import pytest
 import wrapt
-from banks import BANK_A, BANK_M, MOVED, UNCHANGED
+from banks import BANK_A, BANK_M, ISOLATION, MOVED, UNCHANGED
 from drivers import DRIVERS, done, entered
 from scene import CREDIT, DEBIT, LOCK_OTHER, MARIADB, READ, Scene, port_of, with_drivers
 
@@ -49,6 +50,30 @@ async def test_connection_behind_a_proxy(s, proxy):
             await s.move(t, proxy(s.conn))
             await done(t.enlist("again", s.conn))
     await s.assert_moves(proxy(s.conn))
+
+
+@pytest.mark.parametrize("package", [assent, assent.testing], ids=["real", "testing"])
+@with_drivers()
+async def test_enlisting_again_does_nothing(s, package):
+    async with entered(s.driver.make_client(package)) as client, entered(client.transaction()) as t:
+        await s.move(t)
+        await s.move(t)
+    assert s.balances() == [980, 1020]
+
+
+@with_drivers()
+async def test_the_sessions_settings_stay_as_they_were(s):
+    async def read():
+        settings = await s.sql(query)
+        if s.driver.name != "asyncpg":
+            await done(s.conn.rollback())
+        return settings
+
+    query = (f"SELECT concat_ws(' ', @@autocommit, {ISOLATION}, @@sql_mode, @@wait_timeout, DATABASE())"
+             if s.driver.is_mariadb else "SELECT string_agg(name || setting || source, ' ') FROM pg_settings")
+    before = await read()
+    await s.assert_moves()
+    assert await read() == before
 
 
 @with_drivers("asyncpg", *MARIADB)

@@ -75,6 +75,7 @@ class Transaction(BaseTransaction):
     def enlist(self, resource: str, connection: object) -> None:
         """Make a connection of psycopg, psycopg2, PyMySQL or mysqlclient the branch on `resource`.
 
+        Enlisting it again under the same name does nothing.
         Use the connection as always. Until the transaction is over, its commit() and rollback() raise:
 
         >>> with client.transaction() as t:

@@ -698,7 +698,10 @@ class Core(abc.ABC):
         """
         encode("the resource", resource)
         sentry = make_sentry(self.gate, resource, connection)
-        if sentry is None and (enlist_sender := find_sender(connection)):
+        if sentry and not is_managed and any(each.resource == resource and each.connection is sentry.connection
+                                             for each in self.sentries):
+            self._check_idle()
+        elif sentry is None and (enlist_sender := find_sender(connection)):
             self._check_idle()
             enlist_sender(self, resource, connection)
             self.outbox.resources.add(resource)
