@@ -18,7 +18,7 @@ from assent._core.ambient import find_joined
 from assent._integrations.request import REQUEST
 from assent.asgi import JoinMiddleware
 from assent.sqlalchemy import atomic
-from banks import BANK_A, ISOLATION, MOVED, UNCHANGED, python
+from banks import BANK_A, ISOLATION, MOVED, UNCHANGED, python, wait_until
 from engines import (ASYNC, DRIVERS, POSTGRESQL, SYNC, Payee, Payer, execute_raw, make_url, open_banks,
                      prepare_to_cut, transfer)
 from fastapi import BackgroundTasks, Depends, FastAPI, HTTPException
@@ -45,6 +45,8 @@ once, twice = with_drivers(SYNC[0]), with_drivers(SYNC[0], ASYNC[0])
 def banks(request, client):
     with open_banks(request.param, client) as banks:
         yield banks
+        # Let a MariaDB connection that was kept after the vote return to its pool.
+        wait_until(lambda: banks.runner.run(asyncio.sleep(0)) or not banks.b.pool.checkedout())
 
 
 def make_app(banks, handler, inner=None, **options):
@@ -589,6 +591,21 @@ def test_a_listener_remembers_the_connections_tenant(run, banks, refuses):
     run(lambda session: (visit(session, "blue", "red", "blue"), 1 / (not refuses)))
     banks.outside(lambda session: visit(session, "blue"))
     assert seen == wanted
+
+
+@pytest.mark.parametrize("is_same", [False, True])
+def test_a_session_never_writes_to_another_sessions_tenant(run, banks, is_same):
+    def work(first):
+        banks.execute(first, choice % (own if is_same else "information_schema"))
+        with Session(binds={Payee: banks.sync_b}) as second:
+            banks.execute(second, choice % own)
+            second.commit()
+        pay(first)
+
+    choice, own = ("USE %s", "bank") if banks.is_mariadb else ("SET SESSION search_path TO %s", "public")
+    answer = run(work)
+    assert banks.balances() == (MOVED if is_same else UNCHANGED)
+    assert is_same or "another one has changed that" in answer.error.text
 
 
 @once

@@ -6,14 +6,15 @@ apply to the next transaction too.
 
 import itertools
 import re
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 
-from .sql import find_local_settings
+from .sql import changes_database, find_settings, is_clean_up, is_ordinary
 
 _PLACEHOLDER = re.compile(r"%%|%\((\w+)\)s|\$(\d+)|%s")
 _LOCAL = re.compile("local|set_config", re.I)
 _NAME = re.compile(r"[\w.]+")
 _IRREVERSIBLE = re.compile(r"transaction_\w+|seed")
+_TENANT = re.compile(r"search_path|role|session_authorization|\w+\.[\w.]+")
 
 
 def _insert_parameters(sql: str, parameters: object) -> str:
@@ -36,7 +37,7 @@ def list_local_settings(sql: str, parameters: object) -> list[str]:
     """Return the names of the settings that the statement changes until the end of its transaction."""
     if not _LOCAL.search(sql):
         return []
-    names = find_local_settings(_insert_parameters(sql, parameters))
+    names = [name for name, is_local in find_settings(_insert_parameters(sql, parameters)) if is_local]
     return [name for name in names if _NAME.fullmatch(name) and not _IRREVERSIBLE.fullmatch(name)]
 
 
@@ -79,3 +80,40 @@ class LocalSettings:
 
     def end(self, user: object) -> None:
         self._own.pop(user, None)
+
+
+class Tenants:
+    """Notices if a `user`, which is a connection of the program, loses its tenant to another's SET or USE."""
+
+    def __init__(self, is_postgresql: bool, fetch: Callable[[str], object]) -> None:
+        self._is_postgresql, self._fetch = is_postgresql, fetch
+        # By user and setting: the chosen value. It is None until another user changes that setting.
+        self._choices: dict[object, dict[str, object]] = {}
+
+    def _list_changes(self, sql: str, parameters: object) -> list[tuple[str, bool]]:
+        if not self._is_postgresql:
+            return [("database", False)] if changes_database(sql) else []
+        if is_ordinary(sql) and "set_config" not in sql.lower():
+            return []
+        changes = find_settings(_insert_parameters(sql, parameters))
+        return [(name, is_local) for name, is_local in changes if _TENANT.fullmatch(name)]
+
+    def _read(self, name: str) -> object:
+        return self._fetch(make_query([name]) if self._is_postgresql else "SELECT DATABASE()")
+
+    def find_lost(self, user: object, sql: str, parameters: object) -> str | None:
+        """Call it before each statement. Return a setting that no longer has the user's value."""
+        own = self._choices.setdefault(user, {})
+        for name, is_local in (changes := self._list_changes(sql, parameters)):
+            own.pop(name, None)
+            if not is_local:
+                for others in list(self._choices.values()):
+                    if name in others and others[name] is None:
+                        others[name] = self._read(name)
+                own[name] = None
+        if changes or not any(own.values()) or is_clean_up(sql, self._is_postgresql):
+            return None
+        return next((name for name, value in own.items() if value and value != self._read(name)), None)
+
+    def forget(self, user: object) -> None:
+        self._choices.pop(user, None)

@@ -304,18 +304,27 @@ def _find_last_argument(words: list[str]) -> str:
     return "".join(words[start:start + 1])
 
 
-def find_local_settings(text: str) -> Iterator[str]:
-    """Yield the names in PostgreSQL's SET LOCAL, and in calls of set_config() that may be local."""
+def _read_setting(words: list[str]) -> str:
+    name = " ".join(itertools.takewhile(lambda word: word not in ("TO", "=", "FROM"), words))
+    name = name.replace(" . ", ".")
+    phrases = (each for phrase, each in _SETTING_PHRASES.items() if f"{name} ".startswith(f"{phrase} "))
+    return next(phrases, name.replace('"', "").lower())
+
+
+def find_settings(text: str) -> Iterator[tuple[str, bool]]:
+    """Yield each name in PostgreSQL's SET, RESET and set_config(), and whether the change may be local."""
     for words in _list_statements(text, is_postgresql=True):
-        if words[:2] == ["SET", "LOCAL"] and words[2:]:
-            name = " ".join(itertools.takewhile(lambda word: word not in ("TO", "=", "FROM"), words[2:]))
-            name = name.replace(" . ", ".")
-            phrases = (each for phrase, each in _SETTING_PHRASES.items() if f"{name} ".startswith(f"{phrase} "))
-            yield next(phrases, name.replace('"', "").lower())
+        if words[0] in ("SET", "RESET") and words[1:]:
+            has_scope = words[1] in ("LOCAL", "SESSION") and words[2:3] != ["AUTHORIZATION"]
+            yield _read_setting(words[1 + has_scope:]), words[1] == "LOCAL"
         for i, word in enumerate(words[:-2]):
             if word == "SET_CONFIG" and words[i + 2].startswith("'"):
-                if _find_last_argument(words[i + 2:]) not in ("FALSE", "'f'", "'false'"):
-                    yield words[i + 2].strip("'").lower()
+                is_lasting = _find_last_argument(words[i + 2:]) in ("FALSE", "'f'", "'false'")
+                yield words[i + 2].strip("'").lower(), not is_lasting
+
+
+def changes_database(text: str) -> bool:
+    return not is_ordinary(text) and any(words[0] == "USE" for words in _list_statements(text, False))
 
 
 def only_sets(text: str) -> bool:

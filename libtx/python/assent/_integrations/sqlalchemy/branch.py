@@ -7,7 +7,7 @@ from typing import Any
 
 from sqlalchemy.engine import Engine
 
-from ..._rules.settings import LocalSettings, make_change, make_query
+from ..._rules.settings import LocalSettings, Tenants, make_change, make_query
 from ..._rules.sharing import PASSED, Sharing
 from ..._rules.sql import is_ordinary, is_undone_by_rollback
 from ...errors import RolledBack, UsageError
@@ -22,6 +22,9 @@ SETTERS = {"isolation_level": "set_isolation_level", "postgresql_readonly": "set
 _TANGLED = ("a session or connection has rolled back its writes, but another one has written meanwhile. In a "
             "joined request they share one connection, so end the first one's transaction before the second "
             "writes")
+_SWITCHED = ("a session or connection has chosen its %s, but another one has changed that. In a joined request "
+             "they share one connection, so close the first one before the second chooses, or use PostgreSQL's "
+             "SET LOCAL")
 _UNFINISHED = ("a session or connection has written, and has neither committed nor rolled back. End its "
                "transaction inside the request")
 
@@ -40,6 +43,7 @@ class Branch:
         self.conn, self.info = connection.dbapi_connection, connection.info
         self.is_postgresql = engine.dialect.name == "postgresql"
         self.sharing = Sharing(self.is_postgresql)
+        self.tenants = Tenants(self.is_postgresql, self._fetch_row)
         self._settings = LocalSettings()
         self._has_lasting_settings = False  # the program counts on them, but a rollback would undo them
         self._request = request
@@ -80,13 +84,13 @@ class Branch:
         with contextlib.closing(self.connection.cursor()) as cursor:
             cursor.execute(sql)
 
-    def _read_settings(self, names: list[str]) -> dict[str, str]:
-        if not names:
-            return {}
+    def _fetch_row(self, sql: str) -> Any:
         with contextlib.closing(self.connection.cursor()) as cursor:
-            cursor.execute(make_query(names))
-            row = cursor.fetchone()
-        return dict(zip(names, row))
+            cursor.execute(sql)
+            return cursor.fetchone()
+
+    def _read_settings(self, names: list[str]) -> dict[str, str]:
+        return dict(zip(names, self._fetch_row(make_query(names)))) if names else {}
 
     def check_alive(self) -> None:
         if self._damage or self.invalidated:
@@ -124,6 +128,11 @@ class Branch:
         if values := self._settings.find_change(user):
             self._execute(make_change(values))
             self._settings.note_change(values)
+
+    def check_tenant(self, user: object, sql: str, parameters: object) -> None:
+        if name := self.tenants.find_lost(user, sql, parameters):
+            self._damage = self._damage or _SWITCHED % name
+            self.check_alive()
 
     @contextlib.contextmanager
     def watching_settings(self, user: object, sql: str, names: list[str]) -> Iterator[None]:

@@ -100,6 +100,7 @@ class Lease:
             branch.refuse_passed()
         try:
             branch.switch_settings(self._user)
+            branch.check_tenant(self._user, sql, parameters)
             names = list_local_settings(sql, parameters) if branch.is_postgresql else []
             is_setting = bool(names) and only_sets(sql)  # The branch takes those back.
             if not (is_setting or sql and only_reads(sql)):
@@ -166,6 +167,7 @@ class Lease:
         if self._savepoint:
             self._branch.abandon(self._savepoint)
             self._savepoint = None
+        self._branch.tenants.forget(self._user)
         self._branch.end(self._user)
 
     def invalidate(self, conn: object, record: object, exception: BaseException | None) -> None:
