@@ -4,6 +4,7 @@ import os
 import sys
 
 import django
+import jobs_site
 import psycopg
 import pytest
 from assent._native.libtx import libtx
@@ -12,6 +13,7 @@ from django.conf import settings
 from django.db import connections, models
 
 HIDES_PSYCOPG = "TEST_DJANGO_ON_PSYCOPG2" in os.environ
+CACHE = os.environ.get("TEST_DJANGO_CACHE")  # an application that caches queries
 HAS_PSYCOPG = django.VERSION >= (4, 2) and not HIDES_PSYCOPG
 BANKS = {"default": BANK_A, "bank_b": BANK_B, "bank_m": BANK_M}
 ALL = tuple(BANKS)
@@ -30,7 +32,9 @@ settings.configure(
         "bank_m": {"ENGINE": "django.db.backends.mysql", "NAME": "bank", "USER": "app", "HOST": BANK_M["host"],
                    "PORT": BANK_M["port"]},
     },
-    INSTALLED_APPS=["assent.django"], ALLOWED_HOSTS=["testserver"], SECRET_KEY="test", USE_TZ=False)
+    INSTALLED_APPS=["assent.django", *filter(None, [CACHE])], CACHALOT_DATABASES=ALL,
+    CACHEOPS={"*.*": {"ops": "all", "timeout": 600}}, CACHEOPS_REDIS=jobs_site.URL,
+    ALLOWED_HOSTS=["testserver"], SECRET_KEY="test", USE_TZ=False)
 django.setup()
 if HIDES_PSYCOPG:  # Django takes psycopg 3 if it can import it.
     sys.modules["psycopg"] = None

@@ -107,14 +107,14 @@ class _Work:
         self.inner: list[_InnerBlock] = []
         self.markers: list[_Marker] = []
 
-    def add(self, aliases: Sequence[str]) -> None:
+    def add(self, aliases: Sequence[str], block: object = None) -> None:
         """Add these aliases until the transaction's end, because a branch cannot end with an inner block."""
         new = [alias for alias in aliases if alias not in self.databases]
         for alias in new:
             _check_alias(alias, self.transaction._core.is_real)
         for alias in new:
-            database = self.databases[alias] = Database(alias, self.transaction, self.journal)
-            self.transaction._core.order.resources.append(database.resource)
+            self.transaction._core.order.resources.append(find_resource(alias))
+            database = self.databases[alias] = Database(alias, self.transaction, self.journal, block)
             if database.is_adopted:
                 self.outermost.add(alias)
                 database.adopt(len(self.inner))
@@ -152,9 +152,9 @@ class _Work:
             undo.pop_all()
         self.inner.append(_InnerBlock(aliases, self.journal.position))
 
-    def leave_inner(self, has_failed: bool) -> None:
+    def leave_inner(self, exception: BaseException | None) -> None:
         block = self.inner.pop()
-        keep = not has_failed and not self.is_rollback_wanted()
+        keep = exception is None and not self.is_rollback_wanted()
         kept: list[Database] = []
         failure: BaseException | None = None
         if keep and (broken := self.find_broken()):
@@ -162,7 +162,7 @@ class _Work:
                 f"the inner atomic() is rolled back on all aliases: {broken.describe_damage()}")
         for database in sorted(self.databases.values(), key=lambda each: not each.is_active):
             try:
-                database.leave_savepoint(keep)
+                database.leave_savepoint(keep, exception or failure)
                 if keep:
                     kept.append(database)
             except BaseException as error:
@@ -218,14 +218,20 @@ class _Work:
             if exception is not None:
                 self.refuse(exception)
             if not (core := self.transaction._core).is_inherited():
-                self.end(commit=exception is None and not (core.is_refused or self.is_rollback_wanted()))
+                self.end(exception is None and not (core.is_refused or self.is_rollback_wanted()), exception)
         except BaseException as failure:
             self.transaction.__exit__(type(failure), failure, None)
             raise
         self.transaction.__exit__(type(exception), exception, None)
 
-    def end(self, commit: bool) -> None:
-        with contextlib.ExitStack() as afterwards:
+    def end(self, commit: bool, exception: BaseException | None) -> None:
+        """End the branches, then the connections' transactions, then Django's blocks. Run the hooks last."""
+        def leave_block(database: Database, kind: object, failure: BaseException | None, _: object) -> None:
+            database.leave_block(exception or failure)
+
+        with contextlib.ExitStack() as afterwards, contextlib.ExitStack() as blocks:
+            for database in self.databases.values():
+                blocks.push(functools.partial(leave_block, database))
             try:
                 if self.markers:
                     self.check_markers()
@@ -308,15 +314,15 @@ def find_work() -> _Work | None:
     return getattr(_current, "work", None)
 
 
-def begin_work(aliases: Sequence[str], name: str | None) -> _Work:
+def begin_work(aliases: Sequence[str], name: str | None, block: object = None) -> _Work:
     """Begin a transaction over these aliases. If that fails after an adoption, Django's block ends it."""
     work = _current.work = _Work(LazyTransaction(get_client(), name))
     try:
-        work.add(aliases)
-    except BaseException:
+        work.add(aliases, block)
+    except BaseException as failure:
         if not work.outermost:
             _current.work = None
-            work.end(commit=False)
+            work.end(commit=False, exception=failure)
         raise
     return work
 
@@ -371,7 +377,7 @@ class atomic:
     def __exit__(self, kind: object, exception: BaseException | None, traceback: object) -> None:
         work: _Work = _current.work
         if work.inner:
-            work.leave_inner(has_failed=exception is not None)
+            work.leave_inner(exception)
         else:
             work.leave_outermost(None, exception)
 

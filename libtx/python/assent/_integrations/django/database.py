@@ -6,7 +6,7 @@ import functools
 import itertools
 import logging
 from collections.abc import Callable, Iterator
-from typing import Any
+from typing import Any, NamedTuple
 
 from django.db import DatabaseError, ProgrammingError, connections, transaction
 
@@ -15,17 +15,18 @@ from ..._drivers.patches import find_library
 from ..._native.system import POLLIN, poll
 from ..._rules.journal import Journal
 from ..._rules.runs import find_source
-from ...errors import UsageError
+from ...errors import Hazard, Heuristic, InDoubt, UsageError
 from ..redis.hooks import find_hooks_enlistment
-from .guards import COVERED, IS_OWN_HOOK
+from ..request import refuse_hook
+from .guards import COVERED, accepting_hooks
 from .local_settings import LocalSettingsWatch
 from .pools import connecting
 from .settings import find_resource
 
 # What Django knows of the open blocks, and resets when it connects. Django 3.2 has no atomic_blocks.
-_BLOCK_STATE = "savepoint_ids", "atomic_blocks", "run_on_commit", "needs_rollback"
-_FLAGS = ("in_atomic_block", "commit_on_exit", "autocommit", "closed_in_transaction", "errors_occurred",
-          "execute_wrappers", "savepoint_state")
+_BLOCK_STATE = "in_atomic_block", "savepoint_ids", "atomic_blocks", "run_on_commit", "needs_rollback"
+_FLAGS = ("commit_on_exit", "autocommit", "closed_in_transaction", "errors_occurred", "execute_wrappers",
+          "savepoint_state")
 _OPEN_STATUSES = 1, 2, 3  # libpq's PQTRANS_ACTIVE, PQTRANS_INTRANS and PQTRANS_INERROR
 
 _log = logging.getLogger("assent")
@@ -91,25 +92,42 @@ def is_in_djangos_block(wrapper: Any) -> bool:
     return _count_blocks(wrapper) > count_test_blocks(wrapper)
 
 
-def note_djangos_block(wrapper: Any) -> None:
-    """Record that we will see the end of the block that has just begun, and the savepoints set so far."""
-    vars(wrapper).setdefault("assent_starts", {})[len(wrapper.savepoint_ids)] = wrapper.savepoint_state
+class Start(NamedTuple):
+    """One of Django's own blocks, just after it has begun."""
+
+    block: Any  # Its __exit__() bypasses Assent.
+    savepoint_state: int
+    n_hooks: int
 
 
-def find_start(wrapper: Any) -> int | None:
-    """Return that number for Django's outermost block, or None if it began before Assent's import."""
-    start: int | None = getattr(wrapper, "assent_starts", {}).get(count_test_blocks(wrapper))
+def note_djangos_block(wrapper: Any, block: object) -> None:
+    """Record that we will see the end of the block that has just begun."""
+    start = Start(block, wrapper.savepoint_state, len(wrapper.run_on_commit))
+    vars(wrapper).setdefault("assent_starts", {})[len(wrapper.savepoint_ids)] = start
+
+
+def forget_djangos_block(wrapper: Any) -> None:
+    getattr(wrapper, "assent_starts", {}).pop(len(wrapper.savepoint_ids), None)
+
+
+def find_start(wrapper: Any) -> Start | None:
+    """Return the program's outermost block, or None if it began before Assent's import."""
+    start: Start | None = getattr(wrapper, "assent_starts", {}).get(count_test_blocks(wrapper))
     return start
 
 
 class Database:
-    """`wrapper` is Django's connection. Call `close()` at the end.
+    """`wrapper` is Django's connection. Call `close()` at the end, and then `leave_block()`.
+
+    ◆ Django's `Atomic` is entered and left once, at the transaction's edges, because query caches patch it.
+    Its calls that would use the connection are skipped: the first use and `close()` do that work.
 
     In a `TestCase`, the transaction is a savepoint in the test's own, and its hooks stay there.
-    Inside Django's own atomic(), it adopts that block's transaction, and `close()` ends that block.
+    Inside Django's own atomic(), it adopts that block's transaction, and ends that block.
     """
 
-    def __init__(self, alias: str, owner: Transaction, journal: Journal) -> None:
+    def __init__(self, alias: str, owner: Transaction, journal: Journal, block: Any = None) -> None:
+        """`block` is the program's own `Atomic`, if that begins the transaction."""
         self.wrapper = wrapper = connections[alias]
         _django.probe("find the state of a connection's atomic blocks", lambda: _has_block_state(wrapper))
         find_source(wrapper.alias).is_given = True
@@ -119,17 +137,19 @@ class Database:
         self._owner = owner
         self._is_in_test = self.depth > 0
         self._must_enlist = self.is_adopted
-        self._outermost = transaction.atomic(alias)
+        self._start = start = find_start(wrapper) if self.is_adopted else None
+        self._outermost = start.block if start else block or transaction.atomic(alias)
+        self._state: dict[str, Any] = {}  # Django's record of the open blocks, while they are suspended
+        self._is_kept = False  # set by close()
         self._inner: list[Any] = []  # None stands for a block that precedes the adoption
         self._unsent: list[str] = []  # savepoints that wait for the first use
-        self._earlier_hooks = len(wrapper.run_on_commit) if self._is_in_test else 0
+        # The leading hooks belong to a `TestCase`, or to a library that has patched `Atomic.__enter__()`.
+        self._earlier_hooks = start.n_hooks if start and not self._is_in_test else len(wrapper.run_on_commit)
         self._earlier_error = getattr(wrapper, "rollback_exc", None)
         self._journal = journal
         self._first_position = journal.position  # stands for the savepoints from before an adoption
         self._positions: dict[str, int] = {}  # in the journal, by savepoint
         self._wanted_in: set[str] | None = None  # the savepoints around the program's set_rollback(True)
-        if not self.is_adopted:
-            self._start_waiting()
         self._hooks = contextlib.ExitStack()
         # Insert it at the front, because Django removes others from the end.
         wrapper.execute_wrappers.insert(0, self._watch_statement)
@@ -144,9 +164,12 @@ class Database:
         self._intercept("set_rollback", self._watch_set_rollback)
         self._intercept("savepoint", self._watch_savepoint)
         self._intercept("savepoint_rollback", self._watch_savepoint_rollback)
-        if self._is_in_test and not self.is_adopted:
+        self._own_blocks = int(self._is_in_test and not self.is_adopted)
+        if self._own_blocks:
+            self._start_waiting()
             self.enter_savepoint()
-        self._own_blocks = len(self._inner)
+        elif not self.is_adopted:
+            self._enter_block()
 
     @property
     def needs_rollback(self) -> bool:
@@ -185,11 +208,69 @@ class Database:
 
     def add_own_hook(self, hook: Callable[[], None]) -> None:
         """Add a hook that even a joined transaction accepts. The caller must remove it before the end."""
-        token = IS_OWN_HOOK.set(True)
-        try:
+        with accepting_hooks():
             self.wrapper.on_commit(hook)
+
+    # Django's outermost block
+
+    def _enter_block(self) -> None:
+        def begin_later(autocommit: bool, **options: object) -> None:
+            if autocommit:  # Another library's patch is connecting.
+                set_autocommit(autocommit, **options)
+            else:
+                stand_ins.close()
+                self._start_waiting()
+
+        wrapper, set_autocommit = self.wrapper, self.wrapper.set_autocommit
+        try:
+            with accepting_hooks(), contextlib.ExitStack() as stand_ins:
+                stand_ins.enter_context(_django.replacing(wrapper, "get_autocommit", lambda: True))
+                stand_ins.enter_context(_django.replacing(wrapper, "set_autocommit", begin_later))
+                self._outermost.__enter__()
+            if not (self.is_active or self._is_waiting):  # A test has replaced the method by a mock.
+                self._start_waiting()
+                wrapper.in_atomic_block = True
+        except BaseException:
+            self.close(keep=False)
+            raise
+        self._earlier_hooks = len(wrapper.run_on_commit)
+
+    def _suspend_blocks(self) -> None:
+        """Step outside of the blocks, because Django lets a transaction begin and end only there."""
+        wrapper = self.wrapper
+        self._state = {name: getattr(wrapper, name) for name in _BLOCK_STATE if hasattr(wrapper, name)}
+        if not self._is_in_test:
+            vars(wrapper).update({name: type(value)() for name, value in self._state.items()})
+
+    def _resume_blocks(self) -> None:
+        vars(self.wrapper).update(self._state)
+
+    def leave_block(self, exception: BaseException | None) -> None:
+        """Leave Django's block with the outcome. An unknown one looks like a commit whose answer is lost."""
+        def end(is_lost: bool = False) -> None:
+            stand_ins.enter_context(_django.replacing(wrapper, "set_autocommit", finish))
+            if is_lost:
+                raise DatabaseError(str(verdict))
+
+        def finish(autocommit: bool) -> None:
+            stand_ins.close()
+            self.run_hooks(wrapper.run_on_commit if self._is_kept else [])
+
+        if self._is_in_test:
+            return
+        wrapper, verdict = self.wrapper, self._owner._core.verdict
+        is_unknown = not self._is_kept and isinstance(verdict, (InDoubt, Heuristic, Hazard))
+        self._resume_blocks()
+        try:
+            with contextlib.ExitStack() as stand_ins:
+                stand_ins.enter_context(_django.replacing(wrapper, "commit", lambda: end(is_unknown)))
+                stand_ins.enter_context(_django.replacing(wrapper, "rollback", end))
+                self._exit(self._outermost, self._is_kept or is_unknown, exception or verdict)
+        except DatabaseError:
+            if not is_unknown:
+                raise
         finally:
-            IS_OWN_HOOK.reset(token)
+            self._suspend_blocks()  # in case a patch has skipped Django's own method
 
     # The program's calls
 
@@ -202,7 +283,7 @@ class Database:
         self.wrapper.connection  # Trigger the first use, in case the cursor is from before the block.
         if self.is_active:
             self._owner._core.admit(self.resource, sql, self.wrapper.vendor == "postgresql")
-        elif hasattr(self.wrapper, "assent_database"):
+        elif self._is_waiting:
             _django.refuse("it cannot notice a connection's first use")
         return execute(sql, *arguments)
 
@@ -241,6 +322,10 @@ class Database:
     def found_connection(self) -> Any:
         return self._found[1]
 
+    @property
+    def _is_waiting(self) -> bool:
+        return hasattr(self.wrapper, "assent_database")
+
     def _start_waiting(self) -> None:
         wrapper = self.wrapper
         self._found = type(wrapper), wrapper.connection, wrapper.autocommit
@@ -249,20 +334,12 @@ class Database:
         wrapper.__class__ = _make_watching_class(wrapper.__class__)
         wrapper.assent_database = self
         if not self._is_in_test:
-            wrapper.in_atomic_block = wrapper.commit_on_exit = True
-            wrapper.autocommit = wrapper.needs_rollback = wrapper.closed_in_transaction = False
-            if hasattr(wrapper, "atomic_blocks"):
-                wrapper.atomic_blocks = [self._outermost]
+            wrapper.autocommit = wrapper.closed_in_transaction = False
 
     def _stop_waiting(self) -> None:
         wrapper = self.wrapper
         wrapper.__class__, wrapper.connection, wrapper.autocommit = self._found
         del wrapper.assent_database
-        if not self._is_in_test:
-            wrapper.in_atomic_block = wrapper.needs_rollback = False
-            wrapper.savepoint_ids, wrapper.run_on_commit = [], []
-            if hasattr(wrapper, "atomic_blocks"):
-                wrapper.atomic_blocks = []
         self._switch_driver(autocommit=True)
 
     def _switch_driver(self, autocommit: bool) -> None:
@@ -289,13 +366,16 @@ class Database:
         """Begin the branch. If that fails, the next use tries again, so no statement runs outside of it."""
         self._owner._core.gate.check_open()
         self.refuse_stray_work()
+        for hook in () if self._is_in_test else self.wrapper.run_on_commit[:self._earlier_hooks]:
+            refuse_hook(f"the on_commit() hook of {getattr(hook[1], '__module__', hook[1])}",
+                        "Take that application out of this service's INSTALLED_APPS")
         with connecting(self._owner._core, self.wrapper):
             self._activate()
 
     def _activate(self) -> None:
         wrapper = self.wrapper
-        state = {name: getattr(wrapper, name) for name in _BLOCK_STATE if hasattr(wrapper, name)}
         self._stop_waiting()
+        self._suspend_blocks()
         try:
             self._begin()
             self.is_active, wrapper.needs_rollback = True, False
@@ -306,20 +386,20 @@ class Database:
         finally:
             if not self.is_active:
                 self._start_waiting()
-            for name, value in state.items():
-                setattr(wrapper, name, value)
+            self._resume_blocks()
 
     def _begin(self) -> None:
+        wrapper = self.wrapper
         if self._is_in_test:
-            return self._owner._enlist_managed(self.resource, self.wrapper.connection)
-        self._outermost.__enter__()
+            return self._owner._enlist_managed(self.resource, wrapper.connection)
+        wrapper.set_autocommit(False, force_begin_transaction_with_broken_autocommit=True)
         try:
-            with self.wrapper.wrap_database_errors:
-                self._owner._enlist_managed(self.resource, self.wrapper.connection)
+            with wrapper.wrap_database_errors:
+                self._owner._enlist_managed(self.resource, wrapper.connection)
         except BaseException:
-            with self.dropping_on_error():
-                self._exit(self._outermost, keep=False)
+            self._end(keep=False)
             raise
+        wrapper.in_atomic_block = True
 
     # A transaction that Django has begun
 
@@ -335,7 +415,7 @@ class Database:
         for savepoint in wrapper.savepoint_ids:
             if savepoint:
                 core.admit(self.resource, wrapper.ops.savepoint_create_sql(savepoint), is_postgresql=True)
-        if wrapper.savepoint_state == find_start(wrapper):
+        if self._start and wrapper.savepoint_state == self._start.savepoint_state:
             self.enlist_adopted()
 
     def enlist_adopted(self) -> None:
@@ -368,23 +448,26 @@ class Database:
             self._unsent.append(wrapper.savepoint_ids[-1])
             self._positions[self._unsent[-1]] = self._journal.position
 
-    def leave_savepoint(self, keep: bool) -> None:
+    def leave_savepoint(self, keep: bool, exception: BaseException | None = None) -> None:
         wrapper = self.wrapper
         if self._inner[-1] is None:
             self._inner.pop()
             return None if keep else self.forbid_partial_rollback()
-        if self._unsent and self._unsent[-1] == wrapper.savepoint_ids[-1]:
-            savepoint, wrapper.savepoint_ids[-1] = self._unsent.pop(), None
-            wrapper.needs_rollback = False
-            if not keep:
-                wrapper.run_on_commit = [hook for hook in wrapper.run_on_commit if savepoint not in hook[0]]
-            keep = True
-        self._exit(self._inner.pop(), keep)
+        if not self._unsent or self._unsent[-1] != wrapper.savepoint_ids[-1]:
+            return self._exit(self._inner.pop(), keep, exception)
+        savepoint, wrapper.savepoint_ids[-1] = self._unsent.pop(), None
+        if not keep:
+            wrapper.run_on_commit = [hook for hook in wrapper.run_on_commit if savepoint not in hook[0]]
+        self._exit(self._inner.pop(), keep, exception)
+        wrapper.needs_rollback = False
 
-    def _exit(self, block: Any, keep: bool) -> None:
+    def _exit(self, block: Any, keep: bool, exception: BaseException | None = None) -> None:
         if not keep:
             self.wrapper.needs_rollback = True
-        block.__exit__(None, None, None)
+        if keep or exception is None:
+            block.__exit__(None, None, None)
+        else:
+            block.__exit__(type(exception), exception, exception.__traceback__)
 
     # The end
 
@@ -429,18 +512,38 @@ class Database:
         self.wrapper.run_and_clear_commit_hooks()
 
     def close(self, keep: bool) -> None:
-        """Leave Django's block. After libtx has ended the branch, that finds nothing to commit or roll back."""
+        """End the connection's transaction. After libtx has ended the branch, that finds nothing to do."""
+        self._is_kept = keep and self._owner._core.is_real
         try:
+            self._suspend_blocks()
             if self._own_blocks:
                 self.leave_savepoint(keep)
-            elif self.is_active:
+            elif self._is_in_test:
                 self._exit(self._outermost, keep)
-                self._drop_if_broken()
+            elif self.wrapper.closed_in_transaction:
+                self.wrapper.connection = None
+            elif self.is_active:
+                self._end(keep)
+            self._is_kept = keep
         finally:
             self._hooks.close()
-            if not self.is_active:
+            if self._is_waiting:
                 self._stop_waiting()
         self._drop_if_unfit()
+
+    def _end(self, keep: bool) -> None:
+        """Return to autocommit. Raise only the error of a commit."""
+        wrapper, is_committed = self.wrapper, False
+        try:
+            if keep:
+                wrapper.commit()
+                is_committed = True
+        finally:
+            with self.dropping_on_error():
+                if not is_committed:
+                    wrapper.rollback()
+                wrapper.set_autocommit(True)
+                self._drop_if_broken()
 
     def _drop_if_unfit(self) -> None:
         suspects = self._owner._core.suspects

@@ -1,7 +1,8 @@
 """Watches Django in a joined transaction: it refuses on_commit() and stray statements, and notes exceptions."""
 
+import contextlib
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from contextvars import ContextVar
 from typing import Any
 
@@ -20,14 +21,24 @@ from ..redis.hooks import find_hooks_enlistment
 from ..request import REQUEST_KEY, find_request, refuse_hook
 from .settings import VENDORS
 
-IS_OWN_HOOK: ContextVar[bool] = ContextVar("assent.is_own_hook", default=False)
 COVERED: set[int] = set()  # the id() of each of Django's connections that is in a block of ours
 _STATUSES = {Http404: 404, PermissionDenied: 403, BadRequest: 400, SuspiciousOperation: 400}
+
+_accepts_hooks: ContextVar[bool] = ContextVar("assent.accepts_hooks", default=False)
+
+
+@contextlib.contextmanager
+def accepting_hooks() -> Iterator[None]:
+    token = _accepts_hooks.set(True)
+    try:
+        yield
+    finally:
+        _accepts_hooks.reset(token)
 
 
 def _check_hooks(on_commit: Callable[..., None]) -> Callable[..., None]:
     def check(wrapper: Any, func: Callable[[], object], *arguments: object, **options: object) -> None:
-        if find_joined() is not None and not IS_OWN_HOOK.get():
+        if find_joined() is not None and not _accepts_hooks.get():
             if find_hooks_enlistment(func):
                 func()
                 return

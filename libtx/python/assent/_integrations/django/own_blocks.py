@@ -1,5 +1,7 @@
 """Watches Django's own atomic(), so that it can be the outermost block of a transaction."""
 
+import functools
+import gc
 from collections.abc import Callable
 from typing import Any
 
@@ -7,7 +9,7 @@ from django.db import transaction
 
 from ..._drivers.patches import find_library
 from .atomic import begin_work, find_work
-from .database import is_test_block, note_djangos_block
+from .database import forget_djangos_block, is_test_block, note_djangos_block
 from .guards import COVERED
 from .settings import begins_branches
 
@@ -17,32 +19,49 @@ def _must_begin_branch(block: Any, wrapper: Any) -> bool:
             and not is_test_block(block) and not (block.durable and find_work()) and wrapper.get_autocommit())
 
 
-def _watch_entry(enter: Callable[[Any], None]) -> Callable[[Any], None]:
-    def run(block: Any) -> None:
-        wrapper = transaction.get_connection(block.using)
-        if not _must_begin_branch(block, wrapper):
-            enter(block)
-        elif work := find_work():
+class _Watched(transaction.Atomic):
+    """The class of every block. As a subclass it runs before other libraries' patches, even later ones.
+
+    So a query cache sees the block end when its transaction does, and with the real outcome.
+    """
+
+    def __enter__(self) -> None:
+        wrapper = transaction.get_connection(self.using)
+        if _must_begin_branch(self, wrapper):
+            if (work := find_work()) is None:
+                return begin_work([wrapper.alias], None, super()).outermost.add(wrapper.alias)
             work.add([wrapper.alias])
-            enter(block)
-        else:
-            begin_work([wrapper.alias], None).outermost.add(wrapper.alias)
-        note_djangos_block(wrapper)
+        super().__enter__()
+        note_djangos_block(wrapper, super())
 
-    return run
-
-
-def _watch_exit(leave: Callable[..., None]) -> Callable[..., None]:
-    def run(block: Any, kind: object, exception: BaseException | None, traceback: object) -> None:
-        wrapper = transaction.get_connection(block.using)
+    def __exit__(self, exc_type: object, exc_value: BaseException | None, traceback: object) -> None:
+        wrapper = transaction.get_connection(self.using)
+        forget_djangos_block(wrapper)
         if (id(wrapper) in COVERED and (work := find_work()) and wrapper.alias in work.outermost
                 and len(wrapper.savepoint_ids) == work.databases[wrapper.alias].depth):
-            work.leave_outermost(wrapper.alias, exception)
+            work.leave_outermost(wrapper.alias, exc_value)
         else:
-            leave(block, kind, exception, traceback)
-
-    return run
+            super().__exit__(exc_type, exc_value, traceback)
 
 
-find_library("django").wrap(transaction.Atomic, "__exit__", _watch_exit)
-find_library("django").wrap(transaction.Atomic, "__enter__", _watch_entry)
+@functools.cache
+def _find_watched_class(plain: type) -> type:
+    """Keep the methods of a program's own subclass first, because their statements belong inside the block."""
+    if issubclass(_Watched, plain):
+        return _Watched
+    return plain if issubclass(plain, _Watched) else type(plain.__name__, (plain, _Watched), {})
+
+
+def _watch_new_blocks(create: Callable[[type], object]) -> Callable[..., object]:
+    return lambda plain, /, *arguments, **options: create(_find_watched_class(plain))
+
+
+def _watch_existing_blocks() -> None:
+    """Search the heap, because a decorator in a module that was imported earlier keeps its block."""
+    for each in gc.get_objects():
+        if issubclass(type(each), transaction.Atomic):
+            each.__class__ = _find_watched_class(each.__class__)
+
+
+find_library("django").wrap(transaction.Atomic, "__new__", _watch_new_blocks)
+_watch_existing_blocks()
