@@ -2,6 +2,7 @@ package assent.spring;
 
 import assent.Assent;
 import assent.hibernate.AssentJtaPlatform;
+import assent.internal.integrations.hibernate.Container;
 import assent.internal.integrations.hibernate.SettingsCheck;
 import jakarta.persistence.EntityManagerFactory;
 import java.util.Map;
@@ -37,6 +38,7 @@ final class PersistenceUnits implements BeanPostProcessor, SmartInitializingSing
                 unit.setJtaDataSource(source);
                 unit.getJpaPropertyMap()
                         .put(AvailableSettings.JTA_PLATFORM, new AssentJtaPlatform(beans.getBean(Assent.class)));
+                unit.getJpaPropertyMap().put(Container.SETTING, new SpringContainer());
             }
         }
         return bean;

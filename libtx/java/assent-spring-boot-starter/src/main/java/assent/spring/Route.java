@@ -2,6 +2,7 @@ package assent.spring;
 
 import assent.internal.core.Manager;
 import assent.internal.drivers.EnlistingDataSource;
+import assent.internal.drivers.Router;
 import assent.internal.patches.Patches;
 import java.lang.reflect.Field;
 import java.sql.SQLException;
@@ -21,7 +22,7 @@ import org.springframework.jdbc.datasource.lookup.AbstractRoutingDataSource;
  *
  * @param unit the persistence unit whose session has its connection, or null
  */
-record Route(Manager manager, DataSource source, RoutedUnit unit) {
+record Route(Manager manager, DataSource source, Router router, RoutedUnit unit) {
     private static final Optional<Field> REPLICA =
             Patches.findField(LazyConnectionDataSourceProxy.class, "readOnlyDataSource", DataSource.class);
 
@@ -33,7 +34,7 @@ record Route(Manager manager, DataSource source, RoutedUnit unit) {
                 .forEach(source -> all.putIfAbsent(source, null));
         return all.entrySet().stream()
                 .filter(entry -> isOrdinary(entry.getKey()))
-                .map(entry -> new Route(manager, entry.getKey(), entry.getValue()))
+                .map(entry -> new Route(manager, entry.getKey(), new Router(entry.getKey()), entry.getValue()))
                 .toList();
     }
 

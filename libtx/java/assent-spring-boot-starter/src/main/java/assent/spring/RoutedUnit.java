@@ -1,7 +1,6 @@
 package assent.spring;
 
 import assent.internal.drivers.Lease;
-import assent.internal.integrations.hibernate.QueuedChanges;
 import assent.internal.integrations.hibernate.SessionConnection;
 import assent.internal.integrations.hibernate.SessionHook;
 import assent.internal.integrations.hibernate.Sourcing;
@@ -10,14 +9,15 @@ import jakarta.persistence.EntityManagerFactory;
 import jakarta.persistence.PersistenceException;
 import jakarta.transaction.Status;
 import java.sql.Connection;
+import java.util.ArrayList;
 import java.util.Collection;
 import java.util.IdentityHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
+import java.util.function.BooleanSupplier;
 import java.util.stream.Stream;
 import javax.sql.DataSource;
-import org.hibernate.Session;
 import org.hibernate.SessionFactory;
 import org.hibernate.engine.spi.SessionFactoryImplementor;
 import org.hibernate.engine.spi.SharedSessionContractImplementor;
@@ -69,13 +69,18 @@ record RoutedUnit(EntityManagerFactory factory, Sourcing sourcing) {
         return new Lender(isNewTransaction);
     }
 
-    /** The unit's session in one of Spring's scopes. */
-    final class Lender {
+    /**
+     * The unit's session in one of Spring's scopes. With tenants, JDBC gets a spare session until JPA has opened its
+     * own, because a session keeps the tenant from its opening.
+     */
+    final class Lender implements SessionConnection.Sharer {
         private final boolean isNewTransaction;
         private SharedSessionContractImplementor session;
         private SessionConnection state;
         private SharedSessionContractImplementor substitute; // lends its connection after the transaction
-        private Session spare; // null unless it stands in for a current session
+        private final List<SharedSessionContractImplementor> spares = new ArrayList<>(0);
+        private BooleanSupplier hasChoiceOfBegin;
+        private int sessions; // counts those of the unit that were opened in the scope
         private boolean isClosing;
 
         Lender(boolean isNewTransaction) {
@@ -103,22 +108,25 @@ record RoutedUnit(EntityManagerFactory factory, Sourcing sourcing) {
             return open().map(SessionConnection::peek);
         }
 
-        void observe(QueuedChanges.Observer observer) {
-            QueuedChanges.observe(sourcing, observer);
+        void share(BooleanSupplier check) {
+            hasChoiceOfBegin = check;
+            SessionConnection.share(sourcing, this);
         }
 
-        /** Returns whether this is the unit's session, and has no connection in the transaction yet. */
-        boolean isAboutToChoose(Object candidate) {
-            return findSession().filter(own -> own == candidate).isPresent() && !hasChosen();
+        @Override
+        public Object noteSession() {
+            sessions++;
+            return isClosing || spares.isEmpty() ? null : spares.get(0).getTenantIdentifierValue();
         }
 
-        private boolean hasChosen() {
-            return findSession().flatMap(own -> SessionConnection.find(own, sourcing)).isPresent();
+        @Override
+        public boolean keepsChoice(Object candidate) {
+            return hasChoiceOfBegin.getAsBoolean() && findSession().filter(own -> own == candidate).isPresent();
         }
 
         /** Returns the lease of the session's first connection. Needs the transaction on the thread. */
         Optional<Lease> firstChoice() {
-            return Optional.ofNullable(session)
+            return findMain()
                     .flatMap(own -> SessionConnection.find(own, sourcing))
                     .flatMap(SessionConnection::firstChoice);
         }
@@ -126,7 +134,7 @@ record RoutedUnit(EntityManagerFactory factory, Sourcing sourcing) {
         /** Returns a connection for the session's tenant after the transaction, if there is a tenant. */
         Optional<Connection> borrowAfterEnd() {
             SessionFactory hibernate = factory.unwrap(SessionFactory.class);
-            return Optional.ofNullable(session)
+            return findMain()
                     .filter(own -> sourcing.hasProvider() || sourcing.hasMapper())
                     .map(SharedSessionContractImplementor::getTenantIdentifierValue)
                     .map(tenant -> {
@@ -152,9 +160,12 @@ record RoutedUnit(EntityManagerFactory factory, Sourcing sourcing) {
         }
 
         void close() {
-            if (spare != null) {
-                spare.close();
-            }
+            spares.forEach(SharedSessionContractImplementor::close);
+        }
+
+        /** Returns the session for work without a tenant of its own. */
+        private Optional<SharedSessionContractImplementor> findMain() {
+            return Optional.ofNullable(session).or(() -> spares.stream().findFirst());
         }
 
         /** Finds the session without creating an entity manager. Hibernate may still create its current session. */
@@ -172,6 +183,7 @@ record RoutedUnit(EntityManagerFactory factory, Sourcing sourcing) {
         private Optional<EntityManager> openCurrent() {
             try {
                 return isNative() && isNewTransaction && !isClosing
+                        && (!sourcing.tenants().exist() || sessions > spares.size())
                         && sourcing.manager().getStatus() == Status.STATUS_ACTIVE
                         ? Optional.of(factory.unwrap(SessionFactory.class).getCurrentSession())
                         : Optional.empty();
@@ -181,24 +193,38 @@ record RoutedUnit(EntityManagerFactory factory, Sourcing sourcing) {
         }
 
         private Optional<SessionConnection> open() {
-            if (session == null && !isClosing) {
-                try {
-                    adopt(isNative()
-                            ? findBound().or(this::openCurrent).orElseGet(this::openSpare)
-                            : EntityManagerFactoryUtils.getTransactionalEntityManager(factory));
-                } catch (RuntimeException e) {
-                    if (sourcing.isRouted()) {
-                        throw e;
-                    }
-                    return Optional.empty(); // There is no tenant, and so the data source decides.
+            Optional<SharedSessionContractImplementor> chosen;
+            try {
+                chosen = isClosing ? findMain() : Optional.of(choose());
+            } catch (RuntimeException e) {
+                if (sourcing.isRouted() || sourcing.tenants().ask() != null) {
+                    throw e;
                 }
+                return Optional.empty(); // There is no tenant, and so the data source decides.
             }
-            return Optional.ofNullable(session).flatMap(own -> SessionConnection.open(own, sourcing));
+            return chosen.flatMap(own -> SessionConnection.open(own, sourcing));
         }
 
-        private Session openSpare() {
-            spare = factory.unwrap(SessionFactory.class).openSession();
-            return spare;
+        private SharedSessionContractImplementor choose() {
+            if (findSession().isEmpty() && !isNative() && !sourcing.tenants().exist()) {
+                adopt(EntityManagerFactoryUtils.getTransactionalEntityManager(factory));
+            }
+            if (session != null && session.getPersistenceContextInternal().isFlushing()) {
+                return session;
+            }
+            Object tenant = sourcing.tenants().ask();
+            Optional<SharedSessionContractImplementor> found = sourcing.tenants().isExplicit(tenant)
+                    ? Stream.concat(Stream.ofNullable(session), spares.stream())
+                            .filter(own -> tenant.equals(own.getTenantIdentifierValue())).findFirst()
+                    : findMain();
+            return found.orElseGet(this::openSpare);
+        }
+
+        private SharedSessionContractImplementor openSpare() {
+            // Use the builder, because Spring wraps the result of the factory's own openSession().
+            spares.add((SharedSessionContractImplementor)
+                    factory.unwrap(SessionFactory.class).withOptions().openSession());
+            return spares.get(spares.size() - 1);
         }
 
         private void adopt(EntityManager entities) {

@@ -2,6 +2,7 @@ package assent.spring;
 
 import assent.internal.drivers.Lease;
 import assent.internal.drivers.Owner;
+import assent.internal.drivers.Shards;
 import java.sql.Connection;
 import java.sql.SQLException;
 import java.util.Optional;
@@ -28,8 +29,8 @@ final class SharedConnection implements ConnectionHandle, TransactionSynchroniza
     private final RoutedUnit.Lender lender; // null without a unit
     private final Optional<String> choiceAtBegin;
     private Object displaced; // the holder of an ended transaction whose hook has begun this one, or null
-    private Connection own; // null while there is none, or if the unit lends its own
-    private Lease lease; // of `own`; after the end also of the unit's connection
+    private Shards own; // null while there is none, or if the unit lends its own
+    private Lease lease; // of the first statement; null until the end
     private Connection lent;
     private boolean isUsed;
     private boolean isOver;
@@ -60,17 +61,14 @@ final class SharedConnection implements ConnectionHandle, TransactionSynchroniza
         if (owner.isReadOnly() && route.hasReplica()) {
             chooseReplica();
         }
-        if (lender != null && choiceAtBegin.isPresent()) {
-            lender.observe(this::noteQueued);
+        if (lender != null) {
+            lender.share(this::hasChoiceOfBegin);
         }
     }
 
-    /** Keeps the choice from the begin, as a local manager would, unless the program has made another one since. */
-    private void noteQueued(Object session) {
-        if (!isOver && !owner.gate().isDoomed() && lender.isAboutToChoose(session)
-                && route.findChoice().equals(choiceAtBegin)) {
-            lender.peek();
-        }
+    /** Returns whether the router still has the target that a local manager would have taken at the begin. */
+    private boolean hasChoiceOfBegin() {
+        return !isOver && choiceAtBegin.isPresent() && route.findChoice().equals(choiceAtBegin);
     }
 
     /** Takes this off the thread after a new transaction's last hook, and binds again what it has displaced. */
@@ -93,7 +91,7 @@ final class SharedConnection implements ConnectionHandle, TransactionSynchroniza
     private void chooseReplica() {
         try {
             Optional<Connection> lazy = lender == null ? Optional.empty() : lender.peek();
-            (lazy.isPresent() ? lazy.get() : openOwn()).setReadOnly(true);
+            (lazy.isPresent() ? lazy.get() : openOwn().facade()).setReadOnly(true);
         } catch (SQLException | RuntimeException e) {
             System.getLogger("assent").log(System.Logger.Level.DEBUG, "cannot choose the replica", e);
         }
@@ -120,16 +118,13 @@ final class SharedConnection implements ConnectionHandle, TransactionSynchroniza
         if (lent != null) {
             return lent;
         }
-        if (lease == null) {
-            lease = Lease.inspect(openOwn());
-            lease.beginReading(owner);
-        }
-        return own;
+        openOwn().current();
+        return own.facade();
     }
 
-    private Connection openOwn() throws SQLException {
+    private Shards openOwn() throws SQLException {
         if (own == null) {
-            own = route.source().getConnection();
+            own = new Shards(route.router(), route.manager(), route.source()::getConnection);
         }
         return own;
     }
@@ -148,7 +143,7 @@ final class SharedConnection implements ConnectionHandle, TransactionSynchroniza
     public void releaseConnection(Connection connection) {
         if (connection == lent) {
             lender.giveBack();
-        } else if (connection != own) {
+        } else if (own == null || connection != own.facade()) {
             DataSourceUtils.releaseConnection(connection, null);
         }
     }
@@ -199,16 +194,18 @@ final class SharedConnection implements ConnectionHandle, TransactionSynchroniza
         while (holder.isOpen()) {
             holder.released();
         }
-        if (own == null && lender != null) {
+        if (own != null) {
+            lease = own.first().map(Shards.Shard::lease).orElse(null);
+        } else if (lender != null) {
             lease = lender.firstChoice().orElse(null);
         }
         checkChoice();
         if (lender != null) {
             lender.close();
         }
-        try (Connection closing = own) {
-            if (closing != null && lease != null) {
-                lease.finish();
+        try {
+            if (own != null) {
+                own.close();
             }
         } catch (SQLException e) {
             throw new IllegalStateException("cannot clean up a connection: " + e.getMessage(), e);

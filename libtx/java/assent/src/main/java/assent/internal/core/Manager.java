@@ -9,6 +9,7 @@ import assent.internal.backend.JoinFailure;
 import assent.internal.backend.Txn;
 import assent.internal.drivers.Owner;
 import assent.internal.drivers.Owners;
+import assent.internal.drivers.SqlCall;
 import assent.internal.rules.Runs;
 import jakarta.transaction.HeuristicMixedException;
 import jakarta.transaction.InvalidTransactionException;
@@ -18,6 +19,7 @@ import jakarta.transaction.Status;
 import jakarta.transaction.SystemException;
 import jakarta.transaction.Transaction;
 import jakarta.transaction.TransactionManager;
+import java.sql.SQLException;
 import java.time.Duration;
 import java.util.List;
 import java.util.Optional;
@@ -202,6 +204,16 @@ public final class Manager implements TransactionManager, Owners {
     @Override
     public Optional<? extends Owner> findOwner() {
         return Optional.ofNullable(current.get()).map(ManagedTransaction::participants);
+    }
+
+    /** Hides the thread's transaction during a call. Unlike {@link #resume}, it also restores one that is over. */
+    public <T> T callOutside(SqlCall<T> call) throws SQLException {
+        ManagedTransaction hidden = associate(null);
+        try {
+            return call.run();
+        } finally {
+            associate(hidden);
+        }
     }
 
     ManagedTransaction require() {

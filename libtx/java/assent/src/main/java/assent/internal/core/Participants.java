@@ -95,6 +95,11 @@ final class Participants implements Owner {
         }
     }
 
+    @Override
+    public boolean hasBranch(String resource) {
+        return branches.containsKey(resource);
+    }
+
     private Branch openBranch(String resource, DataSource pool) throws SQLException {
         borrowing.lock();
         try {

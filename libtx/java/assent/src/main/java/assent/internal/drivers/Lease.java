@@ -63,14 +63,26 @@ public final class Lease {
         this.giveWay = giveWay;
         for (Lease other : handle.branch.occupants()) {
             other.isDisplaced = true;
-            handle.branch.discard(); // Discard it, because the two clean-ups may come in the wrong order.
+            if (!hasTenantOf(other)) {
+                handle.branch.discard(); // Discard it, because the two clean-ups may come in the wrong order.
+            }
         }
         handle.branch.occupants().add(this);
     }
 
-    /** Asks this lease to give way before another handle of the branch makes a call. */
+    /** Returns whether another lease relies on the same set-up, which this one's clean-up would undo. */
+    public boolean isShared() {
+        return handle != null && handle.branch.occupants().stream().anyMatch(this::hasTenantOf);
+    }
+
+    private boolean hasTenantOf(Lease other) {
+        return other != this && tenant != null && tenant.equals(other.tenant);
+    }
+
+    /** Asks this lease to give way before another handle of the branch makes a call, unless that has its tenant. */
     void giveWayTo(ConnectionHandle user) {
-        if (user != handle) {
+        if (user != handle
+                && handle.branch.occupants().stream().noneMatch(other -> other.handle == user && hasTenantOf(other))) {
             giveWay.run();
         }
     }
@@ -113,7 +125,10 @@ public final class Lease {
     public void finish() throws SQLException {
         if (handle != null) {
             List<Lease> all = handle.branch.occupants();
-            all.stream().dropWhile(lease -> lease != this).forEach(later -> later.isUndone = true);
+            all.stream().dropWhile(lease -> lease != this).skip(1).forEach(later -> {
+                later.isUndone = true;
+                handle.branch.discard(); // Discard it, because the later clean-up may restore this set-up.
+            });
             all.remove(this);
         }
         if (hadAutoCommit) {

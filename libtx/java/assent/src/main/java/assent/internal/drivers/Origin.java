@@ -22,10 +22,12 @@ public record Origin(String resource, DataSource pool) {
         }
     }
 
-    /** Returns whether the pool is read-only, as a replica's, or leads to the same schema as the other connection. */
-    public boolean mayMirror(Connection other) throws SQLException {
-        try (Connection own = pool.getConnection()) {
-            return locate(own).equals(locate(other)) || own.isReadOnly() || isServerReadOnly(own);
+    /** Where a pool leads, and whether it is read-only, as a replica's. */
+    record Profile(List<String> location, boolean isReadOnly) {
+        /** {@code trustsFlag} is false if a read-only transaction has marked the connection. */
+        static Profile of(Connection connection, boolean trustsFlag) throws SQLException {
+            boolean isReadOnly = trustsFlag && connection.isReadOnly() || isServerReadOnly(connection);
+            return new Profile(locate(connection), isReadOnly);
         }
     }
 
@@ -36,7 +38,7 @@ public record Origin(String resource, DataSource pool) {
 
     private static boolean isServerReadOnly(Connection connection) throws SQLException {
         String query = connection.getMetaData().getDatabaseProductName().equals("PostgreSQL")
-                ? "SELECT current_setting('transaction_read_only') = 'on'"
+                ? "SELECT pg_is_in_recovery() OR current_setting('default_transaction_read_only') = 'on'"
                 : "SELECT concat(@@read_only) NOT IN ('0', 'OFF') OR concat(@@innodb_read_only) NOT IN ('0', 'OFF')";
         try (Statement statement = connection.createStatement(); ResultSet row = statement.executeQuery(query)) {
             return row.next() && row.getBoolean(1);

@@ -14,6 +14,9 @@ public interface Owner {
     /** Returns a new handle to the branch on this resource, which it opens with {@link Branch#open} if need be. */
     Connection connect(String resource, DataSource pool) throws SQLException;
 
+    /** Returns whether the transaction has a connection to this resource. */
+    boolean hasBranch(String resource);
+
     /** Runs {@link Txn#enlist} for {@link Branch#open}. */
     void enlist(String resource, Link link);
 

@@ -7,15 +7,15 @@ import java.lang.reflect.Proxy;
 import java.sql.SQLException;
 
 /** The reflection behind the wrappers. A proxy also covers the methods that later versions of JDBC add. */
-final class Proxies {
+public final class Proxies {
     private Proxies() {}
 
-    static <T> T create(Class<T> type, InvocationHandler handler) {
+    public static <T> T create(Class<T> type, InvocationHandler handler) {
         return type.cast(Proxy.newProxyInstance(Proxies.class.getClassLoader(), new Class<?>[] {type}, handler));
     }
 
     /** Calls a method, and throws its own exception. */
-    static Object call(Object target, Method method, Object[] arguments) throws SQLException {
+    public static Object call(Object target, Method method, Object[] arguments) throws SQLException {
         try {
             return method.invoke(target, arguments);
         } catch (InvocationTargetException e) {
@@ -35,7 +35,7 @@ final class Proxies {
     /**
      * Answers equals() and hashCode() by identity, and passes toString() on, which pgjdbc sends as an array's value.
      */
-    static Object answerAsObject(Object proxy, Object target, Method method, Object[] arguments) {
+    public static Object answerAsObject(Object proxy, Object target, Method method, Object[] arguments) {
         return switch (method.getName()) {
             case "equals" -> proxy == arguments[0];
             case "hashCode" -> System.identityHashCode(proxy);

@@ -8,6 +8,6 @@ import java.sql.SQLException;
  * @param <T> its result
  */
 @FunctionalInterface
-interface SqlCall<T> {
+public interface SqlCall<T> {
     T run() throws SQLException;
 }

@@ -120,6 +120,15 @@ public final class Patches {
                 .findFirst();
     }
 
+    /** Like {@link #findField}, for a protected method without parameters of a class that may be missing. */
+    public static Optional<Method> findProtected(String className, String name) {
+        try {
+            return Optional.of(Class.forName(className).getDeclaredMethod(name)).filter(Method::trySetAccessible);
+        } catch (ReflectiveOperationException e) {
+            return Optional.empty();
+        }
+    }
+
     /** Like {@link #findField}, for a public method without parameters of a class that may be private. */
     public static Optional<Method> findGetter(Class<?> type, String name) {
         return Arrays.stream(type.getMethods())

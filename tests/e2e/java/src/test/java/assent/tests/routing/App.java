@@ -83,7 +83,8 @@ final class App implements AutoCloseable {
             LocalContainerEntityManagerFactoryBean unit = new LocalContainerEntityManagerFactoryBean();
             unit.setDataSource(source);
             unit.setJpaVendorAdapter(new HibernateJpaVendorAdapter());
-            unit.setManagedTypes(PersistenceManagedTypes.of(Account.class.getName(), Customer.class.getName()));
+            unit.setManagedTypes(PersistenceManagedTypes.of(Account.class.getName(), Customer.class.getName(),
+                    Basket.class.getName(), Basket.Line.class.getName()));
             unit.setJpaPropertyMap(own);
             unit.setJpaPropertyMap(Map.of("hibernate.boot.allow_jdbc_metadata_access", "false",
                     "jakarta.persistence.database-product-name", driver.choose("PostgreSQL", "MySQL")));

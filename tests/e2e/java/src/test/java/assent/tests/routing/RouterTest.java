@@ -18,15 +18,18 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
 import java.util.function.Supplier;
+import java.util.stream.Stream;
 import javax.sql.DataSource;
 import org.hibernate.Session;
 import org.hibernate.SessionFactory;
+import org.hibernate.StatelessSession;
 import org.hibernate.resource.transaction.backend.jta.internal.JtaTransactionCoordinatorBuilderImpl;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
 import org.junit.jupiter.params.provider.EnumSource;
+import org.junit.jupiter.params.provider.ValueSource;
 import org.springframework.jdbc.datasource.LazyConnectionDataSourceProxy;
 import org.springframework.jdbc.datasource.TransactionAwareDataSourceProxy;
 import org.springframework.jdbc.datasource.lookup.AbstractRoutingDataSource;
@@ -199,8 +202,10 @@ class RouterTest {
             });
             app.run(() -> inB(() -> app.entities.persist(new Account(103))));
             String query = "SELECT sum(id) FROM accounts WHERE id > 100";
-            assertThat(List.of(A.ask(query), B.ask(query))).containsExactly(102L + 103, 101L);
-            assertCredited(List.of(1), List.of());
+            boolean follows = manager == Manager.ASSENT; // Spring ignores a choice after the begin.
+            assertThat(List.of(A.ask(query), B.ask(query)))
+                    .isEqualTo(follows ? List.of(102L, 101L + 103) : List.of(102L + 103, 101L));
+            assertCredited(follows ? List.of() : List.of(1), follows ? List.of(1) : List.of());
         }
     }
 
@@ -442,8 +447,203 @@ class RouterTest {
         }
     }
 
+    @ParameterizedTest
+    @CsvSource({"true, true", "true, false", "false, true", "false, false"})
+    void eachStatementFollowsAnExplicitChoice(boolean isLazy, boolean hasJpa) {
+        try (App app = new App(Manager.ASSENT)) {
+            DataSource source = isLazy ? new LazyConnectionDataSourceProxy(shards(app)) : shards(app);
+            if (hasJpa) {
+                app.start(Driver.PGJDBC, source);
+            } else {
+                app.startWithoutJpa(source);
+            }
+            Runnable credit = hasJpa
+                    ? () -> app.entities.createQuery("UPDATE Account SET balance = balance + 1 WHERE id = 1")
+                            .executeUpdate()
+                    : () -> app.credit(1);
+            Runnable transfer = () -> {
+                inB(credit);
+                in(A, credit);
+                in(A, () -> app.credit(2));
+                inB(() -> assertThat(app.balance(2)).isEqualTo(OPENING_BALANCE));
+                in(A, () -> assertThat(app.balance(2)).isEqualTo(OPENING_BALANCE + 1));
+                app.credit(3);
+            };
+            app.runAndFail(transfer);
+            app.run(transfer);
+            assertCredited(List.of(1, 2), List.of(1, 3));
+        }
+    }
+
+    @ParameterizedTest
+    @ValueSource(ints = {0, 10})
+    void oneFlushWritesEachEntityToItsShard(int batchSize) {
+        try (App app = new App(Manager.ASSENT)) {
+            app.settings.put("hibernate.jdbc.batch_size", batchSize);
+            app.start(Driver.PGJDBC, new LazyConnectionDataSourceProxy(shards(app)));
+            in(A, () -> app.run(() -> {
+                inB(() -> app.entities.persist(new Account(101)));
+                in(A, () -> app.entities.persist(new Account(102)));
+                inB(() -> app.find(1).balance++);
+                in(A, () -> app.find(2).balance++);
+                inB(() -> app.find(3).balance++);
+                shard = A;
+            }));
+            app.run(() -> {
+                inB(() -> query(app, 101).balance++);
+                in(A, () -> query(app, 102).balance++);
+                inB(() -> app.find(101).balance++);
+            });
+            String query = "SELECT sum(id * balance) FROM accounts WHERE id > 100";
+            assertThat(List.of(A.ask(query), B.ask(query))).containsExactly(102L, 2 * 101L);
+            assertCredited(List.of(2), List.of(1, 3));
+        }
+    }
+
+    @Test
+    void earlyInsertsAndCascadesReachTheirShards() {
+        try (App app = new App(Manager.ASSENT)) {
+            app.start(Driver.PGJDBC, shards(app));
+            List.of(A, B).forEach(bank -> bank.execute("CREATE TABLE ids (name text, next int)",
+                    "CREATE TABLE basket (id int GENERATED ALWAYS AS IDENTITY (START " + (bank == A ? 1 : 10) + "))",
+                    "CREATE TABLE line (id int, basket_id int)", "GRANT ALL ON ids, basket, line TO app"));
+            app.run(() -> {
+                List<Basket> baskets = List.of(new Basket(), new Basket());
+                inB(() -> app.entities.persist(baskets.get(0)));
+                inB(() -> app.entities.persist(new Account(101)));
+                in(A, () -> app.entities.persist(baskets.get(1)));
+                baskets.forEach(Basket::addLine);
+            });
+            String query = "SELECT sum(basket_id) FROM line JOIN basket ON basket.id = basket_id";
+            assertThat(List.of(A.ask(query), B.ask(query))).containsExactly(1L, 10L);
+            assertThat(B.ask("SELECT count(*) FROM accounts WHERE id = 101")).isOne();
+        } finally {
+            List.of(A, B).forEach(bank -> bank.execute("DROP TABLE IF EXISTS ids, basket, line"));
+        }
+    }
+
+    @Test
+    void aStreamKeepsItsShardWhileTheProgramWritesToAnother() {
+        try (App app = new App(Manager.ASSENT)) {
+            app.start(Driver.PGJDBC, shards(app));
+            app.run(() -> inB(() -> {
+                try (Stream<Account> rows =
+                        app.entities.createQuery("FROM Account WHERE id < 4", Account.class).getResultStream()) {
+                    in(A, () -> rows.forEach(account -> {
+                        account.balance++;
+                        app.find(account.id + 3).balance++;
+                    }));
+                }
+            }));
+            assertCredited(List.of(4, 5, 6), List.of(1, 2, 3));
+        }
+    }
+
+    @Test
+    void refusesToWriteOneEntityForTwoShards() {
+        try (App app = new App(Manager.ASSENT)) {
+            app.start(Driver.PGJDBC, shards(app));
+            for (Runnable credit : List.<Runnable>of(() -> app.find(1).balance++, () -> query(app, 1).balance++)) {
+                assertThatThrownBy(() -> app.run(() -> {
+                    inB(credit);
+                    in(A, credit);
+                })).hasMessageContaining("from bank_b, and cannot tell it from the row with the same id in bank_a");
+            }
+            app.run(() -> {
+                inB(() -> app.find(2).balance++);
+                app.entities.flush();
+                app.entities.clear();
+                in(A, () -> app.find(2).balance++);
+            });
+            assertCredited(List.of(2), List.of(2));
+        }
+    }
+
+    @Test
+    void refusesOneBatchForTwoShards() {
+        try (App app = new App(Manager.ASSENT)) {
+            app.start(Driver.PGJDBC, shards(app));
+            assertThatThrownBy(() -> app.run(() -> {
+                try (StatelessSession session = app.factory.unwrap(SessionFactory.class).openStatelessSession()) {
+                    session.setJdbcBatchSize(10);
+                    inB(() -> session.insert(new Account(101)));
+                    in(A, () -> session.insert(new Account(102)));
+                }
+            })).hasMessageContaining("a batch for bank_b would get a row for bank_a");
+        }
+    }
+
+    @Test
+    void refusesAWriteIfTheKeyMayMeanThatNothingIsChosen() {
+        try (App app = new App(Manager.ASSENT)) {
+            app.start(Driver.PGJDBC, route(() -> shard == null ? A : shard, app.open(A), Map.of(B, app.open(B))));
+            for (Runnable write : List.<Runnable>of(() -> app.credit(6), () -> app.find(6).balance++,
+                    () -> app.entities.persist(new Account(101)))) {
+                assertThatThrownBy(() -> app.run(() -> {
+                    inB(() -> app.credit(5));
+                    write.run();
+                })).hasMessageContaining("return null without one");
+            }
+            app.run(() -> inB(() -> app.find(1).balance++));
+            app.run(() -> {
+                app.credit(2);
+                inB(() -> app.credit(3));
+                app.credit(4);
+            });
+            assertCredited(List.of(2, 4), List.of(1, 3));
+        }
+    }
+
+    @ParameterizedTest
+    @EnumSource
+    void aReadUnderAReplicasKeySeesTheTransactionsWrites(Manager manager) {
+        try (App app = new App(manager)) {
+            HikariDataSource standby = app.pool(B, 1);
+            standby.setConnectionInitSql("SET default_transaction_read_only = on");
+            app.start(Driver.PGJDBC, route(() -> shard, app.open(A), Map.of(B, app.wrap(B, standby))));
+            app.run(() -> {
+                app.credit(1);
+                inB(() -> assertThat(List.of(app.balance(1), app.find(1).balance)).containsOnly(OPENING_BALANCE + 1));
+                inB(() -> query(app, 2).balance++);
+                inB(app.entities::flush);
+            });
+            if (manager == Manager.ASSENT) {
+                assertThatThrownBy(() -> app.run(() -> {
+                    app.credit(3);
+                    inB(() -> app.credit(4));
+                })).hasStackTraceContaining("read-only");
+            }
+            assertCredited(List.of(1, 2), List.of());
+        }
+    }
+
+    @ParameterizedTest
+    @EnumSource
+    void aSessionsOwnTransactionMakesItsOwnChoice(Manager manager) {
+        try (App app = new App(manager)) {
+            app.start(Driver.PGJDBC, new LazyConnectionDataSourceProxy(shards(app)));
+            app.runAndFail(() -> {
+                app.credit(1);
+                try (EntityManager own = app.factory.createEntityManager()) {
+                    own.getTransaction().begin();
+                    inB(() -> own.find(Account.class, 2).balance++);
+                    own.getTransaction().commit();
+                }
+            });
+            assertCredited(List.of(), List.of(2));
+        }
+    }
+
+    private static Account query(App app, int id) {
+        return app.entities.createQuery("FROM Account WHERE id = " + id, Account.class).getSingleResult();
+    }
+
     private void inB(Runnable work) {
-        shard = B;
+        in(B, work);
+    }
+
+    private void in(Bank chosen, Runnable work) {
+        shard = chosen;
         try {
             work.run();
         } finally {

@@ -39,6 +39,7 @@ import org.junit.jupiter.params.provider.EnumSource;
 import org.junit.jupiter.params.provider.MethodSource;
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.jdbc.datasource.DelegatingDataSource;
+import org.springframework.jdbc.datasource.lookup.AbstractRoutingDataSource;
 import org.springframework.orm.jpa.SharedEntityManagerCreator;
 import org.springframework.util.ClassUtils;
 
@@ -289,6 +290,97 @@ class TenantTest {
                 Stage.eventually("the timeout frees the connection",
                         () -> pool.getHikariPoolMXBean().getActiveConnections() == 0);
             })).hasStackTraceContaining("timeout");
+            assertPoolIsClean();
+        }
+    }
+
+    @ParameterizedTest
+    @MethodSource("tenantSetUps")
+    void aLookupWithJdbcDoesNotFixTheTenant(Driver kind, Way way) {
+        try (App app = new App(Manager.ASSENT)) {
+            DataSource source = setUpSchemas(app, kind, way);
+            tenant = home();
+            app.start(kind, source);
+            app.run(() -> {
+                assertThat(app.balance(1)).isEqualTo(OPENING_BALANCE);
+                tenant = "south";
+                app.find(1).balance += 10;
+                app.credit(2);
+                tenant = "north";
+                app.credit(3);
+                tenant = home();
+            });
+            assertSums(1, 11);
+            assertPoolIsClean();
+        }
+    }
+
+    @ParameterizedTest
+    @MethodSource("tenantSetUps")
+    void jpaMayBeginWhileJdbcHoldsTheConnection(Driver kind, Way way) {
+        try (App app = new App(Manager.ASSENT)) {
+            app.start(kind, setUpSchemas(app, kind, way));
+            String query = driver.choose("SELECT pg_backend_pid()", "SELECT CONNECTION_ID()");
+            String session = askPool(query);
+            app.run(() -> app.jdbc.query("SELECT id FROM accounts WHERE id < 3", row -> {
+                app.find(row.getInt(1)).balance++;
+                app.credit(3);
+            }));
+            assertSums(4, 0);
+            assertPoolIsClean();
+            assertThat(askPool(query)).isEqualTo(session);
+        }
+    }
+
+    @Test
+    void refusesAWriteThatMayBeMeantForAnotherTenant() {
+        try (App app = new App(Manager.ASSENT)) {
+            tenant = "public";
+            app.start(Driver.PGJDBC, setUpSchemas(app, Driver.PGJDBC, Way.PROVIDER));
+            for (Runnable write : List.<Runnable>of(() -> app.find(1).balance++, () -> app.find(2).balance++,
+                    () -> app.entities.persist(new Account(101)),
+                    () -> app.entities.createNativeQuery(CREDIT).executeUpdate())) {
+                assertRefused(app, () -> app.find(1), "south", write);
+                assertRefused(app, () -> app.balance(1), "public", write);
+            }
+            assertRefused(app, () -> app.find(1), "public", () -> app.credit(1));
+            assertSums(0, 0);
+        }
+    }
+
+    private void assertRefused(App app, Runnable readInNorth, String next, Runnable write) {
+        tenant = "north";
+        assertThatThrownBy(() -> app.run(() -> {
+            readInNorth.run();
+            tenant = next;
+            write.run();
+        })).hasMessageContaining("Keep the tenant until");
+    }
+
+    @Test
+    void aRouterMayLeadToSchemasOfOnePool() {
+        try (App app = new App(Manager.ASSENT)) {
+            setUpSchemas(app, Driver.PGJDBC, Way.PROXY);
+            AbstractRoutingDataSource router = new AbstractRoutingDataSource() {
+                @Override
+                protected Object determineCurrentLookupKey() {
+                    return tenant;
+                }
+            };
+            router.setTargetDataSources(Map.of("north", new TenantProxy(wrapped), "south", new TenantProxy(wrapped)));
+            router.afterPropertiesSet();
+            tenant = null;
+            app.start(Driver.PGJDBC, router);
+            app.run(() -> List.of("north", "south", "north").forEach(name -> {
+                tenant = name;
+                app.credit(1);
+            }));
+            assertThatThrownBy(() -> app.run(() -> {
+                app.find(1).balance++;
+                tenant = "south";
+                app.find(2).balance++;
+            })).hasMessageContaining("Flush while the router chooses");
+            assertSums(2, 1);
             assertPoolIsClean();
         }
     }

@@ -1,58 +1,124 @@
 package assent.internal.integrations.hibernate;
 
-import assent.internal.core.Registry;
 import assent.internal.drivers.Origin;
-import java.sql.Connection;
+import assent.internal.drivers.Router.Choice;
+import assent.internal.drivers.Shards;
+import assent.internal.drivers.Shards.Shard;
 import java.sql.SQLException;
 import java.util.Arrays;
 import java.util.Collections;
+import java.util.HashSet;
+import java.util.IdentityHashMap;
+import java.util.List;
 import java.util.Map;
+import java.util.Objects;
 import java.util.Optional;
 import java.util.Set;
 import java.util.WeakHashMap;
-import java.util.concurrent.ConcurrentHashMap;
+import java.util.function.Consumer;
+import org.hibernate.Hibernate;
+import org.hibernate.Session;
 import org.hibernate.collection.spi.PersistentCollection;
 import org.hibernate.engine.spi.CollectionEntry;
 import org.hibernate.engine.spi.EntityEntry;
+import org.hibernate.engine.spi.PersistenceContext;
 import org.hibernate.engine.spi.SharedSessionContractImplementor;
 import org.hibernate.engine.spi.Status;
-import org.hibernate.event.service.spi.EventListenerRegistry;
-import org.hibernate.event.spi.EventType;
-import org.hibernate.event.spi.FlushEntityEvent;
-import org.hibernate.event.spi.FlushEntityEventListener;
+import org.hibernate.event.spi.AutoFlushEvent;
+import org.hibernate.event.spi.LoadEvent;
+import org.hibernate.event.spi.PreInsertEvent;
 
 /**
- * Remembers the shard of each entity in a session that outlasts its transactions, as that of open-in-view. A local
- * manager would keep one connection for all of them. Ours ask the router anew, so a flush may reach another shard.
+ * Remembers in which shard a session has loaded or received each entity, and sends the entity's writes there. By the
+ * time of a flush, the program has often cleared or changed its choice.
  */
 final class EntityOrigins {
-    /** Caches the pairs of resources that have the same rows, because asking the servers takes a connection. */
-    private static final Map<Sourcing, Set<String>> MIRRORS = Collections.synchronizedMap(new WeakHashMap<>());
-
     private final SharedSessionContractImplementor session;
+    private final SessionConnection state;
     private final Sourcing sourcing;
-    private final Map<EntityEntry, Optional<Origin>> earlier = new WeakHashMap<>();
-    private Optional<Origin> latest = Optional.empty(); // of all other entities; empty if the pool is not wrapped
 
-    EntityOrigins(SharedSessionContractImplementor session, Sourcing sourcing) {
+    private final Map<EntityEntry, Home> homes = new WeakHashMap<>();
+    private Home latest = new Home(null, null); // of all entities that are not in `homes`
+
+    // These describe the latest transaction.
+    private final Map<EntityEntry, String> refusals = new WeakHashMap<>(); // why an entity must not be written
+    private final Map<EntityEntry, Set<Shard>> queried = new WeakHashMap<>(); // other shards that may have its id
+    private final Set<Object> cascaded = Collections.newSetFromMap(new IdentityHashMap<>(0)); // new in a flush
+    private int flushes; // counts the nested calls that send delayed work
+    private Choice choiceAtFlush;
+    private Shard writing; // null until the flush has reached an entity
+
+    /** The origin is null if the pool is not wrapped, and the shard is null outside of a transaction. */
+    private record Home(Origin origin, Shard shard) {
+        Home(Shard shard) {
+            this(shard.lease().origin().orElse(null), shard);
+        }
+    }
+
+    @FunctionalInterface
+    private interface Handler {
+        void handle(EntityOrigins origins, Object event) throws SQLException;
+    }
+
+    EntityOrigins(SharedSessionContractImplementor session, SessionConnection state, Sourcing sourcing) {
         this.session = session;
+        this.state = state;
         this.sourcing = sourcing;
     }
 
-    static void install(EventListenerRegistry events, Sourcing sourcing) {
-        events.getEventListenerGroup(EventType.FLUSH_ENTITY).appendListener(new Listener(sourcing));
+    static void install(Events events) {
+        events.listen(true, dispatch(EntityOrigins::beforeHandover), Events.HANDOVERS);
+        events.listen(true, dispatch(EntityOrigins::beforeCascade), "create-onflush");
+        events.listen(true, dispatch((origins, event) -> origins.follow(false)), "load");
+        events.listen(false, dispatch(EntityOrigins::afterFind), "load");
+        events.listen(true, dispatch(EntityOrigins::afterRow), "post-load");
+        events.listen(false, dispatch(EntityOrigins::beforeQuery), "auto-flush");
+        events.listen(false, dispatch(EntityOrigins::beforeInsert), "pre-insert");
+        events.listen(false, dispatch((origins, event) -> origins.endFlush()), "post-insert");
+        events.listen(false, dispatch((origins, event) -> origins.beforeWrite(Events.get(event, "getEntity"))),
+                "pre-update", "pre-delete");
+        events.listen(false, dispatch(EntityOrigins::beforeCollection),
+                "pre-collection-recreate", "pre-collection-update", "pre-collection-remove");
     }
 
-    /** Notes the pool of the session's next statements, and remembers where its present entities come from. */
-    void moveTo(Optional<Origin> next) {
-        if (!next.map(Origin::resource).equals(latest.map(Origin::resource))) {
-            for (var pair : session.getPersistenceContextInternal().reentrantSafeEntityEntries()) {
-                if (isFromDatabase(pair.getValue())) {
-                    earlier.putIfAbsent(pair.getValue(), latest);
-                }
+    private static Consumer<Object> dispatch(Handler handler) {
+        return event -> {
+            if (Events.get(event, "getSession") instanceof SharedSessionContractImplementor session
+                    && session instanceof Session) {
+                SessionConnection.findOrigins(session).ifPresent(origins -> {
+                    try {
+                        handler.handle(origins, event);
+                    } catch (SQLException e) {
+                        throw origins.state.convert(e);
+                    }
+                });
             }
-            latest = next;
+        };
+    }
+
+    // For the session's connection
+
+    /** Notes the shard of the session's next statements. */
+    void moveTo(Shard shard) {
+        moveTo(new Home(shard));
+    }
+
+    /** Notes the pool of a statement outside of a transaction. */
+    void moveOutside(Optional<Origin> origin) {
+        moveTo(new Home(origin.orElse(null), null));
+    }
+
+    private void moveTo(Home next) {
+        if (next.equals(latest) || !sourcing.isRouted() || !(session instanceof Session)) {
+            return;
         }
+        boolean isChosen = state.hasOpened(latest.shard());
+        for (var pair : context().reentrantSafeEntityEntries()) {
+            if (isChosen || isFromDatabase(pair.getValue())) {
+                homes.putIfAbsent(pair.getValue(), latest);
+            }
+        }
+        latest = next;
     }
 
     /** Leaves out what may have entered the session without a statement: cached and reattached entities. */
@@ -63,74 +129,221 @@ final class EntityOrigins {
         return entry.isExistsInDatabase() && !mayBeReattached && !entry.getPersister().canReadFromCache();
     }
 
-    /** Returns the reason why the running flush must not use this connection, which is from the latest pool. */
-    Optional<String> findMisplaced(Connection connection) throws SQLException {
-        if (earlier.isEmpty() || latest.isEmpty()) {
-            return Optional.empty();
-        }
-        String target = latest.get().resource();
-        Set<EntityEntry> changed = Changes.of(session, sourcing).entries;
-        for (EntityEntry entry : changed) {
-            Origin origin = earlier.getOrDefault(entry, latest).orElse(latest.get());
-            if (!origin.resource().equals(target) && !isMirror(origin, target, connection)) {
-                return Optional.of("a Hibernate session has got " + entry.getPersister().getEntityName() + " from "
-                        + origin.resource() + ", and would write it to " + target + ". Make the router choose "
-                        + origin.resource() + " for this transaction too, or turn spring.jpa.open-in-view off");
-            }
-        }
-        changed.clear();
-        return Optional.empty();
-    }
-
-    private boolean isMirror(Origin origin, String target, Connection connection) throws SQLException {
-        Set<String> known = MIRRORS.computeIfAbsent(sourcing, key -> ConcurrentHashMap.newKeySet());
-        String pair = origin.resource() + " " + target;
-        if (!known.contains(pair) && origin.mayMirror(connection)) {
-            known.add(pair);
-        }
-        return known.contains(pair);
-    }
-
-    /** The entities that a session is about to write in this thread's transaction. */
-    private static final class Changes {
-        final Set<EntityEntry> entries = Collections.newSetFromMap(new WeakHashMap<>());
-
-        private record Key(Object session) {}
-
-        static Changes of(Object session, Sourcing sourcing) {
-            Registry registry = new Registry(sourcing.manager());
-            if (registry.getResource(new Key(session)) instanceof Changes changes) {
-                return changes;
-            }
-            Changes changes = new Changes();
-            registry.putResource(new Key(session), changes);
-            return changes;
+    void beginFlush() {
+        if (flushes++ == 0) {
+            choiceAtFlush = sourcing.router().ask();
+            writing = null;
         }
     }
 
-    /** Collects the changed entities. It runs after Hibernate's own check for changes, and before any statement. */
-    private record Listener(Sourcing sourcing) implements FlushEntityEventListener {
-        @Override
-        public void onFlushEntity(FlushEntityEvent event) {
-            EntityEntry entry = event.getEntityEntry();
-            boolean isChanged = entry.getStatus() == Status.DELETED || event.hasDirtyProperties()
-                    || entry.getPersister().hasCollections() && writesCollection(event);
-            if (isChanged && sourcing.manager().findOwner().isPresent()) {
-                Changes.of(event.getSession(), sourcing).entries.add(entry);
+    void endFlush() {
+        flushes = Math.max(0, flushes - 1);
+    }
+
+    boolean isFlushing() {
+        return flushes > 0;
+    }
+
+    /** Returns the shard for a statement of a flush, unless a callback has made a choice of its own. */
+    Optional<Shard> overrule(Choice choice) {
+        return isFlushing() && choice.agreesWith(choiceAtFlush)
+                ? Optional.ofNullable(writing != null ? writing : latest.shard()).filter(this::isOpen)
+                : Optional.empty();
+    }
+
+    void endTransaction() {
+        flushes = 0;
+        refusals.clear();
+        queried.clear();
+        cascaded.clear();
+    }
+
+    // Entities enter the session
+
+    private void beforeHandover(Object event) throws SQLException {
+        EntityEntry entry = entryOf(Events.get(event, "getObject", "getOriginal"));
+        state.beforeQueueing(entry == null);
+        checkHandedOut(entry, follow(entry == null));
+    }
+
+    private void beforeCascade(Object event) {
+        Object entity = Events.get(event, "getObject");
+        if (hasSeveralShards() && entryOf(entity) == null) {
+            cascaded.add(entity);
+        }
+    }
+
+    private void afterFind(Object event) throws SQLException {
+        if (event instanceof LoadEvent load && !load.isAssociationFetch() && !isFlushing()) {
+            EntityEntry entry = entryOf(load.getResult());
+            checkHandedOut(entry, follow(false));
+            if (entry != null) {
+                state.findTenantConflict().ifPresent(reason -> refusals.put(entry, reason));
             }
         }
+    }
 
-        private static boolean writesCollection(FlushEntityEvent event) {
-            return Arrays.stream(event.getPropertyValues())
-                    .filter(PersistentCollection.class::isInstance)
-                    .map(value -> event.getSession().getPersistenceContextInternal()
-                            .getCollectionEntry((PersistentCollection<?>) value))
-                    .anyMatch(Listener::isWritten);
+    private void afterRow(Object event) {
+        EntityEntry entry = entryOf(Events.get(event, "getEntity"));
+        if (entry == null) {
+            return;
         }
+        findShards().flatMap(Shards::reading).filter(shard -> shard != latest.shard())
+                .ifPresent(shard -> homes.put(entry, new Home(shard)));
+        findShards().flatMap(Shards::doubt).or(state::findTenantConflict)
+                .ifPresent(reason -> refusals.put(entry, reason));
+    }
 
-        private static boolean isWritten(CollectionEntry entry) {
-            return entry != null && (entry.isDoupdate() || entry.isDorecreate())
-                    && !entry.getCurrentPersister().isInverse();
+    /** Notes the entities that the query would return in place of its own shard's rows with their ids. */
+    private void beforeQuery(Object event) throws SQLException {
+        Shard shard = follow(false);
+        if (shard == null || !hasSeveralShards()) {
+            return;
         }
+        Set<String> tables = ((AutoFlushEvent) event).getQuerySpaces();
+        for (var pair : context().reentrantSafeEntityEntries()) {
+            EntityEntry entry = pair.getValue();
+            if (isFromAnother(entry, shard) && (tables == null || tables.isEmpty()
+                    || Arrays.stream(entry.getPersister().getQuerySpaces()).anyMatch(tables::contains))) {
+                queried.computeIfAbsent(entry, key -> new HashSet<>()).add(shard);
+            }
+        }
+    }
+
+    /** Forbids writes to an entity that the program has named while it had chosen another shard. */
+    private void checkHandedOut(EntityEntry entry, Shard shard) throws SQLException {
+        if (entry != null && shard != null && isFromAnother(entry, shard)) {
+            refusals.put(entry, explainTwins(entry, shard));
+        }
+    }
+
+    private boolean isFromAnother(EntityEntry entry, Shard shard) throws SQLException {
+        Shard home = homeOf(entry).shard();
+        return home != shard && isOpen(home) && !isFlushing() && !state.connect().isReadOnly(home)
+                && sourcing.router().ask().agreesWith(shard.choice());
+    }
+
+    private String explainTwins(EntityEntry entry, Shard other) {
+        return "a Hibernate session has got " + entry.getPersister().getEntityName() + " from "
+                + homeOf(entry).shard().choice().describe() + ", and cannot tell it from the row with the same id in "
+                + other.choice().describe() + ". Call flush() and clear() before you choose another shard, or create "
+                + "an EntityManager for each";
+    }
+
+    // Entities are written
+
+    /** Begins a flush of its own, because an id from the database makes Hibernate send all queued inserts at once. */
+    private void beforeInsert(Object event) throws SQLException {
+        Object entity = Events.get(event, "getEntity");
+        beginFlush();
+        if (cascaded.remove(entity) && entryOf(entity) != null) {
+            homes.put(entryOf(entity), findParents(((PreInsertEvent) event).getState(), entity));
+        }
+        beforeWrite(entity);
+    }
+
+    /** Returns the home of the entities that a new one refers to, or else the program's choice. */
+    private Home findParents(Object[] values, Object entity) throws SQLException {
+        List<Home> parents = Arrays.stream(values).map(this::entryOf).filter(Objects::nonNull).map(this::homeOf)
+                .distinct().toList();
+        if (parents.size() != 1 && !choiceAtFlush.isExplicit()) {
+            throw state.refuse("a Hibernate session has used several shards, and none is chosen for a new "
+                    + entity.getClass().getName() + ". Call persist() or flush() while its shard is chosen");
+        }
+        return parents.size() == 1 ? parents.get(0) : new Home(state.connect().follow(choiceAtFlush, true));
+    }
+
+    private void beforeCollection(Object event) throws SQLException {
+        Object owner = Events.get(event, "getAffectedOwnerOrNull");
+        CollectionEntry entry = Events.get(event, "getCollection") instanceof PersistentCollection<?> collection
+                ? context().getCollectionEntry(collection)
+                : null;
+        if (entry == null || entry.getCurrentPersister() == null || !entry.getCurrentPersister().isInverse()
+                || entry.getCurrentPersister().hasIndex()) {
+            beforeWrite(owner);
+        }
+    }
+
+    private void beforeWrite(Object entity) throws SQLException {
+        EntityEntry entry = entryOf(entity);
+        if (refusals.containsKey(entry)) {
+            throw state.refuse(refusals.get(entry));
+        }
+        Shards shards = sourcing.isRouted() && isFlushing() ? state.connect() : null;
+        if (shards == null) {
+            return;
+        }
+        for (Shard other : Objects.requireNonNullElse(queried.remove(entry), Set.<Shard>of())) {
+            writeTo(other);
+            if (!isOpen(other) || entry.getPersister().getDatabaseSnapshot(entry.getId(), session) != null) {
+                throw state.refuse(explainTwins(entry, other));
+            }
+        }
+        Home home = homeOf(entry);
+        boolean staysHome = isOpen(home.shard())
+                && !(choiceAtFlush.leaves(home.shard().choice()) && shards.isReadOnly(home.shard()));
+        writeTo(staysHome ? home.shard() : findNewHome(entry, home, shards));
+    }
+
+    /** Returns the shard for an entity from a replica, or from a connection that the session no longer has. */
+    private Shard findNewHome(EntityEntry entry, Home home, Shards shards) throws SQLException {
+        Optional<Shard> same = shards.all().stream()
+                .filter(shard -> !isOpen(home.shard()) && isAt(home, shard)).findFirst();
+        if (same.isPresent()) {
+            return same.get();
+        }
+        Shard target = shards.follow(choiceAtFlush, true);
+        if (entry == null || home.origin() == null || target.lease().origin().isEmpty() || isAt(home, target)
+                || shards.mayMirror(home.origin(), target)) {
+            return target;
+        }
+        String from = home.origin().resource();
+        throw state.refuse("a Hibernate session has got " + entry.getPersister().getEntityName() + " from " + from
+                + ", and would write it to " + target.choice().describe() + ". Flush while the router chooses the "
+                + "entity's own target, or turn spring.jpa.open-in-view off");
+    }
+
+    private static boolean isAt(Home home, Shard shard) {
+        return home.origin() != null && home.origin().resource().equals(shard.lease().resource().orElse(null))
+                && (home.shard() == null || home.shard().choice().leaf() == shard.choice().leaf());
+    }
+
+    private void writeTo(Shard shard) {
+        if (writing != shard) {
+            session.getJdbcCoordinator().executeBatch(); // Send it first, or the next row would join it.
+            writing = shard;
+        }
+    }
+
+    /** Follows the program's choice. Returns null if the session has no connection from a router yet. */
+    private Shard follow(boolean writes) throws SQLException {
+        Optional<Shards> shards = findShards();
+        return shards.isPresent() ? shards.get().choose(writes) : null;
+    }
+
+    private Optional<Shards> findShards() {
+        return state.findShards().filter(shards -> sourcing.isRouted() && shards.first().isPresent());
+    }
+
+    private boolean hasSeveralShards() {
+        return findShards().filter(shards -> shards.all().size() > 1).isPresent();
+    }
+
+    private boolean isOpen(Shard shard) {
+        return findShards().filter(shards -> shards.all().contains(shard)).isPresent();
+    }
+
+    private Home homeOf(EntityEntry entry) {
+        return homes.getOrDefault(entry, latest);
+    }
+
+    private EntityEntry entryOf(Object entity) {
+        return entity == null || !Hibernate.isInitialized(entity)
+                ? null
+                : context().getEntry(Hibernate.unproxy(entity));
+    }
+
+    private PersistenceContext context() {
+        return session.getPersistenceContextInternal();
     }
 }

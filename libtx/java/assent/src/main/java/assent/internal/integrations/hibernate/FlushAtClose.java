@@ -4,11 +4,7 @@ import assent.AssentTransaction;
 import assent.internal.core.Manager;
 import assent.internal.patches.Patches;
 import jakarta.transaction.Status;
-import java.lang.reflect.InvocationHandler;
-import java.lang.reflect.Method;
-import java.lang.reflect.Proxy;
 import java.util.List;
-import java.util.Set;
 import org.hibernate.FlushMode;
 import org.hibernate.SessionEventListener;
 import org.hibernate.Version;
@@ -25,12 +21,8 @@ import org.hibernate.service.ServiceRegistry;
  *
  * <p>In a service that is marked for rollback, it reports the changes instead, because a lookup may still vote yes.
  */
-final class FlushAtClose implements InvocationHandler {
+final class FlushAtClose {
     private static final String IS_WATCHED = FlushAtClose.class.getName();
-
-    /** The events by which a program gives a session an entity. Hibernate 7 lacks some, and their listeners' types. */
-    private static final Set<String> EVENTS =
-            Set.of("create", "merge", "delete", "lock", "replicate", "save", "update", "save-update");
 
     private static final Patches PATCHES = new Patches("hibernate-core", FlushAtClose::tryVersion);
 
@@ -48,11 +40,8 @@ final class FlushAtClose implements InvocationHandler {
         EventListenerRegistry events = services.requireService(EventListenerRegistry.class);
         PostLoadEventListener onLoad = event -> watcher.watch(event.getSession());
         events.getEventListenerGroup(EventType.POST_LOAD).appendListener(onLoad);
-        for (EventType<?> type : EventType.values()) {
-            if (EVENTS.contains(type.eventName())) {
-                watcher.listen(events, type);
-            }
-        }
+        new Events(events).listen(false, event -> watcher.watch((EventSource) Events.get(event, "getSession")),
+                Events.HANDOVERS);
     }
 
     /** Checks the events' names, because a renamed event would go unnoticed, and its session would drop its changes. */
@@ -63,24 +52,6 @@ final class FlushAtClose implements InvocationHandler {
         }
         Patches.requireMethods(EventSource.class, "addEventListeners", "getTransactionCoordinator");
         SessionEventListener.class.getMethod("end");
-    }
-
-    private <T> void listen(EventListenerRegistry events, EventType<T> type) {
-        Class<T> role = type.baseListenerInterface();
-        Object listener = Proxy.newProxyInstance(role.getClassLoader(), new Class<?>[] {role}, this);
-        events.getEventListenerGroup(type).appendListener(role.cast(listener));
-    }
-
-    /** Watches the event's session. It gets that by reflection, because the event's base class differs by version. */
-    @Override
-    public Object invoke(Object listener, Method method, Object[] arguments) throws ReflectiveOperationException {
-        if (method.getDeclaringClass() == Object.class) {
-            return method.getName().equals("equals") ? listener == arguments[0] : method.invoke(this);
-        }
-        if (isNeeded()) {
-            watch((EventSource) arguments[0].getClass().getMethod("getSession").invoke(arguments[0]));
-        }
-        return null;
     }
 
     private boolean isNeeded() {

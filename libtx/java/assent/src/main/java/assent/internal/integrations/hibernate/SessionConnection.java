@@ -7,22 +7,27 @@ import assent.internal.core.Registry;
 import assent.internal.drivers.Lease;
 import assent.internal.drivers.Origin;
 import assent.internal.drivers.Owner;
+import assent.internal.drivers.Shards;
+import assent.internal.drivers.Shards.Shard;
+import assent.internal.drivers.SqlCall;
 import assent.internal.rules.sql.Reads;
 import java.lang.reflect.Proxy;
 import java.sql.Connection;
 import java.sql.SQLException;
 import java.sql.Statement;
+import java.util.HashSet;
 import java.util.Optional;
+import java.util.Set;
 import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.function.Predicate;
 import org.hibernate.JDBCException;
-import org.hibernate.Session;
 import org.hibernate.SessionEventListener;
 import org.hibernate.engine.spi.SharedSessionContractImplementor;
 import org.hibernate.resource.jdbc.spi.LogicalConnectionImplementor;
 
 /**
- * Makes a session with a {@link Sourcing} use its connection as in a local transaction. Under JTA, Hibernate would ask
- * a router anew for each statement, and let a tenant's provider clean up when the pool already has the connection.
+ * Makes a session with a {@link Sourcing} keep its connections as in a local transaction. Under JTA, Hibernate would
+ * ask a router anew for a flush, and let a tenant's provider clean up when the pool already has the connection.
  */
 public final class SessionConnection implements SessionEventListener {
     private static final long serialVersionUID = 1;
@@ -40,33 +45,50 @@ public final class SessionConnection implements SessionEventListener {
 
     private final transient SharedSessionContractImplementor session;
     private final transient Sourcing sourcing;
+    private final transient SessionCoordinator coordinator;
     private final transient EntityOrigins origins;
+    private final transient Object earlierTenant; // in which JDBC had worked when the session was opened, or null
 
     // These describe the session's latest transaction.
+    private final transient Set<Shard> opened = new HashSet<>(); // only with a router
     private transient Owner owner;
     private transient Lease first; // null until a connection is inspected
-    private transient Lease lease; // null until the connection is inspected, and after its release
-    private boolean isOfOwner; // the connection is from that transaction
+    private transient Shards shards; // null unless the session has a connection from that transaction
+    private boolean isIsolating;
     private boolean isConnecting;
     private boolean isPinned;
     private int borrowers;
 
-    private SessionConnection(SharedSessionContractImplementor session, Sourcing sourcing) {
-        this.session = session;
-        this.sourcing = sourcing;
-        this.origins = new EntityOrigins(session, sourcing);
+    /** Shares a unit's connection with JDBC, in one scope of a framework. */
+    public interface Sharer {
+        /** Learns of a new session. Returns the tenant of JDBC's first statement, or null. */
+        Object noteSession();
+
+        /** Returns whether a change that the session queues now belongs to the router's present target. */
+        boolean keepsChoice(Object session);
     }
 
-    /** Watches a new session, unless the program has given it a connection of its own. */
-    static void watch(SharedSessionContractImplementor session, Sourcing sourcing) {
-        if (!session.getJdbcCoordinator().getLogicalConnection().isPhysicallyConnected()) {
-            SessionConnection state = new SessionConnection(session, sourcing);
-            session.getEventListenerManager().addListener(state);
-            WatchedAccess.install(session, state);
-        }
+    /** Watches a new session. */
+    SessionConnection(SharedSessionContractImplementor session, Sourcing sourcing, SessionCoordinator coordinator) {
+        this.session = session;
+        this.sourcing = sourcing;
+        this.coordinator = coordinator;
+        this.origins = new EntityOrigins(session, this, sourcing);
+        this.earlierTenant = findSharer().map(Sharer::noteSession).orElse(null);
+        session.getEventListenerManager().addListener(this);
+        SessionFields.setAccess(session, new WatchedAccess(session, this, origins, sourcing.isRouted()));
     }
 
     // For code that shares the session's connection, as JdbcTemplate does
+
+    /** Sets the one sharer of this unit in this thread's transaction. */
+    public static void share(Sourcing sourcing, Sharer sharer) {
+        new Registry(sourcing.manager()).putResource(sourcing, sharer);
+    }
+
+    private Optional<Sharer> findSharer() {
+        return findOwner().map(any -> (Sharer) new Registry(sourcing.manager()).getResource(sourcing));
+    }
 
     /** Returns the state of a session that has asked for a connection in this thread's transaction. */
     public static Optional<SessionConnection> find(SharedSessionContractImplementor session, Sourcing sourcing) {
@@ -100,7 +122,7 @@ public final class SessionConnection implements SessionEventListener {
     public void giveBack() {
         borrowers--;
         if (logical().isOpen() && logical().isPhysicallyConnected()) {
-            pin(sourcing.isRouted() || borrowers > 0);
+            pin(mustHold());
         }
     }
 
@@ -111,52 +133,17 @@ public final class SessionConnection implements SessionEventListener {
 
     // Hibernate's events
 
-    /**
-     * Notes which transaction the new connection is for. It ignores isolated work, such as fetching ids, which raises
-     * this event too.
-     */
-    @Override
-    public void jdbcConnectionAcquisitionStart() {
-        Owner current = sourcing.manager().findOwner().orElse(null);
-        if (logical().isPhysicallyConnected()) {
-            return;
-        }
-        isOfOwner = false;
-        if (current == null) {
-            return;
-        }
-        if (find(session, sourcing).isEmpty()) {
-            new Registry(sourcing.manager()).putResource(session, this);
-            current.beforeEnd(() -> end(current));
-        }
-        if (current != owner) {
-            owner = current;
-            first = null;
-            borrowers = 0;
-            pin(false);
-        }
-        isOfOwner = true;
-        isConnecting = true;
-        pin(sourcing.isRouted());
-    }
-
-    @Override
-    public void jdbcConnectionAcquisitionEnd() {
-        isConnecting = false;
-    }
-
     @Override
     public void jdbcPrepareStatementStart() {
-        if (sourcing.manager().findOwner().isPresent()) {
+        if (findOwner().isPresent() && !isIsolating) {
             connect();
-            checkOrigins();
         }
     }
 
     @Override
     public void jdbcExecuteStatementStart() {
-        if (hasOrigins() && !isOfOwner && logical().isPhysicallyConnected()) {
-            origins.moveTo(Origin.findOutside(peek()));
+        if (sourcing.isRouted() && shards == null && logical().isPhysicallyConnected()) {
+            origins.moveOutside(Origin.findOutside(peek()));
         }
     }
 
@@ -166,34 +153,153 @@ public final class SessionConnection implements SessionEventListener {
     }
 
     @Override
-    public void jdbcConnectionReleaseStart() {
-        if (!logical().isPhysicallyConnected()) {
-            pin(false);
-            isOfOwner = false;
-            finishLease();
+    public void flushStart() {
+        origins.beginFlush();
+    }
+
+    @Override
+    public void flushEnd(int entities, int collections) {
+        origins.endFlush();
+    }
+
+    @Override
+    public void partialFlushStart() {
+        origins.beginFlush();
+    }
+
+    @Override
+    public void partialFlushEnd(int entities, int collections) {
+        origins.endFlush();
+    }
+
+    void endTransaction() {
+        origins.endTransaction();
+        opened.clear();
+    }
+
+    /** Marks work that Hibernate runs in a transaction of its own, such as fetching ids. */
+    <T> T isolate(SqlCall<T> work) throws SQLException {
+        isIsolating = true;
+        try {
+            return work.run();
+        } finally {
+            isIsolating = false;
         }
+    }
+
+    // For EntityOrigins
+
+    /** Returns nothing outside of a transaction, and for a session that only shares another one's connection. */
+    static Optional<EntityOrigins> findOrigins(SharedSessionContractImplementor session) {
+        return session.getTransactionCoordinator() instanceof SessionCoordinator own
+                ? Optional.ofNullable(own.connection())
+                        .filter(state -> state.session == session && state.findOwner().isPresent())
+                        .map(state -> state.origins)
+                : Optional.empty();
+    }
+
+    Optional<Shards> findShards() {
+        return Optional.ofNullable(shards);
+    }
+
+    /** Returns whether the shard is from the running transaction. */
+    boolean hasOpened(Shard shard) {
+        return opened.contains(shard);
+    }
+
+    /** Connects while the choice for a change is in force, because its statement is left to a later flush. */
+    void beforeQueueing(boolean isNew) {
+        if (isNew) {
+            checkTenant();
+        }
+        if (sourcing.isRouted() && !findOwner().orElseThrow().gate().isDoomed() && (sourcing.router().ask().isExplicit()
+                || findSharer().filter(sharer -> sharer.keepsChoice(session)).isPresent())) {
+            connect();
+        }
+    }
+
+    /** Returns why the program may mean another tenant than the session's. Its own sessions have theirs on purpose. */
+    Optional<String> findTenantConflict() {
+        Tenants tenants = sourcing.tenants();
+        Object own = session.getTenantIdentifierValue();
+        Object chosen = sourcing.hasProvider() || sourcing.hasMapper() ? tenants.ask() : null;
+        boolean hasMoved = chosen != null && !chosen.equals(own) && (borrowers > 0 || tenants.isExplicit(chosen));
+        boolean mayBeCleared = tenants.isExplicit(earlierTenant) && !tenants.isExplicit(own);
+        if (!hasMoved && !mayBeCleared || origins.isFlushing() || borrowers == 0 && !coordinator.isShared()) {
+            return Optional.empty();
+        }
+        return Optional.of("a write would go to the tenant \"" + own + "\" of its Hibernate session, but the "
+                + "transaction has also chosen \"" + (hasMoved ? chosen : earlierTenant) + "\". Keep the tenant "
+                + "until the transaction has ended, or create an EntityManager for each");
     }
 
     // For WatchedAccess
 
-    boolean isInTransaction() {
-        return sourcing.manager().findOwner().isPresent();
+    Connection obtain(Shards.User source) throws SQLException {
+        Owner current = findOwner().orElse(null);
+        if (current == null || isIsolating || logical().isPhysicallyConnected()) {
+            return source.obtain();
+        }
+        if (find(session, sourcing).isEmpty()) {
+            new Registry(sourcing.manager()).putResource(session, this);
+            current.beforeEnd(() -> end(current));
+        }
+        if (current != owner) {
+            owner = current;
+            first = null;
+            borrowers = 0;
+        }
+        shards = new Shards(sourcing.router(), sourcing.manager(), source);
+        pin(sourcing.isRouted());
+        return shards.facade();
     }
 
-    /**
-     * Checks a statement before it runs. {@code sql} is empty if the text follows later. It skips isolated work, which
-     * has another connection.
-     */
-    void beforeStatement(Connection connection, String sql) {
-        if (!isOfOwner || !logical().isPhysicallyConnected() || connection != peek()
-                || sourcing.manager().findOwner().orElse(null) != owner) {
+    Connection whileConnecting(SqlCall<Connection> call) throws SQLException {
+        isConnecting = true;
+        try {
+            return call.run();
+        } finally {
+            isConnecting = false;
+        }
+    }
+
+    void release(Shards.User source, Connection connection) throws SQLException {
+        Shards ending = shards;
+        if (ending == null || connection != ending.facade()) {
+            source.release(connection);
+            return;
+        }
+        pin(false);
+        shards = null;
+        ending.close();
+    }
+
+    void noteOpened(Shard shard) {
+        Lease lease = shard.lease();
+        boolean isFurther = shards.first().orElseThrow() != shard;
+        first = first == null ? lease : first;
+        if (isFurther ? sourcing.hasMapper()
+                : !first.resource().equals(lease.resource()) && !shard.choice().isExplicit()) {
+            throw refuse("a Hibernate session would continue in another database than that of its first statement. "
+                    + "Keep the router's choice until the transaction has ended");
+        }
+        if (sourcing.isRouted()) {
+            opened.add(shard);
+        }
+        lease.occupy(session.getTenantIdentifierValue(), this::giveWay);
+        pin(mustHold());
+    }
+
+    /** Checks a statement before it runs. {@code sql} is empty if the text follows later. */
+    void beforeStatement(Lease lease, String sql) {
+        if (findOwner().orElse(null) != owner) {
             return;
         }
         checkUndisturbed();
-        if (lease == null) {
-            inspect(connection);
+        if (sourcing.tenants().exist() && !sql.isEmpty() && !Reads.isQuery(sql)) {
+            checkTenant();
         }
-        if (!commitsAlone() || sql.isEmpty() || Reads.isRead(sql) || sourcing.mayBypass()) {
+        if (lease.resource().isPresent() || sql.isEmpty() || Reads.isRead(sql) || sourcing.mayBypass()) {
             return;
         }
         String problem = "a Hibernate session has got a connection that does not come from Assent, so a write would "
@@ -206,67 +312,42 @@ public final class SessionConnection implements SessionEventListener {
         }
     }
 
-    /** Returns whether the connection's pool is not wrapped. */
-    boolean commitsAlone() {
-        return lease != null && lease.resource().isEmpty();
-    }
-
     // The connection
 
-    /** Gets the connection for the next statement, and checks it before that can write. */
-    private void connect() {
-        boolean isStale = !isOfOwner || lease != null && lease.isDisturbed();
+    /** Gets the connection for the next statement, and checks it. Returns null if the session holds an outside one. */
+    Shards connect() {
+        boolean isStale = shards == null || findLease(Lease::isDisturbed).isPresent();
         if (logical().isPhysicallyConnected() && isStale && isIdle()) {
             disconnect();
         }
         checkUndisturbed();
-        Connection connection = peek();
-        if (lease == null && isOfOwner) {
-            inspect(connection);
-        }
-    }
-
-    private void inspect(Connection connection) {
+        peek();
         try {
-            Lease found = Lease.inspect(connection);
-            checkChoice(found);
-            found.beginReading(owner);
-            lease = found;
-        } catch (SQLException e) {
-            throw session.getJdbcServices().getSqlExceptionHelper().convert(e, "Unable to acquire JDBC Connection");
-        }
-        lease.occupy(session.getTenantIdentifierValue(), this::giveWay);
-        if (hasOrigins()) {
-            origins.moveTo(lease.origin());
-        }
-    }
-
-    /**
-     * Returns whether to track the entities' shards. A stateless session keeps no entities, and a tenant's session
-     * never changes its pool.
-     */
-    private boolean hasOrigins() {
-        return sourcing.isRouted() && session instanceof Session;
-    }
-
-    private void checkOrigins() {
-        try {
-            Optional<String> problem = isOfOwner ? origins.findMisplaced(peek()) : Optional.empty();
-            if (problem.isPresent()) {
-                throw refuse(problem.get());
+            if (shards != null) {
+                shards.current();
             }
+            return shards;
         } catch (SQLException e) {
-            throw session.getJdbcServices().getSqlExceptionHelper().convert(e, "cannot tell a replica from a shard");
+            throw convert(e);
         }
     }
 
-    private void checkChoice(Lease found) {
-        if (first == null) {
-            first = found;
-        } else if (!first.resource().equals(found.resource())) {
-            throw refuse("a Hibernate session would continue in another database than that of its first statement. "
-                    + "Keep the router's choice until the transaction has ended");
-        }
+    private Optional<? extends Owner> findOwner() {
+        return sourcing.manager().findOwner().filter(any -> !coordinator.isApart());
+    }
+
+    private Optional<Lease> findLease(Predicate<Lease> filter) {
+        return findShards().flatMap(own -> own.all().stream().map(Shard::lease).filter(filter).findFirst());
+    }
+
+    private boolean mustHold() {
+        return sourcing.isRouted() || borrowers > 0 || findLease(Lease::isShared).isPresent();
+    }
+
+    private void checkTenant() {
+        findTenantConflict().ifPresent(reason -> {
+            throw refuse(reason);
+        });
     }
 
     /** Lets the source clean up, so that another user of the branch does not work in this session's tenant. */
@@ -282,11 +363,11 @@ public final class SessionConnection implements SessionEventListener {
     }
 
     private void checkUndisturbed() {
-        if (lease != null && !lease.isIntact(sourcing.hasMapper())) {
+        findLease(lease -> !lease.isIntact(sourcing.hasMapper())).ifPresent(lease -> {
             throw refuse("two Hibernate sessions share the connection to " + lease.resource().orElseThrow()
                     + ", and one has changed the tenant while the other had an open result or an unsent batch. Close "
                     + "the result, or flush, before you use the other session");
-        }
+        });
     }
 
     private boolean isIdle() {
@@ -307,7 +388,7 @@ public final class SessionConnection implements SessionEventListener {
     }
 
     private void end(Owner ending) {
-        if (ending == owner && logical().isOpen()) {
+        if (ending == owner && shards != null && logical().isOpen()) {
             disconnect();
         }
     }
@@ -317,20 +398,13 @@ public final class SessionConnection implements SessionEventListener {
         logical().manualDisconnect();
     }
 
-    private void finishLease() {
-        Lease finished = lease;
-        lease = null;
-        try {
-            if (finished != null) {
-                finished.finish();
-            }
-        } catch (SQLException e) {
-            System.getLogger("assent").log(System.Logger.Level.DEBUG, "cannot end a read-only transaction", e);
-        }
+    JDBCException convert(SQLException error) {
+        return session.getJdbcServices().getSqlExceptionHelper().convert(error, "Unable to acquire JDBC Connection");
     }
 
-    private AssentException refuse(String reason) {
-        return owner.gate().reject(Errors.of(Code.REFUSED, reason));
+    AssentException refuse(String reason) {
+        Owner refused = findOwner().isPresent() ? findOwner().get() : owner;
+        return refused.gate().reject(Errors.of(Code.REFUSED, reason));
     }
 
     private LogicalConnectionImplementor logical() {

@@ -1,13 +1,15 @@
 package assent.internal.integrations.hibernate;
 
+import assent.internal.core.Manager;
 import assent.internal.patches.Patches;
 import java.util.Map;
 import java.util.Optional;
+import java.util.concurrent.atomic.AtomicBoolean;
 import org.hibernate.Version;
 import org.hibernate.boot.registry.StandardServiceRegistryBuilder;
 import org.hibernate.cfg.AvailableSettings;
+import org.hibernate.engine.config.spi.ConfigurationService;
 import org.hibernate.engine.spi.SessionFactoryImplementor;
-import org.hibernate.engine.spi.SharedSessionContractImplementor;
 import org.hibernate.engine.transaction.jta.platform.spi.JtaPlatform;
 import org.hibernate.event.service.spi.EventListenerRegistry;
 import org.hibernate.resource.jdbc.ResourceRegistry;
@@ -46,11 +48,12 @@ public final class SessionHook implements ServiceContributor {
         Sourcing sourcing = Sourcing.describe(factory).orElse(null);
         if (services.requireService(TransactionCoordinatorBuilder.class) instanceof Builder builder) {
             PATCHES.verify(Version.getVersionString());
-            builder.sourcing = sourcing;
-            builder.platform = StatusView.of(services.requireService(JtaPlatform.class));
-            if (sourcing != null && sourcing.isRouted()) {
-                QueuedChanges.install(services.requireService(EventListenerRegistry.class), sourcing);
-                EntityOrigins.install(services.requireService(EventListenerRegistry.class), sourcing);
+            JtaPlatform platform = services.requireService(JtaPlatform.class);
+            Object container = services.requireService(ConfigurationService.class).getSettings().get(Container.SETTING);
+            builder.unit = new SessionCoordinator.Unit((Manager) platform.retrieveTransactionManager(),
+                    StatusView.of(platform), sourcing, (Container) container, new AtomicBoolean());
+            if (sourcing != null) {
+                EntityOrigins.install(new Events(services.requireService(EventListenerRegistry.class)));
             }
         } else if (sourcing != null) {
             System.getLogger("assent").log(System.Logger.Level.WARNING, "Assent cannot watch which shard or tenant the "
@@ -62,7 +65,7 @@ public final class SessionHook implements ServiceContributor {
     /** Returns nothing for a plain wrapped pool, and for a factory whose sessions stay hidden. */
     public static Optional<Sourcing> findSourcing(SessionFactoryImplementor factory) {
         return factory.getServiceRegistry().getService(TransactionCoordinatorBuilder.class) instanceof Builder builder
-                ? Optional.ofNullable(builder.sourcing)
+                ? Optional.ofNullable(builder.unit).map(SessionCoordinator.Unit::sourcing)
                 : Optional.empty();
     }
 
@@ -73,27 +76,20 @@ public final class SessionHook implements ServiceContributor {
         Patches.requireMethods(JdbcSessionContext.class, "isJtaTrackByThread", "isPreferUserTransaction");
         Patches.requireMethods(LogicalConnectionImplementor.class, "getPhysicalConnection", "manualDisconnect");
         Patches.requireMethods(ResourceRegistry.class, "hasRegisteredResources", "register", "release");
-        WatchedAccess.tryVersion();
+        SessionFields.tryVersion();
     }
 
     /** It behaves like Hibernate's own for a factory that takes no part. */
     private static final class Builder extends JtaTransactionCoordinatorBuilderImpl {
         private static final long serialVersionUID = 1;
 
-        private transient volatile JtaPlatform platform;
-        private transient volatile Sourcing sourcing; // null for a plain wrapped pool
+        private transient volatile SessionCoordinator.Unit unit;
 
         @Override
         public TransactionCoordinator buildTransactionCoordinator(TransactionCoordinatorOwner owner, Options options) {
-            if (platform == null) {
-                return super.buildTransactionCoordinator(owner, options);
-            }
-            if (sourcing != null && owner.getJdbcSessionOwner() instanceof SharedSessionContractImplementor session) {
-                SessionConnection.watch(session, sourcing);
-            }
-            JdbcSessionContext context = owner.getJdbcSessionOwner().getJdbcSessionContext();
-            return new JtaTransactionCoordinatorImpl(this, owner, options.shouldAutoJoinTransaction(), platform,
-                    context.isPreferUserTransaction(), context.isJtaTrackByThread());
+            return unit == null
+                    ? super.buildTransactionCoordinator(owner, options)
+                    : new SessionCoordinator(this, owner, options.shouldAutoJoinTransaction(), unit);
         }
     }
 }

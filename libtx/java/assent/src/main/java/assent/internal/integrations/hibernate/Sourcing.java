@@ -2,6 +2,7 @@ package assent.internal.integrations.hibernate;
 
 import assent.internal.core.Manager;
 import assent.internal.drivers.EnlistingDataSource;
+import assent.internal.drivers.Router;
 import assent.internal.patches.Patches;
 import java.util.Optional;
 import javax.sql.DataSource;
@@ -14,11 +15,11 @@ import org.hibernate.service.ServiceRegistry;
 /**
  * How a session factory gets its connections, if not straight from a wrapped pool.
  *
- * @param router the data source if that is a router or proxy, which may answer differently each time; or null
+ * @param router has the data source if that is a router or proxy, which may answer differently each time
  * @param hasProvider the program's own provider chooses a pool or schema for the session's tenant
  * @param hasMapper Hibernate sets the tenant's schema, and later restores the one that it has found
  */
-public record Sourcing(Manager manager, DataSource router, boolean hasProvider, boolean hasMapper) {
+public record Sourcing(Manager manager, Router router, Tenants tenants, boolean hasProvider, boolean hasMapper) {
     private static final boolean HAS_MAPPERS = Patches.hasMethod(SessionFactoryOptions.class, "getTenantSchemaMapper");
 
     /** Describes a factory that takes part in Assent's transactions. */
@@ -34,17 +35,18 @@ public record Sourcing(Manager manager, DataSource router, boolean hasProvider, 
             return Optional.empty();
         }
         Manager manager = (Manager) services.requireService(JtaPlatform.class).retrieveTransactionManager();
-        return Optional.of(new Sourcing(manager, router, hasProvider, hasMapper));
+        Tenants tenants = new Tenants(options::getCurrentTenantIdentifierResolver);
+        return Optional.of(new Sourcing(manager, new Router(router), tenants, hasProvider, hasMapper));
     }
 
-    /** Returns whether a session must keep its first connection. */
+    /** Returns whether a session must keep its connections until the end. */
     public boolean isRouted() {
-        return router != null;
+        return router.source() != null;
     }
 
     /** Returns whether the pools that are not wrapped are meant to stay outside. */
     boolean mayBypass() {
-        return isRouted() && manager.isVouchedFor(router);
+        return isRouted() && manager.isVouchedFor(router.source());
     }
 
     static Optional<DataSource> findDataSource(ServiceRegistry services) {

@@ -19,6 +19,12 @@ public final class Reads {
         return hasWrite(new Lexer(text, Syntax.POSTGRESQL)) && hasWrite(new Lexer(text, Syntax.MYSQL));
     }
 
+    /** Returns whether the text is a query or setting. Unlike {@link #isRead}, it trusts the functions in it. */
+    public static boolean isQuery(String text) {
+        return new Lexer(text, Syntax.POSTGRESQL).accept("SELECT", "WITH", "SHOW", "SET", "VALUES", "TABLE", "(")
+                && !hasWrite(text);
+    }
+
     private static boolean hasWrite(Lexer lexer) {
         String previous = ";";
         boolean hasWith = false;

@@ -1,0 +1,286 @@
+package assent.internal.drivers;
+
+import assent.AssentException;
+import assent.AssentException.Code;
+import assent.internal.backend.Errors;
+import assent.internal.drivers.Origin.Profile;
+import assent.internal.drivers.Router.Choice;
+import assent.internal.drivers.Router.Intent;
+import java.sql.Connection;
+import java.sql.SQLException;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Optional;
+
+/**
+ * The connections that one user has from a router in a transaction. Work follows the program's explicit choice. Without
+ * one it goes to the first connection, as under a local transaction manager.
+ */
+public final class Shards {
+    private final Router router;
+    private final Owners owners;
+    private final Owner owner;
+    private final User user;
+    private final Connection initial;
+    private final Choice choiceAtStart;
+    private final Connection facade;
+    private final List<Shard> open = new ArrayList<>(1);
+    private Shard first; // null until the first use, before which a lazy proxy has not chosen
+    private Shard current;
+    private Shard reading; // has the result whose row is being read, or is null
+    private String doubt; // null unless the latest choice was unclear
+
+    /** One connection, and the choice that has led to it. */
+    public record Shard(Connection connection, Lease lease, Choice choice) {
+        @Override
+        public boolean equals(Object other) {
+            return this == other; // Compare by identity, because a program's proxy may not equal itself.
+        }
+
+        @Override
+        public int hashCode() {
+            return lease.hashCode();
+        }
+    }
+
+    /** Gets the connections, and learns what happens on them. */
+    @FunctionalInterface
+    public interface User {
+        /** Asks the router for a connection. */
+        Connection obtain() throws SQLException;
+
+        /** Returns a connection to its source. */
+        default void release(Connection connection) throws SQLException {
+            connection.close();
+        }
+
+        /** Precedes the first statement on a connection. */
+        default void noteOpened(Shard shard) {}
+
+        /** Precedes the work in another shard than the latest. */
+        default void noteMove(Shard shard) {}
+
+        /** Returns the shard of delayed work, for which this choice was not made. */
+        default Optional<Shard> overrule(Choice choice) {
+            return Optional.empty();
+        }
+
+        /** May refuse a statement. {@code sql} is empty if the text follows later. */
+        default void check(Shard shard, String sql) {}
+
+        /** Returns whether the user needs {@link Shards#reading}. */
+        default boolean tracksRows() {
+            return false;
+        }
+
+        /** Returns whether the user adds the program's separate calls to one batch. */
+        default boolean hidesBatches() {
+            return false;
+        }
+    }
+
+    /** Takes the first connection, in the thread's transaction. */
+    public Shards(Router router, Owners owners, User user) throws SQLException {
+        this.router = router;
+        this.owners = owners;
+        this.owner = owners.findOwner().orElseThrow();
+        this.user = user;
+        this.choiceAtStart = router.ask();
+        this.initial = user.obtain();
+        this.facade = RoutedConnection.create(this, user);
+    }
+
+    /** Returns a connection that sends each statement to its shard. */
+    public Connection facade() {
+        return facade;
+    }
+
+    /** Returns the shards that are in use. Do not change the list. */
+    public List<Shard> all() {
+        return open;
+    }
+
+    /** Returns the shard of the first statement. */
+    public Optional<Shard> first() {
+        return Optional.ofNullable(first);
+    }
+
+    /** Returns the shard of the row that is being read. */
+    public Optional<Shard> reading() {
+        return Optional.ofNullable(reading);
+    }
+
+    void setReading(Shard shard) {
+        reading = shard;
+    }
+
+    /** Returns why the program may have meant another shard for the latest read. */
+    public Optional<String> doubt() {
+        return Optional.ofNullable(doubt);
+    }
+
+    /** Returns the latest connection, without making a lazy proxy choose. */
+    Connection peek() {
+        return current == null ? initial : current.connection();
+    }
+
+    /** Returns the latest shard. The first call makes a lazy proxy choose. */
+    public Shard current() throws SQLException {
+        if (current == null) {
+            Lease lease = Lease.inspect(initial);
+            Choice now = router.ask();
+            first = new Shard(initial, lease,
+                    lease.origin().equals(Optional.ofNullable(now.origin())) ? now : choiceAtStart);
+            add(first);
+            moveTo(first);
+        }
+        return current;
+    }
+
+    /** Returns the shard for the next statement. */
+    public Shard choose(boolean writes) throws SQLException {
+        current();
+        doubt = null;
+        if (owners.findOwner().orElse(null) != owner) {
+            return current;
+        }
+        Choice now = router.ask();
+        Optional<Shard> fixed = user.overrule(now);
+        return fixed.isPresent() ? fixed.get() : moveTo(follow(now, writes));
+    }
+
+    /** Returns the shard that the choice leads to, and connects to it if need be. */
+    public Shard follow(Choice now, boolean writes) throws SQLException {
+        current();
+        Intent intent = now.partFrom(first.choice());
+        if (intent != Intent.NONE && !writes && isCopy(now)) {
+            return current;
+        }
+        if (intent == Intent.UNCLEAR && !isReadOnly(first) && !isAlias(now, first)) {
+            doubt = "the transaction began in " + first.choice().describe() + ", and the router now leads to "
+                    + now.describe() + ", as it did before anything was chosen, so Assent cannot tell where to write. "
+                    + "Keep the choice until the end, or let determineCurrentLookupKey() return null without one";
+            if (writes) {
+                throw refuse(doubt);
+            }
+            intent = Intent.NONE;
+        }
+        Choice wanted = intent == Intent.NONE ? first.choice() : now;
+        Optional<Shard> known = find(wanted);
+        if (known.isEmpty() && !wanted.agreesWith(now)) {
+            throw refuse("the transaction has used several of the router's targets on " + wanted.describe()
+                    + ", and now none is chosen. Choose one for each statement");
+        }
+        return known.isPresent() ? known.get() : connect(now);
+    }
+
+    /** Returns whether the shard refuses writes, as a replica does. */
+    public boolean isReadOnly(Shard shard) throws SQLException {
+        return profile(shard.choice()).isReadOnly();
+    }
+
+    /** Returns whether rows from this pool may be written to the shard, because the pool seems to have its data. */
+    public boolean mayMirror(Origin origin, Shard shard) throws SQLException {
+        Choice choice = new Choice(List.of(), null, origin);
+        return profile(choice).isReadOnly() || isAlias(choice, shard);
+    }
+
+    /** Returns all connections to their sources. */
+    public void close() throws SQLException {
+        if (first == null) {
+            user.release(initial);
+        } else if (!open.isEmpty()) {
+            try {
+                release(open.get(open.size() - 1));
+            } finally {
+                close();
+            }
+        }
+    }
+
+    AssentException refuse(String reason) {
+        return owner.gate().reject(Errors.of(Code.REFUSED, reason));
+    }
+
+    private Optional<Shard> find(Choice choice) {
+        return open.stream().filter(shard -> shard.choice().agreesWith(choice)).findFirst();
+    }
+
+    /** Returns whether the choice leads to a replica, where a read would miss the transaction's writes. */
+    private boolean isCopy(Choice choice) throws SQLException {
+        boolean isNew = find(choice).isEmpty();
+        return choice.leaf() != null && (isNew && choice.origin() == null || profile(choice).isReadOnly()
+                || isNew && isAlias(choice, current));
+    }
+
+    /** Returns whether the choice leads to a second pool for the shard's schema. */
+    private boolean isAlias(Choice choice, Shard shard) throws SQLException {
+        return choice.origin() != null && !choice.origin().equals(shard.choice().origin())
+                && profile(choice).location().equals(profile(shard.choice()).location());
+    }
+
+    /** Asks a server once. It uses the transaction's own connection if there is one, as the pool may have no other. */
+    private Profile profile(Choice choice) throws SQLException {
+        Origin origin = choice.origin();
+        Object key = List.of(origin == null ? choice.leaf() : origin, owner.isReadOnly());
+        Profile profile = router.profiles().get(key);
+        if (profile == null) {
+            Optional<Shard> own = origin == null ? find(choice) : findOn(origin);
+            try (Connection other = own.isPresent() ? null : borrow(origin)) {
+                boolean trustsFlag = !owner.isReadOnly() || other != null && !owner.hasBranch(origin.resource());
+                profile = Profile.of(own.map(Shard::connection).orElse(other), trustsFlag);
+            }
+            router.profiles().put(key, profile);
+        }
+        return profile;
+    }
+
+    private Connection borrow(Origin origin) throws SQLException {
+        return owner.hasBranch(origin.resource())
+                ? owner.connect(origin.resource(), origin.pool())
+                : origin.pool().getConnection();
+    }
+
+    private Optional<Shard> findOn(Origin origin) {
+        return open.stream().filter(shard -> origin != null && origin.equals(shard.choice().origin())).findFirst();
+    }
+
+    private Shard connect(Choice choice) throws SQLException {
+        Optional<Shard> rival = findOn(choice.origin());
+        if (rival.isPresent()) {
+            release(rival.get()); // Let it clean up first, because both targets would set up the same session.
+        }
+        Connection connection = user.obtain();
+        Shard shard = new Shard(connection, Lease.inspect(connection), choice);
+        add(shard);
+        if (choice.origin() != null) { // Ask a former replica again, because it may have been promoted.
+            router.profiles().computeIfPresent(List.of(choice.origin(), false),
+                    (key, known) -> known.isReadOnly() ? null : known);
+        }
+        return shard;
+    }
+
+    private void add(Shard shard) throws SQLException {
+        open.add(shard);
+        shard.lease().beginReading(owner);
+        user.noteOpened(shard);
+    }
+
+    private Shard moveTo(Shard shard) {
+        if (shard != current) {
+            current = shard;
+            user.noteMove(shard);
+        }
+        return shard;
+    }
+
+    private void release(Shard shard) throws SQLException {
+        open.remove(shard);
+        try {
+            shard.lease().finish();
+        } catch (SQLException e) {
+            System.getLogger("assent").log(System.Logger.Level.DEBUG, "cannot end a read-only transaction", e);
+        }
+        user.release(shard.connection());
+    }
+}
