@@ -66,8 +66,8 @@ func (t *Tx) finish(workErr error, isAbort bool) {
 		if (t.gate.HasProbe(b.resource) || !b.isTidy()) && !t.tidy(b, workErr == nil && !isAbort) {
 			continue
 		}
-		// Close the connection if its marker was never sent, or libtx would think that the program ended the branch.
-		if b.marker != "" && b.wire.Status() == 'T' {
+		// Close the connection if its marker has failed, or libtx would think that the program ended the branch.
+		if b.marker != "" && b.hasMarkerFailed {
 			t.txn.Abandon(b.link)
 			go b.link.Release(true)
 			continue

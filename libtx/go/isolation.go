@@ -31,12 +31,14 @@ func checkIsolation(level sql.IsolationLevel) error {
 		"LevelRepeatableRead or LevelSerializable", level)
 }
 
-// begin sends the BEGIN of an announced branch at its first use, so that an unused branch costs no request.
+// begin sends the BEGIN of an announced branch at its first use, so that an unused branch costs no request. It awaits
+// the answer, because a statement after a failed BEGIN would commit alone. It adds nothing to the text, because Pgpool-II
+// would keep a script from its standby.
 func (g *turnstile) begin(ctx context.Context) error {
 	if g.wire == nil || g.hasBegun {
 		return nil
 	}
-	err := g.wire.Begin(ctx, g.link, g.tx.modes())
+	err := g.link.Run(ctx, "BEGIN"+g.tx.modes().String(), true).Err
 	if g.hasBegun = err == nil; g.hasBegun {
 		return nil
 	}
@@ -67,6 +69,7 @@ func (g *turnstile) setIsolation(ctx context.Context) error {
 }
 
 func (g *turnstile) explainIsolation(err error) error {
-	return &Error{Code: ErrStatement, Resource: g.resource, Retryable: rules.IsLoss(err), Err: err,
+	found, _ := rules.FindServerError(err)
+	return &Error{Code: ErrStatement, Resource: g.resource, Retryable: found.IsTemporary() || rules.IsLoss(err), Err: err,
 		Message: g.resource + ": cannot set the isolation level"}
 }

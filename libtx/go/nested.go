@@ -33,9 +33,7 @@ func beginNested(ctx context.Context, front frontConn, options sql.TxOptions) (*
 		options.Isolation == sql.LevelRepeatableRead && front.turnstile.kind == seam.PostgreSQL
 	var begin string
 	front.owner, begin = t.gate.PlanNested(resource, locksReads)
-	passage := front.passage(begin, nil)
-	passage.isMarked = true
-	err := passage.Do(ctx, func(ctx context.Context) error { return front.turnstile.runMarked(ctx, begin) })
+	err := front.passage(begin, nil).Do(ctx, func(ctx context.Context) error { return front.link.Run(ctx, begin, true).Err })
 	if err != nil {
 		return nil, err
 	}

@@ -18,7 +18,6 @@ type statements struct {
 	turnstile  *turnstile
 	texts      []string
 	mayRewrite bool           // the driver may send other SQL
-	isMarked   bool           // the call uses runMarked
 	owner      *rules.Nested  // or nil
 	session    *rules.Session // or nil
 }
@@ -37,10 +36,7 @@ func (g *turnstile) NoteTag(tag string) { g.tx.txn.NoteTag(g.link, tag) }
 // a read of the session's counters. "" stands for an unknown statement.
 func (g *turnstile) announce(ctx context.Context, texts ...string) error {
 	if g.wire != nil {
-		if err := g.planMarker(ctx, texts); err != nil || g.marker == "" {
-			return err
-		}
-		return g.runMarked(ctx, "")
+		return g.announceOnWire(ctx, texts)
 	}
 	if g.kind != seam.MySQL {
 		return nil
@@ -55,37 +51,31 @@ func (g *turnstile) announce(ctx context.Context, texts ...string) error {
 	return nil
 }
 
-// planMarker is announce for a wire, but leaves the marker to runMarked.
-func (g *turnstile) planMarker(ctx context.Context, texts []string) error {
+// announceOnWire keeps the marker after a failure, because libtx returns it only once, and pgx sends nothing if ctx has
+// ended.
+func (g *turnstile) announceOnWire(ctx context.Context, texts []string) error {
 	err := g.begin(ctx)
 	for i := 0; err == nil && g.marker == "" && i < len(texts); i++ {
 		g.marker = g.tx.txn.Announce(g.link, texts[i])
 	}
-	return err
-}
-
-// runMarked sends the marker, if it is due, together with a script. It keeps the marker after a failure, because libtx
-// returns it only once, and pgx sends nothing if ctx has ended.
-func (g *turnstile) runMarked(ctx context.Context, script string) error {
-	if g.marker != "" && script != "" {
-		script = "; " + script
+	if err != nil || g.marker == "" {
+		return err
 	}
-	err := g.link.Run(ctx, g.marker+script, true).Err
-	if err == nil {
+	wasHealthy := g.wire.Status() == 'T'
+	if err = g.link.Run(ctx, g.marker, true).Err; err == nil {
 		g.marker = ""
+	} else if wasHealthy {
+		g.hasMarkerFailed = true
+		g.tx.gate.ForbidCommit(g.resource, g.noteError(ctx, err))
 	}
 	return err
 }
 
 func (s statements) announce(ctx context.Context, texts []string) error {
-	g := s.turnstile
 	if s.mayRewrite {
-		return g.announce(ctx, "")
+		texts = []string{""}
 	}
-	if s.isMarked && g.wire != nil {
-		return g.planMarker(ctx, texts)
-	}
-	return g.announce(ctx, texts...)
+	return s.turnstile.announce(ctx, texts...)
 }
 
 // exec runs an ExecContext of database/sql.

@@ -27,6 +27,8 @@ type turnstile struct {
 	hasBegun   bool          // on wire
 	marker     string        // libtx's script for the wire, until the server has run it
 
+	hasMarkerFailed bool // in a branch that was healthy until then; needs lock
+
 	mu       sync.Mutex
 	calls    int                // how many hold the lock or wait for it
 	cancel   context.CancelFunc // cancels the latest call or its stream

@@ -77,10 +77,10 @@ static const struct budget {
     {"mysql2_attached",    "mysql",      {{ 9, 1100}, { 5, 1000}, { 6, 1800}}},
 
     /* Go */
-    {"pgx",                "postgresql", {{ 5,  400}, { 3,  200}, { 2,  200}}},
-    {"pgx_handle",         "postgresql", {{ 5,  400}, { 3,  200}, { 2,  200}}},
-    {"pgxpool",            "postgresql", {{ 5,  400}, { 3,  200}, { 2,  200}}},
-    {"pq",                 "postgresql", {{ 5,  400}, { 3,  200}, { 2,  200}}},
+    {"pgx",                "postgresql", {{ 7,  400}, { 4,  200}, { 3,  200}}},
+    {"pgx_handle",         "postgresql", {{ 7,  400}, { 4,  200}, { 3,  200}}},
+    {"pgxpool",            "postgresql", {{ 7,  400}, { 4,  200}, { 3,  200}}},
+    {"pq",                 "postgresql", {{ 7,  400}, { 4,  200}, { 3,  200}}},
     {"mysql",              "mariadb",    {{ 7, 1800}, { 4, 1900}, { 3, 1700}}},
     {"mysql_handle",       "mariadb",    {{ 7, 1800}, { 4, 1900}, { 3, 1700}}},
     {"mysql",              "mysql",      {{ 9, 1100}, { 5, 1000}, { 6, 1800}}},

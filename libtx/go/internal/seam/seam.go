@@ -197,9 +197,6 @@ func FindSocket(conn net.Conn) net.Conn {
 // A Wire is a session of PostgreSQL whose driver shows the status and warnings, and sends no statements of its own. Its
 // methods are called one at a time, while the connection is idle.
 type Wire interface {
-	// Begin begins a transaction. It may leave its failure to the link's next call, which then has no effect.
-	Begin(ctx context.Context, link Link, modes Modes) error
-
 	// Run is Link.Run for libtx's requests. It sets Reply.HasWarned.
 	Run(ctx context.Context, link Link, text string, isScript bool) Reply
 
@@ -305,7 +302,7 @@ type Recorder interface{ OnlyRecords() }
 type Txn interface {
 	// Enlist takes over the link, even if it fails: the transaction must release it.
 	//
-	// If it returns a wire, the branch is TXN_ANNOUNCED, and the caller begins it there. Otherwise it has begun, with the
+	// If it returns a wire, the branch is TXN_ANNOUNCED, and the caller sends its BEGIN. Otherwise it has begun, with the
 	// default isolation level.
 	Enlist(ctx context.Context, resource string, link Link, modes Modes) (Kind, Wire, error)
 	Exec(ctx context.Context, resource, text string, values []Value) (Result, error)

@@ -6,7 +6,6 @@ import (
 	"database/sql/driver"
 	"fmt"
 	"os"
-	"strings"
 	"testing"
 
 	"github.com/lib/pq"
@@ -51,15 +50,15 @@ func TestRequestsForOneDatabase(t *testing.T) {
 			}
 		}
 		serializable := assent.Isolation(sql.LevelSerializable)
-		equal(t, s.countRequests(proxy, query(selected), assent.ReadOnly(), serializable), 2)
-		equal(t, s.countRequests(proxy, query(selected)), 2)
-		equal(t, s.countRequests(proxy, query(returning)), 3)
-		equal(t, s.countRequests(proxy, query(returning), serializable), 3)
+		equal(t, s.countRequests(proxy, query(selected), assent.ReadOnly(), serializable), 3)
+		equal(t, s.countRequests(proxy, query(selected)), 3)
+		equal(t, s.countRequests(proxy, query(returning)), 4)
+		equal(t, s.countRequests(proxy, query(returning), serializable), 4)
 		equal(t, s.countRequests(proxy, func(ctx context.Context) error { // GORM writes like this.
 			tx := must(db.BeginTx(ctx, nil))
 			must(tx.ExecContext(ctx, debit))
 			return tx.Commit()
-		}), 5)
+		}), 7)
 		equal(t, s.countRequests(proxy, func(ctx context.Context) error {
 			s.bank.conn(assent.FromContext(ctx))
 			return nil
@@ -67,7 +66,7 @@ func TestRequestsForOneDatabase(t *testing.T) {
 		equal(t, s.countRequests(proxy, func(ctx context.Context) error {
 			s.other.conn(assent.FromContext(ctx)) // It stays unused.
 			return query(returning)(ctx)
-		}), 3)
+		}), 4)
 	})
 }
 
@@ -89,7 +88,7 @@ func TestPgxShowsItsWrites(t *testing.T) {
 		equal(t, s.countRequests(proxy, func(ctx context.Context) error {
 			must(s.other.conn(assent.FromContext(ctx)).ExecContext(ctx, credit))
 			return write(must(anypgx.Connect(ctx, assent.FromContext(ctx), "bank_a", pool)))
-		}), 3)
+		}), 4)
 	}
 	s.expectTransfers(18)
 	is(t, s.client.Transact(ctx, func(tx *assent.Tx) error {
@@ -135,27 +134,6 @@ func TestReadOnlyPartNeedsAReadOnlyJoin(t *testing.T) {
 			is(t, err, nil)
 		}
 	}
-}
-
-// The proxy spoils the BEGIN that travels with the statement, whether that uses the simple protocol or not.
-func TestStatementAfterAFailedBeginHasNoEffect(t *testing.T) {
-	withPostgreSQL(t, func(t *testing.T, s scene, proxy *muteProxy, db *sql.DB) {
-		for _, args := range [][]any{nil, {1}} {
-			args := args
-			write := func(ctx context.Context) error {
-				_, _ = db.ExecContext(ctx, map[int]string{0: debit, 1: debit + " * $1"}[len(args)], args...)
-				return nil
-			}
-			for _, isKnown := range []bool{true, false} {
-				if proxy.replacer.Store(nil); isKnown {
-					is(t, s.client.Do(ctx, write), nil)
-				}
-				proxy.replacer.Store(strings.NewReplacer("BEGIN", "BEGUN"))
-				is(t, s.client.Do(ctx, write), assent.ErrRolledBack)
-			}
-		}
-		equal(t, s.bank.ask("SELECT balance FROM accounts WHERE id = 1 FOR UPDATE"), 980)
-	})
 }
 
 func TestFailuresOfTheFirstStatement(t *testing.T) {

@@ -1,7 +1,6 @@
 package patches
 
 import (
-	"io"
 	"net"
 	"reflect"
 )
@@ -12,9 +11,6 @@ type Wire struct {
 	Status   *byte         // from the server's latest ReadyForQuery
 	OnNotice reflect.Value // a settable function, whose last argument points to a struct with the string Code
 	OnError  reflect.Value // likewise, and returns whether the connection stays open; only pgx 5 has it
-
-	Source    *io.Reader  // fills the driver's buffer with the server's bytes; may be nil
-	IsDrained func() bool // with Source: the next byte from it starts a message
 }
 
 // reach follows fields through pointers and interfaces, and returns a settable value. It is invalid if one is missing.
@@ -31,17 +27,10 @@ func reach(from reflect.Value, path ...string) reflect.Value {
 	return from
 }
 
-// pointTo returns nil unless the value from reach has the type T.
-func pointTo[T any](value reflect.Value) (pointer *T) {
-	if value.IsValid() {
-		pointer, _ = value.Addr().Interface().(*T)
-	}
-	return pointer
-}
-
 func readSocket(conn any, name string) net.Conn {
-	if socket := pointTo[net.Conn](reach(reflect.ValueOf(conn), name)); socket != nil {
-		return *socket
+	if found := reach(reflect.ValueOf(conn), name); found.IsValid() {
+		socket, _ := found.Interface().(net.Conn)
+		return socket
 	}
 	return nil
 }
@@ -52,13 +41,7 @@ func ReadPQSocket(conn any) net.Conn { return readSocket(conn, "c") }
 // FindPQWire returns nil if the connection lacks its status or the hook for notices.
 func FindPQWire(conn any) *Wire {
 	root := reflect.ValueOf(conn)
-	w := newWire(reach(root, "txnStatus"), reach(root, "noticeHandler"))
-	buffer := reach(root, "buf")
-	source, read, written := pointTo[io.Reader](reach(buffer, "rd")), pointTo[int](reach(buffer, "r")), pointTo[int](reach(buffer, "w"))
-	if w != nil && read != nil && written != nil {
-		w.Source, w.IsDrained = source, func() bool { return *read == *written }
-	}
-	return w
+	return newWire(reach(root, "txnStatus"), reach(root, "noticeHandler"))
 }
 
 // FindPgxWire is FindPQWire for a *pgconn.PgConn. pgx gives each connection a copy of its configuration.
@@ -70,15 +53,6 @@ func FindPgxWire(conn any) *Wire {
 	}
 	if hook := reach(root, "config", "OnPgError"); isHook(hook, 1) && hook.Type().Out(0) == reflect.TypeOf(true) {
 		w.OnError = hook
-	}
-	frontend := reach(root, "frontend")
-	read, written := pointTo[int](reach(frontend, "cr", "rp")), pointTo[int](reach(frontend, "cr", "wp"))
-	isPartial, sink := pointTo[bool](reach(frontend, "partialMsg")), pointTo[io.Writer](reach(frontend, "w"))
-	// Check that the frontend writes to the socket, because the program's BuildFrontend may have put a layer in between.
-	if socket := readSocket(conn, "conn"); read != nil && written != nil && isPartial != nil && sink != nil &&
-		reflect.ValueOf(socket).Kind() == reflect.Pointer && *sink == io.Writer(socket) {
-		w.Source = pointTo[io.Reader](reach(frontend, "cr", "r"))
-		w.IsDrained = func() bool { return *read == *written && !*isPartial }
 	}
 	return w
 }

@@ -3,10 +3,8 @@ package pgwire
 
 import (
 	"context"
-	"database/sql"
 	"net"
 	"reflect"
-	"strconv"
 
 	"assent/internal/drivers/patches"
 	"assent/internal/seam"
@@ -22,16 +20,8 @@ const (
 
 type wire struct {
 	parts     *patches.Wire
-	backend   uint64
 	hooks     []hook
 	hasWarned bool
-
-	// An earlier Begin has shown these.
-	isKnown            bool
-	isDirect           bool // no pooler is in between
-	allowsSerializable bool // a standby does not
-
-	ahead *ahead // nil if BEGIN always needs a request of its own
 }
 
 // Describe describes a session of pgx or lib/pq. parts and conn may be nil.
@@ -40,7 +30,7 @@ func Describe(parts *patches.Wire, conn net.Conn, backend uint64) seam.Session {
 	if parts == nil || backend == 0 {
 		return session
 	}
-	w := &wire{parts: parts, backend: backend}
+	w := &wire{parts: parts}
 	w.addHook(parts.OnNotice, nil, func(code string) bool {
 		w.hasWarned = w.hasWarned || code != sqlStateNotice
 		return true
@@ -48,9 +38,6 @@ func Describe(parts *patches.Wire, conn net.Conn, backend uint64) seam.Session {
 	if parts.OnError.IsValid() {
 		keepOpen := []reflect.Value{reflect.ValueOf(true)}
 		w.addHook(parts.OnError, keepOpen, func(code string) bool { return code != sqlStateUndefinedObject })
-	}
-	if parts.Source != nil && seam.FindSocket(conn) != nil {
-		w.ahead = &ahead{parts: parts, conn: conn}
 	}
 	session.Wire = w
 	return session
@@ -89,25 +76,3 @@ func (w *wire) Run(ctx context.Context, link seam.Link, text string, isScript bo
 }
 
 func (w *wire) Status() byte { return *w.parts.Status }
-
-// Begin sends BEGIN ahead only if the server has no reason to refuse it, because that would cost the connection. It
-// never does so through a pooler, which may mishandle a simple query after an extended one without a Sync.
-func (w *wire) Begin(ctx context.Context, link seam.Link, modes seam.Modes) error {
-	text, isSerializable := "BEGIN"+modes.String(), modes.Isolation == sql.LevelSerializable
-	if w.isDirect && (w.allowsSerializable || !isSerializable) && w.ahead.send(text) {
-		return nil
-	}
-	if w.ahead != nil && !w.isKnown {
-		// Ask in a transaction of its own, because a query in the branch would fix its level.
-		text = "BEGIN; SELECT pg_catalog.pg_backend_pid(); END; " + text
-	}
-	reply := link.Run(ctx, text, true)
-	if reply.Err != nil {
-		return reply.Err
-	}
-	if !w.isKnown {
-		w.isKnown, w.isDirect = true, reply.Value.String == strconv.FormatUint(w.backend, 10)
-	}
-	w.allowsSerializable = w.allowsSerializable || isSerializable
-	return nil
-}
