@@ -207,6 +207,15 @@ func (s statements) precede(ctx context.Context, statement *rules.Statement) err
 	if err := g.switchLocals(ctx, statement, plan); err != nil {
 		return err
 	}
+	for _, name := range plan.Choices {
+		reply := g.link.Run(ctx, rules.AskSetting(name), false)
+		if reply.Err != nil {
+			return reply.Err
+		}
+		if err := g.tx.gate.NoteChoice(statement, name, reply.Value.String); err != nil {
+			return err
+		}
+	}
 	if plan.Renewal != "" {
 		if err := g.link.Run(ctx, plan.Renewal, true).Err; err != nil {
 			return err

@@ -46,7 +46,7 @@ type Statement struct {
 
 	start   savepoint // what a savepoint of this call must remember
 	rowUse  rowUse
-	schema  string // the one that it chooses, or ""
+	choices choices
 	sender  int64  // the result of Goroutine, or 0
 	renewal string // the name of the owner's new savepoint
 	probe   *probe // the one that precedes it, or nil
@@ -57,6 +57,7 @@ type Plan struct {
 	MustCheckProbe bool     // send CheckProbe, and pass its result to NoteProbe
 	Restore        string   // unless it is "", send it, and call NoteRestore if it succeeds
 	Locals         []string // send AskSetting for each, and pass its answer to NoteLocal
+	Choices        []string // send AskSetting for each, and pass its answer to NoteChoice
 	Renewal        string   // unless it is "", send it, and call NoteRenewal if it succeeds
 	MustSetProbe   bool     // send SetProbe; a failure must forbid the commit
 }
@@ -162,7 +163,7 @@ func (g *Gate) CheckStatement(s *Statement) (plan Plan, err error) {
 	if err := b.checkRowLocks(s); err != nil {
 		return plan, g.stop(err)
 	}
-	if err := b.checkSchema(s); err != nil {
+	if plan.Choices, err = b.planChoices(s); err != nil {
 		return plan, g.stop(err)
 	}
 	if s.IsJoined {
@@ -234,7 +235,7 @@ func (g *Gate) NoteResult(s *Statement, err error, isIdle bool) error {
 	}
 	if b.noteWork(s, err != nil); err == nil {
 		b.abortedBy = nil
-		b.noteSchema(s)
+		b.noteChoices(s)
 	}
 	if lost := g.noteEffects(b, s, err != nil); lost != nil && g.state.Halt == nil {
 		return g.stop(lost)

@@ -17,21 +17,33 @@ type local struct {
 	isDue bool    // its transaction has ended
 }
 
-// readLocals returns the names that the text sets with SET LOCAL or set_config(…, true).
-func readLocals(text string) (names []string) {
-	l := lexer{rest: text}
+type setting struct {
+	name    string
+	isLocal bool
+}
+
+// readSettings returns what the text changes with SET, RESET or set_config.
+func readSettings(text string) (settings []setting) {
+	l, mayCall := lexer{rest: text}, strings.Contains(strings.ToLower(text), "set_config")
 	for previous, token := ";", l.next(); token != ""; previous, token = token, l.next() {
-		var name string
-		if previous == ";" && isOneOf(token, "SET") && l.accept("LOCAL") {
-			name = l.readSettingName()
-		} else if isOneOf(token, "set_config") && l.accept("(") {
-			name = l.readLocalConfig()
+		var found setting
+		switch {
+		case previous == ";" && isOneOf(token, "SET", "RESET"):
+			if found.isLocal = l.accept("LOCAL"); !found.isLocal {
+				l.accept("SESSION")
+			}
+			found.name = l.readSettingName()
+		case isOneOf(token, "set_config") && l.accept("("):
+			found = l.readConfig()
+		case !mayCall && token != ";":
+			l.skipStatement(token)
+			token = ";"
 		}
-		if name != "" {
-			names = append(names, strings.ToLower(name))
+		if found.name = strings.ToLower(found.name); found.name != "" {
+			settings = append(settings, found)
 		}
 	}
-	return names
+	return settings
 }
 
 func (l lexer) readSettingName() string {
@@ -39,14 +51,14 @@ func (l lexer) readSettingName() string {
 	for l.accept(".") {
 		name += "." + strings.Trim(l.next(), `"`)
 	}
-	if l.accept("TO", "=") || isOneOf(name, "ROLE") {
+	if l.accept("TO", "=", ";", "") || isOneOf(name, "ROLE") {
 		return name
 	}
 	return map[string]string{"SCHEMA": "search_path", "TIME": "timezone", "SESSION": "session_authorization"}[strings.ToUpper(name)]
 }
 
-// readLocalConfig reads the arguments of set_config. It returns "" unless the first is a constant and the last is true.
-func (l lexer) readLocalConfig() string {
+// readConfig reads the arguments of set_config. The name is "" unless it is a constant.
+func (l lexer) readConfig() setting {
 	name, last := l.next(), ""
 	for token, depth := l.next(), 0; token != "" && (token != ")" || depth > 0); last, token = token, l.next() {
 		if token == "(" {
@@ -55,10 +67,10 @@ func (l lexer) readLocalConfig() string {
 			depth--
 		}
 	}
-	if !strings.HasPrefix(name, "'") || !isOneOf(strings.Trim(last, "'"), "true", "t") {
-		return ""
+	if !strings.HasPrefix(name, "'") {
+		return setting{}
 	}
-	return strings.Trim(name, "'")
+	return setting{strings.Trim(name, "'"), isOneOf(strings.Trim(last, "'"), "true", "t")}
 }
 
 func quote(text string) string {
@@ -82,7 +94,11 @@ func (h *history) planLocals(b *branch, s *Statement) (restore string, names []s
 		}
 	}
 	for i := 0; i < len(s.Texts) && (s.Owner != nil || h.parts > 0); i++ {
-		names = append(names, readLocals(s.Texts[i])...)
+		for _, set := range readSettings(s.Texts[i]) {
+			if set.isLocal {
+				names = append(names, set.name)
+			}
+		}
 	}
 	return restore, names
 }

@@ -25,7 +25,7 @@ type branch struct {
 	abortedBy     error  // PostgreSQL's error, until a statement succeeds, which only a return to a savepoint can
 	mayBeDirty    bool   // a statement may have changed the session beyond the transaction's end
 	missesCleanUp bool   // a statement that may have been the clean-up was refused
-	schema        schemaChoice
+	choices       choices
 	locals        []local // the oldest first
 	sharing
 
@@ -37,15 +37,14 @@ type branch struct {
 }
 
 type savepoint struct {
-	name     string       // "" stands for those that a statement may have set unseen
-	shadows  int          // the index of the previous one with this name, or -1
-	calls    int          // history.calls when it was set
-	lastHook int          // history.lastHook when it was set
-	work     int          // sharing.work when it was set
-	failure  error        // the branch's failure when it was set
-	schema   schemaChoice // likewise
-	owner    *Nested      // the one that has set it, or nil
-	isOwn    bool         // the goroutine of the transaction's function has set it
+	name     string  // "" stands for those that a statement may have set unseen
+	shadows  int     // the index of the previous one with this name, or -1
+	calls    int     // history.calls when it was set
+	lastHook int     // history.lastHook when it was set
+	work     int     // sharing.work when it was set
+	failure  error   // the branch's failure when it was set
+	owner    *Nested // the one that has set it, or nil
+	isOwn    bool    // the goroutine of the transaction's function has set it
 }
 
 type remoteCall struct {
@@ -78,7 +77,7 @@ func (b *branch) find(name string) (int, savepoint) {
 }
 
 func (b *branch) push(name string, s savepoint) {
-	s.name, s.failure, s.schema = name, b.failure, b.schema
+	s.name, s.failure = name, b.failure
 	if s.shadows, _ = b.find(name); name != "" {
 		if b.byName == nil {
 			b.byName = map[string]int{}
@@ -130,9 +129,6 @@ func (h *history) noteEffects(b *branch, s *Statement, hasFailed bool) (lost err
 			h.strand(b.name, target.calls, h.calls)
 			if !hasFailed {
 				b.failure = target.failure
-			}
-			if !hasFailed && !s.IsMySQL { // PostgreSQL undoes SET too.
-				b.schema = target.schema
 			}
 			if lost == nil {
 				lost = b.checkOwner(s.Owner, target)

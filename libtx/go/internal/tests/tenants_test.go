@@ -3,6 +3,7 @@ package tests
 import (
 	"context"
 	"database/sql"
+	"fmt"
 	"strings"
 	"testing"
 
@@ -132,4 +133,61 @@ func TestSetLocalEndsWithTheTransactionOfAHandler(t *testing.T) {
 			})
 		}), nil)
 	}
+}
+
+func TestEveryKindOfChoiceIsKeptApart(t *testing.T) {
+	const path, tenant = "SELECT set_config('search_path', lower('%s'), true)", "SELECT set_config('app.tenant', '%s', true)"
+	s := newHandleScene(newScene(t, "pgx"))
+	for _, c := range []struct{ outer, inner, own, other string }{
+		{path, path, "red", "blue"},
+		{path, `SET LOCAL SCHEMA '%s'`, "red", "blue"},
+		{`SET LOCAL search_path = "%s"`, path, "red", "blue"},
+		{tenant, "SET app.tenant = %s", "red", "blue"},
+		{"SET LOCAL ROLE %s", "SET LOCAL ROLE %s", "app", "none"},
+		{"SET LOCAL ROLE %[1]s; SET LOCAL app.tenant = %[1]s", "RESET %s", "app", "ROLE"},
+	} {
+		overlap := func(inner string, end func(*sql.Tx) error) error {
+			return s.client.Do(ctx, func(ctx context.Context) error {
+				first := must(s.db.BeginTx(ctx, nil))
+				defer first.Rollback()
+				must(first.Exec(fmt.Sprintf(c.outer, c.own)))
+				next := must(s.db.BeginTx(ctx, nil))
+				must(next.Exec(inner))
+				is(t, end(next), nil)
+				if _, err := first.Exec(strings.Replace(bonus, "accounts", "public.accounts", 1)); err != nil {
+					return err
+				}
+				return first.Commit()
+			})
+		}
+		t.Log(c)
+		err := overlap(fmt.Sprintf(c.inner, c.other), (*sql.Tx).Commit)
+		is(t, err, assent.ErrRolledBack)
+		says(t, err, "but other code has chosen")
+		is(t, overlap(fmt.Sprintf(c.inner, c.other), (*sql.Tx).Rollback), nil)
+		is(t, overlap(fmt.Sprintf(c.outer, c.own), (*sql.Tx).Commit), nil)
+	}
+	s.expectBonuses(12)
+}
+
+func TestLocalChoiceOfAConnEndsWithItsTx(t *testing.T) {
+	s := newHandleScene(newScene(t, "pgx"))
+	is(t, s.client.Do(ctx, func(ctx context.Context) error {
+		conn := must(s.db.Conn(ctx))
+		defer conn.Close()
+		tx := must(conn.BeginTx(ctx, nil))
+		must(tx.Exec("SET LOCAL app.tenant = red"))
+		is(t, tx.Commit(), nil)
+		must(s.db.ExecContext(ctx, "SET LOCAL app.tenant = blue"))
+		return second(conn.ExecContext(ctx, bonus))
+	}), nil)
+	s.expectBonuses(1)
+}
+
+func TestSecondShardNeedsItsOwnResource(t *testing.T) {
+	s := newHandleScene(newScene(t, "pgx"))
+	shard := assent.Open(s.bank.resource, s.other.db)
+	err := s.do(ctx, func(ctx context.Context) error { return second(shard.ExecContext(ctx, bonus)) })
+	says(t, err, "another pool")
+	s.expectBonuses(0)
 }
