@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "libtx/shared/db/postgresql.h"
 #include "libtx/shared/util/err.h"
 
 enum { PG_REMEDY_SIZE = 160 };
@@ -109,7 +110,7 @@ const char *pg_remedy(enum branch_op op, const char *sqlstate)
 }
 
 /* Like pg_remedy(), but names a number of slots if all are taken, and recognizes a PREPARE that postgres_fdw
- * refused. That name appears in the server's message in every language. */
+ * or NOTIFY has prevented. Those names appear in the server's message in every language. */
 static const char *pg_remedy_of(enum branch_op op, const struct pg_response *r, char text[PG_REMEDY_SIZE])
 {
     if (op == OP_PREPARE && pg_is(r, "53200") && r->slots > 0) {
@@ -121,6 +122,8 @@ static const char *pg_remedy_of(enum branch_op op, const struct pg_response *r, 
     }
     if (op == OP_PREPARE && strstr(r->text, "postgres_fdw") != NULL)
         return "enlist a connection to the foreign table's own server instead";
+    if (op == OP_PREPARE && pg_is(r, "0A000") && strstr(r->text, "NOTIFY") != NULL)
+        return PG_NOTIFY_REMEDY;
     return pg_remedy(op, r->sqlstate);
 }
 

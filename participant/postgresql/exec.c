@@ -83,8 +83,8 @@ static void pg_branch_done(struct pg_branch *b, const char *evidence)
 /* Preparing */
 
 /* Explains a failed PREPARE TRANSACTION, or returns NULL if the server's message is enough. Error 0A000 means
- * that the transaction used a feature that cannot be prepared. The text then recommends a transaction with a
- * single branch, which needs no prepare. */
+ * that the transaction used a feature that cannot be prepared. A transaction with a single branch needs no
+ * prepare. */
 static const char *pg_branch_refusal(const PGresult *r, char text[TEXT_LIMIT + 1])
 {
     char error[TEXT_LIMIT + 1];
@@ -94,8 +94,11 @@ static const char *pg_branch_refusal(const PGresult *r, char text[TEXT_LIMIT + 1
     if (!rm_pg_is_sqlstate(r, "0A000"))
         return NULL;
     rm_pg_error_text(r, error, sizeof error);
-    snprintf(text, TEXT_LIMIT + 1, "%.160s: do this in a transaction of its own, on this resource alone",
-             error);
+    if (strstr(error, "NOTIFY") != NULL)
+        snprintf(text, TEXT_LIMIT + 1, "%.130s; " PG_NOTIFY_REMEDY, error);
+    else
+        snprintf(text, TEXT_LIMIT + 1, "%.160s: do this in a transaction of its own, on this resource alone",
+                 error);
     return text;
 }
 

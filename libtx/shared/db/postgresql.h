@@ -124,6 +124,12 @@ uint64_t pg_lsn_parse(const char *text);
 /* Returns the timeline in the name of a log file; 0 if it is no such name. `file` may be NULL. */
 uint32_t pg_timeline_parse(const char *file);
 
+/* The remedy if PREPARE TRANSACTION refuses a NOTIFY. That word appears in the server's message in every
+ * language. */
+#define PG_NOTIFY_REMEDY                                                                            \
+    "notify after the commit, or let your queue (Procrastinate, River, Graphile Worker) poll: see " \
+    "the manual's guide/jobs.md"
+
 /* The answers of pg_xact_status() */
 
 enum pg_xact {

@@ -77,7 +77,7 @@ TEST(test_temporary_table)
 
 TEST(test_notify)
 {
-    refuse_after("NOTIFY news", "bank_b|NOTIFY");
+    refuse_after("NOTIFY news", "bank_b|NOTIFY|Procrastinate, River, Graphile Worker|jobs.md");
 }
 
 TEST(test_listen)
