@@ -1,4 +1,5 @@
 /** Moves the ORMs' hooks from the end of their savepoint to the end of the real transaction. */
+import { inspect } from 'node:util';
 import { refuseHookIfJoined } from '../core/hooks';
 import type { Patches } from '../core/patches';
 import { findOwner } from '../drivers/lending';
@@ -28,24 +29,45 @@ export function deferSequelizeHooks(patches: Patches, prototype: SequelizeTransa
   sequelizePrototypes.add(prototype);
 }
 
-export interface Subscriber {
-  afterTransactionCommit?: unknown;
-  afterTransactionRollback?: unknown;
-}
+const CHANGES = ['Insert', 'Update', 'Remove', 'SoftRemove', 'Recover'] as const;
+
+type Change = (typeof CHANGES)[number];
+
+export type Subscriber = Partial<Record<`afterTransaction${'Commit' | 'Rollback'}` | `${'before' | 'after'}${Change}`, unknown>>;
 
 export interface QueryRunner {
   data: unknown;
   isReleased: boolean;
   isTransactionActive: boolean;
   databaseConnection?: object;
-  broadcaster: { broadcast: (event: string, ...args: unknown[]) => Promise<void> };
+  broadcaster: { broadcast: (event: string, ...args: unknown[]) => Promise<void> } &
+    Record<`broadcast${'Before' | 'After'}${Change}Event`, (...args: unknown[]) => void>;
   connect: () => Promise<unknown>;
   release: () => Promise<void>;
   startTransaction: (...args: unknown[]) => Promise<void>;
 }
 
-const HOW_TO_SUBSCRIBE = "a query runner of TypeORM has rolled back after a commit of its own, and its subscribers would hear of the " +
-  'rollback first. Use one runner for each transaction';
+const HOW_TO_SUBSCRIBE = 'a query runner of TypeORM has rolled back after a commit of its own, and its subscribers could take the ' +
+  'undone changes for a part of that commit. Use one runner for each transaction';
+
+const hearsBothEnds = (subscriber: Subscriber) => subscriber.afterTransactionCommit && subscriber.afterTransactionRollback;
+
+/** Returns a function whose result changes whenever a subscriber may have collected something for the runner's next commit. */
+function watchCollecting(patches: Patches, runner: QueryRunner, subscribers: Subscriber[]): () => string {
+  let eventCount = 0;
+  const count = (name: Exclude<keyof QueryRunner['broadcaster'], 'broadcast'>) => {
+    const broadcast = patches.bind(runner.broadcaster, name);
+    patches.replace(runner.broadcaster, name, (...args) => {
+      eventCount++;
+      broadcast(...args);
+    });
+  };
+  for (const change of CHANGES) {
+    if (subscribers.some(each => each[`before${change}`] && hearsBothEnds(each))) count(`broadcastBefore${change}Event`);
+    if (subscribers.some(each => each[`after${change}`])) count(`broadcastAfter${change}Event`);
+  }
+  return () => `${eventCount} ${inspect(runner.data)}`;
+}
 
 /**
  * Runs `work` with the same runner on a new connection, because a subscriber may key its state by the runner, and run queries with it.
@@ -64,24 +86,24 @@ async function reopen(runner: QueryRunner, data: unknown, work: () => Promise<vo
 
 export function deferTypeormHooks(patches: Patches, runner: QueryRunner, subscribers: Subscriber[]): void {
   const start = patches.bind(runner, 'startTransaction'), broadcast = patches.bind(runner.broadcaster, 'broadcast');
-  let deferredIn: Gate | undefined;
+  let deferredIn: Gate | undefined, readCollected: (() => string) | undefined, collectedAtStart: string | undefined;
   // Refuse at the transaction's start, because a subscriber hears of every commit.
   patches.replace(runner, 'startTransaction', async (...options) => {
     if (subscribers.some(each => each.afterTransactionCommit)) refuseHookIfJoined("TypeORM's afterTransactionCommit()");
+    if (deferredIn?.isOpen && !runner.isTransactionActive) collectedAtStart = (readCollected ??= watchCollecting(patches, runner, subscribers))();
     return start(...options);
   });
   patches.replace(runner.broadcaster, 'broadcast', (event, ...args) => {
     const isCommit = event === 'AfterTransactionCommit', isEnd = isCommit || event === 'AfterTransactionRollback';
     // TypeORM also reports the end of a nested transaction, while its runner is still active.
     const gate = isEnd && !runner.isTransactionActive ? findOwner(patches.read(runner, 'databaseConnection'))?.gate : undefined;
-    if (gate && !isCommit && gate === deferredIn && subscribers.some(each => each.afterTransactionCommit && each.afterTransactionRollback)) {
-      gate.forbidCommit(HOW_TO_SUBSCRIBE);
-    }
-    if (!gate || !isCommit) return broadcast(event, ...args);
+    // Defer a rollback only behind a deferred commit. If it came first, a subscriber would discard what it has collected for that commit.
+    if (!gate || !(isCommit || gate === deferredIn)) return broadcast(event, ...args);
+    if (!isCommit && readCollected?.() !== collectedAtStart) gate.forbidCommit(HOW_TO_SUBSCRIBE);
     const { data } = runner, defer = (end: string) => () => reopen(runner, data, () => broadcast(end));
     if (subscribers.some(each => each.afterTransactionCommit)) gate.history.addHook(defer(event));
     if (subscribers.some(each => each.afterTransactionRollback)) gate.history.rollbackHooks.push(defer('AfterTransactionRollback'));
-    deferredIn = gate;
+    if (subscribers.some(hearsBothEnds)) deferredIn = gate;
     return Promise.resolve();
   });
 }

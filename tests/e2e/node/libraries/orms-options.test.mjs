@@ -63,12 +63,24 @@ for (const bank of [bankA, bankM]) {
     assert.deepEqual(seen, [['rollback', 1, 'ann', 0], ['commit', 3, 'ann', 2], ['commit', 4, 'ann', 2], ['commit', 5, 'ann', 3]]);
   });
 
-  test(`${bank.driver}: a runner of TypeORM cannot report a rollback before its earlier commit`, async () => {
+  test(`${bank.driver}: one runner of TypeORM skips a duplicate, and its subscribers hear of each end in order`, async () => {
+    const { manager, seen } = await subscribe();
+    const load = async () => {
+      const runner = manager.dataSource.createQueryRunner();
+      for (const id of [1, 1, 2]) await runner.manager.transaction(its => its.insert('Note', { id })).catch(({ message }) => assert.match(message, /duplicate/i));
+      await runner.release();
+    };
+    await thenFail(load);
+    await client.transaction(load);
+    assert.deepEqual(seen.map(([end, , , rows]) => `${end} ${rows}`), ['rollback 0', 'rollback 0', 'rollback 0', 'commit 2', 'rollback 2', 'commit 2']);
+  });
+
+  test(`${bank.driver}: a runner of TypeORM cannot report undone changes with its earlier commit`, async () => {
     const runner = (await subscribe()).manager.dataSource.createQueryRunner();
-    await assert.rejects(client.transaction(async () => {
-      await runner.manager.save('Note', { id: 1 });
-      await assert.rejects(runner.manager.transaction(fail), failure);
-    }), /one runner for each transaction/);
+    for (const collect of [() => runner.manager.save('Note', { id: 2 }), async () => (runner.data.mails = ['welcome'])]) {
+      const undo = () => assert.rejects(runner.manager.transaction(() => collect().then(fail)), failure);
+      await assert.rejects(client.transaction(() => runner.manager.save('Note', { id: 1 }).then(undo)), /one runner for each transaction/);
+    }
     await client.transaction(() => assert.rejects(runner.manager.transaction(fail), failure));
     assert.deepEqual(await readNotes(bank), []);
     await runner.release();
