@@ -5,6 +5,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { UsageError } from '../errors';
 import type { Run } from '../rules/runs';
+import { warnOfBluebird } from './bluebird';
 import { share, shareWithAllVersions, VERSION } from './copies';
 import type { Transaction } from './transaction';
 
@@ -83,6 +84,7 @@ export function withTransaction<T>(transaction: Transaction | null, work: () => 
 export function findTransaction(what: string): Transaction | undefined {
   const { transaction } = readScope();
   if (!transaction) return undefined;
+  warnOfBluebird();
   transaction.gate.checkOpen(what);
   if (transaction.isNested) {
     throw new UsageError(
