@@ -1,4 +1,4 @@
-// The begin of a branch: its modes, and on a known connection of pg, the BEGIN that travels with the first statement.
+// The begin of a branch: its modes, its cost and its failures.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { attach, HazardError, HeuristicError, retry, UsageError } from 'assent';
@@ -28,14 +28,14 @@ test('the requests of a transaction on one database', async () => {
   const { pool } = await makeKnown(), other = await makeKnown(bankB);
   const unused = async t => void (await t.connect('bank_b', other.pool));
   for (const [count, work, options] of [
-    [0, t => t.connect('bank_a', pool)],
-    [3, () => pool.query(WRITE)],
-    [3, () => pool.query(WRITE), { isolation: 'serializable' }],
-    [3, t => unused(t).then(() => pool.query(WRITE))],
-    [5, () => inOrmTransaction(pool, WRITE)],
-    [2, () => pool.query(READ)],
-    [2, t => unused(t).then(() => pool.query({ name: 'read', text: READ }))],
-    [2, () => pool.query('SELECT $1::int', [1]), { readOnly: true, isolation: 'repeatable read' }],
+    [2, t => t.connect('bank_a', pool)],
+    [4, () => pool.query(WRITE)],
+    [5, () => pool.query(WRITE), { isolation: 'serializable' }],
+    [7, t => unused(t).then(() => pool.query(WRITE))],
+    [6, () => inOrmTransaction(pool, WRITE)],
+    [3, () => pool.query(READ)],
+    [7, t => unused(t).then(() => pool.query({ name: 'read', text: READ }))],
+    [4, () => pool.query('SELECT $1::int', [1]), { readOnly: true, isolation: 'repeatable read' }],
   ]) {
     assert.equal(await countRequests(() => client.transaction(work, options)), count, String(work));
   }
@@ -66,7 +66,7 @@ test("a first statement has the results and errors that it has in the driver's o
   }
 });
 
-test("a BEGIN or SAVEPOINT that travels with libtx's script has one result", async () => {
+test("a borrower's BEGIN or SAVEPOINT has one result", async () => {
   const { pool } = await makeKnown();
   for (const [open, close] of [['BEGIN', 'COMMIT'], ['SAVEPOINT s', 'RELEASE s']]) {
     for (const earlier of [[], [READ]]) {
@@ -106,17 +106,14 @@ test("a first statement is in the branch, also on the driver's own object", asyn
 });
 
 test("a tracer may rebuild libtx's requests", async () => {
-  for (const [count, rebuild] of [
-    [3, query => ({ ...query, text: `${query.text} /* traced */` })],
-    [4, ({ text, rowMode, types }) => ({ text, rowMode, types })],
-  ]) {
+  for (const rebuild of [query => ({ ...query, text: `${query.text} /* traced */` }), ({ text, rowMode, types }) => ({ text, rowMode, types })]) {
     const { pool } = await makeKnown(bankA, raw => {
       const query = raw.query.bind(raw);
       raw.query = (first, ...rest) => query(first.text ? rebuild(first) : first, ...rest);
       meter(raw);
     });
     await assertChange([bankA], ID, [1], () => client.transaction(() => pool.query(WRITE)));
-    assert.equal(await countRequests(() => client.transaction(() => pool.query(WRITE))), count);
+    assert.equal(await countRequests(() => client.transaction(() => pool.query(WRITE))), 4);
   }
 });
 
@@ -135,17 +132,15 @@ async function makeSpoiled() {
   return bank;
 }
 
-test('no statement runs after its BEGIN has failed', async () => {
-  for (const write of FIRST_WRITES) {
-    const { pool } = await makeSpoiled();
-    await assertChange([bankA], ID, [0], () => assert.rejects(client.transaction(async t => {
-      const connection = await t.connect('bank_a', pool);
-      await Promise.all([assert.rejects(write(connection), { code: '42601' }), assert.rejects(connection.query(WRITE))]);
-    }), { name: 'RolledBackError' }));
-  }
+test('no statement runs after its BEGIN has failed, and the transaction is rolled back', async () => {
+  const { pool } = await makeSpoiled();
+  await assertChange([bankA], ID, [0], () => assert.rejects(client.transaction(async () => {
+    await Promise.all([WRITE, WRITE].map(sql => assert.rejects(pool.query(sql), { sqlstate: '42601' })));
+    await assert.rejects(pool.query(WRITE));
+  }), { name: 'RolledBackError' }));
 });
 
-test("a statement gets the error of libtx's script before it, and the connection stays in its pool", async () => {
+test('after a failed first statement the connection stays in its pool', async () => {
   const { pool } = await makeKnown(), session = await bankA.value(bankA.session, pool);
   await assert.rejects(client.transaction(async () => {
     const connection = await pool.connect();
@@ -177,16 +172,32 @@ test("an end on the driver's own object is never reported as a rollback", async 
   }
 });
 
-test('a connection that turns out to be lost at its first statement allows a retry', async () => {
-  const { pool } = await makeKnown(), session = await bankA.value(bankA.session, pool);
-  let runs = 0;
-  await assertChange([bankA], ID, [1], () => retry(() => client.transaction(async t => {
-    const { connection: { stream } } = await connectRaw(t, { ...bankA, pool });
-    if (runs++ === 0) await bankA.admin.query(bankA.kill(session), void stream.pause());
-    await Promise.all([pool.query(WRITE), stream.resume()]);
-  })));
-  assert.equal(runs, 2);
-});
+for (const bank of [bankA, bankM]) {
+  test(`${bank.driver}: a connection that was lost while idle allows a retry, whatever comes first`, async () => {
+    const pool = attach(bank.resource, bank.makePool({}, 1)), setting = bank === bankA ? 'SET LOCAL lock_timeout = 0' : 'SET @a = 1';
+    for (const [first, options] of [[READ], [add(ID, 0)], [setting], ['SAVEPOINT s'], [READ, { isolation: 'serializable' }], [READ, { readOnly: true }]]) {
+      let stream, runs = 0;
+      pool.once('acquire', raw => ({ stream } = raw.connection ?? raw));
+      const session = await client.transaction(() => bank.value(bank.session, pool));
+      stream.write = () => void bank.admin.query(bank.kill(session)); // End the session only now, so that the pool cannot notice first.
+      await retry(() => client.transaction(() => (runs++, pool.query(first)), options));
+      assert.equal(runs, 2, first);
+    }
+  });
+
+  test(`${bank.driver}: the modes of a branch without statements end with it`, async () => {
+    const pool = bank.makePool({}, 1), options = { isolation: bank === bankA ? 'serializable' : 'read committed', readOnly: true };
+    for (let round = 0; round < 3; round++) {
+      await client.transaction(t => t.connect(bank.resource, pool), options);
+      await pool.query('BEGIN');
+      const before = await bank.value(READ, pool);
+      await bank.admin.query(WRITE);
+      assert.equal((await bank.value(READ, pool)) - before, bank === bankA ? 1 : 0);
+      await pool.query(WRITE);
+      await pool.query('ROLLBACK');
+    }
+  });
+}
 
 for (const [kind, each] of Object.entries({ real: client, testing: new TestingClient() })) {
   for (const bank of [bankA, bankM]) {

@@ -1,9 +1,9 @@
 // Counts the requests that PostgreSQL answers.
 let answers = 0;
 
-/** Takes a client of pg. The event `message` also shows the answers that Assent keeps from the driver. */
+/** Takes a client of pg. */
 export function meter(raw) {
-  raw.connection.on('message', ({ name }) => (answers += name === 'readyForQuery'));
+  raw.connection.on('readyForQuery', () => answers++);
 }
 
 /** Returns the least count of several runs, because libtx learns about a connection, and refreshes that. */

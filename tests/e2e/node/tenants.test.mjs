@@ -13,7 +13,10 @@ const LOOK = {
 await bankA.admin.query('DROP ROLE IF EXISTS tenant; CREATE ROLE tenant; GRANT tenant TO app');
 await bankB.pool.query('CREATE TABLE IF NOT EXISTS visits ()');
 
-/** A step names a connection, and then has SQL, `?` for a look at the tenant, `release` or `close`. Returns what the looks have seen. */
+/**
+ * A step names a connection, and then has SQL, `?` for a look at the tenant, `release` or `close`. Returns what the looks have seen.
+ * The SQL's parameters follow it, each after ` | `.
+ */
 async function play(bank, pool, steps) {
   const connections = new Map(), seen = [];
   for (const [, name, step] of steps.map(each => /(\w) (.*)/s.exec(each))) {
@@ -24,7 +27,8 @@ async function play(bank, pool, steps) {
       if (step === 'close' && bank === bankM) connection.destroy();
       else connection.release(step === 'close');
     } else {
-      const result = await connection.query(step === '?' ? LOOK[bank.driver] : step).catch(error => assert.match(error.message, /nonsense/));
+      const [sql, ...values] = step === '?' ? [LOOK[bank.driver]] : step.split(' | ');
+      const result = await connection.query(sql, values).catch(error => assert.match(error.message, /nonsense/));
       if (step === '?') seen.push((result.rows ?? result[0])[0].tenant);
     }
   }
@@ -45,6 +49,7 @@ function compare(bank, name, steps) {
 for (const sql of [
   'SET LOCAL search_path TO "it\'s\\", one', "/* tenant */ set local schema 'one'", 'SET LOCAL ROLE tenant', "SET LOCAL app.tenant = 'one'",
   "SELECT set_config('app.tenant', lower('ONE'), TRUE), set_config('role', 'tenant', true);\n  SET LOCAL \"search_path\" = one",
+  'SELECT set_config($1, $2, true) | search_path | one', 'SELECT set_config($1::text, $2, $3) | app.tenant | one | true',
 ]) {
   compare(bankA, `the borrower's COMMIT ends ${JSON.stringify(sql)}`, ['a BEGIN', `a ${sql}`, 'a ?', 'b ?', 'a ?', 'a COMMIT', 'a ?', 'b ?']);
 }
@@ -52,6 +57,12 @@ for (const sql of [
 compare(bankA, 'transactions that overlap keep their tenants', [
   'a BEGIN', 'a SET LOCAL search_path = one', 'b BEGIN', 'b ?', 'b SET LOCAL search_path = two', 'a ?', 'b ?', 'b COMMIT', 'a ?', 'a COMMIT', 'a ?',
 ]);
+
+for (const end of ['COMMIT', 'ROLLBACK']) {
+  compare(bankA, `${end} returns from a local tenant to the connection's own`, [
+    'a SET search_path = one', 'a BEGIN', 'a SET LOCAL search_path = two', 'a SET LOCAL search_path = three', 'a ?', `a ${end}`, 'a ?', 'b ?', 'a ?', 'a RESET ALL',
+  ]);
+}
 
 compare(bankA, 'a rollback restores the tenant, also after an error', [
   'a BEGIN', 'a SET LOCAL search_path = one', 'a SAVEPOINT s', 'a SET LOCAL search_path = two', 'a ROLLBACK TO s', 'a ?',

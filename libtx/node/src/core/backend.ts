@@ -45,9 +45,8 @@ export interface Backend {
 /** One transaction in a backend. It gets only one asynchronous call at a time. */
 export interface BackendTransaction {
   begin(name: string | undefined): Promise<void>;
-  /** The caller sets the isolation level, unless the link can defer its BEGIN and the backend has `defersBegin`. */
+  /** The caller sets the isolation level. */
   enlist(resource: string, link: Link, modes: Modes): Promise<void>;
-  readonly defersBegin?: boolean;
   /** Whether a branch is a transaction of its own, which can have an isolation level. */
   readonly canIsolate: boolean;
   /** With `watch`, the agent finds out whether the statement writes. */

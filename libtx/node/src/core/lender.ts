@@ -95,9 +95,9 @@ export class Lender {
     if (this.#unused.size > 0) this.#gate.forbidCommit(`a connection to ${resource} was taken, but neither used nor released. Await its work`);
   }
 
-  #submit(borrower: Borrower, { what, sql, send, readStream, screen }: Statement): Promise<unknown> {
+  #submit(borrower: Borrower, { what, sql, values, send, readStream, screen }: Statement): Promise<unknown> {
     const statement: Statement = {
-      what, sql, readStream, isSent: false,
+      what, sql, values, readStream, isSent: false,
       send(replacement) {
         statement.isSent = true;
         return send(replacement);
@@ -171,7 +171,7 @@ export class Lender {
       const run = () => (borrower === this.#owner ? this.#sharing.pass(borrower, statement) : this.#sharing.run(borrower, statement, request));
       const after = (step: Promise<void> | undefined, next: () => Promise<unknown>) =>
         (step ? step.then(() => (this.#gate.checkOpen(statement.what), next())) : next());
-      const result = after(this.#tenants.prepare(borrower, statement.what, statement.sql, request), () =>
+      const result = after(this.#tenants.prepare(borrower, statement, request), () =>
         after(job.hasWaited ? this.#sharing.renew(borrower, statement.what) : undefined, run));
       result.then(value => finish(job.resolve, value), fail);
     } catch (error) {

@@ -88,16 +88,9 @@ export abstract class Link implements Session {
     return false;
   }
 
-  /** Whether `deferBegin()` works now. */
-  get canDeferBegin(): boolean {
-    return false;
-  }
-
-  /** Sends `begin` with the first statement, and passes each one to `announce`. The script that this returns precedes the statement. */
-  deferBegin?(begin: string, announce: (sql: string | undefined) => string | undefined): void;
   /** Returns a promise if `seal()` must wait for statements on the driver's own connection object. */
   awaitQuiet?(): Promise<void> | undefined;
-  /** After `deferBegin()`, keeps the application's statements from the server until `release()`. */
+  /** Refuses statements on the driver's own connection object until `release()`. */
   seal?(): void;
 
   get awaitsReply(): boolean {

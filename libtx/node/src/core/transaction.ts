@@ -130,7 +130,10 @@ export class Transaction {
 
   /** @internal Returns one more connection on the branch, for an attached pool. */
   borrow(what: string, resource: string, source: LinkSource): Promise<object> {
-    return this.#guard.track(what, undefined, () => this.#findLender(what, resource, source).then(lender => lender.lend()));
+    return this.#guard.track(what, undefined, () => this.#findLender(what, resource, source).then(lender => lender.lend(), (error: unknown) => {
+      if (error instanceof AssentError) this.#gate.noteFailedBegin(error);
+      throw error;
+    }));
   }
 
   /** @internal Notes that an attached pool has refused a connection, and so a statement that nobody has seen. */
@@ -198,7 +201,7 @@ export class Transaction {
   /** Enlists the link and sets its isolation level: before the begin for MariaDB and MySQL, and after it for PostgreSQL. */
   #beginBranch(resource: string, link: Link): Promise<void> {
     const { isolation } = this.#modes, enlist = () => this.#backend.enlist(resource, link, this.#modes);
-    if (!isolation || !this.#backend.canIsolate || (this.#backend.defersBegin && link.canDeferBegin)) return enlist();
+    if (!isolation || !this.#backend.canIsolate) return enlist();
     const sql = setIsolation(isolation);
     const isolate = () => new Promise<void>((resolve, reject) => link.run(sql, ({ kind, text, sqlstate, number }) => {
       if (kind === OK) return resolve();

@@ -12,7 +12,7 @@ import { Occupancy } from '../rules/pools';
 import { OutsideSession } from '../rules/runs';
 import type { Dialect } from '../rules/sql';
 import { findMysqlLink, mysqlPatches, refusesWaiters } from './mysql2';
-import { findPgLink, pgPatches } from './pg';
+import { failPgQuery, findPgLink, pgPatches } from './pg';
 
 /** A pool. Its connections are pg's `Client`, or mysql2's connection of the callback interface. */
 export interface Lessor<Raw extends object = object> extends Home<Raw> {
@@ -33,7 +33,6 @@ interface Query {
   cursor?: { text?: string };
   /** mysql2's prepared statements go straight to its queue of commands. */
   statement?: { query?: string };
-  submit?: unknown;
 }
 
 /** For each driver's connection with a fence: its state, if code outside of any transaction has taken it last. */
@@ -96,13 +95,11 @@ export function raiseFence<Raw extends object>(raw: Raw, source: Source<Raw>): R
           fence.outside.noteOutside(readText(query), runs);
         }
       } catch (error) {
+        if (isPg) return failPgQuery(args, error as Error);
         const callback = findCallback(args);
-        if (callback) {
-          process.nextTick(callback, error);
-          return isPg ? undefined : new EventEmitter(); // mysql2 returns its command.
-        }
-        if (isPg && !query?.submit) return Promise.reject(error as Error);
-        throw error;
+        if (!callback) throw error;
+        process.nextTick(callback, error);
+        return new EventEmitter(); // mysql2 returns its command.
       }
       return method.apply(this, args);
     });

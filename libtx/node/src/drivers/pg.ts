@@ -10,7 +10,6 @@ import { Patches } from '../core/patches';
 import { UsageError } from '../errors';
 import { READ_ONLY_SQLSTATES } from '../rules/facts';
 import type { Fault } from '../rules/gate';
-import { type Announce, type PgConnection, Tap } from './pg-tap';
 
 interface ServerMessage {
   message: string;
@@ -25,11 +24,13 @@ interface PgClient {
   secretKey: number;
   readyForQuery?: boolean;
   pipeline?: boolean;
-  connection: PgConnection & {
+  connection: {
+    emit: (...event: unknown[]) => boolean;
+    query(text: string): void;
     on(event: 'readyForQuery', listener: (message: { status: string }) => void): void;
     on(event: 'commandComplete', listener: (message: { text: string }) => void): void;
   };
-  query(...args: unknown[]): unknown;
+  query: (...args: unknown[]) => unknown;
   escapeIdentifier(text: string): string;
   escapeLiteral(text: string): string;
   on(event: 'error' | 'notice' | 'drain', listener: (message: ServerMessage) => void): void;
@@ -39,6 +40,7 @@ interface PgClient {
 interface Submittable extends Partial<Pick<Duplex, 'destroyed' | 'readableEnded' | 'writableEnded'>> {
   submit: unknown;
   text?: string;
+  values?: unknown;
   callback?: Callback;
   cursor?: Submittable;
   state?: string;
@@ -72,6 +74,10 @@ interface OwnQuery {
   callback: (error: unknown, result?: Rows) => void;
 }
 
+function submit(this: OwnQuery, connection: PgClient['connection']): void {
+  connection.query(this.text);
+}
+
 function keepRow(this: OwnQuery, { fields }: { fields: (string | null)[] }): void {
   this.result.rows.push(fields);
 }
@@ -90,11 +96,23 @@ function ignore(): void {}
  * Returns one of Assent's own requests, which costs much less than pg's `Query`. It has no prototype of its own, because a tracer
  * may copy it to add a comment.
  */
-function makeOwnQuery(text: string, submit: (this: OwnQuery) => void): object {
+function makeOwnQuery(text: string): object {
   return {
     text, rowMode: 'array', types: AS_TEXT, result: { rows: [] }, callback: undefined, submit,
     handleDataRow: keepRow, handleError: reportError, handleReadyForQuery: reportResult, handleRowDescription: ignore, handleCommandComplete: ignore,
   };
+}
+
+/** Fails a call of `client.query()` in the way that its arguments ask for. */
+export function failPgQuery(args: unknown[], error: Error): Promise<never> | undefined {
+  const callback = findCallback(args);
+  if (callback) return void process.nextTick(callback, error);
+  if ((args[0] as Submittable | undefined)?.submit) throw error;
+  return Promise.reject(error);
+}
+
+function refuseLateQuery(...args: unknown[]): unknown {
+  return failPgQuery(args, new UsageError('query(): the transaction is over. Await all its work inside its function'));
 }
 
 class PgLink extends Link {
@@ -114,19 +132,14 @@ class PgLink extends Link {
   readonly #unclaimedTags: string[] = [];
   #hasReplied = false;
   #hasSeenTag = false;
-  readonly #tap: Tap;
-  readonly #submitOwn: (this: OwnQuery) => void;
+  /** The client's `query()`, while `seal()` has replaced it. */
+  #sealed?: { query: PgClient['query']; isInherited: boolean };
   #onQuiet?: () => void;
 
   constructor(readonly raw: PgClient) {
     super();
     const client = raw, connection = pgPatches.read(raw, 'connection'), emit = pgPatches.bind(connection, 'emit');
-    const tap = (this.#tap = new Tap(connection, pgPatches, () => (this.isBroken = true)));
-    this.#submitOwn = function () {
-      tap.sendOwn(this.text);
-    };
-    pgPatches.replace(connection, 'emit', (...event) =>
-      this.#tap.admit(event[0], event[1]) && (this.#scope ? inScope(this.#scope, () => emit(...event)) : emit(...event)));
+    pgPatches.replace(connection, 'emit', (...event) => (this.#scope ? inScope(this.#scope, () => emit(...event)) : emit(...event)));
     client.on('notice', notice => {
       if (this.tracesNotify && /^Async_(Notify|Listen)\(/.test(notice.message)) this.hasNotified = true;
       if (this.tracesNotify && (notice.severity === 'DEBUG' || notice.severity === 'LOG')) return;
@@ -160,7 +173,6 @@ class PgLink extends Link {
   }
 
   #report(tag: string | undefined, status?: string): void {
-    if (this.#tap.awaitsBegin) return;
     this.onResult?.(tag, status);
     if (tag === 'COMMIT' || status === 'I') this.gate?.noteEscape(this);
   }
@@ -169,25 +181,24 @@ class PgLink extends Link {
     return this.#status === 'I' && this.raw.readyForQuery === true && !this.raw.pipeline;
   }
 
-  override get canDeferBegin(): boolean {
-    return this.isIdle && this.#tap.hasFired && this.#hasSeenTag && !this.isBroken && this.raw.connection.stream.writable;
-  }
-
-  override deferBegin(begin: string, announce: Announce): void {
-    this.#tap.start(begin, announce);
-  }
-
   override awaitQuiet(): Promise<void> | undefined {
-    if (!this.#tap.isWatching || this.raw.readyForQuery || this.isBroken) return undefined;
+    if (this.raw.readyForQuery || this.isBroken) return undefined;
     return new Promise(resolve => (this.#onQuiet = resolve));
   }
 
   override seal(): void {
-    this.#tap.seal();
+    this.#sealed ??= { query: this.raw.query, isInherited: !Object.hasOwn(this.raw, 'query') };
+    this.raw.query = refuseLateQuery;
+  }
+
+  #unseal(): void {
+    if (this.#sealed?.isInherited) Reflect.deleteProperty(this.raw, 'query');
+    else if (this.#sealed) this.raw.query = this.#sealed.query;
+    this.#sealed = undefined;
   }
 
   wrap(channel: Channel): object {
-    // The first branch's BEGIN must have shown a tag by now.
+    // The branch's BEGIN must have shown a tag by now.
     pgPatches.checkFired("the events of a client's connection", this.#hasSeenTag);
     const connection = Object.create(this.#refusals) as EventEmitter & Record<string, unknown>;
     connection.query = (...args: unknown[]) => this.#query(channel, args);
@@ -210,6 +221,7 @@ class PgLink extends Link {
     const result = channel.submit({
       what: 'query()',
       sql: typeof query === 'string' ? query : (config.text ?? ''),
+      values: values ?? config.values,
       screen: () => this.source.screen?.(query),
       send: replacement => (replacement ? this.raw.query(replacement) : this.raw.query(query, values)) as Promise<unknown>,
     });
@@ -237,11 +249,10 @@ class PgLink extends Link {
         resolve(undefined);
       });
       this.#scope = scope;
-      this.#tap.expectsBatch ||= !cursor.text;
       this.raw.query(query);
       isSent = true;
     });
-    channel.submit({ what: 'query()', sql: cursor.text ?? '', send, readStream: () => readStreamState(cursor) })
+    channel.submit({ what: 'query()', sql: cursor.text ?? '', values: cursor.values, send, readStream: () => readStreamState(cursor) })
       .catch(error => isSent || callBack(() => handleError.call(query, error, this.raw.connection)));
     return query;
   }
@@ -253,7 +264,7 @@ class PgLink extends Link {
 
   override release(): void {
     this.#scope = this.#onQuiet = undefined;
-    this.#tap.stop();
+    this.#unseal();
     this.#listeners = new Map(); // Replace the map, because after clear() V8 would keep the entries until a full collection.
     super.release();
   }
@@ -267,8 +278,8 @@ class PgLink extends Link {
   protected send(text: string, onReply: (reply: Reply) => void): void {
     this.#hasWarned = false;
     // Let pg build the query in a pipeline, which takes only its own class.
-    const query = this.raw.pipeline ? { text, rowMode: 'array', types: AS_TEXT } : makeOwnQuery(text, this.#submitOwn);
-    this.raw.query(query, (error: ServerMessage | null, results: Rows | Rows[]) => {
+    const query = this.raw.pipeline ? { text, rowMode: 'array', types: AS_TEXT } : makeOwnQuery(text);
+    (this.#sealed ?? this.raw).query.call(this.raw, query, (error: ServerMessage | null, results: Rows | Rows[]) => {
       const warned = this.#hasWarned;
       this.#hasReplied = true;
       if (error && this.classify(error) === 'read-only') this.isUnfit = true;

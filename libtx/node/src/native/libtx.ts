@@ -2,7 +2,7 @@
 import { addon, type Done, type Handle, setUpAddon } from './addon';
 import type { Backend, BackendCall, BackendLock, BackendTransaction, EndSpan, JoinRequest, LockRequest, Outcome } from '../core/backend';
 import { isFinal, type Refusal } from '../rules/causes';
-import { makeBegin, type Modes } from '../rules/isolation';
+import type { Modes } from '../rules/isolation';
 import type { Wrote } from '../rules/savepoints';
 import { type AssentError, InDoubtError, LockedError, UsageError } from '../errors';
 import type { Link } from '../core/link';
@@ -131,7 +131,6 @@ class LibtxLock implements BackendLock {
 
 class LibtxTransaction implements BackendTransaction {
   readonly canIsolate = true;
-  readonly defersBegin = true;
   readonly owner = new Owner();
   readonly #txn: Handle<'txn'>;
   /** By the number in libtx's requests. A link that libtx has given up is no longer here. */
@@ -187,10 +186,9 @@ class LibtxTransaction implements BackendTransaction {
   }
 
   enlist(resource: string, link: Link, modes: Modes): Promise<void> {
-    const { number, handle, onResult, onStatement } = findConn(link), defers = link.canDeferBegin;
-    const flags = defers || link.dialect === 'mysql' ? TXN_ANNOUNCED : link.isIdle ? TXN_IDLE : 0;
+    const { number, handle, onResult, onStatement } = findConn(link);
+    const flags = link.dialect === 'mysql' ? TXN_ANNOUNCED : link.isIdle ? TXN_IDLE : 0;
     addon.enlist(this.#txn, resource, handle, flags | (modes.readOnly ? TXN_READ_ONLY : 0));
-    if (defers) link.deferBegin!(makeBegin(modes), onStatement);
     this.#links.set(number, link);
     link.onResult = onResult;
     return this.#run().then(() => void (link.onStatement = onStatement));

@@ -160,6 +160,11 @@ export class Gate {
     this.mayAbstain = mayAbstain && !isTemporary;
   }
 
+  /** Notes that a borrower's branch has not begun. It keeps a temporary error for `retry()`, because an ORM may replace it. */
+  noteFailedBegin(error: AssentError): void {
+    if (error.retryable && this.isOpen) [this.temporaryError, this.#failed] = [error, undefined];
+  }
+
   /** Notes a statement as the program has written it. */
   noteSubmitted(session: Session, sql: string): void {
     this.mayAbstain &&= !mayWrite(sql, session.dialect);

@@ -30,11 +30,6 @@ export function setIsolation(isolation: Isolation): string {
   return `SET TRANSACTION ISOLATION LEVEL ${isolation.toUpperCase()}`;
 }
 
-/** For PostgreSQL. */
-export function makeBegin({ isolation, readOnly }: Modes): string {
-  return `BEGIN${isolation ? ` ISOLATION LEVEL ${isolation.toUpperCase()}` : ''}${readOnly ? ' READ ONLY' : ''}`;
-}
-
 /** Refuses the modes of a BEGIN or SET TRANSACTION, unless the transaction satisfies them already. */
 export async function checkModes(modes: string, isReadOnly: boolean, readLevel: () => Promise<string>): Promise<void> {
   const other = modes.replace(LEVEL_MODE, '').replace(isReadOnly ? /read only|not deferrable/g : /read write|not deferrable/g, '').trim();

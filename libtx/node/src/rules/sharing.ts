@@ -17,6 +17,8 @@ import { changesRows, findControls, isRead, locksRows, mayHideLocks, readShape, 
 export interface Query {
   readonly what: string;
   readonly sql: string;
+  /** PostgreSQL: the values of the parameters. */
+  readonly values?: unknown;
   /** Hands the call to the driver, or sends `replacement` in its place. */
   readonly send: (replacement?: string) => Promise<unknown>;
 }

@@ -215,10 +215,10 @@ export function changesSession(text: string, dialect: Dialect): boolean {
 }
 
 /** Returns the settings for tenants that the text changes: the database, or PostgreSQL's schemas, role and custom parameters. */
-export function findTenantSettings(text: string, dialect: Dialect): TenantSetting[] {
+export function findTenantSettings(text: string, dialect: Dialect, values?: unknown): TenantSetting[] {
   if (!/set_config|(^|[;/\n])[ \t]*(set|use)\b/i.test(text)) return [];
   if (dialect === 'mysql') return readHeads(text, dialect).some(([verb]) => verb === 'use') ? [{ name: 'database', isLocal: false }] : [];
-  const tokens = [...readTokens(text, dialect)];
+  const tokens = fillParameters([...readTokens(text, dialect)], Array.isArray(values) ? values : []);
   return tokens.flatMap((token, i) => {
     const isSet = token === 'set' && (i === 0 || tokens[i - 1] === ';'), isCall = token === 'set_config' && tokens[i + 1] === '(';
     if (!isSet && !isCall) return [];
@@ -228,6 +228,15 @@ export function findTenantSettings(text: string, dialect: Dialect): TenantSettin
     const name = tokens.slice(start, end).join('').replace(/['"]/g, '').toLowerCase().replace(/^schema$/, 'search_path');
     const isLocal = isSet ? tokens[i + 1] === 'local' : /^(true|'(t|true|on)')$/.test(findLastArgument(tokens, start));
     return /^(search_path|role|\w+(\.\w+)+)$/.test(name) ? [{ name, isLocal }] : [];
+  });
+}
+
+/** Replaces each of PostgreSQL's parameters with its value in quotes, or with empty ones unless that is a text or boolean. */
+function fillParameters(tokens: string[], values: unknown[]): string[] {
+  return tokens.flatMap((token, i) => {
+    if (tokens[i - 1] !== '$') return token === '$' ? [] : token;
+    const value = values[Number(token) - 1];
+    return `'${typeof value === 'string' || typeof value === 'boolean' ? value : ''}'`;
   });
 }
 

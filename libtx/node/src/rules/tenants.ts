@@ -5,13 +5,15 @@
  * saves the values that the connection shows, and sets those that the sender expects.
  */
 import type { Session } from './savepoints';
-import type { Borrower, Wire } from './sharing';
+import type { Borrower, Query, Wire } from './sharing';
 import { type Dialect, findTenantSettings, type Request, type TenantSetting } from './sql';
 
 interface Slot {
   /** It is out of date while the connection shows this slot. */
   value?: string | null;
   isLocal?: boolean;
+  /** The borrower's lasting slot, which a local one hides until its transaction ends. */
+  readonly hidden?: Slot;
 }
 
 interface Setting {
@@ -24,6 +26,7 @@ interface Setting {
 }
 
 const findSlot = ({ own, shared }: Setting, borrower: Borrower) => own.get(borrower) ?? shared;
+const canReuse = (own: Slot | undefined, isLocal: boolean) => own && (own.isLocal || !isLocal);
 const quote = (text: Slot['value']) => (text == null ? 'NULL' : `E'${text.replace(/['\\]/g, '$&$&')}'`);
 
 function makeRead(settings: Setting[], dialect: Dialect): string {
@@ -48,10 +51,10 @@ export class Tenants {
   constructor(readonly session: Session, readonly wire: Wire, readonly owner: Borrower) {}
 
   /** Gives the connection this borrower's settings before a statement. If it returns a promise, the statement must wait for that. */
-  prepare(borrower: Borrower, what: string, sql: string, request: Request | undefined): Promise<void> | undefined {
+  prepare(borrower: Borrower, { what, sql, values }: Query, request: Request | undefined): Promise<void> | undefined {
     if (request?.kind === 'release' || request?.kind === 'undo') return void this.#noteEnd(borrower, request.kind, request.savepoint);
     // Leave a SET LOCAL outside of a borrower's transaction alone, because it can only be meant for the whole transaction.
-    const found = borrower === this.owner ? [] : findTenantSettings(sql, this.session.dialect);
+    const found = borrower === this.owner ? [] : findTenantSettings(sql, this.session.dialect, values);
     const changes = found.filter(({ isLocal }) => !isLocal || borrower.marks?.has(undefined));
     if (changes.length === 0 && this.#settings.size === 0) return undefined;
     for (const { name } of changes) {
@@ -63,7 +66,8 @@ export class Tenants {
   }
 
   async #switch(borrower: Borrower, what: string, wrong: Setting[], changes: TenantSetting[]): Promise<void> {
-    const { dialect } = this.session, claimed = changes.map(({ name }) => this.#settings.get(name)!).filter(({ own }) => !own.has(borrower));
+    const { dialect } = this.session, find = ({ name }: TenantSetting) => this.#settings.get(name)!;
+    const claimed = changes.filter(change => !canReuse(find(change).own.get(borrower), change.isLocal)).map(find);
     const unsaved = [...new Set([...wrong, ...claimed])].filter(({ shown }) => shown), slots = unsaved.map(({ shown }) => shown!);
     const values = unsaved.length > 0 ? await this.wire.send(what, makeRead(unsaved, dialect)) : [];
     slots.forEach((slot, i) => (slot.value = values[i]));
@@ -71,7 +75,7 @@ export class Tenants {
     if (write) await this.wire.send(what, write);
     wrong.forEach((each, i) => (each.shown = targets[i]));
     for (const { name, isLocal } of changes) {
-      const setting = this.#settings.get(name)!, slot = setting.own.get(borrower) ?? { isLocal };
+      const setting = this.#settings.get(name)!, own = setting.own.get(borrower), slot = canReuse(own, isLocal) ? own! : { isLocal, hidden: own };
       slot.isLocal &&= isLocal;
       setting.own.set(borrower, (setting.shown = slot));
     }
@@ -101,7 +105,9 @@ export class Tenants {
   }
 
   #drop(setting: Setting, borrower: Borrower): void {
-    if (setting.shown === setting.own.get(borrower)) setting.shown = undefined;
-    setting.own.delete(borrower);
+    const slot = setting.own.get(borrower)!;
+    if (setting.shown === slot) setting.shown = undefined;
+    if (slot.hidden) setting.own.set(borrower, slot.hidden);
+    else setting.own.delete(borrower);
   }
 }

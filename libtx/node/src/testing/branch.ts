@@ -3,7 +3,6 @@ import { randomUUID } from 'node:crypto';
 import { isTemporary } from '../rules/causes';
 import { type AssentError, HazardError, HeuristicError, RolledBackError, StatementError, UsageError } from '../errors';
 import { ERROR, type Link, LOST, OK, type Reply } from '../core/link';
-import { makeBegin } from '../rules/isolation';
 import { announcesWrite } from '../rules/sql';
 
 const READ_MARK = "SELECT current_setting('assent.testing', true)";
@@ -55,7 +54,7 @@ function makeScript(dialect: Link['dialect'], join: boolean, readOnly: boolean, 
   }
   // Only a commit keeps the first value.
   return {
-    begin: [`${makeBegin({ readOnly })}; SET assent.testing = ${mark}_kept; SET LOCAL assent.testing = ${mark}; ${TRACE_NOTIFY}`],
+    begin: [`BEGIN${readOnly ? ' READ ONLY' : ''}; SET assent.testing = ${mark}_kept; SET LOCAL assent.testing = ${mark}; ${TRACE_NOTIFY}`],
     vote: [`SET CONSTRAINTS ALL IMMEDIATE; ${READ_MARK}`],
     commit: ['COMMIT'],
     rollBack: [`ROLLBACK; ${READ_MARK}`],

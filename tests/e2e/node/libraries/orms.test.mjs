@@ -1,5 +1,6 @@
 // One table of scenarios, which each ORM runs on each kind of database.
 import assert from 'node:assert/strict';
+import { Socket } from 'node:net';
 import { test } from 'node:test';
 import { inspect } from 'node:util';
 import { afterCommit, attach, outside, retry } from 'assent';
@@ -168,6 +169,21 @@ const SCENARIOS = {
     })));
     await Promise.all([cross(1, 2), cross(2, 1)]);
     return [1, 2, 3];
+  },
+
+  async 'retry() gets past a connection that is lost when its branch begins'(db) {
+    const { write } = Socket.prototype;
+    for (const work of [() => db.insert(1), () => db.transaction(tx => tx.insert(2))]) {
+      let runs = 0;
+      Socket.prototype.write = function (...args) {
+        if (!/BEGIN|XA START/.test(args[0])) return write.apply(this, args);
+        Socket.prototype.write = write;
+        return !this.destroy();
+      };
+      await retry(() => client.transaction(() => (runs++, work())));
+      assert.equal(runs, 2);
+    }
+    return [1, 2];
   },
 
   async 'retry() repeats the victim among transactions that wait for its pool and another one'(db) {

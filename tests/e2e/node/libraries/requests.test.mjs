@@ -27,6 +27,6 @@ for (const name of listOrms(bankA)) {
       counts.push(await countRequests(() => client.transaction(work, options)));
     }
     // Here Prisma 8 reads with cursors, and puts each one in a transaction of its own.
-    assert.deepEqual(counts, name === 'Prisma 8' ? [6, 6, 5, 5] : [3, 5, 2, 2]);
+    assert.deepEqual(counts, name === 'Prisma 8' ? [7, 7, 6, 6] : [4, 6, 3, 3]);
   });
 }
