@@ -308,8 +308,9 @@ static int mariadb_check_enlisted(const struct txn *t, const MYSQL *conn, struct
         const struct mariadb_link *l = t->branches[i]->link;
 
         if (t->branches[i]->driver == &mariadb_driver && l->conn == conn)
-            return err_set(e, TX_EINVAL, "the connection is enlisted already, for %s",
-                           t->branches[i]->resource);
+            return err_set(e, TX_EINVAL, "the connection is enlisted already, for %s%s",
+                           t->branches[i]->resource,
+                           l->branch.facts.allows_undo ? " and with TXN_CHECKS_ERRORS" : "");
     }
     return TX_OK;
 }

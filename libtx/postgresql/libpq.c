@@ -520,8 +520,12 @@ static const struct branch_driver pg_driver = {
 
 int pg_check_free(const PGconn *conn, struct tx_error *e)
 {
-    if (conn == NULL || PQstatus(conn) != CONNECTION_OK)
-        return err_set(e, TX_EINVAL, "the connection is closed");
+    char why[200];
+
+    if (PQstatus(conn) != CONNECTION_OK) {
+        pg_first_line(why, sizeof why, conn != NULL ? PQerrorMessage(conn) : "");
+        return err_set(e, TX_EINVAL, "the connection is closed%s%s", *why != '\0' ? ": " : "", why);
+    }
     if (PQpipelineStatus(conn) != PQ_PIPELINE_OFF)
         return err_set(e, TX_EINVAL, "the connection is in pipeline mode; leave it with PQexitPipelineMode()");
     if (pg_check_version(PQserverVersion(conn), e) != TX_OK)

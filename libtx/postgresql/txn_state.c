@@ -25,15 +25,18 @@ static bool watch_has_prefix(const char *tag, const char *const *prefixes)
     return *prefixes != NULL;
 }
 
-/* Returns whether a column is computed, and has the type of set_config() or of an advisory lock's function. */
+/* Returns whether a column is computed, and has the type of set_config() or of an advisory lock's function.
+ * The server's names for the results of operators, constants and EXISTS rule that out. */
 static bool watch_shows_call(const PGresult *res)
 {
     enum { BOOL_OID = 16, TEXT_OID = 25, VOID_OID = 2278 };
+    static const char *const expressions[] = {"?column?", "bool", "exists", NULL};
 
     for (int i = 0; i < PQnfields(res); i++) {
         Oid type = PQftype(res, i);
 
-        if (PQftable(res, i) == InvalidOid && (type == BOOL_OID || type == TEXT_OID || type == VOID_OID))
+        if (PQftable(res, i) == InvalidOid && (type == BOOL_OID || type == TEXT_OID || type == VOID_OID) &&
+            !watch_has_prefix(PQfname(res, i), expressions))
             return true;
     }
     return false;

@@ -47,8 +47,7 @@ bool run_may_reopen(const struct txn *t)
 int run_note_loss(struct txn *t, bool looked_open, struct tx_error *e)
 {
     t->run->must_restart |= looked_open;
-    e->code = TX_EUNREACHABLE;
-    return e->code;
+    return err_wrap(e, TX_EUNREACHABLE, "the function uses txn_defer(), so it must supply an open connection");
 }
 
 /* Returns NULL if the table is full. */

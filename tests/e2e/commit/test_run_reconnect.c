@@ -199,6 +199,7 @@ static const struct history {
     {"set_in_a_block", A, AFTER_A_RUN, "BEGIN; SET search_path = tenant, public; COMMIT", "has not seen"},
     {"local_state", A, IN_A_RUN, "SET LOCAL search_path = public; SELECT pg_advisory_xact_lock(1)", NULL},
     {"plain_read", A, AFTER_A_RUN, "SELECT balance FROM accounts", NULL},
+    {"expressions", A, AFTER_A_RUN, "SELECT EXISTS (SELECT FROM accounts), true, 'a' || 'b'", NULL},
     {"spare_handle", B, BEFORE_ANY_RUN, "SET time_zone = '+03:00'", "has not seen"},
     {"named_lock", B, BEFORE_A_RUN, "SELECT GET_LOCK('worker', 0)", "has not seen"},
     {"later_named_lock", B, AFTER_A_RUN, "SELECT GET_LOCK('worker', 0)", "has not seen"},
