@@ -207,10 +207,12 @@ static void mariadb_leave(struct txn_branch *b)
 static void mariadb_let_go(struct txn_branch *b)
 {
     struct mariadb_link *l = b->link;
-    bool keeps_session = run_may_reopen(b->txn) && mariadb_lifetime_check(&l->lifetime) == HANDLE_VALID;
+    bool is_valid = mariadb_lifetime_check(&l->lifetime) == HANDLE_VALID;
 
     mariadb_lifetime_stop(&l->lifetime);
-    if (keeps_session)
+    if (is_valid && mariadb_is_gone(l->conn))
+        mariadb_break_visibly(l->conn);
+    if (is_valid && run_may_reopen(b->txn))
         mariadb_mark_unused(l->conn);
 }
 

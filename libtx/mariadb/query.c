@@ -124,3 +124,11 @@ void mariadb_break(MYSQL *conn)
     if (fd >= 0)
         (void)shutdown(fd, SHUT_RDWR);
 }
+
+void mariadb_break_visibly(MYSQL *conn)
+{
+    struct mariadb_query q;
+
+    mariadb_break(conn);
+    mariadb_query_run(&q, conn, NULL, "DO 0");
+}

@@ -39,5 +39,7 @@ void mariadb_query_run(struct mariadb_query *q, MYSQL *conn, const struct mariad
 
 /* Ends the session without a message to the server. The application's next call on the connection fails. */
 void mariadb_break(MYSQL *conn);
+/* Like mariadb_break(), and lets the handle notice the loss, so that a pool discards it. */
+void mariadb_break_visibly(MYSQL *conn);
 
 #endif

@@ -132,8 +132,6 @@ static int reopen_handle(MYSQL *conn, struct tx_error *e)
 
 int mariadb_reconnect_handle(MYSQL *conn, struct tx_error *e)
 {
-    struct mariadb_query q;
-
     if (get_saved(conn) <= UNRESTORABLE)
         return err_set(e, TX_EREFUSED, RUN_LOST_TEXT, "its session may have had state that libtx has not seen");
     if (conn->stmts != NULL)
@@ -145,7 +143,6 @@ int mariadb_reconnect_handle(MYSQL *conn, struct tx_error *e)
     if (mariadb_is_gone(conn))
         return err_set(e, TX_EUNREACHABLE, "the new connection is lost too");
     /* End the session, so that nobody uses it without its state. */
-    mariadb_break(conn);
-    mariadb_query_run(&q, conn, NULL, "DO 0");
+    mariadb_break_visibly(conn);
     return err_set(e, TX_EREFUSED, RUN_LOST_TEXT, "a new one would lack its role or a variable");
 }

@@ -325,6 +325,9 @@ static void pg_take_reply(struct txn_branch *b)
         pg_take_marker(b, &l->query.reply);
     else
         pg_branch_take(b, &l->query.reply);
+    /* End the session if a cancel has hit the ROLLBACK, because it would refuse its next user's statements. */
+    if (b->op == OP_ROLLBACK && pg_block_of(l->watch->conn) == BLOCK_FAILED)
+        pg_break(l->watch->conn);
 }
 
 static bool pg_step_status(struct txn_branch *b)
@@ -357,7 +360,7 @@ static void pg_end_aside(struct pg_link *l)
     struct pg_response *r = &l->query.reply;
 
     if (l->purpose == FOR_STANDBY && *r->sqlstate != '\0')
-        (void)shutdown(PQsocket(l->watch->conn), SHUT_RDWR);
+        pg_break(l->watch->conn);
     if (l->purpose == FOR_STANDBY)
         *r = l->kept;
     else if (l->purpose != FOR_COMMAND)
@@ -642,7 +645,7 @@ static int pg_begin(const struct txn_branch *b, struct tx_error *e)
  * server. If that fails, removes the branch again. */
 static int pg_join(struct txn *t, const char *resource, struct pg_link *l, struct tx_error *e)
 {
-    struct pg_saved_session saved;
+    struct pg_saved_session saved = l->watch->saved;
     struct txn_branch *b;
     int rc = txn_add_branch(t, BRANCH_DIRECT, resource, &pg_driver, l, &b, e);
 
@@ -652,12 +655,13 @@ static int pg_join(struct txn *t, const char *resource, struct pg_link *l, struc
         rc = expiry_add(&t->expiry, PQsocket(l->watch->conn), e);
     if (rc == TX_OK)
         rc = pg_learn_session(b, l->watch, e);
+    l->watch->saved = saved; /* libtx's own statements leave no state */
     if (rc == TX_OK && run_may_reopen(t))
         pg_save_session(l->watch, t->begun_ms + t->timeout_ms);
     saved = l->watch->saved;
     if (rc == TX_OK)
         rc = pg_begin(b, e);
-    l->watch->saved = saved; /* the marker's SET LOCAL is not the application's */
+    l->watch->saved = saved;
     if (rc != TX_OK) {
         txn_drop_branch(t, b);
         return rc;

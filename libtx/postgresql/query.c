@@ -175,3 +175,9 @@ void pg_query_abandon(struct pg_query *q)
     while (!pg_query_step(q))
         ;
 }
+
+void pg_break(PGconn *conn)
+{
+    (void)shutdown(PQsocket(conn), SHUT_RDWR);
+    PQclear(PQexec(conn, ""));
+}

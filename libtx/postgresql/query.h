@@ -32,6 +32,8 @@ void pg_query_wants(const struct pg_query *q, struct pollfd *fd);
 /* Gives up on the query and breaks the connection, because a late answer could be mistaken for that of the next
  * query. Afterwards the state is the same as when pg_query_step() has returned true. */
 void pg_query_abandon(struct pg_query *q);
+/* Ends the session of a connection that runs no query, so that PQstatus() shows the loss. */
+void pg_break(PGconn *conn);
 
 /* Returns whether the notice says that the server has stopped waiting for its synchronous standby. */
 bool pg_is_ended_wait(const PGresult *notice);

@@ -199,8 +199,7 @@ int pg_reconnect(struct pg_watch *w, uint64_t deadline_ms, struct tx_error *e)
     } else if (missing != NULL) {
         rc = refuse_without(missing, e);
         /* End the session, so that nobody uses it without its state. */
-        (void)shutdown(PQsocket(w->conn), SHUT_RDWR);
-        PQclear(PQexec(w->conn, ""));
+        pg_break(w->conn);
     }
     w->saved =
         (struct pg_saved_session){.rows = saved.rows, .age = SAVED_CURRENT, .is_pooled = saved.is_pooled};

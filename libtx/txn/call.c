@@ -341,6 +341,22 @@ void tx_call_cause(const tx_call *call, struct tx_cause *cause, size_t size)
     memcpy(cause, &known, MIN(size, sizeof known));
 }
 
+bool calls_find_failure(struct txn *t, struct tx_error *e, struct tx_cause *cause)
+{
+    bool is_found = false;
+
+    pthread_mutex_lock(&t->client->mutex);
+    for (const struct tx_call *call = t->calls.list; call != NULL; call = call->next) {
+        if (call->state == CALL_OPEN || call->state == CALL_ACCEPTED || (is_found && !cause->is_temporary))
+            continue;
+        *e = call->error;
+        *cause = call->cause;
+        is_found = true;
+    }
+    pthread_mutex_unlock(&t->client->mutex);
+    return is_found;
+}
+
 void txn_forbid_retry(txn *t)
 {
     t->calls.has_lasting_work = true;

@@ -33,6 +33,8 @@ struct calls {
 /* Begins the transaction's end: admits no further call or vote, and adds the votes' branches. Forbids the
  * commit unless every call has an accepted vote. */
 void calls_close(struct txn *t);
+/* Gets the error of a call that has failed, and prefers a final one. Returns false if there is none. */
+bool calls_find_failure(struct txn *t, struct tx_error *e, struct tx_cause *cause);
 /* Takes wire_decided.joined_calls, after calls_close(). */
 void calls_take_joined(struct calls *calls, const uint8_t *bits);
 /* Returns the branch as a vote has listed it, or NULL if this client has made it. */

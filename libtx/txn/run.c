@@ -156,7 +156,8 @@ static bool run_find_failure(struct txn *t, int rc, const struct tx_error *own, 
     if (t->failure.code != TX_OK) {
         *e = t->failure;
         *cause = t->failure_cause;
-    } else if (!run_find_statement_error(t, rc != 0, e, cause)) {
+    } else if (!run_find_statement_error(t, rc != 0, e, cause) &&
+               (rc == 0 || !calls_find_failure(t, e, cause))) {
         if (rc == 0)
             return false;
         /* Trust a code only if libtx has produced it: -EINVAL, for example, equals TX_ELOCKED. */
