@@ -159,8 +159,9 @@ class AsyncpgLink(CoroutineLink):
         Unlike fetchval(), COPY takes one round trip, prepares nothing, and ignores the user's codecs.
         """
         conn = self.connection
-        if not is_script:
-            return _read_first_value(await _collect(conn.copy_from_query, sql, format="binary"))
+        if not is_script:  # Add a statement, because Pgpool-II may send a single COPY to its standby.
+            script = f"COPY ({sql}) TO STDOUT (FORMAT binary); SELECT"
+            return _read_first_value(await self._fetch(script, is_script=True) or b"")
         if sql.startswith("COPY ("):  # The comment hides the end of asyncpg's own COPY statement.
             return await _collect(conn.copy_from_query, sql.removeprefix("COPY (") + " --")
         if "COPY (" in sql:
