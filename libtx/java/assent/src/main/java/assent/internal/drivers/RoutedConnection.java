@@ -73,7 +73,7 @@ final class RoutedConnection implements InvocationHandler {
                 return shards.facade();
             } else if (arguments != null && (name.startsWith("execute") || name.equals("addBatch"))) {
                 moveTo(route((String) arguments[0]));
-            } else if (name.equals("addBatch") && user.hidesBatches()) {
+            } else if (name.equals("addBatch") && user.hidesBatches() || isReusedElsewhere(name)) {
                 moveTo(shards.choose(true));
             } else if (name.startsWith("set") && method.getDeclaringClass() == Statement.class) {
                 settings.put(method, arguments);
@@ -83,13 +83,20 @@ final class RoutedConnection implements InvocationHandler {
             return result instanceof ResultSet rows && user.tracksRows() ? track(rows, proxy) : result;
         }
 
+        /** Finds a prepared write that runs under another choice, as when MyBatis reuses its statements. */
+        private boolean isReusedElsewhere(String call) {
+            boolean takesRow = call.equals("addBatch") || call.startsWith("execute") && !call.endsWith("Batch");
+            return takesRow && shards.hasLeft(shard) && !Reads.isQuery((String) options[0]);
+        }
+
         private void moveTo(Shard next) throws SQLException {
             if (next == shard) {
                 return;
             }
             if (hasBatch || creation.getReturnType() != Statement.class) {
-                throw shards.refuse("a batch for " + shard.choice().describe() + " would get a row for "
-                        + next.choice().describe() + ". Use a statement or StatelessSession for each shard");
+                throw shards.refuse((hasBatch ? "a batch for " : "a statement for ") + shard.choice().describe()
+                        + " would get a row for " + next.choice().describe()
+                        + ". Use a statement or StatelessSession for each shard");
             }
             target.close();
             shard = next;

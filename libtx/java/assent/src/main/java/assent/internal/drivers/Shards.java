@@ -149,6 +149,11 @@ public final class Shards {
         return fixed.isPresent() ? fixed.get() : moveTo(follow(now, writes));
     }
 
+    /** Returns whether the program has explicitly chosen another shard than this. */
+    boolean hasLeft(Shard shard) {
+        return router.ask().partFrom(shard.choice()) == Intent.EXPLICIT;
+    }
+
     /** Returns the shard that the choice leads to, and connects to it if need be. */
     public Shard follow(Choice now, boolean writes) throws SQLException {
         current();
@@ -253,15 +258,16 @@ public final class Shards {
         Connection connection = user.obtain();
         Shard shard = new Shard(connection, Lease.inspect(connection), choice);
         add(shard);
-        if (choice.origin() != null) { // Ask a former replica again, because it may have been promoted.
-            router.profiles().computeIfPresent(List.of(choice.origin(), false),
-                    (key, known) -> known.isReadOnly() ? null : known);
-        }
         return shard;
     }
 
     private void add(Shard shard) throws SQLException {
         open.add(shard);
+        Origin origin = shard.choice().origin();
+        if (origin != null && !owner.isReadOnly()) { // Ask a former replica again, because it may have been promoted.
+            router.profiles().computeIfPresent(List.of(origin, false),
+                    (key, known) -> known.isReadOnly() ? null : known);
+        }
         shard.lease().beginReading(owner);
         user.noteOpened(shard);
     }

@@ -13,6 +13,7 @@ import assent.tests.routing.App.Manager;
 import com.zaxxer.hikari.HikariDataSource;
 import jakarta.persistence.EntityManager;
 import java.sql.Connection;
+import java.sql.PreparedStatement;
 import java.sql.SQLException;
 import java.util.ArrayList;
 import java.util.List;
@@ -20,6 +21,7 @@ import java.util.Map;
 import java.util.function.Supplier;
 import java.util.stream.Stream;
 import javax.sql.DataSource;
+import org.hibernate.Hibernate;
 import org.hibernate.Session;
 import org.hibernate.SessionFactory;
 import org.hibernate.StatelessSession;
@@ -576,7 +578,7 @@ class RouterTest {
     @Test
     void refusesAWriteIfTheKeyMayMeanThatNothingIsChosen() {
         try (App app = new App(Manager.ASSENT)) {
-            app.start(Driver.PGJDBC, route(() -> shard == null ? A : shard, app.open(A), Map.of(B, app.open(B))));
+            app.start(Driver.PGJDBC, shardsWithoutNull(app));
             for (Runnable write : List.<Runnable>of(() -> app.credit(6), () -> app.find(6).balance++,
                     () -> app.entities.persist(new Account(101)))) {
                 assertThatThrownBy(() -> app.run(() -> {
@@ -634,6 +636,117 @@ class RouterTest {
         }
     }
 
+    @Test
+    void aCallbackMayChooseTheDefaultDuringAFlush() {
+        try (App app = new App(Manager.ASSENT)) {
+            app.start(Driver.PGJDBC, shards(app));
+            app.run(() -> inB(() -> {
+                Account account = app.find(1);
+                account.balance++;
+                account.atFlush = () -> in(A, () -> app.credit(2));
+            }));
+            assertCredited(List.of(2), List.of(1));
+        }
+    }
+
+    @ParameterizedTest
+    @ValueSource(booleans = {true, false})
+    void aLazyCollectionComesFromItsOwnersShard(boolean beginsInA) {
+        try (App app = new App(Manager.ASSENT)) {
+            app.start(Driver.PGJDBC, beginsInA ? shards(app) : shardsWithoutNull(app));
+            List.of(A, B).forEach(bank -> bank.execute("CREATE TABLE basket AS SELECT 1 AS id",
+                    "CREATE TABLE line AS SELECT 1 AS id, 1 AS basket_id", "GRANT ALL ON basket, line TO app"));
+            app.run(() -> {
+                in(beginsInA ? A : B, () -> app.balance(1));
+                shard = B;
+                Basket basket = app.entities.find(Basket.class, 1);
+                shard = null;
+                basket.lines.forEach(line -> line.basket = null);
+            });
+            String query = "SELECT count(basket_id) FROM line";
+            assertThat(List.of(A.ask(query), B.ask(query))).containsExactly(1L, 0L);
+        } finally {
+            List.of(A, B).forEach(bank -> bank.execute("DROP TABLE IF EXISTS basket, line"));
+        }
+    }
+
+    @Test
+    void refusesToWriteAReferenceThatWasLoadedFromAnotherShard() {
+        try (App app = new App(Manager.ASSENT)) {
+            app.start(Driver.PGJDBC, shards(app));
+            assertThatThrownBy(() -> app.run(() -> {
+                in(A, () -> app.credit(1));
+                creditReferenceFromB(app, 2);
+            })).hasMessageContaining("Use the reference while its shard is chosen");
+            assertCredited(List.of(), List.of());
+        }
+    }
+
+    @Test
+    void aConstantMayClearTheChoiceBeforeAFlush() {
+        try (App app = new App(Manager.ASSENT)) {
+            app.start(Driver.PGJDBC, new LazyConnectionDataSourceProxy(shardsWithoutNull(app)));
+            app.run(() -> {
+                inB(() -> app.entities.persist(new Account(101)));
+                inB(() -> app.find(1));
+                app.entities.merge(app.find(1)).balance++;
+                app.entities.flush();
+                creditReferenceFromB(app, 2);
+            });
+            assertCredited(List.of(), List.of(1, 2));
+            assertThat(B.ask("SELECT count(*) FROM accounts WHERE id = 101")).isOne();
+        }
+    }
+
+    @Test
+    void refusesToMoveANewEntityAwayFromTheKeyOfTheStart() {
+        try (App app = new App(Manager.ASSENT)) {
+            app.start(Driver.PGJDBC, new LazyConnectionDataSourceProxy(shardsWithoutNull(app)));
+            assertThatThrownBy(() -> inB(() -> app.run(() -> {
+                in(A, () -> app.entities.persist(new Account(101)));
+                inB(() -> app.entities.persist(new Account(102)));
+            }))).hasMessageContaining("led to bank_a, and would write it to bank_b");
+        }
+    }
+
+    @Test
+    void refusesToReuseAPreparedWriteForAnotherShard() {
+        try (App app = new App(Manager.ASSENT)) {
+            app.startWithoutJpa(shards(app));
+            assertThatThrownBy(() -> inB(() -> app.run(() -> app.jdbc.execute(
+                    "UPDATE accounts SET balance = balance + 1 WHERE id = 1", (PreparedStatement credit) -> {
+                        credit.executeUpdate();
+                        shard = A;
+                        return credit.executeUpdate();
+                    })))).hasMessageContaining("a statement for bank_b would get a row for bank_a");
+            assertCredited(List.of(), List.of());
+        }
+    }
+
+    @Test
+    void aShardThatWasReadOnlyDoesNotStayAReplica() {
+        try (App app = new App(Manager.ASSENT)) {
+            HikariDataSource pool = app.pool(B, 1);
+            pool.setConnectionInitSql("SET default_transaction_read_only = on");
+            app.start(Driver.PGJDBC, route(() -> shard, app.open(A), Map.of(B, app.wrap(B, pool))));
+            app.run(() -> List.of(A, B).forEach(bank -> in(bank, () -> app.balance(1))));
+            inB(() -> app.jdbc.execute("SET default_transaction_read_only = off"));
+            inB(() -> app.run(() -> app.credit(1)));
+            app.run(() -> {
+                app.credit(2);
+                inB(() -> app.find(3).balance++);
+            });
+            assertCredited(List.of(2), List.of(1, 3));
+        }
+    }
+
+    private void creditReferenceFromB(App app, int id) {
+        shard = B;
+        Account reference = app.entities.getReference(Account.class, id);
+        shard = null;
+        Hibernate.unproxy(reference, Account.class).balance++;
+    }
+
     private static Account query(App app, int id) {
         return app.entities.createQuery("FROM Account WHERE id = " + id, Account.class).getSingleResult();
     }
@@ -653,6 +766,10 @@ class RouterTest {
 
     private AbstractRoutingDataSource shards(App app) {
         return route(() -> shard, app.open(A), Map.of(B, app.open(B)));
+    }
+
+    private AbstractRoutingDataSource shardsWithoutNull(App app) {
+        return route(() -> shard == null ? A : shard, app.open(A), Map.of(B, app.open(B)));
     }
 
     private static AbstractRoutingDataSource route(Supplier<?> key, DataSource fallback, Map<Object, Object> targets) {

@@ -27,6 +27,8 @@ import org.hibernate.engine.spi.Status;
 import org.hibernate.event.spi.AutoFlushEvent;
 import org.hibernate.event.spi.LoadEvent;
 import org.hibernate.event.spi.PreInsertEvent;
+import org.hibernate.proxy.HibernateProxy;
+import org.hibernate.proxy.LazyInitializer;
 
 /**
  * Remembers in which shard a session has loaded or received each entity, and sends the entity's writes there. By the
@@ -44,6 +46,9 @@ final class EntityOrigins {
     private final Map<EntityEntry, String> refusals = new WeakHashMap<>(); // why an entity must not be written
     private final Map<EntityEntry, Set<Shard>> queried = new WeakHashMap<>(); // other shards that may have its id
     private final Set<Object> cascaded = Collections.newSetFromMap(new IdentityHashMap<>(0)); // new in a flush
+    private final Map<Object, Choice> unplaced = new IdentityHashMap<>(0); // new before the session had a shard
+    private final Map<LazyInitializer, Shard> references = new WeakHashMap<>(); // made under an explicit choice
+    private Shard loading; // of the owner whose lazy collection is being loaded, or null
     private int flushes; // counts the nested calls that send delayed work
     private Choice choiceAtFlush;
     private Shard writing; // null until the flush has reached an entity
@@ -71,6 +76,7 @@ final class EntityOrigins {
         events.listen(true, dispatch(EntityOrigins::beforeCascade), "create-onflush");
         events.listen(true, dispatch((origins, event) -> origins.follow(false)), "load");
         events.listen(false, dispatch(EntityOrigins::afterFind), "load");
+        events.listen(true, dispatch(EntityOrigins::loadCollection), "load-collection");
         events.listen(true, dispatch(EntityOrigins::afterRow), "post-load");
         events.listen(false, dispatch(EntityOrigins::beforeQuery), "auto-flush");
         events.listen(false, dispatch(EntityOrigins::beforeInsert), "pre-insert");
@@ -144,11 +150,18 @@ final class EntityOrigins {
         return flushes > 0;
     }
 
-    /** Returns the shard for a statement of a flush, unless a callback has made a choice of its own. */
+    /** Returns the shard for a statement of a flush or lazy load, unless a callback has made a choice of its own. */
     Optional<Shard> overrule(Choice choice) {
-        return isFlushing() && choice.agreesWith(choiceAtFlush)
+        if (loading != null && (!choice.isExplicit() || isOfFlush(choice))) {
+            return Optional.of(loading).filter(this::isOpen);
+        }
+        return isOfFlush(choice)
                 ? Optional.ofNullable(writing != null ? writing : latest.shard()).filter(this::isOpen)
                 : Optional.empty();
+    }
+
+    private boolean isOfFlush(Choice choice) {
+        return isFlushing() && choice.agreesWith(choiceAtFlush) && (choiceAtFlush.isExplicit() || !choice.isExplicit());
     }
 
     void endTransaction() {
@@ -156,13 +169,19 @@ final class EntityOrigins {
         refusals.clear();
         queried.clear();
         cascaded.clear();
+        unplaced.clear();
+        references.clear();
     }
 
     // Entities enter the session
 
     private void beforeHandover(Object event) throws SQLException {
-        EntityEntry entry = entryOf(Events.get(event, "getObject", "getOriginal"));
+        Object entity = Events.get(event, "getObject", "getOriginal");
+        EntityEntry entry = entryOf(entity);
         state.beforeQueueing(entry == null);
+        if (entry == null && sourcing.isRouted() && findShards().isEmpty()) {
+            unplaced.put(entity, sourcing.router().ask());
+        }
         checkHandedOut(entry, follow(entry == null));
     }
 
@@ -174,7 +193,12 @@ final class EntityOrigins {
     }
 
     private void afterFind(Object event) throws SQLException {
-        if (event instanceof LoadEvent load && !load.isAssociationFetch() && !isFlushing()) {
+        LoadEvent load = (LoadEvent) event;
+        LazyInitializer reference = HibernateProxy.extractLazyInitializer(load.getResult());
+        if (reference != null && reference.isUninitialized() && sourcing.router().ask().isExplicit()) {
+            references.putIfAbsent(reference, follow(false));
+        }
+        if (!load.isAssociationFetch() && !isFlushing()) {
             EntityEntry entry = entryOf(load.getResult());
             checkHandedOut(entry, follow(false));
             if (entry != null) {
@@ -183,15 +207,45 @@ final class EntityOrigins {
         }
     }
 
-    private void afterRow(Object event) {
+    /** Loads a lazy collection from its owner's shard. Hibernate's own listener then finds nothing to do. */
+    private void loadCollection(Object event) throws SQLException {
+        PersistentCollection<?> collection = (PersistentCollection<?>) Events.get(event, "getCollection");
+        EntityEntry owner = entryOf(collection.getOwner());
+        Shard home = homeOf(owner).shard();
+        if (owner == null || home == loading || !isOpen(home) || refusals.containsKey(owner)
+                || hasSeveralShards() && state.connect().isReadOnly(home)) {
+            return;
+        }
+        Shard outer = loading;
+        loading = home;
+        try {
+            session.initializeCollection(collection, false);
+        } finally {
+            loading = outer;
+        }
+    }
+
+    private void afterRow(Object event) throws SQLException {
         EntityEntry entry = entryOf(Events.get(event, "getEntity"));
         if (entry == null) {
             return;
         }
         findShards().flatMap(Shards::reading).filter(shard -> shard != latest.shard())
                 .ifPresent(shard -> homes.put(entry, new Home(shard)));
-        findShards().flatMap(Shards::doubt).or(state::findTenantConflict)
-                .ifPresent(reason -> refusals.put(entry, reason));
+        findDoubt(entry).or(state::findTenantConflict).ifPresent(reason -> refusals.put(entry, reason));
+    }
+
+    /** Returns why the program may have meant another shard's row than the one that was just loaded. */
+    private Optional<String> findDoubt(EntityEntry entry) throws SQLException {
+        Shard meant = references.get(HibernateProxy.extractLazyInitializer(context().getProxy(entry.getEntityKey())));
+        if (!isOpen(meant) || sourcing.router().ask().isExplicit()) {
+            return findShards().flatMap(Shards::doubt);
+        }
+        return meant == homeOf(entry).shard() || state.connect().isReadOnly(meant)
+                ? Optional.empty()
+                : Optional.of("a Hibernate session has got a lazy reference to " + entry.getPersister().getEntityName()
+                        + " in " + meant.choice().describe() + ", but has loaded it from another shard. Use the "
+                        + "reference while its shard is chosen");
     }
 
     /** Notes the entities that the query would return in place of its own shard's rows with their ids. */
@@ -283,6 +337,14 @@ final class EntityOrigins {
         boolean staysHome = isOpen(home.shard())
                 && !(choiceAtFlush.leaves(home.shard().choice()) && shards.isReadOnly(home.shard()));
         writeTo(staysHome ? home.shard() : findNewHome(entry, home, shards));
+        Choice earlier = unplaced.remove(entity);
+        if (earlier != null && earlier.leaves(writing.choice())
+                && (earlier.origin() == null || !shards.mayMirror(earlier.origin(), writing))) {
+            throw state.refuse("a Hibernate session has got a new " + entity.getClass().getName() + " while the router "
+                    + "led to " + earlier.describe() + ", and would write it to " + writing.choice().describe()
+                    + ". Call flush() before you change the choice, or let determineCurrentLookupKey() return null "
+                    + "without one");
+        }
     }
 
     /** Returns the shard for an entity from a replica, or from a connection that the session no longer has. */
