@@ -22,6 +22,8 @@
  * versions of Pgpool would not send that end to the standby. */
 #define PGPOOL_REOPEN_TAG "START TRANSACTION"
 #define PGPOOL_REOPEN "; " PGPOOL_REOPEN_TAG
+/* Begins a script that Pgpool takes for a write, so the transaction's later queries stay on the primary. */
+#define PGPOOL_STAY "SAVEPOINT assent_stay; RELEASE assent_stay; "
 /* Avoids the word COMMIT, to which TX_REOPENS would append a statement. */
 #define PGPOOL_COMMIT "END"
 

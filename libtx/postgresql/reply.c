@@ -139,10 +139,7 @@ void pg_explain(struct tx_error *e, const char *resource, enum branch_op op, con
                 "a cancel or a shutdown)",
                 resource, what);
     else if (pg_is(r, "25P02"))
-        err_set(e, TX_EROLLBACK,
-                "%s: a statement had failed, and the program went on; after an SQL error, roll back the "
-                "transaction, or to a savepoint",
-                resource);
+        err_set(e, TX_EROLLBACK, "%s: " PG_IGNORED_FAILURE, resource);
     else if (*r->sqlstate != '\0')
         err_set(e, TX_EROLLBACK, "%s: %s: %s %s%s%s", resource, what, r->sqlstate, r->text,
                 remedy != NULL ? "; " : "", remedy != NULL ? remedy : "");

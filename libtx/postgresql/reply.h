@@ -7,6 +7,10 @@
 
 #include "libtx/txn/branch.h"
 
+#define PG_IGNORED_FAILURE                                                                                     \
+    "a statement had failed, and the program went on; after an SQL error, roll back the transaction, or to a " \
+    "savepoint"
+
 enum { PG_COLUMNS = 14, PG_COLUMN_SIZE = 64 };
 
 struct pg_response {

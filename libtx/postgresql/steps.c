@@ -395,11 +395,22 @@ static bool steps_is_empty(const struct txn_branch *b)
            !b->exchange->has_written;
 }
 
+/* Behind Pgpool-II a query can fail on the standby alone, and the primary would then commit. */
+static bool steps_has_failed_behind_pgpool(const struct txn_branch *b)
+{
+    const struct steps_link *l = b->link;
+
+    return l->branch.hints.has_pgpool && l->status == BLOCK_FAILED &&
+           (steps_can(b, TX_TAGS) || steps_has_flag(b, TXN_ANNOUNCED));
+}
+
 static bool steps_ready(struct txn_branch *b)
 {
     b->is_empty = steps_is_empty(b);
     if (!conn_is_usable(b))
         return branch_refuse_for_now(b, "the connection is lost");
+    if (steps_has_failed_behind_pgpool(b))
+        return branch_refuse(b, PG_IGNORED_FAILURE);
     return !pg_track_has_ended(&steps_memory(b)->track) || branch_refuse(b, GUARD_LEFT PG_ENDED_REMEDY);
 }
 

@@ -4,6 +4,7 @@
  * libtx cannot detect a pooler, so it asks after each BEGIN. That query fixes the isolation level, so the
  * marker's script then chains a new transaction.
  */
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -56,7 +57,7 @@ static void steps_send_begin(struct txn_branch *b)
 {
     struct steps_link *l = b->link;
     unsigned flags = b->exchange->flags | (l->has_opened ? TXN_BEGUN : 0);
-    char sql[CONN_SQL_SIZE];
+    char mark[CONN_SQL_SIZE], sql[sizeof PGPOOL_STAY + CONN_SQL_SIZE];
 
     if (steps_has_flag(b, TXN_ANNOUNCED)) {
         l->has_begun = true;
@@ -68,7 +69,9 @@ static void steps_send_begin(struct txn_branch *b)
     /* The session's query has fixed the isolation level of the open transaction, so begin a new one. */
     if (l->has_session && (flags & TXN_BEGUN) != 0)
         flags &= ~(unsigned)TXN_IDLE;
-    steps_mark(b, flags, sql);
+    steps_mark(b, flags, mark);
+    snprintf(sql, sizeof sql, "%s%s", steps_memory(b)->session.pgpool == PGPOOL_PRESENT ? PGPOOL_STAY : "",
+             mark);
     steps_send(b, STAGE_BEGIN, TX_SCRIPT, sql);
 }
 

@@ -129,6 +129,7 @@ enum check_fact {
     CHECK_NO_HISTORY, /* the setup script could not create assent.timeline_history() */
     CHECK_READ_ONLY,
     CHECK_OWNERLESS,
+    CHECK_HAS_STANDBY,
 };
 
 /* `read_only` is the SQL for CHECK_READ_ONLY. */
@@ -144,7 +145,7 @@ static PGresult *check_facts(struct pg_check *t, const char *read_only)
              " " PG_FOREIGN_OWNERS ","
              " current_setting('max_prepared_transactions'), (SELECT count(*) FROM pg_prepared_xacts),"
              " " PG_READS_HISTORY ", pg_is_in_recovery(), quote_ident(current_database()), " PG_MAY_END
-             ", pg_backend_pid(), " PG_HAS_NO_HISTORY ", %s, " PG_OWNERLESS,
+             ", pg_backend_pid(), " PG_HAS_NO_HISTORY ", %s, " PG_OWNERLESS ", " PG_HAS_STANDBY,
              GID_GROUP_PREFIX_LEN, t->gid, read_only);
     return rm_pg_blocking_exec(&t->conn, sql);
 }
@@ -272,7 +273,7 @@ static bool check_pooler(struct pg_check *t, const PGresult *r)
     char text[CHECK_TEXT];
     enum pg_pooler pooler;
 
-    if (check_is_balanced(t)) {
+    if (rm_pg_is_true(r, CHECK_HAS_STANDBY) && check_is_balanced(t)) {
         rm_report_check(t->answer, "pooler", PG_BALANCER_TEXT, PG_BALANCER_REMEDY);
         return false;
     }
