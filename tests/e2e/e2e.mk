@@ -117,9 +117,13 @@ python-newest: deps ; @tests/tools/install-deps python-newest $(abspath $(NEWEST
 test-python-newest: deps python-newest
 	@$(call python_run,test,$(abspath $(NEWEST))/bin/python) -m 'not debian_only' $(PYTEST_ARGS)
 
-# The programs of rules/README.md, in all four languages.
+# The programs of rules/README.md, in C and all four bindings.
 test-rules: ; @tests/e2e/rules/run
-.PHONY: test-rules
+$(B)/tests/e2e/rules/rules_adapter: %: %.o $(B)/tests/all.a ; $(link_harness)
+test-rules-c: deps
+	@$(MAKE) --no-print-directory -s -j$(JOBS) V=test programs $(addprefix build/test/tests/e2e/,stage/stage rules/rules_adapter)
+	@tests/tools/in-temporary tests/e2e/rules/run-c
+.PHONY: test-rules test-rules-c
 
 # The npm package and the Go module
 

@@ -1,6 +1,6 @@
 // The loop of the adapters for ../rules/README.md, and the steps that need no database.
 import { createInterface } from 'node:readline';
-import { AssentError } from 'assent';
+import { AssentError, HazardError, HeuristicError, InDoubtError } from 'assent';
 
 class ProgramError extends Error {}
 
@@ -22,11 +22,15 @@ export async function run(task, list) {
   for (const [name, ...values] of list) await steps[name](task, ...values);
 }
 
+function classify(error) {
+  if ([InDoubtError, HeuristicError, HazardError].some(kind => error instanceof kind)) return 'unknown';
+  return error instanceof ProgramError ? 'program' : error instanceof AssentError ? 'assent' : 'database';
+}
+
 async function play(list) {
   const program = { runs: 0, seen: [], reached: new Set() };
   const error = await run(makeTask(program), list).catch(reason => reason);
-  const kind = !error ? null : error instanceof ProgramError ? 'program' : error instanceof AssentError ? 'assent' : 'database';
-  return { error: kind, message: error?.message ?? '', runs: program.runs, seen: program.seen };
+  return { error: error ? classify(error) : null, message: error?.message ?? '', runs: program.runs, seen: program.seen };
 }
 
 /** Answers the first line with `open`, and plays the others until the input ends. */

@@ -10,6 +10,7 @@ import contextvars
 import importlib
 import itertools
 import json
+import logging
 import sys
 
 import assent
@@ -44,6 +45,8 @@ async def as_stranger(work, is_async):
 def classify(error):
     if isinstance(error, ProgramError):
         return "program"
+    if isinstance(getattr(error, "orig", error), (assent.InDoubt, assent.Heuristic, assent.Hazard)):
+        return "unknown"
     return "assent" if isinstance(getattr(error, "orig", error), assent.Error) else "database"
 
 
@@ -160,8 +163,10 @@ class Sessions:
     def __init__(self, kind, ports):
         import sqlalchemy.orm
         from assent.sqlalchemy import atomic
+        logging.getLogger("sqlalchemy.pool").setLevel(logging.CRITICAL)  # It logs each reset that a sweep cuts.
         self.make_session, self.atomic = sqlalchemy.orm.Session, atomic
-        scheme, arguments = (("postgresql+psycopg2", {"sslmode": "disable"}) if kind == "postgresql" else
+        scheme, arguments = (("postgresql+psycopg2", {"sslmode": "disable", "gssencmode": "disable"})
+                             if kind == "postgresql" else
                              ("mysql+pymysql", {"client_flag": CLIENT_MULTI_STATEMENTS}))
         self.engines = {resource: sqlalchemy.create_engine(f"{scheme}://app@127.0.0.1:{port}/bank",
                                                            pool_size=16, max_overflow=0, connect_args=arguments)

@@ -8,7 +8,7 @@ import subprocess
 
 from banks import wait_for
 from plain import Outcome
-from steps import REMOTE, has_statement, translate
+from steps import REMOTE, DoesNotApply, has_statement, translate
 
 ANSWER_PATIENCE_S = 60
 CLOSE_PATIENCE_S = 5
@@ -16,7 +16,7 @@ NEXT_USER = [["sql", "a", "@write next"], ["sql", "b", "@write next"]]
 
 
 class Broken(Exception):
-    """The adapter hangs or has ended."""
+    """The adapter hangs, has ended, or has left a branch that nobody finishes."""
 
 
 def read_entries(words):
@@ -30,6 +30,7 @@ class Adapter:
         """`ignored` has the letters of the resources whose rows do not count."""
         self.banks, self.is_testing, self.ignored = banks, is_testing, ignored
         self._command, self._process = command, None
+        self.ports = banks.ports
         self.seen = []  # what the last program has read
         self._results = {}  # the rows of each program, as they were at its end
 
@@ -48,7 +49,7 @@ class Adapter:
         """Return the adapter's first answer."""
         self._process = subprocess.Popen(self._command, stdin=subprocess.PIPE, stdout=subprocess.PIPE,
                                          text=True)
-        ports = {self.banks.resources[at]: port for at, port in self.banks.ports.items() if at != REMOTE}
+        ports = {self.banks.resources[at]: port for at, port in self.ports.items() if at != REMOTE}
         if jobs := os.environ.get("STAGE_JOBS_PORT"):
             ports["jobs"] = int(jobs)
         return self.ask({"kind": self.banks.kind, "testing": self.is_testing, "ports": ports, **more})
@@ -56,21 +57,25 @@ class Adapter:
     def drop_ignored(self, rows):
         return [row for row in rows if row.partition(":")[0] not in self.ignored]
 
-    def run(self, program, may_be_dirty=False):
+    def run(self, program, may_be_dirty=False, awaits_agents=False):
         number = next(self.banks.numbers)
         steps = translate(program, self.banks.database, number, self.banks.resources, not self.is_testing)
         if not self._process:
             self.start()
         if has_statement(program, "lock_counter"):
             self.banks.add_counter(number)
-        answer = self.ask(steps)
+        if (answer := self.ask(steps)) is None:
+            raise DoesNotApply("the adapter cannot express the program")
+        if awaits_agents and not wait_for(lambda: not self.banks.has_prepared()):
+            raise Broken(f"a branch stays prepared after the answer {answer}")
         self.seen = answer["seen"]
         self._results[number] = self.banks.read_rows(number)
         is_clean = may_be_dirty or not has_statement(program, "hold") or wait_for(
             lambda: not self.banks.has_session_lock(number), CLOSE_PATIENCE_S)
         return Outcome(self.drop_ignored(self._results[number]), bool(answer["error"]), answer["runs"],
                        [each for each in answer["seen"] if each in ("locked", "free")],
-                       f"{answer['error']}: {answer.get('message')}", not is_clean)
+                       f"{answer['error']}: {answer.get('message')}", not is_clean,
+                       answer["error"] == "unknown")
 
     def check_pools(self):
         """Return a complaint unless the pools' next user has a working connection without a transaction."""
@@ -88,7 +93,8 @@ class Adapter:
     def finish(self):
         """Return a complaint if work is left open, a row has come late, or the adapter exits with an error."""
         is_settled = wait_for(lambda: not self.banks.has_open_work())
-        late = [number for number, rows in self._results.items() if self.banks.read_rows(number) != rows]
+        now = self.banks.read_all_rows()
+        late = [number for number, rows in self._results.items() if now.get(number, []) != rows]
         status = self.stop()
         if not is_settled:
             return "a transaction stays open or prepared"

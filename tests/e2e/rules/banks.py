@@ -96,17 +96,27 @@ class Banks:
                 f"FROM counters WHERE program = {number} AND n <> {COUNTER_START}")
         return sorted(row[0] for at in letters or self.ports for row in execute(self._observers[at], text))
 
+    def read_all_rows(self) -> dict[int, list[str]]:
+        """Like `read_rows()`, for each program that has any."""
+        text = ("SELECT program, mark FROM marks UNION ALL SELECT program, concat('counter=', n) "
+                f"FROM counters WHERE n <> {COUNTER_START}")
+        rows = sorted(row for observer in self._observers.values() for row in execute(observer, text))
+        return {number: [row[1] for row in own] for number, own in itertools.groupby(rows, lambda row: row[0])}
+
     def has_session_lock(self, number):
         text = (f"SELECT 1 FROM pg_locks WHERE locktype = 'advisory' AND objid = {number} AND classid = 0"
                 if self.is_postgresql else f"SELECT 1 FROM dual WHERE IS_USED_LOCK('program {number}')")
         return bool(execute(self._observers["a"], text))
 
+    def has_prepared(self) -> bool:
+        text = "SELECT 1 FROM pg_prepared_xacts" if self.is_postgresql else "XA RECOVER"
+        return any(execute(observer, text) for observer in self._observers.values())
+
     def has_open_work(self):
         """Return whether a transaction is open or prepared."""
         if self.is_postgresql:
-            texts = ["SELECT 1 FROM pg_prepared_xacts UNION ALL SELECT 1 FROM pg_stat_activity "
-                     "WHERE usename = 'app' AND state LIKE 'idle in transaction%'"]
+            text = "SELECT 1 FROM pg_stat_activity WHERE usename = 'app' AND state LIKE 'idle in transaction%'"
         else:
             time.sleep(0.15)  # Leave the table unread for 0.1 s, because only then does the server refresh it.
-            texts = ["XA RECOVER", "SELECT 1 FROM information_schema.INNODB_TRX WHERE trx_rows_modified > 0"]
-        return any(execute(observer, text) for observer in self._observers.values() for text in texts)
+            text = "SELECT 1 FROM information_schema.INNODB_TRX WHERE trx_rows_modified > 0"
+        return any(execute(observer, text) for observer in self._observers.values()) or self.has_prepared()

@@ -6,6 +6,7 @@ which it may return, because that savepoint would cover `b` only in the oracle.
 
 import itertools
 import random
+from typing import Any
 
 from steps import BODIES, find_text
 
@@ -112,8 +113,87 @@ class Generator:
                                     [["try", [["nested", "a", [write, ["fail"]]]]]]])
 
 
+class SavepointGenerator(Generator):
+    """Puts one call or remote write among savepoints that are set, shadowed, released and returned to.
+
+    Nothing else in the program forbids the commit, because that would hide a mistake in following them.
+    """
+
+    def make_program(self) -> list[Any]:
+        before = self._make_far_work() if self._chance(0.2) else []
+        after = self._make_far_work() if self._chance(0.2) else []
+        steps = [*before, *self._make_level(1), *after, self._make_statement(self._pick(a=3, b=1), ["write"])]
+        return [["transaction", steps]]
+
+    def make_straight_steps(self) -> list[Any]:
+        """Return steps that commit and catch no error, so that a fault leaves all of their rows or none."""
+        return [self._make_statement("a", WRITES), *self._make_moves([], 2), *self._make_far_work()]
+
+    def _make_level(self, depth: int) -> list[Any]:
+        if self._chance(0.3):
+            steps = self._make_level(depth + 1) if depth == 1 and self._chance(0.4) else self._make_far_work()
+            if self._chance(0.4):
+                return [["nested", "a", steps]]
+            failure = self._random.choice([["fail"], ["sql", "a", "@duplicate"]])
+            return [["try", [["nested", "a", [*steps, failure]]]]]
+        names: list[str] = []
+        steps = self._make_moves(names, self._random.randint(1, 3))
+        work = self._make_far_work()
+        steps += [["nested", "a", work]] if self._chance(0.2) else work
+        if self._database == "postgresql" and self._chance(0.3):
+            steps.append(self._set_savepoint(names, names[-1]))
+            steps += [self._leave_savepoint(names, names[-1], ["release"])] if self._chance(0.6) else []
+        elif self._chance(0.4):
+            steps.append(self._set_savepoint(names, "s2" if names[0] == "s1" else "s1"))
+        else:
+            steps += self._make_moves(names, self._random.randint(0, 2))
+        if self._chance(0.9):
+            steps.append(self._leave_savepoint(names, self._random.choice([names[0], *names]), RETURNS))
+        return steps
+
+    def _make_moves(self, names: list[str], count: int) -> list[Any]:
+        """`names` has the open savepoints, the oldest first."""
+        steps = []
+        for _ in range(count):
+            if not names or self._chance(0.5):
+                steps.append(self._set_savepoint(names, self._random.choice(["s1", "s2"])))
+            else:
+                endings = ["release"] if names[1:] and self._chance(0.6) else ["rollback_to"]
+                steps.append(self._leave_savepoint(names, names[-1], endings))
+            if self._chance(0.3):
+                steps.append(self._make_statement("a", WRITES))
+        return steps
+
+    def _set_savepoint(self, names: list[str], name: str) -> list[Any]:
+        if name in names and self._database != "postgresql":  # PostgreSQL only hides the older one.
+            names.remove(name)
+        names.append(name)
+        return ["sql", "a", f"@savepoint {name}"]
+
+    def _leave_savepoint(self, names: list[str], name: str, endings: list[str]) -> list[Any]:
+        while names[-1] != name:
+            names.pop()
+        if endings == ["release"]:
+            names.pop()
+        return self._make_statement("a", endings, name)
+
+    def _make_far_work(self) -> list[Any]:
+        at = self._pick(s=1, r=1)
+        steps = [self._make_statement(at, ["write", "write", "call_writer", "block_writes"])]
+        if self._chance(0.5):
+            inner = [["sql", at, "@savepoint far"], self._make_statement(at, ["write"]),
+                     self._make_statement(at, ["rollback_to", "release", "release"], "far")]
+            steps = steps * self._chance(0.3) + inner
+        return [["call", "s", steps]] if at == "s" else steps
+
+
 def generate(seed, database):
-    return Generator(seed, database).make_program()
+    """The even seeds are about savepoints and calls."""
+    return (Generator if seed % 2 else SavepointGenerator)((seed + 1) // 2, database).make_program()
+
+
+def generate_straight(seed: int, database: str) -> list[Any]:
+    return SavepointGenerator(seed, database).make_straight_steps()
 
 
 def remove_faults(steps):

@@ -13,6 +13,8 @@ from steps import has_statement, translate
 DRIVER_ERRORS = psycopg2.Error, pymysql.Error
 TEMPORARY_NUMBERS = {1205, 1317, 1927, 2006, 2013}
 HIDDEN_RETURN = re.compile(r"(IF|BEGIN|EXECUTE|CALL) .*(BACK TO s|return_to_s)")
+HIDDEN_ROLLBACK = re.compile(r"ROLLBACK; END")
+FAR_MARK = re.compile(r"'([rs]:\w+)'")
 
 
 @dataclasses.dataclass
@@ -23,9 +25,15 @@ class Outcome:
     probes: list = dataclasses.field(default_factory=list)
     message: str = ""
     is_dirty: bool = False  # the session still has the program's lock
+    is_unknown: bool = False  # the error says that work may be committed
     # The oracle's: the rows before each commit, at which a refusal may stop, and what the program has done.
     stops: list = dataclasses.field(default_factory=list)
     traits: set = dataclasses.field(default_factory=set)
+
+    def describe(self) -> str:
+        error = f"the error {self.message!r}" if self.has_failed else "no error"
+        probes = f", the probes {self.probes}" if self.probes else ""
+        return f"the rows {self.rows}, {self.runs} runs{probes}, and {error}"
 
 
 class Failure(Exception):
@@ -40,6 +48,8 @@ class Transaction:
     locks: set = dataclasses.field(default_factory=set)  # held until its end, like pg_advisory_xact_lock()
     last_failure: Failure | None = None
     has_met_temporary: bool = False
+    far_marks: set = dataclasses.field(default_factory=set)  # written by remote statements and services
+    has_later_savepoint: bool = False  # one that was set after such a write
 
 
 class Oracle:
@@ -105,13 +115,24 @@ class Oracle:
                 self._send(connection, "SELECT 1")  # It fails if PostgreSQL would turn COMMIT into ROLLBACK.
                 self._send(connection, "COMMIT")
                 self._commits += 1
+                if transaction.far_marks - set(self._banks.read_rows(self._number, "a")):
+                    self._outcome.traits.add("undone-far-write")
             finally:
                 self._open.pop()
+
+    def _note_far_work(self, transaction: Transaction, text: str) -> None:
+        transaction.far_marks.update(FAR_MARK.findall(text))
+        transaction.has_later_savepoint |= bool(transaction.far_marks) and text.startswith("SAVEPOINT s")
+        if transaction.has_later_savepoint and HIDDEN_RETURN.match(text):
+            self._outcome.traits.add("hidden-return-to-later-savepoint")
 
     def _do_sql(self, _, text):
         if self._depth and HIDDEN_RETURN.match(text):
             self._outcome.traits.add("hidden-return-in-nested")
+        if HIDDEN_ROLLBACK.search(text):
+            self._outcome.traits.add("hidden-rollback")
         if self._open:
+            self._note_far_work(self._open[-1], text)
             try:
                 return self._send(self._open[-1].connection, text)
             except Failure as failure:

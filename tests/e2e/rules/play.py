@@ -1,4 +1,4 @@
-"""play.py RECORDS NAME KIND COMMAND… [-- NAME …] runs the scenarios and generated programs. See README.md."""
+"""play.py RECORDS NAME KIND COMMAND… [-- NAME …] runs scenarios, generated programs and sweeps."""
 
 import collections
 import concurrent.futures
@@ -13,21 +13,28 @@ from pathlib import Path
 
 from adapter import Adapter, Broken, read_entries
 from banks import Banks
-from generator import generate, remove_faults, shrink
+from generator import generate, generate_straight, remove_faults, shrink
 from plain import Oracle
 from steps import REMOTE, SERVICE, DoesNotApply
+from sweeps import FAULTS, SINGLE_FAULTS, Sweeper
 
 SUITE = tomllib.loads((Path(__file__).parent / "scenarios.toml").read_text())
 SELECTED = os.environ.get("ASSENT_TEST") or "*"
-FIRST_SEED, LAST_SEED = map(int, (os.environ.get("SEEDS") or "1-80").split("-"))
+SWEEPS = os.environ.get("SWEEPS")
 MAX_SHRUNK = int(os.environ.get("SHRINK") or 3)  # failures of one adapter
 COMMON_REFUSALS = 5
 
 
-def describe(outcome):
-    error = f"the error {outcome.message!r}" if outcome.has_failed else "no error"
-    probes = f", the probes {outcome.probes}" if outcome.probes else ""
-    return f"the rows {outcome.rows}, {outcome.runs} runs{probes}, and {error}"
+def read_seeds(variable: str, default: str) -> range:
+    first, last = map(int, (os.environ.get(variable) or default).split("-"))
+    return range(first, last + 1)
+
+
+def is_selected(test: str) -> bool:
+    if SWEEPS == ("no" if ".sweep_" in test else "only"):
+        return False
+    is_left_out = any(re.match(entry["tests"], test) for entry in SUITE["left-out"])
+    return fnmatch.fnmatch(test, SELECTED) and not is_left_out
 
 
 def find_exceptions(name, traits):
@@ -49,7 +56,7 @@ def check_scenario(name, adapter, scenario):
                     and re.search(scenario.get("message", ""), outcome.message)
                     or is_refused and scenario.get("may_refuse"))
     if not is_right:
-        return f"it has {describe(outcome)}"
+        return f"it has {outcome.describe()}"
     return "the session has kept its lock" if outcome.is_dirty else adapter.check_pools()
 
 
@@ -75,7 +82,7 @@ class Judge:
         if outcome.runs == 2 and plain.runs == 1 and program[0][0] == "retry":
             second = self._compare(adapter, outcome, self.ask_oracle(remove_faults(program)), is_second=True)
             verdict = "repeated" if second == "same" else second
-        return verdict, outcome, f"it has {describe(outcome)}; the plain driver has {describe(plain)}"
+        return verdict, outcome, f"it has {outcome.describe()}; the plain driver has {plain.describe()}"
 
     def _compare(self, adapter, outcome, plain, is_second=False):
         if outcome.runs > plain.runs + is_second:
@@ -96,7 +103,7 @@ class Match:
         self.verdicts, self.refusals, self.records = collections.Counter(), collections.Counter(), {}
 
     def _attempt(self, test, check, *arguments):
-        if not fnmatch.fnmatch(f"{self._name}.{test}", SELECTED):
+        if not is_selected(f"{self._name}.{test}"):
             return
         try:
             complaint = check(*arguments)
@@ -113,9 +120,21 @@ class Match:
         else:
             self.passed += 1
 
+    def _judge_program(self, program):
+        for name in find_exceptions(self._name, self._judge.ask_oracle(program).traits):
+            if SUITE["exceptions"][name].get("skips"):
+                raise DoesNotApply(name)
+        return self._judge.judge(self._adapter, program)
+
+    def _goes_wrong(self, program) -> bool:
+        try:
+            return self._judge_program(program)[0] == "wrong"
+        except DoesNotApply:
+            return False
+
     def _check_seed(self, seed):
         program = generate(seed, self._adapter.banks.database)
-        verdict, outcome, complaint = self._judge.judge(self._adapter, program)
+        verdict, outcome, complaint = self._judge_program(program)
         traits = self._judge.ask_oracle(program).traits
         self.verdicts[verdict] += 1
         if verdict == "refused":
@@ -125,20 +144,37 @@ class Match:
         if verdict != "wrong":
             return None
         if self.verdicts["wrong"] <= MAX_SHRUNK:
-            program = shrink(program, lambda smaller: self._judge.judge(self._adapter, smaller)[0] == "wrong")
-            complaint = self._judge.judge(self._adapter, program)[2]
+            program = shrink(program, self._goes_wrong)
+            complaint = self._judge_program(program)[2]
         return f"{complaint}\n    steps = {json.dumps(program)}"
 
     def play(self):
         for name, scenario in SUITE["scenarios"].items():
             if self._adapter.banks.kind in scenario.get("only", self._adapter.banks.kind):
                 self._attempt(name, check_scenario, self._name, self._adapter, scenario)
-        for seed in range(FIRST_SEED, LAST_SEED + 1):
+        for seed in read_seeds("SEEDS", "1-160"):
             self._attempt(f"seed_{seed}", self._check_seed, seed)
+        if not self.passed and not self.failures:
+            self._adapter.stop()
+            return
         self._count("end", self._adapter.finish())
         lines = [f"{self._name}: {self.passed} tests passed; generated programs: {dict(self.verdicts)}"]
         lines += [f"    refused {n} times: {text}" for text, n in self.refusals.most_common(COMMON_REFUSALS)]
         print("\n".join(lines), flush=True)
+
+    def sweep(self, sweeper: Sweeper) -> None:
+        for name, step in SUITE["first-steps"].items():
+            self._attempt(f"sweep_dead_before_{name}", sweeper.check_dead_connection, step)
+        generated = {f"seed_{seed}": {"steps": generate_straight(seed, self._adapter.banks.database)}
+                     for seed in read_seeds("SWEPT_SEEDS", "1-1")}
+        for name, entry in (SUITE["sweeps"] | generated).items():
+            for fault in FAULTS if entry.get("combined") else SINGLE_FAULTS:
+                self._attempt(f"sweep_{name}_{fault}", sweeper.sweep, entry["steps"], entry.get("at", "a"),
+                              FAULTS[fault], entry.get("cold", False))
+        complaint = sweeper.finish()
+        if sweeper.fault_count:
+            self._count("sweep_end", complaint)
+            print(f"{self._name}: {sweeper.fault_count} requests cancelled or cut", flush=True)
 
 
 def play_kind(kind, entries, records):
@@ -152,6 +188,8 @@ def play_kind(kind, entries, records):
             ignored.add(SERVICE)
         matches.append(match := Match(name, Adapter(command, banks, is_testing, ignored), judge))
         match.play()
+        if not is_testing:
+            match.sweep(Sweeper(command, banks))
         group = records / (banks.database + "-testing" * is_testing)
         group.mkdir(parents=True, exist_ok=True)
         (group / f"{name}.json").write_text(json.dumps(match.records))

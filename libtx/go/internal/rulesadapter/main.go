@@ -74,7 +74,9 @@ func (a *answer) noteError(err error) {
 	}
 	kind := "database"
 	var own *assent.Error
-	if errors.Is(err, errProgram) {
+	if errors.Is(err, assent.ErrInDoubt) || errors.Is(err, assent.ErrHeuristic) || errors.Is(err, assent.ErrHazard) {
+		kind = "unknown"
+	} else if errors.Is(err, errProgram) {
 		kind = "program"
 	} else if errors.As(err, &own) {
 		kind = "assent"

@@ -104,8 +104,8 @@ public final class RulesAdapter {
 
     private static String classify(Exception failure) {
         for (Throwable cause = failure; cause != null; cause = cause.getCause()) {
-            if (cause instanceof AssentException) {
-                return "assent";
+            if (cause instanceof AssentException own) {
+                return own.mayBeCommitted() ? "unknown" : "assent";
             }
         }
         if (failure instanceof IllegalStateException) { // from retry() inside a transaction
