@@ -46,7 +46,7 @@ type Statement struct {
 
 	start   savepoint // what a savepoint of this call must remember
 	rowUse  rowUse
-	choices choices
+	choices []*choice
 	sender  int64  // the result of Goroutine, or 0
 	renewal string // the name of the owner's new savepoint
 	probe   *probe // the one that precedes it, or nil
@@ -235,7 +235,7 @@ func (g *Gate) NoteResult(s *Statement, err error, isIdle bool) error {
 	}
 	if b.noteWork(s, err != nil); err == nil {
 		b.abortedBy = nil
-		b.noteChoices(s)
+		b.noteChoices(s, 0)
 	}
 	if lost := g.noteEffects(b, s, err != nil); lost != nil && g.state.Halt == nil {
 		return g.stop(lost)

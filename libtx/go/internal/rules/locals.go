@@ -20,6 +20,7 @@ type local struct {
 type setting struct {
 	name    string
 	isLocal bool
+	offset  int // a position within its statement
 }
 
 // readSettings returns what the text changes with SET, RESET or set_config.
@@ -40,6 +41,7 @@ func readSettings(text string) (settings []setting) {
 			token = ";"
 		}
 		if found.name = strings.ToLower(found.name); found.name != "" {
+			found.offset = len(text) - len(l.rest)
 			settings = append(settings, found)
 		}
 	}
@@ -70,7 +72,7 @@ func (l lexer) readConfig() setting {
 	if !strings.HasPrefix(name, "'") {
 		return setting{}
 	}
-	return setting{strings.Trim(name, "'"), isOneOf(strings.Trim(last, "'"), "true", "t")}
+	return setting{name: strings.Trim(name, "'"), isLocal: isOneOf(strings.Trim(last, "'"), "true", "t")}
 }
 
 func quote(text string) string {

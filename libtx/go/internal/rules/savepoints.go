@@ -26,7 +26,8 @@ type branch struct {
 	mayBeDirty    bool   // a statement may have changed the session beyond the transaction's end
 	missesCleanUp bool   // a statement that may have been the clean-up was refused
 	choices       choices
-	locals        []local // the oldest first
+	undoable      []*choice // those made after a savepoint of PostgreSQL, the oldest first
+	locals        []local   // the oldest first
 	sharing
 
 	// These are for a remote branch.
@@ -42,6 +43,7 @@ type savepoint struct {
 	calls    int     // history.calls when it was set
 	lastHook int     // history.lastHook when it was set
 	work     int     // sharing.work when it was set
+	undoable int     // the length of branch.undoable when it was set
 	failure  error   // the branch's failure when it was set
 	owner    *Nested // the one that has set it, or nil
 	isOwn    bool    // the goroutine of the transaction's function has set it
@@ -77,7 +79,7 @@ func (b *branch) find(name string) (int, savepoint) {
 }
 
 func (b *branch) push(name string, s savepoint) {
-	s.name, s.failure = name, b.failure
+	s.name, s.failure, s.undoable = name, b.failure, len(b.undoable)
 	if s.shadows, _ = b.find(name); name != "" {
 		if b.byName == nil {
 			b.byName = map[string]int{}
@@ -119,7 +121,7 @@ func (h *history) noteEffects(b *branch, s *Statement, hasFailed bool) (lost err
 	if s.probe != nil {
 		b.probe = s.probe
 	}
-	for _, effect := range s.Effects {
+	for n, effect := range s.Effects {
 		since := s.start
 		since.work = b.work
 		if i, older := b.find(effect.Name); hasFailed && i >= 0 {
@@ -128,6 +130,7 @@ func (h *history) noteEffects(b *branch, s *Statement, hasFailed bool) (lost err
 		if target := b.apply(effect, since); effect.Verb == RollbackTo {
 			h.strand(b.name, target.calls, h.calls)
 			if !hasFailed {
+				b.undoChoices(s.Session, target)
 				b.failure = target.failure
 			}
 			if lost == nil {
@@ -138,6 +141,9 @@ func (h *history) noteEffects(b *branch, s *Statement, hasFailed bool) (lost err
 			}
 		} else if effect.Verb == CertainReturn && !hasFailed {
 			b.failure = target.failure
+		}
+		if !hasFailed {
+			b.noteChoices(s, n+1)
 		}
 	}
 	return lost

@@ -23,7 +23,8 @@ type Nested struct {
 	hasWork      bool // it has sent more than plain reads
 	hasSavepoint bool // it has sent a statement that may have set one of its own
 	isOver       bool
-	statements   int // how many have ended
+	isRolledBack bool // the program has asked for that
+	statements   int  // how many have ended
 
 	// These are for a holder.
 	ended     chan struct{} // nil until it is one
@@ -143,6 +144,7 @@ func (g *Gate) PlanRollback(n *Nested) (string, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	b := g.of(n.resource)
+	n.isRolledBack = true
 	switch i, _ := b.find(n.name); {
 	case i >= 0 && !b.isShared(n.start) && (n.hasWork || b.isTop(i, n)):
 		return "ROLLBACK TO SAVEPOINT " + n.name, nil

@@ -15,12 +15,33 @@ type Session struct{ choices choices }
 type choices map[string]*choice
 
 type choice struct {
+	setting
 	value     string
-	isPending bool    // the server must report the value before other code replaces it
-	scope     *Nested // the sql.Tx with which the program expects it to end, or nil
+	isPending bool     // the server has not yet reported the value
+	session   *Session // or nil
+	owner     *Nested  // the sql.Tx whose end may end it, or nil
+	effects   int      // how many of its statement's effects precede it
+	hidden    *choice  // the session's previous one, which the program expects back after its end
+	replaced  *choice  // the connection's previous one, or nil if no savepoint can bring that back
+	isUndone  bool     // its own session has returned to an earlier savepoint
 }
 
-func (c *choice) isLive() bool { return c != nil && (c.scope == nil || !c.scope.isOver) }
+// isLive reports whether the program expects the choice to hold.
+func (c *choice) isLive() bool {
+	return !c.isUndone && (c.owner == nil || !c.owner.isOver || !c.isLocal && !c.owner.isRolledBack)
+}
+
+// find returns the choice that a connection of the session's own would have, or nil.
+func (s *Session) find(name string) *choice {
+	if s == nil {
+		return nil
+	}
+	c := s.choices[name]
+	for c != nil && !c.isLive() {
+		c = c.hidden
+	}
+	return c
+}
 
 func (c *choices) put(name string, latest *choice) {
 	if *c == nil {
@@ -41,52 +62,69 @@ func readUse(text string) (database string) {
 	return database
 }
 
-func (s *Statement) readChoices(text string) {
-	if s.IsMySQL {
-		if database := readUse(text); database != "" {
-			s.choices.put(schemaSetting, &choice{value: database})
-		}
-		return
-	}
-	for _, set := range readSettings(text) {
-		if set.name == schemaSetting || set.name == "role" || strings.Contains(set.name, ".") {
-			c := &choice{isPending: s.Session != nil}
-			if set.isLocal {
-				c.scope = s.Owner
+func (s *Statement) readChoices() {
+	effects := 0
+	for _, text := range s.Texts {
+		if s.IsMySQL {
+			if database := readUse(text); database != "" {
+				s.choices = append(s.choices, &choice{setting: setting{name: schemaSetting}, value: database, session: s.Session})
 			}
-			s.choices.put(set.name, c)
+			continue
 		}
+		for _, set := range readSettings(text) {
+			if set.name == schemaSetting || set.name == "role" || strings.Contains(set.name, ".") {
+				s.choices = append(s.choices, &choice{setting: set, isPending: s.Session != nil, session: s.Session,
+					owner: s.Owner, effects: effects + s.countEffects(text[:set.offset])})
+			}
+		}
+		effects += s.countEffects(text)
 	}
 }
 
+func (s *Statement) countEffects(part string) int {
+	if len(s.Effects) == 0 {
+		return 0
+	}
+	return len(Scan(part, false))
+}
+
+func (s *Statement) chooses(name string) bool {
+	for _, c := range s.choices {
+		if c.name == name {
+			return true
+		}
+	}
+	return false
+}
+
 // ChoosesSchema reports whether the statement has a USE, or sets search_path. Call it after CheckStatement.
-func (s *Statement) ChoosesSchema() bool { return s.choices[schemaSetting] != nil }
+func (s *Statement) ChoosesSchema() bool { return s.chooses(schemaSetting) }
+
+// findDisplaced returns the choice that the statement relies on, if the connection has another one. Otherwise it returns nil.
+func (b *branch) findDisplaced(s *Statement, name string) *choice {
+	own, latest := s.Session.find(name), b.choices[name]
+	if own == nil || own == latest || own.isPending && latest.session == s.Session || s.chooses(name) || s.isControl() {
+		return nil
+	}
+	if s.choices != nil && len(s.Texts) == 1 && isOnly(s.Texts[0], s.IsMySQL, "SET", "RESET", "SELECT") {
+		return nil // Let a session renew its choices one by one.
+	}
+	return own
+}
 
 // planChoices returns the settings whose values PostgreSQL must report before the statement.
 func (b *branch) planChoices(s *Statement) (names []string, err error) {
-	for _, text := range s.Texts {
-		s.readChoices(text)
-	}
-	if b.choices == nil || s.isControl() || b.abortedBy != nil {
+	if s.readChoices(); b.abortedBy != nil {
 		return nil, nil
 	}
-	// Let a session renew its choices one by one.
-	onlyChooses := s.choices != nil && len(s.Texts) == 1 && isOnly(s.Texts[0], s.IsMySQL, "SET", "RESET", "SELECT")
 	for name, latest := range b.choices {
-		var own *choice
-		if s.Session != nil {
-			own = s.Session.choices[name]
+		own := b.findDisplaced(s, name)
+		if own != nil && s.IsMySQL {
+			return nil, b.checkChoice(own, latest.value)
 		}
-		switch {
-		case own == latest:
-		case s.choices[name] != nil:
-			if latest.isPending && latest.isLive() {
-				names = append(names, name)
-			}
-		case !own.isLive() || own.isPending || onlyChooses:
-		case s.IsMySQL:
-			return nil, b.checkChoice(name, own.value, latest.value)
-		default:
+		// Ask before any statement of another session, because after its failure only the rollback can follow.
+		mayVanish := s.chooses(name) || latest.replaced != nil && latest.session != s.Session
+		if own != nil || mayVanish && latest.isPending && latest.isLive() {
 			names = append(names, name)
 		}
 	}
@@ -101,16 +139,19 @@ func (g *Gate) NoteChoice(s *Statement, name, value string) error {
 	if name == schemaSetting { // Use one spelling, because set_config keeps the program's.
 		value = strings.NewReplacer(`"`, "", " ", "").Replace(strings.ToLower(value))
 	}
-	if s.choices[name] == nil {
-		return g.stop(b.checkChoice(name, s.Session.choices[name].value, value))
+	if latest := b.choices[name]; latest.isPending {
+		latest.value, latest.isPending = value, false
 	}
-	b.choices[name].value, b.choices[name].isPending = value, false
-	return nil
+	return g.stop(b.checkChoice(b.findDisplaced(s, name), value))
 }
 
-func (b *branch) checkChoice(name, own, now string) error {
-	if own == now {
+func (b *branch) checkChoice(c *choice, now string) error {
+	if c == nil || !c.isPending && c.value == now {
 		return nil
+	}
+	name, own := c.name, c.value
+	if c.isPending {
+		own = "that it needs"
 	}
 	if name == schemaSetting {
 		name = "schema"
@@ -121,11 +162,29 @@ func (b *branch) checkChoice(name, own, now string) error {
 		"chosen "+now+" on the connection that they share; finish the work for one tenant before you begin the next")
 }
 
-// noteChoices records what a successful statement has chosen.
-func (b *branch) noteChoices(s *Statement) {
-	for name, c := range s.choices {
-		if b.choices.put(name, c); s.Session != nil {
-			s.Session.choices.put(name, c)
+// noteChoices records what a successful statement has chosen after this number of its effects.
+func (b *branch) noteChoices(s *Statement, effects int) {
+	for _, c := range s.choices {
+		if c.effects != effects {
+			continue
 		}
+		if !s.IsMySQL && (len(b.savepoints) > 0 || s.Owner != nil) {
+			if c.hidden, c.replaced = s.Session.find(c.name), b.choices[c.name]; c.replaced == nil {
+				c.replaced = &choice{}
+			}
+			b.undoable = append(b.undoable, c)
+		}
+		if b.choices.put(c.name, c); s.Session != nil {
+			s.Session.choices.put(c.name, c)
+		}
+	}
+}
+
+// undoChoices follows a session's return to a savepoint. Other sessions know nothing of that, so they keep their choices.
+func (b *branch) undoChoices(by *Session, target savepoint) {
+	for i := len(b.undoable) - 1; i >= target.undoable; i-- {
+		c := b.undoable[i]
+		c.isUndone = c.session == by
+		b.choices[c.name], b.undoable = c.replaced, b.undoable[:i]
 	}
 }

@@ -184,6 +184,72 @@ func TestLocalChoiceOfAConnEndsWithItsTx(t *testing.T) {
 	s.expectBonuses(1)
 }
 
+// A step goes to the sql.Conn a, or with the prefix "b " to another one. Then a adds a note, which it means for red.
+func TestChoiceOfAConnOutlastsItsTx(t *testing.T) {
+	const red, blue = "SET search_path = red", "SET search_path = blue"
+	const localRed, localBlue = "SET LOCAL search_path = red", "SET LOCAL search_path = blue"
+	withTenants(t, func(t *testing.T, s tenantScene) {
+		play := func(steps []string) error {
+			t.Log(steps)
+			return s.client.Do(ctx, func(ctx context.Context) error {
+				a, b := must(s.db.Conn(ctx)), must(s.db.Conn(ctx))
+				defer a.Close()
+				defer b.Close()
+				var tx *sql.Tx
+				for _, step := range steps {
+					switch {
+					case step == "begin":
+						tx = must(a.BeginTx(ctx, nil))
+					case step == "b begin":
+						tx = must(b.BeginTx(ctx, nil))
+					case step == "commit":
+						is(t, tx.Commit(), nil)
+					case step == "rollback":
+						_ = tx.Rollback() // A failure forbids the commit.
+					case strings.HasPrefix(step, "b "):
+						must(b.ExecContext(ctx, step[2:]))
+					default:
+						must(a.ExecContext(ctx, step))
+					}
+				}
+				return second(a.ExecContext(ctx, addNote))
+			})
+		}
+		refused := [][]string{
+			{red, "b " + blue, "begin", red, "rollback"},
+			{red, "b " + blue, "SAVEPOINT x", red, "ROLLBACK TO x"},
+			{red, "b " + blue, "SAVEPOINT x; " + red, "ROLLBACK TO x"},
+			{red + "; SAVEPOINT x", "ROLLBACK TO x", "b " + blue},
+			{red, "begin", blue, "rollback", "b " + blue},
+			{red, "begin", localRed, "commit", "b " + blue},
+			{red, "begin", localBlue, "commit"},
+			{"begin", red + "; " + localRed, "commit", "b " + blue},
+			{"b " + blue, "b SAVEPOINT x", red, "b ROLLBACK TO x"},
+		}
+		allowed := [][]string{
+			{red, "begin", blue, "rollback"},
+			{red, "begin", blue, "rollback", "b " + red},
+			{red, "SAVEPOINT x", blue, "ROLLBACK TO x", "b " + red},
+			{red, "begin", localRed, localRed, "commit"},
+			{red, "begin", localBlue, "commit", "b " + red},
+			{blue, "begin", red, "commit", "b " + red},
+			{"b " + red, "b SAVEPOINT x", red, "b ROLLBACK TO x"},
+			{"b " + blue, "b begin", "SELECT set_config('search_path', 'red', false)", "rollback"},
+		}
+		if s.bank.isMySQL() { // No rollback undoes USE.
+			refused = [][]string{{"begin", "USE red", "rollback", "b USE blue"}}
+			allowed = [][]string{{"USE red", "b USE blue", "begin", "USE red", "rollback"}}
+		}
+		for _, steps := range refused {
+			is(t, play(steps), assent.ErrRolledBack)
+		}
+		for _, steps := range allowed {
+			is(t, play(steps), nil)
+		}
+		s.expectNotes(len(allowed), 0)
+	})
+}
+
 func TestSecondShardNeedsItsOwnResource(t *testing.T) {
 	s := newHandleScene(newScene(t, "pgx"))
 	shard := assent.Open(s.bank.resource, s.other.db)
