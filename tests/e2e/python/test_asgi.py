@@ -608,6 +608,34 @@ def test_a_session_never_writes_to_another_sessions_tenant(run, banks, is_same):
     assert is_same or "another one has changed that" in answer.error.text
 
 
+@twice
+@pytest.mark.parametrize("is_refused, steps", [
+    (True, "a SET {mine}, a commit, a SET LOCAL {other}, a commit, b SET {other}, b commit, a {add}"),
+    (True, "{switch}, a SET {mine}, a rollback, a {add}"),
+    (True, "{switch}, a SAVEPOINT s, a SET {mine}, a ROLLBACK TO s, a {add}"),
+    (True, "{switch}, a SAVEPOINT s, a SET LOCAL {mine}, a ROLLBACK TO s, a {add}"),
+    (True, "{switch}, a SET LOCAL app.name = 'x'; {add}"),
+    (True, "{switch}, a {add}; SET {mine}"),
+    (True, "b SET LOCAL {other}, a SET {mine}, a commit, b commit, a {add}"),
+    (False, "{switch}, a SET LOCAL {mine}, a {add}"),
+    (False, "{switch}, a SET LOCAL app.name = 'x', a SET {mine}, a commit, a rollback, a {add}"),
+    (False, "a SET {mine}, a commit, b SET LOCAL {other}, b commit, a {add}"),
+    (False, "a SET {mine}, a commit, b SET {other}, b rollback, a {add}")])
+def test_a_connections_tenant_outlives_its_transactions(run, banks, is_refused, steps):
+    def work(_):
+        with banks.sync_b.connect() as a, banks.sync_b.connect() as b:
+            sessions = {"a": Session(a), "b": Session(b)}
+            for step in [*steps.split(", "), "a commit"]:
+                session, what = sessions[step[0]], step[2:].format(
+                    mine="search_path TO mine, public", other="search_path TO other, public", add=ADD)
+                getattr(session, what)() if what.islower() else session.execute(text(what))
+
+    steps = steps.replace("{switch}", "a SET {mine}, a commit, b SET {other}, b commit")
+    answer = run(work)
+    assert "another one has changed that" in answer.error.text if is_refused else answer.error is None
+    assert banks.balances()[1] == UNCHANGED[1] + (0 if is_refused else 10)
+
+
 @once
 def test_a_replica_needs_no_name(run, banks):
     def work(session):

@@ -8,7 +8,7 @@ import itertools
 import re
 from collections.abc import Callable, Iterable, Mapping, Sequence
 
-from .sql import changes_database, find_settings, is_clean_up, is_ordinary
+from .sql import changes_database, find_savepoint_commands, find_settings, is_clean_up, is_ordinary, only_sets
 
 _PLACEHOLDER = re.compile(r"%%|%\((\w+)\)s|\$(\d+)|%s")
 _LOCAL = re.compile("local|set_config", re.I)
@@ -82,38 +82,86 @@ class LocalSettings:
         self._own.pop(user, None)
 
 
+class _Choices:
+    """The settings with which one connection of the program has chosen its tenant."""
+
+    def __init__(self) -> None:
+        self.lasting: dict[str, object] = {}  # A value is None as long as the server certainly has it.
+        self.masked: set[str] = set()  # by SET LOCAL, until the transaction's end
+        self.saved: dict[str | None, tuple[dict[str, object], set[str]]] = {}  # by savepoint; None is BEGIN
+
+    def save(self, savepoint: str | None) -> None:
+        self.saved[savepoint] = dict(self.lasting), set(self.masked)
+
+    def restore(self, savepoint: str | None) -> None:
+        if saved := self.saved.get(savepoint):
+            self.lasting, self.masked = dict(saved[0]), set(saved[1])
+
+
 class Tenants:
     """Notices if a `user`, which is a connection of the program, loses its tenant to another's SET or USE."""
 
-    def __init__(self, is_postgresql: bool, fetch: Callable[[str], object]) -> None:
+    def __init__(self, is_postgresql: bool, fetch: Callable[[str], Sequence[object]]) -> None:
         self._is_postgresql, self._fetch = is_postgresql, fetch
-        # By user and setting: the chosen value. It is None until another user changes that setting.
-        self._choices: dict[object, dict[str, object]] = {}
+        self._choices: dict[object, _Choices] = {}
 
-    def _list_changes(self, sql: str, parameters: object) -> list[tuple[str, bool]]:
+    def _list_changes(self, sql: str, parameters: object, until_write: bool = False) -> list[tuple[str, bool]]:
         if not self._is_postgresql:
-            return [("database", False)] if changes_database(sql) else []
+            return [("database", False)] if changes_database(sql, until_write) else []
         if is_ordinary(sql) and "set_config" not in sql.lower():
             return []
-        changes = find_settings(_insert_parameters(sql, parameters))
+        changes = find_settings(_insert_parameters(sql, parameters), until_write)
         return [(name, is_local) for name, is_local in changes if _TENANT.fullmatch(name)]
 
     def _read(self, name: str) -> object:
-        return self._fetch(make_query([name]) if self._is_postgresql else "SELECT DATABASE()")
+        return self._fetch(make_query([name]) if self._is_postgresql else "SELECT DATABASE()")[0] or ""
 
     def find_lost(self, user: object, sql: str, parameters: object) -> str | None:
-        """Call it before each statement. Return a setting that no longer has the user's value."""
-        own = self._choices.setdefault(user, {})
-        for name, is_local in (changes := self._list_changes(sql, parameters)):
-            own.pop(name, None)
-            if not is_local:
-                for others in list(self._choices.values()):
-                    if name in others and others[name] is None:
-                        others[name] = self._read(name)
-                own[name] = None
-        if changes or not any(own.values()) or is_clean_up(sql, self._is_postgresql):
+        """Return a setting that the statement counts on, but that no longer has the user's value."""
+        own = self._choices.get(user) or _Choices()
+        names = [name for name, value in own.lasting.items() if value is not None and name not in own.masked]
+        if not names or is_clean_up(sql, self._is_postgresql):
             return None
-        return next((name for name, value in own.items() if value and value != self._read(name)), None)
+        renewed = dict(self._list_changes(sql, parameters, until_write=True))
+        if renewed and only_sets(sql):
+            return None
+        return next((name for name in names
+                     if name not in renewed and own.lasting[name] != self._read(name)), None)
+
+    def note_statement(self, user: object, sql: str, parameters: object) -> None:
+        """Call it before the statement runs."""
+        own = self._choices.setdefault(user, _Choices())
+        for verb, savepoint in find_savepoint_commands(sql, True) if self._is_postgresql else ():
+            if verb == "SAVEPOINT":
+                own.save(savepoint)
+            elif verb == "ROLLBACK":
+                own.restore(savepoint)
+        for name, is_local in self._list_changes(sql, parameters):
+            for other in list(self._choices.values()):
+                if other is not own and other.lasting.get(name, "") is None:
+                    other.lasting[name] = self._read(name)
+            if is_local:
+                own.masked.add(name)
+                continue
+            if self._is_postgresql and None not in own.saved:  # No rollback undoes a USE.
+                own.save(None)
+            own.lasting[name] = None
+            own.masked.discard(name)
+
+    def note_values(self, user: object, values: Mapping[str, str]) -> None:
+        """Note the user's values of settings that `LocalSettings` will overwrite."""
+        own = self._choices[user]
+        for name in values.keys() - own.masked:
+            if own.lasting.get(name, "") is None:
+                own.lasting[name] = values[name]
+
+    def roll_back(self, user: object) -> None:
+        if own := self._choices.get(user):
+            own.restore(None)
+
+    def end(self, user: object) -> None:
+        if own := self._choices.get(user):
+            own.masked, own.saved = set(), {}
 
     def forget(self, user: object) -> None:
         self._choices.pop(user, None)

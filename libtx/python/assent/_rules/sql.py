@@ -311,9 +311,11 @@ def _read_setting(words: list[str]) -> str:
     return next(phrases, name.replace('"', "").lower())
 
 
-def find_settings(text: str) -> Iterator[tuple[str, bool]]:
+def find_settings(text: str, until_write: bool = False) -> Iterator[tuple[str, bool]]:
     """Yield each name in PostgreSQL's SET, RESET and set_config(), and whether the change may be local."""
     for words in _list_statements(text, is_postgresql=True):
+        if until_write and words[0] not in ("SET", "RESET", "SELECT"):
+            return
         if words[0] in ("SET", "RESET") and words[1:]:
             has_scope = words[1] in ("LOCAL", "SESSION") and words[2:3] != ["AUTHORIZATION"]
             yield _read_setting(words[1 + has_scope:]), words[1] == "LOCAL"
@@ -323,8 +325,9 @@ def find_settings(text: str) -> Iterator[tuple[str, bool]]:
                 yield words[i + 2].strip("'").lower(), not is_lasting
 
 
-def changes_database(text: str) -> bool:
-    return not is_ordinary(text) and any(words[0] == "USE" for words in _list_statements(text, False))
+def changes_database(text: str, until_write: bool) -> bool:
+    verbs = [] if is_ordinary(text) else [words[0] for words in _list_statements(text, False)]
+    return "USE" in ([verb for verb in verbs if verb != "SET"][:1] if until_write else verbs)
 
 
 def only_sets(text: str) -> bool:

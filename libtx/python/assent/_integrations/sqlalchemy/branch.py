@@ -133,6 +133,7 @@ class Branch:
         if name := self.tenants.find_lost(user, sql, parameters):
             self._damage = self._damage or _SWITCHED % name
             self.check_alive()
+        self.tenants.note_statement(user, sql, parameters)
 
     @contextlib.contextmanager
     def watching_settings(self, user: object, sql: str, names: list[str]) -> Iterator[None]:
@@ -146,11 +147,13 @@ class Branch:
         yield
         settings.usual |= earlier
         if sql and settings.usual:  # Without SQL it may be a COPY, which still occupies the connection.
-            settings.note_values(user, self._read_settings(list(settings.usual)))
+            settings.note_values(user, values := self._read_settings(list(settings.usual)))
+            self.tenants.note_values(user, values)
 
     def end(self, user: object) -> None:
         self.sharing.end(user)
         self._settings.end(user)
+        self.tenants.end(user)
 
     def note_write(self, savepoint: str) -> None:
         if self._writers[-1:] != [savepoint]:

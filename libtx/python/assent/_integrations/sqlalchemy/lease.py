@@ -160,6 +160,7 @@ class Lease:
             with self._turns.exclusive():
                 if not self._turns.request.is_stopped:
                     self._branch.roll_back(self._savepoint)
+                    self._branch.tenants.roll_back(self._user)
                 self._savepoint = None
         self._branch.end(self._user)
 
