@@ -26,7 +26,21 @@ def adopting(alias):
         yield
 
 
-each_shape = pytest.mark.parametrize("shape", [atomic, adopting])
+class WithoutSuper(transaction.Atomic):
+    def __enter__(self):
+        transaction.Atomic.__enter__(self)
+
+    def __exit__(self, *details):
+        transaction.Atomic.__exit__(self, *details)
+
+
+@contextlib.contextmanager
+def adopting_a_subclass(alias):
+    with WithoutSuper(alias, True, False), atomic(alias):
+        yield
+
+
+each_shape = pytest.mark.parametrize("shape", [atomic, adopting, adopting_a_subclass])
 
 
 @pytest.fixture

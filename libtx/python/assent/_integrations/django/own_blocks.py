@@ -1,8 +1,11 @@
 """Watches Django's own atomic(), so that it can be the outermost block of a transaction."""
 
+import contextlib
 import functools
 import gc
-from collections.abc import Callable
+import weakref
+from collections.abc import Callable, Iterator
+from contextvars import ContextVar
 from typing import Any
 
 from django.db import transaction
@@ -12,6 +15,18 @@ from .atomic import begin_work, find_work
 from .database import forget_djangos_block, is_test_block, note_djangos_block
 from .guards import COVERED
 from .settings import begins_branches
+
+_caller: ContextVar[object] = ContextVar("assent.caller", default=None)  # the block whose subclass is running
+_redirects: weakref.WeakSet[Callable[..., object]] = weakref.WeakSet()
+
+
+@contextlib.contextmanager
+def _calling_from(block: object) -> Iterator[None]:
+    token = _caller.set(block)
+    try:
+        yield
+    finally:
+        _caller.reset(token)
 
 
 def _must_begin_branch(block: Any, wrapper: Any) -> bool:
@@ -25,6 +40,7 @@ class _Watched(transaction.Atomic):
     So a query cache sees the block end when its transaction does, and with the real outcome.
     """
 
+    @_calling_from(None)
     def __enter__(self) -> None:
         wrapper = transaction.get_connection(self.using)
         if _must_begin_branch(self, wrapper):
@@ -34,6 +50,7 @@ class _Watched(transaction.Atomic):
         super().__enter__()
         note_djangos_block(wrapper, super())
 
+    @_calling_from(None)
     def __exit__(self, exc_type: object, exc_value: BaseException | None, traceback: object) -> None:
         wrapper = transaction.get_connection(self.using)
         forget_djangos_block(wrapper)
@@ -44,12 +61,35 @@ class _Watched(transaction.Atomic):
             super().__exit__(exc_type, exc_value, traceback)
 
 
+def _redirect(name: str, original: Callable[..., object]) -> Callable[..., object]:
+    def run(block: object, *arguments: object, **options: object) -> object:
+        return (getattr(_Watched, name) if _caller.get() is block else original)(block, *arguments, **options)
+
+    _redirects.add(run)
+    return run
+
+
+class _Redirected(transaction.Atomic):
+    """Precedes a program's subclass, whose `Atomic.__enter__(self)` would otherwise bypass `_Watched`."""
+
+    def __enter__(self) -> object:
+        for name in "__enter__", "__exit__":  # Check each time, to get in front of a later patch too.
+            if getattr(transaction.Atomic, name) not in _redirects:
+                find_library("django").wrap(transaction.Atomic, name, functools.partial(_redirect, name))
+        with _calling_from(self):
+            return super().__enter__()
+
+    def __exit__(self, *arguments: object, **options: object) -> Any:
+        with _calling_from(self):
+            return super().__exit__(*arguments, **options)
+
+
 @functools.cache
 def _find_watched_class(plain: type) -> type:
     """Keep the methods of a program's own subclass first, because their statements belong inside the block."""
     if issubclass(_Watched, plain):
         return _Watched
-    return plain if issubclass(plain, _Watched) else type(plain.__name__, (plain, _Watched), {})
+    return plain if issubclass(plain, _Watched) else type(plain.__name__, (_Redirected, plain, _Watched), {})
 
 
 def _watch_new_blocks(create: Callable[[type], object]) -> Callable[..., object]:
