@@ -33,7 +33,8 @@ const CHANGES = ['Insert', 'Update', 'Remove', 'SoftRemove', 'Recover'] as const
 
 type Change = (typeof CHANGES)[number];
 
-export type Subscriber = Partial<Record<`afterTransaction${'Commit' | 'Rollback'}` | `${'before' | 'after'}${Change}`, unknown>>;
+export type Subscriber = Partial<Record<`afterTransaction${'Commit' | 'Rollback'}` | `${'before' | 'after'}${Change}`, unknown>> &
+  { listenTo?: () => unknown };
 
 export interface QueryRunner {
   data: unknown;
@@ -41,7 +42,7 @@ export interface QueryRunner {
   isTransactionActive: boolean;
   databaseConnection?: object;
   broadcaster: { broadcast: (event: string, ...args: unknown[]) => Promise<void> } &
-    Record<`broadcast${'Before' | 'After'}${Change}Event`, (...args: unknown[]) => void>;
+    Record<`broadcast${'Before' | 'After'}${Change}Event`, (result: unknown, metadata: { target: unknown }, ...args: unknown[]) => void>;
   connect: () => Promise<unknown>;
   release: () => Promise<void>;
   startTransaction: (...args: unknown[]) => Promise<void>;
@@ -52,19 +53,27 @@ const HOW_TO_SUBSCRIBE = 'a query runner of TypeORM has rolled back after a comm
 
 const hearsBothEnds = (subscriber: Subscriber) => subscriber.afterTransactionCommit && subscriber.afterTransactionRollback;
 
+/** `entity` is a class or a name. A subscriber to a class also hears of its subclasses. */
+function listensTo(subscriber: Subscriber, entity: unknown): boolean {
+  const chosen = subscriber.listenTo?.();
+  if (!chosen || chosen === Object || chosen === entity) return true;
+  return typeof entity === 'function' && Object.prototype.isPrototypeOf.call(chosen, entity);
+}
+
 /** Returns a function whose result changes whenever a subscriber may have collected something for the runner's next commit. */
 function watchCollecting(patches: Patches, runner: QueryRunner, subscribers: Subscriber[]): () => string {
   let eventCount = 0;
-  const count = (name: Exclude<keyof QueryRunner['broadcaster'], 'broadcast'>) => {
+  const count = (name: Exclude<keyof QueryRunner['broadcaster'], 'broadcast'>, mayCollect: (subscriber: Subscriber) => unknown) => {
+    if (!subscribers.some(mayCollect)) return;
     const broadcast = patches.bind(runner.broadcaster, name);
-    patches.replace(runner.broadcaster, name, (...args) => {
-      eventCount++;
-      broadcast(...args);
+    patches.replace(runner.broadcaster, name, (result, metadata, ...args) => {
+      if (subscribers.some(each => mayCollect(each) && listensTo(each, metadata.target))) eventCount++;
+      broadcast(result, metadata, ...args);
     });
   };
   for (const change of CHANGES) {
-    if (subscribers.some(each => each[`before${change}`] && hearsBothEnds(each))) count(`broadcastBefore${change}Event`);
-    if (subscribers.some(each => each[`after${change}`])) count(`broadcastAfter${change}Event`);
+    count(`broadcastBefore${change}Event`, each => each[`before${change}`] && hearsBothEnds(each));
+    count(`broadcastAfter${change}Event`, each => each[`after${change}`]);
   }
   return () => `${eventCount} ${inspect(runner.data)}`;
 }

@@ -75,6 +75,27 @@ for (const bank of [bankA, bankM]) {
     assert.deepEqual(seen.map(([end, , , rows]) => `${end} ${rows}`), ['rollback 0', 'rollback 0', 'rollback 0', 'commit 2', 'rollback 2', 'commit 2']);
   });
 
+  test(`${bank.driver}: only a subscriber that has heard of an undone change stops TypeORM's import`, async () => {
+    const { dataSource } = (await openOrm('TypeORM', bank)).manager;
+    const hook = () => {}, ends = { afterTransactionCommit: hook, afterTransactionRollback: hook };
+    const load = (...subscribers) => client.transaction(async () => {
+      dataSource.subscribers.splice(0, Infinity, ...subscribers);
+      const runner = dataSource.createQueryRunner(), insert = id => runner.manager.insert('Note', { id });
+      await runner.query('DELETE FROM notes');
+      await runner.manager.transaction(() => insert(1));
+      await assert.rejects(runner.manager.transaction(() => insert(2).then(() => insert(1))), /duplicate/i);
+      await runner.release();
+    });
+    for (const entity of ['Note', Object, undefined]) {
+      await assert.rejects(load({ ...ends, listenTo: () => entity, beforeInsert: hook }), /one runner for each transaction/);
+      await assert.rejects(load(ends, { listenTo: () => entity, afterInsert: hook }), /one runner for each transaction/);
+    }
+    assert.deepEqual(await readNotes(bank), []);
+    for (const entity of ['Order', class Order {}]) await load({ ...ends, listenTo: () => entity, beforeInsert: hook, afterInsert: hook });
+    await load(ends, { beforeInsert: hook }, { listenTo: () => 'Order', afterInsert: hook });
+    assert.deepEqual(await readNotes(bank), [1]);
+  });
+
   test(`${bank.driver}: a runner of TypeORM cannot report undone changes with its earlier commit`, async () => {
     const runner = (await subscribe()).manager.dataSource.createQueryRunner();
     for (const collect of [() => runner.manager.save('Note', { id: 2 }), async () => (runner.data.mails = ['welcome'])]) {
