@@ -6,13 +6,15 @@ import contextlib
 import assent
 import django_site
 import pytest
-from assent.django import atomic
+from assent.django import JoinMiddleware, atomic
 from banks import admin, sql
 from django.core.cache import cache
 from django.db import connections, models, transaction
-from django_site import ALL, BANKS, once
+from django.http import HttpResponse
+from django.test import RequestFactory, override_settings
+from django_site import ALL, BANKS, CACHE, add, gains, once
 from jobs_site import connect_redis, list_keys
-from joining import FAIL_TO_PREPARE
+from joining import FAIL_TO_PREPARE, assert_refused, call
 from test_django_patches import each_shape
 
 site = django_site.site
@@ -69,3 +71,37 @@ def test_no_reader_keeps_a_stale_row(site, monkeypatch, shape, alias):
     assert seen == [1000, 990, 980, 970]
     sql(admin(BANKS[alias]), "UPDATE accounts SET balance = 0 WHERE id = 1")
     assert read(alias).balance == 970, "the cache is not in use"
+
+
+@once
+@pytest.mark.skipif(CACHE != "cachalot", reason="cacheops is refused for its hook")
+@pytest.mark.parametrize("alias", ["default", "bank_m"])
+def test_a_service_writes_only_tables_that_are_not_cached(site, alias):
+    from cachalot.settings import cachalot_settings
+
+    def ask(work):
+        def serve(context):
+            request = RequestFactory().post("/", HTTP_ASSENT_CONTEXT=context)
+            response = JoinMiddleware(lambda _: HttpResponse(work()))(request)
+            read_in_thread(alias)  # between the vote and the commit
+            return response.status_code, "", response["Assent-Vote"]
+
+        with assent.Client() as client:
+            return call(client, serve)
+
+    def write():
+        add(alias, 1)
+
+    cache.clear()
+    assert ask(lambda: read(alias)).error is None
+    assert ask(lambda: sql(connections[alias], "SELECT max(id) AS updated FROM accounts")).error is None
+    for work in (write, transaction.atomic(alias)(write),
+                 lambda: sql(connections[alias], "UPDATE accounts SET balance = 0")):
+        assert_refused(ask(work), 409, "Add accounts to CACHALOT_UNCACHABLE_TABLES")
+    try:
+        with override_settings(CACHALOT_UNCACHABLE_TABLES=["accounts"]):
+            cachalot_settings.load()
+            assert ask(write).error is None
+            assert (sum(gains()), read(alias).balance) == (1, 1001)
+    finally:
+        cachalot_settings.load()

@@ -267,6 +267,8 @@ class _Work:
 
     def check_databases(self) -> None:
         """Find what libtx cannot see, and for the testing client what would fail a PREPARE."""
+        for database in self.databases.values():
+            database.forbid_stale_cache()
         if objection := self.find_objection():
             self.refuse_commit(objection)
             objection.transaction_id = self.transaction.id or None

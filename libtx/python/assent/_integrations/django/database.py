@@ -18,6 +18,7 @@ from ..._rules.runs import find_source
 from ...errors import Hazard, Heuristic, InDoubt, UsageError
 from ..redis.hooks import find_hooks_enlistment
 from ..request import refuse_hook
+from .cachalot import list_written_tables
 from .guards import COVERED, accepting_hooks
 from .local_settings import LocalSettingsWatch
 from .pools import connecting
@@ -470,6 +471,15 @@ class Database:
             block.__exit__(type(exception), exception, exception.__traceback__)
 
     # The end
+
+    def forbid_stale_cache(self) -> None:
+        core = self._owner._core
+        if not core.is_joined or self._is_in_test:
+            return
+        if (tables := list_written_tables(self.wrapper.alias)) and core.has_changed_rows():
+            core.gate.forbid_commit(
+                f"rolled back: {self.wrapper.alias}: django-cachalot would keep stale rows, because it "
+                f"invalidates before the caller commits. Add {', '.join(tables)} to CACHALOT_UNCACHABLE_TABLES")
 
     def vote(self) -> None:
         """Raise what would fail a PREPARE. A `TestCase` checks the constraints itself, at the test's end."""
