@@ -48,7 +48,8 @@
           <version>3.16.0</version>
           <configuration>
             <compilerArgs>
-              <arg>-Xlint:all</arg>
+              <!-- Leave out classfile, because Hibernate does not ship the annotations in its classes. -->
+              <arg>-Xlint:all,-classfile</arg>
               <arg>-proc:none</arg>
             </compilerArgs>
           </configuration>
