@@ -226,7 +226,13 @@ func (s statements) precede(ctx context.Context, statement *rules.Statement) err
 		err = g.noteError(ctx, g.link.Run(ctx, rules.SetProbe, true).Err)
 		g.tx.gate.ForbidCommit(g.resource, err)
 	}
-	return err
+	if err != nil {
+		return err
+	}
+	if loan := g.tx.gate.Loan(statement); loan != "" {
+		return g.noteError(ctx, g.link.Run(ctx, loan, true).Err)
+	}
+	return nil
 }
 
 // switchLocals restores the settings of the handler's ended transactions, and reads those that the statement will change.

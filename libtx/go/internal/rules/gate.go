@@ -44,12 +44,15 @@ type Statement struct {
 	IsOwn     bool     // it comes from the goroutine of the transaction's function; needed only with Effects
 	Goroutine func() int64
 
-	start   savepoint // what a savepoint of this call must remember
-	rowUse  rowUse
-	choices []*choice
-	sender  int64  // the result of Goroutine, or 0
-	renewal string // the name of the owner's new savepoint
-	probe   *probe // the one that precedes it, or nil
+	start     savepoint // what a savepoint of this call must remember
+	rowUse    rowUse
+	choices   []*choice
+	lasting   map[string]int // the settings whose last change is not local, with the number of effects before that
+	loan      string
+	displaced string // undoes loan
+	sender    int64  // the result of Goroutine, or 0
+	renewal   string // the name of the owner's new savepoint
+	probe     *probe // the one that precedes it, or nil
 }
 
 // A Plan has the requests that must precede a statement, in their order.
@@ -171,6 +174,9 @@ func (g *Gate) CheckStatement(s *Statement) (plan Plan, err error) {
 	}
 	b.mayBeDirty = b.mayBeDirty || s.touchesSession()
 	plan.Restore, plan.Locals = g.planLocals(b, s)
+	if b.abortedBy == nil { // Otherwise only a rollback can follow, which ends the loan too.
+		plan.Restore = b.displaced + plan.Restore
+	}
 	plan.Renewal = g.planRenewal(b, s)
 	plan.MustCheckProbe = b.probe != nil && (len(s.Effects) > 0 || plan.Renewal != "")
 	if s.Has(HiddenReturn) {

@@ -15,6 +15,8 @@ type local struct {
 	value sql.NullString
 	owner *Nested // nil for a Do or Transact
 	isDue bool    // its transaction has ended
+
+	outdatedBy int // the number of a later SET, which a restore must not overwrite, or 0
 }
 
 type setting struct {
@@ -82,17 +84,25 @@ func quote(text string) string {
 // AskSetting returns the query for a setting's value.
 func AskSetting(name string) string { return "SELECT current_setting(" + quote(name) + ", true)" }
 
+func setLocally(name, literal string) string {
+	return "SELECT set_config(" + quote(name) + ", " + literal + ", true);"
+}
+
+func (s *Statement) switchesLocals() bool {
+	return s.IsJoined && !s.IsMySQL && !s.Has(RollbackTo) && !s.Has(Release)
+}
+
 // planLocals returns the statement that restores the settings that are due, and the names of those that s will change.
 func (h *history) planLocals(b *branch, s *Statement) (restore string, names []string) {
-	if !s.IsJoined || s.IsMySQL || s.Has(RollbackTo) || s.Has(Release) {
+	if !s.switchesLocals() {
 		return "", nil
 	}
 	for _, old := range b.locals {
-		if value := "NULL"; old.isDue {
+		if value := "NULL"; old.isDue && old.outdatedBy == 0 {
 			if old.value.Valid {
 				value = quote(old.value.String)
 			}
-			restore = "SELECT set_config(" + quote(old.name) + ", " + value + ", true);" + restore
+			restore = setLocally(old.name, value) + restore
 		}
 	}
 	for i := 0; i < len(s.Texts) && (s.Owner != nil || h.parts > 0); i++ {
@@ -110,9 +120,12 @@ func (g *Gate) NoteRestore(s *Statement) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	b := g.of(s.Resource)
+	if b.displaced = ""; !s.switchesLocals() {
+		return
+	}
 	open := b.locals[:0]
 	for _, old := range b.locals {
-		if !old.isDue {
+		if !old.isDue || old.outdatedBy != 0 {
 			open = append(open, old)
 		}
 	}
@@ -128,6 +141,28 @@ func (g *Gate) NoteLocal(s *Statement, name string, value sql.NullString) {
 		old.owner = s.Owner
 	}
 	b.locals = append(b.locals, old)
+}
+
+// outdateLocals notes what a successful statement has set for the session after this number of its effects.
+func (b *branch) outdateLocals(s *Statement, effects int) {
+	if len(s.lasting) == 0 {
+		return
+	}
+	b.sets++
+	for i, old := range b.locals {
+		if n, ok := s.lasting[old.name]; ok && n == effects && old.outdatedBy == 0 {
+			b.locals[i].outdatedBy = b.sets
+		}
+	}
+}
+
+// reviveLocals follows a return to a savepoint, which undoes each later SET.
+func (b *branch) reviveLocals(target savepoint) {
+	for i, old := range b.locals {
+		if old.outdatedBy > target.sets {
+			b.locals[i].outdatedBy = 0
+		}
+	}
 }
 
 // CountParts adds n to the calls of Do and Transact that run inside a joined transaction.
@@ -149,7 +184,7 @@ func (b *branch) endLocals(owner *Nested) {
 		}
 		old.isDue = true
 		for j := i + 1; j < len(b.locals); j++ {
-			if heir := &b.locals[j]; heir.name == old.name && !heir.isDue {
+			if heir := &b.locals[j]; heir.name == old.name && !heir.isDue && heir.outdatedBy == old.outdatedBy {
 				heir.value = old.value
 				b.locals = append(b.locals[:i], b.locals[i+1:]...)
 				break

@@ -28,6 +28,8 @@ type branch struct {
 	choices       choices
 	undoable      []*choice // those made after a savepoint of PostgreSQL, the oldest first
 	locals        []local   // the oldest first
+	sets          int       // numbers the changes of settings that outlast their transaction
+	displaced     string    // the statement that undoes the latest Loan, or ""
 	sharing
 
 	// These are for a remote branch.
@@ -44,6 +46,7 @@ type savepoint struct {
 	lastHook int     // history.lastHook when it was set
 	work     int     // sharing.work when it was set
 	undoable int     // the length of branch.undoable when it was set
+	sets     int     // branch.sets when it was set
 	failure  error   // the branch's failure when it was set
 	owner    *Nested // the one that has set it, or nil
 	isOwn    bool    // the goroutine of the transaction's function has set it
@@ -79,7 +82,7 @@ func (b *branch) find(name string) (int, savepoint) {
 }
 
 func (b *branch) push(name string, s savepoint) {
-	s.name, s.failure, s.undoable = name, b.failure, len(b.undoable)
+	s.name, s.failure, s.undoable, s.sets = name, b.failure, len(b.undoable), b.sets
 	if s.shadows, _ = b.find(name); name != "" {
 		if b.byName == nil {
 			b.byName = map[string]int{}
@@ -131,6 +134,7 @@ func (h *history) noteEffects(b *branch, s *Statement, hasFailed bool) (lost err
 			h.strand(b.name, target.calls, h.calls)
 			if !hasFailed {
 				b.undoChoices(s.Session, target)
+				b.reviveLocals(target)
 				b.failure = target.failure
 			}
 			if lost == nil {

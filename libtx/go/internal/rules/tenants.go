@@ -72,9 +72,16 @@ func (s *Statement) readChoices() {
 			continue
 		}
 		for _, set := range readSettings(text) {
+			before := effects + s.countEffects(text[:set.offset])
+			if s.lasting == nil {
+				s.lasting = map[string]int{}
+			}
+			if s.lasting[set.name] = before; set.isLocal {
+				delete(s.lasting, set.name)
+			}
 			if set.name == schemaSetting || set.name == "role" || strings.Contains(set.name, ".") {
 				s.choices = append(s.choices, &choice{setting: set, isPending: s.Session != nil, session: s.Session,
-					owner: s.Owner, effects: effects + s.countEffects(text[:set.offset])})
+					owner: s.Owner, effects: before})
 			}
 		}
 		effects += s.countEffects(text)
@@ -142,7 +149,22 @@ func (g *Gate) NoteChoice(s *Statement, name, value string) error {
 	if latest := b.choices[name]; latest.isPending {
 		latest.value, latest.isPending = value, false
 	}
-	return g.stop(b.checkChoice(b.findDisplaced(s, name), value))
+	own := b.findDisplaced(s, name)
+	if own != nil && !own.isPending && own.value != value && strings.Contains(name, ".") && len(s.Effects) == 0 {
+		s.loan += setLocally(name, quote(own.value))
+		s.displaced += setLocally(name, quote(value))
+		return g.state.Halt
+	}
+	return g.stop(b.checkChoice(own, value))
+}
+
+// Loan returns the request that gives the statement its session's own parameters, or "". They are not refused, because
+// they may be no tenant. Send it after the whole Plan, so that a return to any savepoint undoes it.
+func (g *Gate) Loan(s *Statement) string {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.of(s.Resource).displaced = s.displaced
+	return s.loan
 }
 
 func (b *branch) checkChoice(c *choice, now string) error {
@@ -164,6 +186,7 @@ func (b *branch) checkChoice(c *choice, now string) error {
 
 // noteChoices records what a successful statement has chosen after this number of its effects.
 func (b *branch) noteChoices(s *Statement, effects int) {
+	b.outdateLocals(s, effects)
 	for _, c := range s.choices {
 		if c.effects != effects {
 			continue

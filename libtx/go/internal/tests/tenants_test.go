@@ -136,13 +136,12 @@ func TestSetLocalEndsWithTheTransactionOfAHandler(t *testing.T) {
 }
 
 func TestEveryKindOfChoiceIsKeptApart(t *testing.T) {
-	const path, tenant = "SELECT set_config('search_path', lower('%s'), true)", "SELECT set_config('app.tenant', '%s', true)"
+	const path = "SELECT set_config('search_path', lower('%s'), true)"
 	s := newHandleScene(newScene(t, "pgx"))
 	for _, c := range []struct{ outer, inner, own, other string }{
 		{path, path, "red", "blue"},
 		{path, `SET LOCAL SCHEMA '%s'`, "red", "blue"},
 		{`SET LOCAL search_path = "%s"`, path, "red", "blue"},
-		{tenant, "SET app.tenant = %s", "red", "blue"},
 		{"SET LOCAL ROLE %s", "SET LOCAL ROLE %s", "app", "none"},
 		{"SET LOCAL ROLE %[1]s; SET LOCAL app.tenant = %[1]s", "RESET %s", "app", "ROLE"},
 	} {
@@ -167,7 +166,55 @@ func TestEveryKindOfChoiceIsKeptApart(t *testing.T) {
 		is(t, overlap(fmt.Sprintf(c.inner, c.other), (*sql.Tx).Rollback), nil)
 		is(t, overlap(fmt.Sprintf(c.outer, c.own), (*sql.Tx).Commit), nil)
 	}
-	s.expectBonuses(12)
+	s.expectBonuses(10)
+}
+
+func TestEachTxKeepsItsChoiceOfAParameter(t *testing.T) {
+	const show = "SHOW app.step"
+	for _, driver := range []string{"pgx", "pq"} {
+		s := newHandleScene(newScene(t, driver))
+		is(t, s.client.Do(ctx, func(ctx context.Context) error {
+			first := must(s.db.BeginTx(ctx, nil))
+			must(first.Exec("SET LOCAL statement_timeout = '1min'; SELECT set_config('app.step', 'one', true)"))
+			must(s.db.ExecContext(ctx, "SET LOCAL statement_timeout = '2min'; SET app.step = two"))
+			equal(t, scan[string](first.QueryRow(show)), "one")
+			must(first.Exec("SAVEPOINT x"))
+			says(t, second(first.Exec("SELECT 1 / (length(current_setting('app.step')) - 3)")), "division by zero")
+			must(first.Exec("ROLLBACK TO x"))
+			equal(t, scan[string](s.db.QueryRowContext(ctx, show)), "two")
+			equal(t, scan[string](first.QueryRow(show)), "one")
+			is(t, first.Commit(), nil)
+			equal(t, scan[string](s.db.QueryRowContext(ctx, show)), "two")
+			return nil
+		}), nil)
+	}
+}
+
+func TestEndOfSetLocalKeepsALaterChoice(t *testing.T) {
+	s, service := newHandleScene(newScene(t, "pgx")), newClient(t, assent.Options{})
+	handle := func(ctx context.Context) error {
+		for _, name := range []string{"search_path", "app.tenant", "application_name"} {
+			conn := must(s.db.Conn(ctx))
+			tx := must(s.db.BeginTx(ctx, nil))
+			must(tx.Exec("SET LOCAL " + name + " = blue"))
+			must(conn.ExecContext(ctx, "SET "+name+" = red"))
+			is(t, tx.Commit(), nil)
+			equal(t, scan[string](conn.QueryRowContext(ctx, "SHOW "+name)), "red")
+
+			tx = must(s.db.BeginTx(ctx, nil))
+			for _, text := range []string{"SET LOCAL " + name + " = blue", "SAVEPOINT x", "SET " + name + " = green", "ROLLBACK TO x"} {
+				must(tx.Exec(text))
+			}
+			is(t, tx.Commit(), nil)
+			equal(t, scan[string](s.db.QueryRowContext(ctx, "SHOW "+name)), "red")
+			must(conn.ExecContext(ctx, "RESET "+name))
+			is(t, conn.Close(), nil)
+		}
+		return nil
+	}
+	is(t, s.client.Do(ctx, func(inner context.Context) error {
+		return assent.FromContext(inner).Call("bank", func(call string) (string, error) { return service.Join(ctx, call, handle) })
+	}), nil)
 }
 
 func TestLocalChoiceOfAConnEndsWithItsTx(t *testing.T) {
