@@ -34,7 +34,7 @@ JNI    := $(call tree,libtx/java)
 CLIENT := $(filter-out $(DAEMON) $(EMBED) $(BENCH) $(ADDON) $(JNI) $(call tree,libtx/go libtx/packaging),$(call tree,libtx))
 LIBTX  := $(CLIENT) $(EMBED)
 # libtx-core leaves out what needs libpq, libmariadb or nanomsg.
-CORE   := $(filter-out $(foreach d,postgresql mariadb,$(patsubst %,$(B)/libtx/$(d)/%.o,cancel lifetime libpq libmariadb library query reconnect snapshot status txn_state)) \
+CORE   := $(filter-out $(foreach d,postgresql mariadb,$(patsubst %,$(B)/libtx/$(d)/%.o,cancel lifetime libpq libpq_enlist libmariadb library query reconnect snapshot status txn_state)) \
             $(patsubst %,$(B)/libtx/shared/net/%.o,channel_server handshake_server listener),$(CLIENT:%/txn/run.o=%/txn/run-core.o))
 ADMIN  := $(call tree,coordinator/txadmin)
 COORD  := $(filter-out %/main.o $(ADMIN),$(call tree,coordinator))

@@ -39,7 +39,7 @@ static bool mariadb_is_closed(struct txn_branch *b)
     enum mariadb_handle_state state = mariadb_lifetime_check(&((struct mariadb_link *)b->link)->lifetime);
 
     if (state == HANDLE_CLOSED)
-        branch_refuse(b, "the connection was closed before the transaction's end; close it with txn_defer()");
+        branch_refuse(b, BRANCH_CLOSED_TEXT);
     else if (state == HANDLE_UNKNOWN)
         err_set(&b->cause, TX_EHAZARD,
                 "%s: the connection was reset, and then closed or lost; what it wrote after the reset may be "

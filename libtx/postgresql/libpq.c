@@ -1,51 +1,18 @@
 /* libpq: executes the commands of branch.h on the application's PGconn. It also follows the command tags on
  * the connection (txn_state.h), so it needs no guard, and rarely has to ask whether the branch has written. And
  * it can open a second connection, so it needs no agent to look up a lost commit or to cancel a statement. */
-#include "libtx/postgresql/libpq.h"
-
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
 
-#include "libtx/postgresql/query.h"
+#include "libtx/postgresql/libpq_internal.h"
 #include "libtx/postgresql/reconnect.h"
 #include "libtx/postgresql/status.h"
-#include "libtx/postgresql/txn_state.h"
 #include "libtx/shared/util/err.h"
-#include "libtx/shared/util/thread.h"
 #include "libtx/txn/run.h"
 
-enum { PG_BEGIN_SIZE = GID_SIZE + 64 };
-
-/* What the open query of a command is for. The first one is the command itself; see pgpool.h for the others. */
-enum pg_query_purpose { FOR_COMMAND, FOR_ROUTE, FOR_PROBE, FOR_STANDBY };
-
-struct pg_link {
-    struct pg_branch branch; /* must be first */
-    struct pg_watch *watch;  /* tracks the application's connection; NULL once the transaction is over */
-    bool over;               /* the operation ended without asking the server */
-    bool gone;               /* the connection has left the branch; libtx leaves it alone */
-    bool interrupted;        /* the connection was busy at commit or rollback */
-    char refusal[100];       /* why libpq has refused to send the application's last statement, or "" */
-    /* Created when the connection is enlisted, because the cancelling thread must not read the PGconn; may be
-     * NULL. */
-    PGcancel *cancel;
-    struct pg_query query;
-    enum pg_query_purpose purpose;
-    struct pg_response kept;  /* the command's response, during FOR_STANDBY */
-    struct pg_track track;    /* from before FOR_PROBE */
-    struct pg_status *status; /* the look-up of a lost commit's outcome (OP_STATUS), or NULL */
-};
-
-/* Returns the application's connection, or NULL if the application has closed it. libpq's functions accept
- * NULL. */
-static PGconn *pg_branch_conn(const struct txn_branch *b)
-{
-    return ((const struct pg_link *)b->link)->watch->conn;
-}
-
-static bool pg_is_recovering(const PGconn *conn)
+bool pg_is_recovering(const PGconn *conn)
 {
     const char *standby = PQparameterStatus(conn, "in_hot_standby"); /* NULL: before PostgreSQL 14 */
 
@@ -84,7 +51,7 @@ static enum pg_block pg_block_of(const PGconn *conn)
     }
 }
 
-static enum pg_fate pg_branch_fate(const struct txn_branch *b)
+enum pg_fate pg_branch_fate(const struct txn_branch *b)
 {
     const struct pg_watch *w = ((const struct pg_link *)b->link)->watch;
 
@@ -142,6 +109,8 @@ static void pg_report_fate(struct txn_branch *b, enum pg_fate fate)
     l->gone = fate != PG_HELD;
     b->answer = l->gone || l->interrupted ? ANSWER_NO : ANSWER_YES;
     pg_branch_explain_fate(b, pg_track_overrun(&l->watch->track, fate, pg_block_of(l->watch->conn)));
+    if (l->watch->conn == NULL && b->cause.code == TX_EROLLBACK)
+        branch_refuse(b, "its branch is rolled back, because " BRANCH_CLOSED_TEXT);
 }
 
 /* Begins OP_CHECK. Returns true if the answer is known already, so that nothing was sent. */
@@ -501,7 +470,7 @@ static bool pg_find_error(struct txn_branch *b, bool has_failed, struct tx_error
     return w->track.failed || PQstatus(w->conn) != CONNECTION_OK;
 }
 
-static const struct branch_driver pg_driver = {
+const struct branch_driver pg_driver = {
     .ready = pg_ready,
     .start = pg_start,
     .step = pg_step,
@@ -518,232 +487,3 @@ static const struct branch_driver pg_driver = {
     .cancel = pg_cancel_statement,
     .find_error = pg_find_error,
 };
-
-/* Enlisting a connection */
-
-int pg_check_free(const PGconn *conn, struct tx_error *e)
-{
-    char why[200];
-
-    if (PQstatus(conn) != CONNECTION_OK) {
-        pg_first_line(why, sizeof why, conn != NULL ? PQerrorMessage(conn) : "");
-        return err_set(e, TX_EINVAL, "the connection is closed%s%s", *why != '\0' ? ": " : "", why);
-    }
-    if (PQpipelineStatus(conn) != PQ_PIPELINE_OFF)
-        return err_set(e, TX_EINVAL, "the connection is in pipeline mode; leave it with PQexitPipelineMode()");
-    if (pg_check_version(PQserverVersion(conn), e) != TX_OK)
-        return TX_EINVAL;
-    switch (PQtransactionStatus(conn)) {
-    case PQTRANS_IDLE:
-    case PQTRANS_INTRANS:
-        return TX_OK;
-    case PQTRANS_INERROR:
-        return err_set(e, TX_EINVAL, "the connection's transaction has failed; send ROLLBACK first");
-    case PQTRANS_ACTIVE:
-        return err_set(e, TX_EINVAL, "the connection is busy: read its results, or end its COPY, first");
-    default:
-        return err_set(e, TX_EINVAL, "the connection is lost");
-    }
-}
-
-/* Refuses a connection that is already enlisted, in this transaction or another: the two branches would share
- * one database transaction, and ending one would end both. */
-static int pg_check_enlisted(const struct txn *t, PGconn *conn, struct pg_watch **w, struct tx_error *e)
-{
-    *w = pg_watch_of(conn);
-    if (*w == NULL)
-        return err_set(e, TX_ENOMEM, "out of memory");
-    if ((*w)->branch != NULL)
-        return err_set(e, TX_EINVAL, "the connection is enlisted already, for %s%s", (*w)->branch->resource,
-                       (*w)->branch->txn == t ? "" : " in another transaction that is not over");
-    return TX_OK;
-}
-
-/* Looks for Pgpool-II on an idle connection, which takes at most one request. */
-static void pg_probe_idle(const struct txn_branch *b, struct pg_watch *w, const char *route)
-{
-    struct pg_response r = {.lost = false};
-    struct pgpool_probe probe;
-    const char *sqlstate;
-    PGresult *res;
-
-    pgpool_start(&probe, b, &w->session, route, false);
-    if (pgpool_sql(&probe) == NULL)
-        return;
-    res = PQexec(w->conn, pgpool_sql(&probe));
-    sqlstate = PQresultErrorField(res, PG_DIAG_SQLSTATE);
-    pg_first_line(r.sqlstate, sizeof r.sqlstate, sqlstate);
-    r.lost = PQstatus(w->conn) != CONNECTION_OK || (sqlstate == NULL && PQntuples(res) == 0);
-    PQclear(res);
-    (void)pgpool_take(&probe, &r);
-}
-
-/* Finds out once which session the connection leads to. It asks only outside a transaction block, because a
- * query would fix the block's snapshot and isolation level. Inside one, an earlier PREPARE may have the answer,
- * and the commit looks for Pgpool-II. */
-static int pg_learn_session(const struct txn_branch *b, struct pg_watch *w, struct tx_error *e)
-{
-    struct pg_backend backend;
-    char why[200];
-    PGresult *res;
-    bool has_row;
-
-    if (!w->session.is_known && pg_backend_parse(w->system.backend, &backend)) {
-        w->session.is_known = true;
-        w->session.start = backend.start;
-    }
-    if (w->session.is_known || PQtransactionStatus(w->conn) != PQTRANS_IDLE)
-        return TX_OK;
-    res = PQexec(w->conn, "SELECT " PG_SESSION_COLUMNS ", " PGPOOL_ROUTE_COLUMN PGPOOL_ON_PRIMARY);
-    w->session.is_known = true;
-    has_row = PQntuples(res) == 1 && PQnfields(res) == 3;
-    if (has_row)
-        pg_session_learn(&w->session, PQgetvalue(res, 0, 0), PQgetvalue(res, 0, 1), PQbackendPID(w->conn));
-    if (w->session.pgpool == PGPOOL_UNKNOWN)
-        pg_probe_idle(b, w, has_row ? PQgetvalue(res, 0, 2) : "");
-    PQclear(res);
-    if (PQstatus(w->conn) == CONNECTION_OK)
-        return TX_OK;
-    pg_first_line(why, sizeof why, PQerrorMessage(w->conn));
-    return err_set(e, TX_EINVAL, "the connection is lost: %s", why);
-}
-
-/* Begins a transaction block if there is none, and marks it with the branch's name. */
-static int pg_begin(const struct txn_branch *b, struct tx_error *e)
-{
-    struct pg_watch *w = ((struct pg_link *)b->link)->watch;
-    bool in_block = PQtransactionStatus(w->conn) == PQTRANS_INTRANS;
-    bool begins_alone = !in_block && w->session.pgpool == PGPOOL_PRESENT;
-    char gid[GID_SIZE], sql[PG_BEGIN_SIZE], why[200];
-    PGresult *res;
-    int rc = TX_OK;
-
-    if (in_block && !pg_track_needs_marker(&w->track)) {
-        pg_track_begin(&w->track, in_block);
-        return TX_OK;
-    }
-    gid_format(&b->txn->id, b->number, gid);
-    snprintf(sql, sizeof sql, "%sSET LOCAL " PG_MARKER " = '%s'", in_block || begins_alone ? "" : "BEGIN; ",
-             gid);
-    res = PQexec(w->conn, begins_alone ? "BEGIN" : sql);
-    if (begins_alone && PQresultStatus(res) == PGRES_COMMAND_OK) {
-        PQclear(res);
-        res = PQexec(w->conn, sql);
-    }
-    if (PQresultStatus(res) != PGRES_COMMAND_OK) {
-        pg_first_line(why, sizeof why, PQerrorMessage(w->conn));
-        rc = err_set(e, TX_EINVAL, "%s failed: %s", in_block ? "SET LOCAL " PG_MARKER : "BEGIN", why);
-    }
-    PQclear(res);
-    if (rc != TX_OK && !in_block && PQtransactionStatus(w->conn) != PQTRANS_IDLE)
-        PQclear(PQexec(w->conn, "ROLLBACK"));
-    pg_track_begin(&w->track, in_block);
-    return rc;
-}
-
-/* Adds the branch to the transaction, which assigns the number that PG_MARKER needs, and then begins it on the
- * server. If that fails, removes the branch again. */
-static int pg_join(struct txn *t, const char *resource, struct pg_link *l, struct tx_error *e)
-{
-    struct pg_saved_session saved = l->watch->saved;
-    struct txn_branch *b;
-    int rc = txn_add_branch(t, BRANCH_DIRECT, resource, &pg_driver, l, &b, e);
-
-    if (rc != TX_OK)
-        return rc;
-    if (run_is_working(t))
-        rc = expiry_add(&t->expiry, PQsocket(l->watch->conn), e);
-    if (rc == TX_OK)
-        rc = pg_learn_session(b, l->watch, e);
-    l->watch->saved = saved; /* libtx's own statements leave no state */
-    if (rc == TX_OK && run_may_reopen(t))
-        pg_save_session(l->watch, t->begun_ms + t->timeout_ms);
-    saved = l->watch->saved;
-    if (rc == TX_OK)
-        rc = pg_begin(b, e);
-    l->watch->saved = saved;
-    if (rc != TX_OK) {
-        txn_drop_branch(t, b);
-        return rc;
-    }
-    pg_watch_attach(l->watch, b);
-    l->cancel = PQgetCancel(l->watch->conn);
-    pg_branch_list(b, &l->watch->session, PQbackendPID(l->watch->conn), pg_is_recovering(l->watch->conn));
-    return TX_OK;
-}
-
-static int pg_enlist(struct txn *t, const char *resource, PGconn *conn, struct tx_error *e)
-{
-    struct pg_watch *watch = NULL;
-    struct pg_link *l;
-    int rc = pg_check_free(conn, e);
-
-    if (rc == TX_OK)
-        rc = pg_check_enlisted(t, conn, &watch, e);
-    if (rc != TX_OK)
-        return rc;
-    l = calloc(1, sizeof *l);
-    if (l == NULL)
-        return err_set(e, TX_ENOMEM, "out of memory");
-    l->watch = watch;
-    rc = pg_join(t, resource, l, e);
-    if (rc != TX_OK)
-        free(l);
-    return rc;
-}
-
-static void pg_send_cancel(void *cancel)
-{
-    char error[256];
-
-    (void)PQcancel(cancel, error, sizeof error);
-}
-
-static void pg_free_cancel(void *cancel)
-{
-    PQfreeCancel(cancel);
-}
-
-static int pg_enlist_in_run(struct txn *t, const char *resource, PGconn *conn, struct tx_error *e)
-{
-    static const struct expiry_canceller canceller = {pg_send_cancel, pg_free_cancel};
-    enum run_connection found = PQtransactionStatus(conn) == PQTRANS_INTRANS ? RUN_IN_BLOCK : RUN_IDLE;
-    bool looked_open = PQstatus(conn) == CONNECTION_OK;
-    struct pg_watch *w;
-    int rc = pg_enlist(t, resource, conn, e);
-
-    if (rc == TX_EINVAL && conn != NULL && PQstatus(conn) == CONNECTION_BAD && txn_check(t, NULL) == TX_OK) {
-        if (found == RUN_IN_BLOCK)
-            run_note_block(t, resource);
-        if (!run_may_reopen(t))
-            return run_note_loss(t, looked_open, e);
-        found = RUN_RECONNECTED;
-        if ((rc = pg_check_enlisted(t, conn, &w, e)) == TX_OK &&
-            (rc = pg_reconnect(w, t->begun_ms + t->timeout_ms, e)) == TX_OK &&
-            (rc = pg_enlist(t, resource, conn, e)) != TX_OK && PQstatus(conn) == CONNECTION_BAD)
-            rc = e->code = TX_EUNREACHABLE;
-    }
-    if (rc != TX_OK)
-        return rc;
-    expiry_set_canceller(&t->expiry, &canceller, PQgetCancel(conn));
-    return run_note_branch(t, resource, found, e);
-}
-
-static bool pg_is_enlisted_as(const struct txn *t, const char *resource, const PGconn *conn)
-{
-    const struct txn_branch *b = resource != NULL && !t->over ? txn_find_branch(t, resource) : NULL;
-
-    return b != NULL && b->driver == &pg_driver && conn != NULL && pg_branch_conn(b) == conn &&
-           (pg_branch_fate(b) == PG_HELD || pg_branch_fate(b) == PG_DOUBTFUL);
-}
-
-int txn_enlist_pg(txn *t, const char *resource, PGconn *conn, struct tx_error *error)
-{
-    struct tx_error e;
-    int cancel_state = thread_block_cancel(), rc = client_check_process(t->client, &e);
-
-    if (rc == TX_OK && !pg_is_enlisted_as(t, resource, conn))
-        rc = run_is_working(t) ? pg_enlist_in_run(t, resource, conn, &e) : pg_enlist(t, resource, conn, &e);
-    thread_restore_cancel(cancel_state);
-    return txn_end_enlist(t, resource, conn != NULL && PQstatus(conn) == CONNECTION_BAD, rc, &e, error);
-}

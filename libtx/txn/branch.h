@@ -21,6 +21,8 @@ struct keep_place;
 struct txn;
 struct txn_branch;
 
+#define BRANCH_CLOSED_TEXT "the connection was closed before the transaction's end; close it with txn_defer()"
+
 enum branch_state {
     BRANCH_ACTIVE, /* open for the application's statements; the server rolls it back if the connection ends */
     BRANCH_WRITER, /* like ACTIVE, but it has written, so it must be prepared, or committed in one phase */

@@ -325,8 +325,17 @@ static int close_mariadb(txn *t, void *arg, struct tx_error *error)
     return strcmp(arg, "fail") == 0;
 }
 
+static int close_postgresql(txn *t, void *arg, struct tx_error *error)
+{
+    assert_int_equal(write_both(t, arg, error), 0);
+    PQfinish(pg);
+    pg = kit_connect(&kit, A);
+    return 0;
+}
+
 TEST(never_touches_a_closed_handle)
 {
+    assert_run(close_postgresql, NULL, 0, TX_EROLLBACK, "close it with txn_defer()");
     assert_run(close_mariadb, "commit", 0, TX_EROLLBACK, "closed before the transaction's end");
     assert_run(close_mariadb, "fail", 0, TX_EROLLBACK, "the function has returned 1");
     assert_run(close_mariadb, "reset", 0, TX_EHAZARD, "was reset, and then closed");

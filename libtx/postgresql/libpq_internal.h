@@ -1,0 +1,42 @@
+/* libpq_internal: the state that libpq.c and libpq_enlist.c share. */
+#ifndef ASSENT_LIBTX_POSTGRESQL_LIBPQ_INTERNAL_H
+#define ASSENT_LIBTX_POSTGRESQL_LIBPQ_INTERNAL_H
+
+#include "libtx/postgresql/libpq.h"
+#include "libtx/postgresql/query.h"
+#include "libtx/postgresql/txn_state.h"
+
+/* What the open query of a command is for. The first one is the command itself; see pgpool.h for the others. */
+enum pg_query_purpose { FOR_COMMAND, FOR_ROUTE, FOR_PROBE, FOR_STANDBY };
+
+struct pg_link {
+    struct pg_branch branch; /* must be first */
+    struct pg_watch *watch;  /* tracks the application's connection; NULL once the transaction is over */
+    bool over;               /* the operation ended without asking the server */
+    bool gone;               /* the connection has left the branch; libtx leaves it alone */
+    bool interrupted;        /* the connection was busy at commit or rollback */
+    char refusal[100];       /* why libpq has refused to send the application's last statement, or "" */
+    /* Created when the connection is enlisted, because the cancelling thread must not read the PGconn; may be
+     * NULL. */
+    PGcancel *cancel;
+    struct pg_query query;
+    enum pg_query_purpose purpose;
+    struct pg_response kept;  /* the command's response, during FOR_STANDBY */
+    struct pg_track track;    /* from before FOR_PROBE */
+    struct pg_status *status; /* the look-up of a lost commit's outcome (OP_STATUS), or NULL */
+};
+
+/* Returns the application's connection, or NULL if the application has closed it. libpq's functions accept
+ * NULL. */
+static inline PGconn *pg_branch_conn(const struct txn_branch *b)
+{
+    return ((const struct pg_link *)b->link)->watch->conn;
+}
+
+extern const struct branch_driver pg_driver;
+
+/* Returns whether the server is certainly a standby. */
+bool pg_is_recovering(const PGconn *conn);
+enum pg_fate pg_branch_fate(const struct txn_branch *b);
+
+#endif
