@@ -11,6 +11,7 @@ import sys
 import assent
 import psycopg
 import pytest
+from assent._drivers import watchdog
 from assent._native.libtx import TX_WAIT, libtx
 from banks import BANKS, admin, move, sql, wait_until
 
@@ -75,6 +76,13 @@ def transfer(t, connections, tracer, end):
         sys.settrace(None)
 
 
+def ring_leftover_watches():
+    deadlines = watchdog._deadlines.get(os.getpid(), {})
+    for action in deadlines.copy():
+        if action.__qualname__.startswith("Watch.") and deadlines.pop(action, None):
+            action()
+
+
 def assert_free_or_closed(driver, conn):
     assert not (hasattr(conn, "lock") and conn.lock.locked())
     if conn.closed:
@@ -110,6 +118,7 @@ def test_an_exception_at_each_line(driver, connect, kind, end):
             if tracer.place is None:
                 break
             print(tracer.place)
+            ring_leftover_watches()
             for conn in connections:
                 assert_free_or_closed(driver, conn)
             a, b = (sql(admin(bank), "SELECT balance FROM accounts WHERE id = 1 FOR UPDATE") for bank in BANKS)

@@ -4,6 +4,7 @@ import abc
 import contextlib
 import functools
 import sys
+import threading
 from collections.abc import Iterator
 from typing import Any, ClassVar, NoReturn
 
@@ -129,19 +130,20 @@ class BlockingLink(MariadbLink):
 
     def receive(self) -> TxReply | None:
         """Read the reply if it has begun to arrive. Limit the time, because the driver blocks until its end."""
-        try:
-            if not poll([(fd := self._find_socket(), POLLIN)], 0):
-                return None
-            watch = Watch(fd, self._wait_ms)
-        except (self.driver_error, OSError, ValueError) as error:
-            return lost(f"the connection has no socket: {error}")
-        try:
-            with self._without_converters():
-                reply = succeeded(self._read_value())
-        except self.driver_error as error:
-            reply = self._read_error(error)
-        finally:
-            is_in_time = watch.end()
+        with (running := threading.Lock()):
+            try:
+                if not poll([(fd := self._find_socket(), POLLIN)], 0):
+                    return None
+                watch = Watch(fd, self._wait_ms, running)
+            except (self.driver_error, OSError, ValueError) as error:
+                return lost(f"the connection has no socket: {error}")
+            try:
+                with self._without_converters():
+                    reply = succeeded(self._read_value())
+            except self.driver_error as error:
+                reply = self._read_error(error)
+            finally:
+                is_in_time = watch.end()
         return reply if is_in_time else lost(f"no answer within {self._wait_ms} ms")
 
     def disconnect(self) -> None:

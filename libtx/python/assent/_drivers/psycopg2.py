@@ -131,11 +131,12 @@ class Psycopg2Link(LibpqLink):
         conn, self.is_reopened = self.connection, False
         try:
             can_use_autocommit = self._can_use_autocommit()
-            watch = Watch(conn.fileno(), LEAVE_MS)
-            try:
-                self._roll_back()
-            finally:
-                watch.end()
+            with (running := threading.Lock()):
+                watch = Watch(conn.fileno(), LEAVE_MS, running)
+                try:
+                    self._roll_back()
+                finally:
+                    watch.end()
             self._has_left_early = True
             if can_use_autocommit:
                 conn.autocommit = True
@@ -176,21 +177,22 @@ class Psycopg2Link(LibpqLink):
             return lost("the connection is closed")
         notices: list[str] = []
         kept = conn.notices
-        watch = Watch(conn.fileno(), wait_ms)
-        try:
-            conn.notices = notices
-            self._make_way(sql)
-            reopens = self._reopens(sql)
-            cursor.execute(sql + b"; BEGIN" if reopens else sql)
-            self.is_reopened |= reopens
-            row = cursor.fetchone() if not is_script and cursor.description else None
-            reply = succeeded(row[0] if row else None, bool(notices))
-        except self.driver_error as error:
-            sqlstate, diagnosis = getattr(error, "pgcode"), getattr(error, "diag")
-            reply = failed(diagnosis.message_primary, sqlstate) if sqlstate else lost(str(error))
-        finally:
-            conn.notices = kept
-            is_in_time = watch.end()
+        with (running := threading.Lock()):
+            watch = Watch(conn.fileno(), wait_ms, running)
+            try:
+                conn.notices = notices
+                self._make_way(sql)
+                reopens = self._reopens(sql)
+                cursor.execute(sql + b"; BEGIN" if reopens else sql)
+                self.is_reopened |= reopens
+                row = cursor.fetchone() if not is_script and cursor.description else None
+                reply = succeeded(row[0] if row else None, bool(notices))
+            except self.driver_error as error:
+                sqlstate, diagnosis = getattr(error, "pgcode"), getattr(error, "diag")
+                reply = failed(diagnosis.message_primary, sqlstate) if sqlstate else lost(str(error))
+            finally:
+                conn.notices = kept
+                is_in_time = watch.end()
         # Pass the notices on, except those of a plain ROLLBACK: after a failed PREPARE it warns needlessly.
         if not sql.startswith(b"ROLLBACK") or b"PREPARE" in sql:
             for notice in notices:

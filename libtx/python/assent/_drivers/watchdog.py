@@ -2,6 +2,7 @@
 
 import logging
 import os
+import threading
 import time
 from collections.abc import Callable
 
@@ -45,12 +46,15 @@ def shut_down(fileno: Callable[[], int]) -> None:
 class Watch:
     """Shuts a socket down after `wait_ms`, unless `end()` comes first.
 
-    Whoever removes it from `_deadlines` closes its copy of the descriptor, so nothing needs a lock.
+    Whoever removes it from `_deadlines` closes its copy of the descriptor.
+    The caller holds `running` in a `with` block, because a signal's exception can skip `end()`, but not the
+    release of a lock.
     """
 
-    def __init__(self, fd: int, wait_ms: int) -> None:
+    def __init__(self, fd: int, wait_ms: int, running: threading.Lock) -> None:
         def cut() -> None:
-            shut_down_socket(copy)
+            if running.locked():
+                shut_down_socket(copy)
             close_socket(copy)
 
         # Use a copy, because the driver closes its descriptor if the connection breaks, and the number is
