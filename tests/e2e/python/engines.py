@@ -96,7 +96,8 @@ class Banks:
             event.listen(getattr(engine, "sync_engine", engine), "checkin", self._check_idle)
 
     def _check_idle(self, connection, record):
-        if connection is not None and is_in_transaction(record.driver_connection):
+        is_real = connection is record.dbapi_connection  # The sessions of a joined request report a stand-in.
+        if connection is not None and is_real and is_in_transaction(record.driver_connection):
             self.returned_in_branch.append(connection)
 
     def make_session(self, b=None):

@@ -636,6 +636,60 @@ def test_a_connections_tenant_outlives_its_transactions(run, banks, is_refused, 
     assert banks.balances()[1] == UNCHANGED[1] + (0 if is_refused else 10)
 
 
+@pytest.mark.parametrize("overlaps", [False, True])
+def test_a_checkout_listener_chooses_each_sessions_tenant(run, banks, overlaps):
+    def choose(conn, record, _):
+        held.append(record)
+        if banks.sync_b.dialect.driver == "psycopg2":
+            conn.autocommit = False
+        execute_raw(conn, choice % wanted[-1])
+
+    def visit(tenant):
+        wanted.append(tenant)
+        with banks.sync_b.connect() as connection:
+            seen.append(connection.scalar(text(question)))
+
+    def work(first):
+        transfer(first)
+        first.flush() if overlaps else first.commit()
+        visit(own)
+        visit("information_schema")
+        wanted.append(own)
+        seen.append(banks.execute(first, question).scalar())
+        first.commit()
+
+    choice, question, own = (("USE %s", "SELECT DATABASE()", "bank") if banks.is_mariadb
+                             else ("SET search_path TO %s", "SHOW search_path", "public"))
+    wanted, seen, held = [own], [], []
+    event.listen(banks.sync_b, "checkout", choose)
+    event.listen(banks.sync_b, "checkin", lambda _, record: held.remove(record))
+    answer = run(work)
+    if overlaps and banks.is_mariadb:
+        assert "another one has changed that" in answer.error.text and banks.balances() == UNCHANGED
+    else:
+        assert (answer.error, seen, banks.balances()) == (None, wanted[1:], MOVED)
+    wait_until(lambda: banks.runner.run(asyncio.sleep(0)) or not held)
+
+
+@twice
+def test_sessions_may_differ_in_other_settings(run, banks):
+    def work(_):
+        with banks.sync_b.connect() as a, banks.sync_b.connect() as b, Session(banks.sync_b) as third:
+            first, second = Session(a), Session(b)
+            for n, session in enumerate([first, second], 1):
+                session.execute(text(f"SET statement_timeout = '{n}min'"))
+                session.execute(text(f"SET app.step = {n}"))
+                session.commit()
+            with pytest.raises(sqlalchemy.exc.DBAPIError), first.begin_nested():
+                first.execute(text("SELECT 1 / 0"))
+            seen.extend(each.scalar(text("SHOW app.step")) for each in (second, first, third, first, second))
+            first.execute(ADD)
+            first.commit()
+
+    seen = []
+    assert (run(work).error, "".join(seen), banks.balances()[1]) == (None, "21212", UNCHANGED[1] + 10)
+
+
 @once
 def test_a_replica_needs_no_name(run, banks):
     def work(session):

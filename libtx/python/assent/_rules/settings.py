@@ -4,16 +4,19 @@ They are savepoints, and a setting outlives its savepoint's release. So a tenant
 apply to the next transaction too.
 """
 
+import contextlib
 import itertools
 import re
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 
-from .sql import changes_database, find_savepoint_commands, find_settings, is_clean_up, is_ordinary, only_sets
+from .sql import (changes_database, find_savepoint_commands, find_settings, is_clean_up, is_one_statement,
+                  is_ordinary, only_sets)
 
 _PLACEHOLDER = re.compile(r"%%|%\((\w+)\)s|\$(\d+)|%s")
 _LOCAL = re.compile("local|set_config", re.I)
 _NAME = re.compile(r"[\w.]+")
 _IRREVERSIBLE = re.compile(r"transaction_\w+|seed")
+_VARIABLE = re.compile(r"(?<![@\w])@\w+(?=\s*:?=)")
 _TENANT = re.compile(r"search_path|role|session_authorization|\w+\.[\w.]+")
 
 
@@ -104,29 +107,61 @@ class Tenants:
     def __init__(self, is_postgresql: bool, fetch: Callable[[str], Sequence[object]]) -> None:
         self._is_postgresql, self._fetch = is_postgresql, fetch
         self._choices: dict[object, _Choices] = {}
+        self._initial: dict[str, object] = {}  # the latest choices of the pool's listeners
 
     def _list_changes(self, sql: str, parameters: object, until_write: bool = False) -> list[tuple[str, bool]]:
         if not self._is_postgresql:
-            return [("database", False)] if changes_database(sql, until_write) else []
+            names = [name for name in self._initial if name in _VARIABLE.findall(sql.lower())]
+            return [(name, False) for name in names + ["database"] * changes_database(sql, until_write)]
         if is_ordinary(sql) and "set_config" not in sql.lower():
             return []
         changes = find_settings(_insert_parameters(sql, parameters), until_write)
         return [(name, is_local) for name, is_local in changes if _TENANT.fullmatch(name)]
 
     def _read(self, name: str) -> object:
-        return self._fetch(make_query([name]) if self._is_postgresql else "SELECT DATABASE()")[0] or ""
+        if self._is_postgresql:
+            return self._fetch(make_query([name]))[0]
+        return self._fetch("SELECT DATABASE()" if name == "database" else f"SELECT {name}")[0] or ""
 
-    def find_lost(self, user: object, sql: str, parameters: object) -> str | None:
-        """Return a setting that the statement counts on, but that no longer has the user's value."""
+    def add(self, user: object) -> None:
+        self._choices.setdefault(user, _Choices()).lasting.update(self._initial)
+
+    @contextlib.contextmanager
+    def watching_listener(self, user: object, sql: str, parameters: object) -> Iterator[None]:
+        """Enclose a statement of a pool's listener. The earlier users count on the values that it replaces."""
+        changes = self._list_changes(sql, parameters)
+        self._choices[user].masked.update(name for name, is_local in changes if is_local)
+        names = [name for name, is_local in changes if not is_local]
+        if not self._is_postgresql:  # Without SQL it may be select_db().
+            names += _VARIABLE.findall(sql.lower()) if sql else ["database"]
+        for name, (other, choices) in itertools.product(names, list(self._choices.items())):
+            if other is not user and choices.lasting.get(name) is None:
+                choices.lasting[name] = self._read(name)
+                for lasting, _ in choices.saved.values():
+                    lasting.setdefault(name, choices.lasting[name])
+        yield
+        for name in names:
+            self._initial[name] = self._choices[user].lasting[name] = self._read(name)
+
+    def can_lend(self, name: str, sql: str) -> bool:
+        """True if the statement can run with its user's value of a lost setting, which may be no tenant."""
+        return (self._is_postgresql and ("." in name or name in self._initial)
+                and not any(find_savepoint_commands(sql, True)) and "set_config" not in sql.lower()
+                and not any(find_settings(sql)))
+
+    def find_lost(self, user: object, sql: str, parameters: object) -> dict[str, str]:
+        """Return the user's values that the statement counts on, but that the server no longer has."""
         own = self._choices.get(user) or _Choices()
         names = [name for name, value in own.lasting.items() if value is not None and name not in own.masked]
         if not names or is_clean_up(sql, self._is_postgresql):
-            return None
+            return {}
+        if any(find_savepoint_commands(sql, True)) and is_one_statement(sql, self._is_postgresql):
+            return {}
         renewed = dict(self._list_changes(sql, parameters, until_write=True))
         if renewed and only_sets(sql):
-            return None
-        return next((name for name in names
-                     if name not in renewed and own.lasting[name] != self._read(name)), None)
+            return {}
+        return {name: str(own.lasting[name]) for name in names
+                if name not in renewed and own.lasting[name] != self._read(name)}
 
     def note_statement(self, user: object, sql: str, parameters: object) -> None:
         """Call it before the statement runs."""

@@ -13,7 +13,7 @@ DOCUMENTED = {"_thread", "_current_frames", "_fields", "_make", "_replace", "_as
 # Django's public decorator non_atomic_requests() leaves this mark on a view, and nothing public reads it.
 # If SQLAlchemy drops its flag or its pool's limit, that costs only speed.
 EXCEPTIONS = {("requests.py", "_non_atomic_requests"), ("watch.py", "_has_events"),
-              ("pools.py", "_max_overflow"), ("psycopg.py", "_tpc"),
+              ("pools.py", "_max_overflow"), ("listeners.py", "_connection_record"), ("psycopg.py", "_tpc"),
               ("asyncpg.py", "_copy_out"), ("asyncpg_session.py", "_process_log_message"),
               ("psycopg_sentry.py", "_num_transactions"), ("psycopg_sentry.py", "_pool"),
               ("mariadb.py", "_execute_command"), ("mariadb.py", "_sock"), ("mariadb.py", "_result"),

@@ -9,7 +9,7 @@ from sqlalchemy.engine import Engine
 
 from ..._rules.settings import LocalSettings, Tenants, make_change, make_query
 from ..._rules.sharing import PASSED, Sharing
-from ..._rules.sql import is_ordinary, is_undone_by_rollback
+from ..._rules.sql import find_savepoint_commands, is_ordinary, is_undone_by_rollback
 from ...errors import RolledBack, UsageError
 from ..request import Request
 from .connections import (HARMLESS, explaining_early_listeners, find_driver_connection, is_autocommit, is_lost,
@@ -45,6 +45,7 @@ class Branch:
         self.sharing = Sharing(self.is_postgresql)
         self.tenants = Tenants(self.is_postgresql, self._fetch_row)
         self._settings = LocalSettings()
+        self._displaced: dict[str, str] = {}  # the values from before `lend_settings()`
         self._has_lasting_settings = False  # the program counts on them, but a rollback would undo them
         self._request = request
         self._modes: dict[str, Any] = {}
@@ -123,17 +124,30 @@ class Branch:
         self._open.add(savepoint)
         return savepoint
 
-    def switch_settings(self, user: object) -> None:
+    def switch_settings(self, user: object, sql: str) -> None:
         """Apply the user's local settings. Call it before the user's statement, and before its savepoint."""
+        if self._displaced and "ROLLBACK" not in dict(find_savepoint_commands(sql, is_postgresql=True)):
+            self._execute(make_change(self._displaced))
+            self._settings.note_rollback()
+        self._displaced = {}
         if values := self._settings.find_change(user):
             self._execute(make_change(values))
             self._settings.note_change(values)
 
-    def check_tenant(self, user: object, sql: str, parameters: object) -> None:
-        if name := self.tenants.find_lost(user, sql, parameters):
-            self._damage = self._damage or _SWITCHED % name
-            self.check_alive()
+    def check_tenant(self, user: object, sql: str, parameters: object) -> dict[str, str]:
+        """Return the argument for `lend_settings()`."""
+        for name in (lost := self.tenants.find_lost(user, sql, parameters)):
+            if not self.tenants.can_lend(name, sql):
+                self._damage = self._damage or _SWITCHED % name
+                self.check_alive()
         self.tenants.note_statement(user, sql, parameters)
+        return lost
+
+    def lend_settings(self, values: dict[str, str]) -> None:
+        """Set the values for one statement. Call it after the savepoint, so that any rollback undoes it."""
+        if values:
+            self._displaced = self._read_settings(list(values))
+            self._execute(make_change(values))
 
     @contextlib.contextmanager
     def watching_settings(self, user: object, sql: str, names: list[str]) -> Iterator[None]:
@@ -185,6 +199,7 @@ class Branch:
             if not self.invalidated and self.check_alone(savepoint):
                 self._execute(f"ROLLBACK TO SAVEPOINT {savepoint}")
                 self._settings.note_rollback()
+                self._displaced = {}
                 if savepoint in self._writers:
                     self._writers.pop()
             self._open.discard(savepoint)

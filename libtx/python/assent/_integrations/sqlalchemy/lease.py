@@ -2,6 +2,7 @@
 
 import contextlib
 import functools
+import re
 from collections.abc import Callable, Iterator
 from typing import Any, Self
 
@@ -11,13 +12,15 @@ from ..._drivers.sentry import read_sql
 from ..._native.runtime import Runtime, run_now
 from ..._native.system import read_clock_ms
 from ..._rules.settings import list_local_settings
-from ..._rules.sql import find_savepoint_commands, only_reads, only_sets
+from ..._rules.sql import find_savepoint_commands, is_clean_up, only_reads, only_sets
 from ..request import Request
 from .branch import Branch
 
 # Other methods count as writes, unless their SQL shows that they only read.
 _PASSIVE = ("_", "fetch", "close", "nextset", "scroll", "set", "mogrify", "character_set_name", "get_",
             "escape", "literal")
+_WHOLE_RESET = re.compile(
+    r"\s*(\w+\s+all|select\s+(pg_advisory_unlock_all|release_all_locks)\(\))[\s;]*", re.I)
 POLL_MS = 2
 
 
@@ -62,7 +65,7 @@ class Lease:
     It takes no other attributes, because a driver's settings such as `autocommit` would have no effect.
     """
 
-    __slots__ = "modes", "_turns", "_branch", "_conn", "_savepoint", "_user", "__weakref__"
+    __slots__ = "modes", "is_in_listener", "_turns", "_branch", "_conn", "_savepoint", "_user", "__weakref__"
 
     def __init__(self, turns: Turns, branch: Branch) -> None:
         self.modes: dict[str, Any] = {}  # by execution option
@@ -70,6 +73,8 @@ class Lease:
         self._conn = branch.conn
         self._savepoint: str | None = None
         self._user = object()  # stands for the lease without keeping it alive
+        self.is_in_listener = False  # of the pool
+        branch.tenants.add(self._user)
 
     def __getattr__(self, name: str) -> Any:
         if name in ("connection", "dbapi_connection"):  # Version 1.4 asks, to see through the pool's wrapper.
@@ -85,6 +90,8 @@ class Lease:
     def _call(self, method: Callable[..., object], takes_sql: bool, /, *arguments: Any, **options: Any) -> Any:
         sharing, caller = self._branch.sharing, self._turns.runtime.current()
         sql = read_sql(arguments[0], self._conn) if takes_sql and arguments else ""
+        if self.is_in_listener and _WHOLE_RESET.fullmatch(sql):  # Others still use the session.
+            return None
         while True:
             with self._turns.using(self._branch.resource):
                 self._branch.check_usable()
@@ -99,16 +106,21 @@ class Lease:
         if not branch.sharing.admit(self._user, caller, sql, read_clock_ms()):
             branch.refuse_passed()
         try:
-            branch.switch_settings(self._user)
-            branch.check_tenant(self._user, sql, parameters)
+            branch.switch_settings(self._user, sql)
+            lost = {} if self.is_in_listener else branch.check_tenant(self._user, sql, parameters)
             names = list_local_settings(sql, parameters) if branch.is_postgresql else []
             is_setting = bool(names) and only_sets(sql)  # The branch takes those back.
+            if self.is_in_listener and sql:
+                is_setting = only_sets(sql) or is_clean_up(sql, branch.is_postgresql)
             if not (is_setting or sql and only_reads(sql)):
                 self._prepare_write(sql)
             with self._undoing_failure() if is_setting else contextlib.nullcontext():
-                request.core.admit(branch.resource, sql)
-                with branch.watching_settings(self._user, sql, names):
-                    return call()
+                branch.lend_settings(lost)
+                with (branch.tenants.watching_listener(self._user, sql, parameters) if self.is_in_listener
+                      else contextlib.nullcontext()):
+                    request.core.admit(branch.resource, sql)
+                    with branch.watching_settings(self._user, sql, names):
+                        return call()
         except Exception as error:
             request.note_failure(error)
             raise

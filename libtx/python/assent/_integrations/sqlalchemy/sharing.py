@@ -24,6 +24,7 @@ from .branch import SETTERS, Branch
 from .connections import is_read_only
 from .engines import find_resource, read_engines
 from .lease import Lease, Turns
+from .listeners import repeat_checkout
 from .pools import BORROWER, Borrower, read_pool_size
 from .watch import enable_events, listens_to_connections
 
@@ -66,12 +67,14 @@ class Share(Turns):
     def lend(self, resource: str, engine: Engine, connect: Callable[[], Any]) -> Any:
         """Return what `raw_connection()` would. Only a pool can make that kind of object."""
         with self.using(resource):
-            if (branch := self._branches.get(resource)) is None:
-                branch = self._branches[resource] = self._open_branch(resource, engine, connect)
-        lease = Lease(self, branch)
+            if is_first := resource not in self._branches:
+                self._branches[resource] = self._open_branch(resource, engine, connect)
+            lease = Lease(self, branch := self._branches[resource])
         pool = NullPool(lambda: lease, reset_on_return=None, events=[(lease.invalidate, "invalidate")])
         pooled = pool.connect()
         pooled.info = branch.info  # Listeners note there what they have set on the database's session.
+        if not is_first:
+            repeat_checkout(engine.pool, pool, branch, pooled)
         return pooled
 
     def _open_branch(self, resource: str, engine: Engine, connect: Callable[[], Any]) -> Branch:
