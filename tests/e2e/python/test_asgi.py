@@ -671,6 +671,19 @@ def test_a_checkout_listener_chooses_each_sessions_tenant(run, banks, overlaps):
     wait_until(lambda: banks.runner.run(asyncio.sleep(0)) or not held)
 
 
+@once
+def test_a_checkout_listener_may_need_the_drivers_connection(run, banks):
+    def work(session):
+        transfer(session)
+        session.commit()
+        with banks.sync_b.connect() as connection:
+            connection.scalar(text("SELECT 1"))
+
+    event.listen(banks.sync_b, "checkout",
+                 lambda conn, *_: psycopg2.extensions.register_type(psycopg2.extensions.UNICODE, conn))
+    assert (run(work).error, banks.balances()) == (None, MOVED)
+
+
 @twice
 def test_sessions_may_differ_in_other_settings(run, banks):
     def work(_):
