@@ -26,6 +26,7 @@ import java.util.Set;
 import java.util.concurrent.Callable;
 import java.util.concurrent.CyclicBarrier;
 import java.util.concurrent.FutureTask;
+import java.util.concurrent.TimeUnit;
 import java.util.function.BiFunction;
 import javax.sql.DataSource;
 import tools.jackson.databind.JsonNode;
@@ -36,11 +37,13 @@ import tools.jackson.databind.node.ObjectNode;
 public final class RulesAdapter {
     private static final JsonMapper JSON = new JsonMapper();
     private static final int POOL_SIZE = 16;
+    private static final int MEETING_PATIENCE_S = 45; // longer than HikariCP waits, and shorter than the test does
 
     private final Assent assent;
     private final Library library;
     private final Set<JsonNode> reached = Collections.newSetFromMap(new IdentityHashMap<>());
     private final List<String> seen = new ArrayList<>();
+    private final List<Exception> caught = Collections.synchronizedList(new ArrayList<>());
     private String value = "";
     private int runs;
     private CyclicBarrier meeting;
@@ -146,7 +149,7 @@ public final class RulesAdapter {
             case "probe" -> seen.add(asStranger(() -> probe(last.asString())));
             case "together" -> runEach(last);
             case "apart" -> runApart(last);
-            case "meet" -> meeting.await();
+            case "meet" -> meeting.await(MEETING_PATIENCE_S, TimeUnit.SECONDS);
             case "call" -> callService(last);
             default -> library.runStep(step, seen);
         }
@@ -167,6 +170,7 @@ public final class RulesAdapter {
             runAll(steps);
             return null;
         } catch (Exception e) {
+            caught.add(e);
             return e;
         }
     }
@@ -230,7 +234,20 @@ public final class RulesAdapter {
         }
     }
 
+    /** Opens connections one by one, because HikariCP may open too few for threads that ask at the same time. */
+    private static void fill(DataSource pool, int count) throws SQLException {
+        if (count > 0) {
+            Connection held = pool.getConnection();
+            try (held) {
+                fill(pool, count - 1);
+            }
+        }
+    }
+
     private void runApart(JsonNode lists) throws Exception {
+        for (DataSource bank : library.banks.values()) {
+            fill(bank.unwrap(HikariDataSource.class), lists.size());
+        }
         meeting = new CyclicBarrier(lists.size());
         List<FutureTask<Exception>> tasks = new ArrayList<>();
         for (JsonNode steps : lists) {
@@ -240,6 +257,10 @@ public final class RulesAdapter {
         for (FutureTask<Exception> task : tasks) {
             Exception failure = task.get();
             first = first == null ? failure : first;
+        }
+        if (meeting.isBroken()) {
+            caught.forEach(Exception::printStackTrace);
+            throw new Exception("a thread has missed a meeting, after these errors: " + caught);
         }
         if (first != null) {
             throw first;
