@@ -21,7 +21,7 @@ public final class Router {
     private final DataSource source;
     // Has each router's key from the start, before the program chose, unless the router is known to use null for that.
     private final Map<DataSource, Object> idleKeys = new ConcurrentHashMap<>();
-    private final Map<Object, Origin.Profile> profiles = new ConcurrentHashMap<>();
+    private final Map<Object, Profile> profiles = new ConcurrentHashMap<>();
 
     /** Whether the program has asked for a target. */
     enum Intent {
@@ -103,7 +103,7 @@ public final class Router {
     }
 
     /** Returns the cache of what the pools' servers have said about themselves. */
-    Map<Object, Origin.Profile> profiles() {
+    Map<Object, Profile> profiles() {
         return profiles;
     }
 

@@ -3,13 +3,15 @@ package assent.internal.drivers;
 import assent.AssentException;
 import assent.AssentException.Code;
 import assent.internal.backend.Errors;
-import assent.internal.drivers.Origin.Profile;
+import assent.internal.drivers.Profile.Access;
 import assent.internal.drivers.Router.Choice;
 import assent.internal.drivers.Router.Intent;
 import java.sql.Connection;
 import java.sql.SQLException;
 import java.util.ArrayList;
+import java.util.HashMap;
 import java.util.List;
+import java.util.Map;
 import java.util.Optional;
 
 /**
@@ -25,6 +27,7 @@ public final class Shards {
     private final Choice choiceAtStart;
     private final Connection facade;
     private final List<Shard> open = new ArrayList<>(1);
+    private final Map<Object, Profile> frozen = new HashMap<>(0); // The next transaction asks these servers again.
     private Shard first; // null until the first use, before which a lazy proxy has not chosen
     private Shard current;
     private Shard reading; // has the result whose row is being read, or is null
@@ -61,7 +64,7 @@ public final class Shards {
         default void noteMove(Shard shard) {}
 
         /** Returns the shard of delayed work, for which this choice was not made. */
-        default Optional<Shard> overrule(Choice choice) {
+        default Optional<Shard> overrule(Choice choice, boolean writes) {
             return Optional.empty();
         }
 
@@ -145,7 +148,7 @@ public final class Shards {
             return current;
         }
         Choice now = router.ask();
-        Optional<Shard> fixed = user.overrule(now);
+        Optional<Shard> fixed = user.overrule(now, writes);
         return fixed.isPresent() ? fixed.get() : moveTo(follow(now, writes));
     }
 
@@ -159,9 +162,14 @@ public final class Shards {
         current();
         Intent intent = now.partFrom(first.choice());
         if (intent != Intent.NONE && !writes && isCopy(now)) {
+            if (now.origin() != null && !now.agreesWith(current.choice()) && !mayMirror(now.origin(), current)) {
+                doubt = now.describe() + " is read-only, so a row was read from " + current.choice().describe()
+                        + ", and would be written there. If it is a replica, make its pool read-only. If it is a "
+                        + "shard, try again when it takes writes";
+            }
             return current;
         }
-        if (intent == Intent.UNCLEAR && !isReadOnly(first) && !isAlias(now, first)) {
+        if (intent == Intent.UNCLEAR && !isReplica(first) && !isAlias(now, first)) {
             doubt = "the transaction began in " + first.choice().describe() + ", and the router now leads to "
                     + now.describe() + ", as it did before anything was chosen, so Assent cannot tell where to write. "
                     + "Keep the choice until the end, or let determineCurrentLookupKey() return null without one";
@@ -179,15 +187,16 @@ public final class Shards {
         return known.isPresent() ? known.get() : connect(now);
     }
 
-    /** Returns whether the shard refuses writes, as a replica does. */
-    public boolean isReadOnly(Shard shard) throws SQLException {
-        return profile(shard.choice()).isReadOnly();
+    /** Returns whether the shard is known to be a replica. */
+    public boolean isReplica(Shard shard) throws SQLException {
+        Profile profile = profile(shard.choice());
+        return profile.isReadOnly() && (profile.access() != Access.FROZEN || shard.choice().origin() == null);
     }
 
     /** Returns whether rows from this pool may be written to the shard, because the pool seems to have its data. */
     public boolean mayMirror(Origin origin, Shard shard) throws SQLException {
         Choice choice = new Choice(List.of(), null, origin);
-        return profile(choice).isReadOnly() || isAlias(choice, shard);
+        return profile(choice).mirrors(profile(shard.choice())) || isAlias(choice, shard);
     }
 
     /** Returns all connections to their sources. */
@@ -221,21 +230,21 @@ public final class Shards {
     /** Returns whether the choice leads to a second pool for the shard's schema. */
     private boolean isAlias(Choice choice, Shard shard) throws SQLException {
         return choice.origin() != null && !choice.origin().equals(shard.choice().origin())
-                && profile(choice).location().equals(profile(shard.choice()).location());
+                && profile(choice).isAliasOf(profile(shard.choice()));
     }
 
     /** Asks a server once. It uses the transaction's own connection if there is one, as the pool may have no other. */
     private Profile profile(Choice choice) throws SQLException {
         Origin origin = choice.origin();
         Object key = List.of(origin == null ? choice.leaf() : origin, owner.isReadOnly());
-        Profile profile = router.profiles().get(key);
+        Profile profile = frozen.getOrDefault(key, router.profiles().get(key));
         if (profile == null) {
             Optional<Shard> own = origin == null ? find(choice) : findOn(origin);
             try (Connection other = own.isPresent() ? null : borrow(origin)) {
                 boolean trustsFlag = !owner.isReadOnly() || other != null && !owner.hasBranch(origin.resource());
                 profile = Profile.of(own.map(Shard::connection).orElse(other), trustsFlag);
             }
-            router.profiles().put(key, profile);
+            (profile.access() == Access.FROZEN ? frozen : router.profiles()).put(key, profile);
         }
         return profile;
     }
@@ -272,7 +281,8 @@ public final class Shards {
         user.noteOpened(shard);
     }
 
-    private Shard moveTo(Shard shard) {
+    /** Makes an open shard the latest one, and returns it. */
+    public Shard moveTo(Shard shard) {
         if (shard != current) {
             current = shard;
             user.noteMove(shard);

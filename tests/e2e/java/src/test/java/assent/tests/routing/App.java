@@ -84,7 +84,7 @@ final class App implements AutoCloseable {
             unit.setDataSource(source);
             unit.setJpaVendorAdapter(new HibernateJpaVendorAdapter());
             unit.setManagedTypes(PersistenceManagedTypes.of(Account.class.getName(), Customer.class.getName(),
-                    Basket.class.getName(), Basket.Line.class.getName()));
+                    Basket.class.getName(), Basket.Line.class.getName(), Contract.class.getName()));
             unit.setJpaPropertyMap(own);
             unit.setJpaPropertyMap(Map.of("hibernate.boot.allow_jdbc_metadata_access", "false",
                     "jakarta.persistence.database-product-name", driver.choose("PostgreSQL", "MySQL")));

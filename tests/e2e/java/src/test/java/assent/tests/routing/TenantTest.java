@@ -25,6 +25,7 @@ import java.util.Map;
 import java.util.function.Function;
 import java.util.stream.Stream;
 import javax.sql.DataSource;
+import org.hibernate.Hibernate;
 import org.hibernate.Session;
 import org.hibernate.SessionFactory;
 import org.hibernate.context.spi.CurrentTenantIdentifierResolver;
@@ -341,10 +342,21 @@ class TenantTest {
                     () -> app.entities.persist(new Account(101)),
                     () -> app.entities.createNativeQuery(CREDIT).executeUpdate())) {
                 assertRefused(app, () -> app.find(1), "south", write);
+                assertRefused(app, () -> app.find(1), "public", write);
                 assertRefused(app, () -> app.balance(1), "public", write);
             }
             assertRefused(app, () -> app.find(1), "public", () -> app.credit(1));
             assertSums(0, 0);
+            tenant = "north";
+            app.run(() -> {
+                Account account = app.find(1);
+                Account reference = app.entities.getReference(Account.class, 2);
+                tenant = "public";
+                app.entities.refresh(account);
+                app.entities.merge(account).balance++;
+                Hibernate.unproxy(reference, Account.class).balance++;
+            });
+            assertSums(2, 0);
         }
     }
 

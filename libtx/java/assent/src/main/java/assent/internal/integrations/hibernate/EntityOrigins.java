@@ -5,8 +5,10 @@ import assent.internal.drivers.Router.Choice;
 import assent.internal.drivers.Shards;
 import assent.internal.drivers.Shards.Shard;
 import java.sql.SQLException;
+import java.util.ArrayDeque;
 import java.util.Arrays;
 import java.util.Collections;
+import java.util.Deque;
 import java.util.HashSet;
 import java.util.IdentityHashMap;
 import java.util.List;
@@ -17,6 +19,7 @@ import java.util.Set;
 import java.util.WeakHashMap;
 import java.util.function.Consumer;
 import org.hibernate.Hibernate;
+import org.hibernate.LockMode;
 import org.hibernate.Session;
 import org.hibernate.collection.spi.PersistentCollection;
 import org.hibernate.engine.spi.CollectionEntry;
@@ -48,7 +51,9 @@ final class EntityOrigins {
     private final Set<Object> cascaded = Collections.newSetFromMap(new IdentityHashMap<>(0)); // new in a flush
     private final Map<Object, Choice> unplaced = new IdentityHashMap<>(0); // new before the session had a shard
     private final Map<LazyInitializer, Shard> references = new WeakHashMap<>(); // made under an explicit choice
-    private Shard loading; // of the owner whose lazy collection is being loaded, or null
+    private final Set<Shard> written = new HashSet<>();
+    private final Deque<Errand> errands = new ArrayDeque<>(1); // the innermost is first
+    private boolean isCompleting;
     private int flushes; // counts the nested calls that send delayed work
     private Choice choiceAtFlush;
     private Shard writing; // null until the flush has reached an entity
@@ -59,6 +64,9 @@ final class EntityOrigins {
             this(shard.lease().origin().orElse(null), shard);
         }
     }
+
+    /** An event that serves an entity of the session. The shard is null unless the work belongs in a known one. */
+    private record Errand(Object event, Shard shard) {}
 
     @FunctionalInterface
     private interface Handler {
@@ -76,15 +84,19 @@ final class EntityOrigins {
         events.listen(true, dispatch(EntityOrigins::beforeCascade), "create-onflush");
         events.listen(true, dispatch((origins, event) -> origins.follow(false)), "load");
         events.listen(false, dispatch(EntityOrigins::afterFind), "load");
-        events.listen(true, dispatch(EntityOrigins::loadCollection), "load-collection");
         events.listen(true, dispatch(EntityOrigins::afterRow), "post-load");
         events.listen(false, dispatch(EntityOrigins::beforeQuery), "auto-flush");
+        events.listen(true, dispatch(EntityOrigins::beforeCallbacks), "flush-entity");
         events.listen(false, dispatch(EntityOrigins::beforeInsert), "pre-insert");
         events.listen(false, dispatch((origins, event) -> origins.endFlush()), "post-insert");
         events.listen(false, dispatch((origins, event) -> origins.beforeWrite(Events.get(event, "getEntity"))),
                 "pre-update", "pre-delete");
         events.listen(false, dispatch(EntityOrigins::beforeCollection),
                 "pre-collection-recreate", "pre-collection-update", "pre-collection-remove");
+        for (String[] names : List.of(Events.HANDOVERS, new String[] {"refresh", "load", "load-collection"})) {
+            events.listen(true, dispatch(EntityOrigins::beginErrand), names);
+            events.listen(false, dispatch(EntityOrigins::endErrand), names);
+        }
     }
 
     private static Consumer<Object> dispatch(Handler handler) {
@@ -150,14 +162,56 @@ final class EntityOrigins {
         return flushes > 0;
     }
 
-    /** Returns the shard for a statement of a flush or lazy load, unless a callback has made a choice of its own. */
-    Optional<Shard> overrule(Choice choice) {
-        if (loading != null && (!choice.isExplicit() || isOfFlush(choice))) {
-            return Optional.of(loading).filter(this::isOpen);
+    /** Runs the last flush and what follows it. All further work counts as a flush. */
+    void complete(Runnable lastWork) {
+        flushes = 0;
+        beginFlush();
+        isCompleting = true;
+        try {
+            lastWork.run();
+        } finally {
+            isCompleting = false;
+        }
+    }
+
+    /** Returns whether Hibernate works for an entity that the session already has, as in a lazy load or cascade. */
+    boolean isServingEntity() {
+        return !errands.isEmpty();
+    }
+
+    /** Returns the shard of the entity that a statement serves, unless the program has made a choice for it. */
+    Optional<Shard> overrule(Choice choice, boolean writes) {
+        if (errandShard() != null && (!choice.isExplicit() || isOfFlush(choice))) {
+            return Optional.of(errandShard()).filter(this::isOpen);
+        }
+        if (isCompleting && flushes == 1 && sourcing.isRouted() && isOfFlush(choice)) {
+            placeLastWork(writes);
         }
         return isOfFlush(choice)
                 ? Optional.ofNullable(writing != null ? writing : latest.shard()).filter(this::isOpen)
                 : Optional.empty();
+    }
+
+    /** Finds the only shard that audit rows and optimistic locks can belong in. No event names their entity. */
+    private void placeLastWork(boolean writes) {
+        List<Shard> locked = !hasSeveralShards() ? List.of() : Arrays.stream(context().reentrantSafeEntityEntries())
+                .map(Map.Entry::getValue)
+                .filter(entry -> entry.getLockMode() == LockMode.OPTIMISTIC
+                        || entry.getLockMode() == LockMode.OPTIMISTIC_FORCE_INCREMENT)
+                .map(entry -> homeOf(entry).shard()).filter(state::hasOpened).toList();
+        written.addAll(locked);
+        if (written.isEmpty()) {
+            return;
+        }
+        Shards shards = findShards().orElseThrow();
+        Optional<Shard> only = shards.all().stream()
+                .filter(shard -> written.stream().map(Shard::choice).allMatch(shard.choice()::agreesWith)).findFirst();
+        if (only.isPresent()) {
+            writing = shards.moveTo(only.get());
+        } else if (writes || !locked.isEmpty()) {
+            throw state.refuse("a Hibernate session has used several shards, and Assent cannot tell which one gets "
+                    + "the audit rows or optimistic locks at the commit. Create an EntityManager for each shard");
+        }
     }
 
     private boolean isOfFlush(Choice choice) {
@@ -171,6 +225,8 @@ final class EntityOrigins {
         cascaded.clear();
         unplaced.clear();
         references.clear();
+        written.clear();
+        errands.clear();
     }
 
     // Entities enter the session
@@ -202,27 +258,50 @@ final class EntityOrigins {
             EntityEntry entry = entryOf(load.getResult());
             checkHandedOut(entry, follow(false));
             if (entry != null) {
-                state.findTenantConflict().ifPresent(reason -> refusals.put(entry, reason));
+                findShards().flatMap(Shards::doubt).or(state::findTenantConflict)
+                        .ifPresent(reason -> refusals.put(entry, reason));
             }
         }
     }
 
-    /** Loads a lazy collection from its owner's shard. Hibernate's own listener then finds nothing to do. */
-    private void loadCollection(Object event) throws SQLException {
-        PersistentCollection<?> collection = (PersistentCollection<?>) Events.get(event, "getCollection");
-        EntityEntry owner = entryOf(collection.getOwner());
-        Shard home = homeOf(owner).shard();
-        if (owner == null || home == loading || !isOpen(home) || refusals.containsKey(owner)
-                || hasSeveralShards() && state.connect().isReadOnly(home)) {
+    /** Sends the work for a known entity to its shard, with all that this work loads or cascades to. */
+    private void beginErrand(Object event) throws SQLException {
+        if (event instanceof LoadEvent load) {
+            if (load.isAssociationFetch()) {
+                errands.push(new Errand(event, errandShard()));
+            }
             return;
         }
-        Shard outer = loading;
-        loading = home;
-        try {
-            session.initializeCollection(collection, false);
-        } finally {
-            loading = outer;
+        Object subject = Events.get(event, "getObject", "getOriginal", "getCollection");
+        EntityEntry entry = entryOf(subject instanceof PersistentCollection<?> lazy ? lazy.getOwner() : subject);
+        if (entry == null || refusals.containsKey(entry)) {
+            return;
         }
+        Shard home = homeOf(entry).shard();
+        boolean isKnown = isOpen(home) && !(mayLeave(home) && state.connect().isReplica(home));
+        errands.push(new Errand(event, isKnown ? home : null));
+        moveToErrand();
+    }
+
+    private boolean mayLeave(Shard home) {
+        return hasSeveralShards() || sourcing.router().ask().leaves(home.choice());
+    }
+
+    private void endErrand(Object event) {
+        while (errands.stream().anyMatch(errand -> errand.event() == event)) {
+            errands.pop(); // Also drop the inner ones, which an exception has ended.
+            moveToErrand();
+        }
+    }
+
+    private void moveToErrand() {
+        if (isOpen(errandShard()) && !isFlushing() && !sourcing.router().ask().isExplicit()) {
+            findShards().orElseThrow().moveTo(errandShard());
+        }
+    }
+
+    private Shard errandShard() {
+        return errands.isEmpty() ? null : errands.peek().shard();
     }
 
     private void afterRow(Object event) throws SQLException {
@@ -241,7 +320,7 @@ final class EntityOrigins {
         if (!isOpen(meant) || sourcing.router().ask().isExplicit()) {
             return findShards().flatMap(Shards::doubt);
         }
-        return meant == homeOf(entry).shard() || state.connect().isReadOnly(meant)
+        return meant == homeOf(entry).shard() || state.connect().isReplica(meant)
                 ? Optional.empty()
                 : Optional.of("a Hibernate session has got a lazy reference to " + entry.getPersister().getEntityName()
                         + " in " + meant.choice().describe() + ", but has loaded it from another shard. Use the "
@@ -251,14 +330,20 @@ final class EntityOrigins {
     /** Notes the entities that the query would return in place of its own shard's rows with their ids. */
     private void beforeQuery(Object event) throws SQLException {
         Shard shard = follow(false);
-        if (shard == null || !hasSeveralShards()) {
+        Optional<String> doubt =
+                findShards().flatMap(Shards::doubt).filter(any -> sourcing.router().ask().isExplicit());
+        if (shard == null || !hasSeveralShards() && doubt.isEmpty()) {
             return;
         }
         Set<String> tables = ((AutoFlushEvent) event).getQuerySpaces();
         for (var pair : context().reentrantSafeEntityEntries()) {
             EntityEntry entry = pair.getValue();
-            if (isFromAnother(entry, shard) && (tables == null || tables.isEmpty()
-                    || Arrays.stream(entry.getPersister().getQuerySpaces()).anyMatch(tables::contains))) {
+            if (tables != null && !tables.isEmpty()
+                    && Arrays.stream(entry.getPersister().getQuerySpaces()).noneMatch(tables::contains)) {
+                continue;
+            }
+            doubt.ifPresent(reason -> refusals.put(entry, reason));
+            if (isFromAnother(entry, shard)) {
                 queried.computeIfAbsent(entry, key -> new HashSet<>()).add(shard);
             }
         }
@@ -273,7 +358,7 @@ final class EntityOrigins {
 
     private boolean isFromAnother(EntityEntry entry, Shard shard) throws SQLException {
         Shard home = homeOf(entry).shard();
-        return home != shard && isOpen(home) && !isFlushing() && !state.connect().isReadOnly(home)
+        return home != shard && isOpen(home) && !isFlushing() && !state.connect().isReplica(home)
                 && sourcing.router().ask().agreesWith(shard.choice());
     }
 
@@ -286,12 +371,26 @@ final class EntityOrigins {
 
     // Entities are written
 
+    /** Sends the statements of an entity's callbacks to its shard, unless the program has chosen one. */
+    private void beforeCallbacks(Object event) throws SQLException {
+        if (hasSeveralShards() && isFlushing() && !choiceAtFlush.isExplicit()) {
+            Shard home = homeOf(entryOf(Events.get(event, "getEntity"))).shard();
+            if (isOpen(home) && !findShards().orElseThrow().isReplica(home)) {
+                writeTo(home);
+            }
+        }
+    }
+
     /** Begins a flush of its own, because an id from the database makes Hibernate send all queued inserts at once. */
     private void beforeInsert(Object event) throws SQLException {
         Object entity = Events.get(event, "getEntity");
         beginFlush();
         if (cascaded.remove(entity) && entryOf(entity) != null) {
-            homes.put(entryOf(entity), findParents(((PreInsertEvent) event).getState(), entity));
+            Home home = findParents(((PreInsertEvent) event).getState(), entity);
+            homes.put(entryOf(entity), home);
+            if (isOpen(home.shard())) {
+                state.connect().moveTo(home.shard()); // Move too, because an id from the database replaces the entry.
+            }
         }
         beforeWrite(entity);
     }
@@ -335,8 +434,9 @@ final class EntityOrigins {
         }
         Home home = homeOf(entry);
         boolean staysHome = isOpen(home.shard())
-                && !(choiceAtFlush.leaves(home.shard().choice()) && shards.isReadOnly(home.shard()));
+                && !(choiceAtFlush.leaves(home.shard().choice()) && shards.isReplica(home.shard()));
         writeTo(staysHome ? home.shard() : findNewHome(entry, home, shards));
+        written.add(writing);
         Choice earlier = unplaced.remove(entity);
         if (earlier != null && earlier.leaves(writing.choice())
                 && (earlier.origin() == null || !shards.mayMirror(earlier.origin(), writing))) {

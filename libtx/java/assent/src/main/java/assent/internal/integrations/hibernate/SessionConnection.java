@@ -172,6 +172,10 @@ public final class SessionConnection implements SessionEventListener {
         origins.endFlush();
     }
 
+    void complete(Runnable lastWork) {
+        origins.complete(lastWork);
+    }
+
     void endTransaction() {
         origins.endTransaction();
         opened.clear();
@@ -223,14 +227,16 @@ public final class SessionConnection implements SessionEventListener {
         Tenants tenants = sourcing.tenants();
         Object own = session.getTenantIdentifierValue();
         Object chosen = sourcing.hasProvider() || sourcing.hasMapper() ? tenants.ask() : null;
-        boolean hasMoved = chosen != null && !chosen.equals(own) && (borrowers > 0 || tenants.isExplicit(chosen));
+        boolean hasMoved = chosen != null && !chosen.equals(own)
+                && (borrowers > 0 || tenants.isExplicit(chosen) || !origins.isServingEntity());
         boolean mayBeCleared = tenants.isExplicit(earlierTenant) && !tenants.isExplicit(own);
         if (!hasMoved && !mayBeCleared || origins.isFlushing() || borrowers == 0 && !coordinator.isShared()) {
             return Optional.empty();
         }
         return Optional.of("a write would go to the tenant \"" + own + "\" of its Hibernate session, but the "
                 + "transaction has also chosen \"" + (hasMoved ? chosen : earlierTenant) + "\". Keep the tenant "
-                + "until the transaction has ended, or create an EntityManager for each");
+                + "until the transaction has ended, or create an EntityManager for each. Let the resolver return null "
+                + "when nothing is chosen");
     }
 
     // For WatchedAccess

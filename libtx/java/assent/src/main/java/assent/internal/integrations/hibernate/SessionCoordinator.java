@@ -166,10 +166,11 @@ final class SessionCoordinator extends JtaTransactionCoordinatorImpl {
         if (isLocal()) {
             return;
         }
-        if (connection != null) {
-            connection.flushStart(); // Count all further work as a flush, such as the audit rows of Envers.
+        if (connection == null) {
+            super.beforeCompletion();
+        } else {
+            connection.complete(super::beforeCompletion);
         }
-        super.beforeCompletion();
     }
 
     @Override

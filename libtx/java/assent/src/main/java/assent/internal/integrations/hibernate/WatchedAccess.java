@@ -67,8 +67,8 @@ final class WatchedAccess implements JdbcConnectionAccess, Shards.User {
     }
 
     @Override
-    public Optional<Shard> overrule(Choice choice) {
-        return origins.overrule(choice);
+    public Optional<Shard> overrule(Choice choice, boolean writes) {
+        return origins.overrule(choice, writes);
     }
 
     @Override
