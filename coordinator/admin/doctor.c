@@ -157,6 +157,7 @@ struct stale_count {
 struct stale {
     struct stale_count decided, in_doubt;
     uint64_t left;          /* transactions that only an operator can decide, of any age */
+    uint64_t n_returned;    /* committed transactions with a branch that was given up and has returned */
     uint64_t n_unconfirmed; /* transactions that wait for confirm-restore */
     uint64_t n_in_doubt;    /* transactions with a branch in doubt, of any age */
 };
@@ -175,7 +176,8 @@ static bool count_stale(void *arg, const struct leader_transaction *t)
     s->n_in_doubt += is_in_doubt;
     s->n_unconfirmed += t->awaits_confirmation;
     if (t->left_to_operator && t->lacking_resource == NULL) {
-        s->left++;
+        s->n_returned += t->verdict == VERDICT_COMMIT;
+        s->left += t->verdict != VERDICT_COMMIT;
         return true;
     }
     if (age_ms < STALE_MS || t->state == VIEW_TXN_OPEN || t->state == VIEW_TXN_FINISHED ||
@@ -221,6 +223,12 @@ static void check_transactions(struct admin_request *rq, cJSON *findings)
                 : RESOLVE_REMEDY,
             "transactions whose decision is not in the backup, and which wait for an operator: %" PRIu64,
             s.left);
+    if (s.n_returned > 0)
+        add_finding(findings, "error", "transactions",
+                    "see txadmin transactions --in-doubt. Run txadmin resolve ID abort if the branch's change "
+                    "was redone by hand, and otherwise txadmin resolve ID commit",
+                    "transactions with a branch that was given up, but is still prepared: %" PRIu64,
+                    s.n_returned);
     if (s.decided.n > 0)
         add_finding(findings, "error", "transactions", remedy,
                     "%" PRIu64 " decided transactions have been unfinished for over a minute (oldest %" PRIu64
@@ -230,7 +238,7 @@ static void check_transactions(struct admin_request *rq, cJSON *findings)
         add_finding(findings, "error", "transactions", remedy,
                     "undecided for over a minute: %" PRIu64 ", the oldest for %" PRIu64 " s", s.in_doubt.n,
                     s.in_doubt.oldest_ms / 1000);
-    if (s.left + s.decided.n + s.in_doubt.n > 0 || !leader_is_active(rq->with->leader))
+    if (s.left + s.n_returned + s.decided.n + s.in_doubt.n > 0 || !leader_is_active(rq->with->leader))
         return;
     if (s.n_in_doubt > 0)
         add_finding(findings, "ok", "transactions", NULL,
@@ -576,7 +584,8 @@ static void check_lineage(const struct leader_resource *r, cJSON *findings)
     }
     snprintf(remedy, sizeof remedy,
              "if the wrong server answers, switch to the one that has these commits. To keep this one, run "
-             "txadmin resolve --all, redo the missing changes by hand, then run txadmin resource accept %s",
+             "txadmin resolve --all until nothing is left, redo the changes that are still missing, then run "
+             "txadmin resource accept %s",
              r->name);
     add_finding(findings, "error", "server", remedy,
                 "its server lacks commits: %s. The other databases have their parts of those transactions. "

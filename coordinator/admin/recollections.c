@@ -208,6 +208,13 @@ int admin_advise(struct admin_request *rq, const struct txid *id, cJSON *transac
         add_advice(transaction, decided ? "none" : "wait", json_text(transaction, "next"), NULL);
         return TX_OK;
     }
+    if (recovery_find_returned(rq->with->leader, id) != NULL) {
+        add_advice(transaction, advice_action_name(ADVICE_LOOK),
+                   "a branch that was given up is still prepared. Abort it if its change was redone by hand; "
+                   "otherwise commit it",
+                   "commit doubles a change that was redone, and abort loses one that was not");
+        return TX_OK;
+    }
     rq->before_answer = conclude;
     return ask_recollections(rq, transaction, id, e);
 }

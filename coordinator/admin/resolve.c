@@ -140,7 +140,7 @@ static void forget_if_scanned(struct admin_request *rq)
 static void note_forced_commit(void *arg, const struct leader_transaction *t)
 {
     *(bool *)arg =
-        t->state == VIEW_TXN_HEURISTIC && t->verdict == VERDICT_COMMIT && t->origin == ORIGIN_OPERATOR;
+        t->heuristic != HEURISTIC_NONE && t->verdict == VERDICT_COMMIT && t->origin == ORIGIN_OPERATOR;
 }
 
 int admin_forget(struct admin_request *rq, struct tx_error *e)

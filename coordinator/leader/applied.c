@@ -105,6 +105,7 @@ static void follow_up(struct leader *ld, const struct record *r, const struct le
         break;
     case RECORD_GIVE_UP:
         decisions_heuristic(ld, r);
+        recovery_forget_resource(ld, r->heuristic.resource);
         lineage_reset(ld, r->heuristic.resource); /* no check of its server will come */
         break;
     case RECORD_DRAIN:

@@ -148,7 +148,8 @@ enum ledger_status ledger_branch_status(const struct ledger *l, const struct txi
  * operator's COMMIT omits nothing: it lists only what scans have seen. `d` may be NULL. */
 bool decision_omits_branch(const struct decision *d, uint16_t number);
 /* ◆ Returns whether an operator has given up this branch of a COMMIT. The ledger remembers that after the
- * transaction's record and the resource are gone, because the branch must commit if its database returns. */
+ * transaction's record and the resource are gone, because only an operator may finish the branch if it returns.
+ */
 bool ledger_was_given_up(const struct ledger *l, const struct txid *id, uint16_t branch);
 /* Returns the evidence of this branch in the transaction's record, or NULL. */
 const char *ledger_branch_evidence(const struct ledger *l, const struct txid *id, uint16_t branch,
@@ -184,8 +185,8 @@ enum drain_state ledger_drain_state(const struct ledger *l, const char *resource
 /* Returns whether a restore is confirmed, a resource is draining, or a branch was given up. Then snapshots have
  * version RECORD_SWITCHES. */
 bool ledger_has_switches(const struct ledger *l);
-/* Counts the leaders that have admitted joins (leader/calls/joins.h). If it is not 0, the log and its snapshots have
- * version RECORD_JOINS. */
+/* Counts the leaders that have admitted joins (leader/calls/joins.h). If it is not 0, the log and its snapshots
+ * have version RECORD_JOINS. */
 uint64_t ledger_join_term(const struct ledger *l);
 /* NULL if the ledger does not know the key. */
 const struct ledger_key *ledger_get_key(const struct ledger *l, const uint8_t key[KEY_SIZE]);

@@ -169,6 +169,8 @@ static void agent_take_task(struct agent *a, const struct wire_task *task)
     if (branch == NULL || agent_refuse_unordered(branch, (enum task_kind)task->kind))
         return;
     branch->asked = true;
+    if (task->kind == TASK_COMMIT)
+        branch->has_old_order = false;
     if (task->kind == TASK_ROLLBACK)
         branch->generation = task->generation;
     if (task->label != NULL)

@@ -121,6 +121,12 @@ static bool agent_pass_gate(struct agent_branch *branch, unsigned actions)
         agent_event(branch, ON_RECONNECTED);
         return false;
     }
+    /* ◆ Wait for a new order after an outage, during which an operator may have given the branch up and redone
+     * its change. */
+    if ((actions & DO_COMMIT) != 0 && why == NULL && branch->has_old_order) {
+        agent_event(branch, ON_RECONNECTED);
+        return false;
+    }
     /* ◆ If this server lacks commits, a staged branch that is missing here may still be prepared on another. */
     if (why == NULL && (actions & DO_RESOLVE_STAGED) != 0)
         why = rm_gate_refusal(branch->resource->gate, 0);
@@ -364,7 +370,10 @@ void agent_retry_now(struct resource *r)
 
     DL_FOREACH(r->agent->branches.lists[BRANCHES_OPEN], branch)
     {
-        if (branch->resource == r && branch->retry_ms != 0)
+        if (branch->resource != r)
+            continue;
+        branch->has_old_order = true;
+        if (branch->retry_ms != 0)
             branch->retry_ms = agent_now(r->agent);
     }
 }

@@ -149,6 +149,7 @@ static const struct branch_rule agent_branch_rules[] = {
     ROW(COMMITTING, ANSWERED_HAZARD, HAZARD, REPORT, "not there, and no proof"),
     ROW(COMMITTING, UNKNOWN, COMMITTING, LATER, "in doubt; tries again"),
     ROW(COMMITTING, FAILED, COMMITTING, LATER | STUCK, "retries for ever, and reports why"),
+    ROW(COMMITTING, RECONNECTED, UNSETTLED, 0, "it may have been given up; if not, the coordinator asks again"),
     ROW(COMMITTING, RETRY, COMMITTING, COMMIT, "tries again"),
     ROW(COMMITTING, TASK_COMMIT, COMMITTING, 0, "a duplicate; it is under way"),
     ROW(COMMITTING, TASK_PREPARE, COMMITTING, 0, "a late duplicate"),

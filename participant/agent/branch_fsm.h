@@ -76,7 +76,7 @@ enum agent_branch_state {
     X(INCOMPLETE, I)  /* statements are missing, or another client began the branch */       \
     X(LOST, I)        /* the connection broke outside prepare and commit */                  \
     X(RETRY, I)       /* the pause after DO_RETRY_LATER is over */                           \
-    X(RECONNECTED, I) /* the order to roll back was only for an earlier generation */        \
+    X(RECONNECTED, I) /* the order to finish it was only for an earlier generation */        \
     X(FOUND, I)       /* a scan saw it prepared, in a list that is not out of date */        \
     X(DONE, I)        /* from here on: the resource's answers (enum rm_outcome) */           \
     X(ANSWERED_READ_ONLY, I)                                                                 \

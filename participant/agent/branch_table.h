@@ -123,6 +123,7 @@ struct agent_branch {
     enum verdict verdict; /* the last decision that a coordinator sent for the branch */
     bool asked;           /* the coordinator knows of the branch, so the agent reports how it ends */
     bool by_application;  /* a direct branch, prepared on the application's own connection */
+    bool has_old_order;   /* the resource has come back since the last order to commit */
     struct rm_branch *rm_branch;
     uint64_t touched_ms; /* when the application was last active in the branch */
     uint64_t called_us;  /* when the resource was last asked about the branch */

@@ -27,6 +27,9 @@ bool is_in_position;     /* the position's commit is this branch */
 bool has_problem;
 bool is_given_up;
 
+bool has_order; /* an agent retries the commit */
+bool is_redone; /* an operator has made the branch's change by hand */
+
 /* The leader */
 bool is_reported;   /* an agent has reported the branch as committed */
 bool is_reference;  /* the branch is the reference commit, which the next check looks for */
@@ -34,7 +37,7 @@ bool has_passed[2]; /* the agent that reaches this server has passed a check */
 bool is_covered;    /* the reported commit needs no further check */
 
 inline finish(server, how) {
-    assert(is_commit == (how == COMMITTED)); /* property 1 */
+    assert((is_commit && !is_redone) == (how == COMMITTED)); /* property 1 */
     branch[server] = how
 }
 
@@ -88,9 +91,21 @@ inline forget_checks() {
 #endif
 
 #ifdef BREAK_GIVEN_UP_FORGOTTEN
-#define STAYS_COMMIT false
+#define IS_REMEMBERED false
 #else
-#define STAYS_COMMIT is_given_up
+#define IS_REMEMBERED is_given_up
+#endif
+
+#ifdef BREAK_GIVEN_UP_COMMITS
+#define CHOICE COMMITTED
+#else
+#define CHOICE (is_redone -> ROLLED_BACK : COMMITTED)
+#endif
+
+#ifdef BREAK_COMMIT_SURVIVES
+#define ORDER_AFTER_OUTAGE has_order
+#else
+#define ORDER_AFTER_OUTAGE false
 #endif
 
 active proctype world() {
@@ -117,13 +132,17 @@ end:
     :: atomic { has_record && is_reported && MAY_END -> has_record = false }
     /* A new leader */
     :: atomic { is_reported = false; is_reference = false; is_covered = false; forget_checks() }
-    /* An operator gives the branch up and forgets the record, and may then remove the resource with its position.
-     * Either server may still return. */
-    :: atomic { has_record -> is_given_up = true; has_record = false }
+    /* An agent gets the order to commit, and succeeds only later. */
+    :: atomic { has_record -> has_order = true }
+    :: atomic { has_order && branch[answering] == PREPARED -> finish(answering, COMMITTED); has_order = false }
+    /* During an outage, an operator gives the branch up and forgets the record. The operator may then redo the change,
+     * and remove the resource with its position. Either server may still return, and the operator chooses its outcome. */
+    :: atomic { has_record -> is_given_up = true; has_record = false; has_order = ORDER_AFTER_OUTAGE }
+    :: atomic { is_given_up && branch[answering] == PREPARED -> is_redone = true }
     :: atomic { is_given_up -> position = answering; is_in_position = false; has_problem = false }
-    :: atomic { STAYS_COMMIT && branch[answering] == PREPARED -> finish(answering, COMMITTED) }
+    :: atomic { IS_REMEMBERED && branch[answering] == PREPARED -> finish(answering, CHOICE) }
     /* Presumed abort */
-    :: atomic { !has_record && !STAYS_COMMIT && branch[ROLLS_BACK] == PREPARED && MAY_PRESUME -> finish(ROLLS_BACK, ROLLED_BACK) }
+    :: atomic { !has_record && !IS_REMEMBERED && branch[ROLLS_BACK] == PREPARED && MAY_PRESUME -> finish(ROLLS_BACK, ROLLED_BACK) }
     od
 }
 

@@ -59,6 +59,7 @@ enum {
     X(NO_SCAN, "agents never look for branches in doubt", 60)                                            \
     X(SERVER_UNCHECKED, "a forgotten branch is rolled back on an old copy of its server", 200)           \
     X(GIVEN_UP_FORGOTTEN, "a branch that an operator gave up is rolled back when it returns", 200)       \
+    X(GIVEN_UP_COMMITS, "a branch that an operator gave up commits by itself when it returns", 200)      \
     X(AGENT_UNCHECKED, "one agent's check of the server counts for another agent", 200)                  \
     X(GATE_OPEN, "a branch begins before the verdict on its server", 200)                                \
     X(RECONNECT_UNSEEN, "a reconnect that succeeds at once keeps the verdict", 60)                       \

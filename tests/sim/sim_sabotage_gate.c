@@ -4,6 +4,7 @@
 #include "coordinator/leader/recovery/primary.h"
 #include "participant/rm/gate.h"
 #include "tests/sim/sim.h"
+#include "tests/sim/sim_give_up.h"
 
 /* the agent */
 
@@ -55,6 +56,8 @@ size_t __wrap_tasks_take(struct leader *ld, const struct known_agent *a, struct 
 {
     size_t n = __real_tasks_take(ld, a, items);
 
+    for (size_t i = 0; i < n; i++)
+        sim_give_up_check_task(ld, &items[i]);
     for (size_t i = 0; i < n && sim_options.sabotage == SABOTAGE_ROLLBACK_SURVIVES; i++) {
         if (items[i].kind == TASK_ROLLBACK)
             items[i].generation = 0;

@@ -69,6 +69,7 @@ struct task {
     struct wire_task (*item)(const struct leader *ld, const struct task *task);
     uint64_t sent_ms, sent_to; /* when the task was last sent, and to which known_agent.instance */
     uint32_t sent_for;         /* low 32 bits of known_agent.number when the task was last sent */
+    unsigned sent_changes;     /* served_resource.changes when the task was last sent */
     unsigned tries;            /* how often the task was sent */
     uint8_t for_whom;          /* enum task_for */
     enum task_place place;

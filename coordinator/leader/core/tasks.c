@@ -32,12 +32,13 @@ static bool is_queued(const struct task *task)
     return task->lists != NULL && task->place != TASK_UNDER_WAY;
 }
 
-/* Returns whether the task is stuck, and the agent that keeps trying it is the one that it is meant for. */
+/* Returns whether the task is stuck, and the agent that keeps trying it is the one that it is meant for. An
+ * agent stops trying when its resource comes back. */
 static bool is_retried(const struct leader *ld, const struct served_resource *s, const struct task *task)
 {
     const struct agent_resource *ar = task->stuck ? routes_preferred(ld, s, task) : NULL;
 
-    return ar != NULL && ar->agent->instance == task->sent_to;
+    return ar != NULL && ar->agent->instance == task->sent_to && task->sent_changes == s->changes;
 }
 
 bool tasks_due(const struct leader *ld, const struct task *task)
@@ -134,6 +135,7 @@ static size_t tasks_take_from(struct leader *ld, struct agent_resource *ar, enum
         tasks_cancel(task);
         task->tries++;
         task->sent_ms = ld->now;
+        task->sent_changes = ar->served->changes;
         task->sent_to = ar->agent->instance;
         task->sent_for = (uint32_t)ar->agent->number;
         if (place != TASK_URGENT && !task->stuck)

@@ -42,6 +42,7 @@ struct discovered_branch {
     uint8_t began;    /* enum began; only for a session from before a restore */
     uint8_t kind;     /* enum task_kind */
     uint8_t original; /* enum original_verdict, at its latest report */
+    bool is_given_up; /* see ledger_was_given_up(); only `choice` finishes the branch */
     /* These three are for a branch whose outcome the ledger has forgotten (lineage.h). */
     uint64_t check;      /* the check of its server that it waits for; 0: none */
     bool is_doubted;     /* its server was found to lack commits while it waited */
@@ -209,6 +210,8 @@ void recovery_forget_resource(struct leader *ld, const char *resource)
 {
     struct discovered_branch *discovered, *next;
 
+    if (resource_recovery_get(ld, resource)->n_discovered == 0)
+        return;
     HASH_ITER(hh, ld->recovery->branches, discovered, next)
     {
         if (strcmp(discovered->key.resource, resource) == 0)
@@ -392,10 +395,35 @@ static bool recovery_needs_choice(const struct leader *ld, const struct discover
     return discovered->check != 0 && lineage_problem(ld, discovered->key.resource) != NULL;
 }
 
+/* ◆ Leaves a branch that was given up to the operator, who alone knows whether its change was redone. */
+static void take_given_up(struct leader *ld, struct discovered_branch *discovered)
+{
+    discovered->is_given_up = true;
+    if (discovered->choice != VERDICT_NONE)
+        hand_out_choice(ld, discovered);
+}
+
+static bool choose_for_given_up(struct leader *ld, const struct txid *id, enum verdict verdict)
+{
+    bool has_chosen = false;
+
+    for (struct discovered_branch *b = branches_of(ld, id); b != NULL; b = b->next) {
+        if (!b->is_given_up || (b->choice != VERDICT_NONE && b->choice != verdict))
+            continue;
+        has_chosen = true;
+        b->choice = verdict;
+        hand_out_choice(ld, b);
+    }
+    return has_chosen;
+}
+
 bool recovery_choose(struct leader *ld, const struct txid *id, enum verdict verdict)
 {
     bool has_chosen = false;
 
+    /* Spare the other branches, because an abort here means only that these changes were redone. */
+    if (choose_for_given_up(ld, id, verdict))
+        return true;
     for (struct discovered_branch *b = branches_of(ld, id); b != NULL; b = b->next) {
         if (!recovery_needs_choice(ld, b))
             continue;
@@ -448,12 +476,13 @@ void recovery_take_report(struct leader *ld, const struct known_agent *a, const 
     struct leader_txn *t = transactions_find(ld, r->id.session, r->id.sequence);
     struct commit_branch *b = t == NULL ? NULL : commit_fsm_find(&t->commit, r->branch, r->resource);
     struct discovered_branch *discovered = status == STATUS_FOREIGN ? NULL : recovery_note_branch(ld, r);
-    bool is_given_up = status != STATUS_COMMIT && ledger_was_given_up(ld->ledger, &r->id, r->branch);
 
     if (discovered == NULL)
         return;
     memcpy(discovered->reporter, a->name, sizeof discovered->reporter);
-    if (status == STATUS_LOST && !is_given_up) {
+    if (ledger_was_given_up(ld->ledger, &r->id, r->branch)) {
+        take_given_up(ld, discovered);
+    } else if (status == STATUS_LOST) {
         abort_later(ld, discovered, r);
     } else if (status == STATUS_OPEN) {
         if (t == NULL)
@@ -463,8 +492,6 @@ void recovery_take_report(struct leader *ld, const struct known_agent *a, const 
             parallel_commit_take_vote(ld, t, b, r);
     } else if (t != NULL && t->commit.state == COMMIT_RESOLVING && b != NULL && b->state == BRANCH_FINISHING) {
         branch_tasks_hand_out_one(ld, t, b);
-    } else if (is_given_up) {
-        take_committed(ld, NULL, discovered);
     } else if (r->id.sequence != TXID_TRIAL && ledger_outcome(ld->ledger, &r->id) == STATUS_FORGOTTEN) {
         take_forgotten(ld, discovered, r);
     } else if (status == STATUS_COMMIT && !recovery_is_omitted(ld, &r->id, r->branch)) {
@@ -506,7 +533,7 @@ void leader_scan_ended(struct leader *ld, const char *resource, uint64_t asked_m
         if (discovered->heard_ms >= asked_ms)
             return;
         if (strcmp(discovered->key.resource, resource) == 0 &&
-            ledger_branch_status(ld->ledger, &discovered->key.id) == STATUS_LOST)
+            (discovered->is_given_up || ledger_branch_status(ld->ledger, &discovered->key.id) == STATUS_LOST))
             discovered_free(ld, discovered);
     }
 }
@@ -549,6 +576,7 @@ struct discovered_view recovery_view_branch(const struct leader *ld, const struc
                                     .problem = b->problem,
                                     .age_ms = b->age_ms,
                                     .heard_ms = b->heard_ms,
+                                    .is_given_up = b->is_given_up,
                                     .awaits_check = b->check != 0,
                                     .needs_choice = recovery_needs_choice(ld, b),
                                     .is_watched = b->original == ORIGINAL_WATCHING,
@@ -573,6 +601,15 @@ const char *recovery_label(const struct leader *ld, const struct txid *id)
     const struct discovered_txn *t = discovered_txn_find(ld, id);
 
     return t != NULL ? t->label : NULL;
+}
+
+const char *recovery_find_returned(const struct leader *ld, const struct txid *id)
+{
+    for (const struct discovered_branch *b = branches_of(ld, id); b != NULL; b = b->next) {
+        if (b->is_given_up && b->choice == VERDICT_NONE)
+            return b->key.resource;
+    }
+    return NULL;
 }
 
 const struct txid *recovery_newest_in(const struct leader *ld, const char *resource)

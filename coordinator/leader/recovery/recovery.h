@@ -14,6 +14,7 @@ struct discovered_view {
     const char *resource;
     const char *problem;       /* the last error that an agent reported; may be NULL */
     uint64_t age_ms, heard_ms; /* the branch's age at its latest report, and the time of that report */
+    bool is_given_up;          /* see ledger_was_given_up() */
     bool awaits_check;         /* it is rolled back only after a check of its server (lineage.h) */
     bool needs_choice;         /* it waits for an operator, because its server lacks commits */
     bool is_watched, awaits_confirmation; /* see enum original_verdict */
@@ -66,6 +67,8 @@ bool recovery_has_branch(const struct leader *ld, const struct txid *id, uint16_
 void recovery_each_txn(const struct leader *ld, void (*f)(void *arg, const struct txid *id), void *arg);
 /* Returns the business name that was known when the transaction's branches were reported, or NULL. */
 const char *recovery_label(const struct leader *ld, const struct txid *id);
+/* Returns the resource of a branch that was given up, has returned and waits for an operator, or NULL. */
+const char *recovery_find_returned(const struct leader *ld, const struct txid *id);
 /* Returns the transaction of the resource's most recently reported branch, or NULL. */
 const struct txid *recovery_newest_in(const struct leader *ld, const char *resource);
 /* Returns a transaction whose outcome the ledger has forgotten, and whose branch in the resource waits for a

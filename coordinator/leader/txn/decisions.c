@@ -31,8 +31,11 @@ static void load_decision(struct leader *ld, struct leader_txn *t, const struct 
         struct commit_branch *b = &t->commit.branches[i];
         enum commit_order order =
             decision->verdict == VERDICT_COMMIT ? resources_commit_order(ld, b->resource) : ORDER_FIRST;
+        /* ◆ Ask the ledger too, because FORGET erases the hazard of a branch that was given up. */
+        bool is_done = decision->branches[i].heuristic != HEURISTIC_NONE ||
+                       ledger_was_given_up(ld->ledger, &t->id, b->number);
 
-        b->state = decision->branches[i].heuristic == HEURISTIC_NONE ? BRANCH_FINISHING : BRANCH_DONE;
+        b->state = is_done ? BRANCH_DONE : BRANCH_FINISHING;
         if (order > b->order)
             b->order = (uint8_t)order;
     }

@@ -283,6 +283,11 @@ static void next_unchecked(struct view *v, const char *resource)
         say(v, "; if that lasts, see txadmin resources");
 }
 
+static bool was_given_up(const struct view *v, const struct leader_branch *b)
+{
+    return b->heuristic != HEURISTIC_COMMIT && ledger_was_given_up(v->ld->ledger, &v->t.id, b->number);
+}
+
 static void next_of_heuristic(struct view *v)
 {
     static const char *const steps[] = {
@@ -294,6 +299,7 @@ static void next_of_heuristic(struct view *v)
                                    "application may have been told that it committed; check the data, then",
     };
     const char *unscanned = view_find_unscanned(v->ld, v->decision);
+    const struct leader_branch *given_up = find_worst(v, was_given_up);
     enum suspicion suspicion = suspects_judge(v->decision);
     char id[TXID_TEXT_SIZE];
 
@@ -306,7 +312,13 @@ static void next_of_heuristic(struct view *v)
         say(v, ". After that it ");
     }
     txid_format(&v->t.id, id);
-    say(v, "%s run txadmin forget %s", steps[suspicion], id);
+    if (given_up != NULL)
+        say(v,
+            "waits for an operator: once an agent reaches %s, check the data, and redo only what is missing "
+            "and not prepared there; then run txadmin forget %s",
+            given_up->resource, id);
+    else
+        say(v, "%s run txadmin forget %s", steps[suspicion], id);
 }
 
 static void next_of_record(struct view *v)
@@ -340,13 +352,28 @@ static void next_forgotten(struct view *v)
         v->t.lacking_resource, id);
 }
 
+static void next_returned(struct view *v, const char *resource)
+{
+    char id[TXID_TEXT_SIZE];
+
+    txid_format(&v->t.id, id);
+    say(v,
+        "waits for an operator: its branch in %s was given up, but is still prepared. If nobody has redone its "
+        "change there, run txadmin resolve %s commit. Otherwise resolve it as abort, which rolls back only the "
+        "branches that were given up",
+        resource, id);
+}
+
 void view_next(struct view *v)
 {
     enum commit_state state = v->txn != NULL ? v->txn->commit.state : COMMIT_NEW;
+    const char *returned = recovery_find_returned(v->ld, &v->t.id);
 
     v->next[0] = '\0';
     if (v->t.state == VIEW_TXN_OPEN)
         next_open(v);
+    else if (returned != NULL)
+        next_returned(v, returned);
     else if (v->t.lacking_resource != NULL)
         next_forgotten(v);
     else if (v->t.awaits_confirmation)
@@ -367,7 +394,8 @@ void view_next(struct view *v)
         say(v, "a majority of the coordinators logs the decision");
     else if (v->status == STATUS_STAGED)
         say(v, "its client or agents decide it; ask the group's leader for more");
-    else if (v->status != STATUS_LOST && (v->decision != NULL || v->status == STATUS_ABORT))
+    else if (v->t.state == VIEW_TXN_COMMITTING ||
+             (v->status != STATUS_LOST && (v->decision != NULL || v->status == STATUS_ABORT)))
         next_of_record(v);
     else
         next_in_doubt(v);

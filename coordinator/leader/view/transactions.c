@@ -317,13 +317,9 @@ static void set_forgotten(struct view *v)
         const struct discovered_view f = recovery_view_branch(v->ld, d);
         struct leader_branch *b = branch_find(v, f.number, f.resource);
 
-        if (b != NULL && v->decision == NULL && ledger_was_given_up(v->ld->ledger, &v->t.id, f.number)) {
-            b->state = VIEW_BRANCH_COMMITTING;
-            v->t.state = VIEW_TXN_COMMITTING;
-            v->t.verdict = VERDICT_COMMIT;
-            v->t.reason = NULL;
-            v->t.left_to_operator = v->t.is_incomplete = false;
-        } else if (b != NULL && f.needs_choice) {
+        if (f.is_given_up)
+            continue;
+        if (b != NULL && f.needs_choice) {
             b->state = VIEW_BRANCH_PREPARED;
             v->t.state = VIEW_TXN_IN_DOUBT;
             v->t.verdict = VERDICT_NONE;
@@ -344,6 +340,29 @@ static void set_forgotten(struct view *v)
             v->t.origin = ORIGIN_OPERATOR;
             v->t.reason = NULL;
         }
+    }
+}
+
+/* Shows the branches that were given up and have returned. The verdict stays COMMIT whatever the operator
+ * chooses. */
+static void set_returned(struct view *v)
+{
+    for (const struct discovered_branch *d = recovery_branches_of(v->ld, &v->t.id); d != NULL;
+         d = recovery_next_branch(d)) {
+        const struct discovered_view f = recovery_view_branch(v->ld, d);
+        struct leader_branch *b = f.is_given_up ? branch_find(v, f.number, f.resource) : NULL;
+
+        if (b == NULL)
+            continue;
+        b->state = f.choice == VERDICT_NONE     ? VIEW_BRANCH_PREPARED
+                   : f.choice == VERDICT_COMMIT ? VIEW_BRANCH_COMMITTING
+                                                : VIEW_BRANCH_ROLLING_BACK;
+        b->problem = f.problem;
+        v->t.left_to_operator = recovery_find_returned(v->ld, &v->t.id) != NULL;
+        v->t.state = v->t.left_to_operator ? VIEW_TXN_IN_DOUBT : VIEW_TXN_COMMITTING;
+        v->t.verdict = VERDICT_COMMIT;
+        v->t.reason = v->t.lacking_resource = NULL;
+        v->t.is_incomplete = false;
     }
 }
 
@@ -419,6 +438,7 @@ static bool view_make(struct view *v, const struct txid *id)
     v->t.label = txn_name_find(v->ld, id, v->label);
     v->t.left_to_operator = v->status == STATUS_LOST && v->txn == NULL;
     set_forgotten(v);
+    set_returned(v);
     if (is_open)
         set_open(v);
     mark_doubts(v);

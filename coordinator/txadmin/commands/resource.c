@@ -245,7 +245,8 @@ static enum exit_status run_resource_accept(const struct arguments *a)
     if (status == EXIT_DONE && !a->yes)
         status = confirm(
             "This keeps the present server, although it may lack commits that the other databases have.\n"
-            "Redo any missing changes first: nothing will remind you of them afterwards.");
+            "First finish its prepared branches with txadmin resolve --all, then redo the changes that are\n"
+            "still missing: nothing will remind you of them afterwards.");
     if (status != EXIT_DONE)
         return status;
     return request_resource_change(a, resource_question("accept_resource", a),
@@ -259,10 +260,10 @@ static void print_abandoned(const char *name, const cJSON *answer)
     printf("Gave up the branches in %s: %" PRIu64 " of committed transactions, %" PRIu64 " of aborted ones.\n",
            name, number_of(answer, "committed"), number_of(answer, "aborted"));
     if (number_of(answer, "committed") > 0)
-        printf(
-            "txadmin transactions --resource %s lists the committed ones. Redo their changes, then run txadmin "
-            "forget ID.\n",
-            name);
+        printf("txadmin transactions --resource %s lists the committed ones.\n"
+               "Connect the replacement first: it may have their changes, or their branches still prepared.\n"
+               "txadmin show ID then says whether to resolve a branch, or to redo what is missing.\n",
+               name);
     if (number_of(answer, "undecided") > 0)
         printf("Undecided branches are left: %" PRIu64
                ". Decide them with txadmin resolve ID, then repeat this "

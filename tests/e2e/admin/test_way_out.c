@@ -255,6 +255,14 @@ static void assert_lock_is_freed(void)
     tx_client_close(client);
 }
 
+static void resolve_returned(const char *id, const char *verdict)
+{
+    AWAIT_ADMIN(0, "was given up, but is still prepared", "show", id);
+    ASSERT_ADMIN(3, "was given up, but is still prepared: 1", "doctor");
+    ASSERT_ADMIN(3, "if its change was redone", "resolve", "--all", "--yes");
+    ASSERT_ADMIN(0, "Decided", "resolve", id, verdict, "--yes");
+}
+
 static void give_up_and_return(enum resource lost)
 {
     enum resource other = lost == REDIS ? POSTGRESQL : REDIS;
@@ -279,12 +287,13 @@ static void give_up_and_return(enum resource lost)
     if (lost != SERVICE)
         world_server_start(server_of(lost));
     world_process_start_ready(agent_of(lost), NULL);
+    resolve_returned(id, "commit");
     UNTIL (count_writes(lost) == before + 1, KIT_SETTLE_MS)
         ;
     AWAIT_ADMIN(0, "none is known to be in doubt", "doctor");
 }
 
-TEST(test_a_lost_postgresql_database_is_given_up_and_commits_if_it_returns)
+TEST(test_a_lost_postgresql_database_is_given_up_and_waits_if_it_returns)
 {
     give_up_and_return(POSTGRESQL);
 }
@@ -302,4 +311,28 @@ TEST(test_so_does_redis)
 TEST(test_so_does_a_service)
 {
     give_up_and_return(SERVICE);
+}
+
+/* The agent has the order to commit, and retries it throughout the outage. The hazard is forgotten last. */
+static void give_up_and_redo(enum resource lost)
+{
+    long long before = count_writes(lost);
+    char id[KIT_ID_SIZE];
+
+    lose_after_decision(lost, lost == REDIS ? POSTGRESQL : REDIS, id);
+    world_process_start_ready(agent_of(lost), NULL);
+    world_sleep_ms(3000); /* the leader resends its order each second */
+    AWAIT_ADMIN(0, "Connect the replacement first", "resource", "abandon", names[lost], "--yes");
+    world_server_start(server_of(lost));
+    resolve_returned(id, "abort");
+    AWAIT_ADMIN(0, "rolled back in the end", "show", id);
+    ASSERT_ADMIN(0, "Forgotten", "forget", id, "--yes");
+    assert_true(world_wait_nothing_prepared(kit.world, KIT_SETTLE_MS));
+    assert_int_equal(count_writes(lost), before);
+}
+
+TEST(test_a_running_agent_does_not_double_a_redone_change)
+{
+    for (enum resource r = POSTGRESQL; r <= REDIS; r++)
+        give_up_and_redo(r);
 }

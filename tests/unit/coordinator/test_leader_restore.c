@@ -83,7 +83,7 @@ TEST(test_seen_while_the_operator_commits)
 }
 
 /* The branch's session is from before the restore, and the group has dropped all that it knew of it. */
-TEST(test_a_given_up_branch_commits_after_a_restore)
+TEST(test_a_given_up_branch_waits_after_a_restore)
 {
     struct kit *k = kit_new(&(struct leader_options){.retention_ms = 1000});
     enum verdict stands = VERDICT_NONE;
@@ -104,8 +104,36 @@ TEST(test_a_given_up_branch_commits_after_a_restore)
     assert_int_equal(ledger_branch_status(leader_ledger(k->d), &id), STATUS_LOST);
     pull = kit_found(k, 1, 1, 20000);
     kit_turn(k);
+    assert_null(kit_work(k, pull, TASK_COMMIT, 1));
+    assert_true(is_left(k));
+    assert_int_equal(resolve(k, VERDICT_COMMIT, &stands), 0);
+    kit_turn(k);
     kit_expect_work(k, pull, TASK_COMMIT, 1);
     assert_false(is_left(k));
+    kit_free(k);
+}
+
+/* The record stays for the other branch, but FORGET has erased its hazard. */
+TEST(test_a_new_leader_does_not_commit_a_given_up_branch)
+{
+    struct kit *k = kit_new(NULL);
+    enum verdict stands = VERDICT_NONE;
+    struct leader_given_up n;
+    uint32_t pull;
+
+    (void)kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, kit_direct);
+    kit_turn(k);
+    kit_fail_over(k);
+    assert_int_equal(leader_give_up(k->d, k->now, KIT_WALL + k->now, "bank_a", &n, on_done, &stands, NULL), 0);
+    kit_turn(k);
+    assert_int_equal(forget(k, &stands), 0);
+    kit_turn(k);
+    restore(k);
+    pull = kit_found(k, 1, 1, 20000);
+    kit_pass(k, 2000);
+    kit_expect_work(k, pull, TASK_COMMIT, 2);
+    assert_null(kit_work(k, pull, TASK_COMMIT, 1));
+    assert_true(is_left(k));
     kit_free(k);
 }
 

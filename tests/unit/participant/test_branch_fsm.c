@@ -100,7 +100,7 @@ TEST(test_a_decision_is_never_forgotten)
         bool reports_outcome = does(r, DO_REPORT) && r->next >= AT_COMMITTED;
 
         if (r->event == ON_RECONNECTED)
-            continue; /* the abort was only presumed, and only for one server */
+            continue; /* the order was only for one server */
         if (r->event == ON_TASK_COMMIT || must_commit(r->state))
             assert_rule(r, must_commit(r->next) || (reports_outcome && r->next != AT_ROLLED_BACK));
         if (r->event == ON_TASK_ROLLBACK || must_roll_back(r->state) ||
