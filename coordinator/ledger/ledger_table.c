@@ -7,6 +7,7 @@
 #include <utlist.h>
 
 #include "coordinator/ledger/ledger.h"
+#include "coordinator/ledger/nonce_line.h"
 #include "libtx/shared/util/buf.h"
 
 /* Two neighbouring fields of struct txid are a decision's key. */
@@ -222,7 +223,7 @@ struct decision_entry *ledger_add_decision(struct ledger *l, struct session_entr
         return NULL;
     e->session = s;
     e->presumed = presumed;
-    e->d.id = (struct txid){l->group, s->s.id, d->id.sequence, s->s.nonce};
+    e->d.id = (struct txid){l->group, s->s.id, d->id.sequence, s->gone ? nonce_line_find(d) : s->s.nonce};
     e->d.acknowledged = ranges_contains(&s->acknowledged, d->id.sequence);
     HASH_ADD(hh, l->decisions, d.id.session, DECISION_KEY, e);
     if (e->hh.tbl == NULL) {

@@ -13,6 +13,7 @@
 #include "coordinator/leader/txn/quota.h"
 #include "coordinator/leader/txn/transactions.h"
 #include "coordinator/leader/txn/txn_events.h"
+#include "coordinator/ledger/nonce_line.h"
 
 static void explain_refusal(struct leader_txn *t, const char *owning_agent, const struct known_agent *voter,
                             const struct wire_report *r)
@@ -68,6 +69,7 @@ static void log_heuristic(struct leader *ld, const struct wire_report *r, enum h
 {
     enum ledger_status status = ledger_branch_status(ld->ledger, &r->id);
     struct record record = {.type = RECORD_HEURISTIC, .session = r->id.session, .sequence = r->id.sequence};
+    char text[TEXT_LIMIT + 1];
 
     if (!quota_keep_heuristic(ld, r->resource) || status == STATUS_FOREIGN || status == STATUS_OPEN ||
         status == STATUS_LOST || was_forgotten(ld, r, kind))
@@ -79,7 +81,7 @@ static void log_heuristic(struct leader *ld, const struct wire_report *r, enum h
     record.heuristic.branch = r->branch;
     record.heuristic.kind = (uint8_t)kind;
     record.heuristic.resource = r->resource;
-    record.heuristic.text = r->text;
+    record.heuristic.text = nonce_line_put(ledger_session(ld->ledger, r->id.session), &r->id, r->text, text);
     (void)leader_log(ld, &record);
 }
 

@@ -7,6 +7,7 @@
 #include "coordinator/leader/txn/decision_facts.h"
 #include "coordinator/leader/txn/suspects.h"
 #include "coordinator/leader/txn/txn_name.h"
+#include "coordinator/ledger/nonce_line.h"
 #include "libtx/shared/protocol/wire_cause.h"
 #include "libtx/shared/util/crash_point.h"
 
@@ -56,8 +57,8 @@ static const char *explain_heuristic(const struct decision *decision, char text[
     for (size_t i = 0; decision->heuristic != HEURISTIC_NONE && i < decision->n_branches; i++) {
         const struct decision_branch *b = &decision->branches[i];
 
-        if (b->heuristic == decision->heuristic && b->heuristic_text != NULL) {
-            snprintf(text, TEXT_LIMIT + 1, "%s: %s", b->resource, b->heuristic_text);
+        if (b->heuristic == decision->heuristic && nonce_line_skip(b->heuristic_text) != NULL) {
+            snprintf(text, TEXT_LIMIT + 1, "%s: %s", b->resource, nonce_line_skip(b->heuristic_text));
             return text;
         }
     }

@@ -11,6 +11,7 @@
 #include "coordinator/leader/txn/quota.h"
 #include "coordinator/leader/txn/txn_name.h"
 #include "coordinator/ledger/ledger_locks.h"
+#include "coordinator/ledger/nonce_line.h"
 #include "libtx/shared/util/crash_point.h"
 
 /* The table of transactions */
@@ -168,7 +169,7 @@ static void name_services(const struct leader *ld, const struct leader_txn *t, s
 
 static void transactions_propose(struct leader *ld, struct leader_txn *t)
 {
-    char text[TEXT_LIMIT + 1], facts[TEXT_LIMIT + 1], with_services[TEXT_LIMIT + 1];
+    char text[TEXT_LIMIT + 1], facts[TEXT_LIMIT + 1], with_services[TEXT_LIMIT + 1], with_nonce[TEXT_LIMIT + 1];
     struct branch_ref branches[BRANCH_LIMIT];
     size_t n = commit_fsm_decided_branches(&t->commit, branches);
     struct record r = {.type = RECORD_DECIDE, .session = t->id.session, .sequence = t->id.sequence};
@@ -187,6 +188,8 @@ static void transactions_propose(struct leader *ld, struct leader_txn *t)
     r.decide.origin = (uint8_t)t->origin;
     r.decide.agents_finish = t->commit.agents_finish;
     r.decide.reason = txn_name_join(t->label, r.decide.reason, text);
+    r.decide.reason =
+        nonce_line_put(ledger_session(ld->ledger, t->id.session), &t->id, r.decide.reason, with_nonce);
     r.decide.n_branches = n;
     r.decide.branches = branches;
     t->proposal_id = leader_log(ld, &r);

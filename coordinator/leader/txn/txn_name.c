@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "coordinator/leader/txn/decision_facts.h"
+#include "coordinator/ledger/nonce_line.h"
 #include "libtx/shared/util/utf8.h"
 
 /* Marks a label at the start of a decision's text. This is unambiguous, because no abort reason begins this way
@@ -13,7 +14,9 @@
 
 static bool has_label(const struct decision *decision)
 {
-    return decision->reason != NULL && strncmp(decision->reason, LABEL_PREFIX, strlen(LABEL_PREFIX)) == 0;
+    const char *text = nonce_line_skip(decision->reason);
+
+    return text != NULL && strncmp(text, LABEL_PREFIX, strlen(LABEL_PREFIX)) == 0;
 }
 
 const char *txn_name_join(const char *label, const char *reason, char out[TEXT_LIMIT + 1])
@@ -32,11 +35,11 @@ size_t txn_name_room(const char *label)
 
 const char *txn_name_skip(const struct decision *decision)
 {
-    const char *newline;
+    const char *text = nonce_line_skip(decision->reason), *newline;
 
     if (!has_label(decision))
-        return decision->reason;
-    newline = strchr(decision->reason, '\n');
+        return text;
+    newline = strchr(text, '\n');
     return newline != NULL ? newline + 1 : NULL;
 }
 
@@ -86,7 +89,7 @@ const char *txn_name_find(const struct leader *ld, const struct txid *id, char r
 
     if (decision == NULL || !has_label(decision))
         return label_in_memory(ld, id);
-    label = decision->reason + strlen(LABEL_PREFIX);
+    label = nonce_line_skip(decision->reason) + strlen(LABEL_PREFIX);
     utf8_format(room, NAME_LIMIT + 1, "%.*s", (int)strcspn(label, "\n"), label);
     utf8_make_line(room);
     return room;

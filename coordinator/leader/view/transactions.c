@@ -15,6 +15,7 @@
 #include "coordinator/leader/txn/transactions.h"
 #include "coordinator/leader/txn/txn_name.h"
 #include "coordinator/leader/view/next.h"
+#include "coordinator/ledger/nonce_line.h"
 
 /* Branches */
 
@@ -108,7 +109,7 @@ static void add_txn_branches(struct view *v)
 
         b->state = txn_branch_state(v, from, b->heuristic);
         if (b->heuristic != HEURISTIC_NONE)
-            b->problem = recorded_branch(v, from->number)->heuristic_text;
+            b->problem = nonce_line_skip(recorded_branch(v, from->number)->heuristic_text);
         else if (leader_txn_find_task(v->txn, from) != NULL)
             b->problem = leader_txn_find_task(v->txn, from)->problem;
     }
@@ -123,7 +124,7 @@ static void add_decision_branches(struct view *v)
         b->state = v->decision->verdict == VERDICT_STAGED
                        ? VIEW_BRANCH_PREPARING
                        : finished_state(v->decision->verdict, from->heuristic);
-        b->problem = from->heuristic_text;
+        b->problem = nonce_line_skip(from->heuristic_text);
     }
 }
 

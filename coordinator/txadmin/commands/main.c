@@ -54,7 +54,8 @@ static const struct command commands[] = {
     {"show", "ID", 1, 1, "", "show a transaction's branches, locks, waiters and next step", cmd_show,
      "Asks the agents which locks each branch holds and which sessions wait for them.\n"
      "For a Redis branch it lists the commands and their keys, without the values.\n"
-     "ID may be the unique beginning or end of an id, also in resolve and forget."},
+     "ID may be the unique beginning or end of an id. In resolve and forget it must include the\n"
+     "third field; if that is 1, the last six characters are enough."},
     {"deadlocks", "", 0, 0, "limit ", "list the latest deadlocks across databases", cmd_deadlocks,
      "The first row of a deadlock is its victim. Each row waits for the next, and the last for the first.\n"
      "Only operators see the statements. A new leader starts with an empty list."},

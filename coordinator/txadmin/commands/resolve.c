@@ -142,7 +142,7 @@ enum exit_status cmd_resolve(const struct arguments *a)
         complain("a transaction is resolved as commit, abort or rollback, not \"%s\"", verdict);
         return EXIT_USAGE;
     }
-    status = find_id(a, a->yes ? SHORT_ID_CERTAIN : SHORT_ID_LISTED, id);
+    status = find_id(a, a->yes ? SHORT_ID_CERTAIN : SHORT_ID_LASTING, id);
     return status == EXIT_DONE ? resolve_transaction(a, id, verdict) : status;
 }
 
@@ -157,7 +157,7 @@ enum exit_status cmd_forget(const struct arguments *a)
     if (a->all)
         return forget_all(a);
     /* Accept a short id even during an outage, because the ledger has all heuristic outcomes. */
-    status = find_id(a, SHORT_ID_LISTED, id);
+    status = find_id(a, SHORT_ID_LASTING, id);
     if (status == EXIT_DONE && !a->yes) {
         status = show_first(a, id, &answer);
         if (status != EXIT_DONE)

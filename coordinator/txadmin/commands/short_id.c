@@ -10,7 +10,8 @@
 #include "coordinator/txadmin/request.h"
 
 enum {
-    SHORTEST_PART = 4, /* a shorter one would too often match by accident */
+    SHORTEST_PART = 4,       /* a shorter one would too often match by accident */
+    SHORTEST_NONCE_PART = 6, /* for a change */
     FETCHED_LIMIT = 10000,
     CANDIDATE_LIMIT = 10,
 };
@@ -39,6 +40,25 @@ static void drop_others(cJSON *transactions, const char *part)
     }
 }
 
+/* Returns whether a part of `id` would fit no other transaction, whatever the list has at that time.
+ *
+ * All ids begin with the group, and all those of a session end with its nonce. So the part needs the whole
+ * sequence number. An end without one stands for the session's first transaction. */
+static bool is_lasting(const char *id, const char *part)
+{
+    size_t n = strlen(part);
+    const char *nonce = strrchr(id, '-'), *sequence;
+    struct txid whole;
+
+    if (nonce == NULL || !txid_parse(id, &whole))
+        return false;
+    if (strncmp(id, part, n) == 0)
+        return id + n >= nonce;
+    for (sequence = nonce; sequence[-1] != '-'; sequence--)
+        ;
+    return whole.nonce != 0 && n >= (whole.sequence == 1 ? SHORTEST_NONCE_PART : strlen(sequence));
+}
+
 /* Returns TX_OK if the answer, which has only matches, proves that the part means a single transaction. */
 static int judge_matches(const cJSON *answer, const char *part, enum short_id_use use, struct tx_error *e)
 {
@@ -55,6 +75,10 @@ static int judge_matches(const cJSON *answer, const char *part, enum short_id_us
     if (n == 0)
         return err_set(e, TX_ENOTFOUND,
                        "no listed transaction's id begins or ends with \"%s\"; give the whole id", part);
+    if (use != SHORT_ID_LISTED &&
+        !is_lasting(json_text(cJSON_GetArrayItem(json_member(answer, "transactions"), 0), "id"), part))
+        return err_set(e, TX_EREFUSED,
+                       "\"%s\" may also mean a transaction that has ended meanwhile; give the whole id", part);
     if (use == SHORT_ID_CERTAIN && *unseen != '\0')
         return err_set(
             e, TX_EREFUSED,

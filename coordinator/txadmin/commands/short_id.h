@@ -7,6 +7,7 @@
 
 enum short_id_use {
     SHORT_ID_LISTED,  /* one listed transaction must match */
+    SHORT_ID_LASTING, /* also, the part must never come to mean another one: for a change */
     SHORT_ID_CERTAIN, /* also, no outage may hide another one: for a decision that nobody confirms */
 };
 

@@ -248,11 +248,12 @@ TEST(test_a_part_of_an_id_names_a_transaction)
     txn *t = kit_begin(client);
 
     leave_in_doubt(first);
+    snprintf(group, sizeof group, "%.16s", first);
+    assert_admin(WORLD_ARGS("resolve", group, "commit", "--yes"), REFUSED, first);
     snprintf(second, sizeof second, "%s", txn_id(t));
     snprintf(words, sizeof words, "BEGIN; PREPARE TRANSACTION 'assent-%s-1'", second);
     kit_exec(conn, words);
     await_json(WORLD_ARGS("transactions", "--in-doubt"), second);
-    snprintf(group, sizeof group, "%.16s", first);
     snprintf(words, sizeof words, "give more of the id|%s  in doubt|%s  in doubt", first, second);
     assert_admin(WORLD_ARGS("resolve", group, "rollback", "--yes"), REFUSED, words);
     assert_admin(WORLD_ARGS("--json", "show", group), REFUSED, "\"ok\":\tfalse");

@@ -157,3 +157,56 @@ TEST(test_forget_what_was_staged)
     assert_false(is_left(k));
     kit_free(k);
 }
+
+static bool assert_whole_id(void *arg, const struct leader_transaction *t)
+{
+    assert_int_equal(t->id.nonce, KIT_NONCE);
+    assert_true(t->reason == NULL || strstr(t->reason, "nonce") == NULL);
+    assert_null(t->branches[0].problem);
+    ++*(unsigned *)arg;
+    return true;
+}
+
+static void assert_listed_with_whole_id(struct kit *k)
+{
+    unsigned n = 0;
+
+    leader_each_transaction(k->d, k->now, KIT_WALL + k->now, NULL, assert_whole_id, &n);
+    assert_int_equal(n, 1);
+}
+
+/* The next leader also needs the id to name the branch in its database. */
+TEST(test_an_id_stays_whole_if_its_session_is_not_in_the_backup)
+{
+    struct kit *k = kit_new(NULL);
+    enum verdict stands = VERDICT_NONE;
+    const struct wire_task *task;
+    uint32_t pull;
+
+    restore(k);
+    k->session++;
+    (void)kit_found(k, 1, 1, 20000);
+    assert_int_equal(resolve(k, VERDICT_COMMIT, &stands), 0);
+    kit_turn(k);
+    assert_listed_with_whole_id(k);
+    restore(k);
+    assert_listed_with_whole_id(k);
+    pull = kit_pull(k, NULL, 0);
+    kit_pass(k, 2000);
+    task = kit_work(k, pull, TASK_COMMIT, 1);
+    assert_true(task != NULL && task->id.nonce == KIT_NONCE);
+    kit_free(k);
+}
+
+TEST(test_so_does_that_of_a_hazard_whose_session_is_gone)
+{
+    struct kit *k = kit_new(NULL);
+
+    (void)kit_beat(k, WIRE_CLOSE_SESSION, NULL, NULL);
+    kit_turn(k);
+    assert_null(ledger_session(leader_ledger(k->d), k->session));
+    (void)kit_report(k, 1, 1, REPORT_HAZARD);
+    kit_turn(k);
+    assert_listed_with_whole_id(k);
+    kit_free(k);
+}

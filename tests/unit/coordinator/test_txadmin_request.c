@@ -168,6 +168,7 @@ TEST_ROWS(cases, run_case);
 #define MEANT "0000000000000007-2-1-000000000000abcd"
 #define BOTH "\"transactions\":[{\"id\":\"0000000000000007-1-1-0000000000000005\"},{\"id\":\"" MEANT "\"}]"
 #define WHOLE "{\"ok\":true," BOTH "}"
+#define LATER "{\"ok\":true,\"transactions\":[{\"id\":\"0000000000000007-2-11-000000000000abcd\"}]}"
 #define UNSEEN "{\"ok\":true,\"unseen\":\"a is down\"," BOTH "}"
 
 static const struct short_case {
@@ -175,13 +176,21 @@ static const struct short_case {
     enum short_id_use use;
     const char *complaint; /* NULL: the result is MEANT */
 } short_cases[] = {
-    {"an end", "abcd", WHOLE, SHORT_ID_CERTAIN, NULL},
-    {"a beginning", "0000000000000007-2", WHOLE, SHORT_ID_CERTAIN, NULL},
+    {"an end", "00abcd", WHOLE, SHORT_ID_CERTAIN, NULL},
+    {"a beginning", "0000000000000007-2-1", WHOLE, SHORT_ID_CERTAIN, NULL},
+    {"an end with the sequence number", "1-000000000000abcd", WHOLE, SHORT_ID_LASTING, NULL},
+    {"a session allows a look", "0000000000000007-2", WHOLE, SHORT_ID_LISTED, NULL},
+    {"a session allows no change", "0000000000000007-2", WHOLE, SHORT_ID_LASTING, "ended meanwhile"},
+    {"nor does the group", "0000000000000007", LATER, SHORT_ID_LASTING, "ended meanwhile"},
+    {"nor a short end", "abcd", WHOLE, SHORT_ID_LASTING, "ended meanwhile"},
+    {"nor the nonce of a later transaction", "00abcd", LATER, SHORT_ID_CERTAIN, "ended meanwhile"},
+    {"nor the first digit of its number", "0000000000000007-2-1", LATER, SHORT_ID_LASTING, "ended meanwhile"},
+    {"nor the last digit", "1-000000000000abcd", LATER, SHORT_ID_LASTING, "ended meanwhile"},
     {"a middle", "7-2-1", WHOLE, SHORT_ID_LISTED, "no listed transaction"},
     {"two matches", "0000", WHOLE, SHORT_ID_LISTED, "matches 2 transactions"},
     {"a whole id needs no list", MEANT, "{\"ok\":false}", SHORT_ID_CERTAIN, NULL},
     {"an outage allows a look", "abcd", UNSEEN, SHORT_ID_LISTED, NULL},
-    {"an outage may hide a match", "abcd", UNSEEN, SHORT_ID_CERTAIN, "a is down"},
+    {"an outage may hide a match", "00abcd", UNSEEN, SHORT_ID_CERTAIN, "a is down"},
     {"a list that is cut off proves nothing", "abcd", NULL, SHORT_ID_LISTED, "too many transactions"},
 };
 
