@@ -5,7 +5,8 @@
  * (restore_xid.h).
  *
  * After a restore to a point no decision is missing, but only if the databases went back too. So the leader
- * presumes an abort for an earlier session only in a database that shows no sign of the original.
+ * presumes an abort for an earlier session only in a database that shows no sign of the original. Only
+ * PostgreSQL's timeline shows that a server has not gone back, so those servers also speak for the other kinds.
  */
 #ifndef ASSENT_LEADER_RECOVERY_ORIGINAL_H
 #define ASSENT_LEADER_RECOVERY_ORIGINAL_H
@@ -18,8 +19,12 @@ extern const struct leader_part original_part;
 struct original_watch {
     struct leader *leader;
     uint64_t asked_ms;
-    uint64_t scanned_ms; /* when the first scan ended; 0: not yet */
-    bool is_at_work;     /* an earlier session has prepared a branch since then */
+    uint64_t scanned_ms;  /* when the first scan ended; 0: not yet */
+    bool is_at_work;      /* an earlier session has prepared a branch since then */
+    bool needs_timelines; /* a branch's abort depends on whether the databases went back */
+    uint64_t timeline_asked_ms;
+    uint32_t timeline; /* of its PostgreSQL server; 0: unknown */
+    bool is_rehearsed; /* every resource with a known timeline is still on its first, and there is one */
 };
 
 enum original_verdict {

@@ -87,11 +87,11 @@ static txn *leave_prepared(void)
     return t;
 }
 
-static void assert_untouched(txn *t, int n_banks, const char *next)
+static void assert_untouched(txn *t, const char *next)
 {
     kit_await_admin(&kit, WORLD_ARGS(address, "show", txn_id(t)), 0, next);
     world_sleep_ms(WATCH_MS);
-    for (int i = 0; i < n_banks; i++)
+    for (int i = 0; i < 2; i++)
         assert_int_equal(world_prepared_count(kit.bank[i]), 1);
     kit_assert_admin(&kit, WORLD_ARGS(address, "doctor"), 3, "txadmin confirm-restore");
 }
@@ -114,7 +114,7 @@ TEST(a_restored_backup_leaves_new_branches_alone)
     world_sleep_ms(1000); /* a confirmed group would have noted the xids by now */
     t = leave_prepared();
     world_sleep_ms(DOUBT_MS);
-    assert_untouched(t, 2, "waits for an operator");
+    assert_untouched(t, "waits for an operator");
     kit_assert_admin(&kit, WORLD_ARGS(address, "doctor"), 3,
                      "if the original group is gone, txadmin resolve --all");
     assert_original_commits(t);
@@ -129,7 +129,7 @@ TEST(a_restored_point_leaves_new_branches_alone)
     kit_assert_admin(&kit, WORLD_ARGS(address, "resolve", "--all", "--yes"), 0, "Nothing is left"); /* scans */
     world_sleep_ms(1000);
     t = leave_prepared();
-    assert_untouched(t, 2, "may still be at work");
+    assert_untouched(t, "may still be at work");
     assert_original_commits(t);
 }
 
@@ -138,9 +138,25 @@ TEST(a_server_that_has_not_gone_back_waits_for_the_confirmation)
     txn *t = leave_prepared();
 
     rehearse(true);
-    assert_untouched(t, 1, "may still be at work");
+    world_sleep_ms(DOUBT_MS); /* outlasts the watch for the original */
+    assert_untouched(t, "may still be at work");
     kit_assert_admin(&kit, WORLD_ARGS(address, "confirm-restore", "--yes"), 0, "the original group is gone");
     assert_true(world_wait_nothing_prepared(kit.world, KIT_SETTLE_MS));
     assert_int_equal(kit_receipts(&kit, "production"), 0);
+    txn_free(t);
+}
+
+TEST(postgresql_speaks_for_a_branch_that_is_left_only_in_mariadb)
+{
+    txn *t = leave_prepared();
+
+    world_sql(kit.bank[0], "COMMIT PREPARED 'assent-%s-1'", txn_id(t));
+    rehearse(true);
+    kit_await_admin(&kit, WORLD_ARGS(address, "show", txn_id(t)), 0, "may still be at work");
+    world_sleep_ms(DOUBT_MS);
+    assert_int_equal(world_prepared_count(kit.bank[1]), 1);
+    kit_await_admin(&kit, WORLD_ARGS("resolve", txn_id(t), "commit", "--yes"), 0, "commit");
+    assert_true(world_wait_nothing_prepared(kit.world, KIT_SETTLE_MS));
+    assert_int_equal(kit_receipts(&kit, "production"), 2);
     txn_free(t);
 }

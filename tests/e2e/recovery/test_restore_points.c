@@ -307,6 +307,7 @@ TEST(test_a_missing_ledger_is_reported)
     cJSON *point = txadmin_answer(WORLD_ARGS("restore-point", "gone", "--without=idle,stock", PATIENT));
 
     kit_assert_admin(&kit, WORLD_ARGS("restore-point", "list"), 0, json_text(point, "target"));
+    kit_assert_admin(&kit, WORLD_ARGS("restore-point", "show", "gone"), 0, "let no agent reach production");
     kit_assert_admin(&kit, WORLD_ARGS("restore-point", "x", "--dir", json_text(point, "ledger")), 2,
                      "cannot write to");
     assert_int_equal(unlink(json_text(point, "ledger")), 0);
