@@ -140,9 +140,10 @@ void agent_note_verdict(struct agent_branch *branch, enum verdict verdict);
  * the same reason, so each tick retries only a few while retries fail. */
 bool agent_may_retry(const struct branch_quota *quota);
 
-/* Ends the pause of every branch of this resource that waits for a retry, because the resource is back. A
- * commit then needs a new order. */
+/* Ends the pause of every branch of this resource that waits for a retry. */
 void agent_retry_now(struct resource *r);
+/* Makes each unfinished commit in this resource wait for a new order. */
+void agent_expire_orders(struct resource *r);
 
 /* Rolls back the branches of this resource in which applications still work. */
 void agent_abandon(struct resource *r, struct wire_cause cause, const char *why);

@@ -370,12 +370,15 @@ void agent_retry_now(struct resource *r)
 
     DL_FOREACH(r->agent->branches.lists[BRANCHES_OPEN], branch)
     {
-        if (branch->resource != r)
-            continue;
-        branch->has_old_order = true;
-        if (branch->retry_ms != 0)
+        if (branch->resource == r && branch->retry_ms != 0)
             branch->retry_ms = agent_now(r->agent);
     }
+}
+
+void agent_expire_orders(struct resource *r)
+{
+    for (struct agent_branch *b = r->agent->branches.lists[BRANCHES_OPEN]; b != NULL; b = b->next)
+        b->has_old_order = b->has_old_order || b->resource == r;
 }
 
 void agent_abandon(struct resource *r, struct wire_cause cause, const char *why)

@@ -35,6 +35,7 @@ static void resource_log(const struct resource *r, enum log_level level, const c
 static void resource_begin_recovery(struct resource *r)
 {
     recovery_request_scan(r, true);
+    agent_expire_orders(r);
     agent_retry_now(r);
 }
 
