@@ -1,6 +1,7 @@
 /* tasks: queues tasks, hands them to agents within the limits, and decides when to resend them. */
 #include "coordinator/leader/core/tasks.h"
 
+#include "coordinator/leader/core/balance.h"
 #include "coordinator/leader/core/resources.h"
 #include "coordinator/leader/core/routes.h"
 #include "coordinator/leader/core/task_lists.h"
@@ -75,10 +76,28 @@ static void reassign(const struct leader *ld, struct served_resource *s, struct 
     }
 }
 
+/* Resends the tasks at once if the agent's resource has just come up, because it then needs new orders to
+ * commit. */
+static void resend_if_back(const struct leader *ld, struct agent_resource *ar)
+{
+    struct task *task, *next;
+
+    if (!ar->up || ar->routed.state == (unsigned)balance_state(ld, ar))
+        return;
+    DL_FOREACH_SAFE(ar->lists.by_place[TASK_UNDER_WAY], task, next)
+    {
+        if (task->sent_changes != ar->served->changes)
+            task_lists_put(&ar->lists, task, TASK_FIRST);
+    }
+}
+
 /* Assigns the queued tasks anew if an agent's state has changed. This is the only walk through a whole
  * backlog. */
 static void follow_agents(const struct leader *ld, struct served_resource *s)
 {
+    for (struct agent_resource *ar = s->agents; ar != NULL && s->routed.changes != s->changes;
+         ar = ar->resource_next)
+        resend_if_back(ld, ar);
     if (!routes_refresh(ld, s))
         return;
     for (struct agent_resource *ar = s->agents; ar != NULL; ar = ar->resource_next)

@@ -15,6 +15,9 @@ static bool is_from_before(const struct ledger *l, const struct txid *id)
 
 void original_note_branch(struct original_watch *w, const struct ledger *l, const struct txid *id)
 {
+    /* Skip a branch that this ledger knows, because the first scan omits those that an agent is finishing. */
+    if (ledger_decision(l, id->session, id->sequence) != NULL)
+        return;
     w->is_at_work |= w->scanned_ms != 0 && is_from_before(l, id);
     w->needs_timelines |= is_from_before(l, id) && ledger_was_ended_by_restore(l, id->session) &&
                           !ledger_session_lost(l, id->session);

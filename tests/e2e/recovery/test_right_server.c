@@ -291,6 +291,7 @@ TEST(test_a_second_agent_on_another_server_gets_no_work)
     world_process_start_ready(agents[0], NULL);
     await_logged(0, "resource", "standing=primary");
     assert_commits_reach(RIGHT, TWO_PHASES);
+    kit_await_admin(&kit, WORLD_ARGS("transactions"), 0, "No transaction");
 }
 
 TEST(test_a_second_agent_in_another_database_gets_no_work)
