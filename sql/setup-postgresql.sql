@@ -1,4 +1,4 @@
--- Prepares PostgreSQL for Assent: creates the agent's role and grants its rights, and creates a function for the agent
+-- Prepares PostgreSQL for Assent: creates the agent's role and grants its rights, and creates the schema assent
 -- in the current database. Run it once in each database that is a resource. If you run it again, it changes only what
 -- its variables say.
 --
@@ -135,6 +135,18 @@ WHERE has_function_privilege('pg_create_restore_point(text)', 'EXECUTE WITH GRAN
     \set ON_ERROR_STOP on
 \endif
 
+-- Without that function, the agent writes a marker into these sequences after commits, and looks for it after a
+-- failover. Every role may read them, because pg_dump would fail otherwise.
+SELECT EXISTS (SELECT FROM pg_namespace WHERE nspname = 'assent' AND pg_has_role(nspowner, 'USAGE')) AS owns_schema
+\gset
+\if :owns_schema
+    CREATE SEQUENCE IF NOT EXISTS assent.marker MINVALUE 0;
+    CREATE SEQUENCE IF NOT EXISTS assent.inherited_marker MINVALUE 0;
+    GRANT USAGE ON SCHEMA assent TO PUBLIC;
+    GRANT SELECT ON SEQUENCE assent.marker, assent.inherited_marker TO PUBLIC;
+    GRANT UPDATE ON SEQUENCE assent.marker, assent.inherited_marker TO :"agent";
+\endif
+
 -- Transactions can be prepared only if there are enough slots: at least as many as connections that commit at the same
 -- time. A change needs a restart. A standby needs at least as many slots as its primary.
 SELECT CASE
@@ -166,6 +178,10 @@ UNION ALL
 SELECT format('%s may not call pg_create_restore_point(), so txadmin restore-point must leave this database out. '
               'Only a superuser can grant that', :'agent')
 WHERE NOT has_function_privilege(:'agent', 'pg_create_restore_point(text)', 'EXECUTE')
+UNION ALL
+SELECT 'The agent cannot notice that a failover has lost commits. Run this again as the owner of the schema assent, or '
+       'of the database if there is no such schema'
+WHERE NOT EXISTS (SELECT FROM pg_class WHERE relnamespace = to_regnamespace('assent') AND relname = 'marker')
 UNION ALL
 SELECT 'Only a superuser can let the agent read where a failover cut the log. Without it the agent reports a branch as '
        'a hazard when a standby takes over between its commit and the answer: check the data then'

@@ -68,6 +68,33 @@ static void pg_choose_command(const struct txn_branch *b, struct pg_command *out
     }
 }
 
+static bool pg_needs_trial(const struct txn_branch *b)
+{
+    const struct pg_branch *l = b->link;
+
+    return (b->op == OP_ASK || b->op == OP_PREPARE) && !l->hints.is_recovering && !l->history->hides_wal &&
+           (l->history->passed_trials & 1U << b->op) == 0;
+}
+
+bool pg_branch_suspects_hidden_wal(const struct txn_branch *b, const struct pg_response *r)
+{
+    const struct pg_branch *l = b->link;
+
+    return l->hints.tries_wal && pg_needs_trial(b) && !r->lost && !r->rows &&
+           pg_may_hide_wal(r->sqlstate, r->text);
+}
+
+void pg_branch_repeat_without_wal(struct txn_branch *b, bool is_undone)
+{
+    struct pg_branch *l = b->link;
+
+    l->history->hides_wal = true;
+    l->history->shortcuts.prepared = 0;
+    l->system->until_ms = 0;
+    l->must_undo = !is_undone;
+    b->answer = ANSWER_MISSED;
+}
+
 bool pg_branch_start(struct txn_branch *b, struct pg_command *out)
 {
     struct pg_branch *l = b->link;
@@ -79,6 +106,8 @@ bool pg_branch_start(struct txn_branch *b, struct pg_command *out)
     l->confirming = false;
     if (b->op == OP_PREPARE)
         pg_system_age(l->system, clock_now_ms());
+    l->hints.hides_wal = l->history->hides_wal;
+    l->hints.tries_wal = pg_needs_trial(b);
     pg_choose_command(b, out);
     l->shortcut = out->shortcut;
     l->must_end_standby = out->reopens;
@@ -104,14 +133,15 @@ static uint32_t pg_learn_system(struct pg_branch *l, const char (*column)[PG_COL
 {
     char file[PG_COLUMN_SIZE];
     size_t n = strcspn(column[0], " ");
+    uint64_t start_us = strtoull(column[0] + n, NULL, 10);
     struct pg_system_answer a = {
         .system = column[1], .backend = column[2], .database_number = column[3], .database_name = column[4]};
 
     snprintf(file, sizeof file, "%.*s", (int)n, column[0]);
-    a.timeline = pg_timeline_parse(file);
+    a.timeline = l->hints.hides_wal ? pg_timeline_derive(start_us) : pg_timeline_parse(file);
     if (*l->system->system == '\0')
         pg_system_learn(l->system, &a, l->hints.pid, clock_now_ms());
-    l->system->start_us = strtoull(column[0] + n, NULL, 10);
+    l->system->start_us = start_us;
     return a.timeline;
 }
 
@@ -197,6 +227,8 @@ static void pg_learn(struct txn_branch *b, const struct pg_response *r)
 
     if (!r->rows || (b->op != OP_ASK && b->op != OP_PREPARE))
         return;
+    if (l->hints.tries_wal)
+        l->history->passed_trials |= 1U << b->op;
     b->wrote = *r->column[0] != '\0';
     if (b->op == OP_ASK)
         pg_learn_ask(b, r, &p);
@@ -245,6 +277,10 @@ void pg_branch_take(struct txn_branch *b, const struct pg_response *r)
         b->answer = ANSWER_MISSED;
         return;
     }
+    /* Repeat the trials, because a pooler may have changed to a server that hides its WAL. */
+    if ((b->op == OP_ASK || b->op == OP_PREPARE) && *l->system->backend == '\0' &&
+        pg_may_hide_wal(r->sqlstate, r->text))
+        l->history->passed_trials = 0;
     pg_learn(b, r);
     if (l->confirming)
         b->answer = pg_has_confirmed(r) ? ANSWER_YES : ANSWER_LOST;

@@ -32,6 +32,10 @@ struct pg_history {
     uint64_t until_ms;
     bool needs_full; /* the short question has not sufficed for a branch without an xid */
     char incarnation[PG_COLUMN_SIZE], identity[PG_IDENTITY_SIZE];
+    /* Only an error shows that a server hides its WAL (postgresql.h). So the first OP_ASK and the first
+     * OP_PREPARE are trials: the driver sends SHORTCUT_SAVE before them. */
+    bool hides_wal;
+    unsigned passed_trials; /* one bit for each enum branch_op */
 };
 
 struct pg_branch {
@@ -71,6 +75,12 @@ bool pg_expects_reader(const struct pg_history *h);
 bool pg_branch_start(struct txn_branch *b, struct pg_command *out);
 /* Returns true if the operation needs a further command after this response. */
 bool pg_branch_continue(struct txn_branch *b, const struct pg_response *r, struct pg_command *out);
+/* Returns whether a trial may have failed because the server hides its WAL. The driver must then find out
+ * whether the savepoint still exists: a failure of PREPARE TRANSACTION itself has ended the transaction. If it
+ * exists, the driver calls pg_branch_repeat_without_wal() instead of pg_branch_take(). */
+bool pg_branch_suspects_hidden_wal(const struct txn_branch *b, const struct pg_response *r);
+/* `is_undone`: the driver has returned to the savepoint. */
+void pg_branch_repeat_without_wal(struct txn_branch *b, bool is_undone);
 /* Ends the operation with its last response. Sets b->answer, and b->cause after a failure. */
 void pg_branch_take(struct txn_branch *b, const struct pg_response *r);
 

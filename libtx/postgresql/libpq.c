@@ -259,12 +259,14 @@ static bool pg_start_command(struct txn_branch *b)
     if (!pg_branch_start(b, &command))
         return true;
     w->wait_has_ended = false;
-    w->runs_shortcut = command.shortcut != SHORTCUT_NONE;
-    if (w->runs_shortcut) {
+    w->has_own_savepoint = command.shortcut != SHORTCUT_NONE || l->branch.hints.tries_wal;
+    if (command.shortcut != SHORTCUT_NONE) {
         shortcut_sql(&w->history.shortcuts, &b->txn->local_id, &command, FORM_COLUMNS, NULL, sql);
         pg_query_start(&l->query, w->conn, sql);
+    } else if (l->branch.must_undo) {
+        pg_send_command(l, SHORTCUT_UNDO, &command);
     } else {
-        pg_send_command(l, l->branch.must_undo ? SHORTCUT_UNDO : "", &command);
+        pg_send_command(l, l->branch.hints.tries_wal ? SHORTCUT_SAVE : "", &command);
     }
     return false;
 }
@@ -289,9 +291,11 @@ static void pg_take_reply(struct txn_branch *b)
 {
     const struct pg_link *l = b->link;
 
-    l->watch->runs_shortcut = false;
+    l->watch->has_own_savepoint = false;
     if (b->op == OP_CHECK)
         pg_take_marker(b, &l->query.reply);
+    else if (pg_branch_suspects_hidden_wal(b, &l->query.reply) && pg_block_of(l->watch->conn) == BLOCK_FAILED)
+        pg_branch_repeat_without_wal(b, false);
     else
         pg_branch_take(b, &l->query.reply);
     /* End the session if a cancel has hit the ROLLBACK, because it would refuse its next user's statements. */

@@ -34,30 +34,34 @@
 
 #define PG_DATABASE_COLUMNS PG_DATABASE_NUMBER ", pg_catalog.current_database()"
 /* One column for what a pooler can change between two transactions: "WAL_FILE START". */
-#define PG_RUN_COLUMN \
-    PG_XID_INFO_TIMELINE " OPERATOR(pg_catalog.||) ' ' OPERATOR(pg_catalog.||) " PG_SERVER_START
+#define PG_RUN_WITHOUT_WAL "' ' OPERATOR(pg_catalog.||) " PG_SERVER_START
+#define PG_RUN_COLUMN PG_XID_INFO_TIMELINE " OPERATOR(pg_catalog.||) " PG_RUN_WITHOUT_WAL
+#define PG_SYSTEM_COLUMNS ", " PG_XID_INFO_SYSTEM ", " PG_BACKEND_COLUMN ", " PG_DATABASE_COLUMNS
 
 /* Returns SQL columns for the facts about the server that libtx does not know yet; "" if it knows all. */
-static const char *pg_missing_columns(const struct pg_system *system)
+static const char *pg_missing_columns(const struct pg_system *system, bool hides_wal)
 {
     if (*system->system == '\0')
-        return ", " PG_RUN_COLUMN ", " PG_XID_INFO_SYSTEM ", " PG_BACKEND_COLUMN ", " PG_DATABASE_COLUMNS;
-    return system->timeline == 0 ? ", " PG_RUN_COLUMN : "";
+        return hides_wal ? ", " PG_RUN_WITHOUT_WAL PG_SYSTEM_COLUMNS : ", " PG_RUN_COLUMN PG_SYSTEM_COLUMNS;
+    if (system->timeline != 0)
+        return "";
+    return hides_wal ? ", " PG_RUN_WITHOUT_WAL : ", " PG_RUN_COLUMN;
 }
 
 /* Fetches the evidence. The query assigns an xid if there is none, as PREPARE would anyway. SHOW returns the
- * level with which COMMIT PREPARED would run. */
+ * level with which COMMIT PREPARED would run. A trial includes the incarnation, so that it calls the same
+ * functions as the agent's. */
 static void pg_prepare_columns(const struct pg_hints *h, const struct pg_system *system, struct pg_command *out)
 {
     bool careful = pg_system_may_have_standby(system);
-    const char *incarnation = h->uses_agent ? pg_incarnation(h->version) : "NULL";
+    const char *incarnation = h->uses_agent || h->tries_wal ? pg_incarnation(h->version, h->hides_wal) : "NULL";
 
-    snprintf(out->columns, sizeof out->columns, "%s, " PG_XID_INFO_COLUMNS "%s%s%s",
+    snprintf(out->columns, sizeof out->columns, PG_XID_INFO_SQL(h->hides_wal, "%s, ", "%s%s%s"),
              h->wrote ? "1" : "pg_catalog.pg_current_xact_id_if_assigned()",
              careful ? ", " PG_HIDES_WARNINGS ", " PG_WAIT ", " PG_ENABLE_WARNINGS ", " : "",
-             careful ? incarnation : "", pg_missing_columns(system));
+             careful ? incarnation : "", pg_missing_columns(system, h->hides_wal));
     out->shows_level = careful;
-    if (h->wrote && !careful && system->timeline != 0)
+    if (h->wrote && !careful && !h->tries_wal && system->timeline != 0)
         out->shortcut = SHORTCUT_VOTE;
 }
 
@@ -74,7 +78,7 @@ static void pg_ask_columns(const struct pg_hints *h, bool is_only_branch, struct
              ", %s, " PG_PID_IF_ALLOWED "%s, " PG_ENABLE_WARNINGS,
              h->wrote || h->notified ? "true" : PG_HOLDS,
              is_only_branch ? " AND NOT pg_catalog.pg_is_in_recovery()" : "",
-             h->is_recovering ? "NULL" : pg_incarnation(h->version),
+             h->is_recovering ? "NULL" : pg_incarnation(h->version, h->hides_wal),
              h->wrote || h->notified || is_only_branch ? "true" : PG_CHANGES_ROWS,
              h->uses_agent ? ", " PG_XID_INFO_SYSTEM ", " PG_DATABASE_COLUMNS : "");
 }

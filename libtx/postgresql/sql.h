@@ -45,14 +45,15 @@ struct pg_command {
 
 /* What a driver knows about its connection and its transaction. */
 struct pg_hints {
-    int version;          /* as from PQserverVersion() */
-    int pid;              /* the one that the driver got when it connected; 0: unknown */
-    bool is_recovering;   /* the server is certainly a standby */
-    bool wrote;           /* the transaction has certainly written */
-    bool notified;        /* it has certainly sent NOTIFY */
-    bool uses_agent;      /* the agent may have to look at the server later (delegation.h) */
-    bool takes_shortcuts; /* the driver can send one, and read its columns */
-    bool has_pgpool;      /* see pgpool.h */
+    int version;               /* as from PQserverVersion() */
+    int pid;                   /* the one that the driver got when it connected; 0: unknown */
+    bool is_recovering;        /* the server is certainly a standby */
+    bool wrote;                /* the transaction has certainly written */
+    bool notified;             /* it has certainly sent NOTIFY */
+    bool uses_agent;           /* the agent may have to look at the server later (delegation.h) */
+    bool takes_shortcuts;      /* the driver can send one, and read its columns */
+    bool has_pgpool;           /* see pgpool.h */
+    bool hides_wal, tries_wal; /* pg_branch_start() sets these; see pg_history.hides_wal */
 };
 
 /* The columns of OP_ASK. The last three are there only with pg_hints.uses_agent. The short question ends with

@@ -68,12 +68,12 @@ static void pg_status_connect(struct pg_status *s, uint64_t now)
 
 static void pg_status_ask(struct pg_status *s)
 {
-    char sql[640];
+    char sql[768];
 
     snprintf(sql, sizeof sql,
              "SELECT CASE WHEN pg_catalog.pg_is_in_recovery() THEN 'recovery'"
              " ELSE pg_catalog.pg_xact_status('%s'::pg_catalog.xid8) END, %s" PGPOOL_ON_PRIMARY,
-             s->xid, pg_incarnation(PQserverVersion(s->conn)));
+             s->xid, pg_incarnation(PQserverVersion(s->conn), pg_incarnation_hides_wal(s->incarnation)));
     pg_query_start(&s->query, s->conn, sql);
 }
 

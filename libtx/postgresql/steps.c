@@ -130,7 +130,13 @@ static bool steps_needs_guard(const struct txn_branch *b)
     return b->op != OP_COMMIT_PREPARED && b->op != OP_ROLLBACK_PREPARED;
 }
 
-/* `prefix` is "", or ends with a semicolon. Only a driver that takes shortcuts gets one. A staged vote without
+/* Returns whether the driver reads a value that follows other statements in a script. */
+static bool steps_takes_prefix(const struct txn_branch *b)
+{
+    return steps_can(b, TX_SCRIPT_VALUE) || (steps_can(b, TX_COPY_VALUE) && steps_can(b, TX_LATE_COPY));
+}
+
+/* `prefix` is "", or ends with a semicolon and needs steps_takes_prefix(). A staged vote without
  * a marker sets its savepoint after the guard, so that a new session fails with GUARD_MOVED and counts as lost.
  */
 static void steps_send_guarded(struct txn_branch *b, const char *prefix, const struct guard_mark *mark)
@@ -192,6 +198,7 @@ static void steps_send_commit(struct txn_branch *b)
 static void steps_send_command(struct txn_branch *b)
 {
     struct steps_link *l = b->link;
+    bool saves_for_trial = l->branch.hints.tries_wal && steps_takes_prefix(b);
 
     l->is_copied = false;
     if (!steps_needs_guard(b))
@@ -203,7 +210,7 @@ static void steps_send_command(struct txn_branch *b)
     else if (l->branch.must_undo)
         steps_send_guarded(b, SHORTCUT_UNDO, &l->mark);
     else
-        steps_send_guarded(b, l->mark.is_set ? "" : SHORTCUT_SAVE, &l->mark);
+        steps_send_guarded(b, l->mark.is_set && !saves_for_trial ? "" : SHORTCUT_SAVE, &l->mark);
 }
 
 static void steps_take_response(struct txn_branch *b)
@@ -220,6 +227,10 @@ static void steps_take_failure(struct txn_branch *b)
     bool was_guarded = steps_needs_guard(b) && !l->response.lost;
 
     l->branch.must_end_standby = false; /* another command or the rollback follows */
+    if (l->stage != STAGE_UNDO_TRIAL && pg_branch_suspects_hidden_wal(b, &l->response)) {
+        steps_send(b, STAGE_UNDO_TRIAL, TX_SCRIPT, SHORTCUT_UNDO "RELEASE " SHORTCUT_SAVEPOINT);
+        return;
+    }
     steps_take_response(b);
     if (b->answer == ANSWER_MISSED)
         return;
@@ -241,6 +252,28 @@ static void steps_take_failure(struct txn_branch *b)
         branch_refuse(b, GUARD_LEFT ", or was reset" PG_ENDED_REMEDY);
     else if (strstr(l->response.text, GUARD_STRAYED) != NULL)
         branch_refuse(b, GUARD_STRAYED "; finish all its statements first");
+}
+
+static void steps_take_save(struct txn_branch *b, const struct conn_reply *reply)
+{
+    if (steps_read(b, reply, false))
+        steps_send_command(b);
+    else
+        steps_take_failure(b);
+}
+
+/* If the savepoint is gone, the trial's own error counts. */
+static void steps_take_undo_trial(struct txn_branch *b, const struct conn_reply *reply)
+{
+    if (reply->kind == TX_REPLY_OK) {
+        pg_track_confirm(&steps_memory(b)->track);
+        pg_branch_repeat_without_wal(b, true);
+        steps_end(b, b->answer);
+        return;
+    }
+    if (steps_is_lost(reply))
+        conn_close(b);
+    steps_take_failure(b);
 }
 
 static void steps_take_columns(struct txn_branch *b, const struct conn_reply *reply)
@@ -321,9 +354,15 @@ static void steps_take_show(struct txn_branch *b, const struct conn_reply *reply
 
 static void steps_send_operation(struct txn_branch *b)
 {
+    struct steps_link *l = b->link;
+
     if (b->op == OP_ROLLBACK)
         steps_roll_back(b);
-    else if (pg_branch_start(b, &((struct steps_link *)b->link)->command))
+    else if (!pg_branch_start(b, &l->command))
+        return;
+    else if (l->branch.hints.tries_wal && !steps_takes_prefix(b))
+        steps_send(b, STAGE_SAVE, TX_SCRIPT, "SAVEPOINT " SHORTCUT_SAVEPOINT);
+    else
         steps_send_command(b);
 }
 
@@ -372,6 +411,8 @@ static void (*const steps_takers[])(struct txn_branch *b, const struct conn_repl
     [STAGE_BEGIN] = steps_take_begin,
     [STAGE_UNDO_BEGIN] = steps_take_undo_begin,
     [STAGE_CHECK] = steps_take_check,
+    [STAGE_SAVE] = steps_take_save,
+    [STAGE_UNDO_TRIAL] = steps_take_undo_trial,
     [STAGE_COLUMNS] = steps_take_columns,
     [STAGE_COMMAND] = steps_take_command,
     [STAGE_SHOW] = steps_take_show,
@@ -426,8 +467,7 @@ static bool steps_is_certain_reader(const struct txn_branch *b)
 /* Excludes a staged vote, because that needs the full guard. */
 static bool steps_takes_shortcuts(const struct txn_branch *b)
 {
-    return (steps_can(b, TX_SCRIPT_VALUE) || (steps_can(b, TX_COPY_VALUE) && steps_can(b, TX_LATE_COPY))) &&
-           !steps_is_staged(b);
+    return steps_takes_prefix(b) && !steps_is_staged(b);
 }
 
 static bool steps_expects_reader(struct txn_branch *b)

@@ -15,6 +15,8 @@ enum steps_stage {
     STAGE_BEGIN,
     STAGE_UNDO_BEGIN,       /* the server has refused, and may be in a failed transaction */
     STAGE_CHECK,            /* see PGPOOL_CHECK */
+    STAGE_SAVE,             /* a trial's savepoint, for a driver that cannot send it with the columns */
+    STAGE_UNDO_TRIAL,       /* see pg_branch_suspects_hidden_wal() */
     STAGE_COLUMNS,          /* the command's columns, for a driver that returns no value from a script */
     STAGE_COMMAND,          /* the command, or the rest of it */
     STAGE_SHOW,             /* pg_command.shows_level */

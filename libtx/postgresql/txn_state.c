@@ -77,7 +77,7 @@ static void watch_tag(struct pg_watch *w, const PGresult *res)
 
     watch_session_state(w, res, tag);
     shortcut_note_tag(&w->history.shortcuts, tag);
-    if (!w->runs_shortcut || strcmp(tag, "SAVEPOINT") != 0)
+    if (!w->has_own_savepoint || strcmp(tag, "SAVEPOINT") != 0)
         pg_track_command(&w->track, tag);
 }
 

@@ -42,7 +42,7 @@ struct pg_watch {
     bool in_snapshot;                /* an open tx_snapshot uses the connection */
     /* The server has stopped waiting for its standby; the application's notice receiver passed that on. */
     bool wait_has_ended;
-    bool runs_shortcut; /* its savepoint is not the application's */
+    bool has_own_savepoint; /* the open request's savepoint is not the application's */
     struct pg_history history;
     struct pg_track track;
     struct pg_system system;

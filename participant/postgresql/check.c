@@ -10,7 +10,7 @@
 #include <string.h>
 
 #include "libtx/shared/util/memory.h"
-#include "participant/postgresql/driver.h"
+#include "participant/postgresql/marker.h"
 #include "participant/rm/report.h"
 
 enum { PG_CHECK_MS = 6000, CHECK_TEXT = 512 };
@@ -130,6 +130,7 @@ enum check_fact {
     CHECK_READ_ONLY,
     CHECK_OWNERLESS,
     CHECK_HAS_STANDBY,
+    CHECK_MARKER,
 };
 
 /* `read_only` is the SQL for CHECK_READ_ONLY. */
@@ -145,7 +146,8 @@ static PGresult *check_facts(struct pg_check *t, const char *read_only)
              " " PG_FOREIGN_OWNERS ","
              " current_setting('max_prepared_transactions'), (SELECT count(*) FROM pg_prepared_xacts),"
              " " PG_READS_HISTORY ", pg_is_in_recovery(), quote_ident(current_database()), " PG_MAY_END
-             ", pg_backend_pid(), " PG_HAS_NO_HISTORY ", %s, " PG_OWNERLESS ", " PG_HAS_STANDBY,
+             ", pg_backend_pid(), " PG_HAS_NO_HISTORY ", %s, " PG_OWNERLESS ", " PG_HAS_STANDBY
+             ", " PG_KEEPS_MARKER,
              GID_GROUP_PREFIX_LEN, t->gid, read_only);
     return rm_pg_blocking_exec(&t->conn, sql);
 }
@@ -227,13 +229,15 @@ static void check_slots(struct pg_check *t, const PGresult *r)
 
 /* Checks that the agent can read the timeline history. A missing history file (58P01) is fine, because the
  * first timeline has none. */
-static void try_history(struct pg_check *t, const char *remedy)
+static void try_history(struct pg_check *t, const char *without, const char *remedy)
 {
     PGresult *r = rm_pg_blocking_exec(&t->conn, "SELECT assent.timeline_history()");
     char text[CHECK_TEXT];
 
     if (rm_pg_value(r, 0) != NULL || rm_pg_is_sqlstate(r, "58P01")) {
         rm_report_check(t->answer, "timeline history", "can be read", NULL);
+    } else if (pg_may_hide_wal(PQresultErrorField(r, PG_DIAG_SQLSTATE), PQresultErrorMessage(r))) {
+        rm_report_check(t->answer, "timeline history", without, NULL);
     } else {
         rm_pg_blocking_why(&t->conn, r, text, sizeof text);
         rm_report_check(t->answer, "timeline history", text, remedy);
@@ -243,15 +247,16 @@ static void try_history(struct pg_check *t, const char *remedy)
 
 static void check_history(struct pg_check *t, const PGresult *r)
 {
+    const char *without = rm_pg_is_true(r, CHECK_MARKER) ? PG_MARKER_TEXT : PG_NO_HISTORY_TEXT;
     char remedy[CHECK_TEXT];
 
     snprintf(remedy, sizeof remedy, PG_HISTORY_REMEDY, rm_pg_text(r, CHECK_DATABASE));
     if (rm_pg_is_true(r, CHECK_SUPERUSER))
         rm_report_check(t->answer, "timeline history", "can be read", NULL);
     else if (rm_pg_is_true(r, CHECK_HISTORY))
-        try_history(t, remedy);
+        try_history(t, without, remedy);
     else
-        rm_report_check(t->answer, "timeline history", PG_NO_HISTORY_TEXT,
+        rm_report_check(t->answer, "timeline history", without,
                         rm_pg_is_true(r, CHECK_NO_HISTORY) ? NULL : remedy);
 }
 

@@ -21,7 +21,7 @@
 #include "libtx/shared/db/postgresql.h"
 #include "libtx/shared/util/memory.h"
 #include "libtx/shared/util/utf8.h"
-#include "participant/postgresql/driver.h"
+#include "participant/postgresql/marker.h"
 
 enum {
     COMMAND_SQL_SIZE = GID_SIZE + 32,
@@ -33,12 +33,15 @@ enum {
     "SELECT pg_catalog.count(DISTINCT owner) FROM pg_catalog.pg_prepared_xacts" \
     " WHERE database OPERATOR(pg_catalog.=) pg_catalog.current_database()"      \
     " AND owner OPERATOR(pg_catalog.<>) session_user"
+/* SQL to which one more column must be appended. */
+#define XID_STATUS_SQL "SELECT pg_catalog.pg_xact_status($1::pg_catalog.xid8), "
 
 enum pg_commit_prepared_phase {
     PHASE_OWNER,   /* asks which role owns the branch */
     PHASE_COMMAND, /* COMMIT PREPARED or ROLLBACK PREPARED is sent */
     /* The branch is missing after a failover: asks whether its xid still means the same transaction. */
     PHASE_HISTORY,
+    PHASE_MARKER,     /* asks the markers instead, because there is no history */
     PHASE_XID_STATUS, /* the branch is missing: asks what became of its xid */
     PHASE_RESET,      /* returns to the agent's role before a question */
     PHASE_FIND,       /* only checks whether the branch is prepared */
@@ -337,10 +340,11 @@ static void commit_prepared_note_role(struct pg_commit_prepared *p, const struct
 static void commit_prepared_ask_xid_status(struct pg_commit_prepared *p)
 {
     const char *xid = p->vote.xid;
-    struct rm_statement s = {
-        .text = "SELECT pg_catalog.pg_xact_status($1::pg_catalog.xid8), pg_catalog.pg_current_wal_insert_lsn()",
-        .n_values = 1,
-        .values = &xid};
+    struct rm_statement s = {.text = p->conn->hides_wal ? XID_STATUS_SQL "NULL"
+                                                        : XID_STATUS_SQL
+                                         "pg_catalog.pg_current_wal_insert_lsn()",
+                             .n_values = 1,
+                             .values = &xid};
 
     if (commit_prepared_reset_role(p, commit_prepared_ask_xid_status))
         return;
@@ -359,14 +363,28 @@ static void commit_prepared_ask_history(struct pg_commit_prepared *p)
     rm_pg_send(p->conn, question);
 }
 
+static void commit_prepared_ask_marker(struct pg_commit_prepared *p)
+{
+    if (commit_prepared_reset_role(p, commit_prepared_ask_marker))
+        return;
+    p->phase = PHASE_MARKER;
+    rm_pg_send(p->conn, pg_markers_sql);
+}
+
+/* Returns the SQL for a value to compare with p->epoch. */
+static const char *commit_prepared_incarnation(const struct pg_commit_prepared *p)
+{
+    return pg_incarnation(PQserverVersion(p->conn->pg),
+                          p->conn->hides_wal || pg_incarnation_hides_wal(p->epoch));
+}
+
 static void commit_prepared_ask_status(struct pg_commit_prepared *p)
 {
     const char *xid = p->xid;
     char sql[512];
     struct rm_statement s = {.text = sql, .n_values = 1, .values = &xid};
 
-    snprintf(sql, sizeof sql, "SELECT pg_catalog.pg_xact_status($1::pg_catalog.xid8), %s",
-             pg_incarnation(PQserverVersion(p->conn->pg)));
+    snprintf(sql, sizeof sql, XID_STATUS_SQL "%s", commit_prepared_incarnation(p));
     rm_pg_send_statement(p->conn, &s);
 }
 
@@ -383,7 +401,7 @@ static void commit_prepared_ask_database(struct pg_commit_prepared *p)
     char sql[768];
 
     snprintf(sql, sizeof sql, "SELECT " PG_DATABASE_NUMBER ", pg_catalog.current_database(), %s",
-             pg_incarnation(PQserverVersion(p->conn->pg)));
+             commit_prepared_incarnation(p));
     rm_pg_send(p->conn, sql);
 }
 
@@ -447,8 +465,10 @@ static void commit_prepared_not_there(struct pg_commit_prepared *p)
         why = rm_pg_timeline_check(p->conn, &p->vote, &ask, p->text);
     if (why != NULL)
         commit_prepared_without_evidence(p, why);
-    else if (ask)
+    else if (ask && rm_pg_has_history_of(p->conn, p->vote.timeline))
         commit_prepared_ask_history(p);
+    else if (ask)
+        commit_prepared_ask_marker(p);
     else
         commit_prepared_ask_xid_status(p);
 }
@@ -456,9 +476,13 @@ static void commit_prepared_not_there(struct pg_commit_prepared *p)
 static void commit_prepared_take_history(struct pg_commit_prepared *p, const PGresult *r)
 {
     bool again = false;
-    const char *why = rm_pg_timeline_answer(p->conn, &p->vote, r, &again, p->text);
+    const char *why = p->phase == PHASE_HISTORY
+                          ? rm_pg_timeline_answer(p->conn, &p->vote, r, &again, p->text)
+                          : rm_pg_timeline_by_marker(p->conn, &p->vote, r, &again, p->text);
 
-    if (again)
+    if (p->phase == PHASE_HISTORY && rm_pg_is_history_denied(r))
+        commit_prepared_ask_marker(p);
+    else if (again)
         commit_prepared_end(p, RM_UNKNOWN, why);
     else if (why != NULL)
         commit_prepared_without_evidence(p, why);
@@ -555,7 +579,7 @@ static void commit_prepared_take_xid_status(struct pg_commit_prepared *p, const 
                                 "somebody committed it by hand (pg_xact_status: committed)");
         return;
     case PG_XACT_ABORTED:
-        if (p->commit && p->vote.timeline != 0 && p->vote.timeline != p->conn->timeline)
+        if (p->commit && p->vote.timeline != 0 && !rm_pg_is_on_timeline(p->conn, p->vote.timeline))
             commit_prepared_end(
                 p, RM_HAZARD,
                 "rolled back: its PREPARE was lost in a failover, or somebody rolled it back by hand");
@@ -678,6 +702,7 @@ static void commit_prepared_replied(struct pg_operation *op, struct pg_conn *c, 
             p->resume(p);
         return;
     case PHASE_HISTORY:
+    case PHASE_MARKER:
         commit_prepared_take_history(p, rm_pg_result(reply, reply->n - 1));
         return;
     case PHASE_XID_STATUS:

@@ -7,6 +7,7 @@
 #include <string.h>
 #include <sys/ioctl.h>
 
+#include "libtx/shared/db/identity.h"
 #include "libtx/shared/db/postgresql.h"
 #include "libtx/shared/util/memory.h"
 #include "participant/postgresql/driver.h"
@@ -455,6 +456,25 @@ static void balancer_replied(struct pg_operation *op, struct pg_conn *c, const s
         rm_pg_conn_ready(c);
 }
 
+#define SESSION_SQL                                                                                          \
+    PG_OWN_NAMES                                                                                             \
+    "SELECT pid, backend_start AT TIME ZONE 'UTC' || '+00', current_user,"                                   \
+    " current_setting('is_superuser') = 'on', pg_is_in_recovery()," PG_XID_INFO_SYSTEM ","                   \
+    " CASE WHEN NOT pg_is_in_recovery() THEN %s END, " PG_READS_HISTORY ", " PG_SKIPS_STANDBY                \
+    ", " PG_BACKEND_START ", " PG_SERVER_MARK ", current_database(), " PG_HIDES_SETTINGS ", " PG_HAS_STANDBY \
+    ", " PG_SERVER_START                                                                                     \
+    ", CASE WHEN NOT pg_is_in_recovery() THEN %s END FROM pg_stat_activity WHERE pid = pg_backend_pid()"
+
+/* Calls each WAL function that a commit needs, to find out whether the server hides one. */
+static void session_ask(struct pg_conn *c)
+{
+    char sql[sizeof SESSION_SQL + 128];
+
+    snprintf(sql, sizeof sql, SESSION_SQL, c->hides_wal ? "''" : PG_XID_INFO_TIMELINE,
+             !c->hides_wal && PQserverVersion(c->pg) < PG_KEEPS_STATISTICS ? "pg_last_wal_replay_lsn()" : "''");
+    rm_pg_send(c, sql);
+}
+
 static void session_replied(struct pg_operation *op, struct pg_conn *c, const struct pg_reply *reply)
 {
     const PGresult *r = rm_pg_result(reply, reply->n - 1);
@@ -462,6 +482,11 @@ static void session_replied(struct pg_operation *op, struct pg_conn *c, const st
     char run[96];
 
     (void)op;
+    if (!c->hides_wal && pg_may_hide_wal(PQresultErrorField(r, PG_DIAG_SQLSTATE), refusal)) {
+        c->hides_wal = true;
+        session_ask(c);
+        return;
+    }
     if (refusal != NULL) {
         rm_conn_lost(&c->base, refusal);
         return;
@@ -477,7 +502,8 @@ static void session_replied(struct pg_operation *op, struct pg_conn *c, const st
     c->rm->skips_standby = strcmp(PQgetvalue(r, 0, 8), "t") == 0;
     c->rm->hides_settings = rm_pg_is_true(r, 12);
     snprintf(c->system, sizeof c->system, "%s", PQgetvalue(r, 0, 5));
-    c->timeline = pg_timeline_parse(PQgetvalue(r, 0, 6));
+    c->derived_timeline = pg_timeline_derive(strtoull(rm_pg_text(r, 14), NULL, 10));
+    c->timeline = c->hides_wal ? c->derived_timeline : pg_timeline_parse(PQgetvalue(r, 0, 6));
     snprintf(run, sizeof run, "%s %u %.40s", c->system, (unsigned)c->timeline, rm_pg_text(r, 10));
     c->base.server = server_id_make(run, rm_pg_text(r, 11));
     if (rm_pg_is_true(r, 13)) {
@@ -502,13 +528,7 @@ static void session_connected(struct pg_conn *c)
     rm_conn_heard(&c->base); /* a pooler answers the login even while it has no free session */
     c->own.replied = session_replied;
     c->op = &c->own;
-    rm_pg_send(c, PG_OWN_NAMES
-               "SELECT pid, backend_start AT TIME ZONE 'UTC' || '+00', current_user,"
-               " current_setting('is_superuser') = 'on', pg_is_in_recovery()," PG_XID_INFO_SYSTEM ","
-               " CASE WHEN NOT pg_is_in_recovery() THEN " PG_XID_INFO_TIMELINE " END, " PG_READS_HISTORY
-               ", " PG_SKIPS_STANDBY ", " PG_BACKEND_START ", " PG_SERVER_MARK
-               ", current_database(), " PG_HIDES_SETTINGS ", " PG_HAS_STANDBY
-               " FROM pg_stat_activity WHERE pid = pg_backend_pid()");
+    session_ask(c);
 }
 
 static void session_step(uv_poll_t *handle, int status, int events)

@@ -10,6 +10,7 @@
  *   list.c              the prepared branches, for recovery
  *   standby.c           whether the synchronous standby has what the server has done
  *   timeline.c          whether a vote's xid means the same on the present server
+ *   marker.c            what the server descends from, without the history of timelines
  *   lineage.c           whether the server has the commits that were finished in the resource
  *   restore_point.c     restore points and snapshots
  *   inspect.c, check.c  answers for the operator, and a test of the set-up
@@ -218,6 +219,8 @@ struct pg_conn {
      * lasts. */
     char system[PG_SYSTEM_SIZE];
     uint32_t timeline;
+    uint32_t derived_timeline; /* what `timeline` is for a role from which the server hides its WAL */
+    bool hides_wal;
 };
 
 /* These implement struct rm_pool_ops. */
@@ -384,6 +387,15 @@ void rm_pg_standby_ask(struct pg_conn *c);
 enum pg_standby rm_pg_standby_replied(struct pg_conn *c, const struct pg_reply *reply, enum pg_level level);
 
 /* Failover: timeline.c */
+
+bool rm_pg_is_on_timeline(const struct pg_conn *c, uint32_t timeline);
+/* Returns whether a history file could relate this timeline to the server's. */
+bool rm_pg_has_history_of(const struct pg_conn *c, uint32_t timeline);
+/* Returns whether the server has refused rm_pg_timeline_question() for good. */
+bool rm_pg_is_history_denied(const PGresult *r);
+/* Like rm_pg_timeline_answer(), for the reply to pg_markers_sql. */
+const char *rm_pg_timeline_by_marker(const struct pg_conn *c, const struct pg_xid_info *vote, const PGresult *r,
+                                     bool *again, char text[TEXT_LIMIT + 1]);
 
 /* Returns why the vote's xid does not mean the same transaction on this server, or NULL if there is no sign of
  * that. Sets *ask if the timeline has changed; then rm_pg_timeline_question() must decide. */

@@ -205,7 +205,7 @@ void rm_pg_branch_get_evidence(struct rm_branch *branch, rm_answer_cb done, void
     b->phase = RM_BRANCH_GETTING_EVIDENCE;
     snprintf(sql, sizeof sql,
              "SELECT CASE WHEN %s THEN pg_catalog.pg_current_xact_id() END, %s, " PG_LEVEL_COLUMNS,
-             b->wrote ? "true" : PG_HOLDS, pg_incarnation(PQserverVersion(b->conn->pg)));
+             b->wrote ? "true" : PG_HOLDS, pg_incarnation(PQserverVersion(b->conn->pg), b->conn->hides_wal));
     rm_pg_send(b->conn, sql);
 }
 

@@ -10,6 +10,7 @@
 #include "libtx/shared/util/memory.h"
 #include "participant/postgresql/driver.h"
 #include "participant/postgresql/encoding.h"
+#include "participant/postgresql/marker.h"
 #include "participant/postgresql/restore_point.h"
 #include "participant/rm/report.h"
 
@@ -80,6 +81,8 @@ enum resource_fact {
     FACT_FOREIGN,
     FACT_IDS_LEFT, /* before a transaction id or a multixact id would wrap around */
     FACT_READ_ONLY,
+    FACT_MARKER,
+    FACT_MANAGED, /* the setup script has run without a superuser, and has granted all that it could */
 };
 
 /* SQL that names the ten oldest prepared transactions in `rows`, and counts the others. */
@@ -102,7 +105,8 @@ enum resource_fact {
                  " AND gid NOT LIKE (SELECT name FROM given) || '%'"                          \
                  " AND (gid NOT LIKE 'assent-%' OR database <> current_database())")
 
-/* inspect_start() puts "WITH given(name) AS (…)," in front of this query, and appends FACT_READ_ONLY. */
+/* inspect_start() puts "WITH given(name) AS (…)," in front of this query, and appends the facts from
+ * FACT_READ_ONLY on. */
 static const char resource_query[] =
     " mine AS (SELECT * FROM pg_prepared_xacts JOIN given ON gid LIKE name || '%'"
     "   WHERE database = current_database())"
@@ -115,6 +119,7 @@ static const char resource_query[] =
     " " PG_MAY_BECOME_SOME ", " PG_READS_HISTORY ", " PG_LOGS_FOR_POINTS ", " PG_MAY_CREATE_POINTS ","
     " " PG_OWNERLESS ", " PG_FOREIGN ","
     " (SELECT 2147483647 - max(greatest(age(datfrozenxid), mxid_age(datminmxid), 0)) FROM pg_database), ";
+#define SETUP_FACTS ", " PG_KEEPS_MARKER ", " PG_HAS_NO_HISTORY
 
 /* Diagnosing the resource */
 
@@ -175,6 +180,9 @@ static void diagnose_rights(cJSON *answer, const PGresult *r)
     snprintf(remedy, sizeof remedy, PG_GRANT_REMEDY, "pg_read_all_stats", rm_pg_text(r, FACT_USER));
     if (rm_pg_is_true(r, FACT_READ_STATS))
         rm_report_finding(answer, "ok", "pg_read_all_stats", "sessions of all roles can be seen", NULL);
+    else if (rm_pg_is_true(r, FACT_MANAGED))
+        rm_report_finding(answer, "ok", "pg_read_all_stats", "only the applications' sessions can be seen",
+                          NULL);
     else
         rm_report_finding(answer, "warning", "pg_read_all_stats",
                           "queries of sessions that wait for a branch cannot be shown", remedy);
@@ -194,24 +202,31 @@ static void diagnose_ends(cJSON *answer, const PGresult *r)
         rm_report_finding(answer, "warning", "can end backends", PG_MAY_END_TEXT, remedy);
 }
 
-static void diagnose_history(cJSON *answer, const PGresult *r)
+static void diagnose_history(cJSON *answer, const PGresult *r, bool hides_wal)
 {
     char remedy[512];
 
     snprintf(remedy, sizeof remedy, PG_HISTORY_REMEDY, rm_pg_text(r, FACT_DATABASE));
-    if (rm_pg_is_true(r, FACT_SUPERUSER) || rm_pg_is_true(r, FACT_HISTORY))
+    if (!hides_wal && (rm_pg_is_true(r, FACT_SUPERUSER) || rm_pg_is_true(r, FACT_HISTORY)))
         rm_report_finding(answer, "ok", "failover", "the history of timelines can be read", NULL);
+    else if (rm_pg_is_true(r, FACT_MARKER) && (hides_wal || rm_pg_is_true(r, FACT_MANAGED)))
+        rm_report_finding(answer, "ok", "failover", "the history of timelines " PG_MARKER_TEXT, NULL);
     else
         rm_report_finding(answer, "warning", "failover", "the history of timelines " PG_NO_HISTORY_TEXT,
                           remedy);
 }
 
-static void diagnose_points(cJSON *answer, const PGresult *r)
+static void diagnose_points(cJSON *answer, const PGresult *r, bool hides_wal)
 {
-    if (!rm_pg_is_true(r, FACT_LOGS_FOR_POINTS))
+    if (hides_wal)
+        rm_report_finding(answer, "ok", "restore points", "not possible, because " PG_HIDDEN_WAL_TEXT, NULL);
+    else if (!rm_pg_is_true(r, FACT_LOGS_FOR_POINTS))
         rm_report_finding(answer, "ok", "restore points", "not possible, because wal_level is minimal", NULL);
     else if (rm_pg_is_true(r, FACT_MAY_CREATE_POINTS))
         rm_report_finding(answer, "ok", "restore points", "can be created", NULL);
+    else if (rm_pg_is_true(r, FACT_MANAGED))
+        rm_report_finding(answer, "ok", "restore points", "not possible, because the setup had no superuser",
+                          NULL);
     else
         rm_report_finding(answer, "warning", "restore points", PG_POINTS_TEXT,
                           "if you use txadmin restore-point, " PG_POINTS_REMEDY);
@@ -240,7 +255,7 @@ static void diagnose_wraparound(cJSON *answer, const PGresult *r)
                       "vacuumdb --all as a superuser");
 }
 
-static cJSON *findings_of(const PGresult *r)
+static cJSON *findings_of(const PGresult *r, bool hides_wal)
 {
     cJSON *answer = cJSON_CreateObject();
     char text[256];
@@ -255,12 +270,12 @@ static cJSON *findings_of(const PGresult *r)
     if (!rm_pg_is_true(r, FACT_SUPERUSER))
         diagnose_superusers(answer, r);
     diagnose_ends(answer, r);
-    diagnose_history(answer, r);
+    diagnose_history(answer, r, hides_wal);
     rm_report_old_branches(answer, rm_pg_text(r, FACT_OLD), "VACUUM");
     rm_report_orphans(answer, rm_pg_text(r, FACT_ORPHANS), "sql/in-doubt-postgresql.sql");
     rm_report_foreign(answer, rm_pg_text(r, FACT_FOREIGN), "VACUUM", "COMMIT PREPARED or ROLLBACK PREPARED");
     diagnose_wraparound(answer, r);
-    diagnose_points(answer, r);
+    diagnose_points(answer, r, hides_wal);
     return answer;
 }
 
@@ -270,12 +285,12 @@ static void inspect_start(struct pg_operation *op, struct pg_conn *c)
 {
     struct pg_inspect *i = (struct pg_inspect *)op;
     char *name = PQescapeLiteral(c->pg, i->name, strlen(i->name)), *sql;
-    const char *read_only = c->rm->hides_settings ? "false" : PG_IS_MADE_READ_ONLY;
+    const char *last_facts = c->rm->hides_settings ? "false" SETUP_FACTS : PG_IS_MADE_READ_ONLY SETUP_FACTS;
 
     if (name == NULL || asprintf(&sql, PG_OWN_NAMES "%sWITH given(name) AS (SELECT %s::text),%s%s",
                                  i->what == INSPECT_BRANCH ? PG_STORED_BYTES : "", name,
                                  i->what == INSPECT_BRANCH ? branch_query : resource_query,
-                                 i->what == INSPECT_BRANCH ? "" : read_only) < 0)
+                                 i->what == INSPECT_BRANCH ? "" : last_facts) < 0)
         memory_exhausted("an inquiry");
     rm_pg_send(c, sql);
     free(sql);
@@ -294,7 +309,7 @@ static void inspect_replied(struct pg_operation *op, struct pg_conn *c, const st
         json = rm_pg_decode(c->pg, rm_pg_value(r, 0));
     rm_pg_conn_release(c, true);
     if (*error == '\0' && i->what == INSPECT_RESOURCE)
-        rm_report_send(findings_of(r), "out of memory", i->done, i->arg);
+        rm_report_send(findings_of(r, c->hides_wal), "out of memory", i->done, i->arg);
     else
         i->done(i->arg, json, error);
     free(json);
@@ -401,11 +416,16 @@ static bool pg_moment_answer(const struct pg_conn *c, const struct pg_reply *rep
     return true;
 }
 
+static void pg_moment_send(struct pg_conn *c, void *arg)
+{
+    (void)arg;
+    rm_pg_send(c, PG_XID_INFO_SQL(c->hides_wal, "SELECT ", ""));
+}
+
 /* The query uses up one xid, and changes nothing else on the server. */
 void rm_pg_moment(struct rm *rm, rm_text_cb done, void *arg)
 {
-    static const struct pg_question question = {.sql = "SELECT " PG_XID_INFO_COLUMNS,
-                                                .answer = pg_moment_answer};
+    static const struct pg_question question = {.send = pg_moment_send, .answer = pg_moment_answer};
 
     rm_pg_ask(rm, &question, done, arg);
 }

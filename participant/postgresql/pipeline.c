@@ -137,8 +137,8 @@ static bool pipeline_put_reset(struct pg_conn *c)
  * costs a packet each way. */
 static bool pipeline_put_prepare(struct pg_conn *c, const char *gid)
 {
-    const char *evidence =
-        c->had_no_standby ? "SELECT " PG_XID_INFO_COLUMNS : "SELECT " PG_XID_INFO_COLUMNS ", " PG_SYNCHRONOUS;
+    const char *evidence = c->had_no_standby ? PG_XID_INFO_SQL(c->hides_wal, "SELECT ", "")
+                                             : PG_XID_INFO_SQL(c->hides_wal, "SELECT ", ", " PG_SYNCHRONOUS);
     char sql[GID_SIZE + 32];
 
     snprintf(sql, sizeof sql, "PREPARE TRANSACTION '%s'", gid);

@@ -38,10 +38,10 @@
     " (SELECT FROM pg_proc p WHERE p.pronamespace = n.oid AND p.proname = 'timeline_history'))"
 #define PG_NO_HISTORY_TEXT \
     "cannot be read: after a failover, branches that were committed before it may be reported as hazards"
+#define PG_MARKER_TEXT "cannot be read, so the agent keeps a marker to notice lost commits"
 
-#define PG_HISTORY_REMEDY                                                                                    \
-    "run sql/setup-postgresql.sql in database %.100s as a superuser. A managed server has none: then check " \
-    "the data of such a branch yourself"
+#define PG_HISTORY_REMEDY \
+    "run sql/setup-postgresql.sql in database %.100s as a superuser, or as a managed server's administrator"
 
 /* How to raise max_prepared_transactions to `slots`, which is a string literal. */
 #define PG_SLOTS_REMEDY(slots)                                       \

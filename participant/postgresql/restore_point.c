@@ -26,6 +26,8 @@ static const char check_sql[] = PG_OWN_NAMES
     " WHEN pg_is_in_recovery() THEN 'the server is a standby; name the primary in the settings'"
     " WHEN NOT " PG_LOGS_FOR_POINTS " THEN 'wal_level is minimal; set it to replica and restart the server'"
     " WHEN NOT " PG_MAY_CREATE_POINTS " THEN $$" PG_POINTS_TEXT "; " PG_POINTS_REMEDY "$$ END))";
+static const char hidden_wal_sql[] =
+    PG_OWN_NAMES "SELECT json_build_object('error', '" PG_HIDDEN_WAL_TEXT "; leave this resource out')";
 
 /* pg_create_restore_point() does not flush its record. So the query takes an xid, which makes its commit flush
  * the WAL and wait for a synchronous standby. */
@@ -61,7 +63,10 @@ static void pg_point_send(struct pg_operation *op, struct pg_conn *c)
     snprintf(point_sql, sizeof point_sql, RESTORE_POINT_SQL, p->target);
     op->base.deadline_ms = rm_pool_now(&c->rm->pool) + POINT_LEASE_MS;
     (void)rm_pg_standby_gave_up(c);
-    rm_pg_send(c, p->step == POINT_CREATE ? point_sql : step_sql[p->step]);
+    if (p->step == POINT_CHECK && c->hides_wal)
+        rm_pg_send(c, hidden_wal_sql);
+    else
+        rm_pg_send(c, p->step == POINT_CREATE ? point_sql : step_sql[p->step]);
 }
 
 static void pg_point_answer(const struct pg_point *p, const struct pg_conn *c, const char *value)

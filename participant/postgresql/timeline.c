@@ -6,17 +6,28 @@
  *   other timeline                          The present timeline's history shows where it forked from the
  *                                           vote's. Yes if the vote's LSN is not after the fork (postgresql.h).
  *                                           No if it is after the fork or unknown, or if there is no fork.
+ *   other timeline, without a history       Yes if the server has a later marker of the vote's (marker.h).
  *
  * Votes from old versions name no server. The agent assumes that they come from this one. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
-#include "participant/postgresql/driver.h"
+#include "participant/postgresql/marker.h"
 
 /* For snprintf: an LSN as PostgreSQL writes it. */
 #define LSN "%" PRIX32 "/%" PRIX32
 #define LSN_PARTS(lsn) (uint32_t)((lsn) >> 32), (uint32_t)(lsn)
+
+bool rm_pg_is_on_timeline(const struct pg_conn *c, uint32_t timeline)
+{
+    return timeline == c->timeline || timeline == c->derived_timeline;
+}
+
+bool rm_pg_has_history_of(const struct pg_conn *c, uint32_t timeline)
+{
+    return !c->hides_wal && !pg_timeline_is_derived(timeline);
+}
 
 const char *rm_pg_timeline_check(const struct pg_conn *c, const struct pg_xid_info *vote, bool *ask,
                                  char text[TEXT_LIMIT + 1])
@@ -31,7 +42,7 @@ const char *rm_pg_timeline_check(const struct pg_conn *c, const struct pg_xid_in
                  vote->system, c->system);
         return text;
     }
-    *ask = vote->timeline != c->timeline;
+    *ask = !rm_pg_is_on_timeline(c, vote->timeline);
     return NULL;
 }
 
@@ -93,15 +104,38 @@ const char *rm_pg_timeline_answer(const struct pg_conn *c, const struct pg_xid_i
                  "not prepared: it was on timeline %" PRIu32 ", and the server that answers now is on %" PRIu32
                  ", which does not descend from it",
                  vote->timeline, c->timeline);
-    else if (rm_pg_is_sqlstate(r, "42501") || rm_pg_is_sqlstate(r, "42883") || rm_pg_is_sqlstate(r, "3F000"))
-        snprintf(text, TEXT_LIMIT + 1,
-                 "not prepared; the server has since failed over from timeline %" PRIu32 " to %" PRIu32 ", "
-                 "and the agent may not ask where it forked (run sql/setup-postgresql.sql as a "
-                 "superuser in this database)",
-                 vote->timeline, c->timeline);
     else {
         *again = true;
         rm_pg_error_text(r, text, TEXT_LIMIT + 1);
     }
+    return text;
+}
+
+bool rm_pg_is_history_denied(const PGresult *r)
+{
+    return rm_pg_is_sqlstate(r, "42501") || rm_pg_is_sqlstate(r, "42883") || rm_pg_is_sqlstate(r, "3F000");
+}
+
+/* ◆ Trusts the xid only if a later one of its timeline has reached this server. */
+const char *rm_pg_timeline_by_marker(const struct pg_conn *c, const struct pg_xid_info *vote, const PGresult *r,
+                                     bool *again, char text[TEXT_LIMIT + 1])
+{
+    struct pg_markers markers = pg_markers_read(r);
+    const char *why =
+        markers.is_kept
+            ? "and nothing proves that it had the branch; check the data"
+            : "and the agent cannot ask what it kept (run sql/setup-postgresql.sql in this database)";
+
+    *again = PQresultStatus(r) != PGRES_TUPLES_OK && !rm_pg_is_sqlstate(r, "42501");
+    if (*again)
+        rm_pg_error_text(r, text, TEXT_LIMIT + 1);
+    else if (pg_marker_covers(pg_markers_find(&markers, vote->timeline), pg_marker_of_evidence(vote)))
+        return NULL;
+    else if (rm_pg_has_history_of(c, vote->timeline))
+        snprintf(text, TEXT_LIMIT + 1,
+                 "not prepared; the server has since failed over from timeline %" PRIu32 " to %" PRIu32 ", %s",
+                 vote->timeline, c->timeline, why);
+    else
+        snprintf(text, TEXT_LIMIT + 1, "not prepared; the server has since restarted or failed over, %s", why);
     return text;
 }

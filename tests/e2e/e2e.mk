@@ -6,16 +6,23 @@
 # branches, the agent's driver and its cache, the set-up without a superuser, and lost answers. TESTS=all runs every program
 # in which the version may matter.
 POSTGRESQL ?= 13 16 17 18
-TESTS ?= commit one_phase_direct rm_pg managed statement_cache access
+TESTS ?= commit one_phase_direct rm_pg managed hidden_wal statement_cache access
 TESTS_all := deadlock standby point_in_time one_phase parallel_commit connection_reuse search_path commit statements exec_all \
              resource refusals crash outages recovery roles tls pg_branches pg_facts pg_txn_state pg_synchronous managed bench \
-             heuristic rm_pg_parallel_commit rm_pg one_phase_direct statement_cache access
+             heuristic rm_pg_parallel_commit rm_pg one_phase_direct statement_cache access hidden_wal marker
 VERSIONED := $(patsubst %,$(B)/tests/e2e/test_%,$(if $(filter all,$(TESTS)),$(TESTS_all),$(TESTS)))
 test-postgresql: deps
 	@$(MAKE) --no-print-directory -j$(JOBS) V=test all $(VERSIONED:$(B)/%=build/test/%)
 	@$(MAKE) --no-print-directory V=test run-postgresql
 run-postgresql:
 	@tests/tools/run-postgresql $(B)/log-postgresql '$(POSTGRESQL)' $(VERSIONED)
+
+# Runs the main tests of commits, crashes and failover on an imitation of a managed server that hides its WAL.
+TESTS_managed := commit/test_commit.c commit/test_run.c commit/test_one_phase commit/test_agent_jobs commit/test_parallel_commit \
+                 recovery/test_crash recovery/test_heuristic recovery/test_standby recovery/test_lineage
+.PHONY: test-managed
+test-managed:
+	@ASSENT_HOSTING=hidden-wal $(MAKE) --no-print-directory test T='$(TESTS_managed)'
 
 # MySQL
 

@@ -210,6 +210,14 @@ const struct mariadb_dialect *world_dialect(void);
 bool world_is_mysql(void);
 bool world_lacks_mysql(void);
 
+/* How new PostgreSQL servers are set up. ASSENT_HOSTING=managed or hidden-wal selects the last two. */
+enum world_hosting {
+    WORLD_SELF_HOSTED,
+    WORLD_MANAGED,    /* by the role dbadmin, which is no superuser */
+    WORLD_HIDDEN_WAL, /* by dbadmin, and the WAL functions raise 55000 for all but superusers */
+};
+enum world_hosting world_hosting(void);
+
 struct world_server_options {
     bool mariadb;                       /* MariaDB or its stand-in; false means PostgreSQL */
     unsigned max_prepared_transactions; /* 0 means 200 */

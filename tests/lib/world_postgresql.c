@@ -280,17 +280,44 @@ struct world_output world_psql(struct world *w, const char *conninfo, const char
     return world_run(w, argv);
 }
 
+enum world_hosting world_hosting(void)
+{
+    const char *name = getenv("ASSENT_HOSTING");
+
+    if (name == NULL || *name == '\0')
+        return WORLD_SELF_HOSTED;
+    return strcmp(name, "hidden-wal") == 0 ? WORLD_HIDDEN_WAL : WORLD_MANAGED;
+}
+
+static const char hide_wal_sql[] =
+    "DO $$ DECLARE f record; BEGIN FOR f IN SELECT proname, pronargs, pg_get_function_identity_arguments(oid) "
+    "AS args,"
+    " prorettype::regtype AS type FROM pg_proc WHERE proname ~ '^pg_((current|last)_wal_.*|walfile_name)$' LOOP"
+    " EXECUTE format('ALTER FUNCTION pg_catalog.%1$s RENAME TO real_%1$s;"
+    " CREATE FUNCTION pg_catalog.%1$s(%2$s) RETURNS %3$s LANGUAGE plpgsql AS $f$ BEGIN"
+    " IF session_user = ''postgres'' THEN RETURN real_%1$s(%4$s); END IF;"
+    " RAISE object_not_in_prerequisite_state USING MESSAGE = ''not on this service''; END $f$',"
+    " f.proname, f.args, f.type, repeat('$1', f.pronargs)); END LOOP; END $$";
+
 /* Sets the server up as a user would: the application's role and database by hand, the agent's role by our
  * script. */
 static void set_up(struct world_server *s)
 {
+    bool is_managed = world_hosting() != WORLD_SELF_HOSTED;
+    const char *admin = is_managed ? "dbadmin" : "postgres";
     char text[WORLD_PATH_SIZE];
     struct world_output o;
 
-    free(ask_in(s, "postgres", "postgres", "CREATE ROLE app LOGIN"));
+    if (is_managed)
+        free(ask_in(s, "postgres", "postgres", "CREATE ROLE dbadmin LOGIN CREATEROLE"));
+    free(ask_in(s, "postgres", admin, "CREATE ROLE app LOGIN"));
     free(ask_in(s, "postgres", "postgres", "CREATE DATABASE bank OWNER app"));
     free(ask_in(s, "bank", "app", "CREATE TABLE accounts (id int PRIMARY KEY, balance bigint NOT NULL)"));
-    conninfo(s, "postgres", text);
+    if (is_managed)
+        free(ask(s, "GRANT CREATE ON DATABASE bank TO dbadmin"));
+    if (world_hosting() == WORLD_HIDDEN_WAL)
+        free(ask(s, hide_wal_sql));
+    conninfo(s, admin, text);
     o = world_psql(s->world, text, "sql/setup-postgresql.sql", WORLD_ARGS("applications=app"));
     if (o.code != 0)
         world_fail(s->world, "%s: the set-up failed: %s", s->name, o.error);

@@ -44,8 +44,9 @@ void world_template(struct world *w, const struct world_engine *engine, char pat
     const char *shared = getenv("ASSENT_TEMPLATES");
     int fd;
 
-    snprintf(path, WORLD_PATH_SIZE, "%.*s/template.%s", WORLD_PATH_SIZE - 32, shared != NULL ? shared : w->dir,
-             engine->kind);
+    snprintf(path, WORLD_PATH_SIZE, "%.*s/template.%s.%d", WORLD_PATH_SIZE - 32,
+             shared != NULL ? shared : w->dir, engine->kind,
+             engine == &world_postgresql ? (int)world_hosting() : 0);
     fd = lock(w, path);
     if (access(path, F_OK) != 0)
         make(w, engine, path);

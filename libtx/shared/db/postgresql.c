@@ -7,6 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "libtx/shared/db/identity.h"
+
 /* The incarnation is the time of the statistics' last reset, and the timeline. Every crash resets the
  * statistics, and every failover changes the timeline. The timeline is necessary because a copy of a data
  * directory inherits the statistics.
@@ -24,11 +26,45 @@
     "extract(epoch FROM pg_catalog.pg_postmaster_start_time())::pg_catalog.numeric::pg_catalog.text" \
     " OPERATOR(pg_catalog.||) '/' OPERATOR(pg_catalog.||)"                                           \
     " coalesce(pg_catalog.pg_last_wal_replay_lsn()::pg_catalog.text, '')"
+/* Without the WAL, only the statistics reveal a crash that the postmaster survives. */
+#define WITHOUT_WAL                                                                                       \
+    "'/' OPERATOR(pg_catalog.||) " PG_SERVER_START " OPERATOR(pg_catalog.||) '/' OPERATOR(pg_catalog.||)" \
+    " extract(epoch FROM "                                                                                \
+    "pg_catalog.pg_stat_get_bgwriter_stat_reset_time())::pg_catalog.numeric::pg_catalog.text"
 
-enum { PG_KEEPS_STATISTICS = 150000 };
+/* A derived timeline has nine digits, which is the most that a position allows. Their count is a prime. */
+enum { FIRST_DERIVED_TIMELINE = 100000000, DERIVED_TIMELINES = 899999963 };
 
-const char *pg_incarnation(int version)
+/* Except with 55000, the message names the function, perhaps by its name before PostgreSQL 10. */
+bool pg_may_hide_wal(const char *sqlstate, const char *message)
 {
+    if (sqlstate == NULL || message == NULL)
+        return false;
+    if (strcmp(sqlstate, "0A000") != 0 && strcmp(sqlstate, "42501") != 0 && strcmp(sqlstate, "42883") != 0)
+        return strcmp(sqlstate, "55000") == 0;
+    return strstr(message, "_wal_") != NULL || strstr(message, "_walfile") != NULL ||
+           strstr(message, "_xlog") != NULL;
+}
+
+uint32_t pg_timeline_derive(uint64_t start_us)
+{
+    return FIRST_DERIVED_TIMELINE + (uint32_t)(start_us % DERIVED_TIMELINES);
+}
+
+bool pg_timeline_is_derived(uint32_t timeline)
+{
+    return timeline >= FIRST_DERIVED_TIMELINE;
+}
+
+bool pg_incarnation_hides_wal(const char *incarnation)
+{
+    return *incarnation == '/';
+}
+
+const char *pg_incarnation(int version, bool hides_wal)
+{
+    if (hides_wal)
+        return WITHOUT_WAL;
     return version >= PG_KEEPS_STATISTICS ? SINCE_CRASH : SINCE_START;
 }
 

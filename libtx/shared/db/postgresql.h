@@ -22,6 +22,9 @@
  * The evidence also says how long the branch's commit must wait for the synchronous standby. Older agents
  * reject evidence with a further field, and would report a hazard. So the level is added to the position, whose
  * two lowest bits are otherwise zero. The sum still lies before the end of PREPARE's record.
+ *
+ * Some managed servers hide their WAL: they refuse the functions that return a position or a timeline. There
+ * the position is the lowest one, and each start of the server counts as a new, *derived* timeline.
  */
 #ifndef ASSENT_DB_POSTGRESQL_H
 #define ASSENT_DB_POSTGRESQL_H
@@ -57,6 +60,13 @@ const char *pg_level_setting(enum pg_level level);
  * log, because consumers of logical decoding would receive it. Every role may call these functions. */
 #define PG_XID_INFO_COLUMNS \
     "pg_catalog.pg_current_xact_id(), pg_catalog.pg_current_wal_insert_lsn(), " PG_LEVEL_COLUMNS
+#define PG_XID_INFO_COLUMNS_WITHOUT_WAL \
+    "pg_catalog.pg_current_xact_id(), '0/8'::pg_catalog.text, " PG_LEVEL_COLUMNS
+/* Chooses one of those two, and puts it between two string literals. */
+#define PG_XID_INFO_SQL(hides_wal, before, after) \
+    ((hides_wal) ? before PG_XID_INFO_COLUMNS_WITHOUT_WAL after : before PG_XID_INFO_COLUMNS after)
+/* Returns whether a server that hides its WAL could have sent this error. Both texts may be NULL. */
+bool pg_may_hide_wal(const char *sqlstate, const char *message);
 
 /* Columns to select with PG_XID_INFO_COLUMNS. They make the session wait for the synchronous standby until its
  * transaction ends, so PREPARE waits too. They also make the server send its warning if it stops waiting
@@ -93,8 +103,13 @@ const char *pg_level_setting(enum pg_level level);
  * changes with every failover and every crash, even if the postmaster restarts everything by itself. A
  * one-phase COMMIT needs it, because its xid may not have reached the disk. "committed" is only reliable in the
  * incarnation that issued the xid. "aborted" is always reliable. The expression fails during recovery. */
-const char *pg_incarnation(int version);
-enum { PG_INCARNATION_SIZE = 40 };
+const char *pg_incarnation(int version, bool hides_wal);
+/* Returns the `hides_wal` with which this value was read. */
+bool pg_incarnation_hides_wal(const char *incarnation);
+enum {
+    PG_INCARNATION_SIZE = 40,
+    PG_KEEPS_STATISTICS = 150000, /* an older version's incarnation needs pg_last_wal_replay_lsn() */
+};
 
 struct pg_xid_info {
     char xid[PG_XID_SIZE]; /* decimal, 64 bits; "": none */
@@ -123,6 +138,9 @@ bool pg_xid_info_is_later(const struct pg_xid_info *a, const struct pg_xid_info 
 uint64_t pg_lsn_parse(const char *text);
 /* Returns the timeline in the name of a log file; 0 if it is no such name. `file` may be NULL. */
 uint32_t pg_timeline_parse(const char *file);
+/* Returns the derived timeline for this value of PG_SERVER_START. Derived timelines have no order. */
+uint32_t pg_timeline_derive(uint64_t start_us);
+bool pg_timeline_is_derived(uint32_t timeline);
 
 /* The remedy if PREPARE TRANSACTION refuses a NOTIFY. That word appears in the server's message in every
  * language. */

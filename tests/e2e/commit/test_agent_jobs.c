@@ -52,7 +52,7 @@ static void describe_pg(struct app *a)
     snprintf(sql, sizeof sql,
              "SELECT " PG_XID_INFO_SYSTEM ", " PG_DATABASE_NUMBER
              ", pg_current_xact_id(), %s, " PG_BACKEND_START " FROM pg_stat_get_activity(pg_backend_pid())",
-             pg_incarnation(PQserverVersion(a->pg)));
+             pg_incarnation(PQserverVersion(a->pg), world_hosting() == WORLD_HIDDEN_WAL));
     r = PQexec(a->pg, sql);
     assert_int_equal(PQntuples(r), 1);
     identity_format_pg(PQgetvalue(r, 0, 0), PQgetvalue(r, 0, 1), "bank", a->identity);

@@ -73,8 +73,8 @@ TEST(test_an_administrator_sets_it_up)
     if (needs_admin_option)
         set_up_as("admin", "shop_agent may not become stranger");
     kit_await_admin(&kit, WORLD_ARGS("resource", "test", "shop"), DONE, "prepare and roll back");
-    kit_assert_admin(&kit, WORLD_ARGS("resource", "test", "shop"), DONE, "cannot be read: after a failover");
-    kit_await_admin(&kit, WORLD_ARGS("doctor"), DONE, "the history of timelines cannot be read");
+    kit_assert_admin(&kit, WORLD_ARGS("resource", "test", "shop"), DONE, "keeps a marker");
+    kit_await_admin(&kit, WORLD_ARGS("doctor"), DONE, "");
 }
 
 /* The agent finishes a branch that the role "clerk" prepared. */

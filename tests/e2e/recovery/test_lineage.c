@@ -131,6 +131,12 @@ static struct world_server *return_to_old_primary(void)
     return standby;
 }
 
+/* Otherwise a restart looks like a failover, after which a forgotten branch waits for an operator. */
+static bool shows_wal(void)
+{
+    return world_hosting() != WORLD_HIDDEN_WAL;
+}
+
 SUITE(.set_up = set_up, .tear_down = close_kit);
 
 #define WITH_MARIADB(f) TEST_AS(#f "_mariadb", f, .set_up = set_up_mariadb)
@@ -138,7 +144,7 @@ SUITE(.set_up = set_up, .tear_down = close_kit);
 TEST(test_the_old_primary_comes_back)
 {
     (void)return_to_old_primary();
-    assert_held("it is on timeline 1, and branches were committed on timeline 2");
+    assert_held(shows_wal() ? "it is on timeline 1, and branches were committed on timeline 2" : LACKS);
     kit_await_admin(&kit, WORLD_ARGS("resolve", "--all", "--yes"), 0, "was told to commit it");
     assert_true(world_wait_nothing_prepared(kit.world, KIT_SETTLE_MS));
     assert_int_equal(kit_receipts(&kit, id), 2);
@@ -204,7 +210,7 @@ TEST(test_a_restored_copy)
 WITH_MARIADB(test_a_restored_copy);
 
 /* The server crashes with a branch that was never decided, and that the ledger has forgotten. */
-TEST(test_a_crash_needs_no_operator)
+TEST(test_a_crash_needs_no_operator, .only_if = shows_wal)
 {
     leave_prepared();
     finish_and_forget();
@@ -222,7 +228,7 @@ WITH_MARIADB(test_a_crash_needs_no_operator);
 
 /* The agent gets the order to roll back a forgotten branch, and then reaches a server that lacks commits. On
  * that server, the branch could be one of them. */
-TEST(test_a_rollback_does_not_outlive_its_check)
+TEST(test_a_rollback_does_not_outlive_its_check, .only_if = shows_wal)
 {
     struct world_server *copy;
     char forgotten[KIT_ID_SIZE];

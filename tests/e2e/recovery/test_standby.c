@@ -106,6 +106,12 @@ static void assert_hazard(const char *id, const char *const *words)
     world_output_release(&o);
 }
 
+/* A server that hides its WAL cannot say how the branch was lost. */
+static void assert_loss(const char *id, const char *const *words)
+{
+    assert_hazard(id, world_hosting() == WORLD_HIDDEN_WAL ? WORLD_ARGS("restarted or failed over") : words);
+}
+
 /* Clears a hazard, which stays on record until an operator forgets it. */
 static void forget(const char *id)
 {
@@ -149,7 +155,7 @@ TEST(test_a_branch_that_the_standby_lacks_is_a_hazard)
 
     (void)lose_the_branch(id);
     start_agent_b();
-    assert_hazard(id, WORLD_ARGS("lost in a failover", "on timeline 1", "for timeline 2", "bank_b"));
+    assert_loss(id, WORLD_ARGS("lost in a failover", "on timeline 1", "for timeline 2", "bank_b"));
     forget(id);
 }
 
@@ -173,7 +179,7 @@ TEST(test_an_xid_given_out_again_is_no_proof)
     give_out_again(lose_the_branch(id));
     world_sql(kit.bank[1], "SELECT pg_switch_wal()"); /* moves the LSN past that of the vote */
     start_agent_b();
-    assert_hazard(id, WORLD_ARGS("lost in a failover"));
+    assert_loss(id, WORLD_ARGS("lost in a failover"));
     forget(id);
 }
 
@@ -186,7 +192,7 @@ TEST(test_without_the_history_it_is_a_hazard)
     (void)lose_the_branch(id);
     world_sql(kit.bank[1], "DROP SCHEMA assent CASCADE");
     start_agent_b();
-    assert_hazard(id, WORLD_ARGS("from timeline 1 to 2", "setup-postgresql.sql"));
+    assert_loss(id, WORLD_ARGS("from timeline 1 to 2", "setup-postgresql.sql"));
     o = world_admin(kit.world, WORLD_ARGS("doctor"));
     if (strstr(o.text, "the history of timelines cannot be read") == NULL)
         fail_msg("doctor does not say it: %s", o.text);
@@ -235,7 +241,7 @@ TEST(test_an_older_copy_of_the_server_is_a_hazard)
     fail_over(copy);
     give_out_again(xid);
     start_agent_b();
-    assert_hazard(id, WORLD_ARGS("restored to a state from before the vote"));
+    assert_loss(id, WORLD_ARGS("restored to a state from before the vote"));
     forget(id);
 }
 
@@ -358,7 +364,10 @@ TEST(test_a_commit_that_came_through_is_no_hazard)
     world_standby_await(standby, kit.bank[1]);
     fail_over(standby);
     start_agent_b();
-    assert_committed(id);
+    if (world_hosting() == WORLD_SELF_HOSTED)
+        assert_committed(id);
+    else /* no agent was there to write a marker */
+        assert_hazard(id, WORLD_ARGS("nothing proves"));
 }
 
 /* One phase */
@@ -378,7 +387,9 @@ static void read_incarnation(struct world_server *s, char out[PG_INCARNATION_SIZ
 {
     char sql[512];
 
-    snprintf(sql, sizeof sql, "SELECT %s", pg_incarnation((int)world_sql_number(s, "SHOW server_version_num")));
+    snprintf(sql, sizeof sql, "SELECT %s",
+             pg_incarnation((int)world_sql_number(s, "SHOW server_version_num"),
+                            world_hosting() == WORLD_HIDDEN_WAL));
     read_text(s, sql, out);
     assert_in_range(strlen(out), 1, PG_INCARNATION_SIZE - 2);
 }
