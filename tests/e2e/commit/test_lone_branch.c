@@ -219,7 +219,7 @@ TEST(test_a_stray_statement_while_the_other_branch_is_asked)
         step_serve(t, &writer);
     assert_ptr_equal(writer.user, db);
     step_serve(t, &writer);
-    assert_int_equal(txn_step(t, &reader), TX_QUERY);
+    assert_int_equal(txn_step(t, &reader), TX_SCRIPT);
     assert_int_equal(txn_step(t, &writer), TX_WAIT);
     assert_int_equal(work("SELECT 1 / 0"), TX_REPLY_ERROR);
     step_serve(t, &reader);

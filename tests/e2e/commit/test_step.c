@@ -256,7 +256,7 @@ TEST(test_freed_connection_ends_the_wait)
     txn *t = begin(1);
 
     assert_int_equal(txn_start_commit(t, TXN_COMPLETED, &e), TX_OK);
-    assert_int_equal(txn_step(t, &r), TX_QUERY);
+    assert_int_equal(txn_step(t, &r), TX_SCRIPT);
     assert_int_equal(txn_step(t, &r), TX_WAIT);
     step_close(&conns[0]);
     assert_int_equal(poll(&(struct pollfd){txn_fd(t), POLLIN, 0}, 1, 0), 1);
@@ -418,7 +418,7 @@ TEST(test_stray_write_after_the_question)
     txn *t = begin(1);
 
     assert_int_equal(txn_start_commit(t, TXN_COMPLETED, &e), TX_OK);
-    assert_int_equal(txn_step(t, &r), TX_QUERY);
+    assert_int_equal(txn_step(t, &r), TX_SCRIPT);
     step_serve(t, &r);
     kit_move(conns[0].pg, "stray", -1);
     assert_error(step_run(t, &e), TX_EROLLBACK, "used during the commit");
@@ -529,7 +529,7 @@ static void assert_no_refusal(const char *sqlstate, const char *text)
 
     kit_move(conns[0].pg, "committed", 0);
     assert_int_equal(txn_start_commit(t, TXN_COMPLETED, &e), TX_OK);
-    while (txn_step(t, &r) != TX_SCRIPT)
+    while (txn_step(t, &r) != TX_SCRIPT || strstr(r.sql, "COMMIT") == NULL)
         step_serve(t, &r);
     step_execute(r.user, r.action, r.sql, &ignored);
     assert_int_equal(txn_reply(t, r.id, &error, &e), TX_OK);
