@@ -136,7 +136,8 @@ WHERE has_function_privilege('pg_create_restore_point(text)', 'EXECUTE WITH GRAN
 \endif
 
 -- Without that function, the agent writes a marker into these sequences after commits, and looks for it after a
--- failover. Every role may read them, because pg_dump would fail otherwise.
+-- failover. Every role may read them, and the database's owner may set them, because a dump and its restore would fail
+-- otherwise.
 SELECT EXISTS (SELECT FROM pg_namespace WHERE nspname = 'assent' AND pg_has_role(nspowner, 'USAGE')) AS owns_schema
 \gset
 \if :owns_schema
@@ -144,7 +145,10 @@ SELECT EXISTS (SELECT FROM pg_namespace WHERE nspname = 'assent' AND pg_has_role
     CREATE SEQUENCE IF NOT EXISTS assent.inherited_marker MINVALUE 0;
     GRANT USAGE ON SCHEMA assent TO PUBLIC;
     GRANT SELECT ON SEQUENCE assent.marker, assent.inherited_marker TO PUBLIC;
-    GRANT UPDATE ON SEQUENCE assent.marker, assent.inherited_marker TO :"agent";
+    SELECT format('GRANT UPDATE ON SEQUENCE assent.marker, assent.inherited_marker TO %I', rolname)
+    FROM pg_roles
+    WHERE rolname = :'agent' OR oid = (SELECT datdba FROM pg_database WHERE datname = current_database())
+    \gexec
 \endif
 
 -- Transactions can be prepared only if there are enough slots: at least as many as connections that commit at the same

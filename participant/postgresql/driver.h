@@ -178,6 +178,9 @@ struct pg_rm {
     enum pg_pooler pooler;
     bool probes_pooler;    /* a thread is probing the pooler */
     uint64_t pooler_at_ms; /* when the last probe ended */
+    /* A reference commit from before a failover, whose xid no marker covers; "": none. */
+    char unproven_xid[PG_XID_SIZE];
+    uint64_t unproven_at_ms;
 };
 
 static inline struct pg_rm *pg_rm_of(struct rm *rm)
@@ -387,6 +390,14 @@ void rm_pg_standby_ask(struct pg_conn *c);
 enum pg_standby rm_pg_standby_replied(struct pg_conn *c, const struct pg_reply *reply, enum pg_level level);
 
 /* Failover: timeline.c */
+
+/* A format for pg_rm.unproven_xid, and its remedy. */
+#define PG_UNPROVEN_TEXT                                                                                  \
+    "the server restarted or failed over before a marker followed its last commits (xid %s), so nothing " \
+    "proves that it has them"
+#define PG_UNPROVEN_REMEDY                                                                               \
+    "if an asynchronous replica or a copy took over, compare the data; otherwise nothing is lost. This " \
+    "warning ends after a day"
 
 bool rm_pg_is_on_timeline(const struct pg_conn *c, uint32_t timeline);
 /* Returns whether a history file could relate this timeline to the server's. */

@@ -216,6 +216,16 @@ static void diagnose_history(cJSON *answer, const PGresult *r, bool hides_wal)
                           remedy);
 }
 
+static void diagnose_unproven(cJSON *answer, const struct pg_rm *rm)
+{
+    enum { DAY_MS = 24 * 3600 * 1000 };
+    char text[TEXT_LIMIT + 1];
+
+    snprintf(text, sizeof text, PG_UNPROVEN_TEXT, rm->unproven_xid);
+    if (rm->unproven_xid[0] != '\0' && rm_pool_now(&rm->pool) - rm->unproven_at_ms < DAY_MS)
+        rm_report_finding(answer, "warning", "server", text, PG_UNPROVEN_REMEDY);
+}
+
 static void diagnose_points(cJSON *answer, const PGresult *r, bool hides_wal)
 {
     if (hides_wal)
@@ -255,7 +265,7 @@ static void diagnose_wraparound(cJSON *answer, const PGresult *r)
                       "vacuumdb --all as a superuser");
 }
 
-static cJSON *findings_of(const PGresult *r, bool hides_wal)
+static cJSON *findings_of(const PGresult *r, const struct pg_conn *c)
 {
     cJSON *answer = cJSON_CreateObject();
     char text[256];
@@ -270,12 +280,13 @@ static cJSON *findings_of(const PGresult *r, bool hides_wal)
     if (!rm_pg_is_true(r, FACT_SUPERUSER))
         diagnose_superusers(answer, r);
     diagnose_ends(answer, r);
-    diagnose_history(answer, r, hides_wal);
+    diagnose_history(answer, r, c->hides_wal);
+    diagnose_unproven(answer, c->rm);
     rm_report_old_branches(answer, rm_pg_text(r, FACT_OLD), "VACUUM");
     rm_report_orphans(answer, rm_pg_text(r, FACT_ORPHANS), "sql/in-doubt-postgresql.sql");
     rm_report_foreign(answer, rm_pg_text(r, FACT_FOREIGN), "VACUUM", "COMMIT PREPARED or ROLLBACK PREPARED");
     diagnose_wraparound(answer, r);
-    diagnose_points(answer, r, hides_wal);
+    diagnose_points(answer, r, c->hides_wal);
     return answer;
 }
 
@@ -309,7 +320,7 @@ static void inspect_replied(struct pg_operation *op, struct pg_conn *c, const st
         json = rm_pg_decode(c->pg, rm_pg_value(r, 0));
     rm_pg_conn_release(c, true);
     if (*error == '\0' && i->what == INSPECT_RESOURCE)
-        rm_report_send(findings_of(r, c->hides_wal), "out of memory", i->done, i->arg);
+        rm_report_send(findings_of(r, c), "out of memory", i->done, i->arg);
     else
         i->done(i->arg, json, error);
     free(json);

@@ -11,6 +11,7 @@
 #include <string.h>
 
 #include "libtx/shared/db/identity.h"
+#include "libtx/shared/util/log.h"
 #include "libtx/shared/util/memory.h"
 #include "participant/postgresql/marker.h"
 
@@ -203,6 +204,25 @@ static bool has_new_reference(const struct pg_lineage *p)
     return !p->answer.lacks_reference && p->reference.xid[0] != '\0';
 }
 
+/* Warns if only its xid speaks for the new reference commit. It does not refuse the server, because even a
+ * synchronous failover under load leaves such a commit. */
+static void lineage_warn_if_unproven(const struct pg_lineage *p, struct pg_conn *c,
+                                     const struct pg_markers *markers)
+{
+    const struct pg_xid_info *r = &p->reference;
+    char text[TEXT_LIMIT + 1];
+
+    if (!needs_markers(c) || !has_new_reference(p) || r->timeline == 0 ||
+        rm_pg_is_on_timeline(c, r->timeline) ||
+        pg_marker_covers(pg_markers_find(markers, r->timeline), pg_marker_of_evidence(r)) ||
+        strcmp(c->rm->unproven_xid, r->xid) == 0)
+        return;
+    strcpy(c->rm->unproven_xid, r->xid);
+    c->rm->unproven_at_ms = rm_pool_now(&c->rm->pool);
+    snprintf(text, sizeof text, PG_UNPROVEN_TEXT, r->xid);
+    log_line(LOG_WARN, "server", "resource=%s error=\"%s\"", c->rm->pool.options.name, text);
+}
+
 /* Returns whether no marker has followed the last commit yet. So an idle database sees no writes. */
 static bool is_marker_due(const struct pg_lineage *p, const struct pg_conn *c)
 {
@@ -263,6 +283,7 @@ static void lineage_replied(struct pg_operation *op, struct pg_conn *c, const st
         return;
     }
     lineage_judge(p, c, reply, &markers);
+    lineage_warn_if_unproven(p, c, &markers);
     if (markers.is_kept && is_marker_due(p, c)) {
         op->replied = lineage_marked;
         pg_marker_write(c, p->inherited);

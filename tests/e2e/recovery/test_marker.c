@@ -108,8 +108,9 @@ TEST(test_a_correct_setup_leaves_no_trace_but_the_marker)
     world_output_release(&o);
     kit_assert_admin(&kit, WORLD_ARGS("resource", "test", "bank_b"), 0, "keeps a marker");
     assert_int_equal(world_sql_number(kit.bank[1], MARKED_XID), marked);
-    world_sql(kit.bank[1],
-              "SET ROLE app; SELECT FROM assent.marker, assent.inherited_marker"); /* as pg_dump does */
+    world_sql(
+        kit.bank[1],
+        "SET ROLE app; SELECT setval('assent.marker', last_value) FROM assent.marker"); /* as a dump does */
 }
 
 TEST(test_a_lagging_standby_that_has_worked_is_noticed)
@@ -151,10 +152,12 @@ TEST(test_a_reused_xid_is_no_proof)
     world_standby_await(standby, kit.bank[1]);
     world_standby_cut(standby);
     world_process_kill(kit.agent[1]);
+    transfer(NULL);
     transfer("ASSENT_CRASH=client.all_committed=kill");
     fail_over(standby);
     world_process_start_ready(kit.agent[1], NULL);
     kit_await_admin(&kit, WORLD_ARGS("show", id), 0, "nothing proves that it had the branch");
+    kit_await_admin(&kit, WORLD_ARGS("doctor"), 3, "nothing proves that it has them");
 }
 
 TEST(test_a_later_marker_proves_an_xid)
