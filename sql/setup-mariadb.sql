@@ -63,7 +63,11 @@ BEGIN NOT ATOMIC
     DECLARE EXIT HANDLER FOR 1819 SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT =
         'This server validates passwords. Create the agent''s user with a password, then run this script again';
     EXECUTE IMMEDIATE CONCAT('CREATE USER IF NOT EXISTS ', @agent);
-    EXECUTE IMMEDIATE CONCAT('GRANT PROCESS ON *.* TO ', @agent);
+    BEGIN
+        DECLARE EXIT HANDLER FOR 1045, 1227, 1698 SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT =
+            'The agent needs PROCESS. Run the setup as a user who has that right and may grant it';
+        EXECUTE IMMEDIATE CONCAT('GRANT PROCESS ON *.* TO ', @agent);
+    END;
     BEGIN
         DECLARE CONTINUE HANDLER FOR 1045, 1227, 1698 BEGIN END;
         EXECUTE IMMEDIATE CONCAT('GRANT CONNECTION ADMIN ON *.* TO ', @agent);

@@ -92,7 +92,17 @@ BEGIN
         CALL assent.setup_execute(CONCAT('CREATE USER ', agent, ' IDENTIFIED BY ''AZaz09-+',
                                          TO_BASE64(RANDOM_BYTES(18)), ''''));
     END;
-    CALL assent.setup_execute(CONCAT('GRANT XA_RECOVER_ADMIN, PROCESS ON *.* TO ', agent));
+    -- Name the missing right, because the server's error does not.
+    BEGIN
+        DECLARE EXIT HANDLER FOR 1045, 1227, 1698 SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT =
+            'The agent needs XA_RECOVER_ADMIN. Run the setup as a user who has that right and may grant it';
+        CALL assent.setup_execute(CONCAT('GRANT XA_RECOVER_ADMIN ON *.* TO ', agent));
+    END;
+    BEGIN
+        DECLARE EXIT HANDLER FOR 1045, 1227, 1698 SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT =
+            'The agent needs PROCESS. Run the setup as a user who has that right and may grant it';
+        CALL assent.setup_execute(CONCAT('GRANT PROCESS ON *.* TO ', agent));
+    END;
     BEGIN
         DECLARE CONTINUE HANDLER FOR 1045, 1227, 1698 BEGIN END;
         CALL assent.setup_execute(CONCAT('GRANT CONNECTION_ADMIN ON *.* TO ', agent));

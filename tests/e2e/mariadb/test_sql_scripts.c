@@ -169,6 +169,30 @@ TEST(test_an_unknown_application_is_explained, .only_if = world_is_mysql)
     world_output_release(&o);
 }
 
+/* MySQL lets a user who may update its grant tables pass on any dynamic right. */
+static void assert_missing_right_is_named(const char *right)
+{
+    struct world_output o;
+
+    world_sql(bank,
+              "CREATE USER weak@'127.0.0.1'; GRANT ALL ON *.* TO weak@'127.0.0.1' WITH GRANT OPTION;"
+              "REVOKE SUPER, UPDATE, %s ON *.* FROM weak@'127.0.0.1'",
+              right);
+    o = world_server_script(bank, "weak", "setup", "SET @agent = 'unlucky'");
+    if (o.code != 1 || strstr(o.error, "The agent needs") == NULL || strstr(o.error, right) == NULL)
+        fail_msg("%s: %s", right, o.error);
+    world_output_release(&o);
+    assert_script("root", "setup", "SET @agent = 'unlucky'", "ready");
+    world_sql(bank, "DROP USER weak@'127.0.0.1', unlucky");
+}
+
+TEST(test_a_right_that_the_administrator_lacks_is_named)
+{
+    assert_missing_right_is_named("PROCESS");
+    if (world_is_mysql())
+        assert_missing_right_is_named("XA_RECOVER_ADMIN");
+}
+
 /* The administrator has its rights through a role, as on managed services, and lacks CONNECTION_ADMIN. */
 TEST(test_an_administrator_needs_no_super, .only_if = world_is_mysql)
 {
