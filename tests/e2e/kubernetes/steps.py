@@ -249,10 +249,17 @@ def check_no_group(count):
 
 
 def test_restore(stage):
+    """The agents are replaced first, because they could remember the decision without the backup."""
     old = uids(get("pods", AGENTS))
+    kubectl("delete", "pods", f"--selector={AGENTS}")
+
+    def agents_are_replaced() -> None:
+        assert len(uids(get("pods", AGENTS)) - old) == len(old)
+    eventually(agents_are_replaced)
+    running = uids(get("pods", AGENTS))
     stage.page.follow("Restore")
     eventually(stage.check_group)
-    assert not old & uids(get("pods", AGENTS)), "these agents could remember the decision without the backup"
+    assert uids(get("pods", AGENTS)) == running, "the restore has ended agents"
     assert key_states() == stage.keys
     kubectl("delete", "pod", stage.held)
     stage.held = None
