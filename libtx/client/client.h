@@ -40,7 +40,8 @@ struct tx_client {
     bool parallel;       /* parallel commit is allowed */
     /* A transaction has depended on whether a MariaDB branch had written, so libtx no longer presumes that. */
     atomic_bool counts_writes;
-    pthread_mutex_t mutex; /* guards `stats`, `notes`, `voters` and `memories` */
+    atomic_uint n_refusals; /* resources that have last refused a branch; it changes only under the mutex */
+    pthread_mutex_t mutex;  /* guards `stats`, `notes`, `voters` and `memories` */
     struct tx_stats stats;
     struct resource_note notes[NOTE_LIMIT];
     size_t n_notes;

@@ -129,6 +129,7 @@ struct txn_branch {
     bool wrote;         /* the branch has written; false means unknown before OP_ASK or OP_PREPARE */
     bool is_presumed;   /* only the text of its first statement has set `wrote` */
     bool is_identified; /* this commit has asked which database the agent serves (identify.h) */
+    bool is_drained;    /* the leader has answered this commit that the resource is drained */
     bool was_ended;     /* the program has ended it on its connection, so later statements may be committed */
     bool detaches;      /* once it is prepared, it does not need the driver's leave() */
     bool is_last;       /* it commits after the branches without this mark */

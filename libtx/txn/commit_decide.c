@@ -4,6 +4,7 @@
 #include "libtx/shared/util/crash_point.h"
 #include "libtx/txn/commit_internal.h"
 #include "libtx/txn/commit_order.h"
+#include "libtx/txn/identify.h"
 
 enum {
     /* The end of the commit timeout that is reserved for asking only for the decision, in case the remote
@@ -126,8 +127,10 @@ int commit_answer(struct commit *c, char *reason, struct tx_error *e)
         c->verdict = (enum verdict)reply->decided.verdict;
         c->completed = reply->decided.completed;
         c->report_at_once = reply->decided.report_at_once;
-        if (c->verdict == VERDICT_ABORT)
+        if (c->verdict == VERDICT_ABORT) {
             c->abort_cause = cause_of_decision(&reply->decided);
+            identify_note_abort(c->txn, &reply->decided);
+        }
         calls_take_joined(&c->txn->calls, reply->decided.joined_calls);
         if (reply->decided.heuristic > c->heuristic)
             c->heuristic = (enum heuristic)reply->decided.heuristic;

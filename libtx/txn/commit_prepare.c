@@ -8,6 +8,7 @@
 #include "libtx/txn/identify.h"
 #include "libtx/txn/join.h"
 #include "libtx/txn/parallel_commit.h"
+#include "libtx/txn/refusals.h"
 
 /* PHASE_IDENTIFY. It asks about one resource, and then the commit begins again. */
 
@@ -25,7 +26,7 @@ static bool commit_take_identity(struct commit *c)
     if (c->calling && !rpc_step(&c->rpc))
         return false;
     if (c->calling)
-        identify_take(&c->rpc, c->txn->client, c->identifying->resource);
+        c->identifying->is_drained = identify_take(&c->rpc, c->txn->client, c->identifying->resource);
     c->calling = false;
     c->identifying = NULL;
     return true;
@@ -181,20 +182,20 @@ static void commit_begin_vote(struct commit *c)
 {
     struct txn *t = c->txn;
     size_t writers = 0, known = 0;
-    bool needs_decision;
+    bool prepares_at_once;
 
     for (size_t i = 0; i < t->n_branches; i++) {
         writers += commit_writes(c, t->branches[i]);
         known += commit_has_written(t->branches[i]);
     }
-    needs_decision = known > 1 || t->logged || commit_remote(c) > 0;
+    prepares_at_once = (known > 1 || t->logged || commit_remote(c) > 0) && !refusals_concern(t);
     commit_announce_decision(c, writers);
     for (size_t i = 0; i < t->n_branches; i++) {
         struct txn_branch *b = t->branches[i];
 
         if (b->kind == BRANCH_DIRECT)
             commit_start(c, b,
-                         needs_decision && commit_writes(c, b) ? OP_PREPARE : commit_choose_question(t, b));
+                         prepares_at_once && commit_writes(c, b) ? OP_PREPARE : commit_choose_question(t, b));
     }
 }
 
@@ -266,6 +267,23 @@ static struct txn_branch *commit_find_wrong_database(const struct commit *c)
     return NULL;
 }
 
+/* Fails the commit if the leader would refuse a branch because of a drain. The leader never hears of a reader.
+ */
+static bool commit_refuse_drained(struct commit *c)
+{
+    for (size_t i = 0; i < c->txn->n_branches; i++) {
+        struct txn_branch *b = commit_get_branch(c, i);
+
+        if (b->is_drained && (b->state == BRANCH_WRITER || b->kind == BRANCH_REMOTE)) {
+            c->code =
+                err_set(&c->error, TX_EROLLBACK, "rolled back: " DRAIN_REFUSAL_TEXT, b->resource, b->resource);
+            c->cause = cause_blame(cause_of_code(TX_EUNREACHABLE), b->resource);
+            return true;
+        }
+    }
+    return false;
+}
+
 bool commit_step_vote(struct commit *c)
 {
     size_t writers = commit_count(c, BRANCH_DIRECT, BRANCH_WRITER);
@@ -292,6 +310,8 @@ bool commit_step_vote(struct commit *c)
         commit_enter(c, join_check_size(c) ? PHASE_OVER : PHASE_ROLLBACK); /* a service's caller decides */
     } else if (writers == 0) {
         commit_enter(c, PHASE_DECIDE);
+    } else if (commit_refuse_drained(c)) {
+        commit_enter(c, PHASE_ROLLBACK);
     } else if (commit_can_stage(c)) {
         commit_enter(c, PHASE_STAGE);
     } else {

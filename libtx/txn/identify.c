@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "libtx/shared/db/identity.h"
+#include "libtx/txn/refusals.h"
 
 enum {
     IDENTIFY_LIMIT = 64, /* resources that a client remembers */
@@ -106,16 +107,19 @@ bool identify_start(struct rpc *rpc, struct tx_client *client, struct waiter *w,
 }
 
 /* A coordinator that is too old for this question answers with TX_EPROTO. */
-void identify_take(struct rpc *rpc, struct tx_client *client, const char *resource)
+bool identify_take(struct rpc *rpc, struct tx_client *client, const char *resource)
 {
     uint64_t again_ms = IDENTIFY_AGAIN_MS + IDENTIFY_PAUSE * (clock_now_ms() - rpc->started_ms);
     const struct wire_message *reply;
     int rc = rpc_result(rpc, &reply, NULL);
     const char *identity = rc == TX_OK ? reply->identity.identity : NULL;
+    bool is_drained = rc == TX_ENOTFOUND;
 
+    refusals_note(client, resource, is_drained);
     identify_note(client, resource, identity,
                   identity != NULL || rc == TX_EPROTO ? IDENTIFY_FRESH_MS : again_ms);
     rpc_end(rpc);
+    return is_drained;
 }
 
 static void identify_ask(struct tx_client *client, const char *resource)
@@ -126,9 +130,27 @@ static void identify_ask(struct tx_client *client, const char *resource)
     if (w != NULL && identify_start(&rpc, client, w, resource)) {
         while (!rpc_step(&rpc))
             rpcs_wait(client->rpcs, w, NULL, 0, rpc_due_ms(&rpc));
-        identify_take(&rpc, client, resource);
+        (void)identify_take(&rpc, client, resource);
     }
     rpcs_waiter_give(client->rpcs, w);
+}
+
+/* Returns whether the branch is on the connection of this program or of a service that it has called. */
+static bool identify_is_direct(const struct txn_branch *b)
+{
+    const struct branch_ref *voted = calls_get_ref(b);
+
+    return (voted != NULL ? voted->kind : b->kind) == BRANCH_DIRECT;
+}
+
+void identify_note_abort(const struct txn *t, const struct wire_decided *decided)
+{
+    if (decided->cause.reason != WIRE_REASON_UNAVAILABLE || decided->resource == NULL)
+        return;
+    for (size_t i = 0; i < t->n_branches; i++) {
+        if (identify_is_direct(t->branches[i]) && strcmp(t->branches[i]->resource, decided->resource) == 0)
+            refusals_note(t->client, decided->resource, true);
+    }
 }
 
 struct txn_branch *identify_find_due(const struct txn *t)
@@ -138,17 +160,31 @@ struct txn_branch *identify_find_due(const struct txn *t)
     for (size_t i = 0; i < t->n_branches; i++) {
         struct txn_branch *b = t->branches[i];
 
-        if (b->driver->identity != NULL && !b->is_identified && !identify_is_fresh(t->client, b->resource))
+        if (b->is_identified || !identify_is_direct(b))
+            continue;
+        if (refusals_include(t->client, b->resource) ||
+            (b->driver->identity != NULL && !identify_is_fresh(t->client, b->resource)))
             return b;
     }
     return NULL;
+}
+
+bool identify_may_be_switchover(const char *here, const char *served)
+{
+    return !identity_is_pg(here) && !identity_is_pg(served);
 }
 
 static void identify_explain(struct txn_branch *b, const char *here, const char *served)
 {
     const char *name = identity_name(here), *other = identity_name(served);
 
-    if (strcmp(name, other) == 0)
+    b->detail.is_temporary = identify_may_be_switchover(here, served);
+    if (b->detail.is_temporary)
+        err_set(&b->cause, TX_EROLLBACK,
+                "%s: its connection leads to another server (%.60s) than the agent's (%.60s); try again after "
+                "a switchover, or else enlist it under its own resource's name",
+                b->resource, name, other);
+    else if (strcmp(name, other) == 0)
         err_set(&b->cause, TX_EROLLBACK,
                 "%s: its connection leads to %.60s on another server, not on the one that the agent serves "
                 "under this name; enlist it under its own resource's name",

@@ -6,6 +6,8 @@
  *
  * The driver knows which database a connection leads to. The group knows which one the resource's agent serves;
  * the client asks it once a minute. If nobody can answer, the transaction continues without this check.
+ *
+ * During a drain the leader refuses the question. So a client that has been refused asks before each commit.
  */
 #ifndef ASSENT_LIBTX_TXN_IDENTIFY_H
 #define ASSENT_LIBTX_TXN_IDENTIFY_H
@@ -19,8 +21,13 @@ struct txn_branch *identify_find_due(const struct txn *t);
 /* Asks which database the resource's agent serves. If this returns true, call identify_take() when the RPC is
  * over. */
 bool identify_start(struct rpc *rpc, struct tx_client *client, struct waiter *w, const char *resource);
-/* Caches the answer, and ends the RPC. */
-void identify_take(struct rpc *rpc, struct tx_client *client, const char *resource);
+/* Caches the answer, and ends the RPC. Returns whether the resource is drained. */
+bool identify_take(struct rpc *rpc, struct tx_client *client, const char *resource);
+/* Notes the leader's ABORT if a drain may have caused it, so that the next commit asks first. */
+void identify_note_abort(const struct txn *t, const struct wire_decided *decided);
+/* Returns whether a switchover can explain that two identities differ. A MariaDB replica has an identity of its
+ * own, and an application may reach the new primary before the agent does. */
+bool identify_may_be_switchover(const char *here, const char *served);
 /* Returns true if, by the cached answer, the branch's connection leads to another database or server than the
  * one that the resource's agent serves; then b->cause says so. The resource may have moved, so ask again before
  * relying on it. */

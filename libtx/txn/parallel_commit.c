@@ -6,14 +6,15 @@
 #include "libtx/txn/commit_internal.h"
 #include "libtx/txn/commit_order.h"
 #include "libtx/txn/identify.h"
+#include "libtx/txn/refusals.h"
 
 /* Parallel commit needs branches that are certain to be prepared, and that agents can resolve. A branch that
  * turned out to have only read would look missing to recovery. */
 bool commit_can_stage(struct commit *c)
 {
     struct txn *t = c->txn;
-    bool can =
-        t->client->parallel && c->when == TXN_DECISION_LOGGED && t->n_branches > 1 && !commit_has_order(c);
+    bool can = t->client->parallel && c->when == TXN_DECISION_LOGGED && t->n_branches > 1 &&
+               !commit_has_order(c) && !refusals_concern(t);
 
     for (size_t i = 0; can && i < t->n_branches; i++) {
         struct txn_branch *b = t->branches[i];

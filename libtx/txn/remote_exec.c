@@ -18,6 +18,7 @@
 #include "libtx/libtx_step.h"
 #include "libtx/shared/db/lock_clause.h"
 #include "libtx/shared/util/err.h"
+#include "libtx/txn/refusals.h"
 #include "libtx/txn/remote.h"
 #include "libtx/txn/remote_values.h"
 #include "libtx/txn/rows.h"
@@ -135,7 +136,7 @@ static void exec_set_epoch(struct execution *x)
     struct remote_link *l = b->link;
     uint64_t epoch = 0;
 
-    if (x->last && (b->txn->n_branches > 1 || b->txn->logged))
+    if (x->last && (b->txn->n_branches > 1 || b->txn->logged) && !refusals_concern(b->txn))
         epoch = x->request.exec.number > 1 ? l->epoch
                                            : directory_epoch(&b->txn->client->directory, b->resource, l->agent);
     x->request.exec.epoch = epoch;
@@ -565,6 +566,14 @@ static struct tx_cause exec_cause(const struct execution *x)
     return txn_fit_cause(t, cause_blame(cause, x->branch->resource));
 }
 
+/* Notes whether the resource refuses statements. A drain's refusal comes from the agent at first, and later
+ * from the leader. */
+static void exec_note_refusal(const struct execution *x)
+{
+    if (x->rc == TX_OK || x->rc == TX_ENOTFOUND || (x->rc == TX_EUNREACHABLE && x->reply != NULL))
+        refusals_note(x->branch->txn->client, x->branch->resource, x->rc != TX_OK);
+}
+
 /* Passes the rows to the caller, and returns the first error. */
 static int exec_result(struct execution *x, size_t n, struct tx_error *e)
 {
@@ -573,6 +582,7 @@ static int exec_result(struct execution *x, size_t n, struct tx_error *e)
     for (size_t i = 0; i < n; i++) {
         txn_rows **rows = x[i].statement->rows;
 
+        exec_note_refusal(&x[i]);
         if (x[i].rc == TX_OK && rows != NULL) {
             *rows = rows_take(&x[i].reply->rows, &x[i].rpc.message);
             if (*rows == NULL)

@@ -153,6 +153,11 @@ static int check_identity(struct tx_client *client, const struct snapshot_conn *
 
     if (!identify_connection_mismatch(client, p->resource, p->identity, served))
         return TX_OK;
+    if (identify_may_be_switchover(p->identity, served))
+        return err_set(e, TX_EBUSY,
+                       "%s: the connection leads to another server than the agent's (%.60s); try again after a "
+                       "switchover, or else add it under its own resource's name",
+                       p->resource, identity_name(served));
     return err_set(
         e, TX_EINVAL,
         "%s: the connection leads to another server or database than the %.60s that the agent serves "

@@ -78,6 +78,10 @@ void identify_answer(struct leader *ld, const struct reply_to *from, const char 
     bool fresh = i != NULL && ar->up && i->known_ms != 0 && i->changes == i->served->changes &&
                  ld->now - i->known_ms < IDENTITY_FRESH_MS;
 
+    if (ledger_drain_state(ld->ledger, resource) != DRAIN_NONE) {
+        leader_reply_error(ld, from, TX_ENOTFOUND, DRAIN_REFUSAL_TEXT, resource, resource);
+        return;
+    }
     if (fresh || i == NULL || i->n_waiters == IDENTITY_WAITERS_LIMIT || (!i->asking && pending_is_full(ld))) {
         identity_reply(ld, from, fresh ? i->text : "");
         return;

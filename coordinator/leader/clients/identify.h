@@ -10,7 +10,7 @@
 #include "coordinator/leader/core/state.h"
 
 /* Replies with WIRE_IDENTITY, after asking the resource's agent if necessary. The reply has no identity if no
- * agent can supply one now. */
+ * agent can supply one now. During a drain, and only then, it replies with TX_ENOTFOUND. */
 void identify_answer(struct leader *ld, const struct reply_to *from, const char *resource);
 
 #endif

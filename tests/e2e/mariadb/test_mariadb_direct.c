@@ -352,3 +352,30 @@ TEST(test_clock_of_the_application)
                                                    " WHERE ABS(TIMESTAMPDIFF(SECOND, at, NOW())) > 600"),
                      0);
 }
+
+/* In a switchover, the application may reach the new primary before the agent does. */
+TEST(test_another_server_is_refused_for_now)
+{
+    struct world_server *heir =
+        world_server_new(kit.world, "heir", &(struct world_server_options){.mariadb = true});
+    struct tx_cause cause;
+    struct tx_error e;
+    tx_snapshot *s;
+    txn *t;
+
+    world_sql(heir, "CREATE TABLE receipts (id varchar(64))");
+    mysql_close(my);
+    my = kit_connect_mariadb(world_server_port(heir));
+    t = begin_both("early");
+    assert_int_equal(txn_commit(t, TXN_COMPLETED, &e), TX_EROLLBACK);
+    assert_non_null(strstr(e.msg, "try again after a switchover"));
+    txn_cause(t, &cause, sizeof cause);
+    assert_true(cause.is_temporary);
+    txn_free(t);
+    assert_int_equal(world_prepared_count(heir), 0);
+    assert_nothing_happened("early");
+
+    assert_int_equal(tx_snapshot_new(client, &s, NULL), TX_OK);
+    assert_int_equal(tx_snapshot_add_mariadb(s, "bank_b", my, NULL), TX_EBUSY);
+    tx_snapshot_free(s);
+}
