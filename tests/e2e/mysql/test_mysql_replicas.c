@@ -6,6 +6,7 @@
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "tests/lib/banks_kit.h"
 #include "tests/lib/commit_kit.h"
@@ -243,6 +244,50 @@ TEST(test_switchover)
     replace_server(replica);
     assert_whole();
     assert_int_equal(kit_receipts(&kit, t.id), 2);
+}
+
+static void clone_source(void)
+{
+    char program[WORLD_PATH_SIZE], port[32], sql[128];
+    struct world_output o;
+
+    world_sql(source, "INSTALL PLUGIN clone SONAME 'mysql_clone.so'");
+    world_sql(
+        replica,
+        "INSTALL PLUGIN clone SONAME 'mysql_clone.so'; SET GLOBAL clone_valid_donor_list = '127.0.0.1:%u'",
+        world_server_port(source));
+    snprintf(port, sizeof port, "--port=%u", world_server_port(replica));
+    snprintf(sql, sizeof sql, "CLONE INSTANCE FROM 'root'@'127.0.0.1':%u IDENTIFIED BY ''",
+             world_server_port(source));
+    o = world_run(kit.world, WORLD_ARGS(world_server_program(replica, "mysql", program), "--no-defaults",
+                                        "--host=127.0.0.1", port, "--user=root", "-e", sql));
+    if (strstr(o.error, "3707") == NULL) /* the clone is complete, and no supervisor restarts the server */
+        fail_msg("%s", o.error);
+    world_output_release(&o);
+    world_server_kill(replica);
+    world_server_start(replica);
+}
+
+/* One branch stays prepared during the whole clone, and others come and go. */
+TEST(test_a_clone_under_load_seeds_a_replica)
+{
+    static const char sum[] = "SELECT SUM(balance) FROM accounts";
+
+    promote(replica);
+    world_process_kill(kit.agent[1]);
+    (void)transfer("client.decided");
+    setenv("KIT_ROW", "20", 1);
+    kit_load_begin(&kit, KIT_DIRECT);
+    kit_load_progress(&kit, KIT_LOAD_PROGRESS);
+    clone_source();
+    assert_true(world_prepared_count(replica) > 0);
+    follow(replica, source);
+    world_process_kill(kit.load.client);
+    world_process_start_ready(kit.agent[1], NULL);
+    assert_whole();
+    catch_up(replica, source);
+    assert_int_equal(world_prepared_count(replica), 0);
+    assert_int_equal(world_sql_number(replica, sum), world_sql_number(source, sum));
 }
 
 /* Returns the session that waits for the replica, or 0. */
