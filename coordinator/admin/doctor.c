@@ -483,6 +483,7 @@ static void check_waiting_branches(const struct leader_resource *r, cJSON *findi
 static void check_drain(const struct admin_request *rq, const struct leader_resource *r, cJSON *findings)
 {
     char remedy[64 + NAME_LIMIT], awaited[VIEW_OBSTACLE_SIZE];
+    const char *others = drains_get_others(rq->with->leader, r->name);
 
     if (r->drain == DRAIN_NONE)
         return;
@@ -492,6 +493,10 @@ static void check_drain(const struct admin_request *rq, const struct leader_reso
     else
         add_finding(findings, "error", "drain", remedy,
                     "an operator has drained it, so it refuses new branches, and no agent examines it");
+    if (others != NULL && *others != '\0')
+        add_finding(findings, "warning", "foreign transactions",
+                    "they can stop an upgrade. Let their programs finish them, and repeat the drain",
+                    "other prepared transactions on its server at the time of the drain: %s", others);
 }
 
 /* Warns of the first agent in this state and only counts the others, so that a page stays small. */

@@ -6,6 +6,7 @@
 
 #include "coordinator/admin/commands.h"
 #include "coordinator/leader/operator/drains.h"
+#include "coordinator/leader/recovery/lineage.h"
 #include "coordinator/leader/view/agents.h"
 #include "libtx/shared/db/kind.h"
 #include "libtx/shared/util/conninfo.h"
@@ -61,6 +62,13 @@ static void add_agents(cJSON *to, const struct admin_request *rq, const char *re
     }
 }
 
+static const char *commits_text(const struct leader *ld, const struct leader_resource *r)
+{
+    if (lineage_is_pending(ld, r->name))
+        return "checking";
+    return r->lacks != NULL ? "doubted" : NULL;
+}
+
 static cJSON *resource_json(const struct admin_request *rq, const struct leader_resource *r)
 {
     cJSON *o = cJSON_CreateObject();
@@ -80,6 +88,8 @@ static cJSON *resource_json(const struct admin_request *rq, const struct leader_
     admin_add_text(o, "drain", drains[r->drain]);
     admin_add_text(o, "drain_next", drains_explain(rq->with->leader, r->name, awaited) ? awaited : NULL);
     admin_add_text(o, "error", r->error);
+    admin_add_text(o, "drain_others", drains_get_others(rq->with->leader, r->name));
+    admin_add_text(o, "commits", commits_text(rq->with->leader, r));
     json_add_number(o, "in_doubt", r->in_doubt);
     json_add_number(o, "oldest_ms", r->oldest_ms);
     admin_add_recovery(o, &recovery);
@@ -370,6 +380,8 @@ static int switch_drain(struct admin_request *rq, bool is_draining, struct tx_er
 
     if (rc != TX_OK)
         return rc;
+    if (!is_draining)
+        lineage_request_check(rq->with->leader, name);
     return admin_act_begin(rq, leader_drain_resource(rq->with->leader, rq->now, rq->wall, name, is_draining,
                                                      admin_act_done, rq, e));
 }
@@ -431,24 +443,53 @@ static void test_agent(void *arg, const char *agent)
     w->rc = admin_inspect(w->request, &q, w->error);
 }
 
+/* Adds a failed check if the leader doubts the server. Only the leader knows which commits the server must
+ * have. */
+static void add_commits_check(const struct leader *ld, const char *name, cJSON *checks)
+{
+    const char *problem = lineage_problem(ld, name);
+    char text[TEXT_LIMIT + 64], remedy[NAME_LIMIT + 96];
+    cJSON *check;
+
+    if (!cJSON_IsArray(checks) || (problem == NULL && !lineage_is_pending(ld, name)))
+        return;
+    if (problem == NULL) {
+        snprintf(text, sizeof text, "the check of the server's commits has not ended");
+        snprintf(remedy, sizeof remedy, "repeat this command; if that lasts, see txadmin doctor");
+    } else {
+        snprintf(text, sizeof text, "its server %s commits: %s",
+                 lineage_is_unproven(ld, name) ? "may lack" : "lacks", problem);
+        snprintf(remedy, sizeof remedy, STANDING_BEHIND_REMEDY, name);
+    }
+    check = cJSON_CreateObject();
+    cJSON_AddStringToObject(check, "check", "commits");
+    cJSON_AddFalseToObject(check, "ok");
+    cJSON_AddStringToObject(check, "text", text);
+    cJSON_AddStringToObject(check, "remedy", remedy);
+    cJSON_AddItemToArray(checks, check);
+}
+
 static void count_failed_checks(struct admin_request *rq)
 {
+    const char *name = json_text(rq->answer, "resource");
     const cJSON *agent, *check;
     uint64_t failed = 0;
 
     cJSON_ArrayForEach(agent, json_member(rq->answer, "agents"))
     {
         const cJSON *tested = json_member(agent, "tested");
-        const cJSON *checks = json_member(tested, "checks");
+        cJSON *checks = json_member(tested, "checks");
 
         failed += cJSON_GetArraySize(checks) == 0;
+        add_commits_check(rq->with->leader, name, checks);
         cJSON_ArrayForEach(check, checks)
         {
             failed += !json_is_true(check, "ok");
         }
     }
     json_add_number(rq->answer, "failed", failed);
-    rq->is_early = failed > 0 && !leader_is_active(rq->with->leader);
+    rq->is_early =
+        (failed > 0 && !leader_is_active(rq->with->leader)) || lineage_is_pending(rq->with->leader, name);
 }
 
 static int explain_missing_agent(const struct admin_request *rq, const char *name, struct tx_error *e)
@@ -478,6 +519,7 @@ int admin_test_resource(struct admin_request *rq, struct tx_error *e)
     if (rc != TX_OK)
         return rc;
     cJSON_AddStringToObject(rq->answer, "resource", w.name);
+    lineage_request_check(rq->with->leader, w.name);
     w.agents = cJSON_AddArrayToObject(rq->answer, "agents");
     leader_each_agent(rq->with->leader, rq->now, w.name, test_agent, &w);
     if (w.rc == TX_OK && cJSON_GetArraySize(w.agents) == 0)

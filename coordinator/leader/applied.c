@@ -109,7 +109,7 @@ static void follow_up(struct leader *ld, const struct record *r, const struct le
         lineage_reset(ld, r->heuristic.resource); /* no check of its server will come */
         break;
     case RECORD_DRAIN:
-        drains_changed(ld, r->resource.name);
+        drains_changed(ld, r->resource.name, (enum drain_change)r->resource.drain);
         break;
     case RECORD_ADD_RESOURCE:
         resources_added(ld, r->resource.name);

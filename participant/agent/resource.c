@@ -9,6 +9,7 @@
 #include "libtx/shared/protocol/question.h"
 #include "libtx/shared/util/json.h"
 #include "libtx/shared/util/log.h"
+#include "libtx/shared/util/utf8.h"
 #include "participant/agent/agent.h"
 #include "participant/agent/inspect.h"
 
@@ -325,7 +326,8 @@ static bool resource_may_release(const struct resource *r)
 {
     if (r->rm == NULL || !resource_has_connections(r) || r->leaving || r->asked > 0 || agent_is_busy(r))
         return false;
-    return !r->up || agent_why_unchecked(r) != NULL || (resource_is_listed(r) && r->scan.in_doubt == 0);
+    return !r->up || agent_why_unchecked(r) != NULL ||
+           (resource_is_listed(r) && r->scan.in_doubt == 0 && !r->drain.is_naming);
 }
 
 static void resource_release(struct resource *r)
@@ -362,18 +364,51 @@ static void resource_follow_drain(struct resource *r)
         resource_reclaim(r);
 }
 
+static void resource_take_others(void *arg, const char *names, const char *error)
+{
+    struct resource_drain *d = arg;
+
+    d->is_naming = false;
+    d->has_others = true;
+    if (names != NULL)
+        utf8_format(d->others, sizeof d->others, "%s", names);
+    else
+        utf8_format(d->others, sizeof d->others, "unknown (%s)", error);
+}
+
+/* Adds the result of the scans. An empty one ends the drain, so it waits for the names of other programs'
+ * transactions. */
+static void resource_add_listed(struct resource *r, cJSON *answer)
+{
+    struct resource_drain *d = &r->drain;
+
+    if (d->state == DRAIN_BEGUN && r->scan.in_doubt == 0 && r->ops->name_prepared != NULL) {
+        if (!d->is_naming)
+            r->ops->name_prepared(r->rm, resource_take_others, d);
+        d->is_naming = true;
+        if (!d->has_others)
+            return;
+        cJSON_AddStringToObject(answer, ANSWER_OTHERS, d->others);
+    } else {
+        d->has_others = false;
+    }
+    json_add_number(answer, ANSWER_LISTED, r->scan.in_doubt);
+}
+
 cJSON *resource_drain(struct resource *r, enum drain_state state)
 {
     cJSON *o = cJSON_CreateObject();
 
-    if (r->drain.state == DRAIN_NONE)
+    if (r->drain.state == DRAIN_NONE || (r->drain.state == DRAIN_DONE && state == DRAIN_BEGUN)) {
         r->drain.scans_begun = r->scan.begun;
+        r->drain.has_others = false;
+    }
     r->drain.state = state;
     r->drain.unasked_ms = 0;
     resource_follow_drain(r);
     json_add_number(o, ANSWER_HELD, r->quota.n);
     if (resource_is_listed(r))
-        json_add_number(o, ANSWER_LISTED, r->scan.in_doubt);
+        resource_add_listed(r, o);
     cJSON_AddBoolToObject(o, ANSWER_RELEASED, !resource_has_connections(r));
     if (state == DRAIN_BEGUN || (state == DRAIN_DONE && resource_has_connections(r)))
         recovery_request_scan(r, false);

@@ -40,10 +40,13 @@ struct rm_instance;
 
 struct resource_drain {
     enum drain_state state;
-    bool is_released;     /* the drain has closed the resource, and must open it again */
-    uint64_t scans_begun; /* resource_scan.begun when the drain began */
-    uint64_t unasked_ms;  /* how long leaders have sent work without a question about the drain */
-    uint64_t work_ms;     /* when they last sent work */
+    bool is_released;            /* the drain has closed the resource, and must open it again */
+    uint64_t scans_begun;        /* resource_scan.begun when the drain began */
+    uint64_t unasked_ms;         /* how long leaders have sent work without a question about the drain */
+    uint64_t work_ms;            /* when they last sent work */
+    bool is_naming;              /* rm_ops.name_prepared() is under way */
+    bool has_others;             /* `others` is from this drain */
+    char others[TEXT_LIMIT + 1]; /* the last answer of rm_ops.name_prepared() */
 };
 
 struct resource {

@@ -77,7 +77,7 @@ static void diagnose_foreign(void *arg, const char *xids, const char *error)
     struct diagnosis *d = arg;
 
     (void)error;
-    rm_report_foreign(d->answer, xids, "purge", "XA COMMIT or XA ROLLBACK");
+    rm_report_foreign(d->answer, xids != NULL ? xids : "", "purge", "XA COMMIT or XA ROLLBACK");
     diagnose_end(d);
 }
 
@@ -131,7 +131,7 @@ static void diagnose_replicas(struct diagnosis *d, const struct rm_mariadb_reply
 /* The session that has waited longest is the first in its queue, typically an ALTER TABLE. */
 #define METADATA_WAIT_SQL                                                                    \
     "(SELECT ID" RM_METADATA_WAITERS " AND TIME >= 5 ORDER BY TIME DESC, INFO NOT RLIKE '^ " \
-                                     "*(ALTER|DROP|RENAME|TRUNCATE|CREATE|LOCK) ' LIMIT 1)," \
+    "*(ALTER|DROP|RENAME|TRUNCATE|CREATE|LOCK) ' LIMIT 1),"                                  \
     " @@global.lock_wait_timeout"
 
 static void diagnose_metadata_waits(struct diagnosis *d, const struct rm_mariadb_reply *reply)

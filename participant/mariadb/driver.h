@@ -365,6 +365,7 @@ void rm_mariadb_inspect(struct rm *rm, const char *gid, rm_json_cb done, void *a
 void rm_mariadb_diagnose(struct rm *rm, const char *prefix, rm_json_cb done, void *arg);
 /* Names the first few XA transactions that other programs have left prepared; "" if it has found none. */
 void rm_mariadb_find_foreign(struct rm *rm, rm_text_cb done, void *arg);
+void rm_mariadb_name_prepared(struct rm *rm, rm_text_cb done, void *arg);
 void rm_mariadb_waits(struct rm *rm, rm_json_cb done, void *arg);
 void rm_mariadb_check_setup(struct rm *rm, const char *gid, rm_json_cb done, void *arg);
 /* Writes what the operator should do about a connection that failed with the message `why`. */

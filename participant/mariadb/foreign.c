@@ -17,6 +17,7 @@ struct search {
     struct rm_mariadb_operation op; /* must be first, because it is cast to this struct */
     rm_text_cb done;
     void *arg;
+    bool includes_assent; /* branches of Assent count too, whatever their group */
 };
 
 static char *format_part(char *out, const char *bytes, size_t n)
@@ -31,8 +32,8 @@ static char *format_part(char *out, const char *bytes, size_t n)
     return stpcpy(out, "',");
 }
 
-/* Writes the next xid that is not Assent's, as XA COMMIT takes it. */
-static bool next_foreign(MYSQL_RES *rows, char xid[XID_TEXT_SIZE])
+/* Writes the next xid that the search is for, as XA COMMIT takes it. */
+static bool next_foreign(const struct search *s, MYSQL_RES *rows, char xid[XID_TEXT_SIZE])
 {
     struct txid id;
     unsigned branch;
@@ -45,7 +46,8 @@ static bool next_foreign(MYSQL_RES *rows, char xid[XID_TEXT_SIZE])
         const char *data = row[RECOVER_DATA];
 
         if (gtrid > XID_PART_LIMIT || bqual > XID_PART_LIMIT || gtrid + bqual != length ||
-            xa_xid_parse(strtoull(row[RECOVER_FORMAT], NULL, 10), gtrid, bqual, data, length, &id, &branch))
+            (!s->includes_assent &&
+             xa_xid_parse(strtoull(row[RECOVER_FORMAT], NULL, 10), gtrid, bqual, data, length, &id, &branch)))
             continue;
         snprintf(format_part(format_part(xid, data, gtrid), data + gtrid, bqual), 21, "%s",
                  row[RECOVER_FORMAT]);
@@ -58,7 +60,7 @@ static void search_end(struct search *s, struct rm_mariadb_conn *c, const char *
 {
     if (c != NULL)
         rm_mariadb_conn_release(c, true);
-    s->done(s->arg, xids, NULL);
+    s->done(s->arg, xids, xids == NULL ? "XA RECOVER cannot be read" : NULL);
     free(s);
 }
 
@@ -70,38 +72,42 @@ static int compare_xids(const void *a, const void *b)
 static void both_replied(struct rm_mariadb_operation *op, struct rm_mariadb_conn *c,
                          const struct rm_mariadb_reply *reply)
 {
+    struct search *s = (struct search *)op;
     char(*earlier)[XID_TEXT_SIZE], xid[XID_TEXT_SIZE], text[FOREIGN_NAMED * (XID_TEXT_SIZE + 5) + 32] = "";
     size_t n_earlier = 0, n = 0, at = 0;
 
     if (!rm_mariadb_all_done(reply, 3) || reply->results[0].rows == NULL) {
-        search_end((struct search *)op, c, "");
+        search_end(s, c, NULL);
         return;
     }
     earlier = memory_require(mysql_num_rows(reply->results[0].rows) + 1, sizeof *earlier, "an inquiry");
-    while (next_foreign(reply->results[0].rows, earlier[n_earlier]))
+    while (next_foreign(s, reply->results[0].rows, earlier[n_earlier]))
         n_earlier++;
     qsort(earlier, n_earlier, sizeof *earlier, compare_xids);
-    while (next_foreign(reply->results[2].rows, xid)) {
+    while (next_foreign(s, reply->results[2].rows, xid)) {
         if (bsearch(xid, earlier, n_earlier, sizeof *earlier, compare_xids) != NULL && n++ < FOREIGN_NAMED)
             at += (size_t)snprintf(text + at, sizeof text - at, "%s%s", at > 0 ? " and " : "", xid);
     }
     if (n > FOREIGN_NAMED)
         snprintf(text + at, sizeof text - at, " and %zu more", n - FOREIGN_NAMED);
     free(earlier);
-    search_end((struct search *)op, c, text);
+    search_end(s, c, text);
 }
 
 /* Waits for the second only if there is a candidate. */
 static void first_replied(struct rm_mariadb_operation *op, struct rm_mariadb_conn *c,
                           const struct rm_mariadb_reply *reply)
 {
+    struct search *s = (struct search *)op;
     char xid[XID_TEXT_SIZE];
 
     op->replied = both_replied;
-    if (rm_mariadb_all_done(reply, 1) && next_foreign(reply->results[0].rows, xid))
+    if (!rm_mariadb_all_done(reply, 1))
+        search_end(s, c, NULL);
+    else if (next_foreign(s, reply->results[0].rows, xid))
         rm_mariadb_send(c, (const char *const[]){"XA RECOVER", "DO SLEEP(1)", "XA RECOVER"}, 3, false);
     else
-        search_end((struct search *)op, c, "");
+        search_end(s, c, "");
 }
 
 static void search_start(struct rm_mariadb_operation *op, struct rm_mariadb_conn *c)
@@ -114,14 +120,24 @@ static void search_dropped(struct rm_operation *op, int code, const char *text)
 {
     (void)code;
     (void)text;
-    search_end((struct search *)op, NULL, "");
+    search_end((struct search *)op, NULL, NULL);
+}
+
+static void search_submit(struct rm *rm, bool includes_assent, rm_text_cb done, void *arg)
+{
+    struct search *s = memory_require(1, sizeof *s, "an inquiry");
+
+    *s = (struct search){{.start = search_start, .replied = first_replied}, done, arg, includes_assent};
+    s->op.base = (struct rm_operation){.first = true, .dropped = search_dropped};
+    rm_pool_submit(&rm_mariadb_of(rm)->pool, &s->op.base);
 }
 
 void rm_mariadb_find_foreign(struct rm *rm, rm_text_cb done, void *arg)
 {
-    struct search *s = memory_require(1, sizeof *s, "an inquiry");
+    search_submit(rm, false, done, arg);
+}
 
-    *s = (struct search){{.start = search_start, .replied = first_replied}, done, arg};
-    s->op.base = (struct rm_operation){.first = true, .dropped = search_dropped};
-    rm_pool_submit(&rm_mariadb_of(rm)->pool, &s->op.base);
+void rm_mariadb_name_prepared(struct rm *rm, rm_text_cb done, void *arg)
+{
+    search_submit(rm, true, done, arg);
 }

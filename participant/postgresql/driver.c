@@ -140,6 +140,7 @@ const struct rm_ops rm_postgresql_ops = {
     .check_setup = rm_pg_check_setup,
     .try_login = rm_pool_try_login,
     .identify = rm_pg_identify,
+    .name_prepared = rm_pg_name_prepared,
     .waits = rm_pg_waits,
     .moment = rm_pg_moment,
     .lineage = rm_pg_check_lineage,

@@ -483,6 +483,7 @@ void rm_pg_check_setup(struct rm *rm, const char *gid, rm_json_cb done, void *ar
 /* Writes what the operator should do about a connection that failed with the message `why`. */
 void rm_pg_connect_remedy(struct rm *rm, const char *why, char out[TEXT_LIMIT + 1]);
 enum rm_refusal rm_pg_classify_refusal(const char *why);
+void rm_pg_name_prepared(struct rm *rm, rm_text_cb done, void *arg);
 void rm_pg_identify(struct rm *rm, rm_text_cb done, void *arg);
 void rm_pg_moment(struct rm *rm, rm_text_cb done, void *arg);
 void rm_pg_check_lineage(struct rm *rm, const struct rm_lineage *question, rm_lineage_cb done, void *arg);

@@ -366,6 +366,28 @@ void rm_pg_diagnose(struct rm *rm, const char *prefix, rm_json_cb done, void *ar
     inspect_submit(pg_rm_of(rm), INSPECT_RESOURCE, prefix, done, arg);
 }
 
+static bool pg_prepared_answer(const struct pg_conn *c, const struct pg_reply *reply, rm_text_cb done,
+                               void *arg)
+{
+    const PGresult *r = rm_pg_result(reply, reply->n - 1);
+
+    (void)c;
+    if (PQresultStatus(r) != PGRES_TUPLES_OK)
+        return false;
+    done(arg, rm_pg_text(r, 0), NULL);
+    return true;
+}
+
+void rm_pg_name_prepared(struct rm *rm, rm_text_cb done, void *arg)
+{
+    static const struct pg_question question = {
+        .sql = PG_OWN_NAMES "SELECT " PG_OLDEST_OF("pg_prepared_xacts WHERE gid NOT LIKE 'assent-%'"
+                                                   " OR prepared < clock_timestamp() - interval '1 second'"),
+        .answer = pg_prepared_answer};
+
+    rm_pg_ask(rm, &question, done, arg);
+}
+
 /* The database's identity, its use of max_prepared_transactions, and its current xid */
 
 static bool pg_identify_answer(const struct pg_conn *c, const struct pg_reply *reply, rm_text_cb done,

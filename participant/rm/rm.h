@@ -286,6 +286,9 @@ struct rm_ops {
     /* Checks whether the server has the commits that were finished in this resource. It writes nothing. NULL:
      * this kind cannot find out. */
     void (*lineage)(struct rm *rm, const struct rm_lineage *question, rm_lineage_cb done, void *arg);
+    /* Names the first few transactions that any program has prepared in the whole server; "": none. It may omit
+     * those that end within a second. NULL: no other program prepares transactions in this kind. */
+    void (*name_prepared)(struct rm *rm, rm_text_cb done, void *arg);
     /* Says which sessions wait for whose locks; see report.h. NULL: this kind cannot find out. */
     void (*waits)(struct rm *rm, rm_json_cb done, void *arg);
     /* Answers "USED LIMIT": how many transactions the whole server has prepared, and how many it allows. NULL:

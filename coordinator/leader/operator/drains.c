@@ -14,6 +14,7 @@ enum {
     DRAIN_BUSY_MS = 100, /* pause between two rounds while the operator waits */
     DRAIN_IDLE_MS = 500, /* the same afterwards; with DRAIN_ANSWER_MS it is well below DRAIN_LEASE_MS */
     DRAIN_ANSWER_MS = 1000,
+    DRAIN_RESCAN_MS = 5000, /* how long a repeated drain waits for an agent to reach the server */
 };
 
 /* The answers of a resource's live agents to one question each. */
@@ -21,20 +22,24 @@ struct drain_round {
     enum drain_state state;
     unsigned n_asked, n_answered, n_old, n_listing, n_released;
     uint64_t held, listed;
+    char others[TEXT_LIMIT + 1]; /* ANSWER_OTHERS of any agent */
 };
 
 struct served_drain {
     struct leader *leader;
     struct served_resource *served;
     struct drain_round present, last;
-    unsigned n_awaited; /* questions of the present round that have not ended */
-    bool is_outdated;   /* the state has changed during the present round */
+    struct drain_round empty; /* the last round that saw no branch; all zeros: none */
+    uint64_t rescan_until_ms; /* when a repeated drain gives up on a server that is down; 0: none is scanning */
+    unsigned n_awaited;       /* questions of the present round that have not ended */
+    bool is_outdated;         /* the state has changed during the present round */
     uint64_t due_ms;
 };
 
+/* Returns the state for the agents. */
 static enum drain_state state_of(const struct served_drain *d)
 {
-    return ledger_drain_state(d->leader->ledger, d->served->name);
+    return d->rescan_until_ms != 0 ? DRAIN_BEGUN : ledger_drain_state(d->leader->ledger, d->served->name);
 }
 
 /* Returns whether the branch's client has just been refused, and rolls it back itself. Such branches must not
@@ -83,6 +88,16 @@ static void propose(struct served_drain *d, enum drain_change change)
     (void)leader_log(d->leader, &r);
 }
 
+static void rescan_judge(struct served_drain *d, const struct drain_round *r)
+{
+    const struct agent_resource *ar = resources_first_agent_of(d->leader, d->served);
+
+    if (r->held + r->listed > 0 || count_transactions(d->leader, d->served->name) > 0)
+        propose(d, DRAIN_CHANGE_REOPEN);
+    else if (is_empty(r) || (d->leader->now >= d->rescan_until_ms && (ar == NULL || !ar->is_reachable)))
+        d->rescan_until_ms = 0;
+}
+
 static void round_end(struct served_drain *d)
 {
     struct leader *ld = d->leader;
@@ -92,6 +107,12 @@ static void round_end(struct served_drain *d)
         return;
     d->last = *r;
     d->due_ms = ld->now + (is_released(r) ? DRAIN_IDLE_MS : DRAIN_BUSY_MS);
+    if (r->state == DRAIN_BEGUN && is_empty(r))
+        d->empty = *r;
+    if (d->rescan_until_ms != 0) {
+        rescan_judge(d, r);
+        return;
+    }
     /* Finish only after all agents have had time to connect to a new leader, because any of them may hold a
      * branch. */
     if (r->state == DRAIN_BEGUN && is_empty(r) && !transient_is_new(ld, ld->now) &&
@@ -113,6 +134,8 @@ static void round_take_answer(void *arg, const char *json)
     r->n_released += json_is_true(answer, ANSWER_RELEASED);
     r->held += MIN(json_number(json_member(answer, ANSWER_HELD), 0), UINT32_MAX);
     r->listed = MAX(r->listed, MIN(json_number(json_member(answer, ANSWER_LISTED), 0), UINT32_MAX));
+    if (*json_text(answer, ANSWER_OTHERS) != '\0')
+        utf8_format(r->others, sizeof r->others, "%s", json_text(answer, ANSWER_OTHERS));
     cJSON_Delete(answer);
     if (--d->n_awaited == 0)
         round_end(d);
@@ -158,10 +181,17 @@ static struct served_drain *drain_get(struct leader *ld, struct served_resource 
     return s->drain;
 }
 
-void drains_changed(struct leader *ld, const char *resource)
+void drains_changed(struct leader *ld, const char *resource, enum drain_change change)
 {
     struct served_drain *d = drain_get(ld, resources_get(ld, resource));
+    bool is_done = ledger_drain_state(ld->ledger, resource) == DRAIN_DONE;
 
+    if (!is_done) {
+        d->rescan_until_ms = 0;
+    } else if (change == DRAIN_CHANGE_BEGIN && d->rescan_until_ms == 0) {
+        d->rescan_until_ms = ld->now + DRAIN_RESCAN_MS;
+        d->empty = (struct drain_round){0};
+    }
     d->last = (struct drain_round){.state = DRAIN_BEGUN};
     d->is_outdated = true;
     d->due_ms = 0;
@@ -206,8 +236,19 @@ bool drains_explain(const struct leader *ld, const char *resource, char out[VIEW
             (unsigned long long)n, resource);
     else
         utf8_format(out, VIEW_OBSTACLE_SIZE, "waits for the agents of %s to %s", resource,
-                    state == DRAIN_DONE ? "close their connections" : "look for branches");
+                    s != NULL && s->drain != NULL && state_of(s->drain) == DRAIN_DONE
+                        ? "close their connections"
+                        : "look for branches");
     return true;
+}
+
+const char *drains_get_others(const struct leader *ld, const char *resource)
+{
+    const struct served_resource *s = resources_find(ld, resource);
+
+    if (s == NULL || s->drain == NULL || state_of(s->drain) != DRAIN_DONE || !is_empty(&s->drain->empty))
+        return NULL;
+    return s->drain->empty.others;
 }
 
 const struct leader_part drains_part = {

@@ -54,6 +54,8 @@ struct lineage {
     uint64_t begun, passed; /* the last check that began, and the last one that passed */
     uint64_t for_ends;      /* the check that end records wait for */
     uint64_t for_branches;  /* the check that branches without a record wait for */
+    uint64_t for_operator;  /* the check that an operator waits for */
+    uint64_t requested_ms;  /* when an operator last requested one */
     uint64_t ended_ms;      /* when the last check ended */
     /* Commits that wait for a check are numbered too (leader_txn.unchecked). */
     uint64_t first_later;                   /* the first one after the last check began */
@@ -372,7 +374,8 @@ static bool check_is_due(const struct lineage *g)
 
     if (g->has_failed && idle_ms < LINEAGE_RETRY_MS)
         return false;
-    if (g->for_ends != 0 || g->for_branches > (has_problem ? g->begun : g->passed))
+    if (g->for_ends != 0 || g->for_operator > g->begun ||
+        g->for_branches > (has_problem ? g->begun : g->passed))
         return true;
     if (*position_of(g).text != '\0' && !is_unchanged(g) &&
         (!has_problem || g->asked_changes != g->served->changes))
@@ -500,6 +503,30 @@ static const char *stored_problem(const struct leader *ld, const char *resource)
     if (*logged != '\0')
         return logged;
     return g != NULL && g->problem[0] != '\0' ? g->problem : NULL;
+}
+
+void lineage_request_check(struct leader *ld, const char *resource)
+{
+    struct served_resource *s = resources_find(ld, resource);
+    struct lineage *g = s != NULL ? lineage_get(ld, s) : NULL;
+
+    if (g == NULL || *position_of(g).text == '\0')
+        return;
+    if (ld->now - g->requested_ms >= LINEAGE_PACE_MS)
+        g->for_operator = g->begun + 1;
+    g->requested_ms = ld->now;
+    check_begin_if_due(g);
+}
+
+bool lineage_is_pending(const struct leader *ld, const char *resource)
+{
+    const struct lineage *g = lineage_find(ld, resource);
+    const struct agent_resource *ar = g != NULL ? next_agent(g) : NULL;
+
+    if (ar == NULL || !ar->up || *position_of(g).problem != '\0')
+        return false;
+    return g->begun - g->is_busy < g->for_operator ||
+           (ar->server.standing == STANDING_BEHIND && g->problem[0] == '\0');
 }
 
 bool lineage_is_unproven(const struct leader *ld, const char *resource)

@@ -32,6 +32,12 @@ uint64_t lineage_note_forgotten(struct leader *ld, const struct wire_report *r);
  * made the check may roll the branch back (FOR_CHECKED). */
 bool lineage_has_passed(const struct leader *ld, const char *resource, uint64_t check);
 
+/* Requests a new check for an operator. Requests in quick succession share one, because txadmin repeats its
+ * question until the check has ended. */
+void lineage_request_check(struct leader *ld, const char *resource);
+/* Returns whether lineage_problem() may be outdated, because that check or the one of a refused server has not
+ * ended. */
+bool lineage_is_pending(const struct leader *ld, const char *resource);
 /* Returns why the resource's server is not trusted to have all commits, or NULL. */
 const char *lineage_problem(const struct leader *ld, const char *resource);
 /* Returns whether the problem is only that another database answers, which may have all the data. */

@@ -13,6 +13,7 @@
 #include "coordinator/txadmin/table.h"
 #include "libtx/shared/db/kind.h"
 #include "libtx/shared/protocol/protocol.h"
+#include "libtx/shared/protocol/standing.h"
 #include "libtx/shared/util/clock.h"
 #include "libtx/shared/util/conninfo.h"
 #include "libtx/shared/util/json.h"
@@ -298,11 +299,13 @@ static enum exit_status run_resource_abandon(const struct arguments *a)
 /* txadmin resource drain and resume */
 
 struct drain_action {
-    const char *command, *done;
+    const char *command;
     unsigned timeout_ms;
     /* Returns what the resource still waits for, or NULL. */
     const char *(*awaited)(const cJSON *r);
     const char *late; /* follows what it waits for after the timeout */
+    /* Prints the result from the resource's final state `r`. Frees the command's answer. */
+    enum exit_status (*report)(const struct arguments *a, const cJSON *r, cJSON *answer);
 };
 
 static const char drain_is_over[] = "is not draining any more, because somebody has resumed or removed it";
@@ -314,10 +317,14 @@ static const char *awaited_by_drain(const cJSON *r)
 
 static const char *awaited_by_resume(const cJSON *r)
 {
-    return json_is_true(r, "up") ? NULL : "waits for an agent to reach it";
+    if (!json_is_true(r, "up"))
+        return "waits for an agent to reach it";
+    return strcmp(json_text(r, "commits"), "checking") == 0 ? "waits for the check of its server" : NULL;
 }
 
-static enum exit_status await_resource(const struct arguments *a, const struct drain_action *action)
+/* After EXIT_DONE, *out is the resource's state, which the caller frees. */
+static enum exit_status await_resource(const struct arguments *a, const struct drain_action *action,
+                                       cJSON **out)
 {
     uint64_t deadline_ms = clock_now_ms() + (a->timeout_given ? a->timeout_ms : action->timeout_ms);
     struct tx_error e, shown = {0};
@@ -327,11 +334,12 @@ static enum exit_status await_resource(const struct arguments *a, const struct d
         enum exit_status status = fetch_resource(a, &r);
         const char *awaited = status == EXIT_DONE ? action->awaited(r) : NULL;
 
-        if (awaited != NULL)
-            err_set(&e, TX_EREFUSED, "%s %s", a->operands[1], awaited);
-        cJSON_Delete(r);
-        if (awaited == NULL)
+        if (awaited == NULL) {
+            *out = r;
             return status;
+        }
+        err_set(&e, TX_EREFUSED, "%s %s", a->operands[1], awaited);
+        cJSON_Delete(r);
         if (awaited == drain_is_over)
             return request_report_error(a, EXIT_REFUSED, &e);
         if (clock_now_ms() >= deadline_ms)
@@ -349,36 +357,74 @@ static enum exit_status await_resource(const struct arguments *a, const struct d
 
 static enum exit_status run_drain_action(const struct arguments *a, const struct drain_action *action)
 {
-    char text[NAME_LIMIT + 256];
-    cJSON *answer;
+    cJSON *answer, *r = NULL;
     enum exit_status status = request_ask(a, resource_question(action->command, a), &answer);
 
     if (status != EXIT_DONE)
         return status;
-    status = await_resource(a, action);
-    if (status != EXIT_DONE) {
+    status = await_resource(a, action, &r);
+    if (status == EXIT_DONE)
+        status = action->report(a, r, answer);
+    else
         cJSON_Delete(answer);
-        return status;
+    cJSON_Delete(r);
+    return status;
+}
+
+static enum exit_status report_drain(const struct arguments *a, const cJSON *r, cJSON *answer)
+{
+    bool is_unscanned = cJSON_IsNull(json_member(r, "drain_others"));
+    const char *others = json_text(r, "drain_others");
+    char text[TEXT_LIMIT + 256];
+
+    if (is_unscanned) {
+        cJSON_AddStringToObject(answer, "note",
+                                "No agent could look at its server now, so a branch may be prepared there. "
+                                "Repeat this command while the server and an agent run.");
+    } else if (*others != '\0') {
+        snprintf(text, sizeof text,
+                 "Other prepared transactions on its server: %s. They can stop an upgrade. Let their programs "
+                 "finish them, and repeat this command.",
+                 others);
+        cJSON_AddStringToObject(answer, "note", text);
     }
-    snprintf(text, sizeof text, "Resource %s is %s.", a->operands[1], action->done);
+    snprintf(text, sizeof text,
+             "Resource %s is drained%s. Disconnect the applications too. To end the drain, run txadmin "
+             "resource resume.",
+             a->operands[1], is_unscanned ? "" : ": the agents found no branch left, and have disconnected");
     return request_print_act(a, answer, text);
+}
+
+static enum exit_status report_resume(const struct arguments *a, const cJSON *r, cJSON *answer)
+{
+    bool is_doubted = strcmp(json_text(r, "commits"), "doubted") == 0;
+    char text[TEXT_LIMIT + 256];
+    enum exit_status status;
+
+    if (is_doubted) {
+        snprintf(text, sizeof text, "Its server was replaced or lacks commits: " STANDING_BEHIND_REMEDY ".",
+                 a->operands[1]);
+        cJSON_AddStringToObject(answer, "note", text);
+    }
+    snprintf(text, sizeof text, "Resource %s is %s.", a->operands[1],
+             is_doubted ? "no longer drained, but it needs an operator" : "in service again");
+    status = request_print_act(a, answer, text);
+    return status == EXIT_DONE && is_doubted ? EXIT_FINDINGS : status;
 }
 
 static enum exit_status run_resource_drain(const struct arguments *a)
 {
     static const struct drain_action drain = {
-        "drain_resource",
-        "drained: the agents found no branch left, and have disconnected. Disconnect the applications too. "
-        "To end the drain, run txadmin resource resume",
-        DRAIN_WAIT_MS, awaited_by_drain, "Repeat this command to wait longer, or run txadmin resource resume"};
+        "drain_resource", DRAIN_WAIT_MS, awaited_by_drain,
+        "Repeat this command to wait longer, or run txadmin resource resume", report_drain};
 
     return run_drain_action(a, &drain);
 }
 
 static enum exit_status run_resource_resume(const struct arguments *a)
 {
-    const struct drain_action resume = {"resume_resource", "in service again", a->timeout_ms, awaited_by_resume,
-                                        "Its drain has ended; see txadmin doctor"};
+    const struct drain_action resume = {"resume_resource", a->timeout_ms, awaited_by_resume,
+                                        "Its drain has ended; see txadmin doctor", report_resume};
 
     return run_drain_action(a, &resume);
 }

@@ -72,6 +72,7 @@ enum { DRAIN_LEASE_MS = 5000 };
 #define ANSWER_HELD "held" /* how many unfinished branches the agent has */
 #define ANSWER_LISTED \
     "listed" /* how many branches a scan has seen prepared during the drain; absent if none ran */
+#define ANSWER_OTHERS "others"     /* from rm_ops.name_prepared(), once the scan has seen no branch */
 #define ANSWER_RELEASED "released" /* true: the agent has no connection to the resource */
 
 /* The answer to LINEAGE. It borrows its strings. */

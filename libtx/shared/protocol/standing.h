@@ -33,6 +33,8 @@ bool standing_may_finish(enum standing standing);
 const char *standing_refusal(enum standing standing);
 const char *standing_name(enum standing standing);
 
+/* What an operator does about a server that may lack commits. It is a format that takes the resource's name. */
+#define STANDING_BEHIND_REMEDY "txadmin doctor says what to check before you run txadmin resource accept %s"
 /* What an operator does about STANDING_OTHER. */
 #define STANDING_OTHER_REMEDY                                                                               \
     "correct the resource's settings in that agent. If its server is the right one, stop the other server " \

@@ -1,6 +1,7 @@
 /* test_way_out: an operator drains resources of every kind, and gives up the branches in lost ones. */
 #include <pthread.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "libtx/libtx_call.h"
@@ -96,7 +97,6 @@ static int write_joined(txn *t, const struct attempt *a, struct tx_error *e)
     pthread_t thread;
     tx_call *call;
     txn *joined;
-    void *voted;
     int rc;
 
     assert_int_equal(txn_call(t, "client", &call, NULL), TX_OK);
@@ -104,8 +104,7 @@ static int write_joined(txn *t, const struct attempt *a, struct tx_error *e)
     own.mariadb = kit_connect_mariadb(world_server_port(kit.bank[1])); /* the vote ends this connection */
     write_direct(joined, &own);
     assert_int_equal(pthread_create(&thread, NULL, vote, joined), 0);
-    assert_int_equal(pthread_join(thread, &voted), 0);
-    assert_non_null(voted);
+    assert_int_equal(pthread_join(thread, NULL), 0);
     rc = txn_accept(call, txn_vote_text(joined), e);
     txn_free(joined);
     mysql_close(own.mariadb);
@@ -205,7 +204,8 @@ TEST(test_a_drain_lasts_until_it_is_resumed)
     restart(kit.coordinator, NULL);
     for (enum resource r = 0; r < RESOURCES; r++) {
         restart(agent_of(r), NULL);
-        ASSERT_ADMIN(0, "is drained", "resource", "drain", names[r]);
+        ASSERT_ADMIN(0, r == POSTGRESQL ? "No agent could look" : "found no branch", "resource", "drain",
+                     names[r]);
     }
     ASSERT_ADMIN(3, "an operator has drained it", "doctor");
     world_server_start(kit.bank[0]);
@@ -221,6 +221,127 @@ TEST(test_a_drain_lasts_until_it_is_resumed)
     }
     ASSERT_ADMIN(0, "4 served and up\n", "status");
     tx_client_close(client);
+}
+
+static void assert_drain_names(enum resource r, const char *prepare, const char *rollback)
+{
+    struct world_output o;
+
+    world_sql(kit.bank[r], "%s", prepare);
+    ASSERT_ADMIN(0, "stranger", "resource", "drain", names[r]);
+    ASSERT_ADMIN(3, "stranger", "doctor");
+    world_sql(kit.bank[r], "%s", rollback);
+    o = world_admin(kit.world, WORLD_ARGS("resource", "drain", names[r]));
+    assert_non_null(strstr(o.text, "found no branch"));
+    assert_null(strstr(o.text, "Other prepared"));
+    world_output_release(&o);
+    ASSERT_ADMIN(0, "in service again", "resource", "resume", names[r]);
+}
+
+TEST(test_a_drain_names_the_transactions_of_other_managers)
+{
+    assert_drain_names(POSTGRESQL, "BEGIN; " WRITE "; PREPARE TRANSACTION 'stranger'",
+                       "ROLLBACK PREPARED 'stranger'");
+    assert_drain_names(MARIADB, "XA START 'stranger'; " WRITE "; XA END 'stranger'; XA PREPARE 'stranger'",
+                       "XA ROLLBACK 'stranger'");
+}
+
+TEST(test_a_second_drain_finishes_a_late_branch)
+{
+    tx_client *client = kit_default_client(&kit);
+    txn *t = kit_begin(client);
+
+    ASSERT_ADMIN(0, "found no branch", "resource", "drain", "bank_a");
+    world_sql(kit.bank[0], "SET ROLE app; BEGIN; " WRITE "; PREPARE TRANSACTION 'assent-%s-1'", txn_id(t));
+    txn_free(t);
+    tx_client_close(client);
+    ASSERT_ADMIN(0, "found no branch", "resource", "drain", "bank_a");
+    assert_int_equal(world_prepared_count(kit.bank[0]), 0);
+    ASSERT_ADMIN(0, "in service again", "resource", "resume", "bank_a");
+}
+
+/* How a transaction that writes to MariaDB uses another resource. */
+enum partner { OWN_WRITER, OWN_READER, CALLED_WRITER, LAST_STATEMENTS, JOB_AT_COMMIT };
+
+/* `a` has the connections, and the client of the called service. */
+static int commit_with(tx_client *client, enum partner partner, const struct attempt *a)
+{
+    static const struct txn_value job[] = {{TXN_TEXT, "mail", 0}, {TXN_TEXT, "job", 0}};
+    static const struct txn_typed_statement push = {"jobs", "LPUSH", 2, job, NULL};
+    static const struct txn_statement both[] = {{"bank_b", WRITE, 0, NULL, NULL},
+                                                {"bank_a", WRITE, 0, NULL, NULL}};
+    txn *t = kit_begin(client);
+    struct tx_cause cause;
+    int rc = TX_OK;
+
+    if (partner == LAST_STATEMENTS)
+        rc = txn_exec_all(t, both, 2, 1, NULL);
+    else
+        write_direct(t, &(struct attempt){.resource = MARIADB, .mariadb = a->mariadb});
+    if (partner == OWN_WRITER) {
+        write_direct(t, a);
+    } else if (partner == OWN_READER) {
+        kit_enlist(t, "bank_a", a->pg);
+        rc = write_to(t, REDIS, NULL);
+    } else if (partner == CALLED_WRITER) {
+        rc = write_joined(t, a, NULL);
+    } else if (partner == JOB_AT_COMMIT) {
+        rc = txn_exec_at_commit(t, &push, 1, NULL);
+    }
+    if (rc == TX_OK)
+        rc = txn_commit(t, TXN_COMPLETED, NULL);
+    txn_cause(t, &cause, sizeof cause);
+    assert_true(rc == TX_OK || partner == CALLED_WRITER || cause.is_temporary);
+    txn_free(t);
+    return rc;
+}
+
+static long long count_prepares(void)
+{
+    MYSQL *my = kit_connect_mariadb(world_server_port(kit.bank[1]));
+    MYSQL_RES *rows;
+    long long n;
+
+    assert_int_equal(mysql_query(my, "SHOW GLOBAL STATUS LIKE 'Com_xa_prepare'"), 0);
+    rows = mysql_store_result(my);
+    n = strtoll(mysql_fetch_row(rows)[1], NULL, 10);
+    mysql_free_result(rows);
+    mysql_close(my);
+    return n;
+}
+
+static void assert_retries_prepare_nothing(enum partner partner, const char *drained)
+{
+    tx_client *client = kit_default_client(&kit);
+    const struct attempt a = {.client = kit_default_client(&kit),
+                              .resource = POSTGRESQL,
+                              .pg = kit_connect(&kit, 0),
+                              .mariadb = kit_connect_mariadb(world_server_port(kit.bank[1]))};
+    long long before;
+
+    assert_int_equal(commit_with(client, partner, &a), TX_OK);
+    ASSERT_ADMIN(0, "is drained", "resource", "drain", drained);
+    assert_int_not_equal(commit_with(client, partner, &a), TX_OK);
+    before = count_prepares();
+    for (int i = 0; i < 3; i++)
+        assert_int_not_equal(commit_with(client, partner, &a), TX_OK);
+    assert_int_equal(count_prepares(), before);
+    if (partner == OWN_WRITER)
+        assert_int_equal(commit_with(client, OWN_READER, &a), TX_OK);
+    ASSERT_ADMIN(0, "in service again", "resource", "resume", drained);
+    assert_int_equal(commit_with(client, partner, &a), TX_OK);
+    PQfinish(a.pg);
+    mysql_close(a.mariadb);
+    tx_client_close(a.client);
+    tx_client_close(client);
+}
+
+TEST(test_a_client_that_knows_of_a_drain_prepares_nothing)
+{
+    assert_retries_prepare_nothing(OWN_WRITER, "bank_a");
+    assert_retries_prepare_nothing(CALLED_WRITER, "bank_a");
+    assert_retries_prepare_nothing(LAST_STATEMENTS, "bank_a");
+    assert_retries_prepare_nothing(JOB_AT_COMMIT, "jobs");
 }
 
 /* Lost resources */

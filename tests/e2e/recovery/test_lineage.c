@@ -98,6 +98,7 @@ static void assert_held(const char *why)
 static void accept_server(void)
 {
     kit_await_admin(&kit, WORLD_ARGS("resource", "accept", "bank_b", "--yes"), 0, "accepted");
+    kit_await_admin(&kit, WORLD_ARGS("resource", "test", "bank_b"), 0, "");
     kit_await_admin(&kit, WORLD_ARGS("doctor"), 0, "");
     transfer(NULL);
     assert_whole();
@@ -365,6 +366,7 @@ TEST(test_a_dump_is_restored_mariadb, .set_up = set_up_mariadb)
     commit_and_forget();
     world_sql(kit.bank[1], "RENAME TABLE assent.receipt TO dropped, saved TO assent.receipt");
     world_sql(kit.bank[1], "DELETE FROM receipts");
+    kit_assert_admin(&kit, WORLD_ARGS("resource", "test", "bank_b"), 3, LACKS);
     kit_await_admin(&kit, WORLD_ARGS("doctor"), 3, LACKS);
     world_sql(kit.bank[1], "INSERT INTO receipts VALUES ('%s')", id);
     accept_server();
@@ -378,8 +380,11 @@ TEST(test_a_new_cluster_is_not_said_to_lack_commits)
 
     commit_and_forget();
     run_tools("pg_dump -Fc -f dump bank");
+    kit_assert_admin(&kit, WORLD_ARGS("resource", "drain", "bank_b"), 0, "is drained");
     replace_server(heir);
     run_tools("pg_restore --clean --if-exists -d bank dump");
+    kit_assert_admin(&kit, WORLD_ARGS("resource", "resume", "bank_b"), 3, "txadmin resource accept bank_b");
+    kit_assert_admin(&kit, WORLD_ARGS("resource", "test", "bank_b"), 3, UNPROVEN);
     kit_await_admin(&kit, WORLD_ARGS("doctor"), 3, "nothing is missing: run txadmin resource accept bank_b");
     kit_assert_admin(&kit, WORLD_ARGS("resources"), 0, UNPROVEN);
     o = world_admin(kit.world, WORLD_ARGS("doctor"));
