@@ -570,7 +570,8 @@ static void report_other_database(const struct leader_resource *r, cJSON *findin
         remedy, sizeof remedy,
         "after pg_upgrade, a rename or a move of all its data, nothing is missing: run txadmin resource accept "
         "%s. "
-        "If it comes from an older dump, redo the later changes by hand first. If the wrong database answers, "
+        "After a failover or a restore, first run txadmin resolve --all, and redo what is still missing. "
+        "If the wrong database answers, "
         "correct the resource's settings",
         r->name);
     add_finding(findings, "error", "server", remedy,

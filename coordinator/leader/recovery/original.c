@@ -106,7 +106,8 @@ static void original_tick(struct leader *ld)
         const struct original_watch *w = original_get_watch(ld, s->name);
 
         needs_timelines = needs_timelines || w->needs_timelines;
-        latest = w->timeline > latest ? w->timeline : latest;
+        if (w->timeline > latest && !pg_timeline_is_derived(w->timeline))
+            latest = w->timeline;
     }
     for (struct served_resource *s = ld->served; s != NULL; s = s->hh.next) {
         const struct agent_question scan = {
