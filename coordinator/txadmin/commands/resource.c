@@ -395,11 +395,11 @@ static enum exit_status report_drain(const struct arguments *a, const cJSON *r, 
     return request_print_act(a, answer, text);
 }
 
+/* Succeeds even if the server is doubted, so that a script can go on to accept it. */
 static enum exit_status report_resume(const struct arguments *a, const cJSON *r, cJSON *answer)
 {
     bool is_doubted = strcmp(json_text(r, "commits"), "doubted") == 0;
     char text[TEXT_LIMIT + 256];
-    enum exit_status status;
 
     if (is_doubted) {
         snprintf(text, sizeof text, "Its server was replaced or lacks commits: " STANDING_BEHIND_REMEDY ".",
@@ -408,8 +408,7 @@ static enum exit_status report_resume(const struct arguments *a, const cJSON *r,
     }
     snprintf(text, sizeof text, "Resource %s is %s.", a->operands[1],
              is_doubted ? "no longer drained, but it needs an operator" : "in service again");
-    status = request_print_act(a, answer, text);
-    return status == EXIT_DONE && is_doubted ? EXIT_FINDINGS : status;
+    return request_print_act(a, answer, text);
 }
 
 static enum exit_status run_resource_drain(const struct arguments *a)
