@@ -18,6 +18,8 @@
 #include "participant/agent/agent.h"
 #include "participant/rm/report.h"
 
+#define RECONNECTED_TEXT "the agent has connected anew meanwhile"
+
 enum {
     INSPECTIONS_LIMIT = 64,
     WAITS_TRIES = 3,       /* the agent warns after this many failures in a row to read lock waits */
@@ -37,8 +39,9 @@ struct agent_inspection {
     char target[NAME_LIMIT + 1]; /* from the question, for the answer to repeat; "" if none */
     bool diagnose;
     bool is_about_waits;
-    const char *member; /* the JSON member under which inspect_text() reports the answer */
-    uint64_t scan;      /* the number of the scan that the inspection waits for; 0: none */
+    const char *member;  /* the JSON member under which inspect_text() reports the answer */
+    uint64_t scan;       /* the number of the scan that the inspection waits for; 0: none */
+    uint64_t generation; /* of the resource, when the question came */
 };
 
 /* Open questions and their answers */
@@ -146,6 +149,7 @@ static struct agent_inspection *inspection_new(struct agent *a, const struct txi
     }
     q->agent = a;
     q->id = *id;
+    q->generation = agent_generation(r);
     snprintf(q->resource, sizeof q->resource, "%s", r->name);
     DL_APPEND(a->inspections, q);
     return q;
@@ -437,9 +441,14 @@ static void inspect_moment(struct agent *a, const struct txid *id, struct resour
 
 static void lineage_done(void *arg, const struct rm_lineage_answer *answer, const char *error)
 {
+    const struct agent_inspection *q = arg;
+    const struct resource *r = agent_resource(q->agent, q->resource);
     cJSON *o = NULL;
 
-    if (answer != NULL)
+    /* Withhold a new server's answer, because the leader would take it for that of the former one. */
+    if (answer != NULL && r != NULL && q->generation != 0 && agent_generation(r) != q->generation)
+        error = RECONNECTED_TEXT;
+    else if (answer != NULL)
         o = lineage_answer_write(&(struct lineage_answer){answer->position, answer->lacks, answer->is_successor,
                                                           answer->lacks_reference, answer->is_unrelated,
                                                           answer->database_oid, answer->schema_oid});
@@ -655,7 +664,7 @@ static void inspect_question(struct agent *a, const struct wire_task *task, cons
     else if (r == NULL || (handler.needs != NEEDS_NOTHING && r->rm == NULL))
         inspect_reply(a, &task->id, task->resource, NULL, "the agent does not serve this resource");
     else if (task->generation != 0 && task->generation != agent_generation(r))
-        inspect_reply(a, &task->id, task->resource, NULL, "the agent has connected anew meanwhile");
+        inspect_reply(a, &task->id, task->resource, NULL, RECONNECTED_TEXT);
     else if (handler.needs == NEEDS_CHECKED_SERVER && agent_why_unchecked(r) != NULL)
         inspect_reply(a, &task->id, task->resource, NULL, agent_why_unchecked(r));
     else if (malformed != NULL)
