@@ -164,7 +164,7 @@ class AsyncpgLink(CoroutineLink):
             return _read_first_value(await self._fetch(script, is_script=True) or b"")
         if sql.startswith("COPY ("):  # The comment hides the end of asyncpg's own COPY statement.
             return await _collect(conn.copy_from_query, sql.removeprefix("COPY (") + " --")
-        if "COPY (" in sql:
+        if "COPY (" in sql and not self.is_gone():  # Only a public method says that a proxy was released.
             return await _collect(conn._copy_out, sql, timeout=None)
         await conn.execute(sql)
         self._has_begun = self._has_begun or conn.is_in_transaction()
