@@ -25,9 +25,9 @@ tree = $(call obj,$(sort $(foreach path,$(wildcard $(1)),$(shell find $(path) -n
 # Code that affects the whole process goes into the daemons only, never into the library.
 DAEMON := $(call tree,libtx/shared/daemon)
 SHARED := $(filter-out $(DAEMON),$(call tree,libtx/shared))
-# A program that embeds a participant has the agent inside, without the drivers. A client needs no JSON.
-EMBED  := $(call tree,$(addprefix participant/,service agent) participant/rm/gate.c participant/rm/report.c \
-            libtx/shared/util/json.c libtx/shared/protocol/question.c)
+# A program that embeds a participant has the agent inside, without the drivers. A client needs no JSON and no log.
+EMBED  := $(call tree,$(addprefix participant/,journal service agent) participant/rm/gate.c participant/rm/report.c \
+            libtx/shared/util/json.c libtx/shared/util/wal_format.c libtx/shared/protocol/question.c)
 BENCH  := $(call tree,libtx/txbench)
 ADDON  := $(call tree,libtx/node)
 JNI    := $(call tree,libtx/java)
@@ -38,8 +38,10 @@ CORE   := $(filter-out $(foreach d,postgresql mariadb,$(patsubst %,$(B)/libtx/$(
             $(patsubst %,$(B)/libtx/shared/net/%.o,channel_server handshake_server listener),$(CLIENT:%/txn/run.o=%/txn/run-core.o))
 ADMIN  := $(call tree,coordinator/txadmin)
 COORD  := $(filter-out %/main.o $(ADMIN),$(call tree,coordinator))
-AGENT  := $(filter-out %/main.o $(call tree,participant/service),$(call tree,participant))
-EXAMPLES := $(patsubst %.c,$(B)/%,$(wildcard examples/*.c))
+AGENT  := $(filter-out %/main.o $(call tree,participant/journal participant/service),$(call tree,participant))
+# Only one example needs SQLite, and the build leaves it out without that.
+SQLITE_LIBS := $(shell pkg-config --libs sqlite3 2>/dev/null)
+EXAMPLES := $(patsubst %.c,$(B)/%,$(filter-out $(if $(SQLITE_LIBS),,examples/stock.c),$(wildcard examples/*.c)))
 
 PROGRAMS := $(B)/txcoordd $(B)/txagentd $(B)/txadmin $(B)/txbench
 LIBS     := $(B)/libtx.so $(B)/libtx.a $(B)/libtx-core.so $(B)/libtx-core.a
@@ -122,7 +124,8 @@ $(B)/libtx-core.so: $(CORE) ; $(call shared,$(CORE_LIBS))
 
 # Examples include the headers by their installed names, as a user's program does.
 $(B)/examples/%.o: CPPFLAGS += -Ilibtx
-$(B)/examples/participant.o: ALL_CFLAGS += -Wno-unused-parameter
+$(B)/examples/participant.o $(B)/examples/stock.o: ALL_CFLAGS += -Wno-unused-parameter
+$(B)/examples/stock: TX_LIBS += $(SQLITE_LIBS)
 $(B)/examples/mariadb: TX_LIBS += $(MARIADB_LIBS)
 $(B)/examples/event_loop: $(B)/examples/event_loop.o $(B)/libtx-core.a
 	$(say) LINK $@

@@ -13,9 +13,9 @@
 #define ASSENT_WAL_RECOVER_H
 
 #include "coordinator/wal/data_dir.h"
-#include "coordinator/wal/format.h"
 #include "coordinator/wal/meta.h"
 #include "coordinator/wal/segments.h"
+#include "libtx/shared/util/wal_format.h"
 
 /* A segment that is part of the log. last_index is the log's last index at the end of this segment. */
 struct wal_log_segment {

@@ -10,7 +10,7 @@
 #include <stdint.h>
 
 #include "coordinator/wal/data_dir.h"
-#include "coordinator/wal/format.h"
+#include "libtx/shared/util/wal_format.h"
 
 #define WAL_SEGMENT_PREFIX "log-"
 #define WAL_SEGMENT_SPARE_PREFIX "spare-"

@@ -20,10 +20,10 @@
 #include <stdint.h>
 #include <uv.h>
 
-#include "coordinator/wal/format.h"
 #include "coordinator/wal/meta.h"
 #include "coordinator/wal/snapshot.h"
 #include "libtx/shared/util/err.h"
+#include "libtx/shared/util/wal_format.h"
 
 struct wal;
 

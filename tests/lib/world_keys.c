@@ -162,9 +162,9 @@ void world_keys_enter(const struct world *w, const char *program)
 
     name = name != NULL ? name + 1 : program;
     be(w,
-       strcmp(name, "txadmin") == 0   ? "operator"
-       : strcmp(name, "service") == 0 ? "service"
-                                      : "client",
+       strcmp(name, "txadmin") == 0                                 ? "operator"
+       : strcmp(name, "service") == 0 || strcmp(name, "stock") == 0 ? "service"
+                                                                    : "client",
        world_child_setenv);
 }
 

@@ -74,6 +74,7 @@ TEST(test_files)
         "usr/include/libtx_mariadb.h",
         "usr/share/assent/sql/setup-mysql.sql",
         "usr/share/assent/sql/in-doubt-mysql.sql",
+        "usr/include/libtx_journal.h",
         "usr/include/libtx_participant.h",
         "usr/lib/libtx.so",
         "usr/lib/libtx.so.0",
@@ -84,6 +85,7 @@ TEST(test_files)
         "usr/lib/libtx-core.a",
         "usr/lib/pkgconfig/libtx-core.pc",
         "usr/share/man/man3/libtx.3",
+        "usr/share/man/man3/libtx_journal.3",
         "usr/share/man/man3/libtx_participant.3",
         "usr/share/man/man8/txcoordd.8",
         "usr/lib/systemd/system/txcoordd.service",
@@ -296,7 +298,7 @@ TEST(test_both_libraries_in_one_process)
 TEST(test_headers_alone)
 {
     free(shell("printf '#include <libtx.h>\\n#include <libtx_pg.h>\\n#include <libtx_mariadb.h>\\n#include "
-               "<libtx_participant.h>\\n#include <libtx_step.h>\\n' > "
+               "<libtx_participant.h>\\n#include <libtx_journal.h>\\n#include <libtx_step.h>\\n' > "
                "%s/h.c && cp %s/h.c %s/h.cc",
                root, root, root));
     free(shell("cc -std=c99 -pedantic -Wall -Werror -fsyntax-only $(pkg-config --cflags libpq libmariadb) "

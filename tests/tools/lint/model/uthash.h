@@ -26,6 +26,7 @@ unsigned lint_count(const void *head);
 #define HASH_FIND_STR(head, key, out) HASH_FIND(hh, head, key, strlen(key), out)
 #define HASH_DELETE(hh, head, element) (lint_gives_back(&(head), element), (head) = lint_some(&(head), NULL, 0))
 #define HASH_DEL(head, element) HASH_DELETE(hh, head, element)
+#define HASH_SORT(head, compare) ((void)(compare), (head) = lint_some(&(head), NULL, 0))
 #define HASH_CNT(hh, head) lint_count(head)
 #define HASH_COUNT(head) HASH_CNT(hh, head)
 #define HASH_ITER(hh, head, element, following)                                                           \

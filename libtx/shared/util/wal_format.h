@@ -1,4 +1,5 @@
-/* format: the format of a segment file of the log. Pure: it works on bytes in memory, not on files.
+/* wal_format: the format of a segment, in a coordinator's log or a participant's journal. Pure: it works on
+ * bytes in memory, not on files.
  *
  *   offset 0      header of the segment, in a block of its own: no later write touches it
  *   offset 4096   frame, frame, …, end frame | blank

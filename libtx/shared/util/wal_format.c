@@ -1,5 +1,5 @@
-/* format: encodes and checks the header and the frames of a segment. */
-#include "coordinator/wal/format.h"
+/* wal_format: encodes and checks the header and the frames of a segment. */
+#include "libtx/shared/util/wal_format.h"
 
 #include <assert.h>
 #include <endian.h>

@@ -1,0 +1,359 @@
+/* test_journal: libtx_journal.h with a real group: the SQLite example, and a counter in this process. */
+#include <fcntl.h>
+#include <pthread.h>
+#include <stdatomic.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "libtx/libtx_journal.h"
+#include "tests/lib/banks_kit.h"
+#include "tests/lib/sqlite_stock.h"
+
+static struct world_process *stock;
+static tx_client *client;
+static struct tx_error e;
+
+FIXTURE(open_stock)
+{
+    stock = sqlite_stock_open(kit.world);
+    client = kit_default_client(&kit);
+}
+
+FIXTURE(close_client)
+{
+    tx_client_close(client);
+}
+
+SUITE(.open = open_stock, .close = close_client);
+KIT(.nodes = 3);
+
+static void assert_fails(int rc, int code, const char *part)
+{
+    if (rc != code || strstr(e.msg, part) == NULL)
+        fail_msg("expected %d with \"%s\", got %d: %s", code, part, rc, e.msg);
+}
+
+static void set_nuts(int n)
+{
+    char sql[64];
+
+    snprintf(sql, sizeof sql, "REPLACE INTO stock VALUES ('nut', %d)", n);
+    sqlite_stock_sql(kit.world, sql);
+}
+
+static long long nuts(void)
+{
+    return sqlite_stock_sql(kit.world, "SELECT n FROM stock WHERE item = 'nut'");
+}
+
+/* Takes nuts, and leaves a receipt in bank_a. */
+static int order(txn *t, int n, struct tx_error *error)
+{
+    int rc = sqlite_stock_take(t, "nut", n, error);
+
+    return rc != TX_OK ? rc
+                       : txn_exec(t, "bank_a", "INSERT INTO receipts VALUES ($1)", 1, WORLD_ARGS(txn_id(t)),
+                                  NULL, error);
+}
+
+/* Retries until the service accepts the order. */
+static txn *begin_order(int n)
+{
+    txn *t = kit_begin(client);
+
+    UNTIL (order(t, n, &e) == TX_OK, KIT_SETTLE_MS) {
+        txn_free(t);
+        world_sleep_ms(20);
+        t = kit_begin(client);
+    }
+    return t;
+}
+
+static void await_finished(void)
+{
+    kit_await_admin(&kit, WORLD_ARGS("transactions"), 0, "No transaction is");
+}
+
+static void assert_runs(const char *name, const char *item, const char *count, int code, const char *part)
+{
+    char program[WORLD_PATH_SIZE];
+    struct world_output o =
+        world_run(kit.world, WORLD_ARGS(world_program(kit.world, name, program), item, count));
+
+    snprintf(e.msg, sizeof e.msg, "%s%s", o.text, o.error);
+    assert_fails(o.code, code, part);
+    world_output_release(&o);
+}
+
+TEST(test_the_guide)
+{
+    txn *t;
+
+    set_nuts(10);
+    t = begin_order(4);
+    assert_runs("examples/buy", "nut", "7", 1, "out of stock");
+    assert_runs("examples/buy", "screw", "1", 1, "out of stock");
+    assert_runs("examples/buy", "nut", "-1", 1, "n > 0");
+    assert_runs("examples/buy", "nut", "1x", 1, "cannot store TEXT");
+    assert_runs("examples/buy", "nut", "6", 0, "committed");
+    assert_int_equal(nuts(), 4);
+    txn_free(t);
+    kit_commit(begin_order(4), TXN_COMPLETED);
+    assert_int_equal(nuts(), 0);
+    assert_runs("examples/stock", "ipc://second", NULL, 1, "already open");
+}
+
+enum { NUTS = 600, BUYERS = 6 };
+
+static pthread_t buyers[BUYERS];
+static int n_buyers;
+static atomic_int sold;
+static atomic_bool is_closing;
+
+static void *buy_nuts(void *arg)
+{
+    for (txn *t; !is_closing; world_sleep_ms(5)) {
+        if (txn_begin(client, &t, NULL) != TX_OK)
+            continue;
+        sold += order(t, 1, NULL) == TX_OK && txn_commit(t, TXN_COMPLETED, NULL) == TX_OK;
+        txn_free(t);
+    }
+    return arg;
+}
+
+FIXTURE(stop_buyers)
+{
+    is_closing = true;
+    while (n_buyers > 0)
+        pthread_join(buyers[--n_buyers], NULL);
+}
+
+TEST(test_crashes_and_a_failover_sell_each_nut_once, .tear_down = stop_buyers)
+{
+    const char *const crashes[] = {"ASSENT_CRASH=agent.prepared:9=kill",
+                                   "ASSENT_CRASH=agent.before_commit:9=kill",
+                                   "ASSENT_CRASH=agent.committed:9=kill"};
+    struct world_process *leader = kit.node[kit_await_group(&kit)];
+
+    set_nuts(NUTS);
+    world_process_kill(stock);
+    for (; n_buyers < BUYERS; n_buyers++)
+        assert_int_equal(pthread_create(&buyers[n_buyers], NULL, buy_nuts, NULL), 0);
+    for (size_t i = 0; i < sizeof crashes / sizeof *crashes; i++) {
+        world_process_start(stock, crashes[i]);
+        kit_await_crash(stock, "agent.");
+    }
+    world_process_start(stock, NULL);
+    UNTIL (sold > NUTS / 4, KIT_SETTLE_MS)
+        world_sleep_ms(1);
+    world_process_kill(leader);
+    UNTIL (nuts() == 0, 3 * KIT_SETTLE_MS)
+        world_sleep_ms(100);
+    stop_buyers(NULL);
+    await_finished();
+    assert_int_equal(world_sql_number(kit.bank[0], "SELECT count(*) FROM receipts"), NUTS);
+    assert_false(world_process_logged(stock, "event=mistake"));
+}
+
+TEST(test_a_failing_disk_votes_no_until_it_works)
+{
+    const struct world_fault faults[] = {{WORLD_WRITE, "stock.journal", ENOSPC},
+                                         {WORLD_SYNC, "stock.journal", EIO}};
+
+    world_process_kill(stock);
+    world_process_watch(stock);
+    world_process_start_ready(stock, NULL);
+    for (int i = 0; i < 2; i++) {
+        txn *t;
+
+        set_nuts(5);
+        t = begin_order(5);
+        world_process_fault(stock, faults[i]);
+        assert_fails(txn_commit(t, TXN_DECISION_LOGGED, &e), TX_EROLLBACK, strerror(faults[i].error));
+        txn_free(t);
+        world_process_fault(stock, (struct world_fault){0});
+        kit_commit(begin_order(5), TXN_COMPLETED);
+        assert_int_equal(nuts(), 0);
+    }
+    await_finished();
+}
+
+/* Commits an order for nuts that somebody has removed behind the service's back. */
+static void block_the_store(char id[TXN_ID_SIZE])
+{
+    txn *t;
+
+    set_nuts(5);
+    t = begin_order(5);
+    strcpy(id, txn_id(t));
+    set_nuts(1);
+    kit_commit(t, TXN_DECISION_LOGGED);
+    kit_await_admin(&kit, WORLD_ARGS("show", id), 0, "CHECK constraint failed");
+    kit_assert_admin(&kit, WORLD_ARGS("show", id), 0, "in the journal's directory");
+}
+
+TEST(test_an_operator_mends_or_skips_a_change)
+{
+    char id[TXN_ID_SIZE], path[WORLD_PATH_SIZE + 64];
+    long long commits;
+
+    block_the_store(id);
+    set_nuts(7);
+    await_finished();
+    assert_int_equal(nuts(), 2);
+
+    block_the_store(id);
+    commits = sqlite_stock_sql(kit.world, "SELECT substr(position, 18) FROM applied");
+    snprintf(path, sizeof path, "%s/stock.journal/skip-%lld", world_dir(kit.world), commits + 1);
+    assert_int_equal(close(creat(path, 0600)), 0);
+    kit_await_admin(&kit, WORLD_ARGS("show", id), 0, "heuristic");
+    assert_true(world_process_logged(stock, "value_1=\"nut\""));
+    world_process_kill(stock);
+    world_process_start_ready(stock, NULL);
+    kit_commit(begin_order(1), TXN_COMPLETED);
+    assert_int_equal(nuts(), 0);
+}
+
+/* A service with its own protocol */
+
+static tx_journal *journal;
+static struct counter {
+    int value, held;
+    char position[TX_POSITION_SIZE];
+} counter;
+
+static int copy_counter(void *arg, struct tx_error *error)
+{
+    (void)error;
+    *(struct counter *)arg = counter;
+    return 0;
+}
+
+static int reserve(void *arg, const struct tx_change *c, struct tx_error *error)
+{
+    if (strcmp(c->statement, "nest") == 0)
+        return tx_journal_access(journal, copy_counter, arg, error);
+    if (strcmp(c->statement, "wait") == 0)
+        return error->code = TX_EBUSY;
+    counter.held++;
+    return 0;
+}
+
+static void release(void *arg, const struct tx_change *c)
+{
+    (void)arg, (void)c;
+    counter.held--;
+}
+
+static int apply(void *arg, const struct tx_change *c, const char *position, struct tx_error *error)
+{
+    (void)arg, (void)error;
+    strcpy(counter.position, position);
+    for (; c != NULL; c = c->next)
+        counter.value++;
+    return 0;
+}
+
+static int get_position(void *arg, char *position, struct tx_error *error)
+{
+    (void)arg, (void)error;
+    strcpy(position, counter.position);
+    return 0;
+}
+
+static int add(txn *t, const char *statement, char context[TXN_CONTEXT_SIZE])
+{
+    int rc;
+
+    if (t != NULL)
+        assert_int_equal(txn_export(t, "counter", context, &e), TX_OK);
+    UNTIL ((rc = tx_journal_add(journal, context, statement, 0, NULL, &e)) != TX_EUNREACHABLE, KIT_SETTLE_MS)
+        world_sleep_ms(10);
+    return rc;
+}
+
+FIXTURE(open_counter)
+{
+    char key[WORLD_PATH_SIZE], path[WORLD_PATH_SIZE + 16];
+    const struct tx_participant_options options = {.resource = "counter",
+                                                   .coordinators = world_coordinators(kit.world),
+                                                   .identity = world_identity(kit.world, "service", key)};
+    const struct tx_store store = {path, &counter, reserve, release, apply, get_position, NULL, 0};
+
+    snprintf(path, sizeof path, "%s/counter", world_dir(kit.world));
+    assert_int_equal(tx_journal_open(&journal, &options, &store, sizeof store, &e), TX_OK);
+}
+
+FIXTURE(close_counter)
+{
+    tx_journal_close(journal);
+    assert_int_equal(counter.held, 0);
+}
+
+TEST(test_a_repeated_request_counts_once, .set_up = open_counter, .tear_down = close_counter)
+{
+    char first[TXN_CONTEXT_SIZE], second[TXN_CONTEXT_SIZE];
+    txn *t = kit_begin(client);
+    struct counter seen;
+
+    assert_int_equal(add(t, "count", first), TX_OK);
+    assert_fails(add(NULL, "count", first), TX_EREFUSED, "duplicate");
+    assert_int_equal(add(t, "count", second), TX_OK);
+    kit_commit(t, TXN_COMPLETED);
+    close_counter(NULL);
+    open_counter(NULL);
+    assert_fails(add(NULL, "count", first), TX_EREFUSED, "duplicate");
+    assert_int_equal(tx_journal_access(journal, copy_counter, &seen, &e), TX_OK);
+    assert_int_equal(seen.value, 2);
+    assert_int_equal(seen.held, 0);
+}
+
+TEST(test_an_ignored_refusal_rolls_back, .set_up = open_counter, .tear_down = close_counter)
+{
+    char context[TXN_CONTEXT_SIZE];
+    txn *t = kit_begin(client);
+
+    assert_int_equal(add(t, "count", context), TX_OK);
+    assert_fails(add(t, "nest", context), TX_ESTATEMENT, "must not call it");
+    assert_fails(txn_commit(t, TXN_COMPLETED, &e), TX_EROLLBACK, "must not call it");
+    txn_free(t);
+    t = kit_begin(client);
+    assert_int_equal(add(t, "wait", context), TX_EBUSY);
+    txn_free(t);
+}
+
+TEST(test_a_child_leaves_the_journal_alone, .set_up = open_counter, .tear_down = close_counter)
+{
+    char context[TXN_CONTEXT_SIZE];
+    txn *t = kit_begin(client);
+    pid_t child;
+    int status;
+
+    assert_int_equal(add(t, "count", context), TX_OK);
+    child = fork();
+    if (child == 0) {
+        tx_journal_close(journal);
+        _exit(add(NULL, "count", context) != TX_EINVAL ||
+              tx_journal_access(journal, copy_counter, NULL, &e) != TX_EINVAL);
+    }
+    assert_int_equal(waitpid(child, &status, 0), child);
+    assert_int_equal(status, 0);
+    kit_commit(t, TXN_COMPLETED);
+}
+
+TEST(test_wrong_stores_are_refused)
+{
+    const struct tx_participant_options options = {.resource = "counter"};
+    struct tx_store stores[2] = {{"/dev/null/journal", NULL, reserve, release, apply, get_position, NULL, 0}};
+
+    assert_fails(tx_journal_open(&journal, &options, stores, sizeof(void *), &e), TX_EINVAL, "sizeof");
+    assert_fails(tx_journal_open(&journal, &options, stores, sizeof stores, &e), TX_EIO, "Check store.journal");
+    stores[1].journal = "a later field";
+    assert_fails(tx_journal_open(&journal, &options, stores, sizeof stores, &e), TX_EINVAL, "upgrade");
+    assert_fails(tx_journal_open(&journal, &options, &stores[1], sizeof *stores, &e), TX_EINVAL, "needs all");
+    stores->retention_s = 24;
+    assert_fails(tx_journal_open(&journal, &options, stores, sizeof *stores, &e), TX_EINVAL, "at least");
+}
