@@ -17,7 +17,7 @@ struct cJSON;
 enum {
     SOAK_NODES = 6, /* five members and a spare */
     SOAK_AGENTS = 4,
-    SOAK_PARTS = SOAK_NODES + SOAK_AGENTS + BOOK_BANKS + BOOK_SLOTS,
+    SOAK_PARTS = SOAK_NODES + SOAK_AGENTS + BOOK_BANKS + BOOK_SLOTS + 1,
     SOAK_MYSQL = 1,   /* the index of the bank that may be a MySQL server */
     SOAK_MARIADB = 2, /* the index of the bank that may be a MariaDB server */
     SOAK_ACCOUNTS = 200,
@@ -46,6 +46,7 @@ enum chunk_kind {
     PART_AGENT,
     PART_SERVER,
     PART_CLIENT,
+    PART_STOCK, /* examples/stock.c; a transaction takes as many bolts as its key says, as its receipt */
 };
 
 enum part_state {

@@ -22,7 +22,8 @@
 
 enum {
     BOOK_BANKS = 3,
-    BOOK_SLOTS = 16, /* concurrent clients; a restarted client keeps its slot */
+    BOOK_STOCK = 1 << BOOK_BANKS, /* in a bit set of banks, the service with a journal */
+    BOOK_SLOTS = 16,              /* concurrent clients; a restarted client keeps its slot */
     BOOK_ID_SIZE = 80,
     BOOK_PATH_SIZE = 512,
 };

@@ -11,6 +11,7 @@
 #include <string.h>
 
 #include "libtx/libtx.h"
+#include "tests/lib/sqlite_stock.h"
 #include "tests/soak/soak.h"
 #include "tests/soak/soak_bank.h"
 
@@ -54,6 +55,7 @@ struct plan {
     unsigned banks, remote, reads; /* bit sets of banks: written, reached through agents, only read */
     long long delta[BOOK_BANKS];
     enum purpose purpose;
+    bool takes_stock;
     bool anonymous; /* the client does not ask for the transaction's id */
 };
 
@@ -117,6 +119,7 @@ static struct plan make_plan(struct worker *w)
     p.anonymous = w->app->mode == BOOK_SINGLE && below(w, 2) == 0;
     if (w->app->mode != BOOK_SINGLE && below(w, 8) == 0)
         p.reads = 7u & ~p.banks;
+    p.takes_stock = w->app->mode != BOOK_SINGLE && w->app->mode != BOOK_DIRECT && below(w, 4) == 0;
     return p;
 }
 
@@ -224,6 +227,8 @@ static int work(struct worker *w, const struct plan *p, txn *t, struct tx_error 
         if (((p->banks | p->reads) & 1u << i) != 0)
             rc = work_in(w, p, t, i, e);
     }
+    if (rc == TX_OK && p->takes_stock)
+        rc = sqlite_stock_take(t, "bolt", (long long)BOOK_KEY(w->app->slot, p->number), e);
     return rc == TX_OK ? spoil(w, p, t, e) : rc;
 }
 
@@ -288,7 +293,8 @@ static bool transact(struct worker *w)
         return false;
     if (!p.anonymous)
         snprintf(id, sizeof id, "%s", txn_id(t));
-    book_write(w->app->fd, "try %zu %s %d %u %d", p.number, id, w->app->mode, p.banks, p.purpose != TO_COMMIT);
+    book_write(w->app->fd, "try %zu %s %d %u %d", p.number, id, w->app->mode,
+               p.banks | (p.takes_stock ? BOOK_STOCK : 0U), p.purpose != TO_COMMIT);
     worked = work(w, &p, t, &e) == TX_OK;
     rc = finish(w, &p, t, worked, &e);
     txn_free(t);

@@ -173,6 +173,16 @@ static bool stop_agent(struct soak *s)
     return stopped(s, pick(s, PART_AGENT));
 }
 
+static bool kill_stock(struct soak *s)
+{
+    return killed(s, pick(s, PART_STOCK), DOWN_MS);
+}
+
+static bool freeze_stock(struct soak *s)
+{
+    return frozen(s, pick(s, PART_STOCK), 50, DOWN_MS);
+}
+
 static bool kill_client(struct soak *s)
 {
     return killed(s, pick(s, PART_CLIENT), DOWN_MS);
@@ -331,6 +341,8 @@ static struct kind {
     {"agent stopped for several scans", freeze_agent_long, 3, 0},
     {"agent stopped until it counts as gone", freeze_agent_gone, 1, 0},
     {"agent restarted", stop_agent, 2, 0},
+    {"kill -9 of the service with a journal", kill_stock, 8, 0},
+    {"that service stopped and continued", freeze_stock, 2, 0},
     {"kill -9 of a client", kill_client, 6, 0},
     {"client stopped and continued", freeze_client, 3, 0},
     {"client stopped beyond its session", freeze_client_long, 3, 0},

@@ -17,7 +17,7 @@ static void tally_add(struct tally *t, const struct book_entry *e)
 {
     t->tried++;
     t->committed += e->reported == BOOK_COMMITTED;
-    t->everywhere += e->reported == BOOK_COMMITTED && e->banks == (1u << BOOK_BANKS) - 1;
+    t->everywhere += e->reported == BOOK_COMMITTED && (e->banks & ~BOOK_STOCK) == (1u << BOOK_BANKS) - 1;
     t->aborted += e->reported == BOOK_ABORTED;
     t->doubt += e->reported == BOOK_DOUBT;
     t->unreported += e->reported == BOOK_NOTHING;

@@ -1,6 +1,7 @@
 /*
  * soak_stage: starts, kills and restarts the processes of the soak test: three banks (bank_b may be MySQL, and
- * bank_c MariaDB), their agents (bank_b has two), the coordinators and the clients. See soak.h.
+ * bank_c MariaDB), their agents (bank_b has two), the stock service, the coordinators and the clients. See
+ * soak.h.
  */
 #include <assert.h>
 #include <signal.h>
@@ -10,6 +11,7 @@
 #include <string.h>
 
 #include "libtx/shared/util/crash_point.h"
+#include "tests/lib/sqlite_stock.h"
 #include "tests/lib/world_internal.h"
 #include "tests/soak/soak.h"
 #include "tests/soak/soak_bank.h"
@@ -111,7 +113,7 @@ struct part *stage_part(struct soak *s, enum chunk_kind kind, unsigned n)
 
 const char *part_name(const struct part *p, char out[64])
 {
-    static const char *const kinds[] = {"node", "agent", "bank", "client"};
+    static const char *const kinds[] = {"node", "agent", "bank", "client", "stock"};
 
     if (p->kind == PART_AGENT)
         snprintf(out, 64, "%s", agent_names[p->number]);
@@ -191,6 +193,8 @@ void stage_open(struct soak *s)
         add_part(s, PART_AGENT, i, world_agent_new(s->world, agent_names[i], &bank, 1, flags));
         world_process_start_ready(stage_part(s, PART_AGENT, i)->process, NULL);
     }
+    add_part(s, PART_STOCK, 0, sqlite_stock_open(s->world));
+    sqlite_stock_sql(s->world, SQLITE_STOCK_RECEIPTS);
 }
 
 void stage_locate(const struct world_server *bank, char out[WORLD_PATH_SIZE])
@@ -292,7 +296,7 @@ void part_stop(struct soak *s, struct part *p)
 /* Sometimes arms a random crash point for the part's next start. */
 static void choose_crash(struct soak *s, struct part *p)
 {
-    static const char *const prefixes[] = {"coord.", "agent.", "", "client."};
+    static const char *const prefixes[] = {"coord.", "agent.", "", "client.", "agent."};
     static const char *const names[] = {
 #define CRASH_NAME(symbol, name) name,
         CRASH_POINT_LIST(CRASH_NAME)

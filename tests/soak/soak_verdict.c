@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "libtx/libtx.h"
+#include "tests/lib/sqlite_stock.h"
 #include "tests/lib/world_internal.h"
 #include "tests/soak/soak.h"
 
@@ -183,7 +184,9 @@ static void note_receipt(struct soak *s, unsigned bank, uint64_t key)
 
     if (e == NULL)
         soak_violation(s, "%s has receipt %llu, which no client tried",
-                       world_server_name(stage_part(s, PART_SERVER, bank)->server), (unsigned long long)key);
+                       bank < BOOK_BANKS ? world_server_name(stage_part(s, PART_SERVER, bank)->server)
+                                         : "stock",
+                       (unsigned long long)key);
     else
         e->receipts |= (uint8_t)(1u << bank);
 }
@@ -208,6 +211,17 @@ static void load_receipts(struct soak *s, unsigned bank)
             note_receipt(s, bank, strtoull(rest, &rest, 10));
         free(all);
     }
+}
+
+static void load_sales(struct soak *s)
+{
+    char *all = sqlite_stock_text(s->world, "SELECT id FROM receipts");
+
+    for (char *rest = all; *rest != 0; rest++)
+        note_receipt(s, BOOK_BANKS, strtoull(rest, &rest, 10));
+    free(all);
+    if (sqlite_stock_sql(s->world, "SELECT count(*) - count(DISTINCT id) FROM receipts") != 0)
+        soak_violation(s, "the stock has applied a change twice");
 }
 
 static void check_money(struct soak *s)
@@ -381,6 +395,7 @@ void verdict(struct soak *s)
         forge(s);
     for (unsigned i = 0; i < BOOK_BANKS; i++)
         load_receipts(s, i);
+    load_sales(s);
     check_money(s);
     judge_all(s);
     check_decisions(s);
