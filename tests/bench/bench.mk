@@ -19,10 +19,12 @@ endif
 # The programs
 
 BENCH_PROGRAMS := $(addprefix $(B)/tests/bench/,run_txbench decision_rate footprint failover recovery outage pause \
-                    bench_locks round_trips scrape_cost bench_mysql bench_redis servers distance/delay)
+                    bench_embed bench_locks round_trips scrape_cost bench_mysql bench_redis servers distance/delay)
 $(BENCH_PROGRAMS): %: %.o $(B)/libtx/txbench/bench_stats.o $(B)/tests/all.a ; $(link_harness)
 $(B)/tests/bench/failover: $(call obj,$(wildcard tests/bench/failover_*.c))
 $(B)/tests/bench/outage: $(call obj,tests/bench/floor.c libtx/txbench/bench_cpu.c)
+$(B)/tests/bench/bench_embed: $(B)/tests/bench/preparing_stock.o
+$(B)/tests/bench/bench_embed: private AGENT_LIBS += $(SQLITE_LIBS)
 $(B)/tests/bench/bench_locks: $(B)/tests/bench/etcd_lock.o
 $(B)/tests/bench/bench_mysql: $(call obj,tests/bench/mysql_transfer.c $(patsubst %,libtx/txbench/bench_%.c,cpu journal peer table))
 
@@ -79,6 +81,9 @@ bench-mysql: deps ## a transfer between PostgreSQL and MySQL, beside hand-writte
 bench-locks: export ASSENT_ETCD := $(CURDIR)/build/etcd/usr/bin
 bench-locks: deps ## named locks beside etcd's
 	@tests/bench/etcd --fetch && $(call released,bench/bench_locks) $(BENCH_ARGS)
+bench-embed: deps ## a participant on SQLite at a distance, with libtx's journal and with its own prepare
+	@$(call build,release,bench/bench_embed build/release/tests/bench/distance/delay) && tests/tools/in-temporary \
+	  tests/bench/distance/run $(addprefix build/release/tests/bench/,distance/delay bench_embed) $(BENCH_ARGS)
 bench-group: deps ## decisions per second of one and three coordinators, without databases
 	@$(call released,bench/decision_rate)
 ROUNDS ?= 5
