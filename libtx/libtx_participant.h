@@ -58,7 +58,7 @@ struct tx_participant_callbacks {
      *                           From now on only commit or rollback may end it, whatever happens to this
      *                           process
      * TX_PARTICIPANT_READ_ONLY  the branch has changed nothing. This is 1, so never return 1 for a failure
-     * TX_EROLLBACK              no: the service has undone the branch. Any other value also means no */
+     * TX_EROLLBACK              no, as is any other value. libtx then calls rollback */
     int (*prepare)(void *arg, const char *branch);
     /* Commits a prepared branch.
      * TX_OK          the branch is committed, by this call or an earlier one
@@ -163,8 +163,9 @@ TX_API void tx_participant_dispatch(tx_participant *p);
  * Errors: TX_EINVAL: not a context, or one for another resource. TX_EREFUSED: this context was used before.
  * TX_EROLLBACK: the branch is over, or the service has lost an earlier request of it in a restart; do not do
  * the work. TX_EUNREACHABLE: not ready yet, because libtx has not reached a coordinator, or list_in_doubt has
- * not succeeded. TX_EDENIED: the key has turned out to lack the role agent. The transaction cannot commit until
- * each of its contexts has been joined successfully. */
+ * not succeeded; or this process gets no work, because it is a standby or its store lacks commits. TX_EDENIED:
+ * the key has turned out to lack the role agent. The transaction cannot commit until each of its contexts has
+ * been joined successfully. */
 TX_API TX_MUST_USE int tx_participant_join(tx_participant *p, const char *context, char branch[TX_BRANCH_SIZE],
                                            struct tx_error *error);
 
@@ -174,8 +175,8 @@ TX_API TX_MUST_USE int tx_participant_join(tx_participant *p, const char *contex
  * callback fails; it may be NULL. */
 TX_API void tx_participant_answer(tx_participant *p, const char *branch, int answer, const char *result);
 
-/* Stores the reason why a callback fails, and returns `answer`, so that the callback can return it at once.
- * Only a callback may call it:
+/* Stores the reason why a callback fails, and returns an error for the callback to return: `answer` if it is
+ * negative, otherwise TX_EIO, or TX_ESTATEMENT in exec. Only a callback may call it:
  *
  *      return tx_participant_fail(p, TX_EROLLBACK, "only 3 nails are left");
  *

@@ -547,17 +547,21 @@ static void check_balance(const struct admin_request *rq, const char *resource, 
                     "all its healthy agents have weight 0, so new remote branches are refused");
 }
 
-static void check_wrong_servers(const struct admin_request *rq, const char *resource, cJSON *findings)
+static void check_wrong_servers(const struct admin_request *rq, const struct leader_resource *r,
+                                cJSON *findings)
 {
     struct agent_view agents[VIEW_AGENT_LIMIT];
-    size_t n = view_agents(rq->with->leader, rq->now, resource, agents), at = 0;
+    size_t n = view_agents(rq->with->leader, rq->now, r->name, agents), at = 0;
     char names[3 * NAME_LIMIT];
 
     for (size_t i = 0; i < n && at < sizeof names; i++) {
         if (agents[i].has_wrong_server)
             at += (size_t)snprintf(names + at, sizeof names - at, "%s%s", at > 0 ? ", " : "", agents[i].name);
     }
-    if (at > 0)
+    if (at > 0 && kind_get(r->kind)->is_embedded)
+        add_finding(findings, "ok", "standby", NULL,
+                    "%s gets work only if no other process runs, and its store has all commits", names);
+    else if (at > 0)
         add_finding(findings, "error", "server", STANDING_OTHER_REMEDY,
                     "agent %s reaches another server or database than the one in use, and gets no work", names);
 }
@@ -589,9 +593,13 @@ static void check_lineage(const struct leader_resource *r, cJSON *findings)
         return;
     }
     snprintf(remedy, sizeof remedy,
-             "if the wrong server answers, switch to the one that has these commits. To keep this one, run "
+             "%sif the wrong server answers, switch to the one that has these commits. To keep this one, run "
              "txadmin resolve --all until nothing is left, redo the changes that are still missing, then run "
              "txadmin resource accept %s",
+             kind_get(r->kind)->is_embedded
+                 ? "if the store has the changes, redo nothing: make commit remember its branches for a day, "
+                   "and accept the store. Otherwise, "
+                 : "",
              r->name);
     add_finding(findings, "error", "server", remedy,
                 "its server lacks commits: %s. The other databases have their parts of those transactions. "
@@ -639,12 +647,13 @@ static bool examine_resource(void *arg, const struct leader_resource *r)
     if (r->up && w->n <= DOCTOR_PAGE) /* an unpaged answer has no room for more */
         check_balance(w->request, r->name, findings);
     if (w->n <= DOCTOR_PAGE) {
-        check_wrong_servers(w->request, r->name, findings);
+        check_wrong_servers(w->request, r, findings);
         check_waiting_branches(r, findings);
     }
     check_lineage(r, findings);
     check_recovery(r, findings);
-    if (!r->alive || !r->up)
+    /* Ask a service even if it is not up, because only it knows why the check of its store fails. */
+    if (!r->alive || (!r->up && !kind_get(r->kind)->is_embedded))
         return true;
     w->rc = admin_inspect(w->request, &q, w->error);
     return w->rc == TX_OK;
@@ -696,7 +705,9 @@ static void check_names(struct admin_request *rq, cJSON *findings)
         add_finding(findings, "error", "agents",
                     "give each a name of its own (txagentd --name NAME, name in struct "
                     "tx_participant_options) and restart them",
-                    "two agents use the name %s; the one that was started first gets no work", name);
+                    "two agents use the name %s; the one that was started first gets no work, unless the other "
+                    "is a service whose store lacks commits",
+                    name);
 }
 
 /* The answer */

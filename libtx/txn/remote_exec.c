@@ -16,6 +16,7 @@
 #include <string.h>
 
 #include "libtx/libtx_step.h"
+#include "libtx/shared/db/kind.h"
 #include "libtx/shared/db/lock_clause.h"
 #include "libtx/shared/util/err.h"
 #include "libtx/txn/refusals.h"
@@ -213,6 +214,16 @@ static size_t exec_list_agents(const struct txn *t, const char *agents[BRANCH_LI
     return n;
 }
 
+/* Rules out a one-phase commit in a service. It must prepare anyway, and only a logged decision lets recovery
+ * and operators finish its branch. */
+static void exec_log_if_service(const struct txn_branch *b)
+{
+    const struct resource_kind *kind = directory_kind(&b->txn->client->directory, b->resource);
+
+    if (kind != NULL && kind->is_embedded)
+        b->txn->logged = true;
+}
+
 static void exec_place(struct execution *x)
 {
     struct txn_branch *b = x->branch;
@@ -235,6 +246,7 @@ static void exec_place(struct execution *x)
             return;
         l->agent = p.connection;
         x->request.exec.insists = p.is_last_resort;
+        exec_log_if_service(b);
     }
     b->agent = server_address(l->agent);
     x->move_ms = x->first ? clock_now_ms() + EXEC_LOCATE_MS : UINT64_MAX;

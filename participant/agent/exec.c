@@ -501,8 +501,7 @@ void agent_exec_statement(struct agent_server *s, const struct wire_exec *x, con
         agent_exec_log_denial(s, "exec", x->resource, e.msg);
     if (branch == NULL) {
         /* Count TX_EROLLBACK as temporary, because it means that the agent has lost the branch. */
-        bool is_temporary =
-            e.code == TX_EROLLBACK || (e.code == TX_EUNREACHABLE && agent_is_draining(s->agent, x->resource));
+        bool is_temporary = e.code == TX_EROLLBACK || (e.code == TX_EUNREACHABLE && s->agent->group != 0);
 
         exec_send_failure(s, from, e.code, is_temporary ? WIRE_CAUSE_UNAVAILABLE : WIRE_CAUSE_REFUSED, e.msg);
         return;

@@ -68,7 +68,7 @@ static void resource_follow_server(struct resource *r)
         r->agent->must_report_resources = true;
         if (coordinator_client_leader_is_older(&r->agent->coordinator, WIRE_STANDING_VERSION))
             resource_take_verdict(r, r->gate->generation, STANDING_PRIMARY);
-    } else if (agent_now(r->agent) >= r->reconnect_ms) {
+    } else if (r->ops->reconnect != NULL && agent_now(r->agent) >= r->reconnect_ms) {
         r->reconnect_ms = agent_now(r->agent) + RESOURCE_RECONNECT_MS;
         r->ops->reconnect(r->rm);
     }

@@ -190,7 +190,7 @@ struct rm_ops {
     void (*resume)(struct rm *rm);
     /* Uses new connections for all later calls, without disturbing those under way. The resource stays up if
      * they lead to the same server. While a server is too full for a new one, an old one may serve instead.
-     * NULL if resume() is. */
+     * NULL: this kind has no connections. */
     void (*reconnect)(struct rm *rm);
 
     /* Whether a branch of this name may begin. TX_EREFUSED: the resource has it prepared already, so the

@@ -1,5 +1,4 @@
 /* driver: implements struct rm_ops by queueing operations for a program's callbacks; see service.h. */
-#include <cjson/cJSON.h>
 #include <sodium.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -7,9 +6,14 @@
 
 #include "libtx/shared/protocol/wire_cause.h"
 #include "libtx/shared/util/buf.h"
+#include "libtx/shared/util/memory.h"
 #include "participant/service/service_internal.h"
 
-enum { SERVICE_AGAIN_MS = 1000 /* the pause before a failed callback is retried */ };
+enum {
+    SERVICE_AGAIN_MS = 1000, /* the pause before a failed callback is retried */
+    SERVICE_TICK_MS = 500,
+    SERVICE_REFUSED_LIMIT = 4096, /* no branch begins while so many no votes wait for their rollback */
+};
 
 #define SERVICE_EVIDENCE_PREFIX "branch="
 
@@ -75,6 +79,20 @@ static void first_listed(struct service_operation *op)
     operation_retry(op);
 }
 
+static void service_tick(uv_timer_t *timer)
+{
+    service_check_gate(timer->data);
+    mistakes_check_answers(timer->data, uv_now(timer->loop));
+}
+
+static void service_resume(struct rm *handle)
+{
+    struct service_rm *rm = (struct service_rm *)handle;
+
+    rm->gated_ms = 0;
+    service_check_gate(rm);
+}
+
 static int rm_open(struct rm **out, const struct rm_options *options, struct tx_error *e)
 {
     struct service_rm *rm = calloc(1, sizeof *rm);
@@ -86,11 +104,10 @@ static int rm_open(struct rm **out, const struct rm_options *options, struct tx_
     randombytes_buf(&rm->run, sizeof rm->run);
     rm->run |= 1;
     LIST_INIT(&rm->branches);
-    rm->async.data = rm;
-    if (uv_async_init(options->loop, &rm->async, NULL) != 0) {
-        free(rm);
-        return err_set(e, TX_EIO, "out of file descriptors");
-    }
+    (void)rm_gate_note_server(options->gate, (struct server_id){.run = rm->run});
+    uv_timer_init(options->loop, &rm->tick);
+    rm->tick.data = rm;
+    uv_timer_start(&rm->tick, service_tick, SERVICE_TICK_MS, SERVICE_TICK_MS);
     rm->service->rm = rm;
     service_queue(rm, SERVICE_LIST, GID_PREFIX, NULL, first_listed);
     *out = (struct rm *)rm;
@@ -104,6 +121,7 @@ static void rm_closed(uv_handle_t *handle)
     rm->closed(rm->closed_arg);
     service_seen_release(&rm->seen);
     service_seen_release(&rm->at_start);
+    mistakes_release(&rm->mistakes);
     free(rm);
 }
 
@@ -112,8 +130,9 @@ static bool service_branch_is_ending(const struct service_branch *b)
 {
     const struct service_operation *op = service_find(b->rm->service, b->branch);
 
-    return b->prepared || (op != NULL && (op->action == SERVICE_PREPARE || op->action == SERVICE_COMMIT ||
-                                          op->action == SERVICE_ROLLBACK));
+    return b->prepared ||
+           (op != NULL && !op->is_held &&
+            (op->action == SERVICE_PREPARE || op->action == SERVICE_COMMIT || op->action == SERVICE_ROLLBACK));
 }
 
 /* On closing, calls the program's rollback for each unprepared branch, because nobody can ask for that later.
@@ -179,20 +198,36 @@ static void rm_close(struct rm *handle, void (*closed)(void *arg), void *arg)
         LIST_REMOVE(b, link);
         b->rm = NULL;
     }
-    uv_close((uv_handle_t *)&rm->async, rm_closed);
+    uv_close((uv_handle_t *)&rm->tick, rm_closed);
 }
 
 /* Running branches */
 
+/* Lets a branch begin shortly before the leader's verdict, because a join cannot wait. Its vote waits instead.
+ */
+static const char *service_gate_refusal(struct service_rm *rm)
+{
+    if (rm_gate_is_open(rm->options.gate))
+        return NULL;
+    if (rm->gated_ms == 0)
+        rm->gated_ms = uv_now(rm->options.loop);
+    return rm_gate_refusal(rm->options.gate, uv_now(rm->options.loop) - rm->gated_ms);
+}
+
 static int rm_admit(struct rm *handle, const char *gid, struct tx_error *e)
 {
     struct service_rm *rm = (struct service_rm *)handle;
+    const char *refusal;
 
     if (!rm->seen.complete)
         return err_set(e, TX_EUNREACHABLE, "the service has not reported yet what it has prepared");
     if (service_seen_has(&rm->seen, gid))
         return err_set(e, TX_EREFUSED, "the request is a duplicate: its branch is already prepared");
-    return TX_OK;
+    if (rm->n_refused >= SERVICE_REFUSED_LIMIT)
+        return err_set(e, TX_EBUSY, "%u branches wait for the service's rollback; see txadmin doctor",
+                       rm->n_refused);
+    refusal = service_gate_refusal(rm);
+    return refusal == NULL ? TX_OK : err_set(e, TX_EUNREACHABLE, "%s", refusal);
 }
 
 static struct rm_branch *service_branch_begin(struct rm *handle, const char *gid,
@@ -289,14 +324,83 @@ static int service_branch_exec(struct rm_branch *handle, const struct rm_stateme
     return TX_OK;
 }
 
+/* Repeats the rollback until the program has done it, or says that the branch is committed. */
+static void abandoned(struct service_operation *op)
+{
+    bool is_gone = op->answer == TX_OK || op->answer == TX_ENOTFOUND;
+
+    mistakes_note_failure(op, MISTAKE_ROLLBACK, !is_gone && op->answer != TX_EHEURISTIC);
+    if (is_gone)
+        operation_report(op, RM_DONE, NULL, NULL);
+    else if (op->answer == TX_EHEURISTIC)
+        operation_report(op, RM_HEURISTIC_COMMIT,
+                         "the service says that it is committed: a request was duplicated, or somebody "
+                         "committed it by hand",
+                         NULL);
+    else
+        operation_retry(op);
+}
+
+/* Rolls back an abandoned branch, unless the program lists a prepared branch of the same name. In that case the
+ * branch came from a duplicate request, and a rollback by name would undo the prepared branch. */
+static void abandon_listed(struct service_operation *op)
+{
+    if (op->answer != TX_OK)
+        operation_retry(op);
+    else if (service_lists(op, op->branch))
+        operation_report(op, RM_UNKNOWN, "the branch is prepared; this request is a duplicate", NULL);
+    else
+        operation_ask(op->rm, SERVICE_ROLLBACK, op->branch, op->answer_cb, op->arg, abandoned);
+}
+
+static void service_branch_abandon(struct rm_branch *handle, rm_answer_cb done, void *arg)
+{
+    struct service_branch *b = (struct service_branch *)handle;
+
+    operation_ask(b->rm, SERVICE_LIST, b->branch, done, arg, abandon_listed);
+}
+
+static void refused_branch_ended(void *arg, const struct rm_answer *answer)
+{
+    struct service_branch *b = arg;
+
+    (void)answer;
+    b->rm->n_refused--;
+    service_branch_end(arg);
+}
+
+/* Reports a no vote at once, and abandons the branch, which may still hold locks. If the program lists it as
+ * prepared, an earlier yes may count. A scan then gets the leader's decision. */
+static void prepare_refused(const struct service_operation *op)
+{
+    struct rm_branch *b = service_branch_begin((struct rm *)op->rm, op->branch, NULL, NULL);
+
+    if (b == NULL)
+        memory_exhausted("a branch to roll back");
+    op->rm->n_refused++;
+    service_branch_abandon(b, refused_branch_ended, b);
+    operation_report(op, RM_REFUSED, service_text(op), NULL);
+}
+
+static void first_vote_listed(struct service_operation *op)
+{
+    (void)op; /* service_done() has compared the list with the votes */
+}
+
 static void prepare_done(struct service_operation *op)
 {
-    if (op->answer == TX_OK)
-        operation_report(op, RM_DONE, NULL, NULL);
-    else if (op->answer == TX_PARTICIPANT_READ_ONLY)
-        operation_report(op, RM_READ_ONLY, NULL, NULL);
-    else
-        operation_report(op, RM_REFUSED, service_text(op), NULL);
+    bool *has_voted = op->answer == TX_OK ? &op->rm->has_voted_yes : &op->rm->has_voted_read_only;
+
+    if (op->answer != TX_OK && op->answer != TX_PARTICIPANT_READ_ONLY) {
+        prepare_refused(op);
+        return;
+    }
+    /* List right after the first vote of each kind, because a scan rarely falls between a vote and its commit.
+     */
+    if (!*has_voted)
+        service_queue(op->rm, SERVICE_LIST, GID_PREFIX, NULL, first_vote_listed);
+    *has_voted = true;
+    operation_report(op, op->answer == TX_OK ? RM_DONE : RM_READ_ONLY, NULL, NULL);
 }
 
 static void service_branch_prepare(struct rm_branch *b, const char *gid, rm_answer_cb done, void *arg)
@@ -359,48 +463,16 @@ static void one_phase_prepared(struct service_operation *op)
     } else if (op->answer == TX_PARTICIPANT_READ_ONLY) {
         operation_report(op, RM_DONE, NULL, NULL);
     } else {
-        operation_report(op, RM_REFUSED, service_text(op), NULL);
+        prepare_refused(op);
     }
 }
 
+/* Only clients older than 0.6.0, or those whose leader names no kind, ask for this. */
 static void service_branch_one_phase(struct rm_branch *handle, rm_answer_cb done, void *arg)
 {
     struct service_branch *b = (struct service_branch *)handle;
 
     operation_ask(b->rm, SERVICE_PREPARE, b->branch, done, arg, one_phase_prepared);
-}
-
-/* Repeats the rollback until the program has done it, or says that the branch is committed. */
-static void abandoned(struct service_operation *op)
-{
-    if (op->answer == TX_OK)
-        operation_report(op, RM_DONE, NULL, NULL);
-    else if (op->answer == TX_EHEURISTIC)
-        operation_report(op, RM_HEURISTIC_COMMIT,
-                         "the service says that it is committed: a request was duplicated, or somebody "
-                         "committed it by hand",
-                         NULL);
-    else
-        operation_retry(op);
-}
-
-/* Rolls back an abandoned branch, unless the program lists a prepared branch of the same name. In that case the
- * branch came from a duplicate request, and a rollback by name would undo the prepared branch. */
-static void abandon_listed(struct service_operation *op)
-{
-    if (op->answer != TX_OK)
-        operation_retry(op);
-    else if (service_lists(op, op->branch))
-        operation_report(op, RM_UNKNOWN, "the branch is prepared; this request is a duplicate", NULL);
-    else
-        operation_ask(op->rm, SERVICE_ROLLBACK, op->branch, op->answer_cb, op->arg, abandoned);
-}
-
-static void service_branch_abandon(struct rm_branch *handle, rm_answer_cb done, void *arg)
-{
-    struct service_branch *b = (struct service_branch *)handle;
-
-    operation_ask(b->rm, SERVICE_LIST, b->branch, done, arg, abandon_listed);
 }
 
 /* Operations on prepared branches */
@@ -529,73 +601,12 @@ static void service_rm_list(struct rm *rm, const char *prefix, const char *after
     snprintf(op->after, sizeof op->after, "%s", after);
 }
 
-/* Answering the operator's questions */
-
-/* Sends `o` as the operation's JSON answer, and frees `o`. */
-static void service_answer_json(const struct service_operation *op, cJSON *o)
-{
-    char *json = cJSON_PrintUnformatted(o);
-
-    op->json_cb(op->arg, json, json == NULL ? "out of memory" : NULL);
-    cJSON_Delete(o);
-    free(json);
-}
-
-static void inspected(struct service_operation *op)
-{
-    cJSON *o = cJSON_CreateObject();
-
-    cJSON_AddStringToObject(o, "gid", op->branch);
-    cJSON_AddBoolToObject(o, "prepared", op->answer == TX_OK && service_lists(op, op->branch));
-    service_answer_json(op, o);
-}
-
-static void service_rm_inspect(struct rm *rm, const char *gid, rm_json_cb done, void *arg)
-{
-    service_queue((struct service_rm *)rm, SERVICE_LIST, gid, arg, inspected)->json_cb = done;
-}
-
-static void diagnosed(struct service_operation *op)
-{
-    op->json_cb(op->arg, "{\"findings\":[]}", NULL);
-}
-
-static void service_rm_diagnose(struct rm *rm, const char *prefix, rm_json_cb done, void *arg)
-{
-    service_queue((struct service_rm *)rm, SERVICE_NOTHING, prefix, arg, diagnosed)->json_cb = done;
-}
-
-/* Reports the result of a service's self-test. The test calls only list_in_doubt, because the other callbacks
- * need a branch. */
-static void tested(struct service_operation *op)
-{
-    cJSON *o = cJSON_CreateObject(), *check = cJSON_CreateObject();
-    bool ok = op->answer == TX_OK;
-    char text[64];
-
-    snprintf(text, sizeof text, "%zu branches in doubt", op->n_found);
-    cJSON_AddItemToArray(cJSON_AddArrayToObject(o, "checks"), check);
-    cJSON_AddStringToObject(check, "check", "list_in_doubt");
-    cJSON_AddBoolToObject(check, "ok", ok);
-    cJSON_AddStringToObject(check, "text", ok ? text : service_text(op));
-    cJSON_AddStringToObject(check, "remedy",
-                            ok ? "" : "see the service's own log: it cannot list its branches in doubt");
-    service_answer_json(op, o);
-}
-
-static void service_rm_check_setup(struct rm *rm, const char *gid, rm_json_cb done, void *arg)
-{
-    char group[GID_SIZE];
-
-    snprintf(group, sizeof group, "%.*s", GID_GROUP_PREFIX_LEN, gid);
-    service_queue((struct service_rm *)rm, SERVICE_LIST, group, arg, tested)->json_cb = done;
-}
-
 const struct rm_ops service_ops = {
     .kind = "service",
     .by_hand = "the service's own manual",
     .open = rm_open,
     .close = rm_close,
+    .resume = service_resume,
     .admit = rm_admit,
     .begin = service_branch_begin,
     .exec = service_branch_exec,

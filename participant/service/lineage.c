@@ -82,11 +82,15 @@ static void lineage_committed(struct service_operation *op)
 {
     struct service_lineage *l = op->arg;
 
-    if (op->answer == TX_ENOTFOUND) {
+    mistakes_note_failure(op, MISTAKE_REPEATED_COMMIT,
+                          op->answer != TX_OK && op->answer != TX_ENOTFOUND && op->answer != TX_EHEURISTIC);
+    if (op->answer == TX_OK) {
+        memcpy(l->rm->confirmed, op->branch, sizeof l->rm->confirmed);
+    } else if (op->answer == TX_ENOTFOUND) {
         l->asked->state = REFERENCE_UNKNOWN;
     } else if (op->answer == TX_EHEURISTIC) {
         l->asked->state = REFERENCE_UNCOMMITTED;
-    } else if (op->answer != TX_OK) {
+    } else {
         lineage_fail(l, service_text(op));
         return;
     }
@@ -97,7 +101,8 @@ static void lineage_ask_next(struct service_lineage *l)
 {
     do {
         l->asked = l->asked == NULL ? &l->old : l->asked == &l->old ? &l->newer : NULL;
-    } while (l->asked != NULL && (l->asked->gid[0] == '\0' || l->asked->state != REFERENCE_COMMITTED));
+    } while (l->asked != NULL && (l->asked->gid[0] == '\0' || l->asked->state != REFERENCE_COMMITTED ||
+                                  strcmp(l->asked->gid, l->rm->confirmed) == 0));
     if (l->asked == NULL)
         lineage_answer(l);
     else

@@ -27,6 +27,7 @@
 
 enum {
     PARTICIPANT_SCAN_MS = 5000,
+    PARTICIPANT_STALL_MS = 3000,     /* clients give up on a participant that is silent for this long */
     PARTICIPANT_KEY_CHECK_MS = 2000, /* tx_participant_open() waits this long for the leader's first answer */
     PARTICIPANT_CLOSE_MS = 1000,     /* tx_participant_close() waits this long for the leader's check */
 };
@@ -43,6 +44,8 @@ struct tx_participant {
     char *coordinators, *name, *listen, *advertise;
     struct service service;
     struct service_operation *calling; /* the operation whose callback is running */
+    int failure;      /* the code that this callback has passed to tx_participant_fail(); 0: none */
+    uint64_t turn_ms; /* the loop time of the last turn; 0: none yet */
     void (*log)(void *arg, const char *line);
     void *log_arg;
     pthread_t thread;
@@ -302,16 +305,38 @@ static void participant_answered(tx_participant *p)
     }
 }
 
+/* Turns a code that would mean yes, read-only or LATER into an error. `op` may be NULL. */
+static int participant_make_failure(const struct service_operation *op, int answer)
+{
+    if (answer < TX_OK)
+        return answer;
+    return op != NULL && op->action == SERVICE_EXEC ? TX_ESTATEMENT : TX_EIO;
+}
+
+static void participant_turn(tx_participant *p)
+{
+    uv_run(&p->loop, UV_RUN_NOWAIT);
+    if (p->turn_ms != 0 && uv_now(&p->loop) - p->turn_ms >= PARTICIPANT_STALL_MS)
+        log_line(LOG_WARN, "stalled",
+                 "resource=%s ms=%llu text=\"the thread that makes the callbacks was blocked. "
+                 "A transaction that uses this participant must run on another thread\"",
+                 p->resource.name, (unsigned long long)(uv_now(&p->loop) - p->turn_ms));
+    p->turn_ms = uv_now(&p->loop);
+}
+
 /* Runs one callback, without the lock. */
 static void participant_call(tx_participant *p, struct service_operation *op)
 {
     int rc;
 
     p->calling = op;
+    p->failure = 0;
     participant_unlock(p);
     rc = service_call(&p->service, op);
     participant_lock(p);
     p->calling = NULL;
+    if (rc > TX_OK && rc == p->failure) /* the callback has ignored the result of tx_participant_fail() */
+        rc = participant_make_failure(op, rc);
     if (rc != TX_PARTICIPANT_LATER) {
         op->answer = rc;
         op->answered = true;
@@ -334,7 +359,7 @@ void tx_participant_dispatch(tx_participant *p)
     }
     do {
         participant_answered(p);
-        uv_run(&p->loop, UV_RUN_NOWAIT);
+        participant_turn(p);
         op = p->stopping ? NULL : service_take(&p->service, uv_now(&p->loop));
         if (op != NULL)
             participant_call(p, op);
@@ -478,8 +503,10 @@ void tx_participant_answer(tx_participant *p, const char *branch, int answer, co
 int tx_participant_fail(tx_participant *p, int answer, const char *reason)
 {
     if (!participant_is_here(p))
-        return answer;
+        return participant_make_failure(NULL, answer);
     participant_lock(p);
+    p->failure = answer;
+    answer = participant_make_failure(p->calling, answer);
     if (p->calling != NULL)
         snprintf(p->calling->text, sizeof p->calling->text, "%s", reason != NULL ? reason : "");
     participant_unlock(p);

@@ -57,6 +57,11 @@ bool service_lists(const struct service_operation *op, const char *branch)
     return false;
 }
 
+bool service_is_whole_list(const struct service_operation *op)
+{
+    return op->action == SERVICE_LIST && strlen(op->branch) <= GID_GROUP_PREFIX_LEN;
+}
+
 void service_operation_free(struct service_operation *op)
 {
     for (int i = 0; i < op->n_values; i++)
@@ -90,18 +95,44 @@ struct service_operation *service_find(const struct service *s, const char *bran
 
 struct service_operation *service_take(struct service *s, uint64_t now_ms)
 {
-    struct service_operation *op;
+    struct service_operation *op, *next;
 
-    TAILQ_FOREACH(op, &s->waiting, link)
-    {
-        if (op->not_before_ms <= now_ms && service_find(s, op->branch) == NULL)
-            break;
+    for (op = TAILQ_FIRST(&s->waiting); op != NULL; op = next) {
+        next = TAILQ_NEXT(op, link);
+        if (op->not_before_ms > now_ms || service_find(s, op->branch) != NULL)
+            continue;
+        TAILQ_REMOVE(&s->waiting, op, link);
+        TAILQ_INSERT_TAIL(&s->running, op, link);
+        op->taken_ms = now_ms;
+        op->is_held = (op->action == SERVICE_EXEC || op->action == SERVICE_PREPARE) &&
+                      !rm_gate_is_open(op->rm->options.gate);
+        if (!op->is_held) {
+            mistakes_note_call(op);
+            return op;
+        }
     }
-    if (op == NULL)
-        return NULL;
-    TAILQ_REMOVE(&s->waiting, op, link);
-    TAILQ_INSERT_TAIL(&s->running, op, link);
-    return op;
+    return NULL;
+}
+
+/* Goes backwards, so that the operations return to the head of the queue in their old order. */
+void service_check_gate(struct service_rm *rm)
+{
+    struct service *s = rm->service;
+    struct service_operation *op, *previous;
+
+    for (op = TAILQ_LAST(&s->running, service_operations); op != NULL; op = previous) {
+        const char *refusal = rm_gate_refusal(rm->options.gate, uv_now(rm->options.loop) - op->taken_ms);
+
+        previous = TAILQ_PREV(op, service_operations, link);
+        if (op->is_held && rm_gate_is_open(rm->options.gate)) {
+            TAILQ_REMOVE(&s->running, op, link);
+            TAILQ_INSERT_HEAD(&s->waiting, op, link);
+        } else if (op->is_held && refusal != NULL) {
+            op->answer = TX_EUNREACHABLE;
+            snprintf(op->text, sizeof op->text, "%s", refusal);
+            service_done(s, op);
+        }
+    }
 }
 
 uint64_t service_due_ms(const struct service *s)
@@ -123,7 +154,8 @@ void service_answer(struct service *s, const char *branch, int answer, const cha
 {
     struct service_operation *op = service_find(s, branch);
 
-    if (op == NULL || op->answered || op->action == SERVICE_LIST || op->action == SERVICE_NOTHING)
+    if (op == NULL || op->answered || op->is_held || op->action == SERVICE_LIST ||
+        op->action == SERVICE_NOTHING)
         return;
     op->answer = answer;
     op->answered = true;
@@ -131,17 +163,22 @@ void service_answer(struct service *s, const char *branch, int answer, const cha
     snprintf(op->later_text, sizeof op->later_text, "%s", text != NULL ? text : "");
 }
 
-/* Names the callback and its result. Use this if tx_strerror() would mislead. */
-static void service_explain(struct service_operation *op, int answer)
+const char *service_callback_name(const struct service_operation *op)
 {
     static const char *const names[] = {
         [SERVICE_NOTHING] = "callback", [SERVICE_EXEC] = "exec",         [SERVICE_PREPARE] = "prepare",
         [SERVICE_COMMIT] = "commit",    [SERVICE_ROLLBACK] = "rollback", [SERVICE_LIST] = "list_in_doubt"};
 
+    return names[op->action];
+}
+
+/* Names the callback and its result. Use this if tx_strerror() would mislead. */
+static void service_explain(struct service_operation *op, int answer)
+{
     snprintf(op->text, sizeof op->text,
              "the participant's %s returned %d; to report an error, return tx_participant_fail() with a "
              "negative TX_E code and a reason",
-             names[op->action], answer);
+             service_callback_name(op), answer);
 }
 
 /* -1 is TX_EINVAL, but a C program usually means any failure by it. */
@@ -160,8 +197,16 @@ void service_done(struct service *s, struct service_operation *op)
     op->text[sizeof op->text - 1] = '\0'; /* the program may have left out the final zero */
     if (*op->text == '\0' && is_vague_failure(op))
         service_explain(op, op->answer);
-    if (s->rm != NULL)
+    else if (*op->text == '\0' && op->answer < TX_OK && op->answer != TX_EROLLBACK &&
+             op->answer != TX_ESTATEMENT)
+        snprintf(op->text, sizeof op->text,
+                 "%s (the participant's %s returned %d without a reason; libtx reads that as a TX_E code, not "
+                 "as an errno value)",
+                 tx_strerror(op->answer), service_callback_name(op), op->answer);
+    if (s->rm != NULL) {
+        mistakes_note_answer(op);
         op->done(op);
+    }
     service_operation_free(op);
 }
 
@@ -173,7 +218,11 @@ static void service_found(void *list, const char *branch, uint64_t age_ms)
     size_t cap = op->found_cap == 0 ? 64 : op->found_cap * 2;
     struct rm_found *grown;
     char *gid;
+    struct txid id;
+    unsigned number;
 
+    if (op->strange_name[0] == '\0' && service_is_whole_list(op) && !gid_parse(branch, &id, &number))
+        snprintf(op->strange_name, sizeof op->strange_name, "\"%.*s\"", GID_SIZE - 3, branch);
     if (strncmp(branch, op->branch, strlen(op->branch)) != 0)
         return;
     if (op->n_found == op->found_cap) {

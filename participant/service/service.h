@@ -34,6 +34,8 @@ struct service_operation {
     bool answered;
     bool later;             /* the answer came from tx_participant_answer() */
     uint64_t not_before_ms; /* the earliest loop time at which the operation may run */
+    uint64_t taken_ms;      /* the loop time at which it moved to `running` */
+    bool is_held;           /* it is in `running`, but waits at the gate, and the program has not seen it */
     int answer;
     char text[SERVICE_TEXT];
     /* The text from tx_participant_answer(). It is kept apart because a callback may still write to `text`. */
@@ -44,6 +46,7 @@ struct service_operation {
     /* The branches that a SERVICE_LIST operation has collected; the operation owns the array and its gids. */
     struct rm_found *found;
     size_t n_found, found_cap;
+    char strange_name[GID_SIZE]; /* the first listed name that is no gid, in quotes; "": none */
     /* Converts the program's answer into the result of the rm.h function that queued the operation. */
     void (*done)(struct service_operation *op);
     struct service_rm *rm;
@@ -73,7 +76,8 @@ extern const struct rm_ops service_ops;
 
 void service_init(struct service *s);
 void service_operation_free(struct service_operation *op);
-/* Moves the next operation that may run at this loop time to `running`, and returns it. NULL: none. */
+/* Moves the next operation that may run at this loop time to `running`, and returns it. NULL: none. Statements
+ * and votes wait until the leader has checked the store (gate.h). */
 struct service_operation *service_take(struct service *s, uint64_t now_ms);
 /* Calls the program, and returns its answer. The lock must not be held. */
 int service_call(struct service *s, struct service_operation *op);

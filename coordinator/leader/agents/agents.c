@@ -282,11 +282,10 @@ static struct known_agent *agent_get(struct leader *ld, const struct sender *sen
         }
     } else if (a->instance != m->instance) {
         if (!name_clash_take_over(ld, a, m->instance)) {
-            leader_reply_error(
-                ld, from, TX_EREFUSED,
-                "the name %s is used by two agents, and the other one was started later; give each a "
-                "name of its own (--name)",
-                m->name);
+            leader_reply_error(ld, from, TX_EREFUSED, "the name %s is used by two agents, and %s", m->name,
+                               name_clash_is_deposed(a, m->instance)
+                                   ? "this one's store lacks commits; stop it"
+                                   : "the other one was started later; give each a name of its own (--name)");
             return NULL;
         }
         a->keys_sent = a->node_keys_sent = 0;

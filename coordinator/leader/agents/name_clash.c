@@ -4,12 +4,15 @@
 #include <string.h>
 
 #include "coordinator/leader/core/state.h"
+#include "coordinator/leader/recovery/primary.h"
 
 enum {
     NAME_CLASH_LIMIT = 4, /* earlier processes that are remembered for one name */
     /* After a restart, late messages of the old process may arrive for this long. They do not count as a
      * clash. */
     NAME_CLASH_LATE_MS = 2000,
+    /* A doubted service keeps the name this long, so that a late message does not give it to a dead process. */
+    NAME_CLASH_DOUBTED_MS = 500,
     /* A name clash counts as over when the older agent has been silent for this long. */
     NAME_CLASH_HEARD_MS = 60000,
 };
@@ -18,6 +21,7 @@ enum {
 struct name_clash {
     /* Processes (known_agent.instance) that used the name before, the newest first; 0: none. */
     uint64_t earlier[NAME_CLASH_LIMIT];
+    unsigned deposed;  /* bit i: earlier[i] was doubted when it lost the name */
     uint64_t since_ms; /* when the present instance took the name */
     uint64_t heard_ms; /* when an earlier instance was last heard; 0: never */
     /* An earlier instance is still running, and leader_take_name_clash() has not reported the clash yet. */
@@ -58,8 +62,18 @@ static void name_clash_heard(struct leader *ld, struct known_agent *a)
     n->heard_ms = ld->now;
 }
 
+bool name_clash_is_deposed(const struct known_agent *a, uint64_t instance)
+{
+    for (size_t i = 0; a->name_clash != NULL && i < NAME_CLASH_LIMIT; i++) {
+        if (a->name_clash->earlier[i] == instance)
+            return (a->name_clash->deposed >> i & 1) != 0;
+    }
+    return false;
+}
+
 bool name_clash_take_over(struct leader *ld, struct known_agent *a, uint64_t instance)
 {
+    bool is_doubted = primary_doubted_ms(ld, a) >= NAME_CLASH_DOUBTED_MS;
     struct name_clash *n;
 
     if (a->name_clash == NULL)
@@ -67,12 +81,13 @@ bool name_clash_take_over(struct leader *ld, struct known_agent *a, uint64_t ins
     n = a->name_clash;
     if (!leader_agent_is_alive(ld, a)) {
         memset(n, 0, sizeof *n);
-    } else if (name_clash_is_earlier(n, instance)) {
+    } else if (name_clash_is_earlier(n, instance) && (!is_doubted || name_clash_is_deposed(a, instance))) {
         name_clash_heard(ld, a);
         return false;
     } else {
         memmove(n->earlier + 1, n->earlier, sizeof n->earlier - sizeof *n->earlier);
         n->earlier[0] = a->instance;
+        n->deposed = n->deposed << 1 | is_doubted;
     }
     n->since_ms = ld->now;
     a->instance = instance;

@@ -3,7 +3,8 @@
  * A restarted agent must get its name back at once, so a new process (instance) takes over the name. If an
  * earlier instance sends a PULL after that, there was no restart: both are running. They would take the name
  * from each other forever, and each would get half of the other's tasks. So the leader refuses the older one as
- * long as the newer one is alive.
+ * long as the newer one is alive. But if the newer one is a service whose store lacks commits, the older one
+ * gets the name back.
  */
 #ifndef ASSENT_LEADER_AGENTS_NAME_CLASH_H
 #define ASSENT_LEADER_AGENTS_NAME_CLASH_H
@@ -18,6 +19,8 @@ extern const struct leader_part name_clash_part;
  * instance gets the name, because it was started later. Returns false if it had the name before: then two
  * agents run under one name, and the older one must be refused. */
 bool name_clash_take_over(struct leader *ld, struct known_agent *a, uint64_t instance);
+/* Returns whether this process has lost the name because its store lacks commits. */
+bool name_clash_is_deposed(const struct known_agent *a, uint64_t instance);
 
 /* For the server */
 

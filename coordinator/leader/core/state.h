@@ -156,13 +156,14 @@ struct agent_server {
     enum standing standing;
 };
 
-/* How the verdict on one agent's server came about, and whether the agent has it. Only primary.c uses it. */
+/* How the verdict on one agent's server came about, and whether the agent has it. Only primary.c changes it. */
 struct server_verdict {
     uint64_t instance;       /* the agent's process that reported the server */
     enum standing confirmed; /* the verdict that the agent says it has */
     bool is_unsent;          /* no message has carried the verdict yet */
     bool is_barred;          /* the last verdict was STANDING_OTHER, perhaps before a reconnect */
     uint64_t retry_ms;       /* the agent is not asked about its server before this time */
+    uint64_t doubted_ms; /* since when a service's store is known to lack the position's commit; 0: it is not */
 };
 
 /* What the checks have shown about the server that one agent reaches. Only lineage.c changes it. */

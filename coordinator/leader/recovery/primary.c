@@ -7,7 +7,10 @@
  *   otherwise it becomes the primary                               STANDING_PRIMARY
  *
  * The second row keeps a wrong server from taking over while the right one, or its agent, restarts. The log has
- * none of this: agents repeat their verdicts to a new leader. */
+ * none of this: agents repeat their verdicts to a new leader.
+ *
+ * Each run of a service counts as a server. A standby may share the primary's store, so it is checked despite
+ * the second row, once all other processes are gone. */
 #include "coordinator/leader/recovery/primary.h"
 
 #include "coordinator/leader/core/balance.h"
@@ -84,6 +87,8 @@ static void set_standing(struct leader *ld, struct agent_resource *ar, enum stan
     if (up && !ar->up)
         ar->served->changes++;
     ar->up = up;
+    if (standing == STANDING_PRIMARY)
+        ar->verdict.doubted_ms = 0;
     if (standing == ar->server.standing)
         return;
     ar->server.standing = standing;
@@ -122,13 +127,33 @@ static void take_confirmation(struct primary *p, struct agent_resource *waiting,
         set_standing(p->leader, waiting, STANDING_OTHER);
 }
 
+/* Delays the verdict on a service's doubtful store. Its process may have taken the name of one that still runs,
+ * and that needs time to claim it again (name_clash.h). */
+static bool awaits_predecessor(const struct leader *ld, struct agent_resource *ar,
+                               const struct position_answer *a)
+{
+    if (!resources_is_service(ar) || (a->lacks == NULL && !a->is_successor))
+        return false;
+    if (ar->verdict.doubted_ms == 0)
+        ar->verdict.doubted_ms = ld->now;
+    return ld->now - ar->verdict.doubted_ms < APPEAR_MS;
+}
+
+static bool is_last_standby(const struct primary *p, const struct agent_resource *ar)
+{
+    return ar->server.standing == STANDING_OTHER && resources_is_service(ar) &&
+           p->leader->now - p->leader->leading_since >= APPEAR_MS &&
+           resources_oldest_agent(p->leader, p->served) == NULL;
+}
+
 /* Judges a server by its own answer. A new leader first lets the primary's agents connect, before it gives work
  * to any other server. */
 static void take_check(struct primary *p, struct agent_resource *ar, const struct position_answer *a)
 {
     bool is_early = p->server.run == 0 && p->leader->now - p->leader->leading_since < APPEAR_MS;
 
-    if (find_on_primary(p, ar->server.id) != NULL || (is_early && (a->is_successor || a->lacks != NULL)))
+    if (awaits_predecessor(p->leader, ar, a) || find_on_primary(p, ar->server.id) != NULL ||
+        (is_early && (a->is_successor || a->lacks != NULL)))
         return;
     if (a->lacks != NULL)
         set_standing(p->leader, ar, STANDING_BEHIND);
@@ -159,6 +184,8 @@ static void take_answer(struct primary *p, struct agent_resource *waiting, const
         take_recheck(p, waiting, a);
     else if (is_unchecked && is_from_primary)
         take_confirmation(p, waiting, a);
+    else if (asked == waiting && is_last_standby(p, waiting) && a->lacks == NULL)
+        set_primary(p, waiting->server.id);
 }
 
 static void question_answered(void *arg, const char *json)
@@ -215,6 +242,8 @@ static void judge(struct primary *p, struct agent_resource *ar)
         p->is_inherited = is_inherited;
     } else if (ar->verdict.is_barred) {
         set_standing(p->leader, ar, STANDING_OTHER);
+        if (is_last_standby(p, ar))
+            question_ask(p, ar, ar);
     } else if (on_primary != NULL) {
         set_standing(p->leader, ar, STANDING_UNCHECKED);
         question_ask(p, ar, on_primary);
@@ -333,6 +362,15 @@ size_t primary_take_verdicts(struct known_agent *a, struct wire_standing out[RES
         ar->verdict.is_unsent = false;
     }
     return n;
+}
+
+uint64_t primary_doubted_ms(const struct leader *ld, const struct known_agent *a)
+{
+    const struct agent_resource *ar = a->resources; /* a service has only one */
+
+    if (ar == NULL || ar->verdict.instance != a->instance || ar->verdict.doubted_ms == 0)
+        return 0;
+    return ld->now - ar->verdict.doubted_ms;
 }
 
 const struct agent_resource *primary_find_disagreeing(const struct leader *ld, const struct agent_resource *ar)

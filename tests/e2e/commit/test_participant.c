@@ -8,6 +8,7 @@
 
 #include "libtx/libtx_participant.h"
 #include "tests/lib/banks_kit.h"
+#include "tests/lib/until.h"
 
 enum {
     BRANCHES = 256,
@@ -213,12 +214,14 @@ static int on_list(void *arg, void (*found)(void *list, const char *branch, uint
     return TX_OK;
 }
 
+static unsigned n_mistakes;
 static int ready; /* set when the participant has logged event=ready */
 
 static void on_line(void *arg, const char *line)
 {
     if (strstr(line, "event=ready") != NULL)
         __atomic_store_n(&ready, 1, __ATOMIC_RELEASE);
+    n_mistakes += strstr(line, "event=mistake") != NULL && strstr(line, "LATER") == NULL;
     ++*(unsigned *)arg;
 }
 
@@ -378,6 +381,7 @@ FIXTURE(tear_down)
     PQfinish(bank);
     tx_client_close(client);
     close_participant();
+    assert_int_equal(n_mistakes, 0);
 }
 
 FIXTURE(open_group)
@@ -568,6 +572,22 @@ TEST(stuck_with_a_reason)
     assert_int_equal(kit_receipts(&kit, "stuck"), 2);
 }
 
+TEST(test_a_lone_participant_is_stuck_with_a_reason)
+{
+    tx_client *c = kit_open_client(kit.world, (struct tx_client_options){.commit_timeout_ms = 1500});
+    txn *t = kit_begin(c);
+
+    add(t, 1, 1);
+    set(&fail_commits, BRANCHES);
+    assert_int_not_equal(txn_commit(t, TXN_COMPLETED, NULL), TX_OK);
+    kit_await_admin(&kit, WORLD_ARGS("show", txn_id(t)), 0, "the disk is full");
+    txn_free(t);
+    set(&fail_commits, 0);
+    assert_true(world_wait(KIT_SETTLE_MS, nothing_open, NULL));
+    assert_int_equal(read_count(&total), 1);
+    tx_client_close(c);
+}
+
 TEST(nothing_known_is_a_hazard)
 {
     char id[KIT_ID_SIZE];
@@ -619,24 +639,31 @@ static tx_client *impatient(void)
     return c;
 }
 
-/* The only branch is prepared but never committed. The coordinator has no decision, so it is rolled back. */
-TEST(lost_between_the_phases)
+/* Prepares the branch with its last statement, and never asks for a commit. Closes the participant and `c`. */
+static void leave_undecided(tx_client *c)
 {
-    tx_client *c = impatient();
+    const char *one[] = {"1"};
+    const struct txn_statement last = {"shop", "add", 1, one, NULL};
     txn *t = kit_begin(c);
-    int rc;
 
     add(t, 1, 1);
-    set(&leave_commits, 1);
-    rc = commit(t);
-    assert_true(rc == TX_EINDOUBT || rc == TX_EROLLBACK);
+    assert_int_equal(txn_exec_all(t, &last, 1, 1, NULL), TX_OK);
+    UNTIL (count(PREPARED) == 1, KIT_SETTLE_MS)
+        world_sleep_ms(10);
     close_participant();
+    txn_free(t);
+    tx_client_close(c);
+}
+
+/* The only branch is prepared but never committed. The coordinator has no COMMIT, so it is rolled back. */
+TEST(lost_between_the_phases)
+{
+    leave_undecided(impatient());
     assert_int_equal(count(PREPARED), 1);
     open_participant();
     assert_true(world_wait(KIT_SETTLE_MS, nothing_open, NULL));
     assert_int_equal(count(ROLLED_BACK), 1);
     assert_int_equal(read_count(&total), 0);
-    tx_client_close(c);
 }
 
 TEST(the_leader_dies_meanwhile)
@@ -782,13 +809,14 @@ TEST(test_a_crash_needs_no_operator)
 {
     tx_client *c = impatient();
     txn *t = kit_begin(c);
+    char name[TX_BRANCH_SIZE];
 
     assert_int_equal(commit(begin_all("before_crash")), TX_OK);
-    add(t, 1, 1);
-    set(&leave_commits, 1);
-    assert_int_not_equal(commit(t), TX_OK);
+    snprintf(name, sizeof name, "assent-%s-1", txn_id(t));
+    txn_free(t);
     close_participant();
     tx_client_close(c);
+    find(name, true)->state = PREPARED;
     assert_int_equal(count(PREPARED), 1);
     open_participant();
     assert_true(world_wait(KIT_SETTLE_MS, nothing_open, NULL));

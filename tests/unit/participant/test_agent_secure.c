@@ -44,6 +44,8 @@ static bool accept_agent(void *ctx, const uint8_t key[KEY_SIZE])
 static int coordinate(struct kit *k, const struct wire_message *in, struct wire_message *out)
 {
     static struct wire_client_key list[CLIENTS];
+    static struct wire_standing verdict = {.standing = STANDING_PRIMARY};
+    bool is_unchecked;
     size_t n = 0;
 
     (void)k;
@@ -51,7 +53,11 @@ static int coordinate(struct kit *k, const struct wire_message *in, struct wire_
         *out = (struct wire_message){.type = WIRE_LOCATED, .located = {x.listen, x.agent.public_key, NULL}};
         return 1;
     }
-    if (in->pull.number > 1 && in->pull.keys_version == x.version)
+    is_unchecked = in->pull.n_resources > 0 && in->pull.resources[0].generation != 0 &&
+                   in->pull.resources[0].standing == STANDING_UNCHECKED;
+    if (is_unchecked)
+        verdict.generation = in->pull.resources[0].generation;
+    else if (in->pull.number > 1 && in->pull.keys_version == x.version)
         return 0;
     for (int i = 0; i < CLIENTS; i++) {
         if ((x.keys_sent & 1U << i) != 0)
@@ -63,6 +69,8 @@ static int coordinate(struct kit *k, const struct wire_message *in, struct wire_
                                    .keys_version = x.version,
                                    .n_clients = n,
                                    .clients = list,
+                                   .n_standings = is_unchecked,
+                                   .standings = &verdict,
                                    .n_items = x.n_items,
                                    .items = &x.item};
     return 1;

@@ -7,7 +7,7 @@
 #include <string.h>
 #include <time.h>
 
-#include "participant/service/service.h"
+#include "participant/service/service_internal.h"
 #include "tests/lib/test.h"
 
 enum { LISTED = 7 };
@@ -211,6 +211,7 @@ static struct wire_cause cause_of_vote(int answer, const char *text)
     op = service_take(&service, 0);
     service_answer(&service, BRANCH, answer, text);
     service_done(&service, op);
+    run_all();
     service_ops.end(b);
     return reported.cause;
 }
@@ -660,4 +661,136 @@ TEST(test_a_check_commits_no_prepared_branch)
     check_store(24 * 3600, TX_OK);
     assert_non_null(strstr(lineage.lacks, BRANCH));
     assert_string_equal(calls, "");
+}
+
+/* No votes, and mistakes */
+
+static void vote(int answer)
+{
+    struct rm_branch *b = service_ops.begin(rm, BRANCH, NULL, NULL);
+
+    answers[n_answers++] = answer;
+    service_ops.prepare(b, BRANCH, on_reported, NULL);
+    assert_true(run_one(0));
+    service_ops.end(b);
+}
+
+static bool has_mistake(enum mistake_kind kind)
+{
+    return service.rm->mistakes.latest[kind].text[0] != '\0';
+}
+
+static void scan(void)
+{
+    service_ops.list(rm, GID_PREFIX, "", 4, on_page, NULL);
+    run_all();
+}
+
+TEST(test_a_no_vote_does_not_wait_for_its_rollback)
+{
+    vote(TX_EBUSY);
+    assert_int_equal(reported.outcome, RM_REFUSED);
+    assert_true(run_one(0)); /* the list */
+    answers[n_answers++] = TX_EIO;
+    assert_true(run_one(0));
+    assert_true(has_mistake(MISTAKE_ROLLBACK));
+    run_all();
+    assert_false(has_mistake(MISTAKE_ROLLBACK));
+    assert_string_equal(calls, "prepare1 rollback1 rollback1");
+    assert_int_equal(n_reported, 1);
+}
+
+TEST(test_a_no_vote_in_one_phase_is_rolled_back_even_by_closing)
+{
+    struct rm_branch *b = service_ops.begin(rm, BRANCH, NULL, NULL);
+
+    answers[n_answers++] = TX_EBUSY;
+    service_ops.one_phase(b, on_reported, NULL);
+    assert_true(run_one(0));
+    service_ops.end(b);
+    close_and_run();
+    assert_string_equal(calls, "prepare1 rollback1");
+}
+
+TEST(test_a_no_to_a_duplicate_spares_the_prepared_branch)
+{
+    n_listed = 1;
+    vote(TX_EBUSY);
+    run_all();
+    assert_string_equal(calls, "prepare1");
+}
+
+TEST(test_a_list_need_not_have_a_vote_that_came_meanwhile)
+{
+    struct rm_prepared f = finish_of(BRANCH);
+    struct service_operation *list;
+
+    vote(TX_PARTICIPANT_LATER);
+    service_ops.list(rm, GID_PREFIX, "", 4, on_page, NULL);
+    list = service_take(&service, 0);
+    list->answer = service_call(&service, list);
+    service_answer(&service, BRANCH, TX_OK, NULL);
+    service_done(&service, service_find(&service, BRANCH));
+    service_done(&service, list);
+    assert_false(has_mistake(MISTAKE_OMITTED));
+    scan();
+    assert_true(has_mistake(MISTAKE_OMITTED));
+    answers[n_answers++] = TX_EHEURISTIC;
+    service_ops.commit(rm, &f, on_reported, NULL);
+    run_all();
+    assert_false(has_mistake(MISTAKE_OMITTED));
+}
+
+TEST(test_a_list_need_not_have_a_branch_whose_commit_is_open)
+{
+    struct rm_prepared f = finish_of(BRANCH);
+
+    n_listed = 1;
+    vote(TX_OK);
+    scan();
+    answers[n_answers++] = TX_PARTICIPANT_LATER;
+    service_ops.commit(rm, &f, on_reported, NULL);
+    n_listed = 0;
+    scan();
+    assert_false(has_mistake(MISTAKE_OMITTED));
+}
+
+TEST(test_a_statement_is_late_only_after_its_transaction)
+{
+    struct rm_branch *b = service_ops.begin(rm, BRANCH, NULL, NULL);
+
+    answers[n_answers++] = TX_PARTICIPANT_LATER;
+    assert_int_equal(service_ops.exec(b, &(struct rm_statement){.text = "take"}, on_rows, NULL, NULL), TX_OK);
+    assert_true(run_one(0));
+    mistakes_check_answers(service.rm, MISTAKE_UNANSWERED_MS);
+    service_ops.abandon(b, on_reported, NULL);
+    mistakes_check_answers(service.rm, MISTAKE_UNANSWERED_MS - 1);
+    assert_false(has_mistake(MISTAKE_UNANSWERED));
+    mistakes_check_answers(service.rm, MISTAKE_UNANSWERED_MS);
+    assert_true(has_mistake(MISTAKE_UNANSWERED));
+    service_answer(&service, BRANCH, TX_ESTATEMENT, NULL);
+    service_done(&service, service_find(&service, BRANCH));
+    assert_false(has_mistake(MISTAKE_UNANSWERED));
+    service_ops.end(b);
+}
+
+TEST(test_a_vote_waits_for_the_check_of_the_store)
+{
+    static struct rm_gate gate;
+    struct rm_branch *b = service_ops.begin(rm, BRANCH, NULL, NULL);
+
+    service.rm->options.gate = &gate;
+    for (enum standing s = STANDING_PRIMARY; s <= STANDING_OTHER; s++) {
+        rm_gate_begin(&gate, 1);
+        assert_int_equal(admitted(BRANCH), TX_OK);
+        service_ops.prepare(b, BRANCH, on_reported, NULL);
+        assert_false(run_one(uv_now(&loop)));
+        gate.standing = s;
+        service_ops.resume(rm);
+        run_all();
+        assert_int_equal(reported.outcome, s == STANDING_PRIMARY ? RM_DONE : RM_REFUSED);
+        assert_int_equal(admitted(BRANCH), s == STANDING_PRIMARY ? TX_OK : TX_EUNREACHABLE);
+    }
+    assert_string_equal(calls, "prepare1 rollback1 rollback1");
+    service_ops.end(b);
 }

@@ -1,0 +1,59 @@
+/* diagnose: answers the operator's questions about a service. */
+#include <stdio.h>
+
+#include "participant/rm/report.h"
+#include "participant/service/service_internal.h"
+
+static void inspected(struct service_operation *op)
+{
+    cJSON *o = cJSON_CreateObject();
+
+    cJSON_AddStringToObject(o, "gid", op->branch);
+    cJSON_AddBoolToObject(o, "prepared", op->answer == TX_OK && service_lists(op, op->branch));
+    rm_report_send(o, "out of memory", op->json_cb, op->arg);
+}
+
+void service_rm_inspect(struct rm *rm, const char *gid, rm_json_cb done, void *arg)
+{
+    service_queue((struct service_rm *)rm, SERVICE_LIST, gid, arg, inspected)->json_cb = done;
+}
+
+static void diagnosed(struct service_operation *op)
+{
+    cJSON *o = cJSON_CreateObject();
+
+    cJSON_AddArrayToObject(o, "findings");
+    mistakes_add_findings(op->rm, o);
+    rm_report_send(o, "out of memory", op->json_cb, op->arg);
+}
+
+void service_rm_diagnose(struct rm *rm, const char *prefix, rm_json_cb done, void *arg)
+{
+    service_queue((struct service_rm *)rm, SERVICE_NOTHING, prefix, arg, diagnosed)->json_cb = done;
+}
+
+/* Reports the result of a service's self-test. The test calls only list_in_doubt, because the other callbacks
+ * need a branch. */
+static void tested(struct service_operation *op)
+{
+    cJSON *o = cJSON_CreateObject(), *check = cJSON_CreateObject();
+    bool ok = op->answer == TX_OK;
+    char text[64];
+
+    snprintf(text, sizeof text, "%zu branches in doubt", op->n_found);
+    cJSON_AddItemToArray(cJSON_AddArrayToObject(o, "checks"), check);
+    cJSON_AddStringToObject(check, "check", "list_in_doubt");
+    cJSON_AddBoolToObject(check, "ok", ok);
+    cJSON_AddStringToObject(check, "text", ok ? text : service_text(op));
+    cJSON_AddStringToObject(check, "remedy",
+                            ok ? "" : "see the service's own log: it cannot list its branches in doubt");
+    rm_report_send(o, "out of memory", op->json_cb, op->arg);
+}
+
+void service_rm_check_setup(struct rm *rm, const char *gid, rm_json_cb done, void *arg)
+{
+    char group[GID_SIZE];
+
+    snprintf(group, sizeof group, "%.*s", GID_GROUP_PREFIX_LEN, gid);
+    service_queue((struct service_rm *)rm, SERVICE_LIST, group, arg, tested)->json_cb = done;
+}
