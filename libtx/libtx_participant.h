@@ -172,7 +172,7 @@ TX_API TX_MUST_USE int tx_participant_join(tx_participant *p, const char *contex
 /* Answers a callback that returned TX_PARTICIPANT_LATER, with the value that the callback would have returned.
  * Any thread may call it, even before the callback has returned. Every such callback needs an answer; until
  * then libtx makes no other callback for the branch. `result` is the text of exec, or the reason why another
- * callback fails; it may be NULL. */
+ * callback fails; it may be NULL. So with a reason, the answer 1 is a failure, and not read-only. */
 TX_API void tx_participant_answer(tx_participant *p, const char *branch, int answer, const char *result);
 
 /* Stores the reason why a callback fails, and returns an error for the callback to return: `answer` if it is

@@ -560,7 +560,9 @@ static void check_wrong_servers(const struct admin_request *rq, const struct lea
     }
     if (at > 0 && kind_get(r->kind)->is_embedded)
         add_finding(findings, "ok", "standby", NULL,
-                    "%s gets work only if no other process runs, and its store has all commits", names);
+                    "%s gets no work. It takes over only if no other process runs, and a check then shows that "
+                    "its store has all commits",
+                    names);
     else if (at > 0)
         add_finding(findings, "error", "server", STANDING_OTHER_REMEDY,
                     "agent %s reaches another server or database than the one in use, and gets no work", names);

@@ -79,9 +79,13 @@ void mistakes_note_failure(const struct service_operation *op, enum mistake_kind
     struct mistake *m = &op->rm->mistakes.latest[kind];
 
     /* Stay with one branch, so that the retries of several do not fill the log. */
-    if (!has_failed)
-        mistake_withdraw(m, op->branch);
-    else if (m->text[0] == '\0' || strcmp(m->branch, op->branch) == 0)
+    if (m->n_failures > 0 && strcmp(m->branch, op->branch) != 0)
+        return;
+    memcpy(m->branch, op->branch, sizeof m->branch);
+    m->n_failures = has_failed ? m->n_failures + 1 : 0;
+    if (m->n_failures < MISTAKE_FAILURES)
+        m->text[0] = '\0';
+    else
         mistake_report(op->rm, kind, op->branch, service_text(op));
 }
 

@@ -8,7 +8,10 @@
 #include "libtx/shared/util/log.h"
 #include "participant/service/service.h"
 
-enum { MISTAKE_UNANSWERED_MS = 10000 /* the default of vote_timeout */ };
+enum {
+    MISTAKE_UNANSWERED_MS = 10000, /* the default of vote_timeout */
+    MISTAKE_FAILURES = 10,         /* a callback that fails less often in a row is not reported */
+};
 
 enum mistake_kind {
     MISTAKE_OMITTED,
@@ -24,6 +27,7 @@ struct mistake {
     char branch[GID_SIZE];
     char text[2 * TEXT_LIMIT]; /* "": there is no mistake */
     uint64_t at_ms;
+    unsigned n_failures; /* how often in a row the branch's callback has failed */
 };
 
 /* A zeroed struct is empty. */
@@ -37,7 +41,7 @@ struct service_mistakes {
 /* Call these before the program gets an operation, and when it has answered. */
 void mistakes_note_call(struct service_operation *op);
 void mistakes_note_answer(const struct service_operation *op);
-/* Reports that the operation's callback has failed, or withdraws that report. */
+/* Reports that the operation's callback keeps failing, or withdraws that report. */
 void mistakes_note_failure(const struct service_operation *op, enum mistake_kind kind, bool has_failed);
 /* Reports the oldest callback whose answer is overdue. */
 void mistakes_check_answers(struct service_rm *rm, uint64_t now_ms);

@@ -319,7 +319,7 @@ static void participant_turn(tx_participant *p)
     if (p->turn_ms != 0 && uv_now(&p->loop) - p->turn_ms >= PARTICIPANT_STALL_MS)
         log_line(LOG_WARN, "stalled",
                  "resource=%s ms=%llu text=\"the thread that makes the callbacks was blocked. "
-                 "A transaction that uses this participant must run on another thread\"",
+                 "If it ran a transaction that uses this participant, move that to another thread\"",
                  p->resource.name, (unsigned long long)(uv_now(&p->loop) - p->turn_ms));
     p->turn_ms = uv_now(&p->loop);
 }
@@ -335,8 +335,9 @@ static void participant_call(tx_participant *p, struct service_operation *op)
     rc = service_call(&p->service, op);
     participant_lock(p);
     p->calling = NULL;
-    if (rc > TX_OK && rc == p->failure) /* the callback has ignored the result of tx_participant_fail() */
-        rc = participant_make_failure(op, rc);
+    /* Keep the failure if the callback has ignored the result of tx_participant_fail(). */
+    if (p->failure != 0 && (rc == p->failure || rc == TX_PARTICIPANT_READ_ONLY))
+        rc = participant_make_failure(op, p->failure);
     if (rc != TX_PARTICIPANT_LATER) {
         op->answer = rc;
         op->answered = true;

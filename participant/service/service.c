@@ -157,6 +157,9 @@ void service_answer(struct service *s, const char *branch, int answer, const cha
     if (op == NULL || op->answered || op->is_held || op->action == SERVICE_LIST ||
         op->action == SERVICE_NOTHING)
         return;
+    /* Take 1 with a reason for a store's error code, because only a failure has a reason. */
+    if (op->action == SERVICE_PREPARE && answer == TX_PARTICIPANT_READ_ONLY && text != NULL && *text != '\0')
+        answer = TX_EIO;
     op->answer = answer;
     op->answered = true;
     op->later = true;
@@ -199,9 +202,7 @@ void service_done(struct service *s, struct service_operation *op)
         service_explain(op, op->answer);
     else if (*op->text == '\0' && op->answer < TX_OK && op->answer != TX_EROLLBACK &&
              op->answer != TX_ESTATEMENT)
-        snprintf(op->text, sizeof op->text,
-                 "%s (the participant's %s returned %d without a reason; libtx reads that as a TX_E code, not "
-                 "as an errno value)",
+        snprintf(op->text, sizeof op->text, "%s (the participant's %s returned %d, and gave no reason)",
                  tx_strerror(op->answer), service_callback_name(op), op->answer);
     if (s->rm != NULL) {
         mistakes_note_answer(op);

@@ -90,7 +90,7 @@ static int on_prepare(void *arg, const char *branch)
     if (mistake == FAILS)
         return tx_participant_fail(p->participant, code, "the store refuses");
     if (mistake == IGNORES_FAIL)
-        tx_participant_fail(p->participant, code, "the store refuses");
+        tx_participant_fail(p->participant, TX_EROLLBACK, "the store refuses");
     if (mistake == IGNORES_FAIL || mistake == RETURNS)
         return code;
     if (mistake == CALLS_ITSELF)

@@ -225,6 +225,14 @@ TEST(a_no_vote_states_its_cause)
     assert_int_equal(cause_of_vote(TX_EROLLBACK, "1213: why").number, 1213);
 }
 
+TEST(test_a_late_1_with_a_reason_is_a_no)
+{
+    (void)cause_of_vote(1, "SQL logic error");
+    assert_int_equal(reported.outcome, RM_REFUSED);
+    (void)cause_of_vote(1, NULL);
+    assert_int_equal(reported.outcome, RM_READ_ONLY);
+}
+
 TEST(answered_later)
 {
     struct rm_prepared f = finish_of(BRANCH);
@@ -691,12 +699,15 @@ TEST(test_a_no_vote_does_not_wait_for_its_rollback)
     vote(TX_EBUSY);
     assert_int_equal(reported.outcome, RM_REFUSED);
     assert_true(run_one(0)); /* the list */
-    answers[n_answers++] = TX_EIO;
-    assert_true(run_one(0));
-    assert_true(has_mistake(MISTAKE_ROLLBACK));
+    for (int i = 1; i <= MISTAKE_FAILURES; i++) {
+        answers[n_answers++] = TX_EIO;
+        assert_true(run_one(UINT64_MAX - 1));
+        assert_int_equal(has_mistake(MISTAKE_ROLLBACK), i == MISTAKE_FAILURES);
+    }
+    calls[0] = '\0';
     run_all();
     assert_false(has_mistake(MISTAKE_ROLLBACK));
-    assert_string_equal(calls, "prepare1 rollback1 rollback1");
+    assert_string_equal(calls, "rollback1");
     assert_int_equal(n_reported, 1);
 }
 
