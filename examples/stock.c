@@ -38,10 +38,10 @@ static void release(void *arg, const struct tx_change *c)
     sql("DELETE FROM held WHERE rowid = (SELECT rowid FROM held WHERE item = ?1 AND n = ?2)", c->values, &e);
 }
 
-static int apply(void *arg, const struct tx_change *c, const char *position, struct tx_error *e)
+static int apply(void *arg, tx_changes *changes, const char *position, struct tx_error *e)
 {
     int rc = sql("BEGIN", NULL, e) || sql("REPLACE INTO applied VALUES (1, ?1)", &position, e);
-    for (; !rc && c; c = c->next)
+    for (const struct tx_change *c; !rc && (c = tx_changes_next(changes));)
         rc = sql("UPDATE stock SET n = n - ?2 WHERE item = ?1", c->values, e);
     if (rc || (rc = sql("COMMIT", NULL, e)))
         sqlite3_exec(db, "ROLLBACK", NULL, NULL, NULL);

@@ -7,7 +7,7 @@
  *
  * Threads: libtx makes one callback at a time, on its own thread or inside a function of this header. No
  * reserve and no tx_journal_access() runs between a successful apply and its releases. A callback must not call
- * these functions, and must not wait for a transaction that uses this resource.
+ * a tx_journal function, and must not wait for a transaction that uses this resource.
  *
  * fork(): a journal belongs to the process that opened it. In a child, calls on it return TX_EINVAL or do
  * nothing.
@@ -29,13 +29,19 @@ typedef struct tx_journal tx_journal;
 /* The arguments of one txn_exec() or tx_journal_add(). The struct and its texts belong to libtx, and keep their
  * addresses from reserve until release. Later releases may add fields at the end. */
 struct tx_change {
-    const struct tx_change *next; /* in apply, the next change to store; otherwise NULL */
-    const char *branch;           /* the same for all changes of a transaction */
+    const char *branch; /* the same for all changes of a transaction */
     const char *statement;
     const char *const *values; /* a value may be NULL */
     int n_values;
     int is_recovered; /* an earlier process has voted for the change, so reserve must not refuse it */
 };
+
+/* The changes for one apply: whole transactions, in the order of their commits. There may be none. */
+typedef struct tx_changes tx_changes;
+
+/* Returns the next change, or NULL after the last. libtx stops if apply succeeds before it has seen the NULL.
+ */
+TX_API const struct tx_change *tx_changes_next(tx_changes *changes);
 
 /* A callback returns 0 for success. Every other value is a failure, whose reason it writes to error->msg.
  * Later releases may add fields at the end, so zero the struct and set its fields by name. */
@@ -48,10 +54,10 @@ struct tx_store {
     int (*reserve)(void *arg, const struct tx_change *change, struct tx_error *error);
     /* Ends a reservation. It comes once for each successful reserve, at the latest in tx_journal_close(). */
     void (*release)(void *arg, const struct tx_change *change);
-    /* Stores a list of committed changes, in order, and `position`, in ONE atomic write. The list may be empty
-     * (NULL). A failure must store nothing; libtx then calls again, and accepts no new work meanwhile. Inside
-     * tx_journal_open(), changes come without reserve and release. */
-    int (*apply)(void *arg, const struct tx_change *changes, const char *position, struct tx_error *error);
+    /* Stores all `changes`, in order, and `position`, in ONE atomic write. A failure must store nothing; libtx
+     * then calls again, and accepts no new work meanwhile. Inside tx_journal_open(), changes come without
+     * reserve and release. */
+    int (*apply)(void *arg, tx_changes *changes, const char *position, struct tx_error *error);
     /* Copies the position that apply has stored last. It leaves the text empty if the store is new. libtx calls
      * it at the start, and checks each apply with it. */
     int (*get_position)(void *arg, char position[TX_POSITION_SIZE], struct tx_error *error);

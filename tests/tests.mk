@@ -85,11 +85,11 @@ QUICK_resources := postgresql/test_rm_pg mariadb/test_mariadb mariadb/test_maria
 QUICK := $(foreach use,wrap embed recover failover resources,$(QUICK_$(use):%=tests/e2e/%.c))
 
 # The programs in tests/e2e/mysql need MySQL, so only `make test-mysql` runs them. The simulator has a short run in the
-# quick suite, and a full one in the long suite.
+# quick suite, and a full one in the long suite. So has the journal.
 SUITE_all   := $(filter-out tests/e2e/mysql/%,$(E2E_SOURCES)) $(UNIT_SOURCES)
 SUITE_unit  := $(filter-out %/test_sim.c,$(UNIT_SOURCES))
 SUITE_quick := $(QUICK) $(UNIT_SOURCES)
-SUITE_long  := $(filter-out $(QUICK) $(SUITE_unit),$(SUITE_all))
+SUITE_long  := $(filter-out $(QUICK) $(SUITE_unit),$(SUITE_all)) $(filter %/test_journal_core.c,$(UNIT_SOURCES))
 SUITE := all
 
 # T='wal e2e/mariadb' selects the programs whose source path or name contains one of these words. Only the command line

@@ -16,6 +16,7 @@
 
 #define SKIP_FILE "skip-%" PRIu64
 #define SKIPPED_FILE "skipped-%s"
+#define SKIPPED_TEXT "an operator has skipped the commit"
 
 enum { FILE_NAME_SIZE = TX_BRANCH_SIZE + 16 };
 
@@ -43,61 +44,87 @@ int journal_sync_store(const struct journal *j, struct tx_error *e)
 
 /* ◆ Stops at a store that has moved although apply failed, or has not moved although it succeeded. Another
  * apply could then store a change twice. */
-static int applier_check_position(const struct journal *j, struct tx_error *e)
+static int applier_check_position(struct journal *j, struct tx_error *e)
 {
     char position[TX_POSITION_SIZE];
     int rc = journal_read_position(j, position, e);
 
-    if (rc != TX_OK || strcmp(position, j->stored) == 0)
-        return rc;
-    return err_set(e, TX_EREFUSED,
-                   "the store's position is \"%s\", not \"%s\". Make apply store it with the changes, and "
-                   "nothing if it fails; then restart",
-                   position, j->stored);
+    if (j->has_unread)
+        rc = err_set(e, TX_EREFUSED,
+                     "apply succeeded before tx_changes_next() returned NULL, so the store may lack changes. "
+                     "Make apply loop, and start on an earlier copy of the store");
+    else if (rc == TX_OK && strcmp(position, j->stored) != 0)
+        rc = err_set(e, TX_EREFUSED,
+                     "the store's position is \"%s\", not \"%s\". Check that apply stores it with the changes, "
+                     "and nothing if it fails; then restart",
+                     position, j->stored);
+    j->is_unconfirmed = rc != TX_OK;
+    return rc;
 }
 
-static bool applier_store(struct journal *j, const struct tx_change *changes, const struct journal_position *to,
-                          struct tx_error *why)
+struct tx_changes {
+    const struct journal_change *change; /* the next one of the current branch */
+    const struct journal_branch *branch; /* the next branch */
+    size_t n_branches;                   /* from `branch` on */
+    bool has_ended;
+};
+
+const struct tx_change *tx_changes_next(tx_changes *changes)
 {
-    char position[TX_POSITION_SIZE];
+    const struct journal_change *c = changes->change;
+
+    for (; c == NULL && changes->n_branches > 0; changes->n_branches--) {
+        c = changes->branch->is_skipped ? NULL : STAILQ_FIRST(&changes->branch->changes);
+        changes->branch = TAILQ_NEXT(changes->branch, link);
+    }
+    changes->has_ended = c == NULL;
+    if (c == NULL)
+        return NULL;
+    changes->change = STAILQ_NEXT(c, link);
+    return &c->change;
+}
+
+/* Applies the first `n` committed branches in one call. */
+static bool applier_store(struct journal *j, size_t n, const char *position, struct tx_error *why)
+{
+    tx_changes changes = {.branch = TAILQ_FIRST(&j->committed), .n_branches = n};
     int result;
 
     *why = (struct tx_error){0};
-    journal_format_position(to, position);
-    result = j->config.store.apply(j->config.store.arg, changes, position, why);
-    if (result == 0)
-        strcpy(j->stored, position);
-    else
+    result = j->config.store.apply(j->config.store.arg, &changes, position, why);
+    if (result != 0) {
         journal_reason(why, "apply", result);
-    return result == 0;
-}
-
-int journal_adopt_store(struct journal *j, struct tx_error *e)
-{
-    struct tx_error why;
-
-    if (!applier_store(j, NULL, &j->head, &why))
-        return err_set(e, TX_EIO, "cannot apply the first position, which has no changes: %s", why.msg);
-    return applier_check_position(j, e);
-}
-
-/* Applies the committed branches from `first` to `last` in one call. */
-static bool applier_store_branches(struct journal *j, struct journal_branch *first, struct journal_branch *last,
-                                   struct tx_error *why)
-{
-    const struct tx_change *changes = NULL, **tail = &changes;
-    size_t n = 0;
-
-    for (struct journal_branch *b = first; b != NULL; b = b == last ? NULL : TAILQ_NEXT(b, link), n++) {
-        for (struct journal_change *c = STAILQ_FIRST(&b->changes); c != NULL && !b->is_skipped;
-             c = STAILQ_NEXT(c, link)) {
-            *tail = &c->change;
-            tail = &c->change.next;
-        }
+        return false;
     }
-    *tail = NULL;
-    j->n_stored = applier_store(j, changes, &last->position, why) ? n : 0;
-    return j->n_stored > 0;
+    strcpy(j->stored, position);
+    j->n_stored = n;
+    j->has_unread = !changes.has_ended;
+    return true;
+}
+
+int journal_try_store(struct journal *j, const struct journal_position *at, struct tx_error *e)
+{
+    char position[TX_POSITION_SIZE];
+    struct tx_error why;
+    int rc = TX_OK;
+
+    for (int i = 0; rc == TX_OK && i < 2; i++) {
+        journal_format_position(at, position);
+        strcat(position, i == 0 ? JOURNAL_TRIAL : "");
+        if (!applier_store(j, 0, position, &why))
+            return err_set(e, TX_EIO, "cannot apply a position without changes: %s", why.msg);
+        rc = applier_check_position(j, e);
+    }
+    return rc;
+}
+
+static bool applier_store_branches(struct journal *j, const struct journal_branch *first,
+                                   const struct journal_branch *last, struct tx_error *why)
+{
+    char position[TX_POSITION_SIZE];
+
+    journal_format_position(&last->position, position);
+    return applier_store(j, (size_t)(last->position.commits - first->position.commits) + 1, position, why);
 }
 
 static void applier_end_stored(struct journal *j)
@@ -105,8 +132,15 @@ static void applier_end_stored(struct journal *j)
     for (; j->n_stored > 0; j->n_stored--) {
         struct journal_branch *b = TAILQ_FIRST(&j->committed);
 
+        if (j->apply_error.code !=
+            TX_OK) { /* remove an unused request, so that it cannot act after a restore */
+            char request[FILE_NAME_SIZE];
+
+            snprintf(request, sizeof request, SKIP_FILE, b->position.commits);
+            j->config.disk->remove(j->config.disk, request);
+        }
         TAILQ_REMOVE(&j->committed, b, link);
-        journal_answer_branch(j, b, b->is_skipped ? TX_EHEURISTIC : TX_OK, NULL);
+        journal_answer_branch(j, b, b->is_skipped ? TX_EHEURISTIC : TX_OK, b->is_skipped ? SKIPPED_TEXT : NULL);
         journal_end_branch(j, b);
     }
 }
@@ -121,7 +155,7 @@ int journal_check_skipped(const struct journal *j, const char *branch, struct tx
     snprintf(name, sizeof name, SKIPPED_FILE, branch);
     rc = j->config.disk->find(j->config.disk, name);
     if (rc == 0)
-        return err_set(e, TX_EHEURISTIC, "an operator has skipped the commit");
+        return err_set(e, TX_EHEURISTIC, SKIPPED_TEXT);
     return rc == -ENOENT ? TX_OK : journal_disk_explain_read(rc, 0, e);
 }
 
@@ -132,17 +166,17 @@ static bool applier_skip_if_asked(struct journal *j, struct journal_branch *b)
 
     snprintf(request, sizeof request, SKIP_FILE, b->position.commits);
     snprintf(record, sizeof record, SKIPPED_FILE, b->name);
-    if (applier_check_position(j, NULL) != TX_OK ||
-        j->config.disk->rename(j->config.disk, request, record) != 0)
+    if (applier_check_position(j, NULL) != TX_OK || b->is_skipped ||
+        j->config.disk->find(j->config.disk, request) != 0)
         return false;
-    b->is_skipped = true;
     for (struct journal_change *c = STAILQ_FIRST(&b->changes); c != NULL; c = STAILQ_NEXT(c, link)) {
         log_line(LOG_WARN, "journal", "state=skipped branch=%s statement=\"%s\"", b->name, c->change.statement);
         for (int i = 0; i < c->change.n_values; i++)
             log_line(LOG_WARN, "journal", "state=skipped branch=%s value_%d=\"%s\"", b->name, i + 1,
                      c->values[i]);
     }
-    return true;
+    b->is_skipped = j->config.disk->rename(j->config.disk, request, record) == 0;
+    return b->is_skipped;
 }
 
 /* Applying */

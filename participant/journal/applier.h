@@ -7,8 +7,9 @@
 /* Applies, answers and ends the branches in `committed`. After a failure the rest stays, and `apply_error` says
  * why. */
 void journal_apply(struct journal *j);
-/* Gives a new store its first position. */
-int journal_adopt_store(struct journal *j, struct tx_error *e);
+/* Stores the position in two spellings, without changes. So a store that does not update its position is
+ * refused before it could get a change twice. */
+int journal_try_store(struct journal *j, const struct journal_position *at, struct tx_error *e);
 int journal_read_position(const struct journal *j, char position[TX_POSITION_SIZE], struct tx_error *e);
 int journal_sync_store(const struct journal *j, struct tx_error *e);
 /* TX_EHEURISTIC: an operator has given up this branch's commit. TX_EIO: that is unknown. */

@@ -21,6 +21,7 @@
 #include "participant/journal/replay.h"
 #include "participant/journal/requests.h"
 #include "participant/journal/writer.h"
+#include "participant/service/participant.h"
 
 enum {
     RETRY_MS = 200, /* the pause after a failed write or apply */
@@ -195,6 +196,9 @@ static void *thread_run(void *arg)
     uint64_t write_due_ms = 0, apply_due_ms = 0;
 
     while (fds[0].revents == 0) {
+        const char *obstacle = journal_obstacle(state);
+
+        participant_report_obstacle(j->participant, obstacle != NULL ? obstacle : state->renew_error.msg);
         (void)poll(fds, 2, thread_timeout_ms(j));
         tx_participant_dispatch(j->participant);
         if ((state->frame != NULL || !TAILQ_EMPTY(&state->queued)) && clock_now_ms() >= write_due_ms) {
@@ -213,6 +217,16 @@ static void *thread_run(void *arg)
 
 /* Opening and closing */
 
+static const char *store_missing_field(const struct tx_store *s)
+{
+    return s->journal == NULL        ? "journal"
+           : s->reserve == NULL      ? "reserve"
+           : s->release == NULL      ? "release"
+           : s->apply == NULL        ? "apply"
+           : s->get_position == NULL ? "get_position"
+                                     : NULL;
+}
+
 static int journal_copy_store(struct tx_store *to, const struct tx_store *from, size_t size, struct tx_error *e)
 {
     if (size < STORE_FIRST_SIZE)
@@ -223,10 +237,8 @@ static int journal_copy_store(struct tx_store *to, const struct tx_store *from, 
                            "the store sets a field that libtx " TX_VERSION " lacks; upgrade libtx");
     }
     memcpy(to, from, size < sizeof *to ? size : sizeof *to);
-    if (to->journal == NULL || to->reserve == NULL || to->release == NULL || to->apply == NULL ||
-        to->get_position == NULL)
-        return err_set(e, TX_EINVAL,
-                       "the store needs all of journal, reserve, release, apply and get_position");
+    if (store_missing_field(to) != NULL)
+        return err_set(e, TX_EINVAL, "store.%s must be set", store_missing_field(to));
     if (to->retention_s == 0)
         to->retention_s = JOURNAL_RETENTION_S;
     if (to->retention_s < JOURNAL_RETENTION_S)
@@ -358,7 +370,7 @@ int tx_journal_access(tx_journal *j, int (*use)(void *arg, struct tx_error *erro
         return err_set(error, TX_EINVAL, "the journal and the function must not be NULL");
     if (journal_enter(j, error) != TX_OK)
         return TX_EINVAL;
-    rc = j->journal.n_stored > 0 ? err_set(&e, TX_EBUSY, "%s", j->journal.apply_error.msg) : use(arg, &e);
+    rc = j->journal.is_unconfirmed ? err_set(&e, TX_EBUSY, "%s", j->journal.apply_error.msg) : use(arg, &e);
     journal_unlock(j);
     return rc == 0 ? TX_OK : err_set(error, rc, "%s", journal_reason(&e, "the function", rc));
 }

@@ -172,7 +172,7 @@ int journal_names_save(struct journal_names *n, struct name_table *to, uint64_t 
                        struct tx_error *e)
 {
     struct table_writer w = {.table = to};
-    struct row rows[CHUNK_ROWS];
+    struct row rows[CHUNK_ROWS] = {0};
     struct recent_row *r;
 
     HASH_SORT(n->recent, recent_compare);

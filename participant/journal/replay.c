@@ -219,7 +219,7 @@ static int replay_parse_position(struct replay *r, struct tx_error *e)
     (void)sscanf(text, "%16" SCNx64 "-%19" SCNu64 "-%16" SCNx64, &r->store.journal, &r->store.commits,
                  &r->store.digest);
     journal_format_position(&r->store, again);
-    if (strcmp(text, again) != 0)
+    if (strcmp(text, again) != 0 && strcmp(text, strcat(again, JOURNAL_TRIAL)) != 0)
         return err_set(e, TX_EREFUSED,
                        "\"%s\" is not a position. Make get_position copy the text that apply got, or nothing "
                        "for a new store",
@@ -338,7 +338,11 @@ int journal_replay(struct journal *j, uint64_t now_ms, struct tx_error *e)
     image_release(&r.log, d);
     image_release(&r.old, d);
     if (rc == TX_OK)
-        rc = *j->stored == '\0' ? journal_adopt_store(j, e) : replay_apply(j, e);
+        rc = journal_try_store(j, *j->stored == '\0' ? &j->head : &r.store, e);
+    if (rc == TX_OK)
+        rc = replay_apply(j, e);
+    if (rc == TX_OK && j->head.commits > r.store.commits)
+        log_line(LOG_INFO, "journal", "state=caught_up commits=%" PRIu64, j->head.commits - r.store.commits);
     if (rc == TX_OK)
         rc = journal_sync_store(j, e);
     return rc == TX_OK ? replay_reserve(j, e) : rc;

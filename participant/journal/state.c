@@ -129,6 +129,9 @@ int journal_reserve_change(struct journal *j, struct journal_change *c, struct t
     c->is_reserved = result == 0;
     if (c->is_reserved)
         return TX_OK;
+    if (result == TX_EBUSY && why.code == TX_OK && *why.msg == '\0')
+        return err_set(e, TX_ESTATEMENT, "reserve returned %d. To ask for a retry, set error->code to TX_EBUSY",
+                       result);
     return err_set(e, why.code == TX_EBUSY ? TX_EBUSY : TX_ESTATEMENT, "%s",
                    journal_reason(&why, "reserve", result));
 }
@@ -163,7 +166,6 @@ void journal_end_branch(struct journal *j, struct journal_branch *b)
 {
     for (struct journal_change *c = STAILQ_FIRST(&b->changes), *next; c != NULL; c = next) {
         next = STAILQ_NEXT(c, link);
-        c->change.next = NULL;
         if (c->is_reserved)
             j->config.store.release(j->config.store.arg, &c->change);
         free(c);

@@ -33,6 +33,9 @@ enum {
 
 enum { JOURNAL_VERSION = 1 };
 
+/* A position with this suffix means the same as one without. */
+#define JOURNAL_TRIAL "-trial"
+
 /* The types of entries. Strings are as in buf.h. */
 enum journal_record {
     JOURNAL_START = 1, /* version u32; commits u64 and digest u64 of the position; the table's rows u64 */
@@ -112,6 +115,8 @@ struct journal {
     /* The applier */
     char stored[TX_POSITION_SIZE]; /* the position that the store must have */
     size_t n_stored;               /* so many of `committed` are applied, and wait for the check of `stored` */
+    bool is_unconfirmed;           /* the last check of `stored` has failed */
+    bool has_unread;               /* an apply has succeeded without reading all changes */
 
     /* The last failure of each step, until that step succeeds. */
     struct tx_error write_error, renew_error, apply_error;

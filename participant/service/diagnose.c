@@ -24,6 +24,8 @@ static void diagnosed(struct service_operation *op)
 
     cJSON_AddArrayToObject(o, "findings");
     mistakes_add_findings(op->rm, o);
+    if (*op->rm->service->obstacle != '\0')
+        rm_report_finding(o, "error", "journal", "the service refuses new work", op->rm->service->obstacle);
     rm_report_send(o, "out of memory", op->json_cb, op->arg);
 }
 

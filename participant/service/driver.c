@@ -433,7 +433,8 @@ static void commit_done(struct service_operation *op)
     else if (op->answer == TX_ENOTFOUND)
         operation_report(op, RM_HAZARD, "the service knows nothing of this branch", NULL);
     else if (op->answer == TX_EHEURISTIC)
-        operation_report(op, RM_HEURISTIC_ROLLBACK, "the service has rolled it back by itself", NULL);
+        operation_report(op, RM_HEURISTIC_ROLLBACK,
+                         *op->text != '\0' ? op->text : "the service has rolled it back by itself", NULL);
     else
         operation_report(op, RM_FAILED, service_text(op), NULL);
 }

@@ -23,6 +23,7 @@
 #include "libtx/shared/util/log.h"
 #include "libtx/shared/util/thread.h"
 #include "participant/agent/agent.h"
+#include "participant/service/participant.h"
 #include "participant/service/service.h"
 
 enum {
@@ -512,4 +513,11 @@ int tx_participant_fail(tx_participant *p, int answer, const char *reason)
         snprintf(p->calling->text, sizeof p->calling->text, "%s", reason != NULL ? reason : "");
     participant_unlock(p);
     return answer;
+}
+
+void participant_report_obstacle(tx_participant *p, const char *text)
+{
+    participant_lock(p);
+    snprintf(p->service.obstacle, sizeof p->service.obstacle, "%s", text);
+    participant_unlock(p);
 }

@@ -70,6 +70,7 @@ struct service {
     struct service_operations running; /* operations handed to the program; some may be answered already */
     void (*wake)(void *arg);           /* called when a new operation waits */
     void *wake_arg;
+    char obstacle[SERVICE_TEXT]; /* why the service refuses new work; "": it does not */
 };
 
 extern const struct rm_ops service_ops;

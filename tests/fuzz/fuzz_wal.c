@@ -1,5 +1,5 @@
 /*
- * fuzz_wal: fuzzes the log's files and their recovery (format.h, recover.h, meta.h).
+ * fuzz_wal: fuzzes the log's files and their recovery (wal_format.h, recover.h, meta.h).
  *
  * Input: one of these modes, then its data:
  *   frame   a segment's frames; the first one's checksum is corrected

@@ -16,6 +16,7 @@
     X(ledger, 10000)        \
     X(backup, 5000)         \
     X(wal, 2000)            \
+    X(journal, 5000)        \
     X(replog, 20000)        \
     X(peer, 500)            \
     X(conf, 5000)           \

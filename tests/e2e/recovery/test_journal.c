@@ -181,6 +181,27 @@ TEST(test_a_failing_disk_votes_no_until_it_works)
     await_finished();
 }
 
+TEST(test_a_second_process_with_an_empty_store_gets_no_work)
+{
+    char program[WORLD_PATH_SIZE], key[WORLD_PATH_SIZE];
+    struct world_process *second = world_process_new(
+        kit.world, "second",
+        WORLD_ARGS("/bin/sh", "-c", "mkdir empty && cd empty && ASSENT_IDENTITY=$1 exec $0 ipc://$PWD/socket",
+                   world_program(kit.world, "examples/stock", program),
+                   world_identity(kit.world, "service", key)));
+
+    set_nuts(5);
+    world_process_start_ready(second, NULL);
+    sqlite_stock_sql(kit.world, "ATTACH 'empty/stock.db' AS e; INSERT INTO e.stock VALUES ('nut', 5)");
+    for (int i = 0; i < 5; i++) {
+        tx_client_close(client); /* a new client asks the leader for the service's address */
+        client = kit_default_client(&kit);
+        kit_commit(begin_order(1), TXN_COMPLETED);
+    }
+    world_process_kill(second);
+    assert_int_equal(nuts(), 0);
+}
+
 /* Commits an order for nuts that somebody has removed behind the service's back. */
 static void block_the_store(char id[TXN_ID_SIZE])
 {
@@ -193,6 +214,7 @@ static void block_the_store(char id[TXN_ID_SIZE])
     kit_commit(t, TXN_DECISION_LOGGED);
     kit_await_admin(&kit, WORLD_ARGS("show", id), 0, "CHECK constraint failed");
     kit_assert_admin(&kit, WORLD_ARGS("show", id), 0, "in the journal's directory");
+    kit_await_admin(&kit, WORLD_ARGS("doctor"), 3, "the service refuses new work");
 }
 
 TEST(test_an_operator_mends_or_skips_a_change)
@@ -248,11 +270,11 @@ static void release(void *arg, const struct tx_change *c)
     counter.held--;
 }
 
-static int apply(void *arg, const struct tx_change *c, const char *position, struct tx_error *error)
+static int apply(void *arg, tx_changes *changes, const char *position, struct tx_error *error)
 {
     (void)arg, (void)error;
     strcpy(counter.position, position);
-    for (; c != NULL; c = c->next)
+    while (tx_changes_next(changes) != NULL)
         counter.value++;
     return 0;
 }
@@ -353,7 +375,8 @@ TEST(test_wrong_stores_are_refused)
     assert_fails(tx_journal_open(&journal, &options, stores, sizeof stores, &e), TX_EIO, "Check store.journal");
     stores[1].journal = "a later field";
     assert_fails(tx_journal_open(&journal, &options, stores, sizeof stores, &e), TX_EINVAL, "upgrade");
-    assert_fails(tx_journal_open(&journal, &options, &stores[1], sizeof *stores, &e), TX_EINVAL, "needs all");
+    assert_fails(tx_journal_open(&journal, &options, &stores[1], sizeof *stores, &e), TX_EINVAL,
+                 "store.reserve");
     stores->retention_s = 24;
     assert_fails(tx_journal_open(&journal, &options, stores, sizeof *stores, &e), TX_EINVAL, "at least");
 }

@@ -26,7 +26,8 @@ static struct scene {
     int refusal;         /* the result of reserve */
     int poison;          /* apply fails for this transaction */
     bool is_lazy;        /* apply does not force */
-    bool omits_position; /* apply stores only the changes */
+    bool omits_position; /* apply never replaces a position */
+    bool reads_one;      /* apply does not loop */
     bool fails_late;     /* apply stores everything, and then fails */
     bool is_open;
     int sessions;
@@ -44,8 +45,7 @@ static int reserve(void *arg, const struct tx_change *c, struct tx_error *error)
 
 static void release(void *arg, const struct tx_change *c)
 {
-    (void)arg;
-    assert_null(c->next);
+    (void)arg, (void)c;
     assert_true(x.held-- > 0);
 }
 
@@ -58,18 +58,20 @@ static int sync_store(void *arg, struct tx_error *error)
     return 0;
 }
 
-static int apply(void *arg, const struct tx_change *c, const char *position, struct tx_error *error)
+static int apply(void *arg, tx_changes *changes, const char *position, struct tx_error *error)
 {
     struct content next = x.store;
 
     (void)arg;
     x.applies++;
-    for (; c != NULL; c = c->next) {
+    for (const struct tx_change *c; (c = tx_changes_next(changes)) != NULL;) {
         if (atoi(c->values[0]) == x.poison)
             return snprintf(error->msg, sizeof error->msg, "poison");
         next.order[next.n++ % KEPT] = atoi(c->values[0]);
+        if (x.reads_one)
+            break;
     }
-    if (!x.omits_position)
+    if (!x.omits_position || *next.position == '\0')
         strcpy(next.position, position);
     if (!memory_disk_step())
         return 1;
@@ -260,7 +262,7 @@ static const struct fault {
 static void recover(const struct fault *f)
 {
     struct content before = x.store;
-    unsigned again = memory_disk.steps + 1 + (unsigned)(memory_disk_random() % 8);
+    unsigned again = memory_disk.steps + 1 + (unsigned)(memory_disk_random() % 12);
 
     memory_disk.fails_at = 0;
     for (int i = 0; i < 2; i++) { /* the first start may die too */
@@ -500,7 +502,16 @@ TEST(test_a_skipped_commit_stays_skipped)
 TEST(test_an_apply_without_the_position_is_noticed_at_the_first_start, .set_up = wipe)
 {
     x.omits_position = true;
-    assert_fails(restart(), TX_EREFUSED, "Make apply store it");
+    for (int i = 0; i < 2; i++)
+        assert_fails(restart(), TX_EREFUSED, "Check that apply stores it");
+}
+
+TEST(test_an_apply_without_a_loop_is_noticed_at_the_first_commit)
+{
+    prepare(1, 1);
+    x.reads_one = true;
+    for (int i = 0; i < 2; i++)
+        assert_fails(ask(journal_commit, 1), TX_EBUSY, "Make apply loop");
 }
 
 TEST(test_an_apply_that_fails_after_storing_is_not_repeated)
@@ -509,6 +520,7 @@ TEST(test_an_apply_that_fails_after_storing_is_not_repeated)
     x.fails_late = true;
     for (int i = 0; i < 3; i++)
         assert_fails(ask(journal_commit, 1), TX_EBUSY, "nothing if it fails");
+    x.fails_late = false;
     assert_int_equal(restart(), TX_OK);
     assert_int_equal(ask(journal_commit, 1), TX_OK);
     assert_int_equal(x.store.n, 1);
@@ -598,7 +610,12 @@ TEST(test_a_later_version_is_refused)
     assert_refused(TX_EPROTO, "version 2");
 }
 
-TEST(test_a_start_after_a_million_commits_reads_one_log)
+static bool is_long_run(void)
+{
+    return getenv("ASSENT_SHORT_SIM") == NULL;
+}
+
+TEST(test_a_start_after_a_million_commits_reads_one_log, .only_if = is_long_run)
 {
     enum { MILLION = 1000000, BATCH = 500 };
 
