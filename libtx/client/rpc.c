@@ -119,6 +119,17 @@ bool rpcs_speaks_older(struct rpcs *cs, struct rpc_server *server, uint8_t versi
     return is_older;
 }
 
+bool rpcs_may_reach_leader(struct rpcs *cs)
+{
+    uint64_t now = clock_now_ms();
+    bool may_reach;
+
+    rpcs_lock(cs);
+    may_reach = channel_ready(&cs->leader->channel) && !server_was_silent(cs->leader, now);
+    rpcs_unlock(cs);
+    return may_reach;
+}
+
 /* Starting, advancing and ending an RPC */
 
 static int rpc_encode(struct rpc *c, const struct wire_message *m, size_t limit, struct tx_error *e)

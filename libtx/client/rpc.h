@@ -125,6 +125,8 @@ void rpcs_expect_no_decision(struct rpcs *cs, struct waiter *w);
 unsigned rpcs_generation(struct rpcs *cs, struct rpc_server *server);
 /* Returns whether the server has asked for a protocol version before `version` on its present connection. */
 bool rpcs_speaks_older(struct rpcs *cs, struct rpc_server *server, uint8_t version);
+/* Returns false if the connection to the presumed leader is broken, or that node has lately been silent. */
+bool rpcs_may_reach_leader(struct rpcs *cs);
 
 /* Sends the request and returns at once; answers wake `w`. It goes to `agent`, or to the leader if that is
  * NULL. The message is encoded at once, so the caller keeps it. If this returns an error (TX_ENOMEM,

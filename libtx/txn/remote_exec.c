@@ -215,12 +215,12 @@ static size_t exec_list_agents(const struct txn *t, const char *agents[BRANCH_LI
 }
 
 /* Rules out a one-phase commit in a service. It must prepare anyway, and only a logged decision lets recovery
- * and operators finish its branch. */
+ * and operators finish its branch. During an outage of the coordinators, one phase still lets it commit. */
 static void exec_log_if_service(const struct txn_branch *b)
 {
     const struct resource_kind *kind = directory_kind(&b->txn->client->directory, b->resource);
 
-    if (kind != NULL && kind->is_embedded)
+    if (kind != NULL && kind->is_embedded && rpcs_may_reach_leader(b->txn->client->rpcs))
         b->txn->logged = true;
 }
 
@@ -246,7 +246,6 @@ static void exec_place(struct execution *x)
             return;
         l->agent = p.connection;
         x->request.exec.insists = p.is_last_resort;
-        exec_log_if_service(b);
     }
     b->agent = server_address(l->agent);
     x->move_ms = x->first ? clock_now_ms() + EXEC_LOCATE_MS : UINT64_MAX;
@@ -334,6 +333,8 @@ static void exec_answered(struct execution *x)
     const struct wire_rows *rows = &x->reply->rows;
     struct txn_branch *b = x->branch;
 
+    if (x->first)
+        exec_log_if_service(b);
     b->wrote |= rows->affected > 0;
     b->only_locks = !b->wrote && (b->only_locks || lock_clause_is_in(x->statement->text));
     x->is_refused = rows->epoch == 0;

@@ -588,6 +588,25 @@ TEST(test_a_lone_participant_is_stuck_with_a_reason)
     tx_client_close(c);
 }
 
+TEST(test_a_lone_participant_commits_during_an_outage)
+{
+    tx_client *c = kit_default_client(&kit);
+
+    for (int i = 0; i < 2; i++) {
+        txn *t = kit_begin(c);
+
+        add(t, 1, 1);
+        kit_commit(t, TXN_COMPLETED);
+        for (unsigned id = 1; id <= kit.n_nodes; id++)
+            world_process_kill(kit.node[id]);
+    }
+    assert_int_equal(read_count(&total), 2);
+    for (unsigned id = 1; id <= kit.n_nodes; id++)
+        world_process_start(kit.node[id], NULL);
+    (void)kit_await_group(&kit);
+    tx_client_close(c);
+}
+
 TEST(nothing_known_is_a_hazard)
 {
     char id[KIT_ID_SIZE];
