@@ -82,7 +82,7 @@ $(B)/txcoordd: $(B)/coordinator/main.o $(COORD) $(SHARED) $(DAEMON)
 $(B)/txagentd: $(B)/participant/main.o $(AGENT) $(SHARED) $(DAEMON)
 	$(say) LINK $@
 	$(Q)$(CC) $(ALL_LDFLAGS) -o $@ $^ $(AGENT_LIBS)
-$(B)/txadmin: $(ADMIN) $(call tree,coordinator/ledger) $(call tree,libtx/client) $(SHARED) \
+$(B)/txadmin: $(ADMIN) $(call tree,coordinator/ledger) $(CORE) $(SHARED) \
               $(call obj,$(wildcard participant/kinds.c participant/settings/*.c participant/*/settings*.c))
 	$(say) LINK $@
 	$(Q)$(CC) $(ALL_LDFLAGS) -o $@ $^ $(PG_LIBS) -lcjson $(MSG_LIBS)

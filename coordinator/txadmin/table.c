@@ -8,9 +8,13 @@
 #include <sys/ioctl.h>
 #include <unistd.h>
 
+#include "libtx/shared/util/memory.h"
 #include "libtx/shared/util/utf8.h"
 
-enum { GAP = 2 };
+enum {
+    GAP = 2,
+    UNCUT_WIDTH_LIMIT = 200, /* a longer cell does not widen its column in an uncut table */
+};
 
 /* Returns the number of UTF-8 characters. Each counts as one column. */
 static size_t width_of(const char *s)
@@ -53,6 +57,11 @@ void table_init(struct table *t, const char *headings)
         t->columns++;
     }
     free(copy);
+}
+
+void table_init_uncut(struct table *t, size_t columns)
+{
+    *t = (struct table){.columns = columns, .is_uncut = true};
 }
 
 void table_add(struct table *t, const char *cell)
@@ -105,7 +114,7 @@ static void print_row(const struct table *t, char *const *row, const size_t *wid
             break;
         if (c > 0)
             taken += (size_t)printf("%*s", GAP, "");
-        taken += print_cell(row[c], widths[c], t->right[c], c + 1 == t->columns,
+        taken += print_cell(row[c], widths[c], c < TABLE_COLUMNS && t->right[c], c + 1 == t->columns,
                             terminal > 0 ? terminal - taken : 0);
     }
     printf("\n");
@@ -113,12 +122,13 @@ static void print_row(const struct table *t, char *const *row, const size_t *wid
 
 void table_print(struct table *t)
 {
-    size_t widths[TABLE_COLUMNS] = {0}, terminal = terminal_width();
+    size_t *widths = memory_require(t->columns + 1, sizeof *widths, "a table");
+    size_t terminal = t->is_uncut ? 0 : terminal_width();
 
     for (size_t i = 0; i < t->cells; i++) {
         size_t n = width_of(t->text[i]);
 
-        if (n > widths[i % t->columns])
+        if (n > widths[i % t->columns] && (!t->is_uncut || n <= UNCUT_WIDTH_LIMIT))
             widths[i % t->columns] = n;
     }
     for (size_t i = 0; !table_empty(t) && i + t->columns <= t->cells; i += t->columns)
@@ -126,5 +136,6 @@ void table_print(struct table *t)
     for (size_t i = 0; i < t->cells; i++)
         free(t->text[i]);
     free(t->text);
+    free(widths);
     memset(t, 0, sizeof *t);
 }

@@ -13,11 +13,14 @@ struct table {
     size_t columns, cells, cap;
     char **text;               /* the cells, row by row, starting with the headings */
     bool right[TABLE_COLUMNS]; /* whether the column is aligned right */
+    bool is_uncut;
 };
 
 /* Starts a table. The headings are separated by "|"; a column whose heading starts with ">" is aligned right.
  */
 void table_init(struct table *t, const char *headings);
+/* Starts a table of any number of columns, whose lines are never cut. Its first cells are the headings. */
+void table_init_uncut(struct table *t, size_t columns);
 /* Adds a copy of the cell. Replaces characters that could control the terminal by blanks. A row is complete
  * when it has as many cells as there are headings. */
 void table_add(struct table *t, const char *cell);

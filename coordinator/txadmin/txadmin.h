@@ -1,8 +1,8 @@
 /* txadmin: the operator's command line. This header declares its arguments and exit statuses.
  *
  * commands/main.c reads the arguments and runs a command from its table. setup/ and dev/ have the two commands
- * that create a node, and commands/ has the others. This folder has what they share: a command asks the
- * coordinator (request.h) and prints the answer (output.h, table.h, list.h). */
+ * that create a node, exec/ runs a transaction, and commands/ has the others. This folder has what they share:
+ * a command asks the coordinator (request.h) and prints the answer (output.h, table.h, list.h). */
 #ifndef ASSENT_TXADMIN_TXADMIN_H
 #define ASSENT_TXADMIN_TXADMIN_H
 
@@ -33,6 +33,7 @@ enum exit_status {
     EXIT_DENIED = 5,    /* the operator's key is unknown or lacks the role, or the keys file lists none of the
                            coordinators */
     EXIT_LOCK_LOST = 6, /* the program that `txadmin lock` runs has lost its lock, or may have */
+    EXIT_UNKNOWN = 7,   /* the transaction of `txadmin exec` may be committed, or a part of it */
 };
 
 struct setup_options {
@@ -62,6 +63,7 @@ struct arguments {
     char *resource, *resources, *name, *role, *kubernetes;
     struct setup_options setup;
     struct lock_options lock;
+    struct exec_plan *plan; /* the options of exec */
     bool salvage, env;
     char *http_listen;
     char *previous, *dir, *without;

@@ -9,6 +9,7 @@
 
 #include "libtx/shared/db/values.h"
 #include "participant/postgresql/driver.h"
+#include "participant/postgresql/script_line.h"
 #include "participant/postgresql/watch.h"
 #include "participant/rm/branch.h"
 
@@ -23,8 +24,10 @@ static struct pg_branch *pg_branch_of(struct pg_operation *op)
 static void pg_branch_note_error(struct pg_branch *b, const PGresult *r)
 {
     const char *sqlstate = r != NULL ? PQresultErrorField(r, PG_DIAG_SQLSTATE) : NULL;
+    unsigned line = r != NULL && b->conn != NULL ? rm_pg_script_line(b->conn->pg, r) : 0;
+    size_t at = line != 0 ? (size_t)snprintf(b->text, sizeof b->text, "line %u: ", line) : 0;
 
-    rm_pg_error_text(r, b->text, sizeof b->text);
+    rm_pg_error_text(r, b->text + at, sizeof b->text - at);
     if (sqlstate != NULL)
         snprintf(b->common.cause.sqlstate, sizeof b->common.cause.sqlstate, "%.5s", sqlstate);
 }

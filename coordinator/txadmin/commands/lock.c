@@ -10,15 +10,14 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "coordinator/txadmin/client.h"
 #include "coordinator/txadmin/commands/commands.h"
 #include "coordinator/txadmin/commands/descendants.h"
-#include "coordinator/txadmin/credentials.h"
 #include "coordinator/txadmin/list.h"
 #include "coordinator/txadmin/output.h"
 #include "coordinator/txadmin/request.h"
 #include "coordinator/txadmin/table.h"
 #include "libtx/client/lock.h"
-#include "libtx/shared/net/keys.h"
 #include "libtx/shared/protocol/lock_request.h"
 #include "libtx/shared/util/json.h"
 #include "libtx/shared/util/thread.h"
@@ -147,9 +146,7 @@ static int fail_run(const struct arguments *a, const struct tx_error *e)
         request_print_failure(e->code);
     if (e->code == TX_ELOCKED && a->lock.conflict_status != LOCK_OPTION_UNSET)
         return (int)a->lock.conflict_status;
-    if (e->code == TX_ETIMEOUT || e->code == TX_EUNREACHABLE)
-        return EXIT_SILENCE;
-    return e->code == TX_EDENIED ? EXIT_DENIED : e->code == TX_EINVAL ? EXIT_USAGE : EXIT_REFUSED;
+    return (int)client_exit_status(e->code);
 }
 
 /* Signals */
@@ -351,22 +348,11 @@ static int await_lock(struct locked_run *r)
 
 static int open_lock_client(struct locked_run *r)
 {
-    char name[NAME_LIMIT + 1], host[40] = "";
-    struct tx_client_options options = {.coordinators = r->a->coordinators,
-                                        .connect_timeout_ms = r->a->timeout_ms,
-                                        .commit_timeout_ms = r->a->timeout_ms,
-                                        .session_timeout_ms = r->a->lock.lease_ms,
-                                        .keys = r->a->keys,
-                                        .insecure = r->a->insecure};
-    struct security_options found;
+    const struct tx_client_options options = {.connect_timeout_ms = r->a->timeout_ms,
+                                              .commit_timeout_ms = r->a->timeout_ms,
+                                              .session_timeout_ms = r->a->lock.lease_ms};
 
-    if (credentials_find(r->a, "app.key", &found, &r->error) != TX_OK)
-        return r->error.code;
-    options.identity = found.identity;
-    (void)gethostname(host, sizeof host - 1);
-    snprintf(name, sizeof name, "txadmin.%s.%d", host, (int)getpid());
-    options.application_name = wire_name_valid(name) ? name : NULL;
-    return tx_client_open(&r->client, &options, &r->error);
+    return client_open_as_application(r->a, options, &r->client, &r->error);
 }
 
 enum exit_status cmd_lock(const struct arguments *a)

@@ -9,6 +9,8 @@
 #include "coordinator/txadmin/credentials.h"
 #include "coordinator/txadmin/dev/dev.h"
 #include "coordinator/txadmin/doctor.h"
+#include "coordinator/txadmin/exec/exec.h"
+#include "coordinator/txadmin/exec/plan.h"
 #include "coordinator/txadmin/output.h"
 #include "coordinator/txadmin/setup/setup.h"
 #include "libtx/libtx.h"
@@ -44,6 +46,15 @@ static const struct command commands[] = {
      "\n"
      "sudo txadmin setup --applications app --database 'bank_a postgresql host=localhost dbname=bank'\n"
      "sudo txadmin setup --database 'jobs redis host=localhost'"},
+    {"exec", "--on LIST -c STATEMENT|-f FILE ...", 0, 0, "on command file value role dry-run ",
+     "run statements or scripts in one transaction", cmd_exec,
+     "All steps commit, or none does. They run in order, each on its resources in parallel. Ctrl-C rolls\n"
+     "back, and so does --timeout, which is 1min here. It needs a key with the role client.\n"
+     "Exit status 0 means committed, 7 unknown, and 1 to 5 that nothing is committed.\n"
+     "\n"
+     "txadmin exec --on bank_a -c 'UPDATE accounts SET balance = balance - 10 WHERE id = 1' \\\n"
+     "             --on bank_b -c 'UPDATE accounts SET balance = balance + 10 WHERE id = 1'\n"
+     "txadmin exec --on shard1,shard2,shard3 --role app -f add-column.sql"},
     {"status", "", 0, 0, "", "show the state of the coordinator, its log and recovery", cmd_status,
      "Each node reports its own state. Only the leader counts resources and branches in doubt."},
     {"transactions", "", 0, 0, "in-doubt older resource all limit ", "list unfinished transactions",
@@ -170,7 +181,9 @@ static const struct command commands[] = {
 
 enum { COMMAND_COUNT = sizeof commands / sizeof *commands };
 
-static struct arguments parsed = {.lock = {.wait_ms = LOCK_OPTION_UNSET, .conflict_status = LOCK_OPTION_UNSET}};
+static struct exec_plan plan;
+static struct arguments parsed = {.plan = &plan,
+                                  .lock = {.wait_ms = LOCK_OPTION_UNSET, .conflict_status = LOCK_OPTION_UNSET}};
 static bool wants_help, wants_version;
 
 /* The first GENERAL_OPTIONS rows apply to every command. */
@@ -179,7 +192,8 @@ static const struct conf_key options[] = {
      "addresses of coordinators, separated by commas", 0, 0, NULL},
     {"json", CONF_BOOL, &parsed.json, NULL, NULL, "print JSON", 0, 0, NULL},
     {"timeout", CONF_DURATION, &parsed.timeout_ms, NULL, "TIME",
-     "give up after this time [10s; 2min for node changes, drains and --wait]", 1, 3600000, NULL},
+     "give up after this time [10s; 1min for exec; 2min for node changes, drains and --wait]", 1, 3600000,
+     NULL},
     {"identity", CONF_STRING, &parsed.identity, NULL, "FILE", "your key file", 0, 0, NULL},
     {"keys", CONF_STRING, &parsed.keys, NULL, "FILE", "the coordinators' keys [" SECURITY_KEYS_FILE "]", 0, 0,
      NULL},
@@ -246,6 +260,16 @@ static const struct conf_key options[] = {
     {"http-listen", CONF_STRING, &parsed.http_listen, NULL, "IP:PORT", "the status page's address", 0, 0, NULL},
     {"env", CONF_BOOL, &parsed.env, NULL, NULL,
      "wait until a running txadmin dev is ready, and print its variables", 0, 0, NULL},
+    {"on", CONF_EACH, &plan, NULL, "LIST", "resources for the steps that follow, separated by commas", 0, 0,
+     plan_take_on},
+    {"command", CONF_EACH, &plan, NULL, "STATEMENT", "or -c: run one statement, Redis command or @name", 0, 0,
+     plan_take_command},
+    {"value", CONF_EACH, &plan, NULL, "TEXT", "the next parameter of the -c before it", 0, 0, plan_take_value},
+    {"file", CONF_EACH, &plan, NULL, "FILE", "or -f: run a PostgreSQL script; - is standard input", 0, 0,
+     plan_take_file},
+    {"role", CONF_EACH, &plan, NULL, "ROLE", "PostgreSQL role that runs all steps, and owns what they create",
+     0, 0, plan_take_role},
+    {"dry-run", CONF_BOOL, &plan.is_dry_run, NULL, NULL, "run everything, and then roll back", 0, 0, NULL},
     {0},
 };
 
@@ -265,10 +289,12 @@ static bool contains_word(const char *list, const char *name)
     return false;
 }
 
-/* Two options are named --wait: `lock` takes the one with a duration, and `node` the one without a value. */
+/* Two options are named --wait: `lock` takes the one with a duration, and `node` the one without a value.
+ * `exec` has a --role of its own. */
 static bool command_takes(const struct command *command, const struct conf_key *k)
 {
     return contains_word(command->options, k->name) &&
+           (strcmp(k->name, "role") != 0 || (k->target == &plan) == (command->run == cmd_exec)) &&
            (strcmp(k->name, "wait") != 0 || (k->type == CONF_DURATION) == (command->run == cmd_lock));
 }
 
@@ -334,8 +360,12 @@ static const struct command *command_find(const char *name)
 static int option_read(int argc, char **argv, int *at, const struct command *command, struct tx_error *e)
 {
     struct conf_key accepted[OPTION_COUNT + 1] = {0};
+    static char long_c[] = "--command", long_f[] = "--file";
     char invocation[64];
 
+    if (command != NULL && command->run == cmd_exec &&
+        (strcmp(argv[*at], "-c") == 0 || strcmp(argv[*at], "-f") == 0))
+        argv[*at] = argv[*at][1] == 'c' ? long_c : long_f;
     for (int i = 0, n = 0; i < OPTION_COUNT; i++) {
         if (i < GENERAL_OPTIONS || (command != NULL && command_takes(command, &options[i])))
             accepted[n++] = options[i];
@@ -423,6 +453,7 @@ int main(int argc, char **argv)
         status = command_run(command);
     }
     credentials_close();
+    plan_release(&plan);
     conf_release(options);
     return (int)status;
 }

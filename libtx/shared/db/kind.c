@@ -11,6 +11,7 @@ static const struct resource_kind kind_postgresql = {
     .has_restore_points = true,
     .can_be_staged = true,
     .any_agent_knows_outcome = true,
+    .runs_plpgsql = true,
 };
 
 static const struct resource_kind kind_mariadb = {
@@ -40,6 +41,7 @@ static const struct resource_kind kind_redis = {
     .contents = "keys and jobs",
     .commits_last = true,
     .can_be_unfit = true,
+    .takes_commands = true,
     .empty_statement = "PIPELINE",
 };
 

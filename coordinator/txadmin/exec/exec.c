@@ -1,0 +1,140 @@
+/* exec: connects, runs the plan's steps in one transaction, and ends it. It never retries. */
+#include "coordinator/txadmin/exec/exec.h"
+
+#include <sys/param.h>
+
+#include "coordinator/txadmin/client.h"
+#include "coordinator/txadmin/exec/outcome.h"
+#include "coordinator/txadmin/exec/plpgsql.h"
+#include "coordinator/txadmin/exec/results.h"
+#include "coordinator/txadmin/output.h"
+#include "libtx/client/client.h"
+#include "libtx/shared/util/clock.h"
+
+enum {
+    WORK_TIMEOUT_MS = 60000, /* the default of --timeout */
+    SILENCE_MS = 10000,      /* how long txadmin and the coordinators wait for each other */
+    MARGIN_MS = 2000,        /* lets txadmin's time limit end before that of the agents */
+};
+
+static int ask_kind(tx_client *client, struct plan_resource *r, uint64_t deadline_ms, struct tx_error *e)
+{
+    const struct wire_message question = {.type = WIRE_LOCATE, .locate.resource = r->name};
+    const struct wire_message *reply;
+    struct rpc rpc;
+    int rc = rpc_sync(&rpc, client->rpcs, &question, NULL, deadline_ms, &reply, e);
+
+    if (rc == TX_OK && reply->located.kind == NULL)
+        rc = err_set(e, TX_EPROTO, "the leader is too old to report the kind of %s; upgrade the coordinators",
+                     r->name);
+    if (rc == TX_OK)
+        r->kind = kind_get(reply->located.kind);
+    rpc_end(&rpc);
+    return rc;
+}
+
+/* Does all that can fail before a statement runs. The caller closes *client, also after an error. */
+static int prepare_plan(const struct arguments *a, unsigned timeout_ms, tx_client **client, struct tx_error *e)
+{
+    const struct tx_client_options options = {.connect_timeout_ms = MIN(timeout_ms, SILENCE_MS),
+                                              .session_timeout_ms = SILENCE_MS,
+                                              .transaction_timeout_ms = timeout_ms + MARGIN_MS,
+                                              .commit_timeout_ms = timeout_ms + MARGIN_MS};
+    struct exec_plan *p = a->plan;
+    int rc = plan_load(p, e);
+
+    if (rc == TX_OK)
+        rc = client_open_as_application(a, options, client, e);
+    for (size_t i = 0; rc == TX_OK && i < p->n_resources; i++)
+        rc = ask_kind(*client, &p->resources[i], clock_now_ms() + options.connect_timeout_ms, e);
+    return rc == TX_OK ? plan_fit_kinds(p, e) : rc;
+}
+
+static int run_statement(struct runner *r, const struct plan_step *s, txn_rows **rows, struct tx_error *e)
+{
+    struct txn_typed_statement statements[BRANCH_LIMIT] = {0};
+
+    for (size_t i = 0; i < s->on.n; i++) {
+        const struct plan_resource *on = s->on.items[i];
+        const struct plan_statement *form = on->kind->takes_commands ? &s->command : &s->statement;
+
+        statements[i] =
+            (struct txn_typed_statement){on->name, form->text, form->n_values, form->values, &rows[i]};
+    }
+    return runner_exec(r, statements, s->on.n, e);
+}
+
+static int run_step(struct runner *r, const struct plan_step *s, struct exec_outcome *o)
+{
+    txn_rows *rows[BRANCH_LIMIT] = {0};
+    int rc = s->file != NULL ? plpgsql_run_script(r, s, &o->error) : run_statement(r, s, rows, &o->error);
+
+    for (size_t i = 0; i < s->on.n; i++) {
+        if (rc == TX_OK && o->results != NULL)
+            results_add(o->results, s->number, s->on.items[i], rows[i]);
+        else if (rc == TX_OK)
+            results_print(s->on.items[i], rows[i]);
+        txn_rows_free(rows[i]);
+    }
+    fflush(stdout);
+    if (rc != TX_OK)
+        o->step = s;
+    return rc;
+}
+
+static int run_steps(struct runner *r, struct exec_plan *p, struct exec_outcome *o)
+{
+    int rc = plpgsql_begin(r, p, &o->error);
+
+    for (const struct plan_step *s = p->first; rc == TX_OK && s != NULL; s = s->next) {
+        snprintf(r->activity, sizeof r->activity, "Step %u of %u on %.24s", s->number, p->last->number,
+                 s->on.n == 1 ? s->on.items[0]->name : count_text(s->on.n, "resource"));
+        rc = run_step(r, s, o);
+    }
+    if (rc == TX_OK)
+        rc = plpgsql_check(r, p, &o->error);
+    return rc == TX_OK ? runner_check(r, &o->error) : rc;
+}
+
+static bool may_have_committed(int code)
+{
+    return code == TX_EHEURISTIC || code == TX_EHAZARD;
+}
+
+static void run_transaction(struct runner *r, struct exec_plan *p, struct exec_outcome *o)
+{
+    struct tx_error e;
+
+    /* txn_id() also makes the leader log the outcome, so that a killed command can be looked up. */
+    snprintf(o->id, sizeof o->id, "%s", txn_id(r->txn));
+    fprintf(stderr, "Transaction: %s\n", o->id);
+    if (run_steps(r, p, o) == TX_OK && !p->is_dry_run) {
+        o->result = tx_result_of(runner_end(r, true, &o->error));
+        txn_cause(r->txn, &o->cause, sizeof o->cause);
+        return;
+    }
+    txn_cause(r->txn, &o->cause, sizeof o->cause);
+    if (may_have_committed(runner_end(r, false, &e)))
+        o->error = e;
+    if (may_have_committed(o->error.code))
+        o->result = TX_RESULT_UNKNOWN;
+}
+
+enum exit_status cmd_exec(const struct arguments *a)
+{
+    struct exec_outcome o = {.result = TX_RESULT_ROLLED_BACK, .results = a->json ? cJSON_CreateArray() : NULL};
+    unsigned timeout_ms = a->timeout_given ? a->timeout_ms : WORK_TIMEOUT_MS;
+    tx_client *client = NULL;
+    struct runner r = {0};
+    enum exit_status status;
+
+    outcome_protect_output();
+    if (prepare_plan(a, timeout_ms, &client, &o.error) == TX_OK &&
+        runner_begin(&r, client, timeout_ms, &o.error) == TX_OK)
+        run_transaction(&r, a->plan, &o);
+    /* Report first, because the group forgets the outcome once the client has acknowledged it. */
+    status = outcome_report(a->plan, &o);
+    txn_free(r.txn);
+    tx_client_close(client);
+    return status;
+}

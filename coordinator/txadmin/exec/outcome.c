@@ -1,0 +1,109 @@
+/* outcome: prints the error and the last line of txadmin exec. */
+#include "coordinator/txadmin/exec/outcome.h"
+
+#include <fcntl.h>
+#include <signal.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "coordinator/txadmin/client.h"
+#include "coordinator/txadmin/exec/remedy.h"
+#include "coordinator/txadmin/exec/script.h"
+#include "coordinator/txadmin/output.h"
+#include "coordinator/txadmin/request.h"
+
+static const struct {
+    const char *name, *title;
+} outcomes[] = {
+    [TX_RESULT_COMMITTED] = {"committed", "Committed"},
+    [TX_RESULT_ROLLED_BACK] = {"rolled_back", "Rolled back"},
+    [TX_RESULT_UNKNOWN] = {"unknown", "Outcome unknown"},
+};
+
+void outcome_protect_output(void)
+{
+    int fd;
+
+    signal(SIGPIPE, SIG_IGN);
+    do
+        fd = open("/dev/null", O_RDONLY);
+    while (fd >= 0 && fd <= STDERR_FILENO);
+    if (fd >= 0)
+        close(fd);
+}
+
+static enum exit_status choose_status(const struct exec_outcome *o)
+{
+    if (o->result == TX_RESULT_UNKNOWN)
+        return EXIT_UNKNOWN;
+    if (o->result == TX_RESULT_COMMITTED || o->error.code == TX_OK)
+        return EXIT_DONE;
+    return *o->id == '\0' || o->error.code == TX_EDENIED ? client_exit_status(o->error.code) : EXIT_REFUSED;
+}
+
+static void print_error(const struct exec_plan *p, const struct exec_outcome *o)
+{
+    const char *remedy = o->result == TX_RESULT_UNKNOWN ? "Look it up with txadmin show before you run it again"
+                                                        : remedy_find(p, o->step, &o->cause, &o->error);
+    char place[TEXT_LIMIT + 1] = "";
+
+    if (o->step != NULL && o->step->file != NULL)
+        snprintf(place, sizeof place, "%.250s: ", script_name(o->step->file));
+    else if (o->step != NULL)
+        snprintf(place, sizeof place, "step %u: ", o->step->number);
+    complain("%s%s%s%s", place, o->error.msg, remedy != NULL ? ". " : "", remedy != NULL ? remedy : "");
+}
+
+static void add_unless_empty(cJSON *answer, const char *name, const char *text)
+{
+    if (*text != '\0')
+        cJSON_AddStringToObject(answer, name, text);
+}
+
+static void print_json(const struct exec_plan *p, const struct exec_outcome *o)
+{
+    bool is_ok = choose_status(o) == EXIT_DONE;
+    cJSON *answer = cJSON_CreateObject();
+
+    cJSON_AddBoolToObject(answer, "ok", is_ok);
+    cJSON_AddStringToObject(answer, "outcome", outcomes[o->result].name);
+    add_unless_empty(answer, "id", o->id);
+    cJSON_AddBoolToObject(answer, "dry_run", p->is_dry_run);
+    if (!is_ok)
+        cJSON_AddNumberToObject(answer, "code", o->error.code);
+    if (o->error.code != TX_OK)
+        cJSON_AddStringToObject(answer, is_ok ? "note" : "error", complaint());
+    if (o->step != NULL)
+        json_add_number(answer, "step", o->step->number);
+    add_unless_empty(answer, "resource", o->cause.resource);
+    add_unless_empty(answer, "sqlstate", o->cause.sqlstate);
+    cJSON_AddItemToObject(answer, "results", o->results);
+    (void)request_print_answer(answer);
+}
+
+static bool outputs_are_one(void)
+{
+    struct stat out, err;
+
+    return fstat(STDOUT_FILENO, &out) == 0 && fstat(STDERR_FILENO, &err) == 0 && out.st_dev == err.st_dev &&
+           out.st_ino == err.st_ino;
+}
+
+enum exit_status outcome_report(const struct exec_plan *p, const struct exec_outcome *o)
+{
+    const char *title =
+        p->is_dry_run && o->error.code == TX_OK ? "Dry run passed, and rolled back" : outcomes[o->result].title;
+
+    if (o->error.code != TX_OK)
+        print_error(p, o);
+    /* Use standard error first, because a reader such as head may drop the end of the output. */
+    if (*o->id != '\0' && !outputs_are_one())
+        fprintf(stderr, "%s: %s\n", title, o->id);
+    if (o->results != NULL)
+        print_json(p, o);
+    else if (*o->id != '\0')
+        printf("%s: %s\n", title, o->id);
+    if (fflush(stdout) != 0 || ferror(stdout))
+        complain("could not write all of the output, which does not change the outcome");
+    return choose_status(o);
+}

@@ -1,0 +1,23 @@
+/* outcome: reports how the command has ended, as text, as JSON and as an exit status. */
+#ifndef ASSENT_TXADMIN_EXEC_OUTCOME_H
+#define ASSENT_TXADMIN_EXEC_OUTCOME_H
+
+#include "coordinator/txadmin/exec/plan.h"
+#include "coordinator/txadmin/txadmin.h"
+#include "libtx/libtx_step.h"
+
+struct exec_outcome {
+    enum tx_result result;
+    char id[TXN_ID_SIZE];  /* "": no transaction has begun */
+    struct tx_error error; /* after a commit, only a warning */
+    struct tx_cause cause;
+    const struct plan_step *step; /* the one that has failed, or NULL */
+    cJSON *results;               /* NULL without --json */
+};
+
+/* Call this before anything is opened. A closed output then neither ends the process nor leads to a socket. */
+void outcome_protect_output(void);
+/* Frees o->results. The status does not depend on whether the output could be written. */
+enum exit_status outcome_report(const struct exec_plan *p, const struct exec_outcome *o);
+
+#endif

@@ -1,0 +1,62 @@
+/* plan: the steps that the command line asks for, and their resources. */
+#ifndef ASSENT_TXADMIN_EXEC_PLAN_H
+#define ASSENT_TXADMIN_EXEC_PLAN_H
+
+#include "libtx/shared/db/kind.h"
+#include "libtx/shared/protocol/protocol.h"
+#include "libtx/shared/util/err.h"
+
+struct plan_resource {
+    char name[NAME_LIMIT + 1];
+    const struct resource_kind *kind; /* NULL until the leader has reported it */
+    bool gets_text;                   /* one of its steps is not a named statement */
+};
+
+struct plan_targets {
+    struct plan_resource *items[BRANCH_LIMIT];
+    size_t n;
+};
+
+/* A statement and its values. It owns `values`, but none of the texts. */
+struct plan_statement {
+    const char *text;
+    struct txn_value *values;
+    int n_values;
+};
+
+struct plan_step {
+    struct plan_step *next;
+    unsigned number; /* from 1 */
+    struct plan_targets on;
+    const char *file;                /* NULL: the step is a statement */
+    char *script;                    /* the file's text, after plan_load() */
+    struct plan_statement statement; /* as the user has typed it */
+    struct plan_statement command;   /* split into words, if one of the resources takes commands */
+    char *words;                     /* the storage of those words */
+};
+
+/* Starts zeroed, and borrows the command line. */
+struct exec_plan {
+    struct plan_resource resources[BRANCH_LIMIT];
+    size_t n_resources;
+    struct plan_step *first, *last;
+    struct plan_targets on; /* from the latest --on */
+    bool awaits_step;       /* no step has followed the latest --on */
+    const char *role;       /* NULL: the agent's */
+    bool is_dry_run;
+};
+
+/* The callbacks for the options; see CONF_EACH. */
+int plan_take_on(void *plan, const char *rest, const char *list, struct tx_error *e);
+int plan_take_command(void *plan, const char *rest, const char *text, struct tx_error *e);
+int plan_take_file(void *plan, const char *rest, const char *path, struct tx_error *e);
+int plan_take_value(void *plan, const char *rest, const char *value, struct tx_error *e);
+int plan_take_role(void *plan, const char *rest, const char *role, struct tx_error *e);
+
+/* Checks that the plan is complete, and reads its files. TX_EINVAL. */
+int plan_load(struct exec_plan *p, struct tx_error *e);
+/* Call this when the kinds are known. TX_EINVAL: a step or the role does not suit its resources. */
+int plan_fit_kinds(struct exec_plan *p, struct tx_error *e);
+void plan_release(struct exec_plan *p);
+
+#endif
