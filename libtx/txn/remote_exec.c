@@ -727,6 +727,11 @@ void remote_exec_give_up(struct remote_exec *r)
     }
 }
 
+bool remote_exec_is_pending(const struct remote_exec *r, size_t i)
+{
+    return r->state == REMOTE_EXEC_RUNNING && !exec_is_over(&r->executions[i]);
+}
+
 int remote_exec_result(struct remote_exec *r, struct tx_error *out)
 {
     return txn_end_call(r->txn, r->rc, &r->error, out);

@@ -45,5 +45,7 @@ bool remote_exec_step(struct remote_exec *r, uint64_t *due_ms);
 void remote_exec_give_up(struct remote_exec *r);
 /* Call it once, at the end. Returns what txn_exec_all_typed() does. */
 int remote_exec_result(struct remote_exec *r, struct tx_error *out);
+/* Returns whether statement number `i`, from 0, still has neither an answer nor an error. */
+bool remote_exec_is_pending(const struct remote_exec *r, size_t i);
 
 #endif

@@ -46,7 +46,7 @@ static const struct command commands[] = {
      "\n"
      "sudo txadmin setup --applications app --database 'bank_a postgresql host=localhost dbname=bank'\n"
      "sudo txadmin setup --database 'jobs redis host=localhost'"},
-    {"exec", "--on LIST -c STATEMENT|-f FILE ...", 0, 0, "on command file value role dry-run ",
+    {"exec", "--on LIST -c STATEMENT|-f FILE ...", 0, OPERAND_LIMIT, "on command file value role dry-run ",
      "run statements or scripts in one transaction", cmd_exec,
      "All steps commit, or none does. They run in order, each on its resources in parallel. Ctrl-C rolls\n"
      "back, and so does --timeout, which is 1min here. It needs a key with the role client.\n"

@@ -2,6 +2,7 @@
 #include "coordinator/txadmin/exec/exec.h"
 
 #include <sys/param.h>
+#include <unistd.h>
 
 #include "coordinator/txadmin/client.h"
 #include "coordinator/txadmin/exec/outcome.h"
@@ -41,7 +42,12 @@ static int prepare_plan(const struct arguments *a, unsigned timeout_ms, tx_clien
                                               .transaction_timeout_ms = timeout_ms + MARGIN_MS,
                                               .commit_timeout_ms = timeout_ms + MARGIN_MS};
     struct exec_plan *p = a->plan;
-    int rc = plan_load(p, e);
+    int rc =
+        a->n_operands == 0
+            ? plan_load(p, e)
+            : err_set(e, TX_EINVAL,
+                      "\"%.80s\" belongs to no option; quote each statement, and give each file its own -f",
+                      a->operands[0]);
 
     if (rc == TX_OK)
         rc = client_open_as_application(a, options, client, e);
@@ -50,7 +56,7 @@ static int prepare_plan(const struct arguments *a, unsigned timeout_ms, tx_clien
     return rc == TX_OK ? plan_fit_kinds(p, e) : rc;
 }
 
-static int run_statement(struct runner *r, const struct plan_step *s, txn_rows **rows, struct tx_error *e)
+static int run_statement(struct runner *r, struct plan_step *s, struct tx_error *e)
 {
     struct txn_typed_statement statements[BRANCH_LIMIT] = {0};
 
@@ -59,37 +65,23 @@ static int run_statement(struct runner *r, const struct plan_step *s, txn_rows *
         const struct plan_statement *form = on->kind->takes_commands ? &s->command : &s->statement;
 
         statements[i] =
-            (struct txn_typed_statement){on->name, form->text, form->n_values, form->values, &rows[i]};
+            (struct txn_typed_statement){on->name, form->text, form->n_values, form->values, &s->rows[i]};
     }
     return runner_exec(r, statements, s->on.n, e);
-}
-
-static int run_step(struct runner *r, const struct plan_step *s, struct exec_outcome *o)
-{
-    txn_rows *rows[BRANCH_LIMIT] = {0};
-    int rc = s->file != NULL ? plpgsql_run_script(r, s, &o->error) : run_statement(r, s, rows, &o->error);
-
-    for (size_t i = 0; i < s->on.n; i++) {
-        if (rc == TX_OK && o->results != NULL)
-            results_add(o->results, s->number, s->on.items[i], rows[i]);
-        else if (rc == TX_OK)
-            results_print(s->on.items[i], rows[i]);
-        txn_rows_free(rows[i]);
-    }
-    fflush(stdout);
-    if (rc != TX_OK)
-        o->step = s;
-    return rc;
 }
 
 static int run_steps(struct runner *r, struct exec_plan *p, struct exec_outcome *o)
 {
     int rc = plpgsql_begin(r, p, &o->error);
 
-    for (const struct plan_step *s = p->first; rc == TX_OK && s != NULL; s = s->next) {
-        snprintf(r->activity, sizeof r->activity, "Step %u of %u on %.24s", s->number, p->last->number,
-                 s->on.n == 1 ? s->on.items[0]->name : count_text(s->on.n, "resource"));
-        rc = run_step(r, s, o);
+    for (struct plan_step *s = p->first; rc == TX_OK && s != NULL; s = s->next) {
+        snprintf(r->activity, sizeof r->activity, "Step %u of %u", s->number, p->last->number);
+        rc = s->file != NULL ? plpgsql_run_script(r, s, &o->error) : run_statement(r, s, &o->error);
+        s->has_results = rc == TX_OK;
+        o->step = rc == TX_OK ? NULL : s;
+        /* Write to a pipe only after the transaction, so that a slow reader cannot prolong its locks. */
+        if (isatty(STDOUT_FILENO))
+            results_flush(p, o->results);
     }
     if (rc == TX_OK)
         rc = plpgsql_check(r, p, &o->error);

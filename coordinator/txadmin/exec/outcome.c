@@ -8,6 +8,7 @@
 
 #include "coordinator/txadmin/client.h"
 #include "coordinator/txadmin/exec/remedy.h"
+#include "coordinator/txadmin/exec/results.h"
 #include "coordinator/txadmin/exec/script.h"
 #include "coordinator/txadmin/output.h"
 #include "coordinator/txadmin/request.h"
@@ -89,16 +90,17 @@ static bool outputs_are_one(void)
            out.st_ino == err.st_ino;
 }
 
-enum exit_status outcome_report(const struct exec_plan *p, const struct exec_outcome *o)
+enum exit_status outcome_report(struct exec_plan *p, const struct exec_outcome *o)
 {
     const char *title =
         p->is_dry_run && o->error.code == TX_OK ? "Dry run passed, and rolled back" : outcomes[o->result].title;
 
-    if (o->error.code != TX_OK)
-        print_error(p, o);
-    /* Use standard error first, because a reader such as head may drop the end of the output. */
+    /* Use standard error first, because a reader may stall, or drop the end of the output. */
     if (*o->id != '\0' && !outputs_are_one())
         fprintf(stderr, "%s: %s\n", title, o->id);
+    results_flush(p, o->results);
+    if (o->error.code != TX_OK)
+        print_error(p, o);
     if (o->results != NULL)
         print_json(p, o);
     else if (*o->id != '\0')

@@ -18,6 +18,6 @@ struct exec_outcome {
 /* Call this before anything is opened. A closed output then neither ends the process nor leads to a socket. */
 void outcome_protect_output(void);
 /* Frees o->results. The status does not depend on whether the output could be written. */
-enum exit_status outcome_report(const struct exec_plan *p, const struct exec_outcome *o);
+enum exit_status outcome_report(struct exec_plan *p, const struct exec_outcome *o);
 
 #endif

@@ -81,7 +81,13 @@ int plan_take_command(void *plan, const char *rest, const char *text, struct tx_
 
 int plan_take_file(void *plan, const char *rest, const char *path, struct tx_error *e)
 {
+    const struct exec_plan *p = plan;
+
     (void)rest;
+    for (const struct plan_step *s = p->first; s != NULL && strcmp(path, "-") == 0; s = s->next) {
+        if (s->file != NULL && strcmp(s->file, "-") == 0)
+            return err_set(e, TX_EINVAL, "standard input can be read only once; write --on A,B -f -");
+    }
     return add_step(plan, "", path, e);
 }
 
@@ -117,6 +123,8 @@ int plan_take_role(void *plan, const char *rest, const char *role, struct tx_err
             "it applies to all resources; for different roles, begin each resource with -c 'SET ROLE name'");
     if (*role == '\0' || strlen(role) > NAME_LIMIT)
         return err_set(e, TX_EINVAL, "a role's name has 1 to %d bytes", NAME_LIMIT);
+    if (strcmp(role, "none") == 0)
+        return err_set(e, TX_EINVAL, "none is not a role; name one, or leave the option out");
     p->role = role;
     return TX_OK;
 }

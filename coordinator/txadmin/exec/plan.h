@@ -33,6 +33,8 @@ struct plan_step {
     struct plan_statement statement; /* as the user has typed it */
     struct plan_statement command;   /* split into words, if one of the resources takes commands */
     char *words;                     /* the storage of those words */
+    txn_rows *rows[BRANCH_LIMIT];    /* for each of `on`, until results_flush(); NULL for a script */
+    bool has_results;                /* the step has succeeded, and results_flush() has not shown it yet */
 };
 
 /* Starts zeroed, and borrows the command line. */

@@ -106,6 +106,6 @@ int plpgsql_check(struct runner *r, struct exec_plan *p, struct tx_error *e)
 {
     const struct plan_targets on = find_databases(p);
 
-    snprintf(r->activity, sizeof r->activity, "Checking constraints and owners");
+    snprintf(r->activity, sizeof r->activity, "Final checks");
     return run_block(r, &on, check_block, p->role != NULL ? p->role : "", e);
 }

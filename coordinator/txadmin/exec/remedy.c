@@ -36,6 +36,12 @@ static const char *find_for_statement(const char *text, const struct tx_cause *c
                "their own client";
     if (code == TX_EDENIED && *text == '@' && strchr(text, ' ') != NULL)
         return "Pass the values of a named statement with --value";
+    if (has_state(cause, "08P01"))
+        return "Give one --value for each parameter";
+    if (has_state(cause, "22021"))
+        return "Pass statements and values in UTF-8";
+    if (code == TX_EROLLBACK && strncasecmp(text, "COPY", strlen("COPY")) == 0)
+        return "Use SELECT or INSERT";
     if (!has_state(cause, "42601") && cause->number != MARIADB_SYNTAX)
         return NULL;
     if (*text == '\\')

@@ -63,7 +63,7 @@ static bool has_count(const struct plan_resource *r, const txn_rows *rows)
     return rows != NULL && !r->kind->takes_commands && !r->kind->is_embedded;
 }
 
-void results_print(const struct plan_resource *r, const txn_rows *rows)
+static void print_result(const struct plan_resource *r, const txn_rows *rows)
 {
     if (rows != NULL && txn_rows_columns(rows) > 0) {
         printf("%s: %s\n", r->name, count_text((uint64_t)txn_rows_count(rows), "row"));
@@ -94,7 +94,7 @@ static cJSON *create_value(const char *value, size_t length)
     return binary;
 }
 
-void results_add(cJSON *results, unsigned step, const struct plan_resource *r, const txn_rows *rows)
+static void add_result(cJSON *results, unsigned step, const struct plan_resource *r, const txn_rows *rows)
 {
     int n_columns = rows != NULL ? txn_rows_columns(rows) : 0;
     cJSON *result = cJSON_CreateObject(), *names, *list;
@@ -116,4 +116,19 @@ void results_add(cJSON *results, unsigned step, const struct plan_resource *r, c
             cJSON_AddItemToArray(values,
                                  create_value(txn_rows_value(rows, row, c), txn_rows_length(rows, row, c)));
     }
+}
+
+void results_flush(struct exec_plan *p, cJSON *json)
+{
+    for (struct plan_step *s = p->first; s != NULL; s = s->next) {
+        for (size_t i = 0; s->has_results && i < s->on.n; i++) {
+            if (json != NULL)
+                add_result(json, s->number, s->on.items[i], s->rows[i]);
+            else
+                print_result(s->on.items[i], s->rows[i]);
+            txn_rows_free(s->rows[i]);
+        }
+        s->has_results = false;
+    }
+    fflush(stdout);
 }

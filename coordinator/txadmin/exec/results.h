@@ -1,4 +1,4 @@
-/* results: shows what a step has returned on one resource. `rows` is NULL for a script. */
+/* results: shows what the steps have returned. */
 #ifndef ASSENT_TXADMIN_EXEC_RESULTS_H
 #define ASSENT_TXADMIN_EXEC_RESULTS_H
 
@@ -6,8 +6,7 @@
 
 #include "coordinator/txadmin/exec/plan.h"
 
-void results_print(const struct plan_resource *r, const txn_rows *rows);
-/* Appends an item to the JSON array `results`. */
-void results_add(cJSON *results, unsigned step, const struct plan_resource *r, const txn_rows *rows);
+/* Prints the new results, or appends them to the array `json` unless that is NULL. Frees their rows. */
+void results_flush(struct exec_plan *p, cJSON *json);
 
 #endif

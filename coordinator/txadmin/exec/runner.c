@@ -9,6 +9,7 @@
 #include "coordinator/txadmin/output.h"
 #include "libtx/libtx_step.h"
 #include "libtx/shared/util/clock.h"
+#include "libtx/txn/step.h"
 
 enum { TICK_MS = 100 };
 
@@ -44,21 +45,40 @@ int runner_check(const struct runner *r, struct tx_error *e)
     return TX_OK;
 }
 
+static void note_busy(struct runner *r)
+{
+    const struct remote_exec *exec = &r->txn->steps->exec;
+    const char *first = NULL;
+    size_t n = 0;
+
+    for (size_t i = 0; i < exec->n; i++) {
+        if (remote_exec_is_pending(exec, i) && n++ == 0)
+            first = exec->statements[i].resource;
+    }
+    if (n == 1)
+        snprintf(r->busy, sizeof r->busy, "%s", first);
+    else if (n > 1)
+        snprintf(r->busy, sizeof r->busy, "%s and %zu more", first, n - 1);
+}
+
 /* Runs the operation to its end. libtx ignores the interrupt during a commit or rollback. */
-static int await_operation(const struct runner *r, const char *after_signal, struct tx_error *e)
+static int await_operation(struct runner *r, bool is_work, const char *after_signal, struct tx_error *e)
 {
     struct pollfd ready = {.fd = txn_fd(r->txn), .events = POLLIN};
     struct tx_request request;
     uint64_t shown_s = 0;
 
+    *r->busy = '\0';
     while (txn_step(r->txn, &request) != TX_DONE) {
         uint64_t age_s = (clock_now_ms() - r->began_ms) / 1000;
 
+        if (is_work)
+            note_busy(r);
         if (runner_check(r, NULL) != TX_OK)
             txn_interrupt(r->txn);
         if (age_s > shown_s && isatty(STDERR_FILENO)) {
-            fprintf(stderr, "\r%s (%s)%s\033[K", r->activity, age_text(age_s * 1000),
-                    has_signal ? after_signal : "");
+            fprintf(stderr, "\r%s%s%s (%s)%s\033[K", r->activity, *r->busy != '\0' ? " on " : "", r->busy,
+                    age_text(age_s * 1000), has_signal ? after_signal : "");
             shown_s = age_s;
         }
         (void)poll(&ready, 1, MIN(request.wait_ms, TICK_MS));
@@ -73,8 +93,9 @@ int runner_exec(struct runner *r, const struct txn_typed_statement *statements, 
 {
     if (runner_check(r, e) != TX_OK || txn_start_exec(r->txn, statements, n, 0, e) != TX_OK)
         return e->code;
-    if (await_operation(r, "; cancelling", e) == TX_EROLLBACK)
-        (void)runner_check(r, e);
+    if (await_operation(r, true, "; cancelling", e) == TX_EROLLBACK && runner_check(r, e) != TX_OK &&
+        *r->busy != '\0')
+        err_wrap(e, e->code, "%s", r->busy);
     return e->code;
 }
 
@@ -94,5 +115,5 @@ int runner_end(struct runner *r, bool commits, struct tx_error *e)
     int rc = commits ? txn_start_commit(r->txn, TXN_COMPLETED, e) : txn_start_rollback(r->txn, e);
 
     snprintf(r->activity, sizeof r->activity, "%s", commits ? "Committing" : "Rolling back");
-    return rc != TX_OK ? rc : await_operation(r, commits ? "; too late to cancel" : "", e);
+    return rc != TX_OK ? rc : await_operation(r, false, commits ? "; too late to cancel" : "", e);
 }

@@ -8,7 +8,8 @@ struct runner {
     txn *txn;
     uint64_t began_ms;
     unsigned timeout_ms;
-    char activity[64]; /* for the line of progress */
+    char activity[64];          /* for the line of progress */
+    char busy[NAME_LIMIT + 32]; /* the resources that the operation has last waited for, or "" */
 };
 
 /* Begins the transaction, which the caller frees. From now on, SIGINT, SIGTERM and SIGHUP only stop the work.

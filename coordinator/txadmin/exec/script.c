@@ -2,7 +2,6 @@
 #include "coordinator/txadmin/exec/script.h"
 
 #include <errno.h>
-#include <sys/stat.h>
 
 #include "libtx/shared/util/buf.h"
 #include "libtx/shared/util/textfile.h"
@@ -13,6 +12,18 @@
 const char *script_name(const char *path)
 {
     return strcmp(path, "-") == 0 ? "standard input" : path;
+}
+
+/* Some migration tools keep a change and its reversal in one file, with one of these comments between them. */
+static bool begins_reversal(const char *line)
+{
+    static const char *const marks[] = {"+migrate Down", "+goose Down", "migrate:down"};
+
+    for (size_t i = 0; strncmp(line, "--", 2) == 0 && i < sizeof marks / sizeof *marks; i++) {
+        if (strncasecmp(line + strspn(line, "- \t"), marks[i], strlen(marks[i])) == 0)
+            return true;
+    }
+    return false;
 }
 
 static int append_line(void *arg, char *line, unsigned number, struct tx_error *e)
@@ -26,6 +37,9 @@ static int append_line(void *arg, char *line, unsigned number, struct tx_error *
         if (n == 0)
             return err_set(e, TX_EINVAL, "the text is not UTF-8; save it in UTF-8, or convert it with iconv");
     }
+    if (begins_reversal(line))
+        return err_set(e, TX_EINVAL,
+                       "the migration's Down part would run too; pass only one part, without this comment");
     if (text->len + length > SCRIPT_LIMIT)
         return err_set(e, TX_EINVAL, TOO_LARGE, SCRIPT_LIMIT >> 20);
     buf_put_bytes(text, line, length);
@@ -33,24 +47,16 @@ static int append_line(void *arg, char *line, unsigned number, struct tx_error *
     return TX_OK;
 }
 
-int script_read(const char *path, char **text, struct tx_error *e)
+static int read_stream(FILE *f, const char *name, char **text, struct tx_error *e)
 {
-    bool is_input = strcmp(path, "-") == 0;
-    FILE *f = is_input ? stdin : fopen(path, "re");
-    const char *name = script_name(path);
-    struct stat st;
     struct buf b;
     int rc;
 
-    if (f == NULL)
-        return err_set(e, TX_EIO, "cannot read %.180s: %s", name, strerror(errno));
     buf_init(&b);
-    if (fstat(fileno(f), &st) == 0 && st.st_size > TEXTFILE_LIMIT)
+    rc = textfile_each_line(f, name, append_line, &b, e);
+    /* Replace the message for textfile's own, higher limit, at which it stops reading. */
+    if (rc == TX_EINVAL && (!feof(f) || ftello(f) > TEXTFILE_LIMIT))
         rc = err_set(e, TX_EINVAL, "%.160s: " TOO_LARGE, name, SCRIPT_LIMIT >> 20);
-    else
-        rc = textfile_each_line(f, name, append_line, &b, e);
-    if (!is_input)
-        fclose(f);
     buf_put_u8(&b, 0);
     *text = (char *)b.data;
     if (b.failed)
@@ -58,5 +64,20 @@ int script_read(const char *path, char **text, struct tx_error *e)
     /* Refuse an empty script, because the program that should have written it may have failed. */
     if (rc == TX_OK && (*text)[strspn(*text, " \t\n")] == '\0')
         return err_set(e, TX_EINVAL, "%.180s: the script is empty", name);
+    return rc;
+}
+
+int script_read(const char *path, char **text, struct tx_error *e)
+{
+    FILE *f;
+    int rc;
+
+    if (strcmp(path, "-") == 0)
+        return read_stream(stdin, script_name(path), text, e);
+    f = fopen(path, "re");
+    if (f == NULL)
+        return err_set(e, TX_EIO, "cannot read %.180s: %s", path, strerror(errno));
+    rc = read_stream(f, path, text, e);
+    fclose(f);
     return rc;
 }

@@ -228,6 +228,16 @@ TEST(test_a_participant_rolls_back_what_it_has_prepared_before_a_crash)
     assert_moved(0);
 }
 
+TEST(test_exec_with_a_participant_and_a_superuser)
+{
+    assert_script("mkdir notes; start \"bank_a=${A/app@/postgres@}\"; serve;"
+                  "until txadmin exec --dry-run --on notes -c ping; do kill -0 $notes; sleep 0.1; done;"
+                  "txadmin exec --on bank_a -c 'CREATE TABLE t ()' || echo \"exit $?\";"
+                  "txadmin exec --on bank_a -c 'UPDATE accounts SET id = id' --on notes -c 'a \"note';"
+                  "grep -rah 'a \"note' notes | tr -d '\\0'; kill $notes; notes=; stop; rm -r notes; is_clean",
+                  0, WORLD_ARGS("the agent's role postgres", "exit 1", "notes: done\nCommitted", "a \"note"));
+}
+
 TEST(test_a_participant_with_the_key_of_the_application_does_not_start)
 {
     assert_script(

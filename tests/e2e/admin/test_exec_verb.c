@@ -46,6 +46,16 @@ static const struct shell_case {
      "x --on bank_a -c 'SELECT 1' --on bank_b -f - <<<'SELECT 1'",
      {"a:2: the text is not UTF-8", "UTF-16", "is empty", "8 MiB; split", "cannot read e", "8 MiB; split",
       "exit 2\ntxadmin: bank_b is", "only PostgreSQL scripts", "exit 2"}},
+    {"test_common_slips",
+     "x --on bank_a -f - -f -; x --on bank_a -f a b; x --on bank_a -f - <<<$'SELECT 1;\\n-- +migrate Down'\n"
+     "yes | x --on bank_a -f -; for c in 'SELECT $1' $'SELECT \\351' 'COPY checked TO STDOUT'; do\n"
+     "  x --on bank_a -c \"$c\"; done",
+     {"only once", "its own -f", "input:2: the migration's Down", "8 MiB; split", "one --value", "in UTF-8",
+      "Use SELECT"}},
+    {"test_stalled_reader",
+     "x --on bank_a -c 'SELECT generate_series(1, 50000)' 2>err |\n"
+     "  { until grep -s Committed err; do sleep 0.1; done; wc -l; }",
+     {"Committed", "50003"}},
     {"test_largest_script",
      "for last in 'SELECT 1' 'SELECT a'; do\n"
      "  { yes -- '-- 4567' | head -n 1048575; printf \"$last\"; } | x --on bank_a -f -; done",
@@ -93,7 +103,7 @@ static const struct shell_case {
      "script -qec \"txadmin exec --timeout 3 --on bank_a -c 'SELECT txid_current(), pg_sleep(600)'\" "
      "/dev/null\n"
      "echo \"exit $?\"",
-     {"\rStep 1 of 1 on bank_a (", "raise --timeout", "Rolled back", "exit 1"}},
+     {"\rStep 1 of 1 on bank_a (", "bank_a: the time limit", "raise --timeout", "Rolled back", "exit 1"}},
     {"test_operators_key",
      "x --identity \"$ops\" --on bank_a -c \"INSERT INTO receipts VALUES ('a')\"",
      {"client's key", "exit 5"}},
@@ -167,7 +177,7 @@ TEST(test_unknown_outcome)
     world_process_start_ready(kit.coordinator, "ASSENT_CRASH=coord.commit_work_sent=kill");
     kit_await_agents(&kit);
     assert_shell("x --timeout 3 --on bank_a,bank_b -c \"INSERT INTO receipts VALUES ('a')\" >out",
-                 WORLD_ARGS("txadmin show", "Outcome unknown: ", "exit 7"));
+                 WORLD_ARGS("Outcome unknown: ", "txadmin show", "exit 7"));
     kit_await_crash(kit.coordinator, "coord.commit_work_sent");
     world_process_start_ready(kit.coordinator, NULL);
     kit_assert_sound(&kit);
