@@ -1,6 +1,7 @@
 /* recovery: keeps the branches that scans discover, and has each committed, rolled back or left waiting. */
 #include "coordinator/leader/recovery/recovery.h"
 
+#include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -10,6 +11,7 @@
 #include "coordinator/leader/core/tasks.h"
 #include "coordinator/leader/recovery/lineage.h"
 #include "coordinator/leader/recovery/original.h"
+#include "coordinator/leader/recovery/recovery_rules.h"
 #include "coordinator/leader/recovery/restore_xid.h"
 #include "coordinator/leader/txn/branch_tasks.h"
 #include "coordinator/leader/txn/decisions.h"
@@ -46,7 +48,7 @@ struct discovered_branch {
     /* These three are for a branch whose outcome the ledger has forgotten (lineage.h). */
     uint64_t check;      /* the check of its server that it waits for; 0: none */
     bool is_doubted;     /* its server was found to lack commits while it waited */
-    enum verdict choice; /* an operator's verdict, which is not logged */
+    enum verdict choice; /* an operator's decision, which is not logged */
     /* A copy of the branch's evidence, because the ledger's record may be gone when the task is sent. */
     char evidence[EVIDENCE_LIMIT + 1];
     struct task task; /* used if no transaction handles the branch */
@@ -294,7 +296,7 @@ static void recovery_hand_out(struct leader *ld, struct discovered_branch *disco
     tasks_add(ld, &discovered->task);
 }
 
-/* Hands the operator's verdict to the agent that reported the branch, because other agents may reach another
+/* Hands the operator's decision to the agent that reported the branch, because other agents may reach another
  * server. A commit that must wait for another branch follows a later scan. */
 static void hand_out_choice(struct leader *ld, struct discovered_branch *discovered)
 {
@@ -470,35 +472,67 @@ static void take_committed(struct leader *ld, const struct leader_txn *t, struct
         recovery_hand_out(ld, discovered, TASK_COMMIT, FOR_REPORTER_OR_ANY);
 }
 
+/* `t` and `b` may be NULL. */
+static enum recovery_work recovery_find_work(const struct leader_txn *t, const struct commit_branch *b)
+{
+    if (t == NULL)
+        return WORK_IS_NONE;
+    if (b != NULL && commit_fsm_staged(&t->commit))
+        return WORK_IS_VOTE;
+    if (b != NULL && t->commit.state == COMMIT_RESOLVING && b->state == BRANCH_FINISHING)
+        return WORK_IS_FINISH;
+    return WORK_IS_ELSEWHERE;
+}
+
 void recovery_take_report(struct leader *ld, const struct known_agent *a, const struct wire_report *r)
 {
-    enum ledger_status status = ledger_branch_status(ld->ledger, &r->id);
     struct leader_txn *t = transactions_find(ld, r->id.session, r->id.sequence);
     struct commit_branch *b = t == NULL ? NULL : commit_fsm_find(&t->commit, r->branch, r->resource);
-    struct discovered_branch *discovered = status == STATUS_FOREIGN ? NULL : recovery_note_branch(ld, r);
+    const struct recovery_facts facts = {
+        .status = ledger_branch_status(ld->ledger, &r->id),
+        .work = recovery_find_work(t, b),
+        .is_given_up = ledger_was_given_up(ld->ledger, &r->id, r->branch),
+        .is_forgotten = r->id.sequence != TXID_TRIAL && ledger_outcome(ld->ledger, &r->id) == STATUS_FORGOTTEN,
+        .is_omitted = recovery_is_omitted(ld, &r->id, r->branch),
+    };
+    struct discovered_branch *discovered = facts.status == STATUS_FOREIGN ? NULL : recovery_note_branch(ld, r);
 
     if (discovered == NULL)
         return;
     memcpy(discovered->reporter, a->name, sizeof discovered->reporter);
-    if (ledger_was_given_up(ld->ledger, &r->id, r->branch)) {
+    switch (recovery_rules_apply(&facts).action) {
+    case RECOVERY_WAIT:
+        break;
+    case RECOVERY_ASK_OPERATOR:
         take_given_up(ld, discovered);
-    } else if (status == STATUS_LOST) {
+        break;
+    case RECOVERY_ABORT_IF_LATER:
         abort_later(ld, discovered, r);
-    } else if (status == STATUS_OPEN) {
-        if (t == NULL)
-            abort_old(ld, discovered);
-    } else if (status == STATUS_STAGED) {
-        if (b != NULL && commit_fsm_staged(&t->commit))
-            parallel_commit_take_vote(ld, t, b, r);
-    } else if (t != NULL && t->commit.state == COMMIT_RESOLVING && b != NULL && b->state == BRANCH_FINISHING) {
+        break;
+    case RECOVERY_ABORT_IF_OLD:
+        assert(t == NULL); /* a transaction has one proposal at a time */
+        abort_old(ld, discovered);
+        break;
+    case RECOVERY_COUNT_VOTE:
+        assert(b != NULL);
+        parallel_commit_take_vote(ld, t, b, r);
+        break;
+    case RECOVERY_RESEND:
+        assert(b != NULL);
         branch_tasks_hand_out_one(ld, t, b);
-    } else if (r->id.sequence != TXID_TRIAL && ledger_outcome(ld->ledger, &r->id) == STATUS_FORGOTTEN) {
+        break;
+    case RECOVERY_CHECK_SERVER:
         take_forgotten(ld, discovered, r);
-    } else if (status == STATUS_COMMIT && !recovery_is_omitted(ld, &r->id, r->branch)) {
+        break;
+    case RECOVERY_COMMIT:
+        assert(facts.status == STATUS_COMMIT && !facts.is_omitted && !facts.is_given_up);
         lineage_note_prepared_again(ld, r);
         take_committed(ld, t, discovered);
-    } else {
+        break;
+    case RECOVERY_ROLL_BACK:
+        assert((facts.status == STATUS_ABORT || facts.is_omitted) && !facts.is_forgotten && !facts.is_given_up);
         recovery_hand_out(ld, discovered, TASK_ROLLBACK, FOR_REPORTER_OR_ANY);
+        break;
     }
 }
 

@@ -1,0 +1,58 @@
+/* Tests every combination of a discovered branch's facts against the condition for each action. */
+#include "coordinator/leader/recovery/recovery_rules.h"
+#include "tests/lib/test.h"
+
+enum { COMBINATIONS = 8 * RECOVERY_WORK_COUNT };
+
+static struct recovery_facts combine(unsigned status, unsigned i)
+{
+    return (struct recovery_facts){(enum ledger_status)status, (enum recovery_work)(i / 8), i & 1, i & 2,
+                                   i & 4};
+}
+
+static void assert_action(const struct recovery_facts *f)
+{
+    struct recovery_step step = recovery_rules_apply(f);
+    bool is_ours = f->status != STATUS_FOREIGN, is_automatic = is_ours && !f->is_given_up;
+    bool is_decided = is_automatic && (f->status == STATUS_COMMIT || f->status == STATUS_ABORT);
+    bool is_certain = is_decided && f->work != WORK_IS_FINISH && !f->is_forgotten;
+    const bool expected[] = {
+        [RECOVERY_ASK_OPERATOR] = is_ours && f->is_given_up,
+        [RECOVERY_ABORT_IF_LATER] = is_automatic && f->status == STATUS_LOST,
+        [RECOVERY_ABORT_IF_OLD] = is_automatic && f->status == STATUS_OPEN && f->work == WORK_IS_NONE,
+        [RECOVERY_COUNT_VOTE] = is_automatic && f->status == STATUS_STAGED && f->work == WORK_IS_VOTE,
+        [RECOVERY_RESEND] = is_decided && f->work == WORK_IS_FINISH,
+        [RECOVERY_CHECK_SERVER] = is_decided && f->work != WORK_IS_FINISH && f->is_forgotten,
+        [RECOVERY_COMMIT] = is_certain && f->status == STATUS_COMMIT && !f->is_omitted,
+        [RECOVERY_ROLL_BACK] = is_certain && (f->status == STATUS_ABORT || f->is_omitted),
+    };
+
+    assert_non_null(step.reason);
+    for (unsigned action = RECOVERY_WAIT + 1; action < sizeof expected / sizeof *expected; action++) {
+        if ((step.action == action) != expected[action])
+            fail_msg("status %d, work %d: action %u is wrong: %s", f->status, f->work, action, step.reason);
+    }
+}
+
+TEST(test_every_combination)
+{
+    static const enum ledger_status statuses[] = {STATUS_COMMIT, STATUS_ABORT,   STATUS_OPEN,
+                                                  STATUS_STAGED, STATUS_FOREIGN, STATUS_LOST};
+
+    for (unsigned i = 0; i < COMBINATIONS * (sizeof statuses / sizeof *statuses); i++) {
+        struct recovery_facts f = combine(statuses[i / COMBINATIONS], i % COMBINATIONS);
+
+        assert_action(&f);
+    }
+}
+
+TEST(test_a_status_without_a_rule_waits)
+{
+    for (unsigned i = 0; i < 2 * COMBINATIONS; i++) {
+        struct recovery_facts f =
+            combine(i < COMBINATIONS ? STATUS_FORGOTTEN : STATUS_LOST + 1, i % COMBINATIONS);
+
+        assert_int_equal(recovery_rules_apply(&f).action, RECOVERY_WAIT);
+        assert_null(recovery_rules_apply(&f).reason);
+    }
+}
