@@ -115,10 +115,10 @@ TEST(test_an_existing_user_keeps_its_password)
 
 TEST(test_printed_commands_work_and_quote_names)
 {
-    assert_shell(
-        "add \"$R user='q\\\"\\\\\\\\'\" --print-sql >commands 2>/dev/null; ! grep -f node/redis.pass commands;"
-        "redis-cli -p $PORT <commands; redis-cli -p $PORT ACL USERS",
-        0, "\nq\"\\\n");
+    assert_shell("add \"$R user='q\\\"\\\\\\\\'\" --print-sql >commands 2>/dev/null;"
+                 " test -s node/redis.pass; if grep -Ff node/redis.pass commands; then exit 1; fi;"
+                 "redis-cli -p $PORT <commands; redis-cli -p $PORT ACL USERS",
+                 0, "\nq\"\\\n");
     assert_shell("txadmin setup --timeout 50s --directory node", 0, "the user may run every command");
 }
 
