@@ -8,8 +8,8 @@
 #include "coordinator/leader/deadlock/deadlock.h"
 #include "coordinator/leader/operator/admit.h"
 #include "coordinator/leader/recovery/recovery.h"
+#include "coordinator/leader/txn/decision_notes.h"
 #include "coordinator/leader/txn/parallel_commit.h"
-#include "coordinator/leader/txn/suspects.h"
 #include "coordinator/leader/view/obstacle.h"
 #include "coordinator/leader/view/transactions.h"
 

@@ -4,9 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "coordinator/leader/txn/decision_facts.h"
-#include "coordinator/leader/txn/suspects.h"
-#include "coordinator/leader/txn/txn_name.h"
+#include "coordinator/leader/txn/decision_notes.h"
 #include "coordinator/ledger/nonce_line.h"
 #include "libtx/shared/protocol/wire_cause.h"
 #include "libtx/shared/util/crash_point.h"
@@ -28,16 +26,21 @@ static void explain_presumed_abort(const struct leader *ld, uint64_t session, st
     out->cause = has_expired ? WIRE_CAUSE_UNAVAILABLE : WIRE_CAUSE_REFUSED;
 }
 
-/* Adds the cause. Prefers this leader's own copy of the reason, because the log may have cut it short. */
+/* Adds the reason and the cause. Prefers this leader's own copy of the reason, because the log may have cut it
+ * short. */
 static void explain_logged_abort(const struct decision *decision, const struct leader_txn *t,
                                  char resource[NAME_LIMIT + 1], struct wire_decided *out)
 {
-    if (decision_facts_get_cause(txn_name_skip(decision), &out->cause, resource))
-        out->resource = resource;
+    struct decision_notes notes;
+
+    decision_notes_parse(decision->reason, &notes);
+    out->reason = notes.reason;
+    out->cause = notes.cause;
+    if (*notes.blamed != '\0')
+        out->resource = strcpy(resource, notes.blamed);
     if (t != NULL && t->reason != NULL && out->reason != NULL &&
         strncmp(t->reason, out->reason, strlen(out->reason)) == 0)
         out->reason = t->reason;
-    out->reason = suspects_reword(out->reason);
 }
 
 /* Returns the verdict of the record or the transaction; if neither has one, the presumed ABORT. `t` may be
@@ -79,9 +82,9 @@ void answers_send(struct leader *ld, const struct txid *id, const struct leader_
         ld->hooks->hurries_clients(ld) || (t != NULL && commit_fsm_awaits_client(&t->commit));
     if (decision != NULL) {
         m.decided.heuristic = (uint8_t)decision->heuristic;
-        m.decided.reason =
-            decision->verdict == VERDICT_COMMIT ? explain_heuristic(decision, text) : txn_name_reason(decision);
-        if (decision->verdict == VERDICT_ABORT)
+        if (decision->verdict == VERDICT_COMMIT)
+            m.decided.reason = explain_heuristic(decision, text);
+        else if (decision->verdict == VERDICT_ABORT)
             explain_logged_abort(decision, t, text, &m.decided);
     } else if (m.decided.verdict == VERDICT_ABORT) {
         explain_presumed_abort(ld, id->session, &m.decided);

@@ -2,7 +2,7 @@
 #include "coordinator/leader/txn/decisions.h"
 
 #include "coordinator/leader/core/resources.h"
-#include "coordinator/leader/txn/decision_facts.h"
+#include "coordinator/leader/txn/decision_notes.h"
 #include "coordinator/leader/txn/parallel_commit.h"
 #include "coordinator/leader/txn/transactions.h"
 #include "coordinator/leader/txn/txn_name.h"
@@ -13,7 +13,9 @@
 static void load_decision(struct leader *ld, struct leader_txn *t, const struct decision *decision)
 {
     struct branch_ref branches[BRANCH_LIMIT];
+    struct decision_notes notes;
 
+    decision_notes_parse(decision->reason, &notes);
     for (size_t i = 0; i < decision->n_branches; i++) {
         const struct decision_branch *from = &decision->branches[i];
         const struct commit_branch *known = commit_fsm_find(&t->commit, from->number, from->resource);
@@ -24,7 +26,7 @@ static void load_decision(struct leader *ld, struct leader_txn *t, const struct 
                                           .agent = known != NULL ? leader_txn_get_owning_agent(t, known) : NULL,
                                           .service = known != NULL ? leader_txn_get_service(t, known) : NULL};
         if (decision->verdict == VERDICT_COMMIT)
-            branches[i].rank = (uint8_t)decision_facts_get_rank(txn_name_skip(decision), i);
+            branches[i].rank = notes.ranks[i];
     }
     leader_txn_set_branches(t, branches, decision->n_branches);
     for (size_t i = 0; i < decision->n_branches; i++) {

@@ -1,19 +1,7 @@
 /* suspects: judges from a decision's record whether its databases may disagree. */
 #include "coordinator/leader/txn/suspects.h"
 
-#include <string.h>
-
-#include "coordinator/leader/txn/txn_name.h"
-
-static bool is_safe_abort(const char *reason)
-{
-    return reason != NULL && strcmp(reason, REASON_SAFE_ABORT) == 0;
-}
-
-const char *suspects_reword(const char *reason)
-{
-    return is_safe_abort(reason) ? "an operator aborted it with txadmin resolve" : reason;
-}
+#include "coordinator/leader/txn/decision_notes.h"
 
 static bool branches_followed(const struct decision *decision)
 {
@@ -28,6 +16,8 @@ static bool branches_followed(const struct decision *decision)
 
 enum suspicion suspects_judge(const struct decision *decision)
 {
+    struct decision_notes notes;
+
     if (decision->heuristic == HEURISTIC_NONE)
         return SUSPICION_NONE;
     if (!branches_followed(decision))
@@ -38,7 +28,8 @@ enum suspicion suspects_judge(const struct decision *decision)
         return decision->verdict == VERDICT_COMMIT ? SUSPICION_NONE : SUSPICION_BRANCH;
     if (decision->verdict == VERDICT_COMMIT)
         return SUSPICION_FORCED_COMMIT;
-    return is_safe_abort(txn_name_reason(decision)) ? SUSPICION_NONE : SUSPICION_FORCED_ABORT;
+    decision_notes_parse(decision->reason, &notes);
+    return notes.is_safe_abort ? SUSPICION_NONE : SUSPICION_FORCED_ABORT;
 }
 
 struct suspect_walk {

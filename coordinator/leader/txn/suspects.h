@@ -5,10 +5,6 @@
 
 #include "coordinator/ledger/ledger.h"
 
-/* The reason of an operator's ABORT in an open session, with nothing staged. Ledgers store this text, so it
- * must never change. People get another one from suspects_reword(). */
-#define REASON_SAFE_ABORT "decided by the operator while nobody could have committed it"
-
 enum suspicion {
     SUSPICION_NONE,
     SUSPICION_BRANCH,        /* a branch ended against the decision, or may have */
@@ -18,8 +14,6 @@ enum suspicion {
 
 /* Returns why the transaction's databases may disagree with each other, or with its application. */
 enum suspicion suspects_judge(const struct decision *decision);
-/* Returns a stored reason as applications and operators read it. `reason` may be NULL. */
-const char *suspects_reword(const char *reason);
 /* Counts the transactions with a suspicion. Walks through the decisions only if one has a heuristic outcome. */
 size_t suspects_count(const struct ledger *l);
 

@@ -7,7 +7,7 @@
 
 #include "coordinator/leader/txn/answers.h"
 #include "coordinator/leader/txn/branch_tasks.h"
-#include "coordinator/leader/txn/decision_facts.h"
+#include "coordinator/leader/txn/decision_notes.h"
 #include "coordinator/leader/txn/quota.h"
 #include "coordinator/leader/txn/txn_name.h"
 #include "coordinator/ledger/ledger_locks.h"
@@ -169,25 +169,25 @@ static void name_services(const struct leader *ld, const struct leader_txn *t, s
 
 static void transactions_propose(struct leader *ld, struct leader_txn *t)
 {
-    char text[TEXT_LIMIT + 1], facts[TEXT_LIMIT + 1], with_services[TEXT_LIMIT + 1], with_nonce[TEXT_LIMIT + 1];
+    struct decision_notes notes = {.cause = t->failure, .reason = t->reason};
+    char text[TEXT_LIMIT + 1], with_nonce[TEXT_LIMIT + 1];
     struct branch_ref branches[BRANCH_LIMIT];
     size_t n = commit_fsm_decided_branches(&t->commit, branches);
     struct record r = {.type = RECORD_DECIDE, .session = t->id.session, .sequence = t->id.sequence};
 
-    if (t->commit.verdict == VERDICT_ABORT) {
+    if (t->commit.verdict == VERDICT_ABORT)
         n = leave_unknown_out(ld, branches, n);
-        r.decide.reason = decision_facts_put_cause(&t->failure, t->blamed, t->reason, facts);
-    } else if (t->commit.verdict == VERDICT_COMMIT) {
+    else if (t->commit.verdict == VERDICT_COMMIT)
         crash_point(CRASH_COORD_ALL_VOTED);
-        r.decide.reason = decision_facts_put_ranks(branches, n, facts);
-    }
     name_services(ld, t, branches, n);
-    r.decide.reason =
-        decision_facts_put_services(branches, n, r.decide.reason, txn_name_room(t->label), with_services);
+    if (t->label != NULL)
+        snprintf(notes.label, sizeof notes.label, "%s", t->label);
+    if (t->blamed != NULL)
+        snprintf(notes.blamed, sizeof notes.blamed, "%s", t->blamed);
     r.decide.verdict = (uint8_t)t->commit.verdict;
     r.decide.origin = (uint8_t)t->origin;
     r.decide.agents_finish = t->commit.agents_finish;
-    r.decide.reason = txn_name_join(t->label, r.decide.reason, text);
+    r.decide.reason = decision_notes_format(&notes, t->commit.verdict, branches, n, text);
     r.decide.reason =
         nonce_line_put(ledger_session(ld->ledger, t->id.session), &t->id, r.decide.reason, with_nonce);
     r.decide.n_branches = n;

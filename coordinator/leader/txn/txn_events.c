@@ -3,7 +3,7 @@
 
 #include <string.h>
 
-#include "coordinator/leader/txn/suspects.h"
+#include "coordinator/leader/txn/decision_notes.h"
 #include "coordinator/leader/txn/txn_name.h"
 
 /* A client chooses its ranges, so only this many numbers of one record are examined. */
@@ -45,16 +45,18 @@ void txn_events_note_decided(const struct leader *ld, const struct record *r)
     const struct decision *d =
         ld->ops.transaction != NULL ? ledger_decision(ld->ledger, r->session, r->sequence) : NULL;
     char resources[BRANCH_LIMIT * (NAME_LIMIT + 1)], *end = resources;
+    struct decision_notes notes;
 
     if (d == NULL || d->verdict == VERDICT_STAGED)
         return;
+    decision_notes_parse(d->reason, &notes);
     *end = '\0';
     for (size_t i = 0; i < d->n_branches && i < BRANCH_LIMIT; i++)
         end = stpcpy(stpcpy(end, i > 0 ? "," : ""), d->branches[i].resource);
     emit_event(ld, (struct txn_event){.id = d->id,
                                       .outcome = name_outcome(d->verdict),
                                       .resources = resources,
-                                      .reason = suspects_reword(txn_name_reason(d))});
+                                      .reason = notes.reason});
 }
 
 void txn_events_note_recovered(const struct leader *ld, const struct wire_report *r, enum verdict verdict)

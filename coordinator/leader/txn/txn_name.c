@@ -1,52 +1,10 @@
-/* txn_name: stores a transaction's label in its decision's text, and looks it up there or in memory. */
+/* txn_name: looks a transaction's label up in its decision's notes, or in memory. */
 #include "coordinator/leader/txn/txn_name.h"
 
 #include <stdlib.h>
 #include <string.h>
 
-#include "coordinator/leader/txn/decision_facts.h"
-#include "coordinator/ledger/nonce_line.h"
-#include "libtx/shared/util/utf8.h"
-
-/* Marks a label at the start of a decision's text. This is unambiguous, because no abort reason begins this way
- * and a label contains no newline (wire.h). */
-#define LABEL_PREFIX "name: "
-
-static bool has_label(const struct decision *decision)
-{
-    const char *text = nonce_line_skip(decision->reason);
-
-    return text != NULL && strncmp(text, LABEL_PREFIX, strlen(LABEL_PREFIX)) == 0;
-}
-
-const char *txn_name_join(const char *label, const char *reason, char out[TEXT_LIMIT + 1])
-{
-    if (label == NULL)
-        return reason;
-    utf8_format(out, TEXT_LIMIT + 1, LABEL_PREFIX "%s%s%s", label, reason != NULL ? "\n" : "",
-                reason != NULL ? reason : "");
-    return out;
-}
-
-size_t txn_name_room(const char *label)
-{
-    return label != NULL ? TEXT_LIMIT - strlen(LABEL_PREFIX "\n") - strlen(label) : TEXT_LIMIT;
-}
-
-const char *txn_name_skip(const struct decision *decision)
-{
-    const char *text = nonce_line_skip(decision->reason), *newline;
-
-    if (!has_label(decision))
-        return text;
-    newline = strchr(text, '\n');
-    return newline != NULL ? newline + 1 : NULL;
-}
-
-const char *txn_name_reason(const struct decision *decision)
-{
-    return decision_facts_skip(txn_name_skip(decision));
-}
+#include "coordinator/leader/txn/decision_notes.h"
 
 void txn_name_heard(struct client_session *cs, const struct wire_heartbeat *m)
 {
@@ -85,14 +43,10 @@ static const char *label_in_memory(const struct leader *ld, const struct txid *i
 const char *txn_name_find(const struct leader *ld, const struct txid *id, char room[NAME_LIMIT + 1])
 {
     const struct decision *decision = ledger_decision(ld->ledger, id->session, id->sequence);
-    const char *label;
+    struct decision_notes notes;
 
-    if (decision == NULL || !has_label(decision))
-        return label_in_memory(ld, id);
-    label = nonce_line_skip(decision->reason) + strlen(LABEL_PREFIX);
-    utf8_format(room, NAME_LIMIT + 1, "%.*s", (int)strcspn(label, "\n"), label);
-    utf8_make_line(room);
-    return room;
+    decision_notes_parse(decision != NULL ? decision->reason : NULL, &notes);
+    return *notes.label != '\0' ? strcpy(room, notes.label) : label_in_memory(ld, id);
 }
 
 void txn_name_keep(const struct leader *ld, const struct txid *id, char **label)

@@ -10,7 +10,7 @@
 #include "coordinator/leader/core/resources.h"
 #include "coordinator/leader/deadlock/deadlock.h"
 #include "coordinator/leader/recovery/recovery.h"
-#include "coordinator/leader/txn/decision_facts.h"
+#include "coordinator/leader/txn/decision_notes.h"
 #include "coordinator/leader/txn/suspects.h"
 #include "coordinator/leader/txn/transactions.h"
 #include "coordinator/leader/txn/txn_name.h"
@@ -79,13 +79,15 @@ static void name_service(const struct view *v, struct leader_branch *b)
     const struct commit_branch *listed =
         v->txn != NULL ? commit_fsm_find(&v->txn->commit, b->number, b->resource) : NULL;
     const char *service = listed != NULL ? leader_txn_get_service(v->txn, listed) : NULL;
+    struct decision_notes notes;
 
+    decision_notes_parse(v->decision != NULL ? v->decision->reason : NULL, &notes);
     if (service == NULL)
         service = joins_find_service(v->ld, &v->t.id, b->number);
     if (service != NULL)
         snprintf(b->service, sizeof b->service, "%s", service);
-    else if (v->decision != NULL)
-        (void)decision_facts_get_service(txn_name_skip(v->decision), b->number, b->service);
+    else
+        (void)decision_notes_find_service(&notes, b->number, b->service);
 }
 
 static struct leader_branch *branch_add(struct view *v, uint16_t number, uint8_t kind, const char *resource)
@@ -268,12 +270,14 @@ static enum view_txn_state txn_state(const struct leader_txn *t)
 static void set_decided(struct view *v)
 {
     const struct decision *decision = v->decision;
+    struct decision_notes notes;
 
+    decision_notes_parse(decision->reason, &notes);
     v->t.verdict = decision->verdict;
     v->t.origin = decision->origin;
     v->t.heuristic = decision->heuristic;
     v->t.suspect = suspects_judge(decision) != SUSPICION_NONE;
-    v->t.reason = suspects_reword(txn_name_reason(decision));
+    v->t.reason = notes.reason;
     v->t.age_ms = v->wall > decision->at_ms ? v->wall - decision->at_ms : 0;
     if (decision->heuristic != HEURISTIC_NONE)
         v->t.state = VIEW_TXN_HEURISTIC;
@@ -297,7 +301,7 @@ static void set_undecided(struct view *v)
     if (v->txn != NULL) {
         v->t.state = txn_state(v->txn);
         v->t.age_ms = v->now - v->txn->started_ms;
-        v->t.reason = suspects_reword(v->txn->reason);
+        v->t.reason = decision_notes_reword(v->txn->reason);
     } else if (v->status == STATUS_ABORT) {
         v->t.state = VIEW_TXN_ABORTING;
         v->t.verdict = VERDICT_ABORT;

@@ -1,6 +1,5 @@
 /* test_leader_joined_branches: how the leader decides and finishes the branches that services have made, and
  * those that a COMMIT does not list. */
-#include "coordinator/leader/txn/decision_facts.h"
 #include "tests/lib/test.h"
 #include "tests/unit/coordinator/leader_kit.h"
 
@@ -63,23 +62,6 @@ TEST(test_a_new_leader_knows_services_and_ranks)
     kit_turn(k);
     kit_expect_work(k, pull, TASK_COMMIT, SECOND);
     kit_free(k);
-}
-
-TEST(test_services_leave_room_for_the_reason)
-{
-    static const char text[] = "cause: 1 0 40001 bank_a\nnot 8192=this";
-    const size_t room = strlen("services: 4096=stock\n") + strlen(text);
-    char out[TEXT_LIMIT + 1], name[NAME_LIMIT + 1];
-    struct wire_cause cause;
-
-    assert_ptr_equal(decision_facts_put_services(two_calls, 2, text, room - 1, out), text);
-    assert_int_equal(strlen(decision_facts_put_services(two_calls, 2, text, room, out)), room);
-    assert_false(decision_facts_get_service(out, SECOND, name));
-    assert_false(decision_facts_get_service(out, DUPLICATE, name));
-    assert_true(decision_facts_get_service(out, FIRST + 2, name));
-    assert_string_equal(name, "stock");
-    assert_true(decision_facts_get_cause(out, &cause, name));
-    assert_string_equal(decision_facts_skip(out), "not 8192=this");
 }
 
 TEST(test_a_remote_branch_is_prepared_for_its_service)

@@ -1,6 +1,6 @@
 /* test_leader_resolve_staged: how a staged transaction is decided without its client: from agents' reports, by
  * a new leader, or by an operator. */
-#include "coordinator/leader/txn/decision_facts.h"
+#include "coordinator/leader/txn/decision_notes.h"
 #include "tests/lib/test.h"
 #include "tests/unit/coordinator/staged_kit.h"
 
@@ -69,13 +69,15 @@ TEST(test_one_never_will_be)
 {
     struct kit *k = staged();
     uint32_t pull;
+    struct decision_notes notes;
 
     (void)doubted(k);
     (void)kit_report(k, 1, 1, REPORT_PREPARED);
     pull = kit_report(k, 1, 2, REPORT_REFUSED);
     kit_turn(k);
     expect_record(k, VERDICT_ABORT, ORIGIN_INSPECTION);
-    assert_string_equal(decision_facts_skip(record_of(k)->reason),
+    decision_notes_parse(record_of(k)->reason, &notes);
+    assert_string_equal(notes.reason,
                         "branch 2 on bank_b is not prepared, and can no longer be prepared: disk full");
     assert_int_equal(record_of(k)->n_branches, 1);
     kit_expect_work(k, pull, TASK_ROLLBACK, 1);

@@ -80,17 +80,6 @@ TEST(a_heartbeat_has_the_oldest_labels_of_its_session)
     open_txns_release(&all);
 }
 
-TEST(a_label_does_not_become_the_reason)
-{
-    char text[TEXT_LIMIT + 1];
-
-    assert_null(txn_name_reason(&(struct decision){.reason = txn_name_join("order 1", NULL, text)}));
-    assert_string_equal(txn_name_reason(&(struct decision){.reason = txn_name_join("order 1", "a\nb", text)}),
-                        "a\nb");
-    assert_string_equal(txn_name_reason(&(struct decision){.reason = txn_name_join(NULL, "a\nb", text)}),
-                        "a\nb");
-}
-
 TEST(counters_fit_shorter_and_longer_structs)
 {
     static const int codes[] = {TX_OK, TX_ETIMEOUT, TX_EROLLBACK, TX_EINDOUBT, TX_EHEURISTIC, TX_EHAZARD};
