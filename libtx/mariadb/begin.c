@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "libtx/shared/util/err.h"
-#include "libtx/txn/txn.h"
+#include "libtx/txn/core/txn.h"
 
 int mariadb_begin_check_server(const struct mariadb_dialect *d, unsigned long version, const char *name,
                                struct tx_error *e)

@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "libtx/shared/util/err.h"
-#include "libtx/txn/txn.h"
+#include "libtx/txn/core/txn.h"
 
 enum { FLUSH_SLACK_S = 2 }; /* the server and libtx both round down to seconds */
 

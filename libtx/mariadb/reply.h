@@ -6,7 +6,7 @@
 #include <stdbool.h>
 
 #include "libtx/shared/db/mariadb.h"
-#include "libtx/txn/branch.h"
+#include "libtx/txn/core/branch.h"
 
 enum { MARIADB_COLUMNS = 13, MARIADB_COLUMN_SIZE = 128, MARIADB_TEXT_SIZE = 160 };
 

@@ -3,7 +3,7 @@
 #define ASSENT_LIBTX_MARIADB_SNAPSHOT_SQL_H
 
 #include "libtx/mariadb/reply.h"
-#include "libtx/txn/snapshot.h"
+#include "libtx/txn/snapshot/snapshot.h"
 
 /* Returns the operation's statement; NULL if it needs none. */
 const char *mariadb_snapshot_sql(enum snapshot_op op);

@@ -1,7 +1,7 @@
 /* snapshot_steps: a MariaDB or MySQL tx_conn in a tx_snapshot. */
 #include "libtx/mariadb/snapshot_sql.h"
 #include "libtx/mariadb/steps.h"
-#include "libtx/txn/snapshot_step.h"
+#include "libtx/txn/snapshot/snapshot_step.h"
 
 static bool mariadb_snapshot_steps_start(struct snapshot_conn *p, enum snapshot_op op)
 {

@@ -12,7 +12,7 @@
 
 #include "libtx/mariadb/weak_symbols.h"
 #include "libtx/shared/db/mariadb.h"
-#include "libtx/txn/branch.h"
+#include "libtx/txn/core/branch.h"
 
 struct mariadb_status;
 

@@ -10,8 +10,8 @@
 #include "libtx/mariadb/begin.h"
 #include "libtx/shared/db/mariadb_statement.h"
 #include "libtx/shared/util/err.h"
-#include "libtx/txn/delegation.h"
-#include "libtx/txn/txn.h"
+#include "libtx/txn/core/txn.h"
+#include "libtx/txn/requests/delegation.h"
 
 enum { MARIADB_SYNTAX_ERROR = 1064 };
 

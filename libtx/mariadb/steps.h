@@ -4,7 +4,7 @@
 #define ASSENT_LIBTX_MARIADB_STEPS_H
 
 #include "libtx/mariadb/sql.h"
-#include "libtx/txn/conn.h"
+#include "libtx/txn/core/conn.h"
 
 extern const struct conn_kind mariadb_conn_kind, mysql_conn_kind;
 extern const struct snapshot_driver mariadb_snapshot_steps;

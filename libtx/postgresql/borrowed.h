@@ -8,7 +8,7 @@
 #include <stdatomic.h>
 
 #include "libtx/postgresql/borrowed_libpq.h"
-#include "libtx/txn/conn.h"
+#include "libtx/txn/core/conn.h"
 
 /* What happens with the result of a statement that is not one of libtx's requests. */
 enum borrowed_phase {

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "libtx/txn/txn.h"
+#include "libtx/txn/core/txn.h"
 
 enum { PG_OLDEST = 130000 };
 

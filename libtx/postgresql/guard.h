@@ -21,7 +21,7 @@
 #define ASSENT_LIBTX_POSTGRESQL_GUARD_H
 
 #include "libtx/postgresql/branch.h"
-#include "libtx/txn/conn.h"
+#include "libtx/txn/core/conn.h"
 
 /* A check fails by reading a parameter that does not exist. Its name appears in the message in every language.
  */

@@ -4,7 +4,7 @@
 #include <stdatomic.h>
 #include <string.h>
 
-#include "libtx/txn/txn.h"
+#include "libtx/txn/core/txn.h"
 
 enum { ROUTE_LIMIT = 1021 };
 

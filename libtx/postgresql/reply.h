@@ -5,7 +5,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-#include "libtx/txn/branch.h"
+#include "libtx/txn/core/branch.h"
 
 #define PG_IGNORED_FAILURE                                                                                     \
     "a statement had failed, and the program went on; after an SQL error, roll back the transaction, or to a " \

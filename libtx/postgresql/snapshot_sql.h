@@ -6,7 +6,7 @@
 #include "libtx/shared/db/identity.h"
 #include "libtx/shared/db/postgresql.h"
 #include "libtx/shared/db/postgresql_snapshot.h"
-#include "libtx/txn/snapshot.h"
+#include "libtx/txn/snapshot/snapshot.h"
 
 /* The columns of SNAPSHOT_TAKE and SNAPSHOT_IDENTIFY. In REPEATABLE READ, the first query takes the snapshot,
  * not BEGIN. */

@@ -4,7 +4,7 @@
 #include "libtx/postgresql/guard.h"
 #include "libtx/postgresql/snapshot_sql.h"
 #include "libtx/postgresql/steps.h"
-#include "libtx/txn/snapshot_step.h"
+#include "libtx/txn/snapshot/snapshot_step.h"
 
 /* A local setting outlasts its statement only in a transaction block. Unlike BEGIN or SAVEPOINT, this test
  * neither harms such a transaction nor leaves an error in the server's log. */

@@ -14,7 +14,7 @@
 #include <string.h>
 
 #include "libtx/postgresql/pgpool.h"
-#include "libtx/txn/txn.h"
+#include "libtx/txn/core/txn.h"
 
 /* True if the session would not hear that the server stopped waiting for its synchronous standby. */
 #define PG_HIDES_WARNINGS "pg_catalog.current_setting('client_min_messages') OPERATOR(pg_catalog.=) 'error'"

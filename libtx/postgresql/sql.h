@@ -4,7 +4,7 @@
 
 #include "libtx/postgresql/server.h"
 #include "libtx/shared/protocol/txid.h"
-#include "libtx/txn/branch.h"
+#include "libtx/txn/core/branch.h"
 
 /* A parameter that marks an enlisted transaction: libtx sets it to the branch's name with SET LOCAL. It lasts
  * exactly as long as the transaction, whatever happens to savepoints. And unlike a SELECT, it leaves the

@@ -8,7 +8,7 @@
 #include <poll.h>
 
 #include "libtx/shared/db/postgresql.h"
-#include "libtx/txn/branch.h"
+#include "libtx/txn/core/branch.h"
 
 struct pg_status;
 

@@ -3,7 +3,7 @@
 #define ASSENT_LIBTX_POSTGRESQL_STEPS_H
 
 #include "libtx/postgresql/reply.h"
-#include "libtx/txn/conn.h"
+#include "libtx/txn/core/conn.h"
 
 extern const struct conn_kind pg_conn_kind;
 extern const struct snapshot_driver pg_snapshot_steps;

@@ -10,7 +10,7 @@
 
 #include "libtx/postgresql/announce.h"
 #include "libtx/postgresql/steps_internal.h"
-#include "libtx/txn/txn.h"
+#include "libtx/txn/core/txn.h"
 
 #define SESSION_COLUMNS                                                                          \
     PG_SESSION_COLUMNS ", pg_catalog.current_setting('server_version_num'), " GUARD_ALLOWS_TOKEN \

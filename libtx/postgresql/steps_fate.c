@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "libtx/postgresql/steps_internal.h"
-#include "libtx/txn/txn.h"
+#include "libtx/txn/core/txn.h"
 
 /* Without TX_TAGS the caller may leave out results. Then libtx uses only results that prove something on their
  * own. */

@@ -5,7 +5,7 @@
 #include "libtx/postgresql/guard.h"
 #include "libtx/postgresql/steps.h"
 #include "libtx/postgresql/track.h"
-#include "libtx/txn/delegation.h"
+#include "libtx/txn/requests/delegation.h"
 
 enum steps_stage {
     STAGE_OVER,    /* b->answer is set */

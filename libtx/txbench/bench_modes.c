@@ -6,7 +6,7 @@
 #include "libtx/libtx_pg.h"
 #include "libtx/txbench/bench.h"
 #include "libtx/txbench/bench_journal.h"
-#include "libtx/txn/commit.h"
+#include "libtx/txn/commit/commit.h"
 
 #define TRANSFER_SQL "UPDATE accounts SET balance = balance + $1 WHERE id = $2"
 

@@ -7,13 +7,8 @@
 #include <sys/param.h>
 
 #include "libtx/shared/protocol/call_vote.h"
-#include "libtx/txn/commit_internal.h"
+#include "libtx/txn/commit/service_vote.h"
 #include "libtx/txn/keep.h"
-
-enum {
-    SLOW_MS = 100, /* after a shorter request, the question of PHASE_CALLER is not worth its round trip */
-    FITTING_BRANCHES = 4, /* a vote with this many is never too long */
-};
 
 /* Joining */
 
@@ -183,12 +178,6 @@ void txn_abstain(txn *t)
         t->join->abstains &= t->branches[i]->kind == BRANCH_DIRECT && !t->branches[i]->wrote;
 }
 
-bool join_must_ask(const struct txn *t)
-{
-    return t->join != NULL && !t->join->has_asked && t->n_branches > 0 &&
-           clock_now_ms() - t->begun_ms >= SLOW_MS;
-}
-
 /* Finds the reason for a refusal, and makes it the transaction's cause. Damage comes first. A deadlock comes
  * before the failure that the program has reported, which is only the cancelled statement. */
 static void join_explain(const struct commit *c, struct tx_error *why)
@@ -208,50 +197,6 @@ static void join_explain(const struct commit *c, struct tx_error *why)
                 t->failure.code != TX_OK ? t->failure.msg : "it has rolled back");
         txn_note_cause(t, t->failure_cause);
     }
-}
-
-/* Returns a vote without a result. It borrows `refs`, an array of BRANCH_LIMIT. */
-static struct call_vote join_begin_vote(const struct commit *c, enum verdict verdict, struct branch_ref *refs)
-{
-    const struct join *j = c->txn->join;
-    const struct call_vote vote = {.may_use_version_2 = (j->context.call & CALL_READS_VOTE_2) != 0,
-                                   .has_lasting_work = txn_is_retry_forbidden(c->txn) != 0,
-                                   .n_branches = commit_refs(c, verdict, refs),
-                                   .branches = refs};
-
-    for (size_t i = 0; i < vote.n_branches; i++) {
-        if (refs[i].service != NULL) /* from a nested call */
-            continue;
-        refs[i].service = j->context.service;
-        refs[i].owner = refs[i].kind == BRANCH_REMOTE && *j->owner != '\0' ? j->owner : NULL;
-    }
-    return vote;
-}
-
-/* Returns the length of the vote's text if that is too long, and else 0. An older caller gets any length. */
-static size_t join_find_excess(const struct join *j, const struct call_vote *vote)
-{
-    bool may_be_long = vote->may_use_version_2 && vote->n_branches > FITTING_BRANCHES;
-    char *text = may_be_long ? call_vote_format(vote, j->text) : NULL;
-    size_t len = text != NULL ? strlen(text) : 0;
-
-    free(text);
-    return len > CALL_VOTE_FITS ? len : 0;
-}
-
-bool join_check_size(struct commit *c)
-{
-    struct branch_ref refs[BRANCH_LIMIT];
-    const struct call_vote vote = join_begin_vote(c, VERDICT_COMMIT, refs);
-    size_t len = join_find_excess(c->txn->join, &vote);
-
-    if (len > 0)
-        c->code =
-            err_set(&c->error, TX_EROLLBACK,
-                    "rolled back: the vote for %zu branches has %zu bytes, and only %d fit into a header; "
-                    "use fewer resources below this service, or shorter names",
-                    vote.n_branches, len, CALL_VOTE_FITS);
-    return len == 0;
 }
 
 /* Tells the leader the service's own prepared branches, in case the vote is lost. If this message is lost too,
@@ -276,7 +221,7 @@ int join_write_vote(const struct commit *c, int rc, struct tx_error *e)
     struct join *j = t->join;
     bool is_yes = c->commits && rc == TX_OK;
     struct branch_ref refs[BRANCH_LIMIT];
-    struct call_vote vote = join_begin_vote(c, is_yes ? VERDICT_COMMIT : VERDICT_ABORT, refs);
+    struct call_vote vote = service_vote_begin(c, is_yes ? VERDICT_COMMIT : VERDICT_ABORT, refs);
     struct tx_error why;
 
     join_report_branches(t, &vote, is_yes);
@@ -290,7 +235,8 @@ int join_write_vote(const struct commit *c, int rc, struct tx_error *e)
         vote.needs_abort = t->calls.has_unanswered;
         txn_cause(t, &vote.cause, sizeof vote.cause);
     }
-    if (!is_yes && join_find_excess(j, &vote) > 0) { /* The leader knows the branches from their reports. */
+    if (!is_yes &&
+        service_vote_find_excess(j, &vote) > 0) { /* The leader knows the branches from their reports. */
         vote.n_branches = 0;
         vote.needs_abort = true;
     }

@@ -4,12 +4,7 @@
 #ifndef ASSENT_LIBTX_TXN_KEEP_H
 #define ASSENT_LIBTX_TXN_KEEP_H
 
-#include "libtx/txn/txn.h"
-
-struct keep_place;
-
-/* Precedes the branch's PREPARE. Sets b->place if its connection may wait for the verdict. */
-void keep_reserve(struct txn_branch *b);
+#include "libtx/txn/core/txn.h"
 
 /* Ends a joined transaction's vote or rollback: sends `report`, its WIRE_VOTING, to the leader. Afterwards only
  * the prepared branches of a yes vote have a place; the other ones that had one are disconnected. */

@@ -9,7 +9,7 @@
 
 #include "libtx/shared/util/clock.h"
 #include "libtx/shared/util/thread.h"
-#include "libtx/txn/facts.h"
+#include "libtx/txn/core/facts.h"
 
 _Static_assert(TXN_ID_SIZE >= TXID_TEXT_SIZE, "an id fits the caller's buffer");
 

@@ -2,7 +2,7 @@
 #ifndef ASSENT_LIBTX_TXN_RUN_H
 #define ASSENT_LIBTX_TXN_RUN_H
 
-#include "libtx/txn/txn.h"
+#include "libtx/txn/core/txn.h"
 
 /* The error for a lost connection that libtx does not reopen. The argument says why. */
 #define RUN_LOST_TEXT \

@@ -7,7 +7,7 @@
 
 #include "libtx/client/poller.h"
 #include "libtx/txn/keep.h"
-#include "libtx/txn/snapshot_step.h"
+#include "libtx/txn/snapshot/snapshot_step.h"
 
 int steps_prepare(struct txn *t, struct tx_error *e)
 {

@@ -4,9 +4,9 @@
 #ifndef ASSENT_LIBTX_TXN_STEP_H
 #define ASSENT_LIBTX_TXN_STEP_H
 
-#include "libtx/txn/conn.h"
-#include "libtx/txn/locking.h"
-#include "libtx/txn/remote_exec.h"
+#include "libtx/txn/core/conn.h"
+#include "libtx/txn/remote/remote_exec.h"
+#include "libtx/txn/requests/locking.h"
 #include "libtx/txn/txn_end.h"
 
 #define INTERRUPTED_TEXT "the transaction was interrupted"

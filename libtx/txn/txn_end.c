@@ -5,7 +5,7 @@
 #include <stdlib.h>
 
 #include "libtx/client/stats.h"
-#include "libtx/txn/closing.h"
+#include "libtx/txn/commit/closing.h"
 #include "libtx/txn/join.h"
 #include "libtx/txn/run.h"
 #include "libtx/txn/step.h"

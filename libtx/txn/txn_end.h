@@ -3,7 +3,7 @@
 #ifndef ASSENT_LIBTX_TXN_TXN_END_H
 #define ASSENT_LIBTX_TXN_TXN_END_H
 
-#include "libtx/txn/commit.h"
+#include "libtx/txn/commit/commit.h"
 
 struct txn_end {
     struct commit *commit;

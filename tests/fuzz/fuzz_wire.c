@@ -10,7 +10,7 @@
 
 #include "libtx/libtx_step.h"
 #include "libtx/shared/protocol/wire_batch.h"
-#include "libtx/txn/rows.h"
+#include "libtx/txn/remote/rows.h"
 #include "tests/fuzz/fuzz_wire.h"
 #include "tests/fuzz/targets.h"
 

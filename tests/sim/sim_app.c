@@ -14,7 +14,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "libtx/txn/txn.h"
+#include "libtx/txn/core/txn.h"
 #include "tests/sim/sim_caller.h"
 #include "tests/sim/sim_calls.h"
 #include "tests/sim/sim_deadlock.h"

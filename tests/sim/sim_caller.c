@@ -6,8 +6,8 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "libtx/txn/conn.h"
-#include "libtx/txn/delegation.h"
+#include "libtx/txn/core/conn.h"
+#include "libtx/txn/requests/delegation.h"
 
 struct caller {
     const struct txn_branch *owner;

@@ -8,7 +8,7 @@
 #define ASSENT_SIM_CALLER_H
 
 #include "libtx/libtx_step.h"
-#include "libtx/txn/branch.h"
+#include "libtx/txn/core/branch.h"
 #include "tests/sim/sim_server.h"
 
 /* Returns the request that performs this operation on a direct branch. */

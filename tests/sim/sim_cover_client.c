@@ -1,5 +1,5 @@
-/* sim_cover_client: coverage of the transition table in libtx/txn/branch.c. */
-#include "libtx/txn/branch.h"
+/* sim_cover_client: coverage of the transition table in libtx/txn/core/branch.c. */
+#include "libtx/txn/core/branch.h"
 #include "tests/sim/sim.h"
 #include "tests/sim/sim_cover_judge.h"
 

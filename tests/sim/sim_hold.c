@@ -8,7 +8,7 @@
 #include "coordinator/leader/leader.h"
 #include "coordinator/leader/pause/commit_pause.h"
 #include "coordinator/leader/recovery/original.h"
-#include "libtx/txn/snapshot_pause.h"
+#include "libtx/txn/snapshot/snapshot_pause.h"
 #include "tests/sim/sim_calls.h"
 #include "tests/sim/sim_check.h"
 #include "tests/sim/sim_redis.h"

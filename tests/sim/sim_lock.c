@@ -8,7 +8,7 @@
 #include "coordinator/ledger/ledger_table.h"
 #include "libtx/client/lock.h"
 #include "libtx/libtx_lock.h"
-#include "libtx/txn/txn.h"
+#include "libtx/txn/core/txn.h"
 #include "tests/sim/sim_check.h"
 #include "tests/sim/sim_deadlock.h"
 #include "tests/sim/sim_server.h"

@@ -6,8 +6,8 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-#include "libtx/txn/commit_order.h"
-#include "libtx/txn/txn.h"
+#include "libtx/txn/commit/commit_order.h"
+#include "libtx/txn/core/txn.h"
 #include "tests/sim/sim_calls.h"
 #include "tests/sim/sim_check.h"
 #include "tests/sim/sim_redis.h"

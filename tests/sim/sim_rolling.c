@@ -5,7 +5,7 @@
 #include <pthread.h>
 #include <stdlib.h>
 
-#include "libtx/txn/txn.h"
+#include "libtx/txn/core/txn.h"
 #include "tests/sim/sim_app.h"
 #include "tests/sim/sim_deadlock.h"
 #include "tests/sim/sim_fleet.h"

@@ -7,8 +7,8 @@
 #include <string.h>
 
 #include "libtx/client/rpc.h"
-#include "libtx/txn/commit_internal.h"
-#include "libtx/txn/txn.h"
+#include "libtx/txn/commit/commit_internal.h"
+#include "libtx/txn/core/txn.h"
 #include "tests/sim/sim.h"
 #include "tests/sim/sim_app.h"
 #include "tests/sim/sim_deadlock.h"

@@ -9,7 +9,7 @@
 #include <string.h>
 
 #include "libtx/client/servers_internal.h"
-#include "libtx/txn/remote.h"
+#include "libtx/txn/remote/remote.h"
 #include "tests/lib/banks_kit.h"
 
 enum { AGENTS = 4, SERVING = 3, TOTAL_WEIGHT = 6, THREADS = 24, TRANSACTIONS = 600, WRITERS = 6 };

@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "libtx/txn/txn.h"
+#include "libtx/txn/core/txn.h"
 #include "tests/lib/step_banks_kit.h"
 
 /* Thaws the coordinator, and asserts that its answer makes the transaction's descriptor readable. */

@@ -2,7 +2,7 @@
  */
 #include <stdio.h>
 
-#include "libtx/txn/txn.h"
+#include "libtx/txn/core/txn.h"
 #include "tests/lib/step_banks_kit.h"
 
 #define WRITE "UPDATE accounts SET balance = balance WHERE id = 5"

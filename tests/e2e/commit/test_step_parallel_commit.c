@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "libtx/txn/commit.h"
+#include "libtx/txn/commit/commit.h"
 #include "tests/lib/banks_kit.h"
 #include "tests/lib/step_kit.h"
 

@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "libtx/shared/net/keys.h"
-#include "libtx/txn/remote.h"
+#include "libtx/txn/remote/remote.h"
 #include "tests/lib/banks_kit.h"
 #include "tests/lib/step_kit.h"
 

@@ -3,7 +3,7 @@
 #include <poll.h>
 #include <signal.h>
 
-#include "libtx/txn/txn.h"
+#include "libtx/txn/core/txn.h"
 #include "tests/lib/mariadb_direct_kit.h"
 #include "tests/lib/step_kit.h"
 

@@ -1,7 +1,7 @@
 /* test_mariadb_shortcuts: the requests that TXN_ANNOUNCED and TXN_READ_ONLY save on MariaDB and MySQL, and the
  * cases that those requests covered. Each test begins with a connection on which libtx expects a writer. */
 #include "libtx/shared/db/mariadb.h"
-#include "libtx/txn/txn.h"
+#include "libtx/txn/core/txn.h"
 #include "tests/lib/mariadb_direct_kit.h"
 
 #define WRITE "INSERT INTO receipts VALUES ('kept')"

@@ -1,7 +1,7 @@
 /* test_mariadb_steps: what is special to MariaDB and MySQL when the caller executes the SQL (libtx_step.h). The
  * server writes a binary log. */
 #include "libtx/shared/db/mariadb.h"
-#include "libtx/txn/txn.h"
+#include "libtx/txn/core/txn.h"
 #include "tests/lib/mariadb_direct_kit.h"
 #include "tests/lib/step_kit.h"
 

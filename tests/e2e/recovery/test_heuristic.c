@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#include "libtx/txn/commit.h"
+#include "libtx/txn/commit/commit.h"
 #include "tests/lib/client_kit.h"
 #include "tests/lib/stopped_clock.h"
 

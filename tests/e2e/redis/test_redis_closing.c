@@ -3,7 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "libtx/txn/txn.h"
+#include "libtx/txn/core/txn.h"
 #include "tests/lib/banks_kit.h"
 #include "tests/lib/step_kit.h"
 

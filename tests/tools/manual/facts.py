@@ -124,7 +124,7 @@ def java() -> Iterator[str]:
 
 
 FILES = {
-    "libtx/txn/facts.h": c,
+    "libtx/txn/core/facts.h": c,
     "libtx/python/assent/_rules/facts.py": python,
     "libtx/node/src/rules/facts.ts": typescript,
     "libtx/go/internal/rules/facts.go": go,

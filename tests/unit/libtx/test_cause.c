@@ -1,7 +1,7 @@
 /* test_cause: which errors a retry can get past, and how the texts of agents and coordinators are read. */
 #include <stdio.h>
 
-#include "libtx/txn/cause.h"
+#include "libtx/txn/core/cause.h"
 #include "tests/lib/test.h"
 
 #define COUNT(array) (sizeof(array) / sizeof *(array))

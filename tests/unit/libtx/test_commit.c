@@ -1,7 +1,7 @@
 /* test_commit: how transactions end for any answers from the branches and the coordinator. Runs thousands of
  * random scripts against a fake coordinator and a fake driver, and checks the invariants after each. A failure
  * prints the seed; set TEST_SEED in the environment to repeat it. */
-#include "libtx/txn/txn.h"
+#include "libtx/txn/core/txn.h"
 #include "tests/lib/test.h"
 #include "tests/unit/coordinator_kit.h"
 

@@ -2,7 +2,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "libtx/txn/commit_internal.h"
+#include "libtx/txn/commit/commit_internal.h"
 #include "tests/lib/test.h"
 
 /* In the order of enum branch_state. */

@@ -4,7 +4,7 @@
 #include <string.h>
 #include <time.h>
 
-#include "libtx/txn/commit_internal.h"
+#include "libtx/txn/commit/commit_internal.h"
 #include "tests/lib/test.h"
 
 enum { LOG = 4096, BEGAN_MS = 1000000 };

@@ -1,7 +1,7 @@
 /* test_parallel_commit: parallel commit in the client, with a fake coordinator and a fake driver. Each row
  * gives the votes, the coordinator's answers and their order, and the expected result, requests and branch
  * states. */
-#include "libtx/txn/txn.h"
+#include "libtx/txn/core/txn.h"
 #include "tests/lib/test.h"
 #include "tests/unit/coordinator_kit.h"
 

@@ -1,6 +1,6 @@
 /* test_remote_exec_victim: a deadlock's victim stops waiting for a statement, which then commits the branch
  * itself. */
-#include "libtx/txn/remote.h"
+#include "libtx/txn/remote/remote.h"
 #include "tests/lib/test.h"
 #include "tests/unit/coordinator_kit.h"
 

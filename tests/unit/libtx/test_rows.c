@@ -5,7 +5,7 @@
 #include <limits.h>
 #include <stdlib.h>
 
-#include "libtx/txn/rows.h"
+#include "libtx/txn/remote/rows.h"
 #include "tests/lib/test.h"
 
 static txn_rows *take(const struct wire_rows *w)

@@ -1,5 +1,5 @@
 /* test_snapshot_pause: if a request to pause commits fails, the leader does not stay paused. */
-#include "libtx/txn/snapshot_pause.h"
+#include "libtx/txn/snapshot/snapshot_pause.h"
 #include "tests/lib/test.h"
 #include "tests/unit/coordinator_kit.h"
 #include "tests/unit/countdown.h"

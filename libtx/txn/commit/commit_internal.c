@@ -1,0 +1,156 @@
+/* commit_internal: what all phases use: the change of phase and its time limit, the branches, and the result.
+ * See commit.h. */
+#include "libtx/txn/commit/commit_internal.h"
+
+#include <stdio.h>
+#include <sys/param.h>
+
+#include "libtx/txn/core/conn.h"
+#include "libtx/txn/core/keep_place.h"
+#include "libtx/txn/requests/identify.h"
+
+enum {
+    CONFIRM_MS = 250, /* how long to wait for the "staged" record before asking for an ordinary decision */
+    EXPLAIN_MS = 500,
+    /* How long to wait for the ABORT to be logged; if it is not, agents' scans discover the branches later. */
+    HAND_OVER_MS = 5000,
+};
+
+/* phases */
+
+uint32_t commit_phase_timeout_ms(const struct commit *c, enum commit_phase phase)
+{
+    const struct tx_client *client = c->txn->client;
+
+    switch (phase) {
+    case PHASE_IDENTIFY:
+        return IDENTIFY_WAIT_MS;
+    case PHASE_CONFIRM:
+        return MIN(client->commit_timeout_ms, CONFIRM_MS);
+    case PHASE_VOTE:
+    case PHASE_STAGE:
+        return c->txn->timeout_ms;
+    case PHASE_CARRY_OUT:
+    case PHASE_YIELD:
+    case PHASE_AWAIT:
+        return client->commit_timeout_ms / 2; /* CARRY_OUT and AWAIT get half each */
+    case PHASE_CALLER:
+    case PHASE_EXPLAIN:
+        return EXPLAIN_MS;
+    case PHASE_HAND_OVER:
+        return MIN(client->commit_timeout_ms, HAND_OVER_MS);
+    default:
+        return client->commit_timeout_ms;
+    }
+}
+
+static void (*commit_observer)(enum commit_phase phase);
+
+void commit_observe(void (*observer)(enum commit_phase phase))
+{
+    commit_observer = observer;
+}
+
+static enum trace_phase commit_traced_phase(enum commit_phase phase)
+{
+    if (phase <= PHASE_STAGE)
+        return TRACE_PREPARE;
+    return phase <= PHASE_DECIDE || phase == PHASE_EXPLAIN ? TRACE_DECIDE : TRACE_FINISH;
+}
+
+void commit_enter(struct commit *c, enum commit_phase phase)
+{
+    trace_enter(&c->txn->trace, commit_traced_phase(phase));
+    if (commit_observer != NULL)
+        commit_observer(phase);
+    if (phase != PHASE_DECIDE)
+        rpcs_expect_no_decision(c->txn->client->rpcs, c->txn->waiter);
+    c->phase = phase;
+    c->deadline_ms = clock_now_ms() + commit_phase_timeout_ms(c, phase);
+    c->is_entering = true;
+}
+
+/* branches */
+
+struct txn_branch *commit_get_branch(const struct commit *c, size_t i)
+{
+    return c->txn->branches[i];
+}
+
+size_t commit_count(const struct commit *c, enum branch_kind kind, enum branch_state state)
+{
+    size_t n = 0;
+
+    for (size_t i = 0; i < c->txn->n_branches; i++) {
+        const struct txn_branch *b = commit_get_branch(c, i);
+
+        n += b->kind == kind && b->state == state;
+    }
+    return n;
+}
+
+size_t commit_remote(const struct commit *c)
+{
+    return commit_count(c, BRANCH_REMOTE, BRANCH_ACTIVE);
+}
+
+bool commit_has_written(struct txn_branch *b)
+{
+    if (b->kind != BRANCH_DIRECT)
+        return false;
+    return b->wrote || (b->driver->writes != NULL && b->driver->writes(b));
+}
+
+bool commit_writes(const struct commit *c, struct txn_branch *b)
+{
+    return commit_has_written(b) || (b->kind == BRANCH_DIRECT && b->driver->writes == NULL &&
+                                     client_expects_write(c->txn->client, b->resource));
+}
+
+void commit_start(struct commit *c, struct txn_branch *b, enum branch_op op)
+{
+    if (op == OP_PREPARE)
+        keep_reserve(b);
+    b->op = op;
+    b->driver->start(b, op, c->deadline_ms);
+}
+
+/* the result */
+
+void commit_fail(struct commit *c, int code, const char *why)
+{
+    if (c->code != TX_OK)
+        return;
+    c->code = code;
+    err_set(&c->error, code, "%s", why);
+}
+
+void commit_note_ended(struct commit *c, const struct txn_branch *b)
+{
+    int code = b->cause.code;
+
+    if ((code == TX_EHEURISTIC && c->ended.code != code) || (code == TX_EHAZARD && c->ended.code == TX_OK))
+        c->ended = b->cause;
+}
+
+/* A branch whose request was never sent is not to blame if another one gave no answer. */
+static const struct txn_branch *commit_find_culprit(const struct commit *c, const struct txn_branch *b)
+{
+    for (size_t i = 0; b->exchange != NULL && b->exchange->was_withdrawn && i < c->txn->n_branches; i++) {
+        if (commit_get_branch(c, i)->answer == ANSWER_LOST)
+            return commit_get_branch(c, i);
+    }
+    return b;
+}
+
+void commit_fail_branch(struct commit *c, const struct txn_branch *b)
+{
+    char why[sizeof b->cause.msg + 32];
+
+    b = commit_find_culprit(c, b);
+    commit_note_ended(c, b);
+    if (c->code == TX_OK)
+        c->cause = cause_blame(b->detail, b->resource);
+    snprintf(why, sizeof why, "rolled back: %s", b->cause.msg);
+    commit_fail(c, TX_EROLLBACK, why);
+}

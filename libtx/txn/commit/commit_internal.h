@@ -1,0 +1,82 @@
+/* commit_internal: what the phases of commit.h share. commit.c (the state machine, and rollback) calls
+ * commit_prepare.c (phase one), parallel_commit.c and commit_decide.c (the decision and phase two). */
+#ifndef ASSENT_LIBTX_TXN_COMMIT_COMMIT_INTERNAL_H
+#define ASSENT_LIBTX_TXN_COMMIT_COMMIT_INTERNAL_H
+
+#include "libtx/txn/commit/commit.h"
+
+/* Defined in commit_internal.c */
+
+/* Sets the next phase and its deadline. Every change of phase goes through here. The caller returns to
+ * commit_step(), which begins the phase. */
+void commit_enter(struct commit *c, enum commit_phase phase);
+/* Returns the time limit of a phase. */
+uint32_t commit_phase_timeout_ms(const struct commit *c, enum commit_phase phase);
+
+struct txn_branch *commit_get_branch(const struct commit *c, size_t i);
+size_t commit_count(const struct commit *c, enum branch_kind kind, enum branch_state state);
+/* Counts the remote branches that take part. They stay ACTIVE in this process: the coordinator asks their
+ * agents to prepare and finish them. */
+size_t commit_remote(const struct commit *c);
+/* Returns whether `b` is a direct branch that is known to have written. */
+bool commit_has_written(struct txn_branch *b);
+/* Returns whether `b` is a direct branch that is known or expected to have written, so OP_ASK is needless. */
+bool commit_writes(const struct commit *c, struct txn_branch *b);
+void commit_start(struct commit *c, struct txn_branch *b, enum branch_op op);
+/* Sets c->code and c->error, unless an earlier failure has set them. */
+void commit_fail(struct commit *c, int code, const char *why);
+void commit_fail_branch(struct commit *c, const struct txn_branch *b);
+/* Copies the branch's cause to c->ended if it is the first TX_EHEURISTIC, or else the first TX_EHAZARD. */
+void commit_note_ended(struct commit *c, const struct txn_branch *b);
+
+/* Defined in commit_prepare.c */
+
+/* Chooses the first phase. It skips those before PHASE_VOTE if they have nothing to do. */
+void commit_begin(struct commit *c);
+void commit_enter_identify(struct commit *c);
+bool commit_step_identify(struct commit *c);
+void commit_enter_caller(struct commit *c);
+bool commit_step_caller(struct commit *c);
+void commit_enter_check(struct commit *c);
+bool commit_step_check(struct commit *c);
+
+void commit_enter_vote(struct commit *c);
+bool commit_step_vote(struct commit *c);
+void commit_enter_single(struct commit *c);
+bool commit_step_single(struct commit *c);
+
+/* Defined in commit_decide.c */
+
+/* Writes the branches that the verdict concerns to `refs`, an array of BRANCH_LIMIT. Returns their number. */
+size_t commit_refs(const struct commit *c, enum verdict verdict, struct branch_ref *refs);
+/* Builds a WIRE_DECIDE message with all branches that the verdict concerns, but without acknowledgements
+ * (session.h). The message borrows `refs`, an array of BRANCH_LIMIT. */
+void commit_request(struct commit *c, enum verdict verdict, enum wire_wait wait, bool agents_finish,
+                    struct branch_ref *refs, struct wire_message *m);
+/* Sends WIRE_DECIDE with this verdict to the coordinator. After an error nothing was sent. */
+int commit_ask(struct commit *c, enum verdict verdict, enum wire_wait wait, bool agents_finish,
+               uint64_t deadline_ms, struct tx_error *e);
+/* Stores the answer to commit_ask() in `c`, and its text in `reason` (TEXT_LIMIT + 1 bytes). Ends the call.
+ */
+int commit_answer(struct commit *c, char *reason, struct tx_error *e);
+/* Like commit_answer(), but the answer need not have arrived. Returns RPC_PENDING until it does. At the phase's
+ * deadline it ends the call and returns TX_ETIMEOUT, without setting `e`. */
+int commit_poll_answer(struct commit *c, char *reason, struct tx_error *e);
+/* Ends the call that commit_ask() began. `rc` is the call's result. */
+void commit_asked(struct commit *c, int rc);
+/* Resends this verdict in the background until a coordinator answers it, because the application gets its
+ * result now (resends.h). */
+void commit_keep_resending(struct commit *c, enum verdict verdict);
+void commit_enter_explain(struct commit *c);
+bool commit_step_explain(struct commit *c);
+/* Acts on the result of commit_answer() or commit_ask(). `reason` is set if rc is TX_OK, `e` if it is not. */
+void commit_apply_answer(struct commit *c, int rc, const char *reason, const struct tx_error *e);
+
+void commit_enter_decide(struct commit *c);
+bool commit_step_decide(struct commit *c);
+void commit_enter_carry_out(struct commit *c);
+bool commit_step_carry_out(struct commit *c);
+void commit_enter_await(struct commit *c);
+bool commit_step_await(struct commit *c);
+
+#endif

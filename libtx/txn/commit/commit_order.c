@@ -1,0 +1,160 @@
+/* commit_order: ranks a transaction's branches, and waits for agents when their branches must commit first. */
+#include "libtx/txn/commit/commit_order.h"
+
+#include <sys/param.h>
+
+#include "libtx/txn/commit/commit_internal.h"
+
+enum { POOLED_MS = 250 }; /* then the client commits through its pooler, in case no agent is running */
+
+enum branch_rank commit_rank(const struct txn_branch *b)
+{
+    return b->only_locks ? RANK_LOCKER : b->is_last ? RANK_MARKED : RANK_WRITER;
+}
+
+bool commit_has_order(const struct commit *c)
+{
+    const struct txn_branch *other = NULL;
+
+    for (size_t i = 0; i < c->txn->n_branches; i++) {
+        const struct txn_branch *b = commit_get_branch(c, i);
+
+        if (b->state == BRANCH_READ_ONLY)
+            continue;
+        if (other != NULL && commit_rank(other) != commit_rank(b))
+            return true;
+        other = b;
+    }
+    return false;
+}
+
+enum branch_rank commit_next_rank(const struct commit *c)
+{
+    const struct txn_branch *next = NULL;
+
+    for (size_t i = 0; i < c->txn->n_branches; i++) {
+        const struct txn_branch *b = commit_get_branch(c, i);
+
+        if (b->state == BRANCH_PREPARED && (next == NULL || commit_rank(b) < commit_rank(next)))
+            next = b;
+    }
+    return next != NULL ? commit_rank(next) : RANK_WRITER;
+}
+
+bool commit_is_behind_agents(const struct commit *c, enum branch_rank rank)
+{
+    for (size_t i = 0; i < c->txn->n_branches; i++) {
+        const struct txn_branch *b = commit_get_branch(c, i);
+
+        if (commit_rank(b) >= rank || (commit_rank(b) == RANK_WRITER && c->writers == WRITERS_FINISHED))
+            continue;
+        if (b->state == BRANCH_LEFT || (b->kind == BRANCH_REMOTE && !c->completed))
+            return true;
+    }
+    return false;
+}
+
+/* Poolers */
+
+static bool branch_is_pooled(const struct txn_branch *b)
+{
+    return b->is_pooled;
+}
+
+/* Returns whether a prepared branch of this rank, or of a lower one, passes the test. */
+static bool commit_has_prepared(const struct commit *c, bool (*test)(const struct txn_branch *b),
+                                enum branch_rank rank)
+{
+    for (size_t i = 0; i < c->txn->n_branches; i++) {
+        const struct txn_branch *b = commit_get_branch(c, i);
+
+        if (b->state == BRANCH_PREPARED && commit_rank(b) <= rank && test(b))
+            return true;
+    }
+    return false;
+}
+
+bool commit_is_pooled(const struct commit *c)
+{
+    return commit_has_prepared(c, branch_is_pooled, RANK_LOCKER);
+}
+
+bool commit_is_attached(const struct commit *c, enum branch_rank rank)
+{
+    return commit_has_prepared(c, branch_is_attached, rank);
+}
+
+/* PHASE_YIELD */
+
+/* Returns whether the client should first let the agents commit its pooled branches. If both tried at once, the
+ * slower one would leave an error in the server's log. If a branch that only its own session can finish is
+ * still prepared, the client waits only for the branches of RANK_WRITER. */
+static bool commit_avoids_pooler(const struct commit *c)
+{
+    enum branch_rank rank = commit_is_attached(c, RANK_LOCKER) ? RANK_WRITER : RANK_LOCKER;
+
+    return !c->has_avoided_pooler && !commit_is_attached(c, rank) &&
+           commit_has_prepared(c, branch_is_pooled, rank);
+}
+
+bool commit_must_yield(const struct commit *c)
+{
+    if (c->when == TXN_DECISION_LOGGED)
+        return false;
+    return commit_avoids_pooler(c) || (c->writers == WRITERS_UNASKED && commit_next_rank(c) > RANK_WRITER &&
+                                       commit_is_behind_agents(c, RANK_MARKED));
+}
+
+void commit_enter_yield(struct commit *c)
+{
+    bool is_avoiding = commit_avoids_pooler(c);
+    bool agents_finish = is_avoiding || commit_count(c, BRANCH_DIRECT, BRANCH_LEFT) > 0;
+    enum wire_wait wait = is_avoiding && !commit_is_attached(c, RANK_LOCKER) ? WAIT_COMPLETED : WAIT_WRITERS;
+
+    if (is_avoiding) {
+        c->has_avoided_pooler = true;
+        c->deadline_ms = MIN(c->deadline_ms, clock_now_ms() + POOLED_MS);
+    } else {
+        c->writers = WRITERS_AWAITED;
+    }
+    if (commit_ask(c, VERDICT_COMMIT, wait, agents_finish, c->deadline_ms, NULL) != TX_OK)
+        commit_enter(c, PHASE_CARRY_OUT);
+}
+
+/* Handles the leader's answer to WAIT_WRITERS. ◆ It marks the prepared branches of RANK_WRITER as left to the
+ * agents, not as committed, because an older leader answers before they have committed. */
+static void commit_note_writers(struct commit *c)
+{
+    c->writers = WRITERS_FINISHED;
+    c->has_avoided_pooler = false; /* later ranks may be pooled too */
+    for (size_t i = 0; i < c->txn->n_branches; i++) {
+        struct txn_branch *b = commit_get_branch(c, i);
+
+        if (b->state == BRANCH_PREPARED && commit_rank(b) == RANK_WRITER)
+            b->state = BRANCH_LEFT;
+    }
+}
+
+bool commit_step_yield(struct commit *c)
+{
+    char reason[TEXT_LIMIT + 1];
+    struct tx_error e;
+    int rc = commit_poll_answer(c, reason, &e);
+
+    if (rc == RPC_PENDING)
+        return false;
+    if (rc == TX_OK && c->wait == WAIT_WRITERS)
+        commit_note_writers(c);
+    commit_enter(c, rc == TX_OK && c->wait == WAIT_COMPLETED && c->completed ? PHASE_OVER : PHASE_CARRY_OUT);
+    return true;
+}
+
+void commit_end_readers(struct commit *c)
+{
+    bool is_committed = c->code == TX_OK || c->verdict == VERDICT_COMMIT;
+
+    for (size_t i = 0; i < c->txn->n_branches; i++) {
+        if (commit_get_branch(c, i)->state == BRANCH_HOLDING)
+            commit_start(c, commit_get_branch(c, i), is_committed ? OP_RELEASE : OP_ROLLBACK);
+    }
+}

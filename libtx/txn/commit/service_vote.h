@@ -1,0 +1,16 @@
+/* service_vote: the vote that a joined transaction returns to its caller, who requests the decision. */
+#ifndef ASSENT_LIBTX_TXN_COMMIT_SERVICE_VOTE_H
+#define ASSENT_LIBTX_TXN_COMMIT_SERVICE_VOTE_H
+
+#include "libtx/shared/protocol/call_vote.h"
+#include "libtx/txn/commit/commit.h"
+#include "libtx/txn/core/join_state.h"
+
+/* Returns a vote without a result. It borrows `refs`, an array of BRANCH_LIMIT. */
+struct call_vote service_vote_begin(const struct commit *c, enum verdict verdict, struct branch_ref *refs);
+/* Returns the length of the vote's text if that is too long, and else 0. An older caller gets any length. */
+size_t service_vote_find_excess(const struct join *j, const struct call_vote *vote);
+/* Fails the commit and returns false if the yes vote would be too long for a header. */
+bool service_vote_check_size(struct commit *c);
+
+#endif

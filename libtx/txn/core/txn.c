@@ -1,0 +1,361 @@
+/* txn: begins a transaction, adds its branches, and records the errors that forbid its commit. */
+#include "libtx/txn/core/txn.h"
+
+#include <assert.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "libtx/client/stats.h"
+#include "libtx/shared/util/clock.h"
+#include "libtx/txn/core/join_state.h"
+
+int tx_client_stats(tx_client *client, struct tx_stats *stats, size_t size)
+{
+    if (client == NULL || stats == NULL || client_check_process(client, NULL) != TX_OK)
+        return TX_EINVAL;
+    pthread_mutex_lock(&client->mutex);
+    stats_copy(&client->stats, stats, size);
+    pthread_mutex_unlock(&client->mutex);
+    return TX_OK;
+}
+
+/* Beginning a transaction */
+
+int txn_new(struct tx_client *client, struct txn **out, struct tx_error *e)
+{
+    if (client_check_process(client, e) != TX_OK)
+        return TX_EINVAL;
+    *out = calloc(1, sizeof **out);
+    if (*out == NULL) {
+        err_set(e, TX_ENOMEM, "out of memory");
+        return TX_ENOMEM;
+    }
+    (*out)->client = client;
+    (*out)->timeout_ms = client->transaction_timeout_ms;
+    return TX_OK;
+}
+
+void txn_note_begun(struct txn *t, const struct txid *id)
+{
+    struct tx_client *client = t->client;
+
+    t->id = *id;
+    t->begun_ms = clock_now_ms();
+    txid_format(&t->id, t->text);
+    open_txns_add(&client->session.open_txns, &t->listed, &t->local_id, t->begun_ms);
+    pthread_mutex_lock(&client->mutex);
+    client->stats.begun += t->join == NULL;
+    t->calls.is_open = true;
+    pthread_mutex_unlock(&client->mutex);
+}
+
+int txn_begin(tx_client *client, txn **out, struct tx_error *error)
+{
+    struct txn *t;
+    int rc = txn_new(client, &t, error);
+
+    if (rc != TX_OK)
+        return rc;
+    rc = session_begin(&client->session, &t->local_id, error);
+    if (rc != TX_OK) {
+        free(t);
+        return rc;
+    }
+    txn_note_begun(t, &t->local_id);
+    *out = t;
+    return TX_OK;
+}
+
+int txn_check_idle(const struct txn *t, struct tx_error *e)
+{
+    if (client_check_process(t->client, e) != TX_OK)
+        return TX_EINVAL;
+    if (t->operation != NULL)
+        return err_set(
+            e, TX_EINVAL,
+            "the transaction has an operation in progress; call txn_step() until it returns TX_DONE");
+    if (t->over)
+        return err_set(e, TX_EINVAL, "the transaction is over already");
+    return TX_OK;
+}
+
+int txn_check_not_joined(const struct txn *t, const char *what, struct tx_error *e)
+{
+    if (t->join == NULL)
+        return TX_OK;
+    return err_set(e, TX_EREFUSED, "a joined transaction cannot %s; leave that to the caller that began it",
+                   what);
+}
+
+int txn_check_interface(const struct txn *t, bool is_stepwise, struct tx_error *e)
+{
+    for (size_t i = 0; i < t->n_branches; i++) {
+        const struct txn_branch *b = t->branches[i];
+
+        if (b->kind != BRANCH_DIRECT || (b->exchange != NULL) == is_stepwise)
+            continue;
+        return err_set(e, TX_EINVAL, "%s was enlisted %s", b->resource,
+                       is_stepwise
+                           ? "with its driver's handle, so the transaction takes no tx_conn, and ends with "
+                             "txn_commit() or txn_rollback()"
+                           : "with txn_enlist(), so the transaction takes no driver's handle, and ends with "
+                             "txn_start_commit() or txn_start_rollback()");
+    }
+    return TX_OK;
+}
+
+const char *txn_id(txn *t)
+{
+    t->logged = true;
+    return t->unlogged ? "" : t->text;
+}
+
+int txn_set_name(txn *t, const char *name)
+{
+    if (t == NULL || client_check_process(t->client, NULL) != TX_OK || t->over)
+        return TX_EINVAL;
+    open_txns_set_name(&t->listed, name != NULL ? name : "");
+    return name != NULL && strlen(name) > NAME_LIMIT ? TX_ETOOBIG : TX_OK;
+}
+
+/* Agents and services get the timeout with a branch or a call, and would not learn of a change. */
+int txn_set_timeout(txn *t, unsigned timeout_ms)
+{
+    bool is_unused;
+
+    if (t == NULL || client_check_process(t->client, NULL) != TX_OK || t->over)
+        return TX_EINVAL;
+    pthread_mutex_lock(&t->client->mutex);
+    is_unused = t->n_branches == 0 && t->lock_requests == 0 && t->calls.n == 0;
+    if (is_unused)
+        t->timeout_ms = timeout_ms != 0 ? timeout_ms : t->client->transaction_timeout_ms;
+    pthread_mutex_unlock(&t->client->mutex);
+    expiry_set_timeout(&t->expiry, t->timeout_ms);
+    return is_unused ? TX_OK : TX_EINVAL;
+}
+
+/* Branches, and the error that forbids the commit */
+
+struct txn_branch *txn_find_branch(const struct txn *t, const char *resource)
+{
+    for (size_t i = 0; i < t->n_branches; i++) {
+        if (strcmp(t->branches[i]->resource, resource) == 0)
+            return t->branches[i];
+    }
+    return NULL;
+}
+
+int txn_commit_last(txn *t, const char *resource, struct tx_error *error)
+{
+    struct txn_branch *b;
+
+    if (txn_check_idle(t, error) != TX_OK)
+        return txn_note_code(t, TX_EINVAL);
+    b = resource != NULL ? txn_find_branch(t, resource) : NULL;
+    if (b == NULL)
+        return err_set(error, txn_note_code(t, TX_EINVAL),
+                       "\"%.80s\" cannot commit last, because it has no branch in this transaction; enlist it "
+                       "or execute a statement on it first",
+                       resource != NULL ? resource : "");
+    b->is_last = true;
+    return TX_OK;
+}
+
+static int txn_check_branch(const struct txn *t, const char *resource, struct tx_error *e)
+{
+    if (resource == NULL || !wire_name_valid(resource))
+        return err_set(e, TX_EINVAL, "resource \"%.80s\": write 1 to %d of a-z A-Z 0-9 _ . -",
+                       resource != NULL ? resource : "", NAME_LIMIT);
+    if (txn_find_branch(t, resource) != NULL)
+        return err_set(e, TX_EINVAL, "%s has a branch in this transaction already", resource);
+    if (t->join != NULL && t->n_branches == JOIN_BRANCH_LIMIT)
+        return err_set(e, TX_EREFUSED,
+                       "a service has at most %d branches in one call; use fewer resources in it",
+                       JOIN_BRANCH_LIMIT);
+    return TX_OK;
+}
+
+int txn_push_branch(struct txn *t, enum branch_kind kind, const char *resource,
+                    const struct branch_driver *driver, void *link, struct txn_branch **out, struct tx_error *e)
+{
+    struct txn_branch *b;
+
+    if (t->n_branches == BRANCH_LIMIT)
+        return err_set(e, TX_EREFUSED, BRANCH_LIMIT_TEXT, BRANCH_LIMIT);
+    b = calloc(1, sizeof *b);
+    if (b == NULL)
+        return err_set(e, TX_ENOMEM, "out of memory");
+    strcpy(b->resource, resource);
+    b->txn = t;
+    b->kind = (uint8_t)kind;
+    b->driver = driver;
+    b->link = link;
+    b->number = (uint16_t)((t->join != NULL ? t->join->first_branch : 1) + t->n_branches);
+    t->branches[t->n_branches++] = b;
+    *out = b;
+    return TX_OK;
+}
+
+int txn_append_branch(struct txn *t, enum branch_kind kind, const char *resource,
+                      const struct branch_driver *driver, void *link, struct txn_branch **out,
+                      struct tx_error *e)
+{
+    int rc = txn_check_branch(t, resource, e);
+
+    return rc != TX_OK ? rc : txn_push_branch(t, kind, resource, driver, link, out, e);
+}
+
+int txn_add_branch(struct txn *t, enum branch_kind kind, const char *resource,
+                   const struct branch_driver *driver, void *link, struct txn_branch **out, struct tx_error *e)
+{
+    if (txn_check_idle(t, e) != TX_OK || (kind == BRANCH_DIRECT && txn_check_interface(t, false, e) != TX_OK))
+        return TX_EINVAL;
+    return txn_append_branch(t, kind, resource, driver, link, out, e);
+}
+
+void txn_drop_branch(struct txn *t, struct txn_branch *b)
+{
+    assert(t->branches[t->n_branches - 1] == b);
+    t->n_branches--;
+    free(b);
+}
+
+void txn_list_branch(struct txn_branch *b, uint64_t backend, uint64_t stamp)
+{
+    if (b->listed.wire.number != 0)
+        return;
+    b->listed = (struct open_txns_branch){.wire = {b->resource, backend, b->number},
+                                          .cancel = b->driver->cancel,
+                                          .link = b->link,
+                                          .stamp = stamp};
+    open_txns_add_branch(&b->txn->listed, &b->listed);
+}
+
+int txn_check(const txn *t, struct tx_error *error)
+{
+    const char *reason = open_txns_victim(&t->listed);
+
+    if (client_check_process(t->client, error) != TX_OK)
+        return txn_note_code(t, TX_EINVAL);
+    if (reason == NULL)
+        return TX_OK;
+    if (open_txns_is_final_victim(&t->listed))
+        return err_set(error, txn_note_code(t, TX_EROLLBACK), "%s", reason);
+    (void)txn_note_code(t, TX_EDEADLOCK);
+    return err_set(error, t->client->knows_deadlock ? TX_EDEADLOCK : TX_EROLLBACK, "%s", reason);
+}
+
+static int txn_severity(int code)
+{
+    return code == TX_EHEURISTIC ? 3 : code == TX_EHAZARD ? 2 : code != TX_OK;
+}
+
+struct tx_cause txn_cause_of_code(const struct txn *t, int code)
+{
+    bool is_deadlock = open_txns_victim(&t->listed) != NULL && !open_txns_is_final_victim(&t->listed);
+
+    return cause_of_code(code == TX_EROLLBACK && is_deadlock ? TX_EDEADLOCK : code);
+}
+
+void txn_fail_with(struct txn *t, const struct tx_error *e, struct tx_cause cause)
+{
+    if (txn_severity(e->code) <= txn_severity(t->failure.code))
+        return;
+    t->failure = *e;
+    t->failure_cause = cause;
+    t->calls.is_doomed = true;
+}
+
+void txn_fail(struct txn *t, const struct tx_error *e)
+{
+    txn_fail_with(t, e, txn_cause_of_code(t, e->code));
+}
+
+int txn_check_failure(const struct txn *t, struct tx_error *e)
+{
+    if (t->failure.code == TX_OK)
+        return TX_OK;
+    return err_set(e, t->failure.code, "the transaction can only be rolled back: %s", t->failure.msg);
+}
+
+bool txn_is_damaged(const struct txn *t)
+{
+    return t->failure.code == TX_EHEURISTIC || t->failure.code == TX_EHAZARD;
+}
+
+/* The cause of the latest error */
+
+void txn_note_cause(struct txn *t, struct tx_cause cause)
+{
+    t->cause = cause;
+    t->bare_code = TX_OK;
+}
+
+int txn_note_code(const struct txn *t, int code)
+{
+    if (code != TX_OK)
+        *(atomic_int *)(uintptr_t)&t->bare_code = code; /* txn_check() takes a const pointer */
+    return code;
+}
+
+void txn_note_failed_call(struct txn *t, int code)
+{
+    txn_note_cause(t, code == t->failure.code ? t->failure_cause : txn_cause_of_code(t, code));
+}
+
+struct tx_cause txn_fit_cause(const struct txn *t, struct tx_cause cause)
+{
+    const struct resource_kind *kind;
+
+    if (*cause.sqlstate == '\0')
+        return cause;
+    kind = directory_kind(&t->client->directory, cause.resource);
+    return kind != NULL && kind->errors == KIND_ERRORS_MARIADB ? cause_for_mariadb(cause) : cause;
+}
+
+/* Returns whether a retry is wrong whatever the latest error was. */
+static bool txn_is_final(const struct txn *t)
+{
+    if (t->may_be_committed || t->calls.has_voteless || txn_is_retry_forbidden(t) ||
+        open_txns_is_final_victim(&t->listed))
+        return true;
+    for (size_t i = 0; i < t->n_branches; i++) {
+        if (t->branches[i]->was_ended)
+            return true;
+    }
+    return txn_is_damaged(t);
+}
+
+void txn_cause(const txn *t, struct tx_cause *cause, size_t size)
+{
+    int bare_code = t->bare_code;
+    struct tx_cause known = bare_code != TX_OK ? cause_of_code(bare_code) : t->cause;
+
+    known.is_temporary = known.is_temporary && !txn_is_final(t);
+    memset(cause, 0, size);
+    memcpy(cause, &known, MIN(size, sizeof known));
+}
+
+int txn_end_call(struct txn *t, int rc, const struct tx_error *e, struct tx_error *out)
+{
+    if (rc == TX_OK)
+        return TX_OK;
+    if (rc == TX_EINVAL)
+        return err_set(out, txn_note_code(t, rc), "%s", e->msg);
+    txn_fail(t, e);
+    txn_note_failed_call(t, rc);
+    return err_set(out, rc, "%s", e->msg);
+}
+
+int txn_end_enlist(struct txn *t, const char *resource, bool is_lost, int rc, struct tx_error *e,
+                   struct tx_error *out)
+{
+    if (rc == TX_OK)
+        return TX_OK;
+    err_wrap(e, rc, "enlist %.63s", resource != NULL ? resource : "NULL");
+    (void)txn_end_call(t, rc, e, out);
+    if (rc == TX_EINVAL && is_lost && resource != NULL)
+        txn_note_cause(t, cause_blame(cause_of_code(TX_EUNREACHABLE), resource));
+    return rc;
+}

@@ -1,0 +1,128 @@
+/* txn: the state of a transaction and its list of branches. libtx.h has the public functions, and commit.h the
+ * state machine for commit and rollback. */
+#ifndef ASSENT_LIBTX_TXN_CORE_TXN_H
+#define ASSENT_LIBTX_TXN_CORE_TXN_H
+
+#include "libtx/client/client.h"
+#include "libtx/shared/protocol/txid.h"
+#include "libtx/txn/core/branch.h"
+#include "libtx/txn/core/call.h"
+#include "libtx/txn/core/trace.h"
+
+#define BRANCH_LIMIT_TEXT "a transaction has at most %d branches; use fewer resources in it"
+
+struct deferred;
+struct join;
+struct operation;
+struct run;
+struct steps;
+
+struct txn {
+    struct tx_client *client;
+    struct txid id; /* all zero until the transaction has begun */
+    /* The id from the client's own session. It differs from `id` in a joined transaction. */
+    struct txid local_id;
+    struct join *join; /* see join_state.h; NULL: the client has begun the transaction itself */
+    struct calls calls;
+    char text[TXID_TEXT_SIZE];
+    bool logged;   /* the coordinator must log the outcome, for example after txn_id() or a lock */
+    bool unlogged; /* the transaction ended without a record in the ledger, so there is no outcome to look up */
+    bool over;
+    bool may_be_committed; /* it is over, and not certain to be rolled back everywhere */
+    bool watches_writes;   /* see txn_watch_writes() */
+    /* A PostgreSQL branch has reported a command after which it cannot be prepared. Any thread may set it. */
+    atomic_bool has_notified;
+    uint64_t begun_ms;
+    uint32_t timeout_ms;               /* the client's, or that of txn_set_timeout() */
+    struct waiter *waiter;             /* lets the thread sleep; set only during commit or rollback */
+    struct steps *steps;               /* see step.h; NULL: the step-wise interface was not used */
+    const struct operation *operation; /* the step-wise operation in progress, or NULL */
+    struct closing *closing;           /* see closing.h; NULL: none */
+    struct open_txn_entry listed;
+    struct run *run; /* see run.h; NULL: the transaction is not one of txn_run() */
+    struct expiry expiry;
+    struct deferred *deferred; /* the calls of txn_defer(), the latest first */
+    uint64_t lock_requests;    /* number of lock requests that the transaction has sent */
+    struct tx_error failure;   /* the error that forbids the commit, from txn_fail(); code 0: none */
+    struct tx_cause failure_cause;
+    /* For txn_cause(). `bare_code` is set instead if the latest error has only a code, because any thread may
+     * call txn_check(). */
+    struct tx_cause cause;
+    atomic_int bare_code;
+    struct trace trace;
+    size_t n_branches;
+    struct txn_branch *branches[BRANCH_LIMIT]; /* the transaction owns its branches */
+};
+
+/* Allocates a transaction without an id. TX_EINVAL, TX_ENOMEM. */
+int txn_new(struct tx_client *client, struct txn **out, struct tx_error *e);
+/* Begins the transaction under `id`. t->local_id must be set. */
+void txn_note_begun(struct txn *t, const struct txid *id);
+/* Returns TX_EREFUSED if the transaction is joined. `what` names the feature that it lacks. */
+int txn_check_not_joined(const struct txn *t, const char *what, struct tx_error *e);
+/* Returns TX_EINVAL if the transaction belongs to another process, is over, or is busy with a step-wise
+ * operation. */
+int txn_check_idle(const struct txn *t, struct tx_error *e);
+/* Returns TX_EINVAL if a direct branch belongs to the other interface. Nobody would execute its SQL. */
+int txn_check_interface(const struct txn *t, bool is_stepwise, struct tx_error *e);
+
+/* Adds a branch. On success the branch owns `link`, the driver's data. TX_EINVAL: the transaction is over, the
+ * name is invalid, or the resource already has a branch; TX_EREFUSED: more than BRANCH_LIMIT branches;
+ * TX_ENOMEM. */
+int txn_add_branch(struct txn *t, enum branch_kind kind, const char *resource,
+                   const struct branch_driver *driver, void *link, struct txn_branch **out, struct tx_error *e);
+/* Like txn_add_branch(), without txn_check_idle() and txn_check_interface(). */
+int txn_append_branch(struct txn *t, enum branch_kind kind, const char *resource,
+                      const struct branch_driver *driver, void *link, struct txn_branch **out,
+                      struct tx_error *e);
+/* Like txn_append_branch(), but checks only BRANCH_LIMIT. */
+int txn_push_branch(struct txn *t, enum branch_kind kind, const char *resource,
+                    const struct branch_driver *driver, void *link, struct txn_branch **out,
+                    struct tx_error *e);
+/* Removes the branch that was added last. The caller owns its link again. */
+void txn_drop_branch(struct txn *t, struct txn_branch *b);
+/* Makes the branch known to deadlock detection (open_txns.h); a second call does nothing. Do not call
+ * txn_drop_branch() afterwards. `backend` and `stamp`: see struct open_txns_branch. */
+void txn_list_branch(struct txn_branch *b, uint64_t backend, uint64_t stamp);
+/* Returns NULL if the resource has no branch. */
+struct txn_branch *txn_find_branch(const struct txn *t, const char *resource);
+/* Forbids the commit. `e` says why. The first reason stays, but TX_EHAZARD replaces an ordinary error, and
+ * TX_EHEURISTIC replaces both. */
+void txn_fail(struct txn *t, const struct tx_error *e);
+/* Like cause_of_code(), but knows that a program of the first interface gets TX_EROLLBACK for a deadlock. */
+struct tx_cause txn_cause_of_code(const struct txn *t, int code);
+/* Like txn_fail(), if more is known about the error than its code. */
+void txn_fail_with(struct txn *t, const struct tx_error *e, struct tx_cause cause);
+/* Sets what txn_cause() reports for the error that the caller is about to return. */
+void txn_note_cause(struct txn *t, struct tx_cause cause);
+/* The same for a call that returns `code`. If that forbids the commit, the call may have just failed, or may
+ * repeat the earlier error. */
+void txn_note_failed_call(struct txn *t, int code);
+/* The same if only the code is known; does nothing for TX_OK. Any thread may call it. Returns `code`. */
+int txn_note_code(const struct txn *t, int code);
+/* Returns the cause as it is for the kind of its resource; see cause_for_mariadb(). */
+struct tx_cause txn_fit_cause(const struct txn *t, struct tx_cause cause);
+/* Returns the error that forbids the commit, or TX_OK. */
+int txn_check_failure(const struct txn *t, struct tx_error *e);
+/* Returns whether that error is TX_EHEURISTIC or TX_EHAZARD, which no rollback undoes. */
+bool txn_is_damaged(const struct txn *t);
+/* Ends every public call that adds a branch or a statement, so that a program that overlooks an error cannot
+ * commit the rest. If `rc` is an error, `e` describes it and is copied to `out`, which may be NULL. Every error
+ * but TX_EINVAL forbids the commit. Returns `rc`. */
+int txn_end_call(struct txn *t, int rc, const struct tx_error *e, struct tx_error *out);
+/* Like txn_end_call(), for a call that enlists a driver's handle. If that `is_lost`, TX_EINVAL is temporary. */
+int txn_end_enlist(struct txn *t, const char *resource, bool is_lost, int rc, struct tx_error *e,
+                   struct tx_error *out);
+
+/* Returns whether a single branch is the whole transaction: nothing else commits with it, and no outcome is
+ * logged. Its locks then protect no other branch. */
+static inline bool txn_is_lone(const struct txn *t)
+{
+    size_t n = 0;
+
+    for (size_t i = 0; i < t->n_branches; i++)
+        n += !t->branches[i]->is_empty;
+    return n == 1 && !t->logged;
+}
+
+#endif
