@@ -9,6 +9,8 @@
 #include <stdbool.h>
 #include <string.h>
 
+#include "libtx/shared/protocol/wire_field.h"
+
 static bool name_valid(const char *s)
 {
     return s != NULL && strlen(s) <= NAME_LIMIT;
@@ -148,89 +150,121 @@ static bool valid(const struct record *r)
     return false;
 }
 
-static void put_decide(struct buf *b, const struct record *r)
+/* The code_*() functions both encode and decode (codec.h). A decoder's scratch memory is the record_reader. */
+
+/* A number of elements, in one byte. */
+static void code_count(struct codec *c, const char *field, size_t *n, uint8_t limit)
 {
-    buf_put_u8(b, r->decide.verdict);
-    buf_put_u8(b, r->decide.origin);
-    buf_put_u8(b, r->decide.agents_finish);
-    buf_put_str(b, r->decide.reason);
-    buf_put_u8(b, (uint8_t)r->decide.n_branches);
+    uint8_t count = (uint8_t)*n;
+
+    codec_enum(c, field, &count, 0, limit);
+    if (codec_is_decoding(c))
+        *n = c->from.bad ? 0 : count;
+}
+
+static void code_public_key(struct codec *c, uint8_t key[KEY_SIZE])
+{
+    if (codec_is_decoding(c))
+        cur_copy(&c->from, key, KEY_SIZE);
+    else
+        buf_put_bytes(c->to, key, KEY_SIZE);
+}
+
+static void code_decide(struct codec *c, struct record *r)
+{
+    struct record_reader *reader = c->scratch;
+
+    if (codec_is_decoding(c))
+        r->decide.branches = reader->branches;
+    codec_u8(c, "verdict", &r->decide.verdict);
+    codec_u8(c, "origin", &r->decide.origin);
+    codec_u8(c, "agents finish", &r->decide.agents_finish);
+    codec_optional(c, "reason", &r->decide.reason, TEXT_LIMIT);
+    code_count(c, "branches", &r->decide.n_branches, BRANCH_LIMIT);
     for (size_t i = 0; i < r->decide.n_branches; i++) {
-        buf_put_u16(b, r->decide.branches[i].number);
-        buf_put_u8(b, r->decide.branches[i].kind);
-        buf_put_str(b, r->decide.branches[i].resource);
-        buf_put_str(b, r->decide.branches[i].evidence);
+        struct branch_ref *b = (struct branch_ref *)&r->decide.branches[i];
+
+        codec_u16(c, "branch", &b->number);
+        codec_u8(c, "branch kind", &b->kind);
+        codec_str(c, "resource", &b->resource, NAME_LIMIT);
+        codec_optional(c, "evidence", &b->evidence, EVIDENCE_LIMIT);
     }
 }
 
-static void put_acknowledge(struct buf *b, const struct record *r)
+static void code_acknowledge(struct codec *c, struct record *r)
 {
-    buf_put_u8(b, (uint8_t)r->acknowledge.n_ranges);
+    struct record_reader *reader = c->scratch;
+
+    if (codec_is_decoding(c))
+        r->acknowledge.ranges = reader->ranges;
+    code_count(c, "ranges", &r->acknowledge.n_ranges, RANGE_LIMIT);
     for (size_t i = 0; i < r->acknowledge.n_ranges; i++) {
-        buf_put_u64(b, r->acknowledge.ranges[i].from);
-        buf_put_u64(b, r->acknowledge.ranges[i].to);
+        struct range *range = (struct range *)&r->acknowledge.ranges[i];
+
+        codec_u64(c, "from", &range->from);
+        codec_u64(c, "to", &range->to);
     }
 }
 
-static void record_put_key(struct buf *b, const struct record *r)
+static void code_key(struct codec *c, struct record *r)
 {
-    buf_put_bytes(b, r->key.key, KEY_SIZE);
-    buf_put_str(b, r->key.name);
+    code_public_key(c, r->key.key);
+    codec_str(c, "name", &r->key.name, NAME_LIMIT);
     if (r->type == RECORD_REVOKE_KEY)
         return;
     if (r->type == RECORD_ADD_KEY)
-        buf_put_u8(b, r->key.roles);
-    buf_put_str(b, r->key.grant);
+        codec_u8(c, "roles", &r->key.roles);
+    codec_str(c, "grant", &r->key.grant, KEY_GRANT_LIMIT);
 }
 
-static void record_put_open_session(struct buf *b, const struct record *r)
+static void code_open_session(struct codec *c, struct record *r)
 {
-    buf_put_u64(b, r->open_session.nonce);
-    buf_put_u32(b, r->open_session.session_timeout_ms);
-    buf_put_u32(b, r->open_session.transaction_timeout_ms);
-    buf_put_str(b, r->open_session.name);
-    buf_put_bytes(b, r->open_session.owner, KEY_SIZE);
+    codec_u64(c, "nonce", &r->open_session.nonce);
+    codec_u32(c, "session timeout", &r->open_session.session_timeout_ms);
+    codec_u32(c, "transaction timeout", &r->open_session.transaction_timeout_ms);
+    codec_str(c, "name", &r->open_session.name, NAME_LIMIT);
+    code_public_key(c, r->open_session.owner);
 }
 
-static void record_put_heuristic(struct buf *b, const struct record *r)
+static void code_heuristic(struct codec *c, struct record *r)
 {
-    buf_put_u16(b, r->heuristic.branch);
-    buf_put_u8(b, r->heuristic.kind);
-    buf_put_str(b, r->heuristic.resource);
-    buf_put_str(b, r->heuristic.text);
+    codec_u16(c, "branch", &r->heuristic.branch);
+    codec_u8(c, "kind", &r->heuristic.kind);
+    codec_str(c, "resource", &r->heuristic.resource, NAME_LIMIT);
+    codec_optional(c, "text", &r->heuristic.text, TEXT_LIMIT);
 }
 
-static void record_put_resource(struct buf *b, const struct record *r)
+static void code_resource(struct codec *c, struct record *r)
 {
-    buf_put_str(b, r->resource.name);
+    codec_str(c, "name", &r->resource.name, NAME_LIMIT);
     if (r->type == RECORD_ADD_RESOURCE || r->type == RECORD_DECLARE_RESOURCE)
-        buf_put_str(b, r->resource.kind);
+        codec_str(c, "kind", &r->resource.kind, NAME_LIMIT);
     if (r->type == RECORD_DECLARE_RESOURCE || r->type == RECORD_ALTER_RESOURCE)
-        buf_put_str(b, r->resource.settings);
+        codec_str(c, "settings", &r->resource.settings, SETTINGS_LIMIT);
     if (r->type == RECORD_DRAIN)
-        buf_put_u8(b, r->resource.drain);
+        codec_u8(c, "drain", &r->resource.drain);
 }
 
-static void record_put_node(struct buf *b, const struct record *r)
+static void code_node(struct codec *c, struct record *r)
 {
-    buf_put_u64(b, r->node.id);
+    codec_u64(c, "id", &r->node.id);
     if (r->type == RECORD_ADD_NODE)
-        buf_put_str(b, r->node.address);
+        codec_str(c, "address", &r->node.address, ADDRESS_LIMIT);
 }
 
-static void record_put_restore(struct buf *b, const struct record *r)
+static void code_restore(struct codec *c, struct record *r)
 {
-    buf_put_u64(b, r->restore.at);
-    buf_put_u64(b, r->restore.total);
-    buf_put_u32(b, r->restore.len);
-    buf_put_bytes(b, r->restore.data, r->restore.len);
+    codec_u64(c, "at", &r->restore.at);
+    codec_u64(c, "total", &r->restore.total);
+    codec_u32(c, "len", &r->restore.len);
+    codec_bytes(c, "data", &r->restore.data, r->restore.len);
 }
 
-static void record_put_body(struct buf *b, const struct record *r)
+static void code_body(struct codec *c, struct record *r)
 {
     switch (r->type) {
     case RECORD_OPEN_SESSION:
-        record_put_open_session(b, r);
+        code_open_session(c, r);
         break;
     case RECORD_CLOSE_SESSION:
     case RECORD_EXPIRE_SESSION:
@@ -241,47 +275,60 @@ static void record_put_body(struct buf *b, const struct record *r)
     case RECORD_CONFIRM_RESTORE:
         break;
     case RECORD_DECIDE:
-        put_decide(b, r);
+        code_decide(c, r);
         break;
     case RECORD_ACKNOWLEDGE:
-        put_acknowledge(b, r);
+        code_acknowledge(c, r);
         break;
     case RECORD_HEURISTIC:
     case RECORD_GIVE_UP:
-        record_put_heuristic(b, r);
+        code_heuristic(c, r);
         break;
     case RECORD_ADD_RESOURCE:
     case RECORD_DECLARE_RESOURCE:
     case RECORD_ALTER_RESOURCE:
     case RECORD_REMOVE_RESOURCE:
     case RECORD_DRAIN:
-        record_put_resource(b, r);
+        code_resource(c, r);
         break;
     case RECORD_ADD_NODE:
     case RECORD_REMOVE_NODE:
-        record_put_node(b, r);
+        code_node(c, r);
         break;
     case RECORD_RESTORE:
-        record_put_restore(b, r);
+        code_restore(c, r);
         break;
     case RECORD_ADD_KEY:
     case RECORD_REVOKE_KEY:
     case RECORD_GRANT_KEY:
-        record_put_key(b, r);
+        code_key(c, r);
         break;
     case RECORD_LOCK:
-        lock_request_put(b, &r->lock);
+        codec_lock_request(c, &r->lock);
         break;
     case RECORD_BREAK_LOCK:
-        buf_put_str(b, r->break_lock.name);
-        buf_put_u64(b, r->break_lock.token);
+        codec_str(c, "name", &r->break_lock.name, LOCK_NAME_LIMIT);
+        codec_u64(c, "token", &r->break_lock.token);
         break;
     case RECORD_POSITION:
-        buf_put_str(b, r->position.resource);
-        buf_put_str(b, r->position.text);
-        buf_put_str(b, r->position.problem);
+        codec_str(c, "resource", &r->position.resource, NAME_LIMIT);
+        codec_str(c, "text", &r->position.text, TEXT_LIMIT);
+        codec_str(c, "problem", &r->position.problem, TEXT_LIMIT);
         break;
     }
+}
+
+static void code_record(struct codec *c, struct record *r)
+{
+    uint8_t type = (uint8_t)r->type;
+
+    codec_u8(c, "type", &type);
+    if (codec_is_decoding(c))
+        r->type = (enum record_type)type;
+    codec_u64(c, "session", &r->session);
+    codec_u64(c, "sequence", &r->sequence);
+    codec_u64(c, "time", &r->at_ms);
+    code_body(c, r);
 }
 
 enum { SNAPSHOT_HEAD = 8 /* bytes: magic, version */ };
@@ -321,17 +368,17 @@ void record_begin(struct buf *entry)
 
 void record_append(struct buf *entry, const struct record *r)
 {
+    struct codec c = {.to = entry};
+
     if (!valid(r)) {
         entry->failed = true;
         return;
     }
     if (entry->len > 0 && entry->data[0] < record_version(r))
         entry->data[0] = (uint8_t)record_version(r);
-    buf_put_u8(entry, (uint8_t)r->type);
-    buf_put_u64(entry, r->session);
-    buf_put_u64(entry, r->sequence);
-    buf_put_u64(entry, r->at_ms);
-    record_put_body(entry, r);
+    code_record(&c, (struct record *)r);
+    if (c.too_big)
+        entry->failed = true;
 }
 
 int record_open(struct record_reader *reader, const void *data, size_t len, struct tx_error *e)
@@ -349,174 +396,18 @@ int record_open(struct record_reader *reader, const void *data, size_t len, stru
     return 0;
 }
 
-static void record_get_key(struct cur *c, struct record *r)
-{
-    cur_copy(c, r->key.key, KEY_SIZE);
-    r->key.name = cur_str_required(c, NAME_LIMIT);
-    if (r->type == RECORD_REVOKE_KEY)
-        return;
-    if (r->type == RECORD_ADD_KEY)
-        r->key.roles = cur_u8(c);
-    r->key.grant = cur_str_required(c, KEY_GRANT_LIMIT);
-}
-
-static void get_decide(struct record_reader *reader, struct record *r)
-{
-    struct cur *c = &reader->cur;
-    size_t n;
-
-    r->decide.verdict = cur_u8(c);
-    r->decide.origin = cur_u8(c);
-    r->decide.agents_finish = cur_u8(c);
-    r->decide.reason = cur_str(c, TEXT_LIMIT);
-    n = cur_u8(c);
-    if (n > BRANCH_LIMIT)
-        c->bad = true;
-    for (size_t i = 0; i < n && !c->bad; i++) {
-        reader->branches[i].number = cur_u16(c);
-        reader->branches[i].kind = cur_u8(c);
-        reader->branches[i].resource = cur_str_required(c, NAME_LIMIT);
-        reader->branches[i].evidence = cur_str(c, EVIDENCE_LIMIT);
-    }
-    r->decide.n_branches = n;
-    r->decide.branches = reader->branches;
-}
-
-static void get_acknowledge(struct record_reader *reader, struct record *r)
-{
-    struct cur *c = &reader->cur;
-    size_t n = cur_u8(c);
-
-    if (n > RANGE_LIMIT)
-        c->bad = true;
-    for (size_t i = 0; i < n && !c->bad; i++) {
-        reader->ranges[i].from = cur_u64(c);
-        reader->ranges[i].to = cur_u64(c);
-    }
-    r->acknowledge.n_ranges = n;
-    r->acknowledge.ranges = reader->ranges;
-}
-
-static void record_get_open_session(struct cur *c, struct record *r)
-{
-    r->open_session.nonce = cur_u64(c);
-    r->open_session.session_timeout_ms = cur_u32(c);
-    r->open_session.transaction_timeout_ms = cur_u32(c);
-    r->open_session.name = cur_str_required(c, NAME_LIMIT);
-    cur_copy(c, r->open_session.owner, KEY_SIZE);
-}
-
-static void record_get_heuristic(struct cur *c, struct record *r)
-{
-    r->heuristic.branch = cur_u16(c);
-    r->heuristic.kind = cur_u8(c);
-    r->heuristic.resource = cur_str_required(c, NAME_LIMIT);
-    r->heuristic.text = cur_str(c, TEXT_LIMIT);
-}
-
-static void record_get_resource(struct cur *c, struct record *r)
-{
-    r->resource.name = cur_str_required(c, NAME_LIMIT);
-    if (r->type == RECORD_ADD_RESOURCE || r->type == RECORD_DECLARE_RESOURCE)
-        r->resource.kind = cur_str_required(c, NAME_LIMIT);
-    if (r->type == RECORD_DECLARE_RESOURCE || r->type == RECORD_ALTER_RESOURCE)
-        r->resource.settings = cur_str_required(c, SETTINGS_LIMIT);
-    if (r->type == RECORD_DRAIN)
-        r->resource.drain = cur_u8(c);
-}
-
-static void record_get_node(struct cur *c, struct record *r)
-{
-    r->node.id = cur_u64(c);
-    if (r->type == RECORD_ADD_NODE)
-        r->node.address = cur_str_required(c, ADDRESS_LIMIT);
-}
-
-static void record_get_restore(struct cur *c, struct record *r)
-{
-    r->restore.at = cur_u64(c);
-    r->restore.total = cur_u64(c);
-    r->restore.len = cur_u32(c);
-    r->restore.data = cur_bytes(c, r->restore.len);
-}
-
-static void record_get_body(struct record_reader *reader, struct record *r)
-{
-    struct cur *c = &reader->cur;
-
-    switch (r->type) {
-    case RECORD_OPEN_SESSION:
-        record_get_open_session(c, r);
-        break;
-    case RECORD_CLOSE_SESSION:
-    case RECORD_EXPIRE_SESSION:
-    case RECORD_DROP_SESSION:
-    case RECORD_END:
-    case RECORD_FORGET:
-    case RECORD_JOIN_TERM:
-    case RECORD_CONFIRM_RESTORE:
-        break;
-    case RECORD_DECIDE:
-        get_decide(reader, r);
-        break;
-    case RECORD_ACKNOWLEDGE:
-        get_acknowledge(reader, r);
-        break;
-    case RECORD_HEURISTIC:
-    case RECORD_GIVE_UP:
-        record_get_heuristic(c, r);
-        break;
-    case RECORD_ADD_RESOURCE:
-    case RECORD_DECLARE_RESOURCE:
-    case RECORD_ALTER_RESOURCE:
-    case RECORD_REMOVE_RESOURCE:
-    case RECORD_DRAIN:
-        record_get_resource(c, r);
-        break;
-    case RECORD_ADD_NODE:
-    case RECORD_REMOVE_NODE:
-        record_get_node(c, r);
-        break;
-    case RECORD_RESTORE:
-        record_get_restore(c, r);
-        break;
-    case RECORD_ADD_KEY:
-    case RECORD_REVOKE_KEY:
-    case RECORD_GRANT_KEY:
-        record_get_key(c, r);
-        break;
-    case RECORD_LOCK:
-        lock_request_get(c, &r->lock);
-        break;
-    case RECORD_BREAK_LOCK:
-        r->break_lock.name = cur_str_required(c, LOCK_NAME_LIMIT);
-        r->break_lock.token = cur_u64(c);
-        break;
-    case RECORD_POSITION:
-        r->position.resource = cur_str_required(c, NAME_LIMIT);
-        r->position.text = cur_str_required(c, TEXT_LIMIT);
-        r->position.problem = cur_str_required(c, TEXT_LIMIT);
-        break;
-    }
-}
-
 int record_next(struct record_reader *reader, struct record *r, struct tx_error *e)
 {
-    struct cur *c = &reader->cur;
-    unsigned type;
+    struct codec c = {.from = reader->cur, .scratch = reader};
 
-    if (cur_done(c))
+    if (cur_done(&reader->cur))
         return 0;
     memset(r, 0, sizeof *r);
-    type = cur_u8(c);
-    r->type = (enum record_type)type;
-    r->session = cur_u64(c);
-    r->sequence = cur_u64(c);
-    r->at_ms = cur_u64(c);
-    record_get_body(reader, r);
-    if (c->bad || !valid(r)) {
-        c->bad = true;
-        return err_set(e, TX_ECORRUPT, "log entry: malformed record of type %u (%s)", type,
+    code_record(&c, r);
+    reader->cur = c.from;
+    if (reader->cur.bad || !valid(r)) {
+        reader->cur.bad = true;
+        return err_set(e, TX_ECORRUPT, "log entry: malformed record of type %u (%s)", (unsigned)r->type,
                        record_type_name(r->type));
     }
     return 1;

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "libtx/shared/protocol/wire_field.h"
 #include "libtx/shared/util/log.h"
 
 enum {
@@ -283,7 +284,8 @@ bool coordinator_client_connected(const struct coordinator_client *p)
 
 bool coordinator_client_reports_availability(const struct coordinator_client *p)
 {
-    return p->leader != NULL && (p->leader->known.version == 0 || p->leader->known.version >= 9);
+    return p->leader != NULL &&
+           (p->leader->known.version == 0 || p->leader->known.version >= WIRE_AVAILABILITY_VERSION);
 }
 
 bool coordinator_client_leader_is_older(const struct coordinator_client *p, uint8_t version)

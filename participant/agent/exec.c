@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "libtx/shared/db/kind.h"
+#include "libtx/shared/protocol/wire_field.h"
 #include "libtx/shared/util/crash_point.h"
 #include "libtx/shared/util/log.h"
 #include "libtx/shared/util/memory.h"
@@ -446,7 +447,7 @@ static bool exec_should_decline(const struct agent_server *s, const struct wire_
     struct agent *a = s->agent;
     const struct resource *r;
 
-    if (x->number != 1 || from->version < 9)
+    if (x->number != 1 || from->version < WIRE_AVAILABILITY_VERSION)
         return false;
     r = agent_resource(a, x->resource);
     return r != NULL && (exec_is_draining(a, x) || (exec_is_down(r) && !x->insists)) &&
@@ -616,8 +617,8 @@ static const char *exec_answer_evidence(const struct agent_branch *branch, char 
 {
     const struct branch_statements *b = branch->statements;
 
-    if (b->finish != FINISH_ROLLBACK || b->finish_origin.version < 9 || b->number == 0 || b->executing ||
-        b->damage != TX_OK || branch_result(branch->state) != TX_EROLLBACK)
+    if (b->finish != FINISH_ROLLBACK || b->finish_origin.version < WIRE_INTACT_VERSION || b->number == 0 ||
+        b->executing || b->damage != TX_OK || branch_result(branch->state) != TX_EROLLBACK)
         return branch->evidence;
     snprintf(intact, EVIDENCE_LIMIT + 1, EVIDENCE_INTACT "%llu",
              (unsigned long long)(agent_now(branch->agent) - branch->agent->server.opened_ms));

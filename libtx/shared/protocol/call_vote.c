@@ -2,7 +2,6 @@
 #include "libtx/shared/protocol/call_vote.h"
 
 #include <sodium.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -31,21 +30,46 @@ static void vote_checksum(const char *context, const uint8_t *fields, size_t len
     crypto_generichash_final(&state, out, CHECKSUM_SIZE);
 }
 
-/* Formatting */
+/* One allocation holds a parsed vote. */
+struct parsed_vote {
+    struct call_vote vote;
+    struct branch_ref branches[BRANCH_LIMIT];
+    uint8_t bytes[];
+};
 
-static void vote_put_fields(struct wire_writer *w, const struct call_vote *vote)
+static void code_refusal(struct codec *c, struct call_vote *vote)
 {
-    buf_put_u32(w->to, (uint32_t)vote->code);
-    wire_put_branches(w, vote->branches, vote->n_branches);
-    if (vote->code == TX_OK)
-        return;
-    wire_put_text(w, vote->text);
-    wire_put_str(w, vote->cause.resource, sizeof vote->cause.resource - 1);
-    wire_put_str(w, vote->cause.sqlstate, sizeof vote->cause.sqlstate - 1);
-    buf_put_u32(w->to, vote->cause.number);
-    buf_put_u8(w->to, vote->cause.is_temporary != 0);
-    buf_put_u8(w->to, vote->lacks_nested_vote);
+    bool is_temporary = vote->cause.is_temporary != 0;
+
+    CODEC_CHECK(c, "code",
+                vote->code == TX_EROLLBACK || vote->code == TX_EDEADLOCK || vote->code == TX_EHEURISTIC ||
+                    vote->code == TX_EHAZARD);
+    codec_result_text(c, &vote->text, vote->code);
+    codec_chars(c, "resource", vote->cause.resource, sizeof vote->cause.resource);
+    codec_chars(c, "sqlstate", vote->cause.sqlstate, sizeof vote->cause.sqlstate);
+    codec_u32(c, "number", &vote->cause.number);
+    codec_bool(c, "temporary", &is_temporary);
+    if (codec_is_decoding(c))
+        vote->cause.is_temporary = is_temporary;
+    codec_bool(c, "nested vote", &vote->lacks_nested_vote);
 }
+
+static struct parsed_vote *vote_room(const struct codec *c)
+{
+    return c->scratch;
+}
+
+static void code_vote(struct codec *c, struct call_vote *vote)
+{
+    codec_result(c, &vote->code);
+    CODEC_ARRAY(c, "branches", vote->branches, vote->n_branches, vote_room(c)->branches, codec_branch);
+    for (size_t i = 0; i < vote->n_branches; i++)
+        CODEC_CHECK(c, "branch", branch_is_joined(vote->branches[i].number));
+    if (vote->code != TX_OK)
+        code_refusal(c, vote);
+}
+
+/* Formatting */
 
 static uint8_t vote_choose_flags(const struct call_vote *vote, size_t len)
 {
@@ -84,12 +108,12 @@ static char *vote_format_fields(const struct buf *fields, uint8_t flags, const c
 char *call_vote_format(const struct call_vote *vote, const char *context)
 {
     struct buf fields;
-    struct wire_writer w = {.to = &fields, .version = WIRE_CALLS_VERSION};
+    struct codec c = {.to = &fields, .version = WIRE_CALLS_VERSION};
     char *text = NULL;
 
     buf_init(&fields);
-    vote_put_fields(&w, vote);
-    if (!fields.failed && !w.too_big)
+    code_vote(&c, (struct call_vote *)vote);
+    if (!fields.failed && !c.too_big)
         text = vote_format_fields(&fields, vote_choose_flags(vote, fields.len), context);
     buf_release(&fields);
     return text;
@@ -97,58 +121,17 @@ char *call_vote_format(const struct call_vote *vote, const char *context)
 
 /* Parsing */
 
-/* One allocation holds a parsed vote. */
-struct parsed_vote {
-    struct call_vote vote;
-    struct branch_ref branches[BRANCH_LIMIT];
-    uint8_t bytes[];
-};
-
-static void vote_get_text(struct wire_reader *r, const char *field, char *out, size_t size)
-{
-    const char *text = wire_get_str(r, field, size - 1);
-
-    snprintf(out, size, "%s", text != NULL ? text : "");
-}
-
-static void vote_get_fields(struct wire_reader *r, uint8_t flags, struct parsed_vote *p)
-{
-    struct call_vote *vote = &p->vote;
-
-    *vote = (struct call_vote){.code = wire_get_code(r),
-                               .may_use_version_2 = flags != 0,
-                               .has_lasting_work = (flags & FLAG_LASTING_WORK) != 0,
-                               .needs_abort = (flags & FLAG_NEEDS_ABORT) != 0,
-                               .branches = p->branches};
-    wire_get_branches(r, p->branches, &vote->n_branches);
-    for (size_t i = 0; i < vote->n_branches; i++) {
-        if (!branch_is_joined(p->branches[i].number))
-            wire_reject_field(r, "branch");
-    }
-    if (vote->code == TX_OK)
-        return;
-    if (vote->code != TX_EROLLBACK && vote->code != TX_EDEADLOCK && vote->code != TX_EHEURISTIC &&
-        vote->code != TX_EHAZARD)
-        wire_reject_field(r, "code");
-    vote->text = wire_get_text(r, vote->code);
-    vote_get_text(r, "resource", vote->cause.resource, sizeof vote->cause.resource);
-    vote_get_text(r, "sqlstate", vote->cause.sqlstate, sizeof vote->cause.sqlstate);
-    vote->cause.number = wire_get_u32(r, "number");
-    vote->cause.is_temporary = wire_get_enum(r, "temporary", 0, 1);
-    vote->lacks_nested_vote = wire_get_enum(r, "nested vote", 0, 1);
-}
-
-/* Replaces *p with a larger one that has the uncompressed fields, and makes `r` read those. */
-static int vote_unsqueeze(struct wire_reader *r, struct parsed_vote **p, struct tx_error *e)
+/* Replaces *p with a larger one that has the uncompressed fields, and makes `c` read those. */
+static int vote_unsqueeze(struct codec *c, struct parsed_vote **p, struct tx_error *e)
 {
     struct parsed_vote *larger = malloc(sizeof *larger + CALL_VOTE_LIMIT);
     size_t len;
 
     if (larger == NULL)
         return err_set(e, TX_ENOMEM, "out of memory");
-    if (!unsqueeze(&r->from, larger->bytes, CALL_VOTE_LIMIT, &len))
-        wire_reject_field(r, "compression");
-    cur_init(&r->from, larger->bytes, len);
+    if (!unsqueeze(&c->from, larger->bytes, CALL_VOTE_LIMIT, &len))
+        codec_reject(c, "compression");
+    cur_init(&c->from, larger->bytes, len);
     free(*p);
     *p = larger;
     return TX_OK;
@@ -157,8 +140,8 @@ static int vote_unsqueeze(struct wire_reader *r, struct parsed_vote **p, struct 
 static int vote_decode(const char *base64, size_t len, bool is_version_2, const char *context,
                        struct parsed_vote **p, struct tx_error *e)
 {
-    struct wire_reader r = {.version = WIRE_CALLS_VERSION};
-    uint8_t checksum[CHECKSUM_SIZE], *bytes = (*p)->bytes, flags;
+    struct codec c = {.version = WIRE_CALLS_VERSION};
+    uint8_t checksum[CHECKSUM_SIZE], *bytes = (*p)->bytes, flags = 0;
     size_t n;
 
     if (sodium_base642bin(bytes, len, base64, len, NULL, &n, NULL, BASE64) != 0 || n < CHECKSUM_SIZE)
@@ -168,13 +151,18 @@ static int vote_decode(const char *base64, size_t len, bool is_version_2, const 
         return err_set(e, TX_EPROTO,
                        "its vote answers another call, or is damaged; no proxy may cache the response, or "
                        "change the context or the vote");
-    cur_init(&r.from, bytes + CHECKSUM_SIZE, n - CHECKSUM_SIZE);
-    flags = is_version_2 ? wire_get_enum(&r, "flags", 1, FLAGS_ALL) : 0;
-    if ((flags & FLAG_SQUEEZED) != 0 && vote_unsqueeze(&r, p, e) != TX_OK)
+    cur_init(&c.from, bytes + CHECKSUM_SIZE, n - CHECKSUM_SIZE);
+    if (is_version_2)
+        codec_enum(&c, "flags", &flags, 1, FLAGS_ALL);
+    if ((flags & FLAG_SQUEEZED) != 0 && vote_unsqueeze(&c, p, e) != TX_OK)
         return TX_ENOMEM;
-    vote_get_fields(&r, flags, *p);
-    if (r.field != NULL || !cur_done(&r.from))
-        return err_set(e, TX_EPROTO, "its vote has a malformed %s", r.field != NULL ? r.field : "end");
+    (*p)->vote = (struct call_vote){.may_use_version_2 = flags != 0,
+                                    .has_lasting_work = (flags & FLAG_LASTING_WORK) != 0,
+                                    .needs_abort = (flags & FLAG_NEEDS_ABORT) != 0};
+    c.scratch = *p;
+    code_vote(&c, &(*p)->vote);
+    if (c.bad_field != NULL || !cur_done(&c.from))
+        return err_set(e, TX_EPROTO, "its vote has a malformed %s", c.bad_field != NULL ? c.bad_field : "end");
     return TX_OK;
 }
 

@@ -1,8 +1,7 @@
 /* wire: encodes and decodes whole messages. wire_field.c does so for the individual fields.
  *
- * Each message has an encoder and a decoder, which name the same fields in the same order. wire_table.h assigns
- * them to the message's type. After a malformed field a decoder continues with zeros; wire_decode() checks for
- * errors at the end. */
+ * Each message has one function for both directions, which follows the rules in codec.h. wire_table.h assigns
+ * it to the message's type. */
 #include "libtx/shared/protocol/wire.h"
 
 #include <assert.h>
@@ -17,851 +16,555 @@ enum { HEADER_SIZE = 4 };
 
 /* Messages between application and coordinator */
 
-static void encode_open_session(struct wire_writer *w, const struct wire_message *m)
+static void code_open_session(struct codec *c, struct wire_message *m)
 {
-    buf_put_u64(w->to, m->open_session.nonce);
-    buf_put_u32(w->to, m->open_session.session_timeout_ms);
-    buf_put_u32(w->to, m->open_session.transaction_timeout_ms);
-    wire_put_application(w, m->open_session.name);
-    if (w->version >= 9)
-        buf_put_u64(w->to, m->open_session.group);
+    struct wire_open_session *s = &m->open_session;
+
+    codec_u64(c, "nonce", &s->nonce);
+    codec_u32(c, "session timeout", &s->session_timeout_ms);
+    codec_u32(c, "transaction timeout", &s->transaction_timeout_ms);
+    codec_application(c, &s->name);
+    if (c->version >= WIRE_GROUP_VERSION)
+        codec_u64(c, "group", &s->group);
 }
 
-static void decode_open_session(struct wire_reader *r, struct wire_message *m)
+static void code_detection(struct codec *c, struct wire_detection *d)
 {
-    m->open_session.nonce = wire_get_u64(r, "nonce");
-    m->open_session.session_timeout_ms = wire_get_u32(r, "session timeout");
-    m->open_session.transaction_timeout_ms = wire_get_u32(r, "transaction timeout");
-    m->open_session.name = wire_get_application(r);
-    m->open_session.group = r->version >= 9 ? wire_get_u64(r, "group") : 0;
+    if (c->version >= WIRE_DETECTION_VERSION) {
+        codec_u32(c, "deadlock timeout", &d->timeout_ms);
+        codec_u32(c, "pace", &d->pace_ms);
+        codec_list(c, "victims", &d->victims);
+    }
+    if (c->version >= WIRE_CALLS_VERSION)
+        codec_list(c, "self-blocked victims", &d->self_blocked);
 }
 
-static void encode_session(struct wire_writer *w, const struct wire_message *m)
+static void code_leader(struct codec *c, struct wire_leader *leader)
 {
-    buf_put_u64(w->to, m->session.group);
-    buf_put_u64(w->to, m->session.session);
-    wire_put_nodes(w, &m->session.nodes);
-    wire_put_detection(w, &m->session.detection);
-    wire_put_leader(w, &m->session.leader);
+    if (c->version >= WIRE_CALLS_VERSION) {
+        codec_u64(c, "term", &leader->term);
+        codec_u64(c, "wall clock", &leader->wall_ms);
+    }
 }
 
-static void decode_session(struct wire_reader *r, struct wire_message *m)
+static void code_session(struct codec *c, struct wire_message *m)
 {
-    m->session.group = wire_get_u64(r, "group");
-    m->session.session = wire_get_u64(r, "session");
-    wire_get_nodes(r, &m->session.nodes);
-    wire_get_detection(r, &m->session.detection);
-    m->session.leader = wire_get_leader(r);
+    codec_u64(c, "group", &m->session.group);
+    codec_u64(c, "session", &m->session.session);
+    codec_nodes(c, &m->session.nodes);
+    code_detection(c, &m->session.detection);
+    code_leader(c, &m->session.leader);
 }
 
-static void encode_decide(struct wire_writer *w, const struct wire_message *m)
+static void code_wait(struct codec *c, uint8_t *wait)
 {
-    const struct wire_decide *d = &m->decide;
-
-    for (size_t i = 0; d->verdict != VERDICT_ABORT && w->version < WIRE_CALLS_VERSION && i < d->n_branches; i++)
-        w->too_new |= branch_is_joined(d->branches[i].number);
-    wire_put_txid(w, &d->id);
-    buf_put_u8(w->to, d->verdict);
-    buf_put_u8(w->to, d->wait == WAIT_WRITERS && w->version < 10 ? WAIT_DECIDED : d->wait);
-    buf_put_u8(w->to, d->agents_finish);
-    wire_put_branches(w, d->branches, d->n_branches);
-    wire_put_acks(w, &d->acks);
-    wire_put_label(w, d->label);
+    if (c->version >= WIRE_RANK_VERSION)
+        codec_enum(c, "wait", wait, WAIT_DECIDED, WAIT_WRITERS);
+    else if (!codec_is_decoding(c) && *wait == WAIT_WRITERS)
+        buf_put_u8(c->to, WAIT_DECIDED);
+    else
+        codec_enum(c, "wait", wait, WAIT_DECIDED, WAIT_COMPLETED);
 }
 
-static void decode_decide(struct wire_reader *r, struct wire_message *m)
+static bool commits_joined_branch(const struct wire_decide *d)
+{
+    for (size_t i = 0; d->verdict != VERDICT_ABORT && i < d->n_branches; i++) {
+        if (branch_is_joined(d->branches[i].number))
+            return true;
+    }
+    return false;
+}
+
+static void code_decide(struct codec *c, struct wire_message *m)
 {
     struct wire_decide *d = &m->decide;
 
-    d->id = wire_get_txid(r);
-    d->verdict = wire_get_enum(r, "verdict", VERDICT_COMMIT, VERDICT_STAGED);
-    d->wait = wire_get_enum(r, "wait", WAIT_DECIDED, r->version >= 10 ? WAIT_WRITERS : WAIT_COMPLETED);
-    d->agents_finish = wire_get_enum(r, "agents finish", 0, 1);
-    wire_get_branches(r, r->scratch->branches, &d->n_branches);
-    d->branches = r->scratch->branches;
-    wire_get_acks(r, &d->acks);
-    d->label = wire_get_label(r);
+    codec_txid(c, &d->id);
+    codec_enum(c, "verdict", &d->verdict, VERDICT_COMMIT, VERDICT_STAGED);
+    code_wait(c, &d->wait);
+    codec_flag(c, "agents finish", &d->agents_finish);
+    CODEC_ARRAY(c, "branches", d->branches, d->n_branches, wire_room(c)->branches, codec_branch);
+    if (c->version < WIRE_CALLS_VERSION && commits_joined_branch(d))
+        c->too_new = true;
+    codec_acks(c, &d->acks);
+    codec_label(c, &d->label);
 }
 
 _Static_assert(CALL_LIMIT / 8 == KEY_SIZE, "the joined calls travel like a key");
 
-static void encode_decided(struct wire_writer *w, const struct wire_message *m)
+static void code_decided(struct codec *c, struct wire_message *m)
 {
-    buf_put_u8(w->to, m->decided.verdict);
-    buf_put_u8(w->to, m->decided.completed);
-    buf_put_u8(w->to, m->decided.heuristic);
-    wire_put_text(w, m->decided.reason);
-    if (w->version >= 8)
-        buf_put_u8(w->to, m->decided.report_at_once);
-    if (w->version >= 10 && m->decided.verdict == VERDICT_ABORT) {
-        wire_put_cause(w, &m->decided.cause);
-        wire_put_optional(w, m->decided.resource, NAME_LIMIT);
+    struct wire_decided *d = &m->decided;
+
+    codec_enum(c, "verdict", &d->verdict, VERDICT_COMMIT, VERDICT_STAGED);
+    codec_flag(c, "completed", &d->completed);
+    codec_enum(c, "heuristic", &d->heuristic, HEURISTIC_NONE, HEURISTIC_HAZARD);
+    codec_text(c, "reason", &d->reason);
+    if (c->version >= WIRE_REPORT_AT_ONCE_VERSION)
+        codec_flag(c, "report at once", &d->report_at_once);
+    if (c->version >= WIRE_CAUSE_VERSION && d->verdict == VERDICT_ABORT) {
+        codec_cause(c, &d->cause);
+        codec_optional(c, "resource", &d->resource, NAME_LIMIT);
     }
-    if (w->version >= WIRE_VOTING_VERSION && m->decided.verdict == VERDICT_ABORT)
-        wire_put_key(w, m->decided.joined_calls);
+    if (c->version >= WIRE_VOTING_VERSION && d->verdict == VERDICT_ABORT)
+        codec_optional_key(c, "joined calls", &d->joined_calls);
 }
 
-static void decode_decided(struct wire_reader *r, struct wire_message *m)
+static void code_open_label(struct codec *c, struct wire_label *label)
 {
-    m->decided.verdict = wire_get_enum(r, "verdict", VERDICT_COMMIT, VERDICT_STAGED);
-    m->decided.completed = wire_get_enum(r, "completed", 0, 1);
-    m->decided.heuristic = wire_get_enum(r, "heuristic", HEURISTIC_NONE, HEURISTIC_HAZARD);
-    m->decided.reason = wire_get_optional(r, "reason", TEXT_LIMIT);
-    if (r->version >= 8)
-        m->decided.report_at_once = wire_get_enum(r, "report at once", 0, 1);
-    if (r->version >= 10 && m->decided.verdict == VERDICT_ABORT) {
-        m->decided.cause = wire_get_cause(r);
-        m->decided.resource = wire_get_optional(r, "resource", NAME_LIMIT);
-    }
-    if (r->version >= WIRE_VOTING_VERSION && m->decided.verdict == VERDICT_ABORT)
-        m->decided.joined_calls = wire_get_key(r, "joined calls");
+    const char *text = label->text;
+
+    codec_u64(c, "label's transaction", &label->sequence);
+    codec_label(c, &text);
+    CODEC_CHECK(c, "label", text != NULL);
+    if (codec_is_decoding(c) && text != NULL)
+        memcpy(label->text, text, strlen(text) + 1);
 }
 
-static void encode_heartbeat(struct wire_writer *w, const struct wire_message *m)
+static void code_heartbeat(struct codec *c, struct wire_message *m)
 {
-    buf_put_u64(w->to, m->heartbeat.session);
-    buf_put_u64(w->to, m->heartbeat.nonce);
-    wire_put_acks(w, &m->heartbeat.acks);
-    wire_put_list(w, &m->heartbeat.open);
-    if (w->version >= 9)
-        wire_put_list(w, &m->heartbeat.stamps);
-    wire_put_labels(w, m->heartbeat.labels, m->heartbeat.n_labels);
-    if (w->version >= 9)
-        wire_put_list(w, &m->heartbeat.details);
-    if (w->version >= 10)
-        wire_put_list(w, &m->heartbeat.parts);
+    struct wire_heartbeat *h = &m->heartbeat;
+
+    codec_u64(c, "session", &h->session);
+    codec_u64(c, "nonce", &h->nonce);
+    codec_acks(c, &h->acks);
+    if (c->version >= WIRE_DETECTION_VERSION)
+        codec_list(c, "open transactions", &h->open);
+    if (c->version >= WIRE_DETAILS_VERSION)
+        codec_list(c, "stamps", &h->stamps);
+    if (c->version >= WIRE_LABEL_VERSION)
+        CODEC_ARRAY(c, "labels", h->labels, h->n_labels, wire_room(c)->labels, code_open_label);
+    if (c->version >= WIRE_DETAILS_VERSION)
+        codec_list(c, "details of open transactions", &h->details);
+    if (c->version >= WIRE_CALLS_VERSION)
+        codec_list(c, "parts of transactions", &h->parts);
 }
 
-static void decode_heartbeat(struct wire_reader *r, struct wire_message *m)
+static void code_heartbeat_ok(struct codec *c, struct wire_message *m)
 {
-    m->heartbeat.session = wire_get_u64(r, "session");
-    m->heartbeat.nonce = wire_get_u64(r, "nonce");
-    wire_get_acks(r, &m->heartbeat.acks);
-    wire_get_list(r, "open transactions", &m->heartbeat.open);
-    if (r->version >= 9)
-        wire_get_list(r, "stamps", &m->heartbeat.stamps);
-    m->heartbeat.labels = wire_get_labels(r, &m->heartbeat.n_labels);
-    if (r->version >= 9)
-        wire_get_list(r, "details of open transactions", &m->heartbeat.details);
-    if (r->version >= 10)
-        wire_get_list(r, "parts of transactions", &m->heartbeat.parts);
+    codec_nodes(c, &m->heartbeat_ok.nodes);
+    code_detection(c, &m->heartbeat_ok.detection);
+    code_leader(c, &m->heartbeat_ok.leader);
 }
 
-static void encode_heartbeat_ok(struct wire_writer *w, const struct wire_message *m)
+static void code_outcome(struct codec *c, struct wire_message *m)
 {
-    wire_put_nodes(w, &m->heartbeat_ok.nodes);
-    wire_put_detection(w, &m->heartbeat_ok.detection);
-    wire_put_leader(w, &m->heartbeat_ok.leader);
+    codec_txid(c, &m->outcome.id);
 }
 
-static void decode_heartbeat_ok(struct wire_reader *r, struct wire_message *m)
+static void code_outcome_is(struct codec *c, struct wire_message *m)
 {
-    wire_get_nodes(r, &m->heartbeat_ok.nodes);
-    wire_get_detection(r, &m->heartbeat_ok.detection);
-    m->heartbeat_ok.leader = wire_get_leader(r);
+    codec_enum(c, "outcome", &m->outcome_is.outcome, TX_OUTCOME_COMMITTED, TX_OUTCOME_FORGOTTEN);
 }
 
-static void encode_outcome(struct wire_writer *w, const struct wire_message *m)
+static void code_locate(struct codec *c, struct wire_message *m)
 {
-    wire_put_txid(w, &m->outcome.id);
+    codec_name(c, "resource", &m->locate.resource);
+    if (c->version >= WIRE_GROUP_VERSION)
+        codec_u64(c, "group", &m->locate.group);
 }
 
-static void decode_outcome(struct wire_reader *r, struct wire_message *m)
+static void code_located_agent(struct codec *c, struct wire_located_agent *a)
 {
-    m->outcome.id = wire_get_txid(r);
+    codec_str(c, "agent's address", &a->address, ADDRESS_LIMIT);
+    codec_optional_key(c, "agent's key", &a->key);
+    codec_u16(c, "weight", &a->weight);
 }
 
-static void encode_outcome_is(struct wire_writer *w, const struct wire_message *m)
-{
-    buf_put_u8(w->to, m->outcome_is.outcome);
-}
-
-static void decode_outcome_is(struct wire_reader *r, struct wire_message *m)
-{
-    m->outcome_is.outcome = wire_get_enum(r, "outcome", TX_OUTCOME_COMMITTED, TX_OUTCOME_FORGOTTEN);
-}
-
-static void encode_locate(struct wire_writer *w, const struct wire_message *m)
-{
-    wire_put_str(w, m->locate.resource, NAME_LIMIT);
-    if (w->version >= 9)
-        buf_put_u64(w->to, m->locate.group);
-}
-
-static void decode_locate(struct wire_reader *r, struct wire_message *m)
-{
-    m->locate.resource = wire_get_name(r, "resource");
-    m->locate.group = r->version >= 9 ? wire_get_u64(r, "group") : 0;
-}
-
-static void encode_located(struct wire_writer *w, const struct wire_message *m)
-{
-    const struct wire_located *l = &m->located;
-    size_t n;
-
-    wire_put_str(w, l->address, ADDRESS_LIMIT);
-    wire_put_key(w, l->key);
-    if (w->version < 9)
-        return;
-    wire_put_optional(w, l->kind, NAME_LIMIT);
-    n = wire_put_count(w, l->n_agents, LOCATED_LIMIT);
-    for (size_t i = 0; i < n; i++) {
-        wire_put_str(w, l->agents[i].address, ADDRESS_LIMIT);
-        wire_put_key(w, l->agents[i].key);
-        buf_put_u16(w->to, l->agents[i].weight);
-    }
-}
-
-static void decode_located(struct wire_reader *r, struct wire_message *m)
+static void code_located(struct codec *c, struct wire_message *m)
 {
     struct wire_located *l = &m->located;
 
-    l->address = wire_get_str(r, "address", ADDRESS_LIMIT);
-    l->key = wire_get_key(r, "key");
-    if (r->version < 9)
-        return;
-    l->kind = wire_get_optional(r, "kind", NAME_LIMIT);
-    l->agents = r->scratch->agents;
-    l->n_agents = wire_get_count(r, "agents", LOCATED_LIMIT);
-    for (size_t i = 0; i < l->n_agents; i++) {
-        struct wire_located_agent *a = &r->scratch->agents[i];
-
-        a->address = wire_get_str(r, "agent's address", ADDRESS_LIMIT);
-        a->key = wire_get_key(r, "agent's key");
-        a->weight = wire_get_u16(r, "weight");
+    codec_str(c, "address", &l->address, ADDRESS_LIMIT);
+    codec_optional_key(c, "key", &l->key);
+    if (c->version >= WIRE_AVAILABILITY_VERSION) {
+        codec_optional(c, "kind", &l->kind, NAME_LIMIT);
+        CODEC_ARRAY(c, "agents", l->agents, l->n_agents, wire_room(c)->agents, code_located_agent);
     }
 }
 
-static void encode_identity(struct wire_writer *w, const struct wire_message *m)
+static void code_identity(struct codec *c, struct wire_message *m)
 {
-    wire_put_optional(w, m->identity.identity, IDENTITY_LIMIT);
+    codec_optional(c, "identity", &m->identity.identity, IDENTITY_LIMIT);
 }
 
-static void decode_identity(struct wire_reader *r, struct wire_message *m)
+static void code_paused_resource(struct codec *c, const char **name)
 {
-    m->identity.identity = wire_get_optional(r, "identity", IDENTITY_LIMIT);
+    codec_name(c, "resource", name);
 }
 
-static void encode_pause(struct wire_writer *w, const struct wire_message *m)
+static void code_pause(struct codec *c, struct wire_message *m)
 {
-    size_t n;
+    struct wire_pause *p = &m->pause;
 
-    buf_put_u64(w->to, m->pause.token);
-    buf_put_u64(w->to, m->pause.index);
-    n = wire_put_count(w, m->pause.n_resources, BRANCH_LIMIT);
-    for (size_t i = 0; i < n; i++)
-        wire_put_str(w, m->pause.resources[i], NAME_LIMIT);
+    codec_u64(c, "token", &p->token);
+    codec_u64(c, "index", &p->index);
+    CODEC_ARRAY(c, "resources", p->resources, p->n_resources, wire_room(c)->paused, code_paused_resource);
 }
 
-static void decode_pause(struct wire_reader *r, struct wire_message *m)
+static void code_paused(struct codec *c, struct wire_message *m)
 {
-    m->pause.token = wire_get_u64(r, "token");
-    m->pause.index = wire_get_u64(r, "index");
-    m->pause.resources = r->scratch->paused;
-    m->pause.n_resources = wire_get_count(r, "resources", BRANCH_LIMIT);
-    for (size_t i = 0; i < m->pause.n_resources; i++)
-        r->scratch->paused[i] = wire_get_name(r, "resource");
+    codec_result(c, &m->paused.code);
+    codec_result_text(c, &m->paused.text, m->paused.code);
+    codec_u64(c, "index", &m->paused.index);
 }
 
-static void encode_paused(struct wire_writer *w, const struct wire_message *m)
+static void code_lock(struct codec *c, struct wire_message *m)
 {
-    buf_put_u32(w->to, (uint32_t)m->paused.code);
-    wire_put_text(w, m->paused.text);
-    buf_put_u64(w->to, m->paused.index);
+    codec_txid(c, &m->lock.id);
+    codec_lock_request(c, &m->lock.request);
 }
 
-static void decode_paused(struct wire_reader *r, struct wire_message *m)
+static void code_locked(struct codec *c, struct wire_message *m)
 {
-    m->paused.code = wire_get_code(r);
-    m->paused.text = wire_get_text(r, m->paused.code);
-    m->paused.index = wire_get_u64(r, "index");
+    codec_enum(c, "state", &m->locked.state, LOCK_GONE, LOCK_FULL);
+    codec_u64(c, "token", &m->locked.token);
+    codec_text(c, "text", &m->locked.text);
 }
 
-static void encode_lock(struct wire_writer *w, const struct wire_message *m)
+static void code_delegation(struct codec *c, struct wire_message *m)
 {
-    wire_put_txid(w, &m->lock.id);
-    lock_request_put(w->to, &m->lock.request);
+    struct wire_delegation *d = &m->delegation;
+
+    codec_require_version(c, WIRE_DELEGATION_VERSION);
+    codec_enum(c, "job", &d->op, DELEGATION_OP_LOOK_UP, DELEGATION_OP_CANCEL);
+    codec_txid(c, &d->id);
+    codec_branch_number(c, &d->branch);
+    codec_name(c, "resource", &d->resource);
+    codec_str(c, "identity", &d->identity, IDENTITY_LIMIT);
+    codec_u64(c, "backend", &d->backend);
+    codec_u64(c, "stamp", &d->stamp);
+    codec_u64(c, "statement", &d->statement);
+    codec_u64(c, "age", &d->age_ms);
+    codec_str(c, "xid", &d->xid, EVIDENCE_LIMIT);
+    codec_str(c, "incarnation", &d->incarnation, EVIDENCE_LIMIT);
+    codec_enum(c, "level", &d->level, 0, DELEGATION_LEVEL_LIMIT);
 }
 
-static void decode_lock(struct wire_reader *r, struct wire_message *m)
-{
-    struct cur rest;
+/* Messages between service and coordinator */
 
-    m->lock.id = wire_get_txid(r);
-    rest = r->from;
-    lock_request_get(&rest, &m->lock.request);
-    if (rest.bad || !lock_request_valid(&m->lock.request))
-        wire_reject_field(r, "request");
-    else
-        r->from = rest;
+static void code_join(struct codec *c, struct wire_message *m)
+{
+    codec_require_version(c, WIRE_CALLS_VERSION);
+    codec_txid(c, &m->join.id);
+    codec_str(c, "context", &m->join.context, CALL_CONTEXT_SIZE - 1);
+    codec_optional(c, "callers", &m->join.callers, KEY_GRANT_LIMIT);
 }
 
-static void encode_locked(struct wire_writer *w, const struct wire_message *m)
+static void code_joined(struct codec *c, struct wire_message *m)
 {
-    buf_put_u8(w->to, m->locked.state);
-    buf_put_u64(w->to, m->locked.token);
-    wire_put_text(w, m->locked.text);
+    struct wire_joined *j = &m->joined;
+
+    codec_result(c, &j->code);
+    if (j->code != TX_OK) {
+        codec_result_text(c, &j->text, j->code);
+        codec_cause(c, &j->cause);
+        return;
+    }
+    codec_u16(c, "first branch", &j->first_branch);
+    CODEC_CHECK(c, "first branch",
+                branch_is_joined(j->first_branch) && j->first_branch % JOIN_BRANCH_LIMIT == 0);
+    codec_u32(c, "time left", &j->left_ms);
+    codec_optional_name(c, "owner", &j->owner);
 }
 
-static void decode_locked(struct wire_reader *r, struct wire_message *m)
+static void code_voting(struct codec *c, struct wire_message *m)
 {
-    m->locked.state = wire_get_enum(r, "state", LOCK_GONE, LOCK_FULL);
-    m->locked.token = wire_get_u64(r, "token");
-    m->locked.text = wire_get_optional(r, "text", TEXT_LIMIT);
+    struct wire_voting *v = &m->voting;
+
+    codec_require_version(c, WIRE_VOTING_VERSION);
+    codec_txid(c, &v->id);
+    codec_txid(c, &v->root);
+    CODEC_ARRAY(c, "branches", v->branches, v->n_branches, wire_room(c)->branches, codec_branch);
+    codec_u16(c, "kept", &v->kept);
+    codec_bool(c, "has let go", &v->has_let_go);
 }
 
 /* Messages between agent and coordinator */
 
-static void encode_resource(struct wire_writer *w, const struct wire_resource *p)
+static void code_resource(struct codec *c, struct wire_resource *r)
 {
-    wire_put_str(w, p->name, NAME_LIMIT);
-    wire_put_optional(w, p->kind, NAME_LIMIT);
-    buf_put_u8(w->to, p->by_registry);
-    buf_put_u64(w->to, p->definition);
-    buf_put_u8(w->to, p->up);
-    buf_put_u32(w->to, p->in_doubt);
-    buf_put_u64(w->to, p->oldest_ms);
-    buf_put_u32(w->to, p->found);
-    buf_put_u32(w->to, p->resolved);
-    buf_put_u32(w->to, p->rate);
-    wire_put_text(w, p->error);
-    if (w->version >= 9)
-        buf_put_u8(w->to, p->checks_lineage);
-    if (w->version < WIRE_STANDING_VERSION)
-        return;
-    buf_put_u64(w->to, p->server.run);
-    buf_put_u64(w->to, p->server.database);
-    buf_put_u64(w->to, p->generation);
-    buf_put_u8(w->to, p->standing);
-}
-
-static void decode_resource(struct wire_reader *r, struct wire_resource *p)
-{
-    *p = (struct wire_resource){.name = wire_get_name(r, "resource")};
-    p->kind = wire_get_optional(r, "resource kind", NAME_LIMIT);
-    p->by_registry = wire_get_enum(r, "by registry", 0, 1);
-    p->definition = wire_get_u64(r, "definition");
-    if (p->kind == NULL ? p->by_registry == 0 : !wire_name_valid(p->kind))
-        wire_reject_field(r, "resource kind");
-    p->up = wire_get_enum(r, "up", 0, 1);
-    p->in_doubt = wire_get_u32(r, "in doubt");
-    p->oldest_ms = wire_get_u64(r, "oldest");
-    p->found = wire_get_u32(r, "found");
-    p->resolved = wire_get_u32(r, "resolved");
-    p->rate = wire_get_u32(r, "rate");
-    p->error = wire_get_optional(r, "error", TEXT_LIMIT);
-    p->checks_lineage = r->version >= 9 ? wire_get_enum(r, "checks lineage", 0, 1) : 0;
-    if (r->version < WIRE_STANDING_VERSION)
-        return;
-    p->server.run = wire_get_u64(r, "server");
-    p->server.database = wire_get_u64(r, "database");
-    p->generation = wire_get_u64(r, "generation");
-    p->standing = wire_get_enum(r, "standing", STANDING_UNCHECKED, STANDING_OTHER);
-}
-
-static void encode_report(struct wire_writer *w, const struct wire_report *p)
-{
-    buf_put_u8(w->to, p->kind);
-    wire_put_txid(w, &p->id);
-    buf_put_u16(w->to, p->branch);
-    wire_put_str(w, p->resource, NAME_LIMIT);
-    buf_put_u64(w->to, p->age_ms);
-    wire_put_optional(w, p->evidence, EVIDENCE_LIMIT);
-    if (p->kind == REPORT_ANSWER)
-        wire_put_json(w, p->text);
-    else
-        wire_put_text(w, p->text);
-    if (p->kind == REPORT_REFUSED)
-        wire_put_cause(w, &p->cause);
-}
-
-static void decode_report(struct wire_reader *r, struct wire_report *p)
-{
-    p->kind = wire_get_enum(r, "report", REPORT_PREPARED, REPORT_ANSWER);
-    p->id = wire_get_txid(r);
-    p->branch = wire_get_u16(r, "branch");
-    if (p->branch == 0 && p->kind != REPORT_ANSWER)
-        wire_reject_field(r, "branch");
-    p->resource = wire_get_name(r, "resource");
-    p->age_ms = wire_get_u64(r, "age");
-    p->evidence = wire_get_optional(r, "proof", EVIDENCE_LIMIT);
-    p->text = wire_get_optional(r, "text", p->kind == REPORT_ANSWER ? JSON_LIMIT : TEXT_LIMIT);
-    p->cause = p->kind == REPORT_REFUSED ? wire_get_cause(r) : (struct wire_cause){0};
-}
-
-static void encode_pull(struct wire_writer *w, const struct wire_message *m)
-{
-    const struct wire_pull *p = &m->pull;
-    size_t n;
-
-    buf_put_u64(w->to, p->instance);
-    buf_put_u64(w->to, p->number);
-    wire_put_str(w, p->name, NAME_LIMIT);
-    wire_put_optional(w, p->address, ADDRESS_LIMIT);
-    n = wire_put_count(w, p->n_resources, RESOURCE_LIMIT);
-    for (size_t i = 0; i < n; i++)
-        encode_resource(w, &p->resources[i]);
-    n = wire_put_count(w, p->n_reports, REPORT_LIMIT);
-    for (size_t i = 0; i < n; i++)
-        encode_report(w, &p->reports[i]);
-    buf_put_u64(w->to, p->keys_version);
-    if (w->version >= 9) {
-        buf_put_u8(w->to, p->listing);
-        wire_put_list(w, &p->unprepared);
-        buf_put_u16(w->to, p->availability.renew_ms);
-        buf_put_u16(w->to, p->availability.weight);
-        buf_put_u8(w->to, p->availability.stopping);
+    codec_name(c, "resource", &r->name);
+    codec_optional(c, "resource kind", &r->kind, NAME_LIMIT);
+    codec_flag(c, "by registry", &r->by_registry);
+    codec_u64(c, "definition", &r->definition);
+    CODEC_CHECK(c, "resource kind", r->kind != NULL ? wire_name_valid(r->kind) : r->by_registry != 0);
+    codec_flag(c, "up", &r->up);
+    codec_u32(c, "in doubt", &r->in_doubt);
+    codec_u64(c, "oldest", &r->oldest_ms);
+    codec_u32(c, "found", &r->found);
+    codec_u32(c, "resolved", &r->resolved);
+    codec_u32(c, "rate", &r->rate);
+    codec_text(c, "error", &r->error);
+    if (c->version >= WIRE_LINEAGE_VERSION)
+        codec_flag(c, "checks lineage", &r->checks_lineage);
+    if (c->version >= WIRE_STANDING_VERSION) {
+        codec_u64(c, "server", &r->server.run);
+        codec_u64(c, "database", &r->server.database);
+        codec_u64(c, "generation", &r->generation);
+        codec_enum(c, "standing", &r->standing, STANDING_UNCHECKED, STANDING_OTHER);
     }
 }
 
-static void decode_pull(struct wire_reader *r, struct wire_message *m)
+static void code_report(struct codec *c, struct wire_report *r)
+{
+    codec_enum(c, "report", &r->kind, REPORT_PREPARED, REPORT_ANSWER);
+    codec_txid(c, &r->id);
+    codec_u16(c, "branch", &r->branch);
+    CODEC_CHECK(c, "branch", r->branch != 0 || r->kind == REPORT_ANSWER);
+    codec_name(c, "resource", &r->resource);
+    codec_u64(c, "age", &r->age_ms);
+    codec_optional(c, "proof", &r->evidence, EVIDENCE_LIMIT);
+    if (r->kind == REPORT_ANSWER)
+        codec_json(c, "text", &r->text);
+    else
+        codec_text(c, "text", &r->text);
+    if (r->kind == REPORT_REFUSED)
+        codec_cause(c, &r->cause);
+}
+
+static void code_pull(struct codec *c, struct wire_message *m)
 {
     struct wire_pull *p = &m->pull;
 
-    p->instance = wire_get_u64(r, "instance");
-    p->number = wire_get_u64(r, "number");
-    p->name = wire_get_name(r, "name");
-    p->address = wire_get_optional(r, "address", ADDRESS_LIMIT);
-    p->resources = r->scratch->resources;
-    p->n_resources = wire_get_count(r, "resources", RESOURCE_LIMIT);
-    for (size_t i = 0; i < p->n_resources; i++)
-        decode_resource(r, &r->scratch->resources[i]);
-    p->reports = r->scratch->reports;
-    p->n_reports = wire_get_count(r, "reports", REPORT_LIMIT);
-    for (size_t i = 0; i < p->n_reports; i++)
-        decode_report(r, &r->scratch->reports[i]);
-    p->keys_version = wire_get_u64(r, "keys' version");
-    if (r->version >= 9) {
-        p->listing = wire_get_enum(r, "listing", LISTING_NONE, LISTING_CUT);
-        wire_get_list(r, "open branches", &p->unprepared);
-        p->availability.renew_ms = wire_get_u16(r, "renewal");
-        p->availability.weight = wire_get_u16(r, "weight");
-        p->availability.stopping = wire_get_enum(r, "stopping", 0, 1);
+    codec_u64(c, "instance", &p->instance);
+    codec_u64(c, "number", &p->number);
+    codec_name(c, "name", &p->name);
+    codec_optional(c, "address", &p->address, ADDRESS_LIMIT);
+    CODEC_ARRAY(c, "resources", p->resources, p->n_resources, wire_room(c)->resources, code_resource);
+    CODEC_ARRAY(c, "reports", p->reports, p->n_reports, wire_room(c)->reports, code_report);
+    codec_u64(c, "keys' version", &p->keys_version);
+    if (c->version >= WIRE_UNPREPARED_VERSION) {
+        codec_enum(c, "listing", &p->listing, LISTING_NONE, LISTING_CUT);
+        codec_list(c, "open branches", &p->unprepared);
+    }
+    if (c->version >= WIRE_AVAILABILITY_VERSION) {
+        codec_u16(c, "renewal", &p->availability.renew_ms);
+        codec_u16(c, "weight", &p->availability.weight);
+        codec_flag(c, "stopping", &p->availability.stopping);
     }
 }
 
-static void encode_item(struct wire_writer *w, const struct wire_task *p)
+/* Every task has one string here, whose meaning depends on the task's kind. */
+static void code_task_argument(struct codec *c, struct wire_task *t)
 {
-    buf_put_u8(w->to, p->kind);
-    wire_put_txid(w, &p->id);
-    buf_put_u16(w->to, p->branch);
-    buf_put_u8(w->to, p->branch_kind);
-    wire_put_str(w, p->resource, NAME_LIMIT);
-    wire_put_optional(w, p->evidence, EVIDENCE_LIMIT);
-    if (p->kind == TASK_INSPECT)
-        wire_put_json(w, p->text);
-    else
-        wire_put_optional(w, p->kind == TASK_PREPARE ? p->owner : NULL, NAME_LIMIT);
-    wire_put_label(w, p->label);
-    if (w->version >= WIRE_STANDING_VERSION)
-        buf_put_u64(w->to, p->generation);
-}
+    const char *unused = NULL;
 
-static void decode_item(struct wire_reader *r, struct wire_task *p)
-{
-    p->kind = wire_get_enum(r, "work", TASK_PREPARE, TASK_INSPECT);
-    p->id = wire_get_txid(r);
-    p->branch = wire_get_u16(r, "branch");
-    if (p->branch == 0 && p->kind != TASK_INSPECT)
-        wire_reject_field(r, "branch");
-    p->branch_kind = wire_get_enum(r, "branch kind", BRANCH_DIRECT, BRANCH_REMOTE);
-    p->resource = wire_get_name(r, "resource");
-    p->evidence = wire_get_optional(r, "proof", EVIDENCE_LIMIT);
-    p->text = p->owner = NULL;
-    if (p->kind == TASK_PREPARE)
-        p->owner = wire_get_optional(r, "owner", NAME_LIMIT);
-    else
-        p->text = wire_get_optional(r, "text", JSON_LIMIT);
-    if ((p->text != NULL) != (p->kind == TASK_INSPECT) || (p->owner != NULL && !wire_name_valid(p->owner)))
-        wire_reject_field(r, "text");
-    p->label = wire_get_label(r);
-    p->generation = r->version >= WIRE_STANDING_VERSION ? wire_get_u64(r, "generation") : 0;
-}
-
-static void encode_definition(struct wire_writer *w, const struct wire_definition *p)
-{
-    wire_put_str(w, p->name, NAME_LIMIT);
-    buf_put_u64(w->to, p->hash);
-    wire_put_optional(w, p->kind, NAME_LIMIT);
-    wire_put_optional(w, p->settings, SETTINGS_LIMIT);
-}
-
-static void decode_definition(struct wire_reader *r, struct wire_definition *p)
-{
-    p->name = wire_get_name(r, "definition");
-    p->hash = wire_get_u64(r, "mark");
-    if (p->hash == 0)
-        wire_reject_field(r, "mark");
-    p->kind = wire_get_optional(r, "definition's kind", NAME_LIMIT);
-    p->settings = wire_get_optional(r, "settings", SETTINGS_LIMIT);
-    if ((p->kind == NULL) != (p->settings == NULL) || (p->kind != NULL && !wire_name_valid(p->kind)))
-        wire_reject_field(r, "definition's kind");
-}
-
-static void encode_work(struct wire_writer *w, const struct wire_message *m)
-{
-    size_t n;
-
-    buf_put_u64(w->to, m->work.group);
-    buf_put_u64(w->to, m->work.received);
-    buf_put_u8(w->to, m->work.introduce);
-    n = wire_put_count(w, m->work.n_items, REPORT_LIMIT);
-    for (size_t i = 0; i < n; i++)
-        encode_item(w, &m->work.items[i]);
-    n = wire_put_count(w, m->work.n_definitions, RESOURCE_LIMIT);
-    for (size_t i = 0; i < n; i++)
-        encode_definition(w, &m->work.definitions[i]);
-    wire_put_nodes(w, &m->work.nodes);
-    buf_put_u64(w->to, m->work.keys_version);
-    wire_put_clients(w, m->work.clients, m->work.n_clients);
-    if (w->version >= 9)
-        wire_put_list(w, &m->work.abandoned);
-    n = w->version >= WIRE_STANDING_VERSION ? wire_put_count(w, m->work.n_standings, RESOURCE_LIMIT) : 0;
-    for (size_t i = 0; i < n; i++) {
-        buf_put_u64(w->to, m->work.standings[i].generation);
-        buf_put_u8(w->to, m->work.standings[i].standing);
+    if (t->kind == TASK_PREPARE) {
+        codec_optional(c, "owner", &t->owner, NAME_LIMIT);
+        CODEC_CHECK(c, "text", t->owner == NULL || wire_name_valid(t->owner));
+    } else if (t->kind == TASK_INSPECT) {
+        codec_json(c, "text", &t->text);
+        CODEC_CHECK(c, "text", t->text != NULL);
+    } else {
+        codec_optional(c, "text", &unused, 0);
+        CODEC_CHECK(c, "text", unused == NULL);
     }
 }
 
-static void decode_work(struct wire_reader *r, struct wire_message *m)
+static void code_task(struct codec *c, struct wire_task *t)
 {
-    m->work.group = wire_get_u64(r, "group");
-    m->work.received = wire_get_u64(r, "received");
-    m->work.introduce = wire_get_enum(r, "introduce", 0, 1);
-    m->work.items = r->scratch->items;
-    m->work.n_items = wire_get_count(r, "items", REPORT_LIMIT);
-    for (size_t i = 0; i < m->work.n_items; i++)
-        decode_item(r, &r->scratch->items[i]);
-    m->work.definitions = r->scratch->definitions;
-    m->work.n_definitions = wire_get_count(r, "definitions", RESOURCE_LIMIT);
-    for (size_t i = 0; i < m->work.n_definitions; i++)
-        decode_definition(r, &r->scratch->definitions[i]);
-    wire_get_nodes(r, &m->work.nodes);
-    m->work.keys_version = wire_get_u64(r, "keys' version");
-    m->work.clients = wire_get_clients(r, &m->work.n_clients);
-    if (m->work.keys_version == 0 && m->work.n_clients > 0)
-        wire_reject_field(r, "keys' version");
-    if (r->version >= 9)
-        wire_get_list(r, "abandoned branches", &m->work.abandoned);
-    m->work.standings = r->scratch->standings;
-    if (r->version >= WIRE_STANDING_VERSION)
-        m->work.n_standings = wire_get_count(r, "standings", RESOURCE_LIMIT);
-    for (size_t i = 0; i < m->work.n_standings; i++) {
-        r->scratch->standings[i].generation = wire_get_u64(r, "generation");
-        r->scratch->standings[i].standing = wire_get_enum(r, "standing", STANDING_UNCHECKED, STANDING_OTHER);
-    }
+    codec_enum(c, "work", &t->kind, TASK_PREPARE, TASK_INSPECT);
+    codec_txid(c, &t->id);
+    codec_u16(c, "branch", &t->branch);
+    CODEC_CHECK(c, "branch", t->branch != 0 || t->kind == TASK_INSPECT);
+    codec_enum(c, "branch kind", &t->branch_kind, BRANCH_DIRECT, BRANCH_REMOTE);
+    codec_name(c, "resource", &t->resource);
+    codec_optional(c, "proof", &t->evidence, EVIDENCE_LIMIT);
+    code_task_argument(c, t);
+    codec_label(c, &t->label);
+    if (c->version >= WIRE_STANDING_VERSION)
+        codec_u64(c, "generation", &t->generation);
+}
+
+static void code_definition(struct codec *c, struct wire_definition *d)
+{
+    codec_name(c, "definition", &d->name);
+    codec_u64(c, "mark", &d->hash);
+    CODEC_CHECK(c, "mark", d->hash != 0);
+    codec_optional(c, "definition's kind", &d->kind, NAME_LIMIT);
+    codec_optional(c, "settings", &d->settings, SETTINGS_LIMIT);
+    CODEC_CHECK(c, "definition's kind", (d->kind == NULL) == (d->settings == NULL));
+    CODEC_CHECK(c, "definition's kind", d->kind == NULL || wire_name_valid(d->kind));
+}
+
+static void code_client_key(struct codec *c, struct wire_client_key *client)
+{
+    codec_keys(c, "client's key", &client->key, 1);
+    codec_name(c, "client", &client->name);
+}
+
+static void code_standing(struct codec *c, struct wire_standing *s)
+{
+    codec_u64(c, "generation", &s->generation);
+    codec_enum(c, "standing", &s->standing, STANDING_UNCHECKED, STANDING_OTHER);
+}
+
+static void code_work(struct codec *c, struct wire_message *m)
+{
+    struct wire_work *w = &m->work;
+
+    codec_u64(c, "group", &w->group);
+    codec_u64(c, "received", &w->received);
+    codec_flag(c, "introduce", &w->introduce);
+    CODEC_ARRAY(c, "items", w->items, w->n_items, wire_room(c)->items, code_task);
+    CODEC_ARRAY(c, "definitions", w->definitions, w->n_definitions, wire_room(c)->definitions, code_definition);
+    codec_nodes(c, &w->nodes);
+    codec_u64(c, "keys' version", &w->keys_version);
+    CODEC_ARRAY(c, "clients", w->clients, w->n_clients, wire_room(c)->clients, code_client_key);
+    CODEC_CHECK(c, "keys' version", w->keys_version != 0 || w->n_clients == 0);
+    if (c->version >= WIRE_UNPREPARED_VERSION)
+        codec_list(c, "abandoned branches", &w->abandoned);
+    if (c->version >= WIRE_STANDING_VERSION)
+        CODEC_ARRAY(c, "standings", w->standings, w->n_standings, wire_room(c)->standings, code_standing);
 }
 
 /* Messages between txadmin and coordinator */
 
-static void encode_admin(struct wire_writer *w, const struct wire_message *m)
+static void code_admin(struct codec *c, struct wire_message *m)
 {
-    wire_put_json(w, m->admin.json);
-}
-
-static void decode_admin(struct wire_reader *r, struct wire_message *m)
-{
-    m->admin.json = wire_get_str(r, "json", JSON_LIMIT);
+    codec_json(c, "json", &m->admin.json);
+    CODEC_CHECK(c, "json", m->admin.json != NULL);
 }
 
 /* Messages between application and agent */
 
 /* These share a byte, because a statement travels in chunks only if it keeps its size in an older version. */
 enum { EXEC_INSISTS = 1, EXEC_WATCHES = 2, EXEC_AWAITS_VOTE = 4 };
-enum { ROWS_WROTE_SHIFT = 1 /* wire_rows.wrote shares the byte of `is_declined` */ };
 
-static void encode_exec(struct wire_writer *w, const struct wire_message *m)
+static void code_exec_flags(struct codec *c, struct wire_exec *x)
 {
-    const struct wire_exec *x = &m->exec;
-    unsigned newer = (x->watches ? EXEC_WATCHES : 0) | (x->awaits_vote ? EXEC_AWAITS_VOTE : 0);
+    uint8_t known = EXEC_INSISTS | (c->version >= WIRE_WATCH_VERSION ? EXEC_WATCHES | EXEC_AWAITS_VOTE : 0);
+    uint8_t flags =
+        (uint8_t)(x->insists * EXEC_INSISTS | x->watches * EXEC_WATCHES | x->awaits_vote * EXEC_AWAITS_VOTE);
 
-    wire_put_txid(w, &x->id);
-    buf_put_u16(w->to, x->branch);
-    buf_put_u32(w->to, x->number);
-    buf_put_u32(w->to, x->timeout_ms);
-    buf_put_u64(w->to, x->epoch);
-    wire_put_str(w, x->resource, NAME_LIMIT);
-    wire_put_str(w, x->statement, ROWS_LIMIT);
-    buf_put_u16(w->to, x->n_values);
-    wire_put_block(w, x->values, x->values_len);
-    wire_put_label(w, x->label);
-    if (w->version >= 9)
-        buf_put_u8(w->to,
-                   (uint8_t)((x->insists ? EXEC_INSISTS : 0) | (w->version >= WIRE_WATCH_VERSION ? newer : 0)));
-    wire_put_types(w, x->types, x->n_values); /* must be last, because only the length shows them */
+    flags &= known;
+    codec_enum(c, "flags", &flags, 0, known);
+    if (codec_is_decoding(c)) {
+        x->insists = (flags & EXEC_INSISTS) != 0;
+        x->watches = (flags & EXEC_WATCHES) != 0;
+        x->awaits_vote = (flags & EXEC_AWAITS_VOTE) != 0;
+    }
 }
 
-static void decode_exec(struct wire_reader *r, struct wire_message *m)
+static void code_exec(struct codec *c, struct wire_message *m)
 {
     struct wire_exec *x = &m->exec;
-    uint8_t known = EXEC_INSISTS | (r->version >= WIRE_WATCH_VERSION ? EXEC_WATCHES | EXEC_AWAITS_VOTE : 0),
-            flags = 0;
 
-    x->id = wire_get_txid(r);
-    x->branch = wire_get_u16(r, "branch");
-    if (x->branch == 0)
-        wire_reject_field(r, "branch");
-    x->number = wire_get_u32(r, "number");
-    if (x->number == 0)
-        wire_reject_field(r, "number");
-    x->timeout_ms = wire_get_u32(r, "timeout");
-    x->epoch = wire_get_u64(r, "mark");
-    x->resource = wire_get_name(r, "resource");
-    x->statement = wire_get_str(r, "statement", ROWS_LIMIT);
-    x->n_values = wire_get_u16(r, "values");
-    x->values = wire_get_block(r, "values", x->n_values, &x->values_len);
-    x->label = wire_get_label(r);
-    if (r->version >= 9)
-        flags = wire_get_enum(r, "flags", 0, known);
-    x->insists = (flags & EXEC_INSISTS) != 0;
-    x->watches = (flags & EXEC_WATCHES) != 0;
-    x->awaits_vote = (flags & EXEC_AWAITS_VOTE) != 0;
-    x->types = wire_get_types(r, x->n_values);
+    codec_txid(c, &x->id);
+    codec_branch_number(c, &x->branch);
+    codec_u32(c, "number", &x->number);
+    CODEC_CHECK(c, "number", x->number != 0);
+    codec_u32(c, "timeout", &x->timeout_ms);
+    codec_u64(c, "mark", &x->epoch);
+    codec_name(c, "resource", &x->resource);
+    codec_str(c, "statement", &x->statement, ROWS_LIMIT);
+    codec_values(c, x);
+    codec_label(c, &x->label);
+    if (c->version >= WIRE_AVAILABILITY_VERSION)
+        code_exec_flags(c, x);
+    codec_types(c, &x->types, x->n_values); /* must be last, because only the length shows them */
 }
 
-static void encode_rows(struct wire_writer *w, const struct wire_message *m)
+enum { ROWS_DECLINED = 1, ROWS_WROTE_SHIFT = 1 /* wire_rows.wrote shares the byte of `is_declined` */ };
+
+static void code_rows_flags(struct codec *c, struct wire_rows *x)
 {
-    const struct wire_rows *x = &m->rows;
-    unsigned wrote = w->version >= WIRE_WATCH_VERSION ? x->wrote : TXN_WROTE_UNKNOWN;
+    uint8_t flags = x->is_declined ? ROWS_DECLINED : 0, max = ROWS_DECLINED;
 
-    buf_put_u32(w->to, (uint32_t)x->code);
-    wire_put_text(w, x->text);
-    buf_put_u64(w->to, x->affected);
-    buf_put_u32(w->to, x->n_rows);
-    buf_put_u16(w->to, x->n_columns);
-    wire_put_block(w, x->cells, x->cells_len);
-    buf_put_u64(w->to, x->epoch);
-    wire_put_early_vote(w, x->early_vote);
-    if (w->version >= 9)
-        buf_put_u8(w->to, (uint8_t)(x->is_declined | wrote << ROWS_WROTE_SHIFT));
-    if (x->code != TX_OK)
-        wire_put_cause(w, &x->cause);
+    if (c->version >= WIRE_WATCH_VERSION) {
+        flags |= (uint8_t)(x->wrote << ROWS_WROTE_SHIFT);
+        max = TXN_WROTE_SOMETHING << ROWS_WROTE_SHIFT;
+    }
+    codec_enum(c, "flags", &flags, 0, max);
+    if (codec_is_decoding(c)) {
+        x->is_declined = (flags & ROWS_DECLINED) != 0;
+        x->wrote = flags >> ROWS_WROTE_SHIFT;
+    }
 }
 
-static void decode_rows(struct wire_reader *r, struct wire_message *m)
+static void code_rows(struct codec *c, struct wire_message *m)
 {
     struct wire_rows *x = &m->rows;
-    uint8_t most = r->version >= WIRE_WATCH_VERSION ? TXN_WROTE_SOMETHING << ROWS_WROTE_SHIFT : 1, flags = 0;
 
-    x->code = wire_get_code(r);
-    x->text = wire_get_text(r, x->code);
-    x->affected = wire_get_u64(r, "affected");
-    x->n_rows = wire_get_u32(r, "rows");
-    x->n_columns = wire_get_u16(r, "columns");
-    x->cells = wire_get_cells(r, "cells", x->n_columns, (uint64_t)x->n_rows * x->n_columns, &x->cells_len);
-    x->epoch = wire_get_u64(r, "mark");
-    x->early_vote = wire_get_early_vote(r);
-    if (r->version >= 9)
-        flags = wire_get_enum(r, "flags", 0, most);
-    x->is_declined = (flags & 1) != 0;
-    x->wrote = flags >> ROWS_WROTE_SHIFT;
+    codec_result(c, &x->code);
+    codec_result_text(c, &x->text, x->code);
+    codec_u64(c, "affected", &x->affected);
+    codec_cells(c, x);
+    codec_u64(c, "mark", &x->epoch);
+    if (c->version >= WIRE_EARLY_VOTE_VERSION)
+        codec_optional(c, "early vote", &x->early_vote, EVIDENCE_LIMIT);
+    if (c->version >= WIRE_AVAILABILITY_VERSION)
+        code_rows_flags(c, x);
     if (x->code != TX_OK)
-        x->cause = wire_get_cause(r);
+        codec_cause(c, &x->cause);
 }
 
-static void encode_finish(struct wire_writer *w, const struct wire_message *m)
+static void code_finish(struct codec *c, struct wire_message *m)
 {
-    buf_put_u8(w->to, m->finish.op);
-    wire_put_txid(w, &m->finish.id);
-    buf_put_u16(w->to, m->finish.branch);
-    wire_put_str(w, m->finish.resource, NAME_LIMIT);
-    wire_put_optional(w, m->finish.evidence, EVIDENCE_LIMIT);
+    codec_enum(c, "finish", &m->finish.op, FINISH_ROLLBACK, FINISH_EVIDENCE);
+    codec_txid(c, &m->finish.id);
+    codec_branch_number(c, &m->finish.branch);
+    codec_name(c, "resource", &m->finish.resource);
+    codec_optional(c, "proof", &m->finish.evidence, EVIDENCE_LIMIT);
 }
 
-static void decode_finish(struct wire_reader *r, struct wire_message *m)
+static void code_finished(struct codec *c, struct wire_message *m)
 {
-    m->finish.op = wire_get_enum(r, "finish", FINISH_ROLLBACK, FINISH_EVIDENCE);
-    m->finish.id = wire_get_txid(r);
-    m->finish.branch = wire_get_u16(r, "branch");
-    if (m->finish.branch == 0)
-        wire_reject_field(r, "branch");
-    m->finish.resource = wire_get_name(r, "resource");
-    m->finish.evidence = wire_get_optional(r, "proof", EVIDENCE_LIMIT);
+    struct wire_finished *f = &m->finished;
+
+    codec_result(c, &f->code);
+    codec_result_text(c, &f->text, f->code);
+    codec_optional(c, "proof", &f->evidence, EVIDENCE_LIMIT);
+    if (f->code != TX_OK)
+        codec_cause(c, &f->cause);
 }
 
-static void encode_finished(struct wire_writer *w, const struct wire_message *m)
+/* The reply to any failed request, and replies that consist only of their type */
+
+static void code_error(struct codec *c, struct wire_message *m)
 {
-    buf_put_u32(w->to, (uint32_t)m->finished.code);
-    wire_put_text(w, m->finished.text);
-    wire_put_optional(w, m->finished.evidence, EVIDENCE_LIMIT);
-    if (m->finished.code != TX_OK)
-        wire_put_cause(w, &m->finished.cause);
-}
+    struct wire_error *e = &m->error;
+    bool has_cause = e->cause.reason != WIRE_REASON_UNSTATED;
 
-static void decode_finished(struct wire_reader *r, struct wire_message *m)
-{
-    m->finished.code = wire_get_code(r);
-    m->finished.text = wire_get_text(r, m->finished.code);
-    m->finished.evidence = wire_get_optional(r, "proof", EVIDENCE_LIMIT);
-    if (m->finished.code != TX_OK)
-        m->finished.cause = wire_get_cause(r);
-}
-
-static void encode_delegation(struct wire_writer *w, const struct wire_message *m)
-{
-    const struct wire_delegation *d = &m->delegation;
-
-    w->too_new = w->version < 9;
-    buf_put_u8(w->to, d->op);
-    wire_put_txid(w, &d->id);
-    buf_put_u16(w->to, d->branch);
-    wire_put_str(w, d->resource, NAME_LIMIT);
-    wire_put_str(w, d->identity, IDENTITY_LIMIT);
-    buf_put_u64(w->to, d->backend);
-    buf_put_u64(w->to, d->stamp);
-    buf_put_u64(w->to, d->statement);
-    buf_put_u64(w->to, d->age_ms);
-    wire_put_str(w, d->xid, EVIDENCE_LIMIT);
-    wire_put_str(w, d->incarnation, EVIDENCE_LIMIT);
-    buf_put_u8(w->to, d->level);
-}
-
-static void decode_delegation(struct wire_reader *r, struct wire_message *m)
-{
-    struct wire_delegation *d = &m->delegation;
-
-    d->op = wire_get_enum(r, "job", DELEGATION_OP_LOOK_UP, DELEGATION_OP_CANCEL);
-    d->id = wire_get_txid(r);
-    d->branch = wire_get_u16(r, "branch");
-    if (d->branch == 0)
-        wire_reject_field(r, "branch");
-    d->resource = wire_get_name(r, "resource");
-    d->identity = wire_get_str(r, "identity", IDENTITY_LIMIT);
-    d->backend = wire_get_u64(r, "backend");
-    d->stamp = wire_get_u64(r, "stamp");
-    d->statement = wire_get_u64(r, "statement");
-    d->age_ms = wire_get_u64(r, "age");
-    d->xid = wire_get_str(r, "xid", EVIDENCE_LIMIT);
-    d->incarnation = wire_get_str(r, "incarnation", EVIDENCE_LIMIT);
-    d->level = wire_get_enum(r, "level", 0, DELEGATION_LEVEL_LIMIT);
-}
-
-static void encode_join(struct wire_writer *w, const struct wire_message *m)
-{
-    w->too_new = w->version < WIRE_CALLS_VERSION;
-    wire_put_txid(w, &m->join.id);
-    wire_put_str(w, m->join.context, CALL_CONTEXT_SIZE - 1);
-    wire_put_optional(w, m->join.callers, KEY_GRANT_LIMIT);
-}
-
-static void decode_join(struct wire_reader *r, struct wire_message *m)
-{
-    m->join.id = wire_get_txid(r);
-    m->join.context = wire_get_str(r, "context", CALL_CONTEXT_SIZE - 1);
-    m->join.callers = wire_get_optional(r, "callers", KEY_GRANT_LIMIT);
-}
-
-static void encode_voting(struct wire_writer *w, const struct wire_message *m)
-{
-    w->too_new = w->version < WIRE_VOTING_VERSION;
-    wire_put_txid(w, &m->voting.id);
-    wire_put_txid(w, &m->voting.root);
-    wire_put_branches(w, m->voting.branches, m->voting.n_branches);
-    buf_put_u16(w->to, m->voting.kept);
-    buf_put_u8(w->to, m->voting.has_let_go);
-}
-
-static void decode_voting(struct wire_reader *r, struct wire_message *m)
-{
-    m->voting.id = wire_get_txid(r);
-    m->voting.root = wire_get_txid(r);
-    wire_get_branches(r, r->scratch->branches, &m->voting.n_branches);
-    m->voting.branches = r->scratch->branches;
-    m->voting.kept = wire_get_u16(r, "kept");
-    m->voting.has_let_go = wire_get_enum(r, "has let go", 0, 1);
-}
-
-static void encode_joined(struct wire_writer *w, const struct wire_message *m)
-{
-    const struct wire_joined *j = &m->joined;
-
-    buf_put_u32(w->to, (uint32_t)j->code);
-    if (j->code != TX_OK) {
-        wire_put_text(w, j->text);
-        wire_put_cause(w, &j->cause);
-        return;
+    codec_result(c, &e->code);
+    CODEC_CHECK(c, "code", e->code != TX_OK);
+    codec_result_text(c, &e->text, e->code);
+    codec_optional(c, "leader", &e->leader, ADDRESS_LIMIT);
+    if (codec_is_decoding(c))
+        has_cause = e->code == TX_ENOTFOUND && !cur_done(&c->from);
+    if (has_cause) {
+        codec_cause(c, &e->cause);
+        CODEC_CHECK(c, "cause", e->cause.reason != WIRE_REASON_UNSTATED);
     }
-    buf_put_u16(w->to, j->first_branch);
-    buf_put_u32(w->to, j->left_ms);
-    wire_put_optional(w, j->owner, NAME_LIMIT);
 }
 
-static void decode_joined(struct wire_reader *r, struct wire_message *m)
+static void code_nothing(struct codec *c, struct wire_message *m)
 {
-    struct wire_joined *j = &m->joined;
-
-    *j = (struct wire_joined){.code = wire_get_code(r)};
-    if (j->code != TX_OK) {
-        j->text = wire_get_text(r, j->code);
-        j->cause = wire_get_cause(r);
-        return;
-    }
-    j->first_branch = wire_get_u16(r, "first branch");
-    if (!branch_is_joined(j->first_branch) || j->first_branch % JOIN_BRANCH_LIMIT != 0)
-        wire_reject_field(r, "first branch");
-    j->left_ms = wire_get_u32(r, "time left");
-    j->owner = wire_get_optional_name(r, "owner");
-}
-
-/* the answer to any failed request, and answers that consist only of their type */
-
-static void encode_error(struct wire_writer *w, const struct wire_message *m)
-{
-    buf_put_u32(w->to, (uint32_t)m->error.code);
-    wire_put_text(w, m->error.text);
-    wire_put_optional(w, m->error.leader, ADDRESS_LIMIT);
-    if (m->error.cause.reason != WIRE_REASON_UNSTATED)
-        wire_put_cause(w, &m->error.cause);
-}
-
-static void decode_error(struct wire_reader *r, struct wire_message *m)
-{
-    m->error.code = wire_get_code(r);
-    if (m->error.code == TX_OK)
-        wire_reject_field(r, "code");
-    m->error.text = wire_get_text(r, m->error.code);
-    m->error.leader = wire_get_optional(r, "leader", ADDRESS_LIMIT);
-    m->error.cause = (struct wire_cause){0};
-    if (m->error.code != TX_ENOTFOUND || cur_done(&r->from))
-        return;
-    m->error.cause = wire_get_cause(r);
-    if (m->error.cause.reason == WIRE_REASON_UNSTATED)
-        wire_reject_field(r, "cause");
-}
-
-static void encode_nothing(struct wire_writer *w, const struct wire_message *m)
-{
-    (void)w;
+    (void)c;
     (void)m;
 }
 
-static void decode_nothing(struct wire_reader *r, struct wire_message *m)
-{
-    (void)r;
-    (void)m;
-}
+/* Choosing the format by the type */
 
-/* Choosing the codec by the type */
-
-struct wire_codec {
+struct wire_format {
     const char *name;
     size_t limit; /* bytes of the whole message */
-    void (*encode)(struct wire_writer *w, const struct wire_message *m);
-    void (*decode)(struct wire_reader *r, struct wire_message *m);
+    void (*code)(struct codec *c, struct wire_message *m);
 };
 
-#define ANSWER_CODEC(type, name, codec, limit) [type] = {name, limit, encode_##codec, decode_##codec},
-#define REQUEST_CODEC(type, name, codec, limit, ...) ANSWER_CODEC(type, name, codec, limit)
+#define ANSWER_FORMAT(type, name, codec, limit) [type] = {name, limit, code_##codec},
+#define REQUEST_FORMAT(type, name, codec, limit, ...) ANSWER_FORMAT(type, name, codec, limit)
 
-static const struct wire_codec wire_codecs[WIRE_LAST + 1] = {
-    WIRE_COORDINATOR_REQUESTS(REQUEST_CODEC) WIRE_AGENT_REQUESTS(REQUEST_CODEC) WIRE_ANSWERS(ANSWER_CODEC)};
+static const struct wire_format wire_formats[WIRE_LAST + 1] = {
+    WIRE_COORDINATOR_REQUESTS(REQUEST_FORMAT) WIRE_AGENT_REQUESTS(REQUEST_FORMAT) WIRE_ANSWERS(ANSWER_FORMAT)};
 
 /* Returns NULL for an unknown type. */
-static const struct wire_codec *wire_find_codec(unsigned type)
+static const struct wire_format *wire_find_format(unsigned type)
 {
-    if (type == 0 || type >= sizeof wire_codecs / sizeof *wire_codecs)
+    if (type == 0 || type >= sizeof wire_formats / sizeof *wire_formats)
         return NULL;
-    return &wire_codecs[type];
+    return &wire_formats[type];
 }
 
 int wire_encode(const struct wire_message *m, struct buf *out)
@@ -871,28 +574,28 @@ int wire_encode(const struct wire_message *m, struct buf *out)
 
 int wire_encode_in(uint8_t version, const struct wire_message *m, struct buf *out)
 {
-    const struct wire_codec *codec = wire_find_codec(m->type);
-    struct wire_writer w = {.to = out, .version = version != 0 ? version : wire_supported_versions().newest};
+    const struct wire_format *format = wire_find_format(m->type);
+    struct codec c = {.to = out, .version = version != 0 ? version : wire_supported_versions().newest};
     size_t start = out->len;
 
-    assert(codec != NULL);
+    assert(format != NULL);
     buf_put_u8(out, 'A');
-    buf_put_u8(out, w.version);
+    buf_put_u8(out, c.version);
     buf_put_u8(out, (uint8_t)m->type);
     buf_put_u8(out, 0);
-    codec->encode(&w, m);
+    format->code(&c, (struct wire_message *)m);
     if (out->failed)
         return TX_ENOMEM;
-    if (!w.too_big && !w.too_new && out->len - start <= codec->limit)
+    if (!c.too_big && !c.too_new && out->len - start <= format->limit)
         return 0;
     out->len = start;
-    return w.too_new ? TX_EPROTO : TX_ETOOBIG;
+    return c.too_new ? TX_EPROTO : TX_ETOOBIG;
 }
 
-/* Returns the codec for the type in the header, or NULL after setting the error. */
-static const struct wire_codec *decode_header(const uint8_t *p, size_t len, struct tx_error *e)
+/* Returns the format for the type in the header, or NULL after setting the error. */
+static const struct wire_format *decode_header(const uint8_t *p, size_t len, struct tx_error *e)
 {
-    const struct wire_codec *codec;
+    const struct wire_format *format;
 
     if (len < HEADER_SIZE || p[0] != 'A' || p[3] != 0) {
         (void)err_set(e, TX_EPROTO, "not an Assent message");
@@ -900,42 +603,42 @@ static const struct wire_codec *decode_header(const uint8_t *p, size_t len, stru
     }
     if (wire_check_version(p[1], e) != TX_OK)
         return NULL;
-    codec = wire_find_codec(p[2]);
-    if (codec == NULL) {
+    format = wire_find_format(p[2]);
+    if (format == NULL) {
         (void)err_set(e, TX_EPROTO, "a message of unknown type %d", p[2]);
         return NULL;
     }
-    if (len > codec->limit) {
-        (void)err_set(e, TX_EPROTO, "%s message of %zu bytes; the limit is %zu", codec->name, len,
-                      codec->limit);
+    if (len > format->limit) {
+        (void)err_set(e, TX_EPROTO, "%s message of %zu bytes; the limit is %zu", format->name, len,
+                      format->limit);
         return NULL;
     }
-    return codec;
+    return format;
 }
 
 int wire_decode(struct wire_message *m, const void *data, size_t len, struct wire_scratch *scratch,
                 struct tx_error *e)
 {
-    const struct wire_codec *codec = decode_header(data, len, e);
-    struct wire_reader r = {.scratch = scratch};
+    const struct wire_format *format = decode_header(data, len, e);
+    struct codec c = {.scratch = scratch};
 
-    if (codec == NULL)
+    if (format == NULL)
         return TX_EPROTO;
     memset(m, 0, sizeof *m);
-    r.version = ((const uint8_t *)data)[1];
+    c.version = ((const uint8_t *)data)[1];
     m->type = ((const uint8_t *)data)[2];
-    cur_init(&r.from, (const uint8_t *)data + HEADER_SIZE, len - HEADER_SIZE);
-    codec->decode(&r, m);
-    if (r.from.bad)
-        return err_set(e, TX_EPROTO, "malformed %s message: %s", codec->name, r.field);
-    if (!cur_done(&r.from))
-        return err_set(e, TX_EPROTO, "malformed %s message: bytes after its end", codec->name);
+    cur_init(&c.from, (const uint8_t *)data + HEADER_SIZE, len - HEADER_SIZE);
+    format->code(&c, m);
+    if (c.from.bad)
+        return err_set(e, TX_EPROTO, "malformed %s message: %s", format->name, c.bad_field);
+    if (!cur_done(&c.from))
+        return err_set(e, TX_EPROTO, "malformed %s message: bytes after its end", format->name);
     return 0;
 }
 
 const char *wire_type_name(enum wire_type t)
 {
-    const struct wire_codec *codec = wire_find_codec(t);
+    const struct wire_format *format = wire_find_format(t);
 
-    return codec == NULL ? "unknown" : codec->name;
+    return format == NULL ? "unknown" : format->name;
 }

@@ -20,21 +20,29 @@ uint32_t chunk_len(const struct wire_chunk *p)
     return rest < CHUNK_BYTES ? rest : CHUNK_BYTES;
 }
 
+static void code_chunk(struct codec *c, struct wire_chunk *p)
+{
+    uint8_t kind = (uint8_t)p->kind;
+
+    codec_enum(c, "kind", &kind, CHUNK_RUN, CHUNK_DATA);
+    if (codec_is_decoding(c))
+        p->kind = kind;
+    codec_txid(c, &p->key.id);
+    codec_u16(c, "branch", &p->key.branch);
+    codec_u32(c, "number", &p->key.number);
+    codec_u32(c, "total", &p->key.total);
+    codec_u64(c, "epoch", &p->key.epoch);
+    codec_u32(c, "offset", &p->offset);
+    codec_bytes(c, "bytes", &p->bytes, chunk_len(p));
+}
+
 int chunk_encode(uint8_t version, const struct wire_chunk *p, struct buf *out)
 {
     const uint8_t header[CHUNK_HEADER] = {'A', version, CHUNK_TYPE, 0};
-    struct wire_writer w = {.to = out, .version = version};
+    struct codec c = {.to = out, .version = version};
 
     buf_put_bytes(out, header, sizeof header);
-    buf_put_u8(out, (uint8_t)p->kind);
-    wire_put_txid(&w, &p->key.id);
-    buf_put_u16(out, p->key.branch);
-    buf_put_u32(out, p->key.number);
-    buf_put_u32(out, p->key.total);
-    buf_put_u64(out, p->key.epoch);
-    buf_put_u32(out, p->offset);
-    if (chunk_len(p) > 0)
-        buf_put_bytes(out, p->bytes, chunk_len(p));
+    code_chunk(&c, (struct wire_chunk *)p);
     return out->failed ? TX_ENOMEM : TX_OK;
 }
 
@@ -50,19 +58,13 @@ static bool chunk_is_valid(const struct wire_chunk *p)
 
 bool chunk_decode(struct wire_chunk *p, const void *data, size_t len)
 {
-    struct wire_reader r = {.version = wire_version_of(data, len)};
+    struct codec c = {.version = wire_version_of(data, len)};
     const uint8_t *header = data;
 
-    if (wire_check_version(r.version, NULL) != TX_OK || header[2] != CHUNK_TYPE || header[3] != 0)
+    if (wire_check_version(c.version, NULL) != TX_OK || header[2] != CHUNK_TYPE || header[3] != 0)
         return false;
-    cur_init(&r.from, header + CHUNK_HEADER, len - CHUNK_HEADER);
-    p->kind = wire_get_enum(&r, "kind", CHUNK_RUN, CHUNK_DATA);
-    p->key.id = wire_get_txid(&r);
-    p->key.branch = cur_u16(&r.from);
-    p->key.number = cur_u32(&r.from);
-    p->key.total = cur_u32(&r.from);
-    p->key.epoch = cur_u64(&r.from);
-    p->offset = cur_u32(&r.from);
-    p->bytes = cur_bytes(&r.from, chunk_len(p));
-    return cur_done(&r.from) && chunk_is_valid(p);
+    cur_init(&c.from, header + CHUNK_HEADER, len - CHUNK_HEADER);
+    memset(p, 0, sizeof *p);
+    code_chunk(&c, p);
+    return cur_done(&c.from) && chunk_is_valid(p);
 }

@@ -1,114 +1,90 @@
-/* wire_field: encodes and decodes the individual fields of messages.
- *
- * A writer and a reader remember the first error. So a message's functions need no checks, and wire.c checks
- * once at the end. A reader's functions take the field's name for the error text. */
+/* wire_field: the protocol's own types of fields, for a codec of either direction (codec.h). */
 #ifndef ASSENT_PROTOCOL_WIRE_FIELD_H
 #define ASSENT_PROTOCOL_WIRE_FIELD_H
 
+#include "libtx/shared/protocol/codec.h"
 #include "libtx/shared/protocol/wire.h"
 
-enum { JSON_LIMIT = MESSAGE_LIMIT / 2 /* bytes of an operator's question or answer */ };
+enum { JSON_LIMIT = MESSAGE_LIMIT / 2 /* bytes of an operator's request or its reply */ };
 
-struct wire_writer {
-    struct buf *to;
-    uint8_t version; /* protocol version of the message */
-    bool too_big;    /* a limit of protocol.h is exceeded */
-    bool too_new;    /* the version lacks a field that must not be left out */
+/* The versions that have added fields, apart from those in wire_version.h. */
+enum {
+    WIRE_DETECTION_VERSION = 8,      /* clients report open transactions, and leaders name deadlocks' victims */
+    WIRE_EARLY_VOTE_VERSION = 8,     /* the reply to a last statement can carry the branch's vote */
+    WIRE_LABEL_VERSION = 8,          /* transactions have names */
+    WIRE_REPORT_AT_ONCE_VERSION = 8, /* leaders can ask for a prompt report of finished branches */
+
+    WIRE_APPLICATION_VERSION = 9,  /* an application's name may be any visible text */
+    WIRE_AVAILABILITY_VERSION = 9, /* clients choose among agents, which have weights and may decline */
+    WIRE_DELEGATION_VERSION = 9,   /* clients can delegate work on a direct branch to an agent */
+    WIRE_DETAILS_VERSION = 9,      /* open transactions have stamps and details */
+    WIRE_GROUP_VERSION = 9,        /* senders name the group that they have worked with */
+    WIRE_INTACT_VERSION = 9,       /* the reply to a rollback can carry EVIDENCE_INTACT */
+    WIRE_LINEAGE_VERSION = 9,      /* agents say whether they check a server's lineage */
+    WIRE_UNPREPARED_VERSION = 9,   /* agents list open branches, and leaders name the abandoned ones */
+
+    WIRE_CAUSE_VERSION = 10, /* failures have codes beside their text */
+    WIRE_RANK_VERSION = 10,  /* branches have ranks, and clients can wait for the writers alone */
 };
 
-struct wire_reader {
-    struct cur from;
-    uint8_t version;   /* protocol version of the message */
-    const char *field; /* the first malformed field, or NULL */
-    struct wire_scratch *scratch;
-};
+/* Returns the scratch memory of a message's decoder. */
+static inline struct wire_scratch *wire_room(const struct codec *c)
+{
+    return c->scratch;
+}
 
-/* Writing. An argument must not be NULL unless its comment allows that. */
+/* Names and texts. An encoder writes a text or JSON as valid UTF-8 (utf8.h). */
 
-void wire_put_str(struct wire_writer *w, const char *s, size_t limit);
-/* Like wire_put_str(), but `s` may be NULL. */
-void wire_put_optional(struct wire_writer *w, const char *s, size_t limit);
-/* Writes a human-readable reason or error. The result is always valid UTF-8 (utf8.h). If it is longer than
- * TEXT_LIMIT, it is cut between two characters. `s` may be NULL. */
-void wire_put_text(struct wire_writer *w, const char *s);
-/* Writes JSON of up to JSON_LIMIT bytes, also as valid UTF-8. `s` may be NULL. */
-void wire_put_json(struct wire_writer *w, const char *s);
-/* Writes the element count `n`, and returns it. If it exceeds the limit, uses 0 and sets too_big. */
-size_t wire_put_count(struct wire_writer *w, size_t n, size_t limit);
-void wire_put_txid(struct wire_writer *w, const struct txid *id);
-void wire_put_acks(struct wire_writer *w, const struct wire_acks *acks);
-void wire_put_branches(struct wire_writer *w, const struct branch_ref *branches, size_t n);
-void wire_put_early_vote(struct wire_writer *w, const char *evidence);
-void wire_put_nodes(struct wire_writer *w, const struct wire_nodes *nodes);
-/* `key` may be NULL. */
-void wire_put_key(struct wire_writer *w, const uint8_t *key);
-void wire_put_clients(struct wire_writer *w, const struct wire_client_key *clients, size_t n);
-/* Writes strings that are already encoded. */
-void wire_put_block(struct wire_writer *w, const uint8_t *p, size_t n);
+/* A decoder checks these with wire_name_valid(). */
+void codec_name(struct codec *c, const char *field, const char **name);
+void codec_optional_name(struct codec *c, const char *field, const char **name);
+/* An application's name. An encoder makes it plain before WIRE_APPLICATION_VERSION. */
+void codec_application(struct codec *c, const char **name);
+/* A transaction's name, or NULL. Left out before WIRE_LABEL_VERSION. */
+void codec_label(struct codec *c, const char **label);
+/* A human-readable text, or NULL. An encoder cuts it to TEXT_LIMIT, between two characters. */
+void codec_text(struct codec *c, const char *field, const char **text);
+/* Up to JSON_LIMIT bytes, or NULL. */
+void codec_json(struct codec *c, const char *field, const char **json);
 
-/* Reading. After an error, every function returns 0 or NULL. */
+/* Results */
 
-void wire_reject_field(struct wire_reader *r, const char *field);
-/* Reads a number from min to max. */
-uint8_t wire_get_enum(struct wire_reader *r, const char *field, uint8_t min, uint8_t max);
-uint16_t wire_get_u16(struct wire_reader *r, const char *field);
-uint32_t wire_get_u32(struct wire_reader *r, const char *field);
-uint64_t wire_get_u64(struct wire_reader *r, const char *field);
-/* Reads one of enum tx_err. */
-int32_t wire_get_code(struct wire_reader *r);
-const char *wire_get_str(struct wire_reader *r, const char *field, size_t limit);
-const char *wire_get_optional(struct wire_reader *r, const char *field, size_t limit);
-/* Checks the name with wire_name_valid(). */
-const char *wire_get_name(struct wire_reader *r, const char *field);
-const char *wire_get_optional_name(struct wire_reader *r, const char *field);
-/* Reads the text that belongs to `code`. It returns NULL only with TX_OK. */
-const char *wire_get_text(struct wire_reader *r, int32_t code);
-size_t wire_get_count(struct wire_reader *r, const char *field, size_t limit);
-struct txid wire_get_txid(struct wire_reader *r);
-void wire_get_acks(struct wire_reader *r, struct wire_acks *acks);
-void wire_get_branches(struct wire_reader *r, struct branch_ref branches[BRANCH_LIMIT], size_t *n);
-const char *wire_get_early_vote(struct wire_reader *r);
-void wire_get_nodes(struct wire_reader *r, struct wire_nodes *nodes);
-const uint8_t *wire_get_key(struct wire_reader *r, const char *field);
-const struct wire_client_key *wire_get_clients(struct wire_reader *r, size_t *n);
-/* Reads what wire_put_block() wrote: exactly `n` strings, which may be NULL. */
-const uint8_t *wire_get_block(struct wire_reader *r, const char *field, uint64_t n, size_t *len);
-/* Like wire_get_block(), for result rows: column names, then values that may contain zero bytes. */
-const uint8_t *wire_get_cells(struct wire_reader *r, const char *field, uint64_t names, uint64_t values,
-                              size_t *len);
+/* One of enum tx_err. */
+void codec_result(struct codec *c, int32_t *code);
+/* The text that explains `code`. A decoder leaves it NULL only with TX_OK. */
+void codec_result_text(struct codec *c, const char **text, int32_t code);
+/* Left out before WIRE_CAUSE_VERSION. */
+void codec_cause(struct codec *c, struct wire_cause *cause);
 
-/* An application's name. Before version 9 only a plain name is valid, so any other one is made plain. */
+/* Transactions */
 
-void wire_put_application(struct wire_writer *w, const char *name);
-const char *wire_get_application(struct wire_reader *r);
+void codec_txid(struct codec *c, struct txid *id);
+/* A decoder rejects 0. */
+void codec_branch_number(struct codec *c, uint16_t *number);
+void codec_branch(struct codec *c, struct branch_ref *b);
+/* A decoder needs wire_room(). */
+void codec_acks(struct codec *c, struct wire_acks *acks);
+/* A decoder checks it with lock_request_valid(). */
+void codec_lock_request(struct codec *c, struct lock_request *request);
 
-/* Labels. Before version 8 these functions write and read nothing. */
+/* Keys and nodes */
 
-/* `label` may be NULL. */
-void wire_put_label(struct wire_writer *w, const char *label);
-const char *wire_get_label(struct wire_reader *r);
-void wire_put_labels(struct wire_writer *w, const struct wire_label *labels, size_t n);
-const struct wire_label *wire_get_labels(struct wire_reader *r, size_t *n);
+/* Exactly `n` keys. A decoder rejects an all-zero key, because elsewhere that means that no key is required. */
+void codec_keys(struct codec *c, const char *field, const uint8_t **keys, size_t n);
+void codec_optional_key(struct codec *c, const char *field, const uint8_t **key);
+/* A decoder needs wire_room(). */
+void codec_nodes(struct codec *c, struct wire_nodes *nodes);
 
-/* The types of `n` values, since version 9. They end their message and take no space if `types` is NULL. So an
- * untyped statement keeps its size in version 8, and can still travel in chunks. */
+/* Data that is encoded already */
 
-void wire_put_types(struct wire_writer *w, const uint8_t *types, size_t n);
-const uint8_t *wire_get_types(struct wire_reader *r, size_t n);
-
-/* Deadlock detection. Before version 8 these functions do nothing. */
-
-void wire_put_list(struct wire_writer *w, const struct wire_list *list);
-void wire_get_list(struct wire_reader *r, const char *field, struct wire_list *list);
-void wire_put_detection(struct wire_writer *w, const struct wire_detection *d);
-void wire_get_detection(struct wire_reader *r, struct wire_detection *d);
-
-/* Causes, and facts about the leader. Before version 10 these functions write and read nothing. */
-
-void wire_put_leader(struct wire_writer *w, const struct wire_leader *leader);
-struct wire_leader wire_get_leader(struct wire_reader *r);
-
-void wire_put_cause(struct wire_writer *w, const struct wire_cause *cause);
-struct wire_cause wire_get_cause(struct wire_reader *r);
+/* A decoder does not check the entries; wire_list.h does. */
+void codec_list(struct codec *c, const char *field, struct wire_list *list);
+/* A statement's values, with their number. A decoder checks each. */
+void codec_values(struct codec *c, struct wire_exec *x);
+/* A result's cells, with the numbers of rows and columns. A decoder checks each. */
+void codec_cells(struct codec *c, struct wire_rows *x);
+/* The types of `n` values, since WIRE_TYPES_VERSION. They end their message, and take no space if they are
+ * NULL. So an untyped statement keeps its size in the version before, and can still travel in chunks. */
+void codec_types(struct codec *c, const uint8_t **types, size_t n);
 
 #endif

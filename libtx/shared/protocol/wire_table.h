@@ -2,7 +2,7 @@
  * read it. A type without a row does not compile, nor does a row that leaves a column out.
  *
  * Every row begins with the type, its name in errors and audit lines, its codec (`decide` stands for
- * encode_decide() and decode_decide()), and its size limit in bytes. A request's row goes on with the fields of
+ * code_decide() in wire.c), and its size limit in bytes. A request's row goes on with the fields of
  * struct wire_request, where `m` is the message. */
 #ifndef ASSENT_PROTOCOL_WIRE_TABLE_H
 #define ASSENT_PROTOCOL_WIRE_TABLE_H

@@ -7,8 +7,8 @@
  * speak, at the cost of one message per connection. A message's first four bytes and that error are the same in
  * every version, so that even programs without a common version can report this.
  *
- * To change a message in a release: raise WIRE_VERSION, let the message's encoder and decoder check the version
- * of their writer or reader (wire_field.h). Version 7 is that of release 0.1.0, 8 that of 0.2.0, 9 that of
+ * To change a message in a release: raise WIRE_VERSION, give the new version a name, and let the message's
+ * function in wire.c check for it. Version 7 is that of release 0.1.0, 8 that of 0.2.0, 9 that of
  * 0.3.0, 10 that of 0.4.0, and 11 that of 0.5.0 and 0.6.0. All stay supported.
  */
 #ifndef ASSENT_PROTOCOL_WIRE_VERSION_H

@@ -3,7 +3,8 @@
  * envelopes between nodes.
  *
  * To check a decoder, the test encodes its result again. That shows every lost or swapped field, because the
- * encoder's bytes are pinned, and a sample's fields differ. */
+ * encoder's bytes are pinned, and a sample's fields differ. The samples of messages are in read-only memory, so
+ * an encoder that writes to its input crashes. */
 #include <libgen.h>
 #include <stdio.h>
 #include <stdlib.h>
