@@ -99,6 +99,8 @@ $(Q)test -s $@.names && $(OBJCOPY) --redefine-syms=$@.names $@.raw $@
 endef
 # objcopy cannot rename symbols in the bytecode of link-time optimization, which some distributions switch on.
 $(LIBTX): ALL_CFLAGS += -fno-lto
+# The library must not abort its user's process: see libtx/shared/util/invariant.h.
+$(sort $(LIBTX) $(CORE) $(ADDON) $(JNI)): ALL_CFLAGS += $(if $(filter release wheel,$(V)),-DNDEBUG)
 # Two members, so that only a program that calls tx_participant_*() links the agent.
 $(B)/libtx.a: $(LIBTX)
 	$(say) AR $@

@@ -1,7 +1,6 @@
 /* rpc: starts, steps and ends one RPC, and creates and frees a client's set of them. */
 #include "libtx/client/rpc_internal.h"
 
-#include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -9,6 +8,7 @@
 #include "libtx/client/poller.h"
 #include "libtx/client/reader.h"
 #include "libtx/shared/protocol/wire_table.h"
+#include "libtx/shared/util/invariant.h"
 
 int rpcs_new(struct rpcs **out, const char *coordinators, const struct security *security, struct tx_error *e)
 {
@@ -353,7 +353,10 @@ uint64_t rpc_due_ms(const struct rpc *c)
 
 int rpc_result(struct rpc *c, const struct wire_message **reply, struct tx_error *e)
 {
-    assert(c->state == RPC_DONE);
+    if (!INVARIANT(c->state == RPC_DONE)) {
+        err_set(e, TX_ETIMEOUT, "the request has no reply yet");
+        return TX_ETIMEOUT;
+    }
     if (c->error.code != TX_OK) {
         if (e != NULL)
             *e = c->error;
@@ -365,7 +368,8 @@ int rpc_result(struct rpc *c, const struct wire_message **reply, struct tx_error
 
 int rpc_decode_result(const struct rpc *c, struct wire_message *reply, struct wire_scratch *scratch)
 {
-    assert(c->state == RPC_DONE);
+    if (!INVARIANT(c->state == RPC_DONE))
+        return TX_ETIMEOUT;
     return c->error.code != TX_OK ? c->error.code
                                   : wire_decode(reply, c->message.data, c->message.len, scratch, NULL);
 }

@@ -6,6 +6,7 @@
 
 #include "libtx/client/reader.h"
 #include "libtx/client/rpc_internal.h"
+#include "libtx/shared/util/invariant.h"
 
 /* The descriptors of one poll(): the waiter's own, the caller's, and all channels if this thread polls for all.
  */
@@ -120,7 +121,8 @@ void rpcs_wait(struct rpcs *cs, struct waiter *w, struct pollfd *fds, size_t n, 
     struct poll_set watch;
     bool timeout = false;
 
-    assert(n <= BRANCH_LIMIT);
+    if (!INVARIANT(n <= BRANCH_LIMIT))
+        n = BRANCH_LIMIT;
     watch.fds[0] = (struct pollfd){w->fd, POLLIN, 0};
     if (n > 0)
         memcpy(&watch.fds[1], fds, n * sizeof *fds);

@@ -565,6 +565,7 @@ void session_close(struct app_session *s)
     pthread_mutex_unlock(&s->mutex);
     rc = s->has_keeper ? pthread_join(s->keeper, NULL) : 0;
     assert(rc == 0);
+    (void)rc;
     session_send_last(s, deadline);
     resends_drain(&s->resends, deadline);
     session_release(s);

@@ -1,11 +1,12 @@
 /* call_context: signs, formats and parses a call's context. */
 #include "libtx/shared/protocol/call_context.h"
 
-#include <assert.h>
 #include <inttypes.h>
 #include <sodium.h>
 #include <stdio.h>
 #include <string.h>
+
+#include "libtx/shared/util/invariant.h"
 
 #define PREFIX "assent-call1:"
 
@@ -29,8 +30,7 @@ static size_t format_signed_part(const struct call_context *c, char out[CALL_CON
     txid_format(&c->id, id);
     n = snprintf(out, CALL_CONTEXT_SIZE, PREFIX "%s:%" PRIu64 ":%" PRIu64 ":%" PRIu64 ":%" PRIu64 ":%s:", id,
                  c->signer, c->call, c->term, c->expires_ms, c->service);
-    assert(n > 0 && n + SIGNATURE_TEXT_SIZE <= CALL_CONTEXT_SIZE);
-    return (size_t)n;
+    return INVARIANT(n > 0 && n + SIGNATURE_TEXT_SIZE <= CALL_CONTEXT_SIZE) ? (size_t)n : 0;
 }
 
 void call_context_sign(struct call_context *c, const uint8_t *secret_key)

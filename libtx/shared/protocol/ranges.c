@@ -1,9 +1,10 @@
 /* ranges: adds intervals to a set of sequence numbers, and searches it. */
 #include "libtx/shared/protocol/ranges.h"
 
-#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
+
+#include "libtx/shared/util/invariant.h"
 
 void ranges_init(struct ranges *r)
 {
@@ -86,7 +87,8 @@ bool ranges_add(struct ranges *r, uint64_t from, uint64_t to)
     struct range all = {from, to};
     size_t first, end;
 
-    assert(from <= to);
+    if (!INVARIANT(from <= to))
+        return false;
     /* Widen the search by one on each side, without overflow, so that adjacent intervals merge too. */
     first = ranges_ending_from(r, from == 0 ? 0 : from - 1);
     end = ranges_beginning_after(r, to == UINT64_MAX ? to : to + 1);
@@ -104,7 +106,8 @@ bool ranges_remove(struct ranges *r, uint64_t from, uint64_t to)
     struct range pieces[2];
     size_t n_pieces = 0, first, end;
 
-    assert(from <= to);
+    if (!INVARIANT(from <= to))
+        return false;
     first = ranges_ending_from(r, from);
     end = ranges_beginning_after(r, to);
     if (first >= end)

@@ -125,6 +125,7 @@ void context_format(const struct context *c, char out[TXN_CONTEXT_SIZE])
     n = snprintf(out, TXN_CONTEXT_SIZE, "assent1:%s:%u:%" PRIu32 ":%" PRIu32 ":%s", id, (unsigned)c->branch,
                  c->number, c->timeout_ms, c->resource);
     assert(n > 0 && n < TXN_CONTEXT_SIZE);
+    (void)n;
 }
 
 /* Formats the result again and compares it, so that each context has only one valid text. */

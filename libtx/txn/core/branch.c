@@ -1,10 +1,10 @@
 /* branch: the table of a branch's states, and helpers that record why a branch cannot go on. */
 #include "libtx/txn/core/branch.h"
 
-#include <assert.h>
 #include <stddef.h>
 
 #include "libtx/shared/util/err.h"
+#include "libtx/shared/util/invariant.h"
 
 static const struct {
     enum branch_op op;
@@ -68,13 +68,11 @@ static const struct {
 
 enum branch_state branch_next(enum branch_op op, enum branch_answer answer)
 {
-    size_t i = 0;
-
-    while (branch_transitions[i].op != op || branch_transitions[i].answer != answer) {
-        i++;
-        assert(i < sizeof branch_transitions / sizeof branch_transitions[0]);
+    for (size_t i = 0; INVARIANT(i < sizeof branch_transitions / sizeof *branch_transitions); i++) {
+        if (branch_transitions[i].op == op && branch_transitions[i].answer == answer)
+            return branch_transitions[i].next;
     }
-    return branch_transitions[i].next;
+    return BRANCH_UNKNOWN;
 }
 
 bool branch_is_attached(const struct txn_branch *b)

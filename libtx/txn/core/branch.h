@@ -161,8 +161,8 @@ struct txn_branch {
     struct exchange *exchange; /* set if the caller executes the SQL (conn.h); the branch owns it */
 };
 
-/* Returns the branch's next state. Asserts that the table has a row for this operation and answer.
- */
+/* Returns the branch's next state. Asserts that the table has the row; a release build returns BRANCH_UNKNOWN
+ * if it has not. */
 enum branch_state branch_next(enum branch_op op, enum branch_answer answer);
 
 /* Returns whether only its own database session can finish the prepared branch. */

@@ -1,7 +1,6 @@
 /* conn: keeps the open request and its reply for each connection of the step-wise interface. */
 #include "libtx/txn/core/conn.h"
 
-#include <assert.h>
 #include <inttypes.h>
 #include <stdatomic.h>
 #include <stdio.h>
@@ -9,6 +8,7 @@
 #include <string.h>
 
 #include "libtx/shared/util/err.h"
+#include "libtx/shared/util/invariant.h"
 
 void conn_notify(const struct exchange *x, enum conn_event event)
 {
@@ -68,7 +68,8 @@ void conn_send(struct txn_branch *b, enum tx_action action, const char *sql)
     struct exchange *x = b->exchange;
     size_t size = strlen(sql) + 1;
 
-    assert(x->state == EXCHANGE_IDLE && size <= sizeof x->sql);
+    if (!INVARIANT(x->state == EXCHANGE_IDLE && size <= sizeof x->sql))
+        conn_close(b);
     if (!conn_is_usable(b)) {
         conn_answer_lost(x);
         return;
