@@ -29,9 +29,9 @@ static _Thread_local struct bench_client *transferring;
 static void observe(enum commit_phase phase)
 {
     static const enum bench_step steps[] = {
-        [PHASE_VOTE] = BENCH_PREPARE,     [PHASE_STAGE] = BENCH_PREPARE, [PHASE_CONFIRM] = BENCH_DECIDE,
-        [PHASE_UNSTAGE] = BENCH_DECIDE,   [PHASE_SINGLE] = BENCH_COMMIT, [PHASE_DECIDE] = BENCH_DECIDE,
-        [PHASE_CARRY_OUT] = BENCH_COMMIT, [PHASE_AWAIT] = BENCH_COMMIT,
+        [PHASE_VOTE] = BENCH_PREPARE,   [PHASE_STAGE] = BENCH_PREPARE, [PHASE_CONFIRM] = BENCH_DECIDE,
+        [PHASE_UNSTAGE] = BENCH_DECIDE, [PHASE_SINGLE] = BENCH_COMMIT, [PHASE_DECIDE] = BENCH_DECIDE,
+        [PHASE_COMMIT] = BENCH_COMMIT,  [PHASE_AWAIT] = BENCH_COMMIT,
     };
 
     if (transferring != NULL && phase <= PHASE_AWAIT)

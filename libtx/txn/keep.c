@@ -66,7 +66,7 @@ static bool keep_has_lost_connection(const struct txn *t)
     return false;
 }
 
-/* ◆ Only the leader's verdict finishes a branch. After any other end of the wait, the branch stays prepared. */
+/* ◆ Only the leader's decision finishes a branch. After any other end of the wait, it stays prepared. */
 static enum branch_op keep_choose_op(struct rpc *rpc)
 {
     const struct wire_message *reply;

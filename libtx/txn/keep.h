@@ -1,5 +1,5 @@
 /* keep: lets a service keep a MariaDB connection after its vote, and finish the branch there. That saves a
- * login, and the agent's work. If the leader gives no verdict soon, the service disconnects, and agents finish
+ * login, and the agent's work. If the leader gives no decision soon, the service disconnects, and agents finish
  * the branch. See tx_conn_keep(). */
 #ifndef ASSENT_LIBTX_TXN_KEEP_H
 #define ASSENT_LIBTX_TXN_KEEP_H

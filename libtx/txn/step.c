@@ -97,7 +97,7 @@ static int steps_patience_ms(const struct steps *s)
 static bool steps_take_request(struct txn *t, struct tx_request *r)
 {
     const struct commit *c = t->steps->has_begun_end ? t->steps->end.commit : NULL;
-    bool is_reversed = c != NULL && c->phase == PHASE_CARRY_OUT;
+    bool is_reversed = c != NULL && c->phase == PHASE_COMMIT;
 
     for (size_t i = 0; !steps_is_working(t) && i < t->n_branches; i++) {
         if (!conn_take_request(t->branches[is_reversed ? t->n_branches - 1 - i : i], r))

@@ -27,7 +27,7 @@ struct steps {
     struct waiter *waiter; /* see poller.h */
     bool is_done;          /* the operation is over, but the caller does not have its result yet */
     struct tx_error result;
-    struct tx_error misuse; /* forbids the commit once the work has its own result; code 0: none */
+    struct tx_error misuse; /* goes to txn_fail() once the work has its own result; code 0: none */
     uint64_t deadline_ms;   /* when the operation gives up its open requests */
     bool is_interrupted;    /* txn_interrupt() has hit this operation */
 
@@ -50,7 +50,7 @@ struct steps {
 int steps_prepare(struct txn *t, struct tx_error *e);
 /* Makes `operation` the one that txn_step() advances. */
 void steps_start(struct txn *t, const struct operation *operation);
-/* Forbids the commit, as txn_fail() does, but leaves the result of work in progress as it is. */
+/* Like txn_fail(), but leaves the result of work in progress as it is. */
 void steps_fail(struct txn *t, const struct tx_error *e);
 /* Makes TX_EROLLBACK the result of an interrupted operation that is over, unless that would hide damage. */
 void steps_end_interrupted(struct txn *t);

@@ -7,8 +7,8 @@ static void work_interrupt(struct txn *t)
     open_txns_interrupt(&t->listed, INTERRUPTED_TEXT);
 }
 
-/* Any error forbids the commit, so that a program that overlooks it cannot commit without its statement or
- * lock. */
+/* Any error marks the transaction rollback-only, so that a program that overlooks it cannot commit without its
+ * statement or lock. */
 static int work_prepare(struct txn *t, struct tx_error *error)
 {
     struct tx_error e;

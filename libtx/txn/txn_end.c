@@ -5,7 +5,7 @@
 #include <stdlib.h>
 
 #include "libtx/client/stats.h"
-#include "libtx/txn/commit/closing.h"
+#include "libtx/txn/commit/last_statements.h"
 #include "libtx/txn/join.h"
 #include "libtx/txn/run.h"
 #include "libtx/txn/step.h"
@@ -34,9 +34,9 @@ int txn_end_prepare(struct txn *t, struct txn_end *end, struct waiter *w, bool c
         return txn_end_out_of_memory(e);
     expiry_stop(&t->expiry);
     if (commits)
-        closing_start(t, w, t->steps == NULL || w != t->steps->waiter);
+        last_statements_start(t, w, t->steps == NULL || w != t->steps->waiter);
     else
-        closing_drop(t);
+        last_statements_drop(t);
     open_txns_begin_end(&t->listed);
     return TX_OK;
 }
@@ -206,7 +206,7 @@ void txn_free(txn *t)
         free(b->exchange);
         free(b);
     }
-    closing_drop(t);
+    last_statements_drop(t);
     steps_free(t);
     calls_free(&t->calls);
     join_free(t->join);

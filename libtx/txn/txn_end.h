@@ -13,8 +13,8 @@ struct txn_end {
 };
 
 /* Allocates what the commit or rollback needs, before anything irrevocable happens. Afterwards the transaction
- * cannot become a deadlock's victim, and a commit has sent txn.closing, whose answers wake `w`. After TX_EINVAL
- * and TX_ENOMEM it is still open. */
+ * cannot become a deadlock's victim, and a commit has sent txn.last_statements, whose answers wake `w`. After
+ * TX_EINVAL and TX_ENOMEM it is still open. */
 int txn_end_prepare(struct txn *t, struct txn_end *end, struct waiter *w, bool commits, enum txn_return when,
                     struct tx_error *e);
 /* Starts the state machine. If a victim's statement is being cancelled, it waits for that first. Replies from

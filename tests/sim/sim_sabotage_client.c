@@ -20,10 +20,9 @@ int __wrap_rpc_start(struct rpc *c, struct rpcs *cs, struct waiter *w, const str
 int __real_rpc_result(struct rpc *c, const struct wire_message **reply, struct tx_error *e);
 int __wrap_rpc_result(struct rpc *c, const struct wire_message **reply, struct tx_error *e);
 
-void __real_commit_enter(struct commit *f, enum commit_phase phase);
-void __wrap_commit_enter(struct commit *f, enum commit_phase phase);
-void __real_commit_apply_answer(struct commit *f, int rc, const char *reason, const struct tx_error *e);
-void __wrap_commit_apply_answer(struct commit *f, int rc, const char *reason, const struct tx_error *e);
+__typeof__(commit_advance) __real_commit_advance, __wrap_commit_advance;
+void __real_commit_follow_decision(struct commit *f, int rc, const char *reason, const struct tx_error *e);
+void __wrap_commit_follow_decision(struct commit *f, int rc, const char *reason, const struct tx_error *e);
 bool __real_commit_step_confirm(struct commit *f);
 bool __wrap_commit_step_confirm(struct commit *f);
 
@@ -91,31 +90,29 @@ int __wrap_rpc_start(struct rpc *c, struct rpcs *cs, struct waiter *w, const str
 
 /* parallel commit */
 
-void __wrap_commit_enter(struct commit *f, enum commit_phase phase)
+void __wrap_commit_advance(struct commit *f, enum phase_event event)
 {
-    if (sim_options.sabotage == SABOTAGE_LOST_IS_NO && phase == PHASE_UNSTAGE) {
-        commit_fail(f, TX_EROLLBACK, "sabotage: a vote is lost");
-        phase = PHASE_ROLLBACK;
-    }
-    __real_commit_enter(f, phase);
+    if (sim_options.sabotage == SABOTAGE_LOST_IS_NO && event == EVENT_VOTE_LOST)
+        event = EVENT_REFUSED;
+    __real_commit_advance(f, event);
 }
 
 /* PHASE_TWO_EARLY makes the client commit the branches itself, because agents would wait for the decision. */
-void __wrap_commit_apply_answer(struct commit *f, int rc, const char *reason, const struct tx_error *e)
+void __wrap_commit_follow_decision(struct commit *f, int rc, const char *reason, const struct tx_error *e)
 {
     if (sim_options.sabotage == SABOTAGE_PHASE_TWO_EARLY && f->phase == PHASE_CONFIRM)
-        f->when = TXN_COMPLETED;
-    __real_commit_apply_answer(f, rc, reason, e);
+        f->until = UNTIL_COMPLETED;
+    __real_commit_follow_decision(f, rc, reason, e);
 }
 
 bool __wrap_commit_step_confirm(struct commit *f)
 {
     if (sim_options.sabotage != SABOTAGE_TELL_UNSTAGED)
         return __real_commit_step_confirm(f);
-    commit_asked(f, TX_ETIMEOUT);
+    commit_end_request(f, TX_ETIMEOUT);
     commit_keep_resending(f, VERDICT_COMMIT);
-    f->verdict = VERDICT_COMMIT;
-    __real_commit_apply_answer(f, TX_OK, NULL, NULL);
+    f->decision = DECISION_COMMIT;
+    __real_commit_follow_decision(f, TX_OK, NULL, NULL);
     return true;
 }
 

@@ -1,11 +1,11 @@
-/* commit: the state machine that ends a transaction. It runs the operations on branches, and has the phases of
- * a rollback. */
+/* commit: runs the phases that end a transaction, and their operations on branches. */
+#include <assert.h>
 #include <string.h>
 
 #include "libtx/shared/util/crash_point.h"
-#include "libtx/txn/commit/closing.h"
 #include "libtx/txn/commit/commit_internal.h"
 #include "libtx/txn/commit/commit_order.h"
+#include "libtx/txn/commit/last_statements.h"
 #include "libtx/txn/commit/parallel_commit.h"
 
 enum {
@@ -49,6 +49,8 @@ static void commit_end_operation(struct commit *c, struct txn_branch *b)
         commit_start(c, b, b->only_locks && c->txn->n_branches > 1 ? OP_HOLD : OP_COMMIT_READ_ONLY);
     else if (op == OP_PREPARE && b->answer == ANSWER_READ_ONLY)
         commit_start(c, b, OP_ASK);
+    else if (op == OP_COMMIT && b->answer == ANSWER_LOST && clock_now_ms() < c->deadline_ms)
+        commit_start(c, b, OP_STATUS);
     else if (b->answer == ANSWER_MISSED)
         commit_start(c, b, op == OP_PREPARE ? OP_PREPARE : OP_ASK);
     if (op == OP_PREPARE && b->state == BRANCH_PREPARED && c->n_prepared++ == 0)
@@ -109,162 +111,16 @@ static bool commit_run_branches(struct commit *c)
     return running;
 }
 
-/* PHASE_ROLLBACK and PHASE_HAND_OVER */
-
-static bool commit_is_unprepared(const struct txn_branch *b)
-{
-    return b->state == BRANCH_ACTIVE || b->state == BRANCH_WRITER || b->state == BRANCH_REFUSED;
-}
-
-/* Returns whether a branch that needs no pooler holds locks that agents cannot release. */
-static bool commit_holds_locks(const struct commit *c)
-{
-    for (size_t i = 0; i < c->txn->n_branches; i++) {
-        const struct txn_branch *b = commit_get_branch(c, i);
-
-        if (b->kind == BRANCH_DIRECT && !b->is_pooled &&
-            (commit_is_unprepared(b) || b->state == BRANCH_HOLDING))
-            return true;
-    }
-    return commit_is_attached(c, RANK_LOCKER);
-}
-
-/* A joined transaction cannot ask for an ABORT. Its refusal lists these branches, and its caller does so. */
-static void commit_leave_pooled(struct commit *c)
-{
-    for (size_t i = 0; i < c->txn->n_branches; i++) {
-        struct txn_branch *b = commit_get_branch(c, i);
-
-        if (b->state == BRANCH_PREPARED && b->is_pooled)
-            b->state = BRANCH_LEFT;
-    }
-}
-
-/* All sessions of a pooler may be waiting for the locks of the other branches. So while those locks are held,
- * the pooled branches wait for a second run of this phase. */
-static void commit_enter_rollback(struct commit *c)
-{
-    bool skips_pooled = commit_holds_locks(c);
-
-    if (c->txn->join != NULL)
-        commit_leave_pooled(c);
-    if (commit_is_pooled(c) && !skips_pooled)
-        commit_keep_resending(c, VERDICT_ABORT);
-    if (commit_is_pooled(c))
-        commit_end_readers(c);
-    for (size_t i = 0; i < c->txn->n_branches; i++) {
-        struct txn_branch *b = commit_get_branch(c, i);
-
-        if (b->state == BRANCH_PREPARED && !(b->is_pooled && skips_pooled))
-            commit_start(c, b, OP_ROLLBACK_PREPARED);
-        else if (commit_is_unprepared(b))
-            commit_start(c, b, OP_ROLLBACK);
-    }
-}
-
-static size_t commit_pending_rollbacks(const struct commit *c)
-{
-    size_t n = 0;
-
-    for (size_t i = 0; i < c->txn->n_branches; i++)
-        n += commit_get_branch(c, i)->rollback_pending;
-    return n;
-}
-
-/* Returns whether a server has refused to roll back a branch that had voted yes. The usual reason is that the
- * server does not find the branch: an agent was faster, or somebody has committed it by hand. */
-static bool commit_refused(const struct commit *c)
-{
-    for (size_t i = 0; i < c->txn->n_branches; i++) {
-        if (commit_get_branch(c, i)->state == BRANCH_LEFT && commit_get_branch(c, i)->answer == ANSWER_NO)
-            return true;
-    }
-    return false;
-}
-
-/* After the rollback, decides whether to ask the coordinator to log an ABORT. That is needed if a branch could
- * not be rolled back, or if an earlier request may have left a "staged" record in the log. It also keeps a late
- * request to a service from joining. */
-static bool commit_step_rollback(struct commit *c)
-{
-    size_t lost = commit_count(c, BRANCH_DIRECT, BRANCH_LEFT) + commit_count(c, BRANCH_DIRECT, BRANCH_UNKNOWN) +
-                  commit_pending_rollbacks(c);
-    bool asks = (lost > 0 || c->asked || c->txn->calls.has_unanswered) && c->verdict != VERDICT_ABORT;
-
-    if (commit_is_pooled(c))
-        commit_enter(c, PHASE_ROLLBACK);
-    else if (c->txn->join != NULL)
-        commit_enter(c, PHASE_OVER);
-    else
-        commit_enter(c, asks || commit_refused(c) ? PHASE_HAND_OVER : PHASE_OVER);
-    return true;
-}
-
-/* Asks the coordinator to abort, so that agents finish the remaining branches. A server that has refused a
- * rollback is up, so its agent can soon report the outcome, and the client waits for that. */
-static void commit_enter_hand_over(struct commit *c)
-{
-    enum wire_wait wait = commit_refused(c) ? WAIT_COMPLETED : WAIT_DECIDED;
-
-    if (commit_ask(c, VERDICT_ABORT, wait, true, c->deadline_ms, NULL) != TX_OK)
-        commit_enter(c, PHASE_OVER);
-}
-
-/* Returns whether any branch is certain never to commit. */
-static bool commit_rolled_back(const struct commit *c)
-{
-    for (size_t i = 0; i < c->txn->n_branches; i++) {
-        const struct txn_branch *b = commit_get_branch(c, i);
-
-        if (!b->rollback_pending && (b->state == BRANCH_ROLLED_BACK || b->state == BRANCH_REFUSED))
-            return true;
-    }
-    return false;
-}
-
-/* ◆ A restored group does not presume ABORT for a session from before the restore; an operator decides. The
- * operator may commit if all branches are still prepared. So the outcome is in doubt unless one is rolled
- * back. */
-static void commit_not_handed_over(struct commit *c, const struct tx_error *e)
-{
-    if (c->code == TX_EROLLBACK && !commit_rolled_back(c))
-        c->code = err_set(&c->error, TX_EINDOUBT,
-                          "no branch of %s could be rolled back, so an operator decides it: %s", c->txn->text,
-                          e->msg);
-}
-
-/* Waits for the answer to the ABORT request. The outcome is an abort, whether a coordinator answered or not.
- * Either nobody ever asked for a commit, or the ABORT is logged, or the transaction was staged and one branch
- * will never be prepared. The one exception: an operator may have forced a commit in the meantime. */
-static bool commit_step_hand_over(struct commit *c)
-{
-    char reason[TEXT_LIMIT + 1];
-    struct tx_error e;
-    int rc;
-
-    if (!rpc_step(&c->rpc))
-        return false;
-    rc = commit_answer(c, reason, &e);
-    if (rpc_is_unanswered(rc))
-        commit_keep_resending(c, VERDICT_ABORT);
-    if (rc == TX_ESESSION)
-        commit_not_handed_over(c, &e);
-    if (rc == TX_OK && c->verdict == VERDICT_COMMIT)
-        c->code = err_set(&c->error, TX_EHEURISTIC,
-                          "%s was committed by force while it was rolled back here; see txadmin", c->txn->text);
-    commit_enter(c, PHASE_OVER);
-    return true;
-}
-
 /* the state machine */
 
 static void commit_enter_over(struct commit *c)
 {
-    bool commit = c->verdict == VERDICT_COMMIT;
+    bool commit = commit_is_committed(c);
     const char *colon = *c->heuristic_text != '\0' ? ": " : "";
 
+    assert(c->code != TX_EROLLBACK || c->n_committed == 0);
     commit_end_readers(c);
-    if (c->code == TX_ETIMEOUT && c->waits_for_order)
+    if (c->code == TX_ETIMEOUT && c->until == UNTIL_ORDERED)
         c->code = TX_OK;
     if (c->code != TX_OK && c->code != TX_EROLLBACK && c->code != TX_ETIMEOUT)
         return;
@@ -283,7 +139,7 @@ static void commit_enter_over(struct commit *c)
 }
 
 /* `enter` begins a phase. `step` runs when no branch has an operation in progress; it returns false if the
- * phase still waits for an answer. */
+ * phase still waits for a reply. */
 static const struct {
     void (*enter)(struct commit *c);
     bool (*step)(struct commit *c);
@@ -297,7 +153,7 @@ static const struct {
     [PHASE_UNSTAGE] = {commit_enter_unstage, commit_step_unstage},
     [PHASE_SINGLE] = {commit_enter_single, commit_step_single},
     [PHASE_DECIDE] = {commit_enter_decide, commit_step_decide},
-    [PHASE_CARRY_OUT] = {commit_enter_carry_out, commit_step_carry_out},
+    [PHASE_COMMIT] = {commit_enter_commit, commit_step_commit},
     [PHASE_AWAIT] = {commit_enter_await, commit_step_await},
     [PHASE_YIELD] = {commit_enter_yield, commit_step_yield},
     [PHASE_ROLLBACK] = {commit_enter_rollback, commit_step_rollback},
@@ -306,21 +162,21 @@ static const struct {
     [PHASE_OVER] = {commit_enter_over, NULL},
 };
 
-/* Begins the phase that commit_enter() has chosen. That phase may choose the next one at once. */
+/* Begins the phase that commit_advance() has chosen. That phase may choose the next one at once. */
 static void commit_begin_phase(struct commit *c)
 {
-    while (c->is_entering && (c->txn->closing == NULL || c->phase <= PHASE_VOTE)) {
+    while (c->is_entering && (c->txn->last_statements == NULL || c->phase <= PHASE_VOTE)) {
         c->is_entering = false;
         phases[c->phase].enter(c);
     }
 }
 
-/* Advances the statements of closing.h. When they are over, it restarts the time limit of a phase that has
- * waited for them, and notes if one may have committed its own branch. */
-static void commit_run_closing(struct commit *c)
+/* Advances the statements of last_statements.h. When they are over, it restarts the time limit of a phase that
+ * has waited for them, and notes if one may have committed its own branch. */
+static void commit_run_last_statements(struct commit *c)
 {
-    c->closing_due_ms = UINT64_MAX;
-    if (c->txn->closing == NULL || !closing_step(c->txn, &c->closing_due_ms))
+    c->statements_due_ms = UINT64_MAX;
+    if (c->txn->last_statements == NULL || !last_statements_step(c->txn, &c->statements_due_ms))
         return;
     if (c->is_entering)
         c->deadline_ms = clock_now_ms() + commit_phase_timeout_ms(c, c->phase);
@@ -331,11 +187,11 @@ static void commit_run_closing(struct commit *c)
 bool commit_step(struct commit *c)
 {
     for (;;) {
-        commit_run_closing(c);
+        commit_run_last_statements(c);
         commit_begin_phase(c);
-        if (c->calling)
+        if (rpc_is_open(&c->rpc))
             (void)rpc_step(&c->rpc); /* resends what is due, also while branches are busy */
-        if (commit_run_branches(c) || (c->txn->closing != NULL && c->phase >= PHASE_VOTE))
+        if (commit_run_branches(c) || (c->txn->last_statements != NULL && c->phase >= PHASE_VOTE))
             return false;
         if (c->phase == PHASE_OVER)
             return true;
@@ -356,7 +212,7 @@ static void commit_reset(struct commit *c, struct txn *t)
 void commit_init(struct commit *c, struct txn *t, enum txn_return when)
 {
     commit_reset(c, t);
-    c->when = when;
+    c->until = when == TXN_DECISION_LOGGED ? UNTIL_LOGGED : UNTIL_COMPLETED;
     c->commits = true;
     commit_begin(c);
 }
@@ -369,14 +225,13 @@ void commit_init_rollback(struct commit *c, struct txn *t)
 
 void commit_give_up(struct commit *c)
 {
-    c->when = TXN_DECISION_LOGGED;
-    c->probed = true;
-    closing_give_up(c->txn);
+    c->until = UNTIL_LOGGED;
+    last_statements_give_up(c->txn);
     if (c->phase == PHASE_VOTE || c->phase == PHASE_STAGE || c->phase == PHASE_SINGLE ||
         c->phase == PHASE_YIELD)
         c->deadline_ms = clock_now_ms();
     else if (c->phase == PHASE_AWAIT)
-        commit_enter(c, PHASE_OVER);
+        commit_advance(c, EVENT_NOT_AWAITED);
 }
 
 size_t commit_wants(struct commit *c, struct pollfd *fds, uint64_t *until_ms, bool *calling)
@@ -385,9 +240,9 @@ size_t commit_wants(struct commit *c, struct pollfd *fds, uint64_t *until_ms, bo
     uint64_t due;
 
     *until_ms = c->deadline_ms;
-    *calling = c->calling || c->txn->closing != NULL;
-    if (c->txn->closing != NULL && (c->closing_due_ms < *until_ms || clock_now_ms() >= *until_ms))
-        *until_ms = c->closing_due_ms;
+    *calling = rpc_is_open(&c->rpc) || c->txn->last_statements != NULL;
+    if (c->txn->last_statements != NULL && (c->statements_due_ms < *until_ms || clock_now_ms() >= *until_ms))
+        *until_ms = c->statements_due_ms;
     for (size_t i = 0; i < c->txn->n_branches; i++) {
         struct txn_branch *b = commit_get_branch(c, i);
 
@@ -398,7 +253,7 @@ size_t commit_wants(struct commit *c, struct pollfd *fds, uint64_t *until_ms, bo
         *calling |= b->kind == BRANCH_REMOTE;
         n += b->driver->wants(b, &fds[n], until_ms);
     }
-    due = c->calling ? rpc_due_ms(&c->rpc) : c->again_ms;
+    due = rpc_is_open(&c->rpc) ? rpc_due_ms(&c->rpc) : c->again_ms;
     if (due != 0 && due < *until_ms)
         *until_ms = due;
     return n;
@@ -450,20 +305,20 @@ static void commit_unlock(struct commit *c, bool resolved)
  * transaction as resolved if the coordinator knows it and this client has finished all its direct branches. */
 void commit_release(struct commit *c)
 {
-    bool prepared = c->asked && c->n_prepared > 0;
+    bool prepared = commit_was_requested(c) && c->n_prepared > 0;
     size_t open = commit_count(c, BRANCH_DIRECT, BRANCH_LEFT) + commit_count(c, BRANCH_DIRECT, BRANCH_UNKNOWN) +
                   commit_count(c, BRANCH_DIRECT, BRANCH_PREPARED);
 
     commit_leave(c);
     commit_let_go(c);
-    if (c->calling)
-        commit_asked(c, TX_ETIMEOUT);
+    if (rpc_is_open(&c->rpc))
+        commit_end_request(c, TX_ETIMEOUT);
     if (c->report_at_once && prepared && open == 0)
         commit_report_resolved(c);
     /* Keep the id if a branch may have been prepared, because a restored group leaves that to an operator. */
-    c->txn->unlogged = !c->asked && c->code != TX_EROLLBACK && c->txn->join == NULL && c->n_prepared == 0 &&
-                       commit_pending_rollbacks(c) == 0;
-    if (c->code == TX_EINDOUBT && c->asked) {
+    c->txn->unlogged = !commit_was_requested(c) && c->code != TX_EROLLBACK && c->txn->join == NULL &&
+                       c->n_prepared == 0 && commit_pending_rollbacks(c) == 0;
+    if (c->code == TX_EINDOUBT && commit_was_requested(c)) {
         session_doubt(&c->txn->client->session, c->txn->id.session);
         return;
     }

@@ -2,9 +2,11 @@
  * See commit.h. */
 #include "libtx/txn/commit/commit_internal.h"
 
+#include <assert.h>
 #include <stdio.h>
 #include <sys/param.h>
 
+#include "libtx/shared/util/invariant.h"
 #include "libtx/txn/core/conn.h"
 #include "libtx/txn/core/keep_place.h"
 #include "libtx/txn/requests/identify.h"
@@ -30,10 +32,10 @@ uint32_t commit_phase_timeout_ms(const struct commit *c, enum commit_phase phase
     case PHASE_VOTE:
     case PHASE_STAGE:
         return c->txn->timeout_ms;
-    case PHASE_CARRY_OUT:
+    case PHASE_COMMIT:
     case PHASE_YIELD:
     case PHASE_AWAIT:
-        return client->commit_timeout_ms / 2; /* CARRY_OUT and AWAIT get half each */
+        return client->commit_timeout_ms / 2; /* COMMIT and AWAIT get half each */
     case PHASE_CALLER:
     case PHASE_EXPLAIN:
         return EXPLAIN_MS;
@@ -58,7 +60,7 @@ static enum trace_phase commit_traced_phase(enum commit_phase phase)
     return phase <= PHASE_DECIDE || phase == PHASE_EXPLAIN ? TRACE_DECIDE : TRACE_FINISH;
 }
 
-void commit_enter(struct commit *c, enum commit_phase phase)
+static void commit_enter(struct commit *c, enum commit_phase phase)
 {
     trace_enter(&c->txn->trace, commit_traced_phase(phase));
     if (commit_observer != NULL)
@@ -68,6 +70,28 @@ void commit_enter(struct commit *c, enum commit_phase phase)
     c->phase = phase;
     c->deadline_ms = clock_now_ms() + commit_phase_timeout_ms(c, phase);
     c->is_entering = true;
+}
+
+void commit_advance(struct commit *c, enum phase_event event)
+{
+    const struct phase_transition *row = commit_phase_find(c->phase, event, c->decision);
+
+    if (!INVARIANT(row != NULL))
+        c->code = err_set(&c->error, TX_EINDOUBT,
+                          "the outcome of %s is not known, look it up by this id: libtx has no rule for event "
+                          "%d in phase %d with decision %d; report this bug",
+                          c->txn->text, (int)event, (int)c->phase, (int)c->decision);
+    commit_enter(c, row != NULL ? row->next : PHASE_OVER);
+}
+
+bool commit_was_requested(const struct commit *c)
+{
+    return c->decision != DECISION_UNREQUESTED && c->decision != DECISION_ONE_PHASE;
+}
+
+bool commit_is_committed(const struct commit *c)
+{
+    return c->decision == DECISION_COMMIT || c->decision == DECISION_ONE_PHASE;
 }
 
 /* branches */
@@ -109,6 +133,11 @@ bool commit_writes(const struct commit *c, struct txn_branch *b)
 
 void commit_start(struct commit *c, struct txn_branch *b, enum branch_op op)
 {
+    /* Tie each irrevocable operation to its phase, so that the table's rules hold for the branches too. */
+    assert(op != OP_PREPARE || c->phase == PHASE_VOTE || c->phase == PHASE_STAGE);
+    assert(op != OP_COMMIT || (c->phase == PHASE_SINGLE && c->n_prepared == 0));
+    assert(op != OP_COMMIT_PREPARED || c->phase == PHASE_COMMIT);
+    assert(op != OP_ROLLBACK_PREPARED || c->phase == PHASE_ROLLBACK);
     if (op == OP_PREPARE)
         keep_reserve(b);
     b->op = op;
@@ -133,7 +162,7 @@ void commit_note_ended(struct commit *c, const struct txn_branch *b)
         c->ended = b->cause;
 }
 
-/* A branch whose request was never sent is not to blame if another one gave no answer. */
+/* A branch whose request was never sent is not to blame if another one gave no reply. */
 static const struct txn_branch *commit_find_culprit(const struct commit *c, const struct txn_branch *b)
 {
     for (size_t i = 0; b->exchange != NULL && b->exchange->was_withdrawn && i < c->txn->n_branches; i++) {

@@ -1,5 +1,4 @@
-/* commit_internal: what the phases of commit.h share. commit.c (the state machine, and rollback) calls
- * commit_prepare.c (phase one), parallel_commit.c and commit_decide.c (the decision and phase two). */
+/* commit_internal: the functions of each phase, and what they share. */
 #ifndef ASSENT_LIBTX_TXN_COMMIT_COMMIT_INTERNAL_H
 #define ASSENT_LIBTX_TXN_COMMIT_COMMIT_INTERNAL_H
 
@@ -7,9 +6,13 @@
 
 /* Defined in commit_internal.c */
 
-/* Sets the next phase and its deadline. Every change of phase goes through here. The caller returns to
- * commit_step(), which begins the phase. */
-void commit_enter(struct commit *c, enum commit_phase phase);
+/* Ends the phase, and sets the next one from the table, with its deadline. The caller returns to commit_step(),
+ * which begins it. Asserts that the table has a row. Without one, a release build reports TX_EINDOUBT, and
+ * leaves the prepared branches to recovery. */
+void commit_advance(struct commit *c, enum phase_event event);
+/* Returns whether a coordinator may have accepted a request to decide or to stage. */
+bool commit_was_requested(const struct commit *c);
+bool commit_is_committed(const struct commit *c);
 /* Returns the time limit of a phase. */
 uint32_t commit_phase_timeout_ms(const struct commit *c, enum commit_phase phase);
 
@@ -45,38 +48,51 @@ bool commit_step_vote(struct commit *c);
 void commit_enter_single(struct commit *c);
 bool commit_step_single(struct commit *c);
 
+/* Defined in commit_request.c */
+
+/* Writes the branches that the proposal concerns to `refs`, an array of BRANCH_LIMIT. Returns their number. */
+size_t commit_refs(const struct commit *c, enum verdict proposal, struct branch_ref *refs);
+/* Builds a WIRE_DECIDE message with all branches that the proposal concerns, but without acknowledgements
+ * (session.h). The message borrows `refs`, an array of BRANCH_LIMIT. */
+void commit_build_request(struct commit *c, enum verdict proposal, enum wire_wait wait, bool agents_finish,
+                          struct branch_ref *refs, struct wire_message *m);
+/* Sends WIRE_DECIDE with this proposal to the coordinator. After an error nothing was sent. */
+int commit_send_request(struct commit *c, enum verdict proposal, enum wire_wait wait, bool agents_finish,
+                        uint64_t deadline_ms, struct tx_error *e);
+/* Stores the reply in `c`, and its text in `reason` (TEXT_LIMIT + 1 bytes). Ends the request. */
+int commit_read_reply(struct commit *c, char *reason, struct tx_error *e);
+/* Like commit_read_reply(), but returns RPC_PENDING until the reply arrives. At the phase's deadline it ends
+ * the request and returns TX_ETIMEOUT, without setting `e`. */
+int commit_poll_reply(struct commit *c, char *reason, struct tx_error *e);
+/* Ends the request, whose result is `rc`. Only this function sets DECISION_REQUESTED. */
+void commit_end_request(struct commit *c, int rc);
+/* Resends this proposal in the background until a coordinator replies, because the application gets its result
+ * now (resends.h). */
+void commit_keep_resending(struct commit *c, enum verdict proposal);
+
 /* Defined in commit_decide.c */
 
-/* Writes the branches that the verdict concerns to `refs`, an array of BRANCH_LIMIT. Returns their number. */
-size_t commit_refs(const struct commit *c, enum verdict verdict, struct branch_ref *refs);
-/* Builds a WIRE_DECIDE message with all branches that the verdict concerns, but without acknowledgements
- * (session.h). The message borrows `refs`, an array of BRANCH_LIMIT. */
-void commit_request(struct commit *c, enum verdict verdict, enum wire_wait wait, bool agents_finish,
-                    struct branch_ref *refs, struct wire_message *m);
-/* Sends WIRE_DECIDE with this verdict to the coordinator. After an error nothing was sent. */
-int commit_ask(struct commit *c, enum verdict verdict, enum wire_wait wait, bool agents_finish,
-               uint64_t deadline_ms, struct tx_error *e);
-/* Stores the answer to commit_ask() in `c`, and its text in `reason` (TEXT_LIMIT + 1 bytes). Ends the call.
- */
-int commit_answer(struct commit *c, char *reason, struct tx_error *e);
-/* Like commit_answer(), but the answer need not have arrived. Returns RPC_PENDING until it does. At the phase's
- * deadline it ends the call and returns TX_ETIMEOUT, without setting `e`. */
-int commit_poll_answer(struct commit *c, char *reason, struct tx_error *e);
-/* Ends the call that commit_ask() began. `rc` is the call's result. */
-void commit_asked(struct commit *c, int rc);
-/* Resends this verdict in the background until a coordinator answers it, because the application gets its
- * result now (resends.h). */
-void commit_keep_resending(struct commit *c, enum verdict verdict);
-void commit_enter_explain(struct commit *c);
-bool commit_step_explain(struct commit *c);
-/* Acts on the result of commit_answer() or commit_ask(). `reason` is set if rc is TX_OK, `e` if it is not. */
-void commit_apply_answer(struct commit *c, int rc, const char *reason, const struct tx_error *e);
-
+/* Acts on the decision, or on its absence. `reason` is set if the request's `rc` is TX_OK, `e` if it is not. */
+void commit_follow_decision(struct commit *c, int rc, const char *reason, const struct tx_error *e);
 void commit_enter_decide(struct commit *c);
 bool commit_step_decide(struct commit *c);
-void commit_enter_carry_out(struct commit *c);
-bool commit_step_carry_out(struct commit *c);
+void commit_enter_explain(struct commit *c);
+bool commit_step_explain(struct commit *c);
+
+/* Defined in commit_finish.c */
+
+void commit_enter_commit(struct commit *c);
+bool commit_step_commit(struct commit *c);
 void commit_enter_await(struct commit *c);
 bool commit_step_await(struct commit *c);
+
+/* Defined in commit_rollback.c */
+
+/* Counts the branches whose rollback is unconfirmed. */
+size_t commit_pending_rollbacks(const struct commit *c);
+void commit_enter_rollback(struct commit *c);
+bool commit_step_rollback(struct commit *c);
+void commit_enter_hand_over(struct commit *c);
+bool commit_step_hand_over(struct commit *c);
 
 #endif

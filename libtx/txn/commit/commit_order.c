@@ -99,7 +99,7 @@ static bool commit_avoids_pooler(const struct commit *c)
 
 bool commit_must_yield(const struct commit *c)
 {
-    if (c->when == TXN_DECISION_LOGGED)
+    if (c->until == UNTIL_LOGGED)
         return false;
     return commit_avoids_pooler(c) || (c->writers == WRITERS_UNASKED && commit_next_rank(c) > RANK_WRITER &&
                                        commit_is_behind_agents(c, RANK_MARKED));
@@ -117,11 +117,11 @@ void commit_enter_yield(struct commit *c)
     } else {
         c->writers = WRITERS_AWAITED;
     }
-    if (commit_ask(c, VERDICT_COMMIT, wait, agents_finish, c->deadline_ms, NULL) != TX_OK)
-        commit_enter(c, PHASE_CARRY_OUT);
+    if (commit_send_request(c, VERDICT_COMMIT, wait, agents_finish, c->deadline_ms, NULL) != TX_OK)
+        commit_advance(c, EVENT_BRANCHES_REMAIN);
 }
 
-/* Handles the leader's answer to WAIT_WRITERS. ◆ It marks the prepared branches of RANK_WRITER as left to the
+/* Handles the leader's reply to WAIT_WRITERS. ◆ It marks the prepared branches of RANK_WRITER as left to the
  * agents, not as committed, because an older leader answers before they have committed. */
 static void commit_note_writers(struct commit *c)
 {
@@ -139,19 +139,20 @@ bool commit_step_yield(struct commit *c)
 {
     char reason[TEXT_LIMIT + 1];
     struct tx_error e;
-    int rc = commit_poll_answer(c, reason, &e);
+    int rc = commit_poll_reply(c, reason, &e);
 
     if (rc == RPC_PENDING)
         return false;
     if (rc == TX_OK && c->wait == WAIT_WRITERS)
         commit_note_writers(c);
-    commit_enter(c, rc == TX_OK && c->wait == WAIT_COMPLETED && c->completed ? PHASE_OVER : PHASE_CARRY_OUT);
+    commit_advance(c, rc == TX_OK && c->wait == WAIT_COMPLETED && c->completed ? EVENT_DONE
+                                                                               : EVENT_BRANCHES_REMAIN);
     return true;
 }
 
 void commit_end_readers(struct commit *c)
 {
-    bool is_committed = c->code == TX_OK || c->verdict == VERDICT_COMMIT;
+    bool is_committed = c->code == TX_OK || commit_is_committed(c);
 
     for (size_t i = 0; i < c->txn->n_branches; i++) {
         if (commit_get_branch(c, i)->state == BRANCH_HOLDING)

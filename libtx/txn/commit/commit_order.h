@@ -26,7 +26,7 @@ bool commit_must_yield(const struct commit *c);
 void commit_enter_yield(struct commit *c);
 bool commit_step_yield(struct commit *c);
 
-/* Ends the readers that have kept their locks. Their answers do not change the result. */
+/* Ends the readers that have kept their locks. Their replies do not change the result. */
 void commit_end_readers(struct commit *c);
 
 #endif

@@ -1,5 +1,6 @@
 /* commit_prepare: phase one. It finds out which branches wrote, collects their votes, and commits a single
  * writer in one phase. See commit.h. */
+#include <assert.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -17,19 +18,18 @@ enum { SLOW_MS = 100 }; /* in a faster service, PHASE_CALLER is not worth its ro
 static void commit_ask_identity(struct commit *c)
 {
     c->identifying->is_identified = true;
-    c->calling = identify_start(&c->rpc, c->txn->client, c->txn->waiter, c->identifying->resource);
+    (void)identify_start(&c->rpc, c->txn->client, c->txn->waiter, c->identifying->resource);
 }
 
-/* Returns false while the question of commit_ask_identity() is open. */
+/* Returns false while the request of commit_ask_identity() is open. */
 static bool commit_take_identity(struct commit *c)
 {
     if (c->identifying == NULL)
         return true;
-    if (c->calling && !rpc_step(&c->rpc))
+    if (rpc_is_open(&c->rpc) && !rpc_step(&c->rpc))
         return false;
-    if (c->calling)
+    if (rpc_is_open(&c->rpc))
         c->identifying->is_drained = identify_take(&c->rpc, c->txn->client, c->identifying->resource);
-    c->calling = false;
     c->identifying = NULL;
     return true;
 }
@@ -48,7 +48,7 @@ bool commit_step_identify(struct commit *c)
 }
 
 /* PHASE_CALLER. It asks the leader whether the caller still waits, because requests that have queued for a row
- * would otherwise each prepare in vain. Without an answer the service prepares anyway. */
+ * would otherwise each prepare in vain. Without a reply the service prepares anyway. */
 
 static bool commit_is_slow_service(const struct txn *t)
 {
@@ -61,8 +61,7 @@ void commit_enter_caller(struct commit *c)
     const struct wire_message m = {.type = WIRE_VOTING, .voting = {.id = c->txn->local_id, .root = c->txn->id}};
 
     c->txn->join->has_asked = true;
-    c->calling =
-        rpc_start(&c->rpc, c->txn->client->rpcs, c->txn->waiter, &m, NULL, c->deadline_ms, NULL) == TX_OK;
+    (void)rpc_start(&c->rpc, c->txn->client->rpcs, c->txn->waiter, &m, NULL, c->deadline_ms, NULL);
 }
 
 bool commit_step_caller(struct commit *c)
@@ -70,14 +69,12 @@ bool commit_step_caller(struct commit *c)
     static const struct tx_error gone = {TX_EROLLBACK, "the caller's transaction is over"};
     const struct wire_message *reply;
 
-    if (c->calling && !rpc_step(&c->rpc))
+    if (rpc_is_open(&c->rpc) && !rpc_step(&c->rpc))
         return false;
-    if (c->calling && rpc_result(&c->rpc, &reply, NULL) == TX_OK &&
+    if (rpc_is_open(&c->rpc) && rpc_result(&c->rpc, &reply, NULL) == TX_OK &&
         reply->outcome_is.outcome != TX_OUTCOME_PENDING)
         txn_fail_with(c->txn, &gone, cause_of_code(TX_ETIMEOUT));
-    if (c->calling)
-        rpc_end(&c->rpc);
-    c->calling = false;
+    rpc_end(&c->rpc);
     commit_begin(c);
     return true;
 }
@@ -92,22 +89,22 @@ static bool commit_is_in_branch(struct txn_branch *b)
 
 static void commit_after_check(struct commit *c)
 {
-    commit_enter(c, c->commits ? PHASE_VOTE : PHASE_ROLLBACK);
+    commit_advance(c, c->commits ? EVENT_COMMIT_WANTED : EVENT_ROLLBACK_WANTED);
 }
 
 void commit_begin(struct commit *c)
 {
     if (c->commits && c->txn->failure.code == TX_OK && (c->identifying = identify_find_due(c->txn)) != NULL) {
-        commit_enter(c, PHASE_IDENTIFY);
+        commit_advance(c, EVENT_IDENTITY_DUE);
         return;
     }
     if (c->commits && c->txn->failure.code == TX_OK && commit_is_slow_service(c->txn)) {
-        commit_enter(c, PHASE_CALLER);
+        commit_advance(c, EVENT_SLOW_SERVICE);
         return;
     }
     for (size_t i = 0; i < c->txn->n_branches; i++) {
         if (!commit_is_in_branch(commit_get_branch(c, i))) {
-            commit_enter(c, PHASE_CHECK);
+            commit_advance(c, EVENT_CHECK_DUE);
             return;
         }
     }
@@ -175,7 +172,7 @@ static void commit_announce_decision(const struct commit *c, size_t writers)
         rpcs_expect_decision(t->client->rpcs, t->waiter);
 }
 
-static enum branch_op commit_choose_question(const struct txn *t, struct txn_branch *b)
+static enum branch_op commit_choose_first_op(const struct txn *t, struct txn_branch *b)
 {
     bool may_skip = txn_is_lone(t) && !commit_has_written(b) && b->driver->expects_reader != NULL;
 
@@ -203,19 +200,19 @@ static void commit_begin_vote(struct commit *c)
 
         if (b->kind == BRANCH_DIRECT)
             commit_start(c, b,
-                         prepares_at_once && commit_writes(c, b) ? OP_PREPARE : commit_choose_question(t, b));
+                         prepares_at_once && commit_writes(c, b) ? OP_PREPARE : commit_choose_first_op(t, b));
     }
 }
 
 void commit_enter_vote(struct commit *c)
 {
     if (!commit_ready(c)) {
-        commit_enter(c, PHASE_ROLLBACK);
+        commit_advance(c, EVENT_REFUSED);
         return;
     }
     crash_point(CRASH_CLIENT_BEFORE_PREPARE);
     if (commit_can_stage(c))
-        commit_enter(c, PHASE_STAGE);
+        commit_advance(c, EVENT_CAN_STAGE);
     else
         commit_begin_vote(c);
 }
@@ -303,26 +300,26 @@ bool commit_step_vote(struct commit *c)
     wrong = no == NULL && writers == 0 ? commit_find_wrong_database(c) : NULL;
     if (c->txn->failure.code != TX_OK) { /* the caller has misused the step-wise interface meanwhile */
         commit_repeat_failure(c);
-        commit_enter(c, PHASE_ROLLBACK);
+        commit_advance(c, EVENT_REFUSED);
     } else if (wrong != NULL && !wrong->is_identified) {
         c->identifying = wrong;
         commit_ask_identity(c);
     } else if (no != NULL || wrong != NULL) {
         commit_fail_vote(c, no != NULL ? no : wrong);
-        commit_enter(c, PHASE_ROLLBACK);
+        commit_advance(c, EVENT_REFUSED);
     } else if (writers + prepared + remote == 0 && c->txn->lock_requests == 0) {
-        commit_enter(c, PHASE_OVER); /* nobody wrote */
+        commit_advance(c, EVENT_NO_WRITER);
     } else if (writers + remote == 1 && prepared == 0 && !c->txn->logged) {
-        commit_enter(c, PHASE_SINGLE);
+        commit_advance(c, EVENT_ONE_WRITER);
     } else if (writers == 0 && c->txn->join != NULL) {
-        commit_enter(c,
-                     service_vote_check_size(c) ? PHASE_OVER : PHASE_ROLLBACK); /* a service's caller decides */
+        commit_advance(c, service_vote_check_size(c) ? EVENT_SERVICE_PREPARED : EVENT_REFUSED);
     } else if (writers == 0) {
-        commit_enter(c, PHASE_DECIDE);
+        assert(commit_count(c, BRANCH_DIRECT, BRANCH_ACTIVE) == 0);
+        commit_advance(c, EVENT_PREPARED);
     } else if (commit_refuse_drained(c)) {
-        commit_enter(c, PHASE_ROLLBACK);
+        commit_advance(c, EVENT_REFUSED);
     } else if (commit_can_stage(c)) {
-        commit_enter(c, PHASE_STAGE);
+        commit_advance(c, EVENT_CAN_STAGE);
     } else {
         commit_announce_decision(c, writers);
         for (size_t i = 0; i < c->txn->n_branches; i++) {
@@ -356,17 +353,14 @@ bool commit_step_single(struct commit *c)
     struct txn_branch *b = commit_single(c);
 
     if (b->state == BRANCH_COMMITTED) {
-        c->verdict = VERDICT_COMMIT;
-        commit_enter(c, PHASE_OVER);
+        c->decision = DECISION_ONE_PHASE;
+        commit_advance(c, EVENT_DONE);
     } else if (b->state == BRANCH_REFUSED) {
         commit_fail_branch(c, b);
-        commit_enter(c, PHASE_ROLLBACK);
-    } else if (!c->probed && clock_now_ms() < c->deadline_ms) {
-        c->probed = true;
-        commit_start(c, b, OP_STATUS);
+        commit_advance(c, EVENT_REFUSED);
     } else {
         commit_fail(c, TX_EINDOUBT, b->cause.msg);
-        commit_enter(c, PHASE_OVER);
+        commit_advance(c, EVENT_NO_REPLY);
     }
     return true;
 }

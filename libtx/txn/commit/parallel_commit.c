@@ -13,8 +13,8 @@
 bool commit_can_stage(struct commit *c)
 {
     struct txn *t = c->txn;
-    bool can = t->client->parallel && c->when == TXN_DECISION_LOGGED && t->n_branches > 1 &&
-               !commit_has_order(c) && !refusals_concern(t);
+    bool can = t->client->parallel && c->until == UNTIL_LOGGED && t->n_branches > 1 && !commit_has_order(c) &&
+               !refusals_concern(t);
 
     for (size_t i = 0; can && i < t->n_branches; i++) {
         struct txn_branch *b = t->branches[i];
@@ -33,7 +33,7 @@ bool commit_can_stage(struct commit *c)
 
 void commit_enter_stage(struct commit *c)
 {
-    if (commit_ask(c, VERDICT_STAGED, WAIT_DECIDED, true, c->deadline_ms, NULL) == TX_OK)
+    if (commit_send_request(c, VERDICT_STAGED, WAIT_DECIDED, true, c->deadline_ms, NULL) == TX_OK)
         crash_point(CRASH_CLIENT_STAGE_SENT);
     for (size_t i = 0; i < c->txn->n_branches; i++)
         commit_start(c, commit_get_branch(c, i), OP_PREPARE);
@@ -48,19 +48,19 @@ static struct txn_branch *find_branch(const struct commit *c, enum branch_state 
     return NULL;
 }
 
-/* Takes the coordinator's answer to the staging request if it has arrived, and otherwise stops waiting for
+/* Takes the coordinator's reply to the staging request if it has arrived, and otherwise stops waiting for
  * it. */
 static void stop_staging(struct commit *c)
 {
     char reason[TEXT_LIMIT + 1];
     struct tx_error e;
 
-    if (!c->calling)
+    if (!rpc_is_open(&c->rpc))
         return;
     if (rpc_step(&c->rpc))
-        (void)commit_answer(c, reason, &e);
+        (void)commit_read_reply(c, reason, &e);
     else
-        commit_asked(c, TX_ETIMEOUT);
+        commit_end_request(c, TX_ETIMEOUT);
 }
 
 bool commit_step_stage(struct commit *c)
@@ -68,16 +68,13 @@ bool commit_step_stage(struct commit *c)
     struct txn_branch *refused = find_branch(c, BRANCH_REFUSED), *lost = find_branch(c, BRANCH_UNKNOWN);
 
     if (refused == NULL && lost == NULL) {
-        commit_enter(c, PHASE_CONFIRM);
+        commit_advance(c, EVENT_PREPARED);
         return true;
     }
     stop_staging(c);
-    if (refused == NULL && c->asked && c->verdict != VERDICT_ABORT) {
-        commit_enter(c, PHASE_UNSTAGE);
-        return true;
-    }
-    commit_fail_branch(c, refused != NULL ? refused : lost);
-    commit_enter(c, PHASE_ROLLBACK);
+    commit_advance(c, refused != NULL ? EVENT_REFUSED : EVENT_VOTE_LOST);
+    if (c->phase == PHASE_ROLLBACK)
+        commit_fail_branch(c, refused != NULL ? refused : lost);
     return true;
 }
 
@@ -86,8 +83,8 @@ bool commit_step_stage(struct commit *c)
 /* If the staging request could not be sent, falls back to asking for an ordinary decision. */
 void commit_enter_confirm(struct commit *c)
 {
-    if (!c->calling)
-        commit_enter(c, PHASE_DECIDE);
+    if (!rpc_is_open(&c->rpc))
+        commit_advance(c, EVENT_NO_REPLY);
 }
 
 /* The transaction is committed. Sends COMMIT to the coordinators in the background, so that agents commit the
@@ -97,25 +94,25 @@ static void report_commit(struct commit *c)
     crash_point(CRASH_CLIENT_STAGED);
     commit_keep_resending(c, VERDICT_COMMIT);
     crash_point(CRASH_CLIENT_PARALLEL_TOLD);
-    c->verdict = VERDICT_COMMIT;
+    c->decision = DECISION_COMMIT;
 }
 
-/* Waits for the "staged" record to be logged. Without a useful answer, falls back to asking for an ordinary
+/* Waits for the "staged" record to be logged. Without a useful reply, falls back to asking for an ordinary
  * decision. */
 bool commit_step_confirm(struct commit *c)
 {
     char reason[TEXT_LIMIT + 1];
     struct tx_error e;
-    int rc = commit_poll_answer(c, reason, &e);
+    int rc = commit_poll_reply(c, reason, &e);
 
     if (rc == RPC_PENDING)
         return false;
-    if (rc == TX_OK && c->verdict == VERDICT_STAGED)
+    if (rc == TX_OK && c->decision == DECISION_STAGED)
         report_commit(c);
     if (rc == TX_OK || rc == TX_ESESSION)
-        commit_apply_answer(c, rc, reason, &e);
+        commit_follow_decision(c, rc, reason, &e);
     else
-        commit_enter(c, PHASE_DECIDE);
+        commit_advance(c, EVENT_NO_REPLY);
     return true;
 }
 
@@ -124,10 +121,10 @@ bool commit_step_confirm(struct commit *c)
 void commit_enter_unstage(struct commit *c)
 {
     struct tx_error e;
-    int rc = commit_ask(c, VERDICT_ABORT, WAIT_DECIDED, true, c->deadline_ms, &e);
+    int rc = commit_send_request(c, VERDICT_ABORT, WAIT_DECIDED, true, c->deadline_ms, &e);
 
     if (rc != TX_OK)
-        commit_apply_answer(c, rc, NULL, &e);
+        commit_follow_decision(c, rc, NULL, &e);
 }
 
 bool commit_step_unstage(struct commit *c)
@@ -138,12 +135,12 @@ bool commit_step_unstage(struct commit *c)
 
     if (!rpc_step(&c->rpc))
         return false;
-    rc = commit_answer(c, reason, &e);
-    if (rpc_is_unanswered(rc) && c->asked)
+    rc = commit_read_reply(c, reason, &e);
+    if (rpc_is_unanswered(rc))
         commit_keep_resending(c, VERDICT_ABORT);
     /* The branch's own error is clearer than the reason in the coordinator's log. */
-    if (rc == TX_OK && c->verdict == VERDICT_ABORT)
+    if (rc == TX_OK && c->decision == DECISION_ABORT)
         commit_fail_branch(c, find_branch(c, BRANCH_UNKNOWN));
-    commit_apply_answer(c, rc, reason, &e);
+    commit_follow_decision(c, rc, reason, &e);
     return true;
 }

@@ -8,12 +8,12 @@
 
 enum { FITTING_BRANCHES = 4 }; /* a vote with this many is never too long */
 
-struct call_vote service_vote_begin(const struct commit *c, enum verdict verdict, struct branch_ref *refs)
+struct call_vote service_vote_begin(const struct commit *c, enum verdict proposal, struct branch_ref *refs)
 {
     const struct join *j = c->txn->join;
     const struct call_vote vote = {.may_use_version_2 = (j->context.call & CALL_READS_VOTE_2) != 0,
                                    .has_lasting_work = txn_is_retry_forbidden(c->txn) != 0,
-                                   .n_branches = commit_refs(c, verdict, refs),
+                                   .n_branches = commit_refs(c, proposal, refs),
                                    .branches = refs};
 
     for (size_t i = 0; i < vote.n_branches; i++) {

@@ -7,7 +7,7 @@
 #include "libtx/txn/core/join_state.h"
 
 /* Returns a vote without a result. It borrows `refs`, an array of BRANCH_LIMIT. */
-struct call_vote service_vote_begin(const struct commit *c, enum verdict verdict, struct branch_ref *refs);
+struct call_vote service_vote_begin(const struct commit *c, enum verdict proposal, struct branch_ref *refs);
 /* Returns the length of the vote's text if that is too long, and else 0. An older caller gets any length. */
 size_t service_vote_find_excess(const struct join *j, const struct call_vote *vote);
 /* Fails the commit and returns false if the yes vote would be too long for a header. */

@@ -62,7 +62,7 @@ enum branch_answer {
     ANSWER_NO,
     ANSWER_BUSY, /* another session is working on the prepared branch; try again soon */
     ANSWER_LOST, /* the operation may or may not have happened. OP_STATUS: the outcome is unknown */
-    /* A shortcut did not apply, and has changed nothing. The operation is repeated without it; for
+    /* A fast path did not apply, and has changed nothing. The operation is repeated without it; for
      * OP_COMMIT_READ_ONLY, OP_ASK follows. */
     ANSWER_MISSED,
 };
@@ -154,7 +154,7 @@ struct txn_branch {
     uint64_t again_ms;        /* when to repeat again_op; 0: nothing to repeat */
     uint64_t busy_ms;         /* time of the first ANSWER_BUSY; 0: not busy */
     uint8_t n_places;         /* how many places its pool may use; see keep_place.h */
-    struct keep_place *place; /* NULL: its connection does not wait for the verdict */
+    struct keep_place *place; /* NULL: its connection does not wait for the decision */
     struct open_txns_branch listed;
     const struct branch_driver *driver;
     void *link;                /* the driver's data */

@@ -28,7 +28,7 @@ struct tx_call {
     size_t index;
     enum call_state state;
     bool is_unproven;      /* it counts in calls.n_unproven */
-    struct tx_error error; /* why the call forbids the commit, unless it is accepted */
+    struct tx_error error; /* why the transaction is rollback-only, unless the call is accepted */
     struct tx_cause cause;
     struct call_vote *vote; /* owned; may be NULL */
     char *vote_text;        /* owned; set with `vote` */

@@ -30,8 +30,8 @@ struct calls {
     bool has_voteless;   /* a service has answered without a vote, so it may have committed on its own */
 };
 
-/* Begins the transaction's end: admits no further call or vote, and adds the votes' branches. Forbids the
- * commit unless every call has an accepted vote. */
+/* Begins the transaction's end: admits no further call or vote, and adds the votes' branches. Marks the
+ * transaction rollback-only unless every call has an accepted vote. */
 void calls_close(struct txn *t);
 /* Gets the error of a call that has failed, and prefers a final one. Returns false if there is none. */
 bool calls_find_failure(struct txn *t, struct tx_error *e, struct tx_cause *cause);

@@ -9,14 +9,14 @@ struct join {
     char text[CALL_CONTEXT_SIZE + 1]; /* the context as it was received; cut if it is too long to be one */
     struct call_context context;
     char callers[KEY_GRANT_LIMIT + 1]; /* "": all */
-    struct rpc rpc;                    /* the join; after the vote, the wait for the verdict (keep.h) */
+    struct rpc rpc;                    /* the join; after the vote, the wait for the decision (keep.h) */
     bool has_lost_session;             /* the leader has already found the client's session expired once */
 
     /* From the leader's answer */
     uint16_t first_branch;
     uint64_t until_ms;          /* when the caller's transaction times out */
     char owner[NAME_LIMIT + 1]; /* the name of this client's key; "": insecure */
-    bool may_keep;              /* the leader is new enough to give a service its verdict */
+    bool may_keep;              /* the leader is new enough to give a service its decision */
 
     uint64_t voted_ms;
     bool has_asked; /* PHASE_CALLER has begun */

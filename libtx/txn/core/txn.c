@@ -1,4 +1,4 @@
-/* txn: begins a transaction, adds its branches, and records the errors that forbid its commit. */
+/* txn: begins a transaction, adds its branches, and marks it rollback-only after an error. */
 #include "libtx/txn/core/txn.h"
 
 #include <assert.h>
@@ -135,7 +135,7 @@ int txn_set_timeout(txn *t, unsigned timeout_ms)
     return is_unused ? TX_OK : TX_EINVAL;
 }
 
-/* Branches, and the error that forbids the commit */
+/* Branches, and the error that marks the transaction rollback-only */
 
 struct txn_branch *txn_find_branch(const struct txn *t, const char *resource)
 {

@@ -33,17 +33,17 @@ struct txn {
     /* A PostgreSQL branch has reported a command after which it cannot be prepared. Any thread may set it. */
     atomic_bool has_notified;
     uint64_t begun_ms;
-    uint32_t timeout_ms;               /* the client's, or that of txn_set_timeout() */
-    struct waiter *waiter;             /* lets the thread sleep; set only during commit or rollback */
-    struct steps *steps;               /* see step.h; NULL: the step-wise interface was not used */
-    const struct operation *operation; /* the step-wise operation in progress, or NULL */
-    struct closing *closing;           /* see closing.h; NULL: none */
+    uint32_t timeout_ms;                     /* the client's, or that of txn_set_timeout() */
+    struct waiter *waiter;                   /* lets the thread sleep; set only during commit or rollback */
+    struct steps *steps;                     /* see step.h; NULL: the step-wise interface was not used */
+    const struct operation *operation;       /* the step-wise operation in progress, or NULL */
+    struct last_statements *last_statements; /* see last_statements.h; NULL: none */
     struct open_txn_entry listed;
     struct run *run; /* see run.h; NULL: the transaction is not one of txn_run() */
     struct expiry expiry;
     struct deferred *deferred; /* the calls of txn_defer(), the latest first */
     uint64_t lock_requests;    /* number of lock requests that the transaction has sent */
-    struct tx_error failure;   /* the error that forbids the commit, from txn_fail(); code 0: none */
+    struct tx_error failure;   /* why it is rollback-only, from txn_fail(); code 0: it is not */
     struct tx_cause failure_cause;
     /* For txn_cause(). `bare_code` is set instead if the latest error has only a code, because any thread may
      * call txn_check(). */
@@ -86,8 +86,8 @@ void txn_drop_branch(struct txn *t, struct txn_branch *b);
 void txn_list_branch(struct txn_branch *b, uint64_t backend, uint64_t stamp);
 /* Returns NULL if the resource has no branch. */
 struct txn_branch *txn_find_branch(const struct txn *t, const char *resource);
-/* Forbids the commit. `e` says why. The first reason stays, but TX_EHAZARD replaces an ordinary error, and
- * TX_EHEURISTIC replaces both. */
+/* Marks the transaction rollback-only. `e` says why. The first reason stays, but TX_EHAZARD replaces an
+ * ordinary error, and TX_EHEURISTIC replaces both. */
 void txn_fail(struct txn *t, const struct tx_error *e);
 /* Like cause_of_code(), but knows that a program of the first interface gets TX_EROLLBACK for a deadlock. */
 struct tx_cause txn_cause_of_code(const struct txn *t, int code);
@@ -95,20 +95,20 @@ struct tx_cause txn_cause_of_code(const struct txn *t, int code);
 void txn_fail_with(struct txn *t, const struct tx_error *e, struct tx_cause cause);
 /* Sets what txn_cause() reports for the error that the caller is about to return. */
 void txn_note_cause(struct txn *t, struct tx_cause cause);
-/* The same for a call that returns `code`. If that forbids the commit, the call may have just failed, or may
- * repeat the earlier error. */
+/* The same for a call that returns `code`. If that marks the transaction rollback-only, the call may have just
+ * failed, or may repeat the earlier error. */
 void txn_note_failed_call(struct txn *t, int code);
 /* The same if only the code is known; does nothing for TX_OK. Any thread may call it. Returns `code`. */
 int txn_note_code(const struct txn *t, int code);
 /* Returns the cause as it is for the kind of its resource; see cause_for_mariadb(). */
 struct tx_cause txn_fit_cause(const struct txn *t, struct tx_cause cause);
-/* Returns the error that forbids the commit, or TX_OK. */
+/* Returns the error that marks the transaction rollback-only, or TX_OK. */
 int txn_check_failure(const struct txn *t, struct tx_error *e);
 /* Returns whether that error is TX_EHEURISTIC or TX_EHAZARD, which no rollback undoes. */
 bool txn_is_damaged(const struct txn *t);
 /* Ends every public call that adds a branch or a statement, so that a program that overlooks an error cannot
  * commit the rest. If `rc` is an error, `e` describes it and is copied to `out`, which may be NULL. Every error
- * but TX_EINVAL forbids the commit. Returns `rc`. */
+ * but TX_EINVAL marks the transaction rollback-only. Returns `rc`. */
 int txn_end_call(struct txn *t, int rc, const struct tx_error *e, struct tx_error *out);
 /* Like txn_end_call(), for a call that enlists a driver's handle. If that `is_lost`, TX_EINVAL is temporary. */
 int txn_end_enlist(struct txn *t, const char *resource, bool is_lost, int rc, struct tx_error *e,

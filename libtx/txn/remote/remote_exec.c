@@ -286,7 +286,7 @@ static void exec_place_elsewhere(struct execution *x)
     exec_place(x);
 }
 
-/* The agent has declined one copy of the statement; what matters is the fate of the others. It never prepares
+/* The agent has declined one copy of the statement; the outcome of the others matters. It never prepares
  * them. But if its database comes back, it may execute one, whose locks would block the branch elsewhere. So a
  * statement that was resent stays, unless the agent declines even when the client insists: then it is stopping,
  * has no branch of the transaction, and declines every copy. An earlier process may have executed a copy too.

@@ -11,8 +11,8 @@
 enum {
     IDENTIFY_LIMIT = 64, /* resources that a client remembers */
     IDENTIFY_FRESH_MS = 60000,
-    IDENTIFY_AGAIN_MS = 1000, /* the shortest pause after a question that got no answer */
-    /* After a question that got no answer, the pause is longer by this many times the question's duration. So a
+    IDENTIFY_AGAIN_MS = 1000, /* the shortest pause after a request that got no reply */
+    /* After a request that got no reply, the pause is longer by this many times the request's duration. So a
      * hanging agent costs little time. */
     IDENTIFY_PAUSE = 50,
 };
@@ -106,7 +106,7 @@ bool identify_start(struct rpc *rpc, struct tx_client *client, struct waiter *w,
     return rpc_start(rpc, client->rpcs, w, &m, NULL, deadline_ms, NULL) == TX_OK;
 }
 
-/* A coordinator that is too old for this question answers with TX_EPROTO. */
+/* A coordinator that is too old for this request answers with TX_EPROTO. */
 bool identify_take(struct rpc *rpc, struct tx_client *client, const char *resource)
 {
     uint64_t again_ms = IDENTIFY_AGAIN_MS + IDENTIFY_PAUSE * (clock_now_ms() - rpc->started_ms);

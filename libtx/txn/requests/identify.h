@@ -7,7 +7,7 @@
  * The driver knows which database a connection leads to. The group knows which one the resource's agent serves;
  * the client asks it once a minute. If nobody can answer, the transaction continues without this check.
  *
- * During a drain the leader refuses the question. So a client that has been refused asks before each commit.
+ * During a drain the leader refuses the request. So a client that has been refused asks before each commit.
  */
 #ifndef ASSENT_LIBTX_TXN_REQUESTS_IDENTIFY_H
 #define ASSENT_LIBTX_TXN_REQUESTS_IDENTIFY_H

@@ -31,8 +31,8 @@ void locking_start(struct locking *l, struct waiter *w, uint64_t thread);
 /* Does what can be done now. Returns true when it is over; otherwise lowers *due_ms to the time of the next
  * call. */
 bool locking_step(struct locking *l, uint64_t *due_ms);
-/* Call it once, at the end. Any error but TX_ELOCKED also forbids the commit, so that a program that overlooks
- * it cannot commit without its lock. */
+/* Call it once, at the end. Any error but TX_ELOCKED also marks the transaction rollback-only, so that a
+ * program that overlooks it cannot commit without its lock. */
 int locking_result(struct locking *l, struct tx_error *out);
 
 #endif

@@ -33,7 +33,7 @@ static void assert_named(enum verdict verdict, enum branch_kind kind, bool rollb
                                           .session = "pid=1"};
         t.branches[i] = &branches[i];
     }
-    commit_request(&f, verdict, WAIT_COMPLETED, true, refs, &m);
+    commit_build_request(&f, verdict, WAIT_COMPLETED, true, refs, &m);
     assert_int_equal(m.type, WIRE_DECIDE);
     assert_int_equal(m.decide.id.sequence, 3);
     assert_int_equal(m.decide.verdict, verdict);

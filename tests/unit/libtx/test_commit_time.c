@@ -80,8 +80,9 @@ static const struct branch_driver driver = {
 static void entered(enum commit_phase phase)
 {
     static const char *const names[] = {
-        [PHASE_VOTE] = "vote",   [PHASE_SINGLE] = "single",     [PHASE_CARRY_OUT] = "carry out",
-        [PHASE_AWAIT] = "await", [PHASE_ROLLBACK] = "rollback", [PHASE_OVER] = "over"};
+        [PHASE_VOTE] = "vote",   [PHASE_SINGLE] = "single",     [PHASE_COMMIT] = "commit",
+        [PHASE_AWAIT] = "await", [PHASE_ROLLBACK] = "rollback", [PHASE_HAND_OVER] = "hand over",
+        [PHASE_OVER] = "over"};
 
     note("%u: phase %s\n", (unsigned)(x.now - BEGAN_MS), names[phase] != NULL ? names[phase] : "other");
     if (phase == PHASE_HAND_OVER || phase == PHASE_AWAIT || phase == PHASE_DECIDE)
@@ -94,6 +95,17 @@ struct situation {
     enum branch_state state;
     size_t branches; /* 1, or 2 identical branches */
     const char *expected;
+};
+
+static const struct {
+    enum commit_phase from;
+    enum phase_event event;
+    enum commit_decision decision;
+} ways_in[] = {
+    [PHASE_VOTE] = {PHASE_NEW, EVENT_COMMIT_WANTED, DECISION_UNREQUESTED},
+    [PHASE_SINGLE] = {PHASE_VOTE, EVENT_ONE_WRITER, DECISION_UNREQUESTED},
+    [PHASE_COMMIT] = {PHASE_DECIDE, EVENT_DECIDED, DECISION_COMMIT},
+    [PHASE_ROLLBACK] = {PHASE_DECIDE, EVENT_DECIDED, DECISION_ABORT},
 };
 
 /* Runs a situation, moving the clock straight to each time that the client waits for. */
@@ -113,10 +125,10 @@ static void play(const struct situation *s)
     client.commit_timeout_ms = 8000;
     snprintf(branch.resource, sizeof branch.resource, "%s", s->resource);
     other = branch;
-    f = (struct commit){.txn = &t, .verdict = VERDICT_ABORT};
+    f = (struct commit){.txn = &t, .phase = ways_in[s->phase].from, .decision = ways_in[s->phase].decision};
     commit_observe(entered);
     if (setjmp(x.end) == 0) {
-        commit_enter(&f, s->phase);
+        commit_advance(&f, ways_in[s->phase].event);
         while (!commit_step(&f))
             commit_wants(&f, fds, &x.now, &calling);
     }
@@ -147,8 +159,8 @@ static const struct situation situations[] = {
      "0: rollback silent, until 8000\n"
      "8000: phase over\n"
      "state 8: silent: rollback: no answer within 8000 ms, see the commit timeout"},
-    {PHASE_CARRY_OUT, "silent", BRANCH_PREPARED, 1,
-     "0: phase carry out\n"
+    {PHASE_COMMIT, "silent", BRANCH_PREPARED, 1,
+     "0: phase commit\n"
      "0: commit prepared silent, until 4000\n"
      "4000: phase await\n"
      "state 9: silent: commit prepared: no answer within 4000 ms, see the commit timeout"},
@@ -163,7 +175,7 @@ static const struct situation situations[] = {
      "0: prepare silent, until 60000\n"
      "0: prepare silent, until 60000\n"
      "60000: phase rollback\n"
-     "60000: phase over\n"
+     "60000: phase hand over\n"
      "state 3: silent: prepare: no answer within 60000 ms, see the transaction timeout"},
     {PHASE_SINGLE, "silent", BRANCH_WRITER, 1,
      "0: phase single\n"

@@ -1,5 +1,5 @@
-/* closing: txn_exec_at_commit(), and the empty last statement that makes a Redis branch prepare. */
-#include "libtx/txn/commit/closing.h"
+/* last_statements: txn_exec_at_commit(), and the empty last statement that makes a Redis branch prepare. */
+#include "libtx/txn/commit/last_statements.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -9,7 +9,7 @@
 #include "libtx/txn/remote/remote.h"
 #include "libtx/txn/remote/remote_exec.h"
 
-struct closing {
+struct last_statements {
     struct remote_exec exec;
     struct txn_typed_statement empty[]; /* the memory of exec.statements, unless they are the application's */
 };
@@ -26,10 +26,10 @@ int txn_exec_at_commit(txn *t, const struct txn_typed_statement *statements, siz
             r.rc =
                 err_set(&r.error, TX_EINVAL, "txn_exec_at_commit() returns no rows; use txn_exec_all_typed()");
     }
-    if (r.rc == TX_OK && t->closing != NULL)
+    if (r.rc == TX_OK && t->last_statements != NULL)
         r.rc = err_set(&r.error, TX_EINVAL, "the commit already has its statements; pass all in one call");
-    if (r.rc == TX_OK && (t->closing = malloc(sizeof *t->closing)) != NULL) {
-        t->closing->exec = r;
+    if (r.rc == TX_OK && (t->last_statements = malloc(sizeof *t->last_statements)) != NULL) {
+        t->last_statements->exec = r;
         return TX_OK;
     }
     if (r.rc == TX_OK)
@@ -40,7 +40,7 @@ int txn_exec_at_commit(txn *t, const struct txn_typed_statement *statements, siz
 
 /* Returns the statement that makes an open branch prepare, or NULL. It skips an older agent, which would not
  * answer with its vote. */
-static const char *closing_find_empty(const struct txn_branch *b)
+static const char *last_statements_find_empty(const struct txn_branch *b)
 {
     const struct remote_link *l = remote_link_of(b);
     struct tx_client *client = b->txn->client;
@@ -54,65 +54,65 @@ static const char *closing_find_empty(const struct txn_branch *b)
 
 /* Adds the empty statements. It does nothing if memory is short, because the leader can ask for the votes
  * instead. */
-static void closing_add_empty(struct txn *t)
+static void last_statements_add_empty(struct txn *t)
 {
     struct txn_typed_statement empty[BRANCH_LIMIT];
     bool has_writer = false;
     size_t n = 0;
 
     for (size_t i = 0; i < t->n_branches; i++) {
-        empty[n] = (struct txn_typed_statement){t->branches[i]->resource, closing_find_empty(t->branches[i]), 0,
-                                                NULL, NULL};
+        empty[n] = (struct txn_typed_statement){t->branches[i]->resource,
+                                                last_statements_find_empty(t->branches[i]), 0, NULL, NULL};
         n += empty[n].text != NULL;
     }
     for (size_t i = 0; n > 0 && i < t->n_branches; i++)
         has_writer = has_writer || commit_has_written(t->branches[i]);
-    if (!has_writer || (t->closing = malloc(sizeof *t->closing + n * sizeof *empty)) == NULL)
+    if (!has_writer || (t->last_statements = malloc(sizeof *t->last_statements + n * sizeof *empty)) == NULL)
         return;
-    memcpy(t->closing->empty, empty, n * sizeof *empty);
-    remote_exec_init(&t->closing->exec, t, t->closing->empty, n, true);
-    if (t->closing->exec.rc != TX_OK)
-        closing_drop(t);
+    memcpy(t->last_statements->empty, empty, n * sizeof *empty);
+    remote_exec_init(&t->last_statements->exec, t, t->last_statements->empty, n, true);
+    if (t->last_statements->exec.rc != TX_OK)
+        last_statements_drop(t);
 }
 
-void closing_start(struct txn *t, struct waiter *w, bool is_blocking)
+void last_statements_start(struct txn *t, struct waiter *w, bool is_blocking)
 {
     if (t->failure.code != TX_OK)
-        closing_drop(t);
-    else if (t->closing == NULL && t->join == NULL)
-        closing_add_empty(t);
-    if (t->closing == NULL)
+        last_statements_drop(t);
+    else if (t->last_statements == NULL && t->join == NULL)
+        last_statements_add_empty(t);
+    if (t->last_statements == NULL)
         return;
-    t->closing->exec.is_blocking = is_blocking;
-    t->closing->exec.awaits_votes = true;
-    remote_exec_start(&t->closing->exec, w, is_blocking ? open_txns_thread() : open_txns_task());
+    t->last_statements->exec.is_blocking = is_blocking;
+    t->last_statements->exec.awaits_votes = true;
+    remote_exec_start(&t->last_statements->exec, w, is_blocking ? open_txns_thread() : open_txns_task());
 }
 
-bool closing_step(struct txn *t, uint64_t *due_ms)
+bool last_statements_step(struct txn *t, uint64_t *due_ms)
 {
     struct tx_error e;
 
-    if (t->closing == NULL)
+    if (t->last_statements == NULL)
         return true;
-    if (!remote_exec_step(&t->closing->exec, due_ms))
+    if (!remote_exec_step(&t->last_statements->exec, due_ms))
         return false;
-    /* Forbid the commit after TX_EINVAL too. Every other error has done that already. */
-    if (remote_exec_result(&t->closing->exec, &e) == TX_EINVAL)
+    /* Mark the transaction rollback-only after TX_EINVAL too. Every other error has done that already. */
+    if (remote_exec_result(&t->last_statements->exec, &e) == TX_EINVAL)
         txn_fail(t, &e);
-    closing_drop(t);
+    last_statements_drop(t);
     return true;
 }
 
-void closing_give_up(struct txn *t)
+void last_statements_give_up(struct txn *t)
 {
-    if (t->closing != NULL)
-        remote_exec_give_up(&t->closing->exec);
+    if (t->last_statements != NULL)
+        remote_exec_give_up(&t->last_statements->exec);
 }
 
-void closing_drop(struct txn *t)
+void last_statements_drop(struct txn *t)
 {
-    if (t->closing != NULL)
-        free(t->closing->exec.executions);
-    free(t->closing);
-    t->closing = NULL;
+    if (t->last_statements != NULL)
+        free(t->last_statements->exec.executions);
+    free(t->last_statements);
+    t->last_statements = NULL;
 }

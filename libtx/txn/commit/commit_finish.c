@@ -1,0 +1,147 @@
+/* commit_finish: phase two. It commits the direct branches, and waits for the agents to commit the rest. */
+#include "libtx/shared/util/crash_point.h"
+#include "libtx/txn/commit/commit_internal.h"
+#include "libtx/txn/commit/commit_order.h"
+
+enum { AWAIT_PAUSE_MS = 100 };
+
+/* Commits a prepared branch, or leaves it to the agents if the caller does not wait for it. But it always
+ * commits a branch that only its own database session can finish (MariaDB). */
+static void commit_finish_branch(struct commit *c, struct txn_branch *b)
+{
+    if (c->until == UNTIL_LOGGED && !branch_is_attached(b))
+        b->state = BRANCH_LEFT;
+    else
+        commit_start(c, b, OP_COMMIT_PREPARED);
+}
+
+/* Leaves the remaining branches to the leader, which keeps their order. */
+static void commit_leave_rest(struct commit *c)
+{
+    for (size_t i = 0; i < c->txn->n_branches; i++) {
+        struct txn_branch *b = commit_get_branch(c, i);
+
+        if (b->state != BRANCH_PREPARED)
+            continue;
+        if (branch_is_attached(b))
+            b->driver->leave(b);
+        b->state = BRANCH_LEFT;
+    }
+}
+
+/* Commits the direct branches of the next rank.
+ *
+ * If the leader is waiting for the direct branches, the client asks for completion only in PHASE_AWAIT, so that
+ * this request can also report them as finished. Unlike WIRE_RESOLVED, that request is resent, also to a new
+ * leader. */
+void commit_enter_commit(struct commit *c)
+{
+    enum branch_rank rank = commit_next_rank(c);
+    bool skips_pooled = commit_is_attached(c, rank), has_more = false;
+
+    if (commit_must_yield(c)) {
+        commit_advance(c, EVENT_AGENTS_FIRST);
+        return;
+    }
+    if (commit_is_behind_agents(c, rank)) {
+        commit_leave_rest(c);
+        return;
+    }
+    for (size_t i = 0; i < c->txn->n_branches; i++) {
+        struct txn_branch *b = commit_get_branch(c, i);
+
+        if (b->state == BRANCH_PREPARED && commit_rank(b) == rank && !(b->is_pooled && skips_pooled))
+            commit_finish_branch(c, b);
+        else
+            has_more |= b->state == BRANCH_PREPARED;
+    }
+    if (has_more || c->until == UNTIL_LOGGED)
+        return;
+    if (commit_remote(c) > 0 && !c->completed && !c->report_at_once)
+        (void)commit_send_request(c, VERDICT_COMMIT, WAIT_COMPLETED, false, c->deadline_ms, NULL);
+}
+
+bool commit_step_commit(struct commit *c)
+{
+    bool left = commit_count(c, BRANCH_DIRECT, BRANCH_LEFT) > 0;
+
+    if (commit_count(c, BRANCH_DIRECT, BRANCH_PREPARED) > 0) {
+        commit_advance(c, EVENT_BRANCHES_REMAIN);
+        return true;
+    }
+    if (c->until == UNTIL_LOGGED) {
+        commit_advance(c, EVENT_NOT_AWAITED);
+        return true;
+    }
+    if (!left)
+        crash_point(CRASH_CLIENT_ALL_COMMITTED);
+    if (!left && (c->completed || commit_remote(c) == 0))
+        commit_advance(c, EVENT_DONE);
+    else
+        commit_advance(c, EVENT_AGENTS_FINISH);
+    return true;
+}
+
+/* Starts waiting for the agents to finish their branches. Keeps the request that PHASE_COMMIT began, unless
+ * agents must now finish direct branches too. */
+void commit_enter_await(struct commit *c)
+{
+    bool left = commit_count(c, BRANCH_DIRECT, BRANCH_LEFT) > 0;
+
+    c->again_ms = 0;
+    if (rpc_is_open(&c->rpc) && !left)
+        return;
+    if (rpc_is_open(&c->rpc))
+        commit_end_request(c, TX_ETIMEOUT);
+    if (!left && c->n_committed > 0)
+        session_resolved(&c->txn->client->session, &c->txn->id);
+    (void)commit_send_request(c, VERDICT_COMMIT, WAIT_COMPLETED, left, c->deadline_ms, NULL);
+}
+
+/* Reports TX_ETIMEOUT: the transaction is committed, but a branch is unfinished, because time ran out or a
+ * restored group has lost the decision. */
+static void commit_unfinished(struct commit *c, int rc)
+{
+    const char *resource = "another resource";
+    bool left = commit_count(c, BRANCH_DIRECT, BRANCH_LEFT) > 0;
+
+    for (size_t i = 0; i < c->txn->n_branches; i++) {
+        const struct txn_branch *b = commit_get_branch(c, i);
+
+        if (left ? b->state == BRANCH_LEFT : b->kind == BRANCH_REMOTE)
+            resource = b->resource;
+    }
+    c->code =
+        err_set(&c->error, TX_ETIMEOUT, "committed; the branch on %s is not finished yet, %s", resource,
+                rc == TX_ESESSION ? "and the coordinators' data was restored from before that: an operator "
+                                    "finishes it, see txadmin resolve"
+                                  : "its agent will finish it");
+    commit_advance(c, EVENT_NO_REPLY);
+}
+
+static void commit_check_completion(struct commit *c)
+{
+    char reason[TEXT_LIMIT + 1];
+    struct tx_error e;
+    int rc = commit_read_reply(c, reason, &e);
+
+    if (rc == TX_OK && c->completed)
+        commit_advance(c, EVENT_DONE);
+    else if (clock_now_ms() < c->deadline_ms && (rc == TX_OK || rpc_is_unanswered(rc)))
+        c->again_ms = clock_now_ms() + AWAIT_PAUSE_MS;
+    else
+        commit_unfinished(c, rc);
+}
+
+bool commit_step_await(struct commit *c)
+{
+    if (rpc_is_open(&c->rpc) && rpc_step(&c->rpc))
+        commit_check_completion(c);
+    else if (!rpc_is_open(&c->rpc) && c->again_ms == 0)
+        commit_unfinished(c, TX_ETIMEOUT); /* sending the request failed */
+    else if (!rpc_is_open(&c->rpc) && clock_now_ms() >= c->again_ms)
+        commit_enter_await(c);
+    else
+        return false;
+    return true;
+}
