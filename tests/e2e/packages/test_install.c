@@ -257,6 +257,17 @@ TEST(test_core_needs_only_libc_and_libsodium)
     compile("event_loop", "event_loop", "$(pkg-config --cflags --libs libtx-core libpq libuv)");
 }
 
+TEST(test_only_a_test_build_of_the_library_has_fatal_assertions)
+{
+    char *modes =
+        shell("for v in release wheel test; do make -nB -C %s V=$v build/$v/libtx.so build/$v/libtx-core.so | "
+              "awk '/ -c -o / {print /-DNDEBUG/ ? \"off\" : \"on\"}' | sort -u; done",
+              source);
+
+    assert_string_equal(modes, "off\noff\non\n");
+    free(modes);
+}
+
 /* A program without any database library commits in two databases, once with each form of the library. */
 TEST(test_core_commits_alone)
 {

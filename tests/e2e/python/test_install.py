@@ -136,10 +136,6 @@ def test_the_library_needs_only_glibc(library):
     assert [name for name in needed if not name.startswith("ld-linux")] == ["libc.so.6"]
 
 
-def test_the_library_has_no_fatal_assertion(library):
-    assert "__assert_fail" not in run("nm", "--dynamic", "--undefined-only", library)
-
-
 def test_the_library_is_stripped_and_exports_only_its_own_functions(library):
     assert ".symtab" not in run("readelf", "--sections", library)
     names = run("nm", "--dynamic", "--defined-only", "--just-symbols", library).split()
