@@ -116,7 +116,7 @@ static int read_node_settings(int argc, char **argv, struct tx_error *e)
         return rc;
     level = log_level_parse(configured.log_level);
     if (level < 0)
-        return err_set(e, TX_EINVAL, "log_level: \"%s\" is not one of error, warn, info, debug",
+        return err_set(e, TX_EINVAL, "invalid log_level \"%s\": use error, warn, info or debug",
                        configured.log_level);
     log_init("txcoordd", (enum log_level)level);
     return check_node_settings(e);

@@ -323,7 +323,8 @@ static int run_options(struct agent_options *o, char name[NAME_LIMIT + 1], struc
     int level = log_level_parse(conf.log_level);
 
     if (level < 0)
-        return err_set(e, TX_EINVAL, "log_level \"%s\"; write error, warn, info or debug", conf.log_level);
+        return err_set(e, TX_EINVAL, "invalid log_level \"%s\": use error, warn, info or debug",
+                       conf.log_level);
     log_init("txagentd", (enum log_level)level);
     if (address_check(&address, e) != TX_OK)
         return e->code;

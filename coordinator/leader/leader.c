@@ -159,7 +159,7 @@ static void take_lock(struct leader *ld, const struct reply_to *from, const stru
     struct client_session *cs = leader_touch_session(ld, m->id.session, m->id.nonce);
 
     if (!leader_check_group(ld, &m->id))
-        leader_reply_error(ld, from, TX_ENOTLEADER, "this coordinator belongs to another group");
+        leader_reply_other_group(ld, from, &m->id);
     else if (cs == NULL)
         leader_reply_session_over(ld, from, m->id.session);
     else

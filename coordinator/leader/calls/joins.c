@@ -593,7 +593,7 @@ void joins_request(struct leader *ld, const struct sender *sender, const struct 
                    const struct wire_join *m)
 {
     if (!leader_check_group(ld, &m->id))
-        leader_reply_error(ld, from, TX_ENOTLEADER, "this coordinator belongs to another group");
+        leader_reply_other_group(ld, from, &m->id);
     else if (leader_touch_session(ld, m->id.session, m->id.nonce) == NULL)
         leader_reply_session_over(ld, from, m->id.session);
     else

@@ -273,7 +273,7 @@ void decide_request(struct leader *ld, const struct reply_to *from, const struct
 
     crash_point(CRASH_COORD_COMMIT_RECEIVED);
     if (!leader_check_group(ld, &m->id)) {
-        leader_reply_error(ld, from, TX_ENOTLEADER, "this coordinator belongs to another group");
+        leader_reply_other_group(ld, from, &m->id);
         return;
     }
     if (cs != NULL)

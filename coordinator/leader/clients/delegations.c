@@ -310,7 +310,7 @@ void delegations_request(struct leader *ld, const struct sender *sender, const s
     uint64_t stamp = m->stamp;
 
     if (!leader_check_group(ld, &m->id))
-        leader_reply_error(ld, from, TX_ENOTLEADER, "this coordinator belongs to another group");
+        leader_reply_other_group(ld, from, &m->id);
     else if (m->op == DELEGATION_OP_CANCEL && !delegation_find_victim(ld, sender, m, &stamp))
         delegation_reply(ld, from, TX_EHAZARD,
                          "the leader has not chosen this statement as a deadlock's victim");

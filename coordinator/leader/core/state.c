@@ -170,6 +170,14 @@ void leader_reply_session_over(struct leader *ld, const struct reply_to *to, uin
                        (unsigned long long)session);
 }
 
+void leader_reply_other_group(struct leader *ld, const struct reply_to *to, const struct txid *id)
+{
+    leader_reply_error(ld, to, TX_ENOTLEADER,
+                       "the transaction is from group %016llx, but this coordinator is in group %016llx; "
+                       "check ASSENT_COORDINATORS",
+                       (unsigned long long)id->group, (unsigned long long)ld->group);
+}
+
 void leader_reply_deposed(struct leader *ld, const struct reply_to *to)
 {
     leader_reply_error(ld, to, TX_ENOTLEADER, "this coordinator has lost the lead");

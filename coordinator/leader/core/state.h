@@ -361,6 +361,8 @@ void leader_reply_error(struct leader *ld, const struct reply_to *to, int code, 
 void leader_reply_unknown(struct leader *ld, const struct reply_to *to);
 /* Answers that the session is over, and why. The client then opens another one. */
 void leader_reply_session_over(struct leader *ld, const struct reply_to *to, uint64_t session);
+/* Answers that the transaction is from another group. The client then tries its other coordinators. */
+void leader_reply_other_group(struct leader *ld, const struct reply_to *to, const struct txid *id);
 /* Answers a waiting request that this node no longer leads. */
 void leader_reply_deposed(struct leader *ld, const struct reply_to *to);
 

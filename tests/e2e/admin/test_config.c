@@ -104,7 +104,7 @@ TEST(test_wrong_flags_of_the_coordinator)
         {"--snapshot_size", "", "snapshot_size"},
         {"--retention", "5parsecs", "retention|5parsecs"},
         {"--vote_timeout", "99d", "vote_timeout"},
-        {"--log_level", "loud", "log_level|loud"},
+        {"--log_level", "loud", "invalid log_level|loud|use error, warn, info or debug"},
         {"--listen", "nonsense", "listen|nonsense"},
         {"--listen", "tcp://256.0.0.1:7000", "listen"},
         {"--listen", "", "listen|empty"},
@@ -129,7 +129,7 @@ TEST(test_wrong_flags_of_the_agent)
         const char *flag, *value, *words;
     } cases[] = {
         {"--no_such_thing", "1", "no_such_thing"},
-        {"--log_level", "loud", "log_level|loud"},
+        {"--log_level", "loud", "invalid log_level|loud|use error, warn, info or debug"},
         {"--coordinators", "nonsense", "coordinators"},
         {"--listen", "nonsense", "listen|nonsense"},
         {"--listen", "", "listen|empty"},

@@ -397,6 +397,23 @@ TEST(test_agents_are_on_their_way)
     kit_free(k);
 }
 
+TEST(test_a_foreign_transaction_is_refused_with_both_groups)
+{
+    struct kit *k = kit_new(NULL);
+    struct wire_message m = {.type = WIRE_DECIDE};
+
+    m.decide = (struct wire_decide){.id = kit_id(k, 1),
+                                    .verdict = VERDICT_COMMIT,
+                                    .wait = WAIT_DECIDED,
+                                    .n_branches = 2,
+                                    .branches = kit_direct};
+    m.decide.id.group++;
+    assert_string_equal(kit_expect_error(k, kit_ask(k, &m), TX_ENOTLEADER).text,
+                        "the transaction is from group 000000000000abce, but this coordinator is in group "
+                        "000000000000abcd; check ASSENT_COORDINATORS");
+    kit_free(k);
+}
+
 /* A deposed leader answers all waiting requests with TX_ENOTLEADER and then stays passive. */
 TEST(test_deposed)
 {
