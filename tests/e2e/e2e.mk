@@ -18,7 +18,7 @@ run-postgresql:
 	@tests/tools/run-postgresql $(B)/log-postgresql '$(POSTGRESQL)' $(VERSIONED)
 
 # Runs the main tests of commits, crashes and failover on an imitation of a managed server that hides its WAL.
-TESTS_managed := commit/test_commit.c commit/test_run.c commit/test_one_phase commit/test_agent_jobs commit/test_parallel_commit \
+TESTS_managed := admin/test_removal commit/test_commit.c commit/test_run.c commit/test_one_phase commit/test_agent_jobs commit/test_parallel_commit \
                  recovery/test_crash recovery/test_heuristic recovery/test_standby recovery/test_lineage
 .PHONY: test-managed
 test-managed:
@@ -31,7 +31,7 @@ test-managed:
 MYSQL ?= 8.4
 MYSQL_PREFIX ?= build/mysql-$(MYSQL)
 MYSQL_TESTS := $(patsubst tests/e2e/mysql/test_%.c,%,$(wildcard tests/e2e/mysql/test_*.c))
-MYSQL_TESTS += sql_scripts setup dev:*each* settings:test_urls* tls:test_m*
+MYSQL_TESTS += sql_scripts setup removal:*mysql dev:*each* settings:test_urls* tls:test_m*
 MYSQL_TESTS += mariadb_direct mariadb_direct_ended mariadb_direct_lost mariadb_direct_binlog mariadb_steps mariadb_raises mariadb_guess
 MYSQL_TESTS += mariadb_shortcuts
 MYSQL_TESTS += point_in_time tx_snapshot deadlock:test_through_* lock_waits:*_stale_tables* alarms:test_frozen_*

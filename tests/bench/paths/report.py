@@ -16,13 +16,13 @@ RATE = "transactions_per_second"
 FIGURES = [RATE, "p50_ms", "p99_ms", "forced_writes"]
 CPU_KINDS = ["application", "databases", "coordinators", "agents"]
 SUMMARY = {
-    "java.postgresql.write": "Java, one write : the driver's own transaction",
-    "java.postgresql.read": "Java, one read : the same",
-    "java.postgresql.transfer": "Java, two PostgreSQL : the best Narayana",
-    "python.psycopg.transfer": "psycopg, two PostgreSQL : two-phase commit by hand",
-    "node.pg.transfer": "Node, the same",
-    "go.pgxpool.transfer": "Go, the same",
-    "python.psycopg.job": 'psycopg, a row and a Redis job : "commit, then push"',
+    "java.postgresql.write": ("Java, one write", "the driver's own transaction"),
+    "java.postgresql.read": ("Java, one read", "the driver's own transaction"),
+    "java.postgresql.transfer": ("Java, two PostgreSQL", "the best Narayana"),
+    "python.psycopg.transfer": ("psycopg, two PostgreSQL", "two-phase commit by hand"),
+    "node.pg.transfer": ("Node, two PostgreSQL", "two-phase commit by hand"),
+    "go.pgxpool.transfer": ("Go, two PostgreSQL", "two-phase commit by hand"),
+    "python.psycopg.job": ("psycopg, a row and a Redis job", '"commit, then push"'),
 }
 STEPS = {"work": "`BEGIN` and `UPDATE` in each database, ms", "prepare": "`PREPARE TRANSACTION` in both, ms",
          "decide": "the decision, ms", "commit": "`COMMIT PREPARED` in both, ms"}
@@ -32,9 +32,9 @@ COUNTS = {"client_messages": "messages to and from the coordinator",
 FAULTS = {"kill": "kill -9", "freeze": "SIGSTOP", "stop": "SIGTERM", "transfer": "`node transfer`"}
 
 
-def make_table(heading: list[str], rows: list[list[str]], align: str = "--:") -> str:
+def make_table(heading: list[str], rows: list[list[str]], n_labels: int = 1) -> str:
     first, *others = (f"| {' | '.join(row + [''] * (len(heading) - len(row)))} |" for row in [heading, *rows])
-    return "\n".join([first, "|---|" + f"{align}|" * (len(heading) - 1), *others])
+    return "\n".join([first, "|" + "---|" * n_labels + "--:|" * (len(heading) - n_labels), *others])
 
 
 @dataclasses.dataclass
@@ -94,11 +94,11 @@ class Report:
         rows = []
         listed = [path for path in PATHS if setting in path.settings]
         for group, paths in itertools.groupby(listed, lambda path: path.group):
-            rows.append([f"**{group}**"])
+            rows.append([f"**{group.replace(' : ', '**, compared with **')}**"])
             rows += [[label, *(text for load in setting.loads
                                for text in self.format_load(setting, path, variant, load))]
                      for path in paths for variant, label in path.rows.items()]
-        return make_table(["path : baseline", *heading], rows)
+        return make_table(["workload", *heading], rows)
 
     def format_load(self, setting: Setting, path: Path, variant: str, load: Load) -> list[str]:
         if not (cell := self.find_cell(setting, path, load)):
@@ -111,19 +111,19 @@ class Report:
 
     def tabulate_distance(self) -> str:
         return self.tabulate_setting(DISTANCE, [
-            text for load in ("1 client", f"{SEVERAL.clients} clients", f"{HOT.clients} on a hot row")
+            text for load in ("1 client", f"{SEVERAL.clients} clients", f"{HOT.clients} clients, one row")
             for text in (load, "tx/s", "ms")])
 
     def tabulate_saturated(self) -> str:
         return self.tabulate_setting(SATURATED,
-                                     [f"{MANY.clients} clients", "tx/s", "ms", "processor time, µs"])
+                                     [f"{MANY.clients} clients", "tx/s", "ms", "CPU time, µs"])
 
     def tabulate_summary(self) -> str:
         columns = (DISTANCE, ONE), (DISTANCE, HOT), (SATURATED, MANY)
-        return make_table(["throughput : baseline", "distance, 1 client",
-                           f"distance, {HOT.clients} on a hot row", f"saturated, {MANY.clients} clients"],
-                          [[label, *(self.find_ratio(setting, PATHS_BY_NAME[name], "assent", load)
-                                     for setting, load in columns)] for name, label in SUMMARY.items()])
+        return make_table(["workload", "compared with", "distance: 1 client",
+                           f"distance: {HOT.clients} clients, one row", f"saturated: {MANY.clients} clients"],
+                          [[*labels, *(self.find_ratio(setting, PATHS_BY_NAME[name], "assent", load)
+                                       for setting, load in columns)] for name, labels in SUMMARY.items()], 2)
 
     def tabulate_settings(self) -> str:
         rows = []

@@ -364,21 +364,12 @@ def jni_assignments() -> Iterator[str]:
         yield f"    options.{option.name} = {value};"
 
 
-def markdown_table(heading: str, language: str, name_of: Callable[[Option], str]) -> Iterator[str]:
-    yield from (f"| {heading} | meaning | default |", "|---|---|---|")
-    for option in BY_TYPE:
-        meaning = option.describe_meaning(language).replace("libtx(3)", "[libtx(3)](../reference/libtx.md)")
-        yield f"| `{name_of(option)}` | {meaning} | {option.describe_default(language)} |"
-
-
 @region("docs/guide/python.md")
 def markdown() -> Iterator[str]:
-    return markdown_table("argument", "python", lambda option: option.name)
-
-
-@region("docs/guide/java.md")
-def java_markdown() -> Iterator[str]:
-    return markdown_table("option", "java", lambda option: option.java_name)
+    yield from ("| argument | meaning | default |", "|---|---|---|")
+    for option in BY_TYPE:
+        meaning = option.describe_meaning("python").replace("libtx(3)", "[libtx(3)](../reference/libtx.md)")
+        yield f"| `{option.name}` | {meaning} | {option.describe_default('python')} |"
 
 
 @region("docs/reference/libtx.md")
