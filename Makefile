@@ -365,7 +365,7 @@ make test             run those and the main tests with real servers: 5 minutes
   ASSENT_TEST='*torn*'  only the tests with this name in them
 make test-long        run the rest of the simulator and of the server tests
 make lint             run the static analyzers (also: lint-python, -node, -java)
-make site             build the manual as a web site with search, in build/site
+make site             build the manual and API references, in build/site; API=
 make manual           regenerate sample files and tables (also: check-manual)
 make bench NAME=list  list the benchmarks; another NAME runs one
 make clean            remove build/ and node_modules/
@@ -375,7 +375,7 @@ tests/README.md describes the longer checks:
   test-java test-node-libraries test-go-libraries test-services test-platforms
   test-postgresql test-mysql test-valkey test-page test-monitoring
   test-quickstart test-chart test-deb test-dist test-image test-kubernetes
-  test-paused-owner test-debian-13 test-toolchain
+  test-paused-owner test-debian-13 test-toolchain check-api
   asan tsan memcheck mallocs fuzz coverage mutants
   sim sim-nightly soak model model-full proof systemd-score
 .ci/run --changed runs those that your recent work touches.

@@ -13,12 +13,15 @@ endef
 $(B)/man/%.3: docs/reference/%.md docs/tools/man-page Makefile ; $(man_page)
 $(B)/man/%.8: docs/reference/%.md docs/tools/man-page Makefile ; $(man_page)
 
+# The languages whose API reference the site gets. Each needs its toolchain and its package registry.
+API ?= python node go java
 site:
-	@tests/tools/install-deps site && docs/tools/site/generate
+	@PYTHON=$(PYTHON) docs/tools/api/generate $(API)
+	@tests/tools/install-deps site && ASSENT_API='$(API)' docs/tools/site/generate
 	@echo 'Its search needs a web server: python3 -m http.server --bind 127.0.0.1 --directory build/site'
 
 # These keep their paths below share/assent, so that the links between them work there.
-MANUAL = README.md LICENSE $(filter-out docs/tools/%,$(wildcard docs/*.md docs/*/*.*)) \
+MANUAL = README.md CHANGELOG.md SECURITY.md LICENSE $(filter-out docs/tools/%,$(wildcard docs/*.md docs/*/*.*)) \
          $(wildcard tests/README.md tests/*/README.md tests/*/*/README.md) tests/model/rules.md tests/bench/bench.json \
          $(shell find examples \( -name __pycache__ -o -name target -o -name node_modules \) -prune -o -type f -print)
 

@@ -26,6 +26,8 @@
     <!-- The repository's root. Each module has its own path to it. -->
     <assent.root>${project.basedir}/../..</assent.root>
     <assent.output>${assent.root}/build/${assent.variant}/java</assent.output>
+    <!-- A newer JDK's checks of comments must not stop an installation. `make site` turns them on. -->
+    <doclint>none</doclint>
     <maven.compiler.release>17</maven.compiler.release>
     <maven.compiler.parameters>true</maven.compiler.parameters>
     <!-- The tests are in tests/e2e/java, because they need servers. -->
@@ -95,4 +97,49 @@
       </resource>
     </resources>
   </build>
+
+  <profiles>
+    <!-- The jars of sources and Javadoc. The tests turn this off to save time. -->
+    <profile>
+      <id>documentation</id>
+      <activation>
+        <activeByDefault>true</activeByDefault>
+      </activation>
+      <build>
+        <plugins>
+          <plugin>
+            <artifactId>maven-source-plugin</artifactId>
+            <version>3.4.0</version>
+            <executions>
+              <execution>
+                <goals>
+                  <goal>jar-no-fork</goal>
+                </goals>
+              </execution>
+            </executions>
+          </plugin>
+          <plugin>
+            <artifactId>maven-javadoc-plugin</artifactId>
+            <version>3.12.0</version>
+            <configuration>
+              <excludePackageNames>assent.internal:assent.internal.*</excludePackageNames>
+              <!-- Use the class path, because the jars have no module descriptor. -->
+              <legacyMode>true</legacyMode>
+              <detectJavaApiLink>false</detectJavaApiLink>
+              <detectOfflineLinks>false</detectOfflineLinks>
+              <bottom>Apache License 2.0</bottom>
+              <quiet>true</quiet>
+            </configuration>
+            <executions>
+              <execution>
+                <goals>
+                  <goal>jar</goal>
+                </goals>
+              </execution>
+            </executions>
+          </plugin>
+        </plugins>
+      </build>
+    </profile>
+  </profiles>
 </project>

@@ -24,6 +24,10 @@ check-manual: deps
 	@$(MAKE) --no-print-directory -j$(JOBS) all
 	@tests/tools/manual/check $(B)
 
+.PHONY: check-api
+check-api: site
+	@tests/tools/manual/api
+
 # TSan runs only the tests of threaded code: libtx's session thread, threads that share a client, participants,
 # the log's writers and the drivers' name lookups. The e2e tests also run both daemons under TSan. The
 # simulator is left out because TSan does not understand its fibers.

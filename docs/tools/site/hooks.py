@@ -26,7 +26,6 @@ README = Path("README.md")
 START = "index.md"  # the start page's name; the index becomes CONTENTS
 CONTENTS = "contents.md"
 START_END = "\n## Languages and databases\n"  # the start page has all of the README before this
-START_PICTURE = "![A commit, and the agent that finishes it after a crash](docs/guide/concepts.svg)"
 START_NEXT = """
 ## Next
 
@@ -34,6 +33,14 @@ START_NEXT = """
 - [Languages and databases](README.md#languages-and-databases), followed by the cost and the limits
 - [All pages of the manual](docs/index.md)
 """
+API = Path("build/api")  # written by docs/tools/api/generate
+# The first page of each API reference, by its heading in the index. ASSENT_API selects languages.
+API_PAGES = {language: pages for language, pages in {
+    "Python": {"Python API": "python/assent.html"},
+    "Node": {"Node API": "node/index.html"},
+    "Go": {"Go API": "go/index.md"},
+    "Java": {"Java API": "java/assent/index.html", "Spring API": "java/assent-spring-boot-starter/index.html"},
+}.items() if language.lower() in os.environ.get("ASSENT_API", "").split()}
 # A search for one of these words finds the section first, although its title lacks them.
 SEARCH_WORDS = {
     "operations/troubleshooting.html#a-transaction-is-stuck": ["recover", "recovery", "resolve", "stuck"],
@@ -50,6 +57,8 @@ def site_path(path: Path) -> str:
     """Return mkdocs's name for a file. It makes a page of each name that ends in .md."""
     if path == INDEX:
         return CONTENTS
+    if path.is_relative_to(API):
+        return str(path.relative_to(API.parent))
     if path.is_relative_to("docs") and path.suffix in (".md", *PICTURES):
         return str(path.relative_to("docs"))
     return f"source/{path}" + ("" if path.suffix in PICTURES else ".md")
@@ -72,11 +81,11 @@ def read_as_markdown(path: Path) -> str:
 
 
 def read_start_page() -> str:
-    title, _, text = README.read_text("utf-8").partition("\n")
-    text, end, _ = text.partition(START_END)
+    text, end, _ = README.read_text("utf-8").partition(START_END)
     if not end:
         log.warning("%s lacks the heading that ends the start page: %s", README, START_END.strip())
-    return f"{title}\n\n{START_PICTURE}\n{text}{START_NEXT}"
+    links = [f"[{title}]({API / page})" for pages in API_PAGES.values() for title, page in pages.items()]
+    return text + START_NEXT + (f"- {', '.join(links)}\n" if links else "")
 
 
 def add_file(path: Path, files: Files, config: MkDocsConfig, name: str = "") -> File:
@@ -87,7 +96,7 @@ def add_file(path: Path, files: Files, config: MkDocsConfig, name: str = "") -> 
     file = File(name, config.docs_dir, config.site_dir, config.use_directory_urls)
     file.abs_src_path = str(path.absolute())
     files.append(file)
-    if path.suffix not in PICTURES:
+    if name.endswith(".md"):
         documents[name] = Document(read_start_page() if name == START else read_as_markdown(path))
         resolve_links(path, file, files, config)
     return file
@@ -117,16 +126,20 @@ def read_navigation() -> list[Any]:
     """Make a section of each heading of the index. A page stands in the first section that links to it."""
     unlisted = {site_path(path) for path in INDEX.parent.rglob("*.md") if path not in (INDEX, NPM_STUB)}
     sections: list[list[Any]] = [[{"Home": START}, {"Contents": CONTENTS}]]  # from the top to the current one
+    by_heading: dict[str, list[Any]] = {}
     for opening, inline in itertools.pairwise(Document(read_as_markdown(INDEX)).tokens):
         if opening.type == "heading_open" and opening.tag != "h1":
             sections[int(opening.tag[1]) - 1:] = [[]]
             sections[-2].append({plain_text(inline.children): sections[-1]})
+            by_heading[plain_text(inline.children)] = sections[-1]
         tokens = iter(inline.children or ())
         for token in tokens:
             if len(sections) > 1 and (name := str(token.attrGet("href"))) in unlisted:
                 title = plain_text(list(itertools.takewhile(lambda part: part.type != "link_close", tokens)))
                 sections[-1].append({title: name})
                 unlisted.remove(name)
+    for language, pages in API_PAGES.items():
+        by_heading[language] += [{title: site_path(API / page)} for title, page in pages.items()]
     for name in sorted(unlisted):
         log.warning("%s lacks %s. Link to it in one of the sections.", INDEX, name)
     return sections[0]
@@ -139,6 +152,10 @@ def on_files(files: Files, config: MkDocsConfig) -> Files:
     config.nav = read_navigation()
     add_file(README, files, config, START)
     add_file(INDEX, files, config)
+    for language in API_PAGES:
+        for path in (API / language.lower()).rglob("*"):
+            if path.is_file():
+                add_file(path, files, config)
     return files
 
 
@@ -161,7 +178,8 @@ def on_post_build(config: MkDocsConfig) -> None:
     path = Path(config.site_dir, "search/search_index.json")
     index = json.loads(path.read_text("utf-8"))
     index["docs"] = [entry for entry in index["docs"]
-                     if not entry["location"].startswith("source/") or ".md.html" in entry["location"]]
+                     if not entry["location"].startswith(("source/", "api/java/"))
+                     or ".md.html" in entry["location"]]
     # Cut each page's own entry down to its introduction, because the sections have the rest of its text.
     for page, first_section in itertools.pairwise(index["docs"]):
         if first_section["location"].startswith(page["location"] + "#"):

@@ -1,4 +1,7 @@
-/** Assent: one transaction across PostgreSQL, MariaDB, MySQL and Redis. */
+/**
+ * Assent: one transaction across PostgreSQL, MariaDB, MySQL and Redis.
+ * @module assent
+ */
 import { BaseClient } from './core/client';
 import type { ClientOptions } from './core/options';
 import { findSource } from './drivers/pools';

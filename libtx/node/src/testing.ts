@@ -1,4 +1,7 @@
-/** A client for your own tests. It needs no daemon, key or addon, and its commits are not atomic. */
+/**
+ * A client for your own tests. It needs no daemon, key or addon, and its commits are not atomic.
+ * @module assent/testing
+ */
 import { BaseClient } from './core/client';
 import { DeadlockError, InDoubtError, RolledBackError, UsageError } from './errors';
 import { checkClientOptions, type ClientOptions } from './core/options';

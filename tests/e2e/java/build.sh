@@ -24,7 +24,7 @@ build_jars() {
     if ! is_current "$output/built" libtx/java "$output/native"; then
         rm -f "$output"/*/*.jar "$output/built"
         touch "$output/begun"
-        maven --file libtx/java -Dassent.variant="$1" -Dmaven.compiler.failOnWarning package &&
+        maven --file libtx/java -Dassent.variant="$1" --activate-profiles '!documentation' -Dmaven.compiler.failOnWarning package &&
             mv "$output/begun" "$output/built" || return
     fi
     assent_jar=$(echo "$output"/assent/*.jar)
