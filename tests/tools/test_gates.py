@@ -281,7 +281,7 @@ def test_every_program_is_in_a_suite_that_always_runs(gates):
         return set(subprocess.check_output(["make", "-s", "list-tests", f"SUITE={suite}"], text=True).split())
 
     assert list_programs("quick") | list_programs("long") == list_programs("all")
-    assert list_programs("quick") & list_programs("long") == {"unit/test_sim"}
+    assert list_programs("quick") & list_programs("long") == {"unit/test_journal_core", "unit/test_sim"}
     assert {"make test", "make test-long"} <= {gate.command for gate in gates if gate.when is table.When.ALWAYS}
 
 
