@@ -5,7 +5,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "libtx/shared/protocol/wire_field.h"
 #include "libtx/shared/util/log.h"
 
 enum {

@@ -6,7 +6,6 @@
 #include <string.h>
 
 #include "libtx/shared/db/kind.h"
-#include "libtx/shared/protocol/wire_field.h"
 #include "libtx/shared/util/crash_point.h"
 #include "libtx/shared/util/log.h"
 #include "libtx/shared/util/memory.h"

@@ -7,26 +7,6 @@
 
 enum { JSON_LIMIT = MESSAGE_LIMIT / 2 /* bytes of an operator's request or its reply */ };
 
-/* The versions that have added fields, apart from those in wire_version.h. */
-enum {
-    WIRE_DETECTION_VERSION = 8,      /* clients report open transactions, and leaders name deadlocks' victims */
-    WIRE_EARLY_VOTE_VERSION = 8,     /* the reply to a last statement can carry the branch's vote */
-    WIRE_LABEL_VERSION = 8,          /* transactions have names */
-    WIRE_REPORT_AT_ONCE_VERSION = 8, /* leaders can ask for a prompt report of finished branches */
-
-    WIRE_APPLICATION_VERSION = 9,  /* an application's name may be any visible text */
-    WIRE_AVAILABILITY_VERSION = 9, /* clients choose among agents, which have weights and may decline */
-    WIRE_DELEGATION_VERSION = 9,   /* clients can delegate work on a direct branch to an agent */
-    WIRE_DETAILS_VERSION = 9,      /* open transactions have stamps and details */
-    WIRE_GROUP_VERSION = 9,        /* senders name the group that they have worked with */
-    WIRE_INTACT_VERSION = 9,       /* the reply to a rollback can carry EVIDENCE_INTACT */
-    WIRE_LINEAGE_VERSION = 9,      /* agents say whether they check a server's lineage */
-    WIRE_UNPREPARED_VERSION = 9,   /* agents list open branches, and leaders name the abandoned ones */
-
-    WIRE_CAUSE_VERSION = 10, /* failures have codes beside their text */
-    WIRE_RANK_VERSION = 10,  /* branches have ranks, and clients can wait for the writers alone */
-};
-
 /* Returns the scratch memory of a message's decoder. */
 static inline struct wire_scratch *wire_room(const struct codec *c)
 {

@@ -22,12 +22,33 @@
 #include "libtx/shared/util/err.h"
 
 enum { WIRE_OLDEST = 7, WIRE_VERSION = 11 };
-enum { WIRE_TYPES_VERSION = 9 /* the first version with typed values */ };
-enum { WIRE_ORDER_VERSION = 9 /* the first version whose leaders commit a Redis branch last */ };
-enum { WIRE_STANDING_VERSION = 10 /* the first version whose leaders check each agent's server */ };
-enum { WIRE_CALLS_VERSION = 10 /* the first version whose leaders roll back an unlisted branch */ };
-enum { WIRE_WATCH_VERSION = 11 /* the first version whose agents report whether a statement has written */ };
-enum { WIRE_VOTING_VERSION = 11 /* the first version whose leaders know a service's prepared branches */ };
+
+/* The first version with each feature. */
+enum {
+    WIRE_DETECTION_VERSION = 8,      /* clients report open transactions, and leaders name deadlocks' victims */
+    WIRE_EARLY_VOTE_VERSION = 8,     /* the reply to a last statement can carry the branch's vote */
+    WIRE_LABEL_VERSION = 8,          /* transactions have names */
+    WIRE_REPORT_AT_ONCE_VERSION = 8, /* leaders can ask for a prompt report of finished branches */
+
+    WIRE_APPLICATION_VERSION = 9,  /* an application's name may be any visible text */
+    WIRE_AVAILABILITY_VERSION = 9, /* clients choose among agents, which have weights and may decline */
+    WIRE_DELEGATION_VERSION = 9,   /* clients can delegate work on a direct branch to an agent */
+    WIRE_DETAILS_VERSION = 9,      /* open transactions have stamps and details */
+    WIRE_GROUP_VERSION = 9,        /* senders name the group that they have worked with */
+    WIRE_INTACT_VERSION = 9,       /* the reply to a rollback can carry EVIDENCE_INTACT */
+    WIRE_LINEAGE_VERSION = 9,      /* agents say whether they check a server's lineage */
+    WIRE_ORDER_VERSION = 9,        /* leaders commit a Redis branch last */
+    WIRE_TYPES_VERSION = 9,        /* values have types */
+    WIRE_UNPREPARED_VERSION = 9,   /* agents list open branches, and leaders name the abandoned ones */
+
+    WIRE_CALLS_VERSION = 10,    /* leaders roll back an unlisted branch */
+    WIRE_CAUSE_VERSION = 10,    /* failures have codes beside their text */
+    WIRE_RANK_VERSION = 10,     /* branches have ranks, and clients can wait for the writers alone */
+    WIRE_STANDING_VERSION = 10, /* leaders check each agent's server */
+
+    WIRE_VOTING_VERSION = 11, /* leaders know a service's prepared branches */
+    WIRE_WATCH_VERSION = 11,  /* agents report whether a statement has written */
+};
 
 struct wire_scratch;
 
