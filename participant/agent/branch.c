@@ -1,11 +1,11 @@
 /* branch: applies events to one branch, calls its resource as the state machine's rules require, and
  * handles the answers. See agent.h. */
-#include <assert.h>
 #include <stdio.h>
 #include <string.h>
 #include <utlist.h>
 
 #include "libtx/shared/util/crash_point.h"
+#include "libtx/shared/util/invariant.h"
 #include "participant/agent/agent.h"
 
 enum {
@@ -244,7 +244,7 @@ const struct branch_rule *agent_event(struct agent_branch *branch, enum branch_e
     enum agent_branch_state before = branch->state;
 
     if (rule == NULL) {
-        assert(branch_event_is_foreign(event));
+        (void)INVARIANT(branch_event_is_foreign(event));
         /* Log only the coordinator's requests; an application gets an error reply. */
         if (event <= ON_TASK_RESOLVE_STAGED)
             agent_log(branch, LOG_WARN, "refused", branch_event_name(event));

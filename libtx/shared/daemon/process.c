@@ -17,6 +17,7 @@
 #include <sys/un.h>
 #include <unistd.h>
 
+#include "libtx/shared/util/invariant.h"
 #include "libtx/shared/util/log.h"
 
 enum { LOW_PORTS = 1024 };
@@ -85,6 +86,7 @@ int process_harden(bool low_ports, struct tx_error *e)
 {
     const struct rlimit none = {0, 0};
 
+    invariant_make_fatal();
     umask(077);
     if (setrlimit(RLIMIT_CORE, &none) != 0)
         return err_set(e, TX_EIO, "cannot switch core dumps off: %s", strerror(errno));

@@ -14,7 +14,8 @@
  * capabilities (capabilities(7)). It disables core dumps and prevents other processes from reading the daemon's
  * memory, which contains keys. It prevents exec from gaining rights, and makes new files accessible only to the
  * daemon's user. It drops all capabilities except the right to bind ports below 1024, which stays if
- * `low_ports` is set and the process has it. TX_EIO: the system refused a step, so protections may be missing.
+ * `low_ports` is set and the process has it. A broken invariant then aborts. TX_EIO: the system refused a step,
+ * so protections may be missing.
  */
 int process_harden(bool low_ports, struct tx_error *e);
 

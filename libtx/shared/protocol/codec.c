@@ -1,7 +1,6 @@
 /* codec: encodes or decodes numbers, strings and counts. */
 #include "libtx/shared/protocol/codec.h"
-
-#include <assert.h>
+#include "libtx/shared/util/invariant.h"
 
 void codec_require_version(struct codec *c, uint8_t version)
 {
@@ -108,7 +107,7 @@ void codec_str(struct codec *c, const char *field, const char **s, size_t limit)
         *s = cur_str_required(&c->from, limit);
         note_failure(c, field);
     } else {
-        assert(*s != NULL);
+        (void)INVARIANT(*s != NULL);
         encode_string(c, *s, limit);
     }
 }

@@ -1,9 +1,9 @@
 /* question: writes and reads the JSON of the leader's questions and of the agents' answers. */
 #include "libtx/shared/protocol/question.h"
 
-#include <assert.h>
 #include <string.h>
 
+#include "libtx/shared/util/invariant.h"
 #include "libtx/shared/util/json.h"
 #include "libtx/shared/util/memory.h"
 
@@ -241,8 +241,8 @@ char *question_write(const struct agent_question *q)
     cJSON *o = cJSON_CreateObject();
     char *json;
 
-    assert(form.write != NULL);
-    form.write(o, form.name, q);
+    if (INVARIANT(form.write != NULL))
+        form.write(o, form.name, q);
     json = cJSON_PrintUnformatted(o);
     cJSON_Delete(o);
     if (json == NULL)
@@ -255,8 +255,7 @@ const char *question_read(const cJSON *json, struct agent_question *q)
     for (*q = (struct agent_question){0}; q->kind < QUESTION_UNKNOWN; q->kind++) {
         const struct question_form form = question_form(q->kind);
 
-        assert(form.read != NULL);
-        if (json_string(json, form.name) != NULL)
+        if (INVARIANT(form.read != NULL) && json_string(json, form.name) != NULL)
             return form.read(json, form.name, q);
     }
     return TEXT_UNKNOWN_QUESTION;
@@ -304,7 +303,7 @@ cJSON *delegation_answer_write(const struct delegation_answer *a)
 {
     cJSON *o = cJSON_CreateObject();
 
-    assert(a->result != DELEGATION_UNANSWERED);
+    (void)INVARIANT(a->result != DELEGATION_UNANSWERED);
     cJSON_AddStringToObject(o, "result", result_names[a->result]);
     cJSON_AddStringToObject(o, "text", a->text);
     return o;

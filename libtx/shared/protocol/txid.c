@@ -1,13 +1,13 @@
 /* txid: formats and parses the names of transactions and branches. */
 #include "libtx/shared/protocol/txid.h"
 
-#include <assert.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "libtx/shared/protocol/wire.h"
+#include "libtx/shared/util/invariant.h"
 
 /* Every process formats several names for each transaction, and snprintf() takes ten times as long. The
  * put_…() functions return the end of their text, and do not terminate it. */
@@ -124,7 +124,7 @@ void context_format(const struct context *c, char out[TXN_CONTEXT_SIZE])
     txid_format(&c->id, id);
     n = snprintf(out, TXN_CONTEXT_SIZE, "assent1:%s:%u:%" PRIu32 ":%" PRIu32 ":%s", id, (unsigned)c->branch,
                  c->number, c->timeout_ms, c->resource);
-    assert(n > 0 && n < TXN_CONTEXT_SIZE);
+    (void)INVARIANT(n > 0 && n < TXN_CONTEXT_SIZE);
     (void)n;
 }
 

@@ -4,13 +4,13 @@
  * it to the message's type. */
 #include "libtx/shared/protocol/wire.h"
 
-#include <assert.h>
 #include <string.h>
 
 #include "libtx/libtx_step.h"
 #include "libtx/shared/protocol/call_context.h"
 #include "libtx/shared/protocol/wire_field.h"
 #include "libtx/shared/protocol/wire_table.h"
+#include "libtx/shared/util/invariant.h"
 
 enum { HEADER_SIZE = 4 };
 
@@ -578,7 +578,8 @@ int wire_encode_in(uint8_t version, const struct wire_message *m, struct buf *ou
     struct codec c = {.to = out, .version = version != 0 ? version : wire_supported_versions().newest};
     size_t start = out->len;
 
-    assert(format != NULL);
+    if (!INVARIANT(format != NULL))
+        return TX_EPROTO;
     buf_put_u8(out, 'A');
     buf_put_u8(out, c.version);
     buf_put_u8(out, (uint8_t)m->type);

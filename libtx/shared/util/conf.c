@@ -1,7 +1,6 @@
 /* conf: parses flags and settings files against a program's table, and prints its help and sample file. */
 #include "libtx/shared/util/conf.h"
 
-#include <assert.h>
 #include <ctype.h>
 #include <errno.h>
 #include <limits.h>
@@ -13,6 +12,7 @@
 
 #include "libtx/shared/util/conf_line.h"
 #include "libtx/shared/util/conninfo.h"
+#include "libtx/shared/util/invariant.h"
 #include "libtx/shared/util/secret_file.h"
 #include "libtx/shared/util/textfile.h"
 #include "libtx/shared/util/utf8.h"
@@ -693,7 +693,7 @@ static int apply_defaults(const struct conf_run *c)
         if (k->initial == NULL || k->type == CONF_EACH)
             continue;
         rc = conf_value_set(k, NULL, k->initial, c->e);
-        assert(rc != TX_EINVAL); /* the program's own table is wrong */
+        (void)INVARIANT(rc != TX_EINVAL); /* the program's own table is wrong */
         if (rc != 0)
             return rc;
     }

@@ -1,7 +1,6 @@
 /* log: formats log lines so that no value can forge a pair, and writes them. */
 #include "libtx/shared/util/log.h"
 
-#include <assert.h>
 #include <stdarg.h>
 #include <stdbool.h>
 #include <stdint.h>
@@ -11,6 +10,7 @@
 #include <sys/types.h>
 #include <time.h>
 
+#include "libtx/shared/util/invariant.h"
 #include "libtx/shared/util/utf8.h"
 
 enum {
@@ -165,7 +165,7 @@ static void put_conversion(struct line *l, const struct conversion *c, bool is_v
     else if (c->type == 'x')
         snprintf(text, sizeof text, "%0*llx", c->width, take_unsigned(c->length, args));
     else
-        assert(c->type == '%');
+        (void)INVARIANT(c->type == '%');
     put_argument(l, text, is_value);
 }
 

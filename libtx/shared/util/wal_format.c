@@ -1,12 +1,13 @@
 /* wal_format: encodes and checks the header and the frames of a segment. */
 #include "libtx/shared/util/wal_format.h"
 
-#include <assert.h>
 #include <endian.h>
 #include <string.h>
 
 #define XXH_INLINE_ALL
 #include <xxhash.h>
+
+#include "libtx/shared/util/invariant.h"
 
 #define SEGMENT_MAGIC 0x474f4c544e535341ULL /* "ASSNTLOG" */
 #define SEGMENT_VERSION 1
@@ -110,7 +111,7 @@ size_t wal_format_put_frame(uint8_t *out, const struct wal_entry *entries, uint3
         p = put_entry(p, &entries[i]);
     memset(p, 0, WAL_FORMAT_BLANK);
     size = (size_t)(p - out);
-    assert(size - WAL_FORMAT_FRAME <= UINT32_MAX);
+    (void)INVARIANT(size - WAL_FORMAT_FRAME <= UINT32_MAX);
     put32(out + 8, FRAME_MAGIC);
     put32(out + 12, (uint32_t)(size - WAL_FORMAT_FRAME));
     put64(out + 16, first_index);

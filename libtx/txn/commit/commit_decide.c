@@ -40,7 +40,7 @@ void commit_enter_decide(struct commit *c)
         commit_follow_decision(c, rc, NULL, &e);
 }
 
-/* The coordinator does not know the session. (For a session that merely expired it would have answered ABORT.)
+/* The coordinator does not know the session. (For a session that merely expired it would have replied ABORT.)
  * So the session belongs to a group that lost its data, and that group may have committed the transaction. */
 static void commit_session_gone(struct commit *c, const struct tx_error *e)
 {
@@ -108,7 +108,7 @@ bool commit_step_decide(struct commit *c)
 /* PHASE_EXPLAIN */
 
 /* Looks up the outcome, to find out who caused the timeout. A commit waits for the agents' votes, but a look-up
- * does not. So if the coordinator answers the look-up, an agent is late. */
+ * does not. So if the coordinator replies to the look-up, an agent is late. */
 void commit_enter_explain(struct commit *c)
 {
     struct wire_message m = {.type = WIRE_OUTCOME, .outcome = {c->txn->id}};

@@ -122,7 +122,7 @@ void commit_enter_yield(struct commit *c)
 }
 
 /* Handles the leader's reply to WAIT_WRITERS. ◆ It marks the prepared branches of RANK_WRITER as left to the
- * agents, not as committed, because an older leader answers before they have committed. */
+ * agents, not as committed, because an older leader replies before they have committed. */
 static void commit_note_writers(struct commit *c)
 {
     c->writers = WRITERS_FINISHED;

@@ -84,7 +84,7 @@ int commit_send_request(struct commit *c, enum verdict proposal, enum wire_wait 
     return rc;
 }
 
-/* Returns whether a coordinator may have accepted the request. ◆ A group that answers TX_ESESSION has not. But
+/* Returns whether a coordinator may have accepted the request. ◆ A group that returns TX_ESESSION has not. But
  * it may have been restored from a backup, so the group from before the restore may have accepted an earlier
  * attempt. */
 static bool commit_was_taken(const struct commit *c, int rc)
@@ -109,7 +109,8 @@ void commit_end_request(struct commit *c, int rc)
 
 int commit_read_reply(struct commit *c, char *reason, struct tx_error *e)
 {
-    static const enum commit_decision decisions[] = {[VERDICT_COMMIT] = DECISION_COMMIT,
+    static const enum commit_decision decisions[] = {[VERDICT_NONE] = DECISION_REQUESTED,
+                                                     [VERDICT_COMMIT] = DECISION_COMMIT,
                                                      [VERDICT_ABORT] = DECISION_ABORT,
                                                      [VERDICT_STAGED] = DECISION_STAGED};
     const struct wire_message *reply;

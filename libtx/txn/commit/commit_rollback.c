@@ -128,7 +128,7 @@ static void commit_not_handed_over(struct commit *c, const struct tx_error *e)
                           e->msg);
 }
 
-/* Waits for the reply to the ABORT request. The outcome is an abort, whether a coordinator answered or not.
+/* Waits for the reply to the ABORT request. The outcome is an abort, whether a coordinator replied or not.
  * Either nobody ever asked for a commit, or the ABORT is logged, or the transaction was staged and one branch
  * will never be prepared. The one exception: an operator may have forced a commit in the meantime. */
 bool commit_step_hand_over(struct commit *c)

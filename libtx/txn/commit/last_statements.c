@@ -39,7 +39,7 @@ int txn_exec_at_commit(txn *t, const struct txn_typed_statement *statements, siz
 }
 
 /* Returns the statement that makes an open branch prepare, or NULL. It skips an older agent, which would not
- * answer with its vote. */
+ * reply with its vote. */
 static const char *last_statements_find_empty(const struct txn_branch *b)
 {
     const struct remote_link *l = remote_link_of(b);
