@@ -16,6 +16,7 @@
 enum {
     COMMIT_DELAY_WAIT_MS = 10,      /* the longest time that a request waits for others */
     COMMIT_DELAY_ENOUGH = 16,       /* a batch of this many requests waits for no more */
+    COMMIT_DELAY_WINDOW = 4,        /* batches in flight to a server, unless the processors are busy */
     COMMIT_DELAY_STUCK_MS = 20,     /* nobody waits for a committer that has been preparing for this long */
     COMMIT_DELAY_SAMPLE_MS = 250,   /* the shortest time between two samples of the machine's load */
     COMMIT_DELAY_BUSY_PERCENT = 80, /* the processors count as busy from this load on */

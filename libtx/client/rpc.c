@@ -77,7 +77,7 @@ void rpcs_expect_decision(struct rpcs *cs, struct waiter *w)
         return;
     rpcs_lock(cs);
     now = clock_now_ms();
-    has_company = commit_delay_add(&cs->committers, &w->committer, now) || cs->leader->slow.in_flight != 0;
+    has_company = commit_delay_add(&cs->committers, &w->committer, now) || cs->leader->slow.sent[0].id != 0;
     needs_sample = has_company && commit_delay_claim_sample(&cs->committers, now);
     rpcs_unlock(cs);
     if (needs_sample)

@@ -11,10 +11,10 @@
  * polls, the client keeps connections to all coordinators ready. A restarted coordinator does not know the old
  * connection any more: whatever was sent on it is resent as soon as there is a new one.
  *
- * Decisions that many threads ask for at the same time go in batches (wire_batch.h): while one batch is in
- * flight, new requests gather for the next one. On a busy machine they also wait for threads that are
- * about to ask (commit_delay.h). A lone request is never delayed. Decisions about remote branches take longer.
- * So they have batches of their own, and gather only on a busy machine.
+ * Decisions that many threads ask for at the same time go in batches (wire_batch.h): while a window of batches
+ * is in flight, new requests gather for the next one. On a busy machine the window is one batch, and they also
+ * wait for threads that are about to ask (commit_delay.h). A lone request is never delayed. Decisions about
+ * remote branches take longer. So they have batches of their own, and gather only on a busy machine.
  *
  * A large statement or reply travels in chunks (wire_chunk.h). A connection carries one chunk at a time, and
  * large RPCs alternate. So a small RPC waits for one chunk at most.

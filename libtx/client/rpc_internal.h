@@ -27,7 +27,7 @@ enum {
     RPC_UNREACHABLE_MS = 25,   /* no server is connected: try again after this time */
     RPC_DENIED_MS = 1200,      /* how long an RPC retries refused handshakes, if the key was accepted before */
     RPC_DENIED_AGENT_MS = 50,  /* an RPC to an agent fails with TX_EDENIED no sooner than this */
-    RPC_GATHER_MS = 20,        /* the longest wait for the answer to the previous batch */
+    RPC_GATHER_MS = 20,        /* the longest wait for the answer to an earlier batch */
     REDIRECT_LIMIT = 4,        /* redirects followed at once; after more, the RPC waits for the election */
     RECEIVE_LIMIT = 256,       /* messages taken from one socket before the others are read */
 };

@@ -314,14 +314,17 @@ static void rpcs_take_chunk(struct rpcs *cs, struct rpc_server *server, uint32_t
     }
 }
 
-/* Notes an answer to the batch in flight, so that the next batch can be sent. Returns false if `id` is not that
- * batch's number. */
+/* Notes an answer to a batch in flight, so that the next batch can be sent. Returns false if no batch has the
+ * number `id`. */
 static bool batch_take_answer(struct rpc_batch *b, uint32_t id)
 {
-    if (b->in_flight != id)
-        return false;
-    b->in_flight = 0;
-    return true;
+    for (size_t i = 0; i < COMMIT_DELAY_WINDOW; i++) {
+        if (b->sent[i].id == id) {
+            b->sent[i].id = 0;
+            return true;
+        }
+    }
+    return false;
 }
 
 void rpcs_receive(struct rpcs *cs, struct rpc_server *server, uint64_t now)

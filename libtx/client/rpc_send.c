@@ -1,5 +1,6 @@
 /* rpc_send: assigns an RPC to a server, sends it when a slot is free, and resends it; see rpc_internal.h. */
 
+#include <string.h>
 #include <sys/param.h>
 
 #include "libtx/client/rpc_internal.h"
@@ -113,8 +114,9 @@ static void rpc_sent(struct rpc *c, struct rpc_server *server, uint32_t id, uint
     struct rpc_batch *b = rpc_batch_for(c, server);
 
     if (rpc_is_batched(c)) {
-        b->in_flight = id;
-        b->sent_ms = now;
+        if (b->sent[0].id != id)
+            memmove(b->sent + 1, b->sent, sizeof b->sent - sizeof *b->sent);
+        b->sent[0] = (struct sent_batch){id, now};
     }
     rpc_attach(c, server, RPC_UNDER_WAY);
     if (!c->sent)
@@ -127,9 +129,19 @@ static void rpc_sent(struct rpc *c, struct rpc_server *server, uint32_t id, uint
     c->check_ms = now + RPC_POLL_MS;
 }
 
-static bool batch_is_in_flight(const struct rpc_batch *b, uint64_t now)
+/* Returns the index in rpc_batch.sent of the batch whose answer the next one awaits. Busy processors narrow the
+ * window to one batch, because fewer messages save CPU time. */
+static size_t window_find_oldest(const struct rpcs *cs)
 {
-    return b->in_flight != 0 && now < b->sent_ms + RPC_GATHER_MS;
+    return commit_delay_allow_delay(&cs->committers) ? 0 : COMMIT_DELAY_WINDOW - 1;
+}
+
+/* Returns the time at which the window has room even without an answer; 0: it has room. */
+static uint64_t window_full_until_ms(const struct rpcs *cs, const struct rpc_batch *b)
+{
+    const struct sent_batch *oldest = &b->sent[window_find_oldest(cs)];
+
+    return oldest->id != 0 ? oldest->sent_ms + RPC_GATHER_MS : 0;
 }
 
 /* Returns whether the RPC should wait for the next batch. A slow decision waits only for the batch in flight,
@@ -138,12 +150,11 @@ static bool batch_is_in_flight(const struct rpc_batch *b, uint64_t now)
 static bool rpc_should_gather(const struct rpc *c, const struct rpc_batch *b, uint64_t now)
 {
     const struct committers *s = &c->rpcs->committers;
-    bool may_wait = now < c->delay_until_ms;
+    bool may_wait = now < c->delay_until_ms, is_full = now < window_full_until_ms(c->rpcs, b);
 
     if (c->route == ROUTE_SLOW_BATCH)
-        return may_wait && commit_delay_allow_delay(s) && batch_is_in_flight(b, now);
-    return batch_is_in_flight(b, now) ||
-           (may_wait && (!TAILQ_EMPTY(&b->gathered) || commit_delay_are_worth_waiting(s, now)));
+        return may_wait && commit_delay_allow_delay(s) && is_full;
+    return is_full || (may_wait && (!TAILQ_EMPTY(&b->gathered) || commit_delay_are_worth_waiting(s, now)));
 }
 
 /* Adds the RPC to the next batch, or returns false if it must be sent now. Each RPC watches its own time
@@ -156,7 +167,7 @@ static bool rpc_gather(struct rpc *c, struct rpc_server *server, uint64_t now)
         return false;
     rpc_attach(c, server, RPC_GATHERED);
     c->again_ms = now < c->delay_until_ms ? c->delay_until_ms
-                                          : MIN(b->sent_ms + RPC_GATHER_MS, now + COMMIT_DELAY_WAIT_MS);
+                                          : MIN(window_full_until_ms(c->rpcs, b), now + COMMIT_DELAY_WAIT_MS);
     return true;
 }
 
@@ -202,9 +213,10 @@ void rpc_place(struct rpc *c, struct rpc_server *server, uint64_t now)
     c->again_ms = now + RPC_UNREACHABLE_MS;
 }
 
-/* Batches work like the log's group commit, one step earlier. The first request goes at once, and
- * the others gather while its message is under way. So under load, fewer threads wake up per request, both here
- * and at the coordinator. */
+/* Batches work like the log's group commit, one step earlier. Requests go at once until the window is full, and
+ * then gather. So under load, fewer threads wake up per request, both here and at the coordinator. With a
+ * window of one, a request would wait for the previous one's round trips, during which the log's disks are
+ * idle. */
 
 /* Puts as many calls as fit into cs->batch, and returns their number. */
 static size_t encode_batch(struct rpcs *cs, const struct rpc_batch *b)
@@ -252,7 +264,7 @@ static void server_send_gathered(struct rpcs *cs, struct rpc_server *server, str
     uint32_t id = rpcs_number(cs);
     size_t n;
 
-    b->in_flight = 0;
+    b->sent[window_find_oldest(cs)].id = 0;
     n = encode_batch(cs, b);
     if (n < 2 || cs->batch.failed || server->redial ||
         channel_send(&server->channel, id, cs->batch.data, cs->batch.len) != TX_OK) {
@@ -277,16 +289,16 @@ static bool batch_awaits_committers(struct rpcs *cs, const struct rpc_batch *b, 
     return commit_delay_are_worth_waiting(&cs->committers, now);
 }
 
-static bool batch_may_leave(const struct rpc_batch *b, uint64_t now)
+static bool batch_may_leave(const struct rpcs *cs, const struct rpc_batch *b, uint64_t now)
 {
-    return !TAILQ_EMPTY(&b->gathered) && !batch_is_in_flight(b, now);
+    return !TAILQ_EMPTY(&b->gathered) && now >= window_full_until_ms(cs, b);
 }
 
 void server_offer_batches(struct rpcs *cs, struct rpc_server *server, uint64_t now)
 {
-    if (batch_may_leave(&server->quick, now) && !batch_awaits_committers(cs, &server->quick, now))
+    if (batch_may_leave(cs, &server->quick, now) && !batch_awaits_committers(cs, &server->quick, now))
         server_send_gathered(cs, server, &server->quick, now);
-    if (batch_may_leave(&server->slow, now))
+    if (batch_may_leave(cs, &server->slow, now))
         server_send_gathered(cs, server, &server->slow, now);
 }
 

@@ -27,11 +27,15 @@ struct rpc_slots {
     struct rpc_list queue;
 };
 
-/* Requests for decisions that share a message. While one message is in flight, the next batch gathers. */
+struct sent_batch {
+    uint32_t id; /* the message's number until its first answer arrives, and then 0 */
+    uint64_t sent_ms;
+};
+
+/* Requests for decisions that share a message. While the window is full, the next batch gathers. */
 struct rpc_batch {
     struct rpc_list gathered;
-    uint32_t in_flight; /* number of the batch that awaits its first answer; 0: none */
-    uint64_t sent_ms;   /* when the last batch was sent; the next one waits at most RPC_GATHER_MS for it */
+    struct sent_batch sent[COMMIT_DELAY_WINDOW]; /* the newest comes first */
 };
 
 struct rpc_server {

@@ -342,9 +342,9 @@ TEST(test_only_a_commit_of_remote_branches_goes_in_a_slow_batch)
     struct tx_error e;
 
     assert_int_equal(commit(client, BRANCH_DIRECT, "a", "b", &e), TX_OK);
-    assert_int_equal(slow->sent_ms, 0);
+    assert_int_equal(slow->sent[0].sent_ms, 0);
     assert_int_equal(commit(client, BRANCH_REMOTE, "a", "b", &e), TX_OK);
-    assert_int_not_equal(slow->sent_ms, 0);
+    assert_int_not_equal(slow->sent[0].sent_ms, 0);
     tx_client_close(client);
 }
 

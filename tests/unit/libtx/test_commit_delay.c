@@ -149,12 +149,29 @@ TEST(test_the_limit_holds_behind_a_batch_in_flight)
 TEST(test_the_limit_holds_for_a_request_that_waits_for_no_committer)
 {
     for (enum commit_delay delay = COMMIT_DELAY_OFF; delay <= COMMIT_DELAY_ON; delay++) {
+        unsigned window = delay == COMMIT_DELAY_ON ? 1 : COMMIT_DELAY_WINDOW;
+
         begin(delay, 0);
-        assert_true(ask(0));
-        assert_false(ask(1));
-        expect_to_leave_at_the_limit(1);
+        for (unsigned i = 0; i < window; i++)
+            assert_true(ask(i));
+        assert_false(ask(window));
+        expect_to_leave_at_the_limit(window);
         end();
     }
+}
+
+TEST(test_idle_processors_keep_several_requests_in_flight)
+{
+    begin(COMMIT_DELAY_AUTO, 0);
+    assert_true(ask(0) && ask(1) && ask(2) && ask(3));
+    assert_false(ask(4));
+    assert_false(ask(5));
+    await_answer(0);
+    assert_true(rpc_has_left(&x.rpcs[4]) && rpc_has_left(&x.rpcs[5]));
+    for (unsigned i = 1; i <= 3; i++)
+        await_answer(i);
+    assert_true(ask(0) && ask(1) && ask(2)); /* the batch of two takes one place in the window */
+    end();
 }
 
 TEST(test_nobody_waits_for_a_stuck_or_ended_committer)

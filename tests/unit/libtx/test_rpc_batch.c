@@ -31,6 +31,7 @@ static void start_decisions(struct rpc *rpcs, size_t n, struct kit *k, struct rp
     uint64_t until = clock_now_ms() + 5000;
     struct tx_error e;
 
+    rpcs_set_commit_delay(cs, COMMIT_DELAY_ON); /* narrows the window to one batch */
     for (uint64_t i = 0; i < n; i++) {
         struct wire_message m = decision(i);
 
