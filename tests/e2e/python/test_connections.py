@@ -151,7 +151,8 @@ def test_a_method_from_before_the_block_cannot_commit(client, driver, a, b):
 
 
 @pytest.mark.parametrize("name, expected", [
-    ("txn_start", UNCHANGED), ("txn_enlist", UNCHANGED), ("txn_start_commit", MOVED), ("txn_free", MOVED)])
+    ("txn_start", UNCHANGED), ("txn_enlist", UNCHANGED), ("txn_start_commit", MOVED),
+    ("txn_free_after_end", MOVED)])
 def test_ctrl_c_while_libtx_works(client, a, b, monkeypatch, name, expected):
     def interrupted(*arguments, function=getattr(libtx(), name)):
         function(*arguments)

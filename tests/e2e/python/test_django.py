@@ -229,7 +229,7 @@ def test_a_connection_that_breaks_after_the_outcome(alias, monkeypatch):
         add_everywhere(1)
         transaction.on_commit(lambda: seen.append(alias), alias)
         session = find_session(alias)
-        before_next(monkeypatch, "txn_free", lambda: kill(alias, session))
+        before_next(monkeypatch, "txn_free_after_end", lambda: kill(alias, session))
     assert (t.is_committed, seen, gains()) == (True, [alias], [1, 1, 1])
     assert_next_request_works()
 

@@ -89,7 +89,7 @@ def test_each_block_is_entered_and_left_once(edges, monkeypatch, shape, alias):
     with shape(alias):
         add(alias, 1)
         session = find_session(alias)
-        before_next(monkeypatch, "txn_free", lambda: kill(alias, session))
+        before_next(monkeypatch, "txn_free_after_end", lambda: kill(alias, session))
     assert edges[alias] == ["enter", LookupError, "enter", assent.RolledBack, "enter", "hook", None]
     assert sum(gains()) == 1
 

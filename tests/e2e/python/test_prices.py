@@ -1,11 +1,13 @@
 """The requests of a transaction on one database, including its statement. ../drivers/requests.c has more."""
 
 import contextlib
+from unittest import mock
 
 import django_site
 import engines
 import psycopg
 import pytest
+from assent._native.libtx import BRIEF, PROTOTYPES, libtx
 from banks import BANK_A, BANK_B, sql
 from django.db import connections
 from django.http import HttpResponse
@@ -58,6 +60,21 @@ def test_psycopgs_modes_cost_one_request(client, connect, tap):
     conn.commit()
     conn.isolation_level, conn.read_only, conn.deferrable = psycopg.IsolationLevel.SERIALIZABLE, False, False
     assert_price(tap.measure(read), PRICES["psycopg"][1] + 1)
+
+
+@pytest.mark.parametrize("driver", [psycopg])
+def test_libtx_releases_the_interpreters_lock_only_to_wait(client, b, monkeypatch):
+    with client.transaction() as t:
+        t.enlist("bank_b", b)
+    calls = mock.Mock()
+    for name in PROTOTYPES.keys() - BRIEF:
+        getattr(calls, name).side_effect = getattr(libtx(), name)
+        monkeypatch.setattr(libtx(), name, getattr(calls, name))
+    with client.transaction() as t:
+        assert calls.mock_calls == []
+        t.enlist("bank_b", b)
+        sql(b, DEBIT)
+    assert {name for name, _, _ in calls.mock_calls} == {"txn_drive"}
 
 
 def view(request, statement):

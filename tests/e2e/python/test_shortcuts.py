@@ -71,7 +71,7 @@ def test_psycopg2_adds_no_begin_after_it_has_left_early(client, a, b, monkeypatc
 async def test_a_dead_connection_of_psycopg_can_be_replaced(s, monkeypatch, is_noticed):
     kill_session(BANK_A, s.conn.info.backend_pid)
     if not is_noticed:  # as if the network had dropped it
-        monkeypatch.setattr("assent._drivers.psycopg.poll", lambda *_: False)
+        monkeypatch.setattr("assent._drivers.psycopg.is_quiet", lambda _: True)
     async with s.transaction() as t:
         with pytest.raises(psycopg.OperationalError):
             await s.enlist(t)

@@ -192,7 +192,7 @@ def test_a_connection_that_is_lost_after_the_commit(banks, monkeypatch):
     def work(session):
         transfer(session)
         session.add(added)
-        before_next(monkeypatch, "txn_free", prepare_to_cut(banks, session))
+        before_next(monkeypatch, "txn_free_after_end", prepare_to_cut(banks, session))
 
     commits, added = [], Payer(id=4711, balance=0)
     event.listen(banks.maker, "after_commit", commits.append)

@@ -10,7 +10,7 @@ from typing import Any, NoReturn
 from .._native.libtx import (TXN_ADOPT, TXN_BEGUN, TXN_IDLE, TXN_OPTIONAL, TXN_READ_ONLY, TX_SAW_STRAY,
                              TX_SCRIPT_VALUE, TX_WARNINGS, TxReply, libtx)
 from .._native.runtime import Runtime
-from .._native.system import POLLIN, POLLOUT, poll
+from .._native.system import POLLIN, POLLOUT, is_quiet
 from .._rules.gate import POOL_REMEDY, REMEDY
 from .._rules.runs import is_older_than_run, note_adoption
 from .libpq import LibpqLink
@@ -189,7 +189,7 @@ class PsycopgLink(LibpqLink):
         self._has_tpc = True
         self.flags = TXN_IDLE | (TXN_READ_ONLY if conn.read_only else 0)
         needs_modes = (conn.isolation_level, conn.deferrable) != (None, None) or conn.read_only is False
-        if needs_modes or poll([(self._pgconn.socket, POLLIN)], 0) or not await self._set_tpc():
+        if needs_modes or not is_quiet(self._pgconn.socket) or not await self._set_tpc():
             await self._await(tpc_begin(TPC_NAME))
             self.flags |= TXN_BEGUN
         else:

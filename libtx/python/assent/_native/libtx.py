@@ -173,6 +173,8 @@ BRIEF = ("tx_conn_note_write", "tx_conn_take_events", "tx_result_of", "tx_set_ow
          "txn_rows_columns", "txn_rows_name", "txn_rows_value", "txn_rows_length", "txn_rows_affected",
          "txn_rows_free", "tx_conn_announce", "tx_call_context", "txn_vote_text", "txn_trace",
          "txn_rows_wrote", "txn_watch_writes", "txn_is_retry_forbidden")
+# Second names that keep the lock, for the cases in which a function cannot wait.
+BRIEF_CASES = {"txn_step": "txn_step_after_start", "txn_free": "txn_free_after_end"}
 
 
 @functools.cache
@@ -188,6 +190,8 @@ def libtx() -> ctypes.CDLL:
         for name, (result, *arguments) in PROTOTYPES.items():
             setattr(library, name, function := getattr(locked if name in BRIEF else library, name))
             function.restype, function.argtypes = result, arguments
+            if name in BRIEF_CASES:
+                setattr(library, BRIEF_CASES[name], ctypes.PYFUNCTYPE(result, *arguments)((name, locked)))
     except OSError as cause:
         raise errors.LibraryError(f"cannot load libtx: {cause}. Install the package libtx0, or add the "
                                   f"directory of {SONAME} to LD_LIBRARY_PATH") from None

@@ -56,7 +56,14 @@ def open_socket_pair() -> list[int]:
 
 
 if sys.platform == "linux":
-    _libc = ctypes.PyDLL(None, use_errno=True)  # keeps the interpreter's lock, unlike os.dup() and os.close()
+    _libc = ctypes.PyDLL(None, use_errno=True)  # keeps the interpreter's lock, unlike `os` and `select`
+
+    class _PollFd(ctypes.Structure):
+        _fields_ = [("fd", ctypes.c_int), ("events", ctypes.c_short), ("revents", ctypes.c_short)]
+
+    def is_quiet(fd: int) -> bool:
+        """Return True if the socket is certainly open and has nothing to read."""
+        return not _libc.poll(ctypes.byref(_PollFd(fd, POLLIN)), 1, 0)
 
     def copy_socket(fd: int) -> int:
         copy: int = _libc.fcntl(fd, F_DUPFD_CLOEXEC, 0)
@@ -75,6 +82,9 @@ if sys.platform == "linux":
         return bool(poller.poll(timeout_ms))
 else:
     import selectors
+
+    def is_quiet(fd: int) -> bool:
+        return not poll([(fd, POLLIN)], 0)
 
     def copy_socket(fd: int) -> int:
         return socket.dup(fd)

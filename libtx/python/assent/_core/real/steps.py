@@ -28,7 +28,7 @@ class Steps:
         self.pointer = ctypes.c_void_p()  # the owner has libtx fill it
         self._step = getattr(library, prefix + "_step")
         self._drive = library.txn_drive if prefix == "txn" and runtime is THREADS else None
-        self._next = self._step  # one of the two, for a whole operation
+        self._next = self._step  # stays the same for a whole operation
         self._driving = threading.RLock() if self._drive else Link.driving
         self._reply = getattr(library, prefix + "_reply")
         self._fd = getattr(library, prefix + "_fd")
@@ -50,14 +50,15 @@ class Steps:
         self.result.code, self._request.action = UsageError.code, TX_DONE
 
     async def run(self, start: Callable[..., int], *arguments: object,
-                  interrupt: Callable[[Any], None] | None = None) -> None:
+                  interrupt: Callable[[Any], None] | None = None, step: Any = None) -> None:
         """Start an operation with a function of libtx, and run it to its end.
 
         An exception, such as a cancellation or Ctrl-C, calls `interrupt` and is raised after that end.
+        `step` replaces txn_step() and txn_drive() for this operation.
         """
         try:
             self._request.action = 0
-            self._next = self._drive if self._drive and self._can_drive() else self._step
+            self._next = step or (self._drive if self._drive and self._can_drive() else self._step)
             if start(*arguments, self.result):
                 self._request.action = TX_DONE
             await self._advance()

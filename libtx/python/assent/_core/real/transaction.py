@@ -75,10 +75,12 @@ class LibtxCore(Core):
 
     async def _begin(self) -> None:
         self._client = self._acquire_client()
-        start = self._libtx.txn_start_join if self.is_joined else self._libtx.txn_start
-        arguments = (self.context, self.callers) if self.is_joined else ()
-        await self._steps.run(start, self._client.pointer, *arguments, self._pointer,
-                              interrupt=self._libtx.txn_interrupt)
+        if self.is_joined:
+            await self._steps.run(self._libtx.txn_start_join, self._client.pointer, self.context, self.callers,
+                                  self._pointer, interrupt=self._libtx.txn_interrupt)
+        else:
+            await self._steps.run(self._libtx.txn_start, self._client.pointer, self._pointer,
+                                  interrupt=self._libtx.txn_interrupt, step=self._libtx.txn_step_after_start)
         if self._steps.result.code:
             self._read_vote()
             raise self._steps.result.to_exception()
@@ -304,8 +306,9 @@ class LibtxCore(Core):
                 self._steps.close_all()
             elif self.pool_sizes:
                 self._hand_over_kept()
+            free = self._libtx.txn_free_after_end if self._is_over else self._libtx.txn_free
             pointer, self._pointer.value = self._pointer.value, None
-            self._libtx.txn_free(pointer)
+            free(pointer)
         finally:
             try:
                 await self._steps.give_back_all(self.is_kept)

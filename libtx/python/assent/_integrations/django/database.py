@@ -12,7 +12,7 @@ from django.db import DatabaseError, ProgrammingError, connections, transaction
 
 from ..._core.client import Transaction
 from ..._drivers.patches import find_library
-from ..._native.system import POLLIN, poll
+from ..._native.system import is_quiet
 from ..._rules.journal import Journal
 from ..._rules.runs import find_source
 from ...errors import Hazard, Heuristic, InDoubt, UsageError
@@ -567,7 +567,7 @@ class Database:
         """
         wrapper = self.wrapper
         if wrapper.vendor == "postgresql" and wrapper.connection is not None:
-            if poll([(wrapper.connection.fileno(), POLLIN)], 0) and not wrapper.is_usable():
+            if not is_quiet(wrapper.connection.fileno()) and not wrapper.is_usable():
                 wrapper.close()
 
     @contextlib.contextmanager
