@@ -19,7 +19,8 @@ _COPIES: list[Callable[[], set[str]]] = vars(sys).setdefault("assent_copies_v1",
 
 def find_joined() -> Core | None:
     """Return the transaction that the current request has joined, even if it is over."""
-    return next((scope.joined for scope in list_surrounding() if scope.joined), None)
+    joined: list[Core] = [scope.joined for scope in list_surrounding() if scope.joined]
+    return joined[0] if joined else None
 
 
 def list_cores() -> list[Core]:

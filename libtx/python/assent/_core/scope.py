@@ -19,13 +19,13 @@ class Scope:
         self.is_closed = False
 
     def open(self, is_guest: bool = False) -> None:
-        if not any(scope is self for scope, _ in _SCOPES.get()):
+        if self not in dict(_SCOPES.get()):
             _SCOPES.set((*_list_open(), (self, is_guest)))
 
     def close(self) -> None:
         """End the scope. Call it also in the context that opened it, to remove it from there."""
         self.is_closed = True
-        _SCOPES.set(tuple(each for each in _SCOPES.get() if each[0] is not self))
+        _SCOPES.set(tuple([each for each in _SCOPES.get() if each[0] is not self]))
 
 
 _SCOPES: contextvars.ContextVar[tuple[tuple[Scope, bool], ...]] = contextvars.ContextVar("assent.scopes",
@@ -48,7 +48,7 @@ def list_surrounding() -> list[Scope]:
 
     Leave out those in which it is only a guest, because a pool's thread may work for somebody else by now.
     """
-    return [*(scope for scope, is_guest in reversed(_SCOPES.get()) if not is_guest), *INHERITED.get()]
+    return [scope for scope, is_guest in _SCOPES.get()[::-1] if not is_guest] + [*INHERITED.get()]
 
 
 def list_heritage() -> tuple[Scope, ...]:

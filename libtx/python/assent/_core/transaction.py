@@ -54,6 +54,15 @@ class Keeper(Protocol):
 class Core(abc.ABC):
     """The state behind a `Transaction` or `AsyncTransaction`, which serializes its calls."""
 
+    # Use slots, because CPython gives an object with over 30 attributes a large and slow dictionary.
+    __slots__ = (
+        "runtime", "wait", "backend", "find_caller", "is_open", "is_committed", "is_completed", "verdict",
+        "refusal", "gate", "outbox", "order", "scope", "sentries", "suspects", "clean_ups", "expiry", "_name",
+        "_pid", "_id", "_is_busy", "_is_ended", "_deadlock", "_span", "calls_mutex", "losses", "has_loose_work",
+        "_hook_calls", "silent_service", "context", "callers", "parent", "service_run", "is_prepared",
+        "pool_sizes", "keeper", "_vote", "_grounds", "is_refused", "_may_abstain", "_abstains", "_parent_call",
+        "_parts", "_refusing_parts", "_part_failure", "_written_by_parts")
+
     # False for `assent.testing`. It never ends a framework's connection; the framework does that afterwards.
     is_real = True
     _is_left_to_framework = False  # The framework has yet to commit.
@@ -698,8 +707,8 @@ class Core(abc.ABC):
         """
         encode("the resource", resource)
         sentry = make_sentry(self.gate, resource, connection)
-        if sentry and not is_managed and any(each.resource == resource and each.connection is sentry.connection
-                                             for each in self.sentries):
+        if sentry and not is_managed and resource in [each.resource for each in self.sentries
+                                                      if each.connection is sentry.connection]:
             self._check_idle()
         elif sentry is None and (enlist_sender := find_sender(connection)):
             self._check_idle()

@@ -155,9 +155,12 @@ class PsycopgLink(LibpqLink):
     def _has_lock(self) -> bool:
         return True in self._lock_attempts
 
+    def _has_modes(self) -> bool:
+        conn = self.connection
+        return (conn.isolation_level, conn.read_only, conn.deferrable) != (None, None, None)
+
     async def begin(self) -> None:
         conn = self.connection
-        has_modes = (conn.isolation_level, conn.read_only, conn.deferrable) != (None, None, None)
         if self._status == PQTRANS_INTRANS:
             if await is_in_own_block(conn):
                 self.refuse("the connection is inside its own transaction(), which would commit it alone. "
@@ -165,14 +168,14 @@ class PsycopgLink(LibpqLink):
             if self.purpose is Purpose.OWN and is_older_than_run(conn) and not await self._has_only_read():
                 note_adoption(self.resource, conn)
             self.flags = TXN_ADOPT
-        elif self.purpose is Purpose.OWN or (self.purpose is Purpose.MANAGED and has_modes):
+        elif self.purpose is Purpose.OWN or (self.purpose is Purpose.MANAGED and self._has_modes()):
             await self._begin_tpc()
         else:
             self.flags = TXN_IDLE
         conn.add_notice_handler(self._note)
         self._is_guarded = True
         for name in _list_ending_methods(conn.__class__):
-            setattr(conn, name, functools.partial(self._forbid, name))
+            setattr(conn, name, self._forbid_rollback if "rollback" in name else self._forbid_end)
         _lent[id(conn)] = self
 
     async def _begin_tpc(self) -> None:
@@ -226,10 +229,14 @@ class PsycopgLink(LibpqLink):
         except self.driver_error:  # libtx reports the state at its next request.
             return False
 
-    def _forbid(self, name: str, xid: object = None) -> NoReturn:
+    def _forbid_rollback(self, xid: object = None) -> NoReturn:
+        if self.purpose is not Purpose.SNAPSHOT:
+            note_refusal(self.connection, "rollback")
+        self._forbid_end()
+
+    def _forbid_end(self, xid: object = None) -> NoReturn:
         if self.purpose is Purpose.SNAPSHOT:
             self.refuse("the connection's commit() and rollback() cannot be used during a snapshot")
-        note_refusal(self.connection, name)
         self.refuse("the connection's commit() and rollback() cannot be used during a two-phase transaction. "
                     f"{REMEDY}. {POOL_REMEDY}")
 
@@ -310,8 +317,9 @@ class PsycopgLink(LibpqLink):
         conn = self.connection
         try:
             if self._is_guarded:
+                attributes = vars(conn)
                 for name in ENDING_METHODS:
-                    vars(conn).pop(name, None)
+                    attributes.pop(name, None)
                 _lent.pop(id(conn), None)
                 self._is_guarded = False
                 conn.remove_notice_handler(self._note)

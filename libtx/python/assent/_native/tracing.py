@@ -15,7 +15,10 @@ _log = logging.getLogger("assent")
 
 
 @functools.lru_cache(maxsize=1)
-def _get_tracer(provider: Any) -> Any:
+def _get_tracer(api: Any, provider: Any) -> Any:
+    """Return None for the placeholder that the API has until the program sets a provider."""
+    if type(provider) is getattr(api, "ProxyTracerProvider", None):
+        return None
     package = sys.modules[__name__.rsplit(".", 2)[0]]
     return provider.get_tracer("assent", package.__version__)
 
@@ -62,7 +65,9 @@ def start_span(name: str) -> Span | None:
     if (api := sys.modules.get("opentelemetry.trace")) is None:
         return None
     try:
-        span = _get_tracer(api.get_tracer_provider()).start_span(name)
+        if (tracer := _get_tracer(api, api.get_tracer_provider())) is None:
+            return None
+        span = tracer.start_span(name)
         if span.is_recording():
             return Span(api, span)
         span.end()

@@ -155,7 +155,8 @@ def find_open_blocks() -> list[Block]:
 
 
 def note_begin(block: Block) -> None:
-    _BLOCKS.set(tuple(map(weakref.ref, [*find_open_blocks(), block])))
+    outer = [reference for reference in _BLOCKS.get() if (each := reference()) and each.is_open]
+    _BLOCKS.set((*outer, weakref.ref(block)))
     for run in RUNS.get():
         run.blocks.append(block)  # Append it first, because retry() sets the flag before it reads the list.
         if run.is_replaced:

@@ -196,14 +196,17 @@ class Savepoints:
         self._work.append((would_commit, self._journal.watch()))
 
     def has_bypassed(self) -> bool:
-        return not all(is_fine() for is_fine in list(self.bypasses))
+        return bool(self.bypasses) and not all(is_fine() for is_fine in list(self.bypasses))
 
     def has_leftovers(self) -> bool:
         """True if a return to a savepoint has stranded work. A probe without an answer counts as a return."""
         for resource, connection in list(self._local.items()):
             if connection.probe:
                 self.note_release(resource, is_gone=True)
-        return any(not has_survived() and would_commit() for would_commit, has_survived in self._work)
+        for would_commit, has_survived in self._work:
+            if not has_survived() and would_commit():
+                return True
+        return False
 
 
 def _has_left_write(has_survived: Callable[[], bool], sql: str, wrote: Wrote) -> bool:

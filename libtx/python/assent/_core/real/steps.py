@@ -26,12 +26,12 @@ class Steps:
     def __init__(self, runtime: Runtime, prefix: str) -> None:
         library = libtx()
         self.pointer = ctypes.c_void_p()  # the owner has libtx fill it
-        self._step = getattr(library, prefix + "_step")
+        self._step, self._reply, self._fd = (
+            (library.txn_step, library.txn_reply, library.txn_fd) if prefix == "txn" else
+            (library.tx_snapshot_step, library.tx_snapshot_reply, library.tx_snapshot_fd))
         self._drive = library.txn_drive if prefix == "txn" and runtime is THREADS else None
         self._next = self._step  # stays the same for a whole operation
         self._driving = threading.RLock() if self._drive else Link.driving
-        self._reply = getattr(library, prefix + "_reply")
-        self._fd = getattr(library, prefix + "_fd")
         self._runtime = runtime
         self._links: dict[int, Link] = {}  # by the address of their tx_conn
         # The loop keeps its place in these fields, because an exception can arrive between any two lines.

@@ -233,9 +233,8 @@ class LibtxCore(Core):
         if self.has_loose_work:
             self._libtx.txn_forbid_retry(self._pointer)
         if commit and not self.gate.objection:
-            writers = self._list_written()
             for link in self._steps.links:
-                if link.resource in writers and not link.tx_conn.is_watched:
+                if not link.tx_conn.is_watched and link.resource in self._list_written():
                     self._libtx.tx_conn_note_write(link.tx_conn.address)
                 if link.resource in self.pool_sizes:
                     self._libtx.tx_conn_keep(link.tx_conn.address, self.pool_sizes[link.resource])
