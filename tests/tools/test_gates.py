@@ -232,6 +232,19 @@ def test_only_changed_sources_and_readers_of_changed_headers_are_analyzed(repo):
     assert select("HEAD^") == [*sources, "new.c"]
 
 
+@pytest.mark.parametrize("model, expected", [("#define OLD 1\n#define NEW(x) x\n", ["user.c"]),
+                                             ("#define OLD 2\n", ["other.c", "user.c"]),
+                                             ("#define OLD 1\nint f(void);\n", ["other.c", "user.c"])])
+def test_only_a_new_macro_in_a_simplified_header_spares_other_sources(repo, model, expected):
+    header = "tests/tools/lint/model/a.h"
+    for name, text in {header: "#define OLD 1\n", "other.c": "", "user.c": "NEW(1)\n"}.items():
+        repo.write(name, text)
+    repo.commit()
+    repo.write(header, model)
+    assert subprocess.check_output([ROOT / "tests/tools/lint/changed-sources", "HEAD", "other.c", "user.c"],
+                                   cwd=repo.path, text=True).split() == expected
+
+
 # The real table
 
 
