@@ -71,11 +71,21 @@ static int add_step(struct exec_plan *p, const char *text, const char *file, str
     return TX_OK;
 }
 
+/* Refuses --dry-run as an argument. After an empty shell variable, the command would otherwise commit. */
+static int check_argument(const char *text, struct tx_error *e)
+{
+    if (strcmp(text, "--dry-run") != 0)
+        return TX_OK;
+    return err_set(e, TX_EINVAL, "its argument is missing before --dry-run; put shell variables in quotes");
+}
+
 int plan_take_command(void *plan, const char *rest, const char *text, struct tx_error *e)
 {
     (void)rest;
     if (text[strspn(text, BLANKS)] == '\0')
         return err_set(e, TX_EINVAL, "the statement is empty");
+    if (check_argument(text, e) != TX_OK)
+        return TX_EINVAL;
     return add_step(plan, text, NULL, e);
 }
 
@@ -109,6 +119,8 @@ int plan_take_value(void *plan, const char *rest, const char *value, struct tx_e
     (void)rest;
     if (p->last == NULL || p->awaits_step || p->last->file != NULL)
         return err_set(e, TX_EINVAL, "put it after its -c; a script takes no values");
+    if (check_argument(value, e) != TX_OK)
+        return TX_EINVAL;
     return add_value(&p->last->statement, value, e);
 }
 
