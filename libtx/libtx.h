@@ -239,7 +239,7 @@ TX_API TX_MUST_USE int txn_run(tx_client *client, txn_work *work, void *arg, uns
                                char id[TXN_ID_SIZE], struct tx_error *error);
 
 /* Has release(arg) called when the transaction is freed, which txn_run() does after each attempt, however that
- * ends. The latest runs first, and none may use `t`. Use it to close a connection or return it to its pool, and
+ * ends. The latest runs first, and none may throw or use `t`. Use it to close or give back a connection, and
  * call it before you enlist that connection. The library then reopens none of the transaction's connections: a
  * lost one is a temporary error, and `release` should discard it.
  *
