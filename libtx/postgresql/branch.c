@@ -18,7 +18,7 @@ void pg_branch_explain(struct txn_branch *b, const struct pg_response *r)
 {
     pg_explain(&b->cause, b->resource, b->op, r);
     b->detail = cause_of_database(r->sqlstate, 0);
-    b->detail.is_temporary |= r->early || (r->lost && *r->sqlstate == '\0' && !r->is_malformed);
+    b->detail.is_temporary |= r->early || (r->lost && pg_is_plain_loss(r->sqlstate) && !r->is_malformed);
 }
 
 void pg_branch_list(struct txn_branch *b, const struct pg_session *session, int pid, bool is_recovering)

@@ -4,7 +4,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/socket.h>
 
 #include "libtx/postgresql/libpq_internal.h"
 #include "libtx/postgresql/reconnect.h"
@@ -69,7 +68,7 @@ static bool pg_is_in_branch(struct txn_branch *b)
 
 /* Ends a statement, COPY or pipeline that the application left unfinished. Blocks until the server has
  * cancelled it. */
-static void pg_quiesce(PGconn *conn)
+static void pg_quiesce(PGconn *conn, uint64_t deadline_ms)
 {
     PGcancel *cancel = PQgetCancel(conn);
     bool pipeline = PQpipelineStatus(conn) != PQ_PIPELINE_OFF;
@@ -79,6 +78,8 @@ static void pg_quiesce(PGconn *conn)
         (void)PQcancel(cancel, why, sizeof why);
     PQfreeCancel(cancel);
     if (!pipeline) {
+        /* Limit the wait, because a thread that was cancelled inside recv() may have dropped the reply. */
+        pg_await_result(conn, deadline_ms);
         PQclear(PQexec(conn, "")); /* PQexec() first ends a COPY and reads all results */
         return;
     }
@@ -88,7 +89,7 @@ static void pg_quiesce(PGconn *conn)
 }
 
 /* If the connection is busy, interrupts it, sets the branch's cause and returns true. */
-static bool pg_interrupt(struct txn_branch *b)
+static bool pg_interrupt(struct txn_branch *b, uint64_t deadline_ms)
 {
     PGconn *conn = pg_branch_conn(b);
 
@@ -98,7 +99,7 @@ static bool pg_interrupt(struct txn_branch *b)
         branch_refuse(b, "the connection is busy: a result was not read or a COPY not ended before the commit");
     else
         return false;
-    pg_quiesce(conn);
+    pg_quiesce(conn, deadline_ms);
     return true;
 }
 
@@ -114,14 +115,14 @@ static void pg_report_fate(struct txn_branch *b, enum pg_fate fate)
 }
 
 /* Begins OP_CHECK. Returns true if the answer is known already, so that nothing was sent. */
-static bool pg_start_check(struct txn_branch *b)
+static bool pg_start_check(struct txn_branch *b, uint64_t deadline_ms)
 {
     struct pg_link *l = b->link;
     char gid[GID_SIZE], sql[GID_SIZE + 128];
     enum pg_fate fate;
 
     (void)pg_find_refusal(l);
-    l->interrupted = pg_interrupt(b);
+    l->interrupted = pg_interrupt(b, deadline_ms);
     if (pg_block_of(l->watch->conn) == BLOCK_OPEN)
         pg_track_status(&l->watch->track, BLOCK_OPEN);
     fate = pg_branch_fate(b);
@@ -130,7 +131,7 @@ static bool pg_start_check(struct txn_branch *b)
         return true;
     }
     gid_format(&b->txn->id, b->number, gid);
-    snprintf(sql, sizeof sql, "SELECT " PG_MARKER_IS "'%s'" PGPOOL_ON_PRIMARY, gid);
+    snprintf(sql, sizeof sql, "SELECT " PG_MARKER_IS "'%s', '" PG_MARKER "'" PGPOOL_ON_PRIMARY, gid);
     pg_query_start(&l->query, pg_branch_conn(b), sql);
     return false;
 }
@@ -140,12 +141,12 @@ static bool pg_start_check(struct txn_branch *b)
 static void pg_take_marker(struct txn_branch *b, const struct pg_response *r)
 {
     const struct pg_watch *w = ((const struct pg_link *)b->link)->watch;
-    enum pg_fate fate =
-        r->rows ? pg_track_marked(&w->track, strcmp(r->column[0], "t") == 0) : pg_branch_fate(b);
+    bool is_own = r->rows && strcmp(r->column[1], PG_MARKER) == 0; /* see pg_take_reply() */
+    enum pg_fate fate = is_own ? pg_track_marked(&w->track, strcmp(r->column[0], "t") == 0) : pg_branch_fate(b);
 
-    if (fate == PG_DOUBTFUL)
-        (void)shutdown(PQsocket(w->conn), SHUT_RDWR);
     pg_report_fate(b, fate);
+    if (fate == PG_DOUBTFUL)
+        pg_break(w->conn);
 }
 
 /* The operations of struct branch_driver */
@@ -275,9 +276,8 @@ static void pg_start(struct txn_branch *b, enum branch_op op, uint64_t deadline_
 {
     struct pg_link *l = b->link;
 
-    (void)deadline_ms; /* the caller abandons an operation that takes too long */
     if (op == OP_CHECK) {
-        l->over = pg_start_check(b);
+        l->over = pg_start_check(b, deadline_ms);
     } else if (op == OP_STATUS) {
         l->over = pg_status_start(&l->status, pg_branch_conn(b), l->branch.xid, l->branch.incarnation,
                                   l->branch.level) != TX_OK;
@@ -298,8 +298,11 @@ static void pg_take_reply(struct txn_branch *b)
         pg_branch_repeat_without_wal(b, false);
     else
         pg_branch_take(b, &l->query.reply);
-    /* End the session if a cancel has hit the ROLLBACK, because it would refuse its next user's statements. */
-    if (b->op == OP_ROLLBACK && pg_block_of(l->watch->conn) == BLOCK_FAILED)
+    /* End a session that is still in its transaction. Either a cancel request has hit the ROLLBACK, or the
+     * reply belongs to a statement that a cancelled thread has left in libpq's buffer. Each later statement
+     * would then get the reply to the one before it. */
+    if (b->op == OP_ROLLBACK && PQstatus(l->watch->conn) == CONNECTION_OK &&
+        pg_block_of(l->watch->conn) != BLOCK_NONE)
         pg_break(l->watch->conn);
 }
 
@@ -343,6 +346,15 @@ static void pg_end_aside(struct pg_link *l)
     l->purpose = FOR_COMMAND;
 }
 
+void pg_start_probe(struct pgpool_probe *probe, const struct txn_branch *b, const char *route, bool in_block)
+{
+    struct pg_watch *w = ((struct pg_link *)b->link)->watch;
+    char whole[PG_COLUMN_SIZE + 300];
+
+    snprintf(whole, sizeof whole, "%s %s %s", route, PQport(w->conn), PQhost(w->conn));
+    pgpool_start(probe, b, &w->session, whole, in_block);
+}
+
 /* Takes a query's reply, and returns true if the rules of pgpool.h have sent another one. */
 static bool pg_continue_for_pgpool(struct txn_branch *b)
 {
@@ -361,7 +373,7 @@ static bool pg_continue_for_pgpool(struct txn_branch *b)
         return true;
     }
     if (purpose == FOR_ROUTE && !has_failed)
-        pgpool_start(probe, b, &l->watch->session, r->column[0], true);
+        pg_start_probe(probe, b, r->column[0], true);
     else if (purpose != FOR_PROBE || !pgpool_take(probe, r))
         return false;
     if (pgpool_sql(probe) == NULL)
@@ -465,7 +477,9 @@ static bool pg_find_error(struct txn_branch *b, bool has_failed, struct tx_error
         *cause = cause_of_code(err_set(e, TX_ESTATEMENT, "%s", l->refusal));
         return true;
     }
+    pg_notice_loss(w->conn);
     *cause = w->track.failed ? cause_of_database(w->track.sqlstate, 0) : cause_of_code(TX_EUNREACHABLE);
+    cause->is_temporary |= PQstatus(w->conn) != CONNECTION_OK && pg_is_plain_loss(w->track.sqlstate);
     if (w->track.failed)
         err_set(e, TX_ESTATEMENT, "%s %s%s%s", w->track.sqlstate, w->track.text, *advice != '\0' ? "; " : "",
                 advice);

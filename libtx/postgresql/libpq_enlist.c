@@ -56,7 +56,7 @@ static void pg_probe_idle(const struct txn_branch *b, struct pg_watch *w, const 
     const char *sqlstate;
     PGresult *res;
 
-    pgpool_start(&probe, b, &w->session, route, false);
+    pg_start_probe(&probe, b, route, false);
     if (pgpool_sql(&probe) == NULL)
         return;
     res = PQexec(w->conn, pgpool_sql(&probe));
@@ -152,6 +152,7 @@ static int pg_join(struct txn *t, const char *resource, struct pg_link *l, struc
         rc = pg_begin(b, e);
     l->watch->saved = saved;
     if (rc != TX_OK) {
+        pg_notice_loss(l->watch->conn);
         txn_drop_branch(t, b);
         return rc;
     }

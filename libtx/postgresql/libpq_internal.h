@@ -38,5 +38,8 @@ extern const struct branch_driver pg_driver;
 /* Returns whether the server is certainly a standby. */
 bool pg_is_recovering(const PGconn *conn);
 enum pg_fate pg_branch_fate(const struct txn_branch *b);
+/* Calls pgpool_start(), and adds the connection's address to the route. The server cannot distinguish Pgpool-II
+ * from another pooler or an application on the same host. */
+void pg_start_probe(struct pgpool_probe *probe, const struct txn_branch *b, const char *route, bool in_block);
 
 #endif

@@ -8,7 +8,9 @@
 #include <string.h>
 #include <sys/socket.h>
 
+#include "libtx/client/rpc.h"
 #include "libtx/postgresql/pgpool.h"
+#include "libtx/shared/util/clock.h"
 
 static void pg_take_error(struct pg_response *r, const PGresult *res)
 {
@@ -176,8 +178,35 @@ void pg_query_abandon(struct pg_query *q)
         ;
 }
 
+void pg_await_socket(PGconn *conn, bool writes, uint64_t deadline_ms)
+{
+    struct pollfd fd = {PQsocket(conn), writes ? POLLOUT : POLLIN, 0};
+
+    while (fd.fd >= 0 && poll(&fd, 1, rpcs_poll_ms(deadline_ms)) <= 0) {
+        if (clock_now_ms() >= deadline_ms) {
+            (void)shutdown(fd.fd, SHUT_RDWR);
+            return;
+        }
+    }
+}
+
+void pg_await_result(PGconn *conn, uint64_t deadline_ms)
+{
+    while (PQconsumeInput(conn) && PQisBusy(conn))
+        pg_await_socket(conn, PQflush(conn) == 1, deadline_ms);
+}
+
+void pg_notice_loss(PGconn *conn)
+{
+    struct pollfd fd = {PQsocket(conn), POLLRDHUP, 0};
+
+    while (PQstatus(conn) == CONNECTION_OK && poll(&fd, 1, 0) > 0 && PQconsumeInput(conn))
+        ;
+}
+
 void pg_break(PGconn *conn)
 {
     (void)shutdown(PQsocket(conn), SHUT_RDWR);
     PQclear(PQexec(conn, ""));
+    pg_notice_loss(conn);
 }

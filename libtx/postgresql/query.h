@@ -32,6 +32,14 @@ void pg_query_wants(const struct pg_query *q, struct pollfd *fd);
 /* Gives up on the query and breaks the connection, because a late answer could be mistaken for that of the next
  * query. Afterwards the state is the same as when pg_query_step() has returned true. */
 void pg_query_abandon(struct pg_query *q);
+
+/* Blocks until the socket is ready. At the deadline it shuts the socket down, so libpq's next call fails. */
+void pg_await_socket(PGconn *conn, bool writes, uint64_t deadline_ms);
+/* Blocks until PQgetResult() would not. Breaks the connection at the deadline. */
+void pg_await_result(PGconn *conn, uint64_t deadline_ms);
+/* Reads a closed socket to its end, so that PQstatus() shows the loss. After a failed write, libpq may stop
+ * at the warning of a crashed server, and still call the connection good. */
+void pg_notice_loss(PGconn *conn);
 /* Ends the session of a connection that runs no query, so that PQstatus() shows the loss. */
 void pg_break(PGconn *conn);
 

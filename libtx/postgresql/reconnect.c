@@ -4,10 +4,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/socket.h>
 
 #include "libtx/postgresql/query.h"
-#include "libtx/shared/util/clock.h"
 #include "libtx/shared/util/err.h"
 #include "libtx/txn/run.h"
 
@@ -32,20 +30,6 @@ enum saved_kind { KIND_UNRESTORABLE = '0', KIND_SETTING, KIND_STATEMENT };
     "statement, pg_catalog.array_to_string(parameter_types::pg_catalog.oid[], ' ') "                           \
     "FROM pg_catalog.pg_prepared_statements WHERE name !~ '^assent_[0-9a-f]+_[0-9a-f]+_[0-9]$' ORDER BY 1"
 
-/* Waits for the connection's socket. From the deadline on it shuts that down, so that libpq's next call fails.
- */
-static void await_socket(PGconn *conn, bool writes, uint64_t deadline_ms)
-{
-    struct pollfd fd = {PQsocket(conn), writes ? POLLOUT : POLLIN, 0};
-
-    while (fd.fd >= 0 && poll(&fd, 1, rpcs_poll_ms(deadline_ms)) <= 0) {
-        if (clock_now_ms() >= deadline_ms) {
-            (void)shutdown(fd.fd, SHUT_RDWR);
-            return;
-        }
-    }
-}
-
 /* Like PQexec(), with a deadline. */
 static PGresult *inspect_session(PGconn *conn, uint64_t deadline_ms)
 {
@@ -57,8 +41,7 @@ static PGresult *inspect_session(PGconn *conn, uint64_t deadline_ms)
     do {
         PQclear(last);
         last = next;
-        while (PQconsumeInput(conn) && PQisBusy(conn))
-            await_socket(conn, PQflush(conn) == 1, deadline_ms);
+        pg_await_result(conn, deadline_ms);
     } while ((next = PQgetResult(conn)) != NULL);
     return last;
 }
@@ -147,7 +130,7 @@ static void reset_connection(PGconn *conn, uint64_t deadline_ms)
         PQreset(conn); /* only this call goes on to the next host after that time */
     } else if (PQresetStart(conn)) {
         for (; status != PGRES_POLLING_OK && status != PGRES_POLLING_FAILED; status = PQresetPoll(conn))
-            await_socket(conn, status == PGRES_POLLING_WRITING, deadline_ms);
+            pg_await_socket(conn, status == PGRES_POLLING_WRITING, deadline_ms);
     }
 }
 

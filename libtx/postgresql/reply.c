@@ -56,6 +56,11 @@ static bool pg_is(const struct pg_response *r, const char *sqlstate)
     return strcmp(r->sqlstate, sqlstate) == 0;
 }
 
+bool pg_is_plain_loss(const char *sqlstate)
+{
+    return *sqlstate == '\0' || strcmp(sqlstate, "XX000") == 0;
+}
+
 enum branch_answer pg_judge(enum branch_op op, const struct pg_response *r)
 {
     const char *tag = pg_tag(op);

@@ -40,6 +40,10 @@ void pg_set_success(enum branch_op op, struct pg_response *r);
 /* Returns whether the transaction of pg_sql_confirm() has reached the standby. */
 bool pg_has_confirmed(const struct pg_response *r);
 
+/* Returns whether the last error of a lost connection names no cause. Pgpool-II reports an internal error when
+ * it loses the server. */
+bool pg_is_plain_loss(const char *sqlstate);
+
 /* Returns what the reply means for an operation. If the synchronous standby may lack the result, the answer is
  * LOST. A vote is "yes" only with the exact tag: in a failed transaction, PREPARE TRANSACTION succeeds with the
  * tag ROLLBACK (PostgreSQL 15 manual, PREPARE TRANSACTION, Notes). */

@@ -221,6 +221,9 @@ static void run_free(struct txn **t)
         return;
     cancel_state = thread_block_cancel();
     expiry_stop(&(*t)->expiry);
+    /* Roll back as a part of the run, so that the drivers note which sessions they can reopen. */
+    if (!(*t)->over)
+        (void)txn_rollback(*t, NULL);
     (*t)->run = NULL;
     txn_free(*t);
     thread_restore_cancel(cancel_state);

@@ -75,6 +75,7 @@ void world_pgpool_open(struct world_pooler *p, struct world_server *primary, con
              "pcp_listen_addresses = ''\npool_passwd = ''\nsr_check_user = 'postgres'\nnum_init_children = 24\n"
              "socket_dir = '%s'\nunix_socket_directories = '%s'\npcp_socket_dir = '%s'\nlogdir = '%s'\n"
              "pid_file_name = '%s/pid'\nfailover_on_backend_error = off\nenable_shared_relcache = off\n"
+             "backend_flag0 = 'DISALLOW_TO_FAILOVER'\n"
              "load_balance_mode = %s\nwrite_function_list = 'nextval,setval'\n"
              "backend_hostname0 = '%s'\nbackend_port0 = %u\nbackend_weight0 = 0\n"
              "backend_hostname1 = '%s'\nbackend_port1 = %u\nbackend_weight1 = 1\n",

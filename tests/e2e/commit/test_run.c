@@ -1,9 +1,11 @@
 /* test_run: txn_run() with bank_a on PostgreSQL, and bank_b on MariaDB or MySQL. */
 #include <errno.h>
+#include <poll.h>
 #include <pthread.h>
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "libtx/libtx_lock.h"
 #include "tests/e2e/commit/run_kit.h"
@@ -396,6 +398,67 @@ TEST(a_cancelled_thread_rolls_back)
         forget_receipts();
         kit_assert_usable(pg);
     }
+}
+
+/* A cancellation inside send() leaves the statement in the driver's buffer. */
+static const struct unsent {
+    const char *name;
+    int bank;
+    const char *before, *sql;
+} unsent_statements[] = {
+    {"unsent_write", A, "SELECT 1", LOCK_ROW},
+    {"unsent_write_after_a_savepoint", A, "SAVEPOINT s; ROLLBACK TO s", LOCK_ROW},
+    {"unsent_query_after_a_savepoint", A, "SAVEPOINT s; ROLLBACK TO s", "SELECT false"},
+    {"unsent_write_to_mariadb", B, "SELECT 1", LOCK_ROW},
+};
+
+static int cancel_while_sending(txn *t, void *arg, struct tx_error *error)
+{
+    const struct unsent *u = arg;
+
+    return write_both(t, NULL, error) || query(u->bank, u->before) || pthread_cancel(pthread_self()) ||
+           query(u->bank, u->sql);
+}
+
+static void *run_sender(void *arg)
+{
+    return txn_run(client, cancel_while_sending, arg, 0, NULL, NULL) == TX_OK ? arg : NULL;
+}
+
+static void commit_after_unsent_statement(void **state)
+{
+    const struct unsent *u = *state;
+    pthread_t thread;
+    void *result;
+
+    assert_int_equal(pthread_create(&thread, NULL, run_sender, *state), 0);
+    pthread_join(thread, &result);
+    assert_ptr_equal(result, PTHREAD_CANCELED);
+    assert_true(u->bank == A ? PQstatus(pg) == CONNECTION_BAD : mysql_get_socket(my) < 0);
+    assert_run(write_both, NULL, 0, TX_OK, "");
+}
+
+TEST_ROWS(unsent_statements, commit_after_unsent_statement);
+
+/* Drops a reply, as a cancellation does that arrives while recv() returns. */
+static int drop_reply(txn *t, void *arg, struct tx_error *error)
+{
+    char reply[256];
+
+    assert_true(txn_enlist_pg(t, "bank_a", pg, error) == TX_OK && PQsendQuery(pg, arg));
+    assert_int_equal(poll(&(struct pollfd){PQsocket(pg), POLLIN, 0}, 1, KIT_SETTLE_MS), 1);
+    assert_true(read(PQsocket(pg), reply, sizeof reply) > 0);
+    return -1;
+}
+
+TEST(a_rollback_gives_up_on_a_dropped_reply)
+{
+    tx_client *impatient =
+        kit_open_client(kit.world, (struct tx_client_options){.commit_timeout_ms = SHORT_MS});
+
+    assert_int_equal(txn_run(impatient, drop_reply, WRITE, 0, NULL, &e), TX_EROLLBACK);
+    tx_client_close(impatient);
+    assert_run(write_both, NULL, 0, TX_OK, "");
 }
 
 /* The timeout */

@@ -1,5 +1,7 @@
 /* test_run_reconnect: how txn_run() gets past a lost connection, and when it must not. */
+#include <poll.h>
 #include <signal.h>
+#include <sys/socket.h>
 
 #include "libtx/libtx_step.h"
 #include "tests/e2e/commit/run_kit.h"
@@ -58,6 +60,37 @@ TEST(gets_past_restarted_servers)
         assert_run(write_both, NULL, 0, TX_OK, "");
         forget_receipts();
     }
+}
+
+/* A crashing server sends a warning and no error. Makes the next write fail too, as on a Unix socket. */
+static void crash_server(void)
+{
+    kill(PQbackendPID(pg), SIGQUIT);
+    assert_int_equal(poll(&(struct pollfd){PQsocket(pg), POLLRDHUP, 0}, 1, KIT_SETTLE_MS), 1);
+    (void)shutdown(PQsocket(pg), SHUT_WR);
+    world_server_kill(kit.bank[A]);
+    world_server_start(kit.bank[A]);
+}
+
+static int crash_before_a_statement(txn *t, void *arg, struct tx_error *error)
+{
+    int rc = write_both(t, arg, error);
+
+    if (n_calls == 1)
+        crash_server();
+    return rc || query(A, "SELECT 1");
+}
+
+TEST(gets_past_a_crash_between_transactions)
+{
+    run_once();
+    crash_server();
+    assert_run(write_both, NULL, 0, TX_OK, "");
+}
+
+TEST(gets_past_a_crash_between_statements)
+{
+    assert_run(crash_before_a_statement, NULL, 0, TX_OK, "");
 }
 
 static int overlook_errors(txn *t, void *arg, struct tx_error *error)

@@ -262,6 +262,81 @@ TEST(test_a_client_looks_for_pgpool_once)
     assert_int_equal(n_probes, 1);
 }
 
+/* Keep this the first test with Pgpool: a process that has met Pgpool probes every connection. */
+TEST(test_other_routes_do_not_hide_pgpool)
+{
+    char settings[3][WORLD_PATH_SIZE];
+    tx_client *client = kit_default_client(&kit);
+    struct world_pooler pooler;
+
+    open_standby();
+    world_pooler_open(&pooler, bank, "beside", "transaction", 1);
+    world_pgpool_open(&pgpool, bank, standby, true);
+    world_server_conninfo(bank, "app", settings[0]);
+    world_pooler_conninfo(&pooler, "app", settings[1]);
+    world_pooler_conninfo(&pgpool, "app", settings[2]);
+    for (int i = 0; i < 3; i++) {
+        PGconn *conn = PQconnectdb(settings[i]);
+        txn *t = kit_begin(client);
+
+        kit_enlist(t, "bank", conn);
+        kit_exec(conn, "SAVEPOINT s");
+        kit_commit(t, TXN_COMPLETED);
+        PQfinish(conn);
+    }
+    tx_client_close(client);
+    world_pooler_close(&pooler);
+}
+
+struct loss {
+    const char *next; /* the statement that meets the loss; NULL: the commit does */
+    int n_calls;
+};
+
+static void close_connection(void *conn)
+{
+    PQfinish(conn);
+}
+
+static int lose_first_session(txn *t, void *arg, struct tx_error *e)
+{
+    char settings[WORLD_PATH_SIZE];
+    PGconn *conn = PQconnectdb(world_pooler_conninfo(&pgpool, "app", settings));
+    struct loss *loss = arg;
+
+    if (txn_defer(t, close_connection, conn, e) || txn_enlist_pg(t, "bank", conn, e))
+        return -1;
+    (void)txn_id(t);
+    kit_exec(conn, "UPDATE accounts SET balance = balance");
+    if (loss->n_calls++ > 0)
+        return 0;
+    UNTIL (world_sql_number(bank, "SELECT count(pg_terminate_backend(pid)) FROM pg_stat_activity "
+                                  "WHERE usename = 'app'") == 0,
+           KIT_SETTLE_MS)
+        world_sleep_ms(5);
+    if (loss->next != NULL)
+        PQclear(PQexec(conn, loss->next));
+    return loss->next != NULL;
+}
+
+TEST(test_a_session_lost_behind_pgpool_is_temporary)
+{
+    struct loss losses[] = {{.next = NULL}, {.next = "UPDATE accounts SET balance = balance"}};
+    tx_client *client = kit_default_client(&kit);
+    char settings[WORLD_PATH_SIZE];
+    struct tx_error e;
+
+    open_standby();
+    world_server_conninfo(bank, "assent_agent", settings);
+    serve(settings);
+    world_pgpool_open(&pgpool, bank, standby, true);
+    for (int i = 0; i < 2; i++) {
+        if (txn_run(client, lose_first_session, &losses[i], 0, NULL, &e) != TX_OK)
+            fail_msg("%s", e.msg);
+    }
+    tx_client_close(client);
+}
+
 TEST(test_pgpool_serves_applications)
 {
     char settings[WORLD_PATH_SIZE];
