@@ -58,7 +58,7 @@ type frontConn struct {
 }
 
 func (f frontConn) passage(text string, args []any) statements {
-	return statements{turnstile: f.turnstile, texts: []string{text}, mayRewrite: patches.MayRewrite(args),
+	return statements{turnstile: f.turnstile, texts: []string{text}, args: args, mayRewrite: patches.MayRewrite(args),
 		owner: f.owner, session: f.session}
 }
 

@@ -17,13 +17,14 @@ import (
 type statements struct {
 	turnstile  *turnstile
 	texts      []string
+	args       []any          // nil for a batch
 	mayRewrite bool           // the driver may send other SQL
 	owner      *rules.Nested  // or nil
 	session    *rules.Session // or nil
 }
 
-func (g *turnstile) For(texts []string, mayRewrite bool) seam.Passage {
-	return statements{turnstile: g, texts: texts, mayRewrite: mayRewrite}
+func (g *turnstile) For(texts []string, args []any, mayRewrite bool) seam.Passage {
+	return statements{turnstile: g, texts: texts, args: args, mayRewrite: mayRewrite}
 }
 
 func (g *turnstile) NoteRows(text string, n int64) {
@@ -147,7 +148,7 @@ func (s statements) try(ctx context.Context, expired *rules.Wait,
 func (s statements) read(ctx context.Context) *rules.Statement {
 	g := s.turnstile
 	statement := &rules.Statement{Resource: g.resource, IsMySQL: g.kind == seam.MySQL, Owner: s.owner,
-		Session: s.session, IsJoined: g.tx.join != nil, Goroutine: g.tx.identifyGoroutine}
+		Session: s.session, Args: s.args, IsJoined: g.tx.join != nil, Goroutine: g.tx.identifyGoroutine}
 	for _, text := range s.texts {
 		text = g.link.Resolve(text)
 		statement.Texts, statement.Effects = append(statement.Texts, text), append(statement.Effects, g.findEffects(ctx, text)...)

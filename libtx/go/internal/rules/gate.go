@@ -38,6 +38,7 @@ type Statement struct {
 	IsMySQL   bool
 	IsJoined  bool     // its transaction has joined a caller's
 	Texts     []string // a batch has any number
+	Args      []any    // nil for a batch
 	Effects   []Effect // of all texts
 	Owner     *Nested  // or nil
 	Session   *Session // or nil

@@ -2,6 +2,9 @@ package rules
 
 import (
 	"database/sql"
+	"database/sql/driver"
+	"fmt"
+	"strconv"
 	"strings"
 )
 
@@ -26,7 +29,7 @@ type setting struct {
 }
 
 // readSettings returns what the text changes with SET, RESET or set_config.
-func readSettings(text string) (settings []setting) {
+func readSettings(text string, args []any) (settings []setting) {
 	l, mayCall := lexer{rest: text}, strings.Contains(strings.ToLower(text), "set_config")
 	for previous, token := ";", l.next(); token != ""; previous, token = token, l.next() {
 		var found setting
@@ -37,7 +40,7 @@ func readSettings(text string) (settings []setting) {
 			}
 			found.name = l.readSettingName()
 		case isOneOf(token, "set_config") && l.accept("("):
-			found = l.readConfig()
+			found = l.readConfig(bindArguments(text, args))
 		case !mayCall && token != ";":
 			l.skipStatement(token)
 			token = ";"
@@ -61,20 +64,51 @@ func (l lexer) readSettingName() string {
 	return map[string]string{"SCHEMA": "search_path", "TIME": "timezone", "SESSION": "session_authorization"}[strings.ToUpper(name)]
 }
 
-// readConfig reads the arguments of set_config. The name is "" unless it is a constant.
-func (l lexer) readConfig() setting {
-	name, last := l.next(), ""
-	for token, depth := l.next(), 0; token != "" && (token != ")" || depth > 0); last, token = token, l.next() {
-		if token == "(" {
+// bindArguments returns the value of each placeholder. It counts from the end, because pgx's options come first.
+func bindArguments(text string, args []any) map[string]any {
+	last := 0
+	for l := (lexer{rest: text}); l.rest != ""; {
+		if token := l.next(); strings.HasPrefix(token, "$") {
+			if n, _ := strconv.Atoi(token[1:]); n > last {
+				last = n
+			}
+		}
+	}
+	values := map[string]any{}
+	for n := 1; n <= last && last <= len(args); n++ {
+		values["$"+strconv.Itoa(n)] = args[len(args)-last+n-1]
+	}
+	return values
+}
+
+// readConfig reads the arguments of set_config. The name is "" if the server computes it.
+func (l lexer) readConfig(values map[string]any) setting {
+	name := l.readArgument(values)
+	l.readArgument(nil)
+	return setting{name: name, isLocal: isOneOf(l.readArgument(values), "true", "t")}
+}
+
+// readArgument consumes a function's argument. It returns "" unless that is a constant or placeholder, which may have a cast.
+func (l *lexer) readArgument(values map[string]any) string {
+	var tokens []string
+	for token, depth := l.next(), 0; token != "" && (depth > 0 || !isOneOf(token, ",", ")")); token = l.next() {
+		if tokens = append(tokens, token); isOneOf(token, "(", "[") {
 			depth++
-		} else if token == ")" {
+		} else if isOneOf(token, ")", "]") {
 			depth--
 		}
 	}
-	if !strings.HasPrefix(name, "'") {
-		return setting{}
+	if hasCast := len(tokens) == 4 && tokens[1] == ":"; len(tokens) != 1 && !hasCast {
+		return ""
 	}
-	return setting{name: strings.Trim(name, "'"), isLocal: isOneOf(strings.Trim(last, "'"), "true", "t")}
+	if strings.HasPrefix(tokens[0], "'") || isOneOf(tokens[0], "true") {
+		return strings.Trim(tokens[0], "'")
+	}
+	switch value, _ := driver.DefaultParameterConverter.ConvertValue(values[tokens[0]]); value.(type) {
+	case string, bool:
+		return fmt.Sprint(value)
+	}
+	return ""
 }
 
 func quote(text string) string {
@@ -106,7 +140,7 @@ func (h *history) planLocals(b *branch, s *Statement) (restore string, names []s
 		}
 	}
 	for i := 0; i < len(s.Texts) && (s.Owner != nil || h.parts > 0); i++ {
-		for _, set := range readSettings(s.Texts[i]) {
+		for _, set := range readSettings(s.Texts[i], s.Args) {
 			if set.isLocal {
 				names = append(names, set.name)
 			}

@@ -62,7 +62,30 @@ func readUse(text string) (database string) {
 	return database
 }
 
-func (s *Statement) readChoices() {
+// expandResets replaces RESET ALL with the settings that the branch has changed. PostgreSQL leaves the role alone.
+func (b *branch) expandResets(settings []setting) (expanded []setting) {
+	for _, set := range settings {
+		if set.name != "all" {
+			expanded = append(expanded, set)
+			continue
+		}
+		names := map[string]bool{}
+		for name := range b.choices {
+			names[name] = true
+		}
+		for _, old := range b.locals {
+			names[old.name] = true
+		}
+		for name := range names {
+			if !isOneOf(name, "role", "session_authorization") {
+				expanded = append(expanded, setting{name: name, offset: set.offset})
+			}
+		}
+	}
+	return expanded
+}
+
+func (b *branch) readChoices(s *Statement) {
 	effects := 0
 	for _, text := range s.Texts {
 		if s.IsMySQL {
@@ -71,7 +94,7 @@ func (s *Statement) readChoices() {
 			}
 			continue
 		}
-		for _, set := range readSettings(text) {
+		for _, set := range b.expandResets(readSettings(text, s.Args)) {
 			before := effects + s.countEffects(text[:set.offset])
 			if s.lasting == nil {
 				s.lasting = map[string]int{}
@@ -121,7 +144,7 @@ func (b *branch) findDisplaced(s *Statement, name string) *choice {
 
 // planChoices returns the settings whose values PostgreSQL must report before the statement.
 func (b *branch) planChoices(s *Statement) (names []string, err error) {
-	if s.readChoices(); b.abortedBy != nil {
+	if b.readChoices(s); b.abortedBy != nil {
 		return nil, nil
 	}
 	for name, latest := range b.choices {

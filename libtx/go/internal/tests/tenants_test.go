@@ -142,6 +142,7 @@ func TestEveryKindOfChoiceIsKeptApart(t *testing.T) {
 		{path, path, "red", "blue"},
 		{path, `SET LOCAL SCHEMA '%s'`, "red", "blue"},
 		{`SET LOCAL search_path = "%s"`, path, "red", "blue"},
+		{path, "RESET %s", "red", "ALL"},
 		{"SET LOCAL ROLE %s", "SET LOCAL ROLE %s", "app", "none"},
 		{"SET LOCAL ROLE %[1]s; SET LOCAL app.tenant = %[1]s", "RESET %s", "app", "ROLE"},
 	} {
@@ -166,7 +167,29 @@ func TestEveryKindOfChoiceIsKeptApart(t *testing.T) {
 		is(t, overlap(fmt.Sprintf(c.inner, c.other), (*sql.Tx).Rollback), nil)
 		is(t, overlap(fmt.Sprintf(c.outer, c.own), (*sql.Tx).Commit), nil)
 	}
-	s.expectBonuses(10)
+	s.expectBonuses(12)
+}
+
+func TestChoiceByArguments(t *testing.T) {
+	type settingName string
+	const choose, show = "SELECT set_config($1::text, $2, $3::bool)", "SHOW app.tenant"
+	for _, driver := range []string{"pgx", "pq"} {
+		s, service := newHandleScene(newScene(t, driver)), newClient(t, assent.Options{})
+		handle := func(ctx context.Context) error {
+			red, blue := must(s.db.BeginTx(ctx, nil)), must(s.db.BeginTx(ctx, nil))
+			must(red.Exec(choose, "app.tenant", "red", true))
+			must(must(blue.Prepare(choose)).Exec(settingName("app.tenant"), "blue", true))
+			equal(t, scan[string](red.QueryRow(show)), "red")
+			equal(t, scan[string](blue.QueryRow(show)), "blue")
+			is(t, blue.Commit(), nil)
+			is(t, red.Commit(), nil)
+			equal(t, scan[string](s.db.QueryRowContext(ctx, show)), "")
+			return nil
+		}
+		is(t, s.client.Do(ctx, func(inner context.Context) error {
+			return assent.FromContext(inner).Call("bank", func(call string) (string, error) { return service.Join(ctx, call, handle) })
+		}), nil)
+	}
 }
 
 func TestEachTxKeepsItsChoiceOfAParameter(t *testing.T) {
