@@ -12,6 +12,7 @@ import java.util.Set;
 @Table(name = "accounts")
 class Customer {
     @Id int id;
+    long balance;
 
     @ElementCollection
     @CollectionTable(name = "customer_tags", joinColumns = @JoinColumn(name = "id"))

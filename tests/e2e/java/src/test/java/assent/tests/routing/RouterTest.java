@@ -19,6 +19,7 @@ import java.sql.SQLException;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
+import java.util.Set;
 import java.util.function.Consumer;
 import java.util.function.Supplier;
 import java.util.stream.Stream;
@@ -698,6 +699,91 @@ class RouterTest {
         }
     }
 
+    @ParameterizedTest
+    @ValueSource(booleans = {true, false})
+    void refusesToWriteAReferenceThatWasLoadedUnderAnotherChoice(boolean isConnected) {
+        try (App app = new App(Manager.ASSENT)) {
+            app.start(Driver.PGJDBC, shards(app));
+            Runnable credit = () -> inB(() -> {
+                if (isConnected) {
+                    app.balance(1);
+                }
+                Account reference = app.entities.getReference(Account.class, 101);
+                in(A, () -> Hibernate.unproxy(reference, Account.class).balance++);
+            });
+            A.execute("INSERT INTO accounts (id, balance) VALUES (101, 0)");
+            if (isConnected) {
+                app.run(credit); // It can only mean bank_a's row, as with an association across databases.
+            }
+            B.execute("INSERT INTO accounts (id, balance) VALUES (101, 0)");
+            assertThatThrownBy(() -> app.run(credit)).hasMessageContaining("in bank_b");
+            assertThat(List.of(A.balance(101), B.balance(101))).containsExactly(isConnected ? 1L : 0L, 0L);
+        }
+    }
+
+    @ParameterizedTest
+    @EnumSource
+    void aRefreshOrLazyCollectionIgnoresALaterChoice(Manager manager) {
+        try (App app = new App(manager)) {
+            startWithTags(app);
+            B.execute("INSERT INTO customer_tags VALUES (1, 'old')");
+            inB(() -> app.run(() -> {
+                Customer customer = app.entities.find(Customer.class, 1);
+                Account account = app.find(2);
+                shard = A;
+                app.entities.refresh(account);
+                account.balance += customer.tags.size();
+                app.find(3).balance++;
+            }));
+            boolean follows = manager == Manager.ASSENT;
+            assertCredited(follows ? List.of(3) : List.of(), follows ? List.of(2) : List.of(2, 3));
+        } finally {
+            List.of(A, B).forEach(bank -> bank.execute("DROP TABLE IF EXISTS customer_tags"));
+        }
+    }
+
+    @Test
+    void aStatelessSessionMayWriteCollections() {
+        try (App app = new App(Manager.ASSENT)) {
+            startWithTags(app);
+            Customer customer = new Customer();
+            customer.id = 101;
+            customer.tags = Set.of("new");
+            inB(() -> app.run(() -> {
+                try (StatelessSession session = app.factory.unwrap(SessionFactory.class).openStatelessSession()) {
+                    session.insert(customer);
+                }
+            }));
+            assertThat(B.ask("SELECT count(*) FROM customer_tags")).isOne();
+        } finally {
+            List.of(A, B).forEach(bank -> bank.execute("DROP TABLE IF EXISTS customer_tags"));
+        }
+    }
+
+    @Test
+    void refusesToMoveAnOwnSessionToAnotherSessionsShard() {
+        try (App app = new App(Manager.ASSENT)) {
+            app.start(Driver.PGJDBC, shards(app));
+            Runnable transfer = () -> {
+                try (EntityManager own = app.factory.createEntityManager()) {
+                    in(A, () -> own.find(Account.class, 1).balance++);
+                    inB(() -> own.find(Account.class, 2).balance++);
+                }
+            };
+            assertThatThrownBy(() -> app.run(() -> {
+                inB(() -> app.find(3));
+                transfer.run();
+            })).hasMessageContaining("began in bank_a, and is used while bank_b is chosen");
+            app.run(() -> {
+                try (EntityManager earlier = app.factory.createEntityManager()) {
+                    inB(() -> earlier.find(Account.class, 3));
+                }
+                transfer.run();
+            });
+            assertCredited(List.of(1), List.of(2));
+        }
+    }
+
     @Test
     void aConstantMayClearTheChoiceBeforeAFlush() {
         try (App app = new App(Manager.ASSENT)) {
@@ -853,6 +939,12 @@ class RouterTest {
         } finally {
             B.execute("ALTER ROLE app RESET default_transaction_read_only");
         }
+    }
+
+    private void startWithTags(App app) {
+        app.start(Driver.PGJDBC, shards(app));
+        List.of(A, B).forEach(bank ->
+                bank.execute("CREATE TABLE customer_tags (id int, tags text)", "GRANT ALL ON customer_tags TO app"));
     }
 
     private <T> T findInB(App app, Class<T> type) {

@@ -50,7 +50,7 @@ final class EntityOrigins {
     private final Map<EntityEntry, Set<Shard>> queried = new WeakHashMap<>(); // other shards that may have its id
     private final Set<Object> cascaded = Collections.newSetFromMap(new IdentityHashMap<>(0)); // new in a flush
     private final Map<Object, Choice> unplaced = new IdentityHashMap<>(0); // new before the session had a shard
-    private final Map<LazyInitializer, Shard> references = new WeakHashMap<>(); // made under an explicit choice
+    private final Map<LazyInitializer, Reference> references = new WeakHashMap<>();
     private final Set<Shard> written = new HashSet<>();
     private final Deque<Errand> errands = new ArrayDeque<>(1); // the innermost is first
     private boolean isCompleting;
@@ -66,7 +66,10 @@ final class EntityOrigins {
     }
 
     /** An event that serves an entity of the session. The shard is null unless the work belongs in a known one. */
-    private record Errand(Object event, Shard shard) {}
+    private record Errand(Object event, Shard shard, Choice choiceAtStart) {}
+
+    /** The explicit choice under which a lazy reference was made. The shard is null if the session had none yet. */
+    private record Reference(Choice choice, Shard shard) {}
 
     @FunctionalInterface
     private interface Handler {
@@ -101,7 +104,7 @@ final class EntityOrigins {
 
     private static Consumer<Object> dispatch(Handler handler) {
         return event -> {
-            if (Events.get(event, "getSession") instanceof SharedSessionContractImplementor session
+            if (Events.findSession(event) instanceof SharedSessionContractImplementor session
                     && session instanceof Session) {
                 SessionConnection.findOrigins(session).ifPresent(origins -> {
                     try {
@@ -181,7 +184,7 @@ final class EntityOrigins {
 
     /** Returns the shard of the entity that a statement serves, unless the program has made a choice for it. */
     Optional<Shard> overrule(Choice choice, boolean writes) {
-        if (errandShard() != null && (!choice.isExplicit() || isOfFlush(choice))) {
+        if (errandShard() != null && (isOfErrand(choice) || isOfFlush(choice))) {
             return Optional.of(errandShard()).filter(this::isOpen);
         }
         if (isCompleting && flushes == 1 && sourcing.isRouted() && isOfFlush(choice)) {
@@ -212,6 +215,12 @@ final class EntityOrigins {
             throw state.refuse("a Hibernate session has used several shards, and Assent cannot tell which one gets "
                     + "the audit rows or optimistic locks at the commit. Create an EntityManager for each shard");
         }
+    }
+
+    /** Returns false if the program has chosen a shard during the innermost errand, as in a callback. */
+    private boolean isOfErrand(Choice choice) {
+        Choice start = errands.element().choiceAtStart();
+        return !choice.isExplicit() || start.isExplicit() && choice.agreesWith(start);
     }
 
     private boolean isOfFlush(Choice choice) {
@@ -252,7 +261,7 @@ final class EntityOrigins {
         LoadEvent load = (LoadEvent) event;
         LazyInitializer reference = HibernateProxy.extractLazyInitializer(load.getResult());
         if (reference != null && reference.isUninitialized() && sourcing.router().ask().isExplicit()) {
-            references.putIfAbsent(reference, follow(false));
+            references.putIfAbsent(reference, new Reference(sourcing.router().ask(), follow(false)));
         }
         if (!load.isAssociationFetch() && !isFlushing()) {
             EntityEntry entry = entryOf(load.getResult());
@@ -268,7 +277,8 @@ final class EntityOrigins {
     private void beginErrand(Object event) throws SQLException {
         if (event instanceof LoadEvent load) {
             if (load.isAssociationFetch()) {
-                errands.push(new Errand(event, errandShard()));
+                errands.push(new Errand(event, errandShard(),
+                        errands.isEmpty() ? null : errands.peek().choiceAtStart()));
             }
             return;
         }
@@ -279,7 +289,7 @@ final class EntityOrigins {
         }
         Shard home = homeOf(entry).shard();
         boolean isKnown = isOpen(home) && !(mayLeave(home) && state.connect().isReplica(home));
-        errands.push(new Errand(event, isKnown ? home : null));
+        errands.push(new Errand(event, isKnown ? home : null, sourcing.router().ask()));
         moveToErrand();
     }
 
@@ -295,7 +305,7 @@ final class EntityOrigins {
     }
 
     private void moveToErrand() {
-        if (isOpen(errandShard()) && !isFlushing() && !sourcing.router().ask().isExplicit()) {
+        if (isOpen(errandShard()) && !isFlushing() && isOfErrand(sourcing.router().ask())) {
             findShards().orElseThrow().moveTo(errandShard());
         }
     }
@@ -311,20 +321,38 @@ final class EntityOrigins {
         }
         findShards().flatMap(Shards::reading).filter(shard -> shard != latest.shard())
                 .ifPresent(shard -> homes.put(entry, new Home(shard)));
-        findDoubt(entry).or(state::findTenantConflict).ifPresent(reason -> refusals.put(entry, reason));
+        checkReference(entry).or(state::findTenantConflict).ifPresent(reason -> refusals.put(entry, reason));
     }
 
     /** Returns why the program may have meant another shard's row than the one that was just loaded. */
-    private Optional<String> findDoubt(EntityEntry entry) throws SQLException {
-        Shard meant = references.get(HibernateProxy.extractLazyInitializer(context().getProxy(entry.getEntityKey())));
-        if (!isOpen(meant) || sourcing.router().ask().isExplicit()) {
-            return findShards().flatMap(Shards::doubt);
+    private Optional<String> checkReference(EntityEntry entry) throws SQLException {
+        Reference meant =
+                references.get(HibernateProxy.extractLazyInitializer(context().getProxy(entry.getEntityKey())));
+        Shard home = homeOf(entry).shard();
+        Optional<String> doubt = findShards().flatMap(Shards::doubt);
+        if (meant == null || home == null) {
+            return doubt;
         }
-        return meant == homeOf(entry).shard() || state.connect().isReplica(meant)
-                ? Optional.empty()
-                : Optional.of("a Hibernate session has got a lazy reference to " + entry.getPersister().getEntityName()
-                        + " in " + meant.choice().describe() + ", but has loaded it from another shard. Use the "
-                        + "reference while its shard is chosen");
+        if (!isOpen(meant.shard())) {
+            Origin origin = meant.choice().origin();
+            return origin != null && meant.choice().leaves(home.choice()) && !state.connect().mayMirror(origin, home)
+                    ? Optional.of(explainReference(entry, meant.choice()))
+                    : doubt;
+        }
+        boolean hasStrayed = meant.shard() != home && !state.connect().isReplica(meant.shard());
+        if (!sourcing.router().ask().isExplicit()) {
+            return hasStrayed ? Optional.of(explainReference(entry, meant.shard().choice())) : Optional.empty();
+        }
+        if (hasStrayed) { // Refuse only if both shards have the id, because an association may span databases.
+            queried.computeIfAbsent(entry, key -> new HashSet<>()).add(meant.shard());
+        }
+        return doubt;
+    }
+
+    private static String explainReference(EntityEntry entry, Choice meant) {
+        return "a Hibernate session has got a lazy reference to " + entry.getPersister().getEntityName() + " in "
+                + meant.describe() + ", but has loaded it from another shard. Use the reference while its shard is "
+                + "chosen";
     }
 
     /** Notes the entities that the query would return in place of its own shard's rows with their ids. */

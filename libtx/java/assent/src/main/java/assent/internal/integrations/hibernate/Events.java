@@ -39,6 +39,19 @@ record Events(EventListenerRegistry registry) {
         }
     }
 
+    /** Returns the event's session, which may be null for a stateless one. */
+    static Object findSession(Object event) {
+        try {
+            return get(event, "getSession");
+        } catch (IllegalStateException e) {
+            // Hibernate 7 gives a stateless session's collection events no source, and their getter then throws.
+            if (e.getCause().getCause() instanceof NullPointerException) {
+                return null;
+            }
+            throw e;
+        }
+    }
+
     /** Adds a listener that runs before or after the others. It vetoes nothing, and waits for no commit. */
     void listen(boolean isFirst, Consumer<Object> action, String... names) {
         for (EventType<?> type : EventType.values()) {

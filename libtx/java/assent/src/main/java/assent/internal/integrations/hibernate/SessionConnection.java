@@ -7,6 +7,7 @@ import assent.internal.core.Registry;
 import assent.internal.drivers.Lease;
 import assent.internal.drivers.Origin;
 import assent.internal.drivers.Owner;
+import assent.internal.drivers.Router.Choice;
 import assent.internal.drivers.Shards;
 import assent.internal.drivers.Shards.Shard;
 import assent.internal.drivers.SqlCall;
@@ -16,6 +17,7 @@ import java.sql.Connection;
 import java.sql.SQLException;
 import java.sql.Statement;
 import java.util.HashSet;
+import java.util.LinkedHashSet;
 import java.util.Optional;
 import java.util.Set;
 import java.util.concurrent.atomic.AtomicBoolean;
@@ -54,6 +56,7 @@ public final class SessionConnection implements SessionEventListener {
     private transient Owner owner;
     private transient Lease first; // null until a connection is inspected
     private transient Shards shards; // null unless the session has a connection from that transaction
+    private transient Choice onlyChoice; // null once the session has used several shards
     private boolean isIsolating;
     private boolean isConnecting;
     private boolean isPinned;
@@ -67,6 +70,9 @@ public final class SessionConnection implements SessionEventListener {
         /** Returns whether a change that the session queues now belongs to the router's present target. */
         boolean keepsChoice(Object session);
     }
+
+    /** A unit's sessions in one transaction, in the order in which they have connected. */
+    private record Siblings(Set<SessionConnection> sessions) {}
 
     /** Watches a new session. */
     SessionConnection(SharedSessionContractImplementor session, Sourcing sourcing, SessionCoordinator coordinator) {
@@ -291,9 +297,38 @@ public final class SessionConnection implements SessionEventListener {
         }
         if (sourcing.isRouted()) {
             opened.add(shard);
+            claim(shard.choice(), isFurther);
         }
         lease.occupy(session.getTenantIdentifierValue(), this::giveWay);
         pin(mustHold());
+    }
+
+    /**
+     * Keeps the program's own session out of a shard that has another one. A program with a session for each shard may
+     * expect each to keep its connection whatever the key is, as under a local transaction manager.
+     */
+    private void claim(Choice choice, boolean isFurther) {
+        Registry registry = new Registry(sourcing.manager());
+        if (registry.getResource(sourcing.router()) == null) {
+            registry.putResource(sourcing.router(), new Siblings(new LinkedHashSet<>(2)));
+        }
+        Set<SessionConnection> siblings = ((Siblings) registry.getResource(sourcing.router())).sessions();
+        siblings.add(this);
+        Choice own = onlyChoice;
+        onlyChoice = isFurther ? null : choice;
+        if (!isFurther || own == null || borrowers > 0 || origins.isFlushing() || coordinator.isShared()) {
+            return;
+        }
+        boolean isLater = false;
+        for (SessionConnection other : siblings) {
+            isLater |= other == this;
+            if (other.onlyChoice != null && other.onlyChoice.agreesWith(choice)
+                    && (isLater || other.session.isOpen())) {
+                throw refuse("a Hibernate session began in " + own.describe() + ", and is used while "
+                        + choice.describe() + " is chosen, which has another session. Assent cannot tell which shard "
+                        + "you mean. Use each EntityManager while its own shard or none is chosen");
+            }
+        }
     }
 
     /** Checks a statement before it runs. {@code sql} is empty if the text follows later. */
