@@ -50,6 +50,8 @@ for (const sql of [
   'SET LOCAL search_path TO "it\'s\\", one', "/* tenant */ set local schema 'one'", 'SET LOCAL ROLE tenant', "SET LOCAL app.tenant = 'one'",
   "SELECT set_config('app.tenant', lower('ONE'), TRUE), set_config('role', 'tenant', true);\n  SET LOCAL \"search_path\" = one",
   'SELECT set_config($1, $2, true) | search_path | one', 'SELECT set_config($1::text, $2, $3) | app.tenant | one | true',
+  'SELECT set_config($1, $2, $3::boolean) | search_path | one | true', "SELECT set_config('search_path', 'one', 'YES')",
+  'SELECT set_config(CAST($1 AS text), concat($2::text, NULL), CAST($3 AS boolean)) | search_path | one | 1',
 ]) {
   compare(bankA, `the borrower's COMMIT ends ${JSON.stringify(sql)}`, ['a BEGIN', `a ${sql}`, 'a ?', 'b ?', 'a ?', 'a COMMIT', 'a ?', 'b ?']);
 }

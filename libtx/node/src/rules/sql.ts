@@ -222,29 +222,35 @@ export function findTenantSettings(text: string, dialect: Dialect, values?: unkn
   return tokens.flatMap((token, i) => {
     const isSet = token === 'set' && (i === 0 || tokens[i - 1] === ';'), isCall = token === 'set_config' && tokens[i + 1] === '(';
     if (!isSet && !isCall) return [];
-    const start = isCall || tokens[i + 1] === 'local' || tokens[i + 1] === 'session' ? i + 2 : i + 1;
+    const start = isCall ? skipCasts(tokens, i + 2) : tokens[i + 1] === 'local' || tokens[i + 1] === 'session' ? i + 2 : i + 1;
     let end = start + 1;
     while (tokens[end] === '.') end += 2;
     const name = tokens.slice(start, end).join('').replace(/['"]/g, '').toLowerCase().replace(/^schema$/, 'search_path');
-    const isLocal = isSet ? tokens[i + 1] === 'local' : /^(true|'(t|true|on)')$/.test(findLastArgument(tokens, start));
+    const isLocal = isSet ? tokens[i + 1] === 'local' : /^(true|'(t|true|on|y|yes|1)')$/i.test(findLastArgument(tokens, i + 2));
     return /^(search_path|role|\w+(\.\w+)+)$/.test(name) ? [{ name, isLocal }] : [];
   });
 }
 
-/** Replaces each of PostgreSQL's parameters with its value in quotes, or with empty ones unless that is a text or boolean. */
+/** Replaces each of PostgreSQL's parameters with its value in quotes, or with empty ones unless that is a text, number or boolean. */
 function fillParameters(tokens: string[], values: unknown[]): string[] {
   return tokens.flatMap((token, i) => {
     if (tokens[i - 1] !== '$') return token === '$' ? [] : token;
     const value = values[Number(token) - 1];
-    return `'${typeof value === 'string' || typeof value === 'boolean' ? value : ''}'`;
+    return `'${typeof value === 'string' || typeof value === 'number' || typeof value === 'boolean' ? value : ''}'`;
   });
 }
 
-/** Returns the token before the parenthesis that closes a call. */
+/** Returns the position of the value in an expression such as `CAST(value AS text)`. */
+function skipCasts(tokens: string[], start: number): number {
+  return tokens[start] === 'cast' || tokens[start] === '(' ? skipCasts(tokens, start + 1) : start;
+}
+
+/** Returns the first token of a call's last argument, without casts. `start` is the position of the first argument. */
 function findLastArgument(tokens: string[], start: number): string {
-  for (let i = start, depth = 1; i < tokens.length; i++) {
+  for (let i = start, last = start, depth = 1; i < tokens.length; i++) {
     if (tokens[i] === '(') depth++;
-    if (tokens[i] === ')' && --depth === 0) return tokens[i - 1];
+    if (tokens[i] === ',' && depth === 1) last = i + 1;
+    if (tokens[i] === ')' && --depth === 0) return tokens[skipCasts(tokens, last)];
   }
   return '';
 }
