@@ -25,6 +25,7 @@ export function warnOfBluebird(): void {
     const Bluebird: unknown = require.cache[file]?.exports;
     if (typeof Bluebird !== 'function' || keepsContext(Bluebird as PromiseConstructor)) continue;
     process.emitWarning(`Bluebird (${file}) can run a callback's queries in another transaction, or in none. ` +
-      'Call Bluebird.config({ asyncHooks: true }) when the program starts, with Bluebird 3.7 or later', 'AssentWarning');
+      'Call Bluebird.config({ asyncHooks: true }) when the program starts, with Bluebird 3.7 or later. ' +
+      'Also give Bluebird no query builder: return it from an async function', 'AssentWarning');
   }
 }

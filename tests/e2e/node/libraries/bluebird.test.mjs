@@ -18,7 +18,7 @@ test('only a copy without asyncHooks causes a warning, and only one', async t =>
   cpSync(dirname(require.resolve('bluebird/package.json')), copy, { recursive: true });
   require(copy);
   for (let round = 0; round < 2; round++) await client.transaction(() => pool.query('SELECT 1'));
-  assert.deepEqual(mock.calls.map(({ arguments: [text] }) => /copy.bluebird.*asyncHooks: true/.test(text)), [true]);
+  assert.deepEqual(mock.calls.map(({ arguments: [text] }) => /copy.bluebird.*asyncHooks: true.*query builder/.test(text)), [true]);
 });
 
 test('with asyncHooks, the callbacks of one tick stay in their transactions', async () => {
@@ -29,8 +29,10 @@ test('with asyncHooks, the callbacks of one tick stay in their transactions', as
   const write = async id => {
     if (++arrived === 2) met.open();
     await met.opened;
-    await Bluebird.map([id], each => pool.query('INSERT INTO notes VALUES ($1)', [each]));
+    const insert = each => pool.query('INSERT INTO notes VALUES ($1)', [each]);
+    const build = each => ({ then: (...callbacks) => insert(each).then(...callbacks) }); // Like an ORM's query, it starts in then().
+    await Promise.all([Bluebird.map([id], insert), Bluebird.map([id + 10], async each => build(each))]);
   };
   await Promise.all([assert.rejects(client.transaction(() => write(1).then(() => assert.fail('declined'))), /declined/), client.transaction(() => write(2))]);
-  assert.deepEqual(await readNotes(bankA), [2]);
+  assert.deepEqual(await readNotes(bankA), [2, 12]);
 });
