@@ -441,7 +441,7 @@ def test_the_pool_replaces_a_lost_connection(run, banks):
 
     answer = run(work)
     assert answer.status == 500
-    assert answer.error.retryable or "InterfaceError" in answer.error.text  # asyncpg's, which has no code
+    assert answer.error.retryable
     assert (run(pay).error, banks.balances()) == (None, MOVED)
 
 
@@ -616,6 +616,10 @@ def test_a_session_never_writes_to_another_sessions_tenant(run, banks, is_same):
     (True, "{switch}, a SAVEPOINT s, a SET LOCAL {mine}, a ROLLBACK TO s, a {add}"),
     (True, "{switch}, a SET LOCAL app.name = 'x'; {add}"),
     (True, "{switch}, a {add}; SET {mine}"),
+    (True, "a SET {mine}, a commit, b RESET ALL, b commit, a {add}"),
+    (False, "{switch}, a RESET ALL, a {add}"),
+    (True, "a SET {mine}, b SELECT set_config(CAST('search_path' AS text),'public',CAST(false AS bool)), "
+           "b commit, a {add}"),
     (True, "b SET LOCAL {other}, a SET {mine}, a commit, b commit, a {add}"),
     (False, "{switch}, a SET LOCAL {mine}, a {add}"),
     (False, "{switch}, a SET LOCAL app.name = 'x', a SET {mine}, a commit, a rollback, a {add}"),
@@ -682,6 +686,53 @@ def test_a_checkout_listener_may_need_the_drivers_connection(run, banks):
     event.listen(banks.sync_b, "checkout",
                  lambda conn, *_: psycopg2.extensions.register_type(psycopg2.extensions.UNICODE, conn))
     assert (run(work).error, banks.balances()) == (None, MOVED)
+
+
+@once
+@pytest.mark.parametrize("habit", ["key", "id", "isinstance", "quote_ident", "RESET ALL", "DISCARD ALL"])
+def test_listeners_treat_each_session_as_in_a_pool(run, banks, habit):
+    def check_out(conn, *_):
+        schema = psycopg2.extensions.quote_ident(wanted[-1], conn) if habit == "quote_ident" else wanted[-1]
+        held.add(find_key(conn))
+        if habit == "isinstance" and not isinstance(conn, psycopg2.extensions.connection):
+            return
+        if schema != "public" or "ALL" not in habit:
+            execute_raw(conn, f"SET search_path TO {schema}")
+        if habit == "key":
+            conn.commit()
+
+    def check_in(conn, _):
+        held.remove(find_key(conn))
+        if "ALL" in habit:
+            conn.autocommit = True
+            execute_raw(conn, habit)
+            conn.autocommit = False
+
+    def work(_):
+        with banks.sync_b.connect() as first:
+            for schema in "public", "pg_catalog", "public":
+                wanted.append(schema)
+                with banks.sync_b.connect() as other:
+                    seen.append([each.scalar(text("SELECT current_schema")) for each in (first, other)])
+
+    find_key = {"key": lambda conn: conn, "id": id}.get(habit, bool)
+    wanted, seen, held = ["information_schema"], [], set()
+    event.listen(banks.sync_b, "checkout", check_out)
+    event.listen(banks.sync_b, "checkin", check_in)
+    assert (run(work).error, seen, held) == (None, [[wanted[0], each] for each in wanted[1:]], set())
+
+
+@with_drivers(ASYNC[0])
+def test_the_listeners_of_concurrent_sessions_alternate(ask, banks):
+    def check_out(conn, *_):
+        execute_raw(conn, "SELECT 1")
+        events.append("out")
+
+    events = []
+    event.listen(banks.sync_b, "checkout", check_out)
+    event.listen(banks.sync_b, "checkin", lambda *_: events.append("in"))
+    answer = ask(in_parallel(banks, *[lambda session: session.get(Payee, 1)] * 3))
+    assert (answer.error, events) == (None, ["out", "in"] * 3)
 
 
 @twice

@@ -115,7 +115,9 @@ class Tenants:
             return [(name, False) for name in names + ["database"] * changes_database(sql, until_write)]
         if is_ordinary(sql) and "set_config" not in sql.lower():
             return []
-        changes = find_settings(_insert_parameters(sql, parameters), until_write)
+        changes = list(find_settings(_insert_parameters(sql, parameters), until_write))
+        if ("all", False) in changes:
+            changes += [(name, False) for name in self.list_reset_by("RESET")]
         return [(name, is_local) for name, is_local in changes if _TENANT.fullmatch(name)]
 
     def _read(self, name: str) -> object:
@@ -134,14 +136,35 @@ class Tenants:
         names = [name for name, is_local in changes if not is_local]
         if not self._is_postgresql:  # Without SQL it may be select_db().
             names += _VARIABLE.findall(sql.lower()) if sql else ["database"]
-        for name, (other, choices) in itertools.product(names, list(self._choices.items())):
-            if other is not user and choices.lasting.get(name) is None:
-                choices.lasting[name] = self._read(name)
-                for lasting, _ in choices.saved.values():
-                    lasting.setdefault(name, choices.lasting[name])
+        for name in names:
+            self._keep_for_others(user, name, self._read)
         yield
         for name in names:
             self._initial[name] = self._choices[user].lasting[name] = self._read(name)
+
+    @contextlib.contextmanager
+    def watching_unseen(self, user: object) -> Iterator[None]:
+        """Enclose a pool's listener whose statements are unknown, and ask the server what it has chosen."""
+        names = {"search_path", "role"} if self._is_postgresql else {"database"}
+        earlier = {name: self._read(name) for name in names - self._choices[user].masked}
+        yield
+        for name in earlier:
+            if (value := self._read(name)) != earlier[name] or name in self._initial:
+                self._keep_for_others(user, name, earlier.get)
+                self._initial[name] = self._choices[user].lasting[name] = value
+
+    def _keep_for_others(self, user: object, name: str, read: Callable[[str], object]) -> None:
+        for other, choices in list(self._choices.items()):
+            if other is not user and choices.lasting.get(name) is None:
+                choices.lasting[name] = read(name)
+                for lasting, _ in choices.saved.values():
+                    lasting.setdefault(name, choices.lasting[name])
+
+    def list_reset_by(self, verb: str) -> list[str]:
+        """Return the known settings for tenants that PostgreSQL's `verb ALL` resets."""
+        chosen = {name for each in list(self._choices.values()) for name in list(each.lasting)}
+        names = ["search_path", *(name for name in chosen if "." in name)]
+        return {"RESET": names, "DISCARD": [*names, "role"]}.get(verb, [])
 
     def can_lend(self, name: str, sql: str) -> bool:
         """True if the statement can run with its user's value of a lost setting, which may be no tenant."""

@@ -292,6 +292,11 @@ def is_undone_by_rollback(text: str, is_postgresql: bool) -> bool:
         and not _is_plain(words, is_postgresql) for words in _list_statements(text, is_postgresql))
 
 
+def _skip_casts(words: list[str]) -> str:
+    """Return the value in an expression such as `CAST(value AS text)`."""
+    return next((word for word in words if word not in ("CAST", "(")), "")
+
+
 def _find_last_argument(words: list[str]) -> str:
     """Return the first word of a call's last argument. `words` follow its opening parenthesis."""
     depth, start = 0, 0
@@ -301,7 +306,7 @@ def _find_last_argument(words: list[str]) -> str:
             break
         if depth == 0 and word == ",":
             start = i + 1
-    return "".join(words[start:start + 1])
+    return _skip_casts(words[start:])
 
 
 def _read_setting(words: list[str]) -> str:
@@ -320,9 +325,9 @@ def find_settings(text: str, until_write: bool = False) -> Iterator[tuple[str, b
             has_scope = words[1] in ("LOCAL", "SESSION") and words[2:3] != ["AUTHORIZATION"]
             yield _read_setting(words[1 + has_scope:]), words[1] == "LOCAL"
         for i, word in enumerate(words[:-2]):
-            if word == "SET_CONFIG" and words[i + 2].startswith("'"):
+            if word == "SET_CONFIG" and (name := _skip_casts(words[i + 2:])).startswith("'"):
                 is_lasting = _find_last_argument(words[i + 2:]) in ("FALSE", "'f'", "'false'")
-                yield words[i + 2].strip("'").lower(), not is_lasting
+                yield name.strip("'").lower(), not is_lasting
 
 
 def changes_database(text: str, until_write: bool) -> bool:

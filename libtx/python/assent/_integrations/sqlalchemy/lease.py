@@ -91,6 +91,8 @@ class Lease:
         sharing, caller = self._branch.sharing, self._turns.runtime.current()
         sql = read_sql(arguments[0], self._conn) if takes_sql and arguments else ""
         if self.is_in_listener and _WHOLE_RESET.fullmatch(sql):  # Others still use the session.
+            for name in self._branch.tenants.list_reset_by(sql.split()[0].upper()):
+                self._call(method, takes_sql, f"RESET {name}")
             return None
         while True:
             with self._turns.using(self._branch.resource):
@@ -99,6 +101,14 @@ class Lease:
                     return self._send(sql, arguments[1] if arguments[1:] else None, caller,
                                       lambda: method(*arguments, **options))
             pause(self._turns.runtime)
+
+    def call_unseen(self, listener: Callable[..., object], *arguments: object) -> None:
+        """Call a pool's listener whose statements bypass the lease."""
+        with self._turns.using(self._branch.resource):
+            self._branch.check_usable()
+            self._branch.switch_settings(self._user, "")
+            with self._branch.tenants.watching_unseen(self._user):
+                listener(*arguments)
 
     def _send(self, sql: str, parameters: object, caller: object, call: Callable[[], object]) -> Any:
         branch, request = self._branch, self._turns.request

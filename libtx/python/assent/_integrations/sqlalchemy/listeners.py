@@ -14,34 +14,54 @@ _SKIPPED = "autocommit", "ping", "set_autocommit", "set_isolation_level", "set_s
 class _Connection:
     """What a listener gets. It keeps assigned attributes to itself, because many switch `autocommit` on."""
 
-    def __init__(self, lease: Lease) -> None:
-        self._lease = lease
+    def __init__(self, lease: Lease, real: object) -> None:
+        self._lease, self._real = lease, real
+
+    def __getattribute__(self, name: str) -> Any:
+        """Pass a listener's isinstance(), which selects the driver that it was written for."""
+        return self._real.__class__ if name == "__class__" else super().__getattribute__(name)
+
+    def __eq__(self, other: object) -> bool:
+        return other == self._real
+
+    def __hash__(self) -> int:
+        return hash(self._real)
 
     def __getattr__(self, name: str) -> Any:
         value = getattr(self._lease, name)
         return (lambda *_, **__: None) if name in _SKIPPED and callable(value) else value
 
 
-def _call(listener: Callable[..., object], conn: _Connection, branch: Branch,
-          arguments: tuple[Any, ...]) -> None:
+def _try_stand_in(listener: Callable[..., object], conn: _Connection, *arguments: object) -> bool:
+    """Return False if it may need the driver's connection, as for register_type() or a look-up by id()."""
     try:
         listener(conn, *arguments)
-    except TypeError:  # A driver's functions, such as register_type(), accept only its own connection.
-        listener(branch.conn, *arguments)
+    except (TypeError, KeyError):
+        return False
+    return True
+
+
+def _list_listeners(pool: Any, lease_pool: Any, event: str) -> list[Callable[..., object]]:
+    """Leave out the listeners of all pools, because the lease's pool runs those."""
+    return [each for each in getattr(pool.dispatch, event) if each not in getattr(lease_pool.dispatch, event)]
 
 
 def repeat_checkout(pool: Any, lease_pool: Any, branch: Branch, pooled: Any) -> None:
     """Report a `checkin` first, because listeners that count connections expect the two to alternate."""
-    if branch.invalidated or all(each in lease_pool.dispatch.checkout for each in pool.dispatch.checkout):
+    if branch.invalidated or not (checkouts := _list_listeners(pool, lease_pool, "checkout")):
         return
     record = find_library("sqlalchemy").read(branch.connection, "_connection_record")
-    conn = _Connection(lease := pooled.dbapi_connection)
+    conn = _Connection(lease := pooled.dbapi_connection, branch.conn)
     lease.is_in_listener = True
     try:
-        for event, arguments in ("checkin", (record,)), ("checkout", (record, pooled)):
-            for listener in getattr(pool.dispatch, event):
-                if listener not in getattr(lease_pool.dispatch, event):  # That pool runs those of all pools.
-                    _call(listener, conn, branch, arguments)
+        needs_real = False  # A `checkin` listener will look for the object that `checkout` gets.
+        for listener in _list_listeners(pool, lease_pool, "checkin"):
+            if not _try_stand_in(listener, conn, record):
+                needs_real = True
+                lease.call_unseen(listener, branch.conn, record)
+        for listener in checkouts:
+            if needs_real or not _try_stand_in(listener, conn, record, pooled):
+                lease.call_unseen(listener, branch.conn, record, branch.connection)
         if "autocommit" in vars(conn):
             lease.commit()
     except BaseException:
