@@ -54,7 +54,8 @@ final class Faults {
             return own;
         }
         boolean isLoss = error instanceof SQLTransientConnectionException || Borrowing.isTimeout(error)
-                || error instanceof SQLException sql && PooledLink.isConnectionError(sql);
+                || error instanceof SQLException sql && (PooledLink.isConnectionError(sql)
+                        || String.valueOf(sql.getSQLState()).startsWith(PG_SHUTDOWN_CLASS));
         return new AssentException(isLoss ? Code.IO : Code.STATEMENT,
                 resource + ": cannot " + step + ": " + error.getMessage(),
                 new Blame(resource, "", 0, isLoss), "", error);

@@ -243,6 +243,12 @@ public final class Shards {
             try (Connection other = own.isPresent() ? null : borrow(origin)) {
                 boolean trustsFlag = !owner.isReadOnly() || other != null && !owner.hasBranch(origin.resource());
                 profile = Profile.of(own.map(Shard::connection).orElse(other), trustsFlag);
+            } catch (SQLException e) {
+                // Report the failure, because no branch has seen it, and the program's statement fails with it.
+                if (origin != null && !owner.hasBranch(origin.resource())) {
+                    owner.gate().forbidCommit(Faults.explainOpen(origin.resource(), "inspect the server", e));
+                }
+                throw e;
             }
             (profile.access() == Access.FROZEN ? frozen : router.profiles()).put(key, profile);
         }

@@ -20,6 +20,7 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
+import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.function.Consumer;
 import java.util.function.Supplier;
 import java.util.stream.Stream;
@@ -35,6 +36,8 @@ import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
 import org.junit.jupiter.params.provider.EnumSource;
 import org.junit.jupiter.params.provider.ValueSource;
+import org.postgresql.PGConnection;
+import org.springframework.jdbc.datasource.DelegatingDataSource;
 import org.springframework.jdbc.datasource.LazyConnectionDataSourceProxy;
 import org.springframework.jdbc.datasource.TransactionAwareDataSourceProxy;
 import org.springframework.jdbc.datasource.lookup.AbstractRoutingDataSource;
@@ -739,6 +742,31 @@ class RouterTest {
             assertCredited(follows ? List.of(3) : List.of(), follows ? List.of(2) : List.of(2, 3));
         } finally {
             List.of(A, B).forEach(bank -> bank.execute("DROP TABLE IF EXISTS customer_tags"));
+        }
+    }
+
+    @Test
+    void retriesIfTheFirstLookAtAShardLosesItsConnection() {
+        try (App app = new App(Manager.ASSENT)) {
+            AtomicBoolean isRestarting = new AtomicBoolean();
+            DataSource pool = new DelegatingDataSource(app.pool(B, 1)) {
+                @Override
+                public Connection getConnection() throws SQLException {
+                    Connection connection = super.getConnection();
+                    if (isRestarting.getAndSet(false)) {
+                        int pid = connection.unwrap(PGConnection.class).getBackendPID();
+                        B.execute("SELECT pg_terminate_backend(" + pid + ", 60000)");
+                    }
+                    return connection;
+                }
+            };
+            app.startWithoutJpa(route(() -> shard, app.open(A), Map.of(B, app.wrap(B, pool))));
+            isRestarting.set(true);
+            app.assent.retry(() -> app.run(() -> {
+                app.credit(1);
+                inB(() -> app.balance(2));
+            }));
+            assertCredited(List.of(1), List.of());
         }
     }
 
