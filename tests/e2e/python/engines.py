@@ -96,7 +96,7 @@ class Banks:
             event.listen(getattr(engine, "sync_engine", engine), "checkin", self._check_idle)
 
     def _check_idle(self, connection, record):
-        is_real = connection is record.dbapi_connection  # The sessions of a joined request report a stand-in.
+        is_real = type(connection) is connection.__class__  # A joined request reports a stand-in.
         if connection is not None and is_real and is_in_transaction(record.driver_connection):
             self.returned_in_branch.append(connection)
 

@@ -689,16 +689,17 @@ def test_a_checkout_listener_may_need_the_drivers_connection(run, banks):
 
 
 @once
-@pytest.mark.parametrize("habit", ["key", "id", "isinstance", "quote_ident", "RESET ALL", "DISCARD ALL"])
+@pytest.mark.parametrize("habit", ["key", "id", "record", "isinstance", "quote_ident", "RESET ALL", "DISCARD ALL"])
 def test_listeners_treat_each_session_as_in_a_pool(run, banks, habit):
-    def check_out(conn, *_):
+    def check_out(conn, record, _):
+        conn = record.dbapi_connection if habit == "record" else conn
         schema = psycopg2.extensions.quote_ident(wanted[-1], conn) if habit == "quote_ident" else wanted[-1]
         held.add(find_key(conn))
         if habit == "isinstance" and not isinstance(conn, psycopg2.extensions.connection):
             return
         if schema != "public" or "ALL" not in habit:
             execute_raw(conn, f"SET search_path TO {schema}")
-        if habit == "key":
+        if habit in ("key", "record"):
             conn.commit()
 
     def check_in(conn, _):

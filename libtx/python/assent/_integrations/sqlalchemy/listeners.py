@@ -32,12 +32,17 @@ class _Connection:
         return (lambda *_, **__: None) if name in _SKIPPED and callable(value) else value
 
 
-def _try_stand_in(listener: Callable[..., object], conn: _Connection, *arguments: object) -> bool:
+def _try_stand_in(listener: Callable[..., object], conn: _Connection, record: Any, *arguments: object) -> bool:
     """Return False if it may need the driver's connection, as for register_type() or a look-up by id()."""
+    real = record.dbapi_connection
     try:
-        listener(conn, *arguments)
+        record.dbapi_connection = conn  # Some listeners take the connection from there.
+        listener(conn, record, *arguments)
     except (TypeError, KeyError):
         return False
+    finally:
+        if record.dbapi_connection is conn:  # A listener clears it to discard the connection.
+            record.dbapi_connection = real
     return True
 
 
