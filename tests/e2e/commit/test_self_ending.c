@@ -223,8 +223,10 @@ TEST(test_procedure_that_never_began)
 
         assert_int_equal(txn_exec(t, "bank_b", "SELECT 1", 0, NULL, NULL, NULL), TX_OK);
         world_process_kill(kit.agent[MARIADB]);
-        if (restarts)
+        if (restarts) {
             world_process_start_ready(kit.agent[MARIADB], NULL);
+            kit_await_agents(&kit); /* a slow answer causes a resend, whose refusal proves nothing */
+        }
         assert_int_not_equal(txn_exec(t, "bank_b", "CALL ends()", 0, NULL, NULL, NULL), TX_OK);
         assert_int_equal(txn_commit(t, TXN_COMPLETED, NULL), TX_EROLLBACK);
         txn_free(t);
