@@ -16,13 +16,15 @@ RATE = "transactions_per_second"
 FIGURES = [RATE, "p50_ms", "p99_ms", "forced_writes"]
 CPU_KINDS = ["application", "databases", "coordinators", "agents"]
 SUMMARY = {
-    "java.postgresql.write": ("Java, one write", "the driver's own transaction"),
-    "java.postgresql.read": ("Java, one read", "the driver's own transaction"),
-    "java.postgresql.transfer": ("Java, two PostgreSQL", "the best Narayana"),
-    "python.psycopg.transfer": ("psycopg, two PostgreSQL", "two-phase commit by hand"),
-    "node.pg.transfer": ("Node, two PostgreSQL", "two-phase commit by hand"),
-    "go.pgxpool.transfer": ("Go, two PostgreSQL", "two-phase commit by hand"),
-    "python.psycopg.job": ("psycopg, a row and a Redis job", '"commit, then push"'),
+    "c.libpq.transfer": ("C, writes in two databases", "hand-written two-phase commit"),
+    "go.pgxpool.transfer": ("Go, writes in two databases", "hand-written two-phase commit"),
+    "node.pg.transfer": ("Node, writes in two databases", "hand-written two-phase commit"),
+    "python.psycopg.transfer": ("Python, writes in two databases", "hand-written two-phase commit"),
+    "java.postgresql.transfer": ("Java, writes in two databases", "Narayana, a JTA manager, tuned"),
+    "java.postgresql.write": ("Java, a write in one database", "an ordinary transaction"),
+    "java.postgresql.read": ("Java, a read in one database", "an ordinary transaction"),
+    "python.psycopg.write": ("Python, a write in one database", "an ordinary transaction"),
+    "python.psycopg.job": ("Python, a write and a Redis job", "commit, then push (can lose the job)"),
 }
 STEPS = {"work": "`BEGIN` and `UPDATE` in each database, ms", "prepare": "`PREPARE TRANSACTION` in both, ms",
          "decide": "the decision, ms", "commit": "`COMMIT PREPARED` in both, ms"}
@@ -119,11 +121,20 @@ class Report:
                                      [f"{MANY.clients} clients", "tx/s", "ms", "CPU time, µs"])
 
     def tabulate_summary(self) -> str:
-        columns = (DISTANCE, ONE), (DISTANCE, HOT), (SATURATED, MANY)
-        return make_table(["workload", "compared with", "distance: 1 client",
-                           f"distance: {HOT.clients} clients, one row", f"saturated: {MANY.clients} clients"],
-                          [[*labels, *(self.find_ratio(setting, PATHS_BY_NAME[name], "assent", load)
-                                       for setting, load in columns)] for name, labels in SUMMARY.items()], 2)
+        columns = {"1 client": (DISTANCE, ONE), f"{SEVERAL.clients} clients": (DISTANCE, SEVERAL),
+                   f"{MANY.clients} clients, CPU-bound": (SATURATED, MANY)}
+        rows = []
+        for name, labels in SUMMARY.items():
+            path = PATHS_BY_NAME[name]
+            rows.append([*labels, *(self.find_ratio(setting, path, next(iter(path.rows)), load)
+                                    for setting, load in columns.values())])
+        return make_table(["transaction", "compared with", *columns], rows, 2)
+
+    def tabulate_pause(self) -> str:
+        faults = self.list_records("failover")
+        crash_ms, stop_ms = (faults[name]["first_new_commit_ms"]["median"] for name in ("kill", "stop"))
+        return (f"If the leader of three coordinators crashes, commits pause for **{crash_ms:.0f} ms**. "
+                f"If it is shut down, they pause for {stop_ms:.0f} ms. Both are medians.")
 
     def tabulate_settings(self) -> str:
         rows = []
