@@ -104,9 +104,11 @@ void kit_assert_admin(struct kit *k, const char *const *args, int code, const ch
 {
     struct world_output o = world_admin(k->world, args);
 
-    if (o.code != code || (strstr(o.text, part) == NULL && strstr(o.error, part) == NULL))
-        fail_msg("txadmin %s %s: exit code %d, not %d with \"%s\": %s%s", args[0],
-                 args[1] != NULL ? args[1] : "", o.code, code, part, o.text, o.error);
+    if (o.code != code || (strstr(o.text, part) == NULL && strstr(o.error, part) == NULL)) {
+        fprintf(stderr, "%s%s", o.text, o.error); /* cmocka cuts long messages short */
+        fail_msg("txadmin %s %s: exit code %d, not %d with \"%s\"", args[0], args[1] != NULL ? args[1] : "",
+                 o.code, code, part);
+    }
     world_output_release(&o);
 }
 
