@@ -129,8 +129,8 @@ static void rpc_sent(struct rpc *c, struct rpc_server *server, uint32_t id, uint
     c->check_ms = now + RPC_POLL_MS;
 }
 
-/* Returns the index in rpc_batch.sent of the batch whose answer the next one awaits. Busy processors narrow the
- * window to one batch, because fewer messages save CPU time. */
+/* Returns the index of the window's oldest batch in rpc_batch.sent. Busy processors narrow the window to one
+ * batch, because fewer messages save CPU time. */
 static size_t window_find_oldest(const struct rpcs *cs)
 {
     return commit_delay_allow_delay(&cs->committers) ? 0 : COMMIT_DELAY_WINDOW - 1;
