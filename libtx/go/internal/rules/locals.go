@@ -85,7 +85,7 @@ func bindArguments(text string, args []any) map[string]any {
 func (l lexer) readConfig(values map[string]any) setting {
 	name := l.readArgument(values)
 	l.readArgument(nil)
-	return setting{name: name, isLocal: isOneOf(l.readArgument(values), "true", "t")}
+	return setting{name: name, isLocal: isOneOf(l.readArgument(values), "true", "t", "on", "yes", "y", "1")}
 }
 
 // readArgument consumes a function's argument. It returns "" unless that is a constant or placeholder, which may have a cast.
@@ -98,7 +98,10 @@ func (l *lexer) readArgument(values map[string]any) string {
 			depth--
 		}
 	}
-	if hasCast := len(tokens) == 4 && tokens[1] == ":"; len(tokens) != 1 && !hasCast {
+	for len(tokens) > 0 && isOneOf(tokens[0], "CAST", "(") {
+		tokens = tokens[1:]
+	}
+	if len(tokens) == 0 || len(tokens) > 1 && !isOneOf(tokens[1], ":", "AS", ")") || isOneOf("|", tokens...) {
 		return ""
 	}
 	if strings.HasPrefix(tokens[0], "'") || isOneOf(tokens[0], "true") {

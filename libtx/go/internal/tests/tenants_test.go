@@ -172,8 +172,12 @@ func TestEveryKindOfChoiceIsKeptApart(t *testing.T) {
 
 func TestChoiceByArguments(t *testing.T) {
 	type settingName string
-	const choose, show = "SELECT set_config($1::text, $2, $3::bool)", "SHOW app.tenant"
-	for _, driver := range []string{"pgx", "pq"} {
+	const show = "SHOW app.tenant"
+	for choose, driver := range map[string]string{
+		"SELECT set_config($1::text, $2, $3::bool)":                 "pgx",
+		"SELECT set_config($1::character varying(64), $2, ($3))":    "pq",
+		"SELECT set_config(CAST($1 AS text), $2, CAST($3 AS bool))": "pgx",
+	} {
 		s, service := newHandleScene(newScene(t, driver)), newClient(t, assent.Options{})
 		handle := func(ctx context.Context) error {
 			red, blue := must(s.db.BeginTx(ctx, nil)), must(s.db.BeginTx(ctx, nil))
