@@ -620,6 +620,7 @@ def test_a_session_never_writes_to_another_sessions_tenant(run, banks, is_same):
     (False, "{switch}, a RESET ALL, a {add}"),
     (True, "a SET {mine}, b SELECT set_config(CAST('search_path' AS text),'public',CAST(false AS bool)), "
            "b commit, a {add}"),
+    (True, "a SET {mine}, b SELECT set_config('search_path','public','off'), b commit, a {add}"),
     (True, "b SET LOCAL {other}, a SET {mine}, a commit, b commit, a {add}"),
     (False, "{switch}, a SET LOCAL {mine}, a {add}"),
     (False, "{switch}, a SET LOCAL app.name = 'x', a SET {mine}, a commit, a rollback, a {add}"),
@@ -689,7 +690,8 @@ def test_a_checkout_listener_may_need_the_drivers_connection(run, banks):
 
 
 @once
-@pytest.mark.parametrize("habit", ["key", "id", "record", "isinstance", "quote_ident", "RESET ALL", "DISCARD ALL"])
+@pytest.mark.parametrize("habit", ["key", "id", "record", "isinstance", "quote_ident", "RESET ALL",
+                                   "DISCARD ALL"])
 def test_listeners_treat_each_session_as_in_a_pool(run, banks, habit):
     def check_out(conn, record, _):
         conn = record.dbapi_connection if habit == "record" else conn
@@ -721,6 +723,37 @@ def test_listeners_treat_each_session_as_in_a_pool(run, banks, habit):
     event.listen(banks.sync_b, "checkout", check_out)
     event.listen(banks.sync_b, "checkin", check_in)
     assert (run(work).error, seen, held) == (None, [[wanted[0], each] for each in wanted[1:]], set())
+
+
+@once
+def test_a_librarys_tracker_does_not_hide_the_tenants_listener(run, banks):
+    def work(_):
+        with banks.sync_b.connect() as first, banks.sync_b.connect() as second:
+            seen.extend(each.scalar(text("SHOW app.tenant")) for each in (first, second))
+
+    tenants, seen, held = iter(["red", "blue"]), [], set()
+    for name, track in (("checkout", lambda conn, *_: held.add(id(conn))),
+                        ("checkin", lambda conn, _: held.remove(id(conn)))):
+        track.__module__ = "logging"
+        event.listen(banks.sync_b, name, track)
+    event.listen(banks.sync_b, "checkout",
+                 lambda conn, *_: execute_raw(conn, f"SET app.tenant = {next(tenants, 'nobody')}"))
+    assert (run(work).error, seen, held) == (None, ["red", "blue"], set())
+
+
+@with_drivers(ASYNC[0])
+def test_a_listener_may_use_another_engine(run, banks):
+    def look_up(*_):
+        with banks.a.sync_engine.connect() as connection:
+            seen.append(connection.scalar(text("SELECT 1")))
+
+    def work(_):
+        banks.sync_b.connect().close()
+        event.listen(banks.sync_b, "checkout", look_up)
+        banks.sync_b.connect().close()
+
+    seen = []
+    assert (run(work).error, seen) == (None, [1])
 
 
 @with_drivers(ASYNC[0])

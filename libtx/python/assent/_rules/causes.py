@@ -59,7 +59,7 @@ def is_temporary_exception(exception: BaseException) -> bool:
     if any((type(each).__module__, type(each).__name__) in _POOL_TIMEOUTS for each in (exception, cause)):
         return True
     # Count a broken or failed connection as 08006, because the drivers give it no SQLSTATE. SQLAlchemy's flag
-    # tells asyncpg's closed connection from its other InterfaceErrors.
+    # distinguishes asyncpg's closed connection from its other InterfaceErrors.
     is_lost = type(cause).__name__ in _LOSSES or getattr(exception, "connection_invalidated", False)
     if not sqlstate and _find_packages(cause) & _POSTGRESQL_DRIVERS and is_lost:
         sqlstate = CONNECTION_FAILURE

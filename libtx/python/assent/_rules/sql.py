@@ -28,6 +28,7 @@ _SESSION_CALLS = _HARMLESS | _UNLOCKS | {
     "PG_BACKEND_PID", "CONNECTION_ID", "HASHTEXT", "PG_TERMINATE_BACKEND", "PG_CANCEL_BACKEND"}
 _CHANGES = {"INSERT", "UPDATE", "DELETE", "REPLACE"}
 _CONTROLS = {"COMMIT", "END", "ROLLBACK", "ABORT", "XA", "SAVEPOINT", "RELEASE"}
+_FALSE = "false", "f", "off", "no", "n", "0"
 _SETTING_PHRASES = {"ROLE": "role", "SCHEMA": "search_path", "TIME ZONE": "timezone", "XML OPTION": "xmloption",
                     "NAMES": "client_encoding", "SESSION AUTHORIZATION": "session_authorization"}  # without TO
 
@@ -326,7 +327,7 @@ def find_settings(text: str, until_write: bool = False) -> Iterator[tuple[str, b
             yield _read_setting(words[1 + has_scope:]), words[1] == "LOCAL"
         for i, word in enumerate(words[:-2]):
             if word == "SET_CONFIG" and (name := _skip_casts(words[i + 2:])).startswith("'"):
-                is_lasting = _find_last_argument(words[i + 2:]) in ("FALSE", "'f'", "'false'")
+                is_lasting = _find_last_argument(words[i + 2:]).lower().strip("'") in _FALSE
                 yield name.strip("'").lower(), not is_lasting
 
 

@@ -1,5 +1,6 @@
 """Runs a pool's listeners for each further user of a branch, because they may choose its tenant."""
 
+import inspect
 from collections.abc import Callable
 from typing import Any
 
@@ -59,13 +60,13 @@ def repeat_checkout(pool: Any, lease_pool: Any, branch: Branch, pooled: Any) -> 
     conn = _Connection(lease := pooled.dbapi_connection, branch.conn)
     lease.is_in_listener = True
     try:
-        needs_real = False  # A `checkin` listener will look for the object that `checkout` gets.
+        keyed = []  # modules whose `checkin` listener will look for the object that their `checkout` gets
         for listener in _list_listeners(pool, lease_pool, "checkin"):
             if not _try_stand_in(listener, conn, record):
-                needs_real = True
+                keyed.append(inspect.getmodule(listener))
                 lease.call_unseen(listener, branch.conn, record)
         for listener in checkouts:
-            if needs_real or not _try_stand_in(listener, conn, record, pooled):
+            if inspect.getmodule(listener) in keyed or not _try_stand_in(listener, conn, record, pooled):
                 lease.call_unseen(listener, branch.conn, record, branch.connection)
         if "autocommit" in vars(conn):
             lease.commit()

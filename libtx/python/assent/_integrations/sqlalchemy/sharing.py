@@ -52,7 +52,7 @@ class Share(Turns):
         self.engines: dict[str, Engine] = {}
         self._branches: dict[str, Branch] = {}
         self._borrower = Borrower(request.core, self.engines)
-        self._checkouts = Turns(request)  # A pool's listeners expect one at a time on a connection.
+        self._checkouts: dict[str, Turns] = {}  # by resource; a pool's listeners expect one at a time
 
     def add(self, engines: Mapping[str, Engine]) -> None:
         for resource, engine in engines.items():
@@ -67,7 +67,7 @@ class Share(Turns):
 
     def lend(self, resource: str, engine: Engine, connect: Callable[[], Any]) -> Any:
         """Return what `raw_connection()` would. Only a pool can make that kind of object."""
-        with self._checkouts.exclusive():
+        with self._checkouts.setdefault(resource, Turns(self.request)).exclusive():
             return self._lend(resource, engine, connect)
 
     def _lend(self, resource: str, engine: Engine, connect: Callable[[], Any]) -> Any:
