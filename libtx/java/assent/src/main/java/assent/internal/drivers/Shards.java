@@ -244,9 +244,9 @@ public final class Shards {
                 boolean trustsFlag = !owner.isReadOnly() || other != null && !owner.hasBranch(origin.resource());
                 profile = Profile.of(own.map(Shard::connection).orElse(other), trustsFlag);
             } catch (SQLException e) {
-                // Report the failure, because no branch has seen it, and the program's statement fails with it.
+                // Note the error for a retry, because no branch has seen it. The program may also read elsewhere.
                 if (origin != null && !owner.hasBranch(origin.resource())) {
-                    owner.gate().forbidCommit(Faults.explainOpen(origin.resource(), "inspect the server", e));
+                    owner.gate().noteError(Faults.explainOpen(origin.resource(), "inspect the server", e));
                 }
                 throw e;
             }

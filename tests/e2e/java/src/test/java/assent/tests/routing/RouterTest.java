@@ -762,11 +762,16 @@ class RouterTest {
             };
             app.startWithoutJpa(route(() -> shard, app.open(A), Map.of(B, app.wrap(B, pool))));
             isRestarting.set(true);
+            app.run(() -> {
+                app.credit(3);
+                assertThatThrownBy(() -> inB(() -> app.balance(2))).hasRootCauseInstanceOf(SQLException.class);
+            });
+            isRestarting.set(true);
             app.assent.retry(() -> app.run(() -> {
                 app.credit(1);
                 inB(() -> app.balance(2));
             }));
-            assertCredited(List.of(1), List.of());
+            assertCredited(List.of(1, 3), List.of());
         }
     }
 
