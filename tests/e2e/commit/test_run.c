@@ -412,10 +412,15 @@ static const struct unsent {
     {"unsent_write_to_mariadb", B, "SELECT 1", LOCK_ROW},
 };
 
+void __lsan_disable(void) __attribute__((weak));
+
 static int cancel_while_sending(txn *t, void *arg, struct tx_error *error)
 {
     const struct unsent *u = arg;
 
+    /* Ignore this thread's further allocations, because a cancelled PQexec() leaks its queue entry. */
+    if (u->bank == A && __lsan_disable != NULL)
+        __lsan_disable();
     return write_both(t, NULL, error) || query(u->bank, u->before) || pthread_cancel(pthread_self()) ||
            query(u->bank, u->sql);
 }
