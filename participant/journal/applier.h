@@ -4,8 +4,8 @@
 
 #include "participant/journal/state.h"
 
-/* Applies, answers and ends the branches in `committed`. After a failure the rest stays, and `apply_error` says
- * why. */
+/* Applies, answers and ends the branches in `committed`. After a failure, the remaining branches stay in that
+ * list, and `apply_error` has the cause. */
 void journal_apply(struct journal *j);
 /* Stores the position in two spellings, without changes. So a store that does not update its position is
  * refused before it could get a change twice. */

@@ -6,7 +6,7 @@
 
 #include "libtx/txn/core/branch.h"
 
-/* Precedes the branch's PREPARE. Sets b->place if its connection may wait for the decision. */
+/* Call it before the branch's PREPARE. Sets b->place if its connection may wait for the decision. */
 void keep_reserve(struct txn_branch *b);
 /* Suspends the branch's place for a while if the wait was in vain. */
 void keep_rest(struct txn_branch *b, uint64_t waited_ms);
