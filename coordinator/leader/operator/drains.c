@@ -197,15 +197,20 @@ void drains_changed(struct leader *ld, const char *resource, enum drain_change c
     d->due_ms = 0;
 }
 
+/* Returns whether the agents may still follow a drain. */
+static bool has_draining_agents(const struct served_resource *s)
+{
+    return s != NULL && s->drain != NULL && s->drain->last.state != DRAIN_NONE;
+}
+
 /* Begins the rounds that are due. One more after a drain informs the agents; those that miss it wait for
  * DRAIN_LEASE_MS. */
 static void drains_tick(struct leader *ld)
 {
     for (struct served_resource *s = ld->served; s != NULL; s = s->hh.next) {
-        bool is_untold = s->drain != NULL && s->drain->last.state != DRAIN_NONE;
         struct served_drain *d;
 
-        if (!is_untold && ledger_drain_state(ld->ledger, s->name) == DRAIN_NONE)
+        if (!has_draining_agents(s) && ledger_drain_state(ld->ledger, s->name) == DRAIN_NONE)
             continue;
         d = drain_get(ld, s);
         if (d->n_awaited == 0 && ld->now >= d->due_ms)
@@ -220,6 +225,10 @@ bool drains_explain(const struct leader *ld, const char *resource, char out[VIEW
     enum drain_state state = ledger_drain_state(ld->ledger, resource);
     uint64_t n;
 
+    if (state == DRAIN_NONE && has_draining_agents(s)) {
+        utf8_format(out, VIEW_OBSTACLE_SIZE, "waits for the agents of %s to accept branches again", resource);
+        return true;
+    }
     if (state == DRAIN_NONE || (state == DRAIN_DONE && (is_released(&r) || s == NULL)))
         return false;
     if (state == DRAIN_BEGUN && view_obstacle(ld, resource, "look for branches", out))

@@ -319,6 +319,8 @@ static const char *awaited_by_resume(const cJSON *r)
 {
     if (!json_is_true(r, "up"))
         return "waits for an agent to reach it";
+    if (json_string(r, "drain_next") != NULL)
+        return json_string(r, "drain_next");
     return strcmp(json_text(r, "commits"), "checking") == 0 ? "waits for the check of its server" : NULL;
 }
 

@@ -185,6 +185,27 @@ TEST(test_a_waiting_drain_fails_when_somebody_resumes)
     tx_client_close(client);
 }
 
+/* The resource stays up during an unfinished drain, so only the agent's answer shows that it takes work. */
+TEST(test_an_unfinished_drain_is_over_when_resume_returns)
+{
+    tx_client *client = kit_default_client(&kit);
+
+    for (enum resource r = 0; r < RESOURCES; r++) {
+        txn *open = kit_begin(client), *next = kit_begin(client);
+
+        assert_int_equal(write_to(open, r, NULL), TX_OK);
+        assert_non_null(txn_id(open));
+        AWAIT_ADMIN(1, "open or unfinished: 1", "resource", "drain", names[r], "--timeout", "300ms");
+        ASSERT_ADMIN(0, "in service again", "resource", "resume", names[r]);
+        assert_int_equal(r <= MARIADB ? txn_exec(next, names[r], "SELECT 1", 0, NULL, NULL, NULL)
+                                      : write_to(next, r, NULL),
+                         TX_OK);
+        kit_commit(next, TXN_COMPLETED);
+        kit_commit(open, TXN_COMPLETED);
+    }
+    tx_client_close(client);
+}
+
 TEST(test_a_drain_lasts_until_it_is_resumed)
 {
     tx_client *client = kit_default_client(&kit);
@@ -215,8 +236,7 @@ TEST(test_a_drain_lasts_until_it_is_resumed)
         txn *t = kit_begin(client);
 
         ASSERT_ADMIN(0, "in service again", "resource", "resume", names[r]);
-        UNTIL (write_to(t, r, NULL) == TX_OK || (txn_free(t), t = kit_begin(client), false), KIT_SETTLE_MS)
-            ;
+        assert_int_equal(write_to(t, r, NULL), TX_OK);
         kit_commit(t, TXN_COMPLETED);
     }
     ASSERT_ADMIN(0, "4 served and up\n", "status");

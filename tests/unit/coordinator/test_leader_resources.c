@@ -247,6 +247,23 @@ TEST(test_a_drain_ends_only_when_an_agent_has_seen_the_resource_empty)
     kit_free(k);
 }
 
+TEST(test_the_end_of_a_drain_waits_for_the_agents)
+{
+    struct kit *k = kit_new(NULL);
+    char next[VIEW_OBSTACLE_SIZE];
+
+    drain(k);
+    assert_int_equal(answer_drain(k, "{\"held\":1}", 1000), DRAIN_BEGUN);
+    assert_int_equal(
+        leader_drain_resource(k->d, k->now, KIT_WALL + k->now, "bank_b", false, on_ignored, NULL, NULL), 0);
+    kit_turn(k);
+    assert_true(drains_explain(k->d, "bank_b", next));
+    assert_non_null(strstr(next, "to accept branches again"));
+    assert_int_equal(answer_drain(k, "{\"held\":1}", 2000), DRAIN_NONE);
+    assert_false(drains_explain(k->d, "bank_b", next));
+    kit_free(k);
+}
+
 TEST(test_a_refused_branch_that_its_client_leaves_reopens_a_drain)
 {
     struct kit *k = kit_new(NULL);
