@@ -82,6 +82,14 @@ for (const [bank, one, two, reset] of [
   compare(bank, "a released connection's tenant stays for the next borrower", [`a ${one}`, 'a release', 'b ?', `b ${reset}`]);
 }
 
+for (const reset of ['RESET search_path', 'RESET ALL', 'RESET ROLE']) {
+  test(`${reset} spares other borrowers of a pool that sets a tenant`, async () => {
+    const makePool = () => bankA.makePool().on('connect', connection => connection.query('SET search_path = one; SET ROLE tenant'));
+    const steps = ['a ?', 'b ?', `a ${reset}`, 'b ?', 'a ?'], pool = attach(bankA.resource, makePool());
+    assert.deepEqual(await client.transaction(() => play(bankA, pool, steps)), await play(bankA, makePool(), steps));
+  });
+}
+
 test('SET LOCAL without a transaction of the borrower holds for the whole transaction', async () => {
   const pool = attach(bankA.resource, bankA.makePool());
   assert.deepEqual(await client.transaction(() => play(bankA, pool, ['a SET LOCAL search_path = one', 'b ?'])), ['one app']);

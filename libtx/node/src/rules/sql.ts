@@ -214,20 +214,24 @@ export function changesSession(text: string, dialect: Dialect): boolean {
   return /get_lock|\btemporary\s+table\b|(^|;)\s*(set\s+(?!statement\b)|prepare\s|use\s)/i.test(text);
 }
 
-/** Returns the settings for tenants that the text changes: the database, or PostgreSQL's schemas, role and custom parameters. */
+/**
+ * Returns the settings for tenants that the text changes: the database, or PostgreSQL's schemas, role and custom parameters.
+ * RESET ALL has the name `all`.
+ */
 export function findTenantSettings(text: string, dialect: Dialect, values?: unknown): TenantSetting[] {
-  if (!/set_config|(^|[;/\n])[ \t]*(set|use)\b/i.test(text)) return [];
+  if (!/set_config|(^|[;/\n])[ \t]*(set|reset|use)\b/i.test(text)) return [];
   if (dialect === 'mysql') return readHeads(text, dialect).some(([verb]) => verb === 'use') ? [{ name: 'database', isLocal: false }] : [];
   const tokens = fillParameters([...readTokens(text, dialect)], Array.isArray(values) ? values : []);
   return tokens.flatMap((token, i) => {
-    const isSet = token === 'set' && (i === 0 || tokens[i - 1] === ';'), isCall = token === 'set_config' && tokens[i + 1] === '(';
+    const isSet = (token === 'set' || token === 'reset') && (i === 0 || tokens[i - 1] === ';');
+    const isCall = token === 'set_config' && tokens[i + 1] === '(';
     if (!isSet && !isCall) return [];
     const start = isCall ? skipCasts(tokens, i + 2) : tokens[i + 1] === 'local' || tokens[i + 1] === 'session' ? i + 2 : i + 1;
     let end = start + 1;
     while (tokens[end] === '.') end += 2;
     const name = tokens.slice(start, end).join('').replace(/['"]/g, '').toLowerCase().replace(/^schema$/, 'search_path');
     const isLocal = isSet ? tokens[i + 1] === 'local' : /^(true|'(t|true|on|y|yes|1)')$/i.test(findLastArgument(tokens, i + 2));
-    return /^(search_path|role|\w+(\.\w+)+)$/.test(name) ? [{ name, isLocal }] : [];
+    return /^(all|search_path|role|\w+(\.\w+)+)$/.test(name) ? [{ name, isLocal }] : [];
   });
 }
 

@@ -55,7 +55,7 @@ export class Tenants {
     if (request?.kind === 'release' || request?.kind === 'undo') return void this.#noteEnd(borrower, request.kind, request.savepoint);
     // Leave a SET LOCAL outside of a borrower's transaction alone, because it can only be meant for the whole transaction.
     const found = borrower === this.owner ? [] : findTenantSettings(sql, this.session.dialect, values);
-    const changes = found.filter(({ isLocal }) => !isLocal || borrower.marks?.has(undefined));
+    const changes = found.flatMap(each => this.#expand(each)).filter(({ isLocal }) => !isLocal || borrower.marks?.has(undefined));
     if (changes.length === 0 && this.#settings.size === 0) return undefined;
     for (const { name } of changes) {
       const shared = {};
@@ -63,6 +63,12 @@ export class Tenants {
     }
     const wrong = [...this.#settings.values()].filter(each => each.shown !== findSlot(each, borrower));
     return changes.length > 0 || wrong.length > 0 ? this.#switch(borrower, what, wrong, changes) : undefined;
+  }
+
+  /** Replaces RESET ALL with the settings that are known here. PostgreSQL leaves the role alone. */
+  #expand(change: TenantSetting): TenantSetting[] {
+    if (change.name !== 'all') return [change];
+    return [...new Set(['search_path', ...this.#settings.keys()])].filter(name => name !== 'role').map(name => ({ ...change, name }));
   }
 
   async #switch(borrower: Borrower, what: string, wrong: Setting[], changes: TenantSetting[]): Promise<void> {
