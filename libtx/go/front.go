@@ -58,8 +58,8 @@ type frontConn struct {
 }
 
 func (f frontConn) passage(text string, args []any) statements {
-	return statements{turnstile: f.turnstile, texts: []string{text}, args: args, mayRewrite: patches.MayRewrite(args),
-		owner: f.owner, session: f.session}
+	return statements{turnstile: f.turnstile, texts: []string{text}, args: func(int) []any { return args },
+		mayRewrite: patches.MayRewrite(args), owner: f.owner, session: f.session}
 }
 
 func (f frontConn) Connect(context.Context) (driver.Conn, error) { return f.Open("") }

@@ -17,13 +17,13 @@ import (
 type statements struct {
 	turnstile  *turnstile
 	texts      []string
-	args       []any          // nil for a batch
+	args       rules.Args
 	mayRewrite bool           // the driver may send other SQL
 	owner      *rules.Nested  // or nil
 	session    *rules.Session // or nil
 }
 
-func (g *turnstile) For(texts []string, args []any, mayRewrite bool) seam.Passage {
+func (g *turnstile) For(texts []string, args func(text int) []any, mayRewrite bool) seam.Passage {
 	return statements{turnstile: g, texts: texts, args: args, mayRewrite: mayRewrite}
 }
 

@@ -38,7 +38,7 @@ type Statement struct {
 	IsMySQL   bool
 	IsJoined  bool     // its transaction has joined a caller's
 	Texts     []string // a batch has any number
-	Args      []any    // nil for a batch
+	Args      Args     // or nil
 	Effects   []Effect // of all texts
 	Owner     *Nested  // or nil
 	Session   *Session // or nil

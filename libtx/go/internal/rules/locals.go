@@ -4,6 +4,7 @@ import (
 	"database/sql"
 	"database/sql/driver"
 	"fmt"
+	"reflect"
 	"strconv"
 	"strings"
 )
@@ -28,8 +29,12 @@ type setting struct {
 	offset  int // a position within its statement
 }
 
-// readSettings returns what the text changes with SET, RESET or set_config.
-func readSettings(text string, args []any) (settings []setting) {
+// Args returns the arguments for one of a statement's texts.
+type Args func(text int) []any
+
+// readSettings returns what one of the texts changes with SET, RESET or set_config.
+func (s *Statement) readSettings(i int) (settings []setting) {
+	text := s.Texts[i]
 	l, mayCall := lexer{rest: text}, strings.Contains(strings.ToLower(text), "set_config")
 	for previous, token := ";", l.next(); token != ""; previous, token = token, l.next() {
 		var found setting
@@ -40,7 +45,7 @@ func readSettings(text string, args []any) (settings []setting) {
 			}
 			found.name = l.readSettingName()
 		case isOneOf(token, "set_config") && l.accept("("):
-			found = l.readConfig(bindArguments(text, args))
+			found = l.readConfig(s.bindArguments(i))
 		case !mayCall && token != ";":
 			l.skipStatement(token)
 			token = ";"
@@ -65,9 +70,12 @@ func (l lexer) readSettingName() string {
 }
 
 // bindArguments returns the value of each placeholder. It counts from the end, because pgx's options come first.
-func bindArguments(text string, args []any) map[string]any {
-	last := 0
-	for l := (lexer{rest: text}); l.rest != ""; {
+func (s *Statement) bindArguments(i int) map[string]any {
+	if s.Args == nil {
+		return nil
+	}
+	args, last := s.Args(i), 0
+	for l := (lexer{rest: s.Texts[i]}); l.rest != ""; {
 		if token := l.next(); strings.HasPrefix(token, "$") {
 			if n, _ := strconv.Atoi(token[1:]); n > last {
 				last = n
@@ -77,6 +85,13 @@ func bindArguments(text string, args []any) map[string]any {
 	values := map[string]any{}
 	for n := 1; n <= last && last <= len(args); n++ {
 		values["$"+strconv.Itoa(n)] = args[len(args)-last+n-1]
+	}
+	for _, arg := range args {
+		if named := reflect.ValueOf(arg); named.Kind() == reflect.Map { // pgx.NamedArgs
+			for each := named.MapRange(); each.Next(); {
+				values["@"+each.Key().String()] = each.Value().Interface()
+			}
+		}
 	}
 	return values
 }
@@ -92,6 +107,9 @@ func (l lexer) readConfig(values map[string]any) setting {
 func (l *lexer) readArgument(values map[string]any) string {
 	var tokens []string
 	for token, depth := l.next(), 0; token != "" && (depth > 0 || !isOneOf(token, ",", ")")); token = l.next() {
+		if token == "@" {
+			token += l.next()
+		}
 		if tokens = append(tokens, token); isOneOf(token, "(", "[") {
 			depth++
 		} else if isOneOf(token, ")", "]") {
@@ -143,7 +161,7 @@ func (h *history) planLocals(b *branch, s *Statement) (restore string, names []s
 		}
 	}
 	for i := 0; i < len(s.Texts) && (s.Owner != nil || h.parts > 0); i++ {
-		for _, set := range readSettings(s.Texts[i], s.Args) {
+		for _, set := range s.readSettings(i) {
 			if set.isLocal {
 				names = append(names, set.name)
 			}

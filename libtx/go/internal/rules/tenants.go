@@ -87,14 +87,14 @@ func (b *branch) expandResets(settings []setting) (expanded []setting) {
 
 func (b *branch) readChoices(s *Statement) {
 	effects := 0
-	for _, text := range s.Texts {
+	for i, text := range s.Texts {
 		if s.IsMySQL {
 			if database := readUse(text); database != "" {
 				s.choices = append(s.choices, &choice{setting: setting{name: schemaSetting}, value: database, session: s.Session})
 			}
 			continue
 		}
-		for _, set := range b.expandResets(readSettings(text, s.Args)) {
+		for _, set := range b.expandResets(s.readSettings(i)) {
 			before := effects + s.countEffects(text[:set.offset])
 			if s.lasting == nil {
 				s.lasting = map[string]int{}

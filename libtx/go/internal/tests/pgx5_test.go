@@ -42,6 +42,14 @@ func TestPgxRewriterCannotHideAnEnd(t *testing.T) {
 	equal(t, patches.MayRewrite([]any{pgx.QueryExecModeExec, pgx.NamedArgs{}, pgx.StrictNamedArgs{}, nil, 1}), false)
 }
 
+func TestPgxChoiceByNamedArguments(t *testing.T) {
+	const choose = "SELECT set_config(@Name::text, @tenant, @is_local)"
+	s, args, batch := newPgxScene(t), pgx.NamedArgs{"Name": "app.tenant", "tenant": "red", "is_local": true}, &pgx.Batch{}
+	batch.Queue(choose, args)
+	s.expectLocalTenant(t, func(db pgxDBTX) error { return second(db.Exec(ctx, choose, args)) })
+	s.expectLocalTenant(t, func(db pgxDBTX) error { return db.SendBatch(ctx, batch).Close() })
+}
+
 func TestPgxErrorHookMissesTheReadersCheck(t *testing.T) {
 	s, config := newScene(t, "pgx"), must(pgxpool.ParseConfig(os.Getenv("STAGE_BANK_A")+" sslmode=disable pool_max_conns=1"))
 	var codes string

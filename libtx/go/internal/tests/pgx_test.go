@@ -53,6 +53,34 @@ func makeBatch(statements ...string) *anypgx.Batch {
 	return batch
 }
 
+// expectLocalTenant checks that the tenant "red", which choose sets locally, ends with a handler's own transaction.
+func (s pgxScene) expectLocalTenant(t *testing.T, choose func(pgxDBTX) error) {
+	handle := func(ctx context.Context) error {
+		db := must(anypgx.Connect(ctx, assent.FromContext(ctx), "bank_a", s.pool))
+		is(t, s.client.Do(ctx, func(ctx context.Context) error {
+			is(t, choose(db), nil)
+			equal(t, showTenant(t, db), "red")
+			return nil
+		}), nil)
+		equal(t, showTenant(t, db), "")
+		return nil
+	}
+	is(t, newClient(t, assent.Options{}).Transact(ctx, func(tx *assent.Tx) error {
+		return tx.Call("bank", func(call string) (string, error) { return s.client.Join(ctx, call, handle) })
+	}), nil)
+}
+
+func showTenant(t *testing.T, db pgxDBTX) (tenant string) {
+	is(t, db.QueryRow(ctx, "SHOW app.tenant").Scan(&tenant), nil)
+	return tenant
+}
+
+func TestPgxChoiceByABatchsArguments(t *testing.T) {
+	name, batch := "app.tenant", makeBatch(selected)
+	batch.Queue("SELECT set_config($1, $2, $3)", &name, "red", true)
+	newPgxScene(t).expectLocalTenant(t, func(db pgxDBTX) error { return db.SendBatch(ctx, batch).Close() })
+}
+
 func TestPgxQueries(t *testing.T) {
 	s := newPgxScene(t)
 	is(t, s.transfer(func(db pgxDBTX) error {

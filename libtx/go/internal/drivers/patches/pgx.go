@@ -69,6 +69,37 @@ func readQueue(batch reflect.Value) (texts []string) {
 	return texts
 }
 
+// ListArguments returns the arguments for a statement of ListBatch.
+func ListArguments(batch Batch, i int) (list []any) {
+	args := field(findQueue(reflect.ValueOf(batch)).Index(i), "Arguments", "arguments")
+	for j := 0; args.Kind() == reflect.Slice && j < args.Len(); j++ {
+		list = append(list, copyArgument(args.Index(j)))
+	}
+	return list
+}
+
+// copyArgument reads only strings, booleans and named arguments from a private field, because the gate needs no more.
+func copyArgument(arg reflect.Value) any {
+	if arg.IsValid() && arg.CanInterface() {
+		return arg.Interface()
+	}
+	switch arg.Kind() {
+	case reflect.Interface, reflect.Pointer:
+		return copyArgument(arg.Elem())
+	case reflect.String:
+		return arg.String()
+	case reflect.Bool:
+		return arg.Bool()
+	case reflect.Map:
+		named := map[string]any{}
+		for each := arg.MapRange(); each.Next(); {
+			named[each.Key().String()] = copyArgument(each.Value())
+		}
+		return named
+	}
+	return nil
+}
+
 // probeBatch fills a batch through its public method, and reads that back.
 func probeBatch(kind reflect.Type) string {
 	const text = "SELECT 1"

@@ -113,7 +113,7 @@ type Branch[C any] struct {
 
 // For returns the passage for one statement.
 func (b Branch[C]) For(text string, args []any) seam.Passage {
-	return b.Turnstile.For([]string{text}, args, patches.MayRewrite(args))
+	return b.Turnstile.For([]string{text}, func(int) []any { return args }, patches.MayRewrite(args))
 }
 
 type link[C any] struct {

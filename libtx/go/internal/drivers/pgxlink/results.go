@@ -204,7 +204,8 @@ func SendBatch(ctx context.Context, turnstile seam.Turnstile, batch patches.Batc
 	send func(context.Context) (close func() error)) *Batch {
 	texts, err := patches.ListBatch(batch)
 	b := &Batch{turnstile: turnstile, texts: texts}
-	b.reader = open(ctx, turnstile.For(texts, nil, patches.MayRewriteBatch(batch)), func(ctx context.Context) (func() error, error) {
+	args := func(text int) []any { return patches.ListArguments(batch, text) }
+	b.reader = open(ctx, turnstile.For(texts, args, patches.MayRewriteBatch(batch)), func(ctx context.Context) (func() error, error) {
 		if err != nil {
 			return nil, err
 		}
