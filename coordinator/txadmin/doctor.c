@@ -50,8 +50,53 @@ static cJSON *doctor_question(void)
     return question;
 }
 
+static cJSON *coordinator_findings(const cJSON *answer)
+{
+    return json_member(cJSON_GetArrayItem(json_member(answer, "subjects"), 0), "findings");
+}
+
+static void add_count(cJSON *answer, const char *name, uint64_t n)
+{
+    uint64_t sum = number_of(answer, name) + n;
+
+    cJSON_DeleteItemFromObjectCaseSensitive(answer, name);
+    json_add_number(answer, name, sum);
+}
+
+static bool has_finding(const cJSON *answer, const cJSON *finding)
+{
+    const cJSON *f;
+
+    cJSON_ArrayForEach(f, coordinator_findings(answer))
+    {
+        if (cJSON_Compare(f, finding, true))
+            return true;
+    }
+    return false;
+}
+
+/* Adds the errors that only the follower has, such as a full disk, to the leader's answer. */
+static void add_follower_errors(cJSON *answer, const cJSON *follower)
+{
+    const cJSON *f;
+
+    cJSON_ArrayForEach(f, coordinator_findings(follower))
+    {
+        char text[1024];
+        cJSON *copy;
+
+        if (strcmp(json_text(f, "level"), "error") != 0 || has_finding(answer, f))
+            continue;
+        snprintf(text, sizeof text, "at a follower: %s", json_text(f, "text"));
+        copy = cJSON_Duplicate(f, true);
+        cJSON_ReplaceItemInObjectCaseSensitive(copy, "text", cJSON_CreateString(text));
+        cJSON_AddItemToArray(coordinator_findings(answer), copy);
+        add_count(answer, "errors", 1);
+    }
+}
+
 /* Replaces a follower's answer with the leader's, because only the leader can examine resources. Does so only
- * if the operator named several nodes, the follower found no error, and the leader answers. */
+ * if the operator named several nodes, and the leader answers. */
 static void prefer_leader(const struct arguments *a, cJSON **answer)
 {
     struct arguments leader = *a;
@@ -59,10 +104,11 @@ static void prefer_leader(const struct arguments *a, cJSON **answer)
 
     leader.coordinators = cJSON_GetStringValue(json_member(*answer, "follows"));
     leader.json = false; /* a failure must not print a second JSON document */
-    if (leader.coordinators == NULL || strchr(a->coordinators, ',') == NULL || number_of(*answer, "errors") > 0)
+    if (leader.coordinators == NULL || strchr(a->coordinators, ',') == NULL)
         return;
     if (request_ask(&leader, doctor_question(), &better) != EXIT_DONE)
         return;
+    add_follower_errors(better, *answer);
     cJSON_Delete(*answer);
     *answer = better;
 }
@@ -71,7 +117,7 @@ static bool advises_resolving(const cJSON *answer)
 {
     const cJSON *f;
 
-    cJSON_ArrayForEach(f, json_member(cJSON_GetArrayItem(json_member(answer, "subjects"), 0), "findings"))
+    cJSON_ArrayForEach(f, coordinator_findings(answer))
     {
         if (strcmp(json_text(f, "check"), "left by a restore") == 0)
             return true;
@@ -97,14 +143,6 @@ static void confirm_leftovers(const struct arguments *a, cJSON **answer)
     prefer_leader(a, answer);
 }
 
-static void add_page_count(cJSON *answer, const cJSON *page, const char *name)
-{
-    uint64_t sum = number_of(answer, name) + number_of(page, name);
-
-    cJSON_DeleteItemFromObjectCaseSensitive(answer, name);
-    json_add_number(answer, name, sum);
-}
-
 /* Adds the resources that did not fit into the first answer. Frees the answer if that fails. */
 static enum exit_status add_further_pages(const struct arguments *a, cJSON *answer)
 {
@@ -123,8 +161,8 @@ static enum exit_status add_further_pages(const struct arguments *a, cJSON *answ
             return status;
         }
         list_move_items(json_member(page, "subjects"), json_member(answer, "subjects"));
-        add_page_count(answer, page, "errors");
-        add_page_count(answer, page, "warnings");
+        add_count(answer, "errors", number_of(page, "errors"));
+        add_count(answer, "warnings", number_of(page, "warnings"));
         snprintf(next, sizeof next, "%s", json_text(page, "next"));
         cJSON_Delete(page);
     }

@@ -14,6 +14,7 @@
 enum {
     NODES = 3,
     SPARE = 4,
+    KEYLESS = 5,
     FAILOVERS = 5,
 };
 
@@ -56,6 +57,22 @@ TEST(test_doctor_examines_resources_whichever_node_is_first)
     assert_admin_first(follower, WORLD_ARGS("doctor"), 0, "bank_a");
     assert_admin_first(follower, WORLD_ARGS("--json", "doctor"), 0, "bank_a");
     assert_admin_at(follower, WORLD_ARGS("doctor"), 0, "Resources were not checked");
+}
+
+TEST(test_an_error_at_a_follower_does_not_hide_the_resources)
+{
+    char keys[WORLD_PATH_SIZE], list[WORLD_LINE_SIZE];
+    struct world_process *node = world_node_new(
+        kit.world, KEYLESS, false, WORLD_ARGS("--keys", world_node_keys(kit.world, KEYLESS, keys)));
+    const char *address = world_node_address(kit.world, KEYLESS);
+
+    world_node_add(kit.world, node, KEYLESS);
+    assert_int_equal(remove(keys), 0);
+    snprintf(list, sizeof list, "%s,%s", address, address); /* no other node may answer first */
+    kit_assert_admin(&kit, WORLD_ARGS("--coordinators", list, "doctor"), 3, "bank_a");
+    kit_assert_admin(&kit, WORLD_ARGS("--coordinators", list, "doctor"), 3, "at a follower: ");
+    kit_assert_admin(&kit, WORLD_ARGS("node", "remove", "5"), 0, "");
+    world_process_kill(node);
 }
 
 /* Node `id` is not a member, so txadmin must not take its answers for the group's. It asks the other nodes, and
