@@ -95,7 +95,9 @@ static int do_commit(const struct rpc *c, char text[64])
         snprintf(text, 64, "the disk is full");
         return TX_EIO;
     }
-    if (b == NULL || forgetful || (b->state != PREPARED && b->state != COMMITTED))
+    if (b != NULL && forgetful)
+        b->state = ROLLED_BACK; /* or each scan would list the branch, and bring its hazard back */
+    if (b == NULL || (b->state != PREPARED && b->state != COMMITTED))
         return TX_ENOTFOUND;
     commits++;
     if (b->state == PREPARED)
