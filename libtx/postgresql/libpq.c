@@ -66,6 +66,22 @@ static bool pg_is_in_branch(struct txn_branch *b)
            pg_branch_fate(b) == PG_HELD;
 }
 
+/* Returns false after a statement's last result, and during a COPY. It limits the wait, because a thread that
+ * was cancelled inside recv() may have dropped a part of the reply. */
+static bool pg_discard_result(PGconn *conn, uint64_t deadline_ms)
+{
+    PGresult *result;
+    ExecStatusType status;
+
+    pg_await_result(conn, deadline_ms);
+    result = PQgetResult(conn);
+    if (result == NULL)
+        return false;
+    status = PQresultStatus(result);
+    PQclear(result);
+    return status != PGRES_COPY_IN && status != PGRES_COPY_OUT && status != PGRES_COPY_BOTH;
+}
+
 /* Ends a statement, COPY or pipeline that the application left unfinished. Blocks until the server has
  * cancelled it. */
 static void pg_quiesce(PGconn *conn, uint64_t deadline_ms)
@@ -78,14 +94,14 @@ static void pg_quiesce(PGconn *conn, uint64_t deadline_ms)
         (void)PQcancel(cancel, why, sizeof why);
     PQfreeCancel(cancel);
     if (!pipeline) {
-        /* Limit the wait, because a thread that was cancelled inside recv() may have dropped the reply. */
-        pg_await_result(conn, deadline_ms);
-        PQclear(PQexec(conn, "")); /* PQexec() first ends a COPY and reads all results */
+        while (pg_discard_result(conn, deadline_ms) && PQstatus(conn) == CONNECTION_OK)
+            ;
+        PQclear(PQexec(conn, "")); /* PQexec() first ends a COPY */
         return;
     }
     (void)PQpipelineSync(conn);
     while (PQexitPipelineMode(conn) == 0 && PQstatus(conn) == CONNECTION_OK)
-        PQclear(PQgetResult(conn)); /* discards the results up to the synchronisation point */
+        (void)pg_discard_result(conn, deadline_ms); /* up to the synchronisation point */
 }
 
 /* If the connection is busy, interrupts it, sets the branch's cause and returns true. */

@@ -456,12 +456,30 @@ static int drop_reply(txn *t, void *arg, struct tx_error *error)
     return -1;
 }
 
+/* Lets libpq read a result, and drops the rest of the reply. The notice makes the server flush in between. */
+static int drop_end_of_reply(txn *t, void *arg, struct tx_error *error)
+{
+    char reply[256];
+
+    (void)arg;
+    assert_true(txn_enlist_pg(t, "bank_a", pg, error) == TX_OK &&
+                PQsendQuery(pg, WRITE "; DO 'BEGIN RAISE NOTICE ''flush''; END'; SELECT pg_sleep(3600)"));
+    UNTIL (PQconsumeInput(pg) && !PQisBusy(pg), KIT_SETTLE_MS)
+        ;
+    world_sql(kit.bank[A], "SELECT pg_cancel_backend(%d)", PQbackendPID(pg));
+    for (ssize_t n = 0; n < 6 || reply[n - 6] != 'Z'; n = read(PQsocket(pg), reply, sizeof reply))
+        assert_int_equal(poll(&(struct pollfd){PQsocket(pg), POLLIN, 0}, 1, KIT_SETTLE_MS), 1);
+    return -1;
+}
+
 TEST(a_rollback_gives_up_on_a_dropped_reply)
 {
     tx_client *impatient =
         kit_open_client(kit.world, (struct tx_client_options){.commit_timeout_ms = SHORT_MS});
 
     assert_int_equal(txn_run(impatient, drop_reply, WRITE, 0, NULL, &e), TX_EROLLBACK);
+    assert_run(write_both, NULL, 0, TX_OK, "");
+    assert_int_equal(txn_run(impatient, drop_end_of_reply, NULL, 0, NULL, &e), TX_EROLLBACK);
     tx_client_close(impatient);
     assert_run(write_both, NULL, 0, TX_OK, "");
 }
