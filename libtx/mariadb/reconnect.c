@@ -2,6 +2,7 @@
 #include "libtx/mariadb/reconnect.h"
 
 #include <poll.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -130,6 +131,18 @@ static int reopen_handle(MYSQL *conn, struct tx_error *e)
     return TX_OK;
 }
 
+/* Returns to the collation of a new connection. A reconnect sends SET NAMES, which takes the server's default
+ * instead. The two differ on MySQL. */
+static bool restore_collation(MYSQL *conn)
+{
+    struct mariadb_query q;
+    char sql[64];
+
+    snprintf(sql, sizeof sql, "SET collation_connection = %u", conn->charset->nr);
+    mariadb_query_run(&q, conn, NULL, sql);
+    return q.reply.error == 0;
+}
+
 int mariadb_reconnect_handle(MYSQL *conn, struct tx_error *e)
 {
     if (get_saved(conn) <= UNRESTORABLE)
@@ -138,7 +151,8 @@ int mariadb_reconnect_handle(MYSQL *conn, struct tx_error *e)
         return err_set(e, TX_EREFUSED, RUN_LOST_TEXT, "a new one would lack its prepared statements");
     if (reopen_handle(conn, e) != TX_OK)
         return TX_EUNREACHABLE;
-    if (read_checksum(conn) == get_saved(conn))
+    if (read_checksum(conn) == get_saved(conn) ||
+        (restore_collation(conn) && read_checksum(conn) == get_saved(conn)))
         return TX_OK;
     if (mariadb_is_gone(conn))
         return err_set(e, TX_EUNREACHABLE, "the new connection is lost too");
