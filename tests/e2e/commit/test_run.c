@@ -479,6 +479,7 @@ TEST(a_rollback_gives_up_on_a_dropped_reply)
 
     assert_int_equal(txn_run(impatient, drop_reply, WRITE, 0, NULL, &e), TX_EROLLBACK);
     assert_run(write_both, NULL, 0, TX_OK, "");
+    forget_receipts();
     assert_int_equal(txn_run(impatient, drop_end_of_reply, NULL, 0, NULL, &e), TX_EROLLBACK);
     tx_client_close(impatient);
     assert_run(write_both, NULL, 0, TX_OK, "");
