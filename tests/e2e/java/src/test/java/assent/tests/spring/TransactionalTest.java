@@ -10,7 +10,6 @@ import assent.tests.Stage;
 import jakarta.transaction.Status;
 import java.sql.Connection;
 import java.util.concurrent.atomic.AtomicInteger;
-import java.util.concurrent.atomic.AtomicReference;
 import javax.sql.DataSource;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
@@ -178,14 +177,14 @@ class TransactionalTest extends ShopTestBase {
 
     @Test
     void txadminShowsTheMethodAndTheApplication() {
-        AtomicReference<String> id = new AtomicReference<>();
         service.runUnderANameThatIsTooLongForTheLog(() -> {
             accounts.credit(1);
-            id.set(assent.transaction().id());
+            String id = assent.transaction().id();
+            Stage.eventually("the leader knows the name", () -> Stage.txadmin("show", id).contains("runUnder"));
+            assertThat(Stage.txadmin("show", id))
+                    .contains("spring.Shop$Service.runUnderANameThatIsTooLongForTheLog", "spring-shop")
+                    .doesNotContain("assent.tests");
         });
-        assertThat(Stage.txadmin("show", id.get()))
-                .contains("spring.Shop$Service.runUnderANameThatIsTooLongForTheLog", "spring-shop")
-                .doesNotContain("assent.tests");
     }
 
     @Test
