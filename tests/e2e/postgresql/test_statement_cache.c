@@ -49,14 +49,6 @@ static void commit_one(txn *t)
     kit_commit(t, TXN_COMPLETED);
 }
 
-static txn *begin_observed(void)
-{
-    txn *t = kit_begin(client);
-
-    snprintf(backend, sizeof backend, "%s", ask(t, "SELECT pg_backend_pid()", NULL));
-    return t;
-}
-
 /* Begins a transaction in the observed session. It holds other sessions meanwhile, so that the pool cannot
  * offer them again. */
 static txn *begin_again(void)
@@ -92,6 +84,16 @@ static void assert_fails(txn *t, const char *sql, const char *value, const char 
     if (strstr(e.msg, part) == NULL)
         fail_msg("%s: %s", sql, e.msg);
     txn_free(t);
+}
+
+/* Empties the session's cache with an error, because earlier tests may have left it nearly full. */
+static txn *begin_observed(void)
+{
+    txn *t = kit_begin(client);
+
+    snprintf(backend, sizeof backend, "%s", ask(t, "SELECT pg_backend_pid()", NULL));
+    assert_fails(t, "SELECT 1 / 0", NULL, "division");
+    return begin_again();
 }
 
 KIT(.agent_flags = WORLD_ARGS("--statement_cache=4"));
