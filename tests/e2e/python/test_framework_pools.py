@@ -175,15 +175,15 @@ def add_at_once(blocks):
             with atomic(*named):
                 for alias in used:
                     add(alias, 1, account)
-                    meet(alias)
+                    meet()
         finally:
             connections.close_all()
 
-    def meet(alias):
-        """Go on when all threads have a connection, or when one waits for this pool."""
+    def meet():
+        """Go on when each thread has a connection, or waits for one."""
         arrived.add(threading.current_thread())
-        pool = connections[alias].pool
-        wait_until(lambda: len(arrived) == len(blocks) or pool.get_stats()["requests_waiting"])
+        pools = [connections[alias].pool for alias in ALL[:2]]
+        wait_until(lambda: len(arrived) + sum(p.get_stats()["requests_waiting"] for p in pools) >= len(blocks))
 
     arrived = set()
     for alias in ALL[:2]:  # A wait for a new connection must not count.
