@@ -73,7 +73,8 @@ static bool pg_discard_result(PGconn *conn, uint64_t deadline_ms)
     PGresult *result;
     ExecStatusType status;
 
-    pg_await_result(conn, deadline_ms);
+    if (PQisBusy(conn)) /* read only then, because each read moves all buffered rows */
+        pg_await_result(conn, deadline_ms);
     result = PQgetResult(conn);
     if (result == NULL)
         return false;
