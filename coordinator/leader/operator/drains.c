@@ -33,7 +33,7 @@ struct served_drain {
     uint64_t rescan_until_ms; /* when a repeated drain gives up on a server that is down; 0: none is scanning */
     unsigned n_awaited;       /* questions of the present round that have not ended */
     bool is_outdated;         /* the state has changed during the present round */
-    uint64_t due_ms;
+    uint64_t changed_ms, due_ms;
 };
 
 /* Returns the state for the agents. */
@@ -98,6 +98,13 @@ static void rescan_judge(struct served_drain *d, const struct drain_round *r)
         d->rescan_until_ms = 0;
 }
 
+/* Returns whether an agent may have missed the end of the drain, and its lease has not run out yet. */
+static bool must_repeat_end(const struct served_drain *d, const struct drain_round *r)
+{
+    return r->state == DRAIN_NONE && r->n_answered + r->n_old < r->n_asked &&
+           d->leader->now - d->changed_ms < DRAIN_LEASE_MS;
+}
+
 static void round_end(struct served_drain *d)
 {
     struct leader *ld = d->leader;
@@ -105,7 +112,8 @@ static void round_end(struct served_drain *d)
 
     if (d->is_outdated || !ld->leading)
         return;
-    d->last = *r;
+    if (!must_repeat_end(d, r))
+        d->last = *r;
     d->due_ms = ld->now + (is_released(r) ? DRAIN_IDLE_MS : DRAIN_BUSY_MS);
     if (r->state == DRAIN_BEGUN && is_empty(r))
         d->empty = *r;
@@ -194,6 +202,7 @@ void drains_changed(struct leader *ld, const char *resource, enum drain_change c
     }
     d->last = (struct drain_round){.state = DRAIN_BEGUN};
     d->is_outdated = true;
+    d->changed_ms = ld->now;
     d->due_ms = 0;
 }
 
@@ -203,8 +212,8 @@ static bool has_draining_agents(const struct served_resource *s)
     return s != NULL && s->drain != NULL && s->drain->last.state != DRAIN_NONE;
 }
 
-/* Begins the rounds that are due. One more after a drain informs the agents; those that miss it wait for
- * DRAIN_LEASE_MS. */
+/* Begins the rounds that are due. They go on after a drain, until the agents know of its end. If the leader
+ * changes first, the agents wait for DRAIN_LEASE_MS. */
 static void drains_tick(struct leader *ld)
 {
     for (struct served_resource *s = ld->served; s != NULL; s = s->hh.next) {

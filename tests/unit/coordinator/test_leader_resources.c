@@ -257,6 +257,7 @@ TEST(test_the_end_of_a_drain_waits_for_the_agents)
     assert_int_equal(
         leader_drain_resource(k->d, k->now, KIT_WALL + k->now, "bank_b", false, on_ignored, NULL, NULL), 0);
     kit_turn(k);
+    assert_int_equal(answer_drain(k, "{}", 2000), DRAIN_NONE);
     assert_true(drains_explain(k->d, "bank_b", next));
     assert_non_null(strstr(next, "to accept branches again"));
     assert_int_equal(answer_drain(k, "{\"held\":1}", 2000), DRAIN_NONE);
