@@ -63,19 +63,21 @@ static void add_count(cJSON *answer, const char *name, uint64_t n)
     json_add_number(answer, name, sum);
 }
 
+/* Ignores the text, because it may contain an age. */
 static bool has_finding(const cJSON *answer, const cJSON *finding)
 {
     const cJSON *f;
 
     cJSON_ArrayForEach(f, coordinator_findings(answer))
     {
-        if (cJSON_Compare(f, finding, true))
+        if (strcmp(json_text(f, "check"), json_text(finding, "check")) == 0 &&
+            strcmp(json_text(f, "level"), json_text(finding, "level")) == 0)
             return true;
     }
     return false;
 }
 
-/* Adds the errors that only the follower has, such as a full disk, to the leader's answer. */
+/* Adds the errors that only the follower has, such as a bad keys file, to the leader's answer. */
 static void add_follower_errors(cJSON *answer, const cJSON *follower)
 {
     const cJSON *f;
