@@ -95,6 +95,16 @@ test('SET LOCAL without a transaction of the borrower holds for the whole transa
   assert.deepEqual(await client.transaction(() => play(bankA, pool, ['a SET LOCAL search_path = one', 'b ?'])), ['one app']);
 });
 
+for (const steps of [
+  ['a RESET ALL', 'a SET LOCAL search_path = one'], ['a RESET ALL; SET LOCAL search_path = one'], ['a RESET ALL', 'b SET LOCAL search_path = one'],
+  ['b SET LOCAL search_path = one', 'a BEGIN', 'a SET LOCAL search_path = two', 'a RESET search_path', 'a COMMIT'],
+]) {
+  test(`the whole transaction's tenant holds after ${steps.join(', ')}`, async () => {
+    const pool = attach(bankA.resource, bankA.makePool());
+    assert.deepEqual(await client.transaction(() => play(bankA, pool, [...steps, 'a ?', 'b ?', 'a release', 'b ?'])), Array(3).fill('one app'));
+  });
+}
+
 test('mysql2: connections of a pool without a database choose theirs at the same time', async () => {
   const pool = attach(bankM.resource, bankM.makePool({ database: undefined }));
   const steps = ['a USE information_schema', 'b USE bank', 'a ?', 'b ?', 'c SELECT 1', 'b ?'];

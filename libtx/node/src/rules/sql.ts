@@ -13,6 +13,7 @@ export interface TenantSetting {
   readonly name: string;
   /** It ends with its transaction. */
   readonly isLocal: boolean;
+  readonly isReset?: boolean;
 }
 
 const KEYWORD = /(?:begin|start|commit|rollback|end|abort|prepare|xa|savepoint|release|call|execute)\b/i;
@@ -231,7 +232,7 @@ export function findTenantSettings(text: string, dialect: Dialect, values?: unkn
     while (tokens[end] === '.') end += 2;
     const name = tokens.slice(start, end).join('').replace(/['"]/g, '').toLowerCase().replace(/^schema$/, 'search_path');
     const isLocal = isSet ? tokens[i + 1] === 'local' : /^(true|'(t|true|on|y|yes|1)')$/i.test(findLastArgument(tokens, i + 2));
-    return /^(all|search_path|role|\w+(\.\w+)+)$/.test(name) ? [{ name, isLocal }] : [];
+    return /^(all|search_path|role|\w+(\.\w+)+)$/.test(name) ? [{ name, isLocal, isReset: token === 'reset' }] : [];
   });
 }
 

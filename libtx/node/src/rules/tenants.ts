@@ -12,6 +12,8 @@ interface Slot {
   /** It is out of date while the connection shows this slot. */
   value?: string | null;
   isLocal?: boolean;
+  /** The borrower has only reset the setting, so a later value for the whole transaction applies to it too. */
+  isReset?: boolean;
   /** The borrower's lasting slot, which a local one hides until its transaction ends. */
   readonly hidden?: Slot;
 }
@@ -53,9 +55,17 @@ export class Tenants {
   /** Gives the connection this borrower's settings before a statement. If it returns a promise, the statement must wait for that. */
   prepare(borrower: Borrower, { what, sql, values }: Query, request: Request | undefined): Promise<void> | undefined {
     if (request?.kind === 'release' || request?.kind === 'undo') return void this.#noteEnd(borrower, request.kind, request.savepoint);
-    // Leave a SET LOCAL outside of a borrower's transaction alone, because it can only be meant for the whole transaction.
-    const found = borrower === this.owner ? [] : findTenantSettings(sql, this.session.dialect, values);
-    const changes = found.flatMap(each => this.#expand(each)).filter(({ isLocal }) => !isLocal || borrower.marks?.has(undefined));
+    if (borrower === this.owner && this.#settings.size === 0) return undefined;
+    let changes: TenantSetting[] = [];
+    for (const change of findTenantSettings(sql, this.session.dialect, values).flatMap(each => this.#expand(each))) {
+      // Share a SET LOCAL outside of a borrower's transaction, because it can only be meant for the whole transaction.
+      if (borrower === this.owner || (change.isLocal && !borrower.marks?.has(undefined))) {
+        changes = changes.filter(({ name, isReset }) => !isReset || name !== change.name);
+        this.#dropResets(change.name);
+      } else {
+        changes.push(change);
+      }
+    }
     if (changes.length === 0 && this.#settings.size === 0) return undefined;
     for (const { name } of changes) {
       const shared = {};
@@ -71,6 +81,11 @@ export class Tenants {
     return [...new Set(['search_path', ...this.#settings.keys()])].filter(name => name !== 'role').map(name => ({ ...change, name }));
   }
 
+  #dropResets(name: string): void {
+    const setting = this.#settings.get(name);
+    for (const [borrower, { isReset }] of setting?.own ?? []) if (isReset) this.#drop(setting!, borrower);
+  }
+
   async #switch(borrower: Borrower, what: string, wrong: Setting[], changes: TenantSetting[]): Promise<void> {
     const { dialect } = this.session, find = ({ name }: TenantSetting) => this.#settings.get(name)!;
     const claimed = changes.filter(change => !canReuse(find(change).own.get(borrower), change.isLocal)).map(find);
@@ -80,9 +95,11 @@ export class Tenants {
     const targets = wrong.map(each => findSlot(each, borrower)), write = makeWrite(wrong, borrower, dialect);
     if (write) await this.wire.send(what, write);
     wrong.forEach((each, i) => (each.shown = targets[i]));
-    for (const { name, isLocal } of changes) {
-      const setting = this.#settings.get(name)!, own = setting.own.get(borrower), slot = canReuse(own, isLocal) ? own! : { isLocal, hidden: own };
-      slot.isLocal &&= isLocal;
+    for (const { name, isLocal, isReset } of changes) {
+      const setting = this.#settings.get(name)!, own = setting.own.get(borrower);
+      const slot: Slot = canReuse(own, isLocal) ? own! : { isLocal, isReset, hidden: own };
+      slot.isLocal &&= isLocal || isReset;
+      slot.isReset &&= isReset;
       setting.own.set(borrower, (setting.shown = slot));
     }
   }
