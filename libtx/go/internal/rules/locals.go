@@ -107,9 +107,6 @@ func (l lexer) readConfig(values map[string]any) setting {
 func (l *lexer) readArgument(values map[string]any) string {
 	var tokens []string
 	for token, depth := l.next(), 0; token != "" && (depth > 0 || !isOneOf(token, ",", ")")); token = l.next() {
-		if token == "@" {
-			token += l.next()
-		}
 		if tokens = append(tokens, token); isOneOf(token, "(", "[") {
 			depth++
 		} else if isOneOf(token, ")", "]") {
@@ -118,6 +115,9 @@ func (l *lexer) readArgument(values map[string]any) string {
 	}
 	for len(tokens) > 0 && isOneOf(tokens[0], "CAST", "(") {
 		tokens = tokens[1:]
+	}
+	if len(tokens) > 1 && tokens[0] == "@" { // a name in pgx.NamedArgs
+		tokens = append([]string{"@" + tokens[1]}, tokens[2:]...)
 	}
 	if len(tokens) == 0 || len(tokens) > 1 && !isOneOf(tokens[1], ":", "AS", ")") || isOneOf("|", tokens...) {
 		return ""

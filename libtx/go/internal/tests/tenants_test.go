@@ -174,6 +174,7 @@ func TestChoiceByArguments(t *testing.T) {
 	type settingName string
 	const show = "SHOW app.tenant"
 	for choose, driver := range map[string]string{
+		"SELECT set_config($1, left($2, @(-9)), $3)":                "pgx",
 		"SELECT set_config($1::text, $2, $3::bool)":                 "pgx",
 		"SELECT set_config($1::character varying(64), $2, ($3))":    "pq",
 		"SELECT set_config(CAST($1 AS text), $2, CAST($3 AS bool))": "pgx",
