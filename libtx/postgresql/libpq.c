@@ -73,7 +73,8 @@ static bool pg_discard_result(PGconn *conn, uint64_t deadline_ms)
     PGresult *result;
     ExecStatusType status;
 
-    if (PQisBusy(conn)) /* read only then, because each read moves all buffered rows */
+    /* Skip the socket if a result is ready, because each read makes libpq move its whole buffer. */
+    if (PQisBusy(conn))
         pg_await_result(conn, deadline_ms);
     result = PQgetResult(conn);
     if (result == NULL)

@@ -206,7 +206,7 @@ void drains_changed(struct leader *ld, const char *resource, enum drain_change c
     d->due_ms = 0;
 }
 
-/* Returns whether the agents may still follow a drain. */
+/* Returns whether an agent may still refuse branches because of a drain. */
 static bool has_draining_agents(const struct served_resource *s)
 {
     return s != NULL && s->drain != NULL && s->drain->last.state != DRAIN_NONE;

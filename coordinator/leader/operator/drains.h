@@ -13,7 +13,7 @@ extern const struct leader_part drains_part;
  * ledger's state changes only if they discover a branch, because the server may be down for the operator's
  * work. */
 void drains_changed(struct leader *ld, const char *resource, enum drain_change change);
-/* Writes what the resource's drain, or the end of it, still waits for. Returns false if nothing is pending. */
+/* Writes what a drain or resume of the resource still waits for. Returns false if nothing is pending. */
 bool drains_explain(const struct leader *ld, const char *resource, char out[VIEW_OBSTACLE_SIZE]);
 /* Returns the names of the other prepared transactions that a finished drain's last scan saw on the server; "":
  * none. Returns NULL if no agent could scan, or if that was before this leader's election. */

@@ -133,7 +133,7 @@ type Turnstile interface {
 	Passage
 
 	// For returns the passage for a call that executes these texts. It refuses those that would end the transaction.
-	// args returns a text's arguments. mayRewrite says that the driver may send other SQL instead.
+	// args(i) returns the arguments of texts[i]. mayRewrite says that the driver may send other SQL instead.
 	For(texts []string, args func(text int) []any, mayRewrite bool) Passage
 
 	// NoteRows says that a statement has changed or returned n rows. Call it inside the turnstile. A known write saves a

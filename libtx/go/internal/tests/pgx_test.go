@@ -53,7 +53,7 @@ func makeBatch(statements ...string) *anypgx.Batch {
 	return batch
 }
 
-// expectLocalTenant checks that the tenant "red", which choose sets locally, ends with a handler's own transaction.
+// expectLocalTenant checks that a local tenant ends with the handler's own transaction. choose must set it to "red".
 func (s pgxScene) expectLocalTenant(t *testing.T, choose func(pgxDBTX) error) {
 	handle := func(ctx context.Context) error {
 		db := must(anypgx.Connect(ctx, assent.FromContext(ctx), "bank_a", s.pool))

@@ -12,7 +12,7 @@ interface Slot {
   /** It is out of date while the connection shows this slot. */
   value?: string | null;
   isLocal?: boolean;
-  /** The borrower has only reset the setting, so a later value for the whole transaction applies to it too. */
+  /** The value comes from a RESET. A later setting for the whole transaction replaces it. */
   isReset?: boolean;
   /** The borrower's lasting slot, which a local one hides until its transaction ends. */
   readonly hidden?: Slot;
@@ -75,7 +75,7 @@ export class Tenants {
     return changes.length > 0 || wrong.length > 0 ? this.#switch(borrower, what, wrong, changes) : undefined;
   }
 
-  /** Replaces RESET ALL with the settings that are known here. PostgreSQL leaves the role alone. */
+  /** Expands RESET ALL to search_path and the tracked settings. It omits the role, as PostgreSQL does. */
   #expand(change: TenantSetting): TenantSetting[] {
     if (change.name !== 'all') return [change];
     return [...new Set(['search_path', ...this.#settings.keys()])].filter(name => name !== 'role').map(name => ({ ...change, name }));

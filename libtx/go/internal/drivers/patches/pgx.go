@@ -59,6 +59,10 @@ func findQueue(batch reflect.Value) reflect.Value {
 	return field(batch, "QueuedQueries", "queuedQueries", "items")
 }
 
+func findArguments(queue reflect.Value, i int) reflect.Value {
+	return field(queue.Index(i), "Arguments", "arguments")
+}
+
 func readQueue(batch reflect.Value) (texts []string) {
 	queue := findQueue(batch)
 	for i := 0; queue.Kind() == reflect.Slice && i < queue.Len(); i++ {
@@ -71,7 +75,7 @@ func readQueue(batch reflect.Value) (texts []string) {
 
 // ListArguments returns the arguments for a statement of ListBatch.
 func ListArguments(batch Batch, i int) (list []any) {
-	args := field(findQueue(reflect.ValueOf(batch)).Index(i), "Arguments", "arguments")
+	args := findArguments(findQueue(reflect.ValueOf(batch)), i)
 	for j := 0; args.Kind() == reflect.Slice && j < args.Len(); j++ {
 		list = append(list, copyArgument(args.Index(j)))
 	}
@@ -147,7 +151,7 @@ func MayRewrite(args []any) bool {
 func MayRewriteBatch(batch Batch) bool {
 	queue := findQueue(reflect.ValueOf(batch))
 	for i := 0; queue.Kind() == reflect.Slice && i < queue.Len(); i++ {
-		args := field(queue.Index(i), "Arguments", "arguments")
+		args := findArguments(queue, i)
 		if !args.IsValid() || args.Type() != reflect.TypeOf([]any{}) {
 			return true
 		}
