@@ -92,6 +92,7 @@ static void session_adopt(struct app_session *s, const struct wire_session *w, u
     ranges_release(&s->acknowledged);
     ranges_release(&s->resolved);
     ranges_release(&s->over);
+    finished_branches_release(&s->finished);
     ranges_init(&s->acknowledged);
     ranges_init(&s->resolved);
     ranges_init(&s->over);
@@ -273,6 +274,41 @@ static void session_has_acks(struct app_session *s)
     session_wake(s);
 }
 
+void session_note_finished(struct app_session *s, const struct txid *id, uint16_t branch)
+{
+    pthread_mutex_lock(&s->mutex);
+    if (id->session == s->id && !s->lost) {
+        finished_branches_add(&s->finished, (struct finished_branch){id->sequence, branch},
+                              clock_now_ms() + ACK_DELAY_MS);
+        session_wake(s);
+    }
+    pthread_mutex_unlock(&s->mutex);
+}
+
+static void session_remove_finished(struct app_session *s, uint64_t session,
+                                    const struct finished_branch *branches, size_t n)
+{
+    pthread_mutex_lock(&s->mutex);
+    for (size_t i = 0; i < n && session == s->id; i++)
+        finished_branches_remove(&s->finished, branches[i]);
+    pthread_mutex_unlock(&s->mutex);
+}
+
+void session_forget_finished(struct app_session *s, const struct txid *id)
+{
+    session_remove_finished(s, id->session, &(struct finished_branch){.sequence = id->sequence}, 1);
+}
+
+/* Lets `wire` borrow `out`. */
+static void session_take_finished(struct app_session *s, uint64_t session,
+                                  struct finished_branch out[BRANCH_LIMIT], struct wire_acks *wire)
+{
+    pthread_mutex_lock(&s->mutex);
+    wire->n_finished = session == s->id ? finished_branches_copy(&s->finished, out) : 0;
+    wire->finished = out;
+    pthread_mutex_unlock(&s->mutex);
+}
+
 void session_resolved(struct app_session *s, const struct txid *id)
 {
     pthread_mutex_lock(&s->mutex);
@@ -328,7 +364,10 @@ void session_acks_take(struct app_session *s, uint64_t session, struct session_a
             s->acks_ms = 0;
     }
     pthread_mutex_unlock(&s->mutex);
-    *wire = (struct wire_acks){out->n_acknowledged, out->n_resolved, out->acknowledged, out->resolved};
+    *wire = (struct wire_acks){.n_acknowledged = out->n_acknowledged,
+                               .n_resolved = out->n_resolved,
+                               .acknowledged = out->acknowledged,
+                               .resolved = out->resolved};
 }
 
 static void acks_remove(struct ranges *from, const struct range *reported, size_t n)
@@ -365,6 +404,7 @@ static int session_send(struct app_session *s, uint64_t session, uint64_t nonce,
     struct wire_message m = {.type = type};
     const struct wire_message *reply;
     struct wire_label labels[LABEL_LIMIT];
+    struct finished_branch finished[BRANCH_LIMIT];
     struct session_acks acks;
     struct rpc rpc;
     struct buf report, stamps, details, parts;
@@ -384,6 +424,7 @@ static int session_send(struct app_session *s, uint64_t session, uint64_t nonce,
     m.heartbeat.labels = labels;
     m.heartbeat.n_labels = open_txns_copy_names(&s->open_txns, session, labels);
     session_acks_take(s, session, &acks, &m.heartbeat.acks);
+    session_take_finished(s, session, finished, &m.heartbeat.acks);
     rc = rpc_sync(&rpc, s->rpcs, &m, NULL, deadline_ms, &reply, NULL);
     if (rc == TX_OK && type == WIRE_HEARTBEAT) {
         open_txns_apply_answer(&s->open_txns, session, &reply->heartbeat_ok.detection);
@@ -394,10 +435,12 @@ static int session_send(struct app_session *s, uint64_t session, uint64_t nonce,
     buf_release(&stamps);
     buf_release(&parts);
     rpc_end(&rpc);
-    if (rc == TX_OK)
+    if (rc == TX_OK) {
         session_acks_delivered(s, &acks);
-    else
+        session_remove_finished(s, session, finished, m.heartbeat.acks.n_finished);
+    } else {
         session_acks_missed(s, &acks);
+    }
     /* A client whose key is no longer accepted has no session. The next transaction tries to open one, and its
      * error says why that fails. */
     if (rc == TX_ESESSION || rc == TX_EDENIED)
@@ -416,8 +459,7 @@ static uint64_t session_beat_due(struct app_session *s, uint64_t now)
         return report > s->retry_ms ? report : s->retry_ms;
     if (s->acks_ms != 0 && s->acks_ms + ACK_DELAY_MS < due)
         due = s->acks_ms + ACK_DELAY_MS;
-    if (report < due)
-        due = report;
+    due = MIN(due, MIN(report, finished_branches_due_ms(&s->finished)));
     return due > s->retry_ms ? due : s->retry_ms;
 }
 
@@ -510,6 +552,7 @@ static void session_release(struct app_session *s)
     ranges_release(&s->acknowledged);
     ranges_release(&s->resolved);
     ranges_release(&s->over);
+    finished_branches_release(&s->finished);
     pthread_cond_destroy(&s->changed);
     pthread_mutex_destroy(&s->mutex);
 }
@@ -533,7 +576,7 @@ int session_open(struct app_session *s, bool is_lazy, struct tx_error *e)
  * session, unless a transaction ended in doubt. */
 static void session_send_last(struct app_session *s, uint64_t deadline)
 {
-    while (s->acknowledged.n > RANGE_LIMIT || s->resolved.n > RANGE_LIMIT) {
+    while (s->acknowledged.n > RANGE_LIMIT || s->resolved.n > RANGE_LIMIT || s->finished.n > BRANCH_LIMIT) {
         if (session_send(s, s->id, s->nonce, WIRE_HEARTBEAT, deadline) != TX_OK)
             return;
     }

@@ -13,6 +13,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "libtx/client/finished_branches.h"
 #include "libtx/client/open_txns.h"
 #include "libtx/client/resends.h"
 #include "libtx/client/rpc.h"
@@ -61,6 +62,7 @@ struct app_session {
     struct wire_leader leader; /* from the latest answer, and when that arrived */
     uint64_t leader_ms;
     struct ranges acknowledged, resolved;
+    struct finished_branches finished; /* only heartbeats carry them */
     struct ranges over; /* the sequence numbers of ended transactions; each open one leaves a gap */
 };
 
@@ -83,6 +85,10 @@ enum { SESSION_OPENING = 1 };
 int session_try_begin(struct app_session *s, struct session_want *want, struct waiter *w, struct txid *id,
                       struct tx_error *e);
 void session_stop_wanting(struct app_session *s, struct session_want *want);
+/* Notes that this client has committed one direct branch. A heartbeat soon reports it, unless
+ * session_forget_finished() comes first, as it does in a commit without delays. */
+void session_note_finished(struct app_session *s, const struct txid *id, uint16_t branch);
+void session_forget_finished(struct app_session *s, const struct txid *id);
 /* Notes that this client has finished all direct branches of a transaction that is not over yet. The next
  * request carries that. */
 void session_resolved(struct app_session *s, const struct txid *id);

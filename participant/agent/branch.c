@@ -180,8 +180,9 @@ void agent_note_verdict(struct agent_branch *branch, enum verdict verdict)
     decision_cache_note(&branch->agent->decisions, &branch->key.id, verdict);
 }
 
-/* If the agent knows of no abort, only the leader can judge whether a commit was against the decision. */
-static void agent_log_heuristic(const struct agent_branch *branch, enum agent_branch_state before)
+/* If the agent knows of no abort, only the leader can judge whether a commit was against the decision. It also
+ * asks again before it counts a hazard that lacks only a proof. */
+static void agent_log_heuristic(struct agent_branch *branch, enum agent_branch_state before)
 {
     bool is_aborted =
         branch->verdict == VERDICT_ABORT || (branch->statements != NULL && branch->statements->finish_asked);
@@ -189,8 +190,11 @@ static void agent_log_heuristic(const struct agent_branch *branch, enum agent_br
     if (before == AT_ROLLING_BACK && !is_aborted)
         agent_log(branch, LOG_INFO, "already_committed",
                   "committed since a scan saw it; the leader raises an alarm if it had decided otherwise");
+    else if (branch->cause.reason == WIRE_REASON_UNPROVEN && !branch->was_unproven)
+        agent_log(branch, LOG_INFO, "unproven", branch->text);
     else
         agent_log(branch, LOG_WARN, "heuristic", branch->text);
+    branch->was_unproven = branch->cause.reason == WIRE_REASON_UNPROVEN;
 }
 
 static void agent_entered(struct agent_branch *branch, enum agent_branch_state before)

@@ -124,6 +124,7 @@ struct agent_branch {
     bool asked;           /* the coordinator knows of the branch, so the agent reports how it ends */
     bool by_application;  /* a direct branch, prepared on the application's own connection */
     bool has_old_order;   /* the resource has come back since the last order to commit */
+    bool was_unproven;    /* its last heuristic outcome was a hazard that lacked only a proof */
     struct rm_branch *rm_branch;
     uint64_t touched_ms; /* when the application was last active in the branch */
     uint64_t called_us;  /* when the resource was last asked about the branch */

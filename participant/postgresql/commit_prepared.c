@@ -77,7 +77,8 @@ struct pg_commit_prepared {
     char owner[PG_USER_SIZE];        /* the role for SET ROLE; "": the agent's own */
     bool by_superuser;               /* the owner may be a superuser, or has been dropped */
     char backend[PG_CONDITION_SIZE]; /* PHASE_FIND: the backend that may still be preparing the branch */
-    struct pg_xid_info vote;         /* PHASE_HISTORY, PHASE_XID_STATUS: the contents of `evidence` */
+    struct pg_xid_info vote;         /* the contents of a prepared branch's `evidence` */
+    bool is_unproven; /* PHASE_XID_STATUS: the xid may mean another transaction; `text` says why */
     char xid[PG_XID_SIZE], epoch[PG_EPOCH_SIZE]; /* PHASE_ONE_PHASE: the contents of `evidence` */
     char identity[PG_IDENTITY_SIZE];             /* the database that a client's delegation names */
     bool only_confirms;                          /* the client's delegation is DELEGATION_OP_CONFIRM */
@@ -88,6 +89,8 @@ static void commit_prepared_end(struct pg_commit_prepared *p, enum rm_outcome ou
 {
     struct rm_answer a = {outcome, text, p->evidence[0] == '\0' ? NULL : p->evidence, {0}};
 
+    if (outcome == RM_HAZARD && p->is_unproven)
+        a.cause.reason = WIRE_REASON_UNPROVEN;
     if (p->conn != NULL)
         rm_pg_conn_release(p->conn, true);
     p->rm->pool_size.finished++;
@@ -365,10 +368,12 @@ static void commit_prepared_ask_history(struct pg_commit_prepared *p)
 
 static void commit_prepared_ask_marker(struct pg_commit_prepared *p)
 {
+    const char *const batch[] = {pg_markers_sql, PG_RECOVERY_END_SQL};
+
     if (commit_prepared_reset_role(p, commit_prepared_ask_marker))
         return;
     p->phase = PHASE_MARKER;
-    rm_pg_send(p->conn, pg_markers_sql);
+    rm_pg_send_batch(p->conn, batch, rm_pg_has_history_of(p->conn, p->vote.timeline) ? 2 : 1);
 }
 
 /* Returns the SQL for a value to compare with p->epoch. */
@@ -476,11 +481,9 @@ static void commit_prepared_not_there(struct pg_commit_prepared *p)
 static void commit_prepared_take_history(struct pg_commit_prepared *p, const PGresult *r)
 {
     bool again = false;
-    const char *why = p->phase == PHASE_HISTORY
-                          ? rm_pg_timeline_answer(p->conn, &p->vote, r, &again, p->text)
-                          : rm_pg_timeline_by_marker(p->conn, &p->vote, r, &again, p->text);
+    const char *why = rm_pg_timeline_answer(p->conn, &p->vote, r, &again, p->text);
 
-    if (p->phase == PHASE_HISTORY && rm_pg_is_history_denied(r))
+    if (rm_pg_is_history_denied(r))
         commit_prepared_ask_marker(p);
     else if (again)
         commit_prepared_end(p, RM_UNKNOWN, why);
@@ -488,6 +491,26 @@ static void commit_prepared_take_history(struct pg_commit_prepared *p, const PGr
         commit_prepared_without_evidence(p, why);
     else
         commit_prepared_ask_xid_status(p);
+}
+
+/* Asks for the status of a commit's xid even if it is unproven, because any other than "committed" shows a
+ * loss. */
+static void commit_prepared_take_markers(struct pg_commit_prepared *p, const struct pg_reply *reply)
+{
+    const PGresult *markers = rm_pg_result(reply, 0);
+    enum pg_descent descent;
+
+    if (PQresultStatus(markers) != PGRES_TUPLES_OK && !rm_pg_is_sqlstate(markers, "42501")) {
+        rm_pg_error_text(markers, p->text, sizeof p->text);
+        commit_prepared_end(p, RM_UNKNOWN, p->text);
+        return;
+    }
+    descent = rm_pg_timeline_descent(p->conn, &p->vote, markers, rm_pg_result(reply, 1), p->text);
+    p->is_unproven = descent == PG_DESCENT_UNPROVEN && p->commit;
+    if (descent == PG_DESCENT_PROVEN || p->is_unproven)
+        commit_prepared_ask_xid_status(p);
+    else
+        commit_prepared_without_evidence(p, p->text);
 }
 
 static bool commit_prepared_is_done(const struct pg_commit_prepared *p, const PGresult *r)
@@ -506,6 +529,8 @@ static void commit_prepared_take_batch(struct pg_commit_prepared *p, const struc
         bool done = at < reply->n && commit_prepared_is_done(other, reply->results[at]);
 
         other->alone = true;
+        if (done)
+            rm_pg_timeline_note_prepared(p->conn, &other->vote);
         if (done && (waited || !other->commit)) {
             commit_prepared_end(other, RM_DONE, NULL);
             continue;
@@ -528,6 +553,7 @@ static void commit_prepared_take_results(struct pg_commit_prepared *p, const str
     commit_prepared_note_role(p, &reply);
     commit_prepared_take_batch(p, &reply, waited);
     if (commit_prepared_is_done(p, r)) {
+        rm_pg_timeline_note_prepared(p->conn, &p->vote);
         if (p->owner[0] != '\0')
             snprintf(p->rm->owner, sizeof p->rm->owner, "%s", p->owner);
         if (waited || !p->commit)
@@ -565,12 +591,19 @@ static bool commit_prepared_log_was_cut(const struct pg_commit_prepared *p, cons
 
 static void commit_prepared_take_xid_status(struct pg_commit_prepared *p, const PGresult *r)
 {
+    enum pg_xact status = commit_prepared_read_status(r);
+
+    if (p->is_unproven && status != PG_XACT_ERROR) {
+        p->is_unproven = status == PG_XACT_COMMITTED && !commit_prepared_log_was_cut(p, r);
+        commit_prepared_end(p, RM_HAZARD, p->text);
+        return;
+    }
     if (commit_prepared_log_was_cut(p, r)) {
         commit_prepared_without_evidence(
             p, "not prepared, and the server was restored to a state from before the vote");
         return;
     }
-    switch (commit_prepared_read_status(r)) {
+    switch (status) {
     case PG_XACT_COMMITTED:
         if (p->commit)
             commit_prepared_ask_standby(p);
@@ -702,8 +735,10 @@ static void commit_prepared_replied(struct pg_operation *op, struct pg_conn *c, 
             p->resume(p);
         return;
     case PHASE_HISTORY:
-    case PHASE_MARKER:
         commit_prepared_take_history(p, rm_pg_result(reply, reply->n - 1));
+        return;
+    case PHASE_MARKER:
+        commit_prepared_take_markers(p, reply);
         return;
     case PHASE_XID_STATUS:
         commit_prepared_take_xid_status(p, first);
@@ -751,11 +786,14 @@ static void commit_prepared_submit(struct pg_rm *rm, const struct rm_prepared *w
                                    rm_answer_cb done, void *arg)
 {
     struct pg_xid_info vote;
-    bool look_up = commit && what->by_application && !pg_xid_info_parse(what->evidence, &vote);
+    bool has_vote = commit && pg_xid_info_parse(what->evidence, &vote);
+    bool look_up = commit && what->by_application && !has_vote;
     struct pg_commit_prepared *p =
         commit_prepared_new(rm, look_up ? PHASE_OWNER : PHASE_COMMAND, what->gid, done, arg);
 
     p->commit = commit;
+    if (has_vote)
+        p->vote = vote;
     if (commit)
         p->level = pg_xid_info_level(what->evidence);
     p->op.base.first = what->awaited;

@@ -178,6 +178,10 @@ struct pg_rm {
     enum pg_pooler pooler;
     bool probes_pooler;    /* a thread is probing the pooler */
     uint64_t pooler_at_ms; /* when the last probe ended */
+    /* The latest branch of an earlier timeline that the agent has committed, and the server_id.run where it
+     * did. It proves as much as a marker. */
+    struct pg_xid_info survivor;
+    uint64_t survivor_run;
     /* A reference commit from before a failover, whose xid no marker covers; "": none. */
     char unproven_xid[PG_XID_SIZE];
     uint64_t unproven_at_ms;
@@ -404,9 +408,23 @@ bool rm_pg_is_on_timeline(const struct pg_conn *c, uint32_t timeline);
 bool rm_pg_has_history_of(const struct pg_conn *c, uint32_t timeline);
 /* Returns whether the server has refused rm_pg_timeline_question() for good. */
 bool rm_pg_is_history_denied(const PGresult *r);
-/* Like rm_pg_timeline_answer(), for the reply to pg_markers_sql. */
-const char *rm_pg_timeline_by_marker(const struct pg_conn *c, const struct pg_xid_info *vote, const PGresult *r,
-                                     bool *again, char text[TEXT_LIMIT + 1]);
+
+/* SQL: where the server's last recovery ended, and whether it was that of a standby. */
+#define PG_RECOVERY_END_SQL \
+    "SELECT pg_catalog.pg_last_wal_replay_lsn(), pg_catalog.pg_last_wal_receive_lsn() IS NOT NULL"
+/* What a server without a history shows about an xid of an earlier timeline. */
+enum pg_descent {
+    PG_DESCENT_PROVEN,   /* the xid still means the same transaction */
+    PG_DESCENT_UNPROVEN, /* the server may have issued it again */
+    PG_DESCENT_LOST,     /* the server took over before the branch was prepared */
+};
+/* Judges the results of pg_markers_sql and of PG_RECOVERY_END_SQL, which may be NULL. Unless the xid is proven,
+ * `text` says why its branch may be lost. */
+enum pg_descent rm_pg_timeline_descent(const struct pg_conn *c, const struct pg_xid_info *vote,
+                                       const PGresult *markers, const PGresult *recovery,
+                                       char text[TEXT_LIMIT + 1]);
+/* Notes that this server had the branch with this vote prepared. */
+void rm_pg_timeline_note_prepared(const struct pg_conn *c, const struct pg_xid_info *vote);
 
 /* Returns why the vote's xid does not mean the same transaction on this server, or NULL if there is no sign of
  * that. Sets *ask if the timeline has changed; then rm_pg_timeline_question() must decide. */

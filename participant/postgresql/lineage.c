@@ -74,7 +74,7 @@ static void lineage_send(struct pg_operation *op, struct pg_conn *c)
         [RESULT_MARKERS] =
             needs_markers(c) || p->marker.timeline != 0 ? pg_markers_sql : "SELECT NULL WHERE false",
         [RESULT_HISTORY] = history,
-        [RESULT_REPLAYED] = "SELECT pg_catalog.pg_last_wal_replay_lsn()",
+        [RESULT_REPLAYED] = PG_RECOVERY_END_SQL,
     };
     bool needs_history = is_in_history(c, p->timeline) || is_in_history(c, p->old.timeline) ||
                          is_in_history(c, p->reference.timeline);
@@ -207,14 +207,15 @@ static bool has_new_reference(const struct pg_lineage *p)
 /* Warns if only its xid speaks for the new reference commit. It does not refuse the server, because even a
  * synchronous failover under load leaves such a commit. */
 static void lineage_warn_if_unproven(const struct pg_lineage *p, struct pg_conn *c,
-                                     const struct pg_markers *markers)
+                                     const struct pg_reply *reply)
 {
     const struct pg_xid_info *r = &p->reference;
     char text[TEXT_LIMIT + 1];
 
     if (!needs_markers(c) || !has_new_reference(p) || r->timeline == 0 ||
         rm_pg_is_on_timeline(c, r->timeline) ||
-        pg_marker_covers(pg_markers_find(markers, r->timeline), pg_marker_of_evidence(r)) ||
+        rm_pg_timeline_descent(c, r, rm_pg_result(reply, RESULT_MARKERS), rm_pg_result(reply, RESULT_REPLAYED),
+                               text) == PG_DESCENT_PROVEN ||
         strcmp(c->rm->unproven_xid, r->xid) == 0)
         return;
     strcpy(c->rm->unproven_xid, r->xid);
@@ -283,7 +284,7 @@ static void lineage_replied(struct pg_operation *op, struct pg_conn *c, const st
         return;
     }
     lineage_judge(p, c, reply, &markers);
-    lineage_warn_if_unproven(p, c, &markers);
+    lineage_warn_if_unproven(p, c, reply);
     if (markers.is_kept && is_marker_due(p, c)) {
         op->replied = lineage_marked;
         pg_marker_write(c, p->inherited);

@@ -6,7 +6,9 @@
  *   other timeline                          The present timeline's history shows where it forked from the
  *                                           vote's. Yes if the vote's LSN is not after the fork (postgresql.h).
  *                                           No if it is after the fork or unknown, or if there is no fork.
- *   other timeline, without a history       Yes if the server has a later marker of the vote's (marker.h).
+ *   other timeline, without a history       Yes if the server has a later marker of the vote's (marker.h), or
+ * had a later branch of it prepared. A standby that has not restarted since its promotion also shows where it
+ * forked.
  *
  * Votes from old versions name no server. The agent assumes that they come from this one. */
 #include <inttypes.h>
@@ -116,26 +118,56 @@ bool rm_pg_is_history_denied(const PGresult *r)
     return rm_pg_is_sqlstate(r, "42501") || rm_pg_is_sqlstate(r, "42883") || rm_pg_is_sqlstate(r, "3F000");
 }
 
-/* ◆ Trusts the xid only if a later one of its timeline has reached this server. */
-const char *rm_pg_timeline_by_marker(const struct pg_conn *c, const struct pg_xid_info *vote, const PGresult *r,
-                                     bool *again, char text[TEXT_LIMIT + 1])
+static bool is_survivor_later(const struct pg_conn *c, const struct pg_xid_info *vote)
 {
-    struct pg_markers markers = pg_markers_read(r);
-    const char *why =
-        markers.is_kept
-            ? "and nothing proves that it had the branch; check the data"
-            : "and the agent cannot ask what it kept (run sql/setup-postgresql.sql in this database)";
+    return c->rm->survivor_run == c->base.server.run &&
+           pg_marker_covers(pg_marker_of_evidence(&c->rm->survivor), pg_marker_of_evidence(vote));
+}
 
-    *again = PQresultStatus(r) != PGRES_TUPLES_OK && !rm_pg_is_sqlstate(r, "42501");
-    if (*again)
-        rm_pg_error_text(r, text, TEXT_LIMIT + 1);
-    else if (pg_marker_covers(pg_markers_find(&markers, vote->timeline), pg_marker_of_evidence(vote)))
-        return NULL;
-    else if (rm_pg_has_history_of(c, vote->timeline))
+void rm_pg_timeline_note_prepared(const struct pg_conn *c, const struct pg_xid_info *vote)
+{
+    if (rm_pg_is_on_timeline(c, vote->timeline) || strcmp(vote->system, c->system) != 0 ||
+        is_survivor_later(c, vote))
+        return;
+    c->rm->survivor = *vote;
+    c->rm->survivor_run = c->base.server.run;
+}
+
+/* Returns where the server's timeline forked from the vote's, or 0 if that is unknown.
+ *
+ * A marker shows that the server descends from the vote's timeline, and consecutive numbers leave no room for
+ * another in between. A promotion forks where the standby's recovery ends. After a restart or a crash the
+ * server has received nothing, and the end of its recovery is no fork. */
+static uint64_t find_promotion(const struct pg_conn *c, const struct pg_xid_info *vote, struct pg_marker marker,
+                               const PGresult *recovery)
+{
+    bool is_parent =
+        rm_pg_has_history_of(c, vote->timeline) && marker.timeline != 0 && marker.timeline + 1 == c->timeline;
+
+    return is_parent && rm_pg_is_true(recovery, 1) ? pg_lsn_parse(rm_pg_value(recovery, 0)) : 0;
+}
+
+/* ◆ Trusts the xid only if the server has a later one of its timeline, or the log up to its vote. */
+enum pg_descent rm_pg_timeline_descent(const struct pg_conn *c, const struct pg_xid_info *vote,
+                                       const PGresult *markers, const PGresult *recovery,
+                                       char text[TEXT_LIMIT + 1])
+{
+    struct pg_markers kept = pg_markers_read(markers);
+    struct pg_marker marker = pg_markers_find(&kept, vote->timeline);
+    uint64_t fork = find_promotion(c, vote, marker, recovery);
+    const char *why =
+        kept.is_kept ? "and nothing proves that it had the branch; check the data"
+                     : "and the agent cannot ask what it kept (run sql/setup-postgresql.sql in this database)";
+
+    if (pg_marker_covers(marker, pg_marker_of_evidence(vote)) || is_survivor_later(c, vote))
+        return PG_DESCENT_PROVEN;
+    if (fork != 0 && vote->lsn != 0)
+        return timeline_of_fork(c, vote, fork, text) == NULL ? PG_DESCENT_PROVEN : PG_DESCENT_LOST;
+    if (rm_pg_has_history_of(c, vote->timeline))
         snprintf(text, TEXT_LIMIT + 1,
                  "not prepared; the server has since failed over from timeline %" PRIu32 " to %" PRIu32 ", %s",
                  vote->timeline, c->timeline, why);
     else
         snprintf(text, TEXT_LIMIT + 1, "not prepared; the server has since restarted or failed over, %s", why);
-    return text;
+    return PG_DESCENT_UNPROVEN;
 }

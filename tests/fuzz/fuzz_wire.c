@@ -125,7 +125,8 @@ void fuzz_wire_seed(struct fuzz_sink *to)
     static const char *const addresses[] = {"tcp://10.0.0.1:7401", "ipc:///run/assent"};
     static const uint8_t cells[] = {2, 0, 0, 0, 'n', 0, 2, 0, 0, 0, '7', 0, 0, 0, 0, 0};
     static const struct wire_nodes nodes = {2, addresses, 2, key};
-    static const struct wire_acks acks = {1, 1, &range, &range};
+    static const struct finished_branch finished = {1, 1};
+    static const struct wire_acks acks = {1, 1, &range, &range, 1, &finished};
     static const struct branch_ref branches[] = {
         {1, BRANCH_DIRECT, "a", "xid=7", NULL, NULL, RANK_WRITER, NULL, NULL},
         {2, BRANCH_REMOTE, "b", NULL, "tcp://h:1", NULL, RANK_WRITER, NULL, NULL},

@@ -528,6 +528,12 @@ end:
     /* The client finishes its branches itself. */
     :: d_step { DIRECT(i) && client == CARRYING_OUT && db[i] == PREPARED && CLIENT_MAY_COMMIT(i) -> commit_prepared(i) }
     :: d_step { DIRECT(i) && client == ROLLING_BACK && db[i] == PREPARED && vote[i] == YES -> roll_back(i) }
+    /* It may report each branch that it has committed (commit_list_finished()). */
+#ifdef BREAK_LEFT_IS_FINISHED
+    :: d_step { DIRECT(i) && client == CARRYING_OUT && !reported[i] -> reported[i] = true }
+#else
+    :: d_step { DIRECT(i) && client == CARRYING_OUT && db[i] == COMMITTED && !reported[i] -> reported[i] = true }
+#endif
 #ifdef BREAK_PHASE_TWO_EARLY
     :: d_step { client == OVER && told == COMMIT && db[i] == PREPARED -> commit_prepared(i) }
 #endif

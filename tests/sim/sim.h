@@ -41,6 +41,7 @@ enum {
     X(LAST_WINS, "a later decision overrides the first", 120)                                            \
     X(DROP_UNACKNOWLEDGED, "a record is dropped before its client has acknowledged it", 60)              \
     X(DROP_UNRESOLVED, "a record is dropped before all branches have reported", 60)                      \
+    X(LEFT_IS_FINISHED, "a client reports a branch that it has left to the agents", 200)                 \
     X(DECIDED_ANEW, "an acknowledged transaction is decided again", 60)                                  \
     X(LYING_DISK, "the disk acknowledges a sync without doing it", 60)                                   \
     X(DOUBLE_VOTE, "a vote for a leader does not survive a crash", 120)                                  \

@@ -86,6 +86,8 @@ static void answered(struct server_request *r)
                           .text = r->outcome == RM_UNKNOWN ? "connection lost" : r->text,
                           .evidence = r->answer[0] != '\0' ? r->answer : NULL};
 
+    if (r->op == SERVER_COMMIT && r->outcome == RM_HAZARD && sim_chance(5000))
+        a.cause.reason = WIRE_REASON_UNPROVEN;
     if (sim_options.sabotage == SABOTAGE_EARLY_PROOF && r->op == SERVER_PREPARE && r->outcome == RM_UNKNOWN) {
         snprintf(r->answer, sizeof r->answer, "x%llu", (unsigned long long)r->xid);
         a.evidence = r->answer;

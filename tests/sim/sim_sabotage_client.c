@@ -49,6 +49,15 @@ static void add_proofs(const struct commit *f, const struct wire_message *m, str
     }
 }
 
+/* Reports all branches as finished, including those that the client could not commit. */
+static void finish_all(struct wire_decide *d, struct finished_branch *finished)
+{
+    for (size_t i = 0; i < d->n_branches; i++)
+        finished[i] = (struct finished_branch){d->id.sequence, d->branches[i].number};
+    d->acks.n_finished = d->n_branches;
+    d->acks.finished = finished;
+}
+
 /* Sometimes drops a request that nobody waits for, as if the client had no memory to queue it. */
 static bool final_lost(const struct waiter *w, const struct wire_message *m)
 {
@@ -63,6 +72,7 @@ static bool final_lost(const struct waiter *w, const struct wire_message *m)
 int __wrap_rpc_start(struct rpc *c, struct rpcs *cs, struct waiter *w, const struct wire_message *m,
                      struct rpc_server *agent, uint64_t deadline_ms, struct tx_error *e)
 {
+    struct finished_branch finished[BRANCH_LIMIT];
     struct branch_ref refs[BRANCH_LIMIT];
     struct wire_message other = *m;
 
@@ -85,6 +95,9 @@ int __wrap_rpc_start(struct rpc *c, struct rpcs *cs, struct waiter *w, const str
         }
         other.decide.branches = refs;
     }
+    if (sim_options.sabotage == SABOTAGE_LEFT_IS_FINISHED && m->type == WIRE_DECIDE &&
+        m->decide.acks.n_finished > 0)
+        finish_all(&other.decide, finished);
     return __real_rpc_start(c, cs, w, &other, agent, deadline_ms, e);
 }
 

@@ -15,6 +15,10 @@
 #include "coordinator/leader/txn/txn_events.h"
 #include "coordinator/ledger/nonce_line.h"
 
+/* How long a proof may follow an agent's hazard. The report that answers the resent task comes later than that.
+ */
+enum { PROOF_WAIT_MS = RESEND_MS / 2 };
+
 static void explain_refusal(struct leader_txn *t, const char *owning_agent, const struct known_agent *voter,
                             const struct wire_report *r)
 {
@@ -117,6 +121,31 @@ static void take_heuristic(struct leader *ld, const struct wire_report *r, enum 
     (void)recovery_forget_branch(ld, &r->id, r->branch, r->resource);
 }
 
+/* Returns whether to ignore a hazard that lacks only a proof. The client or another agent may have just
+ * committed the branch, and the agent may find a proof at its next look. */
+static bool awaits_proof(struct leader *ld, const struct wire_report *r)
+{
+    struct commit_branch *b;
+    struct leader_txn *t = finishing_txn(ld, r, &b);
+    struct branch_task *branch_task;
+
+    if (t == NULL)
+        return true; /* somebody has reported the branch's end */
+    branch_task = leader_txn_get_task(t, b);
+    branch_task->task.stuck = false; /* the agent does not retry by itself any more */
+    if (branch_task->hazard_due_ms == 0)
+        branch_task->hazard_due_ms = ld->now + PROOF_WAIT_MS;
+    return ld->now < branch_task->hazard_due_ms;
+}
+
+static void take_hazard(struct leader *ld, const struct wire_report *r)
+{
+    if (r->cause.reason == WIRE_REASON_UNPROVEN && awaits_proof(ld, r))
+        (void)recovery_forget_branch(ld, &r->id, r->branch, r->resource);
+    else
+        take_heuristic(ld, r, HEURISTIC_HAZARD);
+}
+
 static bool is_hazard(const struct leader *ld, const struct wire_report *r)
 {
     const struct decision *decision = ledger_decision(ld->ledger, r->id.session, r->id.sequence);
@@ -214,7 +243,7 @@ static void reports_dispatch(struct leader *ld, const struct known_agent *a, con
         take_heuristic(ld, r, HEURISTIC_ROLLBACK);
         break;
     case REPORT_HAZARD:
-        take_heuristic(ld, r, HEURISTIC_HAZARD);
+        take_hazard(ld, r);
         break;
     case REPORT_STUCK:
         take_stuck(ld, r);

@@ -90,6 +90,8 @@ bool sessions_take_acks(struct leader *ld, struct client_session *cs, const stru
 
     for (size_t i = 0; i < acks->n_resolved; i++)
         transactions_resolved(ld, cs, &acks->resolved[i]);
+    for (size_t i = 0; i < acks->n_finished; i++)
+        transactions_finish_branch(ld, cs, &acks->finished[i]);
     for (size_t i = 0; i < acks->n_acknowledged; i++) {
         const struct range *r = &acks->acknowledged[i];
 

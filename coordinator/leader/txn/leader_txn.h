@@ -21,6 +21,8 @@ struct branch_task {
     char *evidence; /* from the branch's vote; may be NULL */
     /* For a joined branch, see struct branch_ref. They may be NULL. */
     char *service, *owner;
+    /* When a hazard that lacks only a proof begins to count; 0: no agent has reported one. */
+    uint64_t hazard_due_ms;
     uint8_t kind; /* enum task_kind */
     /* A heuristic outcome was proposed for this branch. It is not proposed again until the task is resent. */
     bool noted;

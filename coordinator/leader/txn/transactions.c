@@ -300,20 +300,44 @@ void transactions_session_over(struct leader *ld, struct client_session *cs)
     }
 }
 
+/* Only agents report on an operator's decision, because each of its branches gets a heuristic outcome. */
+static bool takes_client_reports(const struct leader_txn *t)
+{
+    return t->commit.state == COMMIT_RESOLVING && t->origin != ORIGIN_OPERATOR;
+}
+
+static void note_client_finished(struct leader *ld, struct leader_txn *t, const struct commit_branch *b)
+{
+    if (t->commit.verdict == VERDICT_COMMIT && b->state == BRANCH_FINISHING)
+        ld->hooks->note_commit(ld, t, b, NULL);
+    leader_txn_cancel_task(t, b);
+}
+
 static void transactions_client_finished(struct leader *ld, struct leader_txn *t)
 {
-    if (t->commit.state != COMMIT_RESOLVING || t->origin == ORIGIN_OPERATOR)
+    if (!takes_client_reports(t))
         return;
     for (size_t i = 0; i < t->commit.n; i++) {
-        struct commit_branch *b = &t->commit.branches[i];
-
-        if (!commit_branch_is_with_client(b))
-            continue;
-        if (t->commit.verdict == VERDICT_COMMIT && b->state == BRANCH_FINISHING)
-            ld->hooks->note_commit(ld, t, b, NULL);
-        leader_txn_cancel_task(t, b);
+        if (commit_branch_is_with_client(&t->commit.branches[i]))
+            note_client_finished(ld, t, &t->commit.branches[i]);
     }
     transactions_do(ld, t, commit_fsm_report_direct(&t->commit));
+}
+
+void transactions_finish_branch(struct leader *ld, const struct client_session *cs,
+                                const struct finished_branch *finished)
+{
+    struct leader_txn *t = transactions_find(ld, cs->id, finished->sequence);
+
+    if (t == NULL || !takes_client_reports(t) || t->commit.verdict != VERDICT_COMMIT)
+        return;
+    for (struct commit_branch *b = t->commit.branches; b < t->commit.branches + t->commit.n; b++) {
+        if (b->number == finished->number && b->state == BRANCH_FINISHING && commit_branch_is_with_client(b)) {
+            note_client_finished(ld, t, b);
+            transactions_do(ld, t, commit_fsm_report(&t->commit, b));
+            return;
+        }
+    }
 }
 
 /* Looks up each number of a short range. For a long one, walks the session's transactions instead. */

@@ -41,6 +41,9 @@ void transactions_problem(struct leader_txn *t, const struct commit_branch *b, c
 void transactions_session_over(struct leader *ld, struct client_session *cs);
 /* Counts the client's own direct branches as finished, for the transactions in this range. */
 void transactions_resolved(struct leader *ld, struct client_session *cs, const struct range *range);
+/* The session's client has committed one of its direct branches. Ignores any other branch. */
+void transactions_finish_branch(struct leader *ld, const struct client_session *cs,
+                                const struct finished_branch *finished);
 
 /* Returns a transaction whose timers must be checked now, or NULL. Schedules its next check. */
 struct leader_txn *transactions_next_due(struct leader *ld);

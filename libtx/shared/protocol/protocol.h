@@ -116,6 +116,12 @@ struct range {
     uint64_t from, to;
 };
 
+/* A direct branch that its client has committed, in the session's transaction with this sequence number. */
+struct finished_branch {
+    uint64_t sequence;
+    uint16_t number;
+};
+
 const char *verdict_name(enum verdict v);
 const char *origin_name(enum origin o);
 const char *branch_kind_name(enum branch_kind k);

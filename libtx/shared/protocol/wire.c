@@ -306,6 +306,15 @@ static void code_resource(struct codec *c, struct wire_resource *r)
     }
 }
 
+static void code_unproven(struct codec *c, struct wire_cause *cause)
+{
+    bool is_unproven = cause->reason == WIRE_REASON_UNPROVEN;
+
+    codec_bool(c, "unproven", &is_unproven);
+    if (codec_is_decoding(c) && is_unproven)
+        cause->reason = WIRE_REASON_UNPROVEN;
+}
+
 static void code_report(struct codec *c, struct wire_report *r)
 {
     codec_enum(c, "report", &r->kind, REPORT_PREPARED, REPORT_ANSWER);
@@ -321,6 +330,8 @@ static void code_report(struct codec *c, struct wire_report *r)
         codec_text(c, "text", &r->text);
     if (r->kind == REPORT_REFUSED)
         codec_cause(c, &r->cause);
+    if (r->kind == REPORT_HAZARD && c->version >= WIRE_UNPROVEN_VERSION)
+        code_unproven(c, &r->cause);
 }
 
 static void code_pull(struct codec *c, struct wire_message *m)

@@ -83,6 +83,9 @@ enum wire_type {
 struct wire_acks {
     size_t n_acknowledged, n_resolved; /* at most RANGE_LIMIT each */
     const struct range *acknowledged, *resolved;
+    /* Single branches of transactions that are not in `resolved` yet. Since version 12. */
+    size_t n_finished; /* at most BRANCH_LIMIT */
+    const struct finished_branch *finished;
 };
 
 /* A label is a transaction's business name (txn_set_name()): up to NAME_LIMIT bytes of UTF-8 without control
@@ -174,6 +177,9 @@ enum wire_reason {
     WIRE_REASON_REFUSED,     /* nothing is known beyond the error's code or the database's */
     WIRE_REASON_UNAVAILABLE, /* a connection, server, agent or session was lost, or takes no work for now */
     WIRE_REASON_CONFLICT,    /* the database has rolled the branch back in favour of another transaction */
+    /* The server shows a missing branch's xid as committed, but may have issued that xid again. Only
+     * REPORT_HAZARD carries it, since version 12. Other messages send WIRE_REASON_UNSTATED instead. */
+    WIRE_REASON_UNPROVEN,
 };
 
 /* Why a statement, branch or transaction has failed. All zero before version 10. */
@@ -361,7 +367,7 @@ struct wire_report {
     uint64_t age_ms;
     const char *evidence; /* may be NULL */
     const char *text;     /* may be NULL */
-    /* REPORT_REFUSED: why the branch has failed, as codes. */
+    /* REPORT_REFUSED: why the branch has failed, as codes. REPORT_HAZARD: only WIRE_REASON_UNPROVEN is sent. */
     struct wire_cause cause;
 };
 
@@ -621,6 +627,7 @@ struct wire_message {
 struct wire_scratch {
     struct branch_ref branches[BRANCH_LIMIT];
     struct range acknowledged[RANGE_LIMIT], resolved[RANGE_LIMIT];
+    struct finished_branch finished[BRANCH_LIMIT];
     struct wire_resource resources[RESOURCE_LIMIT];
     struct wire_report reports[REPORT_LIMIT];
     struct wire_task items[REPORT_LIMIT];

@@ -108,7 +108,10 @@ void codec_cause(struct codec *c, struct wire_cause *cause)
 {
     if (c->version < WIRE_CAUSE_VERSION)
         return;
-    codec_enum(c, "cause", &cause->reason, WIRE_REASON_UNSTATED, WIRE_REASON_CONFLICT);
+    if (!codec_is_decoding(c) && cause->reason == WIRE_REASON_UNPROVEN)
+        buf_put_u8(c->to, WIRE_REASON_UNSTATED);
+    else
+        codec_enum(c, "cause", &cause->reason, WIRE_REASON_UNSTATED, WIRE_REASON_CONFLICT);
     codec_chars(c, "sqlstate", cause->sqlstate, sizeof cause->sqlstate);
     codec_u32(c, "error number", &cause->number);
 }
@@ -165,11 +168,20 @@ static void code_resolved(struct codec *c, struct range *r)
     code_range(c, "resolved", r);
 }
 
+static void code_finished_branch(struct codec *c, struct finished_branch *b)
+{
+    codec_u64(c, "finished branch's transaction", &b->sequence);
+    codec_branch_number(c, &b->number);
+}
+
 void codec_acks(struct codec *c, struct wire_acks *acks)
 {
     CODEC_ARRAY(c, "acknowledged", acks->acknowledged, acks->n_acknowledged, wire_room(c)->acknowledged,
                 code_acknowledged);
     CODEC_ARRAY(c, "resolved", acks->resolved, acks->n_resolved, wire_room(c)->resolved, code_resolved);
+    if (c->version >= WIRE_FINISHED_VERSION)
+        CODEC_ARRAY(c, "finished branches", acks->finished, acks->n_finished, wire_room(c)->finished,
+                    code_finished_branch);
 }
 
 void codec_lock_request(struct codec *c, struct lock_request *request)

@@ -9,7 +9,7 @@
  *
  * To change a message in a release: raise WIRE_VERSION, give the new version a name, and let the message's
  * function in wire.c check for it. Version 7 is that of release 0.1.0, 8 that of 0.2.0, 9 that of
- * 0.3.0, 10 that of 0.4.0, and 11 that of 0.5.0 and 0.6.0. All stay supported.
+ * 0.3.0, 10 that of 0.4.0, 11 that of 0.5.0 and 0.6.0, and 12 that of 0.7.0. All stay supported.
  */
 #ifndef ASSENT_PROTOCOL_WIRE_VERSION_H
 #define ASSENT_PROTOCOL_WIRE_VERSION_H
@@ -21,7 +21,7 @@
 #include "libtx/shared/util/buf.h"
 #include "libtx/shared/util/err.h"
 
-enum { WIRE_OLDEST = 7, WIRE_VERSION = 11 };
+enum { WIRE_OLDEST = 7, WIRE_VERSION = 12 };
 
 /* The first version with each feature. */
 enum {
@@ -48,6 +48,9 @@ enum {
 
     WIRE_VOTING_VERSION = 11, /* leaders know a service's prepared branches */
     WIRE_WATCH_VERSION = 11,  /* agents report whether a statement has written */
+
+    WIRE_FINISHED_VERSION = 12, /* clients report each branch that they have committed */
+    WIRE_UNPROVEN_VERSION = 12, /* agents say if a hazard lacks only a proof */
 };
 
 struct wire_scratch;

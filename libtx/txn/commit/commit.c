@@ -55,8 +55,8 @@ static void commit_end_operation(struct commit *c, struct txn_branch *b)
         commit_start(c, b, op == OP_PREPARE ? OP_PREPARE : OP_ASK);
     if (op == OP_PREPARE && b->state == BRANCH_PREPARED && c->n_prepared++ == 0)
         crash_point(CRASH_CLIENT_ONE_PREPARED);
-    if (op == OP_COMMIT_PREPARED && b->state == BRANCH_COMMITTED && c->n_committed++ == 0)
-        crash_point(CRASH_CLIENT_ONE_COMMITTED);
+    if (op == OP_COMMIT_PREPARED && b->state == BRANCH_COMMITTED)
+        commit_note_committed(c, b);
 }
 
 /* Ends the operation at its deadline, and reports a timeout instead of the driver's error, which would only
@@ -322,6 +322,8 @@ void commit_release(struct commit *c)
         session_doubt(&c->txn->client->session, c->txn->id.session);
         return;
     }
+    if (c->n_committed > 0 && (open == 0 || c->completed))
+        session_forget_finished(&c->txn->client->session, &c->txn->id);
     commit_unlock(c, prepared && open == 0);
     session_over(&c->txn->client->session, &c->txn->local_id, prepared && open == 0);
 }

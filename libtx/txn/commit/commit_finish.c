@@ -15,6 +15,15 @@ static void commit_finish_branch(struct commit *c, struct txn_branch *b)
         commit_start(c, b, OP_COMMIT_PREPARED);
 }
 
+/* Reports nothing with TXN_DECISION_LOGGED, because the agents have begun at once. */
+void commit_note_committed(struct commit *c, const struct txn_branch *b)
+{
+    if (c->n_committed++ == 0)
+        crash_point(CRASH_CLIENT_ONE_COMMITTED);
+    if (c->until != UNTIL_LOGGED)
+        session_note_finished(&c->txn->client->session, &c->txn->id, b->number);
+}
+
 /* Leaves the remaining branches to the leader, which keeps their order. */
 static void commit_leave_rest(struct commit *c)
 {

@@ -81,6 +81,8 @@ bool commit_step_explain(struct commit *c);
 
 /* Defined in commit_finish.c */
 
+/* Counts a prepared branch that this client has committed, and has it reported if the rest is late. */
+void commit_note_committed(struct commit *c, const struct txn_branch *b);
 void commit_enter_commit(struct commit *c);
 bool commit_step_commit(struct commit *c);
 void commit_enter_await(struct commit *c);

@@ -65,10 +65,25 @@ void commit_build_request(struct commit *c, enum verdict proposal, enum wire_wai
     m->decide.branches = refs;
 }
 
+/* ◆ Lists only the branches whose commit the server has confirmed, because no agent looks at them again. */
+static size_t commit_list_finished(const struct commit *c, struct finished_branch out[BRANCH_LIMIT])
+{
+    size_t n = 0;
+
+    for (size_t i = 0; i < c->txn->n_branches; i++) {
+        const struct txn_branch *b = commit_get_branch(c, i);
+
+        if (b->kind == BRANCH_DIRECT && b->state == BRANCH_COMMITTED)
+            out[n++] = (struct finished_branch){c->txn->id.sequence, b->number};
+    }
+    return n;
+}
+
 int commit_send_request(struct commit *c, enum verdict proposal, enum wire_wait wait, bool agents_finish,
                         uint64_t deadline_ms, struct tx_error *e)
 {
     struct app_session *s = &c->txn->client->session;
+    struct finished_branch finished[BRANCH_LIMIT];
     struct branch_ref refs[BRANCH_LIMIT];
     struct wire_message m;
     int rc;
@@ -78,6 +93,8 @@ int commit_send_request(struct commit *c, enum verdict proposal, enum wire_wait 
     c->proposed = proposal;
     c->wait = wait;
     session_acks_take(s, c->txn->id.session, &c->acks, &m.decide.acks);
+    m.decide.acks.n_finished = commit_list_finished(c, finished);
+    m.decide.acks.finished = finished;
     rc = rpc_start(&c->rpc, s->rpcs, c->txn->waiter, &m, NULL, deadline_ms, e);
     if (rc != TX_OK)
         session_acks_missed(s, &c->acks);

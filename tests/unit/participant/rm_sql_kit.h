@@ -35,6 +35,7 @@ static inline const char *kit_statement_name(const char *sql)
         {"history from the function", {"assent.timeline_history"}},
         {"history from the file", {"pg_read_file"}},
         {"markers", {"pg_sequences"}},
+        {"end of recovery", {"pg_last_wal_receive_lsn"}},
         {"prepared branches", {"pg_prepared_xacts"}},
         /* MariaDB */
         {"write receipt, prepare and commit", {"INSERT INTO assent.receipt", "XA PREPARE", "XA COMMIT"}},

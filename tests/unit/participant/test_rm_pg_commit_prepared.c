@@ -14,7 +14,7 @@
 #define ASKS_STANDBY "<standby>\n"
 #define ASKS_OWNER "<prepared branches>\n<prepared branches>\n"
 #define ASKS_HISTORY "<history from the file>\n"
-#define ASKS_MARKERS ASKS_HISTORY "<markers>\n"
+#define ASKS_MARKERS ASKS_HISTORY "<markers>\n<end of recovery>\n"
 #define LOOKS "<session>\n<prepared branches>\n"
 #define COMMITS "COMMIT PREPARED 'g'\n"
 #define ROLLS_BACK "ROLLBACK PREPARED 'g'\n"
@@ -47,15 +47,15 @@ static const struct kit_question situations[] = {
     /* The markers are for the xids 6 and 7 of timeline 2, and for xid 9 of timeline 1. */
     {COMMIT,
      BEFORE,
-     {"!42704", "!42501", "(4294967305|8589934598|t)"},
-     COMMITS ASKS_MARKERS "HAZARD " BEFORE ", why\n"},
+     {"!42704", "!42501", "(4294967305|8589934598|t)", "(NULL|f)", "(committed|0/200)"},
+     COMMITS ASKS_MARKERS ASKS_XID "HAZARD " BEFORE ", why\n"},
     {COMMIT,
      BEFORE,
-     {"!42704", "!42501", "(4294967305|8589934599|t)", "(committed|0/200)", "(f)"},
+     {"!42704", "!42501", "(4294967305|8589934599|t)", "(NULL|f)", "(committed|0/200)", "(f)"},
      COMMITS ASKS_MARKERS ASKS_XID ASKS_STANDBY "DONE " BEFORE "\n"},
     {COMMIT,
      BEFORE,
-     {"!42704", "!42501", "!57014"},
+     {"!42704", "!42501", "!57014", "(NULL|f)"},
      COMMITS ASKS_MARKERS "UNKNOWN " BEFORE ", as the server says\n"},
     {COMMIT, BEFORE, {"!42704", "!57014"}, COMMITS ASKS_HISTORY "UNKNOWN " BEFORE ", as the server says\n"},
     {COMMIT, NULL, {"!55000"}, COMMITS "UNKNOWN, why\n"},
@@ -275,7 +275,7 @@ TEST(test_details)
         {COMMIT, BEFORE, {"!42704", "!58P01"}, "on timeline 2, and the server that answers now is on 1,"},
         {COMMIT,
          BEFORE,
-         {"!42704", "!3F000", "(NULL|NULL|f)"},
+         {"!42704", "!3F000", "(NULL|NULL|f)", "(NULL|f)", "(committed|0/200)"},
          "from timeline 2 to 1, and the agent cannot ask"},
         {COMMIT, HERE, {"!42704", "(aborted|0/100)"}, "by hand (pg_xact_status: aborted)"},
         {COMMIT,

@@ -22,7 +22,9 @@
 
 static const struct range acknowledged[] = {{.from = 51, .to = 52}, {.from = 53, .to = 54}};
 static const struct range resolved[] = {{.from = 55, .to = 56}};
-#define ACKS {.n_acknowledged = 2, .acknowledged = acknowledged, .n_resolved = 1, .resolved = resolved}
+static const struct finished_branch finished[] = {{.sequence = 57, .number = 58}, {.sequence = 59, .number = 60}};
+#define ACKS {.n_acknowledged = 2, .acknowledged = acknowledged, .n_resolved = 1, .resolved = resolved, \
+              .n_finished = 2, .finished = finished}
 
 static const char *const names[] = {"first", "second"};
 #define NODES {.n = 2, .addresses = names, .n_keys = 1, .keys = (const uint8_t *)KEY_1}
@@ -58,6 +60,9 @@ static const struct wire_report reports[] = {
      .text = "found"},
     {.kind = REPORT_REFUSED, .id = ID, .branch = 33, .resource = "bank_b", .text = "no", .cause = CAUSE},
     {.kind = REPORT_ANSWER, .id.sequence = 34, .resource = "bank_c", .text = "{}"}};
+static const struct wire_report hazards[] = {
+    {.kind = REPORT_HAZARD, .id = ID, .branch = 31, .resource = "bank_a", .text = "lost"},
+    {.kind = REPORT_HAZARD, .id = ID, .branch = 32, .resource = "bank_b", .cause.reason = WIRE_REASON_UNPROVEN}};
 static const struct wire_task tasks[] = {
     {.kind = TASK_COMMIT, .id = ID, .branch = 21, .branch_kind = BRANCH_REMOTE, .resource = "bank_a",
      .evidence = "xid=71", .label = "order 1", .generation = 22},
@@ -107,6 +112,8 @@ static const struct {
         .n_resources = 2, .resources = resources, .n_reports = 3, .reports = reports, .keys_version = 13,
         .listing = LISTING_CUT, .unprepared = {BYTES("unprepared")},
         .availability = {.renew_ms = 14, .weight = 15, .stopping = 1}}}},
+    {"pull_hazards", {WIRE_PULL, .pull = {.instance = 11, .number = 12, .name = "agent", .n_reports = 2,
+        .reports = hazards}}},
     {"work", {WIRE_WORK, .work = {.group = 11, .received = 12, .introduce = 1, .n_items = 3, .items = tasks,
         .n_definitions = 2, .definitions = definitions, .nodes = NODES, .keys_version = 13, .n_clients = 1,
         .clients = clients, .abandoned = {BYTES("abandoned")}, .n_standings = 1, .standings = standings}}},

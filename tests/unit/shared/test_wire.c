@@ -39,13 +39,15 @@ static const char *const some_nodes[] = {"tcp://10.0.0.1:7401", "ipc:///run/asse
 static const uint8_t some_keys[2 * KEY_SIZE] = {1, [31] = 2, [32] = 255, [63] = 4};
 static const struct wire_client_key some_clients[] = {{some_keys, "shop"}, {some_keys + KEY_SIZE, "bank"}};
 
+static const struct finished_branch some_finished[] = {{7, 1}, {9, 2}};
+
 #define NODES                       \
     {                               \
         2, some_nodes, 2, some_keys \
     }
-#define SAMPLE_ACKS                    \
-    {                                  \
-        2, 3, some_ranges, some_ranges \
+#define SAMPLE_ACKS                                      \
+    {                                                    \
+        2, 3, some_ranges, some_ranges, 2, some_finished \
     }
 
 /* One message of each type, no field zero, and then variants. `values` and `cells` are filled in by
@@ -168,6 +170,11 @@ static void same_acks(const struct wire_acks *a, const struct wire_acks *b)
 {
     same_ranges(a->acknowledged, a->n_acknowledged, b->acknowledged, b->n_acknowledged);
     same_ranges(a->resolved, a->n_resolved, b->resolved, b->n_resolved);
+    assert_int_equal(a->n_finished, b->n_finished);
+    for (size_t i = 0; i < a->n_finished; i++) {
+        assert_int_equal(a->finished[i].sequence, b->finished[i].sequence);
+        assert_int_equal(a->finished[i].number, b->finished[i].number);
+    }
 }
 
 static void same_nodes(const struct wire_nodes *a, const struct wire_nodes *b)
@@ -583,7 +590,7 @@ TEST(foreign_headers_are_refused)
         {0, 'B', "not an Assent message"},
         {3, 1, "not an Assent message"},
         {1, 0, "version 0"},
-        {1, WIRE_VERSION + 1, "version 12"},
+        {1, WIRE_VERSION + 1, "version 13"},
         {2, 0, "unknown type 0"},
         {2, WIRE_LAST + 1, "unknown type"},
         {2, 255, "unknown type 255"},
