@@ -7,6 +7,7 @@
 #include "coordinator/leader/core/pending.h"
 #include "coordinator/leader/core/resources.h"
 #include "coordinator/leader/operator/transient.h"
+#include "coordinator/leader/recovery/lineage.h"
 #include "libtx/shared/util/json.h"
 #include "libtx/shared/util/utf8.h"
 
@@ -15,6 +16,7 @@ enum {
     DRAIN_IDLE_MS = 500, /* the same afterwards; with DRAIN_ANSWER_MS it is well below DRAIN_LEASE_MS */
     DRAIN_ANSWER_MS = 1000,
     DRAIN_RESCAN_MS = 5000, /* how long a repeated drain waits for an agent to reach the server */
+    DRAIN_CHECK_MS = 5000,  /* how long it waits for the last check, whose marker may wait for a dead standby */
 };
 
 /* The answers of a resource's live agents to one question each. */
@@ -31,6 +33,7 @@ struct served_drain {
     struct drain_round present, last;
     struct drain_round empty; /* the last round that saw no branch; all zeros: none */
     uint64_t rescan_until_ms; /* when a repeated drain gives up on a server that is down; 0: none is scanning */
+    uint64_t check_until_ms;  /* when the drain gives up on the last check; 0: it has not waited for one */
     unsigned n_awaited;       /* questions of the present round that have not ended */
     bool is_outdated;         /* the state has changed during the present round */
     uint64_t changed_ms, due_ms;
@@ -105,6 +108,17 @@ static bool must_repeat_end(const struct served_drain *d, const struct drain_rou
            d->leader->now - d->changed_ms < DRAIN_LEASE_MS;
 }
 
+/* Returns whether to wait for the check that follows the last commit. Without that check's marker, nothing
+ * would prove after a restart that a managed server has the commit. */
+static bool awaits_check(struct served_drain *d)
+{
+    if (!lineage_catch_up(d->leader, d->served->name))
+        return false;
+    if (d->check_until_ms == 0)
+        d->check_until_ms = d->leader->now + DRAIN_CHECK_MS;
+    return d->leader->now < d->check_until_ms;
+}
+
 static void round_end(struct served_drain *d)
 {
     struct leader *ld = d->leader;
@@ -124,7 +138,7 @@ static void round_end(struct served_drain *d)
     /* Finish only after all agents have had time to connect to a new leader, because any of them may hold a
      * branch. */
     if (r->state == DRAIN_BEGUN && is_empty(r) && !transient_is_new(ld, ld->now) &&
-        count_transactions(ld, d->served->name) == 0)
+        count_transactions(ld, d->served->name) == 0 && !awaits_check(d))
         propose(d, DRAIN_CHANGE_FINISH);
     if (r->state == DRAIN_DONE && count_transactions(ld, d->served->name) > 0)
         propose(d, DRAIN_CHANGE_REOPEN);
@@ -203,7 +217,7 @@ void drains_changed(struct leader *ld, const char *resource, enum drain_change c
     d->last = (struct drain_round){.state = DRAIN_BEGUN};
     d->is_outdated = true;
     d->changed_ms = ld->now;
-    d->due_ms = 0;
+    d->due_ms = d->check_until_ms = 0;
 }
 
 /* Returns whether an agent may still refuse branches because of a drain. */
@@ -252,6 +266,8 @@ bool drains_explain(const struct leader *ld, const char *resource, char out[VIEW
             out, VIEW_OBSTACLE_SIZE,
             "waits for branches that are open or unfinished: %llu; see txadmin transactions --resource %s",
             (unsigned long long)n, resource);
+    else if (s != NULL && s->drain != NULL && s->drain->check_until_ms != 0)
+        utf8_format(out, VIEW_OBSTACLE_SIZE, "waits for an agent of %s to note the last commit", resource);
     else
         utf8_format(out, VIEW_OBSTACLE_SIZE, "waits for the agents of %s to %s", resource,
                     s != NULL && s->drain != NULL && state_of(s->drain) == DRAIN_DONE

@@ -518,6 +518,19 @@ void lineage_request_check(struct leader *ld, const char *resource)
     check_begin_if_due(g);
 }
 
+bool lineage_catch_up(struct leader *ld, const char *resource)
+{
+    struct lineage *g = lineage_find(ld, resource);
+
+    if (g == NULL || is_left_unchecked(ld, g->served) || stored_problem(ld, resource) != NULL)
+        return false;
+    if (g->newest.gid[0] != '\0') {
+        g->for_operator = g->begun + 1;
+        check_begin_if_due(g);
+    }
+    return g->newest.gid[0] != '\0' || (g->is_busy && g->asked.gid[0] != '\0');
+}
+
 bool lineage_is_pending(const struct leader *ld, const char *resource)
 {
     const struct lineage *g = lineage_find(ld, resource);

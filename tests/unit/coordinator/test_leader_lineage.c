@@ -7,6 +7,7 @@
 #define SUCCESSOR "{\"position\":\"second\",\"successor\":true}"
 #define BEHIND "{\"position\":\"second\",\"successor\":true,\"lacks\":\"it is behind\"}"
 #define COPY "{\"position\":\"first\",\"lacks\":\"it is a copy\"}"
+#define EMPTY "{\"held\":0,\"listed\":0}"
 
 enum { OLD_MS = 5000 };
 
@@ -96,6 +97,65 @@ SUITE(.set_up = set_up, .tear_down = tear_down);
 TEST(test_an_idle_server_is_not_checked)
 {
     assert_null(next_work(*state, TASK_INSPECT, 0));
+}
+
+/* Answers the questions of a drain that the leader has sent, and those of checks if `json` is not NULL. */
+static void answer_all(struct kit *k, const char *json)
+{
+    struct wire_report reports[REPORT_LIMIT];
+    struct wire_message m;
+    size_t n = 0;
+
+    for (const struct kit_reply *r = k->replies; r < k->replies + k->n_replies; r++) {
+        assert_int_equal(wire_decode(&m, r->bytes.data, r->bytes.len, &k->scratch, NULL), 0);
+        for (size_t i = 0; m.type == WIRE_WORK && i < m.work.n_items; i++) {
+            const struct wire_task *task = &m.work.items[i];
+            const char *text = task->text != NULL && strstr(task->text, "\"drain\"") ? EMPTY : json;
+
+            if (task->kind == TASK_INSPECT && text != NULL)
+                reports[n++] = (struct wire_report){
+                    .kind = REPORT_ANSWER, .id = task->id, .resource = "bank_b", .text = text};
+        }
+    }
+    kit_forget_replies(k);
+    (void)kit_pull(k, reports, n);
+}
+
+/* Repeats that until the drain is done, or for `ms`. */
+static enum drain_state answer_drain(struct kit *k, const char *json, unsigned ms)
+{
+    const uint64_t until = k->now + ms;
+
+    while (k->now < until && ledger_drain_state(leader_ledger(k->d), "bank_b") != DRAIN_DONE) {
+        answer_all(k, json);
+        (void)kit_beat(k, WIRE_HEARTBEAT, NULL, NULL);
+        kit_pass(k, 50);
+    }
+    return ledger_drain_state(leader_ledger(k->d), "bank_b");
+}
+
+static void drain_after_a_commit(struct kit *k)
+{
+    (void)answer_drain(k, FIRST, APPEAR_MS);
+    (void)kit_decide(k, 2, VERDICT_COMMIT, WAIT_DECIDED, kit_direct);
+    kit_turn(k);
+    (void)kit_beat(k, WIRE_HEARTBEAT, &(struct range){2, 2}, &(struct range){2, 2});
+    assert_int_equal(
+        leader_drain_resource(k->d, k->now, KIT_WALL + k->now, "bank_b", true, kit_on_done, k, NULL), 0);
+}
+
+TEST(test_a_drain_logs_the_position_of_the_last_commit)
+{
+    drain_after_a_commit(*state);
+    assert_int_equal(answer_drain(*state, "{\"position\":\"last\"}", 800), DRAIN_DONE);
+    assert_string_equal(position(*state).text, "last");
+}
+
+TEST(test_a_drain_gives_up_on_a_check_that_hangs)
+{
+    drain_after_a_commit(*state);
+    assert_int_equal(answer_drain(*state, NULL, 4000), DRAIN_BEGUN);
+    assert_int_equal(answer_drain(*state, NULL, 2000), DRAIN_DONE);
 }
 
 TEST(test_a_forgotten_branch_waits_for_a_check)
