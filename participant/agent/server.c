@@ -7,6 +7,8 @@
 #include "libtx/shared/protocol/wire_table.h"
 #include "participant/agent/agent.h"
 
+enum { SERVER_TURN_LIMIT = 64 /* requests that the agent reads in one turn of its loop */ };
+
 /* Accepting connections */
 
 /* Accepts a connection only from a known client's key. Removing a client closes its connections too, so every
@@ -113,8 +115,8 @@ static void server_chunk(struct agent_server *s, struct wire_chunk *p, const str
     }
 }
 
-/* Reads requests, but returns to the loop after each chunk of a large message. Otherwise a fast client could
- * keep the agent from serving the databases. */
+/* Reads requests, but returns to the loop after a few, and after each chunk of a large message. Otherwise fast
+ * clients could keep the agent from serving the databases and the leader. */
 static void server_readable(uv_poll_t *handle, int status, int events)
 {
     struct agent_server *s = handle->data;
@@ -124,7 +126,9 @@ static void server_readable(uv_poll_t *handle, int status, int events)
 
     (void)status;
     (void)events;
-    while (!is_chunk && s->listening && channel_receive(&s->channel, &in) == 1) {
+    for (int n = 0; n < SERVER_TURN_LIMIT && !is_chunk && s->listening; n++) {
+        if (channel_receive(&s->channel, &in) != 1)
+            return;
         s->key = in.key;
         s->who = in.key != NULL ? agent_auth_client_name(&s->agent->clients, in.key) : NULL;
         if (in.key == NULL || s->who != NULL) {
