@@ -145,7 +145,8 @@ TX_API TX_MUST_USE int tx_participant_start(tx_participant *p, struct tx_error *
 /* These functions let the service's own event loop make the callbacks. The loop polls the descriptor of
  * tx_participant_fd() for reading; the descriptor never changes. It waits at most tx_participant_timeout_ms(),
  * a timeout for poll(). Then, or earlier, it calls tx_participant_dispatch(), which makes the callbacks. Called
- * from a callback, or while another thread is in one, tx_participant_dispatch() does nothing. */
+ * from a callback, or while another thread is in one, tx_participant_dispatch() does nothing. It begins no
+ * callback after 10 ms, so that the loop's other work goes on; the descriptor is then readable again. */
 TX_API int tx_participant_fd(const tx_participant *p);
 TX_API int tx_participant_timeout_ms(tx_participant *p);
 TX_API void tx_participant_dispatch(tx_participant *p);

@@ -12,13 +12,10 @@
 #include <stdio.h>
 
 #include "libtx/shared/util/err.h"
-#include "libtx/shared/util/log.h"
 
 #define SKIP_FILE "skip-%" PRIu64
 #define SKIPPED_FILE "skipped-%s"
 #define SKIPPED_TEXT "an operator has skipped the commit"
-
-enum { FILE_NAME_SIZE = TX_BRANCH_SIZE + 16 };
 
 int journal_read_position(const struct journal *j, char position[TX_POSITION_SIZE], struct tx_error *e)
 {
@@ -134,7 +131,7 @@ static void applier_end_stored(struct journal *j)
 
         if (j->apply_error.code !=
             TX_OK) { /* remove an unused request, so that it cannot act after a restore */
-            char request[FILE_NAME_SIZE];
+            char request[JOURNAL_FILE_SIZE];
 
             snprintf(request, sizeof request, SKIP_FILE, b->position.commits);
             j->config.disk->remove(j->config.disk, request);
@@ -149,7 +146,7 @@ static void applier_end_stored(struct journal *j)
 
 int journal_check_skipped(const struct journal *j, const char *branch, struct tx_error *e)
 {
-    char name[FILE_NAME_SIZE];
+    char name[JOURNAL_FILE_SIZE];
     int rc;
 
     snprintf(name, sizeof name, SKIPPED_FILE, branch);
@@ -162,19 +159,14 @@ int journal_check_skipped(const struct journal *j, const char *branch, struct tx
 /* Skips the branch if an operator has asked for it, and logs the changes that the store will lack. */
 static bool applier_skip_if_asked(struct journal *j, struct journal_branch *b)
 {
-    char request[FILE_NAME_SIZE], record[FILE_NAME_SIZE];
+    char request[JOURNAL_FILE_SIZE], record[JOURNAL_FILE_SIZE];
 
     snprintf(request, sizeof request, SKIP_FILE, b->position.commits);
     snprintf(record, sizeof record, SKIPPED_FILE, b->name);
     if (applier_check_position(j, NULL) != TX_OK || b->is_skipped ||
         j->config.disk->find(j->config.disk, request) != 0)
         return false;
-    for (struct journal_change *c = STAILQ_FIRST(&b->changes); c != NULL; c = STAILQ_NEXT(c, link)) {
-        log_line(LOG_WARN, "journal", "state=skipped branch=%s statement=\"%s\"", b->name, c->change.statement);
-        for (int i = 0; i < c->change.n_values; i++)
-            log_line(LOG_WARN, "journal", "state=skipped branch=%s value_%d=\"%s\"", b->name, i + 1,
-                     c->values[i]);
-    }
+    journal_log_changes(b, "skipped");
     b->is_skipped = j->config.disk->rename(j->config.disk, request, record) == 0;
     return b->is_skipped;
 }

@@ -96,7 +96,8 @@ int journal_disk_open(struct journal_disk *d, const char *path, struct tx_error 
     if (errno == EWOULDBLOCK)
         return err_set(
             e, TX_ELOCKED,
-            "the journal is already open. Stop the process that has it, and any child that it has forked");
+            "the journal is already open. Stop the process that has it, and any child that it has forked; a "
+            "standby tries again instead");
     return err_set(e, TX_EIO, "cannot open the journal's directory: %s. Check store.journal", strerror(errno));
 }
 

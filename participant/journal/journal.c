@@ -3,8 +3,8 @@
  * One thread takes turns: it dispatches the participant's requests, forces their records, and applies the
  * commits. Requests that arrive meanwhile share the next turn's forced writes.
  *
- * One mutex guards the journal and the store. It is free during the log's forced write, and is always taken
- * before the participant's lock. */
+ * One lock (turns.h) guards the journal and the store. It is free during the log's forced write, and is always
+ * taken before the participant's lock. */
 #include <poll.h>
 #include <sodium.h>
 #include <stdio.h>
@@ -18,20 +18,22 @@
 #include "libtx/shared/util/log.h"
 #include "libtx/shared/util/thread.h"
 #include "participant/journal/applier.h"
+#include "participant/journal/orphans.h"
 #include "participant/journal/replay.h"
 #include "participant/journal/requests.h"
+#include "participant/journal/turns.h"
 #include "participant/journal/writer.h"
 #include "participant/service/participant.h"
 
 enum {
-    RETRY_MS = 200, /* the pause after a failed write or apply */
+    RETRY_MS = 200,   /* the pause after a failed write or apply */
+    ORPHANS_MS = 500, /* the time between two searches for an operator's files */
     STORE_FIRST_SIZE = offsetof(struct tx_store, retention_s) + sizeof(uint64_t), /* in release 0.6.0 */
 };
 
 struct tx_journal {
     pid_t process;
-    pthread_mutex_t mutex; /* checks for errors, so that a call from a callback fails and does not hang */
-    int cancel_state;      /* of the thread that holds the mutex */
+    struct journal_turns turns;
     struct journal journal;
     struct journal_disk disk;
     tx_participant *participant;
@@ -63,37 +65,36 @@ static void print_line(void *arg, const char *line)
     fprintf(stderr, "%s\n", line);
 }
 
-/* Returns false if this thread already holds the mutex. */
-static bool journal_lock(tx_journal *j)
+/* Takes the lock for the journal's own work, unless this thread has it. */
+static void journal_lock(tx_journal *j)
 {
-    if (pthread_mutex_lock(&j->mutex) != 0)
-        return false;
-    j->cancel_state = thread_block_cancel();
+    if (!journal_turns_is_mine(&j->turns))
+        journal_turns_take(&j->turns, TURN_JOURNAL);
     log_divert(j->log, j->log_arg);
-    return true;
 }
 
 static void journal_unlock(tx_journal *j)
 {
-    int cancel_state = j->cancel_state;
-
     log_divert(NULL, NULL);
-    pthread_mutex_unlock(&j->mutex);
-    thread_restore_cancel(cancel_state);
+    if (journal_turns_is_mine(&j->turns))
+        journal_turns_end(&j->turns);
 }
 
-/* Takes the mutex for a call of the program. */
+/* Takes the lock for a call of the program. */
 static int journal_enter(tx_journal *j, struct tx_error *e)
 {
     if (j->process != getpid())
         return err_set(e, TX_EINVAL, "the journal was opened before fork() and belongs to the parent process");
-    if (!journal_lock(j))
+    if (journal_turns_is_mine(&j->turns))
         return err_set(e, TX_EINVAL,
                        "a callback of the journal must not call it; it may use the store directly");
+    journal_turns_take(&j->turns, TURN_PROGRAM);
+    log_divert(j->log, j->log_arg);
     return TX_OK;
 }
 
-/* The participant's callbacks */
+/* The participant's callbacks. All but exec are quick, and keep the lock until the end of the dispatch.
+ * Otherwise each would wait for a call of the program, and rollbacks would arrive faster than they end. */
 
 static int on_request(tx_journal *j, int (*request)(struct journal *, const char *, struct tx_error *),
                       const char *branch)
@@ -103,7 +104,6 @@ static int on_request(tx_journal *j, int (*request)(struct journal *, const char
 
     journal_lock(j);
     rc = request(&j->journal, branch, &e);
-    journal_unlock(j);
     return rc < 0 ? tx_participant_fail(j->participant, rc, e.msg) : rc;
 }
 
@@ -128,7 +128,6 @@ static int on_list(void *arg, void (*found)(void *list, const char *branch, uint
 
     journal_lock(j);
     journal_list(&j->journal, wall_now_ms(), found, list);
-    journal_unlock(j);
     return TX_OK;
 }
 
@@ -156,7 +155,13 @@ static void on_answer(void *arg, const char *branch, int answer, const char *rea
     log_divert(j->log, j->log_arg); /* divert again, because the participant has ended that */
 }
 
-/* The thread. No other changes the queues or the errors, so it reads them without the mutex. */
+/* The thread. No other changes the queues or the errors, so it reads them without the lock. */
+
+static void thread_dispatch(tx_journal *j)
+{
+    tx_participant_dispatch(j->participant);
+    journal_unlock(j);
+}
 
 static void thread_write(tx_journal *j)
 {
@@ -179,6 +184,15 @@ static void thread_apply(tx_journal *j)
     journal_unlock(j);
 }
 
+static void thread_check_orphans(tx_journal *j)
+{
+    uint64_t group = participant_get_group(j->participant);
+
+    journal_lock(j);
+    journal_check_orphans(&j->journal, group);
+    journal_unlock(j);
+}
+
 static int thread_timeout_ms(tx_journal *j)
 {
     int ms = tx_participant_timeout_ms(j->participant);
@@ -193,23 +207,27 @@ static void *thread_run(void *arg)
     tx_journal *j = arg;
     const struct journal *state = &j->journal;
     struct pollfd fds[] = {{j->stop_fd, POLLIN, 0}, {tx_participant_fd(j->participant), POLLIN, 0}};
-    uint64_t write_due_ms = 0, apply_due_ms = 0;
+    uint64_t write_due_ms = 0, apply_due_ms = 0, orphans_due_ms = 0;
 
     while (fds[0].revents == 0) {
         const char *obstacle = journal_obstacle(state);
 
         participant_report_obstacle(j->participant, obstacle != NULL ? obstacle : state->renew_error.msg);
         (void)poll(fds, 2, thread_timeout_ms(j));
-        tx_participant_dispatch(j->participant);
+        thread_dispatch(j);
+        if (clock_now_ms() >= orphans_due_ms) { /* the agent's ticks end each poll() */
+            thread_check_orphans(j);
+            orphans_due_ms = clock_now_ms() + ORPHANS_MS;
+        }
         if ((state->frame != NULL || !TAILQ_EMPTY(&state->queued)) && clock_now_ms() >= write_due_ms) {
             thread_write(j);
             write_due_ms = state->write_error.code == TX_OK ? 0 : clock_now_ms() + RETRY_MS;
-            tx_participant_dispatch(j->participant);
+            thread_dispatch(j);
         }
         if (!TAILQ_EMPTY(&state->committed) && clock_now_ms() >= apply_due_ms) {
             thread_apply(j);
             apply_due_ms = state->apply_error.code == TX_OK ? 0 : clock_now_ms() + RETRY_MS;
-            tx_participant_dispatch(j->participant);
+            thread_dispatch(j);
         }
     }
     return NULL;
@@ -255,7 +273,7 @@ static void journal_free(tx_journal *j)
     journal_disk_close(&j->disk);
     if (j->stop_fd >= 0)
         close(j->stop_fd);
-    pthread_mutex_destroy(&j->mutex);
+    journal_turns_release(&j->turns);
     free(j);
 }
 
@@ -282,6 +300,7 @@ static int journal_start(tx_journal *j, struct tx_participant_options options, c
     rc = tx_participant_open(&j->participant, &options, &callbacks, e);
     if (rc != TX_OK)
         return rc;
+    participant_note_journal(j->participant);
     rc = thread_start(&j->thread, thread_run, j);
     return rc == 0 ? TX_OK : err_set(e, TX_ENOMEM, "cannot start a thread: %s", strerror(rc));
 }
@@ -291,7 +310,6 @@ int tx_journal_open(tx_journal **out, const struct tx_participant_options *optio
 {
     struct journal_config config = {
         .log_bytes = JOURNAL_LOG_BYTES, .random = random_number, .answer = on_answer};
-    pthread_mutexattr_t attributes;
     struct tx_error e = {0};
     tx_journal *j;
     int rc;
@@ -307,10 +325,7 @@ int tx_journal_open(tx_journal **out, const struct tx_participant_options *optio
         return err_set(error, TX_ENOMEM, "out of memory");
     j->process = getpid();
     j->stop_fd = -1;
-    pthread_mutexattr_init(&attributes);
-    pthread_mutexattr_settype(&attributes, PTHREAD_MUTEX_ERRORCHECK);
-    pthread_mutex_init(&j->mutex, &attributes);
-    pthread_mutexattr_destroy(&attributes);
+    journal_turns_init(&j->turns);
     config.disk = &j->disk;
     config.arg = j;
     journal_init(&j->journal, &config);
@@ -327,12 +342,11 @@ void tx_journal_close(tx_journal *j)
 {
     if (j == NULL || j->process != getpid())
         return;
-    if (!journal_lock(j)) {
+    if (journal_turns_is_mine(&j->turns)) {
         j->log(j->log_arg,
                "level=error event=journal error=\"a callback must not close the journal, so it stays open\"");
         return;
     }
-    journal_unlock(j);
     eventfd_write(j->stop_fd, 1);
     pthread_join(j->thread, NULL);
     journal_free(j);
@@ -340,7 +354,7 @@ void tx_journal_close(tx_journal *j)
 
 /* The service's own requests */
 
-/* ◆ Holds the mutex from before the join, so that no prepare or rollback overtakes the change. */
+/* ◆ Holds the lock from before the join, so that no prepare or rollback overtakes the change. */
 int tx_journal_add(tx_journal *j, const char *context, const char *statement, int n_values,
                    const char *const *values, struct tx_error *error)
 {

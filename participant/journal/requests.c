@@ -38,12 +38,6 @@ int journal_add(struct journal *j, const struct tx_change *change, struct tx_err
     return err_set(e, b->refusal.code, "%s", b->refusal.msg);
 }
 
-static void request_queue(struct journal *j, struct journal_branch *b, enum journal_phase phase)
-{
-    b->phase = phase;
-    TAILQ_INSERT_TAIL(&j->queued, b, link);
-}
-
 /* Fails at once if the step that the request needs is failing, so that operators see the reason. */
 static int request_await(struct journal_branch *b, const struct tx_error *step, struct tx_error *e)
 {
@@ -86,7 +80,7 @@ int journal_prepare(struct journal *j, const char *branch, struct tx_error *e)
     if (b->phase == PHASE_ROLLING_BACK)
         return err_set(e, TX_EROLLBACK, "the branch is being rolled back");
     if (b->phase == PHASE_ACTIVE)
-        request_queue(j, b, PHASE_PREPARING);
+        journal_queue_branch(j, b, PHASE_PREPARING);
     return b->phase == PHASE_PREPARING ? request_await(b, &j->write_error, e) : TX_OK;
 }
 
@@ -97,7 +91,7 @@ int journal_commit(struct journal *j, const char *branch, struct tx_error *e)
     if (b == NULL || b->phase == PHASE_ACTIVE)
         return request_recall(j, branch, e);
     if (b->phase == PHASE_PREPARED)
-        request_queue(j, b, PHASE_COMMITTING);
+        journal_queue_branch(j, b, PHASE_COMMITTING);
     if (b->phase == PHASE_COMMITTING)
         return request_await(b, &j->write_error, e);
     return b->phase == PHASE_APPLYING ? request_await(b, &j->apply_error, e) : request_postpone(j, e);
@@ -119,7 +113,7 @@ int journal_rollback(struct journal *j, const char *branch, struct tx_error *e)
         return TX_OK;
     }
     if (b->phase == PHASE_PREPARED)
-        request_queue(j, b, PHASE_ROLLING_BACK);
+        journal_queue_branch(j, b, PHASE_ROLLING_BACK);
     return b->phase == PHASE_ROLLING_BACK ? request_await(b, &j->write_error, e) : request_postpone(j, e);
 }
 

@@ -136,6 +136,23 @@ int journal_reserve_change(struct journal *j, struct journal_change *c, struct t
                    journal_reason(&why, "reserve", result));
 }
 
+void journal_log_changes(const struct journal_branch *b, const char *state)
+{
+    for (const struct journal_change *c = STAILQ_FIRST(&b->changes); c != NULL; c = STAILQ_NEXT(c, link)) {
+        log_line(LOG_WARN, "journal", "state=%s branch=%s statement=\"%s\"", state, b->name,
+                 c->change.statement);
+        for (int i = 0; i < c->change.n_values; i++)
+            log_line(LOG_WARN, "journal", "state=%s branch=%s value_%d=\"%s\"", state, b->name, i + 1,
+                     c->values[i]);
+    }
+}
+
+void journal_queue_branch(struct journal *j, struct journal_branch *b, enum journal_phase phase)
+{
+    b->phase = phase;
+    TAILQ_INSERT_TAIL(&j->queued, b, link);
+}
+
 void journal_commit_branch(struct journal *j, struct journal_branch *b)
 {
     j->head.commits++;

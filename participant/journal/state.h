@@ -3,6 +3,7 @@
  *   requests.c  answers the participant's callbacks, and queues records
  *   writer.c    writes the queued records in one frame, and replaces a full log
  *   applier.c   gives the durable commits to the store
+ *   orphans.c   lets an operator finish the branches of other groups
  *   replay.c    rebuilds this state at the start
  *
  * These files use no thread, clock or system call. journal.c runs them. */
@@ -30,6 +31,8 @@ enum {
 #define JOURNAL_LOG "log"
 #define JOURNAL_OLD_LOG "log.old"
 #define JOURNAL_NEW_LOG "log.new"
+
+enum { JOURNAL_FILE_SIZE = TX_BRANCH_SIZE + 16 /* a file's name: a word and a branch */ };
 
 enum { JOURNAL_VERSION = 1 };
 
@@ -62,6 +65,12 @@ enum journal_phase {
     PHASE_APPLYING,     /* in `committed` */
 };
 
+enum journal_orphan {
+    ORPHAN_NONE,     /* the branch is not known to belong to another group */
+    ORPHAN_WAITING,  /* only an operator can finish the branch */
+    ORPHAN_DISPUTED, /* an operator has asked for both a commit and a rollback */
+};
+
 struct journal_change {
     STAILQ_ENTRY(journal_change) link;
     struct tx_change change;
@@ -74,6 +83,7 @@ struct journal_branch {
     TAILQ_ENTRY(journal_branch) link;
     char name[TX_BRANCH_SIZE];
     enum journal_phase phase;
+    enum journal_orphan orphan;
     STAILQ_HEAD(, journal_change) changes;
     struct buf record;                /* the content of its JOURNAL_PREPARE */
     uint64_t prepared_ms;             /* since 1970 */
@@ -140,6 +150,10 @@ int journal_copy_change(struct journal *j, struct journal_branch *b, const struc
                         struct journal_change **out, struct tx_error *e);
 /* Calls the store's reserve. TX_ESTATEMENT, TX_EBUSY. */
 int journal_reserve_change(struct journal *j, struct journal_change *c, struct tx_error *e);
+/* Logs the changes that an operator gives up, so that somebody can redo them. */
+void journal_log_changes(const struct journal_branch *b, const char *state);
+/* Appends the branch to `queued`. The phase says which record it needs. */
+void journal_queue_branch(struct journal *j, struct journal_branch *b, enum journal_phase phase);
 /* Gives a branch whose commit is durable its position, and appends it to `committed`. */
 void journal_commit_branch(struct journal *j, struct journal_branch *b);
 /* Does nothing unless the branch is awaited. */

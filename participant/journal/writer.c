@@ -10,6 +10,7 @@
 #include "libtx/shared/util/err.h"
 #include "libtx/shared/util/memory.h"
 #include "participant/journal/applier.h"
+#include "participant/journal/orphans.h"
 
 enum {
     END_BYTES =
@@ -219,6 +220,8 @@ void journal_finish_write(struct journal *j, int forced)
     j->frame = NULL;
     for (struct journal_branch *b = TAILQ_FIRST(&j->writing), *next; b != NULL; b = next) {
         next = TAILQ_NEXT(b, link);
+        if (b->orphan != ORPHAN_NONE)
+            journal_finish_orphan(j, b);
         if (b->phase == PHASE_COMMITTING) {
             journal_commit_branch(j, b);
             continue;

@@ -27,9 +27,11 @@ struct noted_vote {
     uint64_t after_list, listed_in; /* values of n_lists */
 };
 
-static const struct {
+struct mistake_wording {
     const char *level, *what, *remedy;
-} mistake_kinds[MISTAKE_KINDS] = {
+};
+
+static const struct mistake_wording mistake_kinds[MISTAKE_KINDS] = {
     [MISTAKE_OMITTED] = {"error", "list_in_doubt omits a branch that has voted yes",
                          "list each prepared branch until its commit or rollback, or a crash can leave it "
                          "prepared for good"},
@@ -49,23 +51,43 @@ static const struct {
                           "remove the cause; libtx keeps trying. For an unknown branch, return TX_OK"},
 };
 
+/* libtx's journal has these symptoms if its disk or its store fails. Its user has written none of the callbacks
+ * above. */
+static const struct mistake_wording journal_kinds[MISTAKE_KINDS] = {
+    [MISTAKE_UNANSWERED] = {"warning", "the journal has not finished a request yet",
+                            "check the journal's disk, and that the store's callbacks and the functions for "
+                            "tx_journal_access() return soon"},
+    [MISTAKE_REPEATED_COMMIT] =
+        {"error", "the journal cannot confirm an earlier commit",
+         "remove the cause. libtx keeps trying, and the service gets no work until then"},
+    [MISTAKE_ROLLBACK] = {"warning", "the journal cannot roll back an unprepared branch",
+                          "remove the cause; libtx keeps trying"},
+};
+
 /* Reports */
+
+static const struct mistake_wording *mistake_get_wording(const struct service_rm *rm, enum mistake_kind kind)
+{
+    return rm->service->has_journal && journal_kinds[kind].what != NULL ? &journal_kinds[kind]
+                                                                        : &mistake_kinds[kind];
+}
 
 /* Logs the mistake, unless it repeats the latest one of its kind. `detail` may be "". */
 static void mistake_report(struct service_rm *rm, enum mistake_kind kind, const char *branch,
                            const char *detail)
 {
     struct mistake *m = &rm->mistakes.latest[kind];
+    const struct mistake_wording *wording = mistake_get_wording(rm, kind);
     bool is_new = m->text[0] == '\0' || strcmp(m->branch, branch) != 0;
 
     m->at_ms = uv_now(rm->options.loop);
     snprintf(m->branch, sizeof m->branch, "%s", branch);
-    utf8_format(m->text, sizeof m->text, "%s: %s%s%s", mistake_kinds[kind].what, branch,
-                *detail != '\0' ? ": " : "", detail);
+    utf8_format(m->text, sizeof m->text, "%s: %s%s%s", wording->what, branch, *detail != '\0' ? ": " : "",
+                detail);
     utf8_make_line(m->text);
     if (is_new && log_limiter_allows(&rm->mistakes.lines, m->at_ms))
         log_line(LOG_WARN, "mistake", "resource=%s text=\"%s\" remedy=\"%s\"", rm->options.name, m->text,
-                 mistake_kinds[kind].remedy);
+                 wording->remedy);
 }
 
 static void mistake_withdraw(struct mistake *m, const char *branch)
@@ -91,11 +113,13 @@ void mistakes_note_failure(const struct service_operation *op, enum mistake_kind
 
 void mistakes_add_findings(const struct service_rm *rm, cJSON *answer)
 {
-    for (size_t i = 0; i < MISTAKE_KINDS; i++) {
+    for (enum mistake_kind i = 0; i < MISTAKE_KINDS; i++) {
+        const struct mistake_wording *wording = mistake_get_wording(rm, i);
         const struct mistake *m = &rm->mistakes.latest[i];
 
         if (m->text[0] != '\0' && uv_now(rm->options.loop) - m->at_ms < MISTAKE_SHOWN_MS)
-            rm_report_finding(answer, mistake_kinds[i].level, "callbacks", m->text, mistake_kinds[i].remedy);
+            rm_report_finding(answer, wording->level, rm->service->has_journal ? "journal" : "callbacks",
+                              m->text, wording->remedy);
     }
 }
 

@@ -28,6 +28,7 @@
 
 enum {
     PARTICIPANT_SCAN_MS = 5000,
+    PARTICIPANT_DISPATCH_MS = 10,    /* tx_participant_dispatch() begins no callback after this time */
     PARTICIPANT_STALL_MS = 3000,     /* clients give up on a participant that is silent for this long */
     PARTICIPANT_KEY_CHECK_MS = 2000, /* tx_participant_open() waits this long for the leader's first answer */
     PARTICIPANT_CLOSE_MS = 1000,     /* tx_participant_close() waits this long for the leader's check */
@@ -316,6 +317,7 @@ static int participant_make_failure(const struct service_operation *op, int answ
 
 static void participant_turn(tx_participant *p)
 {
+    participant_answered(p);
     uv_run(&p->loop, UV_RUN_NOWAIT);
     if (p->turn_ms != 0 && uv_now(&p->loop) - p->turn_ms >= PARTICIPANT_STALL_MS)
         log_line(LOG_WARN, "stalled",
@@ -347,10 +349,14 @@ static void participant_call(tx_participant *p, struct service_operation *op)
 }
 
 /* Returns at once while a callback is running, because the thread that called it will run the remaining
- * operations. Also returns at once after tx_participant_stop(). */
+ * operations. Also returns at once after tx_participant_stop().
+ *
+ * ◆ Returns before the queue is empty, because the caller may force its votes to disk only between two calls.
+ * Clients that are refused need no forced write, so they can keep the queue full for ever. */
 void tx_participant_dispatch(tx_participant *p)
 {
     struct service_operation *op;
+    uint64_t until_ms;
 
     if (!participant_is_here(p))
         return;
@@ -359,13 +365,16 @@ void tx_participant_dispatch(tx_participant *p)
         participant_unlock(p);
         return;
     }
-    do {
-        participant_answered(p);
+    participant_turn(p);
+    until_ms = uv_now(&p->loop) + PARTICIPANT_DISPATCH_MS;
+    while (!p->stopping && (op = service_take(&p->service, uv_now(&p->loop))) != NULL) {
+        participant_call(p, op);
         participant_turn(p);
-        op = p->stopping ? NULL : service_take(&p->service, uv_now(&p->loop));
-        if (op != NULL)
-            participant_call(p, op);
-    } while (op != NULL);
+        if (uv_now(&p->loop) >= until_ms) {
+            participant_wake(p);
+            break;
+        }
+    }
     participant_unlock(p);
 }
 
@@ -520,4 +529,19 @@ void participant_report_obstacle(tx_participant *p, const char *text)
     participant_lock(p);
     snprintf(p->service.obstacle, sizeof p->service.obstacle, "%s", text);
     participant_unlock(p);
+}
+
+void participant_note_journal(tx_participant *p)
+{
+    p->service.has_journal = true;
+}
+
+uint64_t participant_get_group(tx_participant *p)
+{
+    uint64_t group;
+
+    participant_lock(p);
+    group = p->agent.group;
+    participant_unlock(p);
+    return group;
 }

@@ -7,4 +7,9 @@
 /* Makes `txadmin doctor` report why the service refuses new work. "": it accepts work. */
 void participant_report_obstacle(tx_participant *p, const char *text);
 
+/* Makes `txadmin doctor` give advice for libtx's journal. Call it before the first dispatch. */
+void participant_note_journal(tx_participant *p);
+/* Returns the id of the coordinators' group, which never changes. 0: none has answered yet. */
+uint64_t participant_get_group(tx_participant *p);
+
 #endif

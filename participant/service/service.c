@@ -93,14 +93,54 @@ struct service_operation *service_find(const struct service *s, const char *bran
     return NULL;
 }
 
+static bool service_may_run(const struct service *s, const struct service_operation *op, uint64_t now_ms)
+{
+    return op->not_before_ms <= now_ms && service_find(s, op->branch) == NULL;
+}
+
+static bool service_is_next_of_branch(const struct service *s, const struct service_operation *op)
+{
+    const struct service_operation *first = TAILQ_FIRST(&s->waiting);
+
+    while (strcmp(first->branch, op->branch) != 0)
+        first = TAILQ_NEXT(first, link);
+    return first == op;
+}
+
+/* Returns the oldest vote or commit that may run, or NULL. */
+static struct service_operation *service_find_urgent(const struct service *s, uint64_t now_ms)
+{
+    struct service_operation *op;
+
+    TAILQ_FOREACH(op, &s->waiting, link)
+    {
+        if ((op->action == SERVICE_PREPARE || op->action == SERVICE_COMMIT) && service_may_run(s, op, now_ms) &&
+            service_is_next_of_branch(s, op))
+            break;
+    }
+    return op;
+}
+
+/* Lets votes and commits skip the queue, because their transactions hold locks and have a deadline.
+ * They get only every second turn, so that the queue moves on too. A whole list at its head stays there,
+ * because it may have to see a vote before the commit. */
+static struct service_operation *service_choose(struct service *s, uint64_t now_ms)
+{
+    struct service_operation *oldest = TAILQ_FIRST(&s->waiting), *urgent = NULL;
+
+    while (oldest != NULL && !service_may_run(s, oldest, now_ms))
+        oldest = TAILQ_NEXT(oldest, link);
+    if (oldest != NULL && !service_is_whole_list(oldest) && !s->has_skipped_queue)
+        urgent = service_find_urgent(s, now_ms);
+    s->has_skipped_queue = urgent != NULL && urgent != oldest;
+    return urgent != NULL ? urgent : oldest;
+}
+
 struct service_operation *service_take(struct service *s, uint64_t now_ms)
 {
-    struct service_operation *op, *next;
+    struct service_operation *op;
 
-    for (op = TAILQ_FIRST(&s->waiting); op != NULL; op = next) {
-        next = TAILQ_NEXT(op, link);
-        if (op->not_before_ms > now_ms || service_find(s, op->branch) != NULL)
-            continue;
+    while ((op = service_choose(s, now_ms)) != NULL) {
         TAILQ_REMOVE(&s->waiting, op, link);
         TAILQ_INSERT_TAIL(&s->running, op, link);
         op->taken_ms = now_ms;

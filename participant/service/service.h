@@ -57,6 +57,7 @@ struct service_operation {
     void *arg;
     char after[GID_SIZE];
     unsigned limit;
+    char group_prefix[GID_GROUP_PREFIX_LEN + 1]; /* for diagnose(): how the gids of the agent's group begin */
 };
 
 TAILQ_HEAD(service_operations, service_operation);
@@ -70,6 +71,8 @@ struct service {
     struct service_operations running; /* operations handed to the program; some may be answered already */
     void (*wake)(void *arg);           /* called when a new operation waits */
     void *wake_arg;
+    bool has_skipped_queue;      /* the last operation ran ahead of an older one */
+    bool has_journal;            /* the callbacks are those of libtx's journal, and not the program's */
     char obstacle[SERVICE_TEXT]; /* why the service refuses new work; "": it does not */
 };
 

@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/file.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -106,9 +107,9 @@ TEST(test_the_guide)
     assert_runs("examples/stock", "ipc://second", NULL, 1, "already open");
 }
 
-enum { NUTS = 600, BUYERS = 6 };
+enum { NUTS = 600, BUYERS = 6, CROWD = 100 };
 
-static pthread_t buyers[BUYERS];
+static pthread_t buyers[CROWD];
 static int n_buyers;
 static atomic_int sold;
 static atomic_bool is_closing;
@@ -129,6 +130,7 @@ FIXTURE(stop_buyers)
     is_closing = true;
     while (n_buyers > 0)
         pthread_join(buyers[--n_buyers], NULL);
+    is_closing = false;
 }
 
 TEST(test_crashes_and_a_failover_sell_each_nut_once, .tear_down = stop_buyers)
@@ -202,6 +204,44 @@ TEST(test_a_second_process_with_an_empty_store_gets_no_work)
     assert_int_equal(nuts(), 0);
 }
 
+static void await_unlocked_journal(void)
+{
+    char path[WORLD_PATH_SIZE + 16];
+    int directory;
+
+    snprintf(path, sizeof path, "%s/stock.journal", world_dir(kit.world));
+    directory = open(path, O_RDONLY | O_CLOEXEC);
+    UNTIL (flock(directory, LOCK_EX | LOCK_NB) == 0, KIT_SETTLE_MS)
+        world_sleep_ms(1);
+    close(directory);
+}
+
+/* The guide's standby. The first process dies between a vote and its commit. */
+TEST(test_a_standby_takes_over_the_journal)
+{
+    char program[WORLD_PATH_SIZE], key[WORLD_PATH_SIZE];
+    struct world_process *standby = world_process_new(
+        kit.world, "standby",
+        WORLD_ARGS("/bin/sh", "-c", "until ASSENT_IDENTITY=$1 $0 ipc://$PWD/standby; do sleep 1; done",
+                   world_program(kit.world, "examples/stock", program),
+                   world_identity(kit.world, "service", key)));
+
+    set_nuts(5);
+    world_process_kill(stock);
+    world_process_start_ready(stock, "ASSENT_CRASH=agent.before_commit=kill");
+    world_process_start(standby, NULL);
+    world_process_await(standby, "already open", KIT_SETTLE_MS);
+    kit_commit(begin_order(3), TXN_DECISION_LOGGED);
+    kit_await_crash(stock, "agent.");
+    kit_commit(begin_order(2), TXN_COMPLETED);
+    await_finished();
+    assert_int_equal(nuts(), 0);
+
+    world_process_kill(standby);
+    await_unlocked_journal();
+    world_process_start_ready(stock, NULL);
+}
+
 /* Commits an order for nuts that somebody has removed behind the service's back. */
 static void block_the_store(char id[TXN_ID_SIZE])
 {
@@ -246,6 +286,7 @@ static struct counter {
     int value, held;
     char position[TX_POSITION_SIZE];
 } counter;
+static atomic_int n_refused;
 
 static int copy_counter(void *arg, struct tx_error *error)
 {
@@ -260,6 +301,11 @@ static int reserve(void *arg, const struct tx_change *c, struct tx_error *error)
         return tx_journal_access(journal, copy_counter, arg, error);
     if (strcmp(c->statement, "wait") == 0)
         return error->code = TX_EBUSY;
+    if (strcmp(c->statement, "sold out") == 0) {
+        world_sleep_ms(3); /* a read from the disk */
+        n_refused++;
+        return 1;
+    }
     counter.held++;
     return 0;
 }
@@ -299,13 +345,15 @@ static int add(txn *t, const char *statement, char context[TXN_CONTEXT_SIZE])
 
 FIXTURE(open_counter)
 {
-    char key[WORLD_PATH_SIZE], path[WORLD_PATH_SIZE + 16];
+    char key[WORLD_PATH_SIZE], path[WORLD_PATH_SIZE + 16], address[WORLD_PATH_SIZE + 32];
     const struct tx_participant_options options = {.resource = "counter",
+                                                   .listen = address,
                                                    .coordinators = world_coordinators(kit.world),
                                                    .identity = world_identity(kit.world, "service", key)};
     const struct tx_store store = {path, &counter, reserve, release, apply, get_position, NULL, 0};
 
     snprintf(path, sizeof path, "%s/counter", world_dir(kit.world));
+    snprintf(address, sizeof address, "ipc://%s.socket", path);
     assert_int_equal(tx_journal_open(&journal, &options, &store, sizeof store, &e), TX_OK);
 }
 
@@ -346,6 +394,70 @@ TEST(test_an_ignored_refusal_rolls_back, .set_up = open_counter, .tear_down = cl
     assert_int_equal(add(t, "wait", context), TX_EBUSY);
     txn_free(t);
 }
+
+/* Crowds that never leave the service idle */
+
+static int exec_sold_out(txn *t, void *arg, struct tx_error *error)
+{
+    (void)arg;
+    return txn_exec(t, "counter", "sold out", 0, NULL, NULL, error);
+}
+
+static int add_sold_out(txn *t, void *arg, struct tx_error *error)
+{
+    char context[TXN_CONTEXT_SIZE];
+    int rc = txn_export(t, "counter", context, error);
+
+    (void)arg;
+    return rc != TX_OK ? rc : tx_journal_add(journal, context, "sold out", 0, NULL, error);
+}
+
+static const struct crowd {
+    const char *name;
+    int (*request)(txn *t, void *arg, struct tx_error *error);
+} crowds[] = {
+    {"test_refused_statements_starve_no_commit", exec_sold_out},
+    {"test_refused_requests_of_the_own_protocol_starve_no_commit", add_sold_out},
+};
+
+/* Pauses at random, because clients that move in step would all wait for the leader at once. */
+static void *ask_for_sold_out(void *arg)
+{
+    const struct crowd *crowd = arg;
+
+    for (; !is_closing; world_sleep_ms((unsigned)(random() % 200)))
+        (void)!txn_run(client, crowd->request, NULL, 0, NULL, NULL);
+    return NULL;
+}
+
+static void commit_beside(void **state)
+{
+    char context[TXN_CONTEXT_SIZE];
+    struct counter before, after;
+
+    assert_int_equal(tx_journal_access(journal, copy_counter, &before, &e), TX_OK);
+    n_refused = 0;
+    for (; n_buyers < CROWD; n_buyers++)
+        assert_int_equal(pthread_create(&buyers[n_buyers], NULL, ask_for_sold_out, *state), 0);
+    UNTIL (n_refused > 2 * CROWD, KIT_SETTLE_MS)
+        world_sleep_ms(1);
+    for (int i = 0; i < 3; i++) {
+        txn *t = kit_begin(client);
+
+        assert_int_equal(add(t, "count", context), TX_OK);
+        kit_commit(t, TXN_COMPLETED);
+    }
+    assert_int_equal(tx_journal_access(journal, copy_counter, &after, &e), TX_OK);
+    assert_int_equal(after.value, before.value + 3);
+}
+
+FIXTURE(close_crowded_counter)
+{
+    stop_buyers(NULL);
+    close_counter(NULL);
+}
+
+TEST_ROWS(crowds, commit_beside, .set_up = open_counter, .tear_down = close_crowded_counter);
 
 TEST(test_a_child_leaves_the_journal_alone, .set_up = open_counter, .tear_down = close_counter)
 {

@@ -4,6 +4,7 @@
 
 #include "libtx/shared/protocol/txid.h"
 #include "participant/journal/applier.h"
+#include "participant/journal/orphans.h"
 #include "participant/journal/replay.h"
 #include "participant/journal/requests.h"
 #include "participant/journal/writer.h"
@@ -497,6 +498,63 @@ TEST(test_a_skipped_commit_stays_skipped)
     assert_int_equal(ask(journal_commit, 2), TX_EHEURISTIC);
     assert_int_equal(times_applied(2), 0);
     assert_int_equal(x.store.n, 2);
+}
+
+/* Branches of another group */
+
+enum { OWN_GROUP = 7, NEW_GROUP = 8 };
+
+static const char *request_file(const char *action, int t)
+{
+    static char file[JOURNAL_FILE_SIZE];
+
+    snprintf(file, sizeof file, "%s-%s", action, name(t));
+    return file;
+}
+
+static void check_orphans(uint64_t group)
+{
+    journal_check_orphans(&journal, group);
+    turn();
+}
+
+TEST(test_only_one_request_for_another_group_s_branch_counts)
+{
+    prepare(1, 2);
+    memory_disk_put(request_file("commit", 1), "", 0);
+    check_orphans(0);
+    check_orphans(OWN_GROUP);
+    memory_disk_put(request_file("rollback", 1), "", 0);
+    check_orphans(NEW_GROUP);
+    assert_int_equal(x.held, 2);
+    memory_disk.disk.remove(&memory_disk.disk, request_file("rollback", 1));
+    check_orphans(NEW_GROUP);
+    assert_int_equal(x.held, 1);
+    assert_int_equal(times_applied(1), 1);
+    assert_int_equal(ask(journal_rollback, 1), TX_EHEURISTIC); /* the old group returns after all */
+}
+
+TEST(test_an_operator_s_request_survives_a_power_cut_at_each_write)
+{
+    bool has_died = true;
+
+    for (unsigned step = 1; has_died; step++) {
+        start(NULL);
+        prepare(1, 2);
+        memory_disk_put(request_file("commit", 1), "", 0);
+        memory_disk_put(request_file("rollback", 2), "", 0);
+        memory_disk.disk.sync_names(&memory_disk.disk);
+        memory_disk.dies_at = memory_disk.steps + step;
+        check_orphans(NEW_GROUP);
+        has_died = memory_disk_is_dead();
+        memory_disk.dies_at = 0;
+        cut_power(LOSES_SOME);
+        assert_int_equal(restart(), TX_OK);
+        check_orphans(NEW_GROUP);
+        assert_int_equal(x.held, 0);
+        assert_int_equal(times_applied(1), 1);
+        assert_int_equal(times_applied(2), 0);
+    }
 }
 
 TEST(test_an_apply_without_the_position_is_noticed_at_the_first_start, .set_up = wipe)

@@ -785,6 +785,51 @@ TEST(test_a_statement_is_late_only_after_its_transaction)
     service_ops.end(b);
 }
 
+TEST(test_votes_and_commits_take_turns_with_a_long_queue)
+{
+    struct rm_branch *b[4];
+    char gid[GID_SIZE];
+
+    for (int i = 0; i < 4; i++) {
+        snprintf(gid, sizeof gid, "%.*s%d", (int)strlen(BRANCH) - 1, BRANCH, i + 1);
+        b[i] = service_ops.begin(rm, gid, NULL, NULL);
+        assert_int_equal(service_ops.exec(b[i], &(struct rm_statement){.text = "take"}, on_rows, NULL, NULL),
+                         TX_OK);
+    }
+    service_ops.prepare(b[3], gid, on_reported, NULL); /* must not pass its own statement */
+    service_ops.commit(rm, &(struct rm_prepared){.gid = BRANCH "5"}, on_reported, NULL);
+    service_ops.commit(rm, &(struct rm_prepared){.gid = BRANCH "6"}, on_reported, NULL);
+    run_all();
+    assert_string_equal(calls, "commit5 exec1 commit6 exec2 exec3 exec4 prepare4");
+    for (int i = 0; i < 4; i++)
+        service_ops.end(b[i]);
+}
+
+TEST(test_a_journal_s_author_gets_no_advice_on_other_callbacks)
+{
+    struct service_operation failed = {.rm = service.rm, .branch = BRANCH, .text = "the disk is full"};
+    cJSON *answer = cJSON_CreateObject();
+    const cJSON *findings = cJSON_AddArrayToObject(answer, "findings");
+    char *text;
+
+    service.has_journal = true;
+    service.rm->mistakes.latest[MISTAKE_STRANGE_NAME].text[0] = '\0'; /* a journal lists no such name */
+    vote(TX_PARTICIPANT_LATER);
+    mistakes_check_answers(service.rm, MISTAKE_UNANSWERED_MS);
+    for (int i = 0; i < MISTAKE_FAILURES; i++) {
+        mistakes_note_failure(&failed, MISTAKE_REPEATED_COMMIT, true);
+        mistakes_note_failure(&failed, MISTAKE_ROLLBACK, true);
+    }
+    mistakes_add_findings(service.rm, answer);
+    assert_int_equal(cJSON_GetArraySize(findings), 3);
+    text = cJSON_PrintUnformatted(answer);
+    assert_non_null(strstr(text, "the disk is full"));
+    assert_null(strstr(text, "TX_"));
+    assert_null(strstr(text, "tx_participant"));
+    cJSON_free(text);
+    cJSON_Delete(answer);
+}
+
 TEST(test_a_vote_waits_for_the_check_of_the_store)
 {
     static struct rm_gate gate;
