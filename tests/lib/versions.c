@@ -43,10 +43,13 @@ void versions_open(struct kit *k, const char *name, const struct kit_options *op
 
 void versions_set(struct kit *k, struct world_process *daemon, enum version v)
 {
+    size_t n = strlen(builds[RELEASED]);
     char path[WORLD_PATH_SIZE];
 
+    if (strncmp(daemon->argv[0], builds[RELEASED], n) != 0)
+        n = strlen(builds[CURRENT]);
     versions_use(k, v);
-    world_program(k->world, strrchr(daemon->argv[0], '/') + 1, path);
+    world_program(k->world, daemon->argv[0] + n + 1, path);
     free(daemon->argv[0]);
     daemon->argv[0] = strdup(path);
     assert_non_null(daemon->argv[0]);
