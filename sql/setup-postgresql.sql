@@ -135,20 +135,53 @@ WHERE has_function_privilege('pg_create_restore_point(text)', 'EXECUTE WITH GRAN
     \set ON_ERROR_STOP on
 \endif
 
--- Without that function, the agent writes a marker into these sequences after commits, and looks for it after a
--- failover. Every role may read them, and the database's owner may set them, because a dump and its restore would fail
--- otherwise.
-SELECT EXISTS (SELECT FROM pg_namespace WHERE nspname = 'assent' AND pg_has_role(nspowner, 'USAGE')) AS owns_schema
+-- Finds out whether the agent can use that function. It cannot if the server hides its WAL.
+SET assent.needs_marker = on;
+\set ON_ERROR_STOP off
+SELECT format('DO %L', format($$
+    BEGIN
+        IF current_setting('is_superuser')::boolean THEN
+            SET LOCAL SESSION AUTHORIZATION %I;
+        END IF;
+        PERFORM pg_walfile_name(pg_current_wal_insert_lsn()), pg_last_wal_replay_lsn();
+        RAISE SQLSTATE 'AS000'; -- undoes the change of the user
+    EXCEPTION
+        WHEN SQLSTATE 'AS000' THEN SET assent.needs_marker = off;
+        WHEN OTHERS THEN NULL;
+    END$$, :'agent'))
+FROM pg_proc p JOIN pg_namespace n ON n.oid = pronamespace
+WHERE nspname = 'assent' AND proname = 'timeline_history'
+  AND has_function_privilege(nspowner, 'pg_read_file(text)', 'EXECUTE') AND has_function_privilege(:'agent', p.oid, 'EXECUTE')
+\gexec
+\set ON_ERROR_STOP on
+SELECT current_setting('assent.needs_marker') AS needs_marker,
+       EXISTS (SELECT FROM pg_namespace WHERE nspname = 'assent' AND pg_has_role(nspowner, 'USAGE')) AS owns_schema
 \gset
+RESET assent.needs_marker;
+
 \if :owns_schema
-    CREATE SEQUENCE IF NOT EXISTS assent.marker MINVALUE 0;
-    CREATE SEQUENCE IF NOT EXISTS assent.inherited_marker MINVALUE 0;
-    GRANT USAGE ON SCHEMA assent TO PUBLIC;
-    GRANT SELECT ON SEQUENCE assent.marker, assent.inherited_marker TO PUBLIC;
-    SELECT format('GRANT UPDATE ON SEQUENCE assent.marker, assent.inherited_marker TO %I', rolname)
-    FROM pg_roles
-    WHERE rolname = :'agent' OR oid = (SELECT datdba FROM pg_database WHERE datname = current_database())
-    \gexec
+    \if :needs_marker
+        -- The agent writes a marker into these sequences after commits, and looks for it after a failover. Every role
+        -- may read them, and the database's owner may set them, because a dump and its restore would fail otherwise.
+        CREATE SEQUENCE IF NOT EXISTS assent.marker MINVALUE 0;
+        CREATE SEQUENCE IF NOT EXISTS assent.inherited_marker MINVALUE 0;
+        GRANT USAGE ON SCHEMA assent TO PUBLIC;
+        GRANT SELECT ON SEQUENCE assent.marker, assent.inherited_marker TO PUBLIC;
+        SELECT format('GRANT UPDATE ON SEQUENCE assent.marker, assent.inherited_marker TO %I', rolname)
+        FROM pg_roles
+        WHERE rolname = :'agent' OR oid = (SELECT datdba FROM pg_database WHERE datname = current_database())
+        \gexec
+    \else
+        -- Removes the sequences if no agent has written them, because they get into every data-only dump. The schema
+        -- must stay: a new oid would look like a restore.
+        \set ON_ERROR_STOP off
+        SELECT 'DROP SEQUENCE assent.marker, assent.inherited_marker'
+        FROM pg_sequences
+        WHERE schemaname = 'assent' AND sequencename IN ('marker', 'inherited_marker')
+        HAVING count(*) = 2 AND count(last_value) = 0
+        \gexec
+        \set ON_ERROR_STOP on
+    \endif
 \endif
 
 -- Transactions can be prepared only if there are enough slots: at least as many as connections that commit at the same
@@ -185,7 +218,8 @@ WHERE NOT has_function_privilege(:'agent', 'pg_create_restore_point(text)', 'EXE
 UNION ALL
 SELECT 'The agent cannot notice that a failover has lost commits. Run this again as the owner of the schema assent, or '
        'of the database if there is no such schema'
-WHERE NOT EXISTS (SELECT FROM pg_class WHERE relnamespace = to_regnamespace('assent') AND relname = 'marker')
+WHERE :'needs_marker'::boolean
+  AND NOT EXISTS (SELECT FROM pg_class WHERE relnamespace = to_regnamespace('assent') AND relname = 'marker')
 UNION ALL
 SELECT 'Only a superuser can let the agent read where a failover cut the log. Without it the agent reports a branch as '
        'a hazard when a standby takes over between its commit and the answer: check the data then'

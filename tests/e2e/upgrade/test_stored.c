@@ -118,6 +118,27 @@ FIXTURE(free_point)
 
 SUITE(.open = store_with_the_release, .close = free_point);
 
+/* An operator may run the new script before upgrading the agents. It can remove what the old one created. */
+TEST(test_the_release_works_with_the_new_setup)
+{
+    char conninfo[WORLD_PATH_SIZE];
+
+    versions_use(&kit, CURRENT);
+    for (int i = 0; i < 2; i++) {
+        struct world_output o = world_psql(kit.world, world_server_conninfo(kit.bank[i], "postgres", conninfo),
+                                           "sql/setup-postgresql.sql", WORLD_ARGS("applications=app"));
+
+        assert_string_equal(o.error, "");
+        world_output_release(&o);
+        assert_int_equal(world_sql_number(kit.bank[i], "SELECT count(to_regclass('assent.marker'))"), 0);
+    }
+    versions_use(&kit, RELEASED);
+    assert_commits();
+    versions_change(&kit, kit.agent[0], RELEASED);
+    assert_commits();
+    kit_await_admin(&kit, WORLD_ARGS("resource", "test", "bank_a"), 0, "can be read");
+}
+
 TEST(test_log_and_snapshot)
 {
     versions_change_all(&kit, CURRENT);
