@@ -20,7 +20,7 @@
 #include <libtx_step.h>
 #include <uv.h>
 
-enum { BANKS = 2, MAX_ATTEMPTS = 5, DATABASE_TIMEOUT_MS = 60000 };
+enum { BANKS = 2, MAX_ATTEMPTS = 5, DATABASE_TIMEOUT_MS = 60000, REREAD_MS = 100 };
 
 struct transfer {
     int account, amount, attempts;
@@ -46,7 +46,7 @@ struct worker {
     int bank; /* UPDATING: where the statement runs */
     txn *txn;
     uv_poll_t *poll;
-    uv_timer_t timer;
+    uv_timer_t timer, reread_timer;
     struct tx_error error; /* why the transfer has failed; code 0: it has not */
     SLIST_ENTRY(worker) link;
 };
@@ -206,6 +206,17 @@ static void on_socket(uv_poll_t *poll, int status, int events)
         lose(c);
     if (!c->busy && c->worker->stage != IDLE)
         advance(c->worker);
+}
+
+/* Reads without an event, because some versions of libpq leave a part of a large TLS record unread. */
+static void on_reread(uv_timer_t *timer)
+{
+    struct worker *w = timer->data;
+
+    for (struct connection *c = w->connections; c < w->connections + BANKS; c++) {
+        if (c->busy && c->tx != NULL)
+            on_socket(c->poll, 0, UV_READABLE);
+    }
 }
 
 /* `sent` is the result of PQsendQuery() or PQsendQueryParams(). */
@@ -468,7 +479,10 @@ int main(int argc, char **argv)
         abort();
     for (struct worker *w = pool; w < pool + pool_size; w++) {
         uv_timer_init(uv_default_loop(), &w->timer);
-        w->timer.data = w->connections[0].worker = w->connections[1].worker = w;
+        uv_timer_init(uv_default_loop(), &w->reread_timer);
+        w->timer.data = w->reread_timer.data = w->connections[0].worker = w->connections[1].worker = w;
+        uv_timer_start(&w->reread_timer, on_reread, REREAD_MS, REREAD_MS);
+        uv_unref((uv_handle_t *)&w->reread_timer);
         SLIST_INSERT_HEAD(&idle, w, link);
     }
 
@@ -480,6 +494,7 @@ int main(int argc, char **argv)
         disconnect(&w->connections[0]);
         disconnect(&w->connections[1]);
         uv_close((uv_handle_t *)&w->timer, NULL);
+        uv_close((uv_handle_t *)&w->reread_timer, NULL);
     }
     uv_run(uv_default_loop(), UV_RUN_DEFAULT);
     free(pool);

@@ -215,7 +215,8 @@ static void drive_list_open(const struct txn *t, struct drive_wait *wait)
     }
 }
 
-/* Takes the replies that arrive. Returns false after a signal, or if nothing has happened. */
+/* Takes the replies that arrive. Returns false after a signal, or if nothing has happened. It also reads if
+ * no socket is ready: see DRIVER_REREAD_MS. */
 static bool drive_sleep(struct txn *t, struct drive_wait *wait, int wait_ms)
 {
     int n_ready;
@@ -224,7 +225,7 @@ static bool drive_sleep(struct txn *t, struct drive_wait *wait, int wait_ms)
     n_ready = poll(wait->fds, wait->n + 1, wait->has_spoiled ? 0 : wait_ms);
     for (size_t i = 0; i < wait->n; i++) {
         drive_reading = wait->open[i];
-        if ((wait->fds[i].fd < 0 || wait->fds[i].revents != 0) && drive_receive(wait->open[i]))
+        if ((n_ready == 0 || wait->fds[i].fd < 0 || wait->fds[i].revents != 0) && drive_receive(wait->open[i]))
             drive_reply(t, wait->open[i]);
     }
     drive_reading = NULL;

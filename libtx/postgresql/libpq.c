@@ -424,8 +424,11 @@ static bool pg_step(struct txn_branch *b)
 
 static size_t pg_wants(struct txn_branch *b, struct pollfd *fd, uint64_t *until_ms)
 {
+    uint64_t reread_ms = clock_now_ms() + DRIVER_REREAD_MS;
     struct pg_link *l = b->link;
 
+    if (reread_ms < *until_ms)
+        *until_ms = reread_ms;
     if (b->op == OP_STATUS)
         return pg_status_wants(l->status, fd, until_ms);
     pg_query_wants(&l->query, fd);

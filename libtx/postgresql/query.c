@@ -6,11 +6,13 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/socket.h>
 
 #include "libtx/client/rpc.h"
 #include "libtx/postgresql/pgpool.h"
 #include "libtx/shared/util/clock.h"
+#include "libtx/txn/core/branch.h"
 
 static void pg_take_error(struct pg_response *r, const PGresult *res)
 {
@@ -178,22 +180,29 @@ void pg_query_abandon(struct pg_query *q)
         ;
 }
 
-void pg_await_socket(PGconn *conn, bool writes, uint64_t deadline_ms)
+/* Like pg_await_socket(), but returns false after DRIVER_REREAD_MS or a signal. */
+static bool pg_poll_socket(PGconn *conn, bool writes, uint64_t deadline_ms)
 {
     struct pollfd fd = {PQsocket(conn), writes ? POLLOUT : POLLIN, 0};
 
-    while (fd.fd >= 0 && poll(&fd, 1, rpcs_poll_ms(deadline_ms)) <= 0) {
-        if (clock_now_ms() >= deadline_ms) {
-            (void)shutdown(fd.fd, SHUT_RDWR);
-            return;
-        }
-    }
+    if (fd.fd < 0 || poll(&fd, 1, MIN(rpcs_poll_ms(deadline_ms), DRIVER_REREAD_MS)) > 0)
+        return true;
+    if (clock_now_ms() < deadline_ms)
+        return false;
+    (void)shutdown(fd.fd, SHUT_RDWR);
+    return true;
+}
+
+void pg_await_socket(PGconn *conn, bool writes, uint64_t deadline_ms)
+{
+    while (!pg_poll_socket(conn, writes, deadline_ms))
+        ;
 }
 
 void pg_await_result(PGconn *conn, uint64_t deadline_ms)
 {
     while (PQconsumeInput(conn) && PQisBusy(conn))
-        pg_await_socket(conn, PQflush(conn) == 1, deadline_ms);
+        (void)pg_poll_socket(conn, PQflush(conn) == 1, deadline_ms);
 }
 
 void pg_notice_loss(PGconn *conn)

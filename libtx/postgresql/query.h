@@ -27,7 +27,7 @@ void pg_query_start(struct pg_query *q, PGconn *conn, const char *sql);
 void pg_query_start_command(struct pg_query *q, PGconn *conn, const char *prefix, const struct pg_command *c);
 /* Returns true when the query is over: then q->reply is complete and the connection is free. */
 bool pg_query_step(struct pg_query *q);
-/* Returns the socket and events to poll before the next pg_query_step(). */
+/* Returns the socket and events to poll before the next pg_query_step(), for at most DRIVER_REREAD_MS. */
 void pg_query_wants(const struct pg_query *q, struct pollfd *fd);
 /* Gives up on the query and breaks the connection, because a late answer could be mistaken for that of the next
  * query. Afterwards the state is the same as when pg_query_step() has returned true. */

@@ -5,6 +5,7 @@
 #include <stdio.h>
 
 #include "participant/postgresql/driver.h"
+#include "participant/postgresql/input.h"
 
 static uint64_t blocking_now(void)
 {
@@ -56,7 +57,7 @@ PGresult *rm_pg_blocking_exec(struct pg_blocking *b, const char *sql)
         return NULL;
     for (;;) {
         while (PQisBusy(b->pg) == 1) {
-            if (!blocking_wait(b, POLLIN) || PQconsumeInput(b->pg) != 1) {
+            if (!blocking_wait(b, POLLIN) || PQconsumeInput(b->pg) != 1 || !pg_input_consume_decrypted(b->pg)) {
                 PQclear(last);
                 return NULL;
             }

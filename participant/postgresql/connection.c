@@ -249,7 +249,9 @@ static void conn_read(struct pg_conn *c)
     }
     if (!conn_take_all(c))
         return;
-    if (rm_pg_result_limit_fills_memory(c))
+    if (!pg_input_consume_decrypted(c->pg))
+        rm_conn_lost(&c->base, "connection lost");
+    else if (conn_take_all(c) && rm_pg_result_limit_fills_memory(c))
         rm_conn_close(&c->base, TX_ETOOBIG, RM_MEMORY_TEXT);
 }
 

@@ -30,14 +30,27 @@ __attribute__((visibility("default"))) ssize_t recv(int fd, void *buf, size_t n,
     return got;
 }
 
-bool pg_input_consume(PGconn *pg, uint64_t *total_bytes)
+static bool input_consume(PGconn *pg, size_t limit_bytes)
 {
     bool ok;
 
     limited_fd = PQsocket(pg);
-    left_bytes = PG_INPUT_MAX_BYTES;
+    left_bytes = limit_bytes;
     ok = PQconsumeInput(pg) == 1;
     limited_fd = -1;
+    return ok;
+}
+
+bool pg_input_consume(PGconn *pg, uint64_t *total_bytes)
+{
+    bool ok = input_consume(pg, PG_INPUT_MAX_BYTES);
+
     *total_bytes += PG_INPUT_MAX_BYTES - left_bytes;
     return ok;
+}
+
+/* One call is enough: libpq makes room for 8 kB before each read, and a record has at most 16 kB. */
+bool pg_input_consume_decrypted(PGconn *pg)
+{
+    return input_consume(pg, 0);
 }

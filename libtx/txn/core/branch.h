@@ -21,6 +21,10 @@ struct keep_place;
 struct txn;
 struct txn_branch;
 
+/* The longest wait for a driver's socket before the next read. Some versions of libpq leave a part of a large
+ * TLS record unread, and the empty socket does not announce it. */
+enum { DRIVER_REREAD_MS = 100 };
+
 #define BRANCH_CLOSED_TEXT "the connection was closed before the transaction's end; close it with txn_defer()"
 
 enum branch_state {

@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "libtx/shared/db/identity.h"
 #include "libtx/txn/requests/identify.h"
@@ -58,7 +59,7 @@ static void round_run(struct snapshot_round *r)
 
     snapshot_round_start(r);
     while ((running = snapshot_round_step(r, fds)) > 0)
-        (void)poll(fds, running, rpcs_poll_ms(r->deadline_ms));
+        (void)poll(fds, running, MIN(rpcs_poll_ms(r->deadline_ms), DRIVER_REREAD_MS));
 }
 
 /* Runs the operation on these connections at once, and returns the first error with its resource's name.

@@ -6,7 +6,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "tests/lib/banks_kit.h"
+#include "tests/lib/exec_kit.h"
 
 enum { DONE, REFUSED, USAGE, FINDINGS };
 
@@ -339,6 +339,15 @@ TEST(test_mariadb_names_a_missing_file)
     assert_refused(maria, "localhost", "ssl-verify=on", "the CA certificates in /no/bundle",
                    "install ca-certificates");
     restart_agent("HOME", world_dir(kit.world));
+}
+
+/* The server sends TLS records of 16 kB. The agent must not wait for the socket while it has a part of one. */
+TEST(test_mariadb_with_large_replies)
+{
+    assert_accepted(maria, "127.0.0.1", "ssl=on");
+    assert_shell("for n in {1..16}; do x --on maria -c \"SELECT repeat('x', $n * 3000)\" 2>&1; done |"
+                 " grep -c '^exit 0$'",
+                 WORLD_ARGS("16"));
 }
 
 TEST(test_mariadb_with_only_a_key)

@@ -9,7 +9,7 @@ from typing import Any, NoReturn
 
 from .._native.libtx import (TXN_ADOPT, TXN_BEGUN, TXN_IDLE, TXN_OPTIONAL, TXN_READ_ONLY, TX_SAW_STRAY,
                              TX_SCRIPT_VALUE, TX_WARNINGS, TxReply, libtx)
-from .._native.runtime import Runtime
+from .._native.runtime import REREAD_MS, Runtime
 from .._native.system import POLLIN, POLLOUT, is_quiet
 from .._rules.gate import POOL_REMEDY, REMEDY
 from .._rules.runs import is_older_than_run, note_adoption
@@ -308,8 +308,8 @@ class PsycopgLink(LibpqLink):
     async def _discard_results(self, seconds: int) -> None:
         deadline = time.monotonic() + seconds
         self._is_sent = False
-        while self.receive() is None and (left := deadline - time.monotonic()) > 0:
-            await self.runtime.wait([self.awaited], round(left * 1000))
+        while self.receive() is None and time.monotonic() < deadline:
+            await self.runtime.wait([self.awaited], REREAD_MS)
         if self._pgconn.transaction_status == PQTRANS_ACTIVE:
             self.close()
 

@@ -28,6 +28,9 @@ Awaited: TypeAlias = "tuple[int, int] | asyncio.Future[Any]"
 
 INTERRUPT_EVERY_MS = 50
 IDLE_WAIT_MS = 60_000
+# The longest wait for a link before its next receive(). Some versions of libpq leave a part of a large TLS
+# record unread, and the empty socket does not announce it.
+REREAD_MS = 100
 
 
 def run_now(work: Coroutine[Any, Any, T]) -> T:

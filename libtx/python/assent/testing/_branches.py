@@ -11,7 +11,7 @@ from .._drivers.link import Link, Purpose, unwrap
 from .._drivers.sentry import finish, note_refusal
 from .._native.libtx import (TXN_ADOPT, TXN_BEGUN, TXN_READ_ONLY, TX_POSTGRESQL, TX_REPLY_LOST, TX_REPLY_OK,
                              TX_SAW_COMMIT)
-from .._native.runtime import IDLE_WAIT_MS, Runtime
+from .._native.runtime import IDLE_WAIT_MS, REREAD_MS, Runtime
 from .._rules.causes import blame, read_codes
 from ..errors import Error, Hazard, Heuristic, RolledBack, StatementError, UsageError
 
@@ -117,7 +117,7 @@ class LinkBranch(Branch):
         try:
             reply = link.send(sql.encode(), not sql.startswith("SELECT"), IDLE_WAIT_MS)
             while reply is None:
-                await link.runtime.wait([link.awaited], IDLE_WAIT_MS)
+                await link.runtime.wait([link.awaited], REREAD_MS)
                 reply = link.receive()
         except BaseException:  # Close the connection, because the driver's state is unknown.
             link.close()

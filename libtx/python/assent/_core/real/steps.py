@@ -10,7 +10,7 @@ from typing import Any
 from ..._drivers import make_link
 from ..._drivers.link import Link, Purpose, lost
 from ..._native.libtx import TX_CLOSE, TX_DONE, TX_SCRIPT, TX_WAIT, TxReply, TxRequest, libtx
-from ..._native.runtime import THREADS, Awaited, Runtime
+from ..._native.runtime import REREAD_MS, THREADS, Awaited, Runtime
 from ..._native.system import POLLIN
 from ...errors import UsageError
 
@@ -136,7 +136,7 @@ class Steps:
     async def _wait_for_replies(self, wait_ms: int, *others: Awaited) -> bool:
         """Wait for the databases or `others`. Return True if a reply has come."""
         awaited = [link.awaited for link in self._unanswered]
-        await self._runtime.wait([*awaited, *others], wait_ms)
+        await self._runtime.wait([*awaited, *others], min(wait_ms, REREAD_MS) if awaited else wait_ms)
         self._receive()
         return len(self._unanswered) < len(awaited)
 
