@@ -29,6 +29,7 @@
 #include "libtx/shared/daemon/conn_limit.h"
 #include "libtx/shared/daemon/own_name.h"
 #include "libtx/shared/daemon/process.h"
+#include "libtx/shared/util/clock.h"
 #include "libtx/shared/util/durable.h"
 #include "libtx/shared/util/log.h"
 
@@ -179,10 +180,10 @@ static void on_role(void *ctx, enum replog_role role, uint64_t term, uint64_t le
     authenticator_end_grace(&node.authenticator, leading, leader_id != 0);
     if (!leading && leader_id == 0)
         authenticator_look_ahead(&node.authenticator, node.replog);
-    leader_set_role(node.leader, uv_now(&node.loop), server_wall_ms(), leading, leader_id);
+    leader_set_role(node.leader, uv_now(&node.loop), clock_wall_ms(), leading, leader_id);
     notify_role(leading, leader_id);
     if (node.restore != NULL && leading)
-        restore_run(node.restore, node.replog, server_wall_ms(), on_restored, NULL);
+        restore_run(node.restore, node.replog, clock_wall_ms(), on_restored, NULL);
     else if (leader_id != 0 && (leading || leader_id != settings->node_id))
         log_ready(leader_id);
 }
@@ -424,7 +425,7 @@ static int page_start(const struct admin_options *admin, struct tx_error *e)
                                          .http = node.http,
                                          .admin = *admin,
                                          .appends = &node.metrics.log_append,
-                                         .wall_ms = server_wall_ms,
+                                         .wall_ms = clock_wall_ms,
                                          .unready_reason = node_unready_reason};
 
     return page_open(&node.page, &options, e);

@@ -8,6 +8,7 @@
 
 #include "libtx/shared/protocol/wire_batch.h"
 #include "libtx/shared/protocol/wire_table.h"
+#include "libtx/shared/util/clock.h"
 #include "libtx/shared/util/log.h"
 
 enum {
@@ -37,14 +38,6 @@ struct server {
     uint64_t malformed, reported_at; /* malformed messages since the last log line, and when that was written */
     uint64_t busy_at;                /* when the last log line about an exceeded limit was written */
 };
-
-uint64_t server_wall_ms(void)
-{
-    struct timespec t;
-
-    clock_gettime(CLOCK_REALTIME, &t);
-    return (uint64_t)t.tv_sec * 1000 + (uint64_t)t.tv_nsec / 1000000;
-}
 
 /* Answers */
 
@@ -158,9 +151,9 @@ static void server_dispatch(struct server *s, const struct sender *sender, const
     if (m->type == WIRE_PULL && m->pull.name != NULL)
         audit_admit_agent(s->options.audit, m->pull.name);
     if (m->type == WIRE_ADMIN)
-        admin_handle(s->admin, uv_now(s->loop), server_wall_ms(), sender, from, &m->admin);
+        admin_handle(s->admin, uv_now(s->loop), clock_wall_ms(), sender, from, &m->admin);
     else if (wire_is_for_coordinator(m->type))
-        leader_request(s->leader, uv_now(s->loop), server_wall_ms(), sender, from, m);
+        leader_request(s->leader, uv_now(s->loop), clock_wall_ms(), sender, from, m);
     else
         server_malformed(s, from, "not a request that a coordinator serves");
     s->sender = NULL;
@@ -275,7 +268,7 @@ static void on_server_tick(uv_timer_t *timer)
 {
     struct server *s = timer->data;
 
-    leader_tick(s->leader, uv_now(s->loop), server_wall_ms());
+    leader_tick(s->leader, uv_now(s->loop), clock_wall_ms());
     server_audit_denials(s);
     audit_tick(s->options.audit, uv_now(s->loop));
 }

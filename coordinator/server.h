@@ -38,9 +38,6 @@ void server_start(struct server *s, struct leader *leader, struct admin *admin);
  * to match the `reply` callbacks of struct leader_ops and struct admin_options. */
 void server_reply(void *server, const struct reply_to *to, const struct wire_message *m);
 
-/* The wall clock, in milliseconds since 1970. */
-uint64_t server_wall_ms(void);
-
 /* Stops reading requests and calling the leader. Answers can still be sent. */
 void server_stop(struct server *s);
 

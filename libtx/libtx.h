@@ -247,16 +247,22 @@ TX_API TX_MUST_USE int txn_run(tx_client *client, txn_work *work, void *arg, uns
  * TX_ENOMEM forbids the commit. */
 TX_API TX_MUST_USE int txn_defer(txn *t, void (*release)(void *arg), void *arg, struct tx_error *error);
 
-/* Begins a transaction without sending a message. The caller frees it with txn_free(). If the session has
- * expired, the library opens a new one by itself, so TX_ESESSION never appears here. Errors: TX_EUNREACHABLE,
- * TX_ETIMEOUT, TX_EDENIED, TX_EBUSY, TX_ENOMEM. */
+/* Begins a transaction, normally without a message. The caller frees it with txn_free(). It first opens a
+ * session if the client has none, and asks whether that has expired if the process was frozen. Errors:
+ * TX_EDENIED, TX_EBUSY, TX_ENOMEM.
+ *
+ * If no coordinator answers within connect_timeout_ms, the library warns once on standard error, and keeps
+ * trying. Meanwhile transactions begin at once, without a session, and can commit only in one phase. Whatever
+ * needs a coordinator or an agent fails with a temporary error. The commit or rollback of such a transaction
+ * then waits up to connect_timeout_ms for a session, so that a retry can succeed. */
 TX_API TX_MUST_USE int txn_begin(tx_client *client, txn **out, struct tx_error *error);
 
 /* Returns the transaction's id, for txadmin and tx_client_outcome(); valid until txn_free().
  *
  * Call it before the commit if you may want to look up the outcome later. The coordinator then logs the outcome
  * even if the transaction writes to one resource only, which otherwise needs no log entry. After a commit that
- * was not logged it returns "", because there is no outcome to look up. */
+ * was not logged it returns "", because there is no outcome to look up. In a transaction without a session
+ * it always returns "", and forbids the commit of a write. */
 TX_API const char *txn_id(txn *t);
 
 /* Gives the transaction a name for people, such as "checkout 4711". txadmin, the status page and the logs show

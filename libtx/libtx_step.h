@@ -105,7 +105,8 @@ TX_API void tx_conn_free(tx_conn *conn);
 /* Operations */
 
 /* Like txn_begin(), but if the client must open a session first, the steps wait for that. The caller frees *out
- * with txn_free(). If the result is an error of txn_begin(), the transaction is over. TX_ENOMEM. */
+ * with txn_free(). If the result is an error of txn_begin(), the transaction is over. If its code is 0 and it
+ * has a message, that is the warning of txn_begin(), for the caller's log. TX_ENOMEM. */
 TX_API TX_MUST_USE int txn_start(tx_client *client, txn **out, struct tx_error *error);
 
 /* TXN_ADOPT and TXN_BEGUN refuse a connection that is in no transaction. If a PostgreSQL connection is in one
@@ -205,8 +206,8 @@ TX_API TX_MUST_USE int txn_start_require_lock(txn *t, const tx_lock *lock, struc
 
 /* Makes an operation that waits for a session, a begin, a lock or a remote statement end soon, with
  * TX_EROLLBACK. The transaction can then only be rolled back; if it had no session yet, it is over. Keep
- * running the steps, and call it from their thread. A commit or rollback is not affected, and neither is a
- * transaction without an operation.
+ * running the steps, and call it from their thread. A commit or rollback only skips its wait for a session
+ * (txn_begin()). A transaction without an operation is not affected.
  *
  * A begin waits one more second for the replies, and then gives up the connections that still owe one. A lock's
  * request is withdrawn. Agents cancel a statement and roll back the remote branches; the result is

@@ -235,7 +235,7 @@ uint64_t open_txns_due_ms(struct open_txns *r, uint64_t now)
 
 static uint64_t open_txns_reported_sequence(const struct open_txn_entry *t, uint64_t session)
 {
-    return t->id.session == session ? t->id.sequence : t->alias;
+    return t->id.session == session || txid_is_private(&t->id) ? t->id.sequence : t->alias;
 }
 
 static void open_txns_describe(const struct open_txn_entry *t, uint64_t session, uint64_t now,
@@ -243,7 +243,7 @@ static void open_txns_describe(const struct open_txn_entry *t, uint64_t session,
 {
     struct wire_open *o = &d->open;
 
-    d->session = t->id.session;
+    d->session = txid_is_private(&t->id) ? session : t->id.session;
     d->nonce = t->id.nonce;
     d->sequence = t->id.sequence;
     d->thread = t->thread;

@@ -6,8 +6,8 @@
  * take that mutex first. So either txn_commit() sees `victim` and rolls back, or the request is ignored. This
  * also holds for staged and one-phase commits, which an ABORT in the log would not stop.
  *
- * A transaction outlives its session with all its row locks, so the next session reports it. A tx_lock handle
- * has an entry only while it waits.
+ * A transaction outlives its session with all its row locks, so the next session reports it. That session also
+ * reports one with a private id, as its own. A tx_lock handle has an entry only while it waits.
  *
  * The client cancels the waiting statement, with the rights of its own connection or through the agent. Commit
  * and rollback wait for the cancel request, which therefore cannot hit a later transaction.

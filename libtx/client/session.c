@@ -1,31 +1,23 @@
-/* session: opens and closes the session, collects acknowledgements, and runs the thread for heartbeats. */
-#include "libtx/client/session.h"
-
+/* session: collects acknowledgements, runs the keeper, and closes the session. session_open.c opens it. */
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
-#include <sys/random.h>
-#include <utlist.h>
 
-#include "libtx/client/poller.h"
+#include "libtx/client/session_internal.h"
 #include "libtx/shared/util/thread.h"
 
 enum {
-    ACK_DELAY_MS = 200,  /* how long an acknowledgement may wait for a request that carries it */
-    HEARTBEAT_MS = 1000, /* timeout of one heartbeat */
+    ACK_DELAY_MS = 200, /* how long an acknowledgement may wait for a request that carries it */
     HEARTBEAT_RETRY_MS = 200,
     CLOSE_MS = 2000,
-    CLOSING_POLL_MS = 250,    /* how often an attempt to open a session checks whether the client is closing */
+    CLOSING_POLL_MS = 250,    /* how often the keeper's request checks whether the client is closing */
     KEEPALIVES = 4,           /* heartbeats per session timeout */
     HEARTBEAT_MOST_MS = 5000, /* the longest time between two heartbeats */
 };
 
-/* opening */
-
-/* Like rpc_sync(), but gives up if the client is closing. The mutex must not be held. */
-static int session_call(struct app_session *s, struct rpc *rpc, const struct wire_message *m,
-                        uint64_t deadline_ms, const struct wire_message **reply, struct tx_error *e)
+int session_call(struct app_session *s, struct rpc *rpc, const struct wire_message *m, uint64_t deadline_ms,
+                 const struct wire_message **reply, struct tx_error *e)
 {
     struct waiter *w = rpcs_waiter_take(s->rpcs);
     bool is_closing = false;
@@ -46,176 +38,6 @@ static int session_call(struct app_session *s, struct rpc *rpc, const struct wir
     }
     rpcs_waiter_give(s->rpcs, w);
     return rc;
-}
-
-/* Asks for a session with a new nonce. The mutex must not be held; `opening` protects s->group. */
-static int session_ask(struct app_session *s, uint32_t timeout_ms, uint64_t *nonce, struct wire_session *out,
-                       struct tx_error *e)
-{
-    struct wire_message m = {.type = WIRE_OPEN_SESSION};
-    uint64_t now = clock_now_ms();
-    const struct wire_message *reply;
-    struct rpc rpc;
-    int rc;
-
-    if (getrandom(nonce, sizeof *nonce, 0) != sizeof *nonce)
-        return err_set(e, TX_EIO, "no random numbers from the system");
-    m.open_session = (struct wire_open_session){.nonce = *nonce,
-                                                .session_timeout_ms = s->session_timeout_ms,
-                                                .transaction_timeout_ms = s->transaction_timeout_ms,
-                                                .name = s->name,
-                                                .group = s->group};
-    rc = session_call(s, &rpc, &m, now + timeout_ms, &reply, e);
-    if (rc == TX_OK) {
-        *out = reply->session;
-        open_txns_apply_answer(&s->open_txns, out->session, &out->detection);
-    } else {
-        err_wrap(e, rc, "open a session");
-    }
-    rpc_end(&rpc);
-    return rc;
-}
-
-/* Switches to a new session. Pending acknowledgements are dropped, because the end of the old session has made
- * them unnecessary. */
-static void session_adopt(struct app_session *s, const struct wire_session *w, uint64_t nonce)
-{
-    s->group = w->group;
-    s->id = w->session;
-    s->nonce = nonce;
-    s->sequence = 0;
-    s->beat_ms = s->leader_ms = clock_now_ms();
-    s->leader = w->leader;
-    s->acks_ms = 0;
-    s->lost = false;
-    s->doubt = false;
-    ranges_release(&s->acknowledged);
-    ranges_release(&s->resolved);
-    ranges_release(&s->over);
-    finished_branches_release(&s->finished);
-    ranges_init(&s->acknowledged);
-    ranges_init(&s->resolved);
-    ranges_init(&s->over);
-}
-
-/* Another thread is already opening a session: waits for it and shares its result. */
-static int session_join(struct app_session *s, struct tx_error *e)
-{
-    while (s->opening)
-        pthread_cond_wait(&s->changed, &s->mutex);
-    if (!s->lost)
-        return TX_OK;
-    return err_set(e, s->failure.code, "%s", s->failure.msg);
-}
-
-static void session_unlist(struct app_session *s, struct session_want *want)
-{
-    if (want->waiter != NULL)
-        DL_DELETE(s->wants, want);
-    want->waiter = NULL;
-}
-
-/* Passes the result of an attempt to the callers that do not block. */
-static void session_answer_wants(struct app_session *s)
-{
-    while (s->wants != NULL) {
-        if (s->lost)
-            s->wants->failure = s->failure;
-        poller_wake(s->wants->waiter);
-        session_unlist(s, s->wants);
-    }
-}
-
-static void *session_keep(void *arg);
-
-/* A lazy client has no thread before its first use, so that its process can fork safely. The caller holds the
- * mutex. */
-static int session_start_keeper(struct app_session *s, struct tx_error *e)
-{
-    if (!s->has_keeper && thread_start(&s->keeper, session_keep, s) != 0)
-        return err_set(e, TX_ENOMEM, "cannot start a thread");
-    s->has_keeper = true;
-    return TX_OK;
-}
-
-/* Opens a session if there is none. The caller holds the mutex; it is released during the request. */
-static int session_renew(struct app_session *s, bool is_keeper, struct tx_error *e)
-{
-    struct wire_session w = {0};
-    struct tx_error failure;
-    uint64_t nonce;
-    int rc;
-
-    while (s->keeper_opens) /* it gives up early, so its failure does not count */
-        pthread_cond_wait(&s->changed, &s->mutex);
-    if (s->opening)
-        return session_join(s, e);
-    if (!s->lost)
-        return TX_OK;
-    if (s->closing)
-        return err_set(e, TX_EINVAL, "the client is closing");
-    s->opening = true;
-    s->keeper_opens = is_keeper;
-    pthread_mutex_unlock(&s->mutex);
-    rc = session_ask(s, is_keeper ? HEARTBEAT_MS : s->connect_timeout_ms, &nonce, &w, &failure);
-    pthread_mutex_lock(&s->mutex);
-    s->opening = s->keeper_opens = false;
-    if (rc == TX_OK)
-        session_adopt(s, &w, nonce);
-    else
-        s->failure = failure;
-    if (rc == TX_OK || !is_keeper)
-        session_answer_wants(s);
-    pthread_cond_broadcast(&s->changed);
-    return rc == TX_OK ? TX_OK : err_set(e, rc, "%s", failure.msg);
-}
-
-static struct txid session_next_id(struct app_session *s)
-{
-    return (struct txid){s->group, s->id, ++s->sequence, s->nonce};
-}
-
-int session_begin(struct app_session *s, struct txid *id, struct tx_error *e)
-{
-    int rc;
-
-    pthread_mutex_lock(&s->mutex);
-    rc = session_start_keeper(s, e);
-    if (rc == TX_OK)
-        rc = session_renew(s, false, e);
-    if (rc == TX_OK)
-        *id = session_next_id(s);
-    pthread_mutex_unlock(&s->mutex);
-    return rc;
-}
-
-int session_try_begin(struct app_session *s, struct session_want *want, struct waiter *w, struct txid *id,
-                      struct tx_error *e)
-{
-    int rc = SESSION_OPENING;
-
-    pthread_mutex_lock(&s->mutex);
-    if (!s->lost) {
-        *id = session_next_id(s);
-        rc = TX_OK;
-    } else if (want->failure.code != TX_OK) {
-        rc = err_set(e, want->failure.code, "%s", want->failure.msg);
-    } else if (session_start_keeper(s, e) != TX_OK) {
-        rc = TX_ENOMEM;
-    } else if (want->waiter == NULL) {
-        want->waiter = w;
-        DL_APPEND(s->wants, want);
-        pthread_cond_broadcast(&s->changed);
-    }
-    pthread_mutex_unlock(&s->mutex);
-    return rc;
-}
-
-void session_stop_wanting(struct app_session *s, struct session_want *want)
-{
-    pthread_mutex_lock(&s->mutex);
-    session_unlist(s, want);
-    pthread_mutex_unlock(&s->mutex);
 }
 
 /* Ends a long sleep of the background thread. The caller must hold the mutex. */
@@ -399,7 +221,7 @@ void session_acks_missed(struct app_session *s, const struct session_acks *n)
 
 /* Sends one heartbeat, or closes the session. The mutex must not be held. */
 static int session_send(struct app_session *s, uint64_t session, uint64_t nonce, enum wire_type type,
-                        uint64_t deadline_ms)
+                        bool is_keeper, uint64_t deadline_ms)
 {
     struct wire_message m = {.type = type};
     const struct wire_message *reply;
@@ -425,7 +247,8 @@ static int session_send(struct app_session *s, uint64_t session, uint64_t nonce,
     m.heartbeat.n_labels = open_txns_copy_names(&s->open_txns, session, labels);
     session_acks_take(s, session, &acks, &m.heartbeat.acks);
     session_take_finished(s, session, finished, &m.heartbeat.acks);
-    rc = rpc_sync(&rpc, s->rpcs, &m, NULL, deadline_ms, &reply, NULL);
+    rc = is_keeper ? session_call(s, &rpc, &m, deadline_ms, &reply, NULL)
+                   : rpc_sync(&rpc, s->rpcs, &m, NULL, deadline_ms, &reply, NULL);
     if (rc == TX_OK && type == WIRE_HEARTBEAT) {
         open_txns_apply_answer(&s->open_txns, session, &reply->heartbeat_ok.detection);
         session_note_leader(s, &reply->heartbeat_ok.leader);
@@ -448,13 +271,16 @@ static int session_send(struct app_session *s, uint64_t session, uint64_t nonce,
     return rc;
 }
 
-/* Returns when the next heartbeat is due. Without a session, only a report of open transactions needs one. */
+/* Returns when the next heartbeat or attempt to open a session is due. Without a session, a report of open
+ * transactions needs a new one. */
 static uint64_t session_beat_due(struct app_session *s, uint64_t now)
 {
     uint64_t report = open_txns_due_ms(&s->open_txns, now);
     uint32_t period = s->session_timeout_ms / KEEPALIVES;
     uint64_t due = s->beat_ms + (period < HEARTBEAT_MOST_MS ? period : HEARTBEAT_MOST_MS);
 
+    if (s->lost ? s->is_in_outage || s->wants != NULL : s->wants != NULL && session_was_frozen(s))
+        return now;
     if (s->lost)
         return report > s->retry_ms ? report : s->retry_ms;
     if (s->acks_ms != 0 && s->acks_ms + ACK_DELAY_MS < due)
@@ -480,25 +306,33 @@ static void session_sleep(struct app_session *s, uint64_t now, uint64_t due)
     s->sleeps_long = false;
 }
 
-/* Sends one heartbeat. The caller holds the mutex; it is released meanwhile. */
+/* Sends one heartbeat. The caller holds the mutex; it is released meanwhile. After a freeze it may need a new
+ * connection, and so gets the connect timeout. */
 static void session_beat(struct app_session *s, uint64_t now)
 {
-    uint64_t id = s->id, nonce = s->nonce;
+    uint32_t timeout_ms = session_was_frozen(s) ? MAX(s->connect_timeout_ms, HEARTBEAT_MS) : HEARTBEAT_MS;
+    uint64_t id = s->id, nonce = s->nonce, sent_ms = clock_wall_ms();
     int rc;
 
     s->beat_ms = now;
     pthread_mutex_unlock(&s->mutex);
-    rc = session_send(s, id, nonce, WIRE_HEARTBEAT, now + HEARTBEAT_MS);
+    rc = session_send(s, id, nonce, WIRE_HEARTBEAT, true, now + timeout_ms);
     pthread_mutex_lock(&s->mutex);
     if (rc != TX_OK)
         s->retry_ms = clock_now_ms() + HEARTBEAT_RETRY_MS;
+    session_note_contact(s, sent_ms, timeout_ms, rc);
+    session_wake_wants(s, NULL);
 }
 
-/* Opens a session in which to report the transactions of the lost one. The caller holds the mutex. */
+/* The caller holds the mutex; it is released meanwhile. */
 static void session_reopen(struct app_session *s)
 {
-    if (s->opening || session_renew(s, true, NULL) != TX_OK)
+    struct tx_error e;
+    int rc = session_attempt(s, &e);
+
+    if (rc != TX_OK)
         s->retry_ms = clock_now_ms() + HEARTBEAT_MS;
+    session_wake_wants(s, rc != TX_OK && !s->is_in_outage ? &e : NULL);
 }
 
 static void *session_keep(void *arg)
@@ -508,10 +342,6 @@ static void *session_keep(void *arg)
 
     pthread_mutex_lock(&s->mutex);
     while (!s->closing) {
-        if (s->wants != NULL && !s->opening) {
-            (void)session_renew(s, false, NULL);
-            continue;
-        }
         now = clock_now_ms();
         due = session_due(s, now);
         if (now < due) {
@@ -529,8 +359,18 @@ static void *session_keep(void *arg)
             resends_ask(&s->resends);
         pthread_mutex_lock(&s->mutex);
     }
+    session_wake_wants(s, NULL);
     pthread_mutex_unlock(&s->mutex);
     return NULL;
+}
+
+/* A lazy client has no thread before its first use, so that its process can fork safely. */
+int session_start_keeper(struct app_session *s, struct tx_error *e)
+{
+    if (!s->has_keeper && thread_start(&s->keeper, session_keep, s) != 0)
+        return err_set(e, TX_ENOMEM, "cannot start a thread");
+    s->has_keeper = true;
+    return TX_OK;
 }
 
 static void session_init(struct app_session *s)
@@ -563,7 +403,7 @@ int session_open(struct app_session *s, bool is_lazy, struct tx_error *e)
 
     session_init(s);
     pthread_mutex_lock(&s->mutex);
-    rc = is_lazy ? TX_OK : session_renew(s, false, e);
+    rc = is_lazy ? TX_OK : session_attempt(s, e);
     if (rc == TX_OK && !is_lazy)
         rc = session_start_keeper(s, e);
     pthread_mutex_unlock(&s->mutex);
@@ -577,11 +417,11 @@ int session_open(struct app_session *s, bool is_lazy, struct tx_error *e)
 static void session_send_last(struct app_session *s, uint64_t deadline)
 {
     while (s->acknowledged.n > RANGE_LIMIT || s->resolved.n > RANGE_LIMIT || s->finished.n > BRANCH_LIMIT) {
-        if (session_send(s, s->id, s->nonce, WIRE_HEARTBEAT, deadline) != TX_OK)
+        if (session_send(s, s->id, s->nonce, WIRE_HEARTBEAT, false, deadline) != TX_OK)
             return;
     }
     if (!s->lost)
-        (void)session_send(s, s->id, s->nonce, s->doubt ? WIRE_HEARTBEAT : WIRE_CLOSE_SESSION, deadline);
+        (void)session_send(s, s->id, s->nonce, s->doubt ? WIRE_HEARTBEAT : WIRE_CLOSE_SESSION, false, deadline);
 }
 
 void session_abandon(struct app_session *s)
@@ -593,7 +433,7 @@ void session_abandon(struct app_session *s)
     id = s->id;
     nonce = s->nonce;
     pthread_mutex_unlock(&s->mutex);
-    (void)session_send(s, id, nonce, WIRE_CLOSE_SESSION, clock_now_ms() + CLOSE_MS);
+    (void)session_send(s, id, nonce, WIRE_CLOSE_SESSION, false, clock_now_ms() + CLOSE_MS);
     session_lost(s, id);
 }
 

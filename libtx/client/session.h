@@ -28,15 +28,23 @@ struct session_acks {
     struct range acknowledged[RANGE_LIMIT], resolved[RANGE_LIMIT];
 };
 
-/* A caller that needs a session, and does not block for it. It starts zeroed, and only session.c may use the
- * fields. */
-struct session_want {
-    struct waiter *waiter; /* NULL: not listed */
-    struct session_want *prev, *next;
-    struct tx_error failure; /* why the attempt to open a session has failed */
+enum session_need {
+    SESSION_OPTIONAL, /* during an outage, a private id will do */
+    SESSION_REQUIRED,
 };
 
-/* Only session.c may use the fields, except the settings, which must be set before session_open() and stay the
+/* A caller's wait for an id. It starts zeroed, and only session_open.c may change the fields. */
+struct session_want {
+    uint64_t due_ms; /* when to ask again; UINT64_MAX: only when woken */
+    enum session_need need;
+    struct waiter *waiter; /* NULL: the caller blocks */
+    uint64_t until_ms;     /* the end of its connect timeout; 0: it does not wait */
+    bool is_listed;
+    struct session_want *prev, *next;
+    struct tx_error failure; /* why the group has refused a session */
+};
+
+/* Only session*.c may use the fields, except the settings, which must be set before session_open() and stay the
  * same. */
 struct app_session {
     struct rpcs *rpcs;
@@ -48,14 +56,17 @@ struct app_session {
     pthread_mutex_t mutex;
     pthread_cond_t changed;
     pthread_t keeper;
-    bool has_keeper, opening, lost, closing;
-    bool keeper_opens;          /* it is the background thread that is `opening` */
-    struct session_want *wants; /* the background thread opens a session for them */
+    bool has_keeper, lost, closing;
+    struct session_want *wants; /* the background thread asks the group for them */
     bool doubt;                 /* a transaction of this session ended in doubt */
     /* The background thread sleeps longer than ACK_DELAY_MS, so a new acknowledgement must wake it. */
     bool sleeps_long;
     uint64_t group, id, nonce, sequence;
-    struct tx_error failure; /* why the last attempt to open a session failed */
+    uint64_t trusted_until_ms; /* from this time of clock_wall_ms() on, a begin first asks the group */
+    bool is_in_outage;         /* the last attempt to open a session got no answer */
+    bool has_warned;           /* session_take_warning() has reported the latest outage */
+    struct tx_error outage;    /* the error of the latest attempt that got no answer */
+    struct txid private_id;    /* the last one that was issued */
     uint64_t beat_ms;  /* when the last heartbeat was sent; only heartbeats bring the list of coordinators */
     uint64_t acks_ms;  /* when the oldest unsent acknowledgement was added; 0: there is none */
     uint64_t retry_ms; /* no heartbeat before this time */
@@ -76,15 +87,28 @@ void session_close(struct app_session *s);
  * opened. */
 void session_abandon(struct app_session *s);
 
-/* Issues the id of a new transaction. If the last session was lost, opens a new one first. Errors are those of
- * session_open(). */
-int session_begin(struct app_session *s, struct txid *id, struct tx_error *e);
-/* Like session_begin(), but never blocks. After SESSION_OPENING, call it again when `w` (poller.h) is woken, or
- * else call session_stop_wanting(). The session borrows `want` until then. */
+/* Issues the id of a new transaction. It waits for the group if the client has no session, or was frozen.
+ * session_open.c has the cases. Errors are those of session_open(); with SESSION_OPTIONAL, an outage gives a
+ * private id (txid.h) instead. */
+int session_begin(struct app_session *s, enum session_need need, struct txid *id, struct tx_error *e);
+/* Like session_begin(), but never blocks. After SESSION_OPENING, call it again when `w` (poller.h) is woken or
+ * want->due_ms has come, or else call session_stop_wanting(). The session borrows `want` until then.
+ */
 enum { SESSION_OPENING = 1 };
-int session_try_begin(struct app_session *s, struct session_want *want, struct waiter *w, struct txid *id,
-                      struct tx_error *e);
+int session_try_begin(struct app_session *s, enum session_need need, struct session_want *want,
+                      struct waiter *w, struct txid *id, struct tx_error *e);
 void session_stop_wanting(struct app_session *s, struct session_want *want);
+/* Returns the id under which deadlock detection knows a transaction. Only a private id differs from it. */
+struct txid session_alias(struct app_session *s, const struct txid *id);
+
+/* Returns whether the client is still trying to open a session, after an attempt that got no answer. */
+bool session_is_in_outage(struct app_session *s);
+/* The next two functions need a private id to have been issued. This one returns the outage's temporary error,
+ * and says that `what` needs a session. */
+int session_explain_outage(struct app_session *s, const char *what, struct tx_error *e);
+/* Returns true once for each outage. `warning` then has the code 0, and a line for the program's log. */
+bool session_take_warning(struct app_session *s, struct tx_error *warning);
+
 /* Notes that this client has committed one direct branch. A heartbeat soon reports it, unless
  * session_forget_finished() comes first, as it does in a commit without delays. */
 void session_note_finished(struct app_session *s, const struct txid *id, uint16_t branch);

@@ -101,7 +101,7 @@ func (t *Tx) finish(workErr error, isAbort bool) {
 		t.ending.err = t.txn.Vote()
 	default:
 		// Wait for the branches if it keeps locks, because a lock's next owner must see the changes.
-		t.ending.err = t.txn.Commit(t.waits || keepsLocks)
+		t.ending.err = t.txn.Commit(t.ctx, t.waits || keepsLocks)
 	}
 }
 

@@ -48,6 +48,7 @@ enum mariadb_sql mariadb_begin_start(struct txn_branch *b, const struct mariadb_
     struct mariadb_facts *f = &((struct mariadb_branch *)b->link)->facts;
 
     f->dialect = d;
+    f->is_private = txn_is_private(b->txn);
     b->detaches = d->detaches;
     xa_xid_format(&b->txn->id, b->number, f->xid);
     xa_xid_key(&b->txn->id, b->number, f->key);

@@ -111,6 +111,7 @@ struct mariadb_facts {
     bool has_receipt;    /* SQL_RECEIPT has succeeded */
     bool has_sent_no_xa; /* the driver knows that the application has not left the branch with XA */
     bool is_kept;        /* a service keeps the connection after its vote (keep.h) */
+    bool is_private;     /* the transaction has no session, so the branch must never be prepared */
     char xid[XA_XID_SQL_SIZE], key[XA_KEY_SQL_SIZE];
     struct mariadb_session_facts session;
     struct mariadb_counts begun; /* the session's counters when the branch began */

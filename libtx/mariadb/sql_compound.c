@@ -172,17 +172,19 @@ static int mariadb_sql_check_and_prepare(const struct mariadb_facts *f, char *to
 /* Commits in one phase. If the server would not force such a commit to disk, the
  * statement prepares the branch first; with a binary log, that depends on a setting that can change at any
  * time. The statement continues if the application dies. If the server dies between the two steps, the
- * coordinator has no record of the prepared branch, so its agent rolls it back together with its receipt. */
+ * coordinator has no record of the prepared branch, so its agent rolls it back together with its receipt. No
+ * agent would do that for a private branch, so that fails instead. */
 static int mariadb_sql_commit(const struct mariadb_facts *f, char *to, size_t size)
 {
     int n = mariadb_sql_end_writer(f, to, size);
 
     if (f->session.no_binlog)
         return n + snprintf(to + n, size - (size_t)n, "XA COMMIT %s ONE PHASE", f->xid);
-    return n + snprintf(to + n, size - (size_t)n,
-                        "IF " MARIADB_FORCES_ONE_PHASE " THEN XA COMMIT %s ONE PHASE; "
-                        "ELSE XA PREPARE %s; XA COMMIT %s; END IF",
-                        f->xid, f->xid, f->xid);
+    n += snprintf(to + n, size - (size_t)n,
+                  "IF " MARIADB_FORCES_ONE_PHASE " THEN XA COMMIT %s ONE PHASE; ELSE ", f->xid);
+    if (f->is_private)
+        return n + snprintf(to + n, size - (size_t)n, FAIL("must prepare") "END IF", MARIADB_MUST_PREPARE);
+    return n + snprintf(to + n, size - (size_t)n, "XA PREPARE %s; XA COMMIT %s; END IF", f->xid, f->xid);
 }
 
 static int mariadb_sql_parts(const struct mariadb_facts *f, enum mariadb_sql which, char *to, size_t size)

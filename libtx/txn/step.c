@@ -64,8 +64,10 @@ int txn_fd(const txn *t)
 
 void txn_interrupt(txn *t)
 {
-    if (t == NULL || client_check_process(t->client, NULL) != TX_OK || t->operation == NULL ||
-        t->operation->interrupt == NULL || t->steps->is_done || t->steps->is_interrupted)
+    if (t == NULL || client_check_process(t->client, NULL) != TX_OK || t->operation == NULL)
+        return;
+    t->is_impatient = true;
+    if (t->operation->interrupt == NULL || t->steps->is_done || t->steps->is_interrupted)
         return;
     t->steps->is_interrupted = true;
     t->operation->interrupt(t);
@@ -213,6 +215,7 @@ void steps_stop(struct txn *t)
 {
     static const struct tx_error freed = {TX_EINVAL, "the transaction was freed before it was over"};
 
+    t->is_impatient = true;
     if (steps_is_working(t)) {
         open_txns_interrupt(&t->listed, freed.msg);
         steps_finish(t);

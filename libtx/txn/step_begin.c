@@ -9,12 +9,24 @@
 /* How long an interrupted begin waits for replies, to save the connections. */
 enum { INTERRUPT_GRACE_MS = 1000 };
 
-/* Returns false while the client has no session. If none can be opened, the transaction is over. */
-static bool begin_get_id(struct txn *t)
+/* Returns SESSION_OPENING while the client waits for the group. */
+static int begin_ask_for_id(struct txn *t, enum session_need need, uint64_t *until_ms, struct tx_error *e)
 {
     struct steps *s = t->steps;
-    int rc = session_try_begin(&t->client->session, &s->want, s->waiter, &t->local_id, &s->result);
+    int rc = session_try_begin(&t->client->session, need, &s->want, s->waiter, &t->local_id, e);
 
+    if (rc == SESSION_OPENING)
+        *until_ms = s->want.due_ms;
+    return rc;
+}
+
+/* Returns false while the transaction has no id. If the group refuses a session, the transaction is over. */
+static bool begin_get_id(struct txn *t, uint64_t *until_ms)
+{
+    int rc = begin_ask_for_id(t, SESSION_OPTIONAL, until_ms, &t->steps->result);
+
+    if (rc == TX_OK && txn_is_private(t))
+        (void)session_take_warning(&t->client->session, &t->steps->result);
     if (rc == TX_OK)
         txn_note_begun(t, &t->local_id);
     else if (rc < 0)
@@ -31,7 +43,7 @@ static bool begin_join(struct txn *t, uint64_t *until_ms)
     int rc = rpc_is_open(&t->join->rpc) ? TX_OK : join_check_context(t->join, &e);
 
     if (rc == TX_OK && t->local_id.session == 0)
-        rc = session_try_begin(&t->client->session, &s->want, s->waiter, &t->local_id, &e);
+        rc = begin_ask_for_id(t, SESSION_REQUIRED, until_ms, &e);
     if (rc == SESSION_OPENING)
         return false;
     if (rc == TX_OK)
@@ -118,7 +130,8 @@ static bool begin_run(struct txn *t, uint64_t *until_ms)
 {
     bool is_waiting = false;
 
-    if (t->id.session == 0 && !t->over && !(t->join != NULL ? begin_join(t, until_ms) : begin_get_id(t)))
+    if (t->id.session == 0 && !t->over &&
+        !(t->join != NULL ? begin_join(t, until_ms) : begin_get_id(t, until_ms)))
         return false;
     if (t->over)
         return true;

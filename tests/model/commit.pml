@@ -10,6 +10,7 @@
  *   -DSTALE       a node that lags behind answers, too: a follower, or a leader that does not know it was deposed
  *   -DBY_HAND     somebody finishes a prepared branch by hand, once
  *   -DRESTORED    the log is lost once, and the group restarts from a backup that is older than the decision
+ *   -DPRIVATE     the transaction has begun without a session, so agents ignore its branches (REMOTE=0)
  *   -DHOLD        somebody makes restore points; with -DSNAPSHOT, snapshots (N=2)
  *   -DLIVE        for liveness: a message is lost when its receiver crashes, until crashes stop
  *   -DFORGETFUL_CLIENT  a client in doubt stops asking, so only timeouts settle its branches
@@ -507,6 +508,13 @@ end:
     :: d_step { !DIRECT(i) && db[i] == ACTIVE && asked_votes -> db[i] = PREPARING }
     :: d_step { !DIRECT(i) && db[i] == ACTIVE && (!calm || client != VOTING && client != ASKING) ->
             vote[i] = NO; roll_back(i) }
+#ifdef PRIVATE
+    /* The server rolls an unprepared branch back by itself when its connection ends. */
+    :: d_step { db[i] == ACTIVE && client != VOTING -> roll_back(i) }
+#ifdef BREAK_PRIVATE_PREPARED
+    :: d_step { db[i] == ACTIVE && client == VOTING -> db[i] = PREPARING }
+#endif
+#endif
 #ifdef EARLY
     /* A yes may reach the client late, when recovery has already rolled the branch back. */
     :: d_step { !DIRECT(i) && db[i] == ACTIVE && client == VOTING -> db[i] = PREPARING }
@@ -565,7 +573,7 @@ inline note_heuristic()
 
 #ifdef BREAK_SCAN_ENDS
 #define SCANS(i) (!reported[i])
-#elif defined(BREAK_NO_SCAN)
+#elif defined(BREAK_NO_SCAN) || defined(PRIVATE)
 #define SCANS(i) false
 #else
 #define SCANS(i) true
@@ -706,10 +714,16 @@ inline acknowledge(resolved)
 #define IS_STAGED   (log_record == STAGED)
 #endif
 
+#define IS_UNPREPARED(i) (db[i] == ACTIVE)
+
 active proctype Client()
 {
 end:
     do
+#ifdef PRIVATE
+    /* commit_refuse_private() */
+    :: d_step { client == VOTING && ALL(IS_UNPREPARED) -> client = ROLLING_BACK; tell(ABORT) }
+#endif
     /* commit_step_vote() */
 #if defined(BREAK_ASK_EARLY)
     :: d_step { client == VOTING && SOME(DIRECT_YES) -> client = ASKING; ask_commit = true }
@@ -984,7 +998,11 @@ end:
 init
 {
     atomic {
+#ifdef PRIVATE
+        EACH(db[k] = ACTIVE);
+#else
         EACH(db[k] = (DIRECT(k) -> PREPARING : ACTIVE));
+#endif
 #ifdef PARALLEL
         tell_stage = true;
 #endif

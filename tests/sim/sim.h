@@ -56,6 +56,7 @@ enum {
     X(VOTE_LOST, "a branch that voted yes is not durable", 60)                                           \
     X(CLIENT_GIVES_UP, "a client treats a missing answer as an abort", 60)                               \
     X(DOUBT_WAITS, "a client in doubt does not resend its request", 500)                                 \
+    X(PRIVATE_PREPARED, "a transaction without a session prepares its branches", 200)                    \
     X(SILENCE_IS_YES, "the leader commits without waiting for every vote", 60)                           \
     X(NO_SCAN, "agents never look for branches in doubt", 60)                                            \
     X(SERVER_UNCHECKED, "a forgotten branch is rolled back on an old copy of its server", 200)           \
@@ -183,6 +184,8 @@ enum sabotage {
     X(snapshot)              \
     X(install)               \
     X(expired)               \
+    X(private_committed)     \
+    X(private_refused)       \
     X(fenced)                \
     X(decided_twice)         \
     X(decided_otherwise)     \

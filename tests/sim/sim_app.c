@@ -399,6 +399,10 @@ void app_report(const struct txn *t, int code, const char *what, const struct tx
         deadlock_check_victim(&t->id);
         code = TX_EROLLBACK;
     }
+    if (txn_is_private(t) && code == TX_OK)
+        sim_count(FAULT_private_committed);
+    if (t->needs_session)
+        sim_count(FAULT_private_refused);
     sim_tally->outcomes[outcome_of(code)]++;
     check_reported(&t->id, code);
 }
@@ -620,16 +624,17 @@ static void open_client(struct app *a)
     const struct tx_client_options options = {.coordinators = world_coordinators(),
                                               .application_name = a->proc->name,
                                               .insecure = 1,
-                                              .connect_timeout_ms = 1500,
+                                              .connect_timeout_ms = sim_chance(3000) ? 200 : 1500,
                                               .session_timeout_ms = sim_chance(5000) ? 2000 : 700,
                                               .transaction_timeout_ms =
                                                   deadlock_uses_rows() ? DEADLOCK_PATIENCE_MS : timeout_ms,
                                               .commit_timeout_ms = 3000,
                                               .parallel_commit = sim_chance(8000) ? 1 : -1};
+    bool is_lazy = sim_steps_are_used() || sim_chance(5000);
     struct tx_error e;
 
-    while ((sim_steps_are_used() ? tx_client_new(&a->client, &options, &e)
-                                 : tx_client_open(&a->client, &options, &e)) != TX_OK)
+    while ((is_lazy ? tx_client_new(&a->client, &options, &e) : tx_client_open(&a->client, &options, &e)) !=
+           TX_OK)
         fiber_sleep(100000);
 }
 

@@ -72,11 +72,17 @@ bool deadlock_wants_work(void)
 
 /* Transactions */
 
+/* The leader knows a private id only by its sequence number (session_alias()). */
+static bool is_named(const struct member *m, const struct txid *id)
+{
+    return txid_is_private(&m->id) ? m->id.sequence == id->sequence : txid_equal(&m->id, id);
+}
+
 static struct member *member_of(const struct txid *id)
 {
     struct member *m = members;
 
-    while (m != NULL && !txid_equal(&m->id, id))
+    while (m != NULL && !is_named(m, id))
         m = m->next;
     for (const struct handle *h = handles; m == NULL && h != NULL; h = h->next)
         m = txid_equal(&h->id, id) ? h->member : NULL;

@@ -12,6 +12,7 @@
 #include "coordinator/leader/leader.h"
 #include "coordinator/raft/replog.h"
 #include "coordinator/server.h"
+#include "libtx/shared/util/clock.h"
 #include "tests/sim/sim_check.h"
 #include "tests/sim/sim_deadlock.h"
 #include "tests/sim/sim_server.h"
@@ -115,7 +116,7 @@ static void on_role(void *ctx, enum replog_role role, uint64_t term, uint64_t le
             term, leader_id);
     if (n->leading)
         check_leader(term, places[n->proc->number].id);
-    leader_set_role(n->leader, uv_now(&n->loop), server_wall_ms(), n->leading, leader_id);
+    leader_set_role(n->leader, uv_now(&n->loop), clock_wall_ms(), n->leading, leader_id);
 }
 
 /* A node may stop only after an injected disk error. Any other cause fails the seed. */

@@ -101,6 +101,30 @@ int __wrap_rpc_start(struct rpc *c, struct rpcs *cs, struct waiter *w, const str
     return __real_rpc_start(c, cs, w, &other, agent, deadline_ms, e);
 }
 
+/* transactions without a session */
+
+__typeof__(session_begin) __real_session_begin, __wrap_session_begin;
+__typeof__(session_try_begin) __real_session_try_begin, __wrap_session_try_begin;
+
+/* Makes a private id look like any other. */
+static int disguise_private(int rc, struct txid *id)
+{
+    if (sim_options.sabotage == SABOTAGE_PRIVATE_PREPARED && rc == TX_OK)
+        id->session &= ~TXID_PRIVATE;
+    return rc;
+}
+
+int __wrap_session_begin(struct app_session *s, enum session_need need, struct txid *id, struct tx_error *e)
+{
+    return disguise_private(__real_session_begin(s, need, id, e), id);
+}
+
+int __wrap_session_try_begin(struct app_session *s, enum session_need need, struct session_want *want,
+                             struct waiter *w, struct txid *id, struct tx_error *e)
+{
+    return disguise_private(__real_session_try_begin(s, need, want, w, id, e), id);
+}
+
 /* parallel commit */
 
 void __wrap_commit_advance(struct commit *f, enum phase_event event)

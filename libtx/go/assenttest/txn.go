@@ -172,8 +172,8 @@ func (t *txn) RequireLock(_ context.Context, holder seam.Holder) error {
 	return nil
 }
 
-func (t *txn) Commit(bool) error              { return t.end(t.commit()) }
-func (t *txn) Rollback(context.Context) error { return t.end(assent.Aborted, nil) }
+func (t *txn) Commit(context.Context, bool) error { return t.end(t.commit()) }
+func (t *txn) Rollback(context.Context) error     { return t.end(assent.Aborted, nil) }
 
 func (t *txn) end(outcome assent.Outcome, err error) error {
 	t.closeCalls()

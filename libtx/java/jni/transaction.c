@@ -149,6 +149,7 @@ static jstring step(JAVA_STATIC, jlong handle, jlongArray out)
     if (action == TX_DONE) {
         arena_release(&t->arguments);
         throw_if_failed(env, handle, r.result.code, &r.result);
+        return r.result.code == TX_OK && *r.result.msg != '\0' ? new_ascii(env, r.result.msg) : NULL;
     }
     return action == TX_QUERY || action == TX_SCRIPT ? new_ascii(env, r.sql) : NULL;
 }

@@ -339,6 +339,8 @@ static napi_value transaction_step(const struct call *c)
         uv_timer_stop(&t->timer);
         if (r.result.code != TX_OK)
             return addon_make_error(t->addon, &r.result, t->txn);
+        if (*r.result.msg != '\0')
+            return addon_make_text(c->env, r.result.msg);
         napi_get_null(c->env, &result);
         return result;
     default:

@@ -29,6 +29,15 @@ enum { GID_GROUP_PREFIX_LEN = sizeof GID_PREFIX - 1 + 16 + 1 };
  * with this number is always rolled back, regardless of its session. */
 #define TXID_TRIAL UINT64_MAX
 
+/* This bit of the session marks a private id: a random one that a client without a session has made up. No
+ * group knows it, so ◆ it is never sent to a daemon, and no branch is prepared under it. */
+#define TXID_PRIVATE (UINT64_C(1) << 63)
+
+static inline bool txid_is_private(const struct txid *id)
+{
+    return (id->session & TXID_PRIVATE) != 0;
+}
+
 /* The format functions write a NUL-terminated string. */
 void txid_format(const struct txid *id, char out[TXID_TEXT_SIZE]);
 void gid_format(const struct txid *id, unsigned branch, char out[GID_SIZE]);

@@ -6,5 +6,7 @@
 
 uint64_t clock_now_us(void);
 uint64_t clock_now_ms(void);
+/* Returns the milliseconds since 1970. Unlike the other two, this clock can jump. */
+uint64_t clock_wall_ms(void);
 
 #endif

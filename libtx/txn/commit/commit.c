@@ -159,6 +159,7 @@ static const struct {
     [PHASE_ROLLBACK] = {commit_enter_rollback, commit_step_rollback},
     [PHASE_HAND_OVER] = {commit_enter_hand_over, commit_step_hand_over},
     [PHASE_EXPLAIN] = {commit_enter_explain, commit_step_explain},
+    [PHASE_SESSION] = {commit_enter_session, commit_step_session},
     [PHASE_OVER] = {commit_enter_over, NULL},
 };
 
@@ -204,6 +205,7 @@ static void commit_reset(struct commit *c, struct txn *t)
 {
     memset(c, 0, sizeof *c);
     c->txn = t;
+    c->decision = txn_is_private(t) ? DECISION_IMPOSSIBLE : DECISION_UNREQUESTED;
     calls_close(t);
     if (txn_is_damaged(t))
         c->ended = t->failure;

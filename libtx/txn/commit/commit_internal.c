@@ -39,6 +39,8 @@ uint32_t commit_phase_timeout_ms(const struct commit *c, enum commit_phase phase
     case PHASE_CALLER:
     case PHASE_EXPLAIN:
         return EXPLAIN_MS;
+    case PHASE_SESSION:
+        return client->session.connect_timeout_ms;
     case PHASE_HAND_OVER:
         return MIN(client->commit_timeout_ms, HAND_OVER_MS);
     default:
@@ -86,7 +88,8 @@ void commit_advance(struct commit *c, enum phase_event event)
 
 bool commit_was_requested(const struct commit *c)
 {
-    return c->decision != DECISION_UNREQUESTED && c->decision != DECISION_ONE_PHASE;
+    return c->decision != DECISION_UNREQUESTED && c->decision != DECISION_IMPOSSIBLE &&
+           c->decision != DECISION_ONE_PHASE;
 }
 
 bool commit_is_committed(const struct commit *c)
@@ -135,6 +138,7 @@ void commit_start(struct commit *c, struct txn_branch *b, enum branch_op op)
 {
     /* Tie each irrevocable operation to its phase, so that the table's rules hold for the branches too. */
     assert(op != OP_PREPARE || c->phase == PHASE_VOTE || c->phase == PHASE_STAGE);
+    assert(op != OP_PREPARE || c->decision != DECISION_IMPOSSIBLE);
     assert(op != OP_COMMIT || (c->phase == PHASE_SINGLE && c->n_prepared == 0));
     assert(op != OP_COMMIT_PREPARED || c->phase == PHASE_COMMIT);
     assert(op != OP_ROLLBACK_PREPARED || c->phase == PHASE_ROLLBACK);

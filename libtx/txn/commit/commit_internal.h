@@ -96,5 +96,7 @@ void commit_enter_rollback(struct commit *c);
 bool commit_step_rollback(struct commit *c);
 void commit_enter_hand_over(struct commit *c);
 bool commit_step_hand_over(struct commit *c);
+void commit_enter_session(struct commit *c);
+bool commit_step_session(struct commit *c);
 
 #endif

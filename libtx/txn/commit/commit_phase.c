@@ -22,7 +22,8 @@
  *           COMMIT ◀─▶ (YIELD)
  *              └─▶ (AWAIT) ─▶ OVER
  *
- * Phases in parentheses run only if needed. ◆ Below the double line, a rollback needs an ABORT, a branch that
+ * Phases in parentheses run only if needed. A transaction without a session stays above the double line, and
+ * has SESSION in place of HAND_OVER. ◆ Below the double line, a rollback needs an ABORT, a branch that
  * has voted no, or the certainty that no coordinator has accepted a request. */
 #include "libtx/txn/commit/commit_phase.h"
 
@@ -33,12 +34,14 @@
 /* Sets of enum commit_decision. A new value is in none of them, so it allows no transition. */
 enum {
     UNREQUESTED = 1 << DECISION_UNREQUESTED,
+    IMPOSSIBLE = 1 << DECISION_IMPOSSIBLE,
     REQUESTED = 1 << DECISION_REQUESTED,
     STAGED = 1 << DECISION_STAGED,
     COMMITTED = 1 << DECISION_COMMIT,
     ABORTED = 1 << DECISION_ABORT,
     ONE_PHASE = 1 << DECISION_ONE_PHASE,
 
+    LOCAL = UNREQUESTED | IMPOSSIBLE,
     DECIDED = COMMITTED | ABORTED,
     MAY_COMMIT = REQUESTED | STAGED | COMMITTED,
     CANNOT_COMMIT = UNREQUESTED | ABORTED,
@@ -49,23 +52,23 @@ static const struct phase_transition transitions[] = {
     {IN(NEW) | IN(IDENTIFY) | IN(CALLER), EVENT_IDENTITY_DUE, UNREQUESTED, PHASE_IDENTIFY,
      "a branch must not be prepared where no agent would find it"},
     {IN(NEW) | IN(IDENTIFY), EVENT_SLOW_SERVICE, UNREQUESTED, PHASE_CALLER, "the caller may have given up"},
-    {IN(NEW) | IN(IDENTIFY) | IN(CALLER), EVENT_CHECK_DUE, UNREQUESTED, PHASE_CHECK,
+    {IN(NEW) | IN(IDENTIFY) | IN(CALLER), EVENT_CHECK_DUE, LOCAL, PHASE_CHECK,
      "the program or its pool may have ended a branch"},
-    {IN(NEW) | IN(IDENTIFY) | IN(CALLER) | IN(CHECK), EVENT_COMMIT_WANTED, UNREQUESTED, PHASE_VOTE,
+    {IN(NEW) | IN(IDENTIFY) | IN(CALLER) | IN(CHECK), EVENT_COMMIT_WANTED, LOCAL, PHASE_VOTE,
      "direct branches vote first"},
-    {IN(NEW) | IN(CHECK), EVENT_ROLLBACK_WANTED, UNREQUESTED, PHASE_ROLLBACK, "a rollback needs no vote"},
+    {IN(NEW) | IN(CHECK), EVENT_ROLLBACK_WANTED, LOCAL, PHASE_ROLLBACK, "a rollback needs no vote"},
 
-    {IN(VOTE), EVENT_REFUSED, UNREQUESTED, PHASE_ROLLBACK, "a commit needs every vote, and none may be lost"},
-    {IN(VOTE), EVENT_NO_WRITER, UNREQUESTED, PHASE_OVER, "there is nothing to decide"},
-    {IN(VOTE), EVENT_ONE_WRITER, UNREQUESTED, PHASE_SINGLE, "one database is atomic without a coordinator"},
+    {IN(VOTE), EVENT_REFUSED, LOCAL, PHASE_ROLLBACK, "a commit needs every vote, and none may be lost"},
+    {IN(VOTE), EVENT_NO_WRITER, LOCAL, PHASE_OVER, "there is nothing to decide"},
+    {IN(VOTE), EVENT_ONE_WRITER, LOCAL, PHASE_SINGLE, "one database is atomic without a coordinator"},
     {IN(VOTE), EVENT_CAN_STAGE, UNREQUESTED, PHASE_STAGE,
      "recovery could derive the outcome from the branches"},
     {IN(VOTE), EVENT_PREPARED, UNREQUESTED, PHASE_DECIDE, "the leader collects the remote votes, and decides"},
     {IN(VOTE), EVENT_SERVICE_PREPARED, UNREQUESTED, PHASE_OVER, "the service's caller requests the decision"},
 
     {IN(SINGLE), EVENT_DONE, ONE_PHASE, PHASE_OVER, "the database has committed"},
-    {IN(SINGLE), EVENT_REFUSED, UNREQUESTED, PHASE_ROLLBACK, "the database has not committed"},
-    {IN(SINGLE), EVENT_NO_REPLY, UNREQUESTED, PHASE_OVER, "in doubt: only the database knows"},
+    {IN(SINGLE), EVENT_REFUSED, LOCAL, PHASE_ROLLBACK, "the database has not committed"},
+    {IN(SINGLE), EVENT_NO_REPLY, LOCAL, PHASE_OVER, "in doubt: only the database knows"},
 
     {IN(STAGE), EVENT_PREPARED, UNREQUESTED, PHASE_CONFIRM, "the request to stage has not ended yet"},
     {IN(STAGE), EVENT_REFUSED, TWO_PHASE, PHASE_ROLLBACK, "recovery can never find that branch prepared"},
@@ -99,7 +102,11 @@ static const struct phase_transition transitions[] = {
      "pooled branches follow when the other locks are free"},
     {IN(ROLLBACK), EVENT_AGENTS_FINISH, TWO_PHASE, PHASE_HAND_OVER,
      "a branch, a staged record or an open call may remain"},
-    {IN(ROLLBACK), EVENT_DONE, CANNOT_COMMIT, PHASE_OVER, "no request of this client is left undecided"},
+    {IN(ROLLBACK), EVENT_DONE, CANNOT_COMMIT | IMPOSSIBLE, PHASE_OVER,
+     "no request of this client is left undecided"},
+    {IN(ROLLBACK), EVENT_SESSION_NEEDED, IMPOSSIBLE, PHASE_SESSION,
+     "a retry without a session would fail again"},
+    {IN(SESSION), EVENT_DONE, IMPOSSIBLE, PHASE_OVER, "the group has answered, or the connect timeout is over"},
     {IN(HAND_OVER), EVENT_DONE, TWO_PHASE, PHASE_OVER, "without a reply, the agents' scans discover the rest"},
 };
 

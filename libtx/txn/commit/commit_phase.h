@@ -23,12 +23,14 @@ enum commit_phase {
     PHASE_ROLLBACK,  /* rolled back: roll back every branch */
     PHASE_HAND_OVER, /* rolled back, but a branch is unreachable or missing: ask the agents to finish it */
     PHASE_EXPLAIN,   /* in doubt: find out whether the coordinators or an agent failed to reply */
+    PHASE_SESSION,   /* rolled back for want of a session: wait for one, so that a retry can succeed */
     PHASE_OVER,      /* the result is known; readers that have kept their locks end */
 };
 
 /* What the client knows about the decision. It changes when a request ends. */
 enum commit_decision {
     DECISION_UNREQUESTED, /* no coordinator has accepted a request, so the client may roll back */
+    DECISION_IMPOSSIBLE,  /* ◆ the transaction has no session, so it prepares nothing and asks nobody */
     /* ◆ A coordinator may have accepted a request to decide or to stage. The transaction may be committed, so a
      * missing reply leaves it in doubt. */
     DECISION_REQUESTED,
@@ -60,6 +62,7 @@ enum phase_event {
     EVENT_BRANCHES_REMAIN, /* the client has more branches to finish */
     EVENT_AGENTS_FINISH,
     EVENT_NOT_AWAITED, /* the caller does not wait for the agents */
+    EVENT_SESSION_NEEDED,
     EVENT_DONE,
 };
 

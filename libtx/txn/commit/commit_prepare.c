@@ -133,6 +133,17 @@ static void commit_repeat_failure(struct commit *c)
     c->cause = c->txn->failure_cause;
 }
 
+/* Fails a transaction that has no session. It blames no resource, because a binding would then discard a
+ * healthy connection. */
+static void commit_refuse_private(struct commit *c, const char *what)
+{
+    struct tx_error e;
+
+    c->cause = cause_of_code(txn_check_session(c->txn, what, &e));
+    c->code = err_set(&c->error, TX_EROLLBACK, "rolled back: %s", e.msg);
+    commit_advance(c, EVENT_REFUSED);
+}
+
 /* Checks everything that can be checked without a message. If a branch cannot take part, the transaction is
  * rolled back. */
 static bool commit_ready(struct commit *c)
@@ -168,7 +179,7 @@ static void commit_announce_decision(const struct commit *c, size_t writers)
 {
     struct txn *t = c->txn;
 
-    if (writers > 1 && commit_remote(c) == 0 && t->lock_requests == 0 && t->join == NULL)
+    if (writers > 1 && commit_remote(c) == 0 && t->lock_requests == 0 && t->join == NULL && !txn_is_private(t))
         rpcs_expect_decision(t->client->rpcs, t->waiter);
 }
 
@@ -193,7 +204,8 @@ static void commit_begin_vote(struct commit *c)
         writers += commit_writes(c, t->branches[i]);
         known += commit_has_written(t->branches[i]);
     }
-    prepares_at_once = (known > 1 || t->logged || commit_remote(c) > 0) && !refusals_concern(t);
+    prepares_at_once =
+        (known > 1 || t->logged || commit_remote(c) > 0) && !refusals_concern(t) && !txn_is_private(t);
     commit_announce_decision(c, writers);
     for (size_t i = 0; i < t->n_branches; i++) {
         struct txn_branch *b = t->branches[i];
@@ -311,6 +323,8 @@ bool commit_step_vote(struct commit *c)
         commit_advance(c, EVENT_NO_WRITER);
     } else if (writers + remote == 1 && prepared == 0 && !c->txn->logged) {
         commit_advance(c, EVENT_ONE_WRITER);
+    } else if (c->decision == DECISION_IMPOSSIBLE) {
+        commit_refuse_private(c, writers > 1 ? "a write to a second database" : "an id to look up the outcome");
     } else if (writers == 0 && c->txn->join != NULL) {
         commit_advance(c, service_vote_check_size(c) ? EVENT_SERVICE_PREPARED : EVENT_REFUSED);
     } else if (writers == 0) {
@@ -355,6 +369,8 @@ bool commit_step_single(struct commit *c)
     if (b->state == BRANCH_COMMITTED) {
         c->decision = DECISION_ONE_PHASE;
         commit_advance(c, EVENT_DONE);
+    } else if (b->state == BRANCH_REFUSED && b->needs_agent != NULL) {
+        commit_refuse_private(c, b->needs_agent);
     } else if (b->state == BRANCH_REFUSED) {
         commit_fail_branch(c, b);
         commit_advance(c, EVENT_REFUSED);

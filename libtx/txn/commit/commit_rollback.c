@@ -4,6 +4,8 @@
 #include "libtx/txn/commit/commit_internal.h"
 #include "libtx/txn/commit/commit_order.h"
 
+enum { SESSION_POLL_MS = 25 };
+
 static bool commit_is_unprepared(const struct txn_branch *b)
 {
     return b->state == BRANCH_ACTIVE || b->state == BRANCH_WRITER || b->state == BRANCH_REFUSED;
@@ -90,6 +92,8 @@ bool commit_step_rollback(struct commit *c)
         commit_advance(c, EVENT_BRANCHES_REMAIN);
     else if (c->txn->join != NULL)
         commit_advance(c, EVENT_DONE);
+    else if (c->txn->needs_session)
+        commit_advance(c, EVENT_SESSION_NEEDED);
     else
         commit_advance(c, asks || commit_refused(c) ? EVENT_AGENTS_FINISH : EVENT_DONE);
     return true;
@@ -147,6 +151,27 @@ bool commit_step_hand_over(struct commit *c)
     if (rc == TX_OK && c->decision == DECISION_COMMIT)
         c->code = err_set(&c->error, TX_EHEURISTIC,
                           "%s was committed by force while it was rolled back here; see txadmin", c->txn->text);
+    commit_advance(c, EVENT_DONE);
+    return true;
+}
+
+/* PHASE_SESSION. It waits as long as a begin would have, so that retries bridge an outage. Readers end first,
+ * because no lock may be held meanwhile. */
+
+void commit_enter_session(struct commit *c)
+{
+    commit_end_readers(c);
+}
+
+bool commit_step_session(struct commit *c)
+{
+    uint64_t now = clock_now_ms();
+
+    if (now < c->deadline_ms && !c->txn->is_impatient && session_is_in_outage(&c->txn->client->session)) {
+        c->again_ms = now + SESSION_POLL_MS;
+        return false;
+    }
+    c->again_ms = 0;
     commit_advance(c, EVENT_DONE);
     return true;
 }

@@ -69,7 +69,7 @@ static int calls_add(struct txn *t, struct tx_call *call, struct call_context *c
         return err_set(e, TX_ENOMEM, "out of memory");
     if (calls->n == CALL_LIMIT)
         return err_set(e, TX_EREFUSED, "a transaction has at most %d calls; do more work in each", CALL_LIMIT);
-    if (calls_choose_term(t, e) != TX_OK)
+    if (txn_check_session(t, "a call", e) != TX_OK || calls_choose_term(t, e) != TX_OK)
         return e->code;
     *context = (struct call_context){.id = t->id,
                                      .signer = t->local_id.session,
@@ -343,9 +343,14 @@ void tx_call_cause(const tx_call *call, struct tx_cause *cause, size_t size)
 
 bool calls_find_failure(struct txn *t, struct tx_error *e, struct tx_cause *cause)
 {
-    bool is_found = false;
+    bool is_found;
 
     pthread_mutex_lock(&t->client->mutex);
+    is_found = t->calls.failure.code != TX_OK;
+    if (is_found) {
+        *e = t->calls.failure;
+        *cause = cause_of_code(e->code);
+    }
     for (const struct tx_call *call = t->calls.list; call != NULL; call = call->next) {
         if (call->state == CALL_OPEN || call->state == CALL_ACCEPTED || (is_found && !cause->is_temporary))
             continue;

@@ -2,6 +2,7 @@
 #include "libtx/txn/core/txn.h"
 
 #include <assert.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
@@ -42,7 +43,8 @@ void txn_note_begun(struct txn *t, const struct txid *id)
 
     t->id = *id;
     t->begun_ms = clock_now_ms();
-    txid_format(&t->id, t->text);
+    if (!txn_is_private(t))
+        txid_format(&t->id, t->text);
     open_txns_add(&client->session.open_txns, &t->listed, &t->local_id, t->begun_ms);
     pthread_mutex_lock(&client->mutex);
     client->stats.begun += t->join == NULL;
@@ -52,16 +54,19 @@ void txn_note_begun(struct txn *t, const struct txid *id)
 
 int txn_begin(tx_client *client, txn **out, struct tx_error *error)
 {
+    struct tx_error warning;
     struct txn *t;
     int rc = txn_new(client, &t, error);
 
     if (rc != TX_OK)
         return rc;
-    rc = session_begin(&client->session, &t->local_id, error);
+    rc = session_begin(&client->session, SESSION_OPTIONAL, &t->local_id, error);
     if (rc != TX_OK) {
         free(t);
         return rc;
     }
+    if (txn_is_private(t) && session_take_warning(&client->session, &warning))
+        fprintf(stderr, "libtx: %s\n", warning.msg);
     txn_note_begun(t, &t->local_id);
     *out = t;
     return TX_OK;
@@ -78,6 +83,14 @@ int txn_check_idle(const struct txn *t, struct tx_error *e)
     if (t->over)
         return err_set(e, TX_EINVAL, "the transaction is over already");
     return TX_OK;
+}
+
+int txn_check_session(struct txn *t, const char *what, struct tx_error *e)
+{
+    if (!txn_is_private(t))
+        return TX_OK;
+    t->needs_session = true;
+    return session_explain_outage(&t->client->session, what, e);
 }
 
 int txn_check_not_joined(const struct txn *t, const char *what, struct tx_error *e)

@@ -24,14 +24,17 @@ struct txn {
     struct txid local_id;
     struct join *join; /* see join_state.h; NULL: the client has begun the transaction itself */
     struct calls calls;
-    char text[TXID_TEXT_SIZE];
-    bool logged;   /* the coordinator must log the outcome, for example after txn_id() or a lock */
+    char text[TXID_TEXT_SIZE]; /* "" if the id is private */
+    bool logged;               /* the coordinator must log the outcome, for example after txn_id() or a lock */
     bool unlogged; /* the transaction ended without a record in the ledger, so there is no outcome to look up */
     bool over;
     bool may_be_committed; /* it is over, and not certain to be rolled back everywhere */
     bool watches_writes;   /* see txn_watch_writes() */
     /* A PostgreSQL branch has reported a command after which it cannot be prepared. Any thread may set it. */
     atomic_bool has_notified;
+    /* txn_check_session() has failed, so the end waits for a session. Any thread may set it. */
+    atomic_bool needs_session;
+    bool is_impatient; /* it was interrupted or is being freed, so it does not wait for that session */
     uint64_t begun_ms;
     uint32_t timeout_ms;                     /* the client's, or that of txn_set_timeout() */
     struct waiter *waiter;                   /* lets the thread sleep; set only during commit or rollback */
@@ -58,6 +61,9 @@ struct txn {
 int txn_new(struct tx_client *client, struct txn **out, struct tx_error *e);
 /* Begins the transaction under `id`. t->local_id must be set. */
 void txn_note_begun(struct txn *t, const struct txid *id);
+/* Returns the outage's temporary error if the transaction has begun without a session. `what` names the feature
+ * that needs one. The caller must then make the transaction rollback-only. Any thread may call it. */
+int txn_check_session(struct txn *t, const char *what, struct tx_error *e);
 /* Returns TX_EREFUSED if the transaction is joined. `what` names the feature that it lacks. */
 int txn_check_not_joined(const struct txn *t, const char *what, struct tx_error *e);
 /* Returns TX_EINVAL if the transaction belongs to another process, is over, or is busy with a step-wise
@@ -113,6 +119,12 @@ int txn_end_call(struct txn *t, int rc, const struct tx_error *e, struct tx_erro
 /* Like txn_end_call(), for a call that enlists a driver's handle. If that `is_lost`, TX_EINVAL is temporary. */
 int txn_end_enlist(struct txn *t, const char *resource, bool is_lost, int rc, struct tx_error *e,
                    struct tx_error *out);
+
+/* Returns whether the transaction has begun without a session. It can then only commit in one phase. */
+static inline bool txn_is_private(const struct txn *t)
+{
+    return txid_is_private(&t->local_id);
+}
 
 /* Returns whether a single branch is the whole transaction: nothing else commits with it, and no outcome is
  * logged. Its locks then protect no other branch. */

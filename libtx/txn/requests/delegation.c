@@ -62,7 +62,9 @@ static void delegation_send(struct delegation *d)
         d->branch, d->kind == DELEGATION_LOOK_UP ? DELEGATION_OP_LOOK_UP : DELEGATION_OP_CONFIRM, &d->target);
     struct tx_error e;
 
-    if (rpc_start(&d->rpc, t->client->rpcs, t->waiter, &m, NULL, d->deadline_ms, &e) != TX_OK)
+    if (txn_is_private(t))
+        delegation_finish(d, ANSWER_LOST, "no agent can be asked without a session");
+    else if (rpc_start(&d->rpc, t->client->rpcs, t->waiter, &m, NULL, d->deadline_ms, &e) != TX_OK)
         delegation_finish(d, ANSWER_LOST, e.msg);
 }
 
@@ -140,6 +142,7 @@ void delegation_cancel(const struct txn_branch *b, const struct delegation_targe
     const struct wire_message *reply;
     struct rpc rpc;
 
+    m.delegation.id = session_alias(&b->txn->client->session, &b->txn->local_id);
     m.delegation.statement = statement;
     (void)rpc_sync(&rpc, b->txn->client->rpcs, &m, NULL, clock_now_ms() + DELEGATION_CANCEL_MS, &reply, NULL);
     rpc_end(&rpc);

@@ -155,7 +155,7 @@ void identify_note_abort(const struct txn *t, const struct wire_decided *decided
 
 struct txn_branch *identify_find_due(const struct txn *t)
 {
-    if (t->n_branches < 2 && !t->logged)
+    if ((t->n_branches < 2 && !t->logged) || txn_is_private(t))
         return NULL; /* a one-phase commit needs no recovery */
     for (size_t i = 0; i < t->n_branches; i++) {
         struct txn_branch *b = t->branches[i];

@@ -4,7 +4,7 @@
 
 #include <sys/param.h>
 
-static int locking_check(const struct txn *t, struct tx_error *e)
+static int locking_check(struct txn *t, struct tx_error *e)
 {
     if (txn_check_idle(t, e) != TX_OK)
         return TX_EINVAL;
@@ -14,7 +14,7 @@ static int locking_check(const struct txn *t, struct tx_error *e)
         return TX_EREFUSED;
     if (open_txns_victim(&t->listed) != NULL)
         return err_set(e, TX_EDEADLOCK, "%s", open_txns_victim(&t->listed));
-    return TX_OK;
+    return txn_check_session(t, "a named lock", e);
 }
 
 void locking_init(struct locking *l, struct txn *t, const char *name, enum tx_lock_mode mode, int wait_ms)

@@ -97,9 +97,11 @@ static int end_transaction(int rc, struct tx_error *e)
 
 static int do_open(char *args, struct tx_error *e)
 {
-    const struct tx_client_options options = {.session_timeout_ms = (unsigned)strtoul(args, NULL, 10)};
+    const struct tx_client_options options = {.session_timeout_ms = (unsigned)strtoul(args, NULL, 10),
+                                              .connect_timeout_ms =
+                                                  (unsigned)strtoul(strchr(args, ' '), NULL, 10)};
 
-    return driver->uses_steps ? tx_client_new(&client, &options, e) : tx_client_open(&client, &options, e);
+    return tx_client_new(&client, &options, e);
 }
 
 static int do_close(char *args, struct tx_error *e)

@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { POLL_MS = 5 };
+enum { POLL_MS = 5, CONNECT_MS = 5000 };
 
 struct kit harness_kit;
 struct bank harness_banks[BANKS];
@@ -223,6 +223,30 @@ void harness_assert_disconnected(void)
     }
 }
 
+void harness_kill_group(void)
+{
+    for (unsigned id = 1; id <= harness_kit.n_nodes; id++)
+        world_process_kill(harness_kit.node[id]);
+}
+
+void harness_start_group(void)
+{
+    for (unsigned id = 1; id <= harness_kit.n_nodes; id++) {
+        if (!world_process_running(harness_kit.node[id]))
+            world_process_start(harness_kit.node[id], NULL);
+    }
+    for (unsigned id = 1; id <= harness_kit.n_nodes; id++)
+        world_process_await(harness_kit.node[id], "event=ready", HARNESS_WAIT_MS);
+}
+
+void harness_await_agents(void)
+{
+    for (struct bank *b = harness_banks; b < harness_banks + BANKS; b++) {
+        if (b->proxy != NULL)
+            assert_true(world_wait(HARNESS_WAIT_MS, is_up, b));
+    }
+}
+
 void harness_settle(void)
 {
     harness_hold_standby(false);
@@ -233,10 +257,7 @@ void harness_settle(void)
             tcp_proxy_cut(b->proxy);
         tcp_proxy_hold_at(b->proxy, 0);
     }
-    for (unsigned id = 1; id <= harness_kit.n_nodes; id++) {
-        if (!world_process_running(harness_kit.node[id]))
-            world_process_start_ready(harness_kit.node[id], NULL);
-    }
+    harness_start_group();
 }
 
 void harness_close(void)
@@ -321,7 +342,8 @@ void program_open(struct program *p, unsigned session_timeout_ms)
 {
     if (!world_process_running(p->process))
         world_process_start(p->process, NULL);
-    program_do(p, "open %u", session_timeout_ms);
+    program_do(p, "open %u %u", session_timeout_ms,
+               p->connect_timeout_ms != 0 ? p->connect_timeout_ms : CONNECT_MS);
     p->is_open = true;
     for (int i = 0; i < 2; i++)
         program_connect(p, p->banks[i]);

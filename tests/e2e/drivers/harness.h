@@ -45,6 +45,11 @@ void harness_open(void);
 struct bank *harness_open_bank(enum bank_id id);
 /* Asserts that the adapters close all their connections to the banks. */
 void harness_assert_disconnected(void);
+void harness_kill_group(void);
+/* Starts the coordinators that are down. */
+void harness_start_group(void);
+/* Waits until the leader knows the agent of each open bank. */
+void harness_await_agents(void);
 /* Undoes the faults that a failed scenario has left. */
 void harness_settle(void);
 void harness_close(void);
@@ -75,7 +80,8 @@ struct program {
     bool skips_counters;           /* MariaDB: a writer on a known connection reads none */
     bool is_warm; /* program_write() first commits twice, so that libtx takes the shortcuts for a known
                      connection */
-    bool is_open; /* it has a client */
+    unsigned connect_timeout_ms; /* for program_open(); 0: libtx's default */
+    bool is_open;                /* it has a client */
     bool has_answered;
     int code; /* the answer: an enum tx_err, and a text */
     char text[WORLD_LINE_SIZE];

@@ -49,6 +49,7 @@ struct scenario {
     const struct scenario *next_list;  /* only in the row that ends a list */
 };
 
-extern const struct scenario scenarios_work[], scenarios_ends[], scenarios_lone[], scenarios_faults[];
+extern const struct scenario scenarios_work[], scenarios_ends[], scenarios_lone[], scenarios_outage[],
+    scenarios_faults[];
 
 #endif

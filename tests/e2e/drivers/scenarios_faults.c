@@ -237,38 +237,14 @@ static void standby_wait_cancelled_in_one_phase(struct scene *s)
 
 /* Deadlocks */
 
-static void send_lock(struct program *p, int bank)
-{
-    program_send(p, "sql %s UPDATE accounts SET balance = balance + 1 WHERE id = 1", p->banks[bank]->resource);
-}
-
-static bool one_has_answered(void *programs)
-{
-    struct program *p = programs;
-
-    return program_poll(&p[0]) || program_poll(&p[1]);
-}
-
-/* Each program locks a row in one bank, and then wants the other's row. Neither server sees a cycle. */
 static void deadlock(struct scene *s)
 {
-    struct program *p = s->programs, *victim, *winner;
+    struct program *p = s->programs, *victim;
 
-    for (int i = 0; i < 2; i++) {
-        program_open(&p[i], SESSION_MS);
-        program_write(&p[i], 2);
-        send_lock(&p[i], i);
-        program_expect(&p[i], OK);
-    }
     for (int i = 0; i < 2; i++)
-        send_lock(&p[i], 1 - i);
-    assert_true(world_wait(HARNESS_WAIT_MS, one_has_answered, p));
-    victim = p[0].has_answered ? &p[0] : &p[1];
-    winner = p[0].has_answered ? &p[1] : &p[0];
-    program_expect(victim, RESULT(TX_EDEADLOCK));
-    scene_end(victim, "commit", RESULT(TX_EDEADLOCK));
-    program_expect(winner, OK);
-    scene_end(winner, "commit", OK);
+        program_open(&p[i], SESSION_MS);
+    scene_start_deadlock(p);
+    victim = scene_end_deadlock(p, OK);
     scene_assert_commits(victim);
 }
 

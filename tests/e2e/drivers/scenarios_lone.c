@@ -127,5 +127,5 @@ const struct scenario scenarios_lone[] = {
     PGPOOL(standby_follows),
     PGPOOL(failed_reader),
     PGPOOL(lost_hidden_write),
-    {.next_list = scenarios_faults},
+    {.next_list = scenarios_outage},
 };

@@ -59,3 +59,42 @@ void scene_assert_commits(struct program *p)
     program_write(p, 2);
     scene_end(p, "commit", OK);
 }
+
+/* Deadlocks */
+
+static void send_lock(struct program *p, int bank)
+{
+    program_send(p, "sql %s UPDATE accounts SET balance = balance + 1 WHERE id = 1", p->banks[bank]->resource);
+}
+
+void scene_start_deadlock(struct program p[2])
+{
+    for (int i = 0; i < 2; i++) {
+        program_write(&p[i], 2);
+        send_lock(&p[i], i);
+        program_expect(&p[i], OK);
+    }
+    for (int i = 0; i < 2; i++)
+        send_lock(&p[i], 1 - i);
+}
+
+static bool one_has_answered(void *programs)
+{
+    struct program *p = programs;
+
+    return program_poll(&p[0]) || program_poll(&p[1]);
+}
+
+struct program *scene_end_deadlock(struct program p[2], unsigned results)
+{
+    struct program *victim, *winner;
+
+    assert_true(world_wait(HARNESS_WAIT_MS, one_has_answered, p));
+    victim = p[0].has_answered ? &p[0] : &p[1];
+    winner = p[0].has_answered ? &p[1] : &p[0];
+    program_expect(victim, RESULT(TX_EDEADLOCK));
+    scene_end(victim, "commit", RESULT(TX_EDEADLOCK));
+    program_expect(winner, OK);
+    scene_end(winner, "commit", results);
+    return victim;
+}

@@ -33,6 +33,10 @@ void scene_send_end(struct program *p, const char *command);
 void scene_end(struct program *p, const char *command, unsigned results);
 /* Shows that the client and both connections are fit for the next transaction. */
 void scene_assert_commits(struct program *p);
+/* Each program locks a row in one bank, and then wants the other's row. Neither server sees a cycle. */
+void scene_start_deadlock(struct program p[2]);
+/* Waits for the victim, and commits both transactions. `results` are the other one's. Returns the victim. */
+struct program *scene_end_deadlock(struct program p[2], unsigned results);
 
 /* The rows of a list of scenarios */
 

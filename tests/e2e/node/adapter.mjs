@@ -39,8 +39,8 @@ function openPool(options, onConnection) {
 }
 
 const commands = {
-  open(timeoutMs) {
-    const options = { sessionTimeoutMs: Number(timeoutMs) };
+  open(sessionMs, connectMs) {
+    const options = { sessionTimeoutMs: Number(sessionMs), connectTimeoutMs: Number(connectMs) };
     client = process.argv[3] === 'testing' ? new TestingClient({ ...options, unsafeOutsideTests: true }) : new Client(options);
   },
 

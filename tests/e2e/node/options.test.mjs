@@ -38,6 +38,6 @@ test('each wait for a silent coordinator has its own limit', async t => {
   const coordinators = `tcp://127.0.0.1:${server.address().port}`;
   const id = await makeClient().transaction(transaction => transaction.id);
   const isOver = { name: /Unreachable|Timeout/ };
-  await assert.rejects(makeClient({ coordinators, connectTimeoutMs: 50, commitTimeoutMs: HOUR_MS }).transaction(() => {}), isOver);
+  await assert.rejects(makeClient({ coordinators, connectTimeoutMs: 50, commitTimeoutMs: HOUR_MS }).transaction(transaction => transaction.lock('a')), isOver);
   await assert.rejects(makeClient({ coordinators, connectTimeoutMs: HOUR_MS, commitTimeoutMs: 50 }).outcome(id), isOver);
 });

@@ -35,7 +35,7 @@ class Adapter:
             mock.patch.object(LibpqLink, "watch").start()
         self.threads = threading.enumerate()
 
-    async def do_open(self, timeout_ms):
+    async def do_open(self, session_ms, connect_ms):
         if self.driver.name == "psycopg2":  # A thread from an earlier scenario would change how it commits.
             assert threading.enumerate() == self.threads
         self.connections = {}
@@ -43,7 +43,8 @@ class Adapter:
         self.patches = contextlib.ExitStack()  # for the next commit
         self.wait = True
         options = {"package": assent.testing, "unsafe_outside_tests": True} if self.is_testing else {}
-        self.client = self.driver.make_client(**options, session_timeout_ms=int(timeout_ms))
+        self.client = self.driver.make_client(**options, session_timeout_ms=int(session_ms),
+                                              connect_timeout_ms=int(connect_ms))
 
     async def do_close(self):
         for conn in self.connections.values():

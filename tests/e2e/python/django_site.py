@@ -1,16 +1,20 @@
 """A Django project on the three banks. Importing it configures Django."""
 
+import contextlib
 import os
+import pathlib
 import sys
+import tempfile
 
 import django
 import jobs_site
 import psycopg
 import pytest
 from assent._native.libtx import libtx
-from banks import BANK_A, BANK_B, BANK_M, admin, count_prepared, sql, wait_until
+from banks import BANK_A, BANK_B, BANK_M, admin, count_prepared, sql, txadmin, wait_until
 from django.conf import settings
 from django.db import connections, models
+from django.test import override_settings
 
 HIDES_PSYCOPG = "TEST_DJANGO_ON_PSYCOPG2" in os.environ
 CACHE = os.environ.get("TEST_DJANGO_CACHE")  # an application that caches queries
@@ -18,6 +22,16 @@ HAS_PSYCOPG = django.VERSION >= (4, 2) and not HIDES_PSYCOPG
 BANKS = {"default": BANK_A, "bank_b": BANK_B, "bank_m": BANK_M}
 ALL = tuple(BANKS)
 NO_COORDINATOR = {"COORDINATORS": "ipc:///nonexistent/assent", "CONNECT_TIMEOUT_MS": 1}
+
+
+@contextlib.contextmanager
+def denied():
+    """Make every begin fail, because the client trusts only a stranger."""
+    with tempfile.TemporaryDirectory() as folder:
+        keys = pathlib.Path(folder, "keys")
+        keys.write_text(txadmin("keygen", f"{folder}/key", "--name", "stranger", "--role", "coordinator"))
+        with override_settings(ASSENT={"KEYS": str(keys)}):
+            yield
 
 
 def postgresql(bank, **rest):

@@ -18,7 +18,7 @@ from django.db import (DatabaseError, IntegrityError, InterfaceError, close_old_
                        transaction)
 from django.test import override_settings
 from django.utils.connection import ConnectionDoesNotExist
-from django_site import ALL, BANKS, NO_COORDINATOR, Account, add, add_everywhere, connected, gains, once
+from django_site import ALL, BANKS, NO_COORDINATOR, Account, add, add_everywhere, connected, denied, gains, once
 from meddler import Meddler
 
 site, labels = django_site.site, django_site.labels
@@ -378,14 +378,26 @@ def test_an_unused_database_is_not_connected():
 
 
 @once
-def test_only_work_needs_a_coordinator():
+def test_one_database_needs_no_coordinator():
     with override_settings(ASSENT=NO_COORDINATOR):
+        for alias in ALL:
+            with atomic(*ALL):
+                add(alias, 1)
+                assert all(Account.objects.using(other).exists() for other in ALL)
+        with pytest.raises(assent.RolledBack, match="needs a session") as caught, atomic(*ALL):
+            add_everywhere(1)
+    assert (gains(), caught.value.retryable) == ([1, 1, 1], True)
+
+
+@once
+def test_only_work_begins_a_transaction():
+    with denied():
         with atomic(*ALL) as t:
             pass
         assert (t.is_committed, t.is_open, t.id, connected()) == (True, False, "", [])
         with atomic(*ALL):
             for _ in range(2):  # The second statement must not run in autocommit mode either.
-                with pytest.raises(assent.Unreachable):
+                with pytest.raises(assent.Denied):
                     use_cursor("default")
     assert gains() == [0, 0, 0]
 

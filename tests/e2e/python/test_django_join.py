@@ -20,7 +20,7 @@ from django.db import DataError, IntegrityError, connections, transaction
 from django.http import Http404, HttpResponse, StreamingHttpResponse
 from django.test import AsyncClient, Client, override_settings
 from django.urls import path
-from django_site import ALL, NO_COORDINATOR, Account, add, add_everywhere, gains, once
+from django_site import ALL, Account, add, add_everywhere, denied, gains, once
 from jobs_celery import app, send_mail
 from joining import FAIL_TEMPORARILY, FAIL_TO_PREPARE, assert_refused, call
 
@@ -152,7 +152,7 @@ def test_an_alias_that_the_request_adds_must_be_named(ask):
 
 @once
 def test_a_request_without_a_context_runs_as_before(protocol):
-    with override_settings(ASSENT=NO_COORDINATOR):
+    with denied():
         assert send(protocol, paying(lambda: HttpResponse(status=400)), None) == (400, "", None)
         assert send(protocol, asynchronous, None) == (200, "paid", None)
     assert gains() == [2, 2, 2]

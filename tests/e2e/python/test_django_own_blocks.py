@@ -13,7 +13,7 @@ from banks import BANK_A, python, sql, wait_until
 from django.db import IntegrityError, connections, transaction
 from django.db.models import signals
 from django.test import TestCase, override_settings
-from django_site import ALL, NO_COORDINATOR, Account, add, add_everywhere, gains, once
+from django_site import ALL, Account, add, add_everywhere, denied, gains, once
 from joining import FAIL_TEMPORARILY, FAIL_TO_PREPARE, call
 from test_redis import enlisted, failing
 
@@ -193,9 +193,9 @@ def test_a_block_from_before_the_import_is_refused():
 
 @once
 def test_a_swallowed_failure_to_adopt_forbids_the_commit():
-    with override_settings(ASSENT=NO_COORDINATOR), pytest.raises(assent.Unreachable), transaction.atomic():
+    with denied(), pytest.raises(assent.Denied), transaction.atomic():
         add("default", 1)
-        with contextlib.suppress(assent.Unreachable), atomic("default"):
+        with contextlib.suppress(assent.Denied), atomic("default"):
             pytest.fail("entered")
     assert gains() == [0, 0, 0]
 

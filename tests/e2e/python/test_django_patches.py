@@ -11,7 +11,7 @@ from assent.django import atomic
 from banks import BANK_A, before_next, python, sql
 from django.db import DatabaseError, connections, transaction
 from django.test import override_settings
-from django_site import ALL, NO_COORDINATOR, add, add_everywhere, connected, gains, once
+from django_site import ALL, add, add_everywhere, connected, denied, gains, once
 from joining import FAIL_TO_PREPARE, assert_refused, call
 from meddler import Meddler
 from test_django import failing, find_session, kill
@@ -95,9 +95,9 @@ def test_each_block_is_entered_and_left_once(edges, monkeypatch, shape, alias):
 
 
 def test_neither_no_use_nor_a_failed_one_changes_that(edges):
-    with override_settings(ASSENT=NO_COORDINATOR), atomic(*ALL):
+    with denied(), atomic(*ALL):
         for _ in range(2):
-            with pytest.raises(assent.Unreachable):
+            with pytest.raises(assent.Denied):
                 sql(connections["default"], "SELECT 1")
     assert (connected(), list(edges.values())) == (["default"], [["enter", "hook", None]] * 3)
 

@@ -14,7 +14,7 @@ from django.http import Http404, HttpResponse
 from django.test import AsyncClient, Client, override_settings
 from django.urls import path
 from django.utils.deprecation import MiddlewareMixin
-from django_site import ALL, NO_COORDINATOR, add, add_everywhere, connected, gains, once
+from django_site import ALL, add, add_everywhere, connected, denied, gains, once
 
 site, labels = django_site.site, django_site.labels
 MIDDLEWARE = "assent.django.AtomicRequestsMiddleware"
@@ -104,7 +104,7 @@ def test_a_view_commits_everywhere_or_nowhere(get, labels):
 
 @once
 def test_a_request_pays_only_for_what_it_uses(get):
-    with override_settings(ASSENT=NO_COORDINATOR):
+    with denied():
         response = get("/touch/")
     assert (response.status_code, connected()) == (200, [])
     assert (get("/touch/bank_m").status_code, connected()) == (200, ["bank_m"])

@@ -97,8 +97,8 @@ def test_an_unknown_outcome():
 
 def test_no_coordinator():
     with stopped("COORDINATOR"), pytest.raises((assent.Unreachable, assent.Timeout)) as caught:
-        with assent.Client(connect_timeout_ms=50).transaction():
-            pass
+        with assent.Client(connect_timeout_ms=50).transaction() as t:
+            t.lock("a name")
     assert cause(caught.value) == (None, None, None, True)
 
 

@@ -78,8 +78,8 @@ def test_only_a_with_block_connects_at_once():
         client = assent.Client(f"tcp://127.0.0.1:{deaf.getsockname()[1]}", connect_timeout_ms=100)
         with pytest.raises(assent.Unreachable), client:
             pass
-        with pytest.raises(assent.Unreachable) as caught, client.transaction():
-            pass
+        with pytest.raises(assent.Unreachable) as caught, client.transaction() as t:
+            t.lock("a name")
     assert caught.value.retryable
 
 

@@ -79,8 +79,22 @@ TEST(test_phase_two_begins_only_after_a_commit)
 TEST(test_a_rollback_after_a_request_needs_an_abort_or_a_no)
 {
     for (const struct move *m = moves; m < end; m++) {
-        if (m->row->next == PHASE_ROLLBACK && m->from != PHASE_ROLLBACK && m->decision != DECISION_UNREQUESTED)
+        if (m->row->next == PHASE_ROLLBACK && m->from != PHASE_ROLLBACK &&
+            m->decision != DECISION_UNREQUESTED && m->decision != DECISION_IMPOSSIBLE)
             require(m, m->decision == DECISION_ABORT || (m->from == PHASE_STAGE && m->event == EVENT_REFUSED));
+    }
+}
+
+TEST(test_a_transaction_without_a_session_reaches_no_phase_that_asks_a_coordinator)
+{
+    static const unsigned local = 1U << PHASE_CHECK | 1U << PHASE_VOTE | 1U << PHASE_SINGLE |
+                                  1U << PHASE_ROLLBACK | 1U << PHASE_SESSION | 1U << PHASE_OVER;
+
+    for (const struct move *m = moves; m < end; m++) {
+        if (m->decision == DECISION_IMPOSSIBLE)
+            require(m, (local & 1U << m->row->next) != 0);
+        else
+            require(m, m->row->next != PHASE_SESSION);
     }
 }
 

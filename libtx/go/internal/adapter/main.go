@@ -139,11 +139,11 @@ type endlessTest struct{ testing.TB }
 func (endlessTest) Helper()        {}
 func (endlessTest) Cleanup(func()) {}
 
-func openClient(sessionTimeout time.Duration) (*assent.Client, error) {
+func openClient(sessionTimeout, connectTimeout time.Duration) (*assent.Client, error) {
 	if os.Args[len(os.Args)-1] == "testing" {
 		return assenttest.New(endlessTest{}).Client, nil
 	}
-	return assent.NewClient(assent.Options{SessionTimeout: sessionTimeout})
+	return assent.NewClient(assent.Options{SessionTimeout: sessionTimeout, ConnectTimeout: connectTimeout})
 }
 
 func main() {
@@ -156,7 +156,7 @@ func main() {
 		var err error
 		switch command, words := read(); command {
 		case "open":
-			client, err = openClient(time.Duration(number(words[0])) * time.Millisecond)
+			client, err = openClient(time.Duration(number(words[0]))*time.Millisecond, time.Duration(number(words[1]))*time.Millisecond)
 		case "connect":
 			if old := pools[words[0]]; old != nil {
 				old.close()

@@ -273,7 +273,7 @@ func (t *txn) takeResult(ctx context.Context) error {
 			err.Err = p.err
 		}
 	}
-	if ctx.Err() != nil && err.Code != fault.Locked {
+	if ctx.Err() != nil && err.Code != fault.Locked && !t.isCommitting {
 		err.Err, err.Retryable = ctx.Err(), false
 	}
 	return fault.New(err)

@@ -8,6 +8,7 @@ import "C"
 import (
 	"context"
 	"database/sql"
+	"log"
 	"strings"
 	"sync"
 	"time"
@@ -42,6 +43,7 @@ type txn struct {
 	isWatched     bool
 	graceEnd      time.Time // a rollback gives up its busy connections then
 	isRollingBack bool
+	isCommitting  bool
 }
 
 func (c *client) Begin(ctx context.Context, name string) (seam.Txn, error) {
@@ -65,6 +67,9 @@ func (t *txn) open(ctx context.Context, name string,
 	if err := t.run(ctx, nil, func(*C.struct_tx_error) C.int { return 0 }); err != nil {
 		_ = t.Rollback(ctx)
 		return nil, err
+	}
+	if t.request.result.msg[0] != 0 {
+		log.Printf("assent: %s", reword(&t.request.result))
 	}
 	if name != "" {
 		var a arena
@@ -304,12 +309,13 @@ func (t *txn) Check() error {
 	return nil
 }
 
-func (t *txn) Commit(wait bool) error {
+func (t *txn) Commit(ctx context.Context, wait bool) error {
 	var when C.enum_txn_return = C.TXN_DECISION_LOGGED
 	if wait {
 		when = C.TXN_COMPLETED
 	}
-	err := t.end(context.Background(), func(e *C.struct_tx_error) C.int { return C.txn_start_commit(t.handle, when, e) })
+	t.isCommitting = true
+	err := t.end(ctx, func(e *C.struct_tx_error) C.int { return C.txn_start_commit(t.handle, when, e) })
 	if e, ok := fault.Find(err); ok && C.tx_result_of(C.int(e.Code)) == C.TX_RESULT_COMMITTED {
 		return nil // Report success, because an error would invite a second run.
 	}

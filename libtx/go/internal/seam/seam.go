@@ -337,8 +337,9 @@ type Txn interface {
 	// Check returns an error if the transaction is the victim of a deadlock.
 	Check() error
 
-	// Commit and Rollback free the transaction. After ctx has ended, Rollback waits only briefly for a connection.
-	Commit(wait bool) error
+	// Commit and Rollback free the transaction. After ctx has ended, Rollback waits only briefly for a connection,
+	// and neither waits for a session. It never changes a commit's outcome.
+	Commit(ctx context.Context, wait bool) error
 	Rollback(ctx context.Context) error
 
 	// Vote takes the place of Commit in a joined transaction.

@@ -390,7 +390,7 @@ export class Transaction {
       }
       this.#gate.close();
       // Wait for the branches if there is a hook or a kept lock, because the hook and the lock's next owner must see the changes.
-      await this.#commit((wait ?? true) || this.#gate.history.hooks.length > 0 || this.#keeper.held.length > 0);
+      await this.#commit((wait ?? true) || this.#gate.history.hooks.length > 0 || this.#keeper.held.length > 0, signal);
       endSpan?.();
       return value;
     } catch (error) {
@@ -488,16 +488,25 @@ export class Transaction {
     else if (isSilent && this.#runs.length > 0) process.emitWarning(`retry() has stopped after "${readMessage(error)}": ${SILENT_SERVICE}`, 'AssentWarning');
   }
 
-  async #commit(wait: boolean): Promise<void> {
+  async #commit(wait: boolean, signal: AbortSignal | undefined): Promise<void> {
     try {
       this.#endServiceRun();
-      await this.#backend.commit(wait);
+      await this.#awaitEnd(this.#backend.commit(wait), signal);
     } catch (error) {
       // Mark the blamed link as unfit if the error has no code from the database, because it may lead to the wrong server or a standby.
       const { resource, sqlstate, number } = error as AssentError;
       for (const [link, its] of this.#links) link.isUnfit ||= its === resource && !sqlstate && !number;
       throw this.#label(error as Error);
     }
+  }
+
+  /** Lets the signal end libtx's wait for a session, which can follow a rollback. It never affects the outcome. */
+  #awaitEnd(end: Promise<void>, signal: AbortSignal | undefined): Promise<void> {
+    if (!signal) return end;
+    return unlessAborted(end, signal).catch(() => {
+      if (signal.aborted) this.#backend.interrupt();
+      return end;
+    });
   }
 
   /** Closes the connections that have not answered. Their servers then roll back by themselves. */
@@ -519,7 +528,7 @@ export class Transaction {
       if (abstains) this.#backend.abstain();
       else if (this.isJoined) this.#refuse(deadlock ?? error);
       for (const call of this.#calls) if (call.state === 'awaited') call.fail('the transaction has rolled back before the response', true);
-      await this.#backend.rollback();
+      await this.#awaitEnd(this.#backend.rollback(), signal);
     } catch (verdict) {
       return this.#label(Object.assign(verdict as Error, { cause: error }));
     } finally {

@@ -63,8 +63,8 @@ interface Addon {
   commitLast(txn: Txn, resource: string): void;
   startCommit(txn: Txn, when: number): void;
   startRollback(txn: Txn): void;
-  /** Returns `undefined` while the operation waits. At its end it returns `null` or the error. */
-  step(txn: Txn): Request | undefined | null | errors.AssentError;
+  /** Returns `undefined` while the operation waits. At its end it returns `null`, a warning or the error. */
+  step(txn: Txn): Request | undefined | null | string | errors.AssentError;
   reply(txn: Txn, id: number, kind: number, text?: string, warned?: number, sqlstate?: string, number?: number): void;
   interrupt(txn: Txn): void;
   findDeadlock(txn: Txn): errors.RolledBackError | undefined;

@@ -164,7 +164,8 @@ class LibtxTransaction implements BackendTransaction {
     this.#isStepping = false;
     if (step === undefined) return;
     this.#operation = undefined;
-    if (step === null) operation.resolve();
+    if (typeof step === 'string') process.emitWarning(step, 'AssentWarning');
+    if (step === null || typeof step === 'string') operation.resolve();
     else operation.reject(step);
   }
 

@@ -75,7 +75,7 @@ public final class Adapter {
     private String execute(String command, String line) throws Exception {
         String[] words = line.split(" ");
         switch (command) {
-            case "open" -> open(Duration.ofMillis(Long.parseLong(words[1])));
+            case "open" -> open(Long.parseLong(words[1]), Long.parseLong(words[2]));
             case "close" -> close();
             case "connect" -> connect(words[1], words[2]);
             case "plan" -> { }
@@ -106,10 +106,10 @@ public final class Adapter {
         return "";
     }
 
-    private void open(Duration sessionTimeout) {
-        assent = name.endsWith("_testing")
-                ? new TestingAssent()
-                : new Client(stray.wrap(LibtxBackend.open(Options.builder().sessionTimeout(sessionTimeout).build())));
+    private void open(long sessionTimeoutMs, long connectTimeoutMs) {
+        Options options = Options.builder().sessionTimeout(Duration.ofMillis(sessionTimeoutMs))
+                .connectTimeout(Duration.ofMillis(connectTimeoutMs)).build();
+        assent = name.endsWith("_testing") ? new TestingAssent() : new Client(stray.wrap(LibtxBackend.open(options)));
     }
 
     private void close() {

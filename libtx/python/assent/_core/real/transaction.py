@@ -84,6 +84,8 @@ class LibtxCore(Core):
         if self._steps.result.code:
             self._read_vote()
             raise self._steps.result.to_exception()
+        if warning := self._steps.result.msg:
+            _log.warning("%s", warning.decode(errors="replace"))
 
     def _read_id(self) -> str:
         return str(self._libtx.txn_id(self._pointer), "ascii")
@@ -262,7 +264,7 @@ class LibtxCore(Core):
     async def _run_end(self, commit: bool, start: Any, *arguments: object) -> None:
         self._steps.forget_result()
         try:
-            await self._steps.run(start, self._pointer, *arguments)
+            await self._steps.run(start, self._pointer, *arguments, interrupt=self._libtx.txn_interrupt)
         finally:
             try:
                 self._record_outcome(commit)

@@ -102,7 +102,7 @@ final class Libtx {
 
     // Steps
 
-    /** Fills {@code request}, and returns its SQL or null. Throws if the operation is done and has failed. */
+    /** Fills {@code request}, and returns its SQL, a finished operation's warning, or null. Throws its failure. */
     static native String step(long txn, long[] request) throws Failure;
 
     static native void reply(long txn, long id, int kind, boolean hasWarned, byte[] text, byte[] sqlState, int number);

@@ -54,7 +54,7 @@ final class LibtxTxn implements Txn {
     void open(int timeoutMs) {
         try {
             operate(() -> {
-                steps.run(true);
+                steps.run(Steps.Interrupt.STOPS);
                 if (!isJoined) {
                     Libtx.setTimeout(handle, timeoutMs);
                 }
@@ -83,7 +83,7 @@ final class LibtxTxn implements Txn {
             peer.attach(backend.sessions());
             Libtx.startEnlist(handle, name, peer.conn(), flagsOf(link));
             try {
-                steps.run(false);
+                steps.run(Steps.Interrupt.IGNORED);
             } catch (Failure e) {
                 // Evict the connection, because it would fail again, for example if it was left in a transaction.
                 if (e.code() == Code.STATEMENT) {
@@ -115,7 +115,7 @@ final class LibtxTxn implements Txn {
             steps.checkIdle();
             Libtx.watchWrites(handle, watchesWrites);
             Libtx.startExec(handle, Threads.owner(), name, text, types, data);
-            steps.run(true);
+            steps.run(Steps.Interrupt.STOPS);
             return LibtxRows.take(handle);
         });
     }
@@ -125,7 +125,7 @@ final class LibtxTxn implements Txn {
         byte[] text = Utf8.encode("the lock's name", name);
         operate(() -> {
             Libtx.startLock(handle, Threads.owner(), text, mode == LockMode.SHARED, waitMs);
-            steps.run(true);
+            steps.run(Steps.Interrupt.STOPS);
         });
     }
 
@@ -133,7 +133,7 @@ final class LibtxTxn implements Txn {
     public void requireLock(NamedLock required) {
         operate(() -> {
             Libtx.startRequireLock(handle, Threads.owner(), ((LibtxLock) required).handle());
-            steps.run(true);
+            steps.run(Steps.Interrupt.STOPS);
         });
     }
 
@@ -226,7 +226,7 @@ final class LibtxTxn implements Txn {
             }
             start.run();
             hasStarted = true;
-            steps.run(false);
+            steps.run(Steps.Interrupt.ENDS_WAIT_FOR_SESSION);
         } catch (Failure e) {
             evictBlamed(e.blame());
             throw explain(e);

@@ -29,12 +29,16 @@ final class Pinger {
             startLookup().copy().orTimeout(timeout.toMillis(), TimeUnit.MILLISECONDS).join();
         } catch (CompletionException e) {
             if (e.getCause() instanceof TimeoutException) {
-                throw new AssentException(Code.UNREACHABLE, "no leader has answered within " + timeout.toMillis()
-                        + " ms; check that most coordinators run, and that the option coordinators names them",
-                        new Blame("", "", 0, true), "", null);
+                throw makeUnreachable();
             }
             throw e.getCause() instanceof AssentException error ? error : e;
         }
+    }
+
+    private AssentException makeUnreachable() {
+        return new AssentException(Code.UNREACHABLE, "no leader has answered within " + timeout.toMillis()
+                + " ms; check that most coordinators run, and that the option coordinators names them",
+                new Blame("", "", 0, true), "", null);
     }
 
     /** Starts a look-up, or shares the running one, which can last the commit timeout and so outlast a ping. */
@@ -47,7 +51,11 @@ final class Pinger {
 
     private void lookUp() {
         if (id == null) {
-            id = backend.takeUnusedId();
+            String unused = backend.takeUnusedId();
+            if (unused.isEmpty()) { // The client has no session, although it has tried for a connect timeout.
+                throw makeUnreachable();
+            }
+            id = unused;
         }
         try {
             backend.outcome(id);

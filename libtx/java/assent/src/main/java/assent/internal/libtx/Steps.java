@@ -56,9 +56,13 @@ final class Steps {
         return Errors.of(Code.INVALID, "the transaction is over");
     }
 
+    /** What the caller's interrupt does to an operation. */
+    enum Interrupt { IGNORED, STOPS, ENDS_WAIT_FOR_SESSION }
+
     /** Runs the operation that has just started. It releases the lock, which it must hold once, while it waits. */
-    void run(boolean isInterruptible) throws Failure {
+    void run(Interrupt effect) throws Failure {
         boolean isVirtual = Threads.isVirtual();
+        boolean mayInterrupt = effect != Interrupt.IGNORED;
         caller = Thread.currentThread();
         isDone = false;
         failure = null;
@@ -71,11 +75,12 @@ final class Steps {
                 hasInterrupt |= Thread.interrupted();
                 if (kept != null) {
                     executeHere(kept);
-                } else if (!isDone && isInterruptible && hasInterrupt && !wasInterrupted) {
-                    wasInterrupted = true;
+                } else if (!isDone && hasInterrupt && mayInterrupt) {
+                    mayInterrupt = false;
+                    wasInterrupted = effect == Interrupt.STOPS;
                     Libtx.interrupt(txn);
                 } else if (!isDone) {
-                    await(isVirtual || isInterruptible);
+                    await(isVirtual || effect == Interrupt.STOPS);
                 }
             }
         } finally {
@@ -117,7 +122,7 @@ final class Steps {
                 findPeer().drop();
             } else {
                 if (action != Libtx.WAIT) {
-                    finish();
+                    finish(sql);
                 }
                 return kept;
             }
@@ -133,8 +138,11 @@ final class Steps {
         }
     }
 
-    private void finish() {
+    private void finish(String warning) {
         isDone = true;
+        if (warning != null) {
+            System.getLogger("assent").log(System.Logger.Level.WARNING, warning);
+        }
         for (Peer peer : peers) {
             if (peer.isBusy()) {
                 peer.drop();

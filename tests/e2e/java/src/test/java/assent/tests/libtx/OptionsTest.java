@@ -73,7 +73,6 @@ class OptionsTest {
                     assertThat(e.code()).isEqualTo(Code.UNREACHABLE);
                     assertThat(e.isRetryable()).isTrue();
                 });
-                assertThatThrownBy(assent.userTransaction()::begin).hasCauseInstanceOf(AssentException.class);
             }
         }
     }
