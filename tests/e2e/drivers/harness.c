@@ -82,7 +82,7 @@ static void open_bank(enum bank_id id, struct world_server *server, unsigned por
 }
 
 /* Each server has its own agent, so a delegation that reaches the wrong agent cannot succeed by luck. */
-static struct world_server *add_server(const char *name, bool mariadb)
+static struct world_server *add_server(struct bank *b, const char *name, bool mariadb)
 {
     const struct world_server_options options = {.mariadb = mariadb};
     struct world_server *server = world_server_new(harness_kit.world, name, &options);
@@ -90,7 +90,8 @@ static struct world_server *add_server(const char *name, bool mariadb)
 
     world_accounts(server, KIT_ACCOUNTS, KIT_BALANCE);
     snprintf(agent, sizeof agent, "agent_of_%s", name);
-    world_process_start_ready(world_agent_new(harness_kit.world, agent, &server, 1, agent_flags), NULL);
+    b->agent = world_agent_new(harness_kit.world, agent, &server, 1, agent_flags);
+    world_process_start_ready(b->agent, NULL);
     return server;
 }
 
@@ -189,8 +190,9 @@ static void open_direct_bank(enum bank_id id)
 {
     static const char *const names[] = {
         [BANK_PG_2] = "bank_c", [BANK_MARIADB_2] = "bank_d", [BANK_REPLICATED] = "bank_e"};
-    struct world_server *server = names[id] != NULL ? add_server(names[id], id == BANK_MARIADB_2)
-                                                    : harness_kit.bank[id == BANK_MARIADB_1];
+    struct world_server *server = names[id] != NULL
+                                      ? add_server(&harness_banks[id], names[id], id == BANK_MARIADB_2)
+                                      : harness_kit.bank[id == BANK_MARIADB_1];
 
     set_up_server(server);
     open_bank(id, server, world_server_port(server));
@@ -253,6 +255,8 @@ void harness_settle(void)
     for (struct bank *b = harness_banks; b < harness_banks + BANKS; b++) {
         if (b->proxy == NULL)
             continue;
+        if (b->agent != NULL)
+            world_process_signal(b->agent, SIGCONT);
         if (tcp_proxy_is_holding(b->proxy))
             tcp_proxy_cut(b->proxy);
         tcp_proxy_hold_at(b->proxy, 0);

@@ -31,8 +31,9 @@ enum bank_id {
 struct bank {
     const char *resource;
     struct world_server *server;
-    struct tcp_proxy *proxy;   /* the adapter connects to this; the agent does not. NULL until it is open */
-    struct step_conn observer; /* the harness's own connection, as superuser */
+    struct world_process *agent; /* set only for BANK_PG_2, BANK_MARIADB_2 and BANK_REPLICATED */
+    struct tcp_proxy *proxy;     /* the adapter connects to this; the agent does not. NULL until it is open */
+    struct step_conn observer;   /* the harness's own connection, as superuser */
     struct request_meter meter;
 };
 

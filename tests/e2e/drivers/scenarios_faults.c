@@ -1,4 +1,5 @@
 /* scenarios_faults: lost connections, killed processes, standbys and deadlocks. */
+#include <signal.h>
 #include <string.h>
 
 #include "tests/e2e/drivers/scene.h"
@@ -160,6 +161,21 @@ static void killed_after_decision(struct scene *s)
     kill_at(s, DECIDED);
 }
 
+/* An agent commits the first branch, and the program the second. Only the program's report can complete the
+ * commit, because the second bank's agent is stopped. */
+static void each_branch_is_reported(struct scene *s)
+{
+    struct program *p = scene_start(s);
+
+    scene_assert_commits(p); /* the client now knows the agents' databases */
+    world_process_signal(p->banks[1]->agent, SIGSTOP);
+    assert_true(commit_until(p, DECIDED));
+    tcp_proxy_cut(p->banks[0]->proxy);
+    program_expect(p, OK);
+    world_process_signal(p->banks[1]->agent, SIGCONT);
+    program_assert_marks(p, true, true);
+}
+
 /* The program asks a dead leader for the decision, and must find the new one. */
 static void leader_change(struct scene *s)
 {
@@ -268,6 +284,7 @@ const struct scenario scenarios_faults[] = {
     WARM(deadlock, NULL),
     POOLED(lost_while_committing),
     POOLED(lost_one_phase_commit),
+    CRASH(each_branch_is_reported),
     CRASH(leader_change),
     /* These come last, so that one process serves all the others. */
     CRASH(killed_before_decision),

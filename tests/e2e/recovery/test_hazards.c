@@ -367,11 +367,10 @@ static int fail_over_under_load(bool restarts)
     return n;
 }
 
-/* Prints the number of hazards in $ASSENT_FAILOVERS failovers, or in one. No failover may lose anything. */
-static int count_over_failovers(const char *hosting, bool restarts)
+/* Prints and returns the number of hazards. No failover may lose anything. */
+static int count_over_failovers(const char *hosting, bool restarts, int n_failovers)
 {
-    const char *wanted = getenv("ASSENT_FAILOVERS");
-    int n_failovers = wanted != NULL ? atoi(wanted) : 1, n = 0;
+    int n = 0;
 
     for (int i = 0; i < n_failovers; i++) {
         open_as(hosting, NULL);
@@ -384,17 +383,15 @@ static int count_over_failovers(const char *hosting, bool restarts)
 
 SUITE(.tear_down = close_all);
 
-TEST(test_load_on_a_managed_server)
+/* $ASSENT_FAILOVERS sets the number of failovers. It also adds the servers that cannot prove every commit. */
+TEST(test_load)
 {
-    assert_int_equal(count_over_failovers("managed", false), 0);
-}
+    const char *wanted = getenv("ASSENT_FAILOVERS");
+    int n = count_over_failovers("managed", false, wanted != NULL ? atoi(wanted) : 1);
 
-TEST(test_load_on_a_standby_that_restarts)
-{
-    (void)count_over_failovers("managed", true);
-}
-
-TEST(test_load_on_a_server_that_hides_its_wal)
-{
-    (void)count_over_failovers("hidden-wal", false);
+    if (wanted != NULL) {
+        (void)count_over_failovers("managed", true, atoi(wanted));
+        (void)count_over_failovers("hidden-wal", false, atoi(wanted));
+    }
+    assert_int_equal(n, 0);
 }
