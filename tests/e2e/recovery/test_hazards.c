@@ -325,20 +325,26 @@ static void assert_nothing_lost(void)
     free(receipts[1]);
 }
 
-static size_t count_commits_from(size_t first)
+static size_t count_results(size_t first, int rc)
 {
     size_t n = 0;
 
     for (size_t i = first; i < account.n; i++)
-        n += account.results[i].rc == TX_OK;
+        n += account.results[i].rc == rc;
     return n;
+}
+
+/* Counts those of the first `n` transfers that have no result yet. */
+static size_t count_unanswered(size_t n)
+{
+    return count_results(0, 1) - count_results(n, 1);
 }
 
 static void await_commits(struct world_process *client)
 {
     const size_t first = account.n;
 
-    UNTIL (count_commits_from(first) >= 100, KIT_SETTLE_MS)
+    UNTIL (count_results(first, TX_OK) >= 100, KIT_SETTLE_MS)
         kit_hear(client, &account, 10);
 }
 
@@ -347,6 +353,7 @@ static int fail_over_under_load(bool restarts)
 {
     struct world_server *standby = world_standby_new(kit.world, "standby", kit.bank[1], false);
     struct world_process *client;
+    size_t n_before;
     int n;
 
     make_synchronous();
@@ -360,10 +367,16 @@ static int fail_over_under_load(bool restarts)
         world_server_start(standby);
     }
     move_address(standby);
+    kit_hear(client, &account, 10);
+    n_before = account.n;
     await_commits(client);
+    UNTIL (count_unanswered(n_before) == 0, KIT_SETTLE_MS)
+        kit_hear(client, &account, 10);
     world_process_kill(client);
     n = count_hazards();
     assert_nothing_lost();
+    /* Each hazard's client has lost its answer, and so has no proof either. */
+    assert_in_range(n, 0, count_results(0, TX_EHAZARD) + count_results(0, TX_ETIMEOUT));
     return n;
 }
 
