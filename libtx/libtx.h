@@ -329,7 +329,8 @@ TX_API enum tx_result tx_result_of(int code);
 
 /* Rolls back all branches. An unreachable branch is not an error: its server or its agent rolls it back.
  * TX_EHEURISTIC, TX_EHAZARD: somebody else has committed a branch, or may have. TX_EINVAL: the transaction was
- * already over. TX_ENOMEM: nothing was done. */
+ * already over. TX_ENOMEM: nothing was done. If the transaction lacked a session, it waits for one like
+ * txn_commit(). */
 TX_API int txn_rollback(txn *t, struct tx_error *error);
 
 /* How a transaction has ended, for a span or a log line. Later releases may add fields at the end. */
@@ -347,7 +348,7 @@ struct tx_trace {
  * until txn_free(). TX_EINVAL: the transaction is still open; TX_ENOMEM. */
 TX_API TX_MUST_USE int txn_trace(txn *t, struct tx_trace *trace, size_t size);
 
-/* Frees the handle. If the transaction is not over, rolls it back first. `t` may be NULL. */
+/* Frees the handle. If the transaction is not over, does txn_rollback() first. `t` may be NULL. */
 TX_API void txn_free(txn *t);
 
 /* Remote branches: statements that the resource's agent executes */

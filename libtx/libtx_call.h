@@ -33,7 +33,8 @@ typedef struct tx_call tx_call;
  *
  * TX_EINVAL leaves the transaction as it was: the name is invalid, or its commit or rollback has begun. After
  * TX_EREFUSED (more than 256 calls, or the coordinator is older than 0.4.0) or TX_ENOMEM it can only be rolled
- * back. TX_EROLLBACK: it has failed earlier. Do not send the request after any error. */
+ * back, and likewise after the temporary TX_EUNREACHABLE or TX_ETIMEOUT, if it began without a session.
+ * TX_EROLLBACK: it has failed earlier. Do not send the request after any error. */
 TX_API TX_MUST_USE int txn_call(txn *t, const char *service, tx_call **out, struct tx_error *error);
 
 /* Returns the context for the request. It admits one join, until the transaction ends or times out. */
@@ -87,6 +88,7 @@ TX_API int txn_is_retry_forbidden(const txn *t);
  *
  * *out is set after an error too, so that txn_vote_text() can report the cause to the caller. It is then over,
  * and must be freed. Only after TX_EINVAL and TX_ENOMEM is it NULL. Errors, besides those of txn_begin():
+ * TX_ETIMEOUT  no coordinator has answered; also TX_EUNREACHABLE
  * TX_EPROTO    the text is no context
  * TX_EDENIED   the context is forged or belongs to another group, or its caller is not in `callers`
  * TX_EREFUSED  the request is a duplicate, the transaction is over or has timed out, or a coordinator is older

@@ -238,13 +238,13 @@ static uint64_t open_txns_reported_sequence(const struct open_txn_entry *t, uint
     return t->id.session == session || txid_is_private(&t->id) ? t->id.sequence : t->alias;
 }
 
-static void open_txns_describe(const struct open_txn_entry *t, uint64_t session, uint64_t now,
+static void open_txns_describe(const struct open_txn_entry *t, uint64_t session, uint64_t nonce, uint64_t now,
                                struct wire_detail *d)
 {
     struct wire_open *o = &d->open;
 
     d->session = txid_is_private(&t->id) ? session : t->id.session;
-    d->nonce = t->id.nonce;
+    d->nonce = txid_is_private(&t->id) ? nonce : t->id.nonce;
     d->sequence = t->id.sequence;
     d->thread = t->thread;
     d->lock_request = t->lock_request;
@@ -262,8 +262,8 @@ static bool open_txns_is_reported(const struct open_txns *r, const struct open_t
     return open_txns_may_wait(t) && t->begun_ms + r->timeout_ms <= now;
 }
 
-static struct wire_list open_txns_list(struct open_txns *r, uint64_t session, uint64_t now, bool is_details,
-                                       struct buf *memory)
+static struct wire_list open_txns_list(struct open_txns *r, uint64_t session, uint64_t nonce, uint64_t now,
+                                       bool is_details, struct buf *memory)
 {
     struct wire_detail d;
     size_t n = 0;
@@ -272,7 +272,7 @@ static struct wire_list open_txns_list(struct open_txns *r, uint64_t session, ui
     for (const struct open_txn_entry *t = r->entries; t != NULL && r->timeout_ms != 0; t = t->next) {
         if (!open_txns_is_reported(r, t, now))
             continue;
-        open_txns_describe(t, session, now, &d);
+        open_txns_describe(t, session, nonce, now, &d);
         n += wire_open_weight(d.open.n_branches);
         if (n > OPEN_LIMIT)
             break;
@@ -289,13 +289,13 @@ static struct wire_list open_txns_list(struct open_txns *r, uint64_t session, ui
 
 struct wire_list open_txns_fill_report(struct open_txns *r, uint64_t session, uint64_t now, struct buf *memory)
 {
-    return open_txns_list(r, session, now, false, memory);
+    return open_txns_list(r, session, 0, now, false, memory);
 }
 
-struct wire_list open_txns_report_details(struct open_txns *r, uint64_t session, uint64_t now,
+struct wire_list open_txns_report_details(struct open_txns *r, uint64_t session, uint64_t nonce, uint64_t now,
                                           struct buf *memory)
 {
-    return open_txns_list(r, session, now, true, memory);
+    return open_txns_list(r, session, nonce, now, true, memory);
 }
 
 void open_txns_forget_report(struct open_txns *r)

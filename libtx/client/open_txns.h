@@ -155,7 +155,7 @@ struct wire_list open_txns_stamps(struct open_txns *r, uint64_t session, uint64_
 /* Like open_txns_stamps(), for the reported transactions that span services. */
 struct wire_list open_txns_parts(struct open_txns *r, uint64_t session, uint64_t now, struct buf *memory);
 /* Like open_txns_fill_report(), for the list of details that goes with it. It needs memory of its own. */
-struct wire_list open_txns_report_details(struct open_txns *r, uint64_t session, uint64_t now,
+struct wire_list open_txns_report_details(struct open_txns *r, uint64_t session, uint64_t nonce, uint64_t now,
                                           struct buf *memory);
 /* Copies the names of this session's oldest transactions, and returns their number. The leader first hears of a
  * transaction when its direct branches are prepared. If the commit hangs earlier, an operator still wants the

@@ -283,6 +283,22 @@ static bool rpc_denied(const struct rpc *c, uint64_t now)
     return denied;
 }
 
+bool rpcs_is_denied(struct rpcs *cs)
+{
+    uint64_t now = clock_now_ms();
+    size_t n_nodes = 0, n_denying = 0;
+
+    rpcs_lock(cs);
+    for (size_t i = 0; i < cs->n_servers; i++) {
+        if (cs->servers[i]->kind == SERVER_COORDINATOR) {
+            n_nodes++;
+            n_denying += server_denies(cs, cs->servers[i], now);
+        }
+    }
+    rpcs_unlock(cs);
+    return n_denying > 0 && 2 * n_denying >= n_nodes;
+}
+
 static void rpc_deny(struct rpc *c)
 {
     char list[sizeof c->error.msg] = "";

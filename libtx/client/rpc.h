@@ -127,6 +127,8 @@ unsigned rpcs_generation(struct rpcs *cs, struct rpc_server *server);
 bool rpcs_speaks_older(struct rpcs *cs, struct rpc_server *server, uint8_t version);
 /* Returns false if the connection to the presumed leader is broken, or that node has lately been silent. */
 bool rpcs_may_reach_leader(struct rpcs *cs);
+/* Returns true if so many coordinators reject this program's key that the others are no majority. */
+bool rpcs_is_denied(struct rpcs *cs);
 
 /* Sends the request and returns at once; answers wake `w`. It goes to `agent`, or to the leader if that is
  * NULL. The message is encoded at once, so the caller keeps it. If this returns an error (TX_ENOMEM,

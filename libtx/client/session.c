@@ -240,7 +240,7 @@ static int session_send(struct app_session *s, uint64_t session, uint64_t nonce,
     m.heartbeat.open = open_txns_fill_report(&s->open_txns, session, now, &report);
     m.heartbeat.stamps = open_txns_stamps(&s->open_txns, session, now, &stamps);
     m.heartbeat.parts = open_txns_parts(&s->open_txns, session, now, &parts);
-    m.heartbeat.details = open_txns_report_details(&s->open_txns, session, now, &details);
+    m.heartbeat.details = open_txns_report_details(&s->open_txns, session, nonce, now, &details);
     m.heartbeat.session = session;
     m.heartbeat.nonce = nonce;
     m.heartbeat.labels = labels;

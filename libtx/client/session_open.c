@@ -86,6 +86,7 @@ int session_attempt(struct app_session *s, struct tx_error *e)
         struct txid id;
     } random;
     struct tx_error failure;
+    bool is_outage;
     int rc;
 
     pthread_mutex_unlock(&s->mutex);
@@ -93,11 +94,12 @@ int session_attempt(struct app_session *s, struct tx_error *e)
         rc = err_set(&failure, TX_EIO, "no random numbers from the system");
     else
         rc = session_ask(s, timeout_ms, random.nonce, &w, &failure);
+    is_outage = rpc_is_unanswered(rc) && !rpcs_is_denied(s->rpcs);
     pthread_mutex_lock(&s->mutex);
     session_note_contact(s, asked_ms, timeout_ms, rc);
-    if (rpc_is_unanswered(rc) && !s->is_in_outage)
+    if (is_outage && !s->is_in_outage)
         session_begin_outage(s, &random.id);
-    s->is_in_outage = rpc_is_unanswered(rc);
+    s->is_in_outage = is_outage;
     if (s->is_in_outage)
         s->outage = failure;
     if (rc != TX_OK)

@@ -190,6 +190,7 @@ func (t *Tx) enlist(ctx context.Context, resource string, pool seam.Pool) (g *tu
 
 // ID returns the transaction's id, for txadmin and Client.Outcome. Call it before the commit if you may want to look
 // up the outcome: the coordinators otherwise keep no record of a transaction that writes to one resource only.
+// If the transaction began without a session, the id is empty, and the call makes a writer roll back.
 func (t *Tx) ID() string {
 	t.turnstile.lock <- struct{}{}
 	defer func() { <-t.turnstile.lock }()

@@ -30,7 +30,8 @@ enum { GID_GROUP_PREFIX_LEN = sizeof GID_PREFIX - 1 + 16 + 1 };
 #define TXID_TRIAL UINT64_MAX
 
 /* This bit of the session marks a private id: a random one that a client without a session has made up. No
- * group knows it, so ◆ it is never sent to a daemon, and no branch is prepared under it. */
+ * group knows it, so ◆ it is never sent to a daemon, and no branch is prepared under it. Deadlock detection
+ * reports only its sequence number, under the present session. */
 #define TXID_PRIVATE (UINT64_C(1) << 63)
 
 static inline bool txid_is_private(const struct txid *id)

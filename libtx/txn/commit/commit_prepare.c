@@ -324,7 +324,7 @@ bool commit_step_vote(struct commit *c)
     } else if (writers + remote == 1 && prepared == 0 && !c->txn->logged) {
         commit_advance(c, EVENT_ONE_WRITER);
     } else if (c->decision == DECISION_IMPOSSIBLE) {
-        commit_refuse_private(c, writers > 1 ? "a write to a second database" : "an id to look up the outcome");
+        commit_refuse_private(c, writers > 1 ? "a write to a second database" : "reading the transaction's id");
     } else if (writers == 0 && c->txn->join != NULL) {
         commit_advance(c, service_vote_check_size(c) ? EVENT_SERVICE_PREPARED : EVENT_REFUSED);
     } else if (writers == 0) {

@@ -34,7 +34,7 @@ struct txn {
     atomic_bool has_notified;
     /* txn_check_session() has failed, so the end waits for a session. Any thread may set it. */
     atomic_bool needs_session;
-    bool is_impatient; /* it was interrupted or is being freed, so it does not wait for that session */
+    bool is_impatient; /* it was interrupted or its steps were stopped, so it does not wait for that session */
     uint64_t begun_ms;
     uint32_t timeout_ms;                     /* the client's, or that of txn_set_timeout() */
     struct waiter *waiter;                   /* lets the thread sleep; set only during commit or rollback */

@@ -297,6 +297,23 @@ TEST(test_a_refused_key_ends_the_outage_with_an_error)
     assert_int_equal(try_to_begin(), TX_EDENIED);
 }
 
+TEST(test_a_refused_key_is_no_outage_while_one_node_is_down)
+{
+    char key[KEY_TEXT_SIZE], path[WORLD_PATH_SIZE], keys[WORLD_PATH_SIZE], nodes[WORLD_PATH_SIZE];
+    struct tx_client_options options = {.coordinators = nodes, .connect_timeout_ms = 2000};
+
+    tx_client_close(client);
+    world_process_start_ready(kit.coordinator, NULL);
+    world_node_new(kit.world, 2, false, NULL);
+    snprintf(nodes, sizeof nodes, "%s,%s", world_coordinators(kit.world), world_node_address(kit.world, 2));
+    world_identity_make(kit.world, "outsider", key);
+    options.identity = world_identity(kit.world, "outsider", path);
+    options.keys = world_keys(kit.world, keys);
+    assert_int_equal(tx_client_new(&client, &options, &e), TX_OK);
+    assert_int_not_equal(try_to_begin(), TX_OK);
+    assert_says("key");
+}
+
 /* Freezes */
 
 /* Stops its whole process before each transaction, and reports the transaction's id and result. */

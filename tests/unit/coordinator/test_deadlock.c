@@ -57,7 +57,7 @@ static void send_list(struct wire_list open)
     bool is_answered;
 
     m.heartbeat.stamps = open_txns_stamps(&s.open_txns, s.k->session, s.k->now, &memory);
-    m.heartbeat.details = open_txns_report_details(&s.open_txns, s.k->session, s.k->now, &details);
+    m.heartbeat.details = open_txns_report_details(&s.open_txns, s.k->session, KIT_NONCE, s.k->now, &details);
     m.heartbeat.parts = open_txns_parts(&s.open_txns, s.k->session, s.k->now, &parts);
     is_answered = kit_answer(s.k, kit_ask(s.k, &m), &m);
     buf_release(&parts);
@@ -392,6 +392,14 @@ TEST(a_named_lock_closes_a_cycle_and_nothing_is_cancelled)
     assert_non_null(strstr(open_txns_victim(&s.txn[1]), "across lock \"x\", bank_b with "));
     open_txns_begin_end(&s.txn[1]);
     assert_int_equal(s.cancels[1][0] + s.cancels[1][1], 0);
+}
+
+TEST(the_leader_accepts_the_details_of_a_private_transaction)
+{
+    wait_for_named_lock();
+    s.txn[1].id.session |= TXID_PRIVATE;
+    s.txn[1].id.nonce++;
+    expect_victims(1800, 2);
 }
 
 TEST(a_queued_request_that_was_given_up_makes_no_victim)

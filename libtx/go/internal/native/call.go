@@ -25,14 +25,21 @@ func lendWhole(text string) *C.char { return lend(strings.ReplaceAll(text, "\x00
 
 func (t *txn) Call(service string) (seam.Call, error) {
 	c := &call{txn: t}
-	return c, t.call(service, func(name *C.char, e *C.struct_tx_error) C.int {
+	var outage error
+	err := t.call(service, func(name *C.char, e *C.struct_tx_error) C.int {
 		var handle *C.tx_call
 		code := C.txn_call(t.handle, name, &handle, e)
 		if code == 0 {
 			c.handle, c.context = handle, C.GoString(C.tx_call_context(handle))
+		} else if code == C.TX_EUNREACHABLE || code == C.TX_ETIMEOUT {
+			outage = convertError(e) // Judge it by its code, because txn_call() does not set the cause.
 		}
 		return code
 	})
+	if outage != nil {
+		return c, outage
+	}
+	return c, err
 }
 
 func (c *call) Context() string { return c.context }

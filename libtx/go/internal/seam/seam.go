@@ -338,7 +338,7 @@ type Txn interface {
 	Check() error
 
 	// Commit and Rollback free the transaction. After ctx has ended, Rollback waits only briefly for a connection,
-	// and neither waits for a session. It never changes a commit's outcome.
+	// and neither waits for a session. ctx never changes a commit's outcome.
 	Commit(ctx context.Context, wait bool) error
 	Rollback(ctx context.Context) error
 

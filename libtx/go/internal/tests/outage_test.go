@@ -38,7 +38,7 @@ func TestWhatNeedsASessionCommitsNothingAndIsRetried(t *testing.T) {
 		"a remote branch":              func(tx *assent.Tx) error { return second(tx.Exec(ctx, "bank_b", credit)) },
 		"a named lock":                 func(tx *assent.Tx) error { return tx.Lock(ctx, "a name") },
 		"a call":                       func(tx *assent.Tx) error { return tx.Call("shop", func(string) (string, error) { return "", nil }) },
-		"an id to look up the outcome": func(tx *assent.Tx) error { equal(t, tx.ID(), ""); return nil },
+		"reading the transaction's id": func(tx *assent.Tx) error { equal(t, tx.ID(), ""); return nil },
 	} {
 		runs := 0
 		err := assent.Retry(ctx, func(ctx context.Context) error {

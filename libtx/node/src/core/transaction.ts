@@ -115,7 +115,8 @@ export class Transaction {
 
   /**
    * The id for `client.outcome()` and `txadmin`. Reading it inside the transaction makes the coordinators log the
-   * outcome. Otherwise it is '' after a commit that needed no log entry.
+   * outcome. Otherwise it is '' after a commit that needed no log entry. It is also '' if the transaction began
+   * without a session, and reading it then makes a writer roll back.
    */
   get id(): string {
     if (this.#gate.isOpen) this.#id ??= this.#backend.readId();

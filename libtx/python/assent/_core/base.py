@@ -133,7 +133,8 @@ class BaseTransaction:
         """The id for `txadmin` and `Client.outcome()`.
 
         Reading it before the commit makes the coordinators log the outcome even if only one resource is
-        written. After a transaction that they did not log, it is "".
+        written. After a transaction that they did not log, it is "". It is also "" if the
+        transaction began without a session, and reading it then makes a writer roll back.
         """
         with self._exclusive():
             return self._core.id

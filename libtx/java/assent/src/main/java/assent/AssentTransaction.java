@@ -12,7 +12,7 @@ import java.time.Duration;
 public interface AssentTransaction extends Transaction {
     /**
      * Returns the id for txadmin and {@link Assent#outcome}. A call before the commit makes the coordinators log the
-     * outcome.
+     * outcome. If the transaction began without a session, the id is empty, and the call makes a writer roll back.
      */
     String id();
 
