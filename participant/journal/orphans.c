@@ -34,12 +34,17 @@ static void orphan_check(struct journal *j, struct journal_branch *b)
     int rollback = orphan_find_request(j, b, PHASE_ROLLING_BACK);
     enum journal_orphan state = commit == 0 && rollback == 0 ? ORPHAN_DISPUTED : ORPHAN_WAITING;
 
-    if (state != b->orphan)
+    if (b->orphan == ORPHAN_NONE)
+        journal_log_changes(b, "orphan");
+    if (state != b->orphan && state == ORPHAN_DISPUTED)
         log_line(LOG_WARN, "journal", "state=orphan branch=%s text=\"%s\"", b->name,
-                 state == ORPHAN_DISPUTED
-                     ? "both commit-BRANCH and rollback-BRANCH exist. Remove one of them"
-                     : "another coordinator group has prepared it. If that group is gone for good, create "
-                       "commit-BRANCH or rollback-BRANCH in the journal's directory");
+                 "both commit-BRANCH and rollback-BRANCH exist. Remove one of them");
+    else if (state != b->orphan && commit != 0 && rollback != 0)
+        log_line(
+            LOG_WARN, "journal",
+            "state=orphan branch=%s text=\"another coordinator group has prepared it. If that group is gone "
+            "for good, create commit-%s or rollback-%s in the journal's directory\"",
+            b->name, b->name, b->name);
     b->orphan = state;
     if (commit == 0 && rollback == -ENOENT) {
         journal_queue_branch(j, b, PHASE_COMMITTING);
