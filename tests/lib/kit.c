@@ -385,6 +385,8 @@ MYSQL *kit_connect_mariadb(unsigned port)
     MYSQL *my = mysql_init(NULL);
 
     mysql_options(my, MYSQL_OPT_PROTOCOL, &(unsigned){MYSQL_PROTOCOL_TCP});
+    /* Limit the wait for the greeting, because a dying server may accept a connection and never reset it. */
+    mysql_options(my, MYSQL_OPT_CONNECT_TIMEOUT, &(unsigned){10});
     if (mysql_real_connect(my, "127.0.0.1", "app", "", "bank", port, NULL, 0) != NULL)
         return my;
     mysql_close(my);
