@@ -74,6 +74,7 @@ $(B)/libtx/txn/run.o: ALL_CFLAGS += -fexceptions
 $(B)/libtx/txn/run-core.o: libtx/txn/run.c ; $(compile)
 
 $(B)/coordinator/http/page.o: $(addprefix coordinator/http/page.,html css js)
+$(B)/coordinator/txadmin/exec/session.o: $(wildcard coordinator/txadmin/exec/*.sql)
 $(B)/participant/redis/scripts.o: $(wildcard participant/redis/*.lua)
 
 $(B)/txcoordd: $(B)/coordinator/main.o $(COORD) $(SHARED) $(DAEMON)

@@ -12,7 +12,7 @@
 #include "libtx/shared/util/json.h"
 #include "libtx/shared/util/utf8.h"
 
-static char last_complaint[1024];
+static char last_complaint[4096];
 
 void complaint_print(void)
 {

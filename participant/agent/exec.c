@@ -333,12 +333,14 @@ static void exec_execute(struct agent_server *s, struct agent_branch *branch, co
 {
     struct branch_statements *b = branch->statements;
     bool last = exec_is_last(branch, x);
-    struct rm_statement statement = {sql,      exec_values(s, x), s->values,     last,
-                                     x->types, x->watches,        x->awaits_vote};
+    struct rm_statement statement = {sql,        exec_values(s, x), s->values,      last,       x->types,
+                                     x->watches, x->awaits_vote,    x->transcribes, x->is_batch};
     struct tx_error e = {0};
     size_t size_bytes = strlen(sql) + x->values_len;
     int rc = exec_check_memory(branch->resource, size_bytes, &e);
 
+    if (rc == TX_OK && x->is_batch && !kind_get(branch->resource->ops->kind)->runs_scripts)
+        rc = err_set(&e, TX_EREFUSED, "this kind of resource runs no scripts");
     if (rc == TX_OK && exec_begin_rm_branch(branch) == NULL)
         rc = err_set(&e, TX_ENOMEM, "no memory for a branch");
     if (rc == TX_OK)
@@ -482,6 +484,8 @@ static const char *exec_resolve(struct agent *a, const struct wire_exec *x, stru
 
     if (empty != NULL && strcmp(x->statement, empty) == 0)
         return empty;
+    if (x->is_batch && allowlist_resolve(a->options.allowlist, "", e) == NULL) /* ◆ its values are SQL too */
+        return NULL;
     return allowlist_resolve(a->options.allowlist, x->statement, e);
 }
 

@@ -27,7 +27,8 @@ enum {
  *
  * libpq reads a whole row into memory before it hands it out, and keeps that memory until the connection is
  * closed. As soon as it knows the size of a row, it allocates memory for all of it. The functions here notice
- * that before the memory is filled. After a large row within the limit, the connection is not reused. */
+ * that before the memory is filled. After a large row within the limit, the connection is not reused. A batch's
+ * rows need not fit into a message, so only the agent's memory limits them. */
 
 /* Returns how many bytes the connection has received, including those that wait in its socket. */
 static uint64_t received(const struct pg_conn *c)
@@ -52,7 +53,7 @@ bool rm_pg_result_limit_row_too_large(struct pg_conn *c)
         memory_note_large();
     }
     c->blocks = bytes >= ROW_BEGUN ? memory_large_blocks() + 1 : 0;
-    return bytes > PG_ROW_MAX_BYTES;
+    return bytes > PG_ROW_MAX_BYTES && !c->pipeline.is_batch;
 }
 
 bool rm_pg_result_limit_fills_memory(struct pg_conn *c)
@@ -61,7 +62,8 @@ bool rm_pg_result_limit_fills_memory(struct pg_conn *c)
     bool is_large =
         c->has_large_buffer || now > c->blocks + ROW_LARGE || c->result_at - c->statement_at > ROW_LARGE;
 
-    return now > c->blocks + PG_GROWTH_MAX_BYTES || !rm_conn_claim_memory(&c->base, now, is_large);
+    return (now > c->blocks + PG_GROWTH_MAX_BYTES && !c->pipeline.is_batch) ||
+           !rm_conn_claim_memory(&c->base, now, is_large);
 }
 
 void rm_pg_result_limit_reset(struct pg_conn *c)
@@ -126,6 +128,10 @@ static void conn_notice(void *conn, const PGresult *r)
     const char *function = PQresultErrorField(r, PG_DIAG_SOURCE_FUNCTION);
     struct pg_conn *c = conn;
 
+    if (brings_rows(c)) {
+        rm_pg_result_limit_reset(c); /* many notices are no large row */
+        c->op->notice(c->op, r);
+    }
     if (function == NULL)
         return;
     c->gave_up = c->gave_up || strcmp(function, PG_SYNCHRONOUS_WAIT) == 0;
@@ -148,6 +154,8 @@ static bool conn_result_is_joined(const struct pg_conn *c)
 {
     const struct pg_pipeline *p = &c->pipeline;
 
+    if (p->is_batch && p->answered > p->before_rows)
+        return true;
     return c->reply.n > 0 && p->answered > 0 && (p->joined >> (p->answered - 1) & 1) != 0;
 }
 
@@ -169,6 +177,15 @@ static void conn_keep(struct pg_conn *c, PGresult *r)
     reply->results[reply->n++] = r;
 }
 
+/* Returns whether the next result belongs to the application's statement, or to one of its batch. */
+static bool conn_is_at_statement(const struct pg_conn *c)
+{
+    const struct pg_pipeline *p = &c->pipeline;
+
+    return p->answered == p->before_rows ||
+           (p->is_batch && p->answered > p->before_rows && (p->answered - p->before_rows) % 2 == 0);
+}
+
 /* Takes one result. Returns false if the reply is complete or the connection is gone. */
 static bool conn_take(struct pg_conn *c)
 {
@@ -183,7 +200,8 @@ static bool conn_take(struct pg_conn *c)
         return false;
     }
     if (r == NULL) { /* the end of one statement of a pipeline */
-        if (++c->pipeline.answered == c->pipeline.before_rows)
+        c->pipeline.answered++;
+        if (conn_is_at_statement(c))
             PQsetSingleRowMode(c->pg);
         return true;
     }
@@ -206,6 +224,8 @@ static bool conn_take(struct pg_conn *c)
         rm_conn_close(&c->base, TX_EROLLBACK, "COPY is not possible through an agent");
         return false;
     default:
+        if (c->pipeline.is_batch && (conn_is_at_statement(c) || PQresultStatus(r) == PGRES_FATAL_ERROR))
+            c->op->batch_result(c->op, r);
         conn_keep(c, r);
         return true;
     }

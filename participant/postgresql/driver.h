@@ -3,6 +3,7 @@
  *   driver.c            the table of functions, opening and closing
  *   exec.c              a running branch: its statements, then prepare, one-phase commit or rollback
  *   statement.c         what the agent learns from a statement's text
+ *   transcript.c        the tags, notices and error that txadmin exec shows
  *   watch.c             whether a statement has written
  *   commit_prepared.c   a prepared branch: find it, commit it, roll it back, or establish its outcome
  *   parallel_commit.c   a staged branch: find it, or end the session that may still prepare it
@@ -131,6 +132,7 @@ struct pg_pipeline {
     unsigned syncs;          /* sync points that the server has not answered yet */
     unsigned before_rows;    /* commands before the application's statement */
     uint32_t joined;         /* bit i: commands i and i + 1 share one result in the reply */
+    bool is_batch;           /* the commands from `before_rows` on are a batch, and share one result */
 };
 
 /* The results of the last request, one for each statement, in order. They are cleared after replied(). */
@@ -157,6 +159,9 @@ struct pg_operation {
     void (*replied)(struct pg_operation *op, struct pg_conn *c, const struct pg_reply *reply);
     /* Receives each row of an application's statement. NULL in operations that run none. */
     void (*row)(struct pg_operation *op, const PGresult *row);
+    /* With `row`: these receive each notice, and the result of each statement of a batch. */
+    void (*notice)(struct pg_operation *op, const PGresult *notice);
+    void (*batch_result)(struct pg_operation *op, const PGresult *result);
 };
 
 struct pg_rm {
@@ -266,6 +271,8 @@ void rm_pg_send_batch(struct pg_conn *c, const char *const *sql, unsigned n);
 /* Sends what a running branch needs, in one round trip. There is a result for each command, and the statement's
  * rows come one at a time. */
 void rm_pg_send_request(struct pg_conn *c, const struct pg_request *r);
+/* Returns which statement of the batch the server is answering, from 0. Returns 0 if there is no batch. */
+unsigned rm_pg_batch_position(const struct pg_conn *c);
 
 /* Large rows: connection.c */
 

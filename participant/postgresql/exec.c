@@ -9,7 +9,6 @@
 
 #include "libtx/shared/db/values.h"
 #include "participant/postgresql/driver.h"
-#include "participant/postgresql/script_line.h"
 #include "participant/postgresql/watch.h"
 #include "participant/rm/branch.h"
 
@@ -24,10 +23,8 @@ static struct pg_branch *pg_branch_of(struct pg_operation *op)
 static void pg_branch_note_error(struct pg_branch *b, const PGresult *r)
 {
     const char *sqlstate = r != NULL ? PQresultErrorField(r, PG_DIAG_SQLSTATE) : NULL;
-    unsigned line = r != NULL && b->conn != NULL ? rm_pg_script_line(b->conn->pg, r) : 0;
-    size_t at = line != 0 ? (size_t)snprintf(b->text, sizeof b->text, "line %u: ", line) : 0;
 
-    rm_pg_error_text(r, b->text + at, sizeof b->text - at);
+    rm_pg_error_text(r, b->text, sizeof b->text);
     if (sqlstate != NULL)
         snprintf(b->common.cause.sqlstate, sizeof b->common.cause.sqlstate, "%.5s", sqlstate);
 }
@@ -339,7 +336,7 @@ static void pg_branch_row(struct pg_operation *op, const PGresult *r)
 {
     struct pg_branch *b = pg_branch_of(op);
 
-    if (b->common.refused != NULL)
+    if (b->common.refused != NULL || b->conn->pipeline.is_batch)
         return;
     if (b->common.n_rows == 0)
         pg_branch_names(b, r);
@@ -348,6 +345,21 @@ static void pg_branch_row(struct pg_operation *op, const PGresult *r)
     rm_branch_count_row(&b->common);
     if (b->common.refused != NULL)
         rm_pg_conn_cancel(b->conn);
+}
+
+static void pg_branch_notice(struct pg_operation *op, const PGresult *r)
+{
+    struct pg_branch *b = pg_branch_of(op);
+
+    pg_transcript_add_notice(&b->transcript, rm_pg_batch_position(b->conn), r);
+}
+
+static void pg_branch_batch_result(struct pg_operation *op, const PGresult *r)
+{
+    struct pg_branch *b = pg_branch_of(op);
+
+    pg_transcript_add_result(&b->transcript, rm_pg_batch_position(b->conn), r);
+    b->has_ended = b->has_ended || rm_pg_tag_ends(b->statement, PQcmdStatus((PGresult *)(uintptr_t)r));
 }
 
 static uint64_t pg_branch_affected(const PGresult *r)
@@ -486,7 +498,10 @@ static void pg_branch_executed(struct pg_branch *b, const struct pg_reply *reply
     const PGresult *r = rm_pg_vote_result(reply, at);
     bool votes = b->votes, open = votes || PQtransactionStatus(b->conn->pg) != PQTRANS_IDLE;
 
-    if (pg_branch_ended(b, r, open)) {
+    if (!b->conn->pipeline.is_batch)
+        pg_transcript_add_result(&b->transcript, 0, r);
+    b->common.transcript = pg_transcript_finish(&b->transcript, b->conn->pg);
+    if (b->has_ended || pg_branch_ended(b, r, open)) {
         pg_branch_ended_by_statement(b);
         return;
     }
@@ -537,11 +552,13 @@ static bool pg_branch_must_watch(struct pg_branch *b, const char *sql)
 static void pg_branch_send(struct pg_branch *b, const struct rm_statement *s, bool begin)
 {
     b->phase = RM_BRANCH_EXECUTING;
-    b->writes = rm_pg_statement_writes(s->text);
-    b->watches = s->is_watched && pg_branch_must_watch(b, s->text);
-    b->votes = s->last && !b->describes && !b->watches && (b->writes || b->wrote);
-    if (pg_cache_is_usable(&b->conn->cache) && !rm_pg_statement_spares_cache(s->text))
+    b->writes = !s->is_batch && rm_pg_statement_writes(s->text);
+    b->watches = !s->is_batch && s->is_watched && pg_branch_must_watch(b, s->text);
+    b->votes = !s->is_batch && s->last && !b->describes && !b->watches && (b->writes || b->wrote);
+    if (pg_cache_is_usable(&b->conn->cache) && (s->is_batch || !rm_pg_statement_spares_cache(s->text)))
         b->conn->cache.is_stale = true;
+    if (s->transcribes)
+        pg_transcript_begin(&b->transcript);
     rm_pg_send_request(b->conn,
                        &(struct pg_request){begin, s, b->votes ? b->gid : NULL, b->describes, b->watches});
 }
@@ -557,11 +574,23 @@ static void pg_branch_start(struct pg_operation *op, struct pg_conn *c)
         rm_branch_free_statement(&b->common);
 }
 
+static enum pg_statement pg_batch_classify(const struct rm_statement *s)
+{
+    enum pg_statement worst = rm_pg_statement(s->text);
+
+    for (int i = 0; i < s->n_values && worst != PG_STATEMENT_ENDS; i++) {
+        enum pg_statement next = s->values[i] != NULL ? rm_pg_statement(s->values[i]) : PG_STATEMENT_ENDS;
+
+        worst = next != PG_STATEMENT_PLAIN ? next : worst;
+    }
+    return worst;
+}
+
 int rm_pg_branch_exec(struct rm_branch *branch, const struct rm_statement *s, rm_rows_cb done, void *arg,
                       struct tx_error *e)
 {
     struct pg_branch *b = (struct pg_branch *)branch;
-    enum pg_statement statement = rm_pg_statement(s->text);
+    enum pg_statement statement = s->is_batch ? pg_batch_classify(s) : rm_pg_statement(s->text);
 
     assert(b->phase == RM_BRANCH_NEW || b->phase == RM_BRANCH_READY);
     if (statement == PG_STATEMENT_ENDS)
@@ -569,7 +598,7 @@ int rm_pg_branch_exec(struct rm_branch *branch, const struct rm_statement *s, rm
             e, TX_EREFUSED,
             "transactions are begun and ended by the coordinator; leave BEGIN, COMMIT, ROLLBACK and PREPARE "
             "TRANSACTION to it (savepoints are allowed)");
-    b->describes = pg_values_need_types(s);
+    b->describes = !s->is_batch && pg_values_need_types(s);
     /* The first statement has to wait for a connection. */
     if ((b->phase == RM_BRANCH_NEW || b->describes) && rm_branch_keep_statement(&b->common, s, e) != TX_OK)
         return TX_ENOMEM;
@@ -621,6 +650,8 @@ struct rm_branch *rm_pg_branch_begin(struct rm *rm, const char *gid, void (*lost
     b->op.replied = pg_branch_replied;
     b->op.base.dropped = pg_branch_dropped;
     b->op.row = pg_branch_row;
+    b->op.notice = pg_branch_notice;
+    b->op.batch_result = pg_branch_batch_result;
     b->rm = pg_rm_of(rm);
     b->common.lost = lost;
     b->common.lost_arg = arg;
@@ -632,6 +663,7 @@ void rm_pg_branch_end(struct rm_branch *branch)
     struct pg_branch *b = (struct pg_branch *)branch;
 
     assert(b->phase == RM_BRANCH_OVER || b->phase == RM_BRANCH_NEW);
+    pg_transcript_release(&b->transcript);
     rm_branch_release(&b->common);
     free(b);
 }

@@ -19,6 +19,7 @@
 #define ASSENT_PARTICIPANT_POSTGRESQL_EXEC_H
 
 #include "participant/postgresql/driver.h"
+#include "participant/postgresql/transcript.h"
 #include "participant/rm/branch.h"
 
 struct pg_branch {
@@ -34,7 +35,9 @@ struct pg_branch {
     bool clean;     /* the session has been reset already */
     bool writes;    /* the present statement writes, judging by its text */
     bool wrote;     /* an earlier statement has written */
-    enum pg_statement statement; /* the kind of the present statement */
+    bool has_ended; /* a statement of the present batch has ended the transaction */
+    enum pg_statement statement; /* the kind of the present statement, or the most dangerous one of its batch */
+    struct pg_transcript transcript;
     struct rm_branch_common common;
     char gid[GID_SIZE], text[TEXT_LIMIT + 1];
     /* The SQL condition that identifies the branch's backend. It is kept after the connection is gone, so that

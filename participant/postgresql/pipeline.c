@@ -89,6 +89,26 @@ static bool pipeline_put_statement(struct pg_conn *c, const struct rm_statement 
     return ok && (!describe || pipeline_count(c, PQsendDescribePrepared(c->pg, name)));
 }
 
+/* Queues an empty Parse between the statements. libpq reads a notice that follows a result before it hands out
+ * that result, so a notice from the next statement's parser would otherwise be blamed on this one. */
+static bool pipeline_put_batch(struct pg_conn *c, const struct rm_statement *s)
+{
+    bool ok = pipeline_put_statement(c, &(struct rm_statement){.text = s->text}, false);
+
+    rm_pg_result_limit_note_statement(c, s);
+    c->pipeline.is_batch = true;
+    for (int i = 0; i < s->n_values && ok; i++)
+        ok = pipeline_count(c, PQsendPrepare(c->pg, "", "", 0, NULL)) && pipeline_put(c, s->values[i]);
+    return ok;
+}
+
+unsigned rm_pg_batch_position(const struct pg_conn *c)
+{
+    const struct pg_pipeline *p = &c->pipeline;
+
+    return p->is_batch && p->answered > p->before_rows ? (p->answered - p->before_rows + 1) / 2 : 0;
+}
+
 /* Queues a command that shares its result with the next one. */
 static bool pipeline_put_joined(struct pg_conn *c, const char *sql)
 {
@@ -156,7 +176,8 @@ void rm_pg_send_request(struct pg_conn *c, const struct pg_request *r)
     if (ok && r->watch)
         ok = pipeline_begin_watch(c);
     if (ok && r->statement != NULL)
-        ok = pipeline_put_statement(c, r->statement, r->describe);
+        ok = r->statement->is_batch ? pipeline_put_batch(c, r->statement)
+                                    : pipeline_put_statement(c, r->statement, r->describe);
     if (ok && r->watch)
         ok = pipeline_put_watch(c);
     if (ok && r->prepare != NULL)

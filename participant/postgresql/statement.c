@@ -67,6 +67,17 @@ static bool statement_is_one_of(const char *word, const char *const *words)
     return *words != NULL;
 }
 
+/* `s` follows the word TRANSACTION in a PREPARE. That word may also begin a prepared statement's name. */
+static bool statement_names_prepared(const char *s)
+{
+    char word[4];
+
+    if (*s == '_' || *s == '$' || isdigit((unsigned char)*s) || *statement_skip(s) == '(')
+        return true;
+    statement_word(&s, word, sizeof word);
+    return strcmp(word, "AS") == 0;
+}
+
 enum pg_statement rm_pg_statement(const char *sql)
 {
     static const char *const words[] = {"BEGIN", "START", "COMMIT", "END", "ABORT", "ROLLBACK", NULL};
@@ -78,7 +89,7 @@ enum pg_statement rm_pg_statement(const char *sql)
         statement_word(&sql, second, sizeof second);
     if (strcmp(first, "ROLLBACK") == 0 && strcmp(second, "TO") == 0)
         return PG_STATEMENT_SAVEPOINT;
-    if (strcmp(first, "PREPARE") == 0 && strcmp(second, "TRANSACTION") == 0)
+    if (strcmp(first, "PREPARE") == 0 && strcmp(second, "TRANSACTION") == 0 && !statement_names_prepared(sql))
         return PG_STATEMENT_ENDS;
     return statement_is_one_of(first, words) ? PG_STATEMENT_ENDS : PG_STATEMENT_PLAIN;
 }

@@ -37,8 +37,10 @@ int rm_branch_keep_statement(struct rm_branch_common *c, const struct rm_stateme
         if (s->values[i] != NULL)
             p = stpcpy(p, s->values[i]) + 1;
     }
-    c->statement = (struct rm_statement){strcpy(p, s->text), s->n_values,   values, s->last, types,
-                                         s->is_watched,      s->awaits_vote};
+    c->statement = *s;
+    c->statement.text = strcpy(p, s->text);
+    c->statement.values = values;
+    c->statement.types = types;
     c->statement_memory = values;
     return TX_OK;
 }
@@ -76,11 +78,15 @@ void rm_branch_count_row(struct rm_branch_common *c)
 }
 
 /* The callback may free `c` or begin the next statement, so a large buffer is detached before the call. */
-static void branch_answer_statement(struct rm_branch_common *c, const struct wire_rows *rows, bool lost)
+static void branch_answer_statement(struct rm_branch_common *c, struct wire_rows *rows, bool lost)
 {
     rm_rows_cb done = c->rows_done;
+    char *transcript = c->transcript;
     struct buf large = {0};
 
+    if (transcript != NULL && rows->cells_len + strlen(transcript) <= CELLS_LIMIT)
+        rows->transcript = transcript;
+    c->transcript = NULL;
     if (c->cells.cap > ROWS_KEPT) {
         large = c->cells;
         buf_init(&c->cells);
@@ -90,18 +96,19 @@ static void branch_answer_statement(struct rm_branch_common *c, const struct wir
     if (done != NULL)
         done(c->rows_arg, rows, lost);
     buf_release(&large);
+    free(transcript);
 }
 
 void rm_branch_answer_rows(struct rm_branch_common *c, uint64_t affected, const char *early_vote, bool lost)
 {
-    const struct wire_rows rows = {.code = TX_OK,
-                                   .affected = affected,
-                                   .n_rows = c->n_rows,
-                                   .n_columns = c->n_columns,
-                                   .cells = c->cells.data,
-                                   .cells_len = c->cells.len,
-                                   .early_vote = early_vote,
-                                   .wrote = (uint8_t)c->wrote};
+    struct wire_rows rows = {.code = TX_OK,
+                             .affected = affected,
+                             .n_rows = c->n_rows,
+                             .n_columns = c->n_columns,
+                             .cells = c->cells.data,
+                             .cells_len = c->cells.len,
+                             .early_vote = early_vote,
+                             .wrote = (uint8_t)c->wrote};
 
     branch_answer_statement(c, &rows, lost);
 }

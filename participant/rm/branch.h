@@ -47,6 +47,7 @@ struct rm_branch_common {
     uint16_t n_columns;
     const char *refused;  /* if set, further rows are dropped for this reason */
     enum txn_wrote wrote; /* reported with the rows */
+    char *transcript;     /* reported with the rows or the error, and then freed; may be NULL */
 };
 
 void rm_branch_release(struct rm_branch_common *c);

@@ -61,6 +61,8 @@ struct rm_statement {
     const uint8_t *types; /* one enum txn_type for each value; NULL: all are TXN_TEXT */
     bool is_watched;      /* the driver should set `wrote` in the rows, if it can find that out */
     bool awaits_vote;     /* with `last`: the client would rather wait than get no `early_vote` */
+    bool transcribes;     /* the driver should set `transcript` in the rows, if it can */
+    bool is_batch;        /* as in struct wire_exec; only for a kind that runs scripts */
 };
 
 /* Returns the type of value `i`. An SQL null counts as TXN_TEXT. */

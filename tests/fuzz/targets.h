@@ -22,6 +22,7 @@
     X(conf, 5000)           \
     X(settings, 10000)      \
     X(named, 5000)          \
+    X(script, 10000)        \
     X(names, 20000)         \
     X(context, 5000)        \
     X(vote, 10000)          \

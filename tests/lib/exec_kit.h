@@ -9,15 +9,17 @@
 #include "tests/lib/banks_kit.h"
 
 /* Asserts that the script prints the parts in this order. There, `x` runs txadmin exec and prints its exit
- * status, and $ops is the operator's key. */
+ * status, $ops is the operator's key, and $A and $B are libpq's settings for the banks. */
 static inline void assert_shell(const char *script, const char *const *parts)
 {
-    static const char prelude[] = "build=${1%/*}; PATH=$build:$PATH; ops=$2; exec 2>&1;"
+    static const char prelude[] = "build=${1%/*}; PATH=$build:$PATH; ops=$2; A=$4; B=$5; exec 2>&1;"
                                   "x() { txadmin exec \"$@\"; echo \"exit $?\" >&2; }; eval \"$3\"";
-    char program[WORLD_PATH_SIZE], key[WORLD_PATH_SIZE];
-    struct world_output o = world_run(
-        kit.world, WORLD_ARGS("/bin/bash", "-c", prelude, "bash", world_program(kit.world, "txadmin", program),
-                              world_identity(kit.world, "operator", key), script));
+    char program[WORLD_PATH_SIZE], key[WORLD_PATH_SIZE], a[WORLD_PATH_SIZE], b[WORLD_PATH_SIZE];
+    struct world_output o = world_run(kit.world, WORLD_ARGS("/bin/bash", "-c", prelude, "bash",
+                                                            world_program(kit.world, "txadmin", program),
+                                                            world_identity(kit.world, "operator", key), script,
+                                                            world_server_conninfo(kit.bank[0], "app", a),
+                                                            world_server_conninfo(kit.bank[1], "app", b)));
     const char *left = o.text;
 
     while (*parts != NULL && (left = strstr(left, *parts)) != NULL)
@@ -28,6 +30,10 @@ static inline void assert_shell(const char *script, const char *const *parts)
     }
     world_output_release(&o);
 }
+
+struct shell_case {
+    const char *name, *script, *parts[24];
+};
 
 /* Starts txadmin exec with these arguments, in the shell's syntax. `env` may be NULL. */
 static inline struct world_process *start_exec(const char *arguments, const char *env)

@@ -5,9 +5,11 @@
 #include <unistd.h>
 
 #include "coordinator/txadmin/client.h"
+#include "coordinator/txadmin/exec/batches.h"
+#include "coordinator/txadmin/exec/findings.h"
 #include "coordinator/txadmin/exec/outcome.h"
-#include "coordinator/txadmin/exec/plpgsql.h"
 #include "coordinator/txadmin/exec/results.h"
+#include "coordinator/txadmin/exec/session.h"
 #include "coordinator/txadmin/output.h"
 #include "libtx/client/client.h"
 #include "libtx/shared/util/clock.h"
@@ -59,6 +61,7 @@ static int prepare_plan(const struct arguments *a, unsigned timeout_ms, tx_clien
 static int run_statement(struct runner *r, struct plan_step *s, struct tx_error *e)
 {
     struct txn_typed_statement statements[BRANCH_LIMIT] = {0};
+    int rc;
 
     for (size_t i = 0; i < s->on.n; i++) {
         const struct plan_resource *on = s->on.items[i];
@@ -67,16 +70,22 @@ static int run_statement(struct runner *r, struct plan_step *s, struct tx_error 
         statements[i] =
             (struct txn_typed_statement){on->name, form->text, form->n_values, form->values, &s->rows[i]};
     }
-    return runner_exec(r, statements, s->on.n, e);
+    rc = runner_exec(r, statements, s->on.n, e);
+    for (size_t i = 0; i < s->on.n; i++)
+        findings_add_messages(s, i, r->transcripts[i], NULL, 0);
+    return rc;
 }
 
 static int run_steps(struct runner *r, struct exec_plan *p, struct exec_outcome *o)
 {
-    int rc = plpgsql_begin(r, p, &o->error);
+    int rc = session_take_role(r, p, &o->error);
 
     for (struct plan_step *s = p->first; rc == TX_OK && s != NULL; s = s->next) {
         snprintf(r->activity, sizeof r->activity, "Step %u of %u", s->number, p->last->number);
-        rc = s->file != NULL ? plpgsql_run_script(r, s, &o->error) : run_statement(r, s, &o->error);
+        rc = session_set_up(r, &s->on, &o->error);
+        if (rc == TX_OK)
+            rc = s->file != NULL ? batches_run(r, s, &o->error) : run_statement(r, s, &o->error);
+        runner_erase_progress(r);
         s->has_results = rc == TX_OK;
         o->step = rc == TX_OK ? NULL : s;
         /* Write to a pipe only after the transaction, so that a slow reader cannot prolong its locks. */
@@ -84,7 +93,7 @@ static int run_steps(struct runner *r, struct exec_plan *p, struct exec_outcome 
             results_flush(p, o->results);
     }
     if (rc == TX_OK)
-        rc = plpgsql_check(r, p, &o->error);
+        rc = session_check(r, p, &o->error);
     return rc == TX_OK ? runner_check(r, &o->error) : rc;
 }
 
@@ -100,6 +109,10 @@ static void run_transaction(struct runner *r, struct exec_plan *p, struct exec_o
     /* txn_id() also makes the leader log the outcome, so that a killed command can be looked up. */
     snprintf(o->id, sizeof o->id, "%s", txn_id(r->txn));
     fprintf(stderr, "Transaction: %s\n", o->id);
+    if (session_find_paths(r, p, &o->cause, &o->error) != TX_OK) {
+        (void)runner_end(r, false, &e);
+        return;
+    }
     if (run_steps(r, p, o) == TX_OK && !p->is_dry_run) {
         o->result = tx_result_of(runner_end(r, true, &o->error));
         txn_cause(r->txn, &o->cause, sizeof o->cause);
@@ -124,9 +137,10 @@ enum exit_status cmd_exec(const struct arguments *a)
     if (prepare_plan(a, timeout_ms, &client, &o.error) == TX_OK &&
         runner_begin(&r, client, timeout_ms, &o.error) == TX_OK)
         run_transaction(&r, a->plan, &o);
+    runner_erase_progress(&r);
     /* Report first, because the group forgets the outcome once the client has acknowledged it. */
     status = outcome_report(a->plan, &o);
-    txn_free(r.txn);
+    runner_release(&r);
     tx_client_close(client);
     return status;
 }

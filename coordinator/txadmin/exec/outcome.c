@@ -3,15 +3,18 @@
 
 #include <fcntl.h>
 #include <signal.h>
+#include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "coordinator/txadmin/client.h"
+#include "coordinator/txadmin/exec/findings.h"
 #include "coordinator/txadmin/exec/remedy.h"
 #include "coordinator/txadmin/exec/results.h"
 #include "coordinator/txadmin/exec/script.h"
 #include "coordinator/txadmin/output.h"
 #include "coordinator/txadmin/request.h"
+#include "libtx/shared/util/json.h"
 
 static const struct {
     const char *name, *title;
@@ -42,17 +45,63 @@ static enum exit_status choose_status(const struct exec_outcome *o)
     return *o->id == '\0' || o->error.code == TX_EDENIED ? client_exit_status(o->error.code) : EXIT_REFUSED;
 }
 
+/* Returns the resource that the error is about, or else any of the failed step's, or NULL. */
+static const struct plan_resource *find_culprit(const struct exec_plan *p, const struct exec_outcome *o)
+{
+    for (const struct plan_resource *r = p->resources; r < p->resources + p->n_resources; r++) {
+        if (strcmp(r->name, o->cause.resource) == 0)
+            return r;
+    }
+    return o->step != NULL ? o->step->on.items[0] : NULL;
+}
+
+static const cJSON *find_server_error(const struct exec_plan *p, const struct exec_outcome *o)
+{
+    const struct plan_resource *r = find_culprit(p, o);
+
+    return r != NULL && o->error.code == TX_ESTATEMENT ? r->error : NULL;
+}
+
+/* Writes the error, with the script's line after the resource's name. */
+static void describe_error(const struct exec_plan *p, const struct exec_outcome *o,
+                           char out[FINDINGS_TEXT_SIZE])
+{
+    const struct plan_resource *r = find_culprit(p, o);
+    const cJSON *error = find_server_error(p, o);
+    const char *text = o->error.msg;
+    size_t n = r != NULL ? strlen(r->name) : 0;
+    int n_name = n > 0 && strncmp(text, r->name, n) == 0 && text[n] == ':' ? (int)n + 2 : 0;
+
+    if (error != NULL) {
+        n = (size_t)snprintf(out, FINDINGS_TEXT_SIZE, "%s: ", r->name);
+        findings_describe(error, out + n, FINDINGS_TEXT_SIZE - n);
+    } else if (r == NULL || r->line == 0) {
+        snprintf(out, FINDINGS_TEXT_SIZE, "%s", text);
+    } else if (r->line == r->last_line) {
+        snprintf(out, FINDINGS_TEXT_SIZE, "%.*sline %u: %s", n_name, text, r->line, text + n_name);
+    } else {
+        snprintf(out, FINDINGS_TEXT_SIZE, "%.*slines %u to %u: %s", n_name, text, r->line, r->last_line,
+                 text + n_name);
+    }
+}
+
 static void print_error(const struct exec_plan *p, const struct exec_outcome *o)
 {
     const char *remedy = o->result == TX_RESULT_UNKNOWN ? "Look it up with txadmin show before you run it again"
                                                         : remedy_find(p, o->step, &o->cause, &o->error);
-    char place[TEXT_LIMIT + 1] = "";
+    const struct plan_step *s = p->refused != NULL ? p->refused : o->step;
+    char place[TEXT_LIMIT + 1] = "", text[FINDINGS_TEXT_SIZE];
 
-    if (o->step != NULL && o->step->file != NULL)
-        snprintf(place, sizeof place, "%.250s: ", script_name(o->step->file));
-    else if (o->step != NULL)
-        snprintf(place, sizeof place, "step %u: ", o->step->number);
-    complain("%s%s%s%s", place, o->error.msg, remedy != NULL ? ". " : "", remedy != NULL ? remedy : "");
+    if (s != NULL && s->file != NULL)
+        snprintf(place, sizeof place, "%.250s: ", script_name(s->file));
+    else if (s != NULL)
+        snprintf(place, sizeof place, "step %u: ", s->number);
+    describe_error(p, o, text);
+    complain("%s%s%s%s", place, text,
+             remedy == NULL                  ? ""
+             : text[strlen(text) - 1] == '.' ? " "
+                                             : ". ",
+             remedy != NULL ? remedy : "");
 }
 
 static void add_unless_empty(cJSON *answer, const char *name, const char *text)
@@ -64,6 +113,7 @@ static void add_unless_empty(cJSON *answer, const char *name, const char *text)
 static void print_json(const struct exec_plan *p, const struct exec_outcome *o)
 {
     bool is_ok = choose_status(o) == EXIT_DONE;
+    const cJSON *error = find_server_error(p, o);
     cJSON *answer = cJSON_CreateObject();
 
     cJSON_AddBoolToObject(answer, "ok", is_ok);
@@ -78,6 +128,10 @@ static void print_json(const struct exec_plan *p, const struct exec_outcome *o)
         json_add_number(answer, "step", o->step->number);
     add_unless_empty(answer, "resource", o->cause.resource);
     add_unless_empty(answer, "sqlstate", o->cause.sqlstate);
+    if (number_of(error, "line") != 0)
+        json_add_number(answer, "line", number_of(error, "line"));
+    add_unless_empty(answer, "detail", json_text(error, "detail"));
+    add_unless_empty(answer, "hint", json_text(error, "hint"));
     cJSON_AddItemToObject(answer, "results", o->results);
     (void)request_print_answer(answer);
 }

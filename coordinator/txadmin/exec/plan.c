@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "coordinator/txadmin/exec/migration.h"
 #include "coordinator/txadmin/exec/script.h"
 #include "coordinator/txadmin/exec/words.h"
 #include "libtx/shared/util/textfile.h"
@@ -148,8 +149,16 @@ int plan_load(struct exec_plan *p, struct tx_error *e)
             e, TX_EINVAL,
             "exec needs --on LIST, and after each --on a -c STATEMENT or -f FILE; see txadmin help exec");
     for (struct plan_step *s = p->first; s != NULL; s = s->next) {
-        if (s->file != NULL && script_read(s->file, &s->script, e) != TX_OK)
+        size_t n_statements;
+
+        if (s->file == NULL)
+            continue;
+        if (script_read(s->file, &s->script, e) != TX_OK)
             return e->code = TX_EINVAL;
+        if (migration_check(s->script, MIGRATION_STRINGS_UNKNOWN, &n_statements, e) != TX_OK) {
+            p->refused = s;
+            return TX_EINVAL;
+        }
     }
     return TX_OK;
 }
@@ -179,8 +188,8 @@ int plan_fit_kinds(struct exec_plan *p, struct tx_error *e)
         for (size_t i = 0; i < s->on.n; i++) {
             const struct plan_resource *r = s->on.items[i];
 
-            has_roles |= r->kind->runs_plpgsql;
-            if (s->file != NULL && !r->kind->runs_plpgsql)
+            has_roles |= r->kind->runs_scripts;
+            if (s->file != NULL && !r->kind->runs_scripts)
                 return err_set(e, TX_EINVAL,
                                "%s is %s, and -f runs only PostgreSQL scripts; give each statement its own -c",
                                r->name, r->kind->title);
@@ -195,6 +204,10 @@ int plan_fit_kinds(struct exec_plan *p, struct tx_error *e)
 
 void plan_release(struct exec_plan *p)
 {
+    for (size_t i = 0; i < p->n_resources; i++) {
+        free(p->resources[i].search_path);
+        cJSON_Delete(p->resources[i].error);
+    }
     while (p->first != NULL) {
         struct plan_step *s = p->first;
 

@@ -2,6 +2,8 @@
 #ifndef ASSENT_TXADMIN_EXEC_PLAN_H
 #define ASSENT_TXADMIN_EXEC_PLAN_H
 
+#include <cjson/cJSON.h>
+
 #include "libtx/shared/db/kind.h"
 #include "libtx/shared/protocol/protocol.h"
 #include "libtx/shared/util/err.h"
@@ -10,6 +12,10 @@ struct plan_resource {
     char name[NAME_LIMIT + 1];
     const struct resource_kind *kind; /* NULL until the leader has reported it */
     bool gets_text;                   /* one of its steps is not a named statement */
+    bool is_set_up;                   /* session_set_up() has been called for it */
+    char *search_path;                /* that of the plan's role, as a list for SET; owned; NULL: no role */
+    unsigned line, last_line;         /* the part of a script that was sent last; 0: none is running */
+    cJSON *error;                     /* what its server has refused, see findings.h; owned; may be NULL */
 };
 
 struct plan_targets {
@@ -34,6 +40,7 @@ struct plan_step {
     struct plan_statement command;   /* split into words, if one of the resources takes commands */
     char *words;                     /* the storage of those words */
     txn_rows *rows[BRANCH_LIMIT];    /* for each of `on`, until results_flush(); NULL for a script */
+    cJSON *findings[BRANCH_LIMIT];   /* likewise, see findings.h; also for a script, and after a failure */
     bool has_results;                /* the step has succeeded, and results_flush() has not shown it yet */
 };
 
@@ -42,9 +49,11 @@ struct exec_plan {
     struct plan_resource resources[BRANCH_LIMIT];
     size_t n_resources;
     struct plan_step *first, *last;
-    struct plan_targets on; /* from the latest --on */
-    bool awaits_step;       /* no step has followed the latest --on */
-    const char *role;       /* NULL: the agent's */
+    const struct plan_step *refused; /* the script that plan_load() has refused, or NULL */
+    struct plan_step own;            /* has the findings of txadmin's own statements */
+    struct plan_targets on;          /* from the latest --on */
+    bool awaits_step;                /* no step has followed the latest --on */
+    const char *role;                /* NULL: the agent's */
     bool is_dry_run;
 };
 
@@ -55,7 +64,7 @@ int plan_take_file(void *plan, const char *rest, const char *path, struct tx_err
 int plan_take_value(void *plan, const char *rest, const char *value, struct tx_error *e);
 int plan_take_role(void *plan, const char *rest, const char *role, struct tx_error *e);
 
-/* Checks that the plan is complete, and reads its files. TX_EINVAL. */
+/* Checks that the plan is complete, and reads and checks its files. TX_EINVAL. */
 int plan_load(struct exec_plan *p, struct tx_error *e);
 /* Call this when the kinds are known. TX_EINVAL: a step or the role does not suit its resources. */
 int plan_fit_kinds(struct exec_plan *p, struct tx_error *e);

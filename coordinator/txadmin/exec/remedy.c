@@ -4,7 +4,7 @@
 
 #include <string.h>
 
-#include "coordinator/txadmin/exec/plpgsql.h"
+#include "coordinator/txadmin/exec/session.h"
 
 enum { MARIADB_SYNTAX = 1064, MARIADB_XAER_RMFAIL = 1399 };
 
@@ -13,17 +13,12 @@ static bool has_state(const struct tx_cause *cause, const char *sqlstate)
     return strcmp(cause->sqlstate, sqlstate) == 0;
 }
 
-static const char *find_for_script(const char *script, const struct tx_cause *cause, const char *message)
+static const char *find_for_script(const struct tx_cause *cause, const char *message)
 {
-    bool is_syntax = has_state(cause, "42601"), is_unsupported = has_state(cause, "0A000");
-
-    if ((is_unsupported && strstr(message, "EXECUTE") != NULL) || has_state(cause, "2D000"))
-        return "Remove BEGIN, COMMIT, ROLLBACK and savepoints from the script: it already runs in a "
-               "transaction";
-    if (is_syntax && (strstr(message, "\"\\\"") != NULL || strstr(message, "\":\"") != NULL))
-        return "Remove psql's backslash commands and variables: only the server reads the script";
-    if ((is_unsupported && strstr(message, "COPY") != NULL) || (is_syntax && strstr(script, "\n\\.\n") != NULL))
-        return "COPY with STDIN or STDOUT needs psql. Use INSERT, as pg_dump --inserts does";
+    if (has_state(cause, "2D000"))
+        return "Remove COMMIT and ROLLBACK from the procedure or block: it already runs in a transaction";
+    if (has_state(cause, "42601") && strstr(message, "\":\"") != NULL)
+        return "Remove psql's variables: only the server reads the script";
     return NULL;
 }
 
@@ -54,21 +49,23 @@ static const char *find_for_statement(const char *text, const struct tx_cause *c
 const char *remedy_find(const struct exec_plan *p, const struct plan_step *s, const struct tx_cause *cause,
                         const struct tx_error *e)
 {
-    if (has_state(cause, PLPGSQL_WRONG_OWNER))
+    if (has_state(cause, SESSION_WRONG_OWNER))
         return p->role == NULL
                    ? "Name the owner with --role: your application's role, or the agent's if you mean that"
                    : "A statement has left the role of --role. Replace RESET ROLE and the like with SET ROLE "
                      "name";
+    if (has_state(cause, "42501") && strstr(e->msg, SESSION_PATH_TEXT) != NULL)
+        return "Let the agent's role read pg_db_role_setting, pg_roles, pg_database and pg_settings";
     if (has_state(cause, "42501"))
         return "Use --role with a role that has this right, and that is granted to the agent's role";
     if (has_state(cause, "25001") && strstr(e->msg, "SET TRANSACTION") != NULL)
-        return "Make it the resource's first step, with -c";
+        return "Put it, or the BEGIN with that option, before the resource's first query";
     if (has_state(cause, "25001"))
         return strstr(e->msg, "CONCURRENTLY") != NULL
                    ? "Leave out CONCURRENTLY, or run this statement with psql on each database"
                    : "Run this statement with psql on each database";
     if (s == NULL)
         return NULL;
-    return s->file != NULL ? find_for_script(s->script, cause, e->msg)
+    return s->file != NULL ? find_for_script(cause, e->msg)
                            : find_for_statement(s->statement.text, cause, e->code);
 }

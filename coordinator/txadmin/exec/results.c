@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "coordinator/txadmin/exec/summary.h"
 #include "coordinator/txadmin/output.h"
 #include "coordinator/txadmin/table.h"
 #include "libtx/shared/util/memory.h"
@@ -94,16 +95,21 @@ static cJSON *create_value(const char *value, size_t length)
     return binary;
 }
 
-static void add_result(cJSON *results, unsigned step, const struct plan_resource *r, const txn_rows *rows)
+static void add_result(cJSON *results, const struct plan_step *s, size_t i)
 {
+    const struct plan_resource *r = s->on.items[i];
+    const txn_rows *rows = s->rows[i];
+    const cJSON *finding;
     int n_columns = rows != NULL ? txn_rows_columns(rows) : 0;
     cJSON *result = cJSON_CreateObject(), *names, *list;
 
     cJSON_AddItemToArray(results, result);
-    json_add_number(result, "step", step);
+    json_add_number(result, "step", s->number);
     cJSON_AddStringToObject(result, "resource", r->name);
     if (has_count(r, rows))
         json_add_number(result, "affected", (uint64_t)txn_rows_affected(rows));
+    cJSON_ArrayForEach(finding, s->findings[i])
+        cJSON_AddItemToObject(result, finding->string, cJSON_Duplicate(finding, true));
     names = cJSON_AddArrayToObject(result, "columns");
     list = cJSON_AddArrayToObject(result, "rows");
     for (int c = 0; c < n_columns; c++)
@@ -118,17 +124,29 @@ static void add_result(cJSON *results, unsigned step, const struct plan_resource
     }
 }
 
+static void flush_step(struct plan_step *s, cJSON *json)
+{
+    if (s->has_results && json == NULL && s->file != NULL)
+        summary_print_statements(s);
+    for (size_t i = 0; s->has_results && i < s->on.n; i++) {
+        if (json != NULL)
+            add_result(json, s, i);
+        else if (s->file == NULL)
+            print_result(s->on.items[i], s->rows[i]);
+        txn_rows_free(s->rows[i]);
+    }
+    s->has_results = false;
+    fflush(stdout);
+    summary_print_messages(s);
+    for (size_t i = 0; i < s->on.n; i++) {
+        cJSON_Delete(s->findings[i]);
+        s->findings[i] = NULL;
+    }
+}
+
 void results_flush(struct exec_plan *p, cJSON *json)
 {
-    for (struct plan_step *s = p->first; s != NULL; s = s->next) {
-        for (size_t i = 0; s->has_results && i < s->on.n; i++) {
-            if (json != NULL)
-                add_result(json, s->number, s->on.items[i], s->rows[i]);
-            else
-                print_result(s->on.items[i], s->rows[i]);
-            txn_rows_free(s->rows[i]);
-        }
-        s->has_results = false;
-    }
-    fflush(stdout);
+    flush_step(&p->own, json);
+    for (struct plan_step *s = p->first; s != NULL; s = s->next)
+        flush_step(s, json);
 }

@@ -3,6 +3,7 @@
 
 #include <poll.h>
 #include <signal.h>
+#include <string.h>
 #include <sys/param.h>
 #include <unistd.h>
 
@@ -11,7 +12,7 @@
 #include "libtx/shared/util/clock.h"
 #include "libtx/txn/step.h"
 
-enum { TICK_MS = 100 };
+enum { TICK_MS = 100, TERMINAL_PROGRESS_MS = 1000, LOG_PROGRESS_MS = 10000 };
 
 static volatile sig_atomic_t has_signal;
 
@@ -19,6 +20,25 @@ static void note_signal(int number)
 {
     (void)number;
     has_signal = 1;
+}
+
+static void take_transcript(void *runner, const char *resource, const char *transcript)
+{
+    struct runner *r = runner;
+    size_t i = 0;
+
+    while (strcmp(r->statements[i].resource, resource) != 0)
+        i++;
+    cJSON_Delete(r->transcripts[i]);
+    r->transcripts[i] = cJSON_Parse(transcript);
+}
+
+static void drop_transcripts(struct runner *r)
+{
+    for (size_t i = 0; i < BRANCH_LIMIT; i++) {
+        cJSON_Delete(r->transcripts[i]);
+        r->transcripts[i] = NULL;
+    }
 }
 
 int runner_begin(struct runner *r, tx_client *client, unsigned timeout_ms, struct tx_error *e)
@@ -31,7 +51,11 @@ int runner_begin(struct runner *r, tx_client *client, unsigned timeout_ms, struc
     if (sigaction(SIGHUP, NULL, &hangup) == 0 && hangup.sa_handler != SIG_IGN) /* respect nohup */
         sigaction(SIGHUP, &action, NULL);
     *r = (struct runner){.began_ms = clock_now_ms(), .timeout_ms = timeout_ms, .activity = "Starting"};
-    return txn_begin(client, &r->txn, e);
+    if (txn_begin(client, &r->txn, e) != TX_OK)
+        return e->code;
+    r->txn->take_transcript = take_transcript;
+    r->txn->transcript_arg = r;
+    return TX_OK;
 }
 
 int runner_check(const struct runner *r, struct tx_error *e)
@@ -61,36 +85,54 @@ static void note_busy(struct runner *r)
         snprintf(r->busy, sizeof r->busy, "%s and %zu more", first, n - 1);
 }
 
+/* Returns true if it has left a line on a terminal, which must be erased. */
+static bool show_progress(struct runner *r, const char *after_signal)
+{
+    uint64_t age_ms = clock_now_ms() - r->began_ms;
+    bool is_terminal = isatty(STDERR_FILENO);
+    unsigned pause_ms = is_terminal ? TERMINAL_PROGRESS_MS : LOG_PROGRESS_MS;
+
+    if (age_ms / pause_ms == r->shown_ms / pause_ms)
+        return false;
+    r->shown_ms = age_ms;
+    fprintf(stderr, "%s%s%s%s (%s)%s%s", is_terminal ? "\r" : "", r->activity, *r->busy != '\0' ? " on " : "",
+            r->busy, age_text(age_ms / 1000 * 1000), has_signal ? after_signal : "",
+            is_terminal ? "\033[K" : "\n");
+    return is_terminal;
+}
+
+void runner_erase_progress(struct runner *r)
+{
+    if (r->has_progress_line)
+        fputs("\r\033[K", stderr);
+    r->has_progress_line = false;
+}
+
 /* Runs the operation to its end. libtx ignores the interrupt during a commit or rollback. */
 static int await_operation(struct runner *r, bool is_work, const char *after_signal, struct tx_error *e)
 {
     struct pollfd ready = {.fd = txn_fd(r->txn), .events = POLLIN};
     struct tx_request request;
-    uint64_t shown_s = 0;
 
     *r->busy = '\0';
     while (txn_step(r->txn, &request) != TX_DONE) {
-        uint64_t age_s = (clock_now_ms() - r->began_ms) / 1000;
-
         if (is_work)
             note_busy(r);
         if (runner_check(r, NULL) != TX_OK)
             txn_interrupt(r->txn);
-        if (age_s > shown_s && isatty(STDERR_FILENO)) {
-            fprintf(stderr, "\r%s%s%s (%s)%s\033[K", r->activity, *r->busy != '\0' ? " on " : "", r->busy,
-                    age_text(age_s * 1000), has_signal ? after_signal : "");
-            shown_s = age_s;
-        }
+        r->has_progress_line |= show_progress(r, after_signal);
         (void)poll(&ready, 1, MIN(request.wait_ms, TICK_MS));
     }
-    if (shown_s > 0)
-        fputs("\r\033[K", stderr);
     *e = request.result;
     return e->code;
 }
 
 int runner_exec(struct runner *r, const struct txn_typed_statement *statements, size_t n, struct tx_error *e)
 {
+    drop_transcripts(r);
+    r->statements = statements;
+    if (n == 0)
+        return TX_OK;
     if (runner_check(r, e) != TX_OK || txn_start_exec(r->txn, statements, n, 0, e) != TX_OK)
         return e->code;
     if (await_operation(r, true, "; cancelling", e) == TX_EROLLBACK && runner_check(r, e) != TX_OK &&
@@ -99,15 +141,15 @@ int runner_exec(struct runner *r, const struct txn_typed_statement *statements, 
     return e->code;
 }
 
-int runner_exec_on(struct runner *r, const struct plan_targets *on, const char *text, const char *value,
-                   struct tx_error *e)
+int runner_exec_batches(struct runner *r, const struct txn_typed_statement *statements, size_t n,
+                        struct tx_error *e)
 {
-    const struct txn_value parameter = {.type = TXN_TEXT, .data = value};
-    struct txn_typed_statement statements[BRANCH_LIMIT];
+    int rc;
 
-    for (size_t i = 0; i < on->n; i++)
-        statements[i] = (struct txn_typed_statement){on->items[i]->name, text, value != NULL, &parameter, NULL};
-    return on->n > 0 ? runner_exec(r, statements, on->n, e) : TX_OK;
+    r->txn->sends_batches = true;
+    rc = runner_exec(r, statements, n, e);
+    r->txn->sends_batches = false;
+    return rc;
 }
 
 int runner_end(struct runner *r, bool commits, struct tx_error *e)
@@ -116,4 +158,10 @@ int runner_end(struct runner *r, bool commits, struct tx_error *e)
 
     snprintf(r->activity, sizeof r->activity, "%s", commits ? "Committing" : "Rolling back");
     return rc != TX_OK ? rc : await_operation(r, false, commits ? "; too late to cancel" : "", e);
+}
+
+void runner_release(struct runner *r)
+{
+    drop_transcripts(r);
+    txn_free(r->txn);
 }

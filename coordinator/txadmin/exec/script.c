@@ -14,18 +14,6 @@ const char *script_name(const char *path)
     return strcmp(path, "-") == 0 ? "standard input" : path;
 }
 
-/* Some migration tools keep a change and its reversal in one file, with one of these comments between them. */
-static bool begins_reversal(const char *line)
-{
-    static const char *const marks[] = {"+migrate Down", "+goose Down", "migrate:down"};
-
-    for (size_t i = 0; strncmp(line, "--", 2) == 0 && i < sizeof marks / sizeof *marks; i++) {
-        if (strncasecmp(line + strspn(line, "- \t"), marks[i], strlen(marks[i])) == 0)
-            return true;
-    }
-    return false;
-}
-
 static int append_line(void *arg, char *line, unsigned number, struct tx_error *e)
 {
     struct buf *text = arg;
@@ -37,9 +25,6 @@ static int append_line(void *arg, char *line, unsigned number, struct tx_error *
         if (n == 0)
             return err_set(e, TX_EINVAL, "the text is not UTF-8; save it in UTF-8, or convert it with iconv");
     }
-    if (begins_reversal(line))
-        return err_set(e, TX_EINVAL,
-                       "the migration's Down part would run too; pass only one part, without this comment");
     if (text->len + length > SCRIPT_LIMIT)
         return err_set(e, TX_EINVAL, TOO_LARGE, SCRIPT_LIMIT >> 20);
     buf_put_bytes(text, line, length);

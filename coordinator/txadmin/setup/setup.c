@@ -29,7 +29,7 @@ static void print_next_steps(const struct setup *s, const struct arguments *a)
         output_put_shell_line(stdout, "  export ASSENT_KEYS=", a->keys, "");
     if (strcmp(a->coordinators, TXADMIN_DEFAULT_COORDINATOR) != 0)
         output_put_shell_line(stdout, "  export ASSENT_COORDINATORS=", a->coordinators, "");
-    printf("Your application uses this key instead, which must belong to its user:\n");
+    printf("txadmin exec and lock need this key instead. So does your application, whose user must own it:\n");
     output_put_shell_line(stdout, "  ASSENT_IDENTITY=", setup_path(s, "app.key", path), "");
     if (s->is_system)
         return;

@@ -11,7 +11,7 @@ static const struct resource_kind kind_postgresql = {
     .has_restore_points = true,
     .can_be_staged = true,
     .any_agent_knows_outcome = true,
-    .runs_plpgsql = true,
+    .runs_scripts = true,
 };
 
 static const struct resource_kind kind_mariadb = {

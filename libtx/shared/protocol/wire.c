@@ -441,13 +441,15 @@ static void code_admin(struct codec *c, struct wire_message *m)
 /* Messages between application and agent */
 
 /* These share a byte, because a statement travels in chunks only if it keeps its size in an older version. */
-enum { EXEC_INSISTS = 1, EXEC_WATCHES = 2, EXEC_AWAITS_VOTE = 4 };
+enum { EXEC_INSISTS = 1, EXEC_WATCHES = 2, EXEC_AWAITS_VOTE = 4, EXEC_TRANSCRIBES = 8, EXEC_BATCH = 16 };
 
 static void code_exec_flags(struct codec *c, struct wire_exec *x)
 {
-    uint8_t known = EXEC_INSISTS | (c->version >= WIRE_WATCH_VERSION ? EXEC_WATCHES | EXEC_AWAITS_VOTE : 0);
+    uint8_t known = EXEC_INSISTS | (c->version >= WIRE_WATCH_VERSION ? EXEC_WATCHES | EXEC_AWAITS_VOTE : 0) |
+                    (c->version >= WIRE_SCRIPT_VERSION ? EXEC_TRANSCRIBES | EXEC_BATCH : 0);
     uint8_t flags =
-        (uint8_t)(x->insists * EXEC_INSISTS | x->watches * EXEC_WATCHES | x->awaits_vote * EXEC_AWAITS_VOTE);
+        (uint8_t)(x->insists * EXEC_INSISTS | x->watches * EXEC_WATCHES | x->awaits_vote * EXEC_AWAITS_VOTE |
+                  x->transcribes * EXEC_TRANSCRIBES | x->is_batch * EXEC_BATCH);
 
     flags &= known;
     codec_enum(c, "flags", &flags, 0, known);
@@ -455,6 +457,8 @@ static void code_exec_flags(struct codec *c, struct wire_exec *x)
         x->insists = (flags & EXEC_INSISTS) != 0;
         x->watches = (flags & EXEC_WATCHES) != 0;
         x->awaits_vote = (flags & EXEC_AWAITS_VOTE) != 0;
+        x->transcribes = (flags & EXEC_TRANSCRIBES) != 0;
+        x->is_batch = (flags & EXEC_BATCH) != 0;
     }
 }
 
@@ -507,6 +511,8 @@ static void code_rows(struct codec *c, struct wire_message *m)
         codec_optional(c, "early vote", &x->early_vote, EVIDENCE_LIMIT);
     if (c->version >= WIRE_AVAILABILITY_VERSION)
         code_rows_flags(c, x);
+    if (c->version >= WIRE_SCRIPT_VERSION)
+        codec_optional(c, "transcript", &x->transcript, ROWS_LIMIT);
     if (x->code != TX_OK)
         codec_cause(c, &x->cause);
 }

@@ -519,6 +519,10 @@ struct wire_exec {
     bool insists;
     bool watches;     /* asks for wire_rows.wrote. Since version 11 */
     bool awaits_vote; /* the answer to a last statement may wait for its early vote. Since version 11 */
+    bool transcribes; /* asks for wire_rows.transcript. Since version 12 */
+    /* The values are further statements, which run until one fails. The rows of all are dropped. Since version
+     * 12, so send such values only to a branch that has returned a transcript. */
+    bool is_batch;
 };
 
 struct wire_rows {
@@ -538,7 +542,8 @@ struct wire_rows {
      * prepare a copy of this statement. The code is TX_EUNREACHABLE. Since version 9. */
     bool is_declined;
     struct wire_cause cause;
-    uint8_t wrote; /* enum txn_wrote; since version 11 */
+    uint8_t wrote;          /* enum txn_wrote; since version 11 */
+    const char *transcript; /* see transcript.h; may be NULL. Since version 12 */
 };
 
 enum wire_finish_op {

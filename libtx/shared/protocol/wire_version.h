@@ -50,6 +50,7 @@ enum {
     WIRE_WATCH_VERSION = 11,  /* agents report whether a statement has written */
 
     WIRE_FINISHED_VERSION = 12, /* clients report each branch that they have committed */
+    WIRE_SCRIPT_VERSION = 12,   /* agents run batches of statements, and return transcripts */
     WIRE_UNPROVEN_VERSION = 12, /* agents say if a hazard lacks only a proof */
 };
 

@@ -30,6 +30,10 @@ struct txn {
     bool over;
     bool may_be_committed; /* it is over, and not certain to be rolled back everywhere */
     bool watches_writes;   /* see txn_watch_writes() */
+    /* For txadmin exec: the receiver of each wire_rows.transcript, or NULL; and wire_exec.is_batch. */
+    void (*take_transcript)(void *arg, const char *resource, const char *transcript);
+    void *transcript_arg;
+    bool sends_batches;
     /* A PostgreSQL branch has reported a command after which it cannot be prepared. Any thread may set it. */
     atomic_bool has_notified;
     /* txn_check_session() has failed, so the end waits for a session. Any thread may set it. */

@@ -123,7 +123,9 @@ static void exec_encode(struct execution *x)
                                          .resource = b->resource,
                                          .statement = s->text,
                                          .watches = b->txn->watches_writes && !x->run->awaits_votes,
-                                         .awaits_vote = x->run->awaits_votes};
+                                         .awaits_vote = x->run->awaits_votes,
+                                         .transcribes = b->txn->take_transcript != NULL,
+                                         .is_batch = b->txn->sends_batches};
     x->rc = remote_encode_values(s, &x->cells, &x->request.exec, &x->error);
 }
 
@@ -343,6 +345,8 @@ static void exec_answered(struct execution *x)
         directory_note_epoch(&b->txn->client->directory, b->resource, exec_link(x)->agent, x->rpc.generation,
                              rows->epoch);
     }
+    if (rows->transcript != NULL && b->txn->take_transcript != NULL)
+        b->txn->take_transcript(b->txn->transcript_arg, b->resource, rows->transcript);
     if (rows->code != TX_OK)
         x->rc = err_set(&x->error, rows->code, "%s: %s", b->resource,
                         rows->text != NULL ? rows->text : tx_strerror(rows->code));

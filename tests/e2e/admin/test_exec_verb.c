@@ -1,14 +1,13 @@
 /* test_exec_verb: txadmin exec on each kind of resource: its output, its refusals and its exit statuses. */
 #include <signal.h>
 
+#include "libtx/txn/core/txn.h"
 #include "tests/lib/exec_kit.h"
 
 KIT(.mariadb = true, .redis = true);
 
 /* None of these may leave the receipt "a" in a bank, or the key "a" in Redis. */
-static const struct shell_case {
-    const char *name, *script, *parts[16];
-} cases[] = {
+static const struct shell_case cases[] = {
     {"test_rows_are_text",
      "x --on bank_a -c \"SELECT NULL AS \\\"a|b\\\", E'é\\\\n\\\\033[2J' AS \\\">c\\\"\"\n"
      "x --on bank_b -c \"SELECT x'00ff' b, $(seq -s, 20)\"",
@@ -35,14 +34,6 @@ static const struct shell_case {
     {"test_ambiguous_redis_commands",
      "for c in 'SET a \"b' 'SET a \"b\"c' 'SET a \"\\n\"' $'DEL a\\nDEL b'; do x --on jobs -c \"$c\"; done",
      {"its quote", "its quote", "escapes", "several lines", "exit 2"}},
-    {"test_script_stays_text",
-     "printf '%s\\n' 'CREATE TABLE texts (t text);' \"INSERT INTO texts VALUES (\\$a\\$'\\$\\$ \\\\ %s é\" \\\n"
-     "  '$1$a$); SELECT t INTO copied FROM texts -- the end' >lf.sql\n"
-     "{ printf '\\357\\273\\277'; sed 's/$/\\r/' lf.sql | head -c -2; } >crlf.sql\n"
-     "for f in lf crlf; do for s in on off; do\n"
-     "  x --dry-run --role app --on bank_a -c \"SET standard_conforming_strings = $s\" -f $f.sql \\\n"
-     "    -c 'TABLE copied'; done; done | sort | uniq -c",
-     {"exit 0", "exit 0", "exit 0", "exit 0", "4 '$$ \\ %s é\\n$1\n"}},
     {"test_unusable_files",
      "printf 'SELECT 1;\\n-- \\351' >a; printf '\\377\\376S\\0' >b; : >c; truncate -s 20M d\n"
      "for f in a b c d e; do x --on bank_a -f $f; done; yes -- -- | head -c 9M | x --on bank_a -f -\n"
@@ -53,31 +44,20 @@ static const struct shell_case {
      "x --on bank_a -f - -f -; x --on bank_a -f a b; x --on bank_a -f - <<<$'SELECT 1;\\n-- +migrate Down'\n"
      "yes | x --on bank_a -f -; for c in 'SELECT $1' $'SELECT \\351' 'COPY checked TO STDOUT'; do\n"
      "  x --on bank_a -c \"$c\"; done",
-     {"only once", "its own -f", "input:2: the migration's Down", "8 MiB; split", "one --value", "in UTF-8",
-      "Use SELECT"}},
+     {"only once", "its own -f", "input: line 2: the migration's Down", "8 MiB; split", "one --value",
+      "in UTF-8", "Use SELECT"}},
     {"test_stalled_reader",
      "x --on bank_a -c 'SELECT generate_series(1, 50000)' 2>err |\n"
      "  { until grep -s Committed err; do sleep 0.1; done; wc -l; }",
      {"Committed", "50003"}},
-    {"test_largest_script",
-     "for last in 'SELECT 1' 'SELECT a'; do\n"
-     "  { yes -- '-- 4567' | head -n 1048575; printf \"$last\"; } | x --on bank_a -f -; done",
-     {"exit 0", "line 1048576: 42703", "exit 1"}},
-    {"test_lines_of_errors",
-     "s() { printf \"$1\" >s.sql; x --on bank_a -f s.sql; }\n"
-     "s '/* éééééééééé */\\r\\nSELECT\\r\\nx;\\r\\nSELECT 1'; s 'SELECT 1;\\nSELECT (\\n'; s 'SELECT 1/0'\n"
-     "s '\\nDO $$BEGIN\\nNULL;\\nnonsense;\\nEND$$'; x --on bank_a -c 'DO $$BEGIN PERFORM x; END$$'",
-     {"s.sql: bank_a: line 3: 42703", "line 2: 42601", "s.sql: bank_a: 22012", "line 4: 42601",
-      "step 1: bank_a: 42703"}},
     {"test_remedies",
-     "for s in 'BEGIN' 'COMMIT' '\\set a 1' 'CREATE INDEX CONCURRENTLY ON accounts (id)' \\\n"
-     "  $'COPY checked FROM stdin;\\n1\\n\\\\.' \"SET standard_conforming_strings = off; SELECT '\\\\n'\" \\\n"
-     "  'CREATE TEMP TABLE t (); DROP TABLE t'; do\n"
-     "  x --on bank_a --role app -f - <<<\"INSERT INTO receipts VALUES ('a'); $s\"; done\n"
      "x --on bank_b -c \"INSERT INTO receipts VALUES ('a')\" -c 'CREATE TABLE t (i int)'\n"
      "x --on bank_a -c 'SELECT 1; SELECT 2'",
-     {"Remove BEGIN", "Remove BEGIN", "psql's backslash", "Leave out CONCURRENTLY", "Use INSERT",
-      "in front of the -f", "ordinary table", "commit DDL by themselves", "exit 1", "Each -c takes one"}},
+     {"commit DDL by themselves", "exit 1", "Each -c takes one"}},
+    {"test_warnings_and_details",
+     "x --on bank_a -c \"DO \\$\\$BEGIN RAISE WARNING E'a\\\\033b'; END\\$\\$\"\n"
+     "x --on bank_a -c 'INSERT INTO checked VALUES (1), (1)'",
+     {"step 1: bank_a: WARNING: a b", "exit 0", "23505", "detail: Key (id)=(1)", "exit 1"}},
     {"test_owners",
      "x --on bank_a --role app -c 'GRANT CREATE ON SCHEMA public TO PUBLIC'\n"
      "x --on bank_a -c 'SAVEPOINT s' -c 'CREATE TABLE t ()'\n"
@@ -189,6 +169,35 @@ TEST(test_unknown_outcome)
                  WORLD_ARGS("Verdict      commit"));
 }
 
+/* Sends a batch of two statements as txadmin does, and rolls back. */
+static int send_batch(const char *resource, const char *first, const char *second)
+{
+    const struct tx_client_options options = {.coordinators = world_coordinators(kit.world)};
+    tx_client *client;
+    txn *t;
+    int rc;
+
+    assert_int_equal(tx_client_open(&client, &options, NULL), TX_OK);
+    t = kit_begin(client);
+    t->sends_batches = true;
+    rc = txn_exec(t, resource, first, 1, &second, NULL, NULL);
+    txn_free(t);
+    tx_client_close(client);
+    return rc;
+}
+
+TEST(test_the_agent_checks_each_statement_of_a_batch)
+{
+    static const char write[] = "INSERT INTO receipts VALUES ('a')";
+
+    assert_int_equal(send_batch("bank_a", write, "SELECT 1"), TX_OK);
+    assert_int_equal(send_batch("bank_a", write, "/**/ COMMIT"), TX_EREFUSED);
+    assert_int_equal(send_batch("bank_a", write, "SELECT 1; COMMIT"), TX_ESTATEMENT);
+    assert_int_equal(send_batch("bank_a", write, NULL), TX_EREFUSED);
+    assert_int_equal(send_batch("bank_b", write, "SELECT 1"), TX_EREFUSED);
+    assert_nothing_left();
+}
+
 TEST(test_named_statements)
 {
     struct world_process *agent =
@@ -201,6 +210,7 @@ TEST(test_named_statements)
     assert_shell("x --on bank_a -c @add --value a; x --on bank_a -c 'DELETE FROM receipts'\n"
                  "x --on bank_a -f - <<<'DELETE FROM receipts'",
                  WORLD_ARGS("exit 0", "only named statements", "exit 5", "only named statements", "exit 5"));
+    assert_int_equal(send_batch("bank_a", "@add", "DELETE FROM receipts"), TX_EDENIED);
     assert_int_equal(kit_receipts(&kit, "a"), 1);
     assert_int_equal(world_process_stop(agent), 0);
 }

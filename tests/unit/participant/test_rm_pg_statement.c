@@ -63,9 +63,16 @@ TEST(lets_savepoints_and_the_rest_pass)
 {
     static const char *const savepoint[] = {"ROLLBACK TO x", "rollback work to savepoint x",
                                             "ROLLBACK TRANSACTION /* /* */ */ TO x"};
-    static const char *const plain[] = {"SAVEPOINT x",           "RELEASE x", "SELECT 1",
-                                        "PREPARE p AS SELECT 1", "COMMITS",   "UPDATE t SET a = 'COMMIT'",
-                                        "DO $$ BEGIN END $$"};
+    static const char *const plain[] = {"SAVEPOINT x",
+                                        "RELEASE x",
+                                        "SELECT 1",
+                                        "PREPARE p AS SELECT 1",
+                                        "COMMITS",
+                                        "UPDATE t SET a = 'COMMIT'",
+                                        "DO $$ BEGIN END $$",
+                                        "PREPARE transaction_log AS SELECT 1",
+                                        "PREPARE transaction AS SELECT 1",
+                                        "PREPARE transaction (int) AS SELECT 1"};
 
     assert_all(savepoint, sizeof savepoint / sizeof *savepoint, PG_STATEMENT_SAVEPOINT);
     assert_all(plain, sizeof plain / sizeof *plain, PG_STATEMENT_PLAIN);

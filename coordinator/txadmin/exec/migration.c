@@ -1,0 +1,237 @@
+/* migration: drops a file's own BEGIN and COMMIT, pg_dump's \restrict lines, and a tool's Down part.
+ *
+ * Atomicity does not depend on this file: the agent refuses a statement that would end the transaction, and the
+ * server refuses a piece that holds two statements. */
+#include "coordinator/txadmin/exec/migration.h"
+
+#include <ctype.h>
+#include <string.h>
+#include <sys/param.h>
+
+/* What a statement does */
+
+static bool mentions(const struct piece *p, const char *word)
+{
+    size_t n = strlen(word);
+
+    for (size_t at = 0; at + n <= p->length; at++) {
+        if (strncasecmp(p->text + at, word, n) == 0)
+            return true;
+    }
+    return false;
+}
+
+static bool resets_path(const struct piece *p)
+{
+    const struct token *name = &p->head[TOKEN_IS_ANY(&p->head[1], "LOCAL", "SESSION") ? 2 : 1];
+    bool is_path =
+        token_is(name, "SEARCH_PATH") || (name->kind == TOKEN_QUOTED && mentions(p, "\"search_path\""));
+
+    if (token_is(&p->head[0], "RESET"))
+        return is_path || token_is(name, "ALL");
+    return token_is(&p->head[0], "SET") && is_path && token_is(name + 2, "DEFAULT");
+}
+
+static bool changes_session(const struct piece *p)
+{
+    if (!TOKEN_IS_ANY(&p->head[0], "SET", "RESET", "SELECT", "DO"))
+        return false;
+    return mentions(p, "standard_conforming_strings") || mentions(p, "client_encoding") ||
+           mentions(p, "idle_in_transaction_session_timeout") ||
+           (token_is(&p->head[0], "SET") && (token_is(&p->head[1], "NAMES") || token_is(&p->head[2], "NAMES")));
+}
+
+static void describe(struct migration_statement *s)
+{
+    const struct token *head = s->piece.head;
+
+    s->resets_path = resets_path(&s->piece);
+    s->changes_session = s->resets_path || changes_session(&s->piece);
+    s->controls_transaction = TOKEN_IS_ANY(head, "SAVEPOINT", "RELEASE", "ROLLBACK", "BEGIN", "START") ||
+                              (token_is(head, "SET") && token_is(head + 1, "TRANSACTION"));
+    s->may_return_rows = s->piece.has_returning || TOKEN_IS_ANY(head, "SELECT", "WITH", "VALUES", "TABLE", "(",
+                                                                "FETCH", "EXECUTE", "EXPLAIN");
+}
+
+/* Transaction commands */
+
+/* Returns the token after a command's first word and its optional WORK or TRANSACTION. */
+static const struct token *skip_verb(const struct token *head)
+{
+    return head + (TOKEN_IS_ANY(head + 1, "WORK", "TRANSACTION") ? 2 : 1);
+}
+
+static bool is_begin(const struct token *head)
+{
+    return token_is(head, "BEGIN") || (token_is(head, "START") && token_is(head + 1, "TRANSACTION"));
+}
+
+static bool is_plain_commit(const struct token *head)
+{
+    const struct token *t = skip_verb(head);
+
+    if (token_is(t, "AND")) {
+        t += token_is(t + 1, "NO") ? 2 : 1;
+        if (!token_is(t++, "CHAIN"))
+            return false;
+    }
+    return t->kind == TOKEN_END;
+}
+
+static const char *find_refusal(const struct piece *p)
+{
+    const struct token *head = p->head;
+
+    if ((TOKEN_IS_ANY(head, "COMMIT", "ROLLBACK") && token_is(head + 1, "PREPARED")) ||
+        (token_is(head, "PREPARE") && token_is(head + 1, "TRANSACTION") && head[2].kind == TOKEN_QUOTED))
+        return "txadmin prepares and finishes the transaction itself. Remove this statement";
+    if (token_is(head, "ABORT") || (token_is(head, "ROLLBACK") && !token_is(skip_verb(head), "TO")))
+        return "ROLLBACK would undo the whole transaction. Remove it and use --dry-run, or use a savepoint";
+    if (TOKEN_IS_ANY(head, "COMMIT", "END") && !is_plain_commit(head))
+        return "this COMMIT or END has unknown words. Check the semicolons and quotes around it";
+    if (token_is(head, "COPY") && p->names_client)
+        return "COPY with STDIN or STDOUT needs psql. Use INSERT, as pg_dump --inserts does";
+    return NULL;
+}
+
+/* Turns the options of a BEGIN into SET TRANSACTION. Returns false if it has none. */
+static bool take_begin(struct migration *m, struct migration_statement *s)
+{
+    const struct token *options = skip_verb(s->piece.head);
+
+    m->begin_line = s->piece.head[0].line;
+    if (options->kind == TOKEN_END)
+        return false;
+    s->prefix = "SET TRANSACTION ";
+    s->piece.length -= (size_t)(options->text - s->piece.text);
+    s->piece.text = options->text;
+    s->piece.line = options->line;
+    return true;
+}
+
+static int take_statement(struct migration *m, struct migration_statement *s, bool *runs, struct tx_error *e)
+{
+    const struct token *head = s->piece.head;
+    const char *refusal = find_refusal(&s->piece);
+
+    if (s->piece.is_unclosed)
+        refusal = "the script ends inside this statement. Close its quote, comment or parenthesis";
+    if (refusal != NULL)
+        return err_set(e, TX_EINVAL, "line %u: %s", head->line, refusal);
+    if (TOKEN_IS_ANY(head, "COMMIT", "END")) {
+        m->begin_line = 0;
+        m->commit_line = head->line;
+        return TX_OK;
+    }
+    if (is_begin(head) && !take_begin(m, s))
+        return TX_OK;
+    if (m->commit_line != 0 && !TOKEN_IS_ANY(head, "SET", "RESET"))
+        return err_set(
+            e, TX_EINVAL,
+            "line %u: this work follows the COMMIT in line %u, but all would commit together. Remove "
+            "that COMMIT, or run the parts with separate commands",
+            head->line, m->commit_line);
+    if (token_is(head, "SET") && token_is(head + 1, "LOCAL") && m->set_local_line == 0)
+        m->set_local_line = head->line;
+    describe(s);
+    *runs = true;
+    return TX_OK;
+}
+
+/* Other pieces */
+
+/* pg_dump writes \restrict KEY and \unrestrict KEY, which only forbid psql's other commands. */
+static int check_command(const struct piece *p, struct tx_error *e)
+{
+    size_t n = strcspn(p->text, " \t\r\n"), at = n;
+    bool is_restriction =
+        strncmp(p->text, "\\restrict ", n + 1) == 0 || strncmp(p->text, "\\unrestrict ", n + 1) == 0;
+
+    while (at < p->length && (isalnum((unsigned char)p->text[at]) || isblank((unsigned char)p->text[at])))
+        at++;
+    if (is_restriction && at == p->length && p->head[0].begins_line)
+        return TX_OK;
+    return err_set(e, TX_EINVAL,
+                   "line %u: only the server reads the script. Remove psql's backslash command %.*s", p->line,
+                   (int)MIN(n, 40), p->text);
+}
+
+static int check_end(const struct migration *m, struct tx_error *e)
+{
+    if (m->down_line != 0 && !m->has_up)
+        return err_set(e, TX_EINVAL,
+                       "line %u: the migration's Down part has no Up part. To run it, remove this comment",
+                       m->down_line);
+    if (m->begin_line != 0)
+        return err_set(e, TX_EINVAL, "line %u: this BEGIN has no COMMIT. Add one, unless the file is cut off",
+                       m->begin_line);
+    return TX_OK;
+}
+
+static void take_mark(struct migration *m, const struct piece *p)
+{
+    bool is_indented = p->head[0].line > 1 && p->text[-1] != '\n';
+
+    if (p->kind == PIECE_UP) {
+        m->has_up = true;
+        m->is_down = false;
+    } else if (p->kind == PIECE_DOWN && (m->has_up || !is_indented)) {
+        m->down_line = m->down_line != 0 ? m->down_line : p->line;
+        m->is_down = true;
+    }
+    if (!m->is_down && (p->kind == PIECE_NO_TRANSACTION || (p->kind == PIECE_UP && p->forbids_transaction)))
+        m->no_transaction_line = p->line;
+    if (!m->is_down && p->kind == PIECE_VARIABLES)
+        m->variables_line = p->line;
+}
+
+struct migration migration_new(const char *script, bool has_standard_strings)
+{
+    return (struct migration){.lexer = lexer_new(script, has_standard_strings)};
+}
+
+int migration_next(struct migration *m, struct migration_statement *out, struct tx_error *e)
+{
+    bool runs = false;
+    int rc = TX_OK;
+
+    while (rc == TX_OK && !runs) {
+        *out = (struct migration_statement){.piece = split_next(&m->lexer), .prefix = ""};
+        if (out->piece.kind == PIECE_END)
+            return check_end(m, e);
+        if (out->piece.kind == PIECE_STATEMENT)
+            rc = m->is_down ? TX_OK : take_statement(m, out, &runs, e);
+        else if (out->piece.kind == PIECE_COMMAND)
+            rc = m->is_down ? TX_OK : check_command(&out->piece, e);
+        else
+            take_mark(m, &out->piece);
+    }
+    return rc;
+}
+
+int migration_check(const char *script, enum migration_strings strings, size_t *n_statements,
+                    struct tx_error *e)
+{
+    struct migration m = migration_new(script, strings != MIGRATION_STRINGS_ESCAPED);
+    struct migration_statement s;
+    struct tx_error refusal;
+
+    for (*n_statements = 0;; ++*n_statements) {
+        const char *rest = m.lexer.at;
+        int rc;
+
+        m.lexer.is_ambiguous = false;
+        rc = migration_next(&m, &s, &refusal);
+        if (m.lexer.is_ambiguous && strings == MIGRATION_STRINGS_UNKNOWN) {
+            for (; *rest != '\0'; rest++)
+                *n_statements += *rest == ';';
+            return TX_OK;
+        }
+        if (rc != TX_OK)
+            return err_set(e, rc, "%s", refusal.msg);
+        if (s.piece.kind == PIECE_END)
+            return TX_OK;
+        if (s.changes_session)
+            strings = MIGRATION_STRINGS_UNKNOWN;
+    }
+}

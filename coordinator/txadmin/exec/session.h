@@ -1,0 +1,37 @@
+/* session: the statements that txadmin adds on PostgreSQL. The errors are those of runner_exec().
+ *
+ * Before session_check() they are only SET and SHOW, so that the user's first statement can still choose the
+ * isolation level. They skip a resource that gets only named statements, because its agent may refuse them. */
+#ifndef ASSENT_TXADMIN_EXEC_SESSION_H
+#define ASSENT_TXADMIN_EXEC_SESSION_H
+
+#include "coordinator/txadmin/exec/runner.h"
+#include "libtx/libtx_step.h"
+
+/* The SQLSTATE of checks.sql for a new object that belongs to the agent's role. */
+#define SESSION_WRONG_OWNER "TX001"
+/* Begins the errors of session_find_paths(). */
+#define SESSION_PATH_TEXT "read the search_path of --role"
+
+/* Reads the search_path of the plan's role, if it has one, in a transaction of its own. */
+int session_find_paths(struct runner *r, struct exec_plan *p, struct tx_cause *cause, struct tx_error *e);
+/* Takes that role and its path. */
+int session_take_role(struct runner *r, struct exec_plan *p, struct tx_error *e);
+/* Call this before each step. It lets new resources wait for slower ones. */
+int session_set_up(struct runner *r, const struct plan_targets *on, struct tx_error *e);
+
+/* Reads a setting of each target. The caller frees the rows, which are NULL after an error. */
+int session_show(struct runner *r, const struct plan_targets *on, const char *setting, txn_rows **rows,
+                 struct tx_error *e);
+/* Undoes a script's changes to the encoding and to the limit on idle time. */
+int session_restore(struct runner *r, const struct plan_targets *on, struct tx_error *e);
+/* Sets the search_path of the plan's role again, if it has one. */
+int session_restore_paths(struct runner *r, const struct plan_targets *on, struct tx_error *e);
+/* Sets the roles that session_show() has read. */
+int session_restore_roles(struct runner *r, const struct plan_targets *on, txn_rows *const *roles,
+                          struct tx_error *e);
+
+/* Runs checks.sql. */
+int session_check(struct runner *r, struct exec_plan *p, struct tx_error *e);
+
+#endif
