@@ -81,16 +81,22 @@ void pg_transcript_add_result(struct pg_transcript *t, unsigned statement, const
         append(t->tags, cJSON_CreateString(PQcmdStatus((PGresult *)(uintptr_t)r)));
 }
 
+static bool has_setting(const PGconn *pg, const char *name, const char *value)
+{
+    const char *found = PQparameterStatus(pg, name);
+
+    return found != NULL && strcmp(found, value) == 0;
+}
+
 char *pg_transcript_finish(struct pg_transcript *t, const PGconn *pg)
 {
-    const char *encoding;
     char *text;
 
     if (t->json == NULL)
         return NULL;
-    encoding = PQparameterStatus(pg, "server_encoding");
     cJSON_AddNumberToObject(t->json, "omitted", (double)t->n_omitted);
-    cJSON_AddBoolToObject(t->json, "counts_bytes", encoding != NULL && strcmp(encoding, "SQL_ASCII") == 0);
+    cJSON_AddBoolToObject(t->json, "counts_bytes", has_setting(pg, "server_encoding", "SQL_ASCII"));
+    cJSON_AddBoolToObject(t->json, "has_other_encoding", !has_setting(pg, "client_encoding", "UTF8"));
     text = cJSON_PrintUnformatted(t->json);
     pg_transcript_release(t);
     return text;

@@ -20,7 +20,8 @@ enum { REQUESTS = 100, BATCH_LIMIT = 2000 /* statements */ };
 
 struct shard {
     struct migration migration;
-    bool is_old; /* its agent takes no batches */
+    bool is_old;          /* its agent takes no batches */
+    bool has_no_encoding; /* its server refuses to send rows that are not UTF-8 */
     struct migration_statement *batch;
     size_t n, limit; /* of `batch` */
     struct buf texts;
@@ -46,6 +47,7 @@ static int read_strings_setting(struct script_run *run, struct tx_error *e)
 
         run->shards[i].migration.lexer.has_standard_strings = value == NULL || strcmp(value, "off") != 0;
         run->shards[i].is_old = run->runner->transcripts[i] == NULL;
+        run->shards[i].has_no_encoding = json_is_true(run->runner->transcripts[i], "counts_bytes");
         txn_rows_free(rows[i]);
     }
     return rc;
@@ -100,6 +102,22 @@ static int fill_batch(struct shard *h, struct tx_error *e)
     return TX_OK;
 }
 
+static bool is_ascii(const struct shard *h)
+{
+    for (const struct migration_statement *s = h->batch; s < h->batch + h->n; s++) {
+        for (size_t i = 0; i < s->piece.length; i++) {
+            if ((unsigned char)s->piece.text[i] >= 0x80)
+                return false;
+        }
+    }
+    return true;
+}
+
+static bool hides_rows(const struct shard *h, const struct migration_statement *s)
+{
+    return h->has_no_encoding && s->may_return_rows;
+}
+
 static struct txn_typed_statement encode_batch(struct shard *h, const char *resource)
 {
     size_t n_texts = h->is_old ? 1 : h->n;
@@ -109,6 +127,10 @@ static struct txn_typed_statement encode_batch(struct shard *h, const char *reso
     if (h->is_old)
         old_agent_encode(h->batch, h->n, &h->texts);
     for (const struct migration_statement *s = h->batch; !h->is_old && s < h->batch + h->n; s++) {
+        if (hides_rows(h, s)) {
+            old_agent_encode(s, 1, &h->texts);
+            continue;
+        }
         buf_put_bytes(&h->texts, s->prefix, strlen(s->prefix));
         buf_put_bytes(&h->texts, s->piece.text, s->piece.length);
         buf_put_u8(&h->texts, 0);
@@ -129,7 +151,7 @@ static void note_answer(struct script_run *run, size_t i, const cJSON *transcrip
 
     findings_add_messages(run->step, i, transcript, h->batch, h->n);
     for (size_t k = 0; k < h->n && h->rows != NULL; k++) {
-        const char *text = cJSON_GetStringValue(tag);
+        const char *text = hides_rows(h, &h->batch[k]) ? NULL : cJSON_GetStringValue(tag);
 
         findings_add_statement(run->step, i, h->batch[k].piece.head[0].line,
                                text != NULL ? text : old_agent_tag(h->batch, h->n, k, h->rows, guess));
@@ -139,6 +161,26 @@ static void note_answer(struct script_run *run, size_t i, const cJSON *transcrip
     h->rows = NULL;
 }
 
+/* Fills the batches. Restores the encoding if it matters for them, because a function may have changed it. */
+static int prepare_batches(struct script_run *run, struct tx_error *e)
+{
+    bool needs_encoding = false;
+
+    for (struct shard *h = run->shards; h < run->shards + run->step->on.n; h++) {
+        if (fill_batch(h, e) != TX_OK)
+            return e->code;
+        needs_encoding = needs_encoding || !is_ascii(h);
+    }
+    return needs_encoding ? session_restore(run->runner, &run->step->on, e) : TX_OK;
+}
+
+/* Returns whether a function may have changed the encoding in the middle of the batch. */
+static bool may_be_garbled(const struct shard *h, const cJSON *transcript)
+{
+    return json_is_true(transcript, "has_other_encoding") && h->n > 1 && !h->is_old &&
+           !h->batch[h->n - 1].changes_session && !is_ascii(h);
+}
+
 static int send_batches(struct script_run *run, bool *is_over, struct tx_error *e)
 {
     struct txn_typed_statement statements[BRANCH_LIMIT];
@@ -146,10 +188,6 @@ static int send_batches(struct script_run *run, bool *is_over, struct tx_error *
     size_t n = 0;
     int rc;
 
-    for (size_t i = 0; i < on->n; i++) {
-        if (fill_batch(&run->shards[i], e) != TX_OK)
-            return e->code;
-    }
     for (size_t i = 0; i < on->n; i++) {
         struct shard *h = &run->shards[i];
 
@@ -165,8 +203,14 @@ static int send_batches(struct script_run *run, bool *is_over, struct tx_error *
     rc = runner_exec_batches(run->runner, statements, n, e);
     n = 0;
     for (size_t i = 0; i < on->n; i++) {
-        if (run->shards[i].n > 0)
-            note_answer(run, i, run->runner->transcripts[n++]);
+        const cJSON *transcript = run->shards[i].n > 0 ? run->runner->transcripts[n++] : NULL;
+
+        note_answer(run, i, transcript);
+        if (rc == TX_OK && may_be_garbled(&run->shards[i], transcript))
+            rc = err_set(e, TX_EREFUSED,
+                         "%s: a function has changed client_encoding; remove that, or follow its call with SET "
+                         "client_encoding = UTF8",
+                         on->items[i]->name);
         if (rc == TX_OK)
             on->items[i]->line = 0;
     }
@@ -191,7 +235,7 @@ static int follow_session(struct script_run *run, struct tx_error *e)
         return TX_OK;
     rc = session_restore(run->runner, &run->step->on, e);
     if (rc == TX_OK)
-        rc = session_restore_paths(run->runner, &reset, e);
+        rc = session_restore_defaults(run->runner, &reset, e);
     return rc == TX_OK ? read_strings_setting(run, e) : rc;
 }
 
@@ -232,7 +276,9 @@ int batches_run(struct runner *r, struct plan_step *s, struct tx_error *e)
 
     memcpy(run.activity, r->activity, sizeof run.activity);
     while (rc == TX_OK && !is_over) {
-        rc = send_batches(&run, &is_over, e);
+        rc = prepare_batches(&run, e);
+        if (rc == TX_OK)
+            rc = send_batches(&run, &is_over, e);
         if (rc == TX_OK)
             rc = follow_session(&run, e);
     }

@@ -58,9 +58,26 @@ static int prepare_plan(const struct arguments *a, unsigned timeout_ms, tx_clien
     return rc == TX_OK ? plan_fit_kinds(p, e) : rc;
 }
 
+/* Returns the databases in which the step's statement resets the search_path, or all settings. */
+static struct plan_targets find_resets(const struct plan_step *s)
+{
+    struct migration m = migration_new(s->statement.text, true);
+    struct migration_statement first;
+    struct plan_targets found = {0};
+
+    if (migration_next(&m, &first, &(struct tx_error){0}) != TX_OK || !first.resets_path)
+        return found;
+    for (size_t i = 0; i < s->on.n; i++) {
+        if (s->on.items[i]->kind->runs_scripts)
+            found.items[found.n++] = s->on.items[i];
+    }
+    return found;
+}
+
 static int run_statement(struct runner *r, struct plan_step *s, struct tx_error *e)
 {
     struct txn_typed_statement statements[BRANCH_LIMIT] = {0};
+    const struct plan_targets resets = find_resets(s);
     int rc;
 
     for (size_t i = 0; i < s->on.n; i++) {
@@ -73,6 +90,10 @@ static int run_statement(struct runner *r, struct plan_step *s, struct tx_error 
     rc = runner_exec(r, statements, s->on.n, e);
     for (size_t i = 0; i < s->on.n; i++)
         findings_add_messages(s, i, r->transcripts[i], NULL, 0);
+    if (rc == TX_OK && (rc = session_restore_defaults(r, &resets, e)) != TX_OK) {
+        for (size_t i = 0; i < s->on.n; i++)
+            txn_rows_free(s->rows[i]);
+    }
     return rc;
 }
 

@@ -145,11 +145,17 @@ struct lexer lexer_new(const char *script, bool has_standard_strings)
 struct token lexer_next(struct lexer *l)
 {
     unsigned last_line = l->line;
+    size_t n_blanks = strspn(l->at, BLANKS LINE_ENDS);
     struct token t;
     const char *end;
 
-    advance(l, l->at + strspn(l->at, BLANKS LINE_ENDS));
-    t = (struct token){TOKEN_END, l->at, 0, l->line, l->is_at_line_start || l->line > last_line};
+    advance(l, l->at + n_blanks);
+    t = (struct token){TOKEN_END,
+                       l->at,
+                       0,
+                       l->line,
+                       l->is_at_line_start || l->line > last_line,
+                       n_blanks > 0 && l->at[-1] != '\n'};
     if (*l->at == '\0')
         return t;
     end = skip_token(l, l->at, &t.kind);

@@ -22,6 +22,7 @@ struct token {
     size_t length;
     unsigned line;
     bool begins_line; /* only blanks precede it there */
+    bool is_indented; /* a blank directly precedes it */
 };
 
 struct lexer {

@@ -41,12 +41,28 @@ static bool changes_session(const struct piece *p)
            (token_is(&p->head[0], "SET") && (token_is(&p->head[1], "NAMES") || token_is(&p->head[2], "NAMES")));
 }
 
-static void describe(struct migration_statement *s)
+static void note_statement(struct migration *m, const struct migration_statement *s)
+{
+    const struct token *head = s->piece.head;
+
+    m->has_savepoint |= token_is(head, "SAVEPOINT");
+    m->may_undo_session |= m->has_savepoint && s->changes_session;
+    m->has_large_objects |= token_is(head + 1, "PG_CATALOG") && token_is(head + 3, "LO_OPEN");
+    if (!token_is(head, "SET"))
+        return;
+    if (token_is(head + 1, "LOCAL") && m->set_local_line == 0)
+        m->set_local_line = head->line;
+    if (token_is(head + 2, "CHARACTERISTICS") || mentions(&s->piece, "default_transaction_isolation"))
+        m->defaults_line = head->line;
+}
+
+static void describe(const struct migration *m, struct migration_statement *s)
 {
     const struct token *head = s->piece.head;
 
     s->resets_path = resets_path(&s->piece);
-    s->changes_session = s->resets_path || changes_session(&s->piece);
+    s->changes_session =
+        s->resets_path || changes_session(&s->piece) || (m->may_undo_session && token_is(head, "ROLLBACK"));
     s->controls_transaction = TOKEN_IS_ANY(head, "SAVEPOINT", "RELEASE", "ROLLBACK", "BEGIN", "START") ||
                               (token_is(head, "SET") && token_is(head + 1, "TRANSACTION"));
     s->may_return_rows = s->piece.has_returning || TOKEN_IS_ANY(head, "SELECT", "WITH", "VALUES", "TABLE", "(",
@@ -120,20 +136,26 @@ static int take_statement(struct migration *m, struct migration_statement *s, bo
         return err_set(e, TX_EINVAL, "line %u: %s", head->line, refusal);
     if (TOKEN_IS_ANY(head, "COMMIT", "END")) {
         m->begin_line = 0;
-        m->commit_line = head->line;
+        m->commit_line = m->has_large_objects ? m->commit_line : head->line;
+        m->has_large_objects = false;
         return TX_OK;
     }
+    if (is_begin(head) && m->defaults_line != 0)
+        return err_set(e, TX_EINVAL,
+                       "line %u: the transaction has begun before this setting. Make it an option of the BEGIN",
+                       m->defaults_line);
     if (is_begin(head) && !take_begin(m, s))
         return TX_OK;
-    if (m->commit_line != 0 && !TOKEN_IS_ANY(head, "SET", "RESET"))
+    /* Allow no other setting, because it could change what a deferred trigger does. */
+    if (m->commit_line != 0 &&
+        !(TOKEN_IS_ANY(head, "SET", "RESET") && TOKEN_IS_ANY(head + 1, "LOCK_TIMEOUT", "STATEMENT_TIMEOUT")))
         return err_set(
             e, TX_EINVAL,
             "line %u: this work follows the COMMIT in line %u, but all would commit together. Remove "
             "that COMMIT, or run the parts with separate commands",
             head->line, m->commit_line);
-    if (token_is(head, "SET") && token_is(head + 1, "LOCAL") && m->set_local_line == 0)
-        m->set_local_line = head->line;
-    describe(s);
+    describe(m, s);
+    note_statement(m, s);
     *runs = true;
     return TX_OK;
 }
@@ -163,19 +185,19 @@ static int check_end(const struct migration *m, struct tx_error *e)
                        "line %u: the migration's Down part has no Up part. To run it, remove this comment",
                        m->down_line);
     if (m->begin_line != 0)
-        return err_set(e, TX_EINVAL, "line %u: this BEGIN has no COMMIT. Add one, unless the file is cut off",
+        return err_set(e, TX_EINVAL,
+                       "line %u: this BEGIN has no COMMIT. Check that the file is whole, and that a semicolon "
+                       "precedes its COMMIT",
                        m->begin_line);
     return TX_OK;
 }
 
 static void take_mark(struct migration *m, const struct piece *p)
 {
-    bool is_indented = p->head[0].line > 1 && p->text[-1] != '\n';
-
     if (p->kind == PIECE_UP) {
         m->has_up = true;
         m->is_down = false;
-    } else if (p->kind == PIECE_DOWN && (m->has_up || !is_indented)) {
+    } else if (p->kind == PIECE_DOWN && (m->has_up || !p->head[0].is_indented)) {
         m->down_line = m->down_line != 0 ? m->down_line : p->line;
         m->is_down = true;
     }

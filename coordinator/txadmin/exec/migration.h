@@ -11,7 +11,10 @@ struct migration {
     struct lexer lexer;
     unsigned begin_line; /* of a BEGIN without a COMMIT so far */
     unsigned commit_line, down_line, no_transaction_line, variables_line, set_local_line;
+    unsigned defaults_line; /* sets the modes of later transactions */
     bool has_up, is_down;
+    bool has_large_objects; /* the open BEGIN is the one that pg_dump puts around them */
+    bool has_savepoint, may_undo_session;
 };
 
 struct migration_statement {

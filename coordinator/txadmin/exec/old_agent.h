@@ -1,4 +1,5 @@
-/* old_agent: a script's statements for an agent before 0.7.0, which takes no batches and cannot drop rows. */
+/* old_agent: a script's statements for an agent before 0.7.0, which takes no batches and cannot drop rows.
+ * The same form keeps rows inside a server that could not send them. */
 #ifndef ASSENT_TXADMIN_EXEC_OLD_AGENT_H
 #define ASSENT_TXADMIN_EXEC_OLD_AGENT_H
 

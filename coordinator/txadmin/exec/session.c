@@ -132,12 +132,12 @@ int session_take_role(struct runner *r, struct exec_plan *p, struct tx_error *e)
 
     if (p->role == NULL)
         return TX_OK;
-    if ((rc = session_set_up(r, on, e)) != TX_OK)
-        return rc;
-    for (size_t i = 0; i < on->n; i++)
+    for (size_t i = 0; i < on->n; i++) {
+        on->items[i]->is_set_up = true;
         texts[i] = format_set_role(p->role);
+    }
     rc = exec_each(r, on, texts, e);
-    return rc == TX_OK ? session_restore_paths(r, on, e) : rc;
+    return rc == TX_OK ? session_restore_defaults(r, on, e) : rc;
 }
 
 /* Settings */
@@ -149,8 +149,7 @@ int session_set_up(struct runner *r, const struct plan_targets *on, struct tx_er
     for (size_t i = 0; i < on->n; i++) {
         struct plan_resource *resource = on->items[i];
 
-        if (resource->kind->runs_scripts && !resource->is_set_up &&
-            (resource->gets_text || resource->search_path != NULL))
+        if (resource->kind->runs_scripts && resource->gets_text && !resource->is_set_up)
             new.items[new.n++] = resource;
         resource->is_set_up = true;
     }
@@ -174,10 +173,13 @@ int session_restore(struct runner *r, const struct plan_targets *on, struct tx_e
     return rc == TX_OK ? exec_on(r, on, "SET LOCAL client_encoding = UTF8", NULL, NULL, e) : rc;
 }
 
-int session_restore_paths(struct runner *r, const struct plan_targets *on, struct tx_error *e)
+int session_restore_defaults(struct runner *r, const struct plan_targets *on, struct tx_error *e)
 {
     char *texts[BRANCH_LIMIT];
+    int rc = exec_on(r, on, ALLOW_IDLING, NULL, NULL, e);
 
+    if (rc != TX_OK)
+        return rc;
     for (size_t i = 0; i < on->n; i++) {
         const char *path = on->items[i]->search_path;
 

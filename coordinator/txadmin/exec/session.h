@@ -25,8 +25,8 @@ int session_show(struct runner *r, const struct plan_targets *on, const char *se
                  struct tx_error *e);
 /* Undoes a script's changes to the encoding and to the limit on idle time. */
 int session_restore(struct runner *r, const struct plan_targets *on, struct tx_error *e);
-/* Sets the search_path of the plan's role again, if it has one. */
-int session_restore_paths(struct runner *r, const struct plan_targets *on, struct tx_error *e);
+/* Follows a RESET: sets the search_path of the plan's role again, and lifts the limit on idle time. */
+int session_restore_defaults(struct runner *r, const struct plan_targets *on, struct tx_error *e);
 /* Sets the roles that session_show() has read. */
 int session_restore_roles(struct runner *r, const struct plan_targets *on, txn_rows *const *roles,
                           struct tx_error *e);

@@ -27,16 +27,26 @@ static const struct {
     {"no-transaction", PIECE_NO_TRANSACTION},
 };
 
-static bool begins_with_words(const char *text, const char *words)
+/* Returns what follows the words, or NULL if the text does not begin with them. */
+static const char *skip_words(const char *text, const char *words)
 {
     for (; *words != '\0'; words++) {
         size_t n_blanks = strspn(text, " \t");
 
         if (*words == ' ' ? n_blanks == 0 : tolower((unsigned char)*text) != tolower((unsigned char)*words))
-            return false;
+            return NULL;
         text += *words == ' ' ? n_blanks : 1;
     }
-    return !isalnum((unsigned char)*text) && *text != '_';
+    return isalnum((unsigned char)*text) || *text == '_' ? NULL : text + strspn(text, " \t");
+}
+
+/* Tells a mark from a sentence that begins like one. In doubt it is a Down mark, because that part would
+ * undo the work. */
+static bool is_mark(const struct token *t, const char *rest, enum piece_kind kind)
+{
+    return rest == t->text + t->length || (kind == PIECE_DOWN && !t->is_indented) ||
+           skip_words(rest, "notransaction") != NULL || skip_words(rest, "transaction:false") != NULL ||
+           skip_words(rest, "transaction:true") != NULL;
 }
 
 static bool contains(const struct token *t, const char *text)
@@ -52,7 +62,9 @@ static enum piece_kind classify(const struct token *t)
     if (t->kind != TOKEN_LINE_COMMENT || !t->begins_line)
         return PIECE_STATEMENT;
     for (size_t i = 0; i < sizeof marks / sizeof *marks; i++) {
-        if (begins_with_words(t->text + strspn(t->text, "- \t"), marks[i].words))
+        const char *rest = skip_words(t->text + strspn(t->text, "- \t"), marks[i].words);
+
+        if (rest != NULL && is_mark(t, rest, marks[i].kind))
             return marks[i].kind;
     }
     return PIECE_STATEMENT;

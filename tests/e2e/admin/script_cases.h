@@ -48,16 +48,24 @@ static const struct shell_case script_cases[] = {
      "x --role app --on bank_b -c 'SET standard_conforming_strings = off' --on bank_a,bank_b -f q.sql\n"
      "both 'TABLE quoted'",
      {"exit 0\na\\\nb'; COMMIT\né\na'); --\nb'; COMMIT\né\n"}},
+    {"test_hidden_changes_of_settings",
+     SCRIPT_TOOLS "cat >h.sql <<'EOF'\nCREATE TABLE hidden (t text);\n"
+                  "CREATE PROCEDURE latin() LANGUAGE sql AS 'SET client_encoding = LATIN1'; CALL latin();\n"
+                  "SAVEPOINT s; SET standard_conforming_strings = off; ROLLBACK TO s;\n"
+                  "INSERT INTO hidden VALUES ('é\\');\nEOF\n"
+                  "x --role app --on bank_a,bank_b -f h.sql; both 'TABLE hidden'",
+     {"exit 0\né\\\né\\\n"}},
     {"test_the_path_of_the_role",
      SCRIPT_TOOLS
      "both 'CREATE SCHEMA \"Sh;\"\"op\" AUTHORIZATION app; ALTER ROLE app SET search_path = public;\n"
      "ALTER ROLE app IN DATABASE bank SET search_path = \"$user\", \"Sh;\"\"op\", public'\n"
      "s 'SET TRANSACTION ISOLATION LEVEL REPEATABLE READ; CREATE TABLE path_1 ();\n"
      "SET search_path = public; CREATE TABLE path_2 (); RESET search_path; CREATE TABLE path_3 ()'\n"
+     "x --role app --on bank_a -c 'RESET ALL' -c 'SHOW search_path'\n"
      "both 'ALTER ROLE app RESET ALL; ALTER ROLE app IN DATABASE bank RESET ALL'\n"
      "s 'CREATE TABLE path_4 ()'\n"
      "both \"SELECT schemaname FROM pg_tables WHERE tablename ~ '^path_' ORDER BY tablename\"",
-     {"exit 0", "exit 0\nSh;\"op\npublic\nSh;\"op\npublic\n"}},
+     {"exit 0", "\"Sh;\"\"op\", public\n", "exit 0\nSh;\"op\npublic\nSh;\"op\npublic\n"}},
     {"test_the_role_ends_with_its_script",
      SCRIPT_TOOLS "s 'RESET ROLE' -c 'SELECT current_user'",
      {"current_user\napp\n", "exit 0"}},

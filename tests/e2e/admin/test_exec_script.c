@@ -52,9 +52,15 @@ static const struct shell_case cases[] = {
      "psql -Xq \"$A\" -c \"CREATE SCHEMA d; CREATE TABLE d.t (i serial PRIMARY KEY, t text);\n"
      "INSERT INTO d.t (t) VALUES (E'é;\\\\n\\\\\\\\'), ('-- +goose Down');\n"
      "CREATE FUNCTION d.f() RETURNS int LANGUAGE plpgsql AS 'BEGIN RETURN 1; END'\"\n"
-     "dump() { pg_dump \"$1\" -n d --inserts | tee dump.sql | grep -v restrict; }\n"
+     "psql -Xq \"$A\" -c \"SELECT lo_from_bytea(7777, 'large')\"\n"
+     "dump() { pg_dump \"$1\" -n d -b --inserts | tee dump.sql | grep -v restrict; }\n"
      "dump \"$A\" >first; x --on bank_b --role app -f dump.sql; dump \"$B\" | cmp - first && echo alike",
      {"exit 0\nalike"}},
+    {"test_a_function_changes_the_encoding",
+     SCRIPT_TOOLS
+     "s \"CREATE PROCEDURE garble() LANGUAGE sql AS 'SET client_encoding = LATIN1'; CALL garble();\n"
+     "$(yes \"SELECT 'é';\" | head -n 500)\"",
+     {"a function has changed client_encoding", "exit 1"}},
     {"test_warnings_and_notices",
      SCRIPT_TOOLS
      "both 'CREATE TABLE alien (); GRANT SELECT ON alien TO app'; s $'\\nREVOKE ALL ON alien FROM PUBLIC'\n"
@@ -83,6 +89,23 @@ static const struct shell_case cases[] = {
 
 TEST_ROWS(script_cases, run_script_case);
 TEST_ROWS(cases, run_script_case);
+
+TEST(test_rows_stay_in_a_database_without_an_encoding)
+{
+    char flag[WORLD_LINE_SIZE], conninfo[WORLD_PATH_SIZE];
+    struct world_process *agent;
+
+    world_sql(kit.bank[0], "CREATE DATABASE raw TEMPLATE template0 ENCODING SQL_ASCII LOCALE 'C'");
+    snprintf(flag, sizeof flag, "--resource.raw=postgresql %s dbname=raw",
+             world_server_conninfo(kit.bank[0], "assent_agent", conninfo));
+    agent = world_agent_new(kit.world, "raw", NULL, 0, WORLD_ARGS(flag));
+    world_process_start_ready(agent, NULL);
+    UNTIL (world_resources_up(kit.world, NULL) == 3, KIT_SETTLE_MS)
+        world_sleep_ms(20);
+    assert_shell("x --on raw -f - <<<'SELECT chr(252)'; x --on raw -c 'SELECT chr(252)'",
+                 WORLD_ARGS("line 1: SELECT\n", "exit 0", "22021"));
+    assert_int_equal(world_process_stop(agent), 0);
+}
 
 /* Generated scripts */
 
