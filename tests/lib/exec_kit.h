@@ -8,6 +8,11 @@
 
 #include "tests/lib/banks_kit.h"
 
+static inline const char *describe_bank(int i, char out[WORLD_PATH_SIZE])
+{
+    return kit.bank[i] != NULL ? world_server_conninfo(kit.bank[i], "app", out) : "";
+}
+
 /* Asserts that the script prints the parts in this order. There, `x` runs txadmin exec and prints its exit
  * status, $ops is the operator's key, and $A and $B are libpq's settings for the banks. */
 static inline void assert_shell(const char *script, const char *const *parts)
@@ -18,8 +23,7 @@ static inline void assert_shell(const char *script, const char *const *parts)
     struct world_output o = world_run(kit.world, WORLD_ARGS("/bin/bash", "-c", prelude, "bash",
                                                             world_program(kit.world, "txadmin", program),
                                                             world_identity(kit.world, "operator", key), script,
-                                                            world_server_conninfo(kit.bank[0], "app", a),
-                                                            world_server_conninfo(kit.bank[1], "app", b)));
+                                                            describe_bank(0, a), describe_bank(1, b)));
     const char *left = o.text;
 
     while (*parts != NULL && (left = strstr(left, *parts)) != NULL)
