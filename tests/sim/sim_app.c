@@ -26,6 +26,16 @@
 #include "tests/sim/sim_steps.h"
 #include "tests/sim/sim_world.h"
 
+bool __wrap_session_take_warning(struct app_session *s, struct tx_error *warning);
+
+/* Keeps libtx's warning of an outage out of the simulator's own output. */
+bool __wrap_session_take_warning(struct app_session *s, struct tx_error *warning)
+{
+    (void)s;
+    (void)warning;
+    return false;
+}
+
 enum { DOUBTS = 256 };
 
 /* An application. `doubts` lists the transactions whose outcome it still has to ask for. */

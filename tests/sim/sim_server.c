@@ -641,7 +641,7 @@ bool server_set_back(void)
     bool by_hand = sim_chance(5000); /* whether to pick a branch that was finished by hand */
 
     for (struct work_item *w = servers[s].works; w != NULL; w = w->next) {
-        if (w->state < WORK_COMMITTED || w->prepared_us == 0 || w->one_phase || !w->wrote ||
+        if (w->state < WORK_COMMITTED || txid_is_private(&w->id) || w->one_phase || !w->wrote ||
             (by_hand ? !w->by_hand : !sim_chance(1000)))
             continue;
         check_meddled(&w->id);
