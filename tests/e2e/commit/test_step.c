@@ -30,10 +30,9 @@ TEST(test_client_without_coordinator)
     assert_int_equal(world_process_stop(kit.coordinator), 0);
     new_client(300);
     t = start(2);
-    assert_error(step_run(t, &e), TX_EUNREACHABLE, "open a session");
-    assert_error(txn_start_commit(t, TXN_COMPLETED, &e), TX_EINVAL, "over");
-    txn_free(t);
-    assert_error(txn_begin(client, &t, &e), TX_EUNREACHABLE, "open a session");
+    assert_error(step_run(t, &e), TX_OK, "still trying to open a session");
+    move("without a session");
+    assert_error(commit(t), TX_EROLLBACK, "needs a session");
 
     new_client(KIT_SETTLE_MS);
     t = start(2);

@@ -243,7 +243,8 @@ TEST(test_silent_coordinator)
     freeze_coordinator();
     new_client(100);
     t = start(0);
-    assert_int_not_equal(step_run(t, &e), TX_OK);
+    assert_int_equal(step_run(t, &e), TX_OK);
+    assert_int_not_equal(txn_lock(t, "a name", TX_LOCK_EXCLUSIVE, 0, &e), TX_OK);
     assert_cause(t, ",,1");
     txn_free(t);
     world_process_signal(kit.coordinator, SIGCONT);

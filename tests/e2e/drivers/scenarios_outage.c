@@ -101,7 +101,7 @@ static void outage(struct scene *s)
     program_write(p, 1);
     program_do(p, "id");
     assert_string_equal(p->text, "");
-    assert_refused(p, "an id");
+    assert_refused(p, "reading the transaction's id");
     assert_lost_answers_are_not_guessed(s, p);
 
     start_without_session(&s->programs[1]);

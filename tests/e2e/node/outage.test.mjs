@@ -24,7 +24,7 @@ const NEEDS = {
   'a remote branch': t => t.execute('bank_b', add(1, 1)),
   'a named lock': t => t.lock('a name'),
   'a call': t => t.call('shop'),
-  'an id': t => t.id,
+  "reading the transaction's id": t => t.id,
 };
 
 for (const [need, use] of Object.entries(NEEDS)) {

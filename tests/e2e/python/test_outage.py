@@ -14,7 +14,7 @@ NEEDS = {
     "a remote branch": lambda t, b: t.execute("bank_b", WITHDRAW),
     "a named lock": lambda t, b: t.lock("a name"),
     "a call": lambda t, b: t.call("shop"),
-    "an id": lambda t, b: t.id,
+    "reading the transaction's id": lambda t, b: t.id,
 }
 
 

@@ -53,7 +53,8 @@ class OutageTest {
     }
 
     @ParameterizedTest
-    @ValueSource(strings = {"a write to a second database", "a remote branch", "a named lock", "a call", "an id"})
+    @ValueSource(strings = {"a write to a second database", "a remote branch", "a named lock", "a call",
+        "reading the transaction's id"})
     void whatNeedsASessionCommitsNothingAndIsRetried(String need) {
         AtomicInteger runs = new AtomicInteger();
         long before = Stage.A.balance(ACCOUNT);
@@ -80,7 +81,7 @@ class OutageTest {
             case "a remote branch" -> transaction.execute("bank_b", "SELECT 1");
             case "a named lock" -> transaction.lock("a name", LockMode.EXCLUSIVE, Duration.ZERO);
             case "a call" -> transaction.call("shop");
-            case "an id" -> assertThat(transaction.id()).isEmpty();
+            case "reading the transaction's id" -> assertThat(transaction.id()).isEmpty();
             default -> banks.add(Stage.M, ACCOUNT, 1);
         }
     }
