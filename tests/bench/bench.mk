@@ -97,6 +97,10 @@ bench-outage: deps ## how an agent catches up after a long outage
 	@$(call released,bench/outage) $(BENCH_ARGS)
 bench-pause: deps ## how long restore points and snapshots pause commits
 	@$(call released,bench/pause) $(BENCH_ARGS)
+bench-script: deps ## 100,000 statements with txadmin exec, beside psql; ROUNDS=3 of three minutes each
+	@$(call released,bench/servers) 1 bank_a tests/bench/script 'no delay'
+	@$(call build,release,bench/distance/delay) && ROUND_TRIP_US=1000 tests/tools/in-temporary tests/bench/distance/run \
+	  $(addprefix build/release/tests/bench/,distance/delay servers) 1 bank_a tests/bench/script 'round trip of 1 ms'
 bench-trips: deps ## the round trips of a commit on each network path
 	@$(call released,bench/round_trips)
 bench-scrape: deps ## what /metrics costs with 64 resources and 10,000 transactions in flight
