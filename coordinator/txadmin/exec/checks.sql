@@ -20,7 +20,8 @@ BEGIN
         WHERE pid = pg_backend_pid() AND classid = 'pg_namespace'::regclass AND objid = pg_my_temp_schema()
     ) THEN
         RAISE 'PostgreSQL cannot prepare a transaction that has used a temporary table; '
-            'create an ordinary table, and drop it at the end';
+            'create an ordinary table, and drop it at the end. REFRESH MATERIALIZED VIEW CONCURRENTLY uses one too, '
+            'also in a trigger';
     END IF;
     SELECT oid INTO agent FROM pg_roles WHERE rolname = session_user AND rolname <> current_setting('assent.role');
     -- pg_shdepend leaves out the objects of the first superuser (oid 10), so the main catalogs stand in for it.
