@@ -483,7 +483,8 @@ static bool steps_refuse_private(struct txn_branch *b)
 {
     const struct steps_link *l = b->link;
 
-    if (txn_is_private(b->txn) && l->branch.level != PG_LEVEL_UNSTATED && !steps_can(b, TX_WARNINGS))
+    if (txn_is_private(b->txn) && l->branch.level != PG_LEVEL_UNSTATED && b->exchange->conn != NULL &&
+        !steps_can(b, TX_WARNINGS))
         b->needs_agent = "a synchronous standby with this driver";
     return b->needs_agent != NULL;
 }

@@ -122,7 +122,10 @@ static bool has_room_for(const cJSON *findings, const cJSON *message)
     const cJSON *kept;
     unsigned n = 0;
 
-    cJSON_ArrayForEach(kept, json_member(findings, "messages")) n += is_warning(kept) == is_warning(message);
+    cJSON_ArrayForEach(kept, json_member(findings, "messages"))
+    {
+        n += is_warning(kept) == is_warning(message);
+    }
     return n < (is_warning(message) ? WARNINGS_KEPT : NOTICES_KEPT);
 }
 

@@ -109,7 +109,9 @@ static void add_result(cJSON *results, const struct plan_step *s, size_t i)
     if (has_count(r, rows))
         json_add_number(result, "affected", (uint64_t)txn_rows_affected(rows));
     cJSON_ArrayForEach(finding, s->findings[i])
+    {
         cJSON_AddItemToObject(result, finding->string, cJSON_Duplicate(finding, true));
+    }
     names = cJSON_AddArrayToObject(result, "columns");
     list = cJSON_AddArrayToObject(result, "rows");
     for (int c = 0; c < n_columns; c++)

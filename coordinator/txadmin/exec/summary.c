@@ -13,6 +13,8 @@
 
 enum { NAMES_LISTED = 4 };
 
+_Static_assert(BRANCH_LIMIT <= 64, "each resource has a bit");
+
 struct entry {
     uint64_t line, ordinal; /* `ordinal` orders one resource's entries of the same line */
     uint64_t resources;     /* bit i: the step's resource i */
@@ -25,7 +27,7 @@ typedef void print_cb(const struct plan_step *s, const struct entry *entry);
 
 static uint64_t all_of(const struct plan_step *s)
 {
-    return UINT64_MAX >> (64 - s->on.n);
+    return s->on.n < 64 ? (UINT64_C(1) << s->on.n) - 1 : UINT64_MAX;
 }
 
 static int compare_entries(const void *first, const void *second)
