@@ -25,7 +25,7 @@ type Conn struct{ branch pgxlink.Branch[*pgx.Conn] }
 // the resource returns the same branch. The transaction's end returns the connection to the pool.
 func Connect(ctx context.Context, t *assent.Tx, resource string, pool *pgxpool.Pool) (*Conn, error) {
 	limit := func() int { return int(pool.Stat().MaxConns()) }
-	branch, err := pgxlink.Enlist[*pgx.Conn, *pgconn.PgConn, *pgxpool.Conn](ctx, t, resource, pool, limit, run)
+	branch, err := pgxlink.Enlist[*pgx.Conn, *pgconn.PgConn, *pgxpool.Conn, pgxpool.Config](ctx, t, resource, pool, limit, run)
 	if err != nil {
 		return nil, err
 	}

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { attach } from 'assent';
+import { checkAcquireHook } from './acquire-hooks.mjs';
 import { bankA, bankB, bankM, makeClient } from './banks.mjs';
 
 const client = makeClient(), partner = attach(bankB.resource, bankB.makePool());
@@ -110,3 +111,11 @@ test('mysql2: connections of a pool without a database choose theirs at the same
   const steps = ['a USE information_schema', 'b USE bank', 'a ?', 'b ?', 'c SELECT 1', 'b ?'];
   assert.deepEqual(await client.transaction(() => play(bankM, pool, steps)), ['information_schema', 'bank', 'bank']);
 });
+
+for (const bank of [bankA, bankM]) {
+  checkAcquireHook("the pool's listener for acquire", bank, 'acquire', () => {
+    const pool = attach(bank.resource, bank.makePool());
+    if (bank === bankA) pool.on('acquire', () => {}); // It takes no connection, and so must cause no warning.
+    return { query: sql => pool.query(sql).then(result => result.rows ?? result[0]), addHook: hook => pool.on('acquire', hook) };
+  });
+}

@@ -24,16 +24,19 @@ type (
 	Identifier     = pgx.Identifier
 	PgError        = pgconn.PgError
 	Pool           = pgxpool.Pool
+	RawConn        = pgx.Conn
 	Row            = pgx.Row
 	Rows           = pgx.Rows
 )
 
 var (
-	Connect          = assentpgx4.Connect
-	CopyFromRows     = pgx.CopyFromRows
-	ErrNoRows        = pgx.ErrNoRows
-	GetDefaultDriver = stdlib.GetDefaultDriver
-	NewPool          = pgxpool.Connect
+	Connect           = assentpgx4.Connect
+	CopyFromRows      = pgx.CopyFromRows
+	ErrNoRows         = pgx.ErrNoRows
+	GetDefaultDriver  = stdlib.GetDefaultDriver
+	NewPoolWithConfig = pgxpool.ConnectConfig
+	ParseConfig       = pgxpool.ParseConfig
+	NewPool           = pgxpool.Connect
 )
 
 func OpenDB(source string) (*sql.DB, error) { return sql.Open("pgx", source) }

@@ -24,15 +24,18 @@ type (
 	Identifier     = pgx.Identifier
 	PgError        = pgconn.PgError
 	Pool           = pgxpool.Pool
+	RawConn        = pgx.Conn
 	Row            = pgx.Row
 	Rows           = pgx.Rows
 )
 
 var (
-	Connect          = assentpgx.Connect
-	CopyFromRows     = pgx.CopyFromRows
-	ErrNoRows        = pgx.ErrNoRows
-	GetDefaultDriver = stdlib.GetDefaultDriver
+	Connect           = assentpgx.Connect
+	CopyFromRows      = pgx.CopyFromRows
+	ErrNoRows         = pgx.ErrNoRows
+	GetDefaultDriver  = stdlib.GetDefaultDriver
+	NewPoolWithConfig = pgxpool.NewWithConfig
+	ParseConfig       = pgxpool.ParseConfig
 )
 
 // NewPool turns off the ping of an idle connection. The pool would otherwise replace one that a scenario has cut, but

@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/jackc/pgx/v5/stdlib"
 
 	"assent"
 	"assent/assentpgx"
@@ -64,4 +65,25 @@ func TestPgxErrorHookMissesTheReadersCheck(t *testing.T) {
 	}
 	equal(t, codes, "23505")
 	equal(t, s.bank.ask("SELECT balance FROM accounts WHERE id = 1"), 990)
+}
+
+func TestPgxPrepareConnRunsOnceWithOneWarning(t *testing.T) {
+	config := must(pgxpool.ParseConfig(os.Getenv("STAGE_BANK_B") + " sslmode=disable"))
+	plain := borrowFromPool(t, "bank_b", must(pgxpool.NewWithConfig(ctx, config.Copy())))
+	config.PrepareConn = func(ctx context.Context, conn *pgx.Conn) (bool, error) { return true, chooseContextsTenant(ctx, conn) }
+	hooked := borrowFromPool(t, "bank_b", must(pgxpool.NewWithConfig(ctx, config)))
+	expectHookRunsOnce(t, hooked, plain, "the pool of bank_b runs its PrepareConn hook only once")
+}
+
+// database/sql shows no hook of its driver, so there is no warning.
+func TestPgxResetSessionRunsOnceUnseen(t *testing.T) {
+	open := func(options ...stdlib.OptionOpenDB) borrower {
+		db := assent.Open("bank_a", stdlib.OpenDB(*must(pgx.ParseConfig(os.Getenv("STAGE_BANK_A") + " sslmode=disable")), options...))
+		t.Cleanup(func() { db.Close() })
+		return func(ctx context.Context, query string) (value string) {
+			is(t, db.QueryRowContext(ctx, query).Scan(&value), nil)
+			return value
+		}
+	}
+	expectHookRunsOnce(t, open(stdlib.OptionAfterConnect(chooseContextsTenant), stdlib.OptionResetSession(chooseContextsTenant)), open(), "")
 }

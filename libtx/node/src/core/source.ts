@@ -31,6 +31,8 @@ export type Connection<P extends Pool> = P extends { getConnection(): Promise<in
 export interface LinkSource {
   readonly occupancy: Occupancy;
   takeLink(): Promise<Link>;
+  /** Notes that a borrower gets a connection which its transaction has taken already. */
+  noteReuse(resource: string): void;
 }
 
 /** Returns the source for a pool, or throws if the argument is not a pool. */

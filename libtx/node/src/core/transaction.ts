@@ -144,6 +144,7 @@ export class Transaction {
 
   #findLender(what: string, resource: string, source: LinkSource): Promise<Lender> {
     let branch = this.#branches.get(resource);
+    if (branch?.source === source) source.noteReuse(resource);
     if (!branch) {
       branch = { source, lender: this.#takeTurn(() => this.#enlist(what, resource, source)) };
       this.#branches.set(resource, branch);

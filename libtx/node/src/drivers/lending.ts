@@ -20,6 +20,8 @@ export interface Lessor<Raw extends object = object> extends Home<Raw> {
   take(): Promise<Raw>;
   /** Returns the most connections that the pool of `raw` opens, if it has such a limit. */
   readLimit(raw: Raw): number | undefined;
+  /** Returns the name of the program's hook that the pool runs for each borrower, if a public interface shows one. */
+  findHook?(): string | undefined;
 }
 
 export type Source<Raw extends object = object> = Lessor<Raw> & LinkSource;
@@ -45,9 +47,23 @@ function readPoolSize(limit: unknown): number | undefined {
   return size >= 0 ? Math.min(size, 0xffff) : undefined;
 }
 
+/** Implements `findHook()` for a driver's pool. On pg it skips listeners that take no connection, such as those that count for metrics. */
+export function findAcquireListener(pool: object | undefined, dialect: Dialect): string | undefined {
+  const listeners = (pool as Partial<EventEmitter> | undefined)?.listeners?.('acquire');
+  return listeners?.some(({ length }) => length > 0 || dialect === 'mysql') ? 'acquire' : undefined;
+}
+
 export function makeSource<Raw extends object>(lessor: Lessor<Raw>): Source<Raw> {
+  let hasWarned = false;
   const source = Object.assign(lessor, {
     occupancy: new Occupancy(),
+    noteReuse(resource: string): void {
+      const hook = !hasWarned && lessor.findHook?.();
+      if (!hook) return;
+      hasWarned = true;
+      process.emitWarning(`the pool of ${resource} runs its ${hook} hook only once in a transaction, which has one connection. ` +
+        'If the hook chooses a tenant, later queries keep the first one. Set each tenant with a statement in the transaction', 'AssentWarning');
+    },
     async takeLink(): Promise<Link> {
       const raw = await source.take(), fence = fences.get(raw);
       if (fence) fence.outside = undefined;

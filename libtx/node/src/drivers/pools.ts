@@ -4,7 +4,7 @@ import { inScope, outside, readScope, withoutScope } from '../core/context';
 import { share } from '../core/copies';
 import type { Patches } from '../core/patches';
 import { UsageError } from '../errors';
-import { borrowBranch, type Lessor, makeSource, raiseFence, type Source } from './lending';
+import { borrowBranch, findAcquireListener, type Lessor, makeSource, raiseFence, type Source } from './lending';
 import { mysqlPatches, readMysqlLimit, watchStream } from './mysql2';
 import { pgPatches } from './pg';
 
@@ -39,14 +39,18 @@ export function findCore(pool: unknown): PgCore | MysqlCore | undefined {
 function describePool(core: PgCore | MysqlCore): Lessor<Pooled> {
   const give = (raw: Pooled) => raw.release();
   if (!('getConnection' in core)) {
-    return { dialect: 'postgresql', take: () => core.connect()!, give, destroy: raw => raw.release(true), readLimit: () => core.options?.max };
+    return {
+      dialect: 'postgresql', take: () => core.connect()!, give, destroy: raw => raw.release(true), readLimit: () => core.options?.max,
+      findHook: () => findAcquireListener(core, 'postgresql'),
+    };
   }
   const take = () => new Promise<Pooled>((resolve, reject: (error: Error) => void) => {
     // A pool of the promise interface ignores the callback.
     const promise = core.getConnection((error, raw) => (error ? reject(error as Error) : resolve(raw as Pooled))) as unknown;
     if (promise instanceof Promise) promise.then((taken: { connection: Pooled }) => resolve(taken.connection), reject);
   });
-  return { dialect: 'mysql', take, give, destroy() {}, readLimit: readMysqlLimit }; // A closed connection leaves its pool by itself.
+  // A closed connection leaves its pool by itself.
+  return { dialect: 'mysql', take, give, destroy() {}, readLimit: readMysqlLimit, findHook: () => findAcquireListener(core, 'mysql') };
 }
 
 export function findSource(pool: unknown): Source<Pooled> {

@@ -2,7 +2,7 @@
 import { outside } from '../core/context';
 import { share } from '../core/copies';
 import { Patches } from '../core/patches';
-import { attachSource } from '../drivers/lending';
+import { attachSource, findAcquireListener } from '../drivers/lending';
 import { readMysqlLimit } from '../drivers/mysql2';
 import { UsageError } from '../errors';
 import type { Dialect } from '../rules/sql';
@@ -81,6 +81,7 @@ export function attachKnex(resource: string, target: object): boolean {
 interface Sequelize {
   constructor: { version?: string; Transaction?: { prototype: SequelizeTransaction } };
   getDialect(): string;
+  hasHook?(name: string): boolean;
   addHook(name: 'beforeQuery', hook: (options: unknown, query: { connection: unknown }) => void): void;
   connectionManager: {
     /** Only this copy has the defaults. */
@@ -100,6 +101,7 @@ export function attachSequelize(resource: string, target: object): boolean {
   deferSequelizeHooks(patches, patches.read(sequelize.constructor, 'Transaction').prototype);
   const pool = attachSource<Raw>(resource, {
     dialect, take: () => take({ useMaster: true }), give, destroy: raw => destroy(raw).catch(() => {}), readLimit: () => manager.config?.pool?.max,
+    findHook: () => (sequelize.hasHook?.('afterPoolAcquire') ? 'afterPoolAcquire' : undefined),
   });
   patches.bind(sequelize, 'addHook')('beforeQuery', (_, { connection }) => pool.checkFired(patches, 'getConnection()', connection));
   patches.replace(manager, 'getConnection', options => pool.borrow(() => take(options)));
@@ -115,7 +117,7 @@ interface DataSource {
   subscribers: Subscriber[];
   createQueryRunner: (...args: unknown[]) => QueryRunner;
   /** On PostgreSQL a connection comes with the function that releases it. */
-  driver: Record<(typeof TYPEORM_METHODS)[number], () => Promise<Raw | [Raw, Raw['release']]>> & { master?: { options?: { max?: number } } };
+  driver: Record<(typeof TYPEORM_METHODS)[number], () => Promise<Raw | [Raw, Raw['release']]>> & { master?: { options?: { max?: number } }; pool?: object };
 }
 
 function screenRunners(patches: Patches, source: DataSource, lending: Lending): void {
@@ -145,6 +147,7 @@ export function attachTypeorm(resource: string, target: object): boolean {
   const pool = attachSource<Raw>(resource, {
     dialect, take: takes[0], give: raw => raw.release(), destroy: raw => isPg && raw.release(true),
     readLimit: isPg ? () => driver.master?.options?.max : readMysqlLimit,
+    findHook: () => findAcquireListener(isPg ? driver.master : driver.pool, dialect),
   });
   screenRunners(patches, target as unknown as DataSource, pool);
   TYPEORM_METHODS.forEach((name, i) => {

@@ -4,6 +4,7 @@ package pgxlink
 import (
 	"context"
 	"database/sql"
+	"log"
 	"net"
 	"reflect"
 	"sync"
@@ -126,11 +127,14 @@ type link[C any] struct {
 
 // Enlist takes a connection from a *pgxpool.Pool, unless the *assent.Tx has one for the resource. run is Run
 // without reflection.
-func Enlist[C interface{ PgConn() G }, G PgConn, P Pooled[C]](ctx context.Context, tx any, resource string,
+func Enlist[C interface{ PgConn() G }, G PgConn, P Pooled[C], Config any](ctx context.Context, tx any, resource string,
 	pool interface {
 		Acquire(context.Context) (P, error)
+		Config() *Config
 	}, limit func() int, run func(context.Context, C, string) seam.Reply) (Branch[C], error) {
+	isFirst := false
 	open := func(ctx context.Context, turnstile seam.Turnstile) (seam.Link, error) {
+		isFirst = true
 		pooled, err := pool.Acquire(ctx)
 		if err != nil {
 			return nil, err
@@ -145,7 +149,26 @@ func Enlist[C interface{ PgConn() G }, G PgConn, P Pooled[C]](ctx context.Contex
 	if err != nil {
 		return Branch[C]{}, err
 	}
+	if !isFirst {
+		warnOfHook(resource, pool.Config())
+	}
 	return l.(*link[C]).Branch, nil
+}
+
+var reportedHooks sync.Map // by resource
+
+// warnOfHook logs once that a second borrower misses the hook of a *pgxpool.Config. It looks the fields up by name,
+// because older versions lack PrepareConn.
+func warnOfHook(resource string, config any) {
+	for _, name := range []string{"PrepareConn", "BeforeAcquire"} {
+		if hook := reflect.ValueOf(config).Elem().FieldByName(name); !hook.IsValid() || hook.IsNil() {
+			continue
+		}
+		if _, isKnown := reportedHooks.LoadOrStore(resource, true); !isKnown {
+			log.Printf("assent: the pool of %s runs its %s hook only once in a transaction, which has one connection; if the hook "+
+				"chooses a tenant, later queries keep the first one, so set each tenant with a statement in the transaction", resource, name)
+		}
+	}
 }
 
 func (l *link[C]) Key() any                                       { return l.pgConn }
