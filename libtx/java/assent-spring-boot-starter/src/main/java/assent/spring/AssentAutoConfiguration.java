@@ -71,6 +71,9 @@ public final class AssentAutoConfiguration {
                 manager.leaveOutside(beans.getBean(name, DataSource.class));
             }
         }
+        if (properties.shardChange() != null) {
+            manager.setShardChange(properties.shardChange());
+        }
         customize(manager, beans);
         return manager;
     }

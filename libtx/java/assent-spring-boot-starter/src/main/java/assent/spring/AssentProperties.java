@@ -24,6 +24,8 @@ import org.springframework.util.StringUtils;
  * @param insecure Whether to use no key and no encryption, for coordinators on this machine only.
  * @param parallelCommit Whether to save returnWhenLogged() a round trip. libtx(3) has the risks.
  * @param testing Whether to use the testing manager, which needs no coordinator and is not atomic.
+ * @param shardChange Whether a transaction stays in its first shard when a router's key changes, or follows the key.
+ *     Default: it follows, with one warning.
  * @param outside Names of the data sources, JMS connection factories and transaction managers that are meant to take
  *     no part in Assent's transactions.
  */
@@ -40,6 +42,7 @@ record AssentProperties(
         Boolean insecure,
         Boolean parallelCommit,
         boolean testing,
+        ShardChange shardChange,
         @DefaultValue List<String> outside) {
 
     /** An empty value counts as unset, as in libtx. {@code springName} may be null. */

@@ -15,6 +15,7 @@ import jakarta.transaction.UserTransaction;
 import java.nio.charset.StandardCharsets;
 import java.util.List;
 import java.util.Map;
+import java.util.Objects;
 import java.util.Set;
 import javax.sql.DataSource;
 import org.springframework.beans.factory.BeanFactory;
@@ -76,6 +77,17 @@ public final class AssentTransactionManager extends JtaTransactionManager
      */
     public void leaveOutside(DataSource dataSource) {
         dataSources.leaveOutside(dataSource);
+    }
+
+    /**
+     * Chooses what the client's transactions do when a router's key changes. Without this call they follow the key, and
+     * the first write in a second shard logs a warning. Spring Boot makes it for {@code assent.shard-change}.
+     */
+    public void setShardChange(ShardChange change) {
+        Objects.requireNonNull(change, "change");
+        if (assent.transactionManager() instanceof Manager manager) {
+            manager.shardRule().choose(change == ShardChange.STAY);
+        }
     }
 
     @Override

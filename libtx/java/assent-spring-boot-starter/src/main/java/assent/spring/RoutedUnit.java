@@ -131,6 +131,12 @@ record RoutedUnit(EntityManagerFactory factory, Sourcing sourcing) {
                     .flatMap(SessionConnection::firstChoice);
         }
 
+        /** Returns whether the thread's session has connected in this transaction, as in a service's earlier scope. */
+        boolean hasConnected() {
+            return findBound().map(entities -> entities.unwrap(SharedSessionContractImplementor.class))
+                    .flatMap(own -> SessionConnection.find(own, sourcing)).isPresent();
+        }
+
         /** Returns a connection for the session's tenant after the transaction, if there is a tenant. */
         Optional<Connection> borrowAfterEnd() {
             SessionFactory hibernate = factory.unwrap(SessionFactory.class);

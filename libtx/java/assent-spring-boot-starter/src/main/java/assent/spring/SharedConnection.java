@@ -1,5 +1,7 @@
 package assent.spring;
 
+import assent.AssentException.Code;
+import assent.internal.backend.Errors;
 import assent.internal.drivers.Lease;
 import assent.internal.drivers.Owner;
 import assent.internal.drivers.Shards;
@@ -28,6 +30,7 @@ final class SharedConnection implements ConnectionHandle, TransactionSynchroniza
     private final ConnectionHolder holder = new ConnectionHolder(this);
     private final RoutedUnit.Lender lender; // null without a unit
     private final Optional<String> choiceAtBegin;
+    private final boolean mustKeepChoice;
     private Object displaced; // the holder of an ended transaction whose hook has begun this one, or null
     private Shards own; // null while there is none, or if the unit lends its own
     private Lease lease; // of the first statement; null until the end
@@ -41,6 +44,7 @@ final class SharedConnection implements ConnectionHandle, TransactionSynchroniza
         this.isNewTransaction = isNewTransaction;
         this.lender = route.unit() == null ? null : route.unit().newLender(isNewTransaction);
         this.choiceAtBegin = owner.isReadOnly() ? Optional.empty() : route.findChoice();
+        this.mustKeepChoice = route.manager().shardRule().stays() && (lender == null || !lender.hasConnected());
     }
 
     /** Returns whether the thread holds no connection of this data source, although a holder is bound. */
@@ -212,15 +216,20 @@ final class SharedConnection implements ConnectionHandle, TransactionSynchroniza
         }
     }
 
-    /** Warns if a local manager would have taken another database at the begin. The program may intend that. */
+    /** Reports that a local manager would have taken another database at the begin. The program may intend that. */
     private void checkChoice() {
         String used = lease == null ? null : lease.resource().orElse(null);
-        if (used != null && !choiceAtBegin.orElse(used).equals(used) && !HAS_WARNED.getAndSet(true)) {
-            System.getLogger("assent").log(System.Logger.Level.WARNING, "a router chose " + choiceAtBegin.get()
-                    + " when a transaction began, and " + used + " at its first statement. Assent follows the "
-                    + "statement, and Spring's own managers the begin. Keep the choice until the transaction has "
-                    + "ended, or put a LazyConnectionDataSourceProxy around the router if the first statement should "
-                    + "decide");
+        if (used == null || choiceAtBegin.orElse(used).equals(used)) {
+            return;
+        }
+        String problem = "a router chose " + choiceAtBegin.get() + " when a transaction began, and " + used
+                + " at its first statement. Assent follows the statement, and Spring's own managers the begin. Keep "
+                + "the choice until the transaction has ended, or put a LazyConnectionDataSourceProxy around the "
+                + "router if the first statement should decide";
+        if (mustKeepChoice) {
+            owner.gate().forbidCommit(Errors.of(Code.REFUSED, "assent.shard-change is stay, but " + problem));
+        } else if (!HAS_WARNED.getAndSet(true)) {
+            System.getLogger("assent").log(System.Logger.Level.WARNING, problem);
         }
     }
 }

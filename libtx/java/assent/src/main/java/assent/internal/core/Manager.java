@@ -9,6 +9,7 @@ import assent.internal.backend.JoinFailure;
 import assent.internal.backend.Txn;
 import assent.internal.drivers.Owner;
 import assent.internal.drivers.Owners;
+import assent.internal.drivers.ShardRule;
 import assent.internal.drivers.SqlCall;
 import assent.internal.rules.Runs;
 import jakarta.transaction.HeuristicMixedException;
@@ -38,6 +39,7 @@ public final class Manager implements TransactionManager, Owners {
     private final ThreadLocal<ManagedTransaction> current = new ThreadLocal<>();
     private final ThreadLocal<Duration> timeouts = new ThreadLocal<>();
     private final List<Predicate<DataSource>> vouchers = new CopyOnWriteArrayList<>();
+    private final ShardRule shardRule = new ShardRule();
 
     /** Creates a manager whose transactions keep this backend open. */
     public Manager(SharedBackend backend, Tracing tracing) {
@@ -47,6 +49,11 @@ public final class Manager implements TransactionManager, Owners {
 
     public Tracing tracing() {
         return tracing;
+    }
+
+    @Override
+    public ShardRule shardRule() {
+        return shardRule;
     }
 
     /** Adds a check that approves routers whose pools are all wrapped, or meant to stay outside. */

@@ -8,6 +8,7 @@ import assent.internal.backend.Link;
 import assent.internal.backend.Txn;
 import assent.internal.drivers.Branch;
 import assent.internal.drivers.Independents;
+import assent.internal.drivers.Origin;
 import assent.internal.drivers.Owner;
 import assent.internal.rules.Gate;
 import assent.internal.rules.Pools;
@@ -96,8 +97,9 @@ final class Participants implements Owner {
     }
 
     @Override
-    public boolean hasBranch(String resource) {
-        return branches.containsKey(resource);
+    public boolean hasBranch(Origin origin) {
+        Branch branch = branches.get(origin.resource());
+        return branch != null && branch.pool() == origin.pool();
     }
 
     private Branch openBranch(String resource, DataSource pool) throws SQLException {

@@ -14,8 +14,8 @@ public interface Owner {
     /** Returns a new handle to the branch on this resource, which it opens with {@link Branch#open} if need be. */
     Connection connect(String resource, DataSource pool) throws SQLException;
 
-    /** Returns whether the transaction has a connection to this resource. */
-    boolean hasBranch(String resource);
+    /** Returns whether the transaction has a connection from this pool. */
+    boolean hasBranch(Origin origin);
 
     /** Runs {@link Txn#enlist} for {@link Branch#open}. */
     void enlist(String resource, Link link);

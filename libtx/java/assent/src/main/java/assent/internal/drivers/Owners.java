@@ -6,4 +6,7 @@ import java.util.Optional;
 public interface Owners {
     /** Returns the calling thread's transaction even if another thread has ended it, so that its work fails. */
     Optional<? extends Owner> findOwner();
+
+    /** Returns what its transactions do when a router's key changes. */
+    ShardRule shardRule();
 }

@@ -44,8 +44,8 @@ record Profile(String address, String cluster, List<String> schema, Access acces
         return access != Access.WRITER;
     }
 
-    boolean isAliasOf(Profile other) {
-        return address.equals(other.address) && schema.equals(other.schema);
+    boolean isAliasOf(Profile other, boolean isSameResource) {
+        return (isSameResource || address.equals(other.address)) && schema.equals(other.schema);
     }
 
     /** Returns whether the program or the server says that this pool has the other one's data. */

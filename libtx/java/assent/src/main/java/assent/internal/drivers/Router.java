@@ -51,6 +51,12 @@ public final class Router {
             return leaf == other.leaf && Objects.equals(origin, other.origin);
         }
 
+        /** Returns whether this leads to another pool that is wrapped as the same resource. */
+        boolean isSecondPoolOf(Choice other) {
+            return origin != null && other.origin != null && !origin.equals(other.origin)
+                    && origin.resource().equals(other.origin.resource());
+        }
+
         /** Returns whether the program may have asked for another place than that of the other choice. */
         public boolean leaves(Choice other) {
             return partFrom(other) != Intent.NONE;

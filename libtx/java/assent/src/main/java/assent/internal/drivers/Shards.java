@@ -15,8 +15,8 @@ import java.util.Map;
 import java.util.Optional;
 
 /**
- * The connections that one user has from a router in a transaction. Work follows the program's explicit choice. Without
- * one it goes to the first connection, as under a local transaction manager.
+ * The connections that one user has from a router in a transaction. Work follows the program's explicit choice, if the
+ * {@link ShardRule} allows that. Otherwise it goes to the first connection, as under a local transaction manager.
  */
 public final class Shards {
     private final Router router;
@@ -149,6 +149,9 @@ public final class Shards {
         }
         Choice now = router.ask();
         Optional<Shard> fixed = user.overrule(now, writes);
+        if (writes) {
+            owners.shardRule().noteWrite(first.choice(), fixed.map(Shard::choice).orElse(now));
+        }
         return fixed.isPresent() ? fixed.get() : moveTo(follow(now, writes));
     }
 
@@ -160,19 +163,24 @@ public final class Shards {
     /** Returns the shard that the choice leads to, and connects to it if need be. */
     public Shard follow(Choice now, boolean writes) throws SQLException {
         current();
+        if (owners.shardRule().stays()) {
+            return first;
+        }
         Intent intent = now.partFrom(first.choice());
-        if (intent != Intent.NONE && !writes && isCopy(now)) {
-            if (now.origin() != null && !now.agreesWith(current.choice()) && !mayMirror(now.origin(), current)) {
-                doubt = now.describe() + " is read-only, so a row was read from " + current.choice().describe()
+        Shard reader = open.stream().filter(shard -> now.isSecondPoolOf(shard.choice())).findFirst().orElse(current);
+        if (intent != Intent.NONE && !writes && isCopy(now, reader)) {
+            if (now.origin() != null && !now.agreesWith(reader.choice()) && !mayMirror(now.origin(), reader)) {
+                doubt = now.describe() + " is read-only, so a row was read from " + reader.choice().describe()
                         + ", and would be written there. If it is a replica, make its pool read-only. If it is a "
                         + "shard, try again when it takes writes";
             }
-            return current;
+            return reader;
         }
         if (intent == Intent.UNCLEAR && !isReplica(first) && !isAlias(now, first)) {
             doubt = "the transaction began in " + first.choice().describe() + ", and the router now leads to "
                     + now.describe() + ", as it did before anything was chosen, so Assent cannot tell where to write. "
-                    + "Keep the choice until the end, or let determineCurrentLookupKey() return null without one";
+                    + "Keep the choice until the end, let determineCurrentLookupKey() return null without one, or set "
+                    + "assent.shard-change=stay";
             if (writes) {
                 throw refuse(doubt);
             }
@@ -221,16 +229,16 @@ public final class Shards {
     }
 
     /** Returns whether the choice leads to a replica, where a read would miss the transaction's writes. */
-    private boolean isCopy(Choice choice) throws SQLException {
+    private boolean isCopy(Choice choice, Shard shard) throws SQLException {
         boolean isNew = find(choice).isEmpty();
         return choice.leaf() != null && (isNew && choice.origin() == null || profile(choice).isReadOnly()
-                || isNew && isAlias(choice, current));
+                || isNew && isAlias(choice, shard));
     }
 
     /** Returns whether the choice leads to a second pool for the shard's schema. */
     private boolean isAlias(Choice choice, Shard shard) throws SQLException {
         return choice.origin() != null && !choice.origin().equals(shard.choice().origin())
-                && profile(choice).isAliasOf(profile(shard.choice()));
+                && profile(choice).isAliasOf(profile(shard.choice()), choice.isSecondPoolOf(shard.choice()));
     }
 
     /** Asks a server once. It uses the transaction's own connection if there is one, as the pool may have no other. */
@@ -241,11 +249,11 @@ public final class Shards {
         if (profile == null) {
             Optional<Shard> own = origin == null ? find(choice) : findOn(origin);
             try (Connection other = own.isPresent() ? null : borrow(origin)) {
-                boolean trustsFlag = !owner.isReadOnly() || other != null && !owner.hasBranch(origin.resource());
+                boolean trustsFlag = !owner.isReadOnly() || other != null && !owner.hasBranch(origin);
                 profile = Profile.of(own.map(Shard::connection).orElse(other), trustsFlag);
             } catch (SQLException e) {
                 // Note the error for a retry, because no branch has seen it. The program may also read elsewhere.
-                if (origin != null && !owner.hasBranch(origin.resource())) {
+                if (origin != null && !owner.hasBranch(origin)) {
                     owner.gate().noteError(Faults.explainOpen(origin.resource(), "inspect the server", e));
                 }
                 throw e;
@@ -256,7 +264,7 @@ public final class Shards {
     }
 
     private Connection borrow(Origin origin) throws SQLException {
-        return owner.hasBranch(origin.resource())
+        return owner.hasBranch(origin)
                 ? owner.connect(origin.resource(), origin.pool())
                 : origin.pool().getConnection();
     }

@@ -76,6 +76,10 @@ final class App implements AutoCloseable {
         return wrap(bank, pool(bank, 3));
     }
 
+    void setProperty(String name, String value) {
+        beans.getEnvironment().getPropertySources().addFirst(new MapPropertySource(name, Map.of(name, value)));
+    }
+
     /** Adds a persistence unit. Hibernate asks the database nothing at the start, when no shard is chosen. */
     void addUnit(String name, Driver driver, DataSource source, Map<String, Object> own) {
         BeanDefinitionCustomizer rank = definition -> definition.setPrimary(name.equals("unit"));
@@ -105,8 +109,7 @@ final class App implements AutoCloseable {
 
     /** Starts with a JpaTransactionManager beside Assent's, and returns it. */
     PlatformTransactionManager startWithLocalManager(DataSource source) {
-        beans.getEnvironment().getPropertySources()
-                .addFirst(new MapPropertySource("test", Map.of("assent.outside", "local")));
+        setProperty("assent.outside", "local");
         beans.registerBean("local", PlatformTransactionManager.class, () -> new JpaTransactionManager(unit("unit")));
         start(Driver.PGJDBC, source);
         return beans.getBean("local", PlatformTransactionManager.class);

@@ -22,7 +22,6 @@ import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.function.Consumer;
-import java.util.function.Supplier;
 import java.util.stream.Stream;
 import javax.sql.DataSource;
 import org.hibernate.Hibernate;
@@ -47,9 +46,7 @@ import org.springframework.transaction.support.TransactionSynchronizationManager
 import org.springframework.transaction.support.TransactionTemplate;
 
 /** Shards and replicas behind Spring's routers. bank_a is the default or primary, and bank_b the other one. */
-class RouterTest {
-    private volatile Bank shard;
-
+class RouterTest extends RouterTestBase {
     @ParameterizedTest
     @EnumSource
     void theFirstChoiceHoldsForJpaAndJdbc(Manager manager) {
@@ -995,46 +992,5 @@ class RouterTest {
 
     private static Account query(App app, int id) {
         return app.entities.createQuery("FROM Account WHERE id = " + id, Account.class).getSingleResult();
-    }
-
-    private void inB(Runnable work) {
-        in(B, work);
-    }
-
-    private void in(Bank chosen, Runnable work) {
-        shard = chosen;
-        try {
-            work.run();
-        } finally {
-            shard = null;
-        }
-    }
-
-    private AbstractRoutingDataSource shards(App app) {
-        return route(() -> shard, app.open(A), Map.of(B, app.open(B)));
-    }
-
-    private AbstractRoutingDataSource shardsWithoutNull(App app) {
-        return route(() -> shard == null ? A : shard, app.open(A), Map.of(B, app.open(B)));
-    }
-
-    private static AbstractRoutingDataSource route(Supplier<?> key, DataSource fallback, Map<Object, Object> targets) {
-        AbstractRoutingDataSource router = new AbstractRoutingDataSource() {
-            @Override
-            protected Object determineCurrentLookupKey() {
-                return key.get();
-            }
-        };
-        router.setTargetDataSources(targets);
-        router.setDefaultTargetDataSource(fallback);
-        router.afterPropertiesSet();
-        return router;
-    }
-
-    private static void assertCredited(List<Integer> inA, List<Integer> inB) {
-        for (int id = 1; id <= 6; id++) {
-            assertThat(List.of(A.balance(id) - OPENING_BALANCE, B.balance(id) - OPENING_BALANCE)).as("account " + id)
-                    .containsExactly(inA.contains(id) ? 1L : 0L, inB.contains(id) ? 1L : 0L);
-        }
     }
 }

@@ -394,7 +394,7 @@ final class EntityOrigins {
         return "a Hibernate session has got " + entry.getPersister().getEntityName() + " from "
                 + homeOf(entry).shard().choice().describe() + ", and cannot tell it from the row with the same id in "
                 + other.choice().describe() + ". Call flush() and clear() before you choose another shard, or create "
-                + "an EntityManager for each";
+                + "an EntityManager for each. If the key has changed by accident, set assent.shard-change=stay";
     }
 
     // Entities are written

@@ -1,0 +1,175 @@
+package assent.tests.routing;
+
+import static assent.tests.Bank.OPENING_BALANCE;
+import static assent.tests.Stage.A;
+import static assent.tests.Stage.B;
+import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatThrownBy;
+
+import assent.tests.Driver;
+import assent.tests.routing.App.Manager;
+import jakarta.persistence.EntityManager;
+import java.util.List;
+import java.util.concurrent.CopyOnWriteArrayList;
+import java.util.logging.Logger;
+import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.CsvSource;
+import org.junit.jupiter.params.provider.ValueSource;
+import org.springframework.jdbc.datasource.LazyConnectionDataSourceProxy;
+
+/** The property assent.shard-change. */
+class ShardChangeTest extends RouterTestBase {
+    private static final String PROPERTY = "assent.shard-change";
+
+    private final Logger logger = Logger.getLogger("assent");
+    private final List<String> warnings = new CopyOnWriteArrayList<>();
+
+    @BeforeEach
+    void collectWarnings() {
+        logger.setFilter(line -> !line.getMessage().contains(PROPERTY) || !warnings.add(line.getMessage()));
+    }
+
+    @AfterEach
+    void stopCollecting() {
+        logger.setFilter(null);
+    }
+
+    @ParameterizedTest
+    @CsvSource({"SPRING, true", "SPRING, false", "ASSENT, true", "ASSENT, false"})
+    void stayIgnoresAKeyThatIsReset(Manager manager, boolean hasJpa) {
+        try (App app = new App(manager)) {
+            app.setProperty(PROPERTY, "stay");
+            if (hasJpa) {
+                app.start(Driver.PGJDBC, shardsWithoutNull(app));
+            } else {
+                app.startWithoutJpa(new LazyConnectionDataSourceProxy(shards(app)));
+            }
+            inB(() -> app.run(() -> {
+                app.credit(1);
+                shard = A;
+                assertThat(app.balance(1)).isEqualTo(OPENING_BALANCE + 1);
+                app.credit(2);
+                app.runNew(() -> app.credit(3));
+                if (hasJpa) {
+                    app.entities.merge(app.find(4)).balance++;
+                    app.entities.persist(new Account(101));
+                }
+            }));
+            assertCredited(List.of(3), hasJpa ? List.of(1, 2, 4) : List.of(1, 2));
+            assertThat(B.ask("SELECT count(*) FROM accounts WHERE id = 101")).isEqualTo(hasJpa ? 1 : 0);
+            assertThat(warnings).isEmpty();
+        }
+    }
+
+    @ParameterizedTest
+    @ValueSource(booleans = {true, false})
+    void stayCommitsNothingIfSpringWouldHaveBegunElsewhere(boolean isLazy) {
+        try (App app = new App(Manager.ASSENT)) {
+            app.setProperty(PROPERTY, "stay");
+            app.start(Driver.PGJDBC, isLazy ? new LazyConnectionDataSourceProxy(shards(app)) : shards(app));
+            Runnable work = () -> app.run(() -> {
+                inB(() -> app.balance(1));
+                app.find(1).balance++;
+            });
+            if (isLazy) {
+                work.run();
+            } else {
+                assertThatThrownBy(work::run).hasMessageContaining("put a LazyConnectionDataSourceProxy");
+                assertThatThrownBy(() -> app.serve(work)).hasStackTraceContaining("LazyConnectionDataSourceProxy");
+            }
+            assertCredited(List.of(), isLazy ? List.of(1) : List.of());
+        }
+    }
+
+    @Test
+    void stayLetsEachMethodOfAServiceChoose() {
+        try (App app = new App(Manager.ASSENT)) {
+            app.setProperty(PROPERTY, "stay");
+            app.start(Driver.PGJDBC, shards(app));
+            app.serve(() -> {
+                inB(() -> app.run(() -> app.find(1).balance++));
+                app.run(() -> app.find(2).balance++);
+            });
+            app.serve(() -> app.inView(() -> {
+                inB(() -> app.run(() -> app.find(3).balance++));
+                app.run(() -> {});
+            }));
+            assertCredited(List.of(2), List.of(1, 3));
+        }
+    }
+
+    @Test
+    void stayKeepsEachEntityInItsOwnShard() {
+        try (App app = new App(Manager.ASSENT)) {
+            app.setProperty(PROPERTY, "stay");
+            app.start(Driver.PGJDBC, shards(app));
+            app.run(() -> {
+                try (EntityManager other = app.factory.createEntityManager()) {
+                    inB(() -> other.find(Account.class, 1).balance++);
+                    app.find(2).balance++;
+                }
+            });
+            assertThatThrownBy(() -> app.inView(() -> {
+                inB(() -> app.find(3));
+                app.run(() -> {
+                    app.credit(4);
+                    inB(() -> app.find(3).balance++);
+                    inB(app.entities::flush);
+                });
+            })).hasMessageContaining("Account from bank_b, and would write it to bank_a");
+            assertCredited(List.of(2), List.of(1));
+        }
+    }
+
+    @Test
+    void followTransfersBetweenShardsWithoutAWarning() {
+        try (App app = new App(Manager.ASSENT)) {
+            app.setProperty(PROPERTY, "follow");
+            app.start(Driver.PGJDBC, shards(app));
+            Runnable transfer = () -> {
+                in(A, () -> app.credit(1));
+                inB(() -> app.credit(2));
+                in(A, () -> app.find(3).balance++);
+                inB(() -> app.find(4).balance++);
+            };
+            app.runAndFail(transfer);
+            app.run(transfer);
+            assertCredited(List.of(1, 3), List.of(2, 4));
+            assertThat(warnings).isEmpty();
+        }
+    }
+
+    @ParameterizedTest
+    @ValueSource(booleans = {true, false})
+    void withoutItTheFirstWriteInASecondShardWarns(boolean writesEntity) {
+        try (App app = new App(Manager.ASSENT)) {
+            app.start(Driver.PGJDBC, shards(app));
+            inB(() -> app.run(() -> {
+                app.find(1).balance++;
+                shard = A;
+                app.balance(1);
+            }));
+            assertThat(warnings).isEmpty();
+            for (int id : List.of(2, 3)) {
+                app.run(() -> {
+                    inB(() -> app.balance(1));
+                    in(A, writesEntity ? () -> app.find(id).balance++ : () -> app.credit(id));
+                });
+            }
+            assertThat(warnings).singleElement().asString()
+                    .contains("shard bank_b", "to bank_a", PROPERTY + "=stay", PROPERTY + "=follow");
+            assertCredited(List.of(2, 3), List.of(1));
+        }
+    }
+
+    @Test
+    void refusesAnUnknownValue() {
+        try (App app = new App(Manager.ASSENT)) {
+            app.setProperty(PROPERTY, "first");
+            assertThatThrownBy(() -> app.startWithoutJpa(shards(app))).hasStackTraceContaining(PROPERTY);
+        }
+    }
+}
