@@ -124,6 +124,11 @@ struct tx_client_options {
     /* With TXN_DECISION_LOGGED, a commit returns one round trip earlier; libtx(3) has the risks. 1 means on,
      * and -1 off. Default: $ASSENT_PARALLEL_COMMIT, else off. */
     int parallel_commit;
+#if defined(__GNUC__) && TX_INTERFACE >= 2 /* the library could not see these otherwise */
+    /* When txn_run() reopens a lost connection: "always", or if its session is "restorable". Default:
+     * $ASSENT_RECONNECT, else restorable. */
+    const char *reconnect;
+#endif
     /* end */
 };
 
@@ -132,7 +137,7 @@ struct tx_client_options {
  * symbol. Options after parallel_commit need GCC or Clang, and TX_INTERFACE 2. With dlsym(), look up
  * tx_client_create() instead. */
 /* make manual: suffix, from libtx/client/options.toml */
-#define TX_OPTIONS_SUFFIX ""
+#define TX_OPTIONS_SUFFIX "_options_11"
 /* end */
 
 /* Opens a session with the coordinator group. On success the caller owns *out and frees it with
@@ -219,9 +224,9 @@ typedef int txn_work(txn *t, void *arg, struct tx_error *error);
  * C++ exception or pthread_cancel() ends `work`, except in libtx-core.
  *
  * To get past lost connections, `work` takes its connections in each call, and returns them with txn_defer().
- * Otherwise the library reopens a lost one when `work` enlists it, but only if it can restore the session; see
- * libtx(3). That enlisting call still fails, and `work` starts again at once, which counts as an attempt only
- * if `attempts` is 1.
+ * Otherwise the library reopens a lost one when `work` enlists it, but only if it can restore the session or
+ * the option `reconnect` is "always"; see libtx(3). That enlisting call still fails, and `work` starts again at
+ * once, which counts as an attempt only if `attempts` is 1.
  *
  * `work` may commit by itself, to choose TXN_DECISION_LOGGED or to call txn_cause() or txn_trace() afterwards.
  * That commit's result then counts.

@@ -50,6 +50,10 @@ static int client_configure(struct tx_client *c, const struct tx_client_options 
     c->transaction_timeout_ms = o->transaction_timeout_ms;
     c->commit_timeout_ms = o->commit_timeout_ms;
     c->parallel = o->parallel_commit > 0;
+    c->always_reconnects = strcmp(o->reconnect, "always") == 0;
+    if (!c->always_reconnects && strcmp(o->reconnect, "restorable") != 0)
+        return err_set(e, TX_EINVAL, "reconnect or ASSENT_RECONNECT \"%.40s\"; write always or restorable",
+                       o->reconnect);
     rc = settings_commit_delay(&delay, e);
     if (rc == TX_OK)
         rc = settings_security(&settings, &c->security, e);

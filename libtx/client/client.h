@@ -36,8 +36,9 @@ struct tx_client {
     struct app_session session;
     struct expiry_timer expiry_timer;
     uint32_t transaction_timeout_ms, commit_timeout_ms;
-    bool knows_deadlock; /* the program was built for TX_INTERFACE 2, so it knows TX_EDEADLOCK */
-    bool parallel;       /* parallel commit is allowed */
+    bool knows_deadlock;    /* the program was built for TX_INTERFACE 2, so it knows TX_EDEADLOCK */
+    bool parallel;          /* parallel commit is allowed */
+    bool always_reconnects; /* the option reconnect is "always" */
     /* A transaction has depended on whether a MariaDB branch had written, so libtx no longer presumes that. */
     atomic_bool counts_writes;
     atomic_uint n_refusals; /* resources that have last refused a branch; it changes only under the mutex */

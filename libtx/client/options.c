@@ -28,6 +28,7 @@ static const struct client_option options[] = {
     {FIELD(insecure)},
     {FIELD(parallel_commit), .type = OPTION_SWITCH, .environment = "ASSENT_PARALLEL_COMMIT",
      .fallback = "off"},
+    {FIELD(reconnect), .type = OPTION_TEXT, .environment = "ASSENT_RECONNECT", .fallback = "restorable"},
     /* end */
 };
 /* clang-format on */

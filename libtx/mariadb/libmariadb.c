@@ -212,7 +212,7 @@ static void mariadb_let_go(struct txn_branch *b)
     mariadb_lifetime_stop(&l->lifetime);
     if (is_valid && mariadb_is_gone(l->conn))
         mariadb_break_visibly(l->conn);
-    if (is_valid && run_may_reopen(b->txn))
+    if (is_valid && run_must_restore(b->txn))
         mariadb_mark_unused(l->conn);
 }
 
@@ -366,7 +366,7 @@ static int mariadb_join(struct txn *t, const char *resource, struct mariadb_link
         txn_drop_branch(t, b);
         return TX_ENOMEM;
     }
-    if (run_may_reopen(t))
+    if (run_must_restore(t))
         mariadb_save_session(l->conn, mariadb_find_dialect(l->conn));
     rc = mariadb_begin(b, e);
     if (rc == TX_OK && !mariadb_lifetime_start(&l->lifetime, l->conn))
@@ -432,7 +432,7 @@ static int mariadb_enlist_in_run(struct txn *t, const char *resource, MYSQL *con
     if (rc == TX_EINVAL && mariadb_check_enlisted(t, conn, NULL) == TX_OK && mariadb_is_gone(conn) &&
         txn_check(t, NULL) == TX_OK) {
         found = RUN_RECONNECTED;
-        if ((rc = mariadb_reconnect_handle(conn, e)) == TX_OK &&
+        if ((rc = mariadb_reconnect_handle(conn, run_must_restore(t), e)) == TX_OK &&
             (rc = mariadb_enlist(t, resource, conn, flags, e)) != TX_OK && mariadb_is_gone(conn))
             rc = e->code = TX_EUNREACHABLE;
     }

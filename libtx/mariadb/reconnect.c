@@ -143,20 +143,29 @@ static bool restore_collation(MYSQL *conn)
     return q.reply.error == 0;
 }
 
-int mariadb_reconnect_handle(MYSQL *conn, struct tx_error *e)
+static bool has_saved_state(MYSQL *conn)
 {
-    if (get_saved(conn) <= UNRESTORABLE)
-        return err_set(e, TX_EREFUSED, RUN_LOST_TEXT, "its session may have had state that libtx has not seen");
-    if (conn->stmts != NULL)
-        return err_set(e, TX_EREFUSED, RUN_LOST_TEXT, "a new one would lack its prepared statements");
+    return read_checksum(conn) == get_saved(conn) ||
+           (restore_collation(conn) && read_checksum(conn) == get_saved(conn));
+}
+
+/* Connects even if it must refuse the session, so that a server that is down is reported as such. */
+int mariadb_reconnect_handle(MYSQL *conn, bool restores, struct tx_error *e)
+{
+    const char *why = get_saved(conn) <= UNRESTORABLE ? "its session may have had state that libtx has not seen"
+                      : conn->stmts != NULL           ? "a new one would lack its prepared statements"
+                                                      : NULL;
+
+    if (why != NULL) /* the reconnect drops the statements */
+        set_saved(conn, UNRESTORABLE);
     if (reopen_handle(conn, e) != TX_OK)
         return TX_EUNREACHABLE;
-    if (read_checksum(conn) == get_saved(conn) ||
-        (restore_collation(conn) && read_checksum(conn) == get_saved(conn)))
+    if (!restores || (why == NULL && has_saved_state(conn)))
         return TX_OK;
     if (mariadb_is_gone(conn))
         return err_set(e, TX_EUNREACHABLE, "the new connection is lost too");
     /* End the session, so that nobody uses it without its state. */
     mariadb_break_visibly(conn);
-    return err_set(e, TX_EREFUSED, RUN_LOST_TEXT, "a new one would lack its role or a variable");
+    return err_set(e, TX_EREFUSED, RUN_LOST_TEXT,
+                   why != NULL ? why : "a new one would lack its role or a variable");
 }

@@ -1,5 +1,5 @@
-/* reconnect: opens a lost connection again for txn_run(), if libtx has inspected its session and can restore
- * it.
+/* reconnect: opens a lost connection again for txn_run(), by default only if libtx has inspected its session
+ * and can restore it.
  *
  * The server does not list a session's locks or temporary tables, and libmariadb does not report statements. So
  * libtx inspects a handle once, and reopens it only while nothing but txn_run() has used it since. */
@@ -19,7 +19,7 @@ void mariadb_mark_unused(MYSQL *conn);
 void mariadb_check_unused(MYSQL *conn);
 /* Returns whether libmariadb has opened the connection, and it is lost. `conn` may be NULL. */
 bool mariadb_is_gone(MYSQL *conn);
-/* After an error the connection stays lost. TX_EUNREACHABLE; TX_EREFUSED: its state cannot be restored. */
-int mariadb_reconnect_handle(MYSQL *conn, struct tx_error *e);
+/* After an error the connection stays lost. TX_EUNREACHABLE; TX_EREFUSED: it `restores`, and cannot. */
+int mariadb_reconnect_handle(MYSQL *conn, bool restores, struct tx_error *e);
 
 #endif

@@ -11,6 +11,8 @@
 #include "libtx/shared/util/err.h"
 #include "libtx/txn/run.h"
 
+enum { COPY_END_MS = 1000 /* a pooler may send the end of a reply apart from its last result */ };
+
 bool pg_is_recovering(const PGconn *conn)
 {
     const char *standby = PQparameterStatus(conn, "in_hot_standby"); /* NULL: before PostgreSQL 14 */
@@ -111,6 +113,7 @@ static bool pg_interrupt(struct txn_branch *b, uint64_t deadline_ms)
 {
     PGconn *conn = pg_branch_conn(b);
 
+    pg_read_end(conn, ((const struct pg_link *)b->link)->watch->has_copied ? COPY_END_MS : 0);
     if (PQpipelineStatus(conn) != PQ_PIPELINE_OFF)
         branch_refuse(b, "the connection is in pipeline mode; leave it before the commit");
     else if (PQtransactionStatus(conn) == PQTRANS_ACTIVE)
@@ -459,7 +462,7 @@ static void pg_let_go(struct txn_branch *b)
 
     /* Inspect what the function has left in the session, because the connection may be lost before its next
      * use. */
-    if (l->watch != NULL && !l->gone && run_may_reopen(b->txn))
+    if (l->watch != NULL && !l->gone && run_must_restore(b->txn))
         pg_save_session(l->watch, clock_now_ms() + b->txn->client->commit_timeout_ms);
     pg_watch_release(l->watch);
     l->watch = NULL;

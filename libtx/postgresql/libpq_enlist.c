@@ -145,7 +145,7 @@ static int pg_join(struct txn *t, const char *resource, struct pg_link *l, struc
     if (rc == TX_OK)
         rc = pg_learn_session(b, l->watch, e);
     l->watch->saved = saved; /* libtx's own statements leave no state */
-    if (rc == TX_OK && run_may_reopen(t))
+    if (rc == TX_OK && run_must_restore(t))
         pg_save_session(l->watch, t->begun_ms + t->timeout_ms);
     saved = l->watch->saved;
     if (rc == TX_OK)
@@ -166,8 +166,10 @@ static int pg_enlist(struct txn *t, const char *resource, PGconn *conn, struct t
 {
     struct pg_watch *watch = NULL;
     struct pg_link *l;
-    int rc = pg_check_free(conn, e);
+    int rc;
 
+    pg_read_end(conn, 0);
+    rc = pg_check_free(conn, e);
     if (rc == TX_OK)
         rc = pg_check_enlisted(t, conn, &watch, e);
     if (rc != TX_OK)
@@ -209,7 +211,7 @@ static int pg_enlist_in_run(struct txn *t, const char *resource, PGconn *conn, s
             return run_note_loss(t, looked_open, e);
         found = RUN_RECONNECTED;
         if ((rc = pg_check_enlisted(t, conn, &w, e)) == TX_OK &&
-            (rc = pg_reconnect(w, t->begun_ms + t->timeout_ms, e)) == TX_OK &&
+            (rc = pg_reconnect(w, run_must_restore(t), t->begun_ms + t->timeout_ms, e)) == TX_OK &&
             (rc = pg_enlist(t, resource, conn, e)) != TX_OK && PQstatus(conn) == CONNECTION_BAD)
             rc = e->code = TX_EUNREACHABLE;
     }

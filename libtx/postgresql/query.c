@@ -219,3 +219,14 @@ void pg_break(PGconn *conn)
     PQclear(PQexec(conn, ""));
     pg_notice_loss(conn);
 }
+
+void pg_read_end(PGconn *conn, int wait_ms)
+{
+    struct pollfd input = {.fd = PQsocket(conn), .events = POLLIN};
+
+    if (PQtransactionStatus(conn) != PQTRANS_ACTIVE || PQpipelineStatus(conn) != PQ_PIPELINE_OFF)
+        return;
+    /* PQisBusy() parses the input. */
+    if (PQconsumeInput(conn) && PQisBusy(conn) && poll(&input, 1, wait_ms) > 0 && PQconsumeInput(conn))
+        (void)PQisBusy(conn);
+}

@@ -45,5 +45,8 @@ void pg_break(PGconn *conn);
 
 /* Returns whether the notice says that the server has stopped waiting for its synchronous standby. */
 bool pg_is_ended_wait(const PGresult *notice);
+/* Reads the end of a reply whose results the application has taken, but not the NULL after them. It takes no
+ * result, and waits for input at most once. `conn` may be NULL. */
+void pg_read_end(PGconn *conn, int wait_ms);
 
 #endif

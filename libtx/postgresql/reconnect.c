@@ -85,11 +85,13 @@ static bool restore_statement(PGconn *conn, const char *name, const char *sql, c
     return is_prepared;
 }
 
-/* Only compares the users. Behind a pooler it compares every setting, which may be another client's. */
+/* Only compares the users. Behind a pooler it compares every setting, which may be another client's.
+ * Another client's application_name does no harm. */
 static bool restore_setting(PGconn *conn, const char *name, const char *value, bool is_pooled)
 {
     const char *sql = "SELECT CASE WHEN $1 = 'session_user' THEN session_user::pg_catalog.text = $2 "
                       "WHEN $1 = 'current_user' THEN current_user::pg_catalog.text = $2 "
+                      "WHEN $3 AND $1 = 'application_name' THEN true "
                       "WHEN $3 THEN (SELECT setting = $2 FROM pg_catalog.pg_settings WHERE name = $1) "
                       "ELSE pg_catalog.set_config($1, $2, false) IS NOT NULL END";
     const char *const values[] = {name, value, is_pooled ? "t" : "f"};
@@ -165,26 +167,30 @@ static int report_unreachable(const PGconn *conn, int code, struct tx_error *e)
     return err_set(e, code, "cannot connect: %s", why);
 }
 
-int pg_reconnect(struct pg_watch *w, uint64_t deadline_ms, struct tx_error *e)
+/* Connects even if it must refuse the session, so that a server that is down is reported as such. */
+int pg_reconnect(struct pg_watch *w, bool restores, uint64_t deadline_ms, struct tx_error *e)
 {
     struct pg_saved_session saved = w->saved;
     const char *missing = NULL;
-    int rc = check_restorable(&saved, e);
+    int rc = restores ? check_restorable(&saved, e) : TX_OK;
 
-    if (rc != TX_OK) /* without parameters, the program's own login has failed */
-        return PQparameterStatus(w->conn, "server_version") != NULL ? rc : report_unreachable(w->conn, rc, e);
-    w->saved.rows = NULL; /* the reset would free them */
+    if (rc != TX_OK && !saved.was_reset && PQparameterStatus(w->conn, "server_version") == NULL)
+        return report_unreachable(w->conn, rc, e); /* the program's own login has failed */
+    w->saved.rows = NULL;                          /* the reset would free them */
     reset_connection(w->conn, deadline_ms);
-    if (PQstatus(w->conn) == CONNECTION_OK)
-        missing = restore_session(w->conn, &saved);
-    if (PQstatus(w->conn) != CONNECTION_OK) {
-        rc = report_unreachable(w->conn, TX_EUNREACHABLE, e);
-    } else if (missing != NULL) {
-        rc = refuse_without(missing, e);
-        /* End the session, so that nobody uses it without its state. */
-        pg_break(w->conn);
+    if (rc == TX_OK && restores) {
+        saved =
+            (struct pg_saved_session){.rows = saved.rows, .age = SAVED_CURRENT, .is_pooled = saved.is_pooled};
+        if (PQstatus(w->conn) == CONNECTION_OK && (missing = restore_session(w->conn, &saved)) != NULL)
+            rc = refuse_without(missing, e);
     }
-    w->saved =
-        (struct pg_saved_session){.rows = saved.rows, .age = SAVED_CURRENT, .is_pooled = saved.is_pooled};
+    if (PQstatus(w->conn) != CONNECTION_OK)
+        rc = report_unreachable(w->conn, TX_EUNREACHABLE, e);
+    else if (rc != TX_OK)
+        pg_break(w->conn); /* so that nobody uses the session without its state */
+    w->saved = saved;
+    w->saved.was_reset = true;
+    if (!restores)
+        w->saved.age = SAVED_UNKNOWN;
     return rc;
 }

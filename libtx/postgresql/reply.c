@@ -58,7 +58,7 @@ static bool pg_is(const struct pg_response *r, const char *sqlstate)
 
 bool pg_is_plain_loss(const char *sqlstate)
 {
-    return *sqlstate == '\0' || strcmp(sqlstate, "XX000") == 0;
+    return *sqlstate == '\0' || strcmp(sqlstate, "XX000") == 0 || strcmp(sqlstate, "08P01") == 0;
 }
 
 enum branch_answer pg_judge(enum branch_op op, const struct pg_response *r)

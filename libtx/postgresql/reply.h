@@ -41,7 +41,7 @@ void pg_set_success(enum branch_op op, struct pg_response *r);
 bool pg_has_confirmed(const struct pg_response *r);
 
 /* Returns whether the last error of a lost connection names no cause. Pgpool-II reports an internal error when
- * it loses the server. */
+ * it loses the server, and PgBouncer a protocol violation. */
 bool pg_is_plain_loss(const char *sqlstate);
 
 /* Returns what the reply means for an operation. If the synchronous standby may lack the result, the answer is

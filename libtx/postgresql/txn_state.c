@@ -75,6 +75,7 @@ static void watch_tag(struct pg_watch *w, const PGresult *res)
 {
     const char *tag = PQcmdStatus((PGresult *)(uintptr_t)res);
 
+    w->has_copied = strncmp(tag, "COPY", strlen("COPY")) == 0;
     watch_session_state(w, res, tag);
     shortcut_note_tag(&w->history.shortcuts, tag);
     if (!w->has_own_savepoint || strcmp(tag, "SAVEPOINT") != 0)

@@ -32,6 +32,7 @@ struct pg_saved_session {
     bool has_varied; /* the application has changed a setting outside a transaction block */
     bool is_hidden;  /* the role may not inspect the session */
     bool is_pooled;
+    bool was_reset;   /* libtx has tried to reopen the connection */
     bool is_in_block; /* BEGIN was seen, and no command that may have ended its block */
 };
 
@@ -42,6 +43,7 @@ struct pg_watch {
     bool in_snapshot;                /* an open tx_snapshot uses the connection */
     /* The server has stopped waiting for its standby; the application's notice receiver passed that on. */
     bool wait_has_ended;
+    bool has_copied;        /* the last command tag was that of a COPY */
     bool has_own_savepoint; /* the open request's savepoint is not the application's */
     struct pg_history history;
     struct pg_track track;

@@ -44,6 +44,11 @@ bool run_may_reopen(const struct txn *t)
     return t->run != NULL && t->deferred == NULL;
 }
 
+bool run_must_restore(const struct txn *t)
+{
+    return run_may_reopen(t) && !t->client->always_reconnects;
+}
+
 int run_note_loss(struct txn *t, bool looked_open, struct tx_error *e)
 {
     t->run->must_restart |= looked_open;

@@ -1,9 +1,11 @@
 /* test_run_reconnect: how txn_run() gets past a lost connection, and when it must not. */
 #include <poll.h>
 #include <signal.h>
+#include <stdlib.h>
 #include <sys/socket.h>
 
 #include "libtx/libtx_step.h"
+#include "libtx/postgresql/txn_state.h"
 #include "tests/e2e/commit/run_kit.h"
 
 #define SETTINGS(isolation) "SELECT CONCAT_WS(' ', @@autocommit + 0, @@time_zone, @@sql_mode, @@" isolation ")"
@@ -309,6 +311,116 @@ TEST(the_timeout_ends_a_login)
     kill(server, SIGCONT);
     assert_int_equal(rc, TX_EROLLBACK);
     assert_non_null(strstr(e.msg, "has exceeded its timeout"));
+}
+
+TEST(a_server_that_is_down_is_reported_before_a_refusal)
+{
+    for (int bank = A; bank <= B; bank++) {
+        run_once();
+        assert_int_equal(query(bank, "SELECT version()"), 0);
+        world_server_stop(kit.bank[bank]);
+        assert_int_equal(txn_run(client, write_both, NULL, 2, id, &e), TX_EROLLBACK);
+        assert_non_null(strstr(e.msg, "cannot connect"));
+        world_server_start(kit.bank[bank]);
+        assert_run(write_both, NULL, 0, TX_EROLLBACK, "txn_defer(), or set ASSENT_RECONNECT=always");
+        assert_int_equal(query(bank, "SELECT 1"), 1);
+        open_anew();
+    }
+}
+
+/* The option reconnect */
+
+static int open_client(const char *reconnect)
+{
+    const struct tx_client_options options = {.coordinators = world_coordinators(kit.world),
+                                              .reconnect = reconnect};
+
+    tx_client_close(client);
+    client = NULL;
+    return tx_client_open(&client, &options, &e);
+}
+
+TEST(always_reconnects_if_the_program_says_so)
+{
+    assert_int_equal(open_client("yes"), TX_EINVAL);
+    assert_non_null(strstr(e.msg, "write always or restorable"));
+    assert_int_equal(open_client("always"), TX_OK);
+    for (int bank = A; bank <= B; bank++) {
+        assert_int_equal(query(bank, "SELECT version()"), 0);
+        end_session(bank);
+        run_once();
+        assert_int_equal(query(bank, "SELECT version()"), 0);
+        world_server_stop(kit.bank[bank]);
+        assert_int_equal(txn_run(client, write_both, NULL, 2, id, &e), TX_EROLLBACK);
+        assert_non_null(strstr(e.msg, "cannot connect"));
+        world_server_start(kit.bank[bank]);
+        run_once();
+    }
+}
+
+TEST(always_neither_inspects_nor_restores)
+{
+    assert_int_equal(
+        setenv("ASSENT_RECONNECT", "always", 1) || open_client(NULL) || unsetenv("ASSENT_RECONNECT"), 0);
+    kit_exec(pg, "SET default_transaction_isolation = serializable");
+    run_once();
+    assert_null(pg_watch_of(pg)->saved.rows);
+    assert_result_after_loss(A, TX_OK, "");
+    assert_int_equal(query(A, "SELECT 1 / (current_setting('transaction_isolation') <> 'serializable')::int"),
+                     0);
+}
+
+/* Behind PgBouncer */
+
+static int crash_behind_the_pooler(txn *t, void *arg, struct tx_error *error)
+{
+    int rc = write_both(t, arg, error);
+
+    if (rc != 0 || n_writes > 1)
+        return rc;
+    world_server_kill(kit.bank[A]);
+    world_server_start(kit.bank[A]);
+    return query(A, "SELECT 1");
+}
+
+TEST(gets_past_a_crash_and_a_neighbour_behind_a_pooler)
+{
+    char conninfo[WORLD_LINE_SIZE];
+    struct world_pooler pooler;
+
+    world_pooler_open(&pooler, kit.bank[A], "pooler", "transaction", 1);
+    for (int i = 0; i < 2; i++) {
+        snprintf(conninfo, sizeof conninfo, "host=127.0.0.1 port=%u dbname=bank user=app %s", pooler.port,
+                 i == 0 ? "application_name=neighbour" : "");
+        PQfinish(pg);
+        pg = PQconnectdb(conninfo);
+        kit_exec(pg, "SELECT 1");
+    }
+    assert_run(crash_behind_the_pooler, NULL, 0, TX_OK, "");
+    world_pooler_close(&pooler);
+}
+
+/* A reply whose end is unread */
+
+static int copy_last(txn *t, void *is_read, struct tx_error *error)
+{
+    if (txn_enlist_pg(t, "bank_a", pg, error) || txn_enlist_mariadb(t, "bank_b", my, error) || query(B, WRITE))
+        return -1;
+    PQclear(PQexec(pg, "COPY receipts FROM STDIN"));
+    assert_true(PQputCopyData(pg, "run\n", 4) == 1 && PQputCopyEnd(pg, NULL) == 1);
+    if (*(const bool *)is_read)
+        PQclear(PQgetResult(pg));
+    return 0;
+}
+
+TEST(a_last_result_needs_no_null_after_it)
+{
+    assert_run(copy_last, &(bool){false}, 0, TX_EROLLBACK, "a result was not read");
+    assert_run(copy_last, &(bool){true}, 0, TX_OK, "");
+    forget_receipts();
+    assert_true(PQsendQuery(pg, "SELECT 1"));
+    PQclear(PQgetResult(pg));
+    run_once();
 }
 
 /* The function's own connections */

@@ -151,3 +151,17 @@ test('wrong arguments are refused', async () => {
   await assert.rejects(retry(Promise.resolve()), UsageError);
   for (const options of [{ attempts: 0 }, { attempts: NaN }, { tries: 2 }, { signal: 1 }]) await assertRuns(0, conflict, UsageError, options);
 });
+
+// An unknown message gets the error with which PgBouncer reports a crashed server.
+test('a fatal protocol violation is retried', async () => {
+  const pool = bankA.makePool();
+  let socket, runs = 0;
+  pool.on('connect', connection => (socket = connection.connection.stream));
+  await retry(() => client.transaction(async t => {
+    const connection = await t.connect(bankA.resource, pool);
+    await connection.query('SELECT 1');
+    if (++runs === 1) socket.write('?\0\0\0\x04');
+    await connection.query('SELECT 1');
+  }));
+  assert.equal(runs, 2);
+});

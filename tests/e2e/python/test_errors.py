@@ -1,6 +1,7 @@
 """What an error says about its cause. test_testing.py has the causes that the stand-in shares."""
 
 import contextlib
+import os
 import pickle
 
 import assent
@@ -68,6 +69,16 @@ def test_a_lost_connection(client, a, b):
         move(t, a, b)
         sql(admin(BANK_A), "SELECT pg_terminate_backend(%s, 60000)", a.info.backend_pid)
     assert cause(caught.value) in [("bank_a", sqlstate, None, True) for sqlstate in ("57P01", None)]
+
+
+def test_a_fatal_protocol_violation_is_a_loss(client, a, b, driver):
+    """An unknown message gets the error with which PgBouncer reports a crashed server."""
+    with pytest.raises(assent.RolledBack) as caught, client.transaction() as t:
+        move(t, a, b)
+        os.write(a.fileno(), b"?\0\0\0\4")
+        with contextlib.suppress(driver.Error):
+            sql(a, "SELECT 1")
+    assert caught.value.retryable
 
 
 def test_an_ignored_failure(client, a, b, driver):

@@ -69,6 +69,7 @@ class Option:
     range: list[int] | None = None
     filled_by: str | None = None
     manual: str | None = None
+    is_c_only: bool = False
 
     def __post_init__(self) -> None:
         for is_wrong, problem in [
@@ -130,7 +131,8 @@ class Option:
         return f"{self.describe_meaning(language)} Default: {self.describe_default(language)}."
 
 
-OPTIONS = [Option(name, **fields) for name, fields in tomllib.loads(Path(TABLE).read_text("utf-8")).items()]
+C_OPTIONS = [Option(name, **fields) for name, fields in tomllib.loads(Path(TABLE).read_text("utf-8")).items()]
+OPTIONS = [option for option in C_OPTIONS if not option.is_c_only]
 BY_TYPE = sorted(OPTIONS, key=lambda option: 0 if option.is_text else list(TYPES).index(option.type))
 TIMEOUT_MS = next(option.default for option in OPTIONS if option.name == "transaction_timeout_ms")
 
@@ -158,10 +160,10 @@ def lay_out() -> Iterator[Option | str]:
     newer one for a value.
     """
     is_aligned = True
-    for number, option in enumerate(OPTIONS):
+    for number, option in enumerate(C_OPTIONS):
         yield option
         is_aligned = option.is_text or not is_aligned
-        if not is_aligned and all(following.is_text for following in OPTIONS[number + 1:number + 2]):
+        if not is_aligned and all(following.is_text for following in C_OPTIONS[number + 1:number + 2]):
             yield f"reserved_{number + 1}"
             is_aligned = True
 
@@ -176,7 +178,7 @@ def fields() -> Iterator[str]:
         else:
             yield from comment(field.describe("c"), "    /* ", "     * ")
             yield f"    {TYPES[field.type].c}{field.name};"
-    if len(OPTIONS) > FIRST_LAYOUT:
+    if len(C_OPTIONS) > FIRST_LAYOUT:
         yield "#endif"
 
 
@@ -186,18 +188,18 @@ def layout_suffix(count: int) -> str:
 
 @region("libtx/libtx.h")
 def suffix() -> Iterator[str]:
-    yield f'#define TX_OPTIONS_SUFFIX "{layout_suffix(len(OPTIONS))}"'
+    yield f'#define TX_OPTIONS_SUFFIX "{layout_suffix(len(C_OPTIONS))}"'
 
 
 @region("libtx/client/option_symbols.c")
 def layouts() -> Iterator[str]:
-    for count in range(FIRST_LAYOUT, len(OPTIONS) + 1):
-        yield f"DEFINE_LAYOUT({layout_suffix(count)}, {OPTIONS[count - 1].name})"
+    for count in range(FIRST_LAYOUT, len(C_OPTIONS) + 1):
+        yield f"DEFINE_LAYOUT({layout_suffix(count)}, {C_OPTIONS[count - 1].name})"
 
 
 @region("libtx/client/options.c")
 def table() -> Iterator[str]:
-    for option in OPTIONS:
+    for option in C_OPTIONS:
         row = [f"FIELD({option.name})"]
         if not option.filled_by:
             row.append(f".type = OPTION_{'TEXT' if option.is_text else option.type.upper()}")
@@ -375,7 +377,7 @@ def markdown() -> Iterator[str]:
 @region("docs/reference/libtx.md")
 def man_page() -> Iterator[str]:
     yield ""
-    for option in OPTIONS:
+    for option in C_OPTIONS:
         c = TYPES[option.type]
         text = option.manual or re.sub(r"{\w+}", r"`\g<0>`", option.description).format(**WORDS["c"])
         values = c.c_values if option.type == "switch" else ""

@@ -54,11 +54,13 @@ type ServerError struct {
 	SQLState string
 	Number   int
 	Message  string
+	IsFatal  bool
 }
 
-// IsTemporary reports whether another run of the transaction can get past the error.
+// IsTemporary reports whether another run of the transaction can get past the error. PgBouncer reports the loss of its
+// server as a fatal protocol violation.
 func (e ServerError) IsTemporary() bool {
-	return TemporarySQLstates[e.SQLState] || TemporaryNumbers[e.Number]
+	return TemporarySQLstates[e.SQLState] || TemporaryNumbers[e.Number] || e.IsFatal && e.SQLState == "08P01"
 }
 
 // FindServerError reads the public fields of the drivers' errors, whose packages this one must not import.
@@ -73,6 +75,7 @@ func FindServerError(err error) (found ServerError, ok bool) {
 		}
 		if e, isPostgreSQL := err.(interface{ SQLState() string }); isPostgreSQL {
 			found.SQLState = e.SQLState()
+			found.IsFatal = fields.FieldByName("Severity").String() == "FATAL"
 		} else if number := fields.FieldByName("Number"); fields.Type().Name() == "MySQLError" && number.CanUint() {
 			found.Number = int(number.Uint())
 		} else {

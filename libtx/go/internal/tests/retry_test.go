@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/lib/pq"
+
 	"assent"
 	"assent/assenttest"
 )
@@ -167,4 +169,15 @@ func TestRetryInsideATransaction(t *testing.T) {
 		return nil
 	}), nil)
 	s.expectBonuses(2)
+}
+
+// PgBouncer reports a crashed server as a fatal protocol violation.
+func TestOnlyAFatalProtocolViolationIsRetried(t *testing.T) {
+	s := newScene(t, "pq")
+	for severity, expected := range map[string]int{"FATAL": 2, "ERROR": 1} {
+		runs, _ := retry(ctx, func(ctx context.Context, _ int) error {
+			return s.client.Transact(ctx, func(*assent.Tx) error { return &pq.Error{Severity: severity, Code: "08P01"} })
+		}, assent.Attempts(2))
+		equal(t, runs, expected)
+	}
 }

@@ -69,6 +69,7 @@ class TxClientOptions(ctypes.Structure):
         ("keys", c_char_p),
         ("insecure", c_int),
         ("parallel_commit", c_int),
+        ("reconnect", c_char_p),
         # end
     ]
 

@@ -63,6 +63,9 @@ def is_temporary_exception(exception: BaseException) -> bool:
     is_lost = type(cause).__name__ in _LOSSES or getattr(exception, "connection_invalidated", False)
     if not sqlstate and _find_packages(cause) & _POSTGRESQL_DRIVERS and is_lost:
         sqlstate = CONNECTION_FAILURE
+    # Do the same for a fatal protocol violation, because PgBouncer reports the loss of its server as one.
+    if sqlstate == "08P01" and getattr(getattr(cause, "diag", cause), "severity", None) == "FATAL":
+        sqlstate = CONNECTION_FAILURE
     return is_temporary(sqlstate, number)
 
 

@@ -180,6 +180,8 @@ final class Faults {
         boolean saysSo = answer == null
                 ? PooledLink.isConnectionError(error)
                 : answer.sqlState().startsWith(PG_SHUTDOWN_CLASS) || MYSQL_SESSION_ENDED.contains(answer.number());
+        // Count a fatal protocol violation too, because PgBouncer reports the loss of its server as one.
+        saysSo |= "08P01".equals(error.getSQLState()) && String.valueOf(error.getMessage()).startsWith("FATAL");
         return saysSo || link.wire().isClosed() && !isEvicted();
     }
 

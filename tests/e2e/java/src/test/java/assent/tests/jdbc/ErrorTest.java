@@ -221,6 +221,18 @@ class ErrorTest {
         }
     }
 
+    /** An unknown message gets the error with which PgBouncer reports a crashed server. */
+    @Test
+    void aFatalProtocolViolationMayBeRetried() throws Exception {
+        try (Rig rig = new Rig(Driver.PGJDBC, "&socketFactory=" + Sockets.class.getName())) {
+            Connection connection = rig.beginTransfer();
+            Sockets.find(Integer.parseInt(Rig.ask(connection, "SELECT inet_client_port()")))
+                    .getOutputStream().write(new byte[] {'?', 0, 0, 0, 4});
+            assertThatThrownBy(() -> run(connection, Rig.DEBIT)).isInstanceOf(SQLException.class);
+            assertThat(rig.assertCannotCommit().isRetryable()).isTrue();
+        }
+    }
+
     @ParameterizedTest
     @EnumSource(Driver.class)
     void aLostConnectionStopsAllWorkAndMayBeRetried(Driver driver) throws Exception {
