@@ -33,7 +33,8 @@ def test_one_database_commits_with_one_warning(lonely, a, caplog):
             t.enlist("bank_a", a)
             sql(a, WITHDRAW)
     assert (balances(), t.is_committed, t.id) == ([980, 1000], True, "")
-    assert [(r.levelname, "no coordinator answered" in r.message) for r in caplog.records] == [("WARNING", True)]
+    logged = [(each.levelname, "no coordinator answered" in each.message) for each in caplog.records]
+    assert logged == [("WARNING", True)]
 
 
 @pytest.mark.parametrize("need", NEEDS)
