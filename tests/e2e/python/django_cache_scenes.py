@@ -74,6 +74,18 @@ def test_no_reader_keeps_a_stale_row(site, monkeypatch, shape, alias):
 
 
 @once
+@pytest.mark.skipif(CACHE != "cachalot", reason="only cachalot removes its patches")
+def test_a_reload_replaces_the_patches(site):
+    from cachalot.cache import cachalot_caches
+    from cachalot.settings import cachalot_settings
+
+    for _ in range(3):
+        cachalot_settings.reload()
+        with transaction.atomic():
+            assert len(cachalot_caches.atomic_caches["default"]) == 1
+
+
+@once
 @pytest.mark.skipif(CACHE != "cachalot", reason="cacheops is refused for its hook")
 @pytest.mark.parametrize("alias", ["default", "bank_m"])
 def test_a_service_writes_only_tables_that_are_not_cached(site, alias):

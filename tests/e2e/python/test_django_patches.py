@@ -1,6 +1,7 @@
 """Other libraries that patch or extend Django's `Atomic`, as query caches do."""
 
 import contextlib
+import dataclasses
 import pathlib
 from unittest import mock
 
@@ -9,6 +10,8 @@ import django_site
 import pytest
 from assent.django import atomic
 from banks import BANK_A, before_next, python, sql
+from django.core import checks
+from django.core.signals import request_started
 from django.db import DatabaseError, connections, transaction
 from django.test import override_settings
 from django_site import ALL, add, add_everywhere, connected, denied, gains, once
@@ -139,14 +142,67 @@ def test_a_mock_in_place_of_djangos_methods():
     assert gains() == [0, 0, 0]
 
 
+def test_a_replaced_class_runs_its_methods(monkeypatch):
+    class ForTenant(transaction.Atomic):
+        count = 0
+
+        def __enter__(self):
+            super().__enter__()
+            type(self).count += 1
+            sql(connections[self.using], "SET LOCAL app.tenant = 'acme'")
+
+    monkeypatch.setattr(transaction, "Atomic", ForTenant)
+    for shape in transaction.atomic, atomic, adopting:
+        with shape("default"):
+            assert sql(connections["default"], "SHOW app.tenant") == "acme"
+    assert ForTenant.count == 4
+
+
+def test_djangos_own_block_stays_as_it_is():
+    @dataclasses.dataclass(frozen=True)
+    class Declined(Exception):
+        code: int
+
+    def decline():
+        raise Declined(1)
+
+    with pytest.raises(Declined), transaction.atomic():
+        transaction.on_commit(decline)
+    transaction.Atomic.__enter__(block := transaction.atomic())
+    with atomic(*ALL):
+        add_everywhere(1)
+    transaction.Atomic.__exit__(block, None, None, None)
+    assert (type(block), gains()) == (transaction.Atomic, [1, 1, 1])
+
+
+@pytest.mark.parametrize("start", [lambda: request_started.send(None), checks.run_checks, None],
+                         ids=["request", "command", "script"])
+def test_a_decorator_from_before_the_patch(request, caplog, start):
+    @transaction.atomic
+    def fail():
+        with atomic(*ALL):
+            add("default", 1)
+            sql(connections["bank_b"], FAIL_TO_PREPARE)
+
+    edges = request.getfixturevalue("edges")
+    if start:
+        start()
+    with pytest.raises(assent.RolledBack):
+        fail()
+    assert edges["default"] == ["enter", assent.RolledBack if start else None]
+    assert ("INSTALLED_APPS" in caplog.text) == (start is None)
+
+
 def test_a_subclass_and_a_decorator_from_before_the_import():
     python("-c", f"""if True:
+        import gc
         from django.conf import settings
         from django.db import connection, transaction
         settings.configure(DATABASES={{"default": {django_site.postgresql(BANK_A, ASSENT_RESOURCE="bank_a")}}})
         class Own(transaction.Atomic):
             pass
         blocks = [transaction.atomic(), Own(None, True, False)]
+        gc.freeze()
         import assent.django
         for block in *blocks, Own(None, True, False):
             with block, assent.django.atomic("default"):

@@ -17,7 +17,7 @@ from ..._core.client import Transaction
 from ..._rules.causes import Cause, blame, read_codes
 from ..._rules.journal import Journal
 from ...errors import Error, Hazard, RolledBack, UsageError
-from .database import Database, count_test_blocks, find_start, is_in_djangos_block, is_in_transaction
+from .database import Database, Entry, count_test_blocks, find_start, is_in_djangos_block, is_in_transaction
 from .settings import USE_TESTING_CLIENT, VENDORS, begins_branches, find_resource, get_client
 from .transaction import NO_END, LazyTransaction
 
@@ -107,14 +107,14 @@ class _Work:
         self.inner: list[_InnerBlock] = []
         self.markers: list[_Marker] = []
 
-    def add(self, aliases: Sequence[str], block: object = None) -> None:
+    def add(self, aliases: Sequence[str], enter: Entry | None = None) -> None:
         """Add these aliases until the transaction's end, because a branch cannot end with an inner block."""
         new = [alias for alias in aliases if alias not in self.databases]
         for alias in new:
             _check_alias(alias, self.transaction._core.is_real)
         for alias in new:
             self.transaction._core.order.resources.append(find_resource(alias))
-            database = self.databases[alias] = Database(alias, self.transaction, self.journal, block)
+            database = self.databases[alias] = Database(alias, self.transaction, self.journal, enter)
             if database.is_adopted:
                 self.outermost.add(alias)
                 database.adopt(len(self.inner))
@@ -316,11 +316,11 @@ def find_work() -> _Work | None:
     return getattr(_current, "work", None)
 
 
-def begin_work(aliases: Sequence[str], name: str | None, block: object = None) -> _Work:
+def begin_work(aliases: Sequence[str], name: str | None, enter: Entry | None = None) -> _Work:
     """Begin a transaction over these aliases. If that fails after an adoption, Django's block ends it."""
     work = _current.work = _Work(LazyTransaction(get_client(), name))
     try:
-        work.add(aliases, block)
+        work.add(aliases, enter)
     except BaseException as failure:
         if not work.outermost:
             _current.work = None

@@ -30,6 +30,8 @@ _FLAGS = ("commit_on_exit", "autocommit", "closed_in_transaction", "errors_occur
           "savepoint_state")
 _OPEN_STATUSES = 1, 2, 3  # libpq's PQTRANS_ACTIVE, PQTRANS_INTRANS and PQTRANS_INERROR
 
+Entry = Callable[[], object]  # enters an `Atomic`
+
 _log = logging.getLogger("assent")
 _django = find_library("django")
 _savepoint_numbers = itertools.count(1)
@@ -96,14 +98,13 @@ def is_in_djangos_block(wrapper: Any) -> bool:
 class Start(NamedTuple):
     """One of Django's own blocks, just after it has begun."""
 
-    block: Any  # Its __exit__() bypasses Assent.
     savepoint_state: int
     n_hooks: int
 
 
-def note_djangos_block(wrapper: Any, block: object) -> None:
+def note_djangos_block(wrapper: Any) -> None:
     """Record that we will see the end of the block that has just begun."""
-    start = Start(block, wrapper.savepoint_state, len(wrapper.run_on_commit))
+    start = Start(wrapper.savepoint_state, len(wrapper.run_on_commit))
     vars(wrapper).setdefault("assent_starts", {})[len(wrapper.savepoint_ids)] = start
 
 
@@ -127,8 +128,8 @@ class Database:
     Inside Django's own atomic(), it adopts that block's transaction, and ends that block.
     """
 
-    def __init__(self, alias: str, owner: Transaction, journal: Journal, block: Any = None) -> None:
-        """`block` is the program's own `Atomic`, if that begins the transaction."""
+    def __init__(self, alias: str, owner: Transaction, journal: Journal, enter: Entry | None = None) -> None:
+        """`enter` is that of the program's own `Atomic`, if that begins the transaction."""
         self.wrapper = wrapper = connections[alias]
         _django.probe("find the state of a connection's atomic blocks", lambda: _has_block_state(wrapper))
         find_source(wrapper.alias).is_given = True
@@ -139,10 +140,11 @@ class Database:
         self._is_in_test = self.depth > 0
         self._must_enlist = self.is_adopted
         self._start = start = find_start(wrapper) if self.is_adopted else None
-        self._outermost = start.block if start else block or transaction.atomic(alias)
+        block = transaction.atomic(alias)
+        self.exit_outermost: Callable[..., object] = block.__exit__  # The program's own block replaces it.
         self._state: dict[str, Any] = {}  # Django's record of the open blocks, while they are suspended
         self._is_kept = False  # set by close()
-        self._inner: list[Any] = []  # None stands for a block that precedes the adoption
+        self._inner: list[Any] = []  # each block's __exit__(), or None if it precedes the adoption
         self._unsent: list[str] = []  # savepoints that wait for the first use
         # The leading hooks belong to a `TestCase`, or to a library that has patched `Atomic.__enter__()`.
         self._earlier_hooks = start.n_hooks if start and not self._is_in_test else len(wrapper.run_on_commit)
@@ -170,7 +172,7 @@ class Database:
             self._start_waiting()
             self.enter_savepoint()
         elif not self.is_adopted:
-            self._enter_block()
+            self._enter_block(enter or block.__enter__)
 
     @property
     def needs_rollback(self) -> bool:
@@ -214,7 +216,7 @@ class Database:
 
     # Django's outermost block
 
-    def _enter_block(self) -> None:
+    def _enter_block(self, enter: Entry) -> None:
         def begin_later(autocommit: bool, **options: object) -> None:
             if autocommit:  # Another library's patch is connecting.
                 set_autocommit(autocommit, **options)
@@ -227,7 +229,7 @@ class Database:
             with accepting_hooks(), contextlib.ExitStack() as stand_ins:
                 stand_ins.enter_context(_django.replacing(wrapper, "get_autocommit", lambda: True))
                 stand_ins.enter_context(_django.replacing(wrapper, "set_autocommit", begin_later))
-                self._outermost.__enter__()
+                enter()
             if not (self.is_active or self._is_waiting):  # A test has replaced the method by a mock.
                 self._start_waiting()
                 wrapper.in_atomic_block = True
@@ -266,7 +268,7 @@ class Database:
             with contextlib.ExitStack() as stand_ins:
                 stand_ins.enter_context(_django.replacing(wrapper, "commit", lambda: end(is_unknown)))
                 stand_ins.enter_context(_django.replacing(wrapper, "rollback", end))
-                self._exit(self._outermost, self._is_kept or is_unknown, exception or verdict)
+                self._exit(self.exit_outermost, self._is_kept or is_unknown, exception or verdict)
         except DatabaseError:
             if not is_unknown:
                 raise
@@ -443,7 +445,7 @@ class Database:
         wrapper = self.wrapper
         block = transaction.atomic(wrapper.alias, savepoint=self.is_active)
         block.__enter__()
-        self._inner.append(block)
+        self._inner.append(block.__exit__)
         if not self.is_active and not wrapper.needs_rollback:
             wrapper.savepoint_ids[-1] = f"assent_{next(_savepoint_numbers)}"
             self._unsent.append(wrapper.savepoint_ids[-1])
@@ -462,13 +464,13 @@ class Database:
         self._exit(self._inner.pop(), keep, exception)
         wrapper.needs_rollback = False
 
-    def _exit(self, block: Any, keep: bool, exception: BaseException | None = None) -> None:
+    def _exit(self, leave: Callable[..., object], keep: bool, exception: BaseException | None = None) -> None:
         if not keep:
             self.wrapper.needs_rollback = True
         if keep or exception is None:
-            block.__exit__(None, None, None)
+            leave(None, None, None)
         else:
-            block.__exit__(type(exception), exception, exception.__traceback__)
+            leave(type(exception), exception, exception.__traceback__)
 
     # The end
 
@@ -529,7 +531,7 @@ class Database:
             if self._own_blocks:
                 self.leave_savepoint(keep)
             elif self._is_in_test:
-                self._exit(self._outermost, keep)
+                self._exit(self.exit_outermost, keep)
             elif self.wrapper.closed_in_transaction:
                 self.wrapper.connection = None
             elif self.is_active:
