@@ -208,7 +208,10 @@ class Request:
             if not is_async:
                 await self._call_blocking(lambda: context.run(end_if_begun, exception))
             elif self.has_joined:
-                await _tasks().protect(self._end_async(exception))
+                try:
+                    await _tasks().protect(self._end_async(exception))
+                finally:  # Leave the scope in this task too, because it may go on, as a test's does.
+                    self.core.scope.close()
 
         try:
             if is_async:
