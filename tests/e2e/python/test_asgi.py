@@ -10,6 +10,7 @@ import threading
 
 import assent
 import assent.testing
+import httpx
 import psycopg2.sql
 import psycopg
 import pytest
@@ -467,6 +468,21 @@ def test_a_cancelled_request_rolls_back(client, banks):
     assert banks.balances() == UNCHANGED
 
 
+@twice
+def test_a_caller_in_the_same_task_goes_on(banks):
+    async def test():
+        transport = httpx.ASGITransport(make_app(banks, in_session(banks, pay)))
+        async with assent.AsyncClient() as caller, httpx.AsyncClient(transport=transport) as http:
+            for _ in range(2):
+                async with caller.transaction() as t:
+                    with t.call("service") as each:
+                        response = await http.post("http://service/", headers={"Assent-Context": each.context})
+                        each.accept(response.headers["Assent-Vote"])
+
+    banks.runner.run(test(), context=contextvars.Context())
+    assert banks.balances() == [980, 1020]
+
+
 @once
 def test_after_commit_is_refused(run, banks):
     def listen(session, *_):
@@ -723,6 +739,70 @@ def test_listeners_treat_each_session_as_in_a_pool(run, banks, habit):
     event.listen(banks.sync_b, "checkout", check_out)
     event.listen(banks.sync_b, "checkin", check_in)
     assert (run(work).error, seen, held) == (None, [[wanted[0], each] for each in wanted[1:]], set())
+
+
+@pytest.mark.parametrize("banks, name, clean_up", [
+    (SYNC[0], "checkin", "RESET ROLE; RESET ALL"),
+    (SYNC[0], "checkout", "SET SESSION AUTHORIZATION DEFAULT; RESET ALL"),
+    (SYNC[0], "checkout", "reset()"),
+    *((each, "checkin", "DO 'BEGIN RESET ALL; END'") for each in (SYNC[0], ASYNC[0]))], indirect=["banks"])
+def test_a_listeners_clean_up_spares_the_other_sessions(run, banks, name, clean_up):
+    def choose(conn, *_):
+        if choices:
+            execute_raw(conn, choices.pop(0))
+
+    def read(connection):
+        return connection.scalar(text("SELECT current_setting('app.tenant') || ' ' || current_schema"))
+
+    def work(_):
+        with banks.sync_b.connect() as first:
+            with banks.sync_b.connect() as second:
+                seen.extend(map(read, [first, second]))
+            seen.append(read(first))
+        with banks.sync_b.connect() as third:
+            seen.append(read(third))
+
+    seen, choices = [], ["SELECT set_config('app.tenant', 'red', false), set_config('search_path', "
+                         "'pg_catalog', false)", "SET app.tenant = 'blue'"]
+    event.listen(banks.sync_b, name,
+                 lambda conn, *_: conn.reset() if clean_up == "reset()" else execute_raw(conn, clean_up))
+    event.listen(banks.sync_b, "checkout", choose)
+    assert (run(work).error, seen) == (None, ["red pg_catalog", "blue public", "red pg_catalog", " public"])
+
+
+@with_drivers(SYNC[0], ASYNC[0], "mysql+pymysql")
+def test_a_listeners_query_is_no_write(client, run, banks):
+    def work(first):
+        banks.execute(first, ADD.text)
+        with banks.sync_b.connect():
+            banks.execute(first, ADD.text)
+        first.commit()
+
+    def look_up(_):
+        for _ in range(2):
+            banks.sync_b.connect().close()
+        raise HTTPException(404)
+
+    query = "SELECT UUID_SHORT()" if banks.is_mariadb else "SELECT pg_is_in_recovery()"
+    event.listen(banks.sync_b, "checkout", lambda conn, *_: execute_raw(conn, query))
+    assert (run(work).error, banks.balances()[1]) == (None, UNCHANGED[1] + 20)
+    answer = call(client, functools.partial(send, banks, make_app(banks, in_session(banks, look_up)),
+                                            method="GET"))
+    assert (answer.status, answer.error) == (404, None)
+
+
+@once
+def test_a_listener_commits_only_on_the_stand_in(run, banks, caplog):
+    def limit_time(conn, *_):
+        with conn:
+            execute_raw(conn, "SET statement_timeout = '5min'")
+
+    event.listen(banks.sync_b, "checkout", limit_time)
+    assert (run(pay).error, banks.balances()) == (None, MOVED)
+    event.listen(banks.sync_b, "checkout",
+                 lambda conn, *_: (psycopg2.extensions.quote_ident("name", conn), conn.commit()))
+    assert (run(pay).status, banks.balances()) == (500, MOVED)
+    assert "only in a `connect` listener" in caplog.text
 
 
 @once

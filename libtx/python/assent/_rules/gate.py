@@ -35,6 +35,7 @@ class Gate:
 
     is_ending = False  # the commit or rollback has begun
     is_unwritten = False  # Set it at the start. The gate clears it at the first statement that may write.
+    set_up: str | None = None  # the resource whose pool's listener is sending; that leaves `is_unwritten` set
     objection: str | None = None  # why the commit must roll back, although the backend may know no reason
     cause: Cause | None = None  # of the objection
     _reason: tuple[str, str | None] | None = None  # why it is shut
@@ -95,7 +96,8 @@ class Gate:
     def check_statement(self, resource: str, sql: str, is_postgresql: bool,
                         has_escapes: bool | None = None) -> None:
         """Raise `RolledBack` if it must not be sent. The sentry refuses MariaDB's BEGIN."""
-        if self.is_unwritten and Effect.WRITES in find_effect(sql or None, is_postgresql):
+        if (self.is_unwritten and resource != self.set_up
+                and Effect.WRITES in find_effect(sql or None, is_postgresql)):
             self.is_unwritten = False
         was_shut = self._reason is not None
         if not was_shut and is_ordinary(sql):

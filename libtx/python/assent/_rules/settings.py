@@ -36,12 +36,14 @@ def _insert_parameters(sql: str, parameters: object) -> str:
     return _PLACEHOLDER.sub(replace, sql) if values else sql
 
 
+def _list_settings(sql: str, parameters: object, is_local: bool) -> list[str]:
+    return [name for name, scope in find_settings(_insert_parameters(sql, parameters))
+            if scope == is_local and _NAME.fullmatch(name) and not _IRREVERSIBLE.fullmatch(name)]
+
+
 def list_local_settings(sql: str, parameters: object) -> list[str]:
     """Return the names of the settings that the statement changes until the end of its transaction."""
-    if not _LOCAL.search(sql):
-        return []
-    names = [name for name, is_local in find_settings(_insert_parameters(sql, parameters)) if is_local]
-    return [name for name in names if _NAME.fullmatch(name) and not _IRREVERSIBLE.fullmatch(name)]
+    return _list_settings(sql, parameters, is_local=True) if _LOCAL.search(sql) else []
 
 
 def make_query(names: Iterable[str]) -> str:
@@ -49,11 +51,12 @@ def make_query(names: Iterable[str]) -> str:
     return "SELECT " + ", ".join(f"coalesce(current_setting('{name}', true), '')" for name in names)
 
 
-def make_change(values: Mapping[str, str]) -> str:
+def make_change(values: Mapping[str, str], is_local: bool = True) -> str:
     def quote(text: str) -> str:
         return "E'" + re.sub(r"['\\%]", lambda found: f"\\x{ord(found[0]):x}", text) + "'"
 
-    return "SELECT " + ", ".join(f"set_config('{name}', {quote(text)}, true)" for name, text in values.items())
+    scope = str(is_local).lower()
+    return "SELECT " + ", ".join(f"set_config('{name}', {quote(values[name])}, {scope})" for name in values)
 
 
 class LocalSettings:
@@ -104,8 +107,9 @@ class _Choices:
 class Tenants:
     """Notices if a `user`, which is a connection of the program, loses its tenant to another's SET or USE."""
 
-    def __init__(self, is_postgresql: bool, fetch: Callable[[str], Sequence[object]]) -> None:
-        self._is_postgresql, self._fetch = is_postgresql, fetch
+    def __init__(self, is_postgresql: bool, local: LocalSettings, fetch: Callable[[str], Sequence[object]],
+                 execute: Callable[[str], None]) -> None:
+        self._is_postgresql, self._local, self._fetch, self._execute = is_postgresql, local, fetch, execute
         self._choices: dict[object, _Choices] = {}
         self._initial: dict[str, object] = {}  # the latest choices of the pool's listeners
 
@@ -129,36 +133,47 @@ class Tenants:
         self._choices.setdefault(user, _Choices()).lasting.update(self._initial)
 
     @contextlib.contextmanager
-    def watching_listener(self, user: object, sql: str, parameters: object) -> Iterator[None]:
-        """Enclose a statement of a pool's listener. The earlier users count on the values that it replaces."""
-        changes = self._list_changes(sql, parameters)
-        self._choices[user].masked.update(name for name, is_local in changes if is_local)
-        names = [name for name, is_local in changes if not is_local]
-        if not self._is_postgresql:  # Without SQL it may be select_db().
-            names += _VARIABLE.findall(sql.lower()) if sql else ["database"]
-        for name in names:
-            self._keep_for_others(user, name, self._read)
-        yield
-        for name in names:
-            self._initial[name] = self._choices[user].lasting[name] = self._read(name)
+    def watching_listener(self, user: object, sql: str | None, parameters: object = None,
+                          is_checkin: bool = False) -> Iterator[None]:
+        """Enclose a statement of a pool's listener, or with None a listener whose statements are unknown.
 
-    @contextlib.contextmanager
-    def watching_unseen(self, user: object) -> Iterator[None]:
-        """Enclose a pool's listener whose statements are unknown, and ask the server what it has chosen."""
-        names = {"search_path", "role"} if self._is_postgresql else {"database"}
-        earlier = {name: self._read(name) for name in names - self._choices[user].masked}
+        A clean-up may clear the tenant of other users under a name that we have not seen. So PostgreSQL rolls
+        it back, and only the known settings keep their new values.
+        """
+        own, changes = self._choices[user], self._list_changes(sql or "", parameters)
+        own.masked.update(name for name, is_local in changes if is_local)
+        names = {name for name, is_local in changes if not is_local}
+        if not self._is_postgresql and sql is not None:  # Without SQL it may be select_db().
+            names.update(_VARIABLE.findall(sql.lower()) if sql else ["database"])
+        named = _list_settings(sql or "", parameters, is_local=False)
+        may_reset = self._is_postgresql and sql and (is_checkin or "all" in named)
+        is_undone = may_reset and len(self._choices) > 1 and not any(find_savepoint_commands(sql or "", True))
+        known = self.list_reset_by("DISCARD") if self._is_postgresql else ["database"]
+        suspects = set(known) - own.masked if may_reset or sql is None else set()
+        earlier = {name: self._read(name) for name in names | suspects}
+        if is_undone:
+            self._execute("SAVEPOINT assent_listener")
         yield
-        for name in earlier:
-            if (value := self._read(name)) != earlier[name] or name in self._initial:
-                self._keep_for_others(user, name, earlier.get)
-                self._initial[name] = self._choices[user].lasting[name] = value
+        chosen = self._initial if sql is None else names
+        values = {name: value for name in earlier
+                  if (value := self._read(name)) != earlier[name] or name in chosen}
+        if is_undone:
+            kept = {name: self._read(name) for name in named if name != "all"} | values
+            self._execute("ROLLBACK TO assent_listener")
+            self._execute("RELEASE assent_listener")
+            self._local.note_rollback()
+            for name, value in kept.items():
+                self._execute(make_change({name: str(value)}, is_local=False))
+        for name, value in values.items():
+            self._keep_for_others(user, name, earlier[name])
+            self._initial[name] = own.lasting[name] = value
 
-    def _keep_for_others(self, user: object, name: str, read: Callable[[str], object]) -> None:
+    def _keep_for_others(self, user: object, name: str, value: object) -> None:
         for other, choices in list(self._choices.items()):
             if other is not user and choices.lasting.get(name) is None:
-                choices.lasting[name] = read(name)
+                choices.lasting[name] = value
                 for lasting, _ in choices.saved.values():
-                    lasting.setdefault(name, choices.lasting[name])
+                    lasting.setdefault(name, value)
 
     def list_reset_by(self, verb: str) -> list[str]:
         """Return the known settings for tenants that PostgreSQL's `verb ALL` resets."""

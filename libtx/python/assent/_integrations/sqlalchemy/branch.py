@@ -43,8 +43,8 @@ class Branch:
         self.conn, self.info = connection.dbapi_connection, connection.info
         self.is_postgresql = engine.dialect.name == "postgresql"
         self.sharing = Sharing(self.is_postgresql)
-        self.tenants = Tenants(self.is_postgresql, self._fetch_row)
         self._settings = LocalSettings()
+        self.tenants = Tenants(self.is_postgresql, self._settings, self._fetch_row, self._execute)
         self._displaced: dict[str, str] = {}  # the values from before `lend_settings()`
         self._has_lasting_settings = False  # the program counts on them, but a rollback would undo them
         self._request = request

@@ -8,17 +8,18 @@ from typing import Any, Self
 
 from sqlalchemy import util
 
-from ..._drivers.sentry import read_sql
+from ..._drivers.sentry import WRITING_SQL, read_sql
 from ..._native.runtime import Runtime, run_now
 from ..._native.system import read_clock_ms
 from ..._rules.settings import list_local_settings
-from ..._rules.sql import find_savepoint_commands, is_clean_up, only_reads, only_sets
-from ..request import Request
+from ..._rules.sql import find_savepoint_commands, only_reads, only_sets
+from ..request import Request, warn_once
 from .branch import Branch
 
 # Other methods count as writes, unless their SQL shows that they only read.
 _PASSIVE = ("_", "fetch", "close", "nextset", "scroll", "set", "mogrify", "character_set_name", "get_",
             "escape", "literal")
+# A rollback could not undo most of these, so a listener must not send them while others use the session.
 _WHOLE_RESET = re.compile(
     r"\s*(\w+\s+all|select\s+(pg_advisory_unlock_all|release_all_locks)\(\))[\s;]*", re.I)
 POLL_MS = 2
@@ -65,7 +66,7 @@ class Lease:
     It takes no other attributes, because a driver's settings such as `autocommit` would have no effect.
     """
 
-    __slots__ = "modes", "is_in_listener", "_turns", "_branch", "_conn", "_savepoint", "_user", "__weakref__"
+    __slots__ = "modes", "event", "_turns", "_branch", "_conn", "_savepoint", "_user", "__weakref__"
 
     def __init__(self, turns: Turns, branch: Branch) -> None:
         self.modes: dict[str, Any] = {}  # by execution option
@@ -73,7 +74,7 @@ class Lease:
         self._conn = branch.conn
         self._savepoint: str | None = None
         self._user = object()  # stands for the lease without keeping it alive
-        self.is_in_listener = False  # of the pool
+        self.event = ""  # of the pool, while its listeners run
         branch.tenants.add(self._user)
 
     def __getattr__(self, name: str) -> Any:
@@ -90,15 +91,16 @@ class Lease:
     def _call(self, method: Callable[..., object], takes_sql: bool, /, *arguments: Any, **options: Any) -> Any:
         sharing, caller = self._branch.sharing, self._turns.runtime.current()
         sql = read_sql(arguments[0], self._conn) if takes_sql and arguments else ""
-        if self.is_in_listener and _WHOLE_RESET.fullmatch(sql):  # Others still use the session.
+        if self.event and _WHOLE_RESET.fullmatch(sql):
             for name in self._branch.tenants.list_reset_by(sql.split()[0].upper()):
                 self._call(method, takes_sql, f"RESET {name}")
             return None
+        is_set_up = bool(self.event) and not WRITING_SQL.match(sql)
         while True:
             with self._turns.using(self._branch.resource):
                 self._branch.check_usable()
-                if not sharing.must_wait(self._user, caller, sql, read_clock_ms()):
-                    return self._send(sql, arguments[1] if arguments[1:] else None, caller,
+                if is_set_up or not sharing.must_wait(self._user, caller, sql, read_clock_ms()):
+                    return self._send(sql, arguments[1] if arguments[1:] else None, caller, is_set_up,
                                       lambda: method(*arguments, **options))
             pause(self._turns.runtime)
 
@@ -107,27 +109,33 @@ class Lease:
         with self._turns.using(self._branch.resource):
             self._branch.check_usable()
             self._branch.switch_settings(self._user, "")
-            with self._branch.tenants.watching_unseen(self._user):
-                listener(*arguments)
+            with self._branch.tenants.watching_listener(self._user, None):
+                try:
+                    listener(*arguments)
+                except Exception:
+                    warn_once("a pool's listener has failed on the driver's own connection, which it needs but "
+                              "cannot commit in a joined request. Use that object only in a `connect` listener")
+                    raise
 
-    def _send(self, sql: str, parameters: object, caller: object, call: Callable[[], object]) -> Any:
+    def _send(self, sql: str, parameters: object, caller: object, is_set_up: bool,
+              call: Callable[[], object]) -> Any:
+        """`is_set_up`: a listener is preparing the session, which takes no turn and counts as no write."""
         branch, request = self._branch, self._turns.request
         branch.check_modes(self.modes)
-        if not branch.sharing.admit(self._user, caller, sql, read_clock_ms()):
+        if not (is_set_up or branch.sharing.admit(self._user, caller, sql, read_clock_ms())):
             branch.refuse_passed()
         try:
+            request.core.gate.set_up = branch.resource if is_set_up else None
             branch.switch_settings(self._user, sql)
-            lost = {} if self.is_in_listener else branch.check_tenant(self._user, sql, parameters)
+            lost = {} if self.event else branch.check_tenant(self._user, sql, parameters)
             names = list_local_settings(sql, parameters) if branch.is_postgresql else []
-            is_setting = bool(names) and only_sets(sql)  # The branch takes those back.
-            if self.is_in_listener and sql:
-                is_setting = only_sets(sql) or is_clean_up(sql, branch.is_postgresql)
+            is_setting = is_set_up or (bool(names) and only_sets(sql))  # The branch takes local ones back.
             if not (is_setting or sql and only_reads(sql)):
                 self._prepare_write(sql)
             with self._undoing_failure() if is_setting else contextlib.nullcontext():
                 branch.lend_settings(lost)
-                with (branch.tenants.watching_listener(self._user, sql, parameters) if self.is_in_listener
-                      else contextlib.nullcontext()):
+                with (branch.tenants.watching_listener(self._user, sql, parameters, self.event == "checkin")
+                      if is_set_up else contextlib.nullcontext()):
                     request.core.admit(branch.resource, sql)
                     with branch.watching_settings(self._user, sql, names):
                         return call()
@@ -135,6 +143,7 @@ class Lease:
             request.note_failure(error)
             raise
         finally:
+            request.core.gate.set_up = None
             branch.sharing.note_progress(self._user, read_clock_ms())
             if self._is_autocommit():
                 branch.end(self._user)

@@ -2,7 +2,7 @@
 
 import inspect
 from collections.abc import Callable
-from typing import Any
+from typing import Any, Self
 
 from ..._drivers.patches import find_library
 from .branch import Branch
@@ -28,8 +28,16 @@ class _Connection:
     def __hash__(self) -> int:
         return hash(self._real)
 
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, kind: object, *_: object) -> None:
+        (self._lease.rollback if kind else self._lease.commit)()
+
     def __getattr__(self, name: str) -> Any:
         value = getattr(self._lease, name)
+        if name == "reset":  # psycopg2's would end the branch.
+            return lambda: self._lease.cursor().execute("DISCARD ALL")
         return (lambda *_, **__: None) if name in _SKIPPED and callable(value) else value
 
 
@@ -58,13 +66,14 @@ def repeat_checkout(pool: Any, lease_pool: Any, branch: Branch, pooled: Any) -> 
         return
     record = find_library("sqlalchemy").read(branch.connection, "_connection_record")
     conn = _Connection(lease := pooled.dbapi_connection, branch.conn)
-    lease.is_in_listener = True
+    lease.event = "checkin"
     try:
         keyed = []  # modules whose `checkin` listener will look for the object that their `checkout` gets
         for listener in _list_listeners(pool, lease_pool, "checkin"):
             if not _try_stand_in(listener, conn, record):
                 keyed.append(inspect.getmodule(listener))
                 lease.call_unseen(listener, branch.conn, record)
+        lease.event = "checkout"
         for listener in checkouts:
             if inspect.getmodule(listener) in keyed or not _try_stand_in(listener, conn, record, pooled):
                 lease.call_unseen(listener, branch.conn, record, branch.connection)
@@ -74,4 +83,4 @@ def repeat_checkout(pool: Any, lease_pool: Any, branch: Branch, pooled: Any) -> 
         pooled.close()
         raise
     finally:
-        lease.is_in_listener = False
+        lease.event = ""
