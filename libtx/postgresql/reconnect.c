@@ -149,9 +149,8 @@ static int check_restorable(const struct pg_saved_session *s, struct tx_error *e
     if (s->has_varied)
         return err_set(e, TX_EREFUSED, RUN_LOST_TEXT, "a new one would lack a SET");
     if (s->is_hidden)
-        return err_set(
-            e, TX_EREFUSED, RUN_LOST_TEXT,
-            "libtx could not inspect its session without SELECT on pg_settings, pg_locks and similar views");
+        return err_set(e, TX_EREFUSED, RUN_LOST_TEXT,
+                       "its inspection needs SELECT on pg_settings, pg_locks and similar views");
     if (s->age == SAVED_UNKNOWN)
         return err_set(e, TX_EREFUSED, RUN_LOST_TEXT, "its session may have had state that libtx has not seen");
     if (*PQgetvalue(s->rows, 0, SAVED_KIND) == KIND_UNRESTORABLE)

@@ -5,8 +5,9 @@
 #include "libtx/txn/core/txn.h"
 
 /* The error for a lost connection that libtx does not reopen. The argument says why. */
-#define RUN_LOST_TEXT \
-    "the connection is lost, and %s; supply connections with txn_defer(), or set ASSENT_RECONNECT=always"
+#define RUN_LOST_TEXT                                                                                     \
+    "the connection is lost, and %s; supply connections with txn_defer(), or if they have no state, set " \
+    "ASSENT_RECONNECT=always"
 
 /* Returns whether txn_run() has begun the transaction, and its function may still enlist connections. */
 bool run_is_working(const struct txn *t);

@@ -322,7 +322,8 @@ TEST(a_server_that_is_down_is_reported_before_a_refusal)
         assert_int_equal(txn_run(client, write_both, NULL, 2, id, &e), TX_EROLLBACK);
         assert_non_null(strstr(e.msg, "cannot connect"));
         world_server_start(kit.bank[bank]);
-        assert_run(write_both, NULL, 0, TX_EROLLBACK, "txn_defer(), or set ASSENT_RECONNECT=always");
+        assert_run(write_both, NULL, 0, TX_EROLLBACK,
+                   "txn_defer(), or if they have no state, set ASSENT_RECONNECT=always");
         assert_int_equal(query(bank, "SELECT 1"), 1);
         open_anew();
     }

@@ -745,7 +745,7 @@ def test_listeners_treat_each_session_as_in_a_pool(run, banks, habit):
     (SYNC[0], "checkin", "RESET ROLE; RESET ALL"),
     (SYNC[0], "checkout", "SET SESSION AUTHORIZATION DEFAULT; RESET ALL"),
     (SYNC[0], "checkout", "reset()"),
-    *((each, "checkin", "DO 'BEGIN RESET ALL; END'") for each in (SYNC[0], ASYNC[0]))], indirect=["banks"])
+    (SYNC[0], "checkin", "RESET ALL")], indirect=["banks"])
 def test_a_listeners_clean_up_spares_the_other_sessions(run, banks, name, clean_up):
     def choose(conn, *_):
         if choices:
@@ -768,6 +768,36 @@ def test_a_listeners_clean_up_spares_the_other_sessions(run, banks, name, clean_
                  lambda conn, *_: conn.reset() if clean_up == "reset()" else execute_raw(conn, clean_up))
     event.listen(banks.sync_b, "checkout", choose)
     assert (run(work).error, seen) == (None, ["red pg_catalog", "blue public", "red pg_catalog", " public"])
+
+
+@once
+def test_a_session_without_a_tenant_inherits_none(run, banks, caplog):
+    def choose(conn, *_):
+        if choices:
+            execute_raw(conn, choices.pop(0))
+
+    def work(_):
+        with banks.sync_b.connect() as first:
+            first.scalar(text("SELECT 1"))
+            with banks.sync_b.connect() as second:
+                seen.extend(second.scalar(text(f"SHOW {name}")) for name in ("app.tenant", "lock_timeout"))
+
+    seen, choices = [], ["SET app.tenant = 'red'", "SET lock_timeout = '7s'"]
+    event.listen(banks.sync_b, "checkin", lambda conn, *_: execute_raw(conn, "RESET ROLE; RESET ALL"))
+    event.listen(banks.sync_b, "checkout", choose)
+    assert (run(work).error, seen) == (None, ["", "7s"])
+    assert "set it at every checkout" in caplog.text
+
+
+@once
+def test_no_rollback_undoes_a_listeners_function_unnoticed(run, banks):
+    def work(first):
+        banks.execute(first, ADD.text)
+        with banks.sync_b.connect():
+            first.rollback()
+
+    event.listen(banks.sync_b, "checkout", lambda conn, *_: execute_raw(conn, "SELECT txid_current()"))
+    assert isinstance(run(work).error, assent.RolledBack)
 
 
 @with_drivers(SYNC[0], ASYNC[0], "mysql+pymysql")

@@ -112,6 +112,8 @@ class Tenants:
         self._is_postgresql, self._local, self._fetch, self._execute = is_postgresql, local, fetch, execute
         self._choices: dict[object, _Choices] = {}
         self._initial: dict[str, object] = {}  # the latest choices of the pool's listeners
+        self.undoes_resets = True
+        self.has_undone_reset = False
 
     def _list_changes(self, sql: str, parameters: object, until_write: bool = False) -> list[tuple[str, bool]]:
         if not self._is_postgresql:
@@ -137,7 +139,7 @@ class Tenants:
                           is_checkin: bool = False) -> Iterator[None]:
         """Enclose a statement of a pool's listener, or with None a listener whose statements are unknown.
 
-        A clean-up may clear the tenant of other users under a name that we have not seen. So PostgreSQL rolls
+        RESET ALL may clear the tenant of other users under a name that we have not seen. So PostgreSQL rolls
         it back, and only the known settings keep their new values.
         """
         own, changes = self._choices[user], self._list_changes(sql or "", parameters)
@@ -147,7 +149,8 @@ class Tenants:
             names.update(_VARIABLE.findall(sql.lower()) if sql else ["database"])
         named = _list_settings(sql or "", parameters, is_local=False)
         may_reset = self._is_postgresql and sql and (is_checkin or "all" in named)
-        is_undone = may_reset and len(self._choices) > 1 and not any(find_savepoint_commands(sql or "", True))
+        is_undone = (may_reset and "all" in named and self.undoes_resets and len(self._choices) > 1
+                     and is_clean_up(sql or "", True) and not any(find_savepoint_commands(sql or "", True)))
         known = self.list_reset_by("DISCARD") if self._is_postgresql else ["database"]
         suspects = set(known) - own.masked if may_reset or sql is None else set()
         earlier = {name: self._read(name) for name in names | suspects}
@@ -162,6 +165,7 @@ class Tenants:
             self._execute("ROLLBACK TO assent_listener")
             self._execute("RELEASE assent_listener")
             self._local.note_rollback()
+            self.has_undone_reset = True
             for name, value in kept.items():
                 self._execute(make_change({name: str(value)}, is_local=False))
         for name, value in values.items():

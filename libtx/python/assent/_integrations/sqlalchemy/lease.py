@@ -12,7 +12,7 @@ from ..._drivers.sentry import WRITING_SQL, read_sql
 from ..._native.runtime import Runtime, run_now
 from ..._native.system import read_clock_ms
 from ..._rules.settings import list_local_settings
-from ..._rules.sql import find_savepoint_commands, only_reads, only_sets
+from ..._rules.sql import Effect, find_effect, find_savepoint_commands, only_reads, only_sets
 from ..request import Request, warn_once
 from .branch import Branch
 
@@ -66,7 +66,7 @@ class Lease:
     It takes no other attributes, because a driver's settings such as `autocommit` would have no effect.
     """
 
-    __slots__ = "modes", "event", "_turns", "_branch", "_conn", "_savepoint", "_user", "__weakref__"
+    __slots__ = "modes", "event", "_set_up", "_turns", "_branch", "_conn", "_savepoint", "_user", "__weakref__"
 
     def __init__(self, turns: Turns, branch: Branch) -> None:
         self.modes: dict[str, Any] = {}  # by execution option
@@ -75,6 +75,7 @@ class Lease:
         self._savepoint: str | None = None
         self._user = object()  # stands for the lease without keeping it alive
         self.event = ""  # of the pool, while its listeners run
+        self._set_up: list[tuple[str, object]] = []  # their statements that write nothing, with the parameters
         branch.tenants.add(self._user)
 
     def __getattr__(self, name: str) -> Any:
@@ -117,6 +118,20 @@ class Lease:
                               "cannot commit in a joined request. Use that object only in a `connect` listener")
                     raise
 
+    def finish_set_up(self) -> None:
+        """Let an undone RESET ALL take effect if no tenant's name is known, or this user would inherit one."""
+        tenants = self._branch.tenants
+        if tenants.has_undone_reset and tenants.list_reset_by("RESET") == ["search_path"]:
+            warn_once("a pool's listener has reset the settings that another open session shares. If they "
+                      "include a tenant, set it at every checkout, also if it is empty")
+            tenants.undoes_resets = False
+            try:
+                for sql, parameters in list(self._set_up):
+                    self.cursor().execute(sql, *([] if parameters is None else [parameters]))
+            finally:
+                tenants.undoes_resets = True
+        tenants.has_undone_reset = False
+
     def _send(self, sql: str, parameters: object, caller: object, is_set_up: bool,
               call: Callable[[], object]) -> Any:
         """`is_set_up`: a listener is preparing the session, which takes no turn and counts as no write."""
@@ -132,6 +147,10 @@ class Lease:
             is_setting = is_set_up or (bool(names) and only_sets(sql))  # The branch takes local ones back.
             if not (is_setting or sql and only_reads(sql)):
                 self._prepare_write(sql)
+            elif is_set_up and Effect.WRITES in find_effect(sql or None, branch.is_postgresql):
+                branch.note_write("")  # A function may write, so nobody else's rollback may undo it unnoticed.
+            elif is_set_up:
+                self._set_up.append((sql, parameters))
             with self._undoing_failure() if is_setting else contextlib.nullcontext():
                 branch.lend_settings(lost)
                 with (branch.tenants.watching_listener(self._user, sql, parameters, self.event == "checkin")

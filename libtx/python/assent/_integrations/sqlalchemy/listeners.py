@@ -77,6 +77,7 @@ def repeat_checkout(pool: Any, lease_pool: Any, branch: Branch, pooled: Any) -> 
         for listener in checkouts:
             if inspect.getmodule(listener) in keyed or not _try_stand_in(listener, conn, record, pooled):
                 lease.call_unseen(listener, branch.conn, record, branch.connection)
+        lease.finish_set_up()
         if "autocommit" in vars(conn):
             lease.commit()
     except BaseException:
