@@ -385,14 +385,19 @@ static void session_init(struct app_session *s)
     s->lost = true;
 }
 
-static void session_release(struct app_session *s)
+void session_release_acks(struct app_session *s)
 {
-    resends_close(&s->resends);
-    open_txns_release(&s->open_txns);
     ranges_release(&s->acknowledged);
     ranges_release(&s->resolved);
     ranges_release(&s->over);
     finished_branches_release(&s->finished);
+}
+
+static void session_release(struct app_session *s)
+{
+    resends_close(&s->resends);
+    open_txns_release(&s->open_txns);
+    session_release_acks(s);
     pthread_cond_destroy(&s->changed);
     pthread_mutex_destroy(&s->mutex);
 }

@@ -14,6 +14,8 @@ int session_call(struct app_session *s, struct rpc *rpc, const struct wire_messa
 
 /* Starts the keeper, unless it runs. TX_ENOMEM. */
 int session_start_keeper(struct app_session *s, struct tx_error *e);
+/* Frees all that the client has still to report about its ended transactions. */
+void session_release_acks(struct app_session *s);
 /* Makes one attempt to open a session, and releases the mutex meanwhile. */
 int session_attempt(struct app_session *s, struct tx_error *e);
 /* Notes the result of a heartbeat or an attempt, which began at this time of clock_wall_ms(). */

@@ -55,10 +55,7 @@ static void session_adopt(struct app_session *s, const struct wire_session *w, u
     s->acks_ms = s->retry_ms = 0;
     s->lost = false;
     s->doubt = false;
-    ranges_release(&s->acknowledged);
-    ranges_release(&s->resolved);
-    ranges_release(&s->over);
-    finished_branches_release(&s->finished);
+    session_release_acks(s);
     ranges_init(&s->acknowledged);
     ranges_init(&s->resolved);
     ranges_init(&s->over);

@@ -19,7 +19,8 @@ void mariadb_mark_unused(MYSQL *conn);
 void mariadb_check_unused(MYSQL *conn);
 /* Returns whether libmariadb has opened the connection, and it is lost. `conn` may be NULL. */
 bool mariadb_is_gone(MYSQL *conn);
-/* After an error the connection stays lost. TX_EUNREACHABLE; TX_EREFUSED: it `restores`, and cannot. */
+/* After an error the connection stays lost. TX_EUNREACHABLE; TX_EREFUSED: `restores` is set, and the
+ * state cannot be restored. */
 int mariadb_reconnect_handle(MYSQL *conn, bool restores, struct tx_error *e);
 
 #endif

@@ -14,7 +14,8 @@
 /* Inspects the session if it may have changed. Does nothing unless the connection is idle, and breaks it if the
  * server has not answered by the deadline. */
 void pg_save_session(struct pg_watch *w, uint64_t deadline_ms);
-/* After an error the connection stays lost. TX_EUNREACHABLE; TX_EREFUSED: it `restores`, and cannot. */
+/* After an error the connection stays lost. TX_EUNREACHABLE; TX_EREFUSED: `restores` is set, and the
+ * state cannot be restored. */
 int pg_reconnect(struct pg_watch *w, bool restores, uint64_t deadline_ms, struct tx_error *e);
 
 #endif

@@ -62,7 +62,7 @@ struct rm_statement {
     bool is_watched;      /* the driver should set `wrote` in the rows, if it can find that out */
     bool awaits_vote;     /* with `last`: the client would rather wait than get no `early_vote` */
     bool transcribes;     /* the driver should set `transcript` in the rows, if it can */
-    bool is_batch;        /* as in struct wire_exec; only for a kind that runs scripts */
+    bool is_batch;        /* `values` are further statements; only set if the kind runs scripts */
 };
 
 /* Returns the type of value `i`. An SQL null counts as TXN_TEXT. */

@@ -35,8 +35,8 @@ bool lineage_has_passed(const struct leader *ld, const char *resource, uint64_t 
 /* Requests a new check for an operator. Requests in quick succession share one, because txadmin repeats its
  * question until the check has ended. */
 void lineage_request_check(struct leader *ld, const char *resource);
-/* Returns whether a commit still waits for its check, and then begins that check at once. The check also makes
- * the agent of a managed server write its marker. */
+/* If the resource's latest commit is not checked yet, starts that check at once and returns true. The check
+ * also makes the agent of a managed server write its marker. */
 bool lineage_catch_up(struct leader *ld, const char *resource);
 /* Returns whether lineage_problem() may be outdated, because that check or the one of a refused server has not
  * ended. */

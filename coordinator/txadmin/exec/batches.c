@@ -1,8 +1,8 @@
-/* batches: sends each resource its next statements, and waits for all before it goes on. Each has its own place
- * in the script, because the split depends on its server's settings.
+/* batches: sends a script to its resources in rounds, and waits for all of them after each round. It splits the
+ * script separately for each resource, because the split depends on the server's settings.
  *
- * A script takes about REQUESTS round trips. So a short one goes statement by statement, and its progress and a
- * cancel have an exact line. */
+ * A script takes about REQUESTS rounds. So a short one runs statement by statement, and the progress and an
+ * interrupt can name the exact line. */
 #include "coordinator/txadmin/exec/batches.h"
 
 #include <stdio.h>
@@ -127,13 +127,10 @@ static struct txn_typed_statement encode_batch(struct shard *h, const char *reso
     if (h->is_old)
         old_agent_encode(h->batch, h->n, &h->texts);
     for (const struct migration_statement *s = h->batch; !h->is_old && s < h->batch + h->n; s++) {
-        if (hides_rows(h, s)) {
+        if (hides_rows(h, s))
             old_agent_encode(s, 1, &h->texts);
-            continue;
-        }
-        buf_put_bytes(&h->texts, s->prefix, strlen(s->prefix));
-        buf_put_bytes(&h->texts, s->piece.text, s->piece.length);
-        buf_put_u8(&h->texts, 0);
+        else
+            migration_put_statement(s, &h->texts);
     }
     if (h->texts.failed)
         memory_exhausted("a script");
@@ -177,8 +174,8 @@ static int prepare_batches(struct script_run *run, struct tx_error *e)
 /* Returns whether a function may have changed the encoding in the middle of the batch. */
 static bool may_be_garbled(const struct shard *h, const cJSON *transcript)
 {
-    return json_is_true(transcript, "has_other_encoding") && h->n > 1 && !h->is_old &&
-           !h->batch[h->n - 1].changes_session && !is_ascii(h);
+    return json_is_true(transcript, "has_other_encoding") && h->n > 1 && !h->batch[h->n - 1].changes_session &&
+           !is_ascii(h);
 }
 
 static int send_batches(struct script_run *run, bool *is_over, struct tx_error *e)

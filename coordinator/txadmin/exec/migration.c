@@ -231,6 +231,13 @@ int migration_next(struct migration *m, struct migration_statement *out, struct 
     return rc;
 }
 
+void migration_put_statement(const struct migration_statement *s, struct buf *out)
+{
+    buf_put_bytes(out, s->prefix, strlen(s->prefix));
+    buf_put_bytes(out, s->piece.text, s->piece.length);
+    buf_put_u8(out, 0);
+}
+
 int migration_check(const char *script, enum migration_strings strings, size_t *n_statements,
                     struct tx_error *e)
 {

@@ -4,6 +4,7 @@
 #define ASSENT_TXADMIN_EXEC_MIGRATION_H
 
 #include "coordinator/txadmin/exec/split.h"
+#include "libtx/shared/util/buf.h"
 #include "libtx/shared/util/err.h"
 
 /* A place in a script. It may be copied. Each line is 0 until such a piece has been passed. */
@@ -32,6 +33,8 @@ enum migration_strings { MIGRATION_STRINGS_UNKNOWN, MIGRATION_STRINGS_STANDARD, 
 struct migration migration_new(const char *script, bool has_standard_strings);
 /* TX_EINVAL: the script is refused; the message has the line and the remedy. */
 int migration_next(struct migration *m, struct migration_statement *out, struct tx_error *e);
+/* Appends the statement as the server gets it, and a zero byte. */
+void migration_put_statement(const struct migration_statement *s, struct buf *out);
 /* Looks for a refusal, and counts the statements. If it reaches one whose end depends on an unknown
  * standard_conforming_strings, it accepts the rest and estimates their number. */
 int migration_check(const char *script, enum migration_strings strings, size_t *n_statements,

@@ -24,9 +24,7 @@ void old_agent_encode(const struct migration_statement *batch, size_t n, struct 
     uint64_t random;
 
     if (!needs_block(batch, n)) {
-        put(out, batch->prefix);
-        buf_put_bytes(out, batch->piece.text, batch->piece.length);
-        buf_put_u8(out, 0);
+        migration_put_statement(batch, out);
         return;
     }
     randombytes_buf(&random, sizeof random); /* so that no script can contain the quotes */

@@ -17,7 +17,8 @@
 int session_find_paths(struct runner *r, struct exec_plan *p, struct tx_cause *cause, struct tx_error *e);
 /* Takes that role and its path. */
 int session_take_role(struct runner *r, struct exec_plan *p, struct tx_error *e);
-/* Call this before each step. It lets new resources wait for slower ones. */
+/* Call this before each step. It turns off the idle timeout in each new branch, because that branch may have to
+ * wait for slower ones. */
 int session_set_up(struct runner *r, const struct plan_targets *on, struct tx_error *e);
 
 /* Reads a setting of each target. The caller frees the rows, which are NULL after an error. */

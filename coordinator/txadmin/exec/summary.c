@@ -17,7 +17,7 @@ _Static_assert(BRANCH_LIMIT <= 64, "each resource has a bit");
 
 struct entry {
     uint64_t line, ordinal; /* `ordinal` orders one resource's entries of the same line */
-    uint64_t resources;     /* bit i: the step's resource i */
+    uint64_t resources;     /* a bit for each of the step's resources that has this entry */
     char *text;             /* owned */
     bool has_count;
 };

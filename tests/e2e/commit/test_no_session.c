@@ -82,7 +82,8 @@ static int write_both(txn *t, void *arg, struct tx_error *error)
     return write_a(t, arg, error) || write_b(t, arg, error);
 }
 
-/* Lets the first connect timeout pass, and then makes every wait for a session endless. */
+/* Waits until the client has noticed the outage. Then raises its connect timeout, so that only a session or an
+ * interrupt ends a later wait. */
 static void enter_outage_and_wait_for_ever(void)
 {
     txn_free(kit_begin(client));
