@@ -333,8 +333,15 @@ static void exec_execute(struct agent_server *s, struct agent_branch *branch, co
 {
     struct branch_statements *b = branch->statements;
     bool last = exec_is_last(branch, x);
-    struct rm_statement statement = {sql,        exec_values(s, x), s->values,      last,       x->types,
-                                     x->watches, x->awaits_vote,    x->transcribes, x->is_batch};
+    struct rm_statement statement = {.text = sql,
+                                     .n_values = exec_values(s, x),
+                                     .values = s->values,
+                                     .last = last,
+                                     .types = x->types,
+                                     .is_watched = x->watches,
+                                     .awaits_vote = x->awaits_vote,
+                                     .transcribes = x->transcribes,
+                                     .is_batch = x->is_batch};
     struct tx_error e = {0};
     size_t size_bytes = strlen(sql) + x->values_len;
     int rc = exec_check_memory(branch->resource, size_bytes, &e);

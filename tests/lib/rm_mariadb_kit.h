@@ -148,7 +148,7 @@ static inline void new_gid(char gid[GID_SIZE])
 
 static inline int exec_values(struct rm_branch *w, const char *sql, int n, const char *const *values)
 {
-    struct rm_statement s = {sql, n, values, false, NULL, false, false};
+    struct rm_statement s = {.text = sql, .n_values = n, .values = values};
     struct tx_error e;
     int rc;
 

@@ -266,8 +266,9 @@ static inline void check_large_branches(struct world_server *s)
     for (unsigned i = 0; i < BRANCHES; i++) {
         values[i] = i % 4 < 2 ? job + i : job + sizeof job - i;
         b[i] = ops->begin(jobs.rm, gid(i + 1), NULL, NULL);
-        assert_int_equal(exec_statement(b[i], &(struct rm_statement){"SET", 2, WORLD_ARGS("job", values[i]),
-                                                                     false, NULL, false, false}),
+        assert_int_equal(exec_statement(b[i], &(struct rm_statement){.text = "SET",
+                                                                     .n_values = 2,
+                                                                     .values = WORLD_ARGS("job", values[i])}),
                          TX_OK);
     }
     for (unsigned i = 0; i < BRANCHES; i++)

@@ -92,7 +92,8 @@ static int exec_statement(struct rm_branch *w, const struct rm_statement *s)
 static int exec_typed(struct rm_branch *w, const char *sql, enum txn_type type, const char *value)
 {
     return exec_statement(
-        w, &(struct rm_statement){sql, 1, &value, false, (const uint8_t[]){(uint8_t)type}, false, false});
+        w, &(struct rm_statement){
+               .text = sql, .n_values = 1, .values = &value, .types = (const uint8_t[]){(uint8_t)type}});
 }
 
 TEST(test_values_keep_their_types)
@@ -158,8 +159,9 @@ TEST(test_values_in_expressions)
         const uint8_t types[] = {cases[i].type, cases[i].type};
 
         snprintf(sql, sizeof sql, "SELECT %s AS v", cases[i].expression);
-        if (exec_statement(w, &(struct rm_statement){sql, 2, cases[i].values, false, types, false, false}) !=
-            TX_OK)
+        if (exec_statement(w,
+                           &(struct rm_statement){
+                               .text = sql, .n_values = 2, .values = cases[i].values, .types = types}) != TX_OK)
             fail_msg("%s: %s", sql, seen.text);
         CELLS("v", cases[i].result);
     }
@@ -336,7 +338,7 @@ TEST(test_statement_that_ends_it_by_another)
 /* The branch is abandoned while the procedure that committed it is still running. */
 TEST(test_abandon_finds_it_ended)
 {
-    struct rm_statement s = {"CALL ends()", 0, NULL, false, NULL, false, false};
+    struct rm_statement s = {.text = "CALL ends()"};
     char gid[GID_SIZE];
     struct rm_branch *w = begin(gid, "UPDATE accounts SET balance = balance + 1 WHERE id = 1");
     struct tx_error e;
@@ -556,7 +558,7 @@ static void on_reported_rows(void *arg, const struct wire_rows *rows, bool lost)
 
 static void exec_at_once(struct rm_branch *w, const char *sql, struct reported *t)
 {
-    struct rm_statement s = {sql, 0, NULL, false, NULL, false, false};
+    struct rm_statement s = {.text = sql};
     struct tx_error e;
 
     assert_int_equal(ops->exec(w, &s, on_reported_rows, t, &e), TX_OK);
@@ -624,7 +626,7 @@ TEST(test_abandon_stops_a_statement)
 {
     char gid[GID_SIZE];
     struct rm_branch *w = begin(gid, "UPDATE accounts SET balance = 1 WHERE id = 1");
-    struct rm_statement s = {"SELECT SLEEP(1000)", 0, NULL, false, NULL, false, false};
+    struct rm_statement s = {.text = "SELECT SLEEP(1000)"};
     struct tx_error e;
 
     assert_int_equal(ops->exec(w, &s, executed, NULL, &e), TX_OK);

@@ -362,7 +362,7 @@ TEST(test_inspect)
 TEST(test_closed_meanwhile)
 {
     static const char *const sql = "UPDATE accounts SET balance = balance + 1 WHERE id = %d";
-    struct rm_statement slow = {"SELECT SLEEP(20)", 0, NULL, false, NULL, false, false};
+    struct rm_statement slow = {.text = "SELECT SLEEP(20)"};
     char parked[GID_SIZE], executing[GID_SIZE], preparing[GID_SIZE], foreign[GID_SIZE], text[128];
     struct rm_branch *w[3];
     struct tx_error e;

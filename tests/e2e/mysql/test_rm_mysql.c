@@ -235,13 +235,10 @@ TEST(test_flush_status_while_the_branch_begins)
 TEST(test_time_with_an_offset)
 {
     const struct rm_statement s = {
-        "INSERT INTO times VALUES (?, ?)",
-        2,
-        (const char *const[]){"2026-01-02 03:04:05+02:00", "2026-01-02 03:04:05+02:00"},
-        false,
-        (const uint8_t[]){TXN_ZONED_TIME, TXN_ZONED_TIME},
-        false,
-        false};
+        .text = "INSERT INTO times VALUES (?, ?)",
+        .n_values = 2,
+        .values = (const char *const[]){"2026-01-02 03:04:05+02:00", "2026-01-02 03:04:05+02:00"},
+        .types = (const uint8_t[]){TXN_ZONED_TIME, TXN_ZONED_TIME}};
     char gid[GID_SIZE];
     struct rm_branch *w;
 

@@ -82,8 +82,7 @@ static void work_lost(void *arg, const char *why)
 
 static struct rm_branch *begin(const char *sql)
 {
-    struct rm_statement first = {"INSERT INTO receipts VALUES ('first')", 0, NULL, false, NULL, false, false},
-                        s = {sql, 0, NULL, false, NULL, false, false};
+    struct rm_statement first = {.text = "INSERT INTO receipts VALUES ('first')"}, s = {.text = sql};
     struct rm_branch *w = rm_pg_branch_begin(rm, GID, work_lost, NULL);
 
     seen.rows_came = false;
@@ -171,7 +170,7 @@ TEST(test_an_end_meets_a_rollback)
 
 TEST(test_savepoints_go_on)
 {
-    struct rm_statement back = {"ROLLBACK TO s", 0, NULL, false, NULL, false, false};
+    struct rm_statement back = {.text = "ROLLBACK TO s"};
     struct rm_branch *w = begin("SAVEPOINT s");
 
     turn_until(&seen.rows_came);
@@ -190,7 +189,7 @@ TEST(test_savepoints_go_on)
 static bool is_kept_after(int text_bytes, size_t value_bytes)
 {
     static char text[2 << 20], value[2 << 20];
-    const struct rm_statement s = {text, 2, (const char *[]){value, NULL}, false, NULL, false, false};
+    const struct rm_statement s = {.text = text, .n_values = 2, .values = (const char *[]){value, NULL}};
     struct rm_branch *w = rm_pg_branch_begin(rm, GID, work_lost, NULL);
     bool is_kept = false;
     uint64_t pid;
@@ -231,7 +230,7 @@ static void executed_last(void *arg, const struct wire_rows *rows, bool lost)
 
 static struct rm_branch *begin_last(const char *sql)
 {
-    struct rm_statement s = {sql, 0, NULL, true, NULL, false, false};
+    struct rm_statement s = {.text = sql, .last = true};
     struct rm_branch *w = rm_pg_branch_begin(rm, GID, work_lost, NULL);
 
     seen.rows_came = seen.came = seen.lost = false;
@@ -360,8 +359,7 @@ TEST(test_last_that_is_abandoned_and_lost)
  * statement. */
 static enum rm_outcome vote(const char *before, const char *sql, bool last)
 {
-    struct rm_statement first = {before, 0, NULL, false, NULL, false, false},
-                        s = {sql, 0, NULL, last, NULL, false, false};
+    struct rm_statement first = {.text = before}, s = {.text = sql, .last = last};
     struct rm_branch *w = rm_pg_branch_begin(rm, GID, work_lost, NULL);
 
     seen.rows_came = seen.came = seen.lost = false;
@@ -421,7 +419,7 @@ static void proved(void *arg, const struct rm_answer *a)
 /* As the only branch, such a write commits in one phase, and its outcome can be looked up. */
 TEST(test_a_write_to_a_foreign_table_commits_alone)
 {
-    struct rm_statement s = {"INSERT INTO far VALUES ('alone')", 0, NULL, false, NULL, false, false};
+    struct rm_statement s = {.text = "INSERT INTO far VALUES ('alone')"};
     struct rm_branch *w = rm_pg_branch_begin(rm, GID, work_lost, NULL);
     bool has_proof = false;
 
@@ -572,7 +570,7 @@ TEST(test_the_standby_is_asked_where_no_slot_is_free)
 
 TEST(test_one_phase_waits_for_the_standby)
 {
-    struct rm_statement s = {"INSERT INTO receipts VALUES ('waits alone')", 0, NULL, false, NULL, false, false};
+    struct rm_statement s = {.text = "INSERT INTO receipts VALUES ('waits alone')"};
     struct rm_branch *w = rm_pg_branch_begin(rm, GID, work_lost, NULL);
     char evidence[EVIDENCE_LIMIT + 1];
 

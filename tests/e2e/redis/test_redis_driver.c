@@ -61,10 +61,11 @@ TEST(test_values_arrive_unchanged)
     for (size_t i = 0; i < sizeof bytes; i++)
         bytes[i] = (char)i;
     encoded = value_encode_bytes(bytes, sizeof bytes);
-    assert_int_equal(exec_statement(b, &(struct rm_statement){"RPUSH", 5,
-                                                              WORLD_ARGS(encoded, encoded, "\\x",
-                                                                         "9007199254740993", "\\x00"),
-                                                              false, types, false, false}),
+    assert_int_equal(exec_statement(b, &(struct rm_statement){.text = "RPUSH",
+                                                              .n_values = 5,
+                                                              .values = WORLD_ARGS(encoded, encoded, "\\x",
+                                                                                   "9007199254740993", "\\x00"),
+                                                              .types = types}),
                      TX_OK);
     free(encoded);
     assert_int_equal(vote(b), RM_DONE);
@@ -100,11 +101,13 @@ TEST(test_a_refused_statement_leaves_the_branch_unchanged)
     assert_int_equal(exec_statement(b, &(struct rm_statement){.text = "LPUSH mail 1"}), TX_EREFUSED);
     expect_text("as its values");
     assert_int_equal(
-        exec_statement(b, &(struct rm_statement){"SET", 2, WORLD_ARGS("a"), false, NULL, false, false}),
+        exec_statement(b, &(struct rm_statement){.text = "SET", .n_values = 2, .values = WORLD_ARGS("a")}),
         TX_EREFUSED);
     expect_text("argument 2 of SET is NULL");
-    assert_int_equal(exec_statement(b, &(struct rm_statement){"DEL", 1, WORLD_ARGS("\\x617373656e743a"), false,
-                                                              (const uint8_t[]){TXN_BYTES}, false, false}),
+    assert_int_equal(exec_statement(b, &(struct rm_statement){.text = "DEL",
+                                                              .n_values = 1,
+                                                              .values = WORLD_ARGS("\\x617373656e743a"),
+                                                              .types = (const uint8_t[]){TXN_BYTES}}),
                      TX_EREFUSED);
     expect_text("belong to Assent");
     assert_int_equal(vote(b), RM_DONE);

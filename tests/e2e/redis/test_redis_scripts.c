@@ -68,11 +68,12 @@ TEST(test_a_script_runs_once_at_the_commit_in_its_place)
 
     assert_int_equal(eval(b, WORLD_ARGS(PUSH, "2", "ids", "mail", "a")), TX_OK);
     assert_int_equal(eval(b, WORLD_ARGS(PUSH, "2", "ids", "mail", "a")), TX_OK);
-    assert_int_equal(exec_statement(b, &(struct rm_statement){"PIPELINE", 11,
-                                                              WORLD_ARGS("6", "eval", PUSH, "2", "ids", "mail",
-                                                                         "b", "3", "RPUSH", "mail", "last"),
-                                                              false, NULL, false, false}),
-                     TX_OK);
+    assert_int_equal(
+        exec_statement(b, &(struct rm_statement){.text = "PIPELINE",
+                                                 .n_values = 11,
+                                                 .values = WORLD_ARGS("6", "eval", PUSH, "2", "ids", "mail",
+                                                                      "b", "3", "RPUSH", "mail", "last")}),
+        TX_OK);
     assert_int_equal(vote(b), RM_DONE);
     expect_reply(server, "EXISTS ids mail", "0");
     ops->inspect(jobs.rm, gid(1), on_report, "{\"command\":\"EVAL\",\"key\":\"ids\"}");

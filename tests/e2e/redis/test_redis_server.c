@@ -270,9 +270,10 @@ TEST(test_a_commit_that_does_not_fit_into_the_log)
     reopen(s, "");
     b = begin(&jobs, gid(1), "INCR n");
     memset(large, 'x', sizeof large - 1);
-    assert_int_equal(exec_statement(b, &(struct rm_statement){"RPUSH", 2, WORLD_ARGS("mail", large), false,
-                                                              NULL, false, false}),
-                     TX_OK);
+    assert_int_equal(
+        exec_statement(
+            b, &(struct rm_statement){.text = "RPUSH", .n_values = 2, .values = WORLD_ARGS("mail", large)}),
+        TX_OK);
     assert_int_equal(vote(b), RM_DONE);
     assert_int_equal(commit(&jobs, gid(1)), RM_UNKNOWN);
     world_server_kill(s);

@@ -298,7 +298,7 @@ static inline struct rm_branch *kit_work(struct kit *k)
 static inline int kit_exec(struct kit *k, struct rm_branch *w, const char *sql, bool last)
 {
     k->application_sql = sql;
-    return kit_ops->exec(w, &(struct rm_statement){sql, 0, NULL, last, NULL, false, false}, kit_rows, k, &k->e);
+    return kit_ops->exec(w, &(struct rm_statement){.text = sql, .last = last}, kit_rows, k, &k->e);
 }
 
 static inline void kit_status(void *arg, bool up, const char *error)

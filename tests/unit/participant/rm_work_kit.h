@@ -70,7 +70,8 @@ static inline void step_of_test(const char *s)
 static inline void step(const char *s)
 {
     static const char *const values[] = {"one", NULL, ""};
-    const struct rm_statement statement = {s + 1, *s == 'b' ? 3 : 0, values, *s == 'l', NULL, false, false};
+    const struct rm_statement statement = {
+        .text = s + 1, .n_values = *s == 'b' ? 3 : 0, .values = values, .last = *s == 'l'};
     struct tx_error e;
 
     switch (*s) {

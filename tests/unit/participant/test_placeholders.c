@@ -8,7 +8,8 @@ static char *cast(const char *sql, enum txn_type type, const char *value, bool h
 {
     const uint8_t types[] = {(uint8_t)type};
 
-    return placeholders_cast(&(struct rm_statement){sql, 1, &value, false, types, false, false}, has_escapes);
+    return placeholders_cast(
+        &(struct rm_statement){.text = sql, .n_values = 1, .values = &value, .types = types}, has_escapes);
 }
 
 static void assert_cast(const char *sql, enum txn_type type, const char *value, const char *expected)
