@@ -71,6 +71,7 @@ run-memcheck: all $(MEMCHECKED) $(B)/tests/e2e/test_orderly
 
 # Branch coverage of the protocol's core by the unit tests and the simulator: see tests/README.md.
 PURE := coordinator/leader/core/commit_fsm.c participant/agent/branch_fsm.c libtx/txn/core/branch.c libtx/txn/commit/commit_phase.c \
+        libtx/txn/commit/vote_rules.c coordinator/leader/recovery/recovery_rules.c \
         $(filter-out %/backup.c,$(wildcard coordinator/ledger/*.c)) \
         $(wildcard libtx/shared/protocol/*.c libtx/shared/net/handshake*.c libtx/shared/db/postgresql.c)
 coverage:

@@ -281,9 +281,7 @@ static void recovery_hand_out(struct leader *ld, struct discovered_branch *disco
     const char *evidence = ledger_branch_evidence(ld->ledger, &discovered->key.id,
                                                   (uint16_t)discovered->key.branch, discovered->key.resource);
 
-    if ((kind == TASK_ROLLBACK && discovered->original != ORIGINAL_ABSENT &&
-         discovered->choice == VERDICT_NONE) ||
-        !tasks_due(ld, &discovered->task))
+    if (!tasks_due(ld, &discovered->task))
         return;
     discovered->kind = (uint8_t)kind;
     if (evidence != NULL)
@@ -294,6 +292,23 @@ static void recovery_hand_out(struct leader *ld, struct discovered_branch *disco
     discovered->task.who = discovered->reporter;
     discovered->task.item = discovered_item;
     tasks_add(ld, &discovered->task);
+}
+
+/* An operator's choice overrides the watch for the original group. */
+static bool original_may_run(const struct discovered_branch *discovered)
+{
+    return discovered->original != ORIGINAL_ABSENT && discovered->choice == VERDICT_NONE;
+}
+
+/* Applies the rules to a branch that turns out to be aborted: its server has passed the check, or its caller
+ * has rolled back. */
+static void take_aborted(struct leader *ld, struct discovered_branch *discovered, enum task_for for_whom)
+{
+    const struct recovery_facts facts = {.status = STATUS_ABORT,
+                                         .original_may_run = original_may_run(discovered)};
+
+    if (recovery_rules_apply(&facts).action == RECOVERY_ROLL_BACK)
+        recovery_hand_out(ld, discovered, TASK_ROLLBACK, for_whom);
 }
 
 /* Hands the operator's decision to the agent that reported the branch, because other agents may reach another
@@ -386,7 +401,7 @@ static void take_forgotten(struct leader *ld, struct discovered_branch *discover
     if (discovered->choice != VERDICT_NONE)
         hand_out_choice(ld, discovered);
     else if (check == 0)
-        recovery_hand_out(ld, discovered, TASK_ROLLBACK, FOR_REPORTER_OR_ANY);
+        take_aborted(ld, discovered, FOR_REPORTER_OR_ANY);
     else
         tasks_cancel(&discovered->task);
 }
@@ -456,7 +471,7 @@ static void release_checked(struct leader *ld)
         } else if (lineage_has_passed(ld, b->key.resource, b->check)) {
             b->task.check = b->check;
             discovered_set_check(ld, b, 0);
-            recovery_hand_out(ld, b, TASK_ROLLBACK, FOR_CHECKED);
+            take_aborted(ld, b, FOR_CHECKED);
         }
     }
 }
@@ -488,14 +503,16 @@ void recovery_take_report(struct leader *ld, const struct known_agent *a, const 
 {
     struct leader_txn *t = transactions_find(ld, r->id.session, r->id.sequence);
     struct commit_branch *b = t == NULL ? NULL : commit_fsm_find(&t->commit, r->branch, r->resource);
+    enum ledger_status status = ledger_branch_status(ld->ledger, &r->id);
+    struct discovered_branch *discovered = status == STATUS_FOREIGN ? NULL : recovery_note_branch(ld, r);
     const struct recovery_facts facts = {
-        .status = ledger_branch_status(ld->ledger, &r->id),
+        .status = status,
         .work = recovery_find_work(t, b),
         .is_given_up = ledger_was_given_up(ld->ledger, &r->id, r->branch),
         .is_forgotten = r->id.sequence != TXID_TRIAL && ledger_outcome(ld->ledger, &r->id) == STATUS_FORGOTTEN,
         .is_omitted = recovery_is_omitted(ld, &r->id, r->branch),
+        .original_may_run = discovered != NULL && original_may_run(discovered),
     };
-    struct discovered_branch *discovered = facts.status == STATUS_FOREIGN ? NULL : recovery_note_branch(ld, r);
 
     if (discovered == NULL)
         return;
@@ -545,7 +562,7 @@ void recovery_roll_back(struct leader *ld, const struct txid *id, uint16_t branc
     if (discovered == NULL)
         return;
     snprintf(discovered->evidence, sizeof discovered->evidence, "%s", evidence);
-    recovery_hand_out(ld, discovered, TASK_ROLLBACK, FOR_REPORTER_OR_ANY);
+    take_aborted(ld, discovered, FOR_REPORTER_OR_ANY);
 }
 
 void recovery_take_stuck(struct leader *ld, const struct wire_report *r)

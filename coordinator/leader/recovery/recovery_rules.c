@@ -6,7 +6,16 @@
 #define DECIDED (IS(COMMIT) | IS(ABORT))
 #define OURS (DECIDED | IS(OPEN) | IS(STAGED) | IS(LOST))
 
-enum condition { ALWAYS, IF_GIVEN_UP, IF_UNHANDLED, IF_VOTING, IF_FINISHING, IF_FORGOTTEN, IF_OMITTED };
+enum condition {
+    ALWAYS,
+    IF_GIVEN_UP,
+    IF_UNHANDLED,
+    IF_VOTING,
+    IF_FINISHING,
+    IF_FORGOTTEN,
+    IF_OMITTED,
+    IF_ORIGINAL_MAY_RUN,
+};
 
 static const struct recovery_rule {
     unsigned statuses;
@@ -26,6 +35,7 @@ static const struct recovery_rule {
     {DECIDED, IF_FORGOTTEN, {RECOVERY_CHECK_SERVER, "it may be committed on another server"}}, /* ◆ */
     {IS(COMMIT), IF_OMITTED, {RECOVERY_ROLL_BACK, "it belongs to a duplicate call"}},
     {IS(COMMIT), ALWAYS, {RECOVERY_COMMIT, "it is prepared again, or an operator's decision missed it"}},
+    {IS(ABORT), IF_ORIGINAL_MAY_RUN, {RECOVERY_WAIT, "the original group may still commit it"}}, /* ◆ */
     {IS(ABORT), ALWAYS, {RECOVERY_ROLL_BACK, "the transaction can no longer commit"}},
 };
 
@@ -46,6 +56,8 @@ static bool condition_holds(enum condition condition, const struct recovery_fact
         return f->is_forgotten;
     case IF_OMITTED:
         return f->is_omitted;
+    case IF_ORIGINAL_MAY_RUN:
+        return f->original_may_run;
     }
     return false;
 }

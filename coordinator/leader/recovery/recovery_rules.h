@@ -19,6 +19,8 @@ struct recovery_facts {
     bool is_given_up;  /* see ledger_was_given_up() */
     bool is_forgotten; /* the ledger may have dropped a COMMIT of the transaction */
     bool is_omitted;   /* see decision_omits_branch() */
+    /* This group was restored, and the group that it was copied from may own the branch (original.h). */
+    bool original_may_run;
 };
 
 enum recovery_action {
@@ -28,7 +30,7 @@ enum recovery_action {
     RECOVERY_ABORT_IF_OLD,   /* propose ABORT after the transaction's timeout */
     RECOVERY_COUNT_VOTE,
     RECOVERY_RESEND,
-    RECOVERY_CHECK_SERVER, /* roll back once the server is shown to have all commits */
+    RECOVERY_CHECK_SERVER, /* apply the rules again once the server is shown to have all commits */
     RECOVERY_COMMIT,
     RECOVERY_ROLL_BACK,
 };

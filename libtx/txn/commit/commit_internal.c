@@ -94,7 +94,8 @@ bool commit_was_requested(const struct commit *c)
 
 bool commit_is_committed(const struct commit *c)
 {
-    return c->decision == DECISION_COMMIT || c->decision == DECISION_ONE_PHASE;
+    return c->decision == DECISION_COMMIT || c->decision == DECISION_FORCED ||
+           c->decision == DECISION_ONE_PHASE;
 }
 
 /* branches */
@@ -164,6 +165,15 @@ void commit_note_ended(struct commit *c, const struct txn_branch *b)
 
     if ((code == TX_EHEURISTIC && c->ended.code != code) || (code == TX_EHAZARD && c->ended.code == TX_OK))
         c->ended = b->cause;
+}
+
+void commit_note_forced(struct commit *c)
+{
+    if (c->decision != DECISION_COMMIT)
+        return;
+    c->decision = DECISION_FORCED;
+    c->code = err_set(&c->error, TX_EHEURISTIC,
+                      "%s was committed by force while it was rolled back here; see txadmin", c->txn->text);
 }
 
 /* A branch whose request was never sent is not to blame if another one gave no reply. */

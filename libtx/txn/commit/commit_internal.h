@@ -31,6 +31,9 @@ void commit_fail(struct commit *c, int code, const char *why);
 void commit_fail_branch(struct commit *c, const struct txn_branch *b);
 /* Copies the branch's cause to c->ended if it is the first TX_EHEURISTIC, or else the first TX_EHAZARD. */
 void commit_note_ended(struct commit *c, const struct txn_branch *b);
+/* Takes a reply of COMMIT, if there was one, in a transaction that this client has to roll back. Only an
+ * operator can have caused it, so the result is TX_EHEURISTIC. */
+void commit_note_forced(struct commit *c);
 
 /* Defined in commit_prepare.c */
 

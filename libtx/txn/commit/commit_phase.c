@@ -39,13 +39,14 @@ enum {
     STAGED = 1 << DECISION_STAGED,
     COMMITTED = 1 << DECISION_COMMIT,
     ABORTED = 1 << DECISION_ABORT,
+    FORCED = 1 << DECISION_FORCED,
     ONE_PHASE = 1 << DECISION_ONE_PHASE,
 
     LOCAL = UNREQUESTED | IMPOSSIBLE,
     DECIDED = COMMITTED | ABORTED,
     MAY_COMMIT = REQUESTED | STAGED | COMMITTED,
     CANNOT_COMMIT = UNREQUESTED | ABORTED,
-    TWO_PHASE = MAY_COMMIT | CANNOT_COMMIT,
+    NOT_COMMITTED = REQUESTED | STAGED | CANNOT_COMMIT,
 };
 
 static const struct phase_transition transitions[] = {
@@ -71,7 +72,9 @@ static const struct phase_transition transitions[] = {
     {IN(SINGLE), EVENT_NO_REPLY, LOCAL, PHASE_OVER, "in doubt: only the database knows"},
 
     {IN(STAGE), EVENT_PREPARED, UNREQUESTED, PHASE_CONFIRM, "the request to stage has not ended yet"},
-    {IN(STAGE), EVENT_REFUSED, TWO_PHASE, PHASE_ROLLBACK, "recovery can never find that branch prepared"},
+    {IN(STAGE), EVENT_REFUSED, NOT_COMMITTED, PHASE_ROLLBACK, "recovery can never find that branch prepared"},
+    {IN(STAGE), EVENT_REFUSED, FORCED, PHASE_ROLLBACK,
+     "heuristic: committed by force, but a branch has voted no"},
     {IN(STAGE), EVENT_VOTE_LOST, CANNOT_COMMIT, PHASE_ROLLBACK, "recovery has no staged record to commit"},
     {IN(STAGE), EVENT_VOTE_LOST, MAY_COMMIT, PHASE_UNSTAGE, "recovery may find all prepared, and commit"},
     {IN(CONFIRM), EVENT_NO_REPLY, UNREQUESTED | REQUESTED, PHASE_DECIDE,
@@ -98,16 +101,18 @@ static const struct phase_transition transitions[] = {
     {IN(COMMIT) | IN(YIELD) | IN(AWAIT), EVENT_DONE, DECIDED, PHASE_OVER, "every branch is finished"},
     {IN(AWAIT), EVENT_NO_REPLY, DECIDED, PHASE_OVER, "committed, but a branch is not finished yet"},
 
-    {IN(ROLLBACK), EVENT_BRANCHES_REMAIN, TWO_PHASE, PHASE_ROLLBACK,
+    {IN(ROLLBACK), EVENT_BRANCHES_REMAIN, NOT_COMMITTED | FORCED, PHASE_ROLLBACK,
      "pooled branches follow when the other locks are free"},
-    {IN(ROLLBACK), EVENT_AGENTS_FINISH, TWO_PHASE, PHASE_HAND_OVER,
+    {IN(ROLLBACK), EVENT_AGENTS_FINISH, NOT_COMMITTED | FORCED, PHASE_HAND_OVER,
      "a branch, a staged record or an open call may remain"},
     {IN(ROLLBACK), EVENT_DONE, CANNOT_COMMIT | IMPOSSIBLE, PHASE_OVER,
      "no request of this client is left undecided"},
     {IN(ROLLBACK), EVENT_SESSION_NEEDED, IMPOSSIBLE, PHASE_SESSION,
      "a retry without a session would fail again"},
     {IN(SESSION), EVENT_DONE, IMPOSSIBLE, PHASE_OVER, "the group has answered, or the connect timeout is over"},
-    {IN(HAND_OVER), EVENT_DONE, TWO_PHASE, PHASE_OVER, "without a reply, the agents' scans discover the rest"},
+    {IN(HAND_OVER), EVENT_DONE, NOT_COMMITTED, PHASE_OVER,
+     "without a reply, the agents' scans discover the rest"},
+    {IN(HAND_OVER), EVENT_DONE, FORCED, PHASE_OVER, "heuristic: committed by force, but rolled back here"},
 };
 
 const struct phase_transition *commit_phase_find(enum commit_phase phase, enum phase_event event,

@@ -37,11 +37,13 @@ enum commit_decision {
     DECISION_STAGED,    /* "staged" is logged: the transaction is committed if all branches are prepared */
     DECISION_COMMIT,    /* COMMIT is logged, or "staged" is and all branches are prepared */
     DECISION_ABORT,     /* ABORT is logged or presumed */
+    DECISION_FORCED,    /* an operator has logged COMMIT, although this client has to roll back */
     DECISION_ONE_PHASE, /* the only writer has committed without a coordinator */
 };
 
 /* Why a phase has ended. */
 enum phase_event {
+    EVENT_NONE, /* the phase has not ended, so no row has this event */
     EVENT_IDENTITY_DUE,
     EVENT_SLOW_SERVICE,
     EVENT_CHECK_DUE,

@@ -8,6 +8,7 @@
 #include "libtx/txn/commit/commit_internal.h"
 #include "libtx/txn/commit/parallel_commit.h"
 #include "libtx/txn/commit/service_vote.h"
+#include "libtx/txn/commit/vote_rules.h"
 #include "libtx/txn/requests/identify.h"
 #include "libtx/txn/requests/refusals.h"
 
@@ -141,7 +142,6 @@ static void commit_refuse_private(struct commit *c, const char *what)
 
     c->cause = cause_of_code(txn_check_session(c->txn, what, &e));
     c->code = err_set(&c->error, TX_EROLLBACK, "rolled back: %s", e.msg);
-    commit_advance(c, EVENT_REFUSED);
 }
 
 /* Checks everything that can be checked without a message. If a branch cannot take part, the transaction is
@@ -284,63 +284,105 @@ static struct txn_branch *commit_find_wrong_database(const struct commit *c)
     return NULL;
 }
 
-/* Fails the commit if the leader would refuse a branch because of a drain. The leader never hears of a reader.
+/* Returns a branch that the leader would refuse because of a drain, or NULL. The leader never hears of a
+ * reader.
  */
-static bool commit_refuse_drained(struct commit *c)
+static struct txn_branch *commit_find_drained(const struct commit *c)
 {
     for (size_t i = 0; i < c->txn->n_branches; i++) {
         struct txn_branch *b = commit_get_branch(c, i);
 
-        if (b->is_drained && (b->state == BRANCH_WRITER || b->kind == BRANCH_REMOTE)) {
-            c->code =
-                err_set(&c->error, TX_EROLLBACK, "rolled back: " DRAIN_REFUSAL_TEXT, b->resource, b->resource);
-            c->cause = cause_blame(cause_of_code(TX_EUNREACHABLE), b->resource);
-            return true;
-        }
+        if (b->is_drained && (b->state == BRANCH_WRITER || b->kind == BRANCH_REMOTE))
+            return b;
     }
-    return false;
+    return NULL;
+}
+
+static void commit_refuse_drained(struct commit *c)
+{
+    const char *resource = commit_find_drained(c)->resource;
+
+    c->code = err_set(&c->error, TX_EROLLBACK, "rolled back: " DRAIN_REFUSAL_TEXT, resource, resource);
+    c->cause = cause_blame(cause_of_code(TX_EUNREACHABLE), resource);
+}
+
+static void commit_prepare_writers(struct commit *c, size_t writers)
+{
+    commit_announce_decision(c, writers);
+    for (size_t i = 0; i < c->txn->n_branches; i++) {
+        if (commit_get_branch(c, i)->state == BRANCH_WRITER)
+            commit_start(c, commit_get_branch(c, i), OP_PREPARE);
+    }
+}
+
+/* Sets *culprit to the branch that has voted no or is in the wrong database, or to NULL. Compares databases
+ * only if no branch has voted no, because a mismatch overwrites the branch's error. */
+static struct vote_facts commit_gather_facts(struct commit *c, struct txn_branch **culprit)
+{
+    const struct txn *t = c->txn;
+    size_t writers = commit_count(c, BRANCH_DIRECT, BRANCH_WRITER);
+    struct txn_branch *no = commit_failed_vote(c);
+    struct txn_branch *wrong = no == NULL && writers == 0 ? commit_find_wrong_database(c) : NULL;
+
+    *culprit = no != NULL ? no : wrong;
+    return (struct vote_facts){
+        .writers = writers,
+        .prepared = commit_count(c, BRANCH_DIRECT, BRANCH_PREPARED),
+        .remote = commit_remote(c),
+        .has_failed = t->failure.code != TX_OK,
+        .has_no = no != NULL,
+        .has_wrong_database = wrong != NULL,
+        .is_identified = wrong != NULL && wrong->is_identified,
+        .has_locks = t->lock_requests > 0,
+        .needs_log = t->logged,
+        .is_private = c->decision == DECISION_IMPOSSIBLE,
+        .is_service = t->join != NULL,
+        .is_too_long = t->join != NULL && writers == 0 && service_vote_is_too_long(c),
+        .has_drained = commit_find_drained(c) != NULL,
+        .can_stage = no == NULL && writers > 0 && commit_can_stage(c),
+    };
 }
 
 bool commit_step_vote(struct commit *c)
 {
-    size_t writers = commit_count(c, BRANCH_DIRECT, BRANCH_WRITER);
-    size_t prepared = commit_count(c, BRANCH_DIRECT, BRANCH_PREPARED), remote = commit_remote(c);
-    struct txn_branch *no = commit_failed_vote(c), *wrong;
+    struct txn_branch *culprit;
+    struct vote_facts facts;
+    struct vote_step step;
 
     if (!commit_take_identity(c))
         return false;
-    wrong = no == NULL && writers == 0 ? commit_find_wrong_database(c) : NULL;
-    if (c->txn->failure.code != TX_OK) { /* the caller has misused the step-wise interface meanwhile */
-        commit_repeat_failure(c);
-        commit_advance(c, EVENT_REFUSED);
-    } else if (wrong != NULL && !wrong->is_identified) {
-        c->identifying = wrong;
+    facts = commit_gather_facts(c, &culprit);
+    step = vote_rules_apply(&facts);
+    switch (step.action) {
+    case VOTE_ADVANCE:
+        assert(step.event != EVENT_PREPARED || commit_count(c, BRANCH_DIRECT, BRANCH_ACTIVE) == 0);
+        break;
+    case VOTE_ASK_IDENTITY:
+        c->identifying = culprit;
         commit_ask_identity(c);
-    } else if (no != NULL || wrong != NULL) {
-        commit_fail_vote(c, no != NULL ? no : wrong);
-        commit_advance(c, EVENT_REFUSED);
-    } else if (writers + prepared + remote == 0 && c->txn->lock_requests == 0) {
-        commit_advance(c, EVENT_NO_WRITER);
-    } else if (writers + remote == 1 && prepared == 0 && !c->txn->logged) {
-        commit_advance(c, EVENT_ONE_WRITER);
-    } else if (c->decision == DECISION_IMPOSSIBLE) {
-        commit_refuse_private(c, writers > 1 ? "a write to a second database" : "reading the transaction's id");
-    } else if (writers == 0 && c->txn->join != NULL) {
-        commit_advance(c, service_vote_check_size(c) ? EVENT_SERVICE_PREPARED : EVENT_REFUSED);
-    } else if (writers == 0) {
-        assert(commit_count(c, BRANCH_DIRECT, BRANCH_ACTIVE) == 0);
-        commit_advance(c, EVENT_PREPARED);
-    } else if (commit_refuse_drained(c)) {
-        commit_advance(c, EVENT_REFUSED);
-    } else if (commit_can_stage(c)) {
-        commit_advance(c, EVENT_CAN_STAGE);
-    } else {
-        commit_announce_decision(c, writers);
-        for (size_t i = 0; i < c->txn->n_branches; i++) {
-            if (commit_get_branch(c, i)->state == BRANCH_WRITER)
-                commit_start(c, commit_get_branch(c, i), OP_PREPARE);
-        }
+        break;
+    case VOTE_PREPARE_WRITERS:
+        commit_prepare_writers(c, facts.writers);
+        break;
+    case VOTE_REFUSE_FAILED:
+        commit_repeat_failure(c);
+        break;
+    case VOTE_REFUSE_BRANCH:
+        commit_fail_vote(c, culprit);
+        break;
+    case VOTE_REFUSE_PRIVATE:
+        commit_refuse_private(c, facts.writers > 1 ? "a write to a second database"
+                                                   : "reading the transaction's id");
+        break;
+    case VOTE_REFUSE_TOO_LONG:
+        service_vote_refuse(c);
+        break;
+    case VOTE_REFUSE_DRAINED:
+        commit_refuse_drained(c);
+        break;
     }
+    if (step.event != EVENT_NONE)
+        commit_advance(c, step.event);
     return true;
 }
 
@@ -371,6 +413,7 @@ bool commit_step_single(struct commit *c)
         commit_advance(c, EVENT_DONE);
     } else if (b->state == BRANCH_REFUSED && b->needs_agent != NULL) {
         commit_refuse_private(c, b->needs_agent);
+        commit_advance(c, EVENT_REFUSED);
     } else if (b->state == BRANCH_REFUSED) {
         commit_fail_branch(c, b);
         commit_advance(c, EVENT_REFUSED);

@@ -148,9 +148,7 @@ bool commit_step_hand_over(struct commit *c)
         commit_keep_resending(c, VERDICT_ABORT);
     if (rc == TX_ESESSION)
         commit_not_handed_over(c, &e);
-    if (rc == TX_OK && c->decision == DECISION_COMMIT)
-        c->code = err_set(&c->error, TX_EHEURISTIC,
-                          "%s was committed by force while it was rolled back here; see txadmin", c->txn->text);
+    commit_note_forced(c);
     commit_advance(c, EVENT_DONE);
     return true;
 }

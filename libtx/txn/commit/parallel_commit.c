@@ -72,9 +72,15 @@ bool commit_step_stage(struct commit *c)
         return true;
     }
     stop_staging(c);
-    commit_advance(c, refused != NULL ? EVENT_REFUSED : EVENT_VOTE_LOST);
+    if (refused != NULL) {
+        commit_fail_branch(c, refused);
+        commit_note_forced(c);
+        commit_advance(c, EVENT_REFUSED);
+        return true;
+    }
+    commit_advance(c, EVENT_VOTE_LOST);
     if (c->phase == PHASE_ROLLBACK)
-        commit_fail_branch(c, refused != NULL ? refused : lost);
+        commit_fail_branch(c, lost);
     return true;
 }
 

@@ -35,17 +35,21 @@ size_t service_vote_find_excess(const struct join *j, const struct call_vote *vo
     return len > CALL_VOTE_FITS ? len : 0;
 }
 
-bool service_vote_check_size(struct commit *c)
+bool service_vote_is_too_long(const struct commit *c)
 {
     struct branch_ref refs[BRANCH_LIMIT];
     const struct call_vote vote = service_vote_begin(c, VERDICT_COMMIT, refs);
-    size_t len = service_vote_find_excess(c->txn->join, &vote);
 
-    if (len > 0)
-        c->code =
-            err_set(&c->error, TX_EROLLBACK,
-                    "rolled back: the vote for %zu branches has %zu bytes, and only %d fit into a header; "
-                    "use fewer resources below this service, or shorter names",
-                    vote.n_branches, len, CALL_VOTE_FITS);
-    return len == 0;
+    return service_vote_find_excess(c->txn->join, &vote) > 0;
+}
+
+void service_vote_refuse(struct commit *c)
+{
+    struct branch_ref refs[BRANCH_LIMIT];
+    const struct call_vote vote = service_vote_begin(c, VERDICT_COMMIT, refs);
+
+    c->code = err_set(&c->error, TX_EROLLBACK,
+                      "rolled back: the vote for %zu branches has %zu bytes, and only %d fit into a header; "
+                      "use fewer resources below this service, or shorter names",
+                      vote.n_branches, service_vote_find_excess(c->txn->join, &vote), CALL_VOTE_FITS);
 }

@@ -10,7 +10,9 @@
 struct call_vote service_vote_begin(const struct commit *c, enum verdict proposal, struct branch_ref *refs);
 /* Returns the length of the vote's text if that is too long, and else 0. An older caller gets any length. */
 size_t service_vote_find_excess(const struct join *j, const struct call_vote *vote);
-/* Fails the commit and returns false if the yes vote would be too long for a header. */
-bool service_vote_check_size(struct commit *c);
+/* Returns whether the yes vote would be too long for a header. */
+bool service_vote_is_too_long(const struct commit *c);
+/* Fails the commit because its vote is too long. */
+void service_vote_refuse(struct commit *c);
 
 #endif

@@ -2,12 +2,16 @@
 #include "coordinator/leader/recovery/recovery_rules.h"
 #include "tests/lib/test.h"
 
-enum { COMBINATIONS = 8 * RECOVERY_WORK_COUNT };
+enum { COMBINATIONS = 16 * RECOVERY_WORK_COUNT };
 
 static struct recovery_facts combine(unsigned status, unsigned i)
 {
-    return (struct recovery_facts){(enum ledger_status)status, (enum recovery_work)(i / 8), i & 1, i & 2,
-                                   i & 4};
+    return (struct recovery_facts){.status = (enum ledger_status)status,
+                                   .work = (enum recovery_work)(i / 16),
+                                   .is_given_up = i & 1,
+                                   .is_forgotten = i & 2,
+                                   .is_omitted = i & 4,
+                                   .original_may_run = i & 8};
 }
 
 static void assert_action(const struct recovery_facts *f)
@@ -24,7 +28,7 @@ static void assert_action(const struct recovery_facts *f)
         [RECOVERY_RESEND] = is_decided && f->work == WORK_IS_FINISH,
         [RECOVERY_CHECK_SERVER] = is_decided && f->work != WORK_IS_FINISH && f->is_forgotten,
         [RECOVERY_COMMIT] = is_certain && f->status == STATUS_COMMIT && !f->is_omitted,
-        [RECOVERY_ROLL_BACK] = is_certain && (f->status == STATUS_ABORT || f->is_omitted),
+        [RECOVERY_ROLL_BACK] = is_certain && (f->status == STATUS_ABORT ? !f->original_may_run : f->is_omitted),
     };
 
     assert_non_null(step.reason);

@@ -64,7 +64,7 @@ TEST(test_every_event_has_rows_with_reasons_that_do_not_overlap)
                                (other->row->decisions & m->row->decisions) == 0);
         }
     }
-    assert_int_equal(events, (1U << EVENTS) - 1);
+    assert_int_equal(events, (1U << EVENTS) - 1 - (1U << EVENT_NONE));
 }
 
 TEST(test_phase_two_begins_only_after_a_commit)
@@ -82,6 +82,20 @@ TEST(test_a_rollback_after_a_request_needs_an_abort_or_a_no)
         if (m->row->next == PHASE_ROLLBACK && m->from != PHASE_ROLLBACK &&
             m->decision != DECISION_UNREQUESTED && m->decision != DECISION_IMPOSSIBLE)
             require(m, m->decision == DECISION_ABORT || (m->from == PHASE_STAGE && m->event == EVENT_REFUSED));
+    }
+}
+
+TEST(test_a_commit_is_rolled_back_only_if_it_was_forced)
+{
+    static const unsigned undoing = 1U << PHASE_ROLLBACK | 1U << PHASE_HAND_OVER;
+
+    for (const struct move *m = moves; m < end; m++) {
+        bool undoes = (undoing & (1U << m->from | 1U << m->row->next)) != 0;
+
+        if (m->decision == DECISION_COMMIT || m->decision == DECISION_ONE_PHASE)
+            require(m, !undoes);
+        if (m->decision == DECISION_FORCED)
+            require(m, undoes);
     }
 }
 

@@ -35,6 +35,9 @@ static const struct row rows[] = {
     {"a no, the abort not answered", "yn", "s--", TX_EROLLBACK, "SA", "BB", "b1: as voted", ANY_ORDER},
     {"a no, an abort stands already", "yn", "a--", TX_EROLLBACK, "S", "BB", "b1: as voted", STAGED_FIRST},
     {"a no, committed by force", "yn", "s-c", TX_EHEURISTIC, "SA", "BB", "by force", ANY_ORDER},
+    {"a no, committed by force before", "yn", "c-c", TX_EHEURISTIC, "SA", "BB", "by force", STAGED_FIRST},
+    {"a no, committed by force, then silence", "yn", "c--", TX_EHEURISTIC, "SA", "BB", "by force",
+     STAGED_FIRST},
     {"a no beside a lost vote", "ln", "s-a", TX_EROLLBACK, "SA", "UB", "b1: as voted", ANY_ORDER},
 
     {"a lost vote, abort stands", "yl", "s-a", TX_EROLLBACK, "SA", "BU", "b1: as voted", ANY_ORDER},
