@@ -13,7 +13,8 @@
  *     "lost"               the connection breaks
  *     "silent"             no answer, now or later
  * MariaDB's answer may have several results, like a procedure's: "(1)&(2)&=0". After "~0" its session has
- * no transaction any more.
+ * no transaction any more. PostgreSQL's answer to a simple query may begin with several sets of rows:
+ * "(1)&(2)".
  */
 #ifndef ASSENT_TESTS_DB_MOCK_H
 #define ASSENT_TESTS_DB_MOCK_H

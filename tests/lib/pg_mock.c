@@ -207,7 +207,13 @@ static void ask(struct db_mock_client *c, const char *sql, const char *values)
 
 static void query(struct db_mock_client *c, const char *sql)
 {
+    const char *next;
+
     ask(c, sql, "");
+    for (; *c->answer == '(' && (next = strstr(c->answer, ")&")) != NULL; c->answer = next + 2) {
+        send_description(c);
+        send_rows(c);
+    }
     if (*c->answer == '(')
         send_description(c);
     if (*c->answer == '!')

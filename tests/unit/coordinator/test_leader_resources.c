@@ -247,6 +247,55 @@ TEST(test_a_drain_ends_only_when_an_agent_has_seen_the_resource_empty)
     kit_free(k);
 }
 
+#define WITH_OTHERS(others) "{\"held\":0,\"listed\":0,\"released\":true,\"" ANSWER_OTHERS "\":\"" others "\"}"
+
+TEST(test_a_repeated_drain_reports_only_its_own_scan)
+{
+    struct kit *k = kit_new(NULL);
+
+    drain(k);
+    assert_int_equal(answer_drain(k, WITH_OTHERS("first"), 4000), DRAIN_DONE);
+    assert_string_equal(drains_get_others(k->d, "bank_b"), "first");
+    drain(k);
+    assert_null(drains_get_others(k->d, "bank_b"));
+    assert_int_equal(answer_drain(k, WITH_OTHERS("second"), 1000), DRAIN_DONE);
+    assert_string_equal(drains_get_others(k->d, "bank_b"), "second");
+    kit_free(k);
+}
+
+/* The agent reports that it cannot reach the server of bank_b. */
+static void lose_server(struct kit *k)
+{
+    const struct wire_resource resources[] = {kit_resources[0], {.name = "bank_b", .kind = "postgresql"}};
+    struct wire_message m = {.type = WIRE_PULL};
+
+    m.pull = (struct wire_pull){.instance = 1,
+                                .number = ++k->pulled,
+                                .name = "agent-a",
+                                .address = "tcp://127.0.0.1:7500",
+                                .n_resources = 2,
+                                .resources = resources};
+    (void)kit_ask(k, &m);
+    kit_turn(k);
+}
+
+TEST(test_a_repeated_drain_that_cannot_reach_the_server_reports_no_scan)
+{
+    struct kit *k = kit_new(NULL);
+    char next[VIEW_OBSTACLE_SIZE];
+
+    drain(k);
+    assert_int_equal(answer_drain(k, WITH_OTHERS("first"), 4000), DRAIN_DONE);
+    lose_server(k);
+    drain(k);
+    assert_int_equal(answer_drain(k, "{\"held\":0,\"released\":true}", 4000), DRAIN_DONE);
+    assert_true(drains_explain(k->d, "bank_b", next));
+    assert_int_equal(answer_drain(k, "{\"held\":0,\"released\":true}", 2000), DRAIN_DONE);
+    assert_false(drains_explain(k->d, "bank_b", next));
+    assert_null(drains_get_others(k->d, "bank_b"));
+    kit_free(k);
+}
+
 TEST(test_the_end_of_a_drain_waits_for_the_agents)
 {
     struct kit *k = kit_new(NULL);

@@ -14,6 +14,8 @@ static struct {
     bool silent;      /* answer no request for a decision */
     bool silent_once; /* answer no request that waits for completion */
     int abort_code;   /* the error for a request for ABORT, or 0 to grant it */
+    bool is_restored; /* refuse the session in each request for a decision */
+    unsigned n_lost;  /* the requests for a decision that get no answer before that */
     bool reports_outcomes;
     uint64_t hurried;       /* the transaction whose finished branches must be reported at once */
     char asked[8];          /* what each request waited for: c for completion, d for the decision */
@@ -46,7 +48,6 @@ static void note_request(char letter)
 
 static int decide(struct kit *k, const struct wire_message *in, struct wire_message *out)
 {
-    (void)k;
     if (in->type == WIRE_RESOLVED)
         return 0;
     kit_answer_well(in, out);
@@ -56,6 +57,8 @@ static int decide(struct kit *k, const struct wire_message *in, struct wire_mess
     }
     if (in->type != WIRE_DECIDE)
         return 1;
+    if (play.is_restored)
+        return k->asked[WIRE_DECIDE] <= play.n_lost ? 0 : kit_error(out, TX_ESESSION, NULL);
     out->decided.report_at_once = in->decide.id.sequence == play.hurried;
     if (play.is_last_waiting) {
         play.was_resolved |= in->decide.acks.n_resolved > 0;
@@ -81,10 +84,12 @@ static bool ready(struct txn_branch *b)
 }
 
 static unsigned sibling_ops; /* a bit for each operation that began while its transaction was a committer */
+static unsigned started_ops; /* a bit for each operation that began */
 
 static void start(struct txn_branch *b, enum branch_op op, uint64_t deadline_ms)
 {
     (void)deadline_ms;
+    started_ops |= 1U << op;
     if (b->txn->waiter->committer.is_preparing)
         sibling_ops |= 1U << op;
 }
@@ -170,6 +175,7 @@ static void assert_asked(const char *expected)
 FIXTURE(set_up)
 {
     memset(&play, 0, sizeof play);
+    started_ops = 0;
     kit = kit_start(decide);
 }
 
@@ -244,6 +250,35 @@ TEST(test_one_branch_is_rolled_back)
 
     play.abort_code = TX_ESESSION;
     assert_int_equal(commit(client, BRANCH_DIRECT, "a", "lost_b", &e), TX_EROLLBACK);
+    tx_client_close(client);
+}
+
+TEST(test_a_restored_group_refuses_the_first_attempt)
+{
+    struct tx_client *client = open_client(60000);
+    struct tx_error e;
+    int rc;
+
+    play.is_restored = true;
+    rc = commit(client, BRANCH_DIRECT, "a", "b", &e);
+    /* On a busy machine the client may have resent its request before the refusal came. */
+    if (rc != TX_EINDOUBT || kit->asked[WIRE_DECIDE] == 1) {
+        assert_int_equal(rc, TX_EROLLBACK);
+        assert_true(started_ops & 1U << OP_ROLLBACK_PREPARED);
+    }
+    tx_client_close(client);
+}
+
+/* The group from before the restore may have decided to commit, and its answer was lost. */
+TEST(test_a_restored_group_refuses_after_an_unanswered_attempt)
+{
+    struct tx_client *client = open_client(60000);
+    struct tx_error e;
+
+    play.is_restored = true;
+    play.n_lost = 1;
+    assert_int_equal(commit(client, BRANCH_DIRECT, "a", "b", &e), TX_EINDOUBT);
+    assert_false(started_ops & (1U << OP_ROLLBACK_PREPARED | 1U << OP_COMMIT_PREPARED));
     tx_client_close(client);
 }
 
