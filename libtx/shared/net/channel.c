@@ -14,7 +14,6 @@ enum {
     CHANNEL_HANDSHAKE_MS = 250,      /* first timeout of a handshake; doubles after each failure */
     CHANNEL_HANDSHAKE_MAX_MS = 4000, /* longest timeout of a handshake, for slow connections */
     CHANNEL_REFUSED_MS = 1000,       /* pause after a refused handshake */
-    CHANNEL_REKEY_MS = 3600000,      /* age at which the keys are renewed; no message is lost */
     CHANNEL_LARGE = 4096,            /* encrypt larger messages only if there is room to send them */
     CHANNEL_BATCH = 64,              /* handshake messages that one channel_receive() handles */
     HANDSHAKE_REQUEST = 0,           /* request id of handshake messages; other ids start at 1 */
@@ -22,12 +21,13 @@ enum {
 
 struct channel_initiator {
     struct secure_initiator secure;
-    uint64_t begun_ms;   /* when the last HELLO or AUTH was sent; 0: begin a handshake at once */
-    unsigned timeout_ms; /* timeout of the current handshake */
-    uint64_t opened_ms;  /* when the current session was opened */
-    unsigned connection; /* stream_connections() when the current session was opened */
-    bool refused;        /* the last handshake ended with a refusal */
-    unsigned lost;       /* number of sessions lost through a reset or a reconnect */
+    uint64_t begun_ms;      /* when the last HELLO or AUTH was sent; 0: begin a handshake at once */
+    unsigned timeout_ms;    /* timeout of the current handshake */
+    uint64_t opened_ms;     /* when the current session was opened */
+    uint64_t old_opened_ms; /* when the previous session was opened */
+    unsigned connection;    /* stream_connections() when the current session was opened */
+    bool refused;           /* the last handshake ended with a refusal */
+    unsigned lost;          /* number of sessions lost through a reset, a reconnect or their age */
 };
 
 bool channel_connected(const struct channel *c)
@@ -103,9 +103,23 @@ int channel_send(struct channel *c, uint32_t id, const void *data, size_t len)
 
 static bool handshake_due(const struct channel_initiator *k, uint64_t now)
 {
-    if (k->secure.open && now - k->opened_ms < CHANNEL_REKEY_MS)
+    if (k->secure.open && now - k->opened_ms < SECURE_RENEW_MS)
         return false;
     return k->begun_ms == 0 || now - k->begun_ms >= (k->refused ? CHANNEL_REFUSED_MS : k->timeout_ms);
+}
+
+/* Sends a HELLO. If the previous handshake timed out, this one gets twice the time. */
+static void handshake_begin(struct channel *c, uint64_t now)
+{
+    struct channel_initiator *k = c->initiator;
+    uint8_t hello[SECURE_HANDSHAKE_MAX];
+    size_t len = secure_initiator_hello(&k->secure, hello);
+
+    if (channel_request(c, HANDSHAKE_REQUEST, hello, len) != TX_OK)
+        return;
+    if (k->begun_ms != 0 && !k->refused && k->timeout_ms < CHANNEL_HANDSHAKE_MAX_MS)
+        k->timeout_ms *= 2;
+    k->begun_ms = now;
 }
 
 const char *channel_why(const struct channel *c)
@@ -180,13 +194,37 @@ static void initiator_keep_session(struct channel *c)
     initiator_lost_session(k);
 }
 
+/* Ends the sessions whose keys are too old, because the program was frozen or the renewals have failed. */
+static void initiator_expire_sessions(struct channel_initiator *k, uint64_t now)
+{
+    if (k->secure.has_old && now - k->old_opened_ms >= SECURE_SESSION_MS)
+        secure_initiator_end_old(&k->secure);
+    if (!k->secure.open || now - k->opened_ms < SECURE_SESSION_MS)
+        return;
+    secure_initiator_end(&k->secure);
+    initiator_lost_session(k);
+}
+
+/* Replaces a handshake that the server has given up, so that a late answer cannot continue it. */
+static void initiator_expire_handshake(struct channel *c, uint64_t now)
+{
+    const struct channel_initiator *k = c->initiator;
+
+    if ((k->secure.greeting || k->secure.authenticating) && now - k->begun_ms >= SECURE_PENDING_MS)
+        handshake_begin(c, now);
+}
+
 static bool initiator_take(struct channel *c, struct channel_message *m)
 {
     struct channel_initiator *k = c->initiator;
     struct secure_result r;
+    uint64_t now;
 
     if (k == NULL)
         return channel_take_clear(c, m);
+    now = clock_now_ms();
+    initiator_expire_sessions(k, now);
+    initiator_expire_handshake(c, now);
     switch (secure_initiator_take(&k->secure, m->id, m->data, m->len, &r)) {
     case SECURE_DATA:
         m->data = r.data;
@@ -194,23 +232,28 @@ static bool initiator_take(struct channel *c, struct channel_message *m)
         return true;
     case SECURE_ANSWER:
         (void)channel_request(c, HANDSHAKE_REQUEST, r.out, r.out_len);
-        k->begun_ms = clock_now_ms();
+        k->begun_ms = now;
         break;
     case SECURE_OPENED:
-        k->opened_ms = clock_now_ms();
+        k->old_opened_ms = k->opened_ms;
+        k->opened_ms = now;
         k->connection = stream_connections(c->stream);
         k->timeout_ms = CHANNEL_HANDSHAKE_MS;
         k->refused = c->mismatch = false;
         break;
     case SECURE_REFUSED:
         k->refused = true;
+        c->mismatch = false;
         break;
     case SECURE_CLOSED:
         initiator_lost_session(k);
         channel_keep(c);
         break;
     case SECURE_NOTHING:
-        c->mismatch = c->mismatch || is_mismatch(m->data, m->len);
+        /* Ignore a MISMATCH in a session, because anybody can forge it. A restarted server breaks the
+         * connection, which ends the session, and then answers the next HELLO with a MISMATCH. */
+        if (!k->secure.open && is_mismatch(m->data, m->len))
+            c->mismatch = true;
         break;
     }
     return false;
@@ -258,19 +301,9 @@ static void take_handshake(struct channel *c)
         channel_release(&m);
 }
 
-/* Notes the start of a handshake. If the previous one timed out, this one gets twice the time. */
-static void handshake_begun(struct channel_initiator *k, uint64_t now)
-{
-    if (k->begun_ms != 0 && !k->refused && k->timeout_ms < CHANNEL_HANDSHAKE_MAX_MS)
-        k->timeout_ms *= 2;
-    k->begun_ms = now;
-}
-
 void channel_keep(struct channel *c)
 {
-    uint8_t hello[SECURE_HANDSHAKE_MAX];
     uint64_t now;
-    size_t len;
 
     if (c->stream != NULL)
         stream_keep(c->stream);
@@ -280,13 +313,11 @@ void channel_keep(struct channel *c)
     if (!c->initiator->secure.open)
         take_handshake(c);
     now = clock_now_ms();
+    initiator_expire_sessions(c->initiator, now);
     if (!c->initiator->secure.open && c->initiator->begun_ms != 0)
         channel_check_name(c); /* a server that refuses or ignores the handshake may be the wrong one */
-    if (!handshake_due(c->initiator, now))
-        return;
-    len = secure_initiator_hello(&c->initiator->secure, hello);
-    if (channel_request(c, HANDSHAKE_REQUEST, hello, len) == TX_OK)
-        handshake_begun(c->initiator, now);
+    if (handshake_due(c->initiator, now))
+        handshake_begin(c, now);
 }
 
 void channel_release(struct channel_message *m)

@@ -233,7 +233,7 @@ static void authenticate(struct secure_initiator *c, const uint8_t *welcome, str
 {
     const struct secure_parties parties = {.initiator_ephemeral = c->public_key,
                                            .server_ephemeral = welcome + HEAD + 8,
-                                           .server_key = c->peer,
+                                           .server_key = c->candidate,
                                            .initiator_key = c->self->public_key};
     uint8_t secret[AUTH_SECRET];
 
@@ -265,14 +265,14 @@ static enum secure_event take_welcome(struct secure_initiator *c, const uint8_t 
         return SECURE_NOTHING;
     if (!secure_verify(secret + KEY_SIZE, &parties))
         return fail_handshake(c, "its signature is wrong: somebody may be intercepting the connection");
-    memcpy(c->peer, secret, KEY_SIZE);
-    if (!c->accept(c->ctx, c->peer)) {
+    if (!c->accept(c->ctx, secret)) {
         char text[KEY_TEXT_SIZE], why[sizeof c->why];
 
-        key_format(c->peer, text);
+        key_format(secret, text);
         snprintf(why, sizeof why, "its key %s is not in the keys file, or lacks the required role", text);
         return fail_handshake(c, why);
     }
+    memcpy(c->candidate, secret, KEY_SIZE);
     authenticate(c, message, r);
     return SECURE_ANSWER;
 }
@@ -303,6 +303,7 @@ static enum secure_event take_ready(struct secure_initiator *c, const uint8_t *m
         c->has_old = true;
     }
     secure_link_begin(&c->link, secure_get_u64(secret + 1), c->rx, c->tx);
+    memcpy(c->peer, c->candidate, KEY_SIZE);
     c->open = true;
     c->authenticating = false;
     c->why[0] = '\0';
@@ -322,11 +323,17 @@ static enum secure_event initiator_take_data(struct secure_initiator *c, uint32_
     return SECURE_DATA;
 }
 
+void secure_initiator_end_old(struct secure_initiator *c)
+{
+    c->has_old = false;
+    sodium_memzero(&c->old, sizeof c->old);
+}
+
 void secure_initiator_end(struct secure_initiator *c)
 {
-    c->open = c->has_old = false;
+    c->open = false;
     sodium_memzero(&c->link, sizeof c->link);
-    sodium_memzero(&c->old, sizeof c->old);
+    secure_initiator_end_old(c);
 }
 
 static enum secure_event take_reset(struct secure_initiator *c, const uint8_t *message, size_t len)

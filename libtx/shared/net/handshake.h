@@ -28,6 +28,9 @@
  * RESET and HELLO are not encrypted. So an attacker can forge them, but gains no more than by dropping
  * messages: the two ends need one more handshake.
  *
+ * Each end enforces SECURE_SESSION_MS and SECURE_PENDING_MS on its own monotonic clock. If one clock stands
+ * still, as in a suspended machine, the other end gives up first, and the two shake hands again.
+ *
  * The first bytes of a message are 'S', version, kind, 0. */
 #ifndef ASSENT_NET_HANDSHAKE_H
 #define ASSENT_NET_HANDSHAKE_H
@@ -43,7 +46,14 @@ enum {
     SECURE_OVERHEAD = 36,       /* bytes that encryption adds to a DATA message */
     SECURE_HANDSHAKE_MAX = 512, /* maximum size of all messages except DATA */
     SECURE_WINDOW = 1024,
+    SECURE_RENEW_MS = 3600000,       /* age at which an initiator renews a session's keys; no message is lost */
+    SECURE_IDLE_MS = 2 * 3600000,    /* a server ends a session that is silent for this long */
+    SECURE_SESSION_MS = 4 * 3600000, /* age at which a session's keys stop working */
+    SECURE_PENDING_MS = 60000,       /* an unfinished handshake expires; initiators retry within seconds */
 };
+
+_Static_assert(SECURE_SESSION_MS > SECURE_RENEW_MS + SECURE_IDLE_MS + SECURE_PENDING_MS,
+               "an initiator that was idle uses its old keys while it renews them");
 
 /* The result of a received message. */
 enum secure_event {
@@ -79,9 +89,10 @@ struct secure_initiator {
     struct secure_link link, old;
     uint8_t public_key[32], secret_key[32]; /* the ephemeral key pair of the current handshake */
     uint8_t rx[32], tx[32];
-    uint8_t peer[KEY_SIZE]; /* the key of the server that answered */
-    char why[192];          /* why the last handshake failed; "" if it succeeded */
-    const uint64_t *group;  /* points to the id of this program's group, which is 0 until known; may be NULL */
+    uint8_t candidate[KEY_SIZE]; /* the key of the trusted server that answered the current handshake */
+    uint8_t peer[KEY_SIZE];      /* the server's key in the open session */
+    char why[192];               /* why the last handshake failed; "" if it succeeded */
+    const uint64_t *group; /* points to the id of this program's group, which is 0 until known; may be NULL */
 };
 
 /* The callback `accept` returns whether to trust the key at the other end. */
@@ -90,6 +101,8 @@ void secure_initiator_init(struct secure_initiator *c, const struct identity *se
 void secure_initiator_wipe(struct secure_initiator *c);
 /* Ends the session, if one is open. Call it if the other end does not know it any more. */
 void secure_initiator_end(struct secure_initiator *c);
+/* Wipes the keys of the previous session, so that its answers are no longer accepted. */
+void secure_initiator_end_old(struct secure_initiator *c);
 /* Begins a handshake; an open session stays open meanwhile. Writes the HELLO to `out` and returns its size. */
 size_t secure_initiator_hello(struct secure_initiator *c, uint8_t out[SECURE_HANDSHAKE_MAX]);
 /* Encrypts a message for request number `request`. `out` needs len + SECURE_OVERHEAD bytes. Returns the size;

@@ -14,9 +14,8 @@
 #include "libtx/shared/net/handshake_internal.h"
 
 enum {
-    IDLE_MS = 2 * 3600000, /* idle timeout of a session; initiators renew theirs every hour */
-    PENDING = 4096,        /* slots for handshakes in progress */
-    BUCKETS = 512,         /* buckets in the table of connections that sent a HELLO */
+    PENDING = 4096, /* slots for handshakes in progress */
+    BUCKETS = 512,  /* buckets in the table of connections that sent a HELLO */
     BUCKET_SIZE = 8,
     /* A connection may begin this many handshakes in a row without opening a session, or a quarter of its limit
      * per second if that is more. */
@@ -31,7 +30,8 @@ enum {
 };
 
 struct pending {
-    uint64_t id;                           /* 0: the slot is free */
+    uint64_t id; /* 0: the slot is free */
+    uint64_t begun_ms;
     uint8_t public_key[32], initiator[32]; /* both ephemeral keys */
     uint8_t rx[32], tx[32];                /* the session keys, derived from both ephemeral keys */
 };
@@ -47,7 +47,7 @@ struct key_owner {
 struct secure_session {
     struct secure_link link;
     struct key_owner *key_owner;
-    uint64_t heard_ms;
+    uint64_t opened_ms, heard_ms;
     struct secure_session *prev, *next;                   /* in server.sessions */
     struct secure_session *same_key_prev, *same_key_next; /* in key_owner.sessions */
 };
@@ -74,6 +74,7 @@ struct secure_server {
     void *ctx;
     struct pending pending[PENDING];
     size_t next_pending;
+    size_t n_pending; /* the slots before next_pending that have not expired; some may be free */
     struct counter all, after_unfinished;
     struct greeter greeters[BUCKETS][BUCKET_SIZE];
     struct secure_session **slots;
@@ -141,7 +142,7 @@ static struct secure_session *session_find(const struct secure_server *s, uint64
  * exist. */
 static void expire_idle_sessions(struct secure_server *s, uint64_t now_ms)
 {
-    while (s->sessions != NULL && now_ms - s->sessions->heard_ms >= IDLE_MS)
+    while (s->sessions != NULL && now_ms - s->sessions->heard_ms >= SECURE_IDLE_MS)
         secure_session_end(s, s->sessions);
 }
 
@@ -328,19 +329,34 @@ static bool may_begin(struct secure_server *s, uint64_t now_ms, uint32_t connect
 
 /* Begins a handshake and derives its keys, so that checking a forged AUTH costs almost nothing. Returns NULL if
  * the initiator's ephemeral key is invalid. */
-static struct pending *pending_new(struct secure_server *s, const uint8_t *initiator)
+static struct pending *pending_new(struct secure_server *s, uint64_t now_ms, const uint8_t *initiator)
 {
     size_t at = s->next_pending++ % PENDING;
     struct pending *p = &s->pending[at];
     uint8_t secret_key[crypto_kx_SECRETKEYBYTES];
     int rc;
 
+    s->n_pending = MIN(s->n_pending + 1, PENDING);
+    p->begun_ms = now_ms;
     crypto_kx_keypair(p->public_key, secret_key);
     memcpy(p->initiator, initiator, EPHEMERAL);
     rc = crypto_kx_server_session_keys(p->rx, p->tx, p->public_key, secret_key, p->initiator);
     p->id = rc == 0 ? (uint64_t)randombytes_random() << 32 | (at + 1) : 0;
     sodium_memzero(secret_key, sizeof secret_key);
     return rc == 0 ? p : NULL;
+}
+
+/* Wipes the handshakes that have waited too long for their AUTH. The ring has them in the order of their age.
+ */
+static void expire_pending(struct secure_server *s, uint64_t now_ms)
+{
+    for (; s->n_pending > 0; s->n_pending--) {
+        struct pending *p = &s->pending[(s->next_pending - s->n_pending) % PENDING];
+
+        if (p->id != 0 && now_ms - p->begun_ms < SECURE_PENDING_MS)
+            return;
+        sodium_memzero(p, sizeof *p);
+    }
 }
 
 static struct pending *pending_find(struct secure_server *s, uint64_t id)
@@ -350,9 +366,10 @@ static struct pending *pending_find(struct secure_server *s, uint64_t id)
     return at < PENDING && s->pending[at].id == id ? &s->pending[at] : NULL;
 }
 
-static enum secure_event take_hello(struct secure_server *s, const uint8_t *message, struct secure_result *r)
+static enum secure_event take_hello(struct secure_server *s, uint64_t now_ms, const uint8_t *message,
+                                    struct secure_result *r)
 {
-    struct pending *p = pending_new(s, message + HEAD);
+    struct pending *p = pending_new(s, now_ms, message + HEAD);
     struct secure_parties parties = {.server_key = s->self->public_key};
     uint8_t secret[WELCOME_SECRET];
 
@@ -417,7 +434,7 @@ static enum secure_event admit_initiator(struct secure_server *s, uint64_t now_m
         return SECURE_NOTHING;
     s->counts.opened++;
     greeter_get(s, connection)->unfinished = 0;
-    n->heard_ms = now_ms;
+    n->opened_ms = n->heard_ms = now_ms;
     secure_link_begin(&n->link, n->link.id, rx, tx);
     write_ready(r, READY_OPEN, n->link.id, tx);
     return SECURE_ANSWER;
@@ -465,6 +482,10 @@ static enum secure_event server_take_data(struct secure_server *s, uint64_t now_
 
     if (n == NULL)
         return write_reset(id, r);
+    if (now_ms - n->opened_ms >= SECURE_SESSION_MS) {
+        secure_session_end(s, n);
+        return write_reset(id, r);
+    }
     switch (secure_link_open(&n->link, request, message, len, &r->len)) {
     case SECURE_DUPLICATE:
     case SECURE_FORGED:
@@ -483,11 +504,12 @@ enum secure_event secure_server_take(struct secure_server *s, uint64_t now_ms, u
                                      uint32_t request, uint8_t *message, size_t len, struct secure_result *r)
 {
     expire_idle_sessions(s, now_ms);
+    expire_pending(s, now_ms);
     switch (secure_kind_of(message, len)) {
     case SECURE_KIND_HELLO:
         if (len != HELLO_BYTES || !may_begin(s, now_ms, connection))
             return SECURE_NOTHING;
-        return take_hello(s, message, r);
+        return take_hello(s, now_ms, message, r);
     case SECURE_KIND_AUTH:
         return len == AUTH_BYTES ? take_auth(s, now_ms, connection, message, r) : SECURE_NOTHING;
     case SECURE_KIND_DATA:

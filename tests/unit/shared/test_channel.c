@@ -13,11 +13,14 @@
 #include <sodium.h>
 
 #include "libtx/shared/net/channel.h"
+#include "libtx/shared/net/handshake_internal.h"
 #include "libtx/shared/net/stream.h"
 #include "tests/lib/sp.h"
+#include "tests/lib/stopped_clock.h"
 #include "tests/lib/test.h"
 
 enum { LIMIT = 1 << 20, WAIT_MS = 5000, STEP_MS = 5, AGAIN_MS = 1000 /* pause after a refusal */ };
+enum { MINUTE_MS = 60000, HOUR_MS = 60 * MINUTE_MS };
 
 struct line {
     struct identity server_identity, caller_identity;
@@ -133,6 +136,68 @@ static void run(struct line *l, int ms)
     }
 }
 
+static void await_message(const struct channel *c)
+{
+    assert_int_equal(poll(&(struct pollfd){.fd = channel_fd(c), .events = POLLIN}, 1, WAIT_MS), 1);
+}
+
+/* Lets the channel process its next message. Returns whether that had content. */
+static bool take_next(struct channel *c, struct reply_to *origin)
+{
+    uint64_t before = channel_count_traffic().received_messages;
+    struct channel_message m;
+
+    while (channel_count_traffic().received_messages == before) {
+        await_message(c);
+        if (channel_receive(c, &m) != 1)
+            continue;
+        if (origin != NULL)
+            *origin = m.origin;
+        channel_release(&m);
+        return true;
+    }
+    return false;
+}
+
+/* Sends a request, and returns where the server must send its reply. */
+static struct reply_to hold_request(struct line *l, uint32_t id)
+{
+    struct reply_to origin;
+
+    assert_int_equal(channel_send(&l->caller, id, "x", 1), TX_OK);
+    assert_true(take_next(&l->server, &origin));
+    return origin;
+}
+
+/* Opens a session whose age the test controls. */
+static void line_open_stopped(struct line *l)
+{
+    line_open(l, true, true);
+    stopped_clock_begin(STOPPED_CLOCK_JUMP_MS);
+    while (!channel_ready(&l->caller) && stopped_clock_stands()) {
+        serve(l);
+        poll(NULL, 0, STEP_MS);
+    }
+}
+
+/* Carries a handshake whose HELLO is on its way. */
+static void finish_handshake(struct line *l)
+{
+    for (int i = 0; i < 2; i++) {
+        assert_false(take_next(&l->server, NULL));
+        assert_false(take_next(&l->caller, NULL));
+    }
+}
+
+static void run_until_why(struct line *l, const char *why)
+{
+    for (int i = 0; i < 4 * WAIT_MS / STEP_MS && strstr(channel_why(&l->caller), why) == NULL; i++)
+        run(l, STEP_MS);
+    assert_non_null(strstr(channel_why(&l->caller), why));
+}
+
+SUITE(.tear_down = stopped_clock_end);
+
 TEST(test_secured)
 {
     struct line l;
@@ -230,6 +295,130 @@ TEST(test_one_end_in_clear_text)
     run(&l, 600);
     assert_false(channel_ready(&l.caller));
     assert_non_null(strstr(channel_why(&l.caller), "sends clear text"));
+    line_close(&l);
+}
+
+/* Anybody on the network can write a MISMATCH, so it must not affect an open session. */
+TEST(test_a_mismatch_is_ignored_in_a_session)
+{
+    uint8_t mismatch[HEAD];
+    struct reply_to origin;
+    struct channel clear;
+    struct line l;
+
+    line_open_stopped(&l);
+    origin = hold_request(&l, 1);
+    clear = l.server;
+    clear.server = NULL;
+    secure_head(mismatch, SECURE_KIND_MISMATCH);
+    assert_int_equal(channel_reply(&clear, &origin, mismatch, sizeof mismatch), TX_OK);
+    assert_false(take_next(&l.caller, NULL));
+    assert_false(channel_get_state(&l.caller).refused);
+    assert_string_equal(channel_why(&l.caller), "");
+    assert_true(ask(&l, 2, "still here"));
+    line_close(&l);
+}
+
+TEST(test_a_changed_server_shows_the_current_cause)
+{
+    struct line l;
+
+    line_open(&l, true, true);
+    assert_true(ask(&l, 1, "hello"));
+    channel_close(&l.server);
+    l.server_security.self = NULL;
+    server_open(&l);
+    run_until_why(&l, "sends clear text");
+    channel_close(&l.server);
+    l.server_security.self = &l.server_identity;
+    l.server_trusts = false;
+    server_open(&l);
+    run_until_why(&l, "txadmin key add");
+    line_close(&l);
+}
+
+TEST(test_renewals_keep_a_session_for_days)
+{
+    struct reply_to origin;
+    struct line l;
+
+    line_open_stopped(&l);
+    for (uint32_t hour = 1; hour <= 48; hour++) {
+        origin = hold_request(&l, hour);
+        stopped_clock_move(HOUR_MS);
+        channel_keep(&l.caller);
+        finish_handshake(&l);
+        assert_int_equal(channel_reply(&l.server, &origin, "y", 1), TX_OK);
+        assert_true(take_next(&l.caller, NULL));
+    }
+    assert_int_equal(channel_get_state(&l.caller).lost, 0);
+    line_close(&l);
+}
+
+/* The initiator has its own limit, because a stolen session key would otherwise let somebody answer forever. */
+TEST(test_a_frozen_initiator_shakes_hands_again)
+{
+    struct reply_to origin;
+    struct line l;
+
+    line_open_stopped(&l);
+    origin = hold_request(&l, 1);
+    assert_int_equal(channel_reply(&l.server, &origin, "y", 1), TX_OK);
+    stopped_clock_move(4 * HOUR_MS);
+    assert_false(take_next(&l.caller, NULL));
+    assert_int_equal(channel_get_state(&l.caller).lost, 1);
+    assert_true(ask(&l, 1, "again"));
+    line_close(&l);
+}
+
+TEST(test_nothing_is_sent_with_expired_keys)
+{
+    struct line l;
+
+    line_open_stopped(&l);
+    stopped_clock_move(4 * HOUR_MS - 1);
+    assert_int_equal(channel_send(&l.caller, 1, "x", 1), TX_OK);
+    stopped_clock_move(1);
+    assert_int_equal(channel_send(&l.caller, 2, "x", 1), TX_EBUSY);
+    assert_false(channel_get_state(&l.caller).refused);
+    line_close(&l);
+}
+
+TEST(test_the_previous_session_expires_too)
+{
+    struct reply_to origin;
+    struct line l;
+
+    line_open_stopped(&l);
+    origin = hold_request(&l, 1);
+    stopped_clock_move(HOUR_MS);
+    channel_keep(&l.caller);
+    finish_handshake(&l);
+    stopped_clock_move(3 * HOUR_MS - 1);
+    assert_int_equal(channel_reply(&l.server, &origin, "y", 1), TX_OK);
+    assert_true(take_next(&l.caller, NULL));
+    stopped_clock_move(1);
+    assert_int_equal(channel_reply(&l.server, &origin, "y", 1), TX_OK);
+    assert_false(take_next(&l.caller, NULL));
+    assert_true(channel_get_state(&l.caller).open);
+    line_close(&l);
+}
+
+/* The initiator finds a WELCOME that has waited for a minute. It begins again at once, and needs no timeout. */
+TEST(test_a_stale_handshake_is_begun_again)
+{
+    uint64_t first;
+    struct line l;
+
+    line_open_stopped(&l);
+    first = hold_request(&l, 1).session;
+    stopped_clock_move(HOUR_MS);
+    channel_keep(&l.caller);
+    assert_false(take_next(&l.server, NULL));
+    stopped_clock_move(MINUTE_MS);
+    assert_false(take_next(&l.caller, NULL));
+    finish_handshake(&l);
+    assert_int_not_equal(hold_request(&l, 2).session, first);
     line_close(&l);
 }
 

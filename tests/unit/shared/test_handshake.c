@@ -342,6 +342,38 @@ TEST(test_a_session_follows_another)
     both_close(&b);
 }
 
+/* The peer is the key of the open session, whoever answers a renewal and however that ends. */
+TEST(test_a_refused_renewal_keeps_the_peer)
+{
+    struct secure_result r;
+    uint8_t first[KEY_SIZE];
+    struct both b, stranger;
+    struct handshake h;
+    struct message m;
+
+    both_open(&b);
+    both_open(&stranger);
+    meet(&b);
+    memcpy(first, b.server_identity.public_key, KEY_SIZE);
+    m.len = secure_initiator_hello(&b.initiator, m.bytes);
+    assert_int_equal(to_server(&stranger, &m, &r), SECURE_ANSWER);
+    take_out(&m, &r);
+    assert_int_equal(to_caller(&b, &m, &r), SECURE_REFUSED);
+    assert_true(b.initiator.open);
+    assert_memory_equal(b.initiator.peer, first, KEY_SIZE);
+    /* Another trusted key answers, and refuses the initiator. */
+    identity_generate(&b.server_identity);
+    b.server_trusts = false;
+    shake(&b, &h);
+    assert_memory_equal(b.initiator.peer, first, KEY_SIZE);
+    assert_int_equal(to_caller(&b, &h.ready, &r), SECURE_REFUSED);
+    assert_memory_equal(b.initiator.peer, first, KEY_SIZE);
+    b.server_trusts = true;
+    meet(&b);
+    both_close(&b);
+    both_close(&stranger);
+}
+
 /* A handshake can close an old session only if that belongs to the same key. */
 TEST(test_nobody_ends_anothers_session)
 {

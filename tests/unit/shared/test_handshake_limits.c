@@ -210,6 +210,84 @@ TEST(test_silent_sessions_end)
     both_close(&b);
 }
 
+enum { MINUTE_MS = 60000, HOUR_MS = 60 * MINUTE_MS };
+
+/* A released initiator sends one more request with its old keys while it renews them. If it last spoke just
+ * before the renewal was due, and then was silent for as long as it may, these are three hours old. */
+TEST(test_old_keys_work_during_a_late_renewal)
+{
+    struct secure_result r;
+    struct message m;
+    uint64_t first;
+    struct both b;
+
+    both_open(&b);
+    meet(&b);
+    b.now_ms += HOUR_MS - 1;
+    ask(&b, "x", &m);
+    assert_int_equal(to_server(&b, &m, &r), SECURE_DATA);
+    b.now_ms += 2 * HOUR_MS - 1;
+    ask(&b, "x", &m);
+    assert_int_equal(to_server(&b, &m, &r), SECURE_DATA);
+    first = r.session;
+    b.now_ms += MINUTE_MS;
+    meet(&b);
+    m.len = secure_server_seal(b.server, first, REQUEST, "late", 4, m.bytes);
+    assert_int_equal(to_caller(&b, &m, &r), SECURE_DATA);
+    both_close(&b);
+}
+
+TEST(test_a_session_ends_unless_it_is_renewed)
+{
+    struct secure_result r;
+    struct message m;
+    struct both b;
+
+    both_open(&b);
+    b.now_ms += 100ULL * HOUR_MS;
+    meet(&b);
+    for (int i = 0; i < 4; i++) {
+        b.now_ms += i == 0 ? HOUR_MS - 1 : HOUR_MS;
+        ask(&b, "x", &m);
+        assert_int_equal(to_server(&b, &m, &r), SECURE_DATA);
+    }
+    b.now_ms++;
+    ask(&b, "x", &m);
+    assert_int_equal(to_server(&b, &m, &r), SECURE_ANSWER);
+    assert_int_equal(sessions_of(&b), 0);
+    take_out(&m, &r);
+    assert_int_equal(to_caller(&b, &m, &r), SECURE_CLOSED);
+    meet(&b);
+    ask(&b, "x", &m);
+    assert_int_equal(to_server(&b, &m, &r), SECURE_DATA);
+    both_close(&b);
+}
+
+/* Each handshake has its own minute, also after the server has reused all of its slots. */
+TEST(test_a_pending_handshake_expires)
+{
+    static const unsigned n_earlier[] = {0, 4200};
+
+    for (size_t i = 0; i < sizeof n_earlier / sizeof *n_earlier; i++) {
+        struct handshake late, slow;
+        struct secure_result r;
+        struct both b;
+
+        both_limited(&b, &(struct secure_limits){.handshakes = 100000, .per_connection = 100000});
+        late.hello.len = secure_initiator_hello(&b.initiator, late.hello.bytes);
+        for (unsigned n = 0; n < n_earlier[i]; n++)
+            assert_int_equal(to_server(&b, &late.hello, &r), SECURE_ANSWER);
+        shake_as_far_as_auth(&b, &late);
+        b.now_ms++;
+        shake_as_far_as_auth(&b, &slow);
+        b.now_ms += MINUTE_MS - 1;
+        assert_int_equal(to_server(&b, &late.auth, &r), SECURE_NOTHING);
+        assert_int_equal(to_server(&b, &slow.auth, &r), SECURE_ANSWER);
+        assert_int_equal(sessions_of(&b), 1);
+        both_close(&b);
+    }
+}
+
 /*
  * Without memory for another session, the initiator gets no answer. Existing sessions and the next handshake
  * still work.
