@@ -212,6 +212,17 @@ TEST(test_silent_sessions_end)
 
 enum { MINUTE_MS = 60000, HOUR_MS = 60 * MINUTE_MS };
 
+/* Sends a request, and returns the session in which the server has accepted it. */
+static uint64_t deliver_request(struct both *b)
+{
+    struct secure_result r;
+    struct message m;
+
+    ask(b, "x", &m);
+    assert_int_equal(to_server(b, &m, &r), SECURE_DATA);
+    return r.session;
+}
+
 /* A released initiator sends one more request with its old keys while it renews them. If it last spoke just
  * before the renewal was due, and then was silent for as long as it may, these are three hours old. */
 TEST(test_old_keys_work_during_a_late_renewal)
@@ -224,12 +235,9 @@ TEST(test_old_keys_work_during_a_late_renewal)
     both_open(&b);
     meet(&b);
     b.now_ms += HOUR_MS - 1;
-    ask(&b, "x", &m);
-    assert_int_equal(to_server(&b, &m, &r), SECURE_DATA);
+    deliver_request(&b);
     b.now_ms += 2 * HOUR_MS - 1;
-    ask(&b, "x", &m);
-    assert_int_equal(to_server(&b, &m, &r), SECURE_DATA);
-    first = r.session;
+    first = deliver_request(&b);
     b.now_ms += MINUTE_MS;
     meet(&b);
     m.len = secure_server_seal(b.server, first, REQUEST, "late", 4, m.bytes);
@@ -248,8 +256,7 @@ TEST(test_a_session_ends_unless_it_is_renewed)
     meet(&b);
     for (int i = 0; i < 4; i++) {
         b.now_ms += i == 0 ? HOUR_MS - 1 : HOUR_MS;
-        ask(&b, "x", &m);
-        assert_int_equal(to_server(&b, &m, &r), SECURE_DATA);
+        deliver_request(&b);
     }
     b.now_ms++;
     ask(&b, "x", &m);
@@ -258,8 +265,7 @@ TEST(test_a_session_ends_unless_it_is_renewed)
     take_out(&m, &r);
     assert_int_equal(to_caller(&b, &m, &r), SECURE_CLOSED);
     meet(&b);
-    ask(&b, "x", &m);
-    assert_int_equal(to_server(&b, &m, &r), SECURE_DATA);
+    deliver_request(&b);
     both_close(&b);
 }
 
