@@ -12,13 +12,16 @@
 --   agent         name of the agent's role                              [assent_agent]
 --   applications  roles that prepare transactions, separated by commas  [none]
 --   inherit       on: statements that applications send through the agent run with the applications' rights;
---                 off: the agent only finishes what is prepared
+--                 off: they get these rights only after SET ROLE
 --                                                                       [on for a new role, else unchanged]
 --
 -- Only the role that prepared a transaction, or a superuser, may finish it. A member of that role must first become it
 -- by SET ROLE (PostgreSQL manual, "COMMIT PREPARED"). So this script makes the agent's role a member of every
 -- application's role, and the agent does not need to be a superuser. The agent itself owns what it prepares for remote
 -- branches.
+--
+-- So inherit=off restricts no client. While the agent's setting statements is any, every client's key can become each
+-- of these roles, with SET ROLE or txadmin exec --role. For an agent that only finishes branches, set statements = none.
 --
 -- The role gets no password here. Set one with \password and put it into ~/.pgpass of the agent's user, or allow the
 -- role by another method in pg_hba.conf (peer, cert, scram-sha-256).

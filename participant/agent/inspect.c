@@ -92,6 +92,11 @@ static void inspect_add_invalid_gids(struct agent *a, const char *name, cJSON *o
     rm_report_finding(o, "warning", "strange names", text, remedy);
 }
 
+static bool executes_any_statement(const struct agent_options *o)
+{
+    return o->listen != NULL && (o->allowlist == NULL || !o->allowlist->restricted);
+}
+
 static void inspect_done(void *arg, const char *json, const char *error)
 {
     struct agent_inspection *q = arg;
@@ -103,6 +108,8 @@ static void inspect_done(void *arg, const char *json, const char *error)
         cJSON_AddStringToObject(o, ANSWER_TARGET, q->target);
     if (q->diagnose)
         inspect_add_invalid_gids(q->agent, q->resource, o);
+    if (q->diagnose && !executes_any_statement(&q->agent->options))
+        rm_report_remove_findings(o, RM_CHECK_ANY_STATEMENT);
     if (r != NULL && r->gate != NULL && r->gate->standing == STANDING_OTHER && json_member(o, "checks") != NULL)
         rm_report_check(o, "server", standing_refusal(STANDING_OTHER), STANDING_OTHER_REMEDY);
     if (r != NULL && !r->by_registry)

@@ -8,6 +8,7 @@
 #include "libtx/shared/db/identity.h"
 #include "libtx/shared/db/postgresql.h"
 #include "libtx/shared/util/memory.h"
+#include "libtx/shared/util/utf8.h"
 #include "participant/postgresql/driver.h"
 #include "participant/postgresql/encoding.h"
 #include "participant/postgresql/marker.h"
@@ -74,6 +75,7 @@ enum resource_fact {
     FACT_ORPHANS,
     FACT_DATABASE,
     FACT_MEMBER, /* the agent is a member of some role that may be an application's */
+    FACT_UNINHERITED,
     FACT_HISTORY,
     FACT_LOGS_FOR_POINTS,
     FACT_MAY_CREATE_POINTS,
@@ -116,7 +118,8 @@ static const char resource_query[] =
     " " PG_FOREIGN_OWNERS ","
     " " PG_OLD_BRANCHES ", " PG_ORPHANS ","
     " current_database(),"
-    " " PG_MAY_BECOME_SOME ", " PG_READS_HISTORY ", " PG_LOGS_FOR_POINTS ", " PG_MAY_CREATE_POINTS ","
+    " " PG_MAY_BECOME_SOME ", " PG_UNINHERITED_ROLES ","
+    " " PG_READS_HISTORY ", " PG_LOGS_FOR_POINTS ", " PG_MAY_CREATE_POINTS ","
     " " PG_OWNERLESS ", " PG_FOREIGN ","
     " (SELECT 2147483647 - max(greatest(age(datfrozenxid), mxid_age(datminmxid), 0)) FROM pg_database), ";
 #define SETUP_FACTS ", " PG_KEEPS_MARKER ", " PG_HAS_NO_HISTORY
@@ -186,6 +189,25 @@ static void diagnose_rights(cJSON *answer, const PGresult *r)
     else
         rm_report_finding(answer, "warning", "pg_read_all_stats",
                           "queries of sessions that wait for a branch cannot be shown", remedy);
+}
+
+/* An operator may take inherit=off for a restriction of clients. But the agent must be able to become these
+ * roles to finish their branches, and so can any statement that it executes. */
+static void diagnose_uninherited(cJSON *answer, const PGresult *r)
+{
+    const char *roles = rm_pg_text(r, FACT_UNINHERITED);
+    char text[512];
+
+    if (*roles == '\0')
+        return;
+    utf8_format(text, sizeof text,
+                "inherit=off restricts no client while the agent has statements = any: each can SET ROLE to %s",
+                roles);
+    rm_report_finding(
+        answer, "warning", RM_CHECK_ANY_STATEMENT, text,
+        "give each agent of this resource statements = none, or a file of named statements, and restart it. "
+        "If clients need these roles, as for txadmin exec --role, give keys only to programs that you trust "
+        "with all of them");
 }
 
 static void diagnose_ends(cJSON *answer, const PGresult *r)
@@ -279,6 +301,7 @@ static cJSON *findings_of(const PGresult *r, const struct pg_conn *c)
     diagnose_rights(answer, r);
     if (!rm_pg_is_true(r, FACT_SUPERUSER))
         diagnose_superusers(answer, r);
+    diagnose_uninherited(answer, r);
     diagnose_ends(answer, r);
     diagnose_history(answer, r, c->hides_wal);
     diagnose_unproven(answer, c->rm);

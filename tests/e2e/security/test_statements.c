@@ -6,6 +6,7 @@
 #include "libtx/client/client.h"
 #include "libtx/libtx_pg.h"
 #include "libtx/libtx_step.h"
+#include "libtx/shared/util/json.h"
 
 enum { SETTLE_MS = 30000, ACCOUNTS = 10, BALANCE = 1000 };
 
@@ -31,13 +32,14 @@ static const char *write_statements(const char *name, const char *text, char pat
     return path;
 }
 
-static struct world_process *new_agent(const char *name, const char *statements)
+/* `flag` may be NULL. */
+static struct world_process *new_agent(const char *name, const char *statements, const char *flag)
 {
     char conninfo[WORLD_PATH_SIZE], resource[2 * WORLD_PATH_SIZE];
 
     snprintf(resource, sizeof resource, "--resource.%s=postgresql %s", name,
              world_server_conninfo(bank, "assent_agent", conninfo));
-    return world_agent_new(world, name, NULL, 0, WORLD_ARGS(resource, "--statements", statements));
+    return world_agent_new(world, name, NULL, 0, WORLD_ARGS(resource, "--statements", statements, flag));
 }
 
 FIXTURE(open_group)
@@ -52,7 +54,7 @@ FIXTURE(open_group)
                      "look = SELECT balance FROM accounts WHERE id = $1\n",
                      path);
     for (int i = 0; i < AGENTS; i++) {
-        agents[i] = new_agent(resources[i], i == NAMED ? path : resources[i]);
+        agents[i] = new_agent(resources[i], i == NAMED ? path : resources[i], NULL);
         world_process_start_ready(agents[i], NULL);
     }
 }
@@ -235,7 +237,7 @@ TEST(a_bad_file_ends_the_agent)
     char path[WORLD_PATH_SIZE];
     struct world_process *agent;
 
-    agent = new_agent("bad", write_statements("bad", "look = SELECT 1\nDROP TABLE accounts\n", path));
+    agent = new_agent("bad", write_statements("bad", "look = SELECT 1\nDROP TABLE accounts\n", path), NULL);
     world_process_start(agent, NULL);
     assert_int_equal(world_process_wait(agent, SETTLE_MS), 1);
     assert_true(world_process_logged(agent, "bad:2: write NAME = SQL"));
@@ -481,4 +483,72 @@ TEST(an_unknown_key_learns_why_it_is_refused)
     options.identity = NULL;
     options.coordinators = "tcp://0.0.0.0:1";
     assert_int_equal(tx_client_open(&client, &options, &e), TX_EREFUSED);
+}
+
+/* the roles that a client can reach */
+
+static void set_up_role(const char *variable)
+{
+    char conninfo[WORLD_PATH_SIZE];
+    struct world_output o = world_psql(world, world_server_conninfo(bank, "postgres", conninfo),
+                                       "sql/setup-postgresql.sql", WORLD_ARGS(variable));
+
+    assert_int_equal(o.code, 0);
+    world_output_release(&o);
+}
+
+/* Checks that doctor succeeds, and that exactly these resources have a finding about statements. */
+static void assert_warned(const char *expected)
+{
+    int code;
+    cJSON *answer = world_admin_json(world, WORLD_ARGS("doctor"), &code);
+    const cJSON *subject, *finding;
+    char warned[WORLD_PATH_SIZE] = "";
+
+    assert_int_equal(code, DONE);
+    cJSON_ArrayForEach(subject, json_member(answer, "subjects"))
+    {
+        cJSON_ArrayForEach(finding, json_member(subject, "findings"))
+        {
+            if (strcmp(json_text(finding, "check"), "statements") == 0)
+                snprintf(warned + strlen(warned), sizeof warned - strlen(warned), "%s ",
+                         json_text(subject, "subject"));
+        }
+    }
+    cJSON_Delete(answer);
+    assert_string_equal(warned, expected);
+}
+
+static bool are_all_up(void *n)
+{
+    return world_resources_up(world, NULL) == *(unsigned *)n;
+}
+
+/* With inherit=off a client still reaches the applications' roles. That stays allowed, and doctor warns. */
+TEST(doctor_warns_that_inherit_off_restricts_no_client)
+{
+    static const char update[] = "UPDATE accounts SET balance = balance - $2 WHERE id = $1";
+    struct world_process *deaf = new_agent("deaf", "any", "--listen=none");
+    tx_client *client = open_client_of(ANY);
+    struct tx_error e;
+    txn *t;
+
+    world_process_start_ready(deaf, NULL);
+    assert_true(world_wait(SETTLE_MS, are_all_up, &(unsigned){AGENTS + 1}));
+    assert_warned("");
+    set_up_role("inherit=off");
+    assert_int_not_equal(exec_alone(client, ANY, update, &e), TX_OK);
+    assert_non_null(strstr(e.msg, "permission denied"));
+    t = begin(client);
+    assert_int_equal(txn_exec(t, "any", "SET ROLE app", 0, NULL, NULL, &e), TX_OK);
+    assert_int_equal(exec(t, ANY, update, &e), TX_OK);
+    assert_int_equal(txn_commit(t, TXN_COMPLETED, &e), TX_OK);
+    txn_free(t);
+    assert_balance(BALANCE - 10);
+    assert_warned("any ");
+    assert_admin(WORLD_ARGS("doctor"), DONE, "warning  statements|SET ROLE to app|statements = none");
+    set_up_role("inherit=on");
+    assert_warned("");
+    tx_client_close(client);
+    assert_int_equal(world_process_stop(deaf), 0);
 }
