@@ -378,7 +378,7 @@ tests/README.md describes the longer checks:
   test-quickstart test-chart test-deb test-dist test-image test-kubernetes
   test-paused-owner test-debian-13 test-toolchain check-api
   asan tsan memcheck mallocs fuzz coverage mutants
-  sim sim-nightly soak model model-full proof systemd-score
+  sim sim-nightly soak model model-full model-handshake proof systemd-score
 .ci/run --changed runs those that your recent work touches.
 endef
 help: ; @:$(info $(HELP))

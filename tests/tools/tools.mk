@@ -106,6 +106,9 @@ model:
 	@tests/tools/install-deps model && tests/model/check
 model-full:
 	@tests/tools/install-deps model && MODEL_SECONDS=3600 MODEL_MEMORY_MB=12000 tests/model/check --full
+# Needs proverif in PATH. Debian has no package of it, so CI does not run this.
+model-handshake:
+	@tests/model/check-handshake
 
 # Runs the main correctness checks and prints one result per line: see docs/reference/guarantees.md.
 proof: deps
@@ -113,4 +116,4 @@ proof: deps
 	@tests/tools/prove
 
 .PHONY: lint run-lint test-gates manual check-manual build-tsan tsan run-thread-tests mallocs run-mallocs memcheck run-memcheck \
-        coverage run-coverage mutants build-mutants prepare-mutants run-mutants model model-full proof
+        coverage run-coverage mutants build-mutants prepare-mutants run-mutants model model-full model-handshake proof
