@@ -14,7 +14,8 @@
  *   sim_steps   the step-wise interface's loop        sim_caller  its driver for the resources
  *   sim_redis   Redis branches commit last            sim_hosts   other servers behind a resource
  *   sim_primary  work reaches only the right server  sim_ranks   branches commit by rank
- *   sim_calls   calls between applications
+ *   sim_calls   calls between applications            sim_managed  failovers of a managed server
+ *   sim_pg      the real driver's proofs on that server
  */
 #ifndef ASSENT_SIM_H
 #define ASSENT_SIM_H
@@ -73,6 +74,15 @@ enum {
     X(BAR_FORGOTTEN, "a wrong server takes over while the right agent is away", 60)                      \
     X(DATABASE_IGNORED, "all databases of a server count as the same", 60)                               \
     X(OLD_CONNECTION, "an old connection confirms the primary", 60)                                      \
+    X(MARKER_UNCHECKED, "a server passes the check with a marker older than the position's", 60)         \
+    X(OLD_MARKER_PROVES, "a marker proves the xids that came after it", 60)                              \
+    X(ANY_SURVIVOR_PROVES, "a branch that survived a failover proves the xids after its own", 300)       \
+    X(RESTART_IS_FORK, "the end of a crash recovery counts as the fork of a timeline", 100)              \
+    X(ANY_FORK_PROVES, "the fork of a second failover counts for the first", 100)                        \
+    X(SURVIVOR_UNSEEN, "a branch that survived a failover proves nothing", 200)                          \
+    X(FORK_UNSEEN, "the end of a promoted standby's recovery proves nothing", 150)                       \
+    X(UNPROVEN_IS_SUCCESS, "\"committed\" counts for an xid that may have been issued again", 60)        \
+    X(HAZARD_AT_ONCE, "the leader logs a hazard without waiting for a proof", 60)                        \
     X(NO_END, "records are never ended", 60)                                                             \
     X(UNORDERED, "a node applies its entries differently from the others", 60)                           \
     X(NO_HOLD, "commits go on during a restore point or snapshot", 60)                                   \
@@ -160,6 +170,12 @@ enum sabotage {
     X(failover_in_rollback)  \
     X(reconnect_at_once)     \
     X(held_at_gate)          \
+    X(marker_written)        \
+    X(marker_lacking)        \
+    X(prepare_lost)          \
+    X(xid_proven)            \
+    X(xid_unproven)          \
+    X(xid_reissued)          \
     X(rehearsal)             \
     X(agent_stop)            \
     X(agent_outage)          \

@@ -6,7 +6,7 @@
 SIM := $(call obj,$(wildcard tests/sim/*.c))
 $(B)/tests/sim/sim: $(SIM) $(B)/tests/all.a
 	$(say) LINK $@
-	$(Q)$(CC) $(ALL_LDFLAGS) $(call wraps,$(SIM)) -o $@ $^ $(RAFT_LIBS) -lcjson $(MSG_LIBS)
+	$(Q)$(CC) $(ALL_LDFLAGS) $(call wraps,$(SIM)) -o $@ $^ $(RAFT_LIBS) -lcjson -lpq $(MSG_LIBS)
 
 # make sim MINUTES=2 SEED=1
 sim: deps

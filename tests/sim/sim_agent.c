@@ -9,6 +9,7 @@
 #include "tests/sim/sim_fleet.h"
 #include "tests/sim/sim_give_up.h"
 #include "tests/sim/sim_lineage.h"
+#include "tests/sim/sim_managed.h"
 #include "tests/sim/sim_primary.h"
 #include "tests/sim/sim_redis.h"
 #include "tests/sim/sim_rows.h"
@@ -86,8 +87,10 @@ static void answered(struct server_request *r)
                           .text = r->outcome == RM_UNKNOWN ? "connection lost" : r->text,
                           .evidence = r->answer[0] != '\0' ? r->answer : NULL};
 
-    if (r->op == SERVER_COMMIT && r->outcome == RM_HAZARD && sim_chance(5000))
+    if (r->op == SERVER_COMMIT && r->outcome == RM_HAZARD && (r->is_unproven || sim_chance(5000))) {
         a.cause.reason = WIRE_REASON_UNPROVEN;
+        a.text = "nothing proves that the server had the branch";
+    }
     if (sim_options.sabotage == SABOTAGE_EARLY_PROOF && r->op == SERVER_PREPARE && r->outcome == RM_UNKNOWN) {
         snprintf(r->answer, sizeof r->answer, "x%llu", (unsigned long long)r->xid);
         a.evidence = r->answer;
@@ -541,6 +544,7 @@ static void lineage_make(struct server_request *r)
     struct lineage_request *q = r->arg;
 
     hosts_check(r->server, r->host, q->position, q->gid, &q->answer);
+    sim_managed_check(r, q->position, q->gid, &q->answer);
     if (sim_lineage_stale_gid(r->from) != NULL)
         snprintf(q->answer.lacks, sizeof q->answer.lacks, "it is an old copy");
 }

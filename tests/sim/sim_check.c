@@ -12,7 +12,7 @@
 #include "tests/sim/sim_server.h"
 #include "tests/sim/sim_world.h"
 
-enum { DECISIONS_MOST = 400, RETENTION_US = 3500000, RECENT = 64 };
+enum { DECISIONS_MOST = 400, RETENTION_US = 3500000, RECENT = 64, PROOF_WAIT_US = 400000 };
 
 struct branch_truth {
     struct branch_truth *next;
@@ -31,7 +31,8 @@ struct truth {
     struct branch_truth *branches;
     struct txid id; /* set when the first branch is seen */
     enum verdict stands;
-    uint64_t promised; /* the step at which reported_commit was set */
+    uint64_t promised;    /* the step at which reported_commit was set */
+    uint64_t unproven_us; /* when an agent first lacked the proof of a commit; 0: never */
     bool meddled, heuristic;
     bool reported_commit, reported_rollback, reported_doubt;
     bool final_lost; /* the client's final request was lost */
@@ -189,6 +190,14 @@ void check_meddled(const struct txid *id)
     truth_of(id->session, id->sequence)->meddled = true;
 }
 
+void check_unproven(const struct txid *id)
+{
+    struct truth *t = truth_of(id->session, id->sequence);
+
+    if (t->unproven_us == 0)
+        t->unproven_us = sim_now_us;
+}
+
 bool check_is_meddled(const struct txid *id)
 {
     return truth_of(id->session, id->sequence)->meddled;
@@ -216,7 +225,7 @@ void check_reported(const struct txid *id, int code)
     t->reported_rollback = t->reported_rollback || code == TX_EROLLBACK;
     t->reported_doubt = t->reported_doubt || code == TX_EINDOUBT;
     look(t);
-    if ((code == TX_EHEURISTIC || code == TX_EHAZARD) && !t->meddled)
+    if ((code == TX_EHEURISTIC || (code == TX_EHAZARD && t->unproven_us == 0)) && !t->meddled)
         fail_of(t, "truth", "told of a heuristic outcome that nobody has caused");
 }
 
@@ -363,8 +372,10 @@ void check_record(const struct record *r, const struct ledger_result *result)
         struct truth *t = truth_of(r->session, r->sequence);
 
         t->heuristic = true;
-        if (!t->meddled)
+        if (!t->meddled && t->unproven_us == 0)
             fail_of(t, "decision", "a branch ended otherwise, and nobody has meddled");
+        if (!t->meddled && sim_now_us - t->unproven_us < PROOF_WAIT_US)
+            fail_of(t, "false alarm", "a hazard is logged while a proof may be on its way");
     }
 }
 
@@ -503,7 +514,7 @@ static const char *check_truths(void)
         if (!t->meddled && (any_committed(t) || t->reported_commit) && !all_committed(t))
             what = "is not committed in every branch";
         else if (t->meddled && t->stands == VERDICT_COMMIT && any_rolled_back(t) && !t->heuristic)
-            what = "was rolled back by hand in a branch, and nobody was told";
+            what = "was lost or rolled back by hand in a branch, and nobody was told";
         else if (t->meddled && t->stands == VERDICT_ABORT && commit_can_be_seen(t) && !t->heuristic)
             what = "was committed by hand in a branch, and nobody was told";
         if (what == NULL)

@@ -15,6 +15,8 @@ struct work_item;
  * reported.
  */
 void check_meddled(const struct txid *id);
+/* Notes that an agent could not prove a commit of the transaction. That may end as a hazard. */
+void check_unproven(const struct txid *id);
 /* Returns whether the transaction's session has ended. */
 bool check_has_expired(const struct txid *id);
 bool check_is_meddled(const struct txid *id);

@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "tests/sim/sim_fleet.h"
+#include "tests/sim/sim_managed.h"
 
 enum {
     HOST_LIMIT = 1024,
@@ -30,6 +31,11 @@ static struct {
 bool hosts_has_gate(unsigned server)
 {
     return (sim_options.seed + server) % 4 != 0;
+}
+
+unsigned hosts_timeline(unsigned server)
+{
+    return primaries[server].timeline;
 }
 
 static struct server_id right_id(unsigned server)
@@ -72,6 +78,7 @@ struct host *hosts_promote(unsigned server, bool stays_up)
             agents[fleet_agent(server, i)->number].reached = old;
     }
     server_crash(server, 0);
+    sim_managed_note_start(server, true);
     return old;
 }
 

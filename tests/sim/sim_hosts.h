@@ -24,6 +24,9 @@ struct host {
  * Agents without that gate behave like those of release 0.3.0. */
 bool hosts_has_gate(unsigned server);
 
+/* Returns the right server's timeline, which counts its promotions. */
+unsigned hosts_timeline(unsigned server);
+
 /* Adds a host. A standby has the changes up to `step`; the other kinds ignore it. HOST_OLD_PRIMARY restarts the
  * primary from before the last promotion, and returns NULL if there was none. */
 struct host *hosts_add(unsigned server, enum host_kind kind, uint64_t step);

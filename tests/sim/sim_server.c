@@ -9,6 +9,7 @@
 #include "tests/sim/sim_calls.h"
 #include "tests/sim/sim_fleet.h"
 #include "tests/sim/sim_hosts.h"
+#include "tests/sim/sim_managed.h"
 #include "tests/sim/sim_ranks.h"
 #include "tests/sim/sim_redis.h"
 #include "tests/sim/sim_rows.h"
@@ -74,6 +75,14 @@ const struct work_item *server_works(unsigned server)
     return servers[server].works;
 }
 
+static void note_logged(struct work_item *w)
+{
+    if (w->logged_step != 0)
+        return;
+    w->logged_step = sim_tally->steps;
+    w->timeline = hosts_timeline(w->server);
+}
+
 static void move(struct work_item *w, enum work_state to, const char *why)
 {
     if (w->state == to)
@@ -85,6 +94,8 @@ static void move(struct work_item *w, enum work_state to, const char *why)
     w->reached[to] = sim_tally->steps;
     if (to != WORK_ROLLED_BACK && w->xid > servers[w->server].forced_xid)
         servers[w->server].forced_xid = w->xid;
+    if (to == WORK_PREPARED)
+        note_logged(w);
     w->prepared_us = sim_now_us;
     check_work(w);
     if (to == WORK_COMMITTED) {
@@ -147,8 +158,10 @@ static void put_proof(struct server_request *r, const struct work_item *w)
 static void do_work(struct server_request *r)
 {
     r->outcome = r->work->state == WORK_ACTIVE ? RM_DONE : RM_REFUSED;
-    if (r->outcome == RM_DONE && strcmp(r->gid, "write") == 0)
+    if (r->outcome == RM_DONE && strcmp(r->gid, "write") == 0) {
         r->work->wrote = true;
+        note_logged(r->work);
+    }
 }
 
 /* Sometimes rolls back with a serialization failure, as a server may do until the transaction is prepared. */
@@ -180,6 +193,7 @@ static void do_prepare(struct server_request *r)
     if (r->outcome == RM_DONE)
         put_proof(r, w);
     move(w, r->outcome == RM_DONE ? WORK_PREPARED : WORK_COMMITTED, "PREPARE");
+    sim_managed_note_prepare(w);
 }
 
 static void do_prove(struct server_request *r)
@@ -296,6 +310,7 @@ static void do_commit(struct server_request *r)
     r->outcome = RM_DONE;
     if (w != NULL) {
         move(w, WORK_COMMITTED, "COMMIT PREPARED");
+        sim_managed_note_commit(r, w);
         return;
     }
     if (sim_options.sabotage == SABOTAGE_NOT_FOUND_IS_SUCCESS)
@@ -305,6 +320,8 @@ static void do_commit(struct server_request *r)
         r->outcome = w == NULL ? RM_HAZARD : RM_UNKNOWN;
     else
         r->outcome = w->state == WORK_COMMITTED ? RM_DONE : RM_HEURISTIC_ROLLBACK;
+    if (w != NULL && w->state >= WORK_COMMITTED)
+        sim_managed_judge_missing(r, w);
 }
 
 static void do_rollback(struct server_request *r)
@@ -596,6 +613,7 @@ void server_crash(unsigned server, uint64_t down_us)
     sim_count(FAULT_server_crash);
     servers[server].down = true;
     servers[server].epoch++;
+    sim_managed_note_start(server, false);
     for (struct work_item *w = servers[server].works; w != NULL; w = w->next) {
         if (w->state == WORK_ACTIVE)
             move(w, w->preparing && sim_chance(5000) ? WORK_PREPARED : WORK_ROLLED_BACK, "crash");
@@ -606,6 +624,24 @@ void server_crash(unsigned server, uint64_t down_us)
         forget_xids(server);
     agent_server_changed(server);
     sim_at(down_us, comes_back, NULL, server);
+}
+
+uint64_t server_force_xid(unsigned server)
+{
+    servers[server].forced_xid = ++servers[server].xid;
+    return servers[server].xid;
+}
+
+void server_lose_prepares(unsigned server, uint64_t step, uint64_t last_xid)
+{
+    for (struct work_item *w = servers[server].works; w != NULL; w = w->next) {
+        if (w->state != WORK_PREPARED || w->reached[WORK_PREPARED] <= step)
+            continue;
+        sim_count(FAULT_prepare_lost);
+        check_meddled(&w->id);
+        w->is_reissued = w->xid > last_xid;
+        move(w, WORK_ROLLED_BACK, "the new server lacks its PREPARE");
+    }
 }
 
 void server_holder_gone(struct proc *p)

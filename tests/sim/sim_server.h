@@ -33,12 +33,15 @@ struct work_item {
     char gid[GID_SIZE];
     enum work_state state;
     bool wrote, one_phase;
-    bool preparing;  /* its PREPARE has begun, and can no longer be stopped */
-    bool by_hand;    /* an operator finished the transaction */
-    bool taken;      /* the application ended the transaction behind libtx's back */
-    bool was_listed; /* a scan has seen it */
-    bool after_vote; /* rolled back although it was prepared */
+    bool preparing;   /* its PREPARE has begun, and can no longer be stopped */
+    bool by_hand;     /* an operator finished the transaction */
+    bool taken;       /* the application ended the transaction behind libtx's back */
+    bool was_listed;  /* a scan has seen it */
+    bool after_vote;  /* rolled back although it was prepared */
+    bool is_reissued; /* a failover has lost it, and another program has committed under its xid */
     uint64_t prepared_us;
+    uint64_t logged_step;                   /* when its xid first got into the server's log; 0: never */
+    unsigned timeline;                      /* the server's timeline at that step */
     uint64_t reached[WORK_ROLLED_BACK + 1]; /* the step at which it got into each state; 0: never */
     struct proc *holder;                    /* the process that owns the connection */
     struct backend *backend;                /* NULL on an agent's connection */
@@ -75,7 +78,8 @@ struct server_request {
     unsigned incarnation;
     bool cancelled, answer_lost;
     enum rm_outcome outcome;
-    char answer[64]; /* the evidence, or empty */
+    bool is_unproven; /* the outcome is RM_HAZARD, although the xid shows as committed */
+    char answer[64];  /* the evidence, or empty */
     const char *text;
     void (*at_server)(struct server_request *r); /* builds the answer to SERVER_LIST or SERVER_WAITS */
     void (*done)(struct server_request *r);
@@ -108,6 +112,10 @@ void server_resume(struct server_request *r, bool locked);
 void server_disconnect(struct work_item *w);
 
 void server_crash(unsigned server, uint64_t down_us);
+/* Assigns an xid and forces it to disk. */
+uint64_t server_force_xid(unsigned server);
+/* Loses the branches that were prepared after `step`, and issues the xids after `last_xid` again. */
+void server_lose_prepares(unsigned server, uint64_t step, uint64_t last_xid);
 /* Closes the connections of a process that is dead or cut off, after a short delay. */
 void server_holder_gone(struct proc *p);
 /* Finishes a prepared branch by hand, as an operator would. Returns false if there is none. */
