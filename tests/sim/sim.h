@@ -16,6 +16,7 @@
  *   sim_primary  work reaches only the right server  sim_ranks   branches commit by rank
  *   sim_calls   calls between applications            sim_managed  failovers of a managed server
  *   sim_pg      the real driver's proofs on that server
+ *   sim_standby  a participant's processes
  */
 #ifndef ASSENT_SIM_H
 #define ASSENT_SIM_H
@@ -31,6 +32,7 @@ enum {
     SIM_NODES = 6,   /* slots for coordinators, including a spare one */
     SIM_AGENTS = 9,  /* slots for agents, three for each resource */
     SIM_SERVERS = 3, /* resources */
+    SIM_SERVICE = 0, /* this resource is a custom service; the others are databases or Redis */
     SIM_APPS = 4,
     SIM_PROCS = SIM_NODES + SIM_AGENTS + SIM_APPS,
 };
@@ -74,6 +76,9 @@ enum {
     X(BAR_FORGOTTEN, "a wrong server takes over while the right agent is away", 60)                      \
     X(DATABASE_IGNORED, "all databases of a server count as the same", 60)                               \
     X(OLD_CONNECTION, "an old connection confirms the primary", 60)                                      \
+    X(STANDBY_WAITS, "a participant's standby never takes over", 60)                                     \
+    X(STANDBY_EARLY, "a participant's standby takes over while the first process runs", 60)              \
+    X(STANDBY_UNCHECKED, "a participant's standby takes over with a store that lacks commits", 150)      \
     X(MARKER_UNCHECKED, "a server passes the check with a marker older than the position's", 60)         \
     X(OLD_MARKER_PROVES, "a marker proves the xids that came after it", 60)                              \
     X(ANY_SURVIVOR_PROVES, "a branch that survived a failover proves the xids after its own", 300)       \
@@ -170,6 +175,8 @@ enum sabotage {
     X(failover_in_rollback)  \
     X(reconnect_at_once)     \
     X(held_at_gate)          \
+    X(standby_took_over)     \
+    X(standby_old_store)     \
     X(marker_written)        \
     X(marker_lacking)        \
     X(prepare_lost)          \

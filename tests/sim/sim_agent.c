@@ -13,6 +13,7 @@
 #include "tests/sim/sim_primary.h"
 #include "tests/sim/sim_redis.h"
 #include "tests/sim/sim_rows.h"
+#include "tests/sim/sim_standby.h"
 #include "tests/sim/sim_world.h"
 
 struct rm {
@@ -712,7 +713,7 @@ static const struct rm_ops sim_ops = {
     .waits = sim_waits,
 };
 
-/* Redis has no direct branches and no locks. */
+/* Redis and a participant have no direct branches and no locks. */
 static const struct rm_ops *ops_of(unsigned server)
 {
     static struct rm_ops all[SIM_SERVERS];
@@ -723,8 +724,8 @@ static const struct rm_ops *ops_of(unsigned server)
         ops->resume = sim_resume;
         ops->reconnect = sim_reconnect;
     }
-    if (sim_is_redis(server)) {
-        ops->kind = "redis";
+    if (sim_is_redis(server) || sim_is_participant(server)) {
+        ops->kind = sim_is_redis(server) ? "redis" : "service";
         ops->look_up = NULL;
         ops->cancel = NULL;
         ops->waits = NULL;

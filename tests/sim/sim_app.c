@@ -23,6 +23,7 @@
 #include "tests/sim/sim_ranks.h"
 #include "tests/sim/sim_redis.h"
 #include "tests/sim/sim_rows.h"
+#include "tests/sim/sim_standby.h"
 #include "tests/sim/sim_steps.h"
 #include "tests/sim/sim_world.h"
 
@@ -336,7 +337,7 @@ static bool work_on(struct worker *w, struct txn *t, unsigned server, const stru
 {
     bool direct = m->direct || sim_chance(5000), writes = sim_chance(m->direct ? 9800 : 8500), good = true;
 
-    if (sim_is_redis(server)) {
+    if (sim_is_redis(server) || sim_is_participant(server)) {
         direct = false;
         writes = true;
     } else if (writes) {

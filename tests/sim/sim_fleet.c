@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "participant/agent/agent.h"
+#include "tests/sim/sim_standby.h"
 #include "tests/sim/sim_world.h"
 
 #define FOR_GOOD_US (24ULL * 3600 * 1000000)
@@ -148,13 +149,14 @@ void fleet_lose_some(void)
 
         for (unsigned i = 0; i < sizes[s]; i++) {
             struct proc *agent = fleet_agent(s, i);
+            unsigned losses = sim_is_participant(s) ? LOSS_OUTAGE : LOSS_COUNT; /* it has no server to lose */
 
             if (i == survivor || !sim_chance(2500))
                 continue;
             sim_count(FAULT_agent_lost_for_good);
             sim_log(agent->name, "is lost for good");
             agents[agent->number].is_lost = true;
-            fleet_lose(agent, (enum fleet_loss)sim_random(LOSS_COUNT), FOR_GOOD_US);
+            fleet_lose(agent, (enum fleet_loss)sim_random(losses), FOR_GOOD_US);
         }
     }
 }

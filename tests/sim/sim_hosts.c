@@ -9,6 +9,7 @@
 
 #include "tests/sim/sim_fleet.h"
 #include "tests/sim/sim_managed.h"
+#include "tests/sim/sim_standby.h"
 
 enum {
     HOST_LIMIT = 1024,
@@ -173,13 +174,16 @@ struct server_id hosts_connect(struct proc *agent)
     static const char *const names[] = {"a lagging standby", "an old primary", "an unrelated server",
                                         "another database"};
     struct host *h = hosts_address(agent);
+    struct server_id id = h != NULL ? h->id : right_id(fleet_server(agent));
 
     if (h != hosts_reached(agent)) {
         sim_log(agent->name, "connects to %s", h != NULL ? names[h->kind] : "the right server");
         server_holder_gone(agent);
     }
     agents[agent->number].reached = h;
-    return h != NULL ? h->id : right_id(fleet_server(agent));
+    if (sim_is_participant(fleet_server(agent)))
+        id.run |= (uint64_t)(agent->incarnation * SIM_AGENTS + agent->number) << 32;
+    return id;
 }
 
 struct host *hosts_reached(const struct proc *p)

@@ -8,6 +8,7 @@
 #include "coordinator/leader/recovery/lineage.h"
 #include "tests/sim/sim_check.h"
 #include "tests/sim/sim_fleet.h"
+#include "tests/sim/sim_standby.h"
 #include "tests/sim/sim_world.h"
 
 enum { VERDICT_US = 2000000, START_US = 10000000, POLL_US = 20000 };
@@ -38,6 +39,12 @@ static void redirect(struct proc *agent, struct host *h)
     hosts_set_address(agent, h);
     plan_repair(agent);
     agent_reconnect(agent);
+}
+
+void sim_primary_redirect(struct proc *agent, struct host *h, uint64_t duration_us)
+{
+    redirect(agent, h);
+    repair_us[agent->number] = sim_now_us + duration_us;
 }
 
 static void redirect_all(struct host *h)
@@ -173,7 +180,8 @@ static void follow_alarms(struct proc *agent, const struct leader *ld)
 
     if (is_astray(agent) && (has_alarm || h == NULL || !host_lacks(h, resources[server].position)))
         redirect(agent, NULL);
-    else if (standing == STANDING_OTHER && sim_primary_is_repaired(server) && hosts_any_excused(server))
+    else if (standing == STANDING_OTHER && !sim_is_participant(server) && sim_primary_is_repaired(server) &&
+             hosts_any_excused(server))
         fleet_stop(agent);
 }
 
@@ -206,13 +214,19 @@ void sim_primary_tick(const struct proc *leader)
     }
 }
 
+static bool has_right_verdict(const struct proc *agent)
+{
+    const struct proc *first = sim_is_participant(fleet_server(agent)) ? sim_standby_find_primary() : NULL;
+
+    return agent_standing(agent) == (first == NULL || first == agent ? STANDING_PRIMARY : STANDING_OTHER);
+}
+
 const char *sim_primary_check_rest(void)
 {
     static char text[128];
 
     for (const struct proc *p = &sim_procs[SIM_NODES]; p->kind == PROC_AGENT; p++) {
-        if (!fleet_is_wanted(p) || !hosts_has_gate(fleet_server(p)) ||
-            (!is_astray(p) && agent_standing(p) == STANDING_PRIMARY))
+        if (!fleet_is_wanted(p) || !hosts_has_gate(fleet_server(p)) || (!is_astray(p) && has_right_verdict(p)))
             continue;
         snprintf(text, sizeof text, "%s is on %s, with the verdict \"%s\"", p->name,
                  is_astray(p) ? "a wrong server unnoticed" : "the right server",
@@ -261,6 +275,7 @@ void sim_primary_rehearse(void)
 {
     unsigned server = (unsigned)(sim_options.seed % SIM_SERVERS);
 
-    if (hosts_has_gate(server) && fleet_size(server) == 2 && sim_tally->transactions == 0)
+    if (hosts_has_gate(server) && !sim_is_participant(server) && fleet_size(server) == 2 &&
+        sim_tally->transactions == 0)
         rehearse(server);
 }

@@ -77,6 +77,8 @@ bool __wrap_position_read_answer(const struct leader *ld, const struct agent_res
 
     if (sim_options.sabotage == SABOTAGE_BEHIND_BEGINS && !from->up)
         out->lacks = NULL;
+    if (sim_options.sabotage == SABOTAGE_STANDBY_UNCHECKED && from->server.standing == STANDING_OTHER)
+        out->lacks = NULL;
     return is_read;
 }
 

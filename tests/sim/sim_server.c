@@ -14,8 +14,6 @@
 #include "tests/sim/sim_redis.h"
 #include "tests/sim/sim_rows.h"
 
-enum { SERVICE = 0 }; /* this server is a custom service; the others are databases or Redis */
-
 static struct {
     bool down;
     uint64_t epoch, xid, forced_xid; /* xid: the last one assigned; forced_xid: the last one on disk */
@@ -227,7 +225,7 @@ const struct work_item *server_find_committed(unsigned server, const char *gid)
 static void do_abandon(struct server_request *r)
 {
     struct work_item *w = r->work;
-    bool service = w->server == SERVICE;
+    bool service = w->server == SIM_SERVICE;
 
     r->outcome = r->from->loop == NULL && w->state != WORK_ACTIVE ? RM_REFUSED : RM_DONE;
     if (w->state == WORK_ACTIVE)

@@ -19,6 +19,7 @@
 #include "tests/sim/sim_primary.h"
 #include "tests/sim/sim_rolling.h"
 #include "tests/sim/sim_server.h"
+#include "tests/sim/sim_standby.h"
 
 enum { TICK_US = 20000, REST_US = 90000000, SETUP_US = 60000000, NOBODY = SIM_NODES };
 
@@ -383,6 +384,7 @@ static void tick(void *arg, uint64_t x)
     sim_lineage_tick(leader());
     sim_give_up_tick(leader());
     sim_primary_tick(leader());
+    sim_standby_tick();
     sim_deadlock_tick();
     if (!world.calm && sim_now_us >= world.next_fault_us) {
         world.next_fault_us = sim_now_us + sim_random(600000);
@@ -532,6 +534,7 @@ void world_run(void)
     want_all(PROC_AGENT);
     rolling_run(&sim_procs[first_of(PROC_APP)]);
     sim_primary_rehearse();
+    sim_standby_play_takeover();
     world.calm = false;
     want_all(PROC_APP);
     world_run_for(1000000);
