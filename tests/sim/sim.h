@@ -16,7 +16,7 @@
  *   sim_primary  work reaches only the right server  sim_ranks   branches commit by rank
  *   sim_calls   calls between applications            sim_managed  failovers of a managed server
  *   sim_pg      the real driver's proofs on that server
- *   sim_standby  a participant's processes
+ *   sim_standby  a participant's processes              sim_rehearsal  a restore beside the group
  */
 #ifndef ASSENT_SIM_H
 #define ASSENT_SIM_H
@@ -95,6 +95,9 @@ enum {
     X(HOLD_UNCONFIRMED, "a snapshot counts although its hold was not confirmed", 500)                    \
     X(LATE_BACKUP, "a restore point copies the ledger after the marks", 200)                             \
     X(REHEARSAL_ABORTS, "a restored group presumes aborts while the original runs", 200)                 \
+    X(REHEARSAL_HASTY, "a restored group presumes aborts right after its first scan", 60)                \
+    X(TIMELINE_IGNORED, "a restored group presumes aborts on servers that have not gone back", 100)      \
+    X(UNCONFIRMED_ABORTS, "a restored group aborts new transactions before the original is gone", 100)   \
     X(LOCK_UNCHECKED, "a transaction commits although its lock was broken", 60)                          \
     X(LOCK_ONE_PHASE, "a transaction with a lock commits in one phase", 60)                              \
     X(LOCK_GRANTED_TWICE, "a new leader grants locks that are held", 100)                                \
@@ -217,6 +220,8 @@ enum sabotage {
     X(staged)                \
     X(spared)                \
     X(restore_point)         \
+    X(rehearsed_restore)     \
+    X(rehearsed_rollback)    \
     X(snapshot_read)         \
     X(hold_broken)           \
     X(lock_granted)          \

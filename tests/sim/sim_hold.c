@@ -7,11 +7,11 @@
 
 #include "coordinator/leader/leader.h"
 #include "coordinator/leader/pause/commit_pause.h"
-#include "coordinator/leader/recovery/original.h"
 #include "libtx/txn/snapshot/snapshot_pause.h"
 #include "tests/sim/sim_calls.h"
 #include "tests/sim/sim_check.h"
 #include "tests/sim/sim_redis.h"
+#include "tests/sim/sim_rehearsal.h"
 #include "tests/sim/sim_server.h"
 #include "tests/sim/sim_world.h"
 
@@ -22,16 +22,12 @@ struct sim_cut {
     unsigned n_marks;
     struct buf backup;
     struct ledger *restored;
-    /* A rehearsal of that restore, whose agents scan the running group's databases. */
-    struct original_watch watches[SIM_SERVERS];
-    uint64_t first_scan, last_scan; /* steps */
-    unsigned n_scans;
 };
 
 static bool has_holds(void)
 {
     if (sim_options.sabotage != SABOTAGE_NONE)
-        return sim_options.sabotage >= SABOTAGE_NO_HOLD && sim_options.sabotage <= SABOTAGE_REHEARSAL_ABORTS;
+        return sim_options.sabotage >= SABOTAGE_NO_HOLD && sim_options.sabotage <= SABOTAGE_UNCONFIRMED_ABORTS;
     return sim_options.seed % 3 == 0;
 }
 
@@ -154,59 +150,32 @@ void sim_hold_read_snapshot(tx_client *client)
 
 /* Restore points, in the leader's loop */
 
-enum { REHEARSAL_SCANS = 8, REHEARSAL_PAUSE_US = 300000 };
-
-static void rehearse_branch(struct sim_cut *c, const struct work_item *w)
-{
-    const struct wire_report report = {.kind = REPORT_FOUND, .id = w->id};
-    struct original_watch *watch = &c->watches[w->server];
-
-    if (w->reached[WORK_PREPARED] > c->last_scan)
-        original_note_branch(watch, c->restored, &w->id);
-    if (w->reached[WORK_PREPARED] > c->first_scan &&
-        ledger_branch_status(c->restored, &w->id) == STATUS_ABORT && !check_has_expired(&w->id) &&
-        ledger_decision(c->restored, w->id.session, w->id.sequence) == NULL &&
-        original_judge(watch, c->restored, &report, sim_now_us / 1000, 0) == ORIGINAL_ABSENT)
-        fail_cut(c, &w->id, "is rehearsed, and that rolls back a branch of the running group");
-}
-
-/* Scans like the agents of a rehearsal, which must leave alone what the running group has prepared since. */
-static void rehearse(void *arg)
-{
-    struct sim_cut *c = arg;
-
-    if (c->n_scans++ == 0)
-        c->first_scan = c->last_scan = sim_tally->steps;
-    for (unsigned s = 0; s < SIM_SERVERS; s++) {
-        for (const struct work_item *w = server_works(s); w != NULL; w = w->next) {
-            if (w->state == WORK_PREPARED && w->id.sequence != TXID_TRIAL)
-                rehearse_branch(c, w);
-        }
-        if (c->watches[s].scanned_ms == 0)
-            c->watches[s].scanned_ms = sim_now_us / 1000;
-    }
-    c->last_scan = sim_tally->steps;
-    if (c->n_scans < REHEARSAL_SCANS)
-        loop_post(sim_self(), REHEARSAL_PAUSE_US, rehearse, c);
-    else
-        ledger_free(c->restored);
-}
-
-static void restore_and_check(struct sim_cut *c, const struct ledger *now)
+static struct ledger *restore(const struct buf *backup, uint64_t group)
 {
     struct record r = {.type = RECORD_RESTORE, .at_ms = sim_now_us / 1000};
-    struct ledger_counts counts;
+    struct ledger *restored = ledger_new(group);
     struct ledger_result result;
+
+    r.restore.total = r.restore.len = (uint32_t)backup->len;
+    r.restore.data = backup->data;
+    if (restored == NULL || ledger_apply(restored, 1, &r, &result) != TX_OK)
+        sim_fail("a restore point's backup cannot be restored");
+    return restored;
+}
+
+/* Then rehearses the restore: to the point, or of the ledger alone. */
+static void restore_and_check(struct sim_cut *c, const struct ledger *now)
+{
+    struct ledger *alone = sim_chance(3000) ? restore(&c->backup, ledger_group(now)) : NULL;
+    struct ledger_counts counts;
 
     ledger_count(now, &counts);
     ledger_snapshot_rewind(c->backup.data, counts.next_session);
-    r.restore.total = r.restore.len = (uint32_t)c->backup.len;
-    r.restore.data = c->backup.data;
-    c->restored = ledger_new(ledger_group(now));
-    if (c->restored == NULL || ledger_apply(c->restored, 1, &r, &result) != TX_OK)
-        sim_fail("a restore point's backup cannot be restored");
+    c->restored = restore(&c->backup, ledger_group(now));
     check_cut(c);
-    rehearse(c);
+    sim_rehearsal_begin(alone != NULL ? alone : c->restored);
+    if (alone != NULL)
+        ledger_free(c->restored);
 }
 
 static void mark_next_server(void *arg)

@@ -9,6 +9,7 @@
 #include "tests/sim/sim_check.h"
 #include "tests/sim/sim_fleet.h"
 #include "tests/sim/sim_primary.h"
+#include "tests/sim/sim_rehearsal.h"
 #include "tests/sim/sim_world.h"
 
 static struct {
@@ -27,7 +28,7 @@ uint64_t __wrap_lineage_note_forgotten(struct leader *ld, const struct wire_repo
     if (sim_options.sabotage == SABOTAGE_SERVER_UNCHECKED)
         return 0;
     check = __real_lineage_note_forgotten(ld, r);
-    if (check == 0)
+    if (check == 0 && !sim_rehearsal_is_running())
         sim_primary_note_unchecked(r->resource);
     return check;
 }

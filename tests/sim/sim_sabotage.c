@@ -12,6 +12,7 @@
 #include "tests/sim/sim_check.h"
 #include "tests/sim/sim_cover.h"
 #include "tests/sim/sim_give_up.h"
+#include "tests/sim/sim_rehearsal.h"
 #include "tests/sim/sim_world.h"
 
 int __real_ledger_apply(struct ledger *l, uint64_t index, const struct record *r, struct ledger_result *result);
@@ -155,6 +156,8 @@ int __wrap_ledger_apply(struct ledger *l, uint64_t index, const struct record *r
     struct record other = *r;
     int rc;
 
+    if (sim_rehearsal_is_running())
+        return __real_ledger_apply(l, index, r, result);
     if (s == SABOTAGE_NO_END && r->type == RECORD_END)
         return TX_OK;
     if (s == SABOTAGE_DROP_UNRESOLVED && r->type == RECORD_ACKNOWLEDGE)

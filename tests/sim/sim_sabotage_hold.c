@@ -1,12 +1,10 @@
 /* sim_sabotage_hold: breaks the leader's rules of a hold on purpose. sim_hold.c breaks the holder's. */
 #include "coordinator/leader/pause/backlog.h"
 #include "coordinator/leader/pause/commit_pause.h"
-#include "coordinator/leader/recovery/original.h"
 #include "tests/sim/sim.h"
 
 __typeof__(commit_pause_delay) __real_commit_pause_delay, __wrap_commit_pause_delay;
 __typeof__(backlog_find) __real_backlog_find, __wrap_backlog_find;
-__typeof__(original_note_branch) __real_original_note_branch, __wrap_original_note_branch;
 
 bool __wrap_commit_pause_delay(struct leader *d, struct leader_txn *f)
 {
@@ -17,10 +15,4 @@ struct leader_txn *__wrap_backlog_find(const struct leader *d, const struct acti
                                        struct backlog *last)
 {
     return sim_options.sabotage != SABOTAGE_HOLD_UNFINISHED ? __real_backlog_find(d, p, until_ms, last) : NULL;
-}
-
-void __wrap_original_note_branch(struct original_watch *w, const struct ledger *l, const struct txid *id)
-{
-    if (sim_options.sabotage != SABOTAGE_REHEARSAL_ABORTS)
-        __real_original_note_branch(w, l, id);
 }
