@@ -85,8 +85,7 @@ run-coverage: $(UNITS) $(B)/tests/sim/sim
 
 # Mutation testing (tests/tools/mutants/README.md): make mutants N=60 SEED=1 FILES='coordinator/wal/wal.c' AGAIN=1
 MUTANT_TESTS := $(filter-out %/test_sim %/test_fuzz_corpus,$(UNITS)) $(B)/tests/sim/sim \
-                $(patsubst %,$(B)/tests/e2e/test_%,commit search_path rm_pg rm_pg_parallel_commit resource pooler host_names large \
-                  rm_mariadb rm_mariadb_recovery step drivers journal exec_verb exec_script exec_shards)
+                $(patsubst %,$(B)/tests/e2e/test_%,$(filter-out sim,$(shell sed -n 's/^[a-z]*:.*://p' tests/tools/mutants/groups)))
 mutants: build-mutants ; @$(MAKE) --no-print-directory V=test run-mutants
 build-mutants: deps ; @$(MAKE) --no-print-directory -j$(JOBS) V=test prepare-mutants
 prepare-mutants: $(PROGRAMS) $(EXAMPLES) $(MUTANT_TESTS) $(B)/tests/tools/mutants/mistakes $(B)/tests/tools/mutants/first.o
