@@ -19,6 +19,7 @@ static struct {
 } resources[SIM_SERVERS];
 
 static uint64_t repair_us[SIM_AGENTS]; /* when the agent returns to the right server */
+static uint64_t kept_us[SIM_AGENTS];   /* nobody repairs its address before this time */
 
 static bool is_astray(const struct proc *agent)
 {
@@ -44,7 +45,7 @@ static void redirect(struct proc *agent, struct host *h)
 void sim_primary_redirect(struct proc *agent, struct host *h, uint64_t duration_us)
 {
     redirect(agent, h);
-    repair_us[agent->number] = sim_now_us + duration_us;
+    kept_us[agent->number] = sim_now_us + duration_us;
 }
 
 static void redirect_all(struct host *h)
@@ -195,6 +196,8 @@ static void tick_resource(unsigned server, const struct proc *leader)
     for (unsigned i = 0; i < fleet_size(server); i++) {
         struct proc *agent = fleet_agent(server, i);
 
+        if (sim_now_us < kept_us[agent->number])
+            continue;
         if (world_calm() && ld != NULL && fleet_is_wanted(agent))
             follow_alarms(agent, ld);
         else if (!world_calm() && is_astray(agent) && sim_now_us >= repair_us[agent->number])

@@ -9,7 +9,7 @@ void sim_primary_rehearse(void);
 /* Begins and ends the faults. In the calm phase it follows the alarms, as an operator would. `leader` may be
  * NULL. */
 void sim_primary_tick(const struct proc *leader);
-/* Sends the agent to a wrong server for so long, or until the faults stop. */
+/* Sends the agent to a wrong server for so long. The operator does not step in sooner. */
 void sim_primary_redirect(struct proc *agent, struct host *h, uint64_t duration_us);
 /* Whether all running agents of the resource are back on the right server. */
 bool sim_primary_is_repaired(unsigned server);

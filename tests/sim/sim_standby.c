@@ -8,7 +8,13 @@
 #include "tests/sim/sim_primary.h"
 #include "tests/sim/sim_world.h"
 
-enum { POLL_US = 20000, WATCH_US = (APPEAR_MS + 1000) * 1000, TAKEOVER_US = 10000000, FREEZE_US = 4000000 };
+enum {
+    POLL_US = 20000,
+    WATCH_US = (APPEAR_MS + 1000) * 1000,
+    TAKEOVER_US = 10000000,
+    FREEZE_AFTER_US = 500000, /* time for the standby to get its verdict */
+    FREEZE_US = 4000000,      /* twice the leader's timeout for an agent */
+};
 
 /* These seeds have no row locks and no ranks, which a participant lacks. */
 bool sim_is_participant(unsigned server)
@@ -67,24 +73,36 @@ void sim_standby_play_takeover(void)
 static void freeze(void *process, uint64_t x)
 {
     (void)x;
-    if (!world_calm())
+    if (fleet_is_wanted(process))
         fleet_lose(process, LOSS_FREEZE, FREEZE_US);
+}
+
+/* Gives a standby an old store, and freezes the process that works. Returns false if there are no such two. */
+static bool offer_old_store(void)
+{
+    struct proc *first = find_process(STANDING_PRIMARY), *standby = find_process(STANDING_OTHER);
+
+    if (first == NULL || standby == NULL)
+        return false;
+    sim_count(FAULT_standby_old_store);
+    sim_primary_redirect(standby, hosts_add(SIM_SERVICE, HOST_STANDBY, sim_random(sim_tally->steps / 2)),
+                         FREEZE_US);
+    sim_at(FREEZE_AFTER_US, freeze, first, 0);
+    return true;
 }
 
 void sim_standby_tick(void)
 {
-    struct proc *first, *standby;
+    if (sim_is_participant(SIM_SERVICE) && !world_calm() && sim_chance(50))
+        (void)offer_old_store();
+}
 
-    if (!sim_is_participant(SIM_SERVICE) || world_calm() || !sim_chance(50))
-        return;
-    first = find_process(STANDING_PRIMARY);
-    standby = find_process(STANDING_OTHER);
-    if (first == NULL || standby == NULL)
-        return;
-    sim_count(FAULT_standby_old_store);
-    sim_primary_redirect(standby, hosts_add(SIM_SERVICE, HOST_STANDBY, sim_random(sim_tally->steps / 2)),
-                         2 * FREEZE_US);
-    sim_at(500000, freeze, first, 0);
+bool sim_standby_play_old_store(void)
+{
+    if (!sim_is_participant(SIM_SERVICE) || !offer_old_store())
+        return false;
+    world_run_for(FREEZE_AFTER_US + FREEZE_US);
+    return true;
 }
 
 /* Sabotage. sim_sabotage_gate.c has STANDBY_UNCHECKED. */

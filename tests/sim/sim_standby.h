@@ -11,6 +11,9 @@ bool sim_is_participant(unsigned server);
 void sim_standby_play_takeover(void);
 /* Sometimes gives a standby an old store, and freezes the process that works. */
 void sim_standby_tick(void);
+/* Does the same once the system is at rest, when no other fault hides the result. Returns false if there is no
+ * standby. */
+bool sim_standby_play_old_store(void);
 /* Returns the participant's process that has the verdict "primary", or NULL. */
 struct proc *sim_standby_find_primary(void);
 

@@ -542,5 +542,7 @@ void world_run(void)
     world_run_for(6000000 + sim_random(14000000));
     begin_calm();
     come_to_rest();
+    if (sim_standby_play_old_store())
+        come_to_rest();
     sim_tally->simulated_ms += (sim_now_us - begin) / 1000;
 }
