@@ -275,7 +275,7 @@ TEST(test_a_pending_handshake_expires)
     static const unsigned n_earlier[] = {0, 4200};
 
     for (size_t i = 0; i < sizeof n_earlier / sizeof *n_earlier; i++) {
-        struct handshake late, slow;
+        struct handshake late = {0}, slow;
         struct secure_result r;
         struct both b;
 
