@@ -118,11 +118,6 @@ static int run_steps(struct runner *r, struct exec_plan *p, struct exec_outcome 
     return rc == TX_OK ? runner_check(r, &o->error) : rc;
 }
 
-static bool may_have_committed(int code)
-{
-    return code == TX_EHEURISTIC || code == TX_EHAZARD;
-}
-
 static void run_transaction(struct runner *r, struct exec_plan *p, struct exec_outcome *o)
 {
     struct tx_error e;
@@ -135,15 +130,12 @@ static void run_transaction(struct runner *r, struct exec_plan *p, struct exec_o
         return;
     }
     if (run_steps(r, p, o) == TX_OK && !p->is_dry_run) {
-        o->result = tx_result_of(runner_end(r, true, &o->error));
+        outcome_take_commit(o, runner_end(r, true, &e), &e);
         txn_cause(r->txn, &o->cause, sizeof o->cause);
         return;
     }
     txn_cause(r->txn, &o->cause, sizeof o->cause);
-    if (may_have_committed(runner_end(r, false, &e)))
-        o->error = e;
-    if (may_have_committed(o->error.code))
-        o->result = TX_RESULT_UNKNOWN;
+    outcome_take_rollback(o, runner_end(r, false, &e), &e);
 }
 
 enum exit_status cmd_exec(const struct arguments *a)

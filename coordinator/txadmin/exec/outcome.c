@@ -1,4 +1,4 @@
-/* outcome: prints the error and the last line of txadmin exec. */
+/* outcome: judges the transaction's end, and prints the error and the last line of txadmin exec. */
 #include "coordinator/txadmin/exec/outcome.h"
 
 #include <fcntl.h>
@@ -34,6 +34,24 @@ void outcome_protect_output(void)
     while (fd >= 0 && fd <= STDERR_FILENO);
     if (fd >= 0)
         close(fd);
+}
+
+void outcome_take_commit(struct exec_outcome *o, int rc, const struct tx_error *e)
+{
+    o->result = tx_result_of(rc);
+    o->error = *e;
+}
+
+static bool may_have_committed(int code)
+{
+    return code == TX_EHEURISTIC || code == TX_EHAZARD;
+}
+
+void outcome_take_rollback(struct exec_outcome *o, int rc, const struct tx_error *e)
+{
+    if (may_have_committed(rc))
+        o->error = *e;
+    o->result = may_have_committed(o->error.code) ? TX_RESULT_UNKNOWN : TX_RESULT_ROLLED_BACK;
 }
 
 static enum exit_status choose_status(const struct exec_outcome *o)

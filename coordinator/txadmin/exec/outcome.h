@@ -17,6 +17,9 @@ struct exec_outcome {
 
 /* Call this before anything is opened. A closed output then neither ends the process nor leads to a socket. */
 void outcome_protect_output(void);
+/* These take the result of the transaction's end. Before a rollback, o->error is the failed step's, if any. */
+void outcome_take_commit(struct exec_outcome *o, int rc, const struct tx_error *e);
+void outcome_take_rollback(struct exec_outcome *o, int rc, const struct tx_error *e);
 /* Frees o->results. The status does not depend on whether the output could be written. */
 enum exit_status outcome_report(struct exec_plan *p, const struct exec_outcome *o);
 

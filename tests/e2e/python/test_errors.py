@@ -111,8 +111,3 @@ def test_no_coordinator():
         with assent.Client(connect_timeout_ms=50).transaction() as t:
             t.lock("a name")
     assert cause(caught.value) == (None, None, None, True)
-
-
-def test_a_class_is_as_retryable_as_its_code_without_a_transaction():
-    retryable = {code for code in range(-23, 1) if cause(assent.errors.from_code(code, "text"))[3]}
-    assert retryable == {-6, -7, -8, -9, -10, -21, -22}

@@ -47,7 +47,7 @@ async function awaitQuiet({ gate, guard }: Transaction): Promise<void> {
  * Returns the status for a failed request. A closed client, which has no vote, gives 503, so that the caller retries and may reach
  * another replica.
  */
-function chooseStatus({ reason, vote }: { reason: unknown; vote: string }, hasJoined: boolean): number {
+export function chooseStatus({ reason, vote }: { reason: unknown; vote: string }, hasJoined: boolean): number {
   if (hasJoined) return 409;
   return !vote ? 503 : reason instanceof DeniedError ? 403 : 409;
 }

@@ -102,7 +102,7 @@ function reword(kind: typeof errors.AssentError, text: string): string {
 }
 
 /** `isTemporary` is -1 if the error belongs to no transaction. */
-function makeError(code: number, text: string, resource: string, sqlstate: string, number: number, isTemporary: number) {
+export function makeError(code: number, text: string, resource: string, sqlstate: string, number: number, isTemporary: number) {
   const kind = classes.get(code) ?? errors.AssentError, error = new kind(reword(kind, text));
   error.code = code;
   if (resource) error.resource = resource;
