@@ -193,6 +193,14 @@ TEST(test_nodes_fail)
     world_process_start_ready(first->process, NULL);
 }
 
+TEST(test_only_the_leader_says_that_it_leads)
+{
+    const struct monitored *leader = monitored_leader(&group);
+
+    for (struct monitored *m = &group.node[1]; m <= &group.node[3]; m++)
+        monitored_await(m, "/leaderz", m == leader ? " 200 OK" : " 503 ");
+}
+
 TEST(test_readiness_needs_a_majority)
 {
     world_process_kill(group.node[1].process);
