@@ -50,6 +50,21 @@ struct world_server *world_server_copy(struct world *w, const char *name, struct
     return s;
 }
 
+void world_server_approach_wraparound(struct world_server *s, unsigned xids_left)
+{
+    /* Create the last segment of pg_xact too, because the server adds only the pages that an xid begins. */
+    static const char script[] = "\"$0/pg_resetwal\" -e 5 -x $2 -u $(($2 - 1000)) \"$1\" &&"
+                                 " truncate -s 256K \"$1/pg_xact/0FFF\"";
+    char xid[16], name[2 * WORLD_NAME_SIZE];
+
+    world_sql(s, "VACUUM FREEZE");
+    world_server_stop(s);
+    snprintf(xid, sizeof xid, "%u", -xids_left);
+    snprintf(name, sizeof name, "%s-resetwal", s->name);
+    run_as_server(s->world, name, WORLD_ARGS("/bin/bash", "-c", script, s->world->pg_bin, s->data, xid));
+    world_server_start(s);
+}
+
 static void copy_cold(struct world_server *s, struct world_server *primary, const char *conninfo)
 {
     char line[2 * WORLD_PATH_SIZE];

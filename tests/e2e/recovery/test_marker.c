@@ -64,12 +64,17 @@ static struct world_server *add_standby(void)
     return world_standby_new(kit.world, "standby", kit.bank[1], false);
 }
 
+static void spend_xids(struct world_server *s, unsigned n)
+{
+    world_sql(s, "DO 'BEGIN FOR i IN 1..%u LOOP PERFORM pg_current_xact_id(); COMMIT; END LOOP; END'", n);
+}
+
 /* Promotes the standby, and commits other work there, which takes the xids that it has missed. */
 static void promote_and_work(struct world_server *standby)
 {
     world_server_kill(kit.bank[1]);
     world_standby_promote(standby);
-    world_sql(standby, "DO 'BEGIN FOR i IN 1..200 LOOP PERFORM pg_current_xact_id(); COMMIT; END LOOP; END'");
+    spend_xids(standby, 200);
 }
 
 static void fail_over(struct world_server *standby)
@@ -180,6 +185,27 @@ TEST(test_a_later_marker_proves_an_xid)
 SUITE(.set_up = open_hidden, .tear_down = close_kit, .repeats = true);
 
 SUITE(.set_up = open_managed, .tear_down = close_kit);
+
+TEST(test_a_lagging_standby_is_noticed_across_the_wraparound)
+{
+    struct world_server *standby;
+
+    world_server_approach_wraparound(kit.bank[1], 100);
+    restart_agent("standing=primary");
+    standby = add_standby();
+    commit_and_mark();
+    assert_true(world_sql_number(kit.bank[1], MARKED_XID) > INT32_MAX);
+    assert_int_equal(world_sql_number(kit.bank[1], "SELECT last_value >> 32 FROM assent.marker"), 1);
+    world_standby_await(standby, kit.bank[1]);
+    world_standby_cut(standby);
+    spend_xids(kit.bank[1], 100);
+    commit_and_check();
+    UNTIL (world_sql_number(kit.bank[1], MARKED_XID) < INT32_MAX, KIT_SETTLE_MS)
+        world_sleep_ms(10);
+    commit_and_mark();
+    fail_over(standby);
+    kit_await_admin(&kit, WORLD_ARGS("doctor"), 3, "it lacks the marker");
+}
 
 /* The setup of 0.5.0 left an empty schema. The end of the standby's recovery then shows the loss. */
 TEST(test_an_older_setup_works_and_notices_a_promotion)

@@ -1,14 +1,15 @@
-/* Tests each comparison of PostgreSQL's xids and LSNs where their lower 32 bits wrap around. */
+/* Tests each comparison of xids, LSNs and Redis's offsets where their lower 32 bits wrap around. */
 #include <inttypes.h>
 
 #include "participant/postgresql/marker.h"
+#include "participant/redis/sentinel.h"
 #include "tests/lib/test.h"
 #include "tests/unit/participant/rm_kit.h"
 
 #define HALF (UINT64_C(1) << 31)
 #define EPOCH (UINT64_C(1) << 32)
 
-/* Each test runs with each pair, as xids and as LSNs. */
+/* Each test runs with each pair, as xids and as positions in a log. */
 static const struct order {
     const char *name;
     uint64_t earlier, later;
@@ -291,6 +292,23 @@ static void level_leaves_the_upper_half_of_an_lsn(const struct order *p)
     assert_int_equal(pg_xid_info_level(vote_text(7, PARENT, vote.lsn)), PG_LEVEL_FLUSH);
 }
 
+/* Redis */
+
+static bool is_replica_awaited(uint64_t missed_offset, uint64_t offset)
+{
+    struct redis_rm rm = {.state = REDIS_UP, .replicas.missed_offset = missed_offset};
+
+    redis_replicas_discover(&rm, text_of("slave0:port=1,state=online,offset=%" PRIu64 ",lag=0", offset));
+    return rm.replicas.n_awaited == 1;
+}
+
+static void replica_counts_again_beyond_what_it_missed(const struct order *p)
+{
+    assert_true(is_replica_awaited(p->earlier, p->later));
+    assert_false(is_replica_awaited(p->later, p->earlier));
+    assert_false(is_replica_awaited(p->later, p->later));
+}
+
 static const struct comparison {
     const char *name;
     void (*check)(const struct order *p);
@@ -299,7 +317,7 @@ static const struct comparison {
     ROW(latest_survivor_proves_a_vote),         ROW(server_needs_the_marker_of_the_position),
     ROW(marker_is_due_after_a_later_commit),    ROW(prepared_xid_gets_its_epoch),
     ROW(branch_began_after_a_restore),          ROW(compare_lsns),
-    ROW(level_leaves_the_upper_half_of_an_lsn),
+    ROW(level_leaves_the_upper_half_of_an_lsn), ROW(replica_counts_again_beyond_what_it_missed),
 };
 
 static void check_each_pair(void **state)
