@@ -358,6 +358,7 @@ bool commit_step_vote(struct commit *c)
         assert(step.event != EVENT_PREPARED || commit_count(c, BRANCH_DIRECT, BRANCH_ACTIVE) == 0);
         break;
     case VOTE_ASK_IDENTITY:
+        assert(culprit != NULL);
         c->identifying = culprit;
         commit_ask_identity(c);
         break;
@@ -368,6 +369,7 @@ bool commit_step_vote(struct commit *c)
         commit_repeat_failure(c);
         break;
     case VOTE_REFUSE_BRANCH:
+        assert(culprit != NULL);
         commit_fail_vote(c, culprit);
         break;
     case VOTE_REFUSE_PRIVATE:
