@@ -286,7 +286,7 @@ static struct counter {
     int value, held;
     char position[TX_POSITION_SIZE];
 } counter;
-static atomic_int n_refused;
+static atomic_int n_refused, n_unlocked;
 
 static int copy_counter(void *arg, struct tx_error *error)
 {
@@ -310,15 +310,25 @@ static int reserve(void *arg, const struct tx_change *c, struct tx_error *error)
     return 0;
 }
 
+/* Counts a callback that runs without the journal's lock. With the lock, the journal refuses its call. */
+static void check_lock(void)
+{
+    struct counter unused;
+
+    n_unlocked += tx_journal_access(journal, copy_counter, &unused, NULL) != TX_EINVAL;
+}
+
 static void release(void *arg, const struct tx_change *c)
 {
     (void)arg, (void)c;
+    check_lock();
     counter.held--;
 }
 
 static int apply(void *arg, tx_changes *changes, const char *position, struct tx_error *error)
 {
     (void)arg, (void)error;
+    check_lock();
     strcpy(counter.position, position);
     while (tx_changes_next(changes) != NULL)
         counter.value++;
@@ -360,7 +370,9 @@ FIXTURE(open_counter)
 FIXTURE(close_counter)
 {
     tx_journal_close(journal);
+    journal = NULL;
     assert_int_equal(counter.held, 0);
+    assert_int_equal(n_unlocked, 0);
 }
 
 TEST(test_a_repeated_request_counts_once, .set_up = open_counter, .tear_down = close_counter)

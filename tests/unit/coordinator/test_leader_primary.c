@@ -6,6 +6,9 @@
 #define COMPLETE "{\"position\":\"first\"}"
 #define SUCCESSOR "{\"position\":\"second\",\"successor\":true}"
 #define LAGGING "{\"position\":\"second\",\"successor\":true,\"lacks\":\"it lags\"}"
+#define COPY "{\"position\":\"first\",\"lacks\":\"it is a copy\"}"
+#define WITH_OIDS(database, schema) \
+    "{\"position\":\"first\",\"database_oid\":" #database ",\"schema_oid\":" #schema "}"
 
 #define assert_verdict(agent, verdict) assert_int_equal((agent)->resource.standing, STANDING_##verdict)
 
@@ -19,11 +22,14 @@ struct fake_agent {
     uint64_t next_run;  /* where a new connection leads; 0: to the same server */
     uint64_t rollback_generation;
     struct txid first_question;
+    unsigned n_verdicts; /* how many the leader has sent */
+    bool loses_verdicts;
     bool is_silent;
     bool was_primary; /* at any time since it connected */
 };
 
 static struct kit *k;
+static const char *kind; /* of bank_b */
 static struct fake_agent agents[2], *const A = &agents[0], *const B = &agents[1];
 static struct fake_agent *senders[KIT_REPLIES]; /* by the request's number */
 
@@ -47,7 +53,7 @@ static void pull(struct fake_agent *a, const struct wire_report *report)
 static void connect_to(struct fake_agent *a, uint64_t run, uint64_t database)
 {
     a->resource = (struct wire_resource){.name = "bank_b",
-                                         .kind = "postgresql",
+                                         .kind = kind,
                                          .up = run != 0,
                                          .checks_lineage = 1,
                                          .server = {run, database},
@@ -64,7 +70,8 @@ static void disconnect(struct fake_agent *a)
 
 static void take_work(struct fake_agent *a, const struct wire_work *work)
 {
-    for (size_t i = 0; i < work->n_standings; i++) {
+    a->n_verdicts += (unsigned)work->n_standings;
+    for (size_t i = 0; i < work->n_standings && !a->loses_verdicts; i++) {
         if (work->standings[i].generation == a->resource.generation)
             a->resource.standing = work->standings[i].standing;
     }
@@ -116,12 +123,13 @@ static void bar_second_agent(uint64_t database)
 }
 
 /* Leaves agent A on the primary, which has a position, and transaction 1 committed and forgotten. */
-FIXTURE(set_up)
+static void start(const char *resource_kind)
 {
     static const struct branch_ref branches[] = {{.number = 1, .kind = BRANCH_DIRECT, .resource = "bank_b"},
                                                  {.number = 2, .kind = BRANCH_DIRECT, .resource = "bank_b"}};
     const struct range first = {1, 1};
 
+    kind = resource_kind;
     k = kit_bare(NULL);
     *A = (struct fake_agent){.name = "agent-a", .answer = COMPLETE};
     *B = (struct fake_agent){.name = "agent-b", .answer = COMPLETE};
@@ -135,6 +143,16 @@ FIXTURE(set_up)
     pass(1500);
     assert_verdict(A, PRIMARY);
     assert_string_equal(ledger_get_position(leader_ledger(k->d), "bank_b").text, "first db=0000000000000001");
+}
+
+FIXTURE(set_up)
+{
+    start("postgresql");
+}
+
+FIXTURE(set_up_service)
+{
+    start("service");
 }
 
 FIXTURE(tear_down)
@@ -185,6 +203,38 @@ TEST(test_a_refused_server_does_not_take_over)
     assert_verdict(B, OTHER);
 }
 
+TEST(test_a_standby_of_a_service_takes_over_only_from_a_primary_that_is_gone, .set_up = set_up_service)
+{
+    bar_second_agent(DATABASE);
+    pass(4000);
+    assert_verdict(A, PRIMARY);
+    assert_verdict(B, OTHER);
+    A->is_silent = true;
+    pass(15000);
+    assert_verdict(B, PRIMARY);
+}
+
+/* The leader answers a PULL without work only if no newer one replaces it. */
+static void await_keepalive(void)
+{
+    kit_pass(k, 1500);
+    pass(100);
+}
+
+TEST(test_a_verdict_is_repeated_until_the_agent_confirms_it)
+{
+    B->loses_verdicts = true;
+    connect_to(B, SECOND_RUN, DATABASE);
+    pass(1500);
+    assert_verdict(B, UNCHECKED);
+    B->loses_verdicts = false;
+    await_keepalive();
+    assert_verdict(B, OTHER);
+    B->n_verdicts = 0;
+    await_keepalive();
+    assert_int_equal(B->n_verdicts, 0);
+}
+
 TEST(test_a_new_leader_keeps_the_refusal)
 {
     bar_second_agent(DATABASE);
@@ -219,6 +269,39 @@ TEST(test_the_position_names_the_database)
     assert_verdict(A, BEHIND);
 }
 
+static const struct oid_case {
+    const char *name, *answer, *problem;
+} oid_cases[] = {
+    {"test_a_database_that_was_created_anew_is_refused", WITH_OIDS(6, 7), "the database was created anew"},
+    {"test_a_schema_that_was_created_anew_is_refused", WITH_OIDS(5, 8), "schema assent was created anew"},
+    {"test_the_same_oids_pass", WITH_OIDS(5, 7), NULL},
+    {"test_an_agent_that_reports_no_oids_passes", COMPLETE, NULL},
+};
+
+static void compare_oids(void **state)
+{
+    const struct oid_case *c = *state;
+    const char *problem;
+
+    A->answer = WITH_OIDS(5, 7);
+    connect_to(A, FIRST_RUN, DATABASE);
+    pass(1500);
+    assert_non_null(strstr(ledger_get_position(leader_ledger(k->d), "bank_b").text, "oid=5 schema=7"));
+    A->answer = c->answer;
+    connect_to(A, SECOND_RUN, DATABASE);
+    pass(1500);
+    problem = lineage_problem(k->d, "bank_b");
+    if (c->problem == NULL) {
+        assert_verdict(A, PRIMARY);
+        assert_null(problem);
+    } else {
+        assert_verdict(A, BEHIND);
+        assert_true(problem != NULL && strstr(problem, c->problem) != NULL);
+    }
+}
+
+TEST_ROWS(oid_cases, compare_oids);
+
 TEST(test_a_reconnect_without_a_failure_is_checked)
 {
     A->answer = LAGGING;
@@ -227,6 +310,7 @@ TEST(test_a_reconnect_without_a_failure_is_checked)
     assert_verdict(A, BEHIND);
     assert_false(A->was_primary);
     assert_string_equal(lineage_problem(k->d, "bank_b"), "it lags");
+    assert_false(lineage_is_pending(k->d, "bank_b"));
     (void)lineage_accept(k->d, "bank_b");
     A->answer = COMPLETE;
     pass(1500);
@@ -293,6 +377,24 @@ TEST(test_a_checked_primary_that_loses_data_stays_the_primary)
     pass(1500);
     assert_non_null(lineage_problem(k->d, "bank_b"));
     assert_verdict(A, PRIMARY);
+}
+
+TEST(test_an_inherited_primary_with_a_problem_is_checked_after_each_outage)
+{
+    A->answer = COPY;
+    connect_to(A, FIRST_RUN, DATABASE);
+    pass(1500);
+    A->answer = COMPLETE;
+    fail_over();
+    pass(1500);
+    assert_string_equal(lineage_problem(k->d, "bank_b"), "it is a copy");
+    assert_verdict(A, PRIMARY);
+    disconnect(A);
+    pass(300);
+    A->answer = LAGGING;
+    connect_to(A, FIRST_RUN, DATABASE);
+    pass(1500);
+    assert_verdict(A, BEHIND);
 }
 
 TEST(test_a_presumed_abort_names_its_generation)

@@ -1,5 +1,6 @@
 /* test_leader_restore: the leader of a group that was restored from a backup, and the decisions that it leaves
  * to an operator. */
+#include "coordinator/leader/recovery/recovery.h"
 #include "coordinator/ledger/record.h"
 #include "tests/lib/test.h"
 #include "tests/unit/coordinator/staged_kit.h"
@@ -113,6 +114,20 @@ TEST(test_a_given_up_branch_waits_after_a_restore)
     kit_free(k);
 }
 
+TEST(test_giving_up_a_resource_forgets_only_its_branches)
+{
+    struct kit *k = kit_new(NULL);
+    const struct txid first = kit_id(k, 1), second = kit_id(k, 2);
+
+    restore(k);
+    (void)kit_found(k, 1, 1, 20000);
+    (void)kit_found(k, 2, 2, 20000);
+    recovery_forget_resource(k->d, "bank_a");
+    assert_false(recovery_has_branch(k->d, &first, 1, "bank_a"));
+    assert_true(recovery_has_branch(k->d, &second, 2, "bank_b"));
+    kit_free(k);
+}
+
 /* The record stays for the other branch, but FORGET has erased its hazard. */
 TEST(test_a_new_leader_does_not_commit_a_given_up_branch)
 {
@@ -208,5 +223,74 @@ TEST(test_so_does_that_of_a_hazard_whose_session_is_gone)
     (void)kit_report(k, 1, 1, REPORT_HAZARD);
     kit_turn(k);
     assert_listed_with_whole_id(k);
+    kit_free(k);
+}
+
+/* The original group, which may still run if the restore is a rehearsal */
+
+enum { WATCH_MS = 10000 }; /* the default of agent_timeout_ms */
+
+/* Restores a backup in which the session is closed, so that its branches count as aborted. */
+static struct kit *restore_closed_session(void)
+{
+    struct kit *k = kit_new(NULL);
+
+    (void)kit_beat(k, WIRE_CLOSE_SESSION, NULL, NULL);
+    kit_turn(k);
+    restore(k);
+    return k;
+}
+
+/* Answers the leader's requests for a scan. It must ask once for each resource. */
+static void answer_scans(struct kit *k)
+{
+    struct wire_report reports[2];
+    struct wire_message m;
+    uint32_t pull;
+
+    kit_pass(k, 1200);
+    pull = kit_pull(k, NULL, 0);
+    kit_pass(k, 1200);
+    assert_true(kit_answer(k, pull, &m));
+    assert_int_equal(m.work.n_items, 2);
+    for (size_t i = 0; i < 2; i++) {
+        assert_int_equal(m.work.items[i].kind, TASK_INSPECT);
+        reports[i] = (struct wire_report){
+            .kind = REPORT_ANSWER, .id = m.work.items[i].id, .resource = kit_resources[i].name, .text = "{}"};
+    }
+    (void)kit_pull(k, reports, 2);
+    kit_turn(k);
+}
+
+/* Reports a branch every second. Returns whether the leader orders its rollback within `ms`. */
+static bool is_rolled_back(struct kit *k, uint64_t sequence, uint64_t ms)
+{
+    for (uint64_t end = k->now + ms; k->now < end;) {
+        uint32_t pull = kit_found(k, sequence, 1, 20000);
+
+        kit_pass(k, 1000);
+        if (kit_work(k, pull, TASK_ROLLBACK, 1) != NULL)
+            return true;
+    }
+    return false;
+}
+
+TEST(test_a_presumed_abort_waits_for_signs_of_the_original_group)
+{
+    struct kit *k = restore_closed_session();
+
+    (void)kit_found(k, 1, 1, 20000);
+    answer_scans(k);
+    assert_false(is_rolled_back(k, 1, WATCH_MS - 1000));
+    assert_true(is_rolled_back(k, 1, 4000));
+    kit_free(k);
+}
+
+TEST(test_a_branch_after_the_first_scan_is_left_to_the_original_group)
+{
+    struct kit *k = restore_closed_session();
+
+    answer_scans(k);
+    assert_false(is_rolled_back(k, 1, 3 * WATCH_MS));
     kit_free(k);
 }

@@ -12,6 +12,7 @@
 #include "tests/lib/test.h"
 
 enum { KEPT = 512 /* the store records so many changes, and counts the rest */, LATER = TX_PARTICIPANT_LATER };
+enum { OWN_GROUP = 7, NEW_GROUP = 8 };
 
 struct content {
     char position[TX_POSITION_SIZE];
@@ -32,7 +33,7 @@ static struct scene {
     bool fails_late;     /* apply stores everything, and then fails */
     bool is_open;
     int sessions;
-    uint64_t now_ms;
+    uint64_t group, now_ms;
 } x;
 
 static int reserve(void *arg, const struct tx_change *c, struct tx_error *error)
@@ -94,7 +95,8 @@ static const char *name(int t)
 {
     static char gid[GID_SIZE];
 
-    gid_format(&(struct txid){7, (uint64_t)(t % x.sessions) + 1, (uint64_t)(t / x.sessions) + 1, 9}, 1, gid);
+    gid_format(&(struct txid){x.group, (uint64_t)(t % x.sessions) + 1, (uint64_t)(t / x.sessions) + 1, 9}, 1,
+               gid);
     return gid;
 }
 
@@ -131,7 +133,7 @@ FIXTURE(wipe)
 {
     stop();
     memory_disk_reset();
-    x = (struct scene){.sessions = 3, .now_ms = 1700000000000};
+    x = (struct scene){.sessions = 3, .group = OWN_GROUP, .now_ms = 1700000000000};
     config = (struct journal_config){
         {NULL, NULL, reserve, release, apply, get_position, sync_store, JOURNAL_RETENTION_S},
         &memory_disk.disk,
@@ -390,6 +392,17 @@ TEST(test_duplicates_after_a_restart_change_nothing)
     assert_int_equal(x.held, 1);
 }
 
+/* A new group numbers its sessions and transactions from the start. */
+TEST(test_a_commit_of_another_group_is_no_duplicate)
+{
+    commit(1, 90);
+    x.group = NEW_GROUP;
+    for (int t = 1; t <= 90; t++)
+        assert_int_equal(ask(journal_commit, t), TX_ENOTFOUND);
+    commit(1, 1);
+    assert_int_equal(times_applied(1), 2);
+}
+
 TEST(test_commits_are_forgotten_after_a_day)
 {
     x.sessions = KEPT;
@@ -446,6 +459,16 @@ TEST(test_sizes_are_limited)
     assert_fails(add(t), TX_EBUSY, "64 MiB");
 }
 
+TEST(test_values_count_towards_the_limit)
+{
+    static char large[JOURNAL_BRANCH_BYTES];
+    const struct tx_change change = {
+        .branch = name(1), .statement = "take", .values = (const char *[]){large, NULL}, .n_values = 2};
+
+    memset(large, 'x', sizeof large - 1);
+    assert_fails(journal_add(&journal, &change, &e), TX_ETOOBIG, "1 MiB");
+}
+
 TEST(test_a_full_disk_votes_no_and_finishes_the_prepared)
 {
     int t = 1;
@@ -481,6 +504,30 @@ TEST(test_a_failing_change_blocks_the_later_ones_until_it_works)
     assert_int_equal(x.store.n, 3);
 }
 
+TEST(test_an_open_branch_votes_no_while_the_store_fails)
+{
+    prepare(1, 1);
+    assert_int_equal(add(2), TX_OK);
+    x.poison = 1;
+    finish(1, 1);
+    assert_fails(ask(journal_prepare, 2), TX_EBUSY, "poison");
+}
+
+static int get_no_position(void *arg, char *position, struct tx_error *error)
+{
+    (void)arg, (void)position, (void)error;
+    return 0;
+}
+
+TEST(test_a_new_store_need_not_write_a_position)
+{
+    char position[TX_POSITION_SIZE] = "an earlier one";
+
+    journal.config.store.get_position = get_no_position;
+    assert_int_equal(journal_read_position(&journal, position, &e), TX_OK);
+    assert_string_equal(position, "");
+}
+
 TEST(test_a_skipped_commit_stays_skipped)
 {
     x.is_lazy = true;
@@ -501,8 +548,6 @@ TEST(test_a_skipped_commit_stays_skipped)
 }
 
 /* Branches of another group */
-
-enum { OWN_GROUP = 7, NEW_GROUP = 8 };
 
 static const char *request_file(const char *action, int t)
 {
