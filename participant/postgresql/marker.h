@@ -41,7 +41,8 @@ struct pg_marker pg_markers_find(const struct pg_markers *m, uint32_t timeline);
 
 /* Returns the lowest marker that proves this evidence's xid. */
 struct pg_marker pg_marker_of_evidence(const struct pg_xid_info *evidence);
-/* Returns whether a server with the marker `m` also has the log up to `wanted`. */
+/* Returns whether a server with the marker `m` also has the log up to `wanted`. The answer is right only if
+ * their xids are less than 2^31 apart. */
 bool pg_marker_covers(struct pg_marker m, struct pg_marker wanted);
 
 /* Writes a new marker. If it is the first one of its timeline, `inherited` is kept. */

@@ -4,19 +4,21 @@ import contextlib
 import pathlib
 import re
 from typing import NamedTuple
+from unittest.mock import Mock
 
 import assent
 import django_site
 import pytest
-import test_traces
 from assent._core.real.steps import Steps
 from assent._core.real.transaction import LibtxCore
 from assent._integrations.request import Request
+from assent._native.tracing import Span
 from assent.django import atomic
 from django.db import connections, transaction
+from engines import ASYNC, SYNC, open_banks, transfer
 
 ROOT = pathlib.Path(__file__).parents[3]
-site, traces = django_site.site, test_traces.traces
+site = django_site.site
 
 
 class Row(NamedTuple):
@@ -100,12 +102,15 @@ def test_damage_at_a_rollback_replaces_the_programs_exception(client, row, endin
         raise LookupError
 
 
-@pytest.mark.newest_only
-@with_rows([row for row in ENDS if row.outcome != "committed"])
-def test_the_span_of_a_failed_commit(client, row, ending, traces):
+@with_rows(ENDS)
+def test_the_span(client, row, ending, monkeypatch):
+    span = Mock()
+    monkeypatch.setattr("assent._core.transaction.start_span", lambda name: Span(Mock(), span))
     with raising_as_a_commit(row), client.transaction() as t:
         t.execute("bank_a", "SELECT 1")
-    traces.check(row.outcome, ("bank_a",))
+    [attributes], has_failed = span.set_attributes.call_args.args, row.outcome != "committed"
+    assert (attributes["assent.outcome"], span.set_status.called) == (row.outcome, has_failed)
+    assert attributes.get("error.type") == (row.outcome if has_failed else None)
 
 
 @with_rows(ENDS)
@@ -133,3 +138,10 @@ def test_django_runs_its_hooks_only_after_a_commit(site, row, ending):
         transaction.on_commit(lambda: hooks.append("committed"))
     assert hooks == ["committed"] * (row.outcome == "committed")
     assert not connections["default"].in_atomic_block
+
+
+@pytest.mark.parametrize("driver", [SYNC[0], ASYNC[0]])
+@with_rows(ENDS)
+def test_sqlalchemy_passes_the_exception_on(client, driver, row, ending):
+    with open_banks(driver, client) as banks, raising_as_a_commit(row):
+        banks.run(transfer)
