@@ -339,7 +339,7 @@ static struct vote_facts commit_gather_facts(struct commit *c, struct txn_branch
         .is_service = t->join != NULL,
         .is_too_long = t->join != NULL && writers == 0 && service_vote_is_too_long(c),
         .has_drained = commit_find_drained(c) != NULL,
-        .can_stage = no == NULL && writers > 0 && commit_can_stage(c),
+        .can_stage = no == NULL && writers > 1 && commit_can_stage(c),
     };
 }
 
