@@ -63,6 +63,50 @@ TEST(follows_standard_conforming_strings)
 {
     assert_string_equal(run("a '\\'; b; \\'', U&'\\'; c", false), "a '\\'; b; \\'', U&'\\'|c|");
     assert_string_equal(run("a '\\'; b", true), "a '\\'|b|");
+    assert_string_equal(run("a u&'\\'; b&'\\';'; c", false), "a u&'\\'|b&'\\';'|c|");
+}
+
+/* Reads up to the first statement. */
+static struct migration read_first(const char *script, struct migration_statement *s)
+{
+    struct migration m = migration_new(script, true);
+
+    assert_int_equal(migration_next(&m, s, NULL), TX_OK);
+    return m;
+}
+
+TEST(expects_rows_from_returning)
+{
+    struct migration_statement s;
+
+    (void)read_first("DELETE FROM t RETURNING a", &s);
+    assert_true(s.may_return_rows);
+    (void)read_first("DELETE FROM t", &s);
+    assert_false(s.may_return_rows);
+}
+
+TEST(counts_lines_from_the_options_of_a_begin)
+{
+    struct migration_statement s;
+
+    (void)read_first("BEGIN\nREAD ONLY; END", &s);
+    assert_int_equal(s.piece.line, 2);
+}
+
+TEST(estimates_the_statements_after_an_ambiguous_string)
+{
+    size_t n;
+
+    assert_int_equal(migration_check("a; b '\\'; c; d;", MIGRATION_STRINGS_UNKNOWN, &n, NULL), TX_OK);
+    assert_int_equal(n, 4);
+}
+
+TEST(notes_where_goose_would_insert_variables)
+{
+    struct migration_statement s;
+
+    assert_int_equal(read_first("-- +goose Up\n-- +goose ENVSUB ON\na", &s).variables_line, 2);
+    assert_int_equal(read_first("-- +goose Up\na", &s).variables_line, 0);
 }
 
 TEST(refuses_with_the_line)

@@ -203,6 +203,16 @@ TEST(test_an_abort_gives_its_reason_and_marks_the_unavailable_resource)
     assert_false(refusals_include(client, "b"));
 }
 
+TEST(test_a_request_that_reaches_no_coordinator_may_be_retried)
+{
+    const struct tx_error outage = {TX_EUNREACHABLE, "no coordinator answered"};
+    struct commit c = {.txn = t, .phase = PHASE_DECIDE, .decision = DECISION_UNREQUESTED};
+
+    commit_follow_decision(&c, outage.code, NULL, &outage);
+    assert_int_equal(c.code, TX_EROLLBACK);
+    assert_true(c.cause.is_temporary);
+}
+
 /* Phase two */
 
 TEST(test_the_client_rolls_back_its_pooled_branch)

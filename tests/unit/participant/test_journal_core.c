@@ -511,6 +511,10 @@ TEST(test_an_open_branch_votes_no_while_the_store_fails)
     x.poison = 1;
     finish(1, 1);
     assert_fails(ask(journal_prepare, 2), TX_EBUSY, "poison");
+    x.poison = 0;
+    turn();
+    assert_int_equal(x.store.n, 1);
+    assert_fails(ask(journal_prepare, 2), TX_EBUSY, "poison"); /* a repeated request gets the same vote */
 }
 
 static int get_no_position(void *arg, char *position, struct tx_error *error)
