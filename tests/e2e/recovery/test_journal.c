@@ -365,6 +365,8 @@ FIXTURE(open_counter)
     snprintf(path, sizeof path, "%s/counter", world_dir(kit.world));
     snprintf(address, sizeof address, "ipc://%s.socket", path);
     assert_int_equal(tx_journal_open(&journal, &options, &store, sizeof store, &e), TX_OK);
+    /* Wait for the registration, because the leader refuses a commit in a resource that is not in its log. */
+    kit_await_admin(&kit, WORLD_ARGS("resource", "list"), 0, "counter");
 }
 
 FIXTURE(close_counter)
@@ -405,6 +407,20 @@ TEST(test_an_ignored_refusal_rolls_back, .set_up = open_counter, .tear_down = cl
     t = kit_begin(client);
     assert_int_equal(add(t, "wait", context), TX_EBUSY);
     txn_free(t);
+}
+
+TEST(test_a_no_vote_elsewhere_releases_the_changes, .set_up = open_counter, .tear_down = close_counter)
+{
+    char context[TXN_CONTEXT_SIZE];
+    txn *t = kit_begin(client);
+    struct counter seen;
+
+    assert_int_equal(add(t, "count", context), TX_OK);
+    assert_int_equal(txn_exec(t, "bank_a", "CREATE TEMP TABLE t (a int)", 0, NULL, NULL, &e), TX_OK);
+    assert_fails(txn_commit(t, TXN_COMPLETED, &e), TX_EROLLBACK, "temporary");
+    txn_free(t);
+    UNTIL (tx_journal_access(journal, copy_counter, &seen, &e) == TX_OK && seen.held == 0, KIT_SETTLE_MS)
+        world_sleep_ms(10);
 }
 
 /* Crowds that never leave the service idle */

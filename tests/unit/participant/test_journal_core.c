@@ -517,6 +517,17 @@ TEST(test_an_open_branch_votes_no_while_the_store_fails)
     assert_fails(ask(journal_prepare, 2), TX_EBUSY, "poison"); /* a repeated request gets the same vote */
 }
 
+TEST(test_a_no_vote_outlasts_the_failed_write_that_caused_it)
+{
+    prepare(1, 1);
+    assert_int_equal(add(2), TX_OK);
+    memory_disk.fails_at = memory_disk.steps + 1;
+    finish(1, 1);
+    assert_int_equal(ask(journal_prepare, 2), TX_EBUSY);
+    assert_int_equal(ask(journal_commit, 1), TX_OK);
+    assert_int_equal(ask(journal_prepare, 2), TX_EBUSY);
+}
+
 static int get_no_position(void *arg, char *position, struct tx_error *error)
 {
     (void)arg, (void)position, (void)error;
