@@ -31,7 +31,8 @@ static int answer(struct kit *k, const struct wire_message *in, struct wire_mess
 
     (void)k;
     if (in->type == WIRE_IDENTIFY) {
-        *out = (struct wire_message){.type = WIRE_IDENTITY, .identity = {.identity = SERVED}};
+        out->type = WIRE_IDENTITY;
+        out->identity.identity = SERVED;
         return 1;
     }
     if (in->type == WIRE_RESOLVED)
