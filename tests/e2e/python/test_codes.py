@@ -7,6 +7,7 @@ from typing import NamedTuple
 from unittest.mock import Mock
 
 import assent
+import assent.testing
 import django_site
 import pytest
 from assent._core.real.steps import Steps
@@ -14,6 +15,7 @@ from assent._core.real.transaction import LibtxCore
 from assent._integrations.request import Request
 from assent._native.tracing import Span
 from assent.django import atomic
+from assent.testing._core import Failure
 from django.db import connections, transaction
 from engines import ASYNC, SYNC, open_banks, transfer
 
@@ -145,3 +147,13 @@ def test_django_runs_its_hooks_only_after_a_commit(site, row, ending):
 def test_sqlalchemy_passes_the_exception_on(client, driver, row, ending):
     with open_banks(driver, client) as banks, raising_as_a_commit(row):
         banks.run(transfer)
+
+
+@with_rows([row for row in ENDS if row.outcome != "committed"])
+def test_the_counters_of_the_testing_client(row):
+    with assent.testing.Client() as client:
+        client._stand_in.ledger.plan(Failure(row.kind, False, False), 1)  # fail_next_commit() takes only some
+        with pytest.raises(row.kind), client.transaction():
+            pass
+        counted = {name for name, n in zip(assent.Stats._fields[:8], client.stats(), strict=False) if n}
+    assert counted == {"begun", "aborted" if row.outcome == "rolled_back" else row.outcome}

@@ -9,7 +9,13 @@ import assent
 import grpc
 import pytest
 from assent._integrations.request import find_request
-from assent.grpc import AsyncJoinInterceptor, CallInterceptor, JoinInterceptor, make_async_call_interceptors
+from assent.grpc import (
+    AsyncJoinInterceptor,
+    CallInterceptor,
+    JoinInterceptor,
+    _take_vote,
+    make_async_call_interceptors,
+)
 from banks import MOVED, UNCHANGED, wait_until
 from engines import ASYNC, SYNC, open_banks, transfer
 from joining import FAIL_TEMPORARILY, FAIL_TO_PREPARE
@@ -19,6 +25,12 @@ PAY, WATCH = "/bank/Pay", "/bank/Watch"
 # The request, a part of the caller's error, gRPC's status, and whether a retry can help.
 FAILURES = [(b"abort", "no bolts", Code.NOT_FOUND, False), (b"code", "UNAVAILABLE", Code.UNAVAILABLE, False),
             (b"conflict", "", Code.UNKNOWN, True), (b"duplicate", "duplicate key", Code.ABORTED, False)]
+LOSSES = Code.UNAVAILABLE, Code.DEADLINE_EXCEEDED, Code.CANCELLED
+
+
+class Failure(grpc.RpcError):
+    def __init__(self, code: Code) -> None:
+        self.code, self.details = lambda: code, lambda: "failed"
 
 
 def pay(session, banks, ending, context):
@@ -125,6 +137,33 @@ def test_an_unreadable_response_withdraws_the_vote(client, banks, address):
             with pytest.raises(grpc.RpcError):
                 channel.unary_unary(PAY, response_deserializer=int)(b"")
     assert banks.balances() == UNCHANGED
+
+
+@pytest.mark.parametrize("code", Code, ids=lambda code: code.name)
+@pytest.mark.parametrize("has_voted", [False, True])
+def test_each_status_with_and_without_a_yes(client, banks, address, code, has_voted):
+    """The status changes on its way to the caller, as it can at a proxy."""
+    with serving(banks, address) as (plain, _), contextlib.suppress(assent.RolledBack):
+        with client.transaction() as t:
+            call, trailers = t.call("bank"), ()
+            if has_voted:
+                _, rpc = plain.unary_unary(PAY).with_call(b"", metadata=[("assent-context", call.context)])
+                trailers = rpc.trailing_metadata()
+            lacks_vote = not has_voted and code not in LOSSES
+            with pytest.raises(assent.Error, match="vote") if lacks_vote else contextlib.nullcontext():
+                _take_vote(call, trailers, None if code == Code.OK else Failure(code))
+    commits = has_voted and code not in (*LOSSES, Code.INTERNAL, Code.RESOURCE_EXHAUSTED)
+    assert (t.is_committed, banks.balances()) == (commits, MOVED if commits else UNCHANGED)
+
+
+@pytest.mark.parametrize(("is_closed", "code"), [(False, Code.ABORTED), (True, Code.UNAVAILABLE)])
+def test_the_status_of_a_failed_join(address, is_closed, code):
+    with assent.Client() as client, open_banks(SYNC[0], client) as banks:
+        with serving(banks, address) as (plain, _), pytest.raises(grpc.RpcError) as caught:
+            if is_closed:
+                client.close()
+            plain.unary_unary(PAY)(b"", metadata=[("assent-context", "damaged")])
+    assert caught.value.code() == code
 
 
 def test_a_stream_is_refused_on_both_sides(client, banks, address):

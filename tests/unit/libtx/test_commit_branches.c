@@ -1,5 +1,8 @@
 /* Tests which branches a client prepares and finishes itself, in which order, and what it reports about them.
  * The coordinator and the branches are scripted. */
+#include <stdlib.h>
+
+#include "libtx/shared/protocol/call_vote.h"
 #include "libtx/txn/commit/commit_internal.h"
 #include "libtx/txn/core/conn.h"
 #include "libtx/txn/requests/refusals.h"
@@ -15,6 +18,7 @@ static struct tx_error e;
 
 static struct {
     atomic_bool aborts;          /* because the resource "a" is unavailable */
+    atomic_uchar heuristic;      /* enum heuristic, in each decision */
     atomic_uint n_incomplete;    /* so many requests for completion learn that a branch is unfinished */
     atomic_int completion_error; /* the answer to a request for completion, if not 0 */
     atomic_bool has_finished_writers, was_handed_over, was_named;
@@ -49,6 +53,7 @@ static int answer(struct kit *k, const struct wire_message *in, struct wire_mess
                                              .reason = "a is drained",
                                              .cause = {.reason = WIRE_REASON_UNAVAILABLE},
                                              .resource = "a"};
+    out->decided.heuristic = leader.heuristic;
     if (request->wait != WAIT_COMPLETED)
         return 1;
     leader.n_incomplete -= leader.n_incomplete > 0;
@@ -304,3 +309,70 @@ TEST(test_giving_up_interrupts_neither_the_decision_nor_phase_two)
         assert_int_equal(give_up_in(kept[i]).deadline_ms, UINT64_MAX);
     assert_int_equal(give_up_in(PHASE_AWAIT).phase, PHASE_OVER);
 }
+
+/* Codes */
+
+static const struct ending {
+    const char *name;
+    bool aborts;
+    enum heuristic heuristic;
+    int code;
+    const char *part;
+} endings[] = {
+    {"test_a_commit_without_a_heuristic", false, HEURISTIC_NONE, TX_OK, ""},
+    {"test_a_commit_with_a_heuristic_commit", false, HEURISTIC_COMMIT, TX_OK, ""},
+    {"test_a_commit_with_a_heuristic_rollback", false, HEURISTIC_ROLLBACK, TX_EHEURISTIC,
+     "commit; a branch was"},
+    {"test_a_commit_with_a_hazard", false, HEURISTIC_HAZARD, TX_EHAZARD, "commit; a branch may"},
+    {"test_an_abort_without_a_heuristic", true, HEURISTIC_NONE, TX_EROLLBACK, "drained"},
+    {"test_an_abort_with_a_heuristic_commit", true, HEURISTIC_COMMIT, TX_EHEURISTIC, "rollback; a branch was"},
+    {"test_an_abort_with_a_heuristic_rollback", true, HEURISTIC_ROLLBACK, TX_EROLLBACK, "drained"},
+    {"test_an_abort_with_a_hazard", true, HEURISTIC_HAZARD, TX_EHAZARD, "rollback; a branch may"},
+};
+
+static void end_with_a_heuristic(void **state)
+{
+    const struct ending *r = *state;
+
+    leader.aborts = r->aborts;
+    leader.heuristic = (unsigned char)r->heuristic;
+    add(BRANCH_DIRECT, "a");
+    add(BRANCH_REMOTE, "remote");
+    assert_commit(r->code, r->part, r->aborts ? "-a" : "+a");
+}
+
+TEST_ROWS(endings, end_with_a_heuristic);
+
+static const struct refused_vote {
+    const char *name;
+    int code;
+    bool lacks_nested_vote;
+    int of_accept, of_commit;
+} refused_votes[] = {
+    {"test_a_vote_with_a_rollback", TX_EROLLBACK, false, TX_EROLLBACK, TX_EROLLBACK},
+    {"test_a_vote_with_a_deadlock", TX_EDEADLOCK, false, TX_EDEADLOCK, TX_EROLLBACK},
+    {"test_a_vote_with_a_heuristic", TX_EHEURISTIC, false, TX_EHEURISTIC, TX_EHEURISTIC},
+    {"test_a_vote_with_a_hazard", TX_EHAZARD, false, TX_EHAZARD, TX_EHAZARD},
+    {"test_an_incomplete_vote_with_a_rollback", TX_EROLLBACK, true, TX_EPROTO, TX_EROLLBACK},
+    {"test_an_incomplete_vote_with_a_deadlock", TX_EDEADLOCK, true, TX_EPROTO, TX_EROLLBACK},
+    {"test_an_incomplete_vote_with_a_heuristic", TX_EHEURISTIC, true, TX_EHEURISTIC, TX_EHEURISTIC},
+    {"test_an_incomplete_vote_with_a_hazard", TX_EHAZARD, true, TX_EHAZARD, TX_EHAZARD},
+};
+
+static void accept_a_refusal(void **state)
+{
+    const struct refused_vote *r = *state;
+    const struct call_vote vote = {
+        .code = r->code, .text = "sold out", .lacks_nested_vote = r->lacks_nested_vote};
+    tx_call *call;
+    char *text;
+
+    t->calls.term = 1; /* the scripted coordinator reports none */
+    assert_int_equal(txn_call(t, "stock", &call, &e), TX_OK);
+    text = call_vote_format(&vote, tx_call_context(call));
+    assert_int_equal(txn_accept(call, text, &e), r->of_accept);
+    free(text);
+    assert_commit(r->of_commit, "sold out", "");
+}
+
+TEST_ROWS(refused_votes, accept_a_refusal);

@@ -1,14 +1,18 @@
 /* Tests what libtx and txadmin make of each code in codes.tsv, and how they name each outcome. */
 #include <stdio.h>
+#include <stdlib.h>
 #include <sys/param.h>
 #include <unistd.h>
 
 #include "coordinator/leader/view/state.h"
 #include "coordinator/txadmin/client.h"
+#include "coordinator/txadmin/commands/commands.h"
+#include "coordinator/txadmin/commands/resolve_all.h"
 #include "coordinator/txadmin/credentials.h"
 #include "coordinator/txadmin/exec/outcome.h"
 #include "coordinator/txadmin/request.h"
 #include "libtx/client/stats.h"
+#include "libtx/shared/protocol/call_vote.h"
 #include "libtx/shared/util/json.h"
 #include "libtx/txn/core/cause.h"
 #include "libtx/txn/core/trace.h"
@@ -81,6 +85,35 @@ static void assert_number(const struct row *r, long actual, long expected)
         fail_msg("%s gives %ld, and not %ld", r->name, actual, expected);
 }
 
+struct capture {
+    int out, err;
+    FILE *file;
+};
+
+/* Collects both outputs until capture_end(). */
+static struct capture capture_begin(void)
+{
+    const struct capture c = {dup(STDOUT_FILENO), dup(STDERR_FILENO), tmpfile()};
+
+    assert_non_null(c.file);
+    fflush(stdout);
+    dup2(fileno(c.file), STDOUT_FILENO);
+    dup2(fileno(c.file), STDERR_FILENO);
+    return c;
+}
+
+static void capture_end(const struct capture *c, char *text, size_t size)
+{
+    fflush(stdout);
+    dup2(c->out, STDOUT_FILENO);
+    dup2(c->err, STDERR_FILENO);
+    close(c->out);
+    close(c->err);
+    rewind(c->file);
+    text[fread(text, 1, size - 1, c->file)] = '\0';
+    fclose(c->file);
+}
+
 /* libtx */
 
 TEST(test_each_code_has_its_own_text)
@@ -146,6 +179,20 @@ TEST(test_counters_of_a_commit)
     }
 }
 
+TEST(test_codes_that_a_refused_vote_can_carry)
+{
+    for (const struct row *r = errors; r < end; r++) {
+        char *text = call_vote_format(&(struct call_vote){.code = r->code, .text = "the reason"}, "context");
+        struct call_vote *vote = NULL;
+        int rc = text != NULL ? call_vote_parse(text, "context", &vote, NULL) : TX_EPROTO;
+
+        assert_number(r, rc == TX_OK ? vote->code : rc,
+                      is(r, "rolled_back") || is_damage(r) ? r->code : TX_EPROTO);
+        free(vote);
+        free(text);
+    }
+}
+
 /* txadmin exec */
 
 struct report {
@@ -161,25 +208,12 @@ static struct report rolled_back(const struct row *r)
     return (struct report){"Rolled back: ID\n", "rolled_back", r->code == TX_EDENIED ? 5 : 1};
 }
 
-/* Returns the exit status, and what the command prints on both outputs. */
 static long capture_report(struct exec_plan *p, const struct exec_outcome *o, char *text, size_t size)
 {
-    int out = dup(STDOUT_FILENO), err = dup(STDERR_FILENO);
-    FILE *f = tmpfile();
-    long status;
+    const struct capture c = capture_begin();
+    long status = outcome_report(p, o);
 
-    assert_non_null(f);
-    fflush(stdout);
-    dup2(fileno(f), STDOUT_FILENO);
-    dup2(fileno(f), STDERR_FILENO);
-    status = outcome_report(p, o);
-    dup2(out, STDOUT_FILENO);
-    dup2(err, STDERR_FILENO);
-    close(out);
-    close(err);
-    rewind(f);
-    text[fread(text, 1, size - 1, f)] = '\0';
-    fclose(f);
+    capture_end(&c, text, size);
     return status;
 }
 
@@ -297,6 +331,76 @@ TEST(test_statuses_of_a_refused_question)
         credentials_close();
     }
     kit_stop(k);
+}
+
+TEST(test_json_codes_of_a_batch)
+{
+    static const struct {
+        int refusal, code;
+        enum exit_status status;
+    } cases[] = {{TX_EREFUSED, TX_EREFUSED, EXIT_REFUSED},
+                 {TX_ENOTFOUND, TX_EREFUSED, EXIT_REFUSED},
+                 {TX_EBUSY, TX_EUNREACHABLE, EXIT_SILENCE},
+                 {TX_EDENIED, TX_EDENIED, EXIT_DENIED},
+                 {TX_OK, TX_EINVAL, EXIT_USAGE}};
+    struct kit *k = kit_start(refuse_question);
+
+    for (size_t i = 0; i < 2 * sizeof cases / sizeof *cases; i++) {
+        enum exit_status expected = cases[i / 2].status, status;
+        const struct arguments a = {.coordinators = expected == EXIT_USAGE ? "no address" : k->address,
+                                    .timeout_ms = expected == EXIT_SILENCE ? 100 : 20000,
+                                    .insecure = true,
+                                    .json = true};
+        const struct capture c = capture_begin();
+        char text[2048];
+        cJSON *json;
+
+        scripted = cases[i / 2].refusal;
+        status = i % 2 == 0 ? resolve_all(&a) : forget_all(&a);
+        capture_end(&c, text, sizeof text);
+        credentials_close();
+        assert_int_equal(status, expected);
+        json = cJSON_Parse(strchr(text, '{'));
+        assert_true(cJSON_IsFalse(json_member(json, "ok")));
+        assert_int_equal((int)cJSON_GetNumberValue(json_member(json, "code")), cases[i / 2].code);
+        cJSON_Delete(json);
+    }
+    kit_stop(k);
+}
+
+/* `expected` is "" if there must be no such line. */
+static void assert_outcome_line(enum heuristic h, bool is_suspect, const char *state, const char *expected)
+{
+    char text[4096], actual[64] = "";
+    const char *line;
+    struct capture c;
+    cJSON *t;
+
+    snprintf(text, sizeof text, "{\"heuristic\": \"%s\", \"suspect\": %s, \"branches\": [{\"state\": \"%s\"}]}",
+             heuristic_name(h), is_suspect ? "true" : "false", state);
+    t = cJSON_Parse(text);
+    c = capture_begin();
+    show_print(t);
+    capture_end(&c, text, sizeof text);
+    cJSON_Delete(t);
+    line = strstr(text, "\nOutcome ");
+    if (line != NULL)
+        assert_int_equal(sscanf(line, " Outcome %63[^\n]", actual), 1);
+    assert_string_equal(actual, expected);
+}
+
+TEST(test_the_outcome_line_of_show)
+{
+    for (enum view_branch_state s = 0; s <= VIEW_BRANCH_HEURISTIC_HAZARD; s++) {
+        bool is_finishing = s == VIEW_BRANCH_COMMITTING || s == VIEW_BRANCH_ROLLING_BACK;
+        const char *name = view_branch_state_name(s);
+
+        assert_outcome_line(HEURISTIC_NONE, false, name, "");
+        for (enum heuristic h = HEURISTIC_COMMIT; h <= HEURISTIC_HAZARD; h++) {
+            assert_outcome_line(h, true, name, heuristic_name(h));
+            assert_outcome_line(h, false, name, is_finishing ? "as decided so far" : "as decided");
+        }
+    }
 }
 
 /* Outcomes */

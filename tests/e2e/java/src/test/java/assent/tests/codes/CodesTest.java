@@ -4,10 +4,12 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import static org.assertj.core.api.Assertions.catchThrowable;
 
+import assent.Assent;
 import assent.AssentException;
 import assent.AssentException.Code;
 import assent.Options;
 import assent.Outcome;
+import assent.Stats;
 import assent.internal.backend.Backend;
 import assent.internal.backend.Blame;
 import assent.internal.backend.Errors;
@@ -18,8 +20,11 @@ import assent.internal.integrations.tracing.OpenTelemetryTracing;
 import assent.internal.libtx.LibtxBackend;
 import assent.internal.rules.Runs;
 import assent.servlet.AssentFilter;
+import assent.spring.AssentMetrics;
 import assent.spring.AssentTransactionManager;
 import assent.tests.Spans;
+import io.micrometer.core.instrument.MeterRegistry;
+import io.micrometer.core.instrument.simple.SimpleMeterRegistry;
 import io.opentelemetry.api.common.AttributeKey;
 import jakarta.transaction.HeuristicMixedException;
 import jakarta.transaction.RollbackException;
@@ -27,22 +32,28 @@ import jakarta.transaction.Status;
 import jakarta.transaction.SystemException;
 import jakarta.transaction.Transaction;
 import java.io.IOException;
+import java.lang.ref.Reference;
 import java.lang.reflect.Constructor;
 import java.lang.reflect.Method;
 import java.lang.reflect.Proxy;
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
+import java.util.Map;
+import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.regex.Pattern;
 import java.util.stream.Stream;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.MethodSource;
+import org.springframework.beans.BeanUtils;
 import org.springframework.mock.web.MockFilterChain;
 import org.springframework.mock.web.MockHttpServletRequest;
 import org.springframework.mock.web.MockHttpServletResponse;
+import org.springframework.test.util.ReflectionTestUtils;
 import org.springframework.transaction.HeuristicCompletionException;
 import org.springframework.transaction.TransactionSystemException;
 import org.springframework.transaction.UnexpectedRollbackException;
@@ -239,6 +250,38 @@ class CodesTest {
     @MethodSource("damages")
     void aRollbackOfSpring(Row row) {
         assertEndInSpring(row, false);
+    }
+
+    @ParameterizedTest
+    @MethodSource("failedCommits")
+    void theCountersOfTheTestingClient(Row row) throws ReflectiveOperationException {
+        Object counters = BeanUtils.instantiateClass(Class.forName("assent.testing.Counters"));
+        ReflectionTestUtils.invokeMethod(counters, "noteCommit", Errors.of(row.code(), "text"), 1L);
+        Stats stats = ReflectionTestUtils.invokeMethod(counters, "read");
+        String expected = row.mayBeCommitted() ? row.outcome() : "rolled_back";
+        Map.of("committed", stats.committed() + stats.unfinished(), "rolled_back", stats.aborted(),
+                "in_doubt", stats.inDoubt(), "heuristic", stats.heuristic(), "hazard", stats.hazard())
+                .forEach((outcome, n) -> assertThat(n).as(outcome).isEqualTo(outcome.equals(expected) ? 1 : 0));
+    }
+
+    @Test
+    void eachCounterHasItsMetric() {
+        record Numbers(long begun, long rolledBack, long committed, long unfinished, long aborted, long inDoubt,
+                long heuristic, long hazard, Duration commitTime) implements Stats {}
+
+        Stats stats = new Numbers(1, 2, 4, 8, 16, 32, 64, 128, Duration.ofSeconds(3));
+        Assent client = wrap(Assent.class, null, (method, real) -> stats);
+        MeterRegistry registry = new SimpleMeterRegistry();
+        new AssentMetrics(client).bindTo(registry);
+        assertThat(registry.get("assent.client.transactions").functionCounter().count()).isEqualTo(1);
+        assertThat(registry.get("assent.client.rollbacks").functionCounter().count()).isEqualTo(2);
+        assertThat(registry.get("assent.client.commits").functionCounters())
+                .map(counter -> counter.getId().getTag("outcome") + "=" + (long) counter.count())
+                .containsExactlyInAnyOrder(
+                        "committed=4", "unfinished=8", "aborted=16", "in_doubt=32", "heuristic=64", "hazard=128");
+        assertThat(registry.get("assent.client.commit").functionTimer().count()).isEqualTo(252);
+        assertThat(registry.get("assent.client.commit").functionTimer().totalTime(TimeUnit.SECONDS)).isEqualTo(3);
+        Reference.reachabilityFence(client); // The meters hold it weakly.
     }
 
     @ParameterizedTest
