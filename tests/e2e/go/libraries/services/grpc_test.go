@@ -6,6 +6,7 @@ import (
 	"database/sql"
 	"errors"
 	"net"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -57,8 +58,10 @@ func newScene(t *testing.T, options ...assent.TxOption) *scene {
 	return s
 }
 
-func (s *scene) start() {
-	health.RegisterHealthServer(s.server, s)
+func (s *scene) start() { s.serve(s) }
+
+func (s *scene) serve(service health.HealthServer) {
+	health.RegisterHealthServer(s.server, service)
 	listener := must(net.Listen("tcp", "127.0.0.1:0"))
 	go func(server *grpc.Server) { _ = server.Serve(listener) }(s.server) // A test may replace s.server.
 	s.t.Cleanup(s.server.Stop)
@@ -189,5 +192,30 @@ func TestStreamIsRefused(t *testing.T) {
 	plain, joined := watch(t.Context()), watch(metadata.AppendToOutgoingContext(t.Context(), "assent-context", "x"))
 	if status.Code(plain) != codes.Unimplemented || status.Code(joined) != codes.FailedPrecondition {
 		t.Errorf("got %v without a context, and %v with one", plain, joined)
+	}
+}
+
+// A statusServer has no interceptor, so it never votes. It fails with the status that the request names.
+type statusServer struct {
+	health.UnimplementedHealthServer
+}
+
+func (statusServer) Check(_ context.Context, request *health.HealthCheckRequest) (*health.HealthCheckResponse, error) {
+	return &health.HealthCheckResponse{}, status.Error(codes.Code(must(strconv.Atoi(request.Service))), "failed")
+}
+
+func TestEachStatusWithoutAVote(t *testing.T) {
+	s := &scene{t: t, client: stage.NewClient(t), server: grpc.NewServer()}
+	s.serve(statusServer{})
+	for code := codes.OK; code <= codes.Unauthenticated; code++ {
+		isLost := code == codes.Unavailable || code == codes.DeadlineExceeded || code == codes.Canceled
+		err := s.client.Do(t.Context(), func(ctx context.Context) error {
+			err := s.ask(ctx, strconv.Itoa(int(code)))
+			if errors.Is(err, assent.ErrProtocol) == isLost || code != codes.OK && status.Code(err) != code {
+				t.Errorf("%v: the request has the error %v", code, err)
+			}
+			return nil
+		})
+		s.is(err, assent.ErrRolledBack)
 	}
 }
