@@ -127,7 +127,6 @@ $(B)/libtx-core.so: $(CORE) ; $(call shared,$(CORE_LIBS))
 
 # Examples include the headers by their installed names, as a user's program does.
 $(B)/examples/%.o: CPPFLAGS += -Ilibtx
-$(B)/examples/participant.o $(B)/examples/stock.o: ALL_CFLAGS += -Wno-unused-parameter
 $(B)/examples/stock: TX_LIBS += $(SQLITE_LIBS)
 $(B)/examples/mariadb: TX_LIBS += $(MARIADB_LIBS)
 $(B)/examples/event_loop: $(B)/examples/event_loop.o $(B)/libtx-core.a

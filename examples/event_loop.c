@@ -78,8 +78,10 @@ static void watch(uv_poll_t **poll, int fd, int events, uv_poll_cb callback, voi
 {
     if (*poll == NULL) {
         *poll = malloc(sizeof **poll);
-        if (*poll == NULL || uv_poll_init(uv_default_loop(), *poll, fd) != 0)
+        if (*poll == NULL)
             abort(); /* the agents finish any prepared branches */
+        if (uv_poll_init(uv_default_loop(), *poll, fd) != 0)
+            abort();
         (*poll)->data = data;
         uv_unref((uv_handle_t *)*poll); /* the loop ends when no worker's timer runs */
     }
@@ -232,6 +234,18 @@ static void await_result(struct connection *c, int sent)
         lose(c);
 }
 
+/* Sets up a connection that has just opened, and describes it to libtx. Returns false if that fails. */
+static bool set_up(struct connection *c)
+{
+    const unsigned abilities = TX_SCRIPT_VALUE | TX_WARNINGS | TX_TAGS;
+
+    PQsetNoticeReceiver(c->pg, on_notice, c);
+    if (PQsetnonblocking(c->pg, 1) != 0)
+        return false;
+    return tx_conn_new(&c->tx, TX_POSTGRESQL, abilities, (uint64_t)PQbackendPID(c->pg), c, &c->worker->error) ==
+           0;
+}
+
 static void on_connecting(uv_poll_t *poll, int status, int events)
 {
     struct connection *c = poll->data;
@@ -246,10 +260,7 @@ static void on_connecting(uv_poll_t *poll, int status, int events)
         return;
     }
     c->busy = false;
-    PQsetNoticeReceiver(c->pg, on_notice, c);
-    if (next == PGRES_POLLING_OK && PQsetnonblocking(c->pg, 1) == 0 &&
-        tx_conn_new(&c->tx, TX_POSTGRESQL, TX_SCRIPT_VALUE | TX_WARNINGS | TX_TAGS,
-                    (uint64_t)PQbackendPID(c->pg), c, &c->worker->error) == 0)
+    if (next == PGRES_POLLING_OK && set_up(c))
         flush(c);
     else
         lose(c);
@@ -306,7 +317,7 @@ static bool run_steps(struct worker *w, struct tx_error *result)
     }
 }
 
-/* The transfer. Each of these functions starts a stage. */
+/* The stages of a transfer */
 
 static void connect_to_banks(struct worker *w)
 {
@@ -322,17 +333,21 @@ static void connect_to_banks(struct worker *w)
 /* Reports the outcome, or tries again. Only a transfer that is known to be rolled back may run again. */
 static void finish(struct worker *w)
 {
-    int code = w->error.code, account = w->transfer->account;
+    int code = w->error.code;
+    int account = w->transfer->account;
     bool committed = code == 0 || (code == TX_ETIMEOUT && w->stage == COMMITTING);
-    bool again = code == TX_EDEADLOCK && ++w->transfer->attempts < MAX_ATTEMPTS;
+    bool again;
 
+    w->transfer->attempts++;
+    again = code == TX_EDEADLOCK && w->transfer->attempts < MAX_ATTEMPTS;
     if (committed)
         printf("%d committed\n", account);
     else if (code == TX_EINDOUBT || code == TX_EHEURISTIC || code == TX_EHAZARD)
         printf("%d unknown, see `txadmin show %s`: %s\n", account, txn_id(w->txn), w->error.msg);
     else
         printf("%d %s: %s\n", account, again ? "runs again" : "failed", w->error.msg);
-    exit_code |= !committed && !again;
+    if (!committed && !again)
+        exit_code = EXIT_FAILURE;
     txn_free(w->txn);
     w->txn = NULL;
     w->stage = IDLE;
@@ -346,7 +361,9 @@ static void finish(struct worker *w)
 static void begin(struct worker *w)
 {
     w->stage = BEGINNING;
-    if (w->error.code != 0 || txn_start(client, &w->txn, &w->error) != 0) {
+    if (w->error.code == 0)
+        w->error.code = txn_start(client, &w->txn, &w->error);
+    if (w->error.code != 0) {
         finish(w);
         return;
     }
@@ -374,6 +391,19 @@ static void update(struct worker *w, int bank)
     await_result(c, PQsendQueryParams(c->pg, sql, 2, NULL, values, NULL, NULL, 0));
 }
 
+/* Fails the transfer unless its UPDATE has returned the account's row. */
+static void check_update(struct worker *w)
+{
+    const PGresult *updated = w->connections[w->bank].result;
+
+    if (PQntuples(updated) == 1)
+        return;
+    /* Ask libtx first, because to the database a deadlock's victim is only a cancelled statement. */
+    if (txn_check(w->txn, &w->error) != 0)
+        return;
+    fail(w, TX_ESTATEMENT, updated != NULL ? PQresultErrorMessage(updated) : "no such account");
+}
+
 static void end(struct worker *w)
 {
     if (w->error.code == 0 && txn_start_commit(w->txn, TXN_COMPLETED, &w->error) == 0) {
@@ -391,13 +421,13 @@ static void end(struct worker *w)
 static void advance(struct worker *w)
 {
     for (;;) {
-        const PGresult *updated = w->connections[w->bank].result;
         struct tx_error result;
 
         switch (w->stage) {
         case IDLE:
             uv_timer_stop(&w->timer);
-            if ((w->transfer = STAILQ_FIRST(&waiting)) == NULL) {
+            w->transfer = STAILQ_FIRST(&waiting);
+            if (w->transfer == NULL) {
                 SLIST_INSERT_HEAD(&idle, w, link);
                 return;
             }
@@ -422,9 +452,7 @@ static void advance(struct worker *w)
         case UPDATING:
             if (w->connections[w->bank].busy)
                 return;
-            /* To the database, a deadlock's victim is only a cancelled statement. */
-            if (PQntuples(updated) != 1 && txn_check(w->txn, &w->error) == 0)
-                fail(w, TX_ESTATEMENT, updated != NULL ? PQresultErrorMessage(updated) : "no such account");
+            check_update(w);
             if (w->error.code == 0 && w->bank + 1 < BANKS)
                 update(w, w->bank + 1);
             else
@@ -475,12 +503,16 @@ int main(int argc, char **argv)
     }
     conninfos = argv + 1;
     setvbuf(stdout, NULL, _IOLBF, 0);
-    if ((pool = calloc((size_t)pool_size, sizeof *pool)) == NULL)
+    pool = calloc((size_t)pool_size, sizeof *pool);
+    if (pool == NULL)
         abort();
     for (struct worker *w = pool; w < pool + pool_size; w++) {
         uv_timer_init(uv_default_loop(), &w->timer);
         uv_timer_init(uv_default_loop(), &w->reread_timer);
-        w->timer.data = w->reread_timer.data = w->connections[0].worker = w->connections[1].worker = w;
+        w->timer.data = w;
+        w->reread_timer.data = w;
+        for (int i = 0; i < BANKS; i++)
+            w->connections[i].worker = w;
         uv_timer_start(&w->reread_timer, on_reread, REREAD_MS, REREAD_MS);
         uv_unref((uv_handle_t *)&w->reread_timer);
         SLIST_INSERT_HEAD(&idle, w, link);

@@ -26,24 +26,38 @@
 
 enum { LINE = 512 };
 
+/* Returns NULL if the service cannot be reached. */
+static FILE *connect_to_service(const char *port)
+{
+    struct sockaddr_in address = {.sin_family = AF_INET, .sin_port = htons((uint16_t)atoi(port))};
+    FILE *service = NULL;
+    int fd = socket(AF_INET, SOCK_STREAM, 0);
+
+    if (fd < 0)
+        return NULL;
+    address.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
+    if (connect(fd, (struct sockaddr *)&address, sizeof address) == 0)
+        service = fdopen(fd, "r+");
+    if (service == NULL)
+        close(fd);
+    return service;
+}
+
 /* Sends one request to the service, together with the transaction's context. Returns 0 if the service has
  * reserved the pieces. */
 static int take(const char *port, const char *context, const char *item, int n, char answer[LINE])
 {
-    struct sockaddr_in a = {.sin_family = AF_INET, .sin_port = htons((uint16_t)atoi(port))};
-    FILE *service;
-    int fd = socket(AF_INET, SOCK_STREAM, 0);
+    FILE *service = connect_to_service(port);
+    const char *line = NULL;
 
-    strcpy(answer, "no answer from the service\n");
-    a.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
-    if (connect(fd, (struct sockaddr *)&a, sizeof a) != 0 || (service = fdopen(fd, "r+")) == NULL) {
-        close(fd);
-        return -1;
+    if (service != NULL) {
+        fprintf(service, "take %s %s %d\n", context, item, n);
+        if (fflush(service) == 0)
+            line = fgets(answer, LINE, service);
+        fclose(service);
     }
-    fprintf(service, "take %s %s %d\n", context, item, n);
-    fflush(service);
-    (void)!fgets(answer, LINE, service);
-    fclose(service);
+    if (line == NULL)
+        strcpy(answer, "no answer from the service\n");
     return strcmp(answer, "ok\n") == 0 ? 0 : -1;
 }
 
@@ -61,6 +75,18 @@ static int record_order(PGconn *bank, const char *id, const char *item, int n)
     return ok ? 0 : -1;
 }
 
+/* Begins the transaction in the database, and gets the context for the service. */
+static int begin(tx_client *client, PGconn *bank, txn **t, char context[TXN_CONTEXT_SIZE], struct tx_error *e)
+{
+    int rc = txn_begin(client, t, e);
+
+    if (rc == TX_OK)
+        rc = txn_enlist_pg(*t, "bank_a", bank, e);
+    if (rc == TX_OK)
+        rc = txn_export(*t, "stock", context, e);
+    return rc;
+}
+
 static int order(tx_client *client, PGconn *bank, const char *port, const char *item, int n)
 {
     char context[TXN_CONTEXT_SIZE], answer[LINE];
@@ -68,15 +94,14 @@ static int order(tx_client *client, PGconn *bank, const char *port, const char *
     txn *t = NULL;
     int rc = -1;
 
-    if (txn_begin(client, &t, &e) != 0 || txn_enlist_pg(t, "bank_a", bank, &e) != 0 ||
-        txn_export(t, "stock", context, &e) != 0)
+    if (begin(client, bank, &t, context, &e) != TX_OK)
         printf("not committed: %s\n", e.msg);
     else if (take(port, context, item, n, answer) != 0)
         printf("not committed: %s", answer);
     else if (record_order(bank, txn_id(t), item, n) != 0)
         printf("not committed: %s", PQerrorMessage(bank));
     else if (tx_result_of(txn_commit(t, TXN_COMPLETED, &e)) != TX_RESULT_COMMITTED)
-        printf("%s\n", e.msg); /* rolled back, or in doubt */
+        printf("%s\n", e.msg); /* rolled back, or in doubt: transfer.c tells them apart */
     else
         rc = 0;
     if (rc == 0)

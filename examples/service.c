@@ -149,18 +149,31 @@ static void die(const char *what)
 
 static void force(const char *line)
 {
-    if (fprintf(journal, "%s\n", line) < 0 || fflush(journal) != 0 || fdatasync(fileno(journal)) != 0)
+    if (fprintf(journal, "%s\n", line) < 0)
+        die("journal");
+    if (fflush(journal) != 0)
+        die("journal");
+    if (fdatasync(fileno(journal)) != 0)
         die("journal");
 }
 
 static int replay_prepared(char *rest)
 {
-    char *save, *name = strtok_r(rest, " ", &save), *item, *n;
-    struct branch *b = name != NULL ? new_branch(name) : NULL;
+    char *save;
+    const char *name = strtok_r(rest, " ", &save);
+    struct branch *b;
 
+    if (name == NULL)
+        return -1;
+    b = new_branch(name);
     if (b == NULL)
         return -1;
-    while ((item = strtok_r(NULL, " ", &save)) != NULL && (n = strtok_r(NULL, " ", &save)) != NULL) {
+    for (;;) {
+        const char *item = strtok_r(NULL, " ", &save);
+        const char *n = strtok_r(NULL, " ", &save);
+
+        if (item == NULL || n == NULL)
+            break;
         if (take(b, item, atol(n)) != 0)
             return -1;
     }
@@ -180,12 +193,17 @@ static int replay_line(char *line)
     if (strncmp(line, "prepared ", 9) == 0)
         return replay_prepared(line + 9);
     if (sscanf(line, "committed %99s", name) == 1) {
-        if ((b = find_branch(name)) != NULL)
+        b = find_branch(name);
+        if (b != NULL)
             b->state = COMMITTED;
     } else if (sscanf(line, "rolledback %99s", name) == 1) {
-        if ((b = find_branch(name)) != NULL)
+        b = find_branch(name);
+        if (b != NULL)
             give_back(b);
-    } else if (sscanf(line, "put %23s %ld", name, &n) == 2 && (item = find_item(name)) != NULL) {
+    } else if (sscanf(line, "put %23s %ld", name, &n) == 2) {
+        item = find_item(name);
+        if (item == NULL)
+            return -1;
         put(item, name, n);
     } else {
         return -1;
@@ -201,21 +219,34 @@ static int force_directory(const char *path)
 
     snprintf(copy, sizeof copy, "%s", path);
     fd = open(dirname(copy), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    rc = fd < 0 ? -1 : fsync(fd);
+    if (fd < 0)
+        return -1;
+    rc = fsync(fd);
     close(fd);
     return rc;
+}
+
+static void open_journal(const char *path)
+{
+    int fd = open(path, O_RDWR | O_APPEND | O_CREAT | O_CLOEXEC, 0644);
+
+    if (fd < 0)
+        die(path);
+    journal = fdopen(fd, "a+");
+    if (journal == NULL)
+        die(path);
+    /* Lock the journal, because two processes would disagree about the stock. */
+    if (flock(fd, LOCK_EX | LOCK_NB) != 0)
+        die(path);
+    if (force_directory(path) != 0)
+        die(path);
 }
 
 static void replay(const char *path)
 {
     char line[LINE];
     long whole = 0;
-    int fd = open(path, O_RDWR | O_APPEND | O_CREAT | O_CLOEXEC, 0644);
 
-    journal = fd < 0 ? NULL : fdopen(fd, "a+");
-    /* Lock the journal, because two processes would disagree about the stock. */
-    if (journal == NULL || flock(fileno(journal), LOCK_EX | LOCK_NB) != 0 || force_directory(path) != 0)
-        die(path);
     rewind(journal);
     while (fgets(line, sizeof line, journal) != NULL && strchr(line, '\n') != NULL) {
         line[strcspn(line, "\n")] = '\0';
@@ -225,7 +256,11 @@ static void replay(const char *path)
         }
         whole = ftell(journal);
     }
-    if (ferror(journal) || ftruncate(fileno(journal), whole) != 0 || fdatasync(fileno(journal)) != 0)
+    if (ferror(journal))
+        die(path);
+    if (ftruncate(fileno(journal), whole) != 0)
+        die(path);
+    if (fdatasync(fileno(journal)) != 0)
         die(path);
 }
 
@@ -327,23 +362,39 @@ static void on_take(tx_participant *p, const char *context, const char *item, lo
         snprintf(answer, LINE, "ok\n");
 }
 
+static void on_put(const char *name, long n, char answer[LINE])
+{
+    struct item *item = find_item(name);
+    char record[LINE];
+
+    if (item == NULL || item->n + n < 0)
+        return;
+    snprintf(record, sizeof record, "put %s %ld", name, n);
+    force(record);
+    put(item, name, n);
+    snprintf(answer, LINE, "ok\n");
+}
+
+static void on_count(const char *name, char answer[LINE])
+{
+    const struct item *item = find_item(name);
+
+    if (item != NULL)
+        snprintf(answer, LINE, "ok %ld\n", item->n);
+}
+
 static void on_request(tx_participant *p, const char *line, char answer[LINE])
 {
-    char context[TXN_CONTEXT_SIZE], item[NAME], record[LINE];
-    struct item *i;
+    char context[TXN_CONTEXT_SIZE], item[NAME];
     long n;
 
     snprintf(answer, LINE, "no such request\n");
-    if (sscanf(line, "take %255s %23s %ld", context, item, &n) == 3) {
+    if (sscanf(line, "take %255s %23s %ld", context, item, &n) == 3)
         on_take(p, context, item, n, answer);
-    } else if (sscanf(line, "put %23s %ld", item, &n) == 2 && (i = find_item(item)) != NULL && i->n + n >= 0) {
-        snprintf(record, sizeof record, "put %s %ld", item, n);
-        force(record);
-        put(i, item, n);
-        snprintf(answer, LINE, "ok\n");
-    } else if (sscanf(line, "count %23s", item) == 1 && (i = find_item(item)) != NULL) {
-        snprintf(answer, LINE, "ok %ld\n", i->n);
-    }
+    else if (sscanf(line, "put %23s %ld", item, &n) == 2)
+        on_put(item, n, answer);
+    else if (sscanf(line, "count %23s", item) == 1)
+        on_count(item, answer);
 }
 
 /* The loop: it polls the participant's descriptor together with the service's own */
@@ -351,12 +402,18 @@ static void on_request(tx_participant *p, const char *line, char answer[LINE])
 static int listen_on(const char *port)
 {
     struct sockaddr_in a = {.sin_family = AF_INET, .sin_port = htons((uint16_t)atoi(port))};
-    int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0), on = 1;
+    int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    int on = 1;
 
+    if (fd < 0)
+        die(port);
     a.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
-    setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on);
-    if (fd < 0 || bind(fd, (struct sockaddr *)&a, sizeof a) != 0 || listen(fd, CLIENTS) != 0)
-        return -1;
+    if (setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on) != 0)
+        die(port);
+    if (bind(fd, (struct sockaddr *)&a, sizeof a) != 0)
+        die(port);
+    if (listen(fd, CLIENTS) != 0)
+        die(port);
     return fd;
 }
 
@@ -448,9 +505,9 @@ int main(int argc, char **argv)
     sigaction(SIGTERM, &action, NULL);
     sigaction(SIGINT, &action, NULL);
     signal(SIGPIPE, SIG_IGN);
+    open_journal(argv[1]);
     replay(argv[1]);
-    if ((listener = listen_on(argv[2])) < 0)
-        die(argv[2]);
+    listener = listen_on(argv[2]);
     if (tx_participant_open(&p, &options, &callbacks, &e) != TX_OK) {
         fprintf(stderr, "service: %s\n", e.msg);
         return EXIT_FAILURE;

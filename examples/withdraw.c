@@ -2,26 +2,44 @@
  * neither does. docs/guide/participant.md has the commands. */
 #include <error.h>
 #include <stdio.h>
+#include <stdlib.h>
 
 #include <libtx.h>
 
+/* The transaction. txn_run() commits it if it returns 0. */
 static int withdraw(txn *t, void *arg, struct tx_error *e)
 {
+    const char *sql = "UPDATE accounts SET balance = balance - 10 WHERE id = 1";
+    txn_rows *rows;
+    long long n_changed;
+    int rc = txn_exec(t, "bank_a", sql, 0, NULL, &rows, e);
+
     (void)arg;
-    return txn_exec(t, "bank_a", "UPDATE accounts SET balance = balance - 10 WHERE id = 1", 0, NULL, NULL, e) ||
-           txn_exec(t, "notes", "withdrew 10", 0, NULL, NULL, e);
+    if (rc != TX_OK)
+        return rc;
+    n_changed = txn_rows_affected(rows);
+    txn_rows_free(rows);
+    if (n_changed != 1) {
+        snprintf(e->msg, sizeof e->msg, "bank_a has no account 1");
+        return -1;
+    }
+    return txn_exec(t, "notes", "withdrew 10", 0, NULL, NULL, e);
 }
 
 int main(void)
 {
     tx_client *client;
     struct tx_error e;
-    int rc = tx_client_open(&client, NULL, &e);
+    int rc;
 
-    if (rc != TX_OK)
-        error(1, 0, "%s", e.msg);
+    if (tx_client_open(&client, NULL, &e) != TX_OK)
+        error(EXIT_FAILURE, 0, "%s", e.msg);
     rc = txn_run(client, withdraw, NULL, 0, NULL, &e);
-    puts(rc == TX_OK ? "committed" : e.msg);
     tx_client_close(client);
-    return rc != TX_OK;
+    if (rc != TX_OK) {
+        puts(e.msg); /* rolled back, or in doubt: transfer.c tells them apart */
+        return EXIT_FAILURE;
+    }
+    puts("committed");
+    return EXIT_SUCCESS;
 }

@@ -18,11 +18,15 @@ static tx_client *client;
 static const char *conninfo;
 
 /* Keeps caches from answering a call, and from storing a vote. `t` may be NULL. */
-static int add_headers(struct MHD_Response *response, const txn *t)
+static enum MHD_Result add_headers(struct MHD_Response *response, const txn *t)
 {
-    return MHD_add_response_header(response, "Vary", TX_CONTEXT_HEADER) == MHD_YES &&
-           (t == NULL || (MHD_add_response_header(response, "Cache-Control", "no-store") == MHD_YES &&
-                          MHD_add_response_header(response, TX_VOTE_HEADER, txn_vote_text(t)) == MHD_YES));
+    if (MHD_add_response_header(response, "Vary", TX_CONTEXT_HEADER) != MHD_YES)
+        return MHD_NO;
+    if (t == NULL)
+        return MHD_YES;
+    if (MHD_add_response_header(response, "Cache-Control", "no-store") != MHD_YES)
+        return MHD_NO;
+    return MHD_add_response_header(response, TX_VOTE_HEADER, txn_vote_text(t));
 }
 
 /* Errors carry a vote too, which gives the caller their cause. */
@@ -34,7 +38,7 @@ static enum MHD_Result respond(struct MHD_Connection *http, unsigned status, con
 
     if (response == NULL)
         return MHD_NO;
-    if (add_headers(response, t))
+    if (add_headers(response, t) == MHD_YES)
         result = MHD_queue_response(http, status, response);
     MHD_destroy_response(response);
     return result;
