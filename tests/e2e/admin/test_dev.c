@@ -199,7 +199,8 @@ TEST(test_a_participant_finishes_its_commits_after_crashes)
         "serve; wait $caller; await_finished; find notes -type f -printf '%h: ' -exec cat {} ';' | sed "
         "'s/.*/[&]/' | paste "
         "-s;"
-        "txadmin doctor | grep 'no heuristic outcome'; kill $notes; notes=; stop; rm -r notes; is_clean",
+        "txadmin doctor | grep 'no heuristic outcome'; kill $notes; wait $notes; notes=; stop; rm -r notes; "
+        "is_clean",
         0,
         WORLD_ARGS("committed\nwithdrew 10\n", "rename: No such", "exit 1\n", "exit 137\n",
                    "\n[notes/committed: withdrew 10]\n"));
@@ -222,9 +223,27 @@ TEST(test_a_participant_rolls_back_what_it_has_prepared_before_a_crash)
         "until psql -XAt $A -c \"SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE wait_event = "
         "'PgSleep'\" | grep t; do sleep 0.1; done;"
         "wait $! || serve; until test -z \"$(find notes -type f)\"; do sleep 0.1; done; await_finished;"
-        "kill $notes; notes=; stop; rm -r notes; is_clean",
+        "kill $notes; wait $notes; notes=; stop; rm -r notes; is_clean",
         0, WORLD_ARGS("bank_a voted no"));
     world_sql(kit.bank[0], "DROP FUNCTION hang CASCADE");
+    assert_moved(0);
+}
+
+TEST(test_the_examples_commit_nothing_without_an_account)
+{
+    world_sql(kit.bank[1], "UPDATE accounts SET id = 2");
+    assert_script("start bank_a=$A bank_b=$B; transfer || echo \"exit $?\"; stop; is_clean", 0,
+                  WORLD_ARGS("rolled back: bank_b has no account 1\nexit 1"));
+    world_sql(kit.bank[1], "UPDATE accounts SET id = 1");
+
+    world_sql(kit.bank[0], "UPDATE accounts SET id = 2");
+    assert_script("mkdir notes; start bank_a=$A bank_b=$B; serve;"
+                  "transfer || echo \"transfer: $?\"; $build/examples/withdraw || echo \"withdraw: $?\";"
+                  "until txadmin exec --dry-run --on notes -c ping; do kill -0 $notes; sleep 0.1; done;"
+                  "kill $notes; wait $notes; notes=; rmdir notes/committed; stop; rm -r notes; is_clean",
+                  0,
+                  WORLD_ARGS("bank_a has no account 1\ntransfer: 1", "bank_a has no account 1\nwithdraw: 1"));
+    world_sql(kit.bank[0], "UPDATE accounts SET id = 1");
     assert_moved(0);
 }
 
@@ -234,7 +253,8 @@ TEST(test_exec_with_a_participant_and_a_superuser)
                   "until txadmin exec --dry-run --on notes -c ping; do kill -0 $notes; sleep 0.1; done;"
                   "txadmin exec --on bank_a -c 'CREATE TABLE t ()' || echo \"exit $?\";"
                   "txadmin exec --on bank_a -c 'UPDATE accounts SET id = id' --on notes -c 'a \"note';"
-                  "grep -rah 'a \"note' notes | tr -d '\\0'; kill $notes; notes=; stop; rm -r notes; is_clean",
+                  "grep -rah 'a \"note' notes | tr -d '\\0'; kill $notes; wait $notes; notes=; stop; rm -r "
+                  "notes; is_clean",
                   0, WORLD_ARGS("the agent's role postgres", "exit 1", "notes: done\nCommitted", "a \"note"));
 }
 
@@ -248,9 +268,10 @@ TEST(test_a_participant_with_the_key_of_the_application_does_not_start)
 
 TEST(test_advice_for_a_participant_with_the_name_of_a_database)
 {
-    assert_script("mkdir notes; start; txadmin resource add notes postgresql \"$A\"; serve 2>>dev.log;"
-                  "await 'change its options.resource'; kill $notes; notes=; stop; rm -r notes; is_clean",
-                  0, WORLD_ARGS("this participant has the same name"));
+    assert_script(
+        "mkdir notes; start; txadmin resource add notes postgresql \"$A\"; serve 2>>dev.log;"
+        "await 'change its options.resource'; kill $notes; wait $notes; notes=; stop; rm -r notes; is_clean",
+        0, WORLD_ARGS("this participant has the same name"));
 }
 
 TEST(test_advice_points_to_the_url)

@@ -158,6 +158,13 @@ static void check_example(const char *build)
     world_sql(kit.bank[1], "RENAME TABLE hidden TO accounts");
     kit_assert_sound(&kit);
 
+    for (int i = 0; i < 2; i++) {
+        world_sql(kit.bank[i], "UPDATE accounts SET id = -1 WHERE id = 1");
+        assert_prints("./example \"$CONNINFO\" 127.0.0.1 $PORT app '' bank", 1, "has no account 1");
+        world_sql(kit.bank[i], "UPDATE accounts SET id = 1 WHERE id = -1");
+        kit_assert_sound(&kit);
+    }
+
     assert_example_rolls_back("RAISE 'frozen account'", "frozen account");
     assert_example_rolls_back("PERFORM pg_terminate_backend(pg_backend_pid()), pg_sleep(60)", "bank_a");
 }

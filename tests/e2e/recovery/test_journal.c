@@ -11,6 +11,7 @@
 
 #include "libtx/libtx_journal.h"
 #include "tests/lib/banks_kit.h"
+#include "tests/lib/manual.h"
 #include "tests/lib/sqlite_stock.h"
 
 static struct world_process *stock;
@@ -105,6 +106,70 @@ TEST(test_the_guide)
     kit_commit(begin_order(4), TXN_COMPLETED);
     assert_int_equal(nuts(), 0);
     assert_runs("examples/stock", "ipc://second", NULL, 1, "already open");
+}
+
+TEST(test_a_buyer_without_an_account_gets_nothing)
+{
+    set_nuts(10);
+    world_sql(kit.bank[0], "UPDATE accounts SET id = -1 WHERE id = 1");
+    assert_runs("examples/buy", "nut", "6", 1, "bank_a has no account 1");
+    world_sql(kit.bank[0], "UPDATE accounts SET id = 1 WHERE id = -1");
+    assert_int_equal(nuts(), 10);
+}
+
+static void follow_the_guide(const char *heading)
+{
+    const char *const no_words[] = {NULL};
+
+    manual_follow(&(struct manual){.world = kit.world, .page = "docs/guide/participant.md", .words = no_words},
+                  heading);
+}
+
+/* A killed service leaves its last writes only in SQLite's -wal file. The journal lacks the delivery of nuts.
+ */
+TEST(test_the_backup_of_the_guide)
+{
+    for (int is_killed = 0; is_killed < 2; is_killed++) {
+        struct world_output o;
+
+        set_nuts(70 + is_killed);
+        kit_commit(begin_order(3), TXN_COMPLETED);
+        await_finished();
+        if (is_killed)
+            world_process_kill(stock);
+        else
+            assert_int_equal(world_process_stop(stock), 0);
+        follow_the_guide("## Back up and restore");
+
+        world_process_start_ready(stock, NULL);
+        set_nuts(0);
+        world_process_kill(stock);
+        follow_the_guide("To restore,");
+        world_process_start_ready(stock, NULL);
+        assert_int_equal(nuts(), 67 + is_killed);
+        kit_commit(begin_order(67 + is_killed), TXN_COMPLETED);
+        assert_int_equal(nuts(), 0);
+
+        o = world_run(kit.world, WORLD_ARGS("/bin/rm", "-r", "replaced"));
+        assert_int_equal(o.code, 0);
+        world_output_release(&o);
+    }
+}
+
+TEST(test_a_sale_waits_for_its_deleted_item)
+{
+    char id[TXN_ID_SIZE];
+    txn *t;
+
+    set_nuts(5);
+    t = begin_order(2);
+    strcpy(id, txn_id(t));
+    sqlite_stock_sql(kit.world, "DELETE FROM stock WHERE item = 'nut'");
+    kit_commit(t, TXN_DECISION_LOGGED);
+    kit_await_admin(&kit, WORLD_ARGS("show", id), 0, "the item is not in the table");
+    set_nuts(5);
+    await_finished();
+    assert_int_equal(nuts(), 3);
 }
 
 enum { NUTS = 600, BUYERS = 6, CROWD = 100 };

@@ -3,6 +3,7 @@
 #include <unistd.h>
 
 #include "coordinator/ledger/backup.h"
+#include "tests/lib/manual.h"
 #include "tests/lib/points_kit.h"
 #include "tests/lib/test.h"
 
@@ -273,6 +274,42 @@ TEST(test_dumps_under_load_fit_together)
         world_output_release(&o);
     }
     load_kill();
+    kit_assert_sound(&kit);
+}
+
+static long long money_in_dump(const char *file)
+{
+    struct world_output o =
+        world_run(kit.world, WORLD_ARGS("/usr/bin/env", "pg_restore", "-a", "-t", "accounts", "-f", "-", file));
+    long long money = 0, balance;
+
+    assert_int_equal(o.code, 0);
+    for (char *rest = o.text, *line; (line = strsep(&rest, "\n")) != NULL;)
+        money += sscanf(line, "%*d %lld", &balance) == 1 ? balance : 0;
+    world_output_release(&o);
+    return money;
+}
+
+TEST(test_the_point_and_the_dumps_of_the_manual)
+{
+    const char *const words[] = {"restore-point nightly",
+                                 "restore-point nightly " PATIENT,
+                                 "snapshot --",
+                                 "snapshot " PATIENT " --",
+                                 "-U backup",
+                                 "-U postgres",
+                                 NULL};
+    const struct manual page = {
+        .world = kit.world, .page = "docs/operations/restore-points.md", .words = words};
+    int before = count_points();
+
+    load_start();
+    assert_true(load_goes_on(KIT_SETTLE_MS));
+    manual_follow(&page, "## Create a restore point");
+    manual_follow(&page, "## Dump all databases");
+    load_kill();
+    assert_int_equal(count_points(), before + 1);
+    assert_int_equal(money_in_dump("bank_a.dump") + money_in_dump("bank_b.dump"), ALL_MONEY);
     kit_assert_sound(&kit);
 }
 
