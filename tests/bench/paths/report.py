@@ -15,17 +15,13 @@ from results import Record
 RATE = "transactions_per_second"
 FIGURES = [RATE, "p50_ms", "p99_ms", "forced_writes"]
 CPU_KINDS = ["application", "databases", "coordinators", "agents"]
-SUMMARY = {
-    "c.libpq.transfer": ("C, writes in two databases", "hand-written two-phase commit"),
-    "go.pgxpool.transfer": ("Go, writes in two databases", "hand-written two-phase commit"),
-    "node.pg.transfer": ("Node, writes in two databases", "hand-written two-phase commit"),
-    "python.psycopg.transfer": ("Python, writes in two databases", "hand-written two-phase commit"),
-    "java.postgresql.transfer": ("Java, writes in two databases", "Narayana, a JTA manager, tuned"),
-    "java.postgresql.write": ("Java, a write in one database", "an ordinary transaction"),
-    "java.postgresql.read": ("Java, a read in one database", "an ordinary transaction"),
-    "python.psycopg.write": ("Python, a write in one database", "an ordinary transaction"),
-    "python.psycopg.job": ("Python, a write and a Redis job", "commit, then push (can lose the job)"),
-}
+# The README's rows: a path, the transaction, the alternative, and its variant if that is not the baseline.
+SUMMARY = [
+    ("c.libpq.transfer", "writes in two databases, C", "two plain commits, **not atomic**", "plain"),
+    ("c.libpq.transfer", "writes in two databases, C", "hand-written two-phase commit", None),
+    ("java.postgresql.transfer", "writes in two databases, Java", "Narayana, a JTA manager, tuned", None),
+    ("java.postgresql.write", "a write in one database, Java", "an ordinary transaction", None),
+]
 STEPS = {"work": "`BEGIN` and `UPDATE` in each database, ms", "prepare": "`PREPARE TRANSACTION` in both, ms",
          "decide": "the decision, ms", "commit": "`COMMIT PREPARED` in both, ms"}
 COUNTS = {"client_messages": "messages to and from the coordinator",
@@ -121,14 +117,14 @@ class Report:
                                      [f"{MANY.clients} clients", "tx/s", "ms", "CPU time, µs"])
 
     def tabulate_summary(self) -> str:
-        columns = {"1 client": (DISTANCE, ONE), f"{SEVERAL.clients} clients": (DISTANCE, SEVERAL),
-                   f"{MANY.clients} clients, CPU-bound": (SATURATED, MANY)}
         rows = []
-        for name, labels in SUMMARY.items():
-            path = PATHS_BY_NAME[name]
-            rows.append([*labels, *(self.find_ratio(setting, path, next(iter(path.rows)), load)
-                                    for setting, load in columns.values())])
-        return make_table(["transaction", "compared with", *columns], rows, 2)
+        for name, transaction, alternative, other in SUMMARY:
+            one, several = (self.cells[DISTANCE.name, name, str(load)] for load in (ONE, SEVERAL))
+            ours = next(iter(one.path.rows))
+            rows.append([transaction, alternative, f"{one.format(ours, 'p50_ms')} ms",
+                         f"{one.format(other or one.base, 'p50_ms')} ms",
+                         f"{several.compare(ours, other or several.base):.2f}"])
+        return make_table(["transaction", "alternative", "Assent", "the alternative", "throughput"], rows, 2)
 
     def tabulate_pause(self) -> str:
         faults = self.list_records("failover")
