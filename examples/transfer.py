@@ -16,11 +16,20 @@ Expected output of the first run:
 
 import argparse
 import sys
+from typing import Any
 
 import assent
 import psycopg
 
-ADD = "UPDATE accounts SET balance = balance + %s WHERE id = 1"
+
+class NoSuchAccount(Exception):
+    pass
+
+
+def add(conn: psycopg.Connection[Any], resource: str, amount: int) -> None:
+    cursor = conn.execute("UPDATE accounts SET balance = balance + %s WHERE id = 1", [amount])
+    if cursor.rowcount != 1:
+        raise NoSuchAccount(f"{resource} has no such account")
 
 
 def transfer(bank_a: str, bank_b: str, amount: int) -> None:
@@ -28,8 +37,8 @@ def transfer(bank_a: str, bank_b: str, amount: int) -> None:
         with client.transaction() as t:
             t.enlist("bank_a", a)
             t.enlist("bank_b", b)
-            a.execute(ADD, [-amount])
-            b.execute(ADD, [amount])
+            add(a, "bank_a", -amount)
+            add(b, "bank_b", amount)
         print(f"committed: moved {amount}")
         for resource, conn in ("bank_a", a), ("bank_b", b):
             for (balance,) in conn.execute("SELECT balance FROM accounts WHERE id = 1"):
@@ -46,7 +55,7 @@ def main() -> None:
         parser.error("the amount must be above 0")
     try:
         transfer(args.bank_a, args.bank_b, args.amount)
-    except (assent.RolledBack, psycopg.IntegrityError) as error:
+    except (NoSuchAccount, assent.RolledBack, psycopg.IntegrityError) as error:
         sys.exit(f"not committed: {error}")
     except (assent.Error, psycopg.Error) as error:  # InDoubt is among these, so do not simply run it again
         sys.exit(f"{type(error).__name__}: {error}")

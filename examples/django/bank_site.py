@@ -38,7 +38,7 @@ settings.configure(
     SECRET_KEY=secrets.token_hex(), ALLOWED_HOSTS=["localhost"], ROOT_URLCONF=__name__,
     INSTALLED_APPS=["assent.django"],
     DATABASES={"default": database("bank_a"), "bank_b": database("bank_b")},
-    # Both default to 30 s: the wait for a commit's outcome, and the time until a dead worker is noticed.
+    # Shorten the wait for a commit's outcome, and the time until a dead worker is noticed.
     ASSENT={"COMMIT_TIMEOUT_MS": 5000, "SESSION_TIMEOUT_MS": 5000})
 application = get_wsgi_application()
 
@@ -56,17 +56,25 @@ class Account(models.Model):
 # views.py
 
 
+def add(alias: str, amount: int) -> None:
+    count = Account.objects.using(alias).filter(id=1).update(balance=models.F("balance") + amount)
+    if count != 1:
+        raise Account.DoesNotExist
+
+
 @assent.retry(attempts=3)
 def move(amount: int) -> None:
     with atomic("default", "bank_b"):
-        Account.objects.filter(id=1).update(balance=models.F("balance") - amount)
-        Account.objects.using("bank_b").filter(id=1).update(balance=models.F("balance") + amount)
+        add("default", -amount)
+        add("bank_b", amount)
 
 
 @require_POST
 def transfer(request: HttpRequest, amount: str) -> JsonResponse:
     try:
         move(int(amount))
+    except Account.DoesNotExist:
+        return JsonResponse({"error": "no such account"}, status=404)
     except IntegrityError:
         return JsonResponse({"error": "not enough money"}, status=409)
     except assent.InDoubt as error:  # It may still commit, so the caller must not send it again.

@@ -20,9 +20,7 @@ import asyncpg
 from fastapi import FastAPI, Path, Request
 from fastapi.responses import JSONResponse
 
-ADD = "UPDATE accounts SET balance = balance + $1 WHERE id = 1"
-
-# Both default to 30 s: the wait for a commit's outcome, and the time until a dead worker is noticed.
+# Shorten the wait for a commit's outcome, and the time until a dead worker is noticed.
 client = assent.AsyncClient(commit_timeout_ms=5000, session_timeout_ms=5000)
 pools: dict[str, asyncpg.Pool] = {}
 
@@ -39,15 +37,30 @@ app = FastAPI()
 app.router.lifespan_context = lifespan  # From FastAPI 0.93 on, write FastAPI(lifespan=lifespan).
 
 
+class NoSuchAccount(Exception):
+    pass
+
+
+async def add(conn: asyncpg.Connection, amount: int) -> None:
+    status = await conn.execute("UPDATE accounts SET balance = balance + $1 WHERE id = 1", amount)
+    if status != "UPDATE 1":
+        raise NoSuchAccount
+
+
 @app.post("/transfer/{amount}")
 @assent.retry(attempts=3)
 async def transfer(amount: int = Path(gt=0, lt=10**9)) -> dict[str, int]:
     async with pools["bank_a"].acquire() as a, pools["bank_b"].acquire() as b, client.transaction() as t:
         await t.enlist("bank_a", a)
         await t.enlist("bank_b", b)
-        await a.execute(ADD, -amount)
-        await b.execute(ADD, amount)
+        await add(a, -amount)
+        await add(b, amount)
     return {"moved": amount}
+
+
+@app.exception_handler(NoSuchAccount)
+async def answer_missing_account(request: Request, error: Exception) -> JSONResponse:
+    return JSONResponse({"error": "no such account"}, 404)
 
 
 @app.exception_handler(asyncpg.CheckViolationError)

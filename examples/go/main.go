@@ -33,12 +33,26 @@ func transfer(ctx context.Context, client *assent.Client, dbA, dbM *sql.DB, amou
 		if err != nil {
 			return err
 		}
-		if _, err := a.ExecContext(ctx, "UPDATE accounts SET balance = balance - $1 WHERE id = 1", amount); err != nil {
+		if err := updateAccount(ctx, a, "UPDATE accounts SET balance = balance - $1 WHERE id = 1", amount); err != nil {
 			return err
 		}
-		_, err = m.ExecContext(ctx, "UPDATE accounts SET balance = balance + ? WHERE id = 1", amount)
-		return err
+		return updateAccount(ctx, m, "UPDATE accounts SET balance = balance + ? WHERE id = 1", amount)
 	})
+}
+
+func updateAccount(ctx context.Context, conn *assent.Conn, update string, amount int) error {
+	result, err := conn.ExecContext(ctx, update, amount)
+	if err != nil {
+		return err
+	}
+	count, err := result.RowsAffected()
+	if err != nil {
+		return err
+	}
+	if count != 1 {
+		return errors.New("no such account")
+	}
+	return nil
 }
 
 func run(ctx context.Context, sourceA, sourceM string) error {

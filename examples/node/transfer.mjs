@@ -28,9 +28,9 @@ async function transfer(t) {
   const m = await t.connect('bank_m', poolM);
   const debit = await a.query('UPDATE accounts SET balance = balance - $1 WHERE id = 1 AND balance >= $1 RETURNING balance', [amount]);
   if (debit.rowCount === 0) throw new Error('bank_a has too little money');
-  await m.query('UPDATE accounts SET balance = balance + ? WHERE id = 1', [amount]);
+  const [credit] = await m.query('UPDATE accounts SET balance = balance + ? WHERE id = 1', [amount]);
+  if (credit.affectedRows !== 1) throw new Error('bank_m has no such account');
   const [credited] = await m.query('SELECT balance FROM accounts WHERE id = 1');
-  if (credited.length === 0) throw new Error('bank_m has no such account');
   return [debit.rows[0].balance, credited[0].balance];
 }
 
@@ -39,7 +39,9 @@ try {
   console.log(`committed: moved ${amount}\nbank_a: ${balanceA}\nbank_m: ${balanceM}`);
 } catch (error) {
   console.error(String(error));
-  if (error instanceof InDoubtError) console.error(`It may have committed. Before you run it again: txadmin show ${error.transactionId}`);
+  if (error instanceof InDoubtError && error.transactionId) {
+    console.error(`It may have committed. Before you run it again: txadmin show ${error.transactionId}`);
+  }
   process.exitCode = 1;
 } finally {
   await Promise.all([client.close(), poolA.end(), poolM.end()]);

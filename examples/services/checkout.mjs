@@ -12,6 +12,7 @@ if (!billing) {
 }
 
 const pool = attach('checkout_db', new pg.Pool({ connectionString: database }));
+pool.on('error', error => console.error(`lost an idle connection: ${error.message}`));
 const fetch = wrapFetch({ stock, billing });
 const app = express();
 app.use(joinRequests(new Client(), { callers: ['orders'] }));

@@ -4,7 +4,9 @@
 package main
 
 import (
+	"context"
 	"database/sql"
+	"errors"
 	"log"
 	"net"
 	"net/http"
@@ -16,15 +18,29 @@ import (
 	"assent/assenthttp"
 )
 
+func reserveItem(ctx context.Context, db *sql.DB, order, item string) error {
+	if _, err := db.ExecContext(ctx, "INSERT INTO reservations VALUES (?, ?)", order, item); err != nil {
+		return err
+	}
+	// The table's CHECK constraint refuses an item that is sold out.
+	result, err := db.ExecContext(ctx, "UPDATE items SET available = available - 1 WHERE id = ?", item)
+	if err != nil {
+		return err
+	}
+	count, err := result.RowsAffected()
+	if err != nil {
+		return err
+	}
+	if count != 1 {
+		return errors.New("no such item")
+	}
+	return nil
+}
+
 // reserve finds the caller's transaction in the request's context. An error status rolls that transaction back.
 func reserve(db *sql.DB) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		order, item := r.FormValue("order"), r.FormValue("item")
-		_, err := db.ExecContext(r.Context(), "INSERT INTO reservations VALUES (?, ?)", order, item)
-		if err == nil {
-			_, err = db.ExecContext(r.Context(), "UPDATE items SET available = available - 1 WHERE id = ?", item)
-		}
-		if err != nil {
+		if err := reserveItem(r.Context(), db, r.FormValue("order"), r.FormValue("item")); err != nil {
 			http.Error(w, err.Error(), http.StatusUnprocessableEntity)
 		}
 	}

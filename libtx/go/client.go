@@ -1,10 +1,13 @@
 // Package assent commits a transaction in several databases, or in none.
 //
-//	orders := assent.Open("orders", db) // an *sql.DB for any ORM
+//	orders := assent.Open("orders", ordersPool) // an *sql.DB for any ORM
+//	billing := assent.Open("billing", billingPool)
 //
 //	err := client.Do(ctx, func(ctx context.Context) error {
-//		_, err := orders.ExecContext(ctx, "UPDATE accounts SET balance = balance - 10 WHERE id = 1")
-//		…
+//		if err := placeOrder(ctx, orders); err != nil {
+//			return err
+//		}
+//		return bill(ctx, billing)
 //	})
 //
 // It needs Linux, cgo and the installed library libtx-core. All types are safe for use by several goroutines.

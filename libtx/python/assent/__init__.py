@@ -2,12 +2,16 @@
 
 `conn_a` and `conn_b` are your own connections, from any of the usual drivers:
 
+>>> def add(conn, amount):
+...     cursor = conn.execute("UPDATE accounts SET balance = balance + %s WHERE id = 1", [amount])
+...     if cursor.rowcount != 1:
+...         raise LookupError("no such account")
 >>> with assent.Client() as client:
 ...     with client.transaction() as t:
 ...         t.enlist("bank_a", conn_a)
 ...         t.enlist("bank_b", conn_b)
-...         _ = conn_a.execute("UPDATE accounts SET balance = balance - 10 WHERE id = 1")
-...         _ = conn_b.execute("UPDATE accounts SET balance = balance + 10 WHERE id = 1")
+...         add(conn_a, -10)
+...         add(conn_b, 10)
 >>> conn_b.execute("SELECT balance FROM accounts WHERE id = 1").fetchone()
 (1010,)
 

@@ -7,7 +7,7 @@ import { attach, joinRequests, outside, retry, UsageError, wrapFetch } from 'ass
 import { Client as TestingClient } from 'assent/testing';
 import express from 'express';
 import { add, assertChange, bankA, bankM, makeClient, makeGate } from './banks.mjs';
-import { readBlocks, runBlock } from './pages.mjs';
+import { helpers, readBlocks, runBlock } from './pages.mjs';
 import { expose, listen, makeApp, serve } from './servers.mjs';
 
 const ID = 83;
@@ -163,7 +163,7 @@ test('a late request reaches another address, but follows no redirect into a ser
 
 test('the blocks of the manual move 10 each', async () => {
   const [service, ...callers] = readBlocks('docs/guide/services.md'), app = makeApp();
-  const given = { app, client, pgPool: pool, mysqlPool: attach('bank_m', bankM.makePool()), stockUrl: await listen(app) };
+  const given = { ...helpers, app, client, pgPool: pool, mysqlPool: attach('bank_m', bankM.makePool()), stockUrl: await listen(app) };
   await runBlock(service.code, given);
   for (const { code } of callers) await assertChange([bankA, bankM], 1, [-10, 10], () => runBlock(code, given));
 });

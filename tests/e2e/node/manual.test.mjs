@@ -1,15 +1,28 @@
-// The example and each `js run` block of the guides below must move 10 from bank_a to bank_m.
+// The example and each `js run` block of the guides below must move 10 from bank_a to bank_m, or nothing if an account is missing.
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
+import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { promisify } from 'node:util';
-import { retry } from 'assent';
-import { add, assertChange, bankA, bankM, makeClient } from './banks.mjs';
-import { readBlocks, runBlock } from './pages.mjs';
+import { InDoubtError, retry, RolledBackError } from 'assent';
+import { Client as TestingClient } from 'assent/testing';
+import { assertChange, bankA, bankB, bankM, makeClient } from './banks.mjs';
+import { helpers, readBlocks, runBlock } from './pages.mjs';
 import { settings } from './settings.mjs';
-import { accountsA } from './tables.mjs';
 
 const assertTransfer = action => assertChange([bankA, bankM], 1, [-10, 10], action);
+
+/** Runs `action` while account 1 of `bank` has another id, and checks that it changes no balance. */
+function assertNoTransferTo(bank, action) {
+  return assertChange([bankA, bank], 1, [0, 0], async () => {
+    await bank.admin.query('UPDATE accounts SET id = -1 WHERE id = 1');
+    try {
+      await assert.rejects(action, /no such account/);
+    } finally {
+      await bank.admin.query('UPDATE accounts SET id = 1 WHERE id = -1');
+    }
+  });
+}
 
 /** What the pages take for granted. */
 const given = {
@@ -17,21 +30,53 @@ const given = {
   retry,
   pgPool: bankA.pool,
   mysqlPool: bankM.pool,
-  accountsA,
+  ...helpers,
   async transfer(t) {
-    for (const [bank, amount] of [[bankA, -10], [bankM, 10]]) await (await t.connect(bank.resource, bank.pool)).query(add(1, amount));
+    await helpers.withdraw(await t.connect('bank_a', bankA.pool), 10);
+    await helpers.deposit(await t.connect('bank_m', bankM.pool), 10);
   },
 };
 
 for (const page of ['node', 'outcomes', 'jobs', 'locks', 'testing']) {
   for (const { code, heading } of readBlocks(`docs/guide/${page}.md`)) {
-    test(`the block under "${heading}" in ${page}.md`, () => assertTransfer(() => runBlock(code, given)));
+    test(`the block under "${heading}" in ${page}.md`, async () => {
+      await assertTransfer(() => runBlock(code, given));
+      await assertNoTransferTo(bankM, () => runBlock(code, given));
+    });
   }
 }
 
+for (const [failure, output, amount] of [
+  [undefined, /^committed$/, 10],
+  [[RolledBackError], /^rolled back: .+$/, 0],
+  [[InDoubtError], /^in doubt: \S+\noutcome: aborted$/, 0],
+  [[InDoubtError, { committed: true }], /^in doubt: \S+\noutcome: committed$/, 10],
+]) {
+  test(`outcomes.md prints ${output}`, async () => {
+    const [{ code }] = readBlocks('docs/guide/outcomes.md'), client = new TestingClient(), lines = [];
+    const console = { log: (...words) => lines.push(words.join(' ')) };
+    if (failure) client.failNextCommit(...failure);
+    await assertChange([bankA, bankM], 1, [0 - amount, amount], () => runBlock(code, { ...given, client, console }));
+    assert.match(lines.join('\n'), output);
+  });
+}
+
+function postgresqlUrl(resource) {
+  const { host, port } = settings(resource);
+  return `postgresql://app@${encodeURIComponent(host)}:${port}/bank`;
+}
+
+test("the quick start's program", async () => {
+  const [, program] = /^```js save=transfer.mjs\n(.*?)^```$/ms.exec(readFileSync('docs/guide/quickstart.md', 'utf8'));
+  const env = { ...process.env, BANK_A_URL: postgresqlUrl('bank_a'), BANK_B_URL: postgresqlUrl('bank_b') };
+  const run = () => promisify(execFile)(process.execPath, ['--input-type=module', '-e', program, 'transfer.mjs', '10'], { env });
+  await assertChange([bankA, bankB], 1, [-10, 10], run);
+  await assertNoTransferTo(bankB, run);
+});
+
 test('the example', async () => {
-  const a = settings('bank_a'), m = settings('bank_m');
-  const urls = [`postgresql://app@${encodeURIComponent(a.host)}:${a.port}/bank`, `mysql://app@${m.host}:${m.port}/bank`];
+  const m = settings('bank_m');
+  const urls = [postgresqlUrl('bank_a'), `mysql://app@${m.host}:${m.port}/bank`];
   const run = (...amount) => promisify(execFile)(process.execPath, ['examples/node/transfer.mjs', ...urls, ...amount]);
   await assertTransfer(async () => {
     const { stdout } = await run();
@@ -39,4 +84,5 @@ test('the example', async () => {
     await assert.rejects(run('1000000'), { code: 1, stderr: 'Error: bank_a has too little money\n' });
     await assert.rejects(run('ten'), { code: 2 });
   });
+  await assertNoTransferTo(bankM, () => run());
 });

@@ -17,3 +17,8 @@ export function runBlock(code, given) {
   const run = new Function('load', ...Object.keys(given), `return (async () => {\n${body}})();`);
   return run(name => import(name), ...Object.values(given));
 }
+
+const definitions = readFileSync('docs/guide/node.md', 'utf8').match(/^async function .*?^}$/gms);
+
+/** The functions of the first block in node.md, which other blocks take for granted. */
+export const helpers = new Function(`${definitions.join('\n')} return { withdraw, deposit };`)();

@@ -63,6 +63,16 @@ def balances(account=1, banks=BANKS):
     return [sql(admin(b), "SELECT balance FROM accounts WHERE id = %s FOR UPDATE", account) for b in banks]
 
 
+@contextlib.contextmanager
+def missing_account(bank):
+    """Give account 1 another id meanwhile."""
+    sql(admin(bank), "UPDATE accounts SET id = -1 WHERE id = 1")
+    try:
+        yield
+    finally:
+        sql(admin(bank), "UPDATE accounts SET id = 1 WHERE id = -1")
+
+
 def count_prepared(bank):
     with admin(bank).cursor() as cursor:
         cursor.execute(XA_RECOVER if bank == BANK_M else "SELECT gid FROM pg_prepared_xacts")

@@ -10,6 +10,13 @@ PAGES = [page for page in (ROOT / "README.md", *sorted(ROOT.glob("docs/*/*.md"))
 BLOCKS = {f"{page.name}-{number}": block for page in PAGES for number, block
           in enumerate(re.findall(r"^```python run\n(.*?)^```", page.read_text(), re.M | re.S), 1)}
 
+QUICK_START = re.search(r"^```python save=transfer.py\n(.*?)^```",
+                        (ROOT / "docs/guide/quickstart.md").read_text(), re.M | re.S)[1]
+
+# The first block of python.md defines add(), which other pages take for granted.
+HELPERS = {}
+exec(re.search(r"^def add\(.*?\n\n", BLOCKS["python.md-1"], re.M | re.S)[0], HELPERS)
+
 JOB_BLOCKS = [name for name, block in BLOCKS.items() if '"jobs"' in block]
 SNAPSHOT_BLOCKS = [name for name, block in BLOCKS.items() if ".snapshot(" in block]
 TRANSFER_BLOCKS = [name for name in BLOCKS if name not in JOB_BLOCKS + SNAPSHOT_BLOCKS]

@@ -4,7 +4,8 @@ import functools
 
 import psycopg
 import pytest
-from banks import BANK_A, BANK_B, BANKS, MOVED, ROOT, UNCHANGED, admin, balances, count_prepared, sql, stopped
+from banks import (BANK_A, BANK_B, BANKS, MOVED, ROOT, UNCHANGED, admin, balances, count_prepared,
+                   missing_account, sql, stopped)
 from web import serving
 
 URLS = {name: "postgresql://{user}@{host}:{port}/{dbname}".format(**psycopg.conninfo.conninfo_to_dict(bank))
@@ -38,6 +39,8 @@ def constraints():
 def test_the_answers(serve, constraints, client):
     with serve() as post:
         assert post("/transfer/5000") == (409, {"error": "not enough money"})
+        with missing_account(BANK_B):
+            assert post("/transfer/10") == (404, {"error": "no such account"})
         assert post("/transfer/13") == (409, {"error": "a bank has refused; nothing was moved"})
         assert post("/transfer/10") == (200, {"moved": 10})
         assert balances() == MOVED

@@ -2,15 +2,19 @@
 
 import doctest
 import importlib
+import os
 import pkgutil
 import re
+import subprocess
+import sys
 
 import assent
+import assent.testing
 import django_site
 import psycopg
 import pytest
-from banks import MOVED, ROOT, ask_stock, balances
-from pages import BLOCKS, SNAPSHOT_BLOCKS, TRANSFER_BLOCKS
+from banks import BANK_A, BANK_B, MOVED, ROOT, UNCHANGED, ask_stock, balances, missing_account
+from pages import BLOCKS, HELPERS, QUICK_START, SNAPSHOT_BLOCKS, TRANSFER_BLOCKS
 
 site = django_site.site
 MODULES = [assent] + [importlib.import_module(each.name)
@@ -31,7 +35,17 @@ def test_the_package_matches_the_header():
 
 @pytest.fixture
 def names(client, a, b, orm):
-    return dict(vars(orm), assent=assent, client=client, conn_a=a, conn_b=b, ask_stock=ask_stock)
+    def transfer(t):
+        for resource, conn, amount in ("bank_a", a, -10), ("bank_b", b, 10):
+            t.enlist(resource, conn)
+            HELPERS["add"](conn, amount)
+
+    def pay(client):
+        with client.transaction() as t:
+            transfer(t)
+
+    return dict(vars(orm), assent=assent, client=client, conn_a=a, conn_b=b, ask_stock=ask_stock,
+                Account=django_site.Account, transfer=transfer, pay=pay)
 
 
 @pytest.mark.parametrize("driver", [psycopg])
@@ -44,15 +58,48 @@ def test_docstring(example, names):
 @pytest.mark.parametrize("driver", [psycopg])
 @pytest.mark.parametrize("block", TRANSFER_BLOCKS)
 @django_site.once
-def test_each_block_of_the_manual_moves_ten(block, names, site, a, b):
-    def transfer(client):
-        with client.transaction() as t:
-            for resource, conn, change in ("bank_a", a, -10), ("bank_b", b, 10):
-                t.enlist(resource, conn)
-                conn.execute("UPDATE accounts SET balance = balance + %s WHERE id = 1", [change])
-
-    exec(BLOCKS[block], dict(names, Account=django_site.Account, transfer=transfer))
+def test_each_block_of_the_manual_moves_ten(block, names, site):
+    exec(BLOCKS[block], names)
     assert balances() == MOVED
+
+
+@pytest.mark.parametrize("driver", [psycopg])
+@pytest.mark.parametrize("block", TRANSFER_BLOCKS)
+@django_site.once
+def test_no_block_of_the_manual_pays_into_a_missing_account(block, names, site):
+    with missing_account(BANK_B), pytest.raises(LookupError, match="no such account"):
+        exec(BLOCKS[block], names)
+    assert balances() == UNCHANGED
+
+
+@pytest.mark.parametrize("driver", [psycopg])
+@pytest.mark.parametrize("failure, options, output, expected", [
+    (None, {}, r"committed\n", MOVED),
+    (assent.RolledBack, {}, r"rolled back: .+\n", UNCHANGED),
+    (assent.InDoubt, {}, r"in doubt: \S+\noutcome: ABORTED\n", UNCHANGED),
+    (assent.InDoubt, {"committed": True}, r"in doubt: \S+\noutcome: COMMITTED\n", MOVED)])
+def test_the_manual_tells_the_outcomes_apart(names, capsys, failure, options, output, expected):
+    with assent.testing.Client() as client:
+        if failure:
+            client.fail_next_commit(failure, **options)
+        exec(BLOCKS["outcomes.md-1"], dict(names, client=client))
+    assert re.fullmatch(output, capsys.readouterr().out)
+    assert balances() == expected
+
+
+@pytest.mark.parametrize("program, arguments", [
+    ((ROOT / "examples/transfer.py").read_text(), [BANK_A, BANK_B, "10"]),
+    (QUICK_START, ["10"])], ids=["example", "quick start"])
+def test_a_program_does_not_pay_into_a_missing_account(program, arguments):
+    def run():
+        return subprocess.run([sys.executable, "-c", program, *arguments], capture_output=True, text=True,
+                              env=os.environ | {"BANK_A_URL": BANK_A, "BANK_B_URL": BANK_B})
+
+    with missing_account(BANK_B):
+        refused = run()
+    assert refused.returncode == 1 and "no such account" in refused.stderr
+    assert balances() == UNCHANGED
+    assert run().stdout.endswith("bank_a: 990\nbank_b: 1010\n")
 
 
 @pytest.mark.parametrize("driver", [psycopg])

@@ -28,7 +28,7 @@ from django_site import Account, add, once
 from jobs_celery import app
 from jobs_site import URL, connect_redis, list_keys, send_mail
 from joining import FAIL_TEMPORARILY, FAIL_TO_PREPARE, call
-from pages import BLOCKS, JOB_BLOCKS
+from pages import BLOCKS, HELPERS, JOB_BLOCKS
 from test_redis import enlisted, failing
 from web import running
 
@@ -366,7 +366,7 @@ def test_another_broker_serves_only_in_tests(client):
 def test_each_block_of_the_manual_writes_a_row_and_a_job(site, client, r, block):
     task = jobs_celery.send_mail if '"jobs", app' in BLOCKS[block] else send_mail
     with psycopg.connect(BANK_A) as conn:
-        exec(BLOCKS[block], dict(assent=assent, client=client, conn_a=conn, r=r, app=app, send_mail=task,
+        exec(BLOCKS[block], dict(HELPERS, assent=assent, client=client, conn_a=conn, r=r, app=app, send_mail=task,
                                  atomic=atomic, account=Account(1, 990), queue=rq.Queue(connection=r)))
     assert balances()[0] == 990 and [key for key in list_keys(r) if not key.startswith(b"_kombu")]
 

@@ -113,7 +113,10 @@ class Transaction(BaseTransaction):
 
         >>> add = "UPDATE accounts SET balance = balance + $1 WHERE id = 1 RETURNING balance"
         >>> with client.transaction() as t:
-        ...     t.execute_all({"bank_a": (add, [-10]), "bank_b": (add, [10])}, last=True)
+        ...     results = t.execute_all({"bank_a": (add, [-10]), "bank_b": (add, [10])}, last=True)
+        ...     if any(rows.affected != 1 for rows in results.values()):
+        ...         raise LookupError("no such account")
+        >>> results
         {'bank_a': [('990',)], 'bank_b': [('1010',)]}
         """
         with self._exclusive():

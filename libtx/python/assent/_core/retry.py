@@ -100,11 +100,10 @@ def retry(function: Callable[P, T] | None = None, /, *, attempts: int = DEFAULT_
     committed. Inside an open transaction it calls the function only once.
 
     >>> @assent.retry(attempts=3)
-    ... def withdraw(amount):
+    ... def pay():
     ...     with client.transaction() as t:
-    ...         t.enlist("bank_a", conn_a)
-    ...         conn_a.execute("UPDATE accounts SET balance = balance - %s WHERE id = 1", [amount])
-    >>> withdraw(10)
+    ...         transfer(t)
+    >>> pay()
     """
     if not isinstance(attempts, int) or attempts < 1:
         raise UsageError(f"attempts is {attempts!r}; pass a whole number from 1 up")

@@ -9,6 +9,7 @@ import { Client as TestingClient } from 'assent/testing';
 import { drizzle } from 'drizzle-orm/node-postgres';
 import { createClient } from 'redis';
 import { add, assertChange, bankA, makeClient, makeGate, txadmin } from '../banks.mjs';
+import { helpers } from '../pages.mjs';
 import { allowScripts, connection, printScripts } from './queues.mjs';
 
 const client = makeClient();
@@ -278,7 +279,7 @@ test('assent-scripts prints five lines, or says what is wrong', async () => {
 
 test('the code of the manual', async () => {
   const blocks = [...readFileSync(new URL('../../../../docs/guide/node-queues.md', import.meta.url), 'utf8').matchAll(/^```js.*?\n(.*?)^```$/gms)];
-  const { Queue } = await import('bullmq'), given = { attach, Queue, client, connection, pool };
+  const { Queue } = await import('bullmq'), given = { ...helpers, attach, Queue, client, connection, pool };
   assert.equal(blocks.length, 1);
   const run = new Function(...Object.keys(given), `return (async () => {\n${blocks[0][1].replace(/^import .*/gm, '')}})();`);
   await assertDebit(10, () => run(...Object.values(given)));

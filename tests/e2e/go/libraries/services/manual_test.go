@@ -32,12 +32,17 @@ func TestManualShowsTestedCode(t *testing.T) {
 	}
 }
 
+func reserveItem(ctx context.Context, db *sql.DB) error {
+	_, err := db.ExecContext(ctx, debit)
+	return err
+}
+
 func newHandler(client *assent.Client, pool *sql.DB) http.Handler {
 	mux := http.NewServeMux()
 
 	db := assent.Open("bank_a", pool)
 	mux.HandleFunc("/reserve", func(w http.ResponseWriter, r *http.Request) {
-		if _, err := db.ExecContext(r.Context(), debit); err != nil {
+		if err := reserveItem(r.Context(), db); err != nil {
 			http.Error(w, "cannot reserve", http.StatusInternalServerError)
 		}
 	})
@@ -88,7 +93,7 @@ func TestManualGRPC(t *testing.T) {
 
 func TestManualOtherProtocols(t *testing.T) {
 	s := newScene(t)
-	client, reserve := s.client, func(ctx context.Context) error { _, err := s.db.ExecContext(ctx, debit); return err }
+	client, reserve := s.client, func(ctx context.Context) error { return reserveItem(ctx, s.db) }
 	send := func(ctx context.Context, callContext string) (string, error) {
 		vote, err := client.Join(ctx, callContext, reserve) // Send the vote even if err is not nil.
 		s.is(err, nil)

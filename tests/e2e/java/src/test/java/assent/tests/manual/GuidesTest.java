@@ -3,12 +3,17 @@ package assent.tests.manual;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import assent.Assent;
+import assent.AssentException;
 import assent.LockMode;
 import assent.NamedLock;
 import assent.testing.TestingAssent;
 import assent.tests.Stage;
 import assent.tests.remote.Redis;
 import com.zaxxer.hikari.HikariDataSource;
+import jakarta.transaction.RollbackException;
+import jakarta.transaction.SystemException;
+import java.io.PrintWriter;
+import java.io.StringWriter;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.sql.Connection;
@@ -20,6 +25,7 @@ import javax.sql.DataSource;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.CsvSource;
 import org.junit.jupiter.params.provider.ValueSource;
 
 /** Runs Java's examples in the guides that all languages share. */
@@ -76,14 +82,47 @@ class GuidesTest {
                 .allSatisfy(block -> assertThat(tested).containsIgnoringWhitespaces(block.group(1)));
     }
 
+    /** Returns what the example prints. */
+    private String pay(Assent assent) throws Exception {
+        Shop shop = new Shop(assent);
+        StringWriter printed = new StringWriter();
+        PrintWriter out = new PrintWriter(printed);
+        try {
+            assent.retry(() -> shop.checkout(order));
+            out.println("committed");
+        } catch (RollbackException e) {
+            out.println("rolled back: " + e.getMessage());
+        } catch (SystemException e) {
+            if (!(e.getCause() instanceof AssentException cause)) {
+                throw e;
+            }
+            String id = cause.transactionId().orElseThrow(() -> e);
+            out.println("in doubt: " + id);
+            out.println("outcome: " + assent.outcome(id));
+        }
+        return printed.toString();
+    }
+
     @Test
     void commitsARowAndItsJob() throws Exception {
         try (Assent assent = Assent.open()) {
-            Shop shop = new Shop(assent);
-            assent.retry(() -> shop.checkout(order));
+            assertThat(pay(assent)).isEqualTo("committed\n");
         }
         assertThat(Stage.A.balance(1)).isEqualTo(990);
         assertThat(Redis.ask("LPOP mail")).isEqualTo("$4 4711");
+    }
+
+    @ParameterizedTest
+    @CsvSource({
+        "ROLLED_BACK, rolled back: .+\\n, 1000",
+        "IN_DOUBT_ABORTED, in doubt: \\S+\\noutcome: ABORTED\\n, 1000",
+        "IN_DOUBT_COMMITTED, in doubt: \\S+\\noutcome: COMMITTED\\n, 990"})
+    void tellsTheOutcomesApart(TestingAssent.Failure failure, String output, long balance) throws Exception {
+        try (TestingAssent assent = new TestingAssent()) {
+            assent.failNextCommit(failure);
+            assertThat(pay(assent)).matches(output);
+        }
+        assertThat(Stage.A.balance(1)).isEqualTo(balance);
     }
 
     @Test

@@ -484,7 +484,11 @@ class CallerTest extends Scene {
 
     private String receive(String context) {
         Assent assent = service;
-        Vote vote = assent.join(context, Set.of(), () -> jdbc.update(Stock.DEBIT));
+        Vote vote = assent.join(context, Set.of(), this::reserveItem);
         return vote.text().orElse(null);
+    }
+
+    private int reserveItem() {
+        return jdbc.update(Stock.DEBIT);
     }
 }

@@ -36,6 +36,7 @@ import org.springframework.web.bind.annotation.PostMapping;
 import org.springframework.web.bind.annotation.RequestMapping;
 import org.springframework.web.bind.annotation.RestController;
 import org.springframework.web.context.request.async.DeferredResult;
+import org.springframework.web.server.ResponseStatusException;
 import org.springframework.web.servlet.mvc.method.annotation.SseEmitter;
 import org.springframework.web.servlet.mvc.method.annotation.StreamingResponseBody;
 
@@ -140,7 +141,10 @@ class Stock {
         @PostMapping("/reserve")
         @Transactional
         public Map<String, Integer> reserve() {
-            return Map.of("reserved", jdbc.update(DEBIT));
+            if (jdbc.update(DEBIT) != 1) {
+                throw new ResponseStatusException(HttpStatus.CONFLICT, "out of stock");
+            }
+            return Map.of("reserved", 1);
         }
 
         @PostMapping("/sold-out")
