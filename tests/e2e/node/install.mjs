@@ -1,27 +1,15 @@
 // Installs the package outside the checkout, in both ways that users have.
 import assert from 'node:assert/strict';
-import { spawnSync } from 'node:child_process';
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import test from 'node:test';
-import { fileURLToPath, pathToFileURL } from 'node:url';
+import { pathToFileURL } from 'node:url';
+import { commitCopy, newFolder, ROOT, run } from './checkout.mjs';
 
-const ROOT = fileURLToPath(new URL('../../..', import.meta.url));
 const REMEDY = /sudo apt install gcc libc6-dev make libsodium-dev uthash-dev/;
 // The headers that only the daemons and the full libtx may need. Node has its own uv.h.
 const OTHER_HEADERS = ['raft.h', 'libpq-fe.h', 'mysql.h', 'nanomsg/nn.h', 'cjson/cJSON.h', 'xxhash.h', 'microhttpd.h'];
-const NPM = { npm_config_prefer_offline: 'true', npm_config_audit: 'false', npm_config_fund: 'false', npm_config_update_notifier: 'false' };
-
-/** Returns standard output, or standard error if the command must fail. */
-function run(cwd, [program, ...words], env = {}, { fails = false } = {}) {
-  const result = spawnSync(program, words, { cwd, env: { ...process.env, ...NPM, ...env }, encoding: 'utf8' });
-  assert.ifError(result.error);
-  assert.equal(result.status !== 0, fails, result.stdout + result.stderr);
-  return fails ? result.stderr : result.stdout;
-}
-
-const newFolder = () => fs.mkdtempSync(path.join(os.tmpdir(), 'npm '));
 
 function write(folder, name, content) {
   fs.mkdirSync(path.dirname(path.join(folder, name)), { recursive: true });
@@ -40,15 +28,8 @@ function hideHeaders(...names) {
   return { CPATH: folder, PKG_CONFIG_LIBDIR: folder };
 }
 
-/** A repository with the current files, including uncommitted changes. */
 const checkout = once(() => {
-  const folder = newFolder();
-  for (const name of run(ROOT, ['git', 'ls-files', '-z', '--cached', '--others', '--exclude-standard']).split('\0')) {
-    if (name && fs.existsSync(path.join(ROOT, name))) fs.cpSync(path.join(ROOT, name), path.join(folder, name));
-  }
-  for (const words of [['init'], ['add', '.'], ['commit', '-m', 'Test']]) {
-    run(folder, ['git', '-c', 'user.name=Test', '-c', 'user.email=test@example.org', ...words], { GIT_CONFIG_GLOBAL: '/dev/null' });
-  }
+  const folder = commitCopy(newFolder());
   fs.symlinkSync(path.join(ROOT, 'node_modules'), path.join(folder, 'node_modules'));
   return folder;
 });
@@ -62,6 +43,7 @@ function install(source, env) {
   const parent = newFolder(), app = path.join(parent, 'app');
   fs.symlinkSync(path.join(ROOT, 'node_modules'), path.join(parent, 'node_modules'));
   write(app, 'package.json', '{}');
+  write(app, '.npmrc', 'allow-git=root\n');
   run(app, ['npm', 'install', source], env);
   return app;
 }
