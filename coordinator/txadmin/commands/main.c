@@ -330,6 +330,7 @@ static void print_help(void)
     print_general_options();
     printf("\nASSENT_COORDINATORS, ASSENT_IDENTITY, ASSENT_KEYS and ASSENT_INSECURE in the environment supply\n"
            "missing options. The default coordinator is tcp://127.0.0.1:7401. See txadmin(8).\n");
+    printf("\n" CONF_REPORT_BUGS);
 }
 
 static void print_command_help(const struct command *command)

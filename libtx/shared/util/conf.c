@@ -254,6 +254,7 @@ static void conf_print_help(const struct conf_key *keys, const char *program, co
     print_flag(width, "--sample-config", "print a file with all settings, defaults and ranges, and exit", NULL);
     print_flag(width, "--help", "print this and exit", NULL);
     print_flag(width, "--version", "print the version and exit", NULL);
+    printf("\n" CONF_REPORT_BUGS);
 }
 
 /* Prints the help as a sentence, and the default below it. */

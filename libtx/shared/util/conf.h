@@ -8,6 +8,11 @@
 
 #include "libtx/shared/util/err.h"
 
+/* The last paragraph of each program's --help. */
+#define CONF_REPORT_BUGS                                                                                \
+    "Report a bug in an issue where you got the source, with the output of \"txadmin --version\" and\n" \
+    "\"txadmin doctor\". For a vulnerability, follow SECURITY.md instead.\n"
+
 enum conf_type {
     CONF_STRING,   /* char *; conf_release() frees it */
     CONF_UINT,     /* unsigned, decimal */

@@ -281,6 +281,7 @@ TEST(test_help_and_version)
         o = world_run(kit.world, WORLD_ARGS(world_program(kit.world, programs[i], path), "--help"));
         assert_int_equal(o.code, 0);
         assert_says(o.text, programs[i]);
+        assert_says(o.text, "Report a bug");
         assert_string_equal(o.error, "");
         world_output_release(&o);
         o = world_run(kit.world, WORLD_ARGS(world_program(kit.world, programs[i], path), "--version"));
