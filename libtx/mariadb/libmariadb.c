@@ -415,33 +415,63 @@ static bool mariadb_is_down(MYSQL *conn)
     return conn != NULL && (conn->net.pvio == NULL || mariadb_is_gone(conn));
 }
 
+/* Returns whether the connection is lost, and the transaction can go on with a new session. It cannot if the
+ * old session had one of its branches, or if it has already failed. */
+static bool mariadb_needs_reopening(struct txn *t, MYSQL *conn)
+{
+    return mariadb_check_enlisted(t, conn, NULL) == TX_OK && mariadb_is_gone(conn) &&
+           txn_check(t, NULL) == TX_OK;
+}
+
+/* Gives a lost connection a new session, and enlists it. TX_EUNREACHABLE: that session is lost too. */
+static int mariadb_reopen_and_enlist(struct txn *t, const char *resource, MYSQL *conn, unsigned flags,
+                                     struct tx_error *e)
+{
+    int rc = mariadb_reconnect_handle(conn, run_must_restore(t), e);
+
+    if (rc != TX_OK)
+        return rc;
+    rc = mariadb_enlist(t, resource, conn, flags, e);
+    if (rc == TX_OK || !mariadb_is_gone(conn))
+        return rc;
+    e->code = TX_EUNREACHABLE;
+    return e->code;
+}
+
+/* Lets the time limit of txn_run() cancel the branch's statements. */
+static void mariadb_set_canceller(struct txn *t, const char *resource, MYSQL *conn)
+{
+    static const struct expiry_canceller canceller = {mariadb_cancel_any, mariadb_cancel_free};
+    const struct mariadb_link *l = txn_find_branch(t, resource)->link;
+
+    expiry_set_canceller(&t->expiry, &canceller, mariadb_cancel_new(conn, &l->origin));
+}
+
+/* Enlists a connection for txn_run(). mariadb_enlist() refuses a lost one with TX_EINVAL. This function then
+ * reopens it, or reports the loss if the program supplies its own connections. */
 static int mariadb_enlist_in_run(struct txn *t, const char *resource, MYSQL *conn, unsigned flags,
                                  struct tx_error *e)
 {
-    static const struct expiry_canceller canceller = {mariadb_cancel_any, mariadb_cancel_free};
     enum run_connection found = RUN_IDLE;
-    const struct mariadb_link *l;
-    bool is_handle = mariadb_has_connected(conn), looked_open = is_handle && mysql_get_socket(conn) >= 0;
+    bool has_connected = mariadb_has_connected(conn);
+    bool looked_open = has_connected && mysql_get_socket(conn) >= 0;
     int rc;
 
-    if (is_handle)
+    if (has_connected)
         mariadb_check_unused(conn);
     rc = mariadb_enlist(t, resource, conn, flags, e);
     if (rc == TX_EINVAL && !run_may_reopen(t) && mariadb_is_down(conn))
         return run_note_loss(t, looked_open, e);
-    if (rc == TX_EINVAL && mariadb_check_enlisted(t, conn, NULL) == TX_OK && mariadb_is_gone(conn) &&
-        txn_check(t, NULL) == TX_OK) {
+    if (rc == TX_EINVAL && mariadb_needs_reopening(t, conn)) {
         found = RUN_RECONNECTED;
-        if ((rc = mariadb_reconnect_handle(conn, run_must_restore(t), e)) == TX_OK &&
-            (rc = mariadb_enlist(t, resource, conn, flags, e)) != TX_OK && mariadb_is_gone(conn))
-            rc = e->code = TX_EUNREACHABLE;
+        rc = mariadb_reopen_and_enlist(t, resource, conn, flags, e);
     }
-    if (rc != TX_OK && is_handle)
-        mariadb_mark_unused(conn);
-    if (rc != TX_OK)
+    if (rc != TX_OK) {
+        if (has_connected)
+            mariadb_mark_unused(conn);
         return rc;
-    l = txn_find_branch(t, resource)->link;
-    expiry_set_canceller(&t->expiry, &canceller, mariadb_cancel_new(conn, &l->origin));
+    }
+    mariadb_set_canceller(t, resource, conn);
     conn->affected_rows = 0; /* see mariadb_find_error() */
     return run_note_branch(t, resource, found, e);
 }

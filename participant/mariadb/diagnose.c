@@ -13,6 +13,27 @@
 
 enum { DIAGNOSE_BRANCHES = 256, DIAGNOSE_NAMED = 10, DIAGNOSE_LIST_SIZE = 2048, DIAGNOSE_OLD_MS = 3600000 };
 
+/* The results of the first request, and the columns of each, in the order of resource_start(). */
+enum { AT_SERVER, AT_RECEIPTS, AT_ENGINES, RESOURCE_RESULTS };
+enum {
+    COLUMN_VERSION,
+    COLUMN_DATABASE,
+    COLUMN_USER,
+    COLUMN_FORCES_LOG,
+    COLUMN_FORCES_BINLOG,
+    COLUMN_HAS_BINLOG,
+    COLUMN_REPLICAS,
+    COLUMN_MAY_CANCEL,
+    COLUMN_METADATA_WAITER,
+    COLUMN_LOCK_WAIT_TIMEOUT,
+};
+enum { COLUMN_OLDEST_RECEIPT };
+enum { COLUMN_UNSAFE_COUNT, COLUMN_UNSAFE_TABLES, COLUMN_KEYLESS_TABLES };
+
+/* The results of the request for filters. The first has a row for each option of a replica. */
+enum { AT_REPLICATION_FILTERS, AT_BINLOG_STATUS };
+enum { COLUMN_OPTION, COLUMN_VALUE, OPTION_COLUMNS };
+
 struct diagnosis {
     struct rm_mariadb_operation op; /* must be first, because it is cast to this struct */
     struct rm *rm;
@@ -99,17 +120,17 @@ static void diagnose_branches(void *arg, const struct rm_list *list)
 
 static void diagnose_forced_logs(struct diagnosis *d, const struct rm_mariadb_reply *reply)
 {
-    if (rm_mariadb_is_true(reply, 0, 3))
+    if (rm_mariadb_is_true(reply, AT_SERVER, COLUMN_FORCES_LOG))
         rm_report_finding(d->answer, "ok", "innodb_flush_log_at_trx_commit",
                           "every commit is forced to the disk", NULL);
     else
         rm_report_finding(d->answer, "error", "innodb_flush_log_at_trx_commit",
                           "prepared branches can be lost in a crash",
                           "SET GLOBAL innodb_flush_log_at_trx_commit = 1, and in the server's configuration");
-    if (!rm_mariadb_is_true(reply, 0, 4))
+    if (!rm_mariadb_is_true(reply, AT_SERVER, COLUMN_FORCES_BINLOG))
         rm_report_finding(d->answer, "error", "sync_binlog", "the binary log is on and not forced to the disk",
                           "SET GLOBAL sync_binlog = 1, and in the server's configuration");
-    else if (rm_mariadb_is_true(reply, 0, 5))
+    else if (rm_mariadb_is_true(reply, AT_SERVER, COLUMN_HAS_BINLOG))
         rm_report_finding(d->answer, "ok", "sync_binlog", "the binary log is on, and forced to the disk", NULL);
     else
         rm_report_finding(d->answer, "ok", "sync_binlog", "the binary log is off", NULL);
@@ -117,7 +138,7 @@ static void diagnose_forced_logs(struct diagnosis *d, const struct rm_mariadb_re
 
 static void diagnose_replicas(struct diagnosis *d, const struct rm_mariadb_reply *reply)
 {
-    const char *n = rm_mariadb_text(reply, 0, 6);
+    const char *n = rm_mariadb_text(reply, AT_SERVER, COLUMN_REPLICAS);
     char text[256];
 
     if (strcmp(n, "0") == 0) {
@@ -136,7 +157,7 @@ static void diagnose_replicas(struct diagnosis *d, const struct rm_mariadb_reply
 
 static void diagnose_metadata_waits(struct diagnosis *d, const struct rm_mariadb_reply *reply)
 {
-    const char *session = rm_mariadb_value(reply, 0, 8);
+    const char *session = rm_mariadb_value(reply, AT_SERVER, COLUMN_METADATA_WAITER);
     char text[256], remedy[256];
 
     if (session == NULL)
@@ -145,7 +166,7 @@ static void diagnose_metadata_waits(struct diagnosis *d, const struct rm_mariadb
         text, sizeof text,
         "session %.20s has waited for a table's metadata lock for 5 s or more, and later statements on that "
         "table wait behind it; lock_wait_timeout is %.20s s",
-        session, rm_mariadb_text(reply, 0, 9));
+        session, rm_mariadb_text(reply, AT_SERVER, COLUMN_LOCK_WAIT_TIMEOUT));
     snprintf(
         remedy, sizeof remedy,
         "if it stays, KILL QUERY %.20s. Let migrations SET lock_wait_timeout = 5, and repeat them if they fail",
@@ -155,20 +176,21 @@ static void diagnose_metadata_waits(struct diagnosis *d, const struct rm_mariadb
 
 static void diagnose_server(struct diagnosis *d, const struct rm_mariadb_reply *reply)
 {
+    const char *oldest = rm_mariadb_value(reply, AT_RECEIPTS, COLUMN_OLDEST_RECEIPT);
     char text[256];
 
     snprintf(text, sizeof text, "%s %.60s, database %.60s, as %.100s",
-             rm_mariadb_of(d->rm)->dialect->shared->name, rm_mariadb_text(reply, 0, 0),
-             rm_mariadb_text(reply, 0, 1), rm_mariadb_text(reply, 0, 2));
+             rm_mariadb_of(d->rm)->dialect->shared->name, rm_mariadb_text(reply, AT_SERVER, COLUMN_VERSION),
+             rm_mariadb_text(reply, AT_SERVER, COLUMN_DATABASE),
+             rm_mariadb_text(reply, AT_SERVER, COLUMN_USER));
     rm_report_finding(d->answer, "ok", "connection", text, NULL);
     diagnose_forced_logs(d, reply);
     diagnose_replicas(d, reply);
     diagnose_metadata_waits(d, reply);
-    if (strcmp(rm_mariadb_text(reply, 0, 7), "0") == 0)
+    if (strcmp(rm_mariadb_text(reply, AT_SERVER, COLUMN_MAY_CANCEL), "0") == 0)
         rm_report_finding(d->answer, "warning", "deadlocks", RM_MARIADB_CANCEL_TEXT,
                           rm_mariadb_of(d->rm)->dialect->cancel_remedy);
-    snprintf(text, sizeof text, "receipts reach back to %.40s",
-             rm_mariadb_value(reply, 1, 0) == NULL ? "now" : rm_mariadb_value(reply, 1, 0));
+    snprintf(text, sizeof text, "receipts reach back to %.40s", oldest == NULL ? "now" : oldest);
     rm_report_finding(d->answer, "ok", "receipts", text, NULL);
 }
 
@@ -202,17 +224,15 @@ static void diagnose_binlog(void *arg, const char *json, const char *error)
 static const char engines_sql[] =
     "SELECT COUNT(*), SUBSTRING_INDEX(GROUP_CONCAT(TABLE_NAME ORDER BY TABLE_NAME), ',', 5),"
     " IF(@@log_bin, (SELECT SUBSTRING_INDEX(GROUP_CONCAT(TABLE_NAME ORDER BY TABLE_NAME), ',', 5)"
-    " FROM information_schema.TABLES WHERE TABLE_SCHEMA = DATABASE() AND ENGINE = 'InnoDB' AND TABLE_NAME NOT "
-    "IN"
-    " (SELECT TABLE_NAME FROM information_schema.COLUMNS WHERE TABLE_SCHEMA = DATABASE() AND COLUMN_KEY = "
-    "'PRI')),"
-    " NULL)"
+    " FROM information_schema.TABLES WHERE TABLE_SCHEMA = DATABASE() AND ENGINE = 'InnoDB'"
+    " AND TABLE_NAME NOT IN (SELECT TABLE_NAME FROM information_schema.COLUMNS"
+    " WHERE TABLE_SCHEMA = DATABASE() AND COLUMN_KEY = 'PRI')), NULL)"
     " FROM information_schema.TABLES WHERE TABLE_SCHEMA = DATABASE() AND TABLE_TYPE = 'BASE TABLE' AND ENGINE"
     " NOT IN (SELECT ENGINE FROM information_schema.ENGINES WHERE TRANSACTIONS = 'YES')";
 
 static void diagnose_engines(struct diagnosis *d, const struct rm_mariadb_reply *reply)
 {
-    const char *n = rm_mariadb_text(reply, 2, 0);
+    const char *n = rm_mariadb_text(reply, AT_ENGINES, COLUMN_UNSAFE_COUNT);
     char text[512];
 
     if (strcmp(n, "0") == 0) {
@@ -222,7 +242,7 @@ static void diagnose_engines(struct diagnosis *d, const struct rm_mariadb_reply 
     snprintf(text, sizeof text,
              "%.20s tables without transactions, which keep what a branch wrote when it is rolled"
              " back: %.400s",
-             n, rm_mariadb_text(reply, 2, 1));
+             n, rm_mariadb_text(reply, AT_ENGINES, COLUMN_UNSAFE_TABLES));
     rm_report_finding(d->answer, "warning", "engines", text,
                       "ALTER TABLE ... ENGINE = InnoDB, or leave them alone in transactions");
 }
@@ -232,7 +252,7 @@ static void diagnose_engines(struct diagnosis *d, const struct rm_mariadb_reply 
  * statement did not. */
 static void diagnose_keys(struct diagnosis *d, const struct rm_mariadb_reply *reply)
 {
-    const char *tables = rm_mariadb_value(reply, 2, 2);
+    const char *tables = rm_mariadb_value(reply, AT_ENGINES, COLUMN_KEYLESS_TABLES);
     char text[512];
 
     if (tables == NULL)
@@ -268,11 +288,11 @@ static void diagnose_replication_filters(struct diagnosis *d, const struct rm_ma
                           remedy);
         return;
     }
-    while (result->rows != NULL && mysql_num_fields(result->rows) == 2 &&
+    while (result->rows != NULL && mysql_num_fields(result->rows) == OPTION_COLUMNS &&
            (row = mysql_fetch_row(result->rows)) != NULL) {
         snprintf(text, sizeof text,
                  "%.40s = %.300s can stop replication at an XA transaction when this server is a replica",
-                 row[0], row[1]);
+                 row[COLUMN_OPTION], row[COLUMN_VALUE]);
         rm_report_finding(d->answer, "warning", "filters", text,
                           "remove that option, here and on each replica");
     }
@@ -295,9 +315,9 @@ static void filters_replied(struct rm_mariadb_operation *op, struct rm_mariadb_c
 {
     struct diagnosis *d = (struct diagnosis *)op;
 
-    diagnose_replication_filters(d, &reply->results[0]);
-    diagnose_binlog_filter(d, "binlog_do_db", rm_mariadb_text(reply, 1, FILTERS_DO));
-    diagnose_binlog_filter(d, "binlog_ignore_db", rm_mariadb_text(reply, 1, FILTERS_IGNORE));
+    diagnose_replication_filters(d, &reply->results[AT_REPLICATION_FILTERS]);
+    diagnose_binlog_filter(d, "binlog_do_db", rm_mariadb_text(reply, AT_BINLOG_STATUS, FILTERS_DO));
+    diagnose_binlog_filter(d, "binlog_ignore_db", rm_mariadb_text(reply, AT_BINLOG_STATUS, FILTERS_IGNORE));
     diagnose_rest(d, c);
 }
 
@@ -329,7 +349,7 @@ static void resource_replied(struct rm_mariadb_operation *op, struct rm_mariadb_
     struct diagnosis *d = (struct diagnosis *)op;
     char error[TEXT_LIMIT + 1];
 
-    if (reply->n == 2 && reply->results[1].error == MARIADB_LOCK_TIMEOUT) {
+    if (reply->n == AT_RECEIPTS + 1 && reply->results[AT_RECEIPTS].error == MARIADB_LOCK_TIMEOUT) {
         rm_mariadb_conn_release(c, true);
         rm_report_finding(
             d->answer, "error", "receipts", "assent.receipt is locked, so commits and recovery wait",
@@ -338,7 +358,7 @@ static void resource_replied(struct rm_mariadb_operation *op, struct rm_mariadb_
         diagnose_end(d);
         return;
     }
-    if (!rm_mariadb_all_done(reply, 3)) {
+    if (!rm_mariadb_all_done(reply, RESOURCE_RESULTS)) {
         rm_mariadb_error_text(rm_mariadb_failure(reply), error, sizeof error);
         rm_mariadb_conn_release(c, true);
         cJSON_Delete(d->answer);
@@ -346,7 +366,7 @@ static void resource_replied(struct rm_mariadb_operation *op, struct rm_mariadb_
         free(d);
         return;
     }
-    d->has_binlog = rm_mariadb_is_true(reply, 0, 5);
+    d->has_binlog = rm_mariadb_is_true(reply, AT_SERVER, COLUMN_HAS_BINLOG);
     diagnose_server(d, reply);
     diagnose_engines(d, reply);
     diagnose_keys(d, reply);
@@ -367,7 +387,7 @@ static void resource_start(struct rm_mariadb_operation *op, struct rm_mariadb_co
              ", @@log_bin, (SELECT COUNT(*) FROM information_schema.PROCESSLIST"
              " WHERE COMMAND IN ('Binlog Dump', 'Binlog Dump GTID')), %s, " METADATA_WAIT_SQL,
              c->rm->dialect->may_cancel_sql);
-    rm_mariadb_send(c, sql, 3, false);
+    rm_mariadb_send(c, sql, RESOURCE_RESULTS, false);
 }
 
 static void resource_dropped(struct rm_operation *op, int code, const char *text)

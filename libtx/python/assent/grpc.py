@@ -1,4 +1,8 @@
-"""Interceptors for gRPC's servers and channels. Only unary calls can take part in a transaction."""
+"""Interceptors for gRPC's servers and channels. Only unary calls can take part in a transaction.
+
+The caller sends its transaction's context in the request's metadata. The service runs the handler in that
+transaction, and returns its vote in the trailing metadata. Each side has a threaded form, and one for grpc.aio.
+"""
 
 import contextvars
 import functools
@@ -21,27 +25,30 @@ from ._integrations.threads import follow_threads
 __all__ = ["AsyncJoinInterceptor", "CallInterceptor", "JoinInterceptor", "make_async_call_interceptors"]
 
 _CONTEXT, _VOTE = CONTEXT_HEADER.lower(), VOTE_HEADER.lower()
+# Without a vote, these statuses mean that the request or the response was lost.
 _LOSSES = grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.DEADLINE_EXCEEDED, grpc.StatusCode.CANCELLED
 _UNREADABLE = grpc.StatusCode.INTERNAL, grpc.StatusCode.RESOURCE_EXHAUSTED  # possible after a yes vote
-_UNSENT = "failed to connect to all addresses", "DNS resolution failed", "errors resolving"  # gRPC has no code.
+# gRPC has no status for a request that was never sent, so recognize it by the beginning of the error's text.
+_UNSENT = "failed to connect to all addresses", "DNS resolution failed", "errors resolving"
+# gRPC's status for each HTTP status with which a service refuses to join.
 _FAILED_JOINS = {403: grpc.StatusCode.PERMISSION_DENIED, 409: grpc.StatusCode.ABORTED,
                  503: grpc.StatusCode.UNAVAILABLE}
 _STREAMED = "a stream cannot take part in a transaction. Use a unary call, or make this one outside of it"
 
 
-def _find(metadata: Any, key: str) -> str | None:
+def _find_header(metadata: Any, key: str) -> str | None:
     values = [value for name, value in metadata or () if name == key]
     return ",".join(values) if values else None
 
 
-# The service
-
-def _drop(metadata: Any, key: str) -> tuple[Any, ...]:
+def _drop_header(metadata: Any, key: str) -> tuple[Any, ...]:
     return tuple(each for each in metadata or () if each[0] != key)
 
 
+# The service
+
 class _Aborted(Exception):
-    pass
+    """Ends a handler that has called abort(). The real abort follows after the vote."""
 
 
 class _HeldStatus:
@@ -56,10 +63,10 @@ class _HeldStatus:
         return getattr(self._context, name)
 
     def invocation_metadata(self) -> Any:
-        return _drop(self._context.invocation_metadata(), _CONTEXT)
+        return _drop_header(self._context.invocation_metadata(), _CONTEXT)
 
     def send_initial_metadata(self, initial_metadata: Any) -> Any:
-        return self._context.send_initial_metadata(_drop(initial_metadata, _VOTE))
+        return self._context.send_initial_metadata(_drop_header(initial_metadata, _VOTE))
 
     def code(self) -> Any:
         return self._code
@@ -82,13 +89,14 @@ class _HeldStatus:
     def abort(self, code: Any, details: str = "", trailing_metadata: Any = ()) -> NoReturn:
         self._code = grpc.StatusCode.UNKNOWN if code == grpc.StatusCode.OK else code
         self._details, self._trailers = details, trailing_metadata or self._trailers
-        self._judge()
+        self._refuse_if_failed()
         raise _Aborted
 
     def abort_with_status(self, status: Any) -> NoReturn:
         self.abort(status.code, status.details, status.trailing_metadata)
 
-    def _judge(self) -> None:
+    def _refuse_if_failed(self) -> None:
+        """Make the vote a no if the handler has set an error, or if the caller has gone."""
         if self._code != grpc.StatusCode.OK:
             self._request.refuse(f"the handler has answered with {self._code.name}: {self._details}")
         elif hasattr(self._context, "is_active") and not self._context.is_active():  # grpc.aio cancels instead.
@@ -98,29 +106,34 @@ class _HeldStatus:
         """Set the trailers. Return the arguments for abort(), unless the response or the failure stands."""
         request = self._request
         votes = [(_VOTE, request.vote)] if request.vote else []
-        self._context.set_trailing_metadata((*_drop(self._trailers, _VOTE), *votes))
+        self._context.set_trailing_metadata((*_drop_header(self._trailers, _VOTE), *votes))
         if self._code != grpc.StatusCode.OK:
             return self._code, self._details
         if isinstance(failure, Error) and not request.has_joined:
             return _FAILED_JOINS[request.choose_status(failure)], failure.text
-        return (grpc.StatusCode.ABORTED, request.error.text) if request.error and not failure else None
+        if request.error and not failure:
+            return grpc.StatusCode.ABORTED, request.error.text
+        return None
 
 
 def _hide_context(details: Any) -> Any:
     """Return the details for the next interceptor. Keep their type, because grpc.aio may insist on it."""
-    if _find(details.invocation_metadata, _CONTEXT) is None:
+    if _find_header(details.invocation_metadata, _CONTEXT) is None:
         return details
-    metadata = _drop(details.invocation_metadata, _CONTEXT)
+    metadata = _drop_header(details.invocation_metadata, _CONTEXT)
     if type(details).__module__.startswith("grpc."):
         return type(details)(details.method, metadata)
     return types.SimpleNamespace(method=details.method, invocation_metadata=metadata)
 
 
 def _drop_votes(behavior: Callable[[Any, Any], Any]) -> Callable[[Any, Any], Any]:
-    """Wrap the handler of a call without a context."""
+    """Wrap the handler of a call without a context, so that it cannot pass on another service's vote."""
     def clean(context: Any) -> None:
-        if hasattr(context, "trailing_metadata") and _find(trailers := context.trailing_metadata(), _VOTE):
-            context.set_trailing_metadata(_drop(trailers, _VOTE))
+        if not hasattr(context, "trailing_metadata"):
+            return
+        trailers = context.trailing_metadata()
+        if _find_header(trailers, _VOTE):
+            context.set_trailing_metadata(_drop_header(trailers, _VOTE))
 
     def serve(message: Any, context: Any) -> Any:
         try:
@@ -137,14 +150,17 @@ def _drop_votes(behavior: Callable[[Any, Any], Any]) -> Callable[[Any, Any], Any
     return functools.update_wrapper(serve_async if inspect.iscoroutinefunction(behavior) else serve, behavior)
 
 
-def _wrap_handler(service: Service, handler: Any, details: Any) -> Any:
+def _serve_joined(service: Service, behavior: Callable[[Any, Any], Any], method: str,
+                  joining: str) -> Callable[[Any, Any], Any]:
+    """Wrap a synchronous handler, so that it runs in the transaction whose context is `joining`."""
     def serve(message: Any, context: Any) -> Any:
-        request = service.make_request(joining, details.method)
-        held, response, failure = _HeldStatus(context, request), None, None
+        request = service.make_request(joining, method)
+        held = _HeldStatus(context, request)
+        response = failure = None
         try:
             with request.joined():
-                response = handler.unary_unary(message, held)
-                held._judge()
+                response = behavior(message, held)
+                held._refuse_if_failed()
         except Exception as error:
             failure = error
         if status := held._conclude(failure):
@@ -153,13 +169,24 @@ def _wrap_handler(service: Service, handler: Any, details: Any) -> Any:
             raise failure
         return response
 
-    async def serve_async(message: Any, context: Any) -> Any:
-        request = service.make_request(joining, details.method)
-        held, response, failure = _HeldStatus(context, request), None, None
+    def serve_isolated(message: Any, context: Any) -> Any:
+        # Copy the context variables, because the thread serves other calls later.
+        return contextvars.copy_context().run(serve, message, context)
+
+    return serve_isolated
+
+
+def _serve_joined_async(service: Service, behavior: Callable[[Any, Any], Any], method: str,
+                        joining: str) -> Callable[[Any, Any], Any]:
+    """Like `_serve_joined()`, for a coroutine function."""
+    async def serve(message: Any, context: Any) -> Any:
+        request = service.make_request(joining, method)
+        held = _HeldStatus(context, request)
+        response = failure = None
         try:
             async with request.joined_async():
-                response = await handler.unary_unary(message, held)
-                held._judge()
+                response = await behavior(message, held)
+                held._refuse_if_failed()
         except Exception as error:
             failure = error
         if status := held._conclude(failure):
@@ -168,27 +195,31 @@ def _wrap_handler(service: Service, handler: Any, details: Any) -> Any:
             raise failure
         return response
 
-    def refuse(why: str) -> Any:
-        code = grpc.StatusCode.ABORTED
-        return grpc.stream_stream_rpc_method_handler(lambda _, context: context.abort(code, why))
+    return serve
 
+
+def _make_refusal(why: str) -> Any:
+    """Return a handler that aborts a call of any kind."""
+    code = grpc.StatusCode.ABORTED
+    return grpc.stream_stream_rpc_method_handler(lambda _, context: context.abort(code, why))
+
+
+def _wrap_handler(service: Service, handler: Any, details: Any) -> Any:
+    """Return the handler that gRPC runs for this call, in place of the program's."""
     forget_ended()
     if handler is None:
         return None
-    found = _find(details.invocation_metadata, _CONTEXT)
-    joining = found or ""
+    joining = _find_header(details.invocation_metadata, _CONTEXT)
     if handler.request_streaming or handler.response_streaming:
-        return handler if found is None else refuse(_STREAMED)
-    if found is None:
+        return handler if joining is None else _make_refusal(_STREAMED)
+    if joining is None:
         behavior = _drop_votes(handler.unary_unary)
     elif inspect.iscoroutinefunction(handler.unary_unary):
-        behavior = serve_async
+        behavior = _serve_joined_async(service, handler.unary_unary, details.method, joining)
     elif isinstance(service.client, AsyncClient):
-        return refuse(f"{details.method} is synchronous, so the interceptor needs assent.Client")
+        return _make_refusal(f"{details.method} is synchronous, so the interceptor needs assent.Client")
     else:
-        def behavior(message: Any, context: Any) -> Any:
-            # Run it in a copy of the context, because the thread serves others later.
-            return contextvars.copy_context().run(serve, message, context)
+        behavior = _serve_joined(service, handler.unary_unary, details.method, joining)
     return grpc.unary_unary_rpc_method_handler(behavior, handler.request_deserializer,
                                                handler.response_serializer)
 
@@ -224,6 +255,8 @@ class AsyncJoinInterceptor(grpc.aio.ServerInterceptor):
 # The caller
 
 class _Details(grpc.ClientCallDetails):
+    """The details of a call, with other metadata."""
+
     def __init__(self, details: Any, metadata: Any) -> None:
         self._details, self.metadata = details, metadata
 
@@ -232,12 +265,13 @@ class _Details(grpc.ClientCallDetails):
 
 
 def _add_context(metadata: Any, call: Call) -> list[tuple[str, Any]]:
-    return [*(each for each in metadata or () if each[0] != _CONTEXT), (_CONTEXT, call.context)]
+    return [*_drop_header(metadata, _CONTEXT), (_CONTEXT, call.context)]
 
 
 def _take_vote(call: Call, trailers: Any, failure: Any) -> None:
-    """`failure` is gRPC's error, or None."""
-    vote, code = _find(trailers, _VOTE), failure.code() if failure else grpc.StatusCode.OK
+    """Give the transaction the service's vote, or report a lost call. `failure` is gRPC's error, or None."""
+    vote = _find_header(trailers, _VOTE)
+    code = failure.code() if failure else grpc.StatusCode.OK
     try:
         if vote is not None or code not in _LOSSES:
             call.accept(vote)
@@ -264,15 +298,19 @@ class _Outcome:
         future.add_done_callback(lambda _: self._settle())
 
     def __getattr__(self, name: str) -> Any:
+        """Forward to the future. Take the vote after each method, because any may wait for the response."""
+        attribute = getattr(self._future, name)
+
         def run(*arguments: object, **options: object) -> Any:
             try:
-                return method(*arguments, **options)
+                return attribute(*arguments, **options)
             finally:
                 self._settle()
 
-        return run if callable(method := getattr(self._future, name)) else method
+        return run if callable(attribute) else attribute
 
     def _settle(self) -> Error | None:
+        """Take the vote once, if the call is over. Return Assent's error for the call."""
         future = self._future
         with self._mutex:
             if self._call and future.done():
@@ -296,7 +334,11 @@ class _Outcome:
         return self._future.result()
 
     def add_done_callback(self, fn: Callable[[Any], object]) -> None:
-        self._future.add_done_callback(lambda _: (self._settle(), fn(self)))
+        def settle_and_call(_: Any) -> None:
+            self._settle()
+            fn(self)
+
+        self._future.add_done_callback(settle_and_call)
 
 
 class CallInterceptor(grpc.UnaryUnaryClientInterceptor, grpc.UnaryStreamClientInterceptor,
@@ -332,6 +374,8 @@ class CallInterceptor(grpc.UnaryUnaryClientInterceptor, grpc.UnaryStreamClientIn
 
 
 class _AsyncInterceptor:
+    """The methods of `CallInterceptor` for grpc.aio."""
+
     def __init__(self, service: str) -> None:
         follow_threads()
         self._service = service
@@ -342,7 +386,8 @@ class _AsyncInterceptor:
             return await continuation(details, request)
         details = details._replace(metadata=grpc.aio.Metadata(*_add_context(details.metadata, call)))
         try:
-            await (rpc := await continuation(details, request))
+            rpc = await continuation(details, request)
+            await rpc
         except grpc.aio.AioRpcError as failure:
             _take_vote(call, failure.trailing_metadata(), failure)
             raise
