@@ -190,10 +190,11 @@ class Report:
         lines = []
         in_both = [path for path in PATHS if DISTANCE in path.settings and SATURATED in path.settings]
         for group, paths in itertools.groupby(in_both, lambda path: path.group):
-            lines.append(f'"{{/:Bold {group.split(" : ")[0]}}}" 0 0 0')
+            workload, baseline = group.split(" : ")
+            lines.append(f'"{{/:Bold {workload}}}" 0 0 0 "compared with {baseline}"')
             lines += [f'"{label.strip("*")}" {label[0] != "*":d} '
                       f"{self.find_ratio(DISTANCE, path, variant, ONE) or 0} "
-                      f"{self.find_ratio(SATURATED, path, variant, MANY) or 0}"
+                      f'{self.find_ratio(SATURATED, path, variant, MANY) or 0} ""'
                       for path in paths for variant, label in path.rows.items()]
         script = ["$paths << END", *lines, "END", pathlib.Path(__file__).with_name("plot.gp").read_text()]
         picture = subprocess.check_output(["gnuplot", "/dev/stdin"], input="\n".join(script), text=True)
