@@ -1,9 +1,9 @@
 #!/usr/bin/python3
 """integrations.py [--check] writes the table of libraries in docs/reference/stability.md.
 
-The versions come from facts.toml and from the files that pin the tests' dependencies. A library counts as private if
-private-names.md has a row for it. With --check it writes nothing, and fails if the page is out of date.
-Run it in the repository's root.
+The versions come from facts.toml and from the files that pin the tests' dependencies. A library counts as
+private if private-names.md has a row for it. With --check it writes nothing, and fails if the page is out of
+date. Run it in the repository's root.
 """
 
 import re
@@ -22,7 +22,7 @@ GO = "tests/e2e/go/libraries/go.mod"
 SQLC = "tests/e2e/go/libraries/orms/sqlc/mysql/db.go"
 MAVEN = "tests/e2e/java/pom.xml"
 
-# The manual's names for the libraries of facts.toml, if they differ. Two entries with one name share their versions.
+# The manual's names for the libraries of facts.toml, if they differ. Entries with one name are merged.
 NAMES = {
     "celery": "Celery", "django": "Django", "pymysql": "PyMySQL", "python": "Python", "redis": "redis-py",
     "rq": "RQ", "sqlalchemy": "SQLAlchemy", "starlette": "Starlette",
@@ -33,7 +33,7 @@ NAMES = {
     "mysql-connector-j": "Connector/J", "postgresql": "pgjdbc",
 }
 # The other libraries: the text that precedes the version, and the files that have it.
-PINS = {
+PINS: dict[str, dict[str, tuple[str, ...]]] = {
     "Python": {"grpcio": ("grpcio==", PIP)},
     "Node": {"Fastify": ('"fastify": "', NPM)},
     "Go": {
