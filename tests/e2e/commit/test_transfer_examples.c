@@ -1,5 +1,5 @@
-/* test_transfer_examples: examples/transfer.c and the shell guide's transfer move 10, or nothing if an account
- * is missing. */
+/* test_transfer_examples: examples/transfer.c and the transfers of the README and the guides move 10, or nothing
+ * if an account is missing. */
 #include <stdio.h>
 #include <string.h>
 
@@ -34,11 +34,41 @@ static void run_shell(bool commits)
                   "# Transactions from the shell");
 }
 
+/* tests.mk compiles these two from their pages. */
+typedef int pay_function(tx_client *client, PGconn *bank[2], char id[TXN_ID_SIZE], struct tx_error *e);
+pay_function pay_as_readme, pay_as_guide;
+
+static void run_function(pay_function *pay, bool commits)
+{
+    char conninfo[WORLD_PATH_SIZE], id[TXN_ID_SIZE];
+    struct tx_error e;
+    PGconn *bank[2];
+
+    for (int i = 0; i < 2; i++)
+        bank[i] = PQconnectdb(world_server_conninfo(kit.bank[i], "app", conninfo));
+    assert_int_equal(pay(kit.client, bank, id, &e), commits ? TX_OK : TX_EROLLBACK);
+    assert_true(commits || strstr(e.msg, "no such account") != NULL);
+    PQfinish(bank[0]);
+    PQfinish(bank[1]);
+}
+
+static void run_readme(bool commits)
+{
+    run_function(pay_as_readme, commits);
+}
+
+static void run_guide(bool commits)
+{
+    run_function(pay_as_guide, commits);
+}
+
 static const struct example {
     const char *name;
     void (*run)(bool commits);
 } examples[] = {
     {"test_the_program_checks_its_rows", run_program},
+    {"test_the_readme_checks_its_rows", run_readme},
+    {"test_the_guide_checks_its_rows", run_guide},
     {"test_the_shell_checks_its_rows", run_shell},
 };
 
