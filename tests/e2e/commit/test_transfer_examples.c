@@ -40,16 +40,16 @@ pay_function pay_as_readme, pay_as_guide;
 
 static void run_function(pay_function *pay, bool commits)
 {
-    char conninfo[WORLD_PATH_SIZE], id[TXN_ID_SIZE];
+    tx_client *client = kit_default_client(&kit);
+    PGconn *bank[] = {kit_connect(&kit, 0), kit_connect(&kit, 1)};
+    char id[TXN_ID_SIZE];
     struct tx_error e;
-    PGconn *bank[2];
 
-    for (int i = 0; i < 2; i++)
-        bank[i] = PQconnectdb(world_server_conninfo(kit.bank[i], "app", conninfo));
-    assert_int_equal(pay(kit.client, bank, id, &e), commits ? TX_OK : TX_EROLLBACK);
+    assert_int_equal(pay(client, bank, id, &e), commits ? TX_OK : TX_EROLLBACK);
     assert_true(commits || strstr(e.msg, "no such account") != NULL);
     PQfinish(bank[0]);
     PQfinish(bank[1]);
+    tx_client_close(client);
 }
 
 static void run_readme(bool commits)
