@@ -366,8 +366,9 @@ def test_another_broker_serves_only_in_tests(client):
 def test_each_block_of_the_manual_writes_a_row_and_a_job(site, client, r, block):
     task = jobs_celery.send_mail if '"jobs", app' in BLOCKS[block] else send_mail
     with psycopg.connect(BANK_A) as conn:
-        exec(BLOCKS[block], dict(HELPERS, assent=assent, client=client, conn_a=conn, r=r, app=app, send_mail=task,
-                                 atomic=atomic, account=Account(1, 990), queue=rq.Queue(connection=r)))
+        exec(BLOCKS[block], dict(HELPERS, assent=assent, client=client, conn_a=conn, r=r, app=app,
+                                 send_mail=task, atomic=atomic, account=Account(1, 990),
+                                 queue=rq.Queue(connection=r)))
     assert balances()[0] == 990 and [key for key in list_keys(r) if not key.startswith(b"_kombu")]
 
 
