@@ -126,12 +126,10 @@ static void follow_the_guide(const char *heading)
 }
 
 /* A killed service leaves its last writes only in SQLite's -wal file. The journal lacks the delivery of nuts.
- */
+ * The second round restores beside the files that the first one has moved away. */
 TEST(test_the_backup_of_the_guide)
 {
     for (int is_killed = 0; is_killed < 2; is_killed++) {
-        struct world_output o;
-
         set_nuts(70 + is_killed);
         kit_commit(begin_order(3), TXN_COMPLETED);
         await_finished();
@@ -149,10 +147,6 @@ TEST(test_the_backup_of_the_guide)
         assert_int_equal(nuts(), 67 + is_killed);
         kit_commit(begin_order(67 + is_killed), TXN_COMPLETED);
         assert_int_equal(nuts(), 0);
-
-        o = world_run(kit.world, WORLD_ARGS("/bin/rm", "-r", "replaced"));
-        assert_int_equal(o.code, 0);
-        world_output_release(&o);
     }
 }
 
