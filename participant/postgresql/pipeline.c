@@ -89,8 +89,18 @@ static bool pipeline_put_statement(struct pg_conn *c, const struct rm_statement 
     return ok && (!describe || pipeline_count(c, PQsendDescribePrepared(c->pg, name)));
 }
 
-/* Queues an empty Parse between the statements. libpq reads a notice that follows a result before it hands out
- * that result, so a notice from the next statement's parser would otherwise be blamed on this one. */
+/* Queues one command before the statement `next`. libpq reads a notice that follows a result before it hands
+ * out that result, so a notice from the parser would otherwise be blamed on the previous statement. The command
+ * restores the encoding if that matters, because a function may have changed it. */
+static bool pipeline_put_separator(struct pg_conn *c, const char *next)
+{
+    for (; *next != '\0'; next++) {
+        if ((unsigned char)*next >= 0x80)
+            return pipeline_put(c, "SET LOCAL client_encoding = UTF8");
+    }
+    return pipeline_count(c, PQsendPrepare(c->pg, "", "", 0, NULL));
+}
+
 static bool pipeline_put_batch(struct pg_conn *c, const struct rm_statement *s)
 {
     bool ok = pipeline_put_statement(c, &(struct rm_statement){.text = s->text}, false);
@@ -98,7 +108,7 @@ static bool pipeline_put_batch(struct pg_conn *c, const struct rm_statement *s)
     rm_pg_result_limit_note_statement(c, s);
     c->pipeline.is_batch = true;
     for (int i = 0; i < s->n_values && ok; i++)
-        ok = pipeline_count(c, PQsendPrepare(c->pg, "", "", 0, NULL)) && pipeline_put(c, s->values[i]);
+        ok = pipeline_put_separator(c, s->values[i]) && pipeline_put(c, s->values[i]);
     return ok;
 }
 

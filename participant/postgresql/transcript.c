@@ -96,7 +96,6 @@ char *pg_transcript_finish(struct pg_transcript *t, const PGconn *pg)
         return NULL;
     cJSON_AddNumberToObject(t->json, "omitted", (double)t->n_omitted);
     cJSON_AddBoolToObject(t->json, "counts_bytes", has_setting(pg, "server_encoding", "SQL_ASCII"));
-    cJSON_AddBoolToObject(t->json, "has_other_encoding", !has_setting(pg, "client_encoding", "UTF8"));
     text = cJSON_PrintUnformatted(t->json);
     pg_transcript_release(t);
     return text;

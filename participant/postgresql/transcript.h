@@ -6,8 +6,7 @@
  *                  have `detail`, `hint`, `context` and `position` (from 1)
  *   omitted        the number of further notices
  *   error          like a notice, if a statement has failed
- *   counts_bytes   the database has no encoding, so `position` counts bytes instead of characters
- *   has_other_encoding   client_encoding is no longer UTF8 */
+ *   counts_bytes   the database has no encoding, so `position` counts bytes instead of characters */
 #ifndef ASSENT_PARTICIPANT_POSTGRESQL_TRANSCRIPT_H
 #define ASSENT_PARTICIPANT_POSTGRESQL_TRANSCRIPT_H
 

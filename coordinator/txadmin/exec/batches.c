@@ -171,13 +171,6 @@ static int prepare_batches(struct script_run *run, struct tx_error *e)
     return needs_encoding ? session_restore(run->runner, &run->step->on, e) : TX_OK;
 }
 
-/* Returns whether a function may have changed the encoding in the middle of the batch. */
-static bool may_be_garbled(const struct shard *h, const cJSON *transcript)
-{
-    return json_is_true(transcript, "has_other_encoding") && h->n > 1 && !h->batch[h->n - 1].changes_session &&
-           !is_ascii(h);
-}
-
 static int send_batches(struct script_run *run, bool *is_over, struct tx_error *e)
 {
     struct txn_typed_statement statements[BRANCH_LIMIT];
@@ -203,11 +196,6 @@ static int send_batches(struct script_run *run, bool *is_over, struct tx_error *
         const cJSON *transcript = run->shards[i].n > 0 ? run->runner->transcripts[n++] : NULL;
 
         note_answer(run, i, transcript);
-        if (rc == TX_OK && may_be_garbled(&run->shards[i], transcript))
-            rc = err_set(e, TX_EREFUSED,
-                         "%s: a function has changed client_encoding; remove that, or follow its call with SET "
-                         "client_encoding = UTF8",
-                         on->items[i]->name);
         if (rc == TX_OK)
             on->items[i]->line = 0;
     }

@@ -54,8 +54,6 @@ const char *remedy_find(const struct exec_plan *p, const struct plan_step *s, co
                    ? "Name the owner with --role: your application's role, or the agent's if you mean that"
                    : "A statement has left the role of --role. Replace RESET ROLE and the like with SET ROLE "
                      "name";
-    if (has_state(cause, "42501") && strstr(e->msg, SESSION_PATH_TEXT) != NULL)
-        return "Let the agent's role read pg_db_role_setting, pg_roles, pg_database and pg_settings";
     if (has_state(cause, "42501"))
         return "Use --role with a role that has this right, and that is granted to the agent's role";
     if (has_state(cause, "25001") && strstr(e->msg, "SET TRANSACTION") != NULL)

@@ -1,5 +1,5 @@
 -- Finds the search_path that the role $1 would get if it logged in with the resource's settings. Returns it as a
--- list for SET, and whether it is only PostgreSQL's default because the agent's own setting hides the server's.
+-- list for SET, and whether it is only the agent's own setting, which hides the server's.
 --
 -- This query runs under the agent's own path, which it has to read, so it qualifies every name.
 WITH stored AS (
@@ -15,15 +15,9 @@ WITH stored AS (
     LIMIT 1
 ), chosen AS (
     SELECT
-        CASE
-            WHEN source OPERATOR(pg_catalog.=) 'client' THEN reset_val
-            WHEN path IS NOT NULL THEN path
-            WHEN is_agents THEN boot_val
-            ELSE reset_val
-        END AS path,
-        path IS NULL AND is_agents AS is_assumed
+        CASE WHEN source OPERATOR(pg_catalog.=) 'client' OR path IS NULL THEN reset_val ELSE path END AS path,
+        path IS NULL AND source OPERATOR(pg_catalog.~~) '%user' AS is_assumed
     FROM pg_catalog.pg_settings
-    CROSS JOIN LATERAL (SELECT source OPERATOR(pg_catalog.~~) '%user' AS is_agents) origin
     LEFT JOIN stored ON true
     WHERE name OPERATOR(pg_catalog.=) 'search_path'
 )

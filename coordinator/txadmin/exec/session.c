@@ -23,6 +23,12 @@ EMBED_SQL(checks);
 EMBED_SQL(search_path);
 
 #define ALLOW_IDLING "SET LOCAL idle_in_transaction_session_timeout = 0"
+/* Whether the agent has the rights that search_path.sql needs. */
+#define MAY_READ_PATHS                                                                                      \
+    "SELECT pg_catalog.bool_and(pg_catalog.has_table_privilege(t, 'SELECT'))"                               \
+    " AND pg_catalog.has_function_privilege('pg_catalog.pg_show_all_settings()', 'EXECUTE')"                \
+    " FROM (VALUES ('pg_catalog.pg_db_role_setting'), ('pg_catalog.pg_roles'), ('pg_catalog.pg_database')," \
+    " ('pg_catalog.pg_settings')) catalogs (t)"
 
 /* Runs one statement on all targets. `value` is its only parameter, or NULL. `rows` may be NULL. */
 static int exec_on(struct runner *r, const struct plan_targets *on, const char *text, const char *value,
@@ -97,26 +103,48 @@ static const struct plan_targets *find_databases(struct exec_plan *p)
     return &p->own.on;
 }
 
-int session_find_paths(struct runner *r, struct exec_plan *p, struct tx_cause *cause, struct tx_error *e)
+static int read_paths(struct runner *reader, struct exec_plan *p, struct tx_error *e)
 {
     const struct plan_targets *on = find_databases(p);
-    txn_rows *rows[BRANCH_LIMIT] = {0};
+    txn_rows *rights[BRANCH_LIMIT] = {0}, *paths[BRANCH_LIMIT] = {0};
+    struct plan_targets readable = {0};
+    int rc = exec_on(reader, on, MAY_READ_PATHS, NULL, rights, e);
+
+    for (size_t i = 0; i < on->n && rc == TX_OK; i++) {
+        if (strcmp(value_of(rights[i], 0), "t") == 0)
+            readable.items[readable.n++] = on->items[i];
+        else
+            findings_add_note(
+                &p->own, i, "WARNING", 0,
+                "--role keeps the agent's search_path, because the agent may not read the role's. "
+                "Let it read pg_db_role_setting, pg_roles, pg_database and pg_settings");
+        txn_rows_free(rights[i]);
+    }
+    if (rc == TX_OK)
+        rc = exec_on(reader, &readable, session_search_path_sql, p->role, paths, e);
+    for (size_t i = 0, k = 0; k < readable.n && rc == TX_OK; i++) {
+        if (on->items[i] != readable.items[k])
+            continue;
+        on->items[i]->search_path = join(value_of(paths[k], 0), "");
+        if (strcmp(value_of(paths[k], 1), "t") == 0)
+            findings_add_note(&p->own, i, "WARNING", 0,
+                              "--role keeps the agent's search_path, because the role has none of its own. If "
+                              "that is wrong, set one with ALTER ROLE");
+        txn_rows_free(paths[k++]);
+    }
+    return rc;
+}
+
+int session_find_paths(struct runner *r, struct exec_plan *p, struct tx_cause *cause, struct tx_error *e)
+{
     struct runner reader;
 
     if (p->role == NULL)
         return TX_OK;
     if (runner_begin(&reader, r->txn->client, r->timeout_ms, e) != TX_OK)
         return e->code;
-    if (exec_on(&reader, on, session_search_path_sql, p->role, rows, e) == TX_ESTATEMENT)
-        err_wrap(e, e->code, SESSION_PATH_TEXT);
-    for (size_t i = 0; i < on->n && e->code == TX_OK; i++) {
-        on->items[i]->search_path = join(value_of(rows[i], 0), "");
-        if (strcmp(value_of(rows[i], 1), "t") == 0)
-            findings_add_note(&p->own, i, "WARNING", 0,
-                              "the agent's own search_path hides the server's, so --role gets PostgreSQL's "
-                              "default. If that is wrong, set one with ALTER ROLE");
-        txn_rows_free(rows[i]);
-    }
+    if (read_paths(&reader, p, e) == TX_ESTATEMENT)
+        err_wrap(e, e->code, "read the search_path of --role");
     txn_cause(reader.txn, cause, sizeof *cause);
     (void)runner_end(&reader, false, &(struct tx_error){0});
     runner_erase_progress(&reader);

@@ -10,10 +10,9 @@
 
 /* The SQLSTATE of checks.sql for a new object that belongs to the agent's role. */
 #define SESSION_WRONG_OWNER "TX001"
-/* Begins the errors of session_find_paths(). */
-#define SESSION_PATH_TEXT "read the search_path of --role"
 
-/* Reads the search_path of the plan's role, if it has one, in a transaction of its own. */
+/* Reads the search_path of the plan's role, if it has one, in a transaction of its own. If a server hides it,
+ * the agent's path stays, with a warning. */
 int session_find_paths(struct runner *r, struct exec_plan *p, struct tx_cause *cause, struct tx_error *e);
 /* Takes that role and its path. */
 int session_take_role(struct runner *r, struct exec_plan *p, struct tx_error *e);

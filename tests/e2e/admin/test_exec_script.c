@@ -59,8 +59,26 @@ static const struct shell_case cases[] = {
     {"test_a_function_changes_the_encoding",
      SCRIPT_TOOLS
      "s \"CREATE PROCEDURE garble() LANGUAGE sql AS 'SET client_encoding = LATIN1'; CALL garble();\n"
-     "$(yes \"SELECT 'é';\" | head -n 500)\"",
-     {"a function has changed client_encoding", "exit 1"}},
+     "CREATE TABLE accents (t text); $(yes \"INSERT INTO accents VALUES ('é');\" | head -n 500)\"\n"
+     "both 'SELECT t, count(*) FROM accents GROUP BY t'",
+     {"exit 0\né|500\né|500\n"}},
+    {"test_a_hidden_path_is_the_agents",
+     SCRIPT_TOOLS
+     "both 'CREATE SCHEMA mine AUTHORIZATION app; ALTER ROLE app SET search_path = mine'\n"
+     "psql -Xq \"$A user=postgres\" -c 'REVOKE SELECT ON pg_db_role_setting FROM PUBLIC'\n"
+     "s 'CREATE TABLE placed ()'\n"
+     "both \"SELECT schemaname FROM pg_tables WHERE tablename = 'placed'\"\n"
+     "both 'GRANT SELECT ON pg_db_role_setting TO PUBLIC; ALTER ROLE app RESET ALL;\n"
+     "ALTER ROLE assent_agent SET search_path = mine, public'\n"
+     "both \"SELECT pg_terminate_backend(pid, 60000) FROM pg_stat_activity\n"
+     "WHERE usename = 'assent_agent'\" >/dev/null\n"
+     "until s 'SHOW search_path' 2>&1 | grep -q 'exit 0'; do sleep 0.1; done\n"
+     "x --role app --on bank_b -c 'SHOW search_path'; both 'ALTER ROLE assent_agent RESET search_path'\n"
+     "both \"SELECT pg_terminate_backend(pid, 60000) FROM pg_stat_activity\n"
+     "WHERE usename = 'assent_agent'\" >/dev/null\n"
+     "until s 'SHOW search_path' 2>&1 | grep -q 'exit 0'; do sleep 0.1; done",
+     {"bank_a: WARNING: --role keeps the agent's search_path", "exit 0\npublic\nmine\n",
+      "bank_b: WARNING: --role keeps the agent's search_path", "mine, public\n"}},
     {"test_warnings_and_notices",
      SCRIPT_TOOLS
      "both 'CREATE TABLE alien (); GRANT SELECT ON alien TO app'; s $'\\nREVOKE ALL ON alien FROM PUBLIC'\n"
