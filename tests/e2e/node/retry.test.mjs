@@ -152,16 +152,17 @@ test('wrong arguments are refused', async () => {
   for (const options of [{ attempts: 0 }, { attempts: NaN }, { tries: 2 }, { signal: 1 }]) await assertRuns(0, conflict, UsageError, options);
 });
 
-// An unknown message gets the error with which PgBouncer reports a crashed server.
-test('a fatal protocol violation is retried', async () => {
-  const pool = bankA.makePool();
-  let socket, runs = 0;
-  pool.on('connect', connection => (socket = connection.connection.stream));
-  await retry(() => client.transaction(async t => {
-    const connection = await t.connect(bankA.resource, pool);
-    await connection.query('SELECT 1');
-    if (++runs === 1) socket.write('?\0\0\0\x04');
-    await connection.query('SELECT 1');
-  }));
-  assert.equal(runs, 2);
+// The server's own error stands in for PgBouncer's, which all have this severity and code.
+test("only a pooler's lost server is retried", async () => {
+  for (const [message, expected] of [['server conn crashed?', 2], ['password authentication failed', 1]]) {
+    const pool = bankA.makePool();
+    let runs = 0;
+    pool.on('connect', ({ connection }) =>
+      connection.prependListener('errorMessage', error => Object.assign(error, { severity: 'FATAL', code: '08P01', message })));
+    await assert.rejects(retry(() => client.transaction(async t => {
+      runs++;
+      await (await t.connect(bankA.resource, pool)).query('SELECT 1 / 0');
+    }), { attempts: 2 }), { message });
+    assert.equal(runs, expected);
+  }
 });

@@ -81,6 +81,21 @@ def test_a_fatal_protocol_violation_is_a_loss(client, a, b, driver):
     assert caught.value.retryable
 
 
+@pytest.mark.parametrize("message, expected", [("server conn crashed?", 2), ("password authentication failed", 1)])
+def test_only_a_poolers_lost_server_is_retried(client, message, expected):
+    asyncpg, runs = pytest.importorskip("asyncpg"), []
+
+    @assent.retry(attempts=2)
+    def work():
+        with client.transaction():
+            runs.append(message)
+            raise asyncpg.PostgresError.new({"S": "FATAL", "C": "08P01", "M": message})
+
+    with pytest.raises(asyncpg.ProtocolViolationError):
+        work()
+    assert len(runs) == expected
+
+
 def test_an_ignored_failure(client, a, b, driver):
     with pytest.raises(assent.RolledBack) as caught, client.transaction() as t:
         move(t, a, b)

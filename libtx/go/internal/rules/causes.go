@@ -54,13 +54,15 @@ type ServerError struct {
 	SQLState string
 	Number   int
 	Message  string
-	IsFatal  bool
 }
 
-// IsTemporary reports whether another run of the transaction can get past the error. PgBouncer reports the loss of its
-// server as a fatal protocol violation.
+// IsTemporary reports whether another run of the transaction can get past the error.
 func (e ServerError) IsTemporary() bool {
-	return TemporarySQLstates[e.SQLState] || TemporaryNumbers[e.Number] || e.IsFatal && e.SQLState == "08P01"
+	// Recognize PgBouncer's lost server by the message, because a wrong password has the same code.
+	if e.SQLState == "08P01" {
+		return strings.HasPrefix(e.Message, "server ") || strings.HasPrefix(e.Message, "pgbouncer cannot connect")
+	}
+	return TemporarySQLstates[e.SQLState] || TemporaryNumbers[e.Number]
 }
 
 // FindServerError reads the public fields of the drivers' errors, whose packages this one must not import.
@@ -75,7 +77,6 @@ func FindServerError(err error) (found ServerError, ok bool) {
 		}
 		if e, isPostgreSQL := err.(interface{ SQLState() string }); isPostgreSQL {
 			found.SQLState = e.SQLState()
-			found.IsFatal = fields.FieldByName("Severity").String() == "FATAL"
 		} else if number := fields.FieldByName("Number"); fields.Type().Name() == "MySQLError" && number.CanUint() {
 			found.Number = int(number.Uint())
 		} else {

@@ -171,12 +171,14 @@ func TestRetryInsideATransaction(t *testing.T) {
 	s.expectBonuses(2)
 }
 
-// PgBouncer reports a crashed server as a fatal protocol violation.
-func TestOnlyAFatalProtocolViolationIsRetried(t *testing.T) {
+// PgBouncer reports all of its errors as protocol violations.
+func TestOnlyAPoolersLostServerIsRetried(t *testing.T) {
 	s := newScene(t, "pq")
-	for severity, expected := range map[string]int{"FATAL": 2, "ERROR": 1} {
+	for message, expected := range map[string]int{"server conn crashed?": 2, "password authentication failed": 1} {
 		runs, _ := retry(ctx, func(ctx context.Context, _ int) error {
-			return s.client.Transact(ctx, func(*assent.Tx) error { return &pq.Error{Severity: severity, Code: "08P01"} })
+			return s.client.Transact(ctx, func(*assent.Tx) error {
+				return &pq.Error{Severity: "FATAL", Code: "08P01", Message: message}
+			})
 		}, assent.Attempts(2))
 		equal(t, runs, expected)
 	}

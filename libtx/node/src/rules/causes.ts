@@ -44,8 +44,8 @@ export function isTemporary(sqlstate: string | undefined, number: number | undef
 }
 
 function isTemporaryDriverError(error: DriverError): boolean {
-  // Count a fatal protocol violation as a loss, because PgBouncer reports the loss of its server as one.
-  if (error.severity === 'FATAL' && error.code === '08P01') return true;
+  // Recognize PgBouncer's lost server by the message, because a wrong password has the same code.
+  if (error.code === '08P01') return /^(server |pgbouncer cannot connect)/.test(error.message ?? '');
   if (error.severity) return isTemporary(error.code, 0);
   if (error.sqlMessage !== undefined) return isTemporary(undefined, error.errno);
   const isLost = !!(error.errors?.[0] ?? error).syscall || error.code === 'EPIPE' || LOSS.test(error.message ?? '');
