@@ -127,6 +127,10 @@ func (t *Tx) reject(resource string, err error) error {
 // checkNesting refuses a transaction that would commit alone inside another one. It allows Transact inside Transact,
 // because each call there names its transaction.
 func (t *Tx) checkNesting() error {
+	// Skip the walk of the stack, because it could find only an unidentified transaction, which Transact ignores.
+	if !t.isInContext && t.ctx.Value(txKey{}) == nil && running.FindByLabel() == nil {
+		return nil
+	}
 	outer, origin := findOpenTx(t.ctx)
 	if origin == seam.OtherCopy {
 		return refuseOtherCopy(t.ctx)

@@ -154,7 +154,9 @@ func (t *Tx) end(workErr error) (err error) {
 	if t.join != nil {
 		*t.join.vote = t.txn.VoteText()
 	}
-	err = t.forbidRetry(t.explainEnd(workErr))
+	if err = t.explainEnd(workErr); err != nil {
+		err = t.forbidRetry(err)
+	}
 	t.gate.NoteEnd()
 	return err
 }
@@ -162,7 +164,9 @@ func (t *Tx) end(workErr error) (err error) {
 func (t *Tx) explainEnd(workErr error) error {
 	state := t.gate.State()
 	veto, refusal, conflict, halt := state.Veto, state.Refusal, state.Conflict, state.Halt
-	if t.ending.triedCommit {
+	if t.ending.triedCommit && t.ending.err == nil {
+		return nil
+	} else if t.ending.triedCommit {
 		return explainCommit(t.ending.err, refusal)
 	}
 	cause := rules.Failure{Err: workErr}

@@ -86,6 +86,9 @@ func init() {
 		return &Error{Code(f.Code), f.Message, f.Resource, f.SQLState, f.Number, f.Retryable, f.TransactionID, f.Err}
 	}
 	fault.Find = func(err error) (fault.Fields, bool) {
+		if err == nil { // Return first, because the target of errors.As is allocated.
+			return fault.Fields{}, false
+		}
 		var e *Error
 		if !errors.As(err, &e) {
 			return fault.Fields{}, false
@@ -93,5 +96,5 @@ func init() {
 		return fault.Fields{Code: int(e.Code), Message: e.Message, Resource: e.Resource, SQLState: e.SQLState,
 			Number: e.Number, Retryable: e.Retryable, TransactionID: e.TransactionID, Err: e.Err}, true
 	}
-	fault.Is = func(err error, code int) bool { return errors.Is(err, Code(code)) }
+	fault.Is = func(err error, code int) bool { return err != nil && errors.Is(err, Code(code)) }
 }

@@ -71,9 +71,11 @@ func (c *sessionCache) take(key any) (session, bool) {
 
 // put caches a session. Call it before the connection returns to its pool.
 func (c *sessionCache) put(s session) {
-	c.trim(maxIdleSessions - 1)
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if len(c.byKey) >= maxIdleSessions {
+		c.trimLocked(maxIdleSessions - 1)
+	}
 	if _, isDuplicate := c.byKey[s.key]; s.key == nil || isDuplicate {
 		s.free()
 	} else {
@@ -84,6 +86,10 @@ func (c *sessionCache) put(s session) {
 func (c *sessionCache) trim(limit int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	c.trimLocked(limit)
+}
+
+func (c *sessionCache) trimLocked(limit int) {
 	for key, s := range c.byKey {
 		if len(c.byKey) <= limit {
 			return

@@ -2,7 +2,18 @@
 
 package native
 
-// #include <libtx_step.h>
+/*
+#include <libtx_step.h>
+
+// Builds the reply in C, because Go may lend a text as an argument, but not inside a struct.
+static int reply_with(txn *t, uint64_t id, enum tx_reply_kind kind, int warned, const char *text, const char *sqlstate,
+                      unsigned number)
+{
+    struct tx_reply reply = {.kind = kind, .warned = warned, .text = text, .sqlstate = sqlstate, .number = number};
+
+    return txn_reply(t, id, &reply, NULL);
+}
+*/
 import "C"
 
 import (
@@ -237,19 +248,19 @@ func (t *txn) checkLimits() {
 }
 
 func (t *txn) reply(p *peer, answer seam.Reply) {
-	var texts arena
-	defer texts.free()
 	reply := C.struct_tx_reply{kind: C.TX_REPLY_LOST}
 	if answer.Err == nil {
 		reply.kind = C.TX_REPLY_OK
 		if answer.Value.Valid {
-			reply.text = texts.bytes(answer.Value.String)
+			reply.text = lend(answer.Value.String)
 		}
 	} else if found, ok := rules.FindServerError(answer.Err); ok {
-		reply = C.struct_tx_reply{kind: C.TX_REPLY_ERROR, text: texts.bytes(found.Message),
-			sqlstate: texts.textOption(found.SQLState), number: C.uint(found.Number)}
+		reply = C.struct_tx_reply{kind: C.TX_REPLY_ERROR, text: lend(found.Message), number: C.uint(found.Number)}
+		if found.SQLState != "" {
+			reply.sqlstate = lend(found.SQLState)
+		}
 	} else {
-		reply.text = texts.bytes(answer.Err.Error())
+		reply.text = lend(answer.Err.Error())
 	}
 	if answer.HasWarned {
 		reply.warned = 1
@@ -260,7 +271,8 @@ func (t *txn) reply(p *peer, answer seam.Reply) {
 	if p.isBusy = false; p.err == nil {
 		p.err = answer.Err
 	}
-	C.txn_reply(t.handle, p.request, &reply, nil) // Ignore the code: the operation's result reports a failure.
+	// Ignore the code: the operation's result reports a failure.
+	C.reply_with(t.handle, p.request, reply.kind, reply.warned, reply.text, reply.sqlstate, reply.number)
 }
 
 func (t *txn) takeResult(ctx context.Context) error {

@@ -136,11 +136,14 @@ func isInsideCall() bool {
 
 // Find returns the value of the innermost Run that has led to this call, or nil if there is none or it has returned.
 // isOwn says that this goroutine is itself inside Run. The value is nil even then, if the program has replaced the labels.
-func Find() (value any, isOwn bool) {
+func Find() (value any, isOwn bool) { return FindByLabel(), open.Load() > 0 && isInsideCall() }
+
+// FindByLabel returns the value of Find, without the cost of walking the stack.
+func FindByLabel() (value any) {
 	if text, ok := pprof.Label(readLabels(), labelKey); ok && text == labelText {
 		value, _ = byText.Load(addressOf(text))
 	}
-	return value, open.Load() > 0 && isInsideCall()
+	return value
 }
 
 var lastUnknown atomic.Int64
