@@ -49,6 +49,12 @@ const noLateAwait = {
   },
 };
 
+/** V8 allocates such a function in its old generation, so its closure keeps the whole transaction alive until a full collection. */
+const NO_OLD_CLOSURE = {
+  selector: 'AssignmentExpression[left.type="MemberExpression"] > :function.right',
+  message: 'Do not assign a function literal to a property. Put it in a constant first, or in an object literal.',
+};
+
 module.exports = typescript.config(
   js.configs.recommended,
   {
@@ -65,5 +71,6 @@ module.exports = typescript.config(
     rules: { 'assent/no-circles': 'error' },
   },
   { files: ['**/*.test.mjs'], plugins: { tests: { rules: { 'no-late-await': noLateAwait } } }, rules: { 'tests/no-late-await': 'error' } },
+  { files: ['libtx/node/src/{core,drivers,integrations,native,rules}/*.ts'], rules: { 'no-restricted-syntax': ['error', NO_OLD_CLOSURE] } },
   ...layers,
 );

@@ -42,9 +42,10 @@ export function refuseMethods(connection: object): object {
   for (let owner = connection; owner !== Object.prototype && owner; owner = Object.getPrototypeOf(owner) as object) {
     for (const [name, { value }] of Object.entries(Object.getOwnPropertyDescriptors(owner))) {
       if (typeof value !== 'function' || name in refusals || name.startsWith('_')) continue;
-      refusals[name] = () => {
+      const refuse = () => {
         throw new UsageError(`${name}() is not available in a transaction. Use query(), or take a connection in outside()`);
       };
+      refusals[name] = refuse;
     }
   }
   return refusals;

@@ -106,8 +106,9 @@ export class Guard {
       if (this.#end(call)) resolve(value);
     };
     const onError = (error: unknown) => this.#end(call) && fail(this.#explain(call, error));
+    const onAwait = () => this.#unawaited.delete(call);
     this.#unawaited.add(call);
-    promise.onAwait = () => this.#unawaited.delete(call);
+    promise.onAwait = onAwait;
     if (!this.#gate.isOpen) setImmediate(() => this.#warnIfUnawaited(call));
     try {
       this.#gate.checkOpen(what);
@@ -174,8 +175,8 @@ export class Guard {
     const reason = allowUnhandled(new RolledBackError('cancelled, because the transaction is rolled back', { cause }));
     for (const call of this.#running) call.fail(reason);
     await new Promise<void>(resolve => {
-      const timer = setTimeout(resolve, GRACE_MS);
-      this.#onIdle = () => resolve(clearTimeout(timer));
+      const timer = setTimeout(resolve, GRACE_MS), onIdle = () => resolve(clearTimeout(timer));
+      this.#onIdle = onIdle;
     });
     const links = new Set(Array.from(this.#running, call => call.link));
     await Promise.all(Array.from(links, async link => link?.abandon()));

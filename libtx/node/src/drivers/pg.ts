@@ -129,7 +129,7 @@ class PgLink extends Link {
    * The tags received while our request waits. They are ours if its callback runs by the next `readyForQuery`, and otherwise a stray
    * query's.
    */
-  readonly #unclaimedTags: string[] = [];
+  #unclaimedTags: string[] = [];
   #hasReplied = false;
   #hasSeenTag = false;
   /** The client's `query()`, while `seal()` has replaced it. */
@@ -167,7 +167,7 @@ class PgLink extends Link {
         for (const tag of this.#unclaimedTags) this.#report(tag);
         this.#report(undefined, status);
       }
-      this.#unclaimedTags.length = 0;
+      this.#unclaimedTags = [];
       this.#hasReplied = false;
     });
   }
@@ -200,15 +200,16 @@ class PgLink extends Link {
   wrap(channel: Channel): object {
     // The branch's BEGIN must have shown a tag by now.
     pgPatches.checkFired("the events of a client's connection", this.#hasSeenTag);
-    const connection = Object.create(this.#refusals) as EventEmitter & Record<string, unknown>;
-    connection.query = (...args: unknown[]) => this.#query(channel, args);
-    connection.escapeIdentifier = (text: string) => this.raw.escapeIdentifier(text);
-    connection.escapeLiteral = (text: string) => this.raw.escapeLiteral(text);
-    connection.processID = this.backend;
-    connection.release = (error?: unknown) => {
-      if (channel.isBorrowed) this.#listeners.delete(connection);
-      channel.release(!!error);
-    };
+    const connection: EventEmitter = Object.assign(Object.create(this.#refusals) as EventEmitter, {
+      query: (...args: unknown[]) => this.#query(channel, args),
+      escapeIdentifier: (text: string) => this.raw.escapeIdentifier(text),
+      escapeLiteral: (text: string) => this.raw.escapeLiteral(text),
+      processID: this.backend,
+      release: (error?: unknown) => {
+        if (channel.isBorrowed) this.#listeners.delete(connection);
+        channel.release(!!error);
+      },
+    });
     this.#listeners.set(connection, readScope());
     return connection;
   }

@@ -137,7 +137,8 @@ export function attachPool(resource: string, pool: object): boolean {
   const borrow = () => borrowBranch(resource, primaries.get(source) ?? source) as Promise<Pooled> | undefined, take = source.take.bind(source);
   if ('getConnection' in core) attachMysql(core, source, borrow);
   else attachPg(core, source, borrow);
-  source.take = () => outside(take); // Run it in outside(), because it calls the method that was just replaced.
+  const takeOutside = () => outside(take); // Run it in outside(), because it calls the method that was just replaced.
+  source.take = takeOutside;
   resources.set(source, resource);
   return true;
 }

@@ -84,7 +84,7 @@ function refuseBareClients(pool: Pool): void {
 /** Tells the listeners that take a connection about this one. What they send must not reach the transaction. */
 function introduce(pool: Pool, connection: Borrowed): void {
   const { query } = connection;
-  connection.query = () => Promise.resolve(makeEmptyResult());
+  connection.query = answerEmpty;
   try {
     for (const listener of pool.listeners('release')) if (listener.length > 1) Reflect.apply(listener, pool, [undefined, connection]);
   } finally {
@@ -92,7 +92,7 @@ function introduce(pool: Pool, connection: Borrowed): void {
   }
 }
 
-const makeEmptyResult = () => ({ command: null, rowCount: null, oid: null, rows: [], fields: [] });
+const answerEmpty = () => Promise.resolve({ command: null, rowCount: null, oid: null, rows: [], fields: [] });
 
 /**
  * Prisma 8 notes when the pool has released each connection, and a borrowed one is always new. So Prisma pings it with an empty
@@ -108,16 +108,18 @@ function vouchForBorrowed(pool: Pool): void {
     return result.then(connection => {
       const { query, release } = connection;
       let isUsed = false;
-      connection.query = (...parts) => {
+      const queryUnlessPing: typeof query = (...parts) => {
         const { name, text } = Object(parts[0]) as Query, isPing = !isUsed && parts.length === 1 && text === '' && !name;
         isUsed = true;
-        return isPing ? Promise.resolve(makeEmptyResult()) : query(...parts);
+        return isPing ? answerEmpty() : query(...parts);
       };
-      connection.release = error => {
+      const noteRelease: typeof release = error => {
         hasDiscarded = !isUsed && !!error;
         if (hasDiscarded) queueMicrotask(() => (hasDiscarded = false));
         release(error);
       };
+      connection.query = queryUnlessPing;
+      connection.release = noteRelease;
       if (isReplacement) introduce(pool, connection);
       return connection;
     });
