@@ -81,7 +81,8 @@ def test_a_fatal_protocol_violation_is_a_loss(client, a, b, driver):
     assert caught.value.retryable
 
 
-@pytest.mark.parametrize("message, expected", [("server conn crashed?", 2), ("password authentication failed", 1)])
+@pytest.mark.parametrize("message, expected",
+                         [("server conn crashed?", 2), ("password authentication failed", 1)])
 def test_only_a_poolers_lost_server_is_retried(client, message, expected):
     asyncpg, runs = pytest.importorskip("asyncpg"), []
 
