@@ -175,30 +175,20 @@ def test_djangos_own_block_stays_as_it_is():
     assert (type(block), gains()) == (transaction.Atomic, [1, 1, 1])
 
 
-def fail_to_prepare():
-    with atomic(*ALL):
-        add("default", 1)
-        sql(connections["bank_b"], FAIL_TO_PREPARE)
-
-
-def test_a_decorator_from_before_the_patch(request, caplog):
-    fail = transaction.atomic(fail_to_prepare)
-    edges = request.getfixturevalue("edges")
-    with pytest.raises(assent.RolledBack):
-        fail()
-    assert edges["default"] == ["enter", assent.RolledBack]
-    assert "INSTALLED_APPS" not in caplog.text
-
-
 @pytest.mark.parametrize("start", [lambda: request_started.send(None), checks.run_checks, None],
                          ids=["request", "command", "script"])
-def test_a_stored_block_from_before_the_patch(request, caplog, start):
-    block = transaction.atomic("default")
+def test_a_decorator_from_before_the_patch(request, caplog, start):
+    @transaction.atomic
+    def fail():
+        with atomic(*ALL):
+            add("default", 1)
+            sql(connections["bank_b"], FAIL_TO_PREPARE)
+
     edges = request.getfixturevalue("edges")
     if start:
         start()
-    with pytest.raises(assent.RolledBack), block:
-        fail_to_prepare()
+    with pytest.raises(assent.RolledBack):
+        fail()
     assert edges["default"] == ["enter", assent.RolledBack if start else None]
     assert ("INSTALLED_APPS" in caplog.text) == (start is None)
 

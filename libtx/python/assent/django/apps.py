@@ -8,7 +8,7 @@ from .._integrations.django.own_blocks import stay_in_front
 
 
 def _follow_later_apps(**_: object) -> list[object]:
-    """Get in front of their patches before a command or request, whose first block may be a stored one."""
+    """Get in front of their patches before a command or request, whose first block may be an old decorator."""
     stay_in_front()
     return []
 

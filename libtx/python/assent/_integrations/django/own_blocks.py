@@ -96,15 +96,5 @@ def _watch_new_blocks(create: Callable[[type], object]) -> Callable[..., object]
     return run
 
 
-def _watch_decorators(recreate: Callable[[object], object]) -> Callable[[object], object]:
-    """Do the same for each call of a decorated function, whose block may be older than a patch."""
-    def run(block: object) -> object:
-        stay_in_front()
-        return recreate(block)
-
-    return run
-
-
 _django.wrap(_Atomic, "__new__", _watch_new_blocks)
-_django.wrap(_Atomic, "_recreate_cm", _watch_decorators)
 stay_in_front()
