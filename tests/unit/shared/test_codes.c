@@ -182,14 +182,14 @@ TEST(test_counters_of_a_commit)
 TEST(test_codes_that_a_refused_vote_can_carry)
 {
     for (const struct row *r = errors; r < end; r++) {
-        char *text = call_vote_format(&(struct call_vote){.code = r->code, .text = "the reason"}, "context");
+        char *header = call_vote_format(&(struct call_vote){.code = r->code, .text = "the reason"}, "context");
         struct call_vote *vote = NULL;
-        int rc = text != NULL ? call_vote_parse(text, "context", &vote, NULL) : TX_EPROTO;
+        int rc = header != NULL ? call_vote_parse(header, "context", &vote, NULL) : TX_EPROTO;
 
         assert_number(r, rc == TX_OK ? vote->code : rc,
                       is(r, "rolled_back") || is_damage(r) ? r->code : TX_EPROTO);
         free(vote);
-        free(text);
+        free(header);
     }
 }
 
