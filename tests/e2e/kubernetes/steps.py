@@ -248,6 +248,14 @@ def check_no_group(count):
     assert {txadmin("status", node=node)["group"] for node in range(1, count + 1)} == {NO_GROUP}
 
 
+def select_newest_agents():
+    """Return a selector that leaves out the pod of an earlier rollback. Agents are not ready without a group, so
+    the Deployment keeps that pod until the restore, and then ends it."""
+    newest = max(get("replicasets", AGENTS).values(),
+                 key=lambda item: int(item["metadata"]["annotations"]["deployment.kubernetes.io/revision"]))
+    return f"{AGENTS},pod-template-hash={newest['metadata']['labels']['pod-template-hash']}"
+
+
 def test_restore(stage):
     """The agents are replaced first, because they could remember the decision without the backup."""
     old = uids(get("pods", AGENTS))
@@ -256,10 +264,12 @@ def test_restore(stage):
     def agents_are_replaced() -> None:
         assert len(uids(get("pods", AGENTS)) - old) == len(old)
     eventually(agents_are_replaced)
-    running = uids(get("pods", AGENTS))
+    newest = select_newest_agents()
+    running = uids(get("pods", newest))
+    assert running
     stage.page.follow("Restore")
     eventually(stage.check_group)
-    assert uids(get("pods", AGENTS)) == running, "the restore has ended agents"
+    assert uids(get("pods", newest)) == running, "the restore has ended agents"
     assert key_states() == stage.keys
     kubectl("delete", "pod", stage.held)
     stage.held = None
