@@ -13,7 +13,7 @@
 #include "tests/lib/deployment.h"
 #include "tests/lib/world_redis.h"
 
-enum { ACCOUNTS = 100, UP_MS = 60000 };
+enum { ACCOUNTS = 128, UP_MS = 60000 };
 
 static struct world_server *open_bank(struct world *w, const char *resource)
 {

@@ -1,6 +1,7 @@
 import java.io.BufferedReader;
 import java.io.InputStreamReader;
 import java.io.PrintStream;
+import java.lang.management.ManagementFactory;
 import java.nio.charset.StandardCharsets;
 import java.util.ArrayList;
 import java.util.EnumMap;
@@ -12,6 +13,7 @@ import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
 import java.util.concurrent.Future;
 import java.util.function.IntConsumer;
+import java.util.function.IntUnaryOperator;
 import java.util.logging.Level;
 import java.util.logging.Logger;
 import javax.sql.DataSource;
@@ -31,12 +33,14 @@ final class Application {
     /** By the first bank of a transaction, because a plain manager serves only one. */
     private final Map<Bank, Teller> tellers = new EnumMap<>(Bank.class);
     private final ExecutorService threads = Executors.newCachedThreadPool();
+    private final Setup setup;
 
     @Configuration(proxyBeanMethods = false)
     @EnableTransactionManagement
     static class Transactions {}
 
     private Application(Setup setup) throws Exception {
+        this.setup = setup;
         for (Bank bank : Bank.listRunning()) {
             DataSource pool = setup.openPool(bank);
             AnnotationConfigApplicationContext context = new AnnotationConfigApplicationContext();
@@ -74,7 +78,7 @@ final class Application {
             case "write" -> account -> teller.write(source, account);
             case "read" -> account -> teller.read(source, account);
             case "read_only" -> account -> teller.readOnly(source, account);
-            case "transfer" -> account -> teller.transfer(source, target, account);
+            case "transfer" -> account -> teller.transfer(source, target, account, setup);
             default -> throw new IllegalArgumentException("there is no workload " + workload);
         };
     }
@@ -82,25 +86,33 @@ final class Application {
     private String run(String[] words) throws Exception {
         IntConsumer transaction = choose(words[1], Bank.of(words[7]), Bank.of(words[words.length - 1]));
         int count = Integer.parseInt(words[5]);
+        int clientCount = Integer.parseInt(words[3]);
+        int accounts = Integer.parseInt(words[4]);
+        double compiled = readCompilingSeconds();
         double start = now();
         double deadline = start + Double.parseDouble(words[6]);
         List<Callable<List<Double>>> clients = new ArrayList<>();
-        while (clients.size() < Integer.parseInt(words[3])) {
-            int account = clients.size() % Integer.parseInt(words[4]) + 1;
-            clients.add(() -> repeat(transaction, account, count, deadline));
+        while (clients.size() < clientCount) {
+            int client = clients.size();
+            clients.add(() -> repeat(transaction, n -> (client + n * clientCount) % accounts + 1, count, deadline));
         }
         List<List<Double>> latencies = new ArrayList<>();
         for (Future<List<Double>> client : threads.invokeAll(clients)) {
             latencies.add(client.get());
         }
         double seconds = now() - start;
-        return "{\"seconds\": " + seconds + ", \"latencies\": " + latencies + "}";
+        return "{\"seconds\": " + seconds + ", \"compiling\": " + (readCompilingSeconds() - compiled)
+                + ", \"latencies\": " + latencies + "}";
     }
 
-    private static List<Double> repeat(IntConsumer transaction, int account, int count, double deadline) {
+    private static double readCompilingSeconds() {
+        return ManagementFactory.getCompilationMXBean().getTotalCompilationTime() / 1e3;
+    }
+
+    private static List<Double> repeat(IntConsumer transaction, IntUnaryOperator account, int count, double deadline) {
         List<Double> latencies = new ArrayList<>();
         for (double start = now(); start < deadline || latencies.size() < count; start = now()) {
-            transaction.accept(account);
+            transaction.accept(account.applyAsInt(latencies.size()));
             latencies.add(now() - start);
         }
         return latencies;

@@ -1,11 +1,25 @@
 import assent.Assent;
+import assent.Options;
 import assent.spring.AssentTransactionManager;
 import javax.sql.DataSource;
 import org.springframework.transaction.PlatformTransactionManager;
 
-/** Assent over HikariCP, both with their default settings. */
+/** Assent over HikariCP. Both have their default settings, except for the variants that return early. */
 final class AssentSetup implements Setup {
-    private final Assent assent = Assent.open();
+    private final Assent assent;
+    private final boolean returnsEarly;
+
+    AssentSetup(Kind kind) {
+        assent = Assent.open(Options.builder().parallelCommit(kind == Kind.PARALLEL).build());
+        returnsEarly = kind != Kind.ASSENT;
+    }
+
+    @Override
+    public void prepareCommit() {
+        if (returnsEarly) {
+            assent.transaction().returnWhenLogged();
+        }
+    }
 
     @Override
     public PlatformTransactionManager transactionManager(DataSource first) {

@@ -12,9 +12,16 @@ interface Setup {
 
     DataSource openPool(Bank bank) throws Exception;
 
+    /** Runs in each transfer, before its commit. */
+    default void prepareCommit() {}
+
     /** The contenders. */
     enum Kind {
         ASSENT,
+        /** Assent, and the commit returns when its decision is logged. */
+        LOGGED,
+        /** Assent with parallel commit, which also returns early. */
+        PARALLEL,
         PLAIN,
         /** Its default store, with a file for each transaction. It prepares the branches in parallel. */
         NARAYANA_FILES,
@@ -28,7 +35,7 @@ interface Setup {
         Setup open() throws Exception {
             Path log = Path.of(System.getenv("BENCH_FOLDER"), name());
             return switch (this) {
-                case ASSENT -> new AssentSetup();
+                case ASSENT, LOGGED, PARALLEL -> new AssentSetup(this);
                 case PLAIN -> new PlainSetup();
                 case NARAYANA_FILES, NARAYANA_JOURNAL, NARAYANA_PARALLEL -> new NarayanaSetup(this, log);
                 case ATOMIKOS -> new AtomikosSetup(log);

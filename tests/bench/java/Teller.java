@@ -22,8 +22,9 @@ class Teller {
     }
 
     @Transactional
-    public void transfer(JdbcTemplate source, JdbcTemplate target, int account) {
+    public void transfer(JdbcTemplate source, JdbcTemplate target, int account, Setup setup) {
         source.update(ADD, -1, account);
         target.update(ADD, 1, account);
+        setup.prepareCommit();
     }
 }

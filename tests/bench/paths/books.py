@@ -3,12 +3,15 @@
 import collections
 import os
 import sys
+import time
 from typing import Any
 
 import psycopg
 import pymysql
 import redis
-from catalog import Load, Path
+from catalog import EARLY, Load, Path
+
+FINISH_SECONDS = 10  # how long agents may take for the last branches of a run
 
 State = dict[tuple[str, int], int]  # by resource and account. Redis has only its queue, as account 0.
 
@@ -51,12 +54,17 @@ class Books:
                 state |= {(resource, account): balance for account, balance in server.fetchall()}
         return state
 
-    def check(self, path: Path, variant: str, load: Load, before: State, commits: list[int]) -> None:
-        """The first resource pays, and the second gets the money or a job."""
-        expected = collections.Counter(before)
+    def check(self, path: Path, variant: str, load: Load, before: State, commits: list[int]) -> float:
+        """The first resource pays, and the second gets the money or a job. Return the seconds spent waiting for
+        agents, which only an early return may need."""
+        expected, start, waited = collections.Counter(before), time.monotonic(), 0.0
         for client, count in enumerate(commits if path.has_accounts and not path.is_reading else []):
-            account = 1 if load.is_hot else client + 1
-            for resource, sign in zip(path.resources, (-1, 1)):
-                expected[resource, 0 if resource == "jobs" else account] += sign * count
-        if self.read(path) != dict(expected):
-            sys.exit(f"{path.name}, {variant}: the servers do not have exactly the counted commits")
+            for n in range(count):
+                account = (client + n * load.clients) % path.count_accounts(load) + 1
+                for resource, sign in zip(path.resources, (-1, 1)):
+                    expected[resource, 0 if resource == "jobs" else account] += sign
+        while self.read(path) != dict(expected):
+            waited = time.monotonic() - start
+            if variant not in EARLY or waited > FINISH_SECONDS:
+                sys.exit(f"{path.name}, {variant}: the servers do not have exactly the counted commits")
+        return waited

@@ -20,14 +20,14 @@ class Setting:
     name: str
     coordinators: int
     loads: tuple[Load, ...]
-    rounds: int
-    seconds: float  # of one run
-    warm_up: float  # the share of a path's warm-up. Compiled code matters less at a distance.
-    left_out: tuple[str, ...]  # baselines that are not the fastest here
+    left_out: tuple[str, ...]  # baselines that are not the fastest here, and rows that tell nothing new
 
 
-DISTANCE = Setting("distance", 3, (ONE, SEVERAL, HOT), 5, 0.35, 0.4, ("in_turn", "narayana_journal"))
-SATURATED = Setting("saturated", 1, (MANY,), 7, 0.6, 1, ("narayana_files",))
+ROUNDS, SECONDS = 9, 1.2  # Fewer or shorter runs give ratios that do not repeat.
+EARLY = ("logged", "parallel")  # These variants return before their branches have committed.
+
+DISTANCE = Setting("distance", 3, (ONE, SEVERAL, HOT), ("in_turn", "narayana_journal"))
+SATURATED = Setting("saturated", 1, (MANY,), ("narayana_files", *EARLY))
 SETTINGS = {setting.name: setting for setting in (DISTANCE, SATURATED)}
 
 
@@ -44,6 +44,8 @@ class Path:
     bases: tuple[str, ...]  # The fastest counts.
     settings: tuple[Setting, ...] = (DISTANCE, SATURATED)  # With none, it runs only if its name is given.
     suffix: str = ""
+    skipped_loads: tuple[Load, ...] = (HOT,)  # They run only on request.
+    coordinators: int = 0  # in place of the setting's
 
     @property
     def name(self) -> str:
@@ -58,20 +60,27 @@ class Path:
         """C's programs choose their own rows, and check them."""
         return self.language != "c"
 
+    def list_rows(self, setting: Setting) -> dict[str, str]:
+        return {variant: label for variant, label in self.rows.items() if variant not in setting.left_out}
+
     def list_variants(self, setting: Setting) -> list[str]:
-        return [*self.rows, *([base for base in self.bases if base not in setting.left_out] or self.bases)]
+        return [*self.list_rows(setting),
+                *([base for base in self.bases if base not in setting.left_out] or self.bases)]
 
     def list_loads(self, loads: tuple[Load, ...]) -> list[Load]:
-        """Leave out the loads that tell nothing new."""
-        if self.is_reading and ONE in loads:
-            return [load for load in loads if load not in (SEVERAL, HOT)]
-        return [load for load in loads if self.has_accounts or not load.is_hot]
+        """Leave out the loads that tell nothing new, unless they are asked for without the first."""
+        return [load for load in loads if (ONE not in loads or load not in self.skipped_loads)
+                and (self.has_accounts or not load.is_hot)]
+
+    def count_accounts(self, load: Load) -> int:
+        """After an early return the row is still locked, so a client then takes several accounts in turn."""
+        if load.is_hot:
+            return 1
+        return load.clients * (4 if set(EARLY) & set(self.rows) else 1)
 
     def count_warm_up(self) -> int:
         """Compilers go by the number of calls, so all variants get the same transactions, not the same time."""
-        if self.language == "java":
-            return 12000 if self.workload == "transfer" else 4000
-        return 1500 if self.language == "node" else 0
+        return {"java": 4000, "node": 6000}.get(self.language, 0)
 
 
 WRITE = "One write : the driver's own transaction"
@@ -86,69 +95,82 @@ OUTSIDE = "A read outside of a transaction : a bare pool"
 GROUPS = [WRITE, READ, NARAYANA, POSTGRESQL, MARIADB, JOB, CALL, WRAPPED, OUTSIDE]
 
 A, Y, AB, MN = ("bank_a",), ("bank_y",), ("bank_a", "bank_b"), ("bank_m", "bank_n")
-BOTH, ONLY_SATURATED = (DISTANCE, SATURATED), (SATURATED,)
+BOTH, ONLY_DISTANCE, ONLY_SATURATED = (DISTANCE, SATURATED), (DISTANCE,), (SATURATED,)
+BUT_ONE = (SEVERAL, HOT)
 IN_TURN, EITHER = ("in_turn",), ("in_turn", "in_parallel")
 NARAYANAS = ("narayana_files", "narayana_journal", "narayana_parallel")
 
 
 def in_one_database(language: str, driver: str, label: str, resources: tuple[str, ...],
-                    settings: tuple[Setting, ...] = BOTH, can_declare: bool = True) -> list[Path]:
+                    can_declare: bool = True, **settings: tuple[Setting, ...]) -> list[Path]:
+    """`settings` has those of each workload that is on the page."""
     kinds = [("write", WRITE, label), ("read", READ, label), ("read_only", READ, f"{label}, read-only")]
-    return [Path(language, driver, workload, resources, group, {"assent": text}, ("plain",), settings)
+    return [Path(language, driver, workload, resources, group, {"assent": text}, ("plain",),
+                 settings.get(workload, ()), skipped_loads=(HOT,) if group == WRITE else BUT_ONE)
             for workload, group, text in kinds[:3 if can_declare else 2]]
 
 
 def by_hand(language: str, driver: str, label: str, resources: tuple[str, ...], bases: tuple[str, ...],
-            settings: tuple[Setting, ...] = ONLY_SATURATED) -> Path:
+            settings: tuple[Setting, ...] = ()) -> Path:
     group = POSTGRESQL if resources == AB else MARIADB
     return Path(language, driver, "transfer", resources, group, {"assent": label}, bases, settings)
 
 
 def wrapped(language: str, driver: str, label: str) -> list[Path]:
-    return [Path(language, driver, "transfer", AB, WRAPPED, {"wrapped": label}, ("assent",), ONLY_SATURATED,
-                 suffix="wrapped"),
-            Path(language, driver, "outside", A, OUTSIDE, {"wrapped": label}, ("plain",), ONLY_SATURATED)]
+    return [Path(language, driver, "transfer", AB, WRAPPED, {"wrapped": label}, ("assent",), (), "wrapped"),
+            Path(language, driver, "outside", A, OUTSIDE, {"wrapped": label}, ("plain",), ())]
 
 
 # txbench starts its own servers.
-TXBENCH = Path("c", "libpq", "transfer", (), POSTGRESQL,
-               {"direct": "C", "remote": "C, through agents", "plain": "*C, two plain commits*"}, ("journal",))
+TXBENCH = [
+    Path("c", "libpq", "transfer", (), POSTGRESQL,
+         {"direct": "C", "logged": "C, returns when logged", "parallel": "C, parallel commit",
+          "remote": "C, through agents", "plain": "*C, two plain commits*"}, ("journal",)),
+    Path("c", "libpq", "transfer", (), POSTGRESQL, {"direct": "C, one coordinator"}, ("journal",),
+         ONLY_DISTANCE, "one_coordinator", coordinators=1),
+]
 
 # A label in italics does not use Assent.
 PATHS = sorted([
-    *in_one_database("java", "postgresql", "Java", A),
-    *in_one_database("python", "psycopg", "Python, psycopg", A),
-    *in_one_database("node", "pg", "Node, pg", A),
-    *in_one_database("go", "pgxpool", "Go, pgx", A),
-    *in_one_database("java", "mysql", "Java, MySQL", Y),
-    *in_one_database("python", "psycopg2", "Python, psycopg2", A, settings=()),
-    *in_one_database("python", "pymysql", "Python, PyMySQL", Y, settings=(), can_declare=False),
-    *in_one_database("node", "mysql2", "Node, mysql2", Y, settings=()),
-    *in_one_database("go", "pgx", "Go, pgx under database/sql", A, settings=()),
-    *in_one_database("go", "pq", "Go, lib/pq", A, settings=()),
-    *in_one_database("go", "mysql", "Go, go-sql-driver", Y, settings=()),
+    *in_one_database("java", "postgresql", "Java", A, write=BOTH, read=ONLY_DISTANCE),
+    *in_one_database("python", "psycopg", "Python, psycopg", A, write=BOTH),
+    *in_one_database("node", "pg", "Node, pg", A, write=BOTH),
+    *in_one_database("go", "pgxpool", "Go, pgx", A, write=BOTH),
+    *in_one_database("java", "mysql", "Java, MySQL", Y, read=ONLY_DISTANCE, read_only=ONLY_DISTANCE),
+    *in_one_database("python", "psycopg2", "Python, psycopg2", A),
+    *in_one_database("python", "pymysql", "Python, PyMySQL", Y, can_declare=False),
+    *in_one_database("node", "mysql2", "Node, mysql2", Y),
+    *in_one_database("go", "pgx", "Go, pgx under database/sql", A),
+    *in_one_database("go", "pq", "Go, lib/pq", A),
+    *in_one_database("go", "mysql", "Go, go-sql-driver", Y),
     Path("java", "postgresql", "transfer", AB, NARAYANA,
-         {"assent": "Java, two PostgreSQL", "atomikos": "*Atomikos, two PostgreSQL*"}, NARAYANAS),
+         {"assent": "Java", "logged": "Java, returns when logged", "parallel": "Java, parallel commit"},
+         NARAYANAS, skipped_loads=()),
+    Path("java", "postgresql", "transfer", AB, NARAYANA, {"assent": "Java, one coordinator"}, NARAYANAS,
+         ONLY_DISTANCE, "one_coordinator", coordinators=1),
+    Path("java", "postgresql", "transfer", AB, NARAYANA, {"atomikos": "*Atomikos*"}, NARAYANAS, (), "atomikos"),
     Path("java", "mysql", "transfer", A + Y, NARAYANA,
-         {"assent": "Java, with MySQL", "atomikos": "*Atomikos, with MySQL*"}, NARAYANAS),
+         {"assent": "Java, with MySQL", "atomikos": "*Atomikos, with MySQL*"}, NARAYANAS, ()),
     by_hand("python", "psycopg", "Python, psycopg", AB, IN_TURN, BOTH),
     by_hand("python", "psycopg-async", "Python, async psycopg", AB, EITHER),
-    by_hand("python", "psycopg2", "Python, psycopg2", AB, IN_TURN, BOTH),
+    by_hand("python", "psycopg2", "Python, psycopg2", AB, IN_TURN),
     by_hand("python", "asyncpg", "Python, asyncpg", AB, EITHER),
     by_hand("node", "pg", "Node, pg", AB, EITHER, BOTH),
     by_hand("go", "pgxpool", "Go, pgx", AB, EITHER, BOTH),
     by_hand("go", "pgx", "Go, pgx under database/sql", AB, EITHER),
     by_hand("go", "pq", "Go, lib/pq", AB, EITHER),
-    TXBENCH,
+    *TXBENCH,
     by_hand("python", "pymysql", "Python, PyMySQL", MN, IN_TURN),
     by_hand("python", "mysqlclient", "Python, mysqlclient", MN, IN_TURN),
     by_hand("node", "mysql2", "Node, mysql2", MN, EITHER),
-    by_hand("go", "mysql", "Go, go-sql-driver", MN, EITHER),
-    Path("python", "psycopg", "job", (*A, "jobs"), JOB, {"assent": "Python, psycopg"}, ("push",)),
-    Path("c", "libpq", "job", (*A, "jobs"), JOB,
-         {"assent": "C", "last": "C, last command", "outbox": "*C, outbox table*"}, ("push",)),
-    Path("go", "pgx", "call", AB, CALL, {"assent": "Go, PostgreSQL"}, ("plain",)),
-    Path("go", "mysql", "call", MN, CALL, {"assent": "Go, MariaDB"}, ("plain",)),
+    by_hand("go", "mysql", "Go, go-sql-driver", MN, EITHER, ONLY_SATURATED),
+    Path("python", "psycopg", "job", (*A, "jobs"), JOB, {"assent": "Python, psycopg"}, ("push",), ()),
+    Path("c", "libpq", "job", (*A, "jobs"), JOB, {"assent": "C", "outbox": "*C, outbox table*"}, ("push",),
+         ONLY_DISTANCE, skipped_loads=BUT_ONE),
+    Path("c", "libpq", "job", (*A, "jobs"), JOB, {"last": "C, last command"}, ("push",), (), "last_command"),
+    Path("go", "pgx", "call", AB, CALL, {"assent": "Go, PostgreSQL"}, ("plain",), ONLY_DISTANCE,
+         skipped_loads=BUT_ONE),
+    Path("go", "mysql", "call", MN, CALL, {"assent": "Go, MariaDB"}, ("plain",), ()),
     *wrapped("node", "pg", "Node, `attach()`"),
     *wrapped("go", "pgx", "Go, `assent.Open`"),
 ], key=lambda path: GROUPS.index(path.group))

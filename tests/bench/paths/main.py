@@ -10,7 +10,7 @@ import time
 
 import parts
 import results
-from catalog import ON_THE_PAGE, PATHS, SETTINGS, Load, Path, Setting
+from catalog import ON_THE_PAGE, PATHS, SATURATED, SETTINGS, Load, Path, Setting
 from report import Report
 
 PARTS = [*SETTINGS, *parts.OTHER_PARTS]
@@ -70,8 +70,9 @@ def parse_options() -> argparse.Namespace:
     return options
 
 
-def select_paths(setting: Setting, words: list[str] | None) -> list[Path]:
-    listed = [path for path in PATHS if setting in path.settings]
+def select_paths(setting: Setting, words: list[str] | None, is_smoke: bool) -> list[Path]:
+    """A smoke test also runs the paths that the page leaves out, on saturated cores."""
+    listed = [path for path in PATHS if setting in (path.settings or ((SATURATED,) if is_smoke else ()))]
     if words is None:
         return listed
     return [path for path in PATHS
@@ -123,7 +124,7 @@ def main() -> None:
     options = parse_options()
     journal, is_complete = options.results, True
     if journal is None:
-        selected = {part: select_paths(SETTINGS[part], options.paths)
+        selected = {part: select_paths(SETTINGS[part], options.paths, options.smoke)
                     for part in options.parts if part in SETTINGS}
         if len(selected) == len(options.parts) and not any(selected.values()):
             sys.exit("the page has none of these paths in these parts; give a path's whole name")

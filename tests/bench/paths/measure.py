@@ -13,6 +13,8 @@ from catalog import DISTANCE, ONE, PATHS_BY_NAME, SETTINGS, Load, Path
 from worker import Worker, find_command
 
 WARM_UP_PASSES = 3  # A compiler should see all paths early.
+STEADY_SHARE = 0.02  # A JVM is steady if it compiles for less than this share of a pass.
+STEADY_PASSES = 20  # the most that it gets
 TWO_PHASE_WRITES = 5  # two in each database, and the decision
 
 
@@ -33,15 +35,18 @@ class Bench:
     def run(self, path: Path, variant: str, load: Load, count: int, seconds: float) -> dict[str, Any]:
         worker, before = self.workers[find_command(path, variant)], self.books.read(path)
         meter = meters.Meter(worker.process.pid)
-        elapsed, by_client = worker.run(path, variant, load, count, seconds)
+        answer = worker.run(path, variant, load, count, seconds)
+        by_client = answer["latencies"]
         cpu_ms, forced_writes = meter.read_cpu_ms(), meter.read_forced_writes()
-        self.books.check(path, variant, load, before, list(map(len, by_client)))
+        elapsed = answer["seconds"] + self.books.check(path, variant, load, before, list(map(len, by_client)))
 
         latencies = sorted(itertools.chain(*by_client))
         n = len(latencies)
         figures = dict(transactions_per_second=n / elapsed, p50_ms=1000 * latencies[n // 2],
                        p99_ms=1000 * latencies[n * 99 // 100],
                        cpu_ms={kind: ms / n for kind, ms in cpu_ms.items()})
+        if "compiling" in answer:
+            figures["compiling"] = answer["compiling"] / elapsed
         if self.setting != DISTANCE:
             return figures
         if path.workload == "transfer" and load == ONE and forced_writes / n < TWO_PHASE_WRITES - 0.5:
@@ -49,13 +54,23 @@ class Bench:
                      "writes. Its log must call fsync() or fdatasync(), or the distance misses it.")
         return figures | dict(forced_writes=forced_writes / n)
 
+    def warm_up_once(self, path: Path, variant: str) -> bool:
+        """Also open all connections, and let the drivers prepare their statements. Return whether it is steady."""
+        transactions = path.count_warm_up() * self.plan["warm_up"]
+        load = Load(32 if transactions else max(load.clients for load in path.list_loads(self.loads)))
+        count = int(transactions / WARM_UP_PASSES / load.clients)
+        figures = self.run(path, variant, load, max(count, 4 if self.plan["warm_up"] else 1), 0)
+        return bool(figures.get("compiling", 0) < STEADY_SHARE)
+
     def warm_up(self) -> None:
-        """Also open all connections, and let the drivers prepare their statements."""
-        for _, (path, variant) in itertools.product(range(WARM_UP_PASSES), self.variants):
-            transactions = path.count_warm_up() * self.plan["warm_up"]
-            load = Load(32 if transactions else max(load.clients for load in path.list_loads(self.loads)))
-            count = int(transactions / WARM_UP_PASSES / load.clients)
-            self.run(path, variant, load, max(count, 4 if self.plan["warm_up"] else 1), 0)
+        unsteady = self.variants
+        for _ in range(WARM_UP_PASSES):
+            unsteady = [each for each in self.variants if not self.warm_up_once(*each)]
+        for _ in range(int(STEADY_PASSES * self.plan["warm_up"])):
+            unsteady = [each for each in unsteady if not self.warm_up_once(*each)]
+        if unsteady and self.plan["warm_up"]:
+            names = ", ".join(f"{variant} in {path.name}" for path, variant in unsteady)
+            print(f" (still compiling: {names})", end="", file=sys.stderr)
 
     def measure_round(self) -> None:
         for path in self.paths:

@@ -11,7 +11,7 @@ import tempfile
 from collections.abc import Iterator
 from typing import Any
 
-from catalog import DISTANCE, TXBENCH, Load, Path, Setting
+from catalog import DISTANCE, ROUNDS, SECONDS, TXBENCH, Load, Path, Setting
 from results import Record
 
 BUILT = "build/release/tests/bench"
@@ -52,37 +52,41 @@ def wrap(setting: Setting) -> list[str]:
 
 
 def run_workers(setting: Setting, paths: list[Path], plan: dict[str, Any]) -> Iterator[Record]:
+    """The paths must have the same number of coordinators."""
+    coordinators = paths[0].coordinators or setting.coordinators
     resources = sorted({resource for path in paths for resource in path.resources})
     with_mysql = ["tests/tools/with-mysql", os.environ["MYSQL_PREFIX"]] if "bank_y" in resources else []
     plan = plan | dict(setting=setting.name, paths=[path.name for path in paths])
     return map(json.loads, read_lines([
-        *with_mysql, *wrap(setting), f"{BUILT}/servers", str(setting.coordinators), ",".join(resources),
+        *with_mysql, *wrap(setting), f"{BUILT}/servers", str(coordinators), ",".join(resources),
         f"{os.environ['NEWEST']}/bin/python", "-B", "tests/bench/paths/measure.py", json.dumps(plan)]))
 
 
-def run_txbench(setting: Setting, loads: list[Load], rounds: int) -> Iterator[Record]:
-    """Its shortest run is a second, so it gets fewer rounds."""
-    print(f"{setting.name}, txbench", file=sys.stderr)
-    nodes = ["--on-nodes", str(setting.coordinators)] if setting.coordinators > 1 else []
+def run_txbench(setting: Setting, path: Path, loads: list[Load], rounds: int) -> Iterator[Record]:
+    """Its runs take whole seconds."""
+    print(f"{setting.name}, {path.name}", file=sys.stderr)
+    coordinators = path.coordinators or setting.coordinators
+    nodes = ["--on-nodes", str(coordinators)] if coordinators > 1 else []
     rows = read_json(*wrap(setting), f"{BUILT}/run_txbench", *nodes, "--prepared=true", "--seconds=1",
-                     f"--modes={','.join(TXBENCH.list_variants(setting))}", f"--rounds={rounds // 2 + 1}",
+                     f"--modes={','.join(path.list_variants(setting))}", f"--rounds={rounds}",
                      f"--clients={','.join(map(str, loads))}")
     for load in loads:
         by_mode = {row["mode"]: row["rounds"] for row in rows if row["clients"] == load.clients}
         for figures in zip(*by_mode.values()):
-            yield dict(path=TXBENCH.name, load=str(load), variants=dict(zip(by_mode, figures)))
+            yield dict(path=path.name, load=str(load), variants=dict(zip(by_mode, figures)))
 
 
 def run_setting(setting: Setting, paths: list[Path], options: argparse.Namespace) -> Iterator[Record]:
-    loads, rounds = options.loads or setting.loads, options.rounds or setting.rounds
+    loads, rounds = options.loads or setting.loads, options.rounds or ROUNDS
     paths = [path for path in paths if path.list_loads(loads)]
+    others = [path for path in paths if path not in TXBENCH]
+    plan = dict(loads=loads, rounds=rounds, seconds=options.seconds or SECONDS, warm_up=options.warm_up)
     yield describe_machine()
-    if others := [path for path in paths if path != TXBENCH]:
-        yield from run_workers(setting, others, dict(loads=loads, rounds=rounds,
-                                                     seconds=options.seconds or setting.seconds,
-                                                     warm_up=setting.warm_up * options.warm_up))
-    if TXBENCH in paths:
-        yield from run_txbench(setting, TXBENCH.list_loads(loads), rounds)
+    for coordinators in dict.fromkeys(path.coordinators for path in others):
+        yield from run_workers(setting, [path for path in others if path.coordinators == coordinators], plan)
+    for path in paths:
+        if path in TXBENCH:
+            yield from run_txbench(setting, path, path.list_loads(loads), rounds)
 
 
 def run_profile(options: argparse.Namespace) -> Iterator[Record]:

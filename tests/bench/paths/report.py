@@ -42,9 +42,12 @@ class Cell:
     path: Path
     rounds: list[dict[str, Record]]
 
-    def compare(self, variant: str, base: str) -> float:
+    def list_ratios(self, variant: str, base: str) -> list[float]:
         """Compare within each round, because a disturbance affects both alike."""
-        return float(statistics.median(each[variant][RATE] / each[base][RATE] for each in self.rounds))
+        return [each[variant][RATE] / each[base][RATE] for each in self.rounds]
+
+    def compare(self, variant: str, base: str) -> float:
+        return statistics.median(self.list_ratios(variant, base))
 
     @property
     def base(self) -> str:
@@ -54,6 +57,13 @@ class Cell:
 
     def format_ratio(self, variant: str) -> str:
         return f"{self.compare(variant, self.base):.2f}"
+
+    def format_spread(self, variant: str) -> str:
+        """Return half the distance between the quartiles of the rounds' ratios."""
+        if len(self.rounds) < 2:
+            return ""
+        low, _, high = statistics.quantiles(self.list_ratios(variant, self.base), method="inclusive")
+        return f"±{(high - low) / 2:.2f}"
 
     def format(self, variant: str, key: str) -> str:
         if key not in self.rounds[0][variant]:
@@ -79,7 +89,7 @@ class Report:
 
     def find_ratio(self, setting: Setting, path: Path, variant: str, load: Load) -> str:
         cell = self.find_cell(setting, path, load)
-        return cell.format_ratio(variant) if cell else ""
+        return cell.format_ratio(variant) if cell and variant in cell.rounds[0] else ""
 
     def list_records(self, part: str) -> dict[str, Record]:
         return {record["path"]: record for record in self.records if record["part"] == part}
@@ -95,13 +105,13 @@ class Report:
             rows.append([f"**{group.replace(' : ', '**, compared with **')}**"])
             rows += [[label, *(text for load in setting.loads
                                for text in self.format_load(setting, path, variant, load))]
-                     for path in paths for variant, label in path.rows.items()]
+                     for path in paths for variant, label in path.list_rows(setting).items()]
         return make_table(["workload", *heading], rows)
 
     def format_load(self, setting: Setting, path: Path, variant: str, load: Load) -> list[str]:
-        if not (cell := self.find_cell(setting, path, load)):
+        if not (cell := self.find_cell(setting, path, load)) or variant not in cell.rounds[0]:
             return [""] * 3
-        texts = [f"**{cell.format_ratio(variant)}**", cell.format(variant, RATE),
+        texts = [f"**{cell.format_ratio(variant)}** {cell.format_spread(variant)}", cell.format(variant, RATE),
                  f"{cell.format(variant, 'p50_ms')} : {cell.format(cell.base, 'p50_ms')}"]
         if setting == SATURATED:
             texts.append(" : ".join(cell.format_cpu_us(each, CPU_KINDS) for each in (variant, cell.base)))
@@ -171,10 +181,10 @@ class Report:
 
     def describe(self) -> str:
         """Return all figures of a run, with those of the baselines."""
-        lines = [["setting", "path", "load", "variant", "ratio", "tx/s", "p50 ms", "p99 ms", "forced writes",
-                  *(f"{kind} µs" for kind in CPU_KINDS)]]
+        lines = [["setting", "path", "load", "variant", "ratio", "spread", "tx/s", "p50 ms", "p99 ms",
+                  "forced writes", *(f"{kind} µs" for kind in CPU_KINDS)]]
         for key, cell in self.cells.items():
-            lines += [[*key, variant, cell.format_ratio(variant),
+            lines += [[*key, variant, cell.format_ratio(variant), cell.format_spread(variant),
                        *(cell.format(variant, figure) for figure in FIGURES),
                        *(cell.format_cpu_us(variant, [kind]) for kind in CPU_KINDS)]
                       for variant in (*cell.path.rows, *cell.path.bases) if variant in cell.rounds[0]]
@@ -195,7 +205,7 @@ class Report:
             lines += [f'"{label.strip("*")}" {label[0] != "*":d} '
                       f"{self.find_ratio(DISTANCE, path, variant, ONE) or 0} "
                       f'{self.find_ratio(SATURATED, path, variant, MANY) or 0} ""'
-                      for path in paths for variant, label in path.rows.items()]
+                      for path in paths for variant, label in path.list_rows(SATURATED).items()]
         script = ["$paths << END", *lines, "END", pathlib.Path(__file__).with_name("plot.gp").read_text()]
         picture = subprocess.check_output(["gnuplot", "/dev/stdin"], input="\n".join(script), text=True)
         return re.sub(r"<(title|desc)>.*?</\1>", "", picture)  # gnuplot's own

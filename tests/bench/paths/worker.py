@@ -4,8 +4,10 @@ It first prints a JSON string with its versions. Then it reads orders, one on ea
 
     DRIVER WORKLOAD VARIANT CLIENTS ACCOUNTS COUNT SECONDS RESOURCE...
 
-Client i, from 0, uses the account i % ACCOUNTS + 1. It makes at least COUNT transactions, for at least SECONDS.
+Client i makes at least COUNT transactions, for at least SECONDS. Its transaction n uses the account
+(i + n * CLIENTS) % ACCOUNTS + 1, where i and n count from 0. Only Java's worker gets more accounts than clients.
 The answer is a line of JSON: {"seconds": the run's length, "latencies": a list of seconds for each client}.
+Java adds "compiling", the seconds that its JIT compilers have worked during the run.
 A worker exits after any error, and at the end of its input.
 """
 
@@ -43,12 +45,10 @@ class Worker:
             sys.exit(f"{self.name} has failed; its error is above")
         return json.loads(line)
 
-    def run(self, path: Path, variant: str, load: Load, count: int,
-            seconds: float) -> tuple[float, list[list[float]]]:
-        print(path.driver, path.workload, variant, load.clients, 1 if load.is_hot else load.clients, count,
+    def run(self, path: Path, variant: str, load: Load, count: int, seconds: float) -> dict[str, Any]:
+        print(path.driver, path.workload, variant, load.clients, path.count_accounts(load), count,
               f"{seconds:f}", *path.resources, file=self.process.stdin, flush=True)
-        answer = self.read_answer()
-        return answer["seconds"], answer["latencies"]
+        return dict(self.read_answer())
 
     def close(self) -> None:
         self.process.communicate()

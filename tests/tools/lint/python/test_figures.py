@@ -42,7 +42,7 @@ def test_a_partial_run_changes_only_its_row():
     page = "docs/reference/speed.md"
     before, after = (main.render(new, ROOT)[page].splitlines() for new in ([], rounds))
     assert [new for old, new in zip(before, after, strict=True) if new != old] == [
-        "| Node, pg | **8.00** | 700 | 1.0 : 1.0 | 3000 : 3000 |"]
+        "| Node, pg | **8.00** ±10.75 | 700 | 1.0 : 1.0 | 3000 : 3000 |"]
 
 
 @pytest.mark.parametrize("failure", [KeyboardInterrupt(), subprocess.CalledProcessError(1, "servers")])
