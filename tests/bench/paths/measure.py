@@ -55,7 +55,7 @@ class Bench:
         return figures | dict(forced_writes=forced_writes / n)
 
     def warm_up_once(self, path: Path, variant: str) -> bool:
-        """Also open all connections, and let the drivers prepare their statements. Return whether it is steady."""
+        """Also open all connections, and let drivers prepare statements. Return whether it is steady."""
         transactions = path.count_warm_up() * self.plan["warm_up"]
         load = Load(32 if transactions else max(load.clients for load in path.list_loads(self.loads)))
         count = int(transactions / WARM_UP_PASSES / load.clients)

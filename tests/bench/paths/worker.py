@@ -5,7 +5,7 @@ It first prints a JSON string with its versions. Then it reads orders, one on ea
     DRIVER WORKLOAD VARIANT CLIENTS ACCOUNTS COUNT SECONDS RESOURCE...
 
 Client i makes at least COUNT transactions, for at least SECONDS. Its transaction n uses the account
-(i + n * CLIENTS) % ACCOUNTS + 1, where i and n count from 0. Only Java's worker gets more accounts than clients.
+(i + n * CLIENTS) % ACCOUNTS + 1, where i and n count from 0. Only Java gets more accounts than clients.
 The answer is a line of JSON: {"seconds": the run's length, "latencies": a list of seconds for each client}.
 Java adds "compiling", the seconds that its JIT compilers have worked during the run.
 A worker exits after any error, and at the end of its input.

@@ -249,8 +249,8 @@ def check_no_group(count):
 
 
 def select_newest_agents():
-    """Return a selector that leaves out the pod of an earlier rollback. Agents are not ready without a group, so
-    the Deployment keeps that pod until the restore, and then ends it."""
+    """Return a selector that leaves out the pod of an earlier rollback. Agents are not ready without a group,
+    so the Deployment keeps that pod until the restore, and then ends it."""
     newest = max(get("replicasets", AGENTS).values(),
                  key=lambda item: int(item["metadata"]["annotations"]["deployment.kubernetes.io/revision"]))
     return f"{AGENTS},pod-template-hash={newest['metadata']['labels']['pod-template-hash']}"
