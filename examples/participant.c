@@ -201,7 +201,7 @@ static void print_log(void *arg, const char *line)
     error(0, 0, "%s", line);
 }
 
-/* Serves the resource "notes" on a thread of libtx. */
+/* Serves the resource "notes" on libtx's own thread. */
 static void start_participant(struct notes *notes, const char *address)
 {
     const struct tx_participant_options options = {.resource = "notes", .listen = address, .log = print_log};

@@ -12,7 +12,7 @@ void sim_managed_note_start(unsigned server, bool was_standby);
 /* These two may begin a failover. */
 void sim_managed_note_prepare(const struct work_item *w);
 void sim_managed_note_commit(struct server_request *r, const struct work_item *w);
-/* Replaces the true outcome of a commit whose branch is missing by what the agent can establish. */
+/* Answers a commit of a missing branch with what the agent can prove, in place of the true outcome. */
 void sim_managed_judge_missing(struct server_request *r, const struct work_item *w);
 /* Repeats a check of the server with the real driver, and fails the run if its verdict is wrong. Appends the
  * driver's own position to the one in `answer`. */

@@ -28,7 +28,7 @@ static const struct vote_rule {
 
     {IF_NO_WRITER, {VOTE_ADVANCE, EVENT_NO_WRITER, "the readers have ended"}},
     {IF_ONE_WRITER, {VOTE_ADVANCE, EVENT_ONE_WRITER, "one phase is enough"}},
-    {IF_PRIVATE, {VOTE_REFUSE_PRIVATE, EVENT_REFUSED, "the rows below need the log"}}, /* ◆ */
+    {IF_PRIVATE, {VOTE_REFUSE_PRIVATE, EVENT_REFUSED, "two phases need a session"}}, /* ◆ */
 
     {IF_SERVICE_TOO_LONG, {VOTE_REFUSE_TOO_LONG, EVENT_REFUSED, "the vote would not reach the caller"}},
     {IF_SERVICE_PREPARED, {VOTE_ADVANCE, EVENT_SERVICE_PREPARED, "every direct writer has voted yes"}},
