@@ -58,9 +58,10 @@ type ServerError struct {
 
 // IsTemporary reports whether another run of the transaction can get past the error.
 func (e ServerError) IsTemporary() bool {
-	// Recognize PgBouncer's lost server by the message, because a wrong password has the same code.
-	if e.SQLState == "08P01" {
-		return strings.HasPrefix(e.Message, "server ") || strings.HasPrefix(e.Message, "pgbouncer cannot connect")
+	for start := range PoolerLosses {
+		if e.SQLState == "08P01" && strings.HasPrefix(e.Message, start) {
+			return true
+		}
 	}
 	return TemporarySQLstates[e.SQLState] || TemporaryNumbers[e.Number]
 }

@@ -14,6 +14,11 @@ var TemporaryNumbers = makeSet[int](
 	4031, 1040,
 )
 
+// PoolerLosses: How PgBouncer's messages with the SQLSTATE 08P01 begin if it has lost its server.
+var PoolerLosses = makeSet[string](
+	"server ", "pgbouncer cannot connect",
+)
+
 // ReadOnlySQLstates: PostgreSQL's refusals of a write by a read-only server or transaction.
 var ReadOnlySQLstates = makeSet[string](
 	"25006",

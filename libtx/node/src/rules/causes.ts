@@ -1,7 +1,7 @@
 /** Finds the database's code in the errors of drivers and query builders. */
 import { inspect } from 'node:util';
 import { AssentError, HazardError, HeuristicError, InDoubtError } from '../errors';
-import { TEMPORARY_NUMBERS, TEMPORARY_SQLSTATES } from './facts';
+import { POOLER_LOSSES, TEMPORARY_NUMBERS, TEMPORARY_SQLSTATES } from './facts';
 
 /** Why a service refuses. */
 export type Refusal = Pick<AssentError, 'message' | 'retryable' | 'resource' | 'sqlstate' | 'number'>;
@@ -44,8 +44,7 @@ export function isTemporary(sqlstate: string | undefined, number: number | undef
 }
 
 function isTemporaryDriverError(error: DriverError): boolean {
-  // Recognize PgBouncer's lost server by the message, because a wrong password has the same code.
-  if (error.code === '08P01') return /^(server |pgbouncer cannot connect)/.test(error.message ?? '');
+  if (error.code === '08P01') return [...POOLER_LOSSES].some(start => error.message?.startsWith(start));
   if (error.severity) return isTemporary(error.code, 0);
   if (error.sqlMessage !== undefined) return isTemporary(undefined, error.errno);
   const isLost = !!(error.errors?.[0] ?? error).syscall || error.code === 'EPIPE' || LOSS.test(error.message ?? '');

@@ -1,16 +1,14 @@
 """The database's codes in the exceptions of drivers and frameworks."""
 
-import re
 from typing import NamedTuple
 
 from ..errors import Error, RolledBack
-from .facts import TEMPORARY_NUMBERS, TEMPORARY_SQLSTATES
+from .facts import POOLER_LOSSES, TEMPORARY_NUMBERS, TEMPORARY_SQLSTATES
 
 _MARIADB_DRIVERS = {"pymysql", "MySQLdb"}  # aiomysql raises PyMySQL's exceptions
 _POSTGRESQL_DRIVERS = {"psycopg", "psycopg2", "asyncpg"}
 _FRAMEWORKS = {"django", "sqlalchemy"}
 _LOSSES = "OperationalError", "ConnectionTimeout"
-_POOLER_LOSS = re.compile(r"(FATAL: +)?(server |pgbouncer cannot connect)")
 _POOL_TIMEOUTS = ("sqlalchemy.exc", "TimeoutError"), ("psycopg_pool", "PoolTimeout")
 _BREAKS = ("httpx", "TransportError"), ("httpx", "DecodingError"), ("urllib3", "HTTPError")
 CONNECTION_FAILURE = "08006"
@@ -65,8 +63,7 @@ def is_temporary_exception(exception: BaseException) -> bool:
     is_lost = type(cause).__name__ in _LOSSES or getattr(exception, "connection_invalidated", False)
     if not sqlstate and _find_packages(cause) & _POSTGRESQL_DRIVERS and is_lost:
         sqlstate = CONNECTION_FAILURE
-    # Recognize PgBouncer's lost server by the message, because a wrong password has the same code.
-    if sqlstate == "08P01" and _POOLER_LOSS.match(str(cause)):
+    if sqlstate == "08P01" and str(cause).removeprefix("FATAL:").lstrip().startswith(tuple(POOLER_LOSSES)):
         sqlstate = CONNECTION_FAILURE
     return is_temporary(sqlstate, number)
 
