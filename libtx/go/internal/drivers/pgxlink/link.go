@@ -149,13 +149,23 @@ func Enlist[C interface{ PgConn() G }, G PgConn, P Pooled[C], Config any](ctx co
 	if err != nil {
 		return Branch[C]{}, err
 	}
-	if !isFirst {
+	if !isFirst && noteUnchecked(resource, pool) {
 		warnOfHook(resource, pool.Config())
 	}
 	return l.(*link[C]).Branch, nil
 }
 
-var reportedHooks sync.Map // by resource
+var checkedPools, reportedHooks sync.Map // by resource
+
+// noteUnchecked reports whether the resource's pool is another than last time. Config is too slow for each query,
+// because it makes a deep copy.
+func noteUnchecked(resource string, pool any) bool {
+	if last, _ := checkedPools.Load(resource); last == pool {
+		return false
+	}
+	checkedPools.Store(resource, pool)
+	return true
+}
 
 // warnOfHook logs once that a second borrower misses the hook of a *pgxpool.Config. It looks the fields up by name,
 // because older versions lack PrepareConn.
