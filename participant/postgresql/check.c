@@ -229,7 +229,7 @@ static void check_slots(struct pg_check *t, const PGresult *r)
 
 /* Checks that the agent can read its timeline, and the history. A missing history file (58P01) is fine, because
  * the first timeline has none. */
-static void try_history(struct pg_check *t, bool has_marker, const char *remedy)
+static void try_history(struct pg_check *t, const char *without, const char *remedy)
 {
     PGresult *r = rm_pg_blocking_exec(&t->conn, "SELECT " PG_XID_INFO_TIMELINE ", assent.timeline_history()");
     char text[CHECK_TEXT];
@@ -237,8 +237,7 @@ static void try_history(struct pg_check *t, bool has_marker, const char *remedy)
     if (rm_pg_value(r, 0) != NULL || rm_pg_is_sqlstate(r, "58P01")) {
         rm_report_check(t->answer, "timeline history", "can be read", NULL);
     } else if (pg_may_hide_wal(PQresultErrorField(r, PG_DIAG_SQLSTATE), PQresultErrorMessage(r))) {
-        rm_report_check(t->answer, "timeline history", has_marker ? PG_MARKER_TEXT : PG_NO_HISTORY_TEXT,
-                        has_marker ? NULL : remedy);
+        rm_report_check(t->answer, "timeline history", without, NULL);
     } else {
         rm_pg_blocking_why(&t->conn, r, text, sizeof text);
         rm_report_check(t->answer, "timeline history", text, remedy);
@@ -255,7 +254,7 @@ static void check_history(struct pg_check *t, const PGresult *r)
     if (rm_pg_is_true(r, CHECK_SUPERUSER))
         rm_report_check(t->answer, "timeline history", "can be read", NULL);
     else if (rm_pg_is_true(r, CHECK_HISTORY))
-        try_history(t, rm_pg_is_true(r, CHECK_MARKER), remedy);
+        try_history(t, without, remedy);
     else
         rm_report_check(t->answer, "timeline history", without,
                         rm_pg_is_true(r, CHECK_NO_HISTORY) ? NULL : remedy);
