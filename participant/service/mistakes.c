@@ -118,8 +118,7 @@ void mistakes_add_findings(const struct service_rm *rm, cJSON *answer)
         const struct mistake *m = &rm->mistakes.latest[i];
 
         if (m->text[0] != '\0' && uv_now(rm->options.loop) - m->at_ms < MISTAKE_SHOWN_MS)
-            rm_report_finding(answer, wording->level, rm->service->has_journal ? "journal" : "callbacks",
-                              m->text, wording->remedy);
+            rm_report_finding(answer, wording->level, "callbacks", m->text, wording->remedy);
     }
 }
 

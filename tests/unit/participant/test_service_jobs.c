@@ -824,6 +824,7 @@ TEST(test_a_journal_s_author_gets_no_advice_on_other_callbacks)
     assert_int_equal(cJSON_GetArraySize(findings), 3);
     text = cJSON_PrintUnformatted(answer);
     assert_non_null(strstr(text, "the disk is full"));
+    assert_non_null(strstr(text, "\"check\":\"callbacks\"")); /* scripts may select findings by this name */
     assert_null(strstr(text, "TX_"));
     assert_null(strstr(text, "tx_participant"));
     cJSON_free(text);
