@@ -13,8 +13,8 @@ from catalog import DISTANCE, ONE, PATHS_BY_NAME, SETTINGS, Load, Path
 from worker import Worker, find_command
 
 WARM_UP_PASSES = 3  # A compiler should see all paths early.
-STEADY_SHARE = 0.02  # A JVM is steady if it compiles for less than this share of a pass.
-STEADY_PASSES = 20  # the most that it gets
+STEADY_SHARE = 0.02  # A JVM is steady if it compiles for less than this share of that many passes in a row.
+MOST_PASSES = 45
 TWO_PHASE_WRITES = 5  # two in each database, and the decision
 
 
@@ -62,15 +62,20 @@ class Bench:
         figures = self.run(path, variant, load, max(count, 4 if self.plan["warm_up"] else 1), 0)
         return bool(figures.get("compiling", 0) < STEADY_SHARE)
 
+    def warm_up_worker(self, variants: list[tuple[Path, str]]) -> bool:
+        """Run all of a worker's paths in each pass, because one path can undo what was compiled for another."""
+        n_quiet = 0
+        for _ in range(max(WARM_UP_PASSES, int(MOST_PASSES * self.plan["warm_up"]))):
+            n_quiet = n_quiet + 1 if all([self.warm_up_once(*each) for each in variants]) else 0
+            if n_quiet == WARM_UP_PASSES:
+                return True
+        return False
+
     def warm_up(self) -> None:
-        unsteady = self.variants
-        for _ in range(WARM_UP_PASSES):
-            unsteady = [each for each in self.variants if not self.warm_up_once(*each)]
-        for _ in range(int(STEADY_PASSES * self.plan["warm_up"])):
-            unsteady = [each for each in unsteady if not self.warm_up_once(*each)]
-        if unsteady and self.plan["warm_up"]:
-            names = ", ".join(f"{variant} in {path.name}" for path, variant in unsteady)
-            print(f" (still compiling: {names})", end="", file=sys.stderr)
+        for command in self.workers:
+            variants = [each for each in self.variants if find_command(*each) == command]
+            if not self.warm_up_worker(variants) and self.plan["warm_up"]:
+                print(f" (still compiling: {variants[0][1]})", end="", file=sys.stderr)
 
     def measure_round(self) -> None:
         for path in self.paths:
