@@ -12,7 +12,9 @@
 static const char *const mode_names[] = {"direct", "remote", "mixed", "refused",
                                          "single", "logged", "crowd", "parallel"};
 
-enum { ATTEMPTS = 200 };
+/* Background load gets more failed attempts, because a busy machine can take many seconds to restart a server.
+ */
+enum { ATTEMPTS = 200, BACKGROUND_ATTEMPTS = 2000 };
 
 /* The state of one client thread. */
 struct run {
@@ -164,7 +166,7 @@ static void *transfers(void *arg)
 
     for (int i = 0; i < 2; i++)
         r->conn[i] = i == 1 && r->mariadb != 0 ? NULL : PQconnectdb(r->conninfo[i]);
-    for (int failed = 0; r->count > 0 && failed < ATTEMPTS;) {
+    for (int failed = 0; r->count > 0 && failed < (pause != NULL ? BACKGROUND_ATTEMPTS : ATTEMPTS);) {
         if (transfer(r)) {
             r->count--;
             if (pause != NULL)
