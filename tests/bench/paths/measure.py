@@ -5,6 +5,7 @@ import json
 import random
 import signal
 import sys
+import time
 from typing import Any
 
 import meters
@@ -69,6 +70,8 @@ class Bench:
             n_quiet = n_quiet + 1 if all([self.warm_up_once(*each) for each in variants]) else 0
             if n_quiet == WARM_UP_PASSES:
                 return True
+            if n_quiet == 0:
+                time.sleep(self.plan["warm_up"])  # Let the compilers catch up, because the clients starve them.
         return False
 
     def warm_up(self) -> None:
