@@ -25,11 +25,15 @@ const CONNECTION_FAILURE = '08006';
 /** Matches the messages for a lost connection, for which the drivers have no code. */
 const LOSS = /^(Connection (terminated|lost)|Client has encountered a connection error|Can't add new command when connection)/;
 
-/** The errors that have come from a driver. An HTTP request fails with the same codes, but is no reason to retry. */
-const driverErrors = new WeakSet<object>();
+/**
+ * The errors that have come from a driver, and whether each is temporary. An HTTP request fails with the same codes, but is no
+ * reason to retry.
+ */
+const driverErrors = new WeakMap<object, boolean>();
 
+/** Judges the error at once, because Knex later rewrites its message. */
 export function noteDriverError(error: unknown): void {
-  if (typeof error === 'object' && error !== null) driverErrors.add(error);
+  if (typeof error === 'object' && error !== null && !driverErrors.has(error)) driverErrors.set(error, isTemporaryDriverError(error));
 }
 
 /** For an ORM's error without a `cause`: the driver's error before it. */
@@ -71,7 +75,7 @@ function findCauses(error: unknown): (AssentError | DriverError)[] {
 
 /** Whether any of the error's causes is temporary. One is enough, because it makes the statements after it fail too. */
 export function isTemporaryError(error: unknown): boolean {
-  return findCauses(error).some(cause => (cause instanceof AssentError ? cause.retryable : isTemporaryDriverError(cause)));
+  return findCauses(error).some(cause => (cause instanceof AssentError ? cause.retryable : driverErrors.get(cause)));
 }
 
 /** Returns a message for any value that a program may throw. */

@@ -186,6 +186,23 @@ const SCENARIOS = {
     return [1, 2];
   },
 
+  async 'retry() gets past a connection that is lost in a statement'(db) {
+    const { write } = Socket.prototype;
+    function cut(...args) {
+      if (!this.remotePort) return write.apply(this, args);
+      Socket.prototype.write = write;
+      return !this.destroy();
+    }
+    let runs = 0;
+    await retry(() => client.transaction(async () => {
+      await db.insert(1);
+      if (++runs === 1) Socket.prototype.write = cut;
+      await db.insert(2);
+    }));
+    assert.equal(runs, 2);
+    return [1, 2];
+  },
+
   async 'retry() repeats the victim among transactions that wait for its pool and another one'(db) {
     const single = attach(bankB.resource, bankB.makePool({}, 1)), met = makeGate();
     let runs = 0, arrived = 0;
