@@ -23,6 +23,7 @@ import java.time.Duration;
 import java.util.regex.Pattern;
 import javax.sql.DataSource;
 import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
@@ -64,6 +65,11 @@ class GuidesTest {
                 statement.execute("UPDATE accounts SET balance = balance - " + order.price() + " WHERE id = 1");
             }
         }
+    }
+
+    @BeforeEach
+    void resetBanks() {
+        Stage.reset();
     }
 
     @AfterEach
