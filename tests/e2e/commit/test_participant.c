@@ -354,8 +354,11 @@ static txn *begin_all(const char *receipt)
 
 static int commit(txn *t)
 {
-    int rc = txn_commit(t, TXN_COMPLETED, NULL);
+    struct tx_error e;
+    int rc = txn_commit(t, TXN_COMPLETED, &e);
 
+    if (rc != TX_OK)
+        print_message("# txn_commit: %s\n", e.msg);
     txn_free(t);
     return rc;
 }
