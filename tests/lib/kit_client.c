@@ -12,8 +12,7 @@
 static const char *const mode_names[] = {"direct", "remote", "mixed", "refused",
                                          "single", "logged", "crowd", "parallel"};
 
-/* Background load gets more failed attempts, because a busy machine can take many seconds to restart a server.
- */
+/* Give background load more attempts, because a busy machine can take many seconds to restart a server. */
 enum { ATTEMPTS = 200, BACKGROUND_ATTEMPTS = 2000 };
 
 /* The state of one client thread. */

@@ -14,7 +14,7 @@ from catalog import DISTANCE, ONE, PATHS_BY_NAME, SETTINGS, Load, Path
 from worker import Worker, find_command
 
 WARM_UP_PASSES = 3  # A compiler should see all paths early.
-STEADY_SHARE = 0.02  # A JVM is steady if it compiles for less than this share of that many passes in a row.
+STEADY_SHARE = 0.02  # A JVM is steady if it compiles for less than this share of WARM_UP_PASSES in a row.
 MOST_PASSES = 45
 TWO_PHASE_WRITES = 5  # two in each database, and the decision
 

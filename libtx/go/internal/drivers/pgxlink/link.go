@@ -157,7 +157,7 @@ func Enlist[C interface{ PgConn() G }, G PgConn, P Pooled[C], Config any](ctx co
 
 var checkedPools, reportedHooks sync.Map // by resource
 
-// noteUnchecked reports whether the resource's pool is another than last time. Config is too slow for each query,
+// noteUnchecked reports whether the resource's pool differs from its last one. Config is too slow for each query,
 // because it makes a deep copy.
 func noteUnchecked(resource string, pool any) bool {
 	if last, _ := checkedPools.Load(resource); last == pool {
