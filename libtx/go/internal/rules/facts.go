@@ -14,7 +14,7 @@ var TemporaryNumbers = makeSet[int](
 	4031, 1040,
 )
 
-// PoolerLosses: How PgBouncer's messages with the SQLSTATE 08P01 begin if it has lost its server.
+// PoolerLosses: The prefixes of PgBouncer's 08P01 messages that report a lost server.
 var PoolerLosses = makeSet[string](
 	"server ", "pgbouncer cannot connect",
 )

@@ -25,13 +25,10 @@ const CONNECTION_FAILURE = '08006';
 /** Matches the messages for a lost connection, for which the drivers have no code. */
 const LOSS = /^(Connection (terminated|lost)|Client has encountered a connection error|Can't add new command when connection)/;
 
-/**
- * The errors that have come from a driver, and whether each is temporary. An HTTP request fails with the same codes, but is no
- * reason to retry.
- */
+/** Records whether each driver's error is temporary. Only those count, because a failed HTTP request has the same codes. */
 const driverErrors = new WeakMap<object, boolean>();
 
-/** Judges the error at once, because Knex later rewrites its message. */
+/** Classifies the error now, because Knex later rewrites its message. */
 export function noteDriverError(error: unknown): void {
   if (typeof error === 'object' && error !== null && !driverErrors.has(error)) driverErrors.set(error, isTemporaryDriverError(error));
 }

@@ -11,7 +11,7 @@ export const TEMPORARY_NUMBERS: ReadonlySet<number> = new Set([
   1020, 1213, 1402, 1614, 3058, 3101, 1205, 1613, 3572, 2002, 2003, 2006, 2013, 2055, 1053, 1152, 1927,
   3169, 4031, 1040,
 ]);
-/** How PgBouncer's messages with the SQLSTATE 08P01 begin if it has lost its server. */
+/** The prefixes of PgBouncer's 08P01 messages that report a lost server. */
 export const POOLER_LOSSES: ReadonlySet<string> = new Set([
   'server ', 'pgbouncer cannot connect',
 ]);

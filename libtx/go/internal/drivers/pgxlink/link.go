@@ -157,8 +157,8 @@ func Enlist[C interface{ PgConn() G }, G PgConn, P Pooled[C], Config any](ctx co
 
 var checkedPools, reportedHooks sync.Map // by resource
 
-// noteUnchecked reports whether the resource's pool differs from its last one. Config is too slow for each query,
-// because it makes a deep copy.
+// noteUnchecked remembers the resource's pool, and reports whether it is new. This avoids a call of Config, which
+// makes a deep copy, for each query.
 func noteUnchecked(resource string, pool any) bool {
 	if last, _ := checkedPools.Load(resource); last == pool {
 		return false
