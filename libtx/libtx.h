@@ -106,8 +106,8 @@ struct tx_client_options {
     const char *application_name;
     /* The wait for a coordinator, before TX_EUNREACHABLE. Default: 5000. */
     unsigned connect_timeout_ms;
-    /* How long the coordinators wait for a silent program before they finish its transactions. Default:
-     * 30000. */
+    /* How long a silent program keeps its session. The coordinators' silence_timeout may roll back its
+     * transactions sooner. Default: 30000. */
     unsigned session_timeout_ms;
     /* The age at which an undecided transaction is rolled back. Default: 60000. */
     unsigned transaction_timeout_ms;
@@ -128,6 +128,9 @@ struct tx_client_options {
     /* When txn_run() reopens a lost connection: "always", or if its session is "restorable". Default:
      * $ASSENT_RECONNECT, else restorable. */
     const char *reconnect;
+    /* After a connect timeout without an answer, calls that need a coordinator "wait", or "fail" at once.
+     * Default: $ASSENT_OUTAGE, else wait. */
+    const char *outage;
 #endif
     /* end */
 };
@@ -137,7 +140,7 @@ struct tx_client_options {
  * symbol. Options after parallel_commit need GCC or Clang, and TX_INTERFACE 2. With dlsym(), look up
  * tx_client_create() instead. */
 /* make manual: suffix, from libtx/client/options.toml */
-#define TX_OPTIONS_SUFFIX "_options_11"
+#define TX_OPTIONS_SUFFIX "_options_12"
 /* end */
 
 /* Opens a session with the coordinator group. On success the caller owns *out and frees it with

@@ -29,6 +29,7 @@ static const struct client_option options[] = {
     {FIELD(parallel_commit), .type = OPTION_SWITCH, .environment = "ASSENT_PARALLEL_COMMIT",
      .fallback = "off"},
     {FIELD(reconnect), .type = OPTION_TEXT, .environment = "ASSENT_RECONNECT", .fallback = "restorable"},
+    {FIELD(outage), .type = OPTION_TEXT, .environment = "ASSENT_OUTAGE", .fallback = "wait"},
     /* end */
 };
 /* clang-format on */

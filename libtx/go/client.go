@@ -40,9 +40,13 @@ type Options struct {
 	// With NoWait(), a commit returns one round trip earlier; libtx(3) has the risks. Default:
 	// $ASSENT_PARALLEL_COMMIT, else off.
 	ParallelCommit *bool
+	// After a connect timeout without an answer, calls that need a coordinator "wait", or "fail" at once. Default:
+	// $ASSENT_OUTAGE, else wait.
+	Outage string
 	// The wait for a coordinator, before ErrUnreachable. Default: 5s.
 	ConnectTimeout time.Duration
-	// How long the coordinators wait for a silent program before they finish its transactions. Default: 30s.
+	// How long a silent program keeps its session. The coordinators' silence_timeout may roll back its
+	// transactions sooner. Default: 30s.
 	SessionTimeout time.Duration
 	// The age at which an undecided transaction is rolled back. Default: 60s.
 	TransactionTimeout time.Duration

@@ -19,6 +19,7 @@ static jlong client_create(JAVA_STATIC, jobjectArray texts, jintArray numbers)
     options.keys = arena_copy_element(env, &arena, texts, 7, NULL);
     options.insecure = int_element(env, &arena, numbers, 8);
     options.parallel_commit = int_element(env, &arena, numbers, 9);
+    options.outage = arena_copy_element(env, &arena, texts, 10, NULL);
     /* end */
     if (!arena.has_failed && tx_client_create(&client, &options, sizeof options, TX_INTERFACE, 0, &e) != TX_OK)
         throw_failure(env, &e, NULL);

@@ -42,6 +42,7 @@ static const struct {
     {"keys", offsetof(struct tx_client_options, keys), true},
     {"insecure", offsetof(struct tx_client_options, insecure), false},
     {"parallelCommit", offsetof(struct tx_client_options, parallel_commit), false},
+    {"outage", offsetof(struct tx_client_options, outage), true},
     /* end */
 };
 /* clang-format on */

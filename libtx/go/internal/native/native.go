@@ -13,6 +13,7 @@ type Options = struct {
 	Keys               string
 	Insecure           bool
 	ParallelCommit     *bool
+	Outage             string
 	ConnectTimeout     time.Duration
 	SessionTimeout     time.Duration
 	TransactionTimeout time.Duration

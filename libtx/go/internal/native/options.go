@@ -25,6 +25,7 @@ func (a *arena) convertOptions(o Options) (c C.struct_tx_client_options) {
 	c.keys = a.textOption(o.Keys)
 	c.insecure = a.flagOption(o.Insecure)
 	c.parallel_commit = a.switchOption(o.ParallelCommit)
+	c.outage = a.textOption(o.Outage)
 	// end
 	return c
 }

@@ -18,10 +18,13 @@ export interface ClientOptions {
   /** The file with the public keys of the trusted coordinators. Default: `$ASSENT_KEYS`, else
    * /etc/assent/keys. */
   keys?: string;
+  /** After a connect timeout without an answer, calls that need a coordinator "wait", or "fail" at once.
+   * Default: `$ASSENT_OUTAGE`, else wait. */
+  outage?: string;
   /** The wait for a coordinator, before `UnreachableError`. Default: 5000. */
   connectTimeoutMs?: number;
-  /** How long the coordinators wait for a silent program before they finish its transactions. Default:
-   * 30000. */
+  /** How long a silent program keeps its session. The coordinators' silence_timeout may roll back its
+   * transactions sooner. Default: 30000. */
   sessionTimeoutMs?: number;
   /** The age at which an undecided transaction is rolled back. Default: 60000. */
   transactionTimeoutMs?: number;
@@ -39,6 +42,7 @@ const CONVERTERS = {
   applicationName: textOption,
   identity: textOption,
   keys: textOption,
+  outage: textOption,
   connectTimeoutMs: timeoutOption,
   sessionTimeoutMs: timeoutOption,
   transactionTimeoutMs: timeoutOption,

@@ -31,6 +31,7 @@ class BaseClient:
         application_name: str | None = None,
         identity: str | os.PathLike[str] | None = None,
         keys: str | os.PathLike[str] | None = None,
+        outage: str | None = None,
         connect_timeout_ms: int | None = None,
         session_timeout_ms: int | None = None,
         transaction_timeout_ms: int | None = None,
@@ -52,6 +53,7 @@ class BaseClient:
             keys=text_option("keys", keys),
             insecure=flag_option("insecure", insecure),
             parallel_commit=switch_option("parallel_commit", parallel_commit),
+            outage=text_option("outage", outage),
             # end
         ))
 

@@ -70,6 +70,7 @@ class TxClientOptions(ctypes.Structure):
         ("insecure", c_int),
         ("parallel_commit", c_int),
         ("reconnect", c_char_p),
+        ("outage", c_char_p),
         # end
     ]
 

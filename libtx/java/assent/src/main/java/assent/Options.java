@@ -22,6 +22,7 @@ public final class Options {
     private final Path keys;
     private final boolean insecure;
     private final Boolean parallelCommit;
+    private final String outage;
     // end
 
     private Options(Builder builder) {
@@ -36,6 +37,7 @@ public final class Options {
         keys = builder.keys;
         insecure = builder.insecure;
         parallelCommit = builder.parallelCommit;
+        outage = builder.outage;
         // end
     }
 
@@ -95,6 +97,11 @@ public final class Options {
     public Optional<Boolean> parallelCommit() {
         return Optional.ofNullable(parallelCommit);
     }
+
+    /** See {@link Builder#outage}. */
+    public Optional<String> outage() {
+        return Optional.ofNullable(outage);
+    }
     // end
 
     /** Lists the options that are set. It shows the names of the key files, and never their contents. */
@@ -112,6 +119,7 @@ public final class Options {
         describe(text, "keys", keys);
         describe(text, "insecure", insecure ? true : null);
         describe(text, "parallelCommit", parallelCommit);
+        describe(text, "outage", outage);
         // end
         return text.toString();
     }
@@ -138,6 +146,7 @@ public final class Options {
         private Path keys;
         private boolean insecure;
         private Boolean parallelCommit;
+        private String outage;
         // end
 
         private Builder() {}
@@ -171,8 +180,8 @@ public final class Options {
         }
 
         /**
-         * How long the coordinators wait for a silent program before they finish its transactions. Default:
-         * 30s.
+         * How long a silent program keeps its session. The coordinators' silence_timeout may roll back its
+         * transactions sooner. Default: 30s.
          */
         public Builder sessionTimeout(Duration value) {
             sessionTimeout = checkTimeout("sessionTimeout", value);
@@ -226,6 +235,15 @@ public final class Options {
          */
         public Builder parallelCommit(Boolean value) {
             parallelCommit = value;
+            return this;
+        }
+
+        /**
+         * After a connect timeout without an answer, calls that need a coordinator "wait", or "fail" at once.
+         * Default: {@code $ASSENT_OUTAGE}, else wait.
+         */
+        public Builder outage(String value) {
+            outage = value;
             return this;
         }
         // end

@@ -12,8 +12,8 @@ final class NativeOptions {
 
     static long createClient(Options options) throws Failure {
         // make manual: java_arguments, from libtx/client/options.toml
-        byte[][] texts = new byte[10][];
-        int[] numbers = new int[10];
+        byte[][] texts = new byte[11][];
+        int[] numbers = new int[11];
         texts[0] = textOption("coordinators", options.coordinators());
         texts[1] = textOption("applicationName", options.applicationName().or(NativeOptions::findProgramName));
         numbers[2] = timeoutOption(Optional.of(options.connectTimeout()));
@@ -24,6 +24,7 @@ final class NativeOptions {
         texts[7] = textOption("keys", options.keys());
         numbers[8] = flagOption(options.insecure());
         numbers[9] = switchOption(options.parallelCommit());
+        texts[10] = textOption("outage", options.outage());
         // end
         return Libtx.clientCreate(texts, numbers);
     }
