@@ -1,5 +1,5 @@
 /* test_finished_branches: a client that has committed only some of its branches, and an agent that cannot prove
- * a commit, work with programs that lack version 12 of the messages. */
+ * a commit, work with released programs. Those of 0.6.0 lack version 12 of the messages. */
 #include <signal.h>
 #include <stdlib.h>
 
