@@ -383,6 +383,7 @@ static int leader_open(struct tx_error *e)
     struct leader_options options = {
         .vote_timeout_ms = settings->vote_timeout_ms,
         .deadlock_timeout_ms = settings->deadlock_timeout_ms,
+        .silence_timeout_ms = settings->silence_timeout_ms,
         .retention_ms = settings->retention_ms,
         .max_sessions = settings->max_sessions,
         .max_transactions = settings->max_transactions,

@@ -77,8 +77,8 @@ struct tx_participant_callbacks {
      * other values   not possible now; libtx calls again */
     int (*rollback)(void *arg, const char *branch);
     /* Calls found(list, branch, age_ms) for every prepared branch that is neither committed nor rolled back,
-     * before it returns. Returns TX_OK, or an error. libtx calls this before any other callback, then every few
-     * seconds, and before it rolls back an active branch.
+     * before it returns. Returns TX_OK, or an error. libtx calls this before any other callback, then about
+     * every second, and before it rolls back an active branch.
      *
      * `age_ms` says how long ago the branch was prepared. libtx asks the coordinator about branches older than
      * a second, and operators see the age. If the service does not know it, it may pass 0; libtx then counts
@@ -101,7 +101,7 @@ struct tx_participant_options {
                            they come through the coordinator] */
     const char *advertise; /* the address that others must use to reach `listen`, if it differs (it listens on
                               all addresses, or behind NAT) [listen] */
-    unsigned scan_interval_ms; /* time between two calls of list_in_doubt [5000] */
+    unsigned scan_interval_ms; /* time between two calls of list_in_doubt [1000] */
     /* Receives log messages for the operator, each a line of key=value pairs without a newline. libtx calls it
      * on whatever thread is inside libtx, and holds its lock meanwhile. So this function must not call anything
      * here, nor wait for a thread that may do so. [no log] */

@@ -224,6 +224,8 @@ static void scrape_decisions(struct scrape *s, const struct leader *ld)
     scrape_number(s, "assent_deadlocks_total", n.deadlocks, "Victims of deadlocks that this node has chosen.");
     scrape_number(s, "assent_sessions_expired_total", n.led.sessions_expired,
                   "Sessions that timed out, or whose key was revoked, while this node led.");
+    scrape_number(s, "assent_silence_rollbacks_total", n.led.silence_rollbacks,
+                  "Transactions that this node has given up as leader, because their program was silent.");
     scrape_number(s, "assent_transactions_in_flight", n.in_flight,
                   "Transactions that this node is deciding or finishing.");
 }

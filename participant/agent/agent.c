@@ -18,7 +18,8 @@ enum {
     AGENT_TICK_MS = 100,
     AGENT_RESOURCES_TICKS = 20, /* resources are reported again after so many ticks, in case a PULL was lost */
     AGENT_OPEN_TICKS = 10,      /* open branches are reported after so many ticks, if there are any */
-    AGENT_KEEP_MS = 600000,     /* how long an ended branch is remembered, to recognise late duplicates */
+    AGENT_WATCH_TICKS = RECOVERY_WATCH_PAUSE_MS / AGENT_TICK_MS,
+    AGENT_KEEP_MS = 600000, /* how long an ended branch is remembered, to recognise late duplicates */
 };
 
 /* Reporting open branches (wire_list.h) */
@@ -29,16 +30,19 @@ static bool agent_lists_branch(const struct agent_branch *branch, uint64_t now)
     return branch->state == AT_ACTIVE && now - branch->seen_ms >= RM_YOUNG_MS;
 }
 
-/* Whether the leader needs a new list: a branch is old enough, or the last list was not empty. */
+/* Whether the leader needs a new list in this tick: a branch is old enough, or the last list was not empty. */
 static bool agent_must_list_open(const struct agent *a)
 {
     uint64_t now = agent_now(a);
+    bool is_due = a->ticks % AGENT_OPEN_TICKS == 0;
 
+    if (!is_due && a->ticks % AGENT_WATCH_TICKS != 0)
+        return false;
     for (const struct agent_branch *b = a->branches.lists[BRANCHES_OPEN]; b != NULL; b = b->next) {
-        if (agent_lists_branch(b, now))
+        if (agent_lists_branch(b, now) && (is_due || now - b->seen_ms < RECOVERY_WATCH_AGE_MS))
             return true;
     }
-    return a->unprepared.len > 0;
+    return is_due && a->unprepared.len > 0;
 }
 
 static void agent_fill_open(struct agent *a, struct wire_pull *pull)
@@ -63,8 +67,6 @@ static void agent_fill_open(struct agent *a, struct wire_pull *pull)
  * phase. */
 static void agent_take_abandoned(struct agent *a, const struct wire_list *list)
 {
-    static const char why[] =
-        "its transaction was aborted, or its session has ended; the branch was rolled back";
     struct wire_unprepared u;
     struct cur entries;
 
@@ -73,9 +75,13 @@ static void agent_take_abandoned(struct agent *a, const struct wire_list *list)
     cur_init(&entries, list->data, list->len);
     while (wire_unprepared_next(&entries, &u)) {
         struct agent_branch *branch = branch_table_find(&a->branches, &u.id, u.number);
+        char why[TEXT_LIMIT + 1] =
+            "its transaction was aborted, or its session has ended; the branch was rolled back";
 
         if (branch == NULL || branch->state != AT_ACTIVE)
             continue;
+        if (u.age_ms != 0)
+            snprintf(why, sizeof why, SILENCE_ROLLBACK_TEXT, (unsigned long long)u.age_ms);
         agent_explain(branch, WIRE_CAUSE_UNAVAILABLE, why);
         agent_log(branch, LOG_INFO, "abandoned", why);
         agent_event(branch, ON_TIMEOUT);
@@ -394,7 +400,7 @@ static void agent_tick(uv_timer_t *timer)
 
     if (++a->ticks % AGENT_RESOURCES_TICKS == 0)
         a->must_report_resources = true;
-    if (a->ticks % AGENT_OPEN_TICKS == 0 && agent_must_list_open(a))
+    if (agent_must_list_open(a))
         agent_report_resources(a);
     for (size_t i = 0; i < a->n_resources; i++)
         a->resources[i].quota.retried = 0;

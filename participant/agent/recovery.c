@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 #include <utlist.h>
 
 #include "libtx/shared/util/crash_point.h"
@@ -17,6 +18,8 @@ enum {
     SCAN_PAUSE_MS = 1000,  /* the shortest pause between two listings of a busy resource */
     SCAN_PAUSE_TIMES = 20, /* the pause is also at least this multiple of a listing's duration */
     SCAN_IDLE = 64,        /* a resource with fewer branches under way is not busy */
+    BACKLOG_BRANCH_MS = 2, /* the least pause between two scans, for each prepared branch */
+    BACKLOG_MOST_MS = 5000,
     RECOVERY_LOG_MS = 5000,
 };
 
@@ -100,6 +103,23 @@ static void scan_note_invalid_gid(struct scan_invalid_gids *s, const struct rm_f
                  f->age_ms / 1000);
 }
 
+/* Brings the next scan forward to when the branch needs a report. An operator's longer interval stays. */
+static void scan_watch(struct resource *r, uint64_t age_ms)
+{
+    uint64_t pause_ms = MAX(RM_YOUNG_MS - MIN(age_ms, RM_YOUNG_MS), RECOVERY_WATCH_PAUSE_MS);
+
+    if (age_ms < RECOVERY_WATCH_AGE_MS && r->agent->options.scan_interval_ms <= RM_YOUNG_MS)
+        r->scan.pause_ms = MIN(r->scan.pause_ms, pause_ms);
+}
+
+/* Lengthens the pause in a backlog, because each scan reads and reports all of it. */
+static uint64_t scan_pause_ms(const struct resource_scan *s)
+{
+    uint64_t backlog_ms = MIN((uint64_t)s->in_doubt * BACKLOG_BRANCH_MS, BACKLOG_MOST_MS);
+
+    return MAX(s->pause_ms, backlog_ms);
+}
+
 /* Handles one branch on the page. A branch that ended after the agent requested the page is ignored, because
  * the page is out of date. */
 static void scan_discover(struct resource *r, const struct rm_found *f)
@@ -114,6 +134,7 @@ static void scan_discover(struct resource *r, const struct rm_found *f)
             scan_note_invalid_gid(&r->scan.invalid_seen, f);
         return;
     }
+    scan_watch(r, f->age_ms);
     branch = branch_table_find(&r->agent->branches, &id, (uint16_t)number);
     if (branch == NULL) {
         if (!young || r->scan.all)
@@ -155,7 +176,7 @@ static void scan_end(struct resource *r, bool complete)
 
     s->running = false;
     s->waiting = false;
-    s->next_ms = agent_now(r->agent) + (complete ? r->agent->options.scan_interval_ms : SCAN_RETRY_MS);
+    s->next_ms = agent_now(r->agent) + (complete ? scan_pause_ms(s) : SCAN_RETRY_MS);
     inspect_scanned(r, complete);
     if (!complete) {
         s->all = true;
@@ -216,6 +237,7 @@ void recovery_continue_scan(struct resource *r)
     s->clear = false;
     s->running = true;
     s->begun++;
+    s->pause_ms = r->agent->options.scan_interval_ms;
     memset(&s->invalid_seen, 0, sizeof s->invalid_seen);
     s->after[0] = '\0';
     scan_ask(r);

@@ -17,6 +17,10 @@
 
 struct resource;
 
+/* The agent reports an undecided branch at this shorter pause until it has this age, because its program may
+ * just have died, and the leader acts only on reports. */
+enum { RECOVERY_WATCH_PAUSE_MS = 200, RECOVERY_WATCH_AGE_MS = 3000 };
+
 /* Prepared transactions that have this group's prefix, but no valid branch name. `text` lists the first few
  * with their ages, for the operator. */
 struct scan_invalid_gids {
@@ -28,6 +32,7 @@ struct resource_scan {
     bool due, running, waiting; /* waiting: a page is done, and the next one is not requested yet */
     bool all;                   /* the scan also reports branches that were prepared only a moment ago */
     uint64_t next_ms, asked_ms;
+    uint64_t pause_ms;    /* the pause after the running scan, according to the branches that it has seen */
     uint64_t last_report; /* the next page waits until outbox.received reaches this serial number */
     uint64_t began_ms;    /* when the first page was requested */
     uint64_t begun;       /* number of scans that have begun */

@@ -27,7 +27,7 @@
 #include "participant/service/service.h"
 
 enum {
-    PARTICIPANT_SCAN_MS = 5000,
+    PARTICIPANT_SCAN_MS = 1000,
     PARTICIPANT_DISPATCH_MS = 10,    /* tx_participant_dispatch() begins no callback after this time */
     PARTICIPANT_STALL_MS = 3000,     /* clients give up on a participant that is silent for this long */
     PARTICIPANT_KEY_CHECK_MS = 2000, /* tx_participant_open() waits this long for the leader's first answer */

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "coordinator/leader/core/resources.h"
+#include "coordinator/leader/recovery/silence.h"
 #include "libtx/shared/protocol/wire_list.h"
 #include "libtx/shared/util/utf8.h"
 
@@ -171,8 +172,15 @@ struct wire_list open_branches_abandoned(struct leader *ld, struct known_agent *
     a->unprepared->checked_ms = ld->now;
     buf_reset(list);
     for (const struct unprepared_branch *b = a->unprepared->branches; b != NULL; b = b->next_of_agent) {
-        if (is_abandoned(ld, &b->parent->id))
-            (void)wire_unprepared_put(list, &(struct wire_unprepared){b->parent->id, b->number, 0, "", ""});
+        const struct txid *id = &b->parent->id;
+        /* ◆ Log no ABORT for a silent client's open branch, because a one-phase commit would ignore it. */
+        uint64_t silence_ms = silence_judge(
+            ld, &(struct silence_branch){id, b->number, b->resource, b->age_ms, .is_prepared = false});
+
+        if (silence_ms != 0)
+            silence_count(ld, id);
+        if (silence_ms != 0 || is_abandoned(ld, id))
+            (void)wire_unprepared_put(list, &(struct wire_unprepared){*id, b->number, silence_ms, "", ""});
     }
     return (struct wire_list){list->data, list->failed ? 0 : list->len};
 }

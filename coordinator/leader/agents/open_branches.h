@@ -1,7 +1,7 @@
 /* open_branches: the open remote branches that agents have reported (wire_list.h).
  *
- * An agent repeats its list every second while it is not empty, so an entry can be that much out of date. A new
- * leader gets the lists when the agents connect. */
+ * An agent repeats its list at least every second while it is not empty, so an entry can be that much out of
+ * date. A new leader gets the lists when the agents connect. */
 #ifndef ASSENT_LEADER_AGENTS_OPEN_BRANCHES_H
 #define ASSENT_LEADER_AGENTS_OPEN_BRANCHES_H
 

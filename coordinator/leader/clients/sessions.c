@@ -44,10 +44,11 @@ static void client_session_add(struct leader *ld, const struct session *s)
     cs->id = s->id;
     cs->nonce = s->nonce;
     cs->timeout_ms = s->session_timeout_ms;
-    cs->heard_ms = ld->now;
+    leader_renew_session(ld, cs);
     if (ledger_session_owned(s))
         cs->client = quota_add_session(ld, s->owner);
     ranges_init(&cs->acks);
+    ranges_init(&cs->silence.counted);
     HASH_ADD(hh, ld->client_sessions, id, sizeof cs->id, cs);
 }
 
@@ -131,11 +132,12 @@ static struct wire_message alive_message(struct leader *ld, const struct client_
         .heartbeat_ok = {nodes_list(ld), deadlock_answer(ld, cs), joins_describe_leader(ld)}};
 }
 
-/* Records that the answer to the request `to` carries the list of coordinators. */
+/* Records that the answer to the request `to` carries the list of coordinators and the pace of reports. */
 static void note_listed(const struct leader *ld, struct client_session *cs, const struct reply_to *to,
                         bool opening)
 {
     cs->node_keys_sent = trust_nodes_version(ld);
+    cs->report_ms = to->version >= WIRE_DETECTION_VERSION ? deadlock_report_ms(ld) : 0;
     cs->listed = *to;
     cs->listed_at_opening = opening;
 }
@@ -155,6 +157,7 @@ static void reply_heartbeat(struct leader *ld, const struct reply_to *to, struct
     struct wire_message ok = alive_message(ld, cs);
 
     note_listed(ld, cs, to, false);
+    cs->silence.since_ms = ld->awake_ms; /* the answer may have waited for the log */
     leader_reply(ld, to, &ok);
 }
 
@@ -264,7 +267,7 @@ void sessions_open(struct leader *ld, const struct sender *sender, const struct 
     if (is_nonce_taken(ld, sender, cs, o)) {
         reply_nonce_taken(ld, from);
     } else if (cs != NULL) {
-        cs->heard_ms = ld->now;
+        leader_renew_session(ld, cs);
         reply_session(ld, from, cs->id);
     } else if (o != NULL) {
         o->to = *from; /* a duplicate of a pending request: answer only the newest */
@@ -372,6 +375,7 @@ static void client_session_free(struct leader *ld, struct client_session *cs)
     stop_heartbeat(ld, cs);
     deadlock_take_report(ld, cs, &(struct wire_heartbeat){0});
     ranges_release(&cs->acks);
+    ranges_release(&cs->silence.counted);
     quota_remove_session(ld, cs->client);
     HASH_DEL(ld->client_sessions, cs);
     free(cs->labels);
@@ -506,7 +510,7 @@ static void sessions_refresh(struct leader *ld)
 
     HASH_ITER(hh, ld->client_sessions, cs, next)
     {
-        cs->heard_ms = ld->now;
+        leader_renew_session(ld, cs);
     }
 }
 

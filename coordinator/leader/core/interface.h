@@ -29,6 +29,8 @@ struct leader_options {
     unsigned retention_ms;
     /* The age from which transactions are checked for deadlocks [0: never]. */
     unsigned deadlock_timeout_ms;
+    /* How long a client may be silent before its undecided transactions are given up [0: no limit]. */
+    unsigned silence_timeout_ms;
     /* Limit of open sessions. The ledger also keeps up to this many ended ones for look-ups [10000]. */
     size_t max_sessions;
     /* Limit of open sessions for all keys of one name together [1000]. */
@@ -85,6 +87,7 @@ struct leader_counters {
     /* These count only while this node leads, so a sum over all nodes counts nothing twice. */
     struct {
         uint64_t commits[DECISION_CAUSES], aborts[DECISION_CAUSES], heuristic, sessions_expired;
+        uint64_t silence_rollbacks;
     } led;
 };
 

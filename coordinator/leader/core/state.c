@@ -31,13 +31,21 @@ struct client_session *leader_find_session(const struct leader *ld, uint64_t ses
     return cs;
 }
 
+void leader_renew_session(const struct leader *ld, struct client_session *cs)
+{
+    cs->heard_ms = ld->now;
+    cs->silence.since_ms = ld->awake_ms;
+    cs->silence.watch_until_ms = 0;
+    cs->silence.counted.n = 0;
+}
+
 struct client_session *leader_touch_session(struct leader *ld, uint64_t session, uint64_t nonce)
 {
     struct client_session *cs = leader_find_session(ld, session);
 
     if (cs == NULL || cs->nonce != nonce)
         return NULL;
-    cs->heard_ms = ld->now;
+    leader_renew_session(ld, cs);
     return cs;
 }
 

@@ -126,6 +126,13 @@ struct client_session {
     uint64_t id, nonce;
     uint64_t heard_ms;
     uint32_t timeout_ms;
+    uint32_t report_ms; /* this leader has asked the client to report its branches this often; 0: it has not */
+    /* The client's present silence, with times from leader.awake_ms; see silence.h. */
+    struct {
+        uint64_t since_ms;
+        uint64_t watch_until_ms; /* 0: no agent has reported an undecided branch during this silence */
+        struct ranges counted;   /* the transactions that were given up */
+    } silence;
     /* ledger_keys_version() when the client was last sent the coordinators' keys; 0: not yet. */
     uint64_t node_keys_sent;
     struct quota_client *client; /* the session's client; NULL if it has no key */
@@ -337,7 +344,9 @@ bool leader_check_group(struct leader *ld, const struct txid *id);
 bool leader_agent_is_alive(const struct leader *ld, const struct known_agent *a);
 /* Returns NULL if the session is not open. */
 struct client_session *leader_find_session(const struct leader *ld, uint64_t session);
-/* Returns the session and restarts its timeout. Returns NULL if the session is not open or the nonce is
+/* Restarts the session's timeout and its silence. */
+void leader_renew_session(const struct leader *ld, struct client_session *cs);
+/* Returns the session and renews it. Returns NULL if the session is not open or the nonce is
  * wrong. */
 struct client_session *leader_touch_session(struct leader *ld, uint64_t session, uint64_t nonce);
 /* Returns zeroed memory, never NULL. */

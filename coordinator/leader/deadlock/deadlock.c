@@ -262,6 +262,13 @@ static uint32_t deadlock_pace_ms(const struct leader *ld)
     return ms < PACE_LEAST_MS ? PACE_LEAST_MS : ms > PACE_MOST_MS ? PACE_MOST_MS : (uint32_t)ms;
 }
 
+uint32_t deadlock_report_ms(const struct leader *ld)
+{
+    uint32_t timeout_ms = ld->options.deadlock_timeout_ms, pace_ms = deadlock_pace_ms(ld);
+
+    return timeout_ms == 0 || timeout_ms > pace_ms ? timeout_ms : pace_ms;
+}
+
 static struct wire_list victims_list(const struct client_session *cs, bool is_self_blocked, struct buf *list)
 {
     buf_reset(list);

@@ -54,6 +54,8 @@ bool deadlock_find_victim(const struct leader *ld, const struct txid *id, struct
 /* Returns the reporting intervals and the victims for this session's client, valid until the next call.
  * `cs` may be NULL. */
 struct wire_detection deadlock_answer(struct leader *ld, const struct client_session *cs);
+/* Returns the longest pause that deadlock_answer() allows a client with a branch; 0: clients do not report. */
+uint32_t deadlock_report_ms(const struct leader *ld);
 
 /* The latest deadlocks, for operators */
 

@@ -13,12 +13,15 @@
 #include "coordinator/leader/recovery/original.h"
 #include "coordinator/leader/recovery/recovery_rules.h"
 #include "coordinator/leader/recovery/restore_xid.h"
+#include "coordinator/leader/recovery/silence.h"
 #include "coordinator/leader/txn/branch_tasks.h"
 #include "coordinator/leader/txn/decisions.h"
 #include "coordinator/leader/txn/parallel_commit.h"
 #include "coordinator/leader/txn/quota.h"
 #include "coordinator/leader/txn/transactions.h"
 #include "coordinator/leader/txn/txn_name.h"
+#include "libtx/shared/protocol/wire_cause.h"
+#include "libtx/shared/protocol/wire_list.h"
 
 enum {
     DISCOVERED_MS = 30000, /* a discovered branch is forgotten when no scan has seen it for this long */
@@ -323,7 +326,9 @@ static void hand_out_choice(struct leader *ld, struct discovered_branch *discove
                       FOR_NAMED);
 }
 
-static void propose_abort(struct leader *ld, const struct txid *id, enum origin origin, const char *reason)
+/* Returns false if a quota postpones the proposal. */
+static bool propose_abort(struct leader *ld, const struct txid *id, enum origin origin, struct wire_cause cause,
+                          const char *reason)
 {
     struct branch_ref branches[BRANCH_LIMIT];
     const struct leader_txn_start start = {.id = *id,
@@ -335,10 +340,22 @@ static void propose_abort(struct leader *ld, const struct txid *id, enum origin 
     struct leader_txn *t;
 
     if (!quota_admits_recovery(ld, start.branches, start.n))
-        return;
+        return false;
     t = transactions_add(ld, &start);
+    if (cause.reason != WIRE_REASON_UNSTATED) /* the log keeps a cause only together with a resource */
+        transactions_blame(t, branches[0].resource, cause);
     transactions_reason(t, "%s", reason);
     transactions_step(ld, t, COMMIT_CHOSEN);
+    return true;
+}
+
+static void abort_silent(struct leader *ld, const struct txid *id, uint64_t silence_ms)
+{
+    char reason[TEXT_LIMIT + 1];
+
+    snprintf(reason, sizeof reason, SILENCE_ROLLBACK_TEXT, (unsigned long long)silence_ms);
+    if (propose_abort(ld, id, ORIGIN_RECOVERY, WIRE_CAUSE_UNAVAILABLE, reason))
+        silence_count(ld, id);
 }
 
 /* Proposes ABORT if the client has not requested the commit within the transaction's timeout. If the client
@@ -352,7 +369,7 @@ static void abort_old(struct leader *ld, const struct discovered_branch *discove
         return;
     snprintf(reason, sizeof reason, "prepared for %llu s without a commit; the transaction's timeout is %u ms",
              (unsigned long long)(discovered->age_ms / 1000), s->transaction_timeout_ms);
-    propose_abort(ld, &discovered->key.id, ORIGIN_RECOVERY, reason);
+    (void)propose_abort(ld, &discovered->key.id, ORIGIN_RECOVERY, WIRE_CAUSE_UNSTATED, reason);
 }
 
 /* ◆ Returns whether the transaction began after the restore.
@@ -386,8 +403,8 @@ static void abort_later(struct leader *ld, struct discovered_branch *discovered,
     if (transactions_find(ld, r->id.session, r->id.sequence) != NULL || !began_later(ld, discovered) ||
         leader_check_record_version(ld, RECORD_GRANTS, NULL) != TX_OK)
         return;
-    propose_abort(ld, &r->id, ORIGIN_INSPECTION,
-                  "its session is from before the restore, and it began after that");
+    (void)propose_abort(ld, &r->id, ORIGIN_INSPECTION, WIRE_CAUSE_UNSTATED,
+                        "its session is from before the restore, and it began after that");
 }
 
 /* ◆ Presumes the abort only after a check, begun after this report, has shown that the server has all commits.
@@ -505,12 +522,15 @@ void recovery_take_report(struct leader *ld, const struct known_agent *a, const 
     struct commit_branch *b = t == NULL ? NULL : commit_fsm_find(&t->commit, r->branch, r->resource);
     enum ledger_status status = ledger_branch_status(ld->ledger, &r->id);
     struct discovered_branch *discovered = status == STATUS_FOREIGN ? NULL : recovery_note_branch(ld, r);
+    uint64_t silence_ms = silence_judge(
+        ld, &(struct silence_branch){&r->id, r->branch, r->resource, r->age_ms, .is_prepared = true});
     const struct recovery_facts facts = {
         .status = status,
         .work = recovery_find_work(t, b),
         .is_given_up = ledger_was_given_up(ld->ledger, &r->id, r->branch),
         .is_forgotten = r->id.sequence != TXID_TRIAL && ledger_outcome(ld->ledger, &r->id) == STATUS_FORGOTTEN,
         .is_omitted = recovery_is_omitted(ld, &r->id, r->branch),
+        .is_client_silent = silence_ms != 0,
         .original_may_run = discovered != NULL && original_may_run(discovered),
     };
 
@@ -529,6 +549,9 @@ void recovery_take_report(struct leader *ld, const struct known_agent *a, const 
     case RECOVERY_ABORT_IF_OLD:
         assert(t == NULL); /* a transaction has one proposal at a time */
         abort_old(ld, discovered);
+        break;
+    case RECOVERY_ABORT_SILENT:
+        abort_silent(ld, &r->id, silence_ms);
         break;
     case RECOVERY_COUNT_VOTE:
         assert(b != NULL);

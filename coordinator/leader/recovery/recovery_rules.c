@@ -9,6 +9,7 @@
 enum condition {
     ALWAYS,
     IF_GIVEN_UP,
+    IF_SILENT,
     IF_UNHANDLED,
     IF_VOTING,
     IF_FINISHING,
@@ -26,6 +27,7 @@ static const struct recovery_rule {
     {OURS, IF_GIVEN_UP, {RECOVERY_ASK_OPERATOR, "its change may have been redone by hand"}}, /* ◆ */
 
     {IS(LOST), ALWAYS, {RECOVERY_ABORT_IF_LATER, "the lost log may have had its decision"}},
+    {IS(OPEN), IF_SILENT, {RECOVERY_ABORT_SILENT, "its client has probably died"}},
     {IS(OPEN), IF_UNHANDLED, {RECOVERY_ABORT_IF_OLD, "its client may still request the commit"}},
     {IS(OPEN), ALWAYS, {RECOVERY_WAIT, "its decision is under way"}},
     {IS(STAGED), IF_VOTING, {RECOVERY_COUNT_VOTE, "a prepared branch is a yes vote"}},
@@ -46,6 +48,8 @@ static bool condition_holds(enum condition condition, const struct recovery_fact
         return true;
     case IF_GIVEN_UP:
         return f->is_given_up;
+    case IF_SILENT:
+        return f->is_client_silent && f->work == WORK_IS_NONE && !f->original_may_run;
     case IF_UNHANDLED:
         return f->work == WORK_IS_NONE;
     case IF_VOTING:

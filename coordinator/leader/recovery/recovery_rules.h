@@ -16,9 +16,10 @@ enum recovery_work {
 struct recovery_facts {
     enum ledger_status status; /* from ledger_branch_status() */
     enum recovery_work work;
-    bool is_given_up;  /* see ledger_was_given_up() */
-    bool is_forgotten; /* the ledger may have dropped a COMMIT of the transaction */
-    bool is_omitted;   /* see decision_omits_branch() */
+    bool is_given_up;      /* see ledger_was_given_up() */
+    bool is_forgotten;     /* the ledger may have dropped a COMMIT of the transaction */
+    bool is_omitted;       /* see decision_omits_branch() */
+    bool is_client_silent; /* see silence_judge() */
     /* This group was restored, and the group that it was copied from may own the branch (original.h). */
     bool original_may_run;
 };
@@ -28,6 +29,7 @@ enum recovery_action {
     RECOVERY_ASK_OPERATOR,
     RECOVERY_ABORT_IF_LATER, /* propose ABORT if the transaction began after the restore */
     RECOVERY_ABORT_IF_OLD,   /* propose ABORT after the transaction's timeout */
+    RECOVERY_ABORT_SILENT,   /* propose ABORT now, as a temporary failure */
     RECOVERY_COUNT_VOTE,
     RECOVERY_RESEND,
     RECOVERY_CHECK_SERVER, /* apply the rules again once the server is shown to have all commits */

@@ -3,6 +3,7 @@
 
 #include <stdarg.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "coordinator/leader/agents/open_branches.h"
 #include "coordinator/leader/core/balance.h"
@@ -10,6 +11,7 @@
 #include "coordinator/leader/core/routes.h"
 #include "coordinator/leader/recovery/lineage.h"
 #include "coordinator/leader/recovery/recovery.h"
+#include "coordinator/leader/recovery/silence.h"
 #include "coordinator/leader/txn/branch_tasks.h"
 #include "coordinator/leader/txn/suspects.h"
 #include "coordinator/leader/txn/transactions.h"
@@ -134,14 +136,51 @@ static struct discovered_view find_discovered(const struct view *v, const struct
     return (struct discovered_view){0};
 }
 
+/* Returns the time until the branch is given up if its client stays silent; UINT64_MAX: never. The agent has
+ * reported the branch at `heard_ms`. */
+static uint64_t branch_silence_left_ms(const struct view *v, struct silence_branch b, uint64_t heard_ms)
+{
+    b.age_ms += v->now - heard_ms;
+    return silence_left_ms(v->ld, &b);
+}
+
+/* Returns the time until silence_timeout ends a branch; UINT64_MAX if the session would expire first. */
+static uint64_t txn_silence_left_ms(const struct view *v)
+{
+    const struct txid *id = &v->t.id;
+    uint64_t least_ms = UINT64_MAX, ms;
+
+    for (const struct discovered_branch *d = recovery_branches_of(v->ld, id); d != NULL;
+         d = recovery_next_branch(d)) {
+        const struct discovered_view b = recovery_view_branch(v->ld, d);
+
+        ms = branch_silence_left_ms(v, (struct silence_branch){id, b.number, b.resource, b.age_ms, true},
+                                    b.heard_ms);
+        least_ms = MIN(least_ms, ms);
+    }
+    for (const struct unprepared_branch *u = open_branches_of(v->ld, id); u != NULL;
+         u = open_branches_next(u)) {
+        const struct unprepared_view b = open_branches_view(u);
+
+        ms = branch_silence_left_ms(v, (struct silence_branch){id, b.number, b.resource, b.age_ms, false},
+                                    b.heard_ms);
+        least_ms = MIN(least_ms, ms);
+    }
+    return least_ms;
+}
+
 /* Sentences */
 
 static void next_open(struct view *v)
 {
     char advice[VIEW_OBSTACLE_SIZE];
+    uint64_t silence_left = txn_silence_left_ms(v);
 
     say(v, "waits for its application to commit or roll back, and keeps its locks until then");
-    if (open_branches_of(v->ld, &v->t.id) != NULL)
+    if (silence_left != UINT64_MAX)
+        say(v, "; if it stays silent for %llu s more (silence_timeout), agents roll its remote branches back",
+            (unsigned long long)seconds_left(silence_left, 0));
+    else if (open_branches_of(v->ld, &v->t.id) != NULL)
         say(v, "; agents roll its remote branches back when its session ends");
     if (view_advise_on_direct(v->ld, &v->t.id, advice))
         say(v, ". If you cannot wait, %s", advice);
@@ -216,6 +255,7 @@ static void next_in_doubt(struct view *v)
     uint64_t timeout = v->session != NULL ? v->session->transaction_timeout_ms : 0;
     uint64_t left = seconds_left(timeout, v->t.age_ms);
     uint64_t silence = leader_session_silence(v->ld, v->now, v->t.id.session);
+    uint64_t silence_left = txn_silence_left_ms(v);
     char id[TXID_TEXT_SIZE];
 
     if (v->status == STATUS_LOST) {
@@ -227,6 +267,12 @@ static void next_in_doubt(struct view *v)
     } else if (left == 0)
         say(v, "its timeout of %llu s is over: it is rolled back at the next scan of an agent",
             (unsigned long long)(timeout / 1000));
+    else if (silence_left != UINT64_MAX)
+        say(v,
+            "waits for the client (session %llu, silent for %llu s) until its timeout in %llu s, or for %llu s "
+            "more of silence (silence_timeout); then it is rolled back",
+            (unsigned long long)v->t.id.session, (unsigned long long)(silence / 1000), (unsigned long long)left,
+            (unsigned long long)seconds_left(silence_left, 0));
     else
         say(v,
             "waits for the client (session %llu, silent for %llu s) until its timeout in %llu s, or the "

@@ -92,10 +92,17 @@ enum { UNPREPARED_BYTES = 64 << 10 /* size limit of a list */ };
 struct wire_unprepared {
     struct txid id;
     uint16_t number;
-    uint64_t age_ms; /* time since the branch began */
+    /* From an agent: the time since the branch began. From the leader: how long the client has been silent, or
+     * 0 if the branch is given up for another reason. */
+    uint64_t age_ms;
     const char *resource;
     const char *label; /* from txn_set_name(); "": none */
 };
+
+/* Takes the silence in milliseconds. */
+#define SILENCE_ROLLBACK_TEXT                                                                       \
+    "the program was silent for %llu ms, which exceeds the coordinators' silence_timeout. Run the " \
+    "transaction again; if such pauses are normal, raise the client's session timeout"
 
 /* Appends an entry. Returns false if the list is full, or memory has run out. */
 bool wire_unprepared_put(struct buf *list, const struct wire_unprepared *u);
