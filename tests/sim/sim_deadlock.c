@@ -72,17 +72,16 @@ bool deadlock_wants_work(void)
 
 /* Transactions */
 
-/* The leader knows a private id only by its sequence number (session_alias()). */
-static bool is_named(const struct member *m, const struct txid *id)
+bool deadlock_is_named(const struct txid *own, const struct txid *name)
 {
-    return txid_is_private(&m->id) ? m->id.sequence == id->sequence : txid_equal(&m->id, id);
+    return txid_is_private(own) ? own->sequence == name->sequence : txid_equal(own, name);
 }
 
 static struct member *member_of(const struct txid *id)
 {
     struct member *m = members;
 
-    while (m != NULL && !is_named(m, id))
+    while (m != NULL && !deadlock_is_named(&m->id, id))
         m = m->next;
     for (const struct handle *h = handles; m == NULL && h != NULL; h = h->next)
         m = txid_equal(&h->id, id) ? h->member : NULL;

@@ -61,4 +61,8 @@ void deadlock_check_choice(void *ctx, const struct deadlock *k);
 /* Checks that no cycle has lasted too long. */
 void sim_deadlock_tick(void);
 
+/* Returns whether the leader's `name` stands for the transaction with the id `own`. It knows a private id only
+ * by its sequence number (session_alias()). */
+bool deadlock_is_named(const struct txid *own, const struct txid *name);
+
 #endif

@@ -169,7 +169,7 @@ void rows_cancel_statement(unsigned server, uint64_t pid, uint64_t statement, co
         c = c->next;
     if (c == NULL)
         return;
-    if (!txid_equal(&c->work->id, victim))
+    if (!deadlock_is_named(&c->work->id, victim))
         sim_fail("victim: an agent cancels the statement of another transaction");
     sim_count(FAULT_cancel_by_agent);
     rows_cancel(c->work);
