@@ -54,6 +54,9 @@ static int client_configure(struct tx_client *c, const struct tx_client_options 
     if (!c->always_reconnects && strcmp(o->reconnect, "restorable") != 0)
         return err_set(e, TX_EINVAL, "reconnect or ASSENT_RECONNECT \"%.40s\"; write always or restorable",
                        o->reconnect);
+    s->fails_in_outage = strcmp(o->outage, "fail") == 0;
+    if (!s->fails_in_outage && strcmp(o->outage, "wait") != 0)
+        return err_set(e, TX_EINVAL, "outage or ASSENT_OUTAGE \"%.40s\"; write wait or fail", o->outage);
     rc = settings_commit_delay(&delay, e);
     if (rc == TX_OK)
         rc = settings_security(&settings, &c->security, e);
@@ -62,6 +65,8 @@ static int client_configure(struct tx_client *c, const struct tx_client_options 
     if (rc != TX_OK)
         return rc;
     rpcs_set_commit_delay(c->rpcs, delay);
+    if (s->fails_in_outage)
+        rpcs_set_patience(c->rpcs, o->connect_timeout_ms);
     directory_open(&c->directory, c->rpcs);
     s->rpcs = c->rpcs;
     return TX_OK;

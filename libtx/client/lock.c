@@ -160,6 +160,9 @@ static bool ask_step_order(struct lock_ask *a, uint64_t *due_ms)
         a->waiter == NULL) {
         lock_call_start(&a->call, a->client, a->waiter, m, (enum lock_op)m->request.op, a->deadline_ms);
         a->state = LOCK_ASK_ASKING;
+    } else if (rpcs_is_failing(a->client->rpcs)) {
+        a->call.rc = rpcs_explain_outage(a->client->rpcs, &a->call.error);
+        ask_end(a);
     } else if (now >= a->deadline_ms || is_stopped) {
         a->call.rc = err_set(&a->call.error, TX_ETIMEOUT,
                              "no leader has answered this client's earlier requests within %u ms",
@@ -180,7 +183,8 @@ static bool ask_step_call(struct lock_ask *a, uint64_t *due_ms)
 
     if (!lock_call_step(c, is_queued || open_txns_is_interruptible(a->listed) ? a->listed : NULL, due_ms))
         return false;
-    if (is_queued && rpc_is_unanswered(c->rc) && a->until_ms < a->deadline_ms) {
+    if (is_queued && rpc_is_unanswered(c->rc) && a->until_ms < a->deadline_ms &&
+        clock_now_ms() >= a->until_ms) {
         c->rc = still_locked(&c->error);
         ask_end(a);
     } else if (c->rc == TX_ELOCKED && a->request->request.op == LOCK_ACQUIRE && clock_now_ms() < a->until_ms) {

@@ -127,7 +127,38 @@ bool rpcs_may_reach_leader(struct rpcs *cs)
     rpcs_lock(cs);
     may_reach = channel_ready(&cs->leader->channel) && !server_was_silent(cs->leader, now);
     rpcs_unlock(cs);
-    return may_reach;
+    return may_reach && !rpcs_is_failing(cs);
+}
+
+/* Outages */
+
+void rpcs_set_patience(struct rpcs *cs, uint32_t patience_ms)
+{
+    cs->outage.patience_ms = patience_ms;
+}
+
+void rpcs_note_answer(struct rpcs *cs)
+{
+    rpcs_lock(cs);
+    outage_note_answer(&cs->outage, clock_now_ms());
+    rpcs_unlock(cs);
+}
+
+void rpcs_note_unanswered(struct rpcs *cs, uint32_t waited_ms)
+{
+    rpcs_lock(cs);
+    outage_note_unanswered(&cs->outage, waited_ms, clock_now_ms());
+    rpcs_unlock(cs);
+}
+
+enum outage_state rpcs_get_outage(const struct rpcs *cs)
+{
+    return cs->outage.state;
+}
+
+static bool rpc_must_fail(const struct rpc *c)
+{
+    return c->fails_in_outage && rpcs_is_failing(c->rpcs);
 }
 
 /* Starting, advancing and ending an RPC */
@@ -180,6 +211,8 @@ int rpc_start(struct rpc *c, struct rpcs *cs, struct waiter *w, const struct wir
     c->want = request.answer;
     c->agent = agent;
     c->route = agent != NULL ? ROUTE_ALONE : rpc_choose_route(m, w);
+    c->fails_in_outage =
+        agent == NULL && w != NULL && m->type != WIRE_OPEN_SESSION && m->type != WIRE_HEARTBEAT;
     c->slot = w == NULL ? SLOT_ON_RESEND : request.frees ? SLOT_NONE : SLOT_NEEDED;
     c->started_ms = now;
     c->deadline_ms = deadline_ms;
@@ -192,7 +225,10 @@ int rpc_start(struct rpc *c, struct rpcs *cs, struct waiter *w, const struct wir
     LIST_INSERT_HEAD(&cs->pending[c->id % RPC_BUCKETS], c, pending);
     if (w != NULL && commit_delay_remove(&w->committer))
         c->delay_until_ms = now + COMMIT_DELAY_WAIT_MS;
-    rpc_place(c, agent != NULL ? agent : c->route == ROUTE_ANY ? rpcs_rotate(cs, now) : cs->leader, now);
+    if (rpc_must_fail(c))
+        c->again_ms = now; /* it stays RPC_PAUSED, and its first step ends it */
+    else
+        rpc_place(c, agent != NULL ? agent : c->route == ROUTE_ANY ? rpcs_rotate(cs, now) : cs->leader, now);
     server_offer_batches(cs, cs->leader, now);
     rpcs_unlock(cs);
     return TX_OK;
@@ -228,18 +264,17 @@ static void rpcs_explain_no_majority(const struct rpcs *cs, char *out, size_t si
         snprintf(out, size, " (no majority)");
 }
 
-/* Lists why the RPC failed at each server. Silent servers come first, because the text may be cut off.
- */
-static void rpc_list(const struct rpc *c, char *list, size_t size)
+/* Lists why requests fail at `agent`, or at each coordinator if that is NULL. Silent servers come first,
+ * because the text may be cut off. */
+static void rpcs_list(const struct rpcs *cs, const struct rpc_server *agent, char *list, size_t size)
 {
-    const struct rpcs *cs = c->rpcs;
     size_t n = 0;
 
     for (int answers = 0; answers <= 1; answers++) {
         for (size_t i = 0; i < cs->n_servers && n < size; i++) {
             const struct rpc_server *server = cs->servers[i];
 
-            if ((c->agent != NULL ? server == c->agent : server->kind == SERVER_COORDINATOR) &&
+            if ((agent != NULL ? server == agent : server->kind == SERVER_COORDINATOR) &&
                 server->answers == answers)
                 n += (size_t)snprintf(list + n, size - n, "%s%s (%s)", n > 0 ? ", " : "", server->known.address,
                                       server_why(server));
@@ -247,26 +282,42 @@ static void rpc_list(const struct rpc *c, char *list, size_t size)
     }
 }
 
-/* Sets the error of an RPC that has reached its deadline, for example "no coordinator answered within 5000 ms:
+/* Sets the error of a request that has waited in vain, for example "no coordinator answered within 5000 ms:
  * tcp://a:1 (cannot be reached), tcp://b:1 (no answer); check …". The remedy comes last, because the text
  * may be cut off. */
-static void rpc_give_up(struct rpc *c, uint64_t now)
+static void rpcs_explain_silence(const struct rpcs *cs, const struct rpc_server *agent, int code,
+                                 uint64_t waited_ms, struct tx_error *e)
 {
-    const struct rpcs *cs = c->rpcs;
-    bool leaderless = c->agent == NULL && rpc_leaderless(cs) != NULL;
-    char list[sizeof c->error.msg] = "", majority[80] = "";
+    bool leaderless = agent == NULL && rpc_leaderless(cs) != NULL;
+    char list[sizeof e->msg] = "", majority[80] = "";
 
-    rpc_list(c, list, sizeof list);
+    rpcs_list(cs, agent, list, sizeof list);
     if (leaderless)
         rpcs_explain_no_majority(cs, majority, sizeof majority);
-    err_set(&c->error, c->sent ? TX_ETIMEOUT : TX_EUNREACHABLE, "no %s within %llu ms%s: %s; %s",
-            c->agent != NULL ? "agent answered"
-            : leaderless     ? "leader answered"
-                             : "coordinator answered",
-            (unsigned long long)(now - c->started_ms), majority, list,
-            c->agent != NULL ? "see txadmin resources"
-            : leaderless     ? "see txadmin node list"
-                             : "check that txcoordd runs there, and that no firewall blocks it");
+    err_set(e, code, "no %s within %llu ms%s: %s; %s",
+            agent != NULL ? "agent answered"
+            : leaderless  ? "leader answered"
+                          : "coordinator answered",
+            (unsigned long long)waited_ms, majority, list,
+            agent != NULL ? "see txadmin resources"
+            : leaderless  ? "see txadmin node list"
+                          : "check that txcoordd runs there, and that no firewall blocks it");
+}
+
+int rpcs_explain_outage(struct rpcs *cs, struct tx_error *e)
+{
+    rpcs_lock(cs);
+    rpcs_explain_silence(cs, NULL, TX_EUNREACHABLE, cs->outage.patience_ms, e);
+    rpcs_unlock(cs);
+    return TX_EUNREACHABLE;
+}
+
+/* ◆ Reports TX_EUNREACHABLE only for a request that was never sent, also if an outage cuts its wait short. */
+static void rpc_give_up(struct rpc *c, uint64_t now)
+{
+    uint64_t waited_ms = rpc_must_fail(c) ? c->rpcs->outage.patience_ms : now - c->started_ms;
+
+    rpcs_explain_silence(c->rpcs, c->agent, c->sent ? TX_ETIMEOUT : TX_EUNREACHABLE, waited_ms, &c->error);
 }
 
 /* Returns true if every server that could take the RPC rejects this program's key or is not trusted. A
@@ -303,7 +354,7 @@ static void rpc_deny(struct rpc *c)
 {
     char list[sizeof c->error.msg] = "";
 
-    rpc_list(c, list, sizeof list);
+    rpcs_list(c->rpcs, c->agent, list, sizeof list);
     err_set(&c->error, TX_EDENIED, "the handshake failed with %s: %s",
             c->agent != NULL ? "the agent" : "every coordinator", list);
 }
@@ -331,7 +382,7 @@ bool rpc_step(struct rpc *c)
     bool over;
 
     rpcs_lock(c->rpcs);
-    if (c->state != RPC_DONE && now >= c->deadline_ms) {
+    if (c->state != RPC_DONE && (now >= c->deadline_ms || rpc_must_fail(c))) {
         rpc_give_up(c, now);
         rpc_complete(c, now);
     } else if (c->state != RPC_DONE && rpc_denied(c, now)) {

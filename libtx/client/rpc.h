@@ -35,6 +35,7 @@
 #include <sys/queue.h>
 
 #include "libtx/client/commit_delay.h"
+#include "libtx/client/outage.h"
 #include "libtx/client/servers.h"
 #include "libtx/shared/net/channel.h"
 #include "libtx/shared/net/keys.h"
@@ -77,6 +78,7 @@ struct rpc {
     uint32_t id;
     struct rpc_server *agent; /* the connection to an agent; NULL: the leading coordinator */
     enum rpc_route route;
+    bool fails_in_outage;  /* OUTAGE_FAILING ends it before its deadline */
     struct rpc_server *at; /* the server where the RPC is queued, gathered or under way; otherwise NULL */
     /* The slot pool in which the RPC holds or awaits a slot; NULL if it needs none. */
     struct rpc_slots *slots;
@@ -129,6 +131,23 @@ bool rpcs_speaks_older(struct rpcs *cs, struct rpc_server *server, uint8_t versi
 bool rpcs_may_reach_leader(struct rpcs *cs);
 /* Returns true if so many coordinators reject this program's key that the others are no majority. */
 bool rpcs_is_denied(struct rpcs *cs);
+
+/* Sets after how long an outage becomes OUTAGE_FAILING (outage.h); default: never. In that state, RPCs to the
+ * coordinators end as at their deadline, and new ones are not sent. The session's own requests go on, and so do
+ * those that nobody waits for. Call it before the first request. */
+void rpcs_set_patience(struct rpcs *cs, uint32_t patience_ms);
+/* The session reports the results of its requests with these two. */
+void rpcs_note_answer(struct rpcs *cs);
+void rpcs_note_unanswered(struct rpcs *cs, uint32_t waited_ms);
+enum outage_state rpcs_get_outage(const struct rpcs *cs);
+
+static inline bool rpcs_is_failing(const struct rpcs *cs)
+{
+    return rpcs_get_outage(cs) == OUTAGE_FAILING;
+}
+
+/* Returns TX_EUNREACHABLE, with the reason for OUTAGE_FAILING. */
+int rpcs_explain_outage(struct rpcs *cs, struct tx_error *e);
 
 /* Sends the request and returns at once; answers wake `w`. It goes to `agent`, or to the leader if that is
  * NULL. The message is encoded at once, so the caller keeps it. If this returns an error (TX_ENOMEM,

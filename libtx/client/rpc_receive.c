@@ -179,6 +179,7 @@ static void rpc_answer(struct rpc *c, struct rpc_server *from, struct channel_me
         c->error.code != TX_EPROTO) {
         c->rpcs->leader = from;
         from->leaderless = false;
+        outage_note_answer(&c->rpcs->outage, now);
     }
     if (c->want == WIRE_SESSION && c->error.code == TX_EDENIED && c->rpcs->trusted.group != 0 &&
         rpc_seek_own_group(c, from, now))
@@ -203,13 +204,17 @@ static struct rpc *rpcs_find(struct rpcs *cs, uint32_t id)
 }
 
 /* No RPC waits for this message: it is late or a duplicate. But the leader also repeats an answer when the
- * list of coordinators has changed, so the client adopts that list. */
-static void rpcs_take_unasked(struct rpcs *cs, const struct rpc_server *server, const struct channel_message *m)
+ * list of coordinators has changed, so the client adopts that list. A late answer still ends an outage. */
+static void rpcs_take_unasked(struct rpcs *cs, const struct rpc_server *server, const struct channel_message *m,
+                              uint64_t now)
 {
     struct wire_message reply;
 
-    if (server == cs->leader && wire_decode(&reply, m->data, m->len, &cs->scratch, NULL) == TX_OK)
-        rpc_learn(cs, &reply);
+    if (server != cs->leader || wire_decode(&reply, m->data, m->len, &cs->scratch, NULL) != TX_OK)
+        return;
+    rpc_learn(cs, &reply);
+    if (reply.type != WIRE_ERROR)
+        outage_note_answer(&cs->outage, now);
 }
 
 /* The server speaks an older version and has not processed the request. Resends it in that version, unless
@@ -252,7 +257,7 @@ static void rpcs_take(struct rpcs *cs, struct rpc_server *server, struct channel
     if (c != NULL)
         older = wire_wants_older(wire_version_of(c->request.data, c->request.len), m->data, m->len);
     if (c == NULL)
-        rpcs_take_unasked(cs, server, m);
+        rpcs_take_unasked(cs, server, m, now);
     else if (older != 0)
         rpc_send_older(c, server, older, now);
     else if (wire_decode(&reply, m->data, m->len, &cs->scratch, &e) != TX_OK)

@@ -8,6 +8,7 @@
 #include <sys/queue.h>
 
 #include "libtx/client/commit_delay.h"
+#include "libtx/client/outage.h"
 #include "libtx/client/servers.h"
 #include "libtx/shared/net/server_list.h"
 
@@ -108,6 +109,7 @@ struct rpcs {
     struct waiter *reader;   /* see reader.h; NULL: not made yet */
     int reader_fd;
     struct committers committers;
+    struct outage outage;
     int to_wake[WAKE_LIMIT]; /* eventfds of sleeping threads; rpcs_unlock() writes to them */
     size_t n_to_wake;
     uint32_t last_id;

@@ -283,6 +283,8 @@ static uint64_t session_beat_due(struct app_session *s, uint64_t now)
         return now;
     if (s->lost)
         return report > s->retry_ms ? report : s->retry_ms;
+    if (s->fails_in_outage && rpcs_get_outage(s->rpcs) != OUTAGE_NONE)
+        return now; /* asks without a pause, to measure the outage and to notice its end */
     if (s->acks_ms != 0 && s->acks_ms + ACK_DELAY_MS < due)
         due = s->acks_ms + ACK_DELAY_MS;
     due = MIN(due, MIN(report, finished_branches_due_ms(&s->finished)));
@@ -306,11 +308,10 @@ static void session_sleep(struct app_session *s, uint64_t now, uint64_t due)
     s->sleeps_long = false;
 }
 
-/* Sends one heartbeat. The caller holds the mutex; it is released meanwhile. After a freeze it may need a new
- * connection, and so gets the connect timeout. */
+/* Sends one heartbeat. The caller holds the mutex; it is released meanwhile. */
 static void session_beat(struct app_session *s, uint64_t now)
 {
-    uint32_t timeout_ms = session_was_frozen(s) ? MAX(s->connect_timeout_ms, HEARTBEAT_MS) : HEARTBEAT_MS;
+    uint32_t timeout_ms = session_request_timeout_ms(s);
     uint64_t id = s->id, nonce = s->nonce, sent_ms = clock_wall_ms();
     int rc;
 

@@ -37,8 +37,9 @@ enum session_need {
 struct session_want {
     uint64_t due_ms; /* when to ask again; UINT64_MAX: only when woken */
     enum session_need need;
-    struct waiter *waiter; /* NULL: the caller blocks */
-    uint64_t until_ms;     /* the end of its connect timeout; 0: it does not wait */
+    struct waiter *waiter;  /* NULL: the caller blocks */
+    uint64_t until_ms;      /* the end of its connect timeout; 0: it does not wait */
+    uint64_t thaw_until_ms; /* the end of its wait after a freeze; at most until_ms */
     bool is_listed;
     struct session_want *prev, *next;
     struct tx_error failure; /* why the group has refused a session */
@@ -52,6 +53,7 @@ struct app_session {
     struct open_txns open_txns;
     char name[NAME_LIMIT + 1];
     uint32_t connect_timeout_ms, session_timeout_ms, transaction_timeout_ms;
+    bool fails_in_outage; /* the option outage is "fail" */
 
     pthread_mutex_t mutex;
     pthread_cond_t changed;

@@ -18,6 +18,8 @@ int session_start_keeper(struct app_session *s, struct tx_error *e);
 void session_release_acks(struct app_session *s);
 /* Makes one attempt to open a session, and releases the mutex meanwhile. */
 int session_attempt(struct app_session *s, struct tx_error *e);
+/* Returns the timeout of the next heartbeat or attempt. */
+uint32_t session_request_timeout_ms(const struct app_session *s);
 /* Notes the result of a heartbeat or an attempt, which began at this time of clock_wall_ms(). */
 void session_note_contact(struct app_session *s, uint64_t began_ms, uint32_t timeout_ms, int rc);
 /* Returns whether the process has been frozen for so long that its session may have expired, or its outage may

@@ -7,7 +7,9 @@
  *   no session, and is in an outage    gets a private id at once; waits if it cannot use one, or after a freeze
  *
  * An outage begins when an attempt gets no answer within the connect timeout. It ends with the group's next
- * answer, which may be a refusal. */
+ * answer, which may be a refusal. The wait after a freeze lasts at most a second if the last request went
+ * unanswered. During OUTAGE_FAILING (outage.h), a caller that needs the group gets an error instead of an id.
+ */
 #include <string.h>
 #include <sys/param.h>
 #include <sys/random.h>
@@ -72,10 +74,22 @@ static void session_begin_outage(struct app_session *s, const struct txid *rando
     s->has_warned = false;
 }
 
+uint32_t session_request_timeout_ms(const struct app_session *s)
+{
+    /* Lengthen a very short timeout, because requests may follow without a pause. */
+    uint32_t connect_ms = MAX(s->connect_timeout_ms, HEARTBEAT_MS);
+
+    if (s->lost && !s->is_in_outage)
+        return s->connect_timeout_ms;
+    /* Allow for a new connection after a freeze, but not in an outage, because every begin waits meanwhile. */
+    if (session_was_frozen(s))
+        return rpcs_get_outage(s->rpcs) == OUTAGE_NONE ? connect_ms : HEARTBEAT_MS;
+    return s->lost ? connect_ms : HEARTBEAT_MS;
+}
+
 int session_attempt(struct app_session *s, struct tx_error *e)
 {
-    /* Lengthen a very short timeout during an outage, because the attempts then follow without a pause. */
-    uint32_t timeout_ms = s->is_in_outage ? MAX(s->connect_timeout_ms, HEARTBEAT_MS) : s->connect_timeout_ms;
+    uint32_t timeout_ms = session_request_timeout_ms(s);
     uint64_t asked_ms = clock_wall_ms();
     struct wire_session w = {0};
     struct {
@@ -111,14 +125,23 @@ int session_attempt(struct app_session *s, struct tx_error *e)
 void session_note_contact(struct app_session *s, uint64_t began_ms, uint32_t timeout_ms, int rc)
 {
     uint64_t now = clock_wall_ms(), trust_ms = s->session_timeout_ms - s->session_timeout_ms / 4;
-    uint64_t longest_ms = (uint64_t)timeout_ms + HEARTBEAT_MS;
+    uint64_t next_ms = (uint64_t)MAX(timeout_ms, s->lost ? s->connect_timeout_ms : 0) + 2 * HEARTBEAT_MS;
+    bool has_overrun =
+        now - began_ms >= (uint64_t)timeout_ms + HEARTBEAT_MS; /* shows a freeze, and no outage */
+
+    if (!rpc_is_unanswered(rc) || rpcs_is_denied(s->rpcs))
+        rpcs_note_answer(s->rpcs);
+    else if (!has_overrun)
+        rpcs_note_unanswered(s->rpcs, timeout_ms);
 
     if (rc == TX_OK)
         s->trusted_until_ms = began_ms + trust_ms;
-    else if (now - began_ms < longest_ms) /* an outage: delay no begin until the next request has ended too */
-        s->trusted_until_ms = now + MAX(trust_ms, longest_ms + HEARTBEAT_MS);
-    else /* the request has overrun its timeout, which shows a freeze and no outage */
+    else if (has_overrun)
         s->trusted_until_ms = 0;
+    else if (rpcs_is_failing(s->rpcs)) /* notice a short freeze too, because the outage may end during it */
+        s->trusted_until_ms = now + next_ms;
+    else /* an outage: delay no begin until the next request has ended too */
+        s->trusted_until_ms = now + MAX(trust_ms, next_ms);
 }
 
 bool session_was_frozen(const struct app_session *s)
@@ -150,10 +173,10 @@ void session_wake_wants(struct app_session *s, const struct tx_error *failure)
 
 /* Returns TX_OK if a caller that has found no trusted session may have an id now, or else SESSION_OPENING or an
  * error. */
-static int session_judge_wait(struct app_session *s, const struct session_want *want, bool is_late,
+static int session_judge_wait(struct app_session *s, const struct session_want *want, uint64_t now,
                               struct tx_error *e)
 {
-    bool must_ask = session_was_frozen(s) && !is_late;
+    bool must_ask = session_was_frozen(s) && now < want->thaw_until_ms;
 
     if (!s->lost) /* only the group's answer ends a session, because a freeze looks like an outage */
         return must_ask && !s->closing ? SESSION_OPENING : TX_OK;
@@ -163,9 +186,26 @@ static int session_judge_wait(struct app_session *s, const struct session_want *
         return err_set(e, TX_EINVAL, "the client is closing");
     if (s->is_in_outage && want->need == SESSION_OPTIONAL && !must_ask)
         return TX_OK;
-    if (s->is_in_outage && is_late)
+    if (s->is_in_outage && (now >= want->until_ms || (rpcs_is_failing(s->rpcs) && !must_ask)))
         return err_set(e, s->outage.code, "open a session: %s", s->outage.msg);
     return session_start_keeper(s, e) == TX_OK ? SESSION_OPENING : TX_ENOMEM;
+}
+
+static void session_time_wait(struct app_session *s, struct session_want *want, uint64_t now)
+{
+    if (want->until_ms == 0) {
+        want->until_ms = want->thaw_until_ms = now + s->connect_timeout_ms;
+        if (rpcs_get_outage(s->rpcs) != OUTAGE_NONE)
+            want->thaw_until_ms = MIN(want->until_ms, now + HEARTBEAT_MS);
+    }
+    if (now < want->until_ms) {
+        want->due_ms = now < want->thaw_until_ms ? want->thaw_until_ms : want->until_ms;
+        return;
+    }
+    want->due_ms = UINT64_MAX;
+    /* Note the silence here too, because the next freeze may come before the keeper's request has ended. */
+    if (session_was_frozen(s))
+        rpcs_note_unanswered(s->rpcs, 0);
 }
 
 /* Lists the caller, or ends its wait. */
@@ -174,10 +214,8 @@ static int session_wait(struct app_session *s, struct session_want *want, struct
     uint64_t now = clock_now_ms();
     int rc;
 
-    if (want->until_ms == 0)
-        want->until_ms = now + s->connect_timeout_ms;
-    want->due_ms = now < want->until_ms ? want->until_ms : UINT64_MAX;
-    rc = session_judge_wait(s, want, now >= want->until_ms, e);
+    session_time_wait(s, want, now);
+    rc = session_judge_wait(s, want, now, e);
     if (rc != SESSION_OPENING) {
         session_unlist(s, want);
         want->until_ms = 0;
@@ -206,6 +244,8 @@ static int session_issue(struct app_session *s, struct session_want *want, struc
 
     if (rc != TX_OK)
         return rc;
+    if (want->need == SESSION_REQUIRED && rpcs_is_failing(s->rpcs))
+        return rpcs_explain_outage(s->rpcs, e);
     if (s->lost) {
         s->private_id.sequence++;
         *id = s->private_id;

@@ -479,11 +479,11 @@ static bool steps_expects_reader(struct txn_branch *b)
 }
 
 /* Refuses the commit if only an agent could confirm that the standby has it. */
-static bool steps_refuse_private(struct txn_branch *b)
+static bool steps_refuse_in_outage(struct txn_branch *b)
 {
     const struct steps_link *l = b->link;
 
-    if (txn_is_private(b->txn) && l->branch.level != PG_LEVEL_UNSTATED && b->exchange->conn != NULL &&
+    if (txn_is_cut_off(b->txn) && l->branch.level != PG_LEVEL_UNSTATED && b->exchange->conn != NULL &&
         !steps_can(b, TX_WARNINGS))
         b->needs_agent = "a synchronous standby with this driver";
     return b->needs_agent != NULL;
@@ -503,7 +503,7 @@ static void steps_start(struct txn_branch *b, enum branch_op op, uint64_t deadli
         steps_start_begin(b);
     else if (steps_is_empty(b))
         steps_end(b, op == OP_ASK ? ANSWER_READ_ONLY : ANSWER_YES);
-    else if (op == OP_COMMIT && steps_refuse_private(b))
+    else if (op == OP_COMMIT && steps_refuse_in_outage(b))
         steps_end(b, ANSWER_NO);
     else if (op == OP_STATUS)
         steps_start_delegation(b, DELEGATION_LOOK_UP, deadline_ms);

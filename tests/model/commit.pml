@@ -721,7 +721,7 @@ active proctype Client()
 end:
     do
 #ifdef PRIVATE
-    /* commit_refuse_private() */
+    /* commit_refuse_for_outage() */
     :: d_step { client == VOTING && ALL(IS_UNPREPARED) -> client = ROLLING_BACK; tell(ABORT) }
 #endif
     /* commit_step_vote() */

@@ -60,6 +60,7 @@ enum {
     X(CLIENT_GIVES_UP, "a client treats a missing answer as an abort", 60)                               \
     X(DOUBT_WAITS, "a client in doubt does not resend its request", 500)                                 \
     X(PRIVATE_PREPARED, "a transaction without a session prepares its branches", 200)                    \
+    X(OUTAGE_PREPARED, "a client that fails fast in an outage still prepares", 200)                      \
     X(SILENCE_IS_YES, "the leader commits without waiting for every vote", 60)                           \
     X(NO_SCAN, "agents never look for branches in doubt", 60)                                            \
     X(SERVER_UNCHECKED, "a forgotten branch is rolled back on an old copy of its server", 200)           \
@@ -212,6 +213,7 @@ enum sabotage {
     X(expired)               \
     X(private_committed)     \
     X(private_refused)       \
+    X(outage_refused)        \
     X(fenced)                \
     X(decided_twice)         \
     X(decided_otherwise)     \

@@ -629,6 +629,12 @@ static void *work_loop(void *arg)
     return NULL;
 }
 
+static bool fails_in_outage(void)
+{
+    return sim_options.sabotage == SABOTAGE_NONE ? sim_options.seed % 5 == 3
+                                                 : sim_options.sabotage == SABOTAGE_OUTAGE_PREPARED;
+}
+
 static void open_client(struct app *a)
 {
     unsigned timeout_ms = sim_chance(3000) ? 1500 : 4000;
@@ -640,7 +646,8 @@ static void open_client(struct app *a)
                                               .transaction_timeout_ms =
                                                   deadlock_uses_rows() ? DEADLOCK_PATIENCE_MS : timeout_ms,
                                               .commit_timeout_ms = 3000,
-                                              .parallel_commit = sim_chance(8000) ? 1 : -1};
+                                              .parallel_commit = sim_chance(8000) ? 1 : -1,
+                                              .outage = fails_in_outage() ? "fail" : "wait"};
     bool is_lazy = sim_steps_are_used() || sim_chance(5000);
     struct tx_error e;
 

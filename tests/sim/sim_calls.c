@@ -204,7 +204,7 @@ bool sim_calls_make(txn *t, struct call_run *run)
     struct call *c;
     int rc = txn_call(t, "service", &handle, &e);
 
-    if (rc == TX_EROLLBACK || (rc != TX_OK && txn_is_private(t))) /* it has failed earlier, or has no session */
+    if (rc == TX_EROLLBACK || (rc != TX_OK && txn_is_cut_off(t))) /* an earlier failure, or an outage */
         return false;
     c = calloc(1, sizeof *c);
     assert(c != NULL);

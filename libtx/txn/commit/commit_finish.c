@@ -133,10 +133,11 @@ static void commit_check_completion(struct commit *c)
     char reason[TEXT_LIMIT + 1];
     struct tx_error e;
     int rc = commit_read_reply(c, reason, &e);
+    bool may_wait = clock_now_ms() < c->deadline_ms && !rpcs_is_failing(c->txn->client->rpcs);
 
     if (rc == TX_OK && c->completed)
         commit_advance(c, EVENT_DONE);
-    else if (clock_now_ms() < c->deadline_ms && (rc == TX_OK || rpc_is_unanswered(rc)))
+    else if (may_wait && (rc == TX_OK || rpc_is_unanswered(rc)))
         c->again_ms = clock_now_ms() + AWAIT_PAUSE_MS;
     else
         commit_unfinished(c, rc);

@@ -134,13 +134,13 @@ static void commit_repeat_failure(struct commit *c)
     c->cause = c->txn->failure_cause;
 }
 
-/* Fails a transaction that has no session. It blames no resource, because a binding would then discard a
- * healthy connection. */
-static void commit_refuse_private(struct commit *c, const char *what)
+/* Fails a transaction that is cut off from the group. It blames no resource, because a binding would then
+ * discard a healthy connection. */
+static void commit_refuse_for_outage(struct commit *c, const char *what)
 {
     struct tx_error e;
 
-    c->cause = cause_of_code(txn_check_session(c->txn, what, &e));
+    c->cause = cause_of_code(txn_refuse_for_outage(c->txn, what, &e));
     c->code = err_set(&c->error, TX_EROLLBACK, "rolled back: %s", e.msg);
 }
 
@@ -179,7 +179,7 @@ static void commit_announce_decision(const struct commit *c, size_t writers)
 {
     struct txn *t = c->txn;
 
-    if (writers > 1 && commit_remote(c) == 0 && t->lock_requests == 0 && t->join == NULL && !txn_is_private(t))
+    if (writers > 1 && commit_remote(c) == 0 && t->lock_requests == 0 && t->join == NULL && !txn_is_cut_off(t))
         rpcs_expect_decision(t->client->rpcs, t->waiter);
 }
 
@@ -205,7 +205,7 @@ static void commit_begin_vote(struct commit *c)
         known += commit_has_written(t->branches[i]);
     }
     prepares_at_once =
-        (known > 1 || t->logged || commit_remote(c) > 0) && !refusals_concern(t) && !txn_is_private(t);
+        (known > 1 || t->logged || commit_remote(c) > 0) && !refusals_concern(t) && !txn_is_cut_off(t);
     commit_announce_decision(c, writers);
     for (size_t i = 0; i < t->n_branches; i++) {
         struct txn_branch *b = t->branches[i];
@@ -335,12 +335,25 @@ static struct vote_facts commit_gather_facts(struct commit *c, struct txn_branch
         .is_identified = wrong != NULL && wrong->is_identified,
         .has_locks = t->lock_requests > 0,
         .needs_log = t->logged,
-        .is_private = c->decision == DECISION_IMPOSSIBLE,
+        .lacks_session = c->decision == DECISION_IMPOSSIBLE,
+        .is_failing = rpcs_is_failing(t->client->rpcs),
         .is_service = t->join != NULL,
         .is_too_long = t->join != NULL && writers == 0 && service_vote_is_too_long(c),
         .has_drained = commit_find_drained(c) != NULL,
         .can_stage = no == NULL && writers > 1 && commit_can_stage(c),
     };
+}
+
+/* Names the reason why a commit needs the group. */
+static const char *commit_name_need(const struct vote_facts *f)
+{
+    if (f->is_service)
+        return "a service's vote";
+    if (f->has_locks)
+        return "a named lock";
+    if (f->remote > 0)
+        return "the commit of a remote branch";
+    return f->writers + f->prepared > 1 ? "a write to a second database" : "reading the transaction's id";
 }
 
 bool commit_step_vote(struct commit *c)
@@ -372,9 +385,8 @@ bool commit_step_vote(struct commit *c)
         assert(culprit != NULL);
         commit_fail_vote(c, culprit);
         break;
-    case VOTE_REFUSE_PRIVATE:
-        commit_refuse_private(c, facts.writers > 1 ? "a write to a second database"
-                                                   : "reading the transaction's id");
+    case VOTE_REFUSE_OUTAGE:
+        commit_refuse_for_outage(c, commit_name_need(&facts));
         break;
     case VOTE_REFUSE_TOO_LONG:
         service_vote_refuse(c);
@@ -414,7 +426,7 @@ bool commit_step_single(struct commit *c)
         c->decision = DECISION_ONE_PHASE;
         commit_advance(c, EVENT_DONE);
     } else if (b->state == BRANCH_REFUSED && b->needs_agent != NULL) {
-        commit_refuse_private(c, b->needs_agent);
+        commit_refuse_for_outage(c, b->needs_agent);
         commit_advance(c, EVENT_REFUSED);
     } else if (b->state == BRANCH_REFUSED) {
         commit_fail_branch(c, b);

@@ -163,9 +163,11 @@ void commit_enter_session(struct commit *c)
 
 bool commit_step_session(struct commit *c)
 {
+    struct tx_client *client = c->txn->client;
+    bool is_patient = !c->txn->is_impatient && !rpcs_is_failing(client->rpcs);
     uint64_t now = clock_now_ms();
 
-    if (now < c->deadline_ms && !c->txn->is_impatient && session_is_in_outage(&c->txn->client->session)) {
+    if (now < c->deadline_ms && is_patient && session_is_in_outage(&client->session)) {
         c->again_ms = now + SESSION_POLL_MS;
         return false;
     }

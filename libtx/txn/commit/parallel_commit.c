@@ -14,7 +14,7 @@ bool commit_can_stage(struct commit *c)
 {
     struct txn *t = c->txn;
     bool can = t->client->parallel && c->until == UNTIL_LOGGED && t->n_branches > 1 && !commit_has_order(c) &&
-               !refusals_concern(t) && !txn_is_private(t);
+               !refusals_concern(t) && !txn_is_cut_off(t);
 
     for (size_t i = 0; can && i < t->n_branches; i++) {
         struct txn_branch *b = t->branches[i];

@@ -8,7 +8,8 @@ enum condition {
     IF_WRONG_DATABASE,
     IF_NO_WRITER,
     IF_ONE_WRITER,
-    IF_PRIVATE,
+    IF_NO_SESSION,
+    IF_OUTAGE_FAILS,
     IF_SERVICE_TOO_LONG,
     IF_SERVICE_PREPARED,
     IF_PREPARED,
@@ -28,7 +29,8 @@ static const struct vote_rule {
 
     {IF_NO_WRITER, {VOTE_ADVANCE, EVENT_NO_WRITER, "the readers have ended"}},
     {IF_ONE_WRITER, {VOTE_ADVANCE, EVENT_ONE_WRITER, "one phase is enough"}},
-    {IF_PRIVATE, {VOTE_REFUSE_PRIVATE, EVENT_REFUSED, "two phases need a session"}}, /* ◆ */
+    {IF_NO_SESSION, {VOTE_REFUSE_OUTAGE, EVENT_REFUSED, "two phases need a session"}}, /* ◆ */
+    {IF_OUTAGE_FAILS, {VOTE_REFUSE_OUTAGE, EVENT_REFUSED, "the program prefers an error to a long wait"}},
 
     {IF_SERVICE_TOO_LONG, {VOTE_REFUSE_TOO_LONG, EVENT_REFUSED, "the vote would not reach the caller"}},
     {IF_SERVICE_PREPARED, {VOTE_ADVANCE, EVENT_SERVICE_PREPARED, "every direct writer has voted yes"}},
@@ -54,8 +56,10 @@ static bool condition_holds(enum condition condition, const struct vote_facts *f
         return f->writers + f->prepared + f->remote == 0 && !f->has_locks;
     case IF_ONE_WRITER:
         return f->writers + f->remote == 1 && f->prepared == 0 && !f->needs_log;
-    case IF_PRIVATE:
-        return f->is_private;
+    case IF_NO_SESSION:
+        return f->lacks_session;
+    case IF_OUTAGE_FAILS:
+        return f->is_failing;
     case IF_SERVICE_TOO_LONG:
         return f->writers == 0 && f->is_service && f->is_too_long;
     case IF_SERVICE_PREPARED:

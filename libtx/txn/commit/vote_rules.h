@@ -18,7 +18,8 @@ struct vote_facts {
     bool is_identified; /* the group was asked about that resource during this commit */
     bool has_locks;     /* the transaction has requested named locks */
     bool needs_log;     /* the decision must be logged, even for one writer */
-    bool is_private;    /* the transaction has no session */
+    bool lacks_session; /* the transaction has begun without one */
+    bool is_failing;    /* the client is in OUTAGE_FAILING (outage.h) */
     bool is_service;    /* the transaction has joined a caller's */
     bool is_too_long;   /* the service's yes vote would not fit into a header */
     bool has_drained;   /* the leader would refuse a branch, because its resource is drained */
@@ -32,7 +33,7 @@ enum vote_action {
     /* These differ in the error that the caller gets. */
     VOTE_REFUSE_FAILED,
     VOTE_REFUSE_BRANCH,
-    VOTE_REFUSE_PRIVATE,
+    VOTE_REFUSE_OUTAGE,
     VOTE_REFUSE_TOO_LONG,
     VOTE_REFUSE_DRAINED,
 };

@@ -148,7 +148,7 @@ struct txn_branch {
     struct tx_error cause;
     struct tx_cause detail; /* more about `cause`, except the resource; zero if nothing more is known */
     /* Set if the driver has refused OP_COMMIT because the transaction is private, and the commit would depend
-     * on an agent. It names that kind of commit, for txn_check_session(). */
+     * on an agent. It names that kind of commit, for txn_refuse_for_outage(). */
     const char *needs_agent;
     char evidence[EVIDENCE_LIMIT + 1];
     /* The vote that came with a remote branch's last statement (struct wire_rows), or NULL. The driver owns it.

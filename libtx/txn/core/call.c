@@ -69,7 +69,7 @@ static int calls_add(struct txn *t, struct tx_call *call, struct call_context *c
         return err_set(e, TX_ENOMEM, "out of memory");
     if (calls->n == CALL_LIMIT)
         return err_set(e, TX_EREFUSED, "a transaction has at most %d calls; do more work in each", CALL_LIMIT);
-    if (txn_check_session(t, "a call", e) != TX_OK || calls_choose_term(t, e) != TX_OK)
+    if (txn_check_group(t, "a call", e) != TX_OK || calls_choose_term(t, e) != TX_OK)
         return e->code;
     *context = (struct call_context){.id = t->id,
                                      .signer = t->local_id.session,

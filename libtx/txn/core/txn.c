@@ -85,12 +85,22 @@ int txn_check_idle(const struct txn *t, struct tx_error *e)
     return TX_OK;
 }
 
-int txn_check_session(struct txn *t, const char *what, struct tx_error *e)
+bool txn_is_cut_off(const struct txn *t)
+{
+    return txn_is_private(t) || rpcs_is_failing(t->client->rpcs);
+}
+
+int txn_refuse_for_outage(struct txn *t, const char *what, struct tx_error *e)
 {
     if (!txn_is_private(t))
-        return TX_OK;
+        return err_wrap(e, rpcs_explain_outage(t->client->rpcs, e), "%s needs the coordinators", what);
     t->needs_session = true;
     return session_explain_outage(&t->client->session, what, e);
+}
+
+int txn_check_group(struct txn *t, const char *what, struct tx_error *e)
+{
+    return txn_is_cut_off(t) ? txn_refuse_for_outage(t, what, e) : TX_OK;
 }
 
 int txn_check_not_joined(const struct txn *t, const char *what, struct tx_error *e)

@@ -36,7 +36,7 @@ struct txn {
     bool sends_batches;
     /* A PostgreSQL branch has reported a command after which it cannot be prepared. Any thread may set it. */
     atomic_bool has_notified;
-    /* txn_check_session() has failed, so the end waits for a session. Any thread may set it. */
+    /* A call has failed for lack of a session, so the end waits for one. Any thread may set it. */
     atomic_bool needs_session;
     bool is_impatient; /* it was interrupted or its steps were stopped, so it does not wait for that session */
     uint64_t begun_ms;
@@ -65,9 +65,14 @@ struct txn {
 int txn_new(struct tx_client *client, struct txn **out, struct tx_error *e);
 /* Begins the transaction under `id`. t->local_id must be set. */
 void txn_note_begun(struct txn *t, const struct txid *id);
-/* Returns the outage's temporary error if the transaction has begun without a session. `what` names the feature
- * that needs one. The caller must then make the transaction rollback-only. Any thread may call it. */
-int txn_check_session(struct txn *t, const char *what, struct tx_error *e);
+/* Returns whether the transaction must do without the group: it has begun without a session, or its client is
+ * in OUTAGE_FAILING (outage.h). The latter can change at any time. */
+bool txn_is_cut_off(const struct txn *t);
+/* Returns the temporary error for a transaction that was found cut off. `what` names the feature that needs the
+ * group. The caller must then make the transaction rollback-only. Any thread may call it. */
+int txn_refuse_for_outage(struct txn *t, const char *what, struct tx_error *e);
+/* Returns that error if the transaction is cut off, or else TX_OK. */
+int txn_check_group(struct txn *t, const char *what, struct tx_error *e);
 /* Returns TX_EREFUSED if the transaction is joined. `what` names the feature that it lacks. */
 int txn_check_not_joined(const struct txn *t, const char *what, struct tx_error *e);
 /* Returns TX_EINVAL if the transaction belongs to another process, is over, or is busy with a step-wise

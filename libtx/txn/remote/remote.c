@@ -58,8 +58,8 @@ int remote_branch(struct txn *t, const char *resource, struct txn_branch **out, 
         return err_set(e, TX_EINVAL, "%s has had its last statement; commit or roll back now", resource);
     if (*out != NULL)
         return TX_OK;
-    if ((rc = txn_check_session(t, "a remote branch", e)) != TX_OK)
-        return rc;
+    if (txn_is_private(t)) /* with a session, a known agent can commit one branch without the group */
+        return txn_refuse_for_outage(t, "a remote branch", e);
     l = calloc(1, sizeof *l);
     if (l == NULL)
         return err_set(e, TX_ENOMEM, "out of memory");

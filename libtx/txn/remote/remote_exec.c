@@ -132,14 +132,15 @@ static void exec_encode(struct execution *x)
 /* sending and waiting */
 
 /* Sets the request's epoch, which lets the agent prepare the branch together with its last statement. The epoch
- * stays 0 unless the transaction needs two phases anyway. */
+ * stays 0 unless the transaction needs two phases anyway, and can have them. */
 static void exec_set_epoch(struct execution *x)
 {
     struct txn_branch *b = x->branch;
     struct remote_link *l = b->link;
     uint64_t epoch = 0;
 
-    if (x->last && (b->txn->n_branches > 1 || b->txn->logged) && !refusals_concern(b->txn))
+    if (x->last && (b->txn->n_branches > 1 || b->txn->logged) && !refusals_concern(b->txn) &&
+        !txn_is_cut_off(b->txn))
         epoch = x->request.exec.number > 1 ? l->epoch
                                            : directory_epoch(&b->txn->client->directory, b->resource, l->agent);
     x->request.exec.epoch = epoch;

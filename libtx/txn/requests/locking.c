@@ -14,7 +14,7 @@ static int locking_check(struct txn *t, struct tx_error *e)
         return TX_EREFUSED;
     if (open_txns_victim(&t->listed) != NULL)
         return err_set(e, TX_EDEADLOCK, "%s", open_txns_victim(&t->listed));
-    return txn_check_session(t, "a named lock", e);
+    return txn_check_group(t, "a named lock", e);
 }
 
 void locking_init(struct locking *l, struct txn *t, const char *name, enum tx_lock_mode mode, int wait_ms)

@@ -16,6 +16,7 @@
 KIT(.mariadb = true, .settings = WORLD_ARGS("log-bin=binlog", "sync-binlog=1"));
 
 enum { A, B, CONNECT_MS = 200, FOR_EVER_MS = 3600000, SESSION_MS = 1000, POLL_US = 10000 };
+enum { OUTAGE_FREEZE_MS = 3100 }; /* long enough to be noticed after an unanswered heartbeat */
 
 #define WRITE "INSERT INTO receipts VALUES ('row')"
 
@@ -318,14 +319,8 @@ TEST(test_a_refused_key_is_no_outage_while_one_node_is_down)
 /* Freezes */
 
 /* Stops its whole process before each transaction, and reports the transaction's id and result. */
-static int run_frozen(int argc, char **argv)
+static int begin_after_each_freeze(void)
 {
-    const struct tx_client_options options = {.session_timeout_ms = SESSION_MS, .connect_timeout_ms = 2000};
-
-    (void)argc;
-    (void)argv;
-    if (tx_client_open(&client, &options, &e) != TX_OK)
-        return 1;
     for (;;) {
         txn *t;
 
@@ -335,6 +330,17 @@ static int run_frozen(int argc, char **argv)
         world_client_report("%llu", (unsigned long long)t->id.session);
         txn_free(t);
     }
+}
+
+static int run_frozen(int argc, char **argv)
+{
+    const struct tx_client_options options = {.session_timeout_ms = SESSION_MS, .connect_timeout_ms = 2000};
+
+    (void)argc;
+    (void)argv;
+    if (tx_client_open(&client, &options, &e) != TX_OK)
+        return 1;
+    return begin_after_each_freeze();
 }
 
 CLIENT("frozen", run_frozen);
@@ -349,12 +355,12 @@ static unsigned long long thaw(struct world_process *p)
     return strtoull(line, NULL, 10);
 }
 
-static struct world_process *start_frozen(void)
+static struct world_process *start_frozen(const char *name)
 {
     struct world_process *p;
 
     world_process_start_ready(kit.coordinator, NULL);
-    p = world_client_start(kit.world, "frozen", NULL, WORLD_ARGS("frozen"));
+    p = world_client_start(kit.world, name, NULL, WORLD_ARGS(name));
     kit_await_stop(p);
     return p;
 }
@@ -372,7 +378,7 @@ static double count_sessions(void)
 
 TEST(test_a_begin_after_a_long_freeze_has_a_new_session)
 {
-    struct world_process *p = start_frozen();
+    struct world_process *p = start_frozen("frozen");
     unsigned long long session = thaw(p);
 
     for (int round = 0; round < 3; round++) {
@@ -388,11 +394,50 @@ TEST(test_a_begin_after_a_long_freeze_has_a_new_session)
 
 TEST(test_a_freeze_during_an_outage_ends_no_session)
 {
-    struct world_process *p = start_frozen();
+    struct world_process *p = start_frozen("frozen");
     unsigned long long session = thaw(p);
 
     world_process_kill(kit.coordinator);
     usleep(2000 * SESSION_MS);
     assert_int_equal(thaw(p), session);
+    world_process_kill(p);
+}
+
+/* Like run_frozen(), but it first sees a request go unanswered, and then gets a connect timeout of an hour. */
+static int run_frozen_in_outage(int argc, char **argv)
+{
+    const struct tx_client_options options = {.session_timeout_ms = SESSION_MS};
+
+    (void)argc;
+    (void)argv;
+    if (tx_client_open(&client, &options, &e) != TX_OK)
+        return 1;
+    raise(SIGSTOP);
+    while (rpcs_get_outage(client->rpcs) == OUTAGE_NONE)
+        usleep(POLL_US);
+    pthread_mutex_lock(&client->session.mutex);
+    client->session.connect_timeout_ms = FOR_EVER_MS;
+    world_client_report("%llu", (unsigned long long)client->session.id);
+    pthread_mutex_unlock(&client->session.mutex);
+    return begin_after_each_freeze();
+}
+
+CLIENT("frozen_in_outage", run_frozen_in_outage);
+
+TEST(test_a_thaw_in_a_known_outage_asks_briefly_and_notices_its_end)
+{
+    struct world_process *p = start_frozen("frozen_in_outage");
+    unsigned long long session;
+
+    world_process_kill(kit.coordinator);
+    session = thaw(p);
+    usleep(1000 * OUTAGE_FREEZE_MS);
+    assert_int_equal(thaw(p), session);
+    world_process_start_ready(kit.coordinator, NULL);
+    /* The first thaw gets the new session, unless the machine is too busy to answer within a second. */
+    do
+        usleep(1000 * OUTAGE_FREEZE_MS);
+    while (thaw(p) == session && ++n_runs < 5);
+    assert_in_range(thaw(p), session + 1, TXID_PRIVATE - 1);
     world_process_kill(p);
 }

@@ -8,6 +8,7 @@ import { makeClient, txadmin } from './banks.mjs';
 test('libtx names each text that it refuses', () => {
   assert.throws(() => makeClient({ coordinators: 'no-address' }), /no-address/);
   assert.throws(() => makeClient({ applicationName: 'a\nb' }), /applicationName:/);
+  assert.throws(() => makeClient({ outage: 'never' }), /"never"; write wait or fail/);
   assert.throws(() => makeClient({ identity: '/nonexistent/own' }), /identity.*\/nonexistent\/own/);
   assert.throws(() => makeClient({ keys: '/nonexistent/trusted' }), /keys.*\/nonexistent\/trusted/);
 });

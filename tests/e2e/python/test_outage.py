@@ -72,3 +72,13 @@ def test_sqlalchemy_writes_to_one_engine_and_reads_another(lonely, orm):
         with assent.sqlalchemy.atomic(lonely, session, {"bank_a": orm.engine_a, "bank_b": orm.engine_b}):
             session.get(orm.AccountA, 1).balance = session.get(orm.AccountB, 1).balance - 10
     assert balances() == [990, 1000]
+
+
+def test_a_running_client_can_fail_instead_of_waiting(a, b):
+    with assent.Client(outage="fail", connect_timeout_ms=2000, commit_timeout_ms=3_600_000) as client:
+        with stopped("COORDINATOR"):
+            with pytest.raises(assent.Error, match="no coordinator answered"), client.transaction() as t:
+                t.lock("a name")  # It waits until the client has noticed the outage.
+            with pytest.raises(assent.RolledBack, match="needs the coordinators") as caught, client.transaction() as t:
+                move(t, a, b)
+    assert (balances(), caught.value.retryable) == (UNCHANGED, True)

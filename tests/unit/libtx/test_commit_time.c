@@ -4,6 +4,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "libtx/client/servers_internal.h"
 #include "libtx/txn/commit/commit_internal.h"
 #include "tests/lib/test.h"
 
@@ -111,7 +112,8 @@ static const struct {
 /* Runs a situation, moving the clock straight to each time that the client waits for. */
 static void play(const struct situation *s)
 {
-    static struct tx_client client;
+    static struct rpcs rpcs;
+    static struct tx_client client = {.rpcs = &rpcs};
     struct txn_branch branch = {.kind = BRANCH_DIRECT, .state = s->state, .driver = &driver}, other;
     struct txn t = {
         .client = &client, .begun_ms = BEGAN_MS, .n_branches = s->branches, .branches = {&branch, &other}};

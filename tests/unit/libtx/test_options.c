@@ -159,3 +159,22 @@ TEST(test_milliseconds_stay_in_their_range)
         }
     }
 }
+
+TEST(test_outage_is_wait_or_fail)
+{
+    struct tx_client_options options = {.coordinators = "ipc:///nonexistent/assent", .insecure = 1};
+    tx_client *client;
+    struct tx_error e;
+
+    setenv("ASSENT_OUTAGE", "fail", 1);
+    for (int is_overridden = 0; is_overridden <= 1; is_overridden++) {
+        options.outage = is_overridden ? "wait" : NULL;
+        assert_int_equal(tx_client_new(&client, &options, &e), TX_OK);
+        assert_int_equal(client->session.fails_in_outage, !is_overridden);
+        tx_client_close(client);
+    }
+    unsetenv("ASSENT_OUTAGE");
+    options.outage = "never";
+    assert_int_equal(tx_client_new(&client, &options, &e), TX_EINVAL);
+    assert_string_equal(e.msg, "outage or ASSENT_OUTAGE \"never\"; write wait or fail");
+}

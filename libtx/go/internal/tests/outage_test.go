@@ -54,3 +54,8 @@ func TestWhatNeedsASessionCommitsNothingAndIsRetried(t *testing.T) {
 		s.expectTransfers(0)
 	}
 }
+
+func TestTheOptionOutageReachesTheLibrary(t *testing.T) {
+	_, err := assent.NewClient(assent.Options{Outage: "never"})
+	equal(t, strings.Contains(as[*assent.Error](t, err).Error(), `"never"; write wait or fail`), true)
+}

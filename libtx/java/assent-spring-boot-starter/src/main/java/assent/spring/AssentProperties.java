@@ -15,14 +15,16 @@ import org.springframework.util.StringUtils;
  * @param coordinators Addresses of the coordinators, each as tcp://host:port. Default: tcp://127.0.0.1:7401.
  * @param applicationName Name that txadmin shows, of at most 63 bytes. Default: spring.application.name.
  * @param connectTimeout Longest wait for a coordinator. Default: 5s.
- * @param sessionTimeout How long the coordinators wait for a silent program before they finish its transactions.
- *     Default: 30s.
+ * @param sessionTimeout How long a silent program keeps its session. The coordinators' silence_timeout may roll back
+ *     its transactions sooner. Default: 30s.
  * @param transactionTimeout Age at which a transaction without a timeout of its own is rolled back. Default: 60s.
  * @param commitTimeout Longest wait for a commit's outcome. Default: 30s.
  * @param identity File with this program's key, from txadmin keygen.
  * @param keys File with the public keys of the trusted coordinators. Default: /etc/assent/keys.
  * @param insecure Whether to use no key and no encryption, for coordinators on this machine only.
  * @param parallelCommit Whether to save returnWhenLogged() a round trip. libtx(3) has the risks.
+ * @param outage Whether calls that need a coordinator "wait", or "fail" at once, after a connect timeout without an
+ *     answer. Default: wait.
  * @param testing Whether to use the testing manager, which needs no coordinator and is not atomic.
  * @param shardChange Whether a transaction stays in its first shard when a router's key changes, or follows the key.
  *     Default: it follows, with one warning.
@@ -41,6 +43,7 @@ record AssentProperties(
         String keys,
         Boolean insecure,
         Boolean parallelCommit,
+        String outage,
         boolean testing,
         ShardChange shardChange,
         @DefaultValue List<String> outside) {
@@ -59,6 +62,7 @@ record AssentProperties(
                 .keys(toPath(keys))
                 .insecure(Boolean.TRUE.equals(insecure))
                 .parallelCommit(parallelCommit)
+                .outage(StringUtils.hasText(outage) ? outage.strip() : null)
                 .build();
     }
 

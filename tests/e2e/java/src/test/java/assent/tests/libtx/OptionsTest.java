@@ -48,6 +48,8 @@ class OptionsTest {
         }
         assertThatThrownBy(() -> Assent.open(Options.builder().identity(folder.resolve("missing.key")).build()))
                 .isInstanceOf(AssentException.class).hasMessageContaining("missing.key");
+        assertThatThrownBy(() -> Assent.open(Options.builder().outage("never").build()))
+                .isInstanceOf(AssentException.class).hasMessageContaining("write wait or fail");
     }
 
     @Test

@@ -78,14 +78,14 @@ class StartupTest {
                 "assent.connect-timeout=1s", "assent.session-timeout=2s", "assent.transactionTimeout=3s",
                 "assent.commit-timeout=4s", "assent.keys=/k", "assent.insecure=true", "assent.parallel-commit=off")
                 .withInitializer(context -> context.getEnvironment().getPropertySources().addFirst(
-                        new MapPropertySource("untrimmed", Map.of("assent.identity", "/i \t"))))
+                        new MapPropertySource("untrimmed", Map.of("assent.identity", "/i \t", "assent.outage", "fail "))))
                 .run(context -> {
                     Object properties = ConfigurationPropertiesBean.getAll(context).values().iterator().next()
                             .getInstance();
                     assertThat(ReflectionTestUtils.<Options>invokeMethod(properties, "toOptions", "b")).hasToString(
                             "Options[coordinators=tcp://one:1,tcp://two:2, applicationName=a, connectTimeout=PT1S, "
                             + "sessionTimeout=PT2S, transactionTimeout=PT3S, commitTimeout=PT4S, identity=/i, keys=/k, "
-                            + "insecure=true, parallelCommit=false]");
+                            + "insecure=true, parallelCommit=false, outage=fail]");
                 });
     }
 

@@ -1,0 +1,29 @@
+/* outage: counts how long the group has left a client's requests unanswered. Pure.
+ *
+ * Only heartbeats and attempts to open a session count, because a healthy leader may delay any other answer.
+ * Each adds the time that it has waited, so idle time adds nothing. Any answer of a leader resets the count.
+ */
+#ifndef ASSENT_LIBTX_CLIENT_OUTAGE_H
+#define ASSENT_LIBTX_CLIENT_OUTAGE_H
+
+#include <stdint.h>
+
+enum outage_state {
+    OUTAGE_NONE,
+    OUTAGE_SUSPECTED, /* the last request went unanswered */
+    OUTAGE_FAILING,   /* the patience is used up, so calls that need the group fail at once */
+};
+
+/* It starts zeroed. The owner's mutex guards it, but any thread may read `state`. */
+struct outage {
+    _Atomic enum outage_state state;
+    uint32_t patience_ms; /* 0: unlimited */
+    uint64_t waited_ms;   /* since the last answer */
+    uint64_t answered_ms; /* when the last answer arrived */
+};
+
+void outage_note_answer(struct outage *o, uint64_t now);
+/* Notes a request that has waited in vain until `now`. Ignores it if another one was answered meanwhile. */
+void outage_note_unanswered(struct outage *o, uint32_t waited_ms, uint64_t now);
+
+#endif
