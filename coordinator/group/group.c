@@ -87,6 +87,14 @@ static bool on_greeted(void *ctx, const struct peer_greeting *p)
     return true;
 }
 
+static void on_down(void *ctx, uint64_t id, bool is_down)
+{
+    struct group *g = ctx;
+
+    if (g->replog != NULL)
+        replog_note_node(g->replog, id, is_down);
+}
+
 struct operators {
     struct group *group;
     uint64_t from;
@@ -458,6 +466,7 @@ int group_open(struct group **out, uv_loop_t *loop, const struct group_options *
                                      .noted = on_noted,
                                      .one_node = on_one_node,
                                      .impersonated = on_impersonated,
+                                     .down = on_down,
                                      .ctx = g,
                                      .security = options->security};
     int rc;

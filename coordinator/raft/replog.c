@@ -360,6 +360,14 @@ uint64_t replog_log_id(const struct replog *r)
     return r->identity.log;
 }
 
+void replog_note_node(struct replog *r, uint64_t id, bool is_down)
+{
+    if (!r->started || r->closing)
+        return;
+    early_election_note_node(r, id, is_down);
+    step_advance(r);
+}
+
 void replog_get_status(const struct replog *r, struct replog_status *out)
 {
     struct wal_counters c;

@@ -130,6 +130,10 @@ void replog_propose(struct replog *r, uint8_t *data, size_t len, replog_propose_
  * addressed to another node, or belongs to another log. Must not be called from a callback of replog. */
 bool replog_receive(struct replog *r, const void *data, size_t len);
 
+/* Reports that another node is down (transport.h), or is back. If the leader is down, its followers elect a new
+ * one before their timeout. Must not be called from a callback of replog. */
+void replog_note_node(struct replog *r, uint64_t id, bool is_down);
+
 /* Changes of the group's members. The leader makes them, one at a time. `done` gets the result: TX_OK;
  * TX_EREFUSED, with the reason in `why`; TX_EBUSY (another change is under way); TX_ENOTLEADER; TX_ETIMEOUT
  * (the new node did not catch up); TX_EUNKNOWN (this node lost its leadership meanwhile). */

@@ -5,6 +5,7 @@
 
 #include <raft.h>
 
+#include "coordinator/raft/early_election.h"
 #include "coordinator/raft/install_snapshot.h"
 #include "coordinator/raft/log_cache.h"
 #include "coordinator/wal/snapshot.h"
@@ -89,7 +90,8 @@ struct replog {
     uint64_t term, vote;          /* as recovered from the disk */
     bool guest;                   /* the group existed before this node joined it */
     unsigned election_ms;
-    uv_timer_t timer; /* calls libraft when raft_timeout() has passed */
+    struct early_election early;
+    uv_timer_t timer; /* sends RAFT_TIMEOUT to libraft */
     uv_idle_t turn;   /* runs at the end of a loop turn, to submit that turn's proposals */
     unsigned handles; /* libuv handles that are not closed yet */
 

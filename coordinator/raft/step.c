@@ -448,6 +448,7 @@ int step_event(struct replog *r, struct raft_event *event)
     event->time = uv_now(r->loop);
     event->capacity = UINT16_MAX;
     raft_set_max_inflight_entries(&r->raft, inflight_limit(r));
+    early_election_adapt_event(r, event);
     rv = step_libraft(r, event, &update);
     if (rv == 0) {
         handle_update(r, &update);
@@ -470,7 +471,7 @@ static void on_raft_timeout(uv_timer_t *timer)
 
 static void arm_timer(struct replog *r)
 {
-    uint64_t now = uv_now(r->loop), due = raft_timeout(&r->raft);
+    uint64_t now = uv_now(r->loop), due = early_election_next_timeout(r);
 
     if (!r->fatal && !r->closing)
         uv_timer_start(&r->timer, on_raft_timeout, due > now ? due - now : 1, 0);

@@ -53,6 +53,7 @@ struct peer_message;
 
 struct peer_node {
     uint64_t id; /* 0: this entry is free */
+    struct transport *transport;
     uint64_t heard_ms, dialled_ms;
     unsigned dials;                    /* number of channels that were opened to the node */
     struct channel channel;            /* closed while there is no connection */
@@ -60,6 +61,7 @@ struct peer_node {
     struct peer_message *first, *last; /* messages that wait until the channel takes them; NULL: none */
     size_t waiting;                    /* total bytes of the queued messages */
     uint8_t newest; /* newest version that the node speaks; 0: not heard since the last new connection */
+    bool is_down;   /* as last reported to the `down` callback */
     bool has_key;
     uint8_t key[KEY_SIZE]; /* the key of the node's last message */
     char address[ADDRESS_LIMIT + 1];
@@ -169,13 +171,25 @@ static struct peer_node *peer_node_at(struct transport *p, uint64_t id, const ch
     else
         n = node_room(p);
     n->id = id;
+    n->transport = p;
     memcpy(n->address, address, strlen(address) + 1);
     return n;
 }
 
+/* Calls `down` if the node's state has changed. A node stays down while its channel is replaced. */
+static void report_down(const struct transport *p, struct peer_node *n)
+{
+    bool is_down = n->is_down ? !channel_connected(&n->channel) : channel_get_state(&n->channel).down;
+
+    if (is_down == n->is_down || p->options.down == NULL)
+        return;
+    n->is_down = is_down;
+    p->options.down(p->options.ctx, n->id, is_down);
+}
+
 /* Reads from an outgoing connection. Only handshake replies arrive there, and channel_receive() handles them
- * itself. */
-static void on_handshake_reply(uv_poll_t *poll, int status, int events)
+ * itself. It also redials if the connection has closed. */
+static void on_outgoing_readable(uv_poll_t *poll, int status, int events)
 {
     struct peer_node *n = poll->data;
     struct channel_message m;
@@ -184,6 +198,7 @@ static void on_handshake_reply(uv_poll_t *poll, int status, int events)
     (void)events;
     while (channel_receive(&n->channel, &m) == 1)
         channel_release(&m);
+    report_down(n->transport, n);
 }
 
 /* Opens a connection. Without encryption it refuses addresses on other machines. Such an address can come from
@@ -205,7 +220,7 @@ static void node_dial(struct transport *p, struct peer_node *n, uint64_t now)
         return;
     }
     n->poll->data = n;
-    uv_poll_start(n->poll, UV_READABLE, on_handshake_reply);
+    uv_poll_start(n->poll, UV_READABLE, on_outgoing_readable);
 }
 
 /* Remembers the reason for transport_refusal(), unless it is "". */
@@ -615,6 +630,7 @@ static void on_keep(uv_timer_t *timer)
         const char *unresolved;
 
         channel_keep(&n->channel);
+        report_down(p, n);
         unresolved = channel_get_state(&n->channel).unresolved;
         if (unresolved != NULL && strcmp(transport_refusal(p, n->id), unresolved) != 0)
             log_line(LOG_WARN, "unresolved", "node=%" PRIu64 " address=%s error=\"%s\"", n->id, n->address,

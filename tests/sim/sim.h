@@ -15,7 +15,7 @@
  *   sim_redis   Redis branches commit last            sim_hosts   other servers behind a resource
  *   sim_primary  work reaches only the right server  sim_ranks   branches commit by rank
  *   sim_calls   calls between applications            sim_managed  failovers of a managed server
- *   sim_pg      the real driver's proofs on that server
+ *   sim_pg      the real driver's proofs on that server   sim_election  a dead leader is replaced early
  *   sim_standby  a participant's processes              sim_rehearsal  a restore beside the group
  */
 #ifndef ASSENT_SIM_H
@@ -48,6 +48,8 @@ enum {
     X(DECIDED_ANEW, "an acknowledged transaction is decided again", 60)                                  \
     X(LYING_DISK, "the disk acknowledges a sync without doing it", 60)                                   \
     X(DOUBLE_VOTE, "a vote for a leader does not survive a crash", 120)                                  \
+    X(DEATH_UNSEEN, "the followers of a dead leader wait for their timeout", 60)                         \
+    X(MINORITY_DEPOSES, "a node that reaches the leader grants an early pre-vote", 60)                   \
     X(NOT_FOUND_IS_SUCCESS, "\"not found\" at commit counts as success", 150)                            \
     X(NOT_FOUND_IS_ROLLED_BACK, "\"not found\" at rollback counts as success", 400)                      \
     X(PRESUME_OPEN, "an agent rolls back a branch that must wait", 60)                                   \
@@ -206,6 +208,7 @@ enum sabotage {
     X(node_added)            \
     X(node_removed)          \
     X(transfer)              \
+    X(early_election)        \
     X(pause)                 \
     X(late_proposal)         \
     X(snapshot)              \
@@ -399,6 +402,8 @@ void loop_wake(struct proc *p);
 void net_proc_gone(struct proc *p);
 bool net_readable(int fd);
 void net_cut(unsigned from, unsigned to, bool cut);
+/* Closes a node's connections to another process, and fails their redial. */
+void net_refuse(const struct proc *node, const struct proc *to);
 void net_heal(void);
 /* Replays some of the latest requests to the process. */
 void net_echo(const struct proc *p);

@@ -25,6 +25,8 @@ struct packet {
 
 struct socket_end {
     bool open, listens;
+    bool is_down;   /* as in struct channel_state */
+    bool has_event; /* the socket is readable without a packet */
     struct proc *proc;
     char address[ADDRESS_SIZE];
     uint64_t peer, up_us; /* the listener that this socket is connected to, and since when */
@@ -105,8 +107,26 @@ static void end_close(uint64_t serial)
     net.sockets[serial] = NULL;
 }
 
+void net_refuse(const struct proc *node, const struct proc *to)
+{
+    for (uint64_t i = 0; i < net.n; i++) {
+        struct socket_end *s = net.sockets[i];
+        const struct socket_end *listener = s != NULL && s->peer != 0 ? end_at(s->peer - 1) : NULL;
+
+        if (listener == NULL || listener->proc != to || s->proc != node)
+            continue;
+        s->peer = 0;
+        s->is_down = s->has_event = true;
+        loop_wake(s->proc);
+    }
+}
+
 void net_proc_gone(struct proc *p)
 {
+    for (const struct proc *node = sim_procs; p->kind == PROC_NODE && node < sim_procs + SIM_NODES; node++) {
+        if (!net_is_cut(p, node) && !net_is_cut(node, p))
+            net_refuse(node, p);
+    }
     for (uint64_t i = 0; i < net.n; i++) {
         if (net.sockets[i] != NULL && net.sockets[i]->proc == p)
             end_close(i);
@@ -117,7 +137,7 @@ bool net_readable(int fd)
 {
     struct socket_end *s = end_of(fd);
 
-    return s != NULL && s->first != NULL;
+    return s != NULL && (s->first != NULL || s->has_event);
 }
 
 /* network faults */
@@ -312,6 +332,7 @@ bool channel_connected(const struct channel *c)
             net_is_cut(net.sockets[listener - 1]->proc, s->proc))
             return false;
         s->peer = listener;
+        s->is_down = false;
         s->up_us = sim_now_us + sim_random(CONNECT_US);
     }
     return sim_now_us >= s->up_us;
@@ -335,7 +356,9 @@ const char *channel_why(const struct channel *c)
 
 struct channel_state channel_get_state(const struct channel *c)
 {
-    return (struct channel_state){.open = c->socket >= 0};
+    const struct socket_end *s = end_of(c->socket);
+
+    return (struct channel_state){.open = c->socket >= 0, .down = s != NULL && s->is_down};
 }
 
 void channel_check_name(struct channel *c)
@@ -397,6 +420,8 @@ int channel_receive(struct channel *c, struct channel_message *m)
     struct socket_end *s = end_of(c->socket);
     struct packet *p = s != NULL ? s->first : NULL;
 
+    if (s != NULL)
+        s->has_event = false;
     if (p == NULL)
         return 0;
     s->first = p->next;

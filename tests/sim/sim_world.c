@@ -11,6 +11,7 @@
 #include "libtx/shared/util/err.h"
 #include "libtx/shared/util/log.h"
 #include "tests/sim/sim_deadlock.h"
+#include "tests/sim/sim_election.h"
 #include "tests/sim/sim_fleet.h"
 #include "tests/sim/sim_give_up.h"
 #include "tests/sim/sim_hold.h"
@@ -531,6 +532,7 @@ void world_run(void)
     fleet_draw();
     world.calm = true; /* no faults until the group is formed */
     form_group();
+    sim_election_play(leader(), world.nodes);
     want_all(PROC_AGENT);
     rolling_run(&sim_procs[first_of(PROC_APP)]);
     sim_primary_rehearse();

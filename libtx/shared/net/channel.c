@@ -136,6 +136,7 @@ struct channel_state channel_get_state(const struct channel *c)
     struct channel_state state = {.open = !c->mismatch, .refused = c->mismatch};
 
     if (c->stream != NULL) {
+        state.down = stream_is_down(c->stream);
         state.looking_up = stream_is_looking_up(c->stream);
         state.moving = stream_is_moving(c->stream);
         state.unresolved = stream_why_unresolved(c->stream);

@@ -104,6 +104,7 @@ struct channel_state {
     bool open;       /* both ends trust each other; without encryption: nothing indicates a problem */
     bool refused;    /* one end rejects the other, and no new handshake has begun; see channel_why() */
     unsigned lost;   /* counts the encrypted sessions that were lost; requests sent in them get no answer */
+    bool down;       /* the connection has closed, and an attempt to reconnect has failed */
     bool looking_up; /* still looking up the host's name; a new channel would have to start this again */
     bool moving;     /* a message is partly transferred and making progress; reconnecting would restart it */
     const char *unresolved; /* a string literal that says why the host's name has no address; NULL: it has */

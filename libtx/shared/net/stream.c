@@ -55,6 +55,7 @@ struct stream {
     int check;             /* delivers the result of a look-up that runs beside the connection; -1: none */
     uint64_t looked_up_ms; /* when the last look-up of either kind began */
     bool has_no_address;   /* the last look-up found nothing */
+    bool is_down;          /* see stream_is_down() */
     uint64_t due_ms;       /* when the current state times out; UINT64_MAX: never */
     uint64_t connected_ms;
     unsigned connections; /* number of connections so far */
@@ -179,6 +180,7 @@ static void stream_dial(struct stream *s)
         stream_hang_up(s);
     }
     s->at = 0;
+    s->is_down = s->connections > 0;
     stream_pause(s);
 }
 
@@ -332,6 +334,7 @@ static void stream_take_greeting(struct stream *s)
     s->state = STREAM_CONNECTED;
     s->connected_ms = clock_now_ms();
     s->connections++;
+    s->is_down = false;
     stream_set_timer(s, 0);
 }
 
@@ -448,6 +451,11 @@ int stream_fd(const struct stream *s)
 bool stream_connected(const struct stream *s)
 {
     return s->state == STREAM_CONNECTED;
+}
+
+bool stream_is_down(const struct stream *s)
+{
+    return s->is_down;
 }
 
 unsigned stream_connections(const struct stream *s)

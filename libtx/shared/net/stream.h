@@ -33,6 +33,8 @@ int stream_fd(const struct stream *s);
 /* Continues connecting, if there is anything to do. */
 void stream_keep(struct stream *s);
 bool stream_connected(const struct stream *s);
+/* Returns true if the stream has lost its connection, and has since tried all addresses in vain. */
+bool stream_is_down(const struct stream *s);
 /* Returns how many connections the stream has had, including this one. */
 unsigned stream_connections(const struct stream *s);
 /* Returns true while the host name is being resolved, or has no address. The stream then keeps trying, and
