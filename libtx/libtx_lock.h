@@ -50,8 +50,8 @@ TX_API TX_MUST_USE int tx_lock_acquire(tx_client *client, const char *name, enum
 TX_API uint64_t tx_lock_token(const tx_lock *lock);
 
 /* Waits up to wait_ms for the loss of the lock; 0 only checks. Returns 0 if it is still held, and TX_ELOCKLOST
- * as soon as it is lost. Any other error means that the lock is unconfirmed, and that the caller should stop
- * its work. TX_ETIMEOUT, TX_EUNREACHABLE: no leader has answered for half of session_timeout_ms. */
+ * as soon as it is lost. Any other error means that the lock is unconfirmed, so stop the work. TX_ETIMEOUT,
+ * TX_EUNREACHABLE: no leader has answered for half of session_timeout_ms, or the option outage gives up. */
 TX_API TX_MUST_USE int tx_lock_watch(const tx_lock *lock, int wait_ms, struct tx_error *error);
 
 /* Lets the transaction commit only if this lock has not been lost. The lock must belong to the same client. The
