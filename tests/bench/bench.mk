@@ -89,7 +89,7 @@ bench-group: deps ## decisions per second of one and three coordinators, without
 ROUNDS ?= 5
 bench-etcd: deps ## the same beside etcd's puts; ROUNDS=5 of two minutes each
 	@$(call build,release,bench/decision_rate) && ROUNDS=$(ROUNDS) tests/tools/in-temporary tests/bench/etcd
-bench-failover: deps ## how long commits stall when the leader fails
+bench-failover: deps ## how long each kind of crash makes a bystander wait
 	@$(call released,bench/failover) $(BENCH_ARGS)
 bench-recovery: deps ## how fast an agent resolves branches in doubt
 	@$(call released,bench/recovery) $(BENCH_ARGS)

@@ -1,11 +1,9 @@
 /*
- * failover: measures how long commits stall when the leader fails. `make bench NAME=failover`.
+ * failover: measures how long each kind of crash makes a bystander wait. `make bench NAME=failover`.
  *
- * It runs two PostgreSQL servers with an agent each, three coordinators, and a client that commits
- * continuously. In each branch mode, the leader is repeatedly killed, frozen, stopped or asked to hand over.
- * The program measures the time from the fault to the first commit of a later transaction, and the slowest
- * commit that was in progress at the fault. It also counts transactions that are lost, half committed, in
- * doubt, rolled back or reported inconsistently. There must be none.
+ * It runs three coordinators with a new installation's settings, and two PostgreSQL servers. The first has one
+ * agent, and the second has two. The bystander is a client that commits continuously, while each fault of
+ * failover_faults.c is repeated. Afterwards its results must agree with the databases.
  */
 #include <stdio.h>
 #include <stdlib.h>
@@ -17,20 +15,25 @@
 enum { ACCOUNTS = 100, BALANCE = 1000000 };
 
 static struct settings {
-    char *modes, *faults, *election, *heartbeat;
-    unsigned rounds;
+    char *modes, *faults, *election, *heartbeat, *silence_timeout;
+    unsigned rounds, session_timeout_ms;
     bool json;
 } set;
 
 static const struct conf_key keys[] = {
-    {"rounds", CONF_UINT, &set.rounds, "20", "N", "failovers for each mode and fault", 1, FAILOVER_ROUNDS_MAX,
-     NULL},
-    {"modes", CONF_STRING, &set.modes, "direct,remote,mixed", "LIST",
-     "how branches work: direct, remote, mixed, or logged (direct, TXN_DECISION_LOGGED)", 0, 0, NULL},
-    {"faults", CONF_STRING, &set.faults, "kill,freeze,stop,transfer", "LIST",
-     "kill -9, SIGSTOP or SIGTERM of the leader, txadmin node transfer", 0, 0, NULL},
+    {"rounds", CONF_UINT, &set.rounds, "10", "N", "for each mode and fault; slow faults get fewer", 1,
+     FAILOVER_ROUNDS_MAX, NULL},
+    {"modes", CONF_STRING, &set.modes, "mixed", "LIST",
+     "the bystander's branches: direct, remote, mixed, or logged (direct, TXN_DECISION_LOGGED)", 0, 0, NULL},
+    {"faults", CONF_STRING, &set.faults,
+     "kill,freeze,stop,transfer,open,prepared,frozen,decided,remote,caller,both,lock,agent,database", "LIST",
+     "the first four hit only the leader", 0, 0, NULL},
     {"election", CONF_STRING, &set.election, "300ms", "TIME", "the coordinators' setting", 0, 0, NULL},
     {"heartbeat", CONF_STRING, &set.heartbeat, "50ms", "TIME", "the coordinators' setting", 0, 0, NULL},
+    {"silence_timeout", CONF_STRING, &set.silence_timeout, "2s", "TIME", "the coordinators' setting", 0, 0,
+     NULL},
+    {"session_timeout", CONF_DURATION, &set.session_timeout_ms, "0s", "TIME",
+     "of the program that dies; 0s: libtx's default", 0, 30000, NULL},
     {"json", CONF_BOOL, &set.json, "false", "BOOL", "print JSON", 0, 0, NULL},
     {NULL, CONF_STRING, NULL, NULL, NULL, NULL, 0, 0, NULL},
 };
@@ -58,7 +61,8 @@ static size_t parse_list(const char *key, char *list, const char *const *names, 
 static bool measure(const unsigned *modes, size_t n_modes, const unsigned *faults, size_t n_faults)
 {
     static struct cell cells[(int)FAILOVER_MODES * FAILOVER_FAULTS];
-    const char *flags[] = {"--election", set.election, "--heartbeat", set.heartbeat, NULL};
+    const char *flags[] = {"--election",        set.election,        "--heartbeat", set.heartbeat,
+                           "--silence_timeout", set.silence_timeout, NULL};
     struct deployment s;
     size_t n = 0;
     bool sound = true;
@@ -68,14 +72,20 @@ static bool measure(const unsigned *modes, size_t n_modes, const unsigned *fault
                                                      .servers = 2,
                                                      .accounts = ACCOUNTS,
                                                      .balance = BALANCE,
-                                                     .coordinator_flags = flags});
+                                                     .coordinator_flags = flags,
+                                                     .agent_flags = WORLD_ARGS("--weight=1000")});
+    /* The spare agent has a tiny share of the work, so that the victim's branch is in the agent that dies. */
+    world_process_start_ready(world_agent_new(s.world, "spare", &s.bank[1], 1, NULL), NULL);
     if (!set.json)
         failover_print_head();
     for (size_t m = 0; m < n_modes; m++) {
         for (size_t f = 0; f < n_faults; f++, n++) {
-            cells[n] =
-                (struct cell){.mode = (enum failover_mode)modes[m], .fault = (enum failover_fault)faults[f]};
-            cell_measure(&s, &cells[n], set.rounds);
+            const struct failover_fault *fault = &failover_faults[faults[f]];
+
+            cells[n] = (struct cell){.mode = (enum failover_mode)modes[m],
+                                     .fault = fault,
+                                     .session_timeout_ms = set.session_timeout_ms};
+            cell_measure(&s, &cells[n], (set.rounds + fault->divisor - 1) / fault->divisor);
             sound = cell_sound(&cells[n]) && sound;
             if (!set.json)
                 failover_print_row(&cells[n]);
@@ -84,7 +94,7 @@ static bool measure(const unsigned *modes, size_t n_modes, const unsigned *fault
     if (set.json)
         failover_print_json(cells, n);
     else
-        failover_print_foot(set.election, set.heartbeat);
+        failover_print_foot();
     if (world_sum_balances(s.world) != 2LL * ACCOUNTS * BALANCE)
         sound = false;
     world_free(s.world, !sound);
@@ -93,21 +103,24 @@ static bool measure(const unsigned *modes, size_t n_modes, const unsigned *fault
 
 int main(int argc, char **argv)
 {
-    static const struct world_client clients[] = {{"failover", failover_main}, {NULL, NULL}};
+    static const struct world_client clients[] = {
+        {"failover", failover_main}, {"victim", failover_victim_main}, {NULL, NULL}};
     unsigned modes[FAILOVER_MODES], faults[FAILOVER_FAULTS];
+    const char *fault_names[FAILOVER_FAULTS];
     size_t n_modes, n_faults;
     struct tx_error e;
     bool sound;
 
     world_client_main(argc, argv, clients);
-    if (conf_load(keys, "failover",
-                  "Measures how long a group of three coordinators is away when its leader goes.", NULL, argc,
+    if (conf_load(keys, "failover", "Measures how long each kind of crash makes a bystander wait.", NULL, argc,
                   argv, &e) != TX_OK) {
         fprintf(stderr, "failover: %s\n", e.msg);
         return 2;
     }
+    for (size_t i = 0; i < FAILOVER_FAULTS; i++)
+        fault_names[i] = failover_faults[i].name;
     n_modes = parse_list("modes", set.modes, failover_mode_names, FAILOVER_MODES, modes);
-    n_faults = parse_list("faults", set.faults, failover_fault_names, FAILOVER_FAULTS, faults);
+    n_faults = parse_list("faults", set.faults, fault_names, FAILOVER_FAULTS, faults);
     if (n_modes == 0 || n_faults == 0)
         return 2;
     sound = measure(modes, n_modes, faults, n_faults);

@@ -15,6 +15,8 @@
 enum {
     SETTLE_MS = 60000, /* longer than any recovery takes */
     WARM_US = 300000,  /* undisturbed work before each fault */
+    EFFECT_US = 50000, /* a signal has taken effect after this time */
+    SCAN_US = 1000000,
     HEAR_MS = 5,
 };
 
@@ -22,12 +24,10 @@ enum {
 struct run {
     struct deployment *deployment;
     struct cell *cell;
-    struct world_process *client;
+    struct world_process *client, *victim;
     struct keys committed, rolled_back;
-    uint64_t fault_us; /* 0 before the fault */
-    /* when each thread finished the first transfer that it began after the fault */
-    uint64_t new_us[FAILOVER_THREADS];
-    uint64_t first_us, slowest_us;
+    struct attempt last[FAILOVER_THREADS]; /* each thread's latest commit */
+    uint64_t wait_us; /* the longest time between two commits of one thread, in this round */
     unsigned leader;
 };
 
@@ -55,30 +55,27 @@ static void count(struct run *r, const struct attempt *t)
 
 static void take(struct run *r, const struct attempt *t)
 {
+    struct attempt *last = &r->last[t->thread];
+
     count(r, t);
-    if (r->fault_us == 0 || t->end_us < r->fault_us)
+    if (t->rc != TX_OK)
         return;
-    if (t->begin_us >= r->fault_us) {
-        if (r->new_us[t->thread] == 0)
-            r->new_us[t->thread] = t->end_us;
-        if (t->rc == TX_OK && (r->first_us == 0 || t->end_us < r->first_us))
-            r->first_us = t->end_us;
-    } else if (t->commit_us < r->fault_us) {
-        r->cell->in_flight++;
-        if (t->end_us - t->commit_us > r->slowest_us)
-            r->slowest_us = t->end_us - t->commit_us;
-    }
+    if (t->end_us - last->end_us > r->wait_us)
+        r->wait_us = t->end_us - last->end_us;
+    *last = *t;
 }
 
-static void hear(struct run *r, unsigned timeout_ms)
+/* Takes one report. Returns false if none comes. */
+static bool hear(struct run *r, unsigned timeout_ms)
 {
     char line[WORLD_LINE_SIZE];
     struct attempt t;
 
-    while (world_client_hear(r->client, line, timeout_ms)) {
-        if (failover_parse(line, &t))
-            take(r, &t);
-    }
+    if (!world_client_hear(r->client, line, timeout_ms))
+        return false;
+    if (failover_parse(line, &t))
+        take(r, &t);
+    return true;
 }
 
 static void hear_for(struct run *r, uint64_t us)
@@ -87,41 +84,32 @@ static void hear_for(struct run *r, uint64_t us)
         hear(r, HEAR_MS);
 }
 
-/*
- * Returns whether each thread has finished a transfer begun after the fault. Then all earlier ones are
- * reported.
- */
-static bool all_new(const struct run *r)
+/* Waits until each thread has committed a transfer that begins after this call. */
+static void await_commits(struct run *r)
 {
+    uint64_t since_us = transfer_now_us();
+
     for (size_t i = 0; i < FAILOVER_THREADS; i++) {
-        if (r->new_us[i] == 0)
-            return false;
-    }
-    return r->first_us != 0;
-}
-
-static void await_new(struct run *r)
-{
-    uint64_t until = transfer_now_us() + SETTLE_MS * 1000ull;
-
-    while (!all_new(r)) {
-        hear(r, HEAR_MS);
-        if (transfer_now_us() > until)
-            world_fail(r->deployment->world, "%s, %s: the client has come to a standstill",
-                       failover_mode_names[r->cell->mode], failover_fault_names[r->cell->fault]);
+        while (r->last[i].begin_us < since_us) {
+            hear(r, HEAR_MS);
+            if (transfer_now_us() - since_us > SETTLE_MS * 1000ull)
+                world_fail(r->deployment->world, "%s, %s: the client has come to a standstill",
+                           failover_mode_names[r->cell->mode], r->cell->fault->name);
+        }
     }
 }
 
-/* The group */
-
-/* Keeps reading the client's output while it waits, so that the client never blocks on its pipe. */
+/* Waits for all nodes and databases. Keeps reading the client's output, so that the client never blocks on its
+ * pipe. */
 static void await_group(struct run *r)
 {
+    struct world *w = r->deployment->world;
     uint64_t until = transfer_now_us() + SETTLE_MS * 1000ull;
 
-    while ((r->leader = world_group_leader(r->deployment->world, FAILOVER_NODES)) == 0) {
+    while ((r->leader = world_group_leader(w, FAILOVER_NODES)) == 0 ||
+           world_resources_up(w, NULL) < r->deployment->databases) {
         if (transfer_now_us() > until)
-            world_fail(r->deployment->world, "the group is not whole again");
+            world_fail(w, "the group is not whole again");
         hear_for(r, 20000);
     }
 }
@@ -140,50 +128,85 @@ static void transfer_lead(struct run *r)
     world_output_release(&o);
 }
 
-static void fault(struct run *r)
+/* Returns when the victim has reached its stage. */
+static void start_victim(struct run *r)
 {
-    static const int signals[FAILOVER_FAULTS] = {SIGKILL, SIGSTOP, SIGTERM, 0};
-    int signal = signals[r->cell->fault];
+    const struct deployment *d = r->deployment;
+    char a[WORLD_PATH_SIZE], b[WORLD_PATH_SIZE], stage[16], timeout[16];
 
-    memset(r->new_us, 0, sizeof r->new_us);
-    r->first_us = r->slowest_us = 0;
-    r->fault_us = transfer_now_us();
-    if (signal != 0)
-        world_process_signal(r->deployment->node[r->leader], signal);
+    snprintf(stage, sizeof stage, "%d", (int)r->cell->fault->victim);
+    snprintf(timeout, sizeof timeout, "%u", r->cell->session_timeout_ms);
+    if (r->victim != NULL)
+        world_process_start(r->victim, NULL);
     else
+        r->victim = world_client_start(d->world, "victim", NULL,
+                                       WORLD_ARGS("victim", stage, timeout, deployment_conninfo(d, 0, "app", a),
+                                                  deployment_conninfo(d, 1, "app", b)));
+    while (!world_process_stopped(r->victim)) {
+        if (!world_process_running(r->victim))
+            world_fail(d->world, "%s: the victim has not reached its stage", r->cell->fault->name);
+        hear(r, HEAR_MS);
+    }
+}
+
+/* Returns the daemon that gets a signal, or NULL. */
+static struct world_process *find_daemon(const struct run *r)
+{
+    const struct failover_fault *f = r->cell->fault;
+
+    if (f->target == TARGET_AGENT)
+        return r->deployment->agent[1];
+    return f->target == TARGET_LEADER && f->target_signal != 0 ? r->deployment->node[r->leader] : NULL;
+}
+
+static void inject_fault(struct run *r)
+{
+    const struct failover_fault *f = r->cell->fault;
+
+    if (f->victim != VICTIM_NONE)
+        start_victim(r);
+    if (find_daemon(r) != NULL) {
+        world_process_signal(find_daemon(r), f->target_signal);
+    } else if (f->target == TARGET_LEADER) {
         transfer_lead(r);
+    } else if (f->target == TARGET_DATABASE) {
+        world_server_kill(r->deployment->bank[1]);
+        world_server_start(r->deployment->bank[1]);
+    }
+    if (f->victim != VICTIM_NONE)
+        world_process_signal(r->victim, f->victim_signal);
 }
 
 static void mend(struct run *r)
 {
-    struct world_process *leader = r->deployment->node[r->leader];
+    struct world_process *daemon = find_daemon(r);
 
-    switch (r->cell->fault) {
-    case FAILOVER_FREEZE:
-        world_process_signal(leader, SIGCONT);
-        break;
-    case FAILOVER_KILL:
-    case FAILOVER_STOP:
-        (void)world_process_wait(leader, SETTLE_MS);
-        world_process_start_ready(leader, NULL);
-        break;
-    default:
-        break;
+    if (r->victim != NULL)
+        world_process_kill(r->victim);
+    if (daemon == NULL)
+        return;
+    if (r->cell->fault->target_signal == SIGSTOP) {
+        world_process_signal(daemon, SIGCONT);
+        return;
     }
+    (void)world_process_wait(daemon, SETTLE_MS);
+    world_process_start_ready(daemon, NULL);
 }
 
-static void one_failover(struct run *r)
+static void run_round(struct run *r, size_t rounds)
 {
     struct cell *c = r->cell;
 
     await_group(r);
-    hear_for(r, WARM_US);
-    fault(r);
-    await_new(r);
-    c->first_ms[c->n] = (double)(r->first_us - r->fault_us) / 1000;
-    c->slowest_ms[c->n] = (double)r->slowest_us / 1000;
-    c->n++;
-    r->fault_us = 0;
+    /* Spread the rounds over the interval of the agents' scans, because the last one may have ended with a
+     * scan. */
+    hear_for(r, WARM_US + (c->fault->victim != VICTIM_NONE ? SCAN_US * c->n / rounds : 0));
+    await_commits(r);
+    r->wait_us = 0;
+    inject_fault(r);
+    hear_for(r, EFFECT_US);
+    await_commits(r);
+    c->wait_ms[c->n++] = (double)r->wait_us / 1000;
     mend(r);
 }
 
@@ -225,14 +248,15 @@ void cell_measure(struct deployment *s, struct cell *c, size_t n)
     r.client =
         world_client_start(s->world, name, NULL,
                            WORLD_ARGS("failover", mode, number, world_server_conninfo(s->bank[0], "app", a),
-                                      world_server_conninfo(s->bank[1], "app", b)));
+                                      world_server_conninfo(s->bank[1], "app", b),
+                                      c->fault->victim == VICTIM_LOCK ? FAILOVER_LOCK : ""));
     for (size_t i = 0; i < n; i++)
-        one_failover(&r);
+        run_round(&r, n);
     await_group(&r);
     world_process_signal(r.client, SIGTERM);
-    hear(&r, 1000);
+    while (hear(&r, SETTLE_MS))
+        continue;
     (void)world_process_wait(r.client, SETTLE_MS);
-    hear(&r, 0);
     check_books(&r);
     keys_release(&r.committed);
     keys_release(&r.rolled_back);
@@ -240,6 +264,8 @@ void cell_measure(struct deployment *s, struct cell *c, size_t n)
 
 bool cell_sound(const struct cell *c)
 {
-    return c->lost + c->half + c->in_doubt + c->rolled_back + c->otherwise + c->failures == 0 &&
-           c->committed > 0;
+    bool may_fail = c->fault->target == TARGET_AGENT || c->fault->target == TARGET_DATABASE;
+
+    return c->lost + c->half + c->otherwise + c->failures == 0 &&
+           (may_fail || c->in_doubt + c->rolled_back == 0);
 }

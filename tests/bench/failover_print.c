@@ -7,9 +7,6 @@
 #include "tests/bench/failover.h"
 
 const char *const failover_mode_names[FAILOVER_MODES] = {"direct", "remote", "mixed", "logged"};
-const char *const failover_fault_names[FAILOVER_FAULTS] = {"kill", "freeze", "stop", "transfer"};
-
-static const char *const fault_texts[FAILOVER_FAULTS] = {"kill -9", "SIGSTOP", "SIGTERM", "node transfer"};
 
 struct figures {
     double min, median, p90, max;
@@ -40,35 +37,24 @@ static struct figures figures_of(const double *values, size_t n)
 
 void failover_print_head(void)
 {
-    printf("%-7s %-14s %3s | %-33s | %9s | %9s %8s | %5s %5s %8s %7s %9s %7s\n", "", "", "",
-           "first new commit after, ms", "in flight", "commits", "of them", "lost", "half", "in doubt",
-           "rolled", "otherwise", "other");
-    printf("%-7s %-14s %3s | %8s %8s %7s %7s | %9s | %9s %8s | %5s %5s %8s %7s %9s %7s\n", "mode", "fault", "n",
-           "min", "median", "p90", "max", "max, ms", "", "in fl.", "", "", "", "back", "answered", "errors");
+    printf("%-7s %3s | %8s %8s %8s | %8s %11s %8s %6s | %4s %4s %9s | %s\n", "mode", "n", "min, ms", "median",
+           "max", "commits", "rolled back", "in doubt", "errors", "lost", "half", "otherwise", "fault");
 }
 
 void failover_print_row(const struct cell *c)
 {
-    struct figures first = figures_of(c->first_ms, c->n), slowest = figures_of(c->slowest_ms, c->n);
+    struct figures wait = figures_of(c->wait_ms, c->n);
 
-    printf("%-7s %-14s %3zu | %8.1f %8.1f %7.1f %7.1f | %9.1f | %9zu %8zu | %5zu %5zu %8zu %7zu %9zu %7zu\n",
-           failover_mode_names[c->mode], fault_texts[c->fault], c->n, first.min, first.median, first.p90,
-           first.max, slowest.max, c->committed, c->in_flight, c->lost, c->half, c->in_doubt, c->rolled_back,
-           c->otherwise, c->failures);
+    printf("%-7s %3zu | %8.0f %8.0f %8.0f | %8zu %11zu %8zu %6zu | %4zu %4zu %9zu | %s: %s\n",
+           failover_mode_names[c->mode], c->n, wait.min, wait.median, wait.max, c->committed, c->rolled_back,
+           c->in_doubt, c->failures, c->lost, c->half, c->otherwise, c->fault->name, c->fault->text);
     fflush(stdout);
 }
 
-void failover_print_foot(const char *election, const char *heartbeat)
+void failover_print_foot(void)
 {
-    printf(
-        "\nFirst new commit: from the fault to the end of the first commit whose transaction began behind it. "
-        "In "
-        "flight: the longest\nthat a commit took which was under way at the fault. %d threads are at work.\n\n"
-        "What bounds it: after kill -9 and SIGSTOP the others wait for one to two election timeouts (%s; the "
-        "leader says\nevery %s that it is there), and the slower of the two decides. Clients then ask every 40 "
-        "ms at most who leads;\nagents likewise. With SIGTERM and node transfer there is no election to wait "
-        "for.\n",
-        FAILOVER_THREADS, election, heartbeat);
+    printf("\nEach round counts the longest time between two commits in any of the bystander's %d threads.\n",
+           FAILOVER_THREADS);
 }
 
 static cJSON *json_figures(struct figures f)
@@ -87,12 +73,12 @@ static cJSON *json_cell(const struct cell *c)
     cJSON *o = cJSON_CreateObject();
 
     cJSON_AddStringToObject(o, "mode", failover_mode_names[c->mode]);
-    cJSON_AddStringToObject(o, "fault", failover_fault_names[c->fault]);
-    cJSON_AddNumberToObject(o, "failovers", (double)c->n);
-    cJSON_AddItemToObject(o, "first_new_commit_ms", json_figures(figures_of(c->first_ms, c->n)));
-    cJSON_AddItemToObject(o, "slowest_in_flight_ms", json_figures(figures_of(c->slowest_ms, c->n)));
+    cJSON_AddStringToObject(o, "fault", c->fault->name);
+    cJSON_AddStringToObject(o, "text", c->fault->text);
+    cJSON_AddNumberToObject(o, "row", (double)(c->fault - failover_faults));
+    cJSON_AddNumberToObject(o, "rounds", (double)c->n);
+    cJSON_AddItemToObject(o, "wait_ms", json_figures(figures_of(c->wait_ms, c->n)));
     cJSON_AddNumberToObject(o, "committed", (double)c->committed);
-    cJSON_AddNumberToObject(o, "in_flight", (double)c->in_flight);
     cJSON_AddNumberToObject(o, "asked_again", (double)c->asked_again);
     cJSON_AddNumberToObject(o, "lost", (double)c->lost);
     cJSON_AddNumberToObject(o, "half", (double)c->half);

@@ -33,16 +33,25 @@ static int run_branch(txn *t, const char *resource, const struct transfer_branch
     return rc;
 }
 
-int transfer_run(tx_client *client, struct transfer *transfer, struct tx_error *e)
+int transfer_run_branches(txn *t, const struct transfer *transfer, struct tx_error *e)
 {
     char resource[WORLD_LINE_SIZE];
+    int rc = TX_OK;
+
+    for (unsigned i = 0; rc == TX_OK && i < transfer->n_branches; i++)
+        rc = run_branch(t, deployment_resource(i, resource), &transfer->branch[i], e);
+    return rc;
+}
+
+int transfer_run(tx_client *client, struct transfer *transfer, struct tx_error *e)
+{
     txn *t = NULL;
     int rc = txn_begin(client, &t, e);
 
     if (rc == TX_OK && transfer->id != NULL)
         snprintf(transfer->id, TRANSFER_ID_SIZE, "%s", txn_id(t));
-    for (unsigned i = 0; rc == TX_OK && i < transfer->n_branches; i++)
-        rc = run_branch(t, deployment_resource(i, resource), &transfer->branch[i], e);
+    if (rc == TX_OK)
+        rc = transfer_run_branches(t, transfer, e);
     transfer->commit_us = transfer_now_us();
     if (rc == TX_OK)
         rc = txn_commit(t, transfer->when, e);

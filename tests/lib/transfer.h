@@ -23,6 +23,8 @@ struct transfer {
         end_us; /* results: the time before and after txn_commit(), or that of an earlier failure */
 };
 
+/* Runs only the SQL, in a transaction of the caller. */
+int transfer_run_branches(txn *t, const struct transfer *transfer, struct tx_error *e);
 /* Returns the result of txn_commit(), or of the first step that failed. */
 int transfer_run(tx_client *client, struct transfer *transfer, struct tx_error *e);
 uint64_t transfer_now_us(void); /* monotonic */

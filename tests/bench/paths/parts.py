@@ -96,7 +96,8 @@ def run_profile(options: argparse.Namespace) -> Iterator[Record]:
 
 
 def run_failover(options: argparse.Namespace) -> Iterator[Record]:
-    for row in read_json(f"{BUILT}/failover", "--modes=mixed", f"--rounds={options.rounds or 10}"):
+    haste = ["--session_timeout=2s"] if options.smoke else []
+    for row in read_json(f"{BUILT}/failover", f"--rounds={options.rounds or 10}", *haste):
         yield dict(row, path=row["fault"])
 
 

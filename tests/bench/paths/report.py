@@ -27,7 +27,11 @@ STEPS = {"work": "`BEGIN` and `UPDATE` in each database, ms", "prepare": "`PREPA
 COUNTS = {"client_messages": "messages to and from the coordinator",
           "forced_writes": "forced writes at the coordinator",
           "database_syncs": "forced writes in the databases"}
-FAULTS = {"kill": "kill -9", "freeze": "SIGSTOP", "stop": "SIGTERM", "transfer": "`node transfer`"}
+MAIN_FAULTS = ["kill", "freeze", "prepared", "both", "lock", "agent"]  # the README's rows
+
+
+def format_wait(ms: float) -> str:
+    return f"{ms / 1000:.{2 if ms < 1000 else 1}f} s"
 
 
 def make_table(heading: list[str], rows: list[list[str]], n_labels: int = 1) -> str:
@@ -138,9 +142,8 @@ class Report:
 
     def tabulate_pause(self) -> str:
         faults = self.list_records("failover")
-        crash_ms, stop_ms = (faults[name]["first_new_commit_ms"]["median"] for name in ("kill", "stop"))
-        return (f"If the leader of three coordinators crashes, commits pause for **{crash_ms:.0f} ms**. "
-                f"If it is shut down, they pause for {stop_ms:.0f} ms. Both are medians.")
+        rows = [[faults[name]["text"], format_wait(faults[name]["wait_ms"]["median"])] for name in MAIN_FAULTS]
+        return make_table(["crash", "a bystander waits"], rows)
 
     def tabulate_settings(self) -> str:
         rows = []
@@ -165,13 +168,10 @@ class Report:
         return make_table(["one client, one coordinator", *(f"`{mode}`" for mode in modes)], rows)
 
     def tabulate_failover(self) -> str:
-        faults = self.list_records("failover")
-        return make_table(["fault", "failovers", "first new commit, median ms", "maximum",
-                           "longest commit in flight, ms"],
-                          [[label, str(fault["failovers"]), *(f"{ms:.0f}" for ms in (
-                              fault["first_new_commit_ms"]["median"], fault["first_new_commit_ms"]["max"],
-                              fault["slowest_in_flight_ms"]["max"]))]
-                           for name, label in FAULTS.items() if (fault := faults.get(name))])
+        faults = sorted(self.list_records("failover").values(), key=lambda fault: fault["row"])
+        return make_table(["fault", "median wait", "longest wait", "rounds"],
+                          [[fault["text"], *(format_wait(fault["wait_ms"][key]) for key in ("median", "max")),
+                            str(fault["rounds"])] for fault in faults])
 
     def tabulate_recovery(self) -> str:
         return make_table(["branches in doubt", "connections", "agent, s", "floor, s", "rate : floor"],
