@@ -441,6 +441,7 @@ static int admin_open(struct tx_error *e)
         .listen = settings->listen,
         .data_dir = settings->data_dir,
         .started = uv_now(&node.loop),
+        .has_silence_timeout = settings->silence_timeout_ms != 0,
         .audit = node.audit,
         .keys = settings->insecure ? NULL : settings->keys,
         .refused_ms = connections_refused_ms,

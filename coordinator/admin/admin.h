@@ -36,6 +36,7 @@ struct admin_options {
     struct group *group;
     const char *listen, *data_dir; /* shown by the command status */
     uint64_t started;              /* when the node started, in monotonic milliseconds */
+    bool has_silence_timeout;      /* for the command doctor */
     struct audit *audit;
     const char *keys; /* this node's keys file, for the command doctor; NULL: the node runs with `insecure` */
     /* Returns when this node last refused a connection because too many were open, or 0 if it never has. The

@@ -300,6 +300,15 @@ static void check_sessions(struct admin_request *rq, cJSON *findings)
         add_finding(findings, "ok", "sessions", NULL, "none is about to expire");
 }
 
+/* Uses the level "ok", because an upgrade must add no warning, and an operator may prefer the longer wait. */
+static void check_silence_timeout(const struct admin_request *rq, cJSON *findings)
+{
+    if (!rq->with->has_silence_timeout)
+        add_finding(findings, "ok", "silence_timeout", NULL,
+                    "off: a dead program's rows stay locked until its session expires. To free them sooner, "
+                    "see \"Silent programs\" in operations/daemons.md in the manual");
+}
+
 static void check_limits(struct admin_request *rq, cJSON *findings)
 {
     const char *limit = leader_limit_reached(rq->with->leader, rq->now, LIMIT_RECENT_MS);
@@ -772,6 +781,7 @@ int admin_doctor(struct admin_request *rq, struct tx_error *e)
     check_ledger(rq, findings);
     check_transactions(rq, findings);
     check_sessions(rq, findings);
+    check_silence_timeout(rq, findings);
     check_limits(rq, findings);
     check_disk(rq, findings);
     check_keys(rq, findings);

@@ -83,7 +83,6 @@ static int configure_for_development(const struct dev *d, struct tx_error *e)
         {"txcoordd.conf", "http_public_metrics", strncmp(d->http_listen, "127.", 4) == 0 ? "true" : "false"},
         {"txcoordd.conf", "log_level", "debug"},
         {"txcoordd.conf", "snapshot_clients", "*"},
-        {"txagentd.conf", "scan_interval", "1s"},
     };
 
     if (setup_configure_daemons(&d->setup, e) != TX_OK ||

@@ -190,6 +190,19 @@ static int provide_key(const struct setup *s, const char *name, struct setup_own
     return rc;
 }
 
+/* Writes the settings that only a new node gets, unless the operator has chosen them. An existing node keeps
+ * the daemon's defaults, because its programs may rely on them. */
+static int configure_new_node(const struct setup *s, struct tx_error *e)
+{
+    char present[SETUP_TEXT_SIZE] = "";
+    int rc = setup_read_setting(s, "txcoordd.conf", "silence_timeout", present, e);
+
+    if (rc != TX_OK || *present != '\0')
+        return rc;
+    return setup_write_setting(s, "txcoordd.conf", "silence_timeout", "2s", e);
+}
+
+/* Writes the keys file last, so that the node still counts as new after an interrupted run. */
 int setup_create_keys(const struct setup *s, struct tx_error *e)
 {
     char node[KEY_TEXT_SIZE], agent[KEY_TEXT_SIZE], ops[KEY_TEXT_SIZE], app[KEY_TEXT_SIZE],
@@ -201,6 +214,8 @@ int setup_create_keys(const struct setup *s, struct tx_error *e)
      * directory. */
     if (!s->is_system && durable_make_directory(setup_path(s, TXADMIN_NODE_POINTS, points), 0700) != 0)
         return err_set(e, TX_EIO, "cannot create %s: %s", points, strerror(errno));
+    if (configure_new_node(s, e) != TX_OK)
+        return e->code;
     fprintf(s->progress, "Creating keys in %s\n", s->directory);
     if (provide_key(s, "node1.key", s->coordinator, node, e) != TX_OK ||
         provide_key(s, "agent.key", s->agent, agent, e) != TX_OK ||

@@ -190,6 +190,7 @@ int setup_open_node(struct setup *s, struct tx_error *e);
 /* Reads the agent's password for this kind of database, and creates it the first time. */
 int setup_load_password(const struct setup *s, const struct setup_database *d, char out[SETUP_PASSWORD_SIZE],
                         struct tx_error *e);
+/* Creates the keys and the first settings of a new node. Does nothing if the keys file exists. */
 int setup_create_keys(const struct setup *s, struct tx_error *e);
 int setup_read_public_key(const char *path, char out[KEY_TEXT_SIZE], struct tx_error *e);
 /* Writes the daemons' paths and addresses. */

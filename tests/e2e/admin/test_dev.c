@@ -152,6 +152,13 @@ TEST(test_stopping_rolls_back_what_a_dead_program_has_prepared)
     assert_moved(0);
 }
 
+TEST(test_a_dead_programs_rows_are_free_before_its_session_ends)
+{
+    assert_script("start bank_a=$A bank_b=$B; crash all_prepared; transfer; stop", 0,
+                  WORLD_ARGS("A program was still connected"));
+    assert_moved(10);
+}
+
 TEST(test_the_next_run_rolls_back_what_a_program_prepares_after_the_stop)
 {
     assert_script(

@@ -55,6 +55,11 @@ static bool are_registered(void *n)
 
 SUITE(.set_up = open_coordinator, .tear_down = close_coordinator);
 
+TEST(test_a_missing_silence_timeout_is_no_warning)
+{
+    assert_admin(WORLD_ARGS("doctor"), DONE, "ok       silence_timeout           off|Silent programs");
+}
+
 TEST(test_every_resource_is_examined)
 {
     enum { AGENTS = 16 };

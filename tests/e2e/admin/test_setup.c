@@ -189,6 +189,22 @@ TEST(test_questions_lead_to_a_running_node)
     assert_command("stat -c %a \"$node\"/*.{key,pass} | uniq | xargs echo modes", 0, "modes 600\n");
 }
 
+TEST(test_only_a_first_run_sets_the_silence_timeout)
+{
+    assert_command("cat \"$node/txcoordd.conf\"", 0, "silence_timeout = \"2s\"\n");
+    assert_command("sed -i /^silence_timeout/d \"$node/txcoordd.conf\"; add \"bank_a postgresql $A\" >said;"
+                   "grep -q silence_timeout said \"$node/txcoordd.conf\" || echo absent",
+                   0, "absent");
+}
+
+TEST(test_a_first_run_keeps_a_chosen_silence_timeout)
+{
+    assert_command("node=$PWD/chosen; mkdir -m 700 chosen; txcoordd --sample-config >chosen/txcoordd.conf;"
+                   "printf 'silence_timeout = 0s\\r\\n' >>chosen/txcoordd.conf;"
+                   "add \"a postgresql $A\" --print-sql; echo \"[$(grep ^silence chosen/txcoordd.conf)]\"",
+                   0, "[silence_timeout = 0s]");
+}
+
 TEST(test_a_second_run_adds_a_database)
 {
     assert_command("sha256sum \"$node\"/{*.key,*.pass,keys,txcoordd.pid} >sums;"
