@@ -38,8 +38,8 @@ settings.configure(
     SECRET_KEY=secrets.token_hex(), ALLOWED_HOSTS=["localhost"], ROOT_URLCONF=__name__,
     INSTALLED_APPS=["assent.django"],
     DATABASES={"default": database("bank_a"), "bank_b": database("bank_b")},
-    # Shorten the wait for a commit's outcome, and the time until a dead worker is noticed.
-    ASSENT={"COMMIT_TIMEOUT_MS": 5000, "SESSION_TIMEOUT_MS": 5000})
+    # Shorten the wait for a commit's outcome.
+    ASSENT={"COMMIT_TIMEOUT_MS": 5000})
 application = get_wsgi_application()
 
 # models.py

@@ -20,8 +20,8 @@ import asyncpg
 from fastapi import FastAPI, Path, Request
 from fastapi.responses import JSONResponse
 
-# Shorten the wait for a commit's outcome, and the time until a dead worker is noticed.
-client = assent.AsyncClient(commit_timeout_ms=5000, session_timeout_ms=5000)
+# Shorten the wait for a commit's outcome.
+client = assent.AsyncClient(commit_timeout_ms=5000)
 pools: dict[str, asyncpg.Pool] = {}
 
 

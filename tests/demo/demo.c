@@ -20,6 +20,9 @@
 
 enum { NODES = 3, SETTLE_MS = 60000 };
 
+/* The settings that txadmin setup gives a new installation. */
+static const char *const coordinator_flags[] = {"--silence_timeout=2s", NULL};
+
 /* The measurements around the leader's death. Times are those of transfer_now_us(), or 0 before the event. */
 struct failover {
     uint64_t killed_us;              /* just before the signal */
@@ -27,8 +30,6 @@ struct failover {
     uint64_t resumed_us;             /* the first commit of a transfer that began after dead_us */
     size_t in_flight[DEMO_OUTCOMES]; /* the transfers that were running at killed_us, by outcome */
     bool has_resumed[DEMO_APPLICATIONS];
-    long long all_resumed_ms; /* by the databases' clock: a time when every application had resumed */
-    long long left_prepared;  /* the branches from before all_resumed_ms that are still prepared */
 };
 
 struct story {
@@ -39,6 +40,8 @@ struct story {
     size_t awaited_commits;
     unsigned live_nodes, leader;
     struct failover failover;
+    long long cutoff_ms;     /* by the databases' clock: when await_old_branches() began */
+    long long left_prepared; /* the branches from before cutoff_ms that are still prepared */
     uint64_t started;
 };
 
@@ -118,7 +121,7 @@ static void watch(struct story *s, unsigned duration_ms)
 
 static void watch_until(struct story *s, bool (*holds)(struct story *s), const char *event)
 {
-    for (uint64_t end = world_now_ms() + SETTLE_MS; !holds(s); watch(s, 100)) {
+    for (uint64_t end = world_now_ms() + SETTLE_MS; !holds(s); watch(s, 50)) {
         if (world_now_ms() > end)
             world_fail(s->deployment.world, "gave up waiting for %s after %d s", event, SETTLE_MS / 1000);
     }
@@ -154,15 +157,19 @@ static bool all_have_resumed(struct story *s)
 
 static bool old_branches_are_finished(struct story *s)
 {
-    struct failover *f = &s->failover;
-
-    f->left_prepared = 0;
+    s->left_prepared = 0;
     for (int b = 0; b < 2; b++)
-        f->left_prepared +=
-            world_sql_number(s->deployment.bank[b],
-                             "SELECT count(*) FROM pg_prepared_xacts WHERE prepared < to_timestamp(%lld / 1e3)",
-                             f->all_resumed_ms);
-    return f->left_prepared == 0;
+        s->left_prepared += world_sql_number(
+            s->deployment.bank[b],
+            "SELECT count(*) FROM pg_prepared_xacts WHERE prepared < to_timestamp(%lld / 1e3)", s->cutoff_ms);
+    return s->left_prepared == 0;
+}
+
+/* Waits for the end of all branches that are prepared now. */
+static void await_old_branches(struct story *s, const char *event)
+{
+    s->cutoff_ms = world_sql_number(s->deployment.bank[0], "SELECT (extract(epoch FROM now()) * 1e3)::bigint");
+    watch_until(s, old_branches_are_finished, event);
 }
 
 /* Reports while the old leader is still dead, to show that the others need nothing from it. */
@@ -171,16 +178,14 @@ static void report_failover(struct story *s)
     struct failover *f = &s->failover;
 
     watch_until(s, all_have_resumed, "commits without the old leader");
-    f->all_resumed_ms =
-        world_sql_number(s->deployment.bank[0], "SELECT (extract(epoch FROM now()) * 1e3)::bigint");
     watch_until(s, find_leader, "a new leader");
     say(s, "  node %u is the new leader; commits paused for %" PRIu64 " ms", s->leader,
         (f->resumed_us - f->killed_us) / 1000);
     say(s, "  in flight: %zu committed, %zu rolled back, %zu unknown", f->in_flight[DEMO_COMMITTED],
         f->in_flight[DEMO_ROLLED_BACK], f->in_flight[DEMO_UNKNOWN]);
-    watch_until(s, old_branches_are_finished, "the new leader to finish the prepared branches");
+    await_old_branches(s, "the new leader to finish the prepared branches");
     say(s, "  left in doubt in the databases, %" PRIu64 " ms after the kill: %lld",
-        (transfer_now_us() - f->killed_us) / 1000, f->left_prepared);
+        (transfer_now_us() - f->killed_us) / 1000, s->left_prepared);
 }
 
 static void kill_leader(struct story *s)
@@ -222,24 +227,29 @@ static void kill_bank(struct story *s)
     say(s, "  bank_b is back, and transfers commit again");
 }
 
-static bool first_application_is_dead(struct story *s)
+/* Measures from the application's death until its prepared branches are gone, which hold its row locks. */
+static void report_locked_rows(struct story *s, uint64_t dead_ms)
 {
-    return !world_process_running(s->application[0]);
+    await_commits(s); /* lets a PREPARE end that the application has already sent */
+    await_old_branches(s, "the rollback of the dead application's branches");
+    say(s, "  its rows were locked for %.1f s", (double)(world_now_ms() - dead_ms) / 1000);
 }
 
 /* Kills the first application at any point, and its successor between the PREPAREs of its fiftieth transfer. */
 static void kill_applications(struct story *s)
 {
+    uint64_t dead_ms;
+
     world_process_kill(s->application[0]);
     hear(s, 0, SETTLE_MS);
     say(s, "kill -9 of an application");
     application_start(s, 0, "ASSENT_CRASH=client.one_prepared:50=kill");
-    watch_until(s, first_application_is_dead, "an application to die between its PREPAREs");
     if (world_process_wait(s->application[0], SETTLE_MS) != -SIGKILL)
         world_fail(s->deployment.world, "the application did not die between its PREPAREs");
+    dead_ms = world_now_ms();
     hear(s, 0, SETTLE_MS);
     say(s, "kill -9 of its successor, between its two PREPAREs");
-    watch(s, 2000);
+    report_locked_rows(s, dead_ms);
     application_start(s, 0, NULL);
     say(s, "  a new application takes over");
 }
@@ -329,7 +339,8 @@ static int demo(void)
 
     printf("Starting two PostgreSQL servers, three coordinators and two agents …\n");
     fflush(stdout);
-    demo_open(&s.deployment, (struct deployment_options){.name = "demo", .nodes = NODES});
+    demo_open(&s.deployment, (struct deployment_options){
+                                 .name = "demo", .nodes = NODES, .coordinator_flags = coordinator_flags});
     printf("%d applications transfer money from bank_a to bank_b.\n\n", DEMO_APPLICATIONS);
     play(&s);
     ok = check(&s);
@@ -348,7 +359,7 @@ static int run(void)
     sigset_t set;
     int sig;
 
-    demo_open(&s, (struct deployment_options){.name = "run"});
+    demo_open(&s, (struct deployment_options){.name = "run", .coordinator_flags = coordinator_flags});
     for (int i = 0; i < 2; i++)
         world_sql(s.bank[i],
                   "ALTER TABLE accounts ADD CHECK (balance >= 0)"); /* the same as in examples/transfer.c */

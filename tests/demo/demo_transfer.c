@@ -78,7 +78,7 @@ static void transfer(tx_client *client, PGconn *const conn[2], long long key, un
 
 int transfer_main(int argc, char **argv)
 {
-    struct tx_client_options options = {.application_name = "transfer", .session_timeout_ms = 4000};
+    struct tx_client_options options = {.application_name = "transfer"};
     long long key = argc == 4 ? atoll(argv[1]) * 1000000000 : 0;
     unsigned seed = (unsigned)getpid();
     PGconn *conn[2] = {NULL, NULL};

@@ -20,8 +20,7 @@ import { drizzle } from 'drizzle-orm/node-postgres';
 import Fastify from 'fastify';
 import { accounts, openPool, orders } from './tables.mjs';
 
-// If this process dies, the coordinators notice it after 5 s.
-const client = new Client({ sessionTimeoutMs: 5000 });
+const client = new Client();
 const billing = drizzle(attach('bank_a', openPool(process.env.BANK_A)));
 const shop = drizzle(attach('bank_b', openPool(process.env.BANK_B)));
 const receipts = attach('jobs', new Queue('receipts', { connection: { url: process.env.REDIS } }));

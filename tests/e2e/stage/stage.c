@@ -18,8 +18,9 @@
 
 enum { ACCOUNTS = 100, BALANCE = 1000 };
 
-/* Many tests wait for the deadlock detector or for an agent's scan. */
-static const char *const test_flags[] = {"--snapshot_clients=client", "--deadlock_timeout=200ms", NULL};
+/* Many tests wait for the deadlock detector, for the rollback of a killed example, or for an agent's scan. */
+static const char *const test_flags[] = {"--snapshot_clients=client", "--deadlock_timeout=200ms",
+                                         "--silence_timeout=2s", NULL};
 static const char *const agent_test_flags[] = {"--scan_interval=500ms", NULL};
 
 static struct world_pooler pgpool;
