@@ -404,7 +404,7 @@ end:
 #else
     :: d_step { flight == VOTES && (SOME(VOTED_NO) || !calm) -> flight = DECIDING; propose_abort = true }
 #endif
-    /* recovery.c, abort_old(): a branch has been prepared for longer than the transaction's timeout. */
+    /* recovery.c, abort_old() and abort_silent(): a prepared branch has timed out, or its client is silent. */
 #ifndef BREAK_NO_TIMEOUT
     :: d_step { SOME(SEEN) && flight == NONE && ledger_status(log) == OPEN ->
             flight = DECIDING; BY_SCAN; propose_timeout = true }
@@ -506,6 +506,7 @@ end:
      * agent gets its vote from the database.
      */
     :: d_step { !DIRECT(i) && db[i] == ACTIVE && asked_votes -> db[i] = PREPARING }
+    /* An open branch may be rolled back at any time and without a record, as after its client's silence. */
     :: d_step { !DIRECT(i) && db[i] == ACTIVE && (!calm || client != VOTING && client != ASKING) ->
             vote[i] = NO; roll_back(i) }
 #ifdef PRIVATE

@@ -17,6 +17,7 @@
  *   sim_calls   calls between applications            sim_managed  failovers of a managed server
  *   sim_pg      the real driver's proofs on that server   sim_election  a dead leader is replaced early
  *   sim_standby  a participant's processes              sim_rehearsal  a restore beside the group
+ *   sim_silence  a silent program's transactions
  */
 #ifndef ASSENT_SIM_H
 #define ASSENT_SIM_H
@@ -64,6 +65,10 @@ enum {
     X(PRIVATE_PREPARED, "a transaction without a session prepares its branches", 200)                    \
     X(OUTAGE_PREPARED, "a client that fails fast in an outage still prepares", 200)                      \
     X(SILENCE_IS_YES, "the leader commits without waiting for every vote", 60)                           \
+    X(SILENT_STAYS, "a silent program keeps its branches", 20)                                           \
+    X(SILENT_HASTY, "idle time and the leader's stalls count as silence", 100)                           \
+    X(SILENT_LOCKER, "silence ends a transaction that holds a named lock", 20)                           \
+    X(SILENT_OPEN_LOGGED, "the leader logs ABORT for a silent program's open branch", 40)                \
     X(NO_SCAN, "agents never look for branches in doubt", 60)                                            \
     X(SERVER_UNCHECKED, "a forgotten branch is rolled back on an old copy of its server", 200)           \
     X(GIVEN_UP_FORGOTTEN, "a branch that an operator gave up is rolled back when it returns", 200)       \
@@ -213,6 +218,8 @@ enum sabotage {
     X(late_proposal)         \
     X(snapshot)              \
     X(install)               \
+    X(silent_prepared)       \
+    X(silent_open)           \
     X(expired)               \
     X(private_committed)     \
     X(private_refused)       \

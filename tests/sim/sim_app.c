@@ -23,6 +23,7 @@
 #include "tests/sim/sim_ranks.h"
 #include "tests/sim/sim_redis.h"
 #include "tests/sim/sim_rows.h"
+#include "tests/sim/sim_silence.h"
 #include "tests/sim/sim_standby.h"
 #include "tests/sim/sim_steps.h"
 #include "tests/sim/sim_world.h"
@@ -638,16 +639,17 @@ static bool fails_in_outage(void)
 static void open_client(struct app *a)
 {
     unsigned timeout_ms = sim_chance(3000) ? 1500 : 4000;
-    const struct tx_client_options options = {.coordinators = world_coordinators(),
-                                              .application_name = a->proc->name,
-                                              .insecure = 1,
-                                              .connect_timeout_ms = sim_chance(3000) ? 200 : 1500,
-                                              .session_timeout_ms = sim_chance(5000) ? 2000 : 700,
-                                              .transaction_timeout_ms =
-                                                  deadlock_uses_rows() ? DEADLOCK_PATIENCE_MS : timeout_ms,
-                                              .commit_timeout_ms = 3000,
-                                              .parallel_commit = sim_chance(8000) ? 1 : -1,
-                                              .outage = fails_in_outage() ? "fail" : "wait"};
+    unsigned session_ms = sim_chance(5000) ? 2000 : 700;
+    const struct tx_client_options options = {
+        .coordinators = world_coordinators(),
+        .application_name = a->proc->name,
+        .insecure = 1,
+        .connect_timeout_ms = sim_chance(3000) ? 200 : 1500,
+        .session_timeout_ms = sim_silence_is_used() ? 4 * SIM_SILENCE_TIMEOUT_MS : session_ms,
+        .transaction_timeout_ms = deadlock_uses_rows() ? DEADLOCK_PATIENCE_MS : timeout_ms,
+        .commit_timeout_ms = 3000,
+        .parallel_commit = sim_chance(8000) ? 1 : -1,
+        .outage = fails_in_outage() ? "fail" : "wait"};
     bool is_lazy = sim_steps_are_used() || sim_chance(5000);
     struct tx_error e;
 

@@ -16,6 +16,7 @@
 #include "tests/sim/sim_check.h"
 #include "tests/sim/sim_deadlock.h"
 #include "tests/sim/sim_server.h"
+#include "tests/sim/sim_silence.h"
 #include "tests/sim/sim_world.h"
 
 struct node {
@@ -193,14 +194,15 @@ static void open_log(struct node *n)
 static void open_leader(struct node *n)
 {
     /* Only the longer vote timeout leaves time to ask another agent instead of a silent one. */
-    const struct leader_options options = {.vote_timeout_ms = sim_options.seed % 3 == 1 ? 5000 : 1500,
-                                           .deadlock_timeout_ms =
-                                               deadlock_uses_rows() && sim_options.seed % 3 != 0 ? 200 : 1000,
-                                           .grace_ms = 500,
-                                           .agent_timeout_ms = 2000,
-                                           .retention_ms = 4000,
-                                           .node_id = places[n->proc->number].id,
-                                           .address = n->listen};
+    const struct leader_options options = {
+        .vote_timeout_ms = sim_options.seed % 3 == 1 ? 5000 : 1500,
+        .deadlock_timeout_ms = deadlock_uses_rows() && sim_options.seed % 3 != 0 ? 200 : 1000,
+        .silence_timeout_ms = sim_silence_is_used() ? SIM_SILENCE_TIMEOUT_MS : 0,
+        .grace_ms = 500,
+        .agent_timeout_ms = 2000,
+        .retention_ms = 4000,
+        .node_id = places[n->proc->number].id,
+        .address = n->listen};
     const struct leader_ops ops = {
         .ctx = n, .reply = on_reply, .propose = on_propose, .deadlock = deadlock_check_choice};
     struct tx_error e;

@@ -20,6 +20,7 @@
 #include "tests/sim/sim_primary.h"
 #include "tests/sim/sim_rolling.h"
 #include "tests/sim/sim_server.h"
+#include "tests/sim/sim_silence.h"
 #include "tests/sim/sim_standby.h"
 
 enum { TICK_US = 20000, REST_US = 90000000, SETUP_US = 60000000, NOBODY = SIM_NODES };
@@ -535,8 +536,12 @@ void world_run(void)
     sim_election_play(leader(), world.nodes);
     want_all(PROC_AGENT);
     rolling_run(&sim_procs[first_of(PROC_APP)]);
-    sim_primary_rehearse();
-    sim_standby_play_takeover();
+    if (sim_silence_is_used()) {
+        sim_silence_play(&sim_procs[first_of(PROC_APP)]);
+    } else {
+        sim_primary_rehearse();
+        sim_standby_play_takeover();
+    }
     world.calm = false;
     want_all(PROC_APP);
     world_run_for(1000000);

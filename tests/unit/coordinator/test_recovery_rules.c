@@ -2,16 +2,17 @@
 #include "coordinator/leader/recovery/recovery_rules.h"
 #include "tests/lib/test.h"
 
-enum { COMBINATIONS = 16 * RECOVERY_WORK_COUNT };
+enum { COMBINATIONS = 32 * RECOVERY_WORK_COUNT };
 
 static struct recovery_facts combine(unsigned status, unsigned i)
 {
     return (struct recovery_facts){.status = (enum ledger_status)status,
-                                   .work = (enum recovery_work)(i / 16),
+                                   .work = (enum recovery_work)(i / 32),
                                    .is_given_up = i & 1,
                                    .is_forgotten = i & 2,
                                    .is_omitted = i & 4,
-                                   .original_may_run = i & 8};
+                                   .original_may_run = i & 8,
+                                   .is_client_silent = i & 16};
 }
 
 static void assert_action(const struct recovery_facts *f)
@@ -20,10 +21,13 @@ static void assert_action(const struct recovery_facts *f)
     bool is_ours = f->status != STATUS_FOREIGN, is_automatic = is_ours && !f->is_given_up;
     bool is_decided = is_automatic && (f->status == STATUS_COMMIT || f->status == STATUS_ABORT);
     bool is_certain = is_decided && f->work != WORK_IS_FINISH && !f->is_forgotten;
+    bool is_undecided = is_automatic && f->status == STATUS_OPEN && f->work == WORK_IS_NONE;
+    bool is_deserted = f->is_client_silent && !f->original_may_run;
     const bool expected[] = {
         [RECOVERY_ASK_OPERATOR] = is_ours && f->is_given_up,
         [RECOVERY_ABORT_IF_LATER] = is_automatic && f->status == STATUS_LOST,
-        [RECOVERY_ABORT_IF_OLD] = is_automatic && f->status == STATUS_OPEN && f->work == WORK_IS_NONE,
+        [RECOVERY_ABORT_IF_OLD] = is_undecided && !is_deserted,
+        [RECOVERY_ABORT_SILENT] = is_undecided && is_deserted,
         [RECOVERY_COUNT_VOTE] = is_automatic && f->status == STATUS_STAGED && f->work == WORK_IS_VOTE,
         [RECOVERY_RESEND] = is_decided && f->work == WORK_IS_FINISH,
         [RECOVERY_CHECK_SERVER] = is_decided && f->work != WORK_IS_FINISH && f->is_forgotten,

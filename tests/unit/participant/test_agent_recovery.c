@@ -228,7 +228,8 @@ TEST(a_request_for_all_outlasts_a_running_scan)
     recovery_request_scan(r, true);
     x.page(x.page_arg, &(struct rm_list){0});
     recovery_continue_scan(r);
-    x.page(x.page_arg, &(struct rm_list){.found = &(struct rm_found){gid, 0, "x42"}, .n = 1, .total = 1});
+    x.page(x.page_arg,
+           &(struct rm_list){.found = &(struct rm_found){gid, 0, "x42", false}, .n = 1, .total = 1});
     assert_int_equal(x.agent.outbox.n, 1);
 }
 

@@ -46,7 +46,7 @@ static void answer_names(int n, uint64_t age_ms)
     static struct rm_found found[PAGE];
 
     for (int i = 0; i < n; i++)
-        found[i] = (struct rm_found){i == n - 1 ? "last" : "other", age_ms, NULL};
+        found[i] = (struct rm_found){i == n - 1 ? "last" : "other", age_ms, NULL, false};
     listed(bank, &(struct rm_list){
                      .found = found, .n = n, .total = (uint32_t)n, .in_doubt = age_ms ? (uint32_t)n : 0});
 }
@@ -169,4 +169,32 @@ TEST(test_strange_names_begin_no_recovery)
         assert_int_equal(bank->scan.invalid.n, 2);
         assert_string_equal(bank->scan.invalid.text, "other (for 3 s), last (for 3 s)");
     }
+}
+
+/* Returns the pause after a scan whose page has one branch of this age. */
+static uint64_t pause_after(unsigned interval_ms, uint64_t age_ms, uint32_t total)
+{
+    char gid[GID_SIZE];
+
+    gid_format(&(struct txid){agent.group, 1, 1, 1}, 1, gid);
+    agent.options.scan_interval_ms = interval_ms;
+    recovery_request_scan(bank, false);
+    recovery_continue_scan(bank);
+    assert_happened("page() ");
+    listed(bank,
+           &(struct rm_list){.found = &(struct rm_found){gid, age_ms, NULL, false}, .n = 1, .total = total});
+    return bank->scan.next_ms - now_ms;
+}
+
+TEST(test_the_pause_between_scans)
+{
+    assert_int_equal(pause_after(1000, 3, 1), 997);
+    assert_int_equal(pause_after(1000, 950, 1), 200);
+    assert_int_equal(pause_after(1000, 2900, 1), 200);
+    assert_int_equal(pause_after(1000, 3000, 1), 1000);
+    assert_int_equal(pause_after(100, 2000, 1), 100);
+    assert_int_equal(pause_after(5000, 2000, 1), 5000);
+    assert_int_equal(pause_after(1000, 2000, 900), 1800);
+    assert_int_equal(pause_after(1000, 2000, 50000), 5000);
+    assert_int_equal(pause_after(10000, 2000, 50000), 10000);
 }

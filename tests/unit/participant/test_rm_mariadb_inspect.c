@@ -40,7 +40,7 @@ static const struct situation situations[] = {
      "ok orphans: no branches of other coordinator groups; -\n"},
     {DIAGNOSE,
      {"(10.11|bank|agent|0|0|1|2)", "(NULL)", "(3|a,b,c)", "()", "(1|0-1-2|bank)", "(f|4|bank2,assent|)",
-      ROW("1", "3") ROW("2", "5"), "=0", "(" ID("1", "3") "|9|3600000)(" ID("2", "5") "|9|10)", "()",
+      ROW("1", "3") ROW("2", "5"), "=0", "(" ID("1", "3") "|9|3600000|0)(" ID("2", "5") "|9|10|0)", "()",
       FOREIGN("a") FOREIGN("b"), FOREIGN("a") FOREIGN("b"), "=0", FOREIGN("b") FOREIGN("c")},
      "<server>\n"
      "<receipts>\n"
@@ -138,7 +138,7 @@ static const struct situation situations[] = {
      "-, why\n"},
     {LIST,
      {ROW("1", "5") ROW("2", "3") ROW("1", "3") ROW("1", "1"), "=0",
-      "(" ID("1", "3") "|9|999)(" ID("1", "5") "|8|-5)", ROW("1", "5")},
+      "(" ID("1", "3") "|9|999|0)(" ID("1", "5") "|8|-5|0)", ROW("1", "5")},
      "XA RECOVER\n"
      "SET TRANSACTION ISOLATION LEVEL READ UNCOMMITTED\n"
      "<receipts>\n"
@@ -146,7 +146,7 @@ static const struct situation situations[] = {
      "1 of 2, 0 in doubt, the oldest for 999 ms\n"
      "assent-0000000000000001-2-3-0000000000000004-1 999 thread=9\n"},
     {LIST,
-     {ROW("1", "5") ROW("1", "3"), "=0", "(" ID("1", "3") "|9|1000)", ROW("1", "5")},
+     {ROW("1", "5") ROW("1", "3"), "=0", "(" ID("1", "3") "|9|1000|0)", ROW("1", "5")},
      "XA RECOVER\n"
      "SET TRANSACTION ISOLATION LEVEL READ UNCOMMITTED\n"
      "<receipts>\n"
