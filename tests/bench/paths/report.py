@@ -168,7 +168,7 @@ class Report:
         return make_table(["one client, one coordinator", *(f"`{mode}`" for mode in modes)], rows)
 
     def tabulate_failover(self) -> str:
-        faults = sorted(self.list_records("failover").values(), key=lambda fault: fault["row"])
+        faults = sorted(self.list_records("failover").values(), key=lambda fault: int(fault["row"]))
         return make_table(["fault", "median wait", "longest wait", "rounds"],
                           [[fault["text"], *(format_wait(fault["wait_ms"][key]) for key in ("median", "max")),
                             str(fault["rounds"])] for fault in faults])
