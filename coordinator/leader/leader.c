@@ -240,6 +240,8 @@ void leader_tick(struct leader *ld, uint64_t now, uint64_t wall)
     if (now - ld->ticked_ms > STANDSTILL_MS)
         PARTS_CALL(refresh, ld);
     ld->awake_ms += now - ld->ticked_ms < LATE_TICK_MS ? now - ld->ticked_ms : LATE_TICK_MS;
+    if (now - ld->ticked_ms > LATE_TICK_MS)
+        ld->resumed_awake_ms = ld->awake_ms;
     ld->ticked_ms = now;
     PARTS_CALL(tick, ld);
 }

@@ -114,7 +114,7 @@ static void run_transaction(tx_client *client, enum pause_kind pause)
     unsigned server = (unsigned)sim_random(SIM_SERVERS);
     const struct txn_statement s[] = {{server_name(server), "write", 0, NULL, NULL},
                                       {server_name((server + 1) % SIM_SERVERS), "write", 0, NULL, NULL}};
-    bool prepares = sim_chance(5000), must_fail = pause == PAUSE_FROZEN && (prepares || !sim_is_redis(server));
+    bool may_vote = sim_chance(6000), is_prepared = false, locks_rows = false;
     struct tx_error e = {0};
     struct txn *t;
     int rc;
@@ -125,19 +125,23 @@ static void run_transaction(tx_client *client, enum pause_kind pause)
     sim_tally->transactions++;
     deadlock_begin(&t->id);
     if ((pause == PAUSE_FROZEN_WITH_LOCK && txn_lock(t, "silence", TX_LOCK_EXCLUSIVE, 0, &e) != TX_OK) ||
-        txn_exec_all(t, s, prepares ? 2 : 1, prepares, &e) != TX_OK)
+        txn_exec_all(t, s, may_vote ? 2 : 1, may_vote, &e) != TX_OK)
         sim_fail("silence: a transaction's work fails: %s", e.msg);
+    for (unsigned i = 0; i < t->n_branches; i++) {
+        is_prepared |= t->branches[i]->early_vote != NULL;
+        locks_rows |= !sim_is_redis((server + i) % SIM_SERVERS);
+    }
     if (pause == PAUSE_GROUP_FROZEN)
         freeze_group();
     else if (pause != PAUSE_WORKS)
         sim_self()->paused_us = sim_now_us + PAUSE_US;
     sleep_fully(PAUSE_US);
-    if (!prepares)
+    if (!is_prepared)
         check_nothing_is_logged(&t->id);
     rc = txn_commit(t, TXN_COMPLETED, &e);
     app_report(t, rc, "commit", &e);
     sim_about(t->id.session, t->id.sequence);
-    if (rc != (must_fail ? TX_EROLLBACK : TX_OK))
+    if (rc != (pause == PAUSE_FROZEN && (is_prepared || locks_rows) ? TX_EROLLBACK : TX_OK))
         sim_fail("silence: after pause %d, the commit returns \"%s\"", pause, tx_strerror(rc));
     deadlock_end(&t->id);
     txn_free(t);

@@ -291,6 +291,7 @@ struct leader {
     uint64_t now, wall, wall_seen; /* wall_seen: the value of `now` when `wall` was read */
     uint64_t ticked_ms;            /* `now` at the last leader_tick() */
     uint64_t awake_ms; /* a clock that advances with each tick, and stands still while the leader stalls */
+    uint64_t resumed_awake_ms; /* `awake_ms` at the end of the last stall */
 
     uint64_t applied_index; /* of the last log entry that was applied */
     struct record_reader reader;

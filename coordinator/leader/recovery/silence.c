@@ -43,11 +43,12 @@ static uint64_t expected_pause_ms(const struct client_session *cs, uint16_t bran
     return MIN(cs->report_ms, IDLE_HEARTBEAT_MS);
 }
 
-/* Counts only since the branch exists, because the client may have been idle before. */
+/* Counts only since the branch exists, because the client may have been idle before. Starts again after a stall
+ * of the leader, because the client then backs off and tries the other nodes. */
 static uint64_t measure_ms(const struct leader *ld, const struct client_session *cs,
                            const struct silence_branch *b)
 {
-    return MIN(ld->awake_ms - cs->silence.since_ms, b->age_ms);
+    return MIN(ld->awake_ms - MAX(cs->silence.since_ms, ld->resumed_awake_ms), b->age_ms);
 }
 
 uint64_t silence_left_ms(const struct leader *ld, const struct silence_branch *b)

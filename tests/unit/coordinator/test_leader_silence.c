@@ -211,7 +211,7 @@ TEST(test_heartbeats_keep_the_transaction)
 TEST(test_a_stall_of_the_leader_is_no_silence)
 {
     begin(&usual);
-    for (uint64_t ms = 0; ms < 6000; ms += 2000) {
+    for (uint64_t ms = 0; ms < NEVER; ms += 2000) {
         assert_false(report(&usual, true, ms));
         k->now += 2000 - STEP_MS;
     }
