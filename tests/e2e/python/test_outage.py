@@ -79,6 +79,7 @@ def test_a_running_client_can_fail_instead_of_waiting(a, b):
         with stopped("COORDINATOR"):
             with pytest.raises(assent.Error, match="no coordinator answered"), client.transaction() as t:
                 t.lock("a name")  # It waits until the client has noticed the outage.
-            with pytest.raises(assent.RolledBack, match="needs the coordinators") as caught, client.transaction() as t:
-                move(t, a, b)
+            with pytest.raises(assent.RolledBack, match="needs the coordinators") as caught:
+                with client.transaction() as t:
+                    move(t, a, b)
     assert (balances(), caught.value.retryable) == (UNCHANGED, True)

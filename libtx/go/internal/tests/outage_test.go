@@ -57,5 +57,5 @@ func TestWhatNeedsASessionCommitsNothingAndIsRetried(t *testing.T) {
 
 func TestTheOptionOutageReachesTheLibrary(t *testing.T) {
 	_, err := assent.NewClient(assent.Options{Outage: "never"})
-	equal(t, strings.Contains(as[*assent.Error](t, err).Error(), `"never"; write wait or fail`), true)
+	equal(t, strings.Contains(err.Error(), `"never"; write wait or fail`), true)
 }

@@ -78,7 +78,8 @@ class StartupTest {
                 "assent.connect-timeout=1s", "assent.session-timeout=2s", "assent.transactionTimeout=3s",
                 "assent.commit-timeout=4s", "assent.keys=/k", "assent.insecure=true", "assent.parallel-commit=off")
                 .withInitializer(context -> context.getEnvironment().getPropertySources().addFirst(
-                        new MapPropertySource("untrimmed", Map.of("assent.identity", "/i \t", "assent.outage", "fail "))))
+                        new MapPropertySource("untrimmed",
+                                Map.of("assent.identity", "/i \t", "assent.outage", "fail "))))
                 .run(context -> {
                     Object properties = ConfigurationPropertiesBean.getAll(context).values().iterator().next()
                             .getInstance();
