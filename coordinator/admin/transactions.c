@@ -5,8 +5,9 @@
 #include <string.h>
 
 #include "coordinator/admin/commands.h"
-#include "coordinator/leader/deadlock/deadlock.h"
 #include "coordinator/leader/agents/open_branches.h"
+#include "coordinator/leader/deadlock/deadlock.h"
+#include "coordinator/leader/recovery/silence.h"
 
 /* Transactions as JSON */
 
@@ -201,6 +202,10 @@ static int nothing_known(struct leader *ld, const struct txid *id, struct tx_err
     enum ledger_status status = ledger_outcome(l, id);
     char unseen[TEXT_LIMIT + 1];
 
+    if (status == STATUS_OPEN && silence_has_given_up(ld, id))
+        return err_set(e, TX_ENOTFOUND,
+                       "its program is silent (silence_timeout), so agents have rolled back the remote "
+                       "branches that were still open");
     if (status == STATUS_OPEN && open_branches_find_unseen(ld, unseen))
         return err_set(
             e, TX_ENOTFOUND,

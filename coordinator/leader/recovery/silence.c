@@ -89,3 +89,10 @@ void silence_count(struct leader *ld, const struct txid *id)
     if (!ranges_contains(counted, id->sequence) && ranges_add(counted, id->sequence, id->sequence))
         ld->counters.led.silence_rollbacks++;
 }
+
+bool silence_has_given_up(const struct leader *ld, const struct txid *id)
+{
+    const struct client_session *cs = leader_find_session(ld, id->session);
+
+    return cs != NULL && ranges_contains(&cs->silence.counted, id->sequence);
+}

@@ -25,5 +25,7 @@ uint64_t silence_left_ms(const struct leader *ld, const struct silence_branch *b
 uint64_t silence_judge(struct leader *ld, const struct silence_branch *b);
 /* Counts a transaction that is given up after silence_judge(), once for all its branches. */
 void silence_count(struct leader *ld, const struct txid *id);
+/* Returns whether the transaction was given up during its client's present silence. */
+bool silence_has_given_up(const struct leader *ld, const struct txid *id);
 
 #endif

@@ -33,6 +33,9 @@ static int program_step(struct program *p, txn *t, char step, struct tx_error *e
         return txn_exec(t, step == 'a' ? "bank_a" : "bank_b", INSERT, 0, NULL, NULL, e);
     case 's':
         return stock_take(p->stock_port, t, 1, e);
+    case 'i':
+        world_client_report("%s", txn_id(t));
+        return TX_OK;
     case 'w':
         world_sleep_ms(3500);
         return TX_OK;
@@ -132,9 +135,18 @@ TEST(test_prepared_branch)
 TEST(test_open_branches)
 {
     freeze("abs!", "1", NULL, "silence_timeout");
-    freeze("a!a", "1", NULL, "silence_timeout");
     freeze("abs!", "2", NULL, "attempt 2: committed");
     kit_assert_sound(&kit);
+}
+
+TEST(test_show_and_the_next_statement_name_the_cause)
+{
+    struct world_process *p = start_program("ia!a", "1", NULL);
+    char id[WORLD_LINE_SIZE];
+
+    assert_true(world_client_hear(p, id, KIT_SETTLE_MS));
+    kit_await_admin(&kit, WORLD_ARGS("show", id), 1, "its program is silent");
+    expect_result(p, "silence_timeout");
 }
 
 TEST(test_open_branch_of_a_one_phase_commit)

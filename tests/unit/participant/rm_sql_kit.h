@@ -42,6 +42,7 @@ static inline const char *kit_statement_name(const char *sql)
         {"write receipt if in a branch", {"INSERT INTO assent.receipt", "@@in_transaction"}},
         {"write receipt", {"INSERT INTO assent.receipt"}},
         {"delete receipts", {"DELETE", "assent.receipt"}},
+        {"receipts", {"assent.receipt", "gid IN ("}},
         {"receipt and its session", {"assent.receipt", "PROCESSLIST"}},
         {"receipts", {"assent.receipt"}},
         {"server", {"VERSION()"}},

@@ -249,7 +249,7 @@ static void doubt(unsigned ms)
 static void found(void)
 {
     char gid[GID_SIZE];
-    const struct rm_found f = {gid, 60000, "xid=8"};
+    const struct rm_found f = {gid, 60000, "xid=8", false};
 
     gid_format(&id, number, gid);
     recovery_request_scan(&x.agent.resources[0], false);
