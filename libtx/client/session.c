@@ -20,6 +20,7 @@ int session_call(struct app_session *s, struct rpc *rpc, const struct wire_messa
                  const struct wire_message **reply, struct tx_error *e)
 {
     struct waiter *w = rpcs_waiter_take(s->rpcs);
+    uint64_t frozen_ms = 0;
     bool is_closing = false;
     int rc;
 
@@ -28,7 +29,10 @@ int session_call(struct app_session *s, struct rpc *rpc, const struct wire_messa
         uint64_t due_ms = rpc_due_ms(rpc), poll_ms = clock_now_ms() + CLOSING_POLL_MS;
 
         rpcs_wait(s->rpcs, w, NULL, 0, MIN(due_ms, poll_ms));
+        if (clock_now_ms() > poll_ms + CLOSING_POLL_MS)
+            frozen_ms += clock_now_ms() - poll_ms;
         pthread_mutex_lock(&s->mutex);
+        s->frozen_ms = frozen_ms;
         is_closing = s->closing;
         pthread_mutex_unlock(&s->mutex);
     }

@@ -69,9 +69,10 @@ struct app_session {
     bool has_warned;           /* session_take_warning() has reported the latest outage */
     struct tx_error outage;    /* the error of the latest attempt that got no answer */
     struct txid private_id;    /* the last one that was issued */
-    uint64_t beat_ms;  /* when the last heartbeat was sent; only heartbeats bring the list of coordinators */
-    uint64_t acks_ms;  /* when the oldest unsent acknowledgement was added; 0: there is none */
-    uint64_t retry_ms; /* no heartbeat before this time */
+    uint64_t beat_ms;   /* when the last heartbeat was sent; only heartbeats bring the list of coordinators */
+    uint64_t acks_ms;   /* when the oldest unsent acknowledgement was added; 0: there is none */
+    uint64_t frozen_ms; /* how long the process has stood still during the last session_call() */
+    uint64_t retry_ms;  /* no heartbeat before this time */
     struct wire_leader leader; /* from the latest answer, and when that arrived */
     uint64_t leader_ms;
     struct ranges acknowledged, resolved;

@@ -132,7 +132,7 @@ void session_note_contact(struct app_session *s, uint64_t began_ms, uint32_t tim
     if (!rpc_is_unanswered(rc) || rpcs_is_denied(s->rpcs))
         rpcs_note_answer(s->rpcs);
     else if (!has_overrun)
-        rpcs_note_unanswered(s->rpcs, timeout_ms);
+        rpcs_note_unanswered(s->rpcs, timeout_ms - (uint32_t)MIN(s->frozen_ms, timeout_ms));
 
     if (rc == TX_OK)
         s->trusted_until_ms = began_ms + trust_ms;

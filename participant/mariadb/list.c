@@ -10,7 +10,7 @@
  * them, shows its statement.
  *
  * MariaDB's one-phase commit may be XA PREPARE and XA COMMIT in one statement, so the list also says whether a
- * branch's session runs a statement.
+ * branch's session runs one of these.
  *
  * The agent looks up the receipts for one page plus LIST_SPARE, in case branches finish meanwhile. The totals
  * count all further branches as in doubt, without reading their age. */
@@ -29,7 +29,7 @@ struct list_entry {
     /* `written`: the branch's receipt exists. `listed`: a second XA RECOVER still shows the branch. */
     bool written, listed;
     bool is_committing; /* the branch is in its XA COMMIT … ONE PHASE */
-    bool is_busy;       /* the session that has prepared the branch runs a statement */
+    bool is_busy;       /* the session that has prepared the branch runs XA PREPARE or XA COMMIT */
 };
 
 struct listing {
@@ -142,8 +142,9 @@ static void list_ask_receipts(struct listing *l)
     buf_init(&sql);
     static const char select[] = RM_MARIADB_NO_WAIT(
         "SELECT") "gid, thread, CAST((UNIX_TIMESTAMP(NOW(3)) - UNIX_TIMESTAMP(at)) * 1000 AS "
-                  "SIGNED), thread IN (SELECT ID FROM information_schema.PROCESSLIST WHERE COMMAND IN "
-                  "('Query', 'Execute') AND ID <> CONNECTION_ID()) FROM assent.receipt WHERE gid IN (''";
+                  "SIGNED), thread IN (SELECT ID FROM information_schema.PROCESSLIST WHERE "
+                  "(INFO LIKE '%XA_PREPARE%' OR INFO LIKE '%XA_COMMIT%') AND ID <> CONNECTION_ID()) FROM "
+                  "assent.receipt WHERE gid IN (''";
     buf_put_bytes(&sql, select, sizeof select - 1);
     for (size_t i = 0; i < l->n_read; i++) {
         rm_mariadb_key(l->entries[i].gid, key);

@@ -17,6 +17,8 @@ enum {
     /* How long the client has after the first report of a branch. That report may have overtaken its heartbeat
      * after a stall of the leader, or may overstate the branch's age. */
     WATCH_MS = 800,
+    /* How long the client has after a stall of the leader, during which it backs off and tries other nodes. */
+    RETURN_MS = 2000,
 };
 
 static bool is_spared(const struct leader *ld, const struct silence_branch *b)
@@ -43,12 +45,11 @@ static uint64_t expected_pause_ms(const struct client_session *cs, uint16_t bran
     return MIN(cs->report_ms, IDLE_HEARTBEAT_MS);
 }
 
-/* Counts only since the branch exists, because the client may have been idle before. Starts again after a stall
- * of the leader, because the client then backs off and tries the other nodes. */
+/* Counts only since the branch exists, because the client may have been idle before. */
 static uint64_t measure_ms(const struct leader *ld, const struct client_session *cs,
                            const struct silence_branch *b)
 {
-    return MIN(ld->awake_ms - MAX(cs->silence.since_ms, ld->resumed_awake_ms), b->age_ms);
+    return MIN(ld->awake_ms - cs->silence.since_ms, b->age_ms);
 }
 
 uint64_t silence_left_ms(const struct leader *ld, const struct silence_branch *b)
@@ -79,6 +80,8 @@ uint64_t silence_judge(struct leader *ld, const struct silence_branch *b)
         return 0;
     if (cs->silence.watch_until_ms == 0)
         cs->silence.watch_until_ms = ld->awake_ms + WATCH_MS;
+    if (ld->awake_ms - ld->resumed_awake_ms < RETURN_MS)
+        return 0;
     return left_ms == 0 && ld->awake_ms >= cs->silence.watch_until_ms ? measure_ms(ld, cs, b) : 0;
 }
 
