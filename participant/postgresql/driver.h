@@ -189,6 +189,7 @@ struct pg_rm {
     uint64_t survivor_run;
     /* A reference commit from before a failover, whose xid no marker covers; "": none. */
     char unproven_xid[PG_XID_SIZE];
+    uint32_t unproven_timeline;
     uint64_t unproven_at_ms;
 };
 

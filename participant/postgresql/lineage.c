@@ -204,8 +204,8 @@ static bool has_new_reference(const struct pg_lineage *p)
     return !p->answer.lacks_reference && p->reference.xid[0] != '\0';
 }
 
-/* Warns if only its xid speaks for the new reference commit. It does not refuse the server, because even a
- * synchronous failover under load leaves such a commit. */
+/* Warns once for each failover if only its xid speaks for the new reference commit. It does not refuse the
+ * server, because even a synchronous failover under load leaves such a commit. */
 static void lineage_warn_if_unproven(const struct pg_lineage *p, struct pg_conn *c,
                                      const struct pg_reply *reply)
 {
@@ -216,8 +216,9 @@ static void lineage_warn_if_unproven(const struct pg_lineage *p, struct pg_conn 
         rm_pg_is_on_timeline(c, r->timeline) ||
         rm_pg_timeline_descent(c, r, rm_pg_result(reply, RESULT_MARKERS), rm_pg_result(reply, RESULT_REPLAYED),
                                text) == PG_DESCENT_PROVEN ||
-        strcmp(c->rm->unproven_xid, r->xid) == 0)
+        c->rm->unproven_timeline == r->timeline)
         return;
+    c->rm->unproven_timeline = r->timeline;
     strcpy(c->rm->unproven_xid, r->xid);
     c->rm->unproven_at_ms = rm_pool_now(&c->rm->pool);
     snprintf(text, sizeof text, PG_UNPROVEN_TEXT, r->xid);

@@ -9,6 +9,9 @@
  * A successor is a server that has replaced the one in the position, such as a promoted standby. A problem is
  * the finding that the server lacks commits.
  *
+ * The question names the newest reference commit. If the server may have changed, the check also asks for each
+ * earlier one, because an application may have made the newest on the new server.
+ *
  * A problem ends when the right server answers again. In these cases it is logged instead, and stays until an
  * operator accepts a server:
  *
@@ -25,11 +28,14 @@
 #include "coordinator/leader/core/resources.h"
 #include "coordinator/leader/core/state.h"
 #include "coordinator/leader/recovery/position.h"
+#include "coordinator/leader/recovery/references.h"
 #include "libtx/shared/util/json.h"
 #include "libtx/shared/util/utf8.h"
 
 /* Begins the stored text of a problem that does not prove a loss. */
 #define UNPROVEN_MARK "unproven: "
+/* The stored text of a problem that the position does not show. */
+#define REFERENCE_PROBLEM "it lacks one of the last commits"
 
 enum {
     LINEAGE_IDLE_MS = 5000,  /* time between two checks without commits; a restored dump needs no reconnect */
@@ -38,12 +44,6 @@ enum {
     LINEAGE_VALID_MS = 2000, /* a server is trusted this long after a check, unless an agent reconnects */
     /* A younger branch may have been committed and forgotten while the scan's report was on its way. */
     LINEAGE_OLD_MS = 500,
-};
-
-/* A branch that is known to be committed. A check asks whether the server has it. */
-struct reference_commit {
-    char gid[GID_SIZE]; /* "": none */
-    char evidence[EVIDENCE_LIMIT + 1];
 };
 
 /* The checks of one resource. */
@@ -67,11 +67,14 @@ struct lineage {
     bool is_outdated;                       /* lineage_reset() came during the check */
     bool has_failed;                        /* the last check got no answer */
     bool has_scanned; /* this check has found a successor, and the agent has scanned it for prepared branches */
-    bool saw_forgotten;                    /* that scan reported a branch whose record the ledger has dropped */
-    bool saw_committed;                    /* that scan reported a branch that the ledger has as committed */
-    bool is_used;                          /* a branch was committed since `problem` was set */
-    struct reference_commit newest, asked; /* for the next check, and in the present one */
-    char problem[TEXT_LIMIT + 1];          /* why the server is not trusted; "": it is */
+    bool saw_forgotten;                   /* that scan reported a branch whose record the ledger has dropped */
+    bool saw_committed;                   /* that scan reported a branch that the ledger has as committed */
+    bool is_used;                         /* a branch was committed since `problem` was set */
+    struct references waiting, asked;     /* for the next check, and in the present one */
+    size_t n_earlier;                     /* the first so many of `asked` have had no question of their own */
+    const struct reference_commit *named; /* the one of `asked` in the present question, or NULL */
+    uint64_t succeeded_ms;        /* when a successor last passed; earlier commits may still be reported */
+    char problem[TEXT_LIMIT + 1]; /* why the server is not trusted; "": it is */
 };
 
 struct lineages {
@@ -194,8 +197,10 @@ static void release_ends(struct lineage *g)
 
 static void check_end(struct lineage *g, bool has_failed)
 {
-    if (g->newest.gid[0] == '\0' && !g->is_outdated)
-        g->newest = g->asked;
+    if (g->is_outdated)
+        g->asked.n = 0;
+    references_move(&g->asked, &g->waiting); /* in this order, the later report wins a tie */
+    references_move(&g->waiting, &g->asked);
     g->is_busy = false;
     g->has_failed = has_failed;
     g->ended_ms = g->leader->now;
@@ -232,7 +237,10 @@ static void check_pass(struct lineage *g)
      * one. */
     if (g->has_scanned && g->asked_changes == g->served->changes)
         g->asked_changes = ++g->served->changes;
-    g->asked.gid[0] = g->problem[0] = '\0';
+    if (g->has_scanned)
+        g->succeeded_ms = g->leader->now;
+    g->asked.n = 0;
+    g->problem[0] = '\0';
     g->is_used = false;
     g->passed = g->begun;
     g->passed_changes = g->asked_changes;
@@ -316,17 +324,40 @@ static void check_scan(struct lineage *g)
     check_inspect_request(g, &question, check_scanned);
 }
 
+/* Returns whether the commit may have been made on another server than the one that has answered. */
+static bool may_be_lost(const struct lineage *g, const struct reference_commit *commit, bool is_same)
+{
+    return *position_of(g).text != '\0' && (!is_same || (commit != NULL && commit->at_ms < g->succeeded_ms));
+}
+
+/* ◆ Returns the latest earlier reference commit that needs a question of its own. If none is left, returns the
+ * newest one, because the new position must come from its answer. */
+static const struct reference_commit *take_next_reference(struct lineage *g, bool is_same)
+{
+    while (g->n_earlier > 0) {
+        const struct reference_commit *earlier = &g->asked.items[--g->n_earlier];
+
+        if (may_be_lost(g, earlier, is_same))
+            return earlier;
+    }
+    return references_get_newest(&g->asked);
+}
+
 /* Takes the check's next step. Ignores a missing reference commit if the server has stayed the same: its client
  * has then reported a commit that did not happen in this resource. */
 static void check_judge(struct lineage *g, const struct agent_resource *ar, const struct position_answer *a)
 {
     const char *old = position_of(g).text;
     bool is_same = !a->is_successor && resources_is_checked(ar);
+    const struct reference_commit *answered = g->named;
 
+    g->named = take_next_reference(g, is_same);
     if (a->lacks != NULL)
         check_refuse(g, a->is_unproven ? UNPROVEN_MARK : "", a->lacks, !a->is_successor);
-    else if (a->lacks_reference && *old != '\0' && !is_same)
-        check_refuse(g, "", "it lacks one of the last commits", true);
+    else if (a->lacks_reference && may_be_lost(g, answered, is_same))
+        check_refuse(g, "", REFERENCE_PROBLEM, true);
+    else if (g->named != answered)
+        check_ask(g);
     else if (a->is_successor && !g->has_scanned)
         check_scan(g);
     else if (a->is_successor && g->saw_forgotten)
@@ -357,13 +388,19 @@ static void check_answered(void *arg, const char *json)
     cJSON_Delete(answer);
 }
 
+/* `commit` may be NULL. */
+static void name_reference(struct agent_question *question, const struct reference_commit *commit)
+{
+    question->lineage.gid = commit != NULL ? commit->gid : "";
+    question->lineage.evidence = commit != NULL ? commit->evidence : "";
+}
+
 static void check_ask(struct lineage *g)
 {
     char position[TEXT_LIMIT + 1];
     struct agent_question question = position_make_question(g->leader, g->served->name, position);
 
-    question.lineage.gid = g->asked.gid;
-    question.lineage.evidence = g->asked.evidence;
+    name_reference(&question, g->named);
     check_inspect_request(g, &question, check_answered);
 }
 
@@ -380,7 +417,7 @@ static bool check_is_due(const struct lineage *g)
     if (*position_of(g).text != '\0' && !is_unchanged(g) &&
         (!has_problem || g->asked_changes != g->served->changes))
         return true;
-    if (has_problem || g->newest.gid[0] != '\0')
+    if (has_problem || g->waiting.n > 0)
         return idle_ms >= LINEAGE_PACE_MS;
     return *position_of(g).text != '\0' && idle_ms >= LINEAGE_IDLE_MS;
 }
@@ -399,8 +436,9 @@ static void check_begin_if_due(struct lineage *g)
     g->is_busy = true;
     g->is_outdated = g->has_scanned = false;
     g->asked_changes = g->served->changes;
-    g->asked = g->newest;
-    g->newest.gid[0] = '\0';
+    references_move(&g->asked, &g->waiting);
+    g->named = references_get_newest(&g->asked);
+    g->n_earlier = g->named != NULL ? g->asked.n - 1 : 0;
     check_ask(g);
 }
 
@@ -433,13 +471,16 @@ void lineage_note_commit(struct leader *ld, struct leader_txn *t, const struct c
 {
     struct lineage *g = lineage_get(ld, resources_get(ld, b->resource));
     struct agent_resource *ar = by != NULL ? resources_find_at_agent(by, b->resource) : NULL;
+    struct reference_commit commit;
     const char *evidence;
 
     if (g == NULL || *position_of(g).problem != '\0')
         return;
     evidence = ledger_branch_evidence(ld->ledger, &t->id, b->number, b->resource);
-    gid_format(&t->id, b->number, g->newest.gid);
-    snprintf(g->newest.evidence, sizeof g->newest.evidence, "%s", evidence != NULL ? evidence : "");
+    commit.at_ms = by != NULL ? ld->now : t->since_ms; /* a client commits at once, but may report late */
+    gid_format(&t->id, b->number, commit.gid);
+    snprintf(commit.evidence, sizeof commit.evidence, "%s", evidence != NULL ? evidence : "");
+    references_add(&g->waiting, &commit);
     g->is_used = g->problem[0] != '\0';
     if (by == NULL || (!g->is_used && is_recently_checked(g, ar)))
         return;
@@ -461,6 +502,28 @@ const char *lineage_delaying_end(const struct leader *ld, const struct leader_tx
             return g->served->name;
     }
     return NULL;
+}
+
+/* Admitting a participant */
+
+static const struct reference_commit *find_newest(const struct leader *ld, const char *resource)
+{
+    const struct lineage *g = lineage_find(ld, resource);
+
+    if (g == NULL)
+        return NULL;
+    return references_get_newest(g->waiting.n > 0 || g->is_outdated ? &g->waiting : &g->asked);
+}
+
+void lineage_name_newest(const struct leader *ld, struct agent_question *question)
+{
+    name_reference(question, find_newest(ld, question->resource));
+}
+
+bool lineage_has_lost_reference(const struct leader *ld, const char *resource)
+{
+    return find_newest(ld, resource) == NULL &&
+           strcmp(ledger_get_position(ld->ledger, resource).problem, REFERENCE_PROBLEM) == 0;
 }
 
 /* Branches that scans report */
@@ -524,11 +587,11 @@ bool lineage_catch_up(struct leader *ld, const char *resource)
 
     if (g == NULL || is_left_unchecked(ld, g->served) || stored_problem(ld, resource) != NULL)
         return false;
-    if (g->newest.gid[0] != '\0') {
+    if (g->waiting.n > 0) {
         g->for_operator = g->begun + 1;
         check_begin_if_due(g);
     }
-    return g->newest.gid[0] != '\0' || (g->is_busy && g->asked.gid[0] != '\0');
+    return g->waiting.n > 0 || g->asked.n > 0;
 }
 
 bool lineage_is_pending(const struct leader *ld, const char *resource)
@@ -576,7 +639,9 @@ void lineage_reset(struct leader *ld, const char *resource)
 
     if (g == NULL)
         return;
-    g->newest.gid[0] = g->problem[0] = '\0';
+    g->waiting.n = 0;
+    g->succeeded_ms = 0;
+    g->problem[0] = '\0';
     g->is_outdated = true;
     g->is_used = false;
     g->passed = g->for_branches = 0;

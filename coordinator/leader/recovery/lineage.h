@@ -23,6 +23,12 @@ void lineage_note_commit(struct leader *ld, struct leader_txn *t, const struct c
  * the queued end records are proposed. */
 const char *lineage_delaying_end(const struct leader *ld, const struct leader_txn *t);
 
+/* Adds the newest commit that no check has covered to a QUESTION_LINEAGE, which borrows it until the next call
+ * into the leader. */
+void lineage_name_newest(const struct leader *ld, struct agent_question *question);
+/* Returns whether an earlier leader has found such a commit missing. This one cannot ask for it any more. */
+bool lineage_has_lost_reference(const struct leader *ld, const char *resource);
+
 /* Notes a prepared branch that counts as committed, and still has its record. */
 void lineage_note_prepared_again(struct leader *ld, const struct wire_report *r);
 /* Notes a prepared branch whose outcome the ledger has forgotten. Returns the number of the check that must

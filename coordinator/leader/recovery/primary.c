@@ -188,6 +188,13 @@ static void take_answer(struct primary *p, struct agent_resource *waiting, const
         set_primary(p, waiting->server.id);
 }
 
+/* A service's store must also have the commits after the position. A database that lacks only those raises the
+ * alarm, but goes on working, because every failover to an asynchronous replica would otherwise stop it. */
+static bool admits_service(const struct agent_resource *waiting, const struct agent_resource *asked)
+{
+    return asked == waiting && resources_is_service(asked) && asked->server.standing != STANDING_PRIMARY;
+}
+
 static void question_answered(void *arg, const char *json)
 {
     struct primary *p = arg;
@@ -199,6 +206,9 @@ static void question_answered(void *arg, const char *json)
     if (asked != NULL)
         asked->verdict.retry_ms = p->leader->now + PRIMARY_RETRY_MS;
     if (waiting != NULL && asked != NULL && position_read_answer(p->leader, asked, answer, &a)) {
+        if (admits_service(waiting, asked) && a.lacks == NULL &&
+            (a.lacks_reference || lineage_has_lost_reference(p->leader, p->served->name)))
+            a.lacks = "a commit after the position";
         take_answer(p, waiting, asked, &a);
         judge_all(p);
     }
@@ -217,6 +227,8 @@ static void question_ask(struct primary *p, const struct agent_resource *waiting
         return;
     q.question = position_make_question(p->leader, p->served->name, position);
     q.question.lineage.reconnects = asked != waiting;
+    if (admits_service(waiting, asked))
+        lineage_name_newest(p->leader, &q.question);
     p->waiting = waiting->server.generation;
     p->asked = asked->server.generation;
     pending_add_inspection(p->leader, &q, question_answered, p);

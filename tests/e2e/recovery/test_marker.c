@@ -133,6 +133,23 @@ TEST(test_a_lagging_standby_that_has_worked_is_noticed)
     commit_and_mark();
 }
 
+TEST(test_a_commit_on_the_standby_does_not_hide_the_loss)
+{
+    struct world_server *standby = add_standby();
+
+    commit_and_mark();
+    world_standby_await(standby, kit.bank[1]);
+    world_standby_cut(standby);
+    world_process_kill(kit.agent[1]);
+    spend_xids(kit.bank[1], 1000);
+    transfer(NULL);
+    fail_over(standby);
+    transfer(NULL);
+    assert_int_equal(kit_receipts(&kit, id), 2);
+    world_process_start_ready(kit.agent[1], NULL);
+    kit_await_admin(&kit, WORLD_ARGS("doctor"), 3, "it lacks one of the last commits");
+}
+
 TEST(test_a_complete_standby_and_restarts_need_no_operator)
 {
     struct world_server *standby = add_standby();

@@ -1,5 +1,6 @@
 /* Tests how the leader checks a resource's server, and what waits for that. */
 #include "coordinator/leader/recovery/lineage.h"
+#include "coordinator/leader/recovery/references.h"
 #include "tests/lib/test.h"
 #include "tests/unit/coordinator/leader_kit.h"
 
@@ -293,6 +294,105 @@ TEST(test_a_missing_witness_counts_only_after_a_reconnect)
     reconnect(k);
     answer(k, "first", missing);
     assert_string_equal(position(k).problem, "it lacks one of the last commits");
+}
+
+static void decide_commit(struct kit *k, uint64_t sequence)
+{
+    (void)kit_decide(k, sequence, VERDICT_COMMIT, WAIT_DECIDED, kit_direct);
+    kit_pass(k, 50);
+}
+
+static void report_by_client(struct kit *k, uint64_t sequence)
+{
+    (void)kit_beat(k, WIRE_HEARTBEAT, &(struct range){sequence, sequence}, &(struct range){sequence, sequence});
+    kit_turn(k);
+}
+
+static void commit_by_client(struct kit *k, uint64_t from, uint64_t to)
+{
+    for (uint64_t sequence = from; sequence <= to; sequence++) {
+        decide_commit(k, sequence);
+        report_by_client(k, sequence);
+    }
+}
+
+static void answer_for(struct kit *k, uint64_t sequence, const char *json)
+{
+    const struct txid id = kit_id(k, sequence);
+    char gid[GID_SIZE];
+
+    gid_format(&id, 2, gid);
+    answer(k, gid, json);
+}
+
+TEST(test_a_commit_on_the_successor_does_not_hide_a_loss)
+{
+    struct kit *k = *state;
+
+    introduce(k, false);
+    commit_by_client(k, 2, 4);
+    introduce(k, true);
+    answer_for(k, 4, SUCCESSOR);
+    answer_for(k, 3, "{\"error\":\"connection lost\"}");
+    answer_for(k, 4, SUCCESSOR);
+    answer_for(k, 3, "{\"position\":\"second\",\"successor\":true,\"lacks_witness\":true}");
+    assert_string_equal(position(k).problem, "it lacks one of the last commits");
+}
+
+TEST(test_the_position_comes_from_the_newest_commit)
+{
+    struct kit *k = *state;
+
+    introduce(k, false);
+    commit_by_client(k, 2, 3);
+    introduce(k, true);
+    answer_for(k, 3, "{\"position\":\"3\"}");
+    answer_for(k, 2, "{\"position\":\"2\"}");
+    assert_string_equal(position(k).text, "first");
+    answer_for(k, 3, "{\"position\":\"3\"}");
+    assert_string_equal(position(k).text, "3");
+}
+
+TEST(test_an_unchanged_server_gets_one_question)
+{
+    commit_by_client(*state, 2, 9);
+    answer_for(*state, 9, "{\"position\":\"9\"}");
+    assert_string_equal(position(*state).text, "9");
+}
+
+TEST(test_a_late_report_of_a_lost_commit_counts)
+{
+    struct kit *k = *state;
+
+    decide_commit(k, 2);
+    reconnect(k);
+    answer(k, "first", SUCCESSOR);
+    answer(k, "scan", "{}");
+    answer(k, "first", SUCCESSOR);
+    commit_by_client(k, 3, 3);
+    report_by_client(k, 2);
+    answer_for(k, 3, "{\"position\":\"second\"}");
+    answer_for(k, 2, "{\"position\":\"second\",\"lacks_witness\":true}");
+    assert_string_equal(position(k).problem, "it lacks one of the last commits");
+}
+
+/* The commits pause for a failover after one second, and no agent returns for twenty more. */
+TEST(test_a_full_set_keeps_the_commit_before_a_pause)
+{
+    static struct references set;
+    unsigned n_found = 0;
+
+    for (uint64_t ms = 0; ms <= 22000; ms += ms == 1010 ? 990 : 5)
+        references_add(&set, &(struct reference_commit){.at_ms = ms});
+    references_add(&set, &(struct reference_commit){.at_ms = 1005});
+    references_add(&set, &(struct reference_commit){.at_ms = 9001});
+    assert_int_equal(set.n, REFERENCE_LIMIT);
+    for (size_t i = 0; i + 1 < set.n; i++) {
+        assert_true(set.items[i].at_ms < set.items[i + 1].at_ms);
+        n_found += set.items[i].at_ms == 1010;
+    }
+    assert_int_equal(n_found, 1);
+    assert_int_equal(references_get_newest(&set)->at_ms, 22000);
 }
 
 TEST(test_a_check_expires)
