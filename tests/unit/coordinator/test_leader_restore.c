@@ -1,5 +1,6 @@
 /* test_leader_restore: the leader of a group that was restored from a backup, and the decisions that it leaves
  * to an operator. */
+#include "coordinator/leader/recovery/original.h"
 #include "coordinator/leader/recovery/recovery.h"
 #include "coordinator/ledger/record.h"
 #include "tests/lib/test.h"
@@ -292,5 +293,62 @@ TEST(test_a_branch_after_the_first_scan_is_left_to_the_original_group)
 
     answer_scans(k);
     assert_false(is_rolled_back(k, 1, 3 * WATCH_MS));
+    kit_free(k);
+}
+
+/* Commits a transaction in a new session of the restored group. A scan meets its branch before the decision. */
+static void commit_own_work(struct kit *k)
+{
+    uint64_t earlier_session = k->session, earlier_nonce = k->nonce;
+    uint32_t request;
+
+    k->session = kit_session(k, ++k->nonce);
+    (void)kit_found(k, 1, 1, 0);
+    request = kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, kit_direct);
+    kit_turn(k);
+    (void)kit_expect_decided(k, request, VERDICT_COMMIT);
+    k->session = earlier_session;
+    k->nonce = earlier_nonce;
+}
+
+TEST(test_a_commit_in_a_rehearsal_does_not_confirm_the_restore)
+{
+    struct kit *k = restore_closed_session();
+
+    answer_scans(k);
+    commit_own_work(k);
+    assert_false(is_rolled_back(k, 1, 2 * WATCH_MS));
+    kit_free(k);
+}
+
+TEST(test_its_own_commit_is_no_sign_of_the_original_group)
+{
+    struct kit *k = restore_closed_session();
+
+    (void)kit_found(k, 1, 1, 20000);
+    answer_scans(k);
+    commit_own_work(k);
+    assert_true(is_rolled_back(k, 1, 2 * WATCH_MS));
+    kit_free(k);
+}
+
+TEST(test_a_commit_in_the_backup_is_no_sign_of_the_original_group)
+{
+    struct kit *k = kit_new(NULL);
+    const struct txid committed = kit_id(k, 1), unknown = kit_id(k, 2);
+    struct original_watch w = {.scanned_ms = 1};
+    const struct ledger *l;
+
+    (void)kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, kit_direct);
+    kit_turn(k);
+    restore(k);
+    l = leader_ledger(k->d);
+    original_note_branch(&w, l, &committed);
+    assert_false(w.is_at_work);
+    original_note_branch(&w, l, &unknown);
+    assert_int_equal(original_judge(&w, l, &(struct wire_report){.id = unknown}, k->now, WATCH_MS),
+                     ORIGINAL_PRESENT);
+    assert_int_equal(original_judge(&w, l, &(struct wire_report){.id = committed}, k->now, WATCH_MS),
+                     ORIGINAL_ABSENT);
     kit_free(k);
 }
