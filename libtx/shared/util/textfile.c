@@ -46,20 +46,6 @@ static bool is_utf16(const char *text, size_t len)
     return len >= 2 && (memcmp(text, "\xFF\xFE", 2) == 0 || memcmp(text, "\xFE\xFF", 2) == 0);
 }
 
-/* Checks a line of `len` bytes, without its newline. */
-static int check_line(char *line, size_t len, struct tx_error *e)
-{
-    if (len > 0 && line[len - 1] == '\r')
-        line[--len] = '\0';
-    if (strlen(line) != len)
-        return err_set(e, TX_EINVAL, "a NUL byte; save the file as text in UTF-8");
-    if (line[strcspn(line, "\r")] != '\0' && line[strspn(line, blanks)] != '\0')
-        return err_set(
-            e, TX_EINVAL,
-            "a carriage return within the line; save the file with the line ends of Unix or Windows");
-    return TX_OK;
-}
-
 static int each_line(const struct content *c, const char *path, textfile_line_cb take, void *arg,
                      struct tx_error *e)
 {
@@ -72,8 +58,9 @@ static int each_line(const struct content *c, const char *path, textfile_line_cb
         next = memchr(line, '\n', (size_t)(end - line));
         next = next != NULL ? next : end;
         *next = '\0';
-        rc = check_line(line, (size_t)(next - line), e);
-        if (rc == TX_OK)
+        if (strlen(line) != (size_t)(next - line))
+            rc = err_set(e, TX_EINVAL, "a NUL byte; save the file as text in UTF-8");
+        else
             rc = take(arg, line, number, e);
         if (rc != TX_OK)
             err_wrap(e, rc, "%s:%u", path, number);
@@ -81,7 +68,7 @@ static int each_line(const struct content *c, const char *path, textfile_line_cb
     return rc;
 }
 
-int textfile_each_line(FILE *f, const char *path, textfile_line_cb take, void *arg, struct tx_error *e)
+int textfile_each_raw_line(FILE *f, const char *path, textfile_line_cb take, void *arg, struct tx_error *e)
 {
     struct content c = {0};
     int rc = textfile_read(&c, f, path, e);
@@ -94,6 +81,28 @@ int textfile_each_line(FILE *f, const char *path, textfile_line_cb take, void *a
         explicit_bzero(c.text, c.len); /* the file may contain passwords */
     free(c.text);
     return rc;
+}
+
+struct line_taker {
+    textfile_line_cb take;
+    void *arg;
+};
+
+static int take_without_cr(void *arg, char *line, unsigned number, struct tx_error *e)
+{
+    const struct line_taker *taker = arg;
+    size_t len = strlen(line);
+
+    if (len > 0 && line[len - 1] == '\r')
+        line[len - 1] = '\0';
+    if (strchr(line, '\r') != NULL && line[strspn(line, blanks)] != '\0')
+        return err_set(e, TX_EINVAL, TEXTFILE_STRAY_CR);
+    return taker->take(taker->arg, line, number, e);
+}
+
+int textfile_each_line(FILE *f, const char *path, textfile_line_cb take, void *arg, struct tx_error *e)
+{
+    return textfile_each_raw_line(f, path, take_without_cr, &(struct line_taker){take, arg}, e);
 }
 
 int textfile_check_rereadable(const char *path, struct tx_error *e)

@@ -8,6 +8,9 @@
 
 enum { TEXTFILE_LIMIT = 16 << 20 /* maximum file size in bytes */ };
 
+#define TEXTFILE_STRAY_CR \
+    "a carriage return within the line; save the file with the line ends of Unix or Windows"
+
 /* Called for each line, without its line ending. It may modify `line`. Any result but 0 stops the reading. */
 typedef int (*textfile_line_cb)(void *arg, char *line, unsigned number, struct tx_error *e);
 
@@ -15,6 +18,8 @@ typedef int (*textfile_line_cb)(void *arg, char *line, unsigned number, struct t
  * beginning. If `take` returns an error, puts "path:number: " in front of its message. TX_EINVAL: not UTF-8
  * text, or larger than TEXTFILE_LIMIT; TX_EIO: cannot be read; TX_ENOMEM. */
 int textfile_each_line(FILE *f, const char *path, textfile_line_cb take, void *arg, struct tx_error *e);
+/* Like textfile_each_line(), but leaves every carriage return in its line. */
+int textfile_each_raw_line(FILE *f, const char *path, textfile_line_cb take, void *arg, struct tx_error *e);
 
 /* Call this before a daemon's loop, or a library on it, opens a file. TX_EINVAL: it is a pipe or a device other
  * than /dev/null, so reading it could wait forever. A NULL path and a missing file pass. */
