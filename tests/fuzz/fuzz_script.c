@@ -69,6 +69,8 @@ void fuzz_script_seed(struct fuzz_sink *to)
         "CREATE OR REPLACE FUNCTION f() RETURNS int BEGIN ATOMIC SELECT CASE WHEN a THEN t.end END; END; "
         "COMMIT",
         "SAVEPOINT a; ROLLBACK TO a; RESET ALL; SET LOCAL search_path TO DEFAULT; COPY t FROM stdin;\n\\.\n",
+        "-- Up Migration\na\n# --- !Downs\n-- //@UNDO\n---- create above / drop below ----\nb",
+        "-- +goose Up\nDO $$\n-- +goose ENVSUB ON\n$1 $$;\n  -- +migrate Down\n${A}",
         "BEGIN; COMMIT AND NO CHAIN; PREPARE TRANSACTION 'a'; ABORT",
     };
 

@@ -180,9 +180,10 @@ static int check_command(const struct piece *p, struct tx_error *e)
 
 static int check_end(const struct migration *m, struct tx_error *e)
 {
-    if (m->down_line != 0 && !m->has_up)
+    if (m->down_line != 0 && m->parts.up_tools == 0)
         return err_set(e, TX_EINVAL,
-                       "line %u: the migration's Down part has no Up part. To run it, remove this comment",
+                       "line %u: the migration's Down part has no Up part. Add an Up mark above the work. "
+                       "Remove this comment only if you want the Down part to run",
                        m->down_line);
     if (m->begin_line != 0)
         return err_set(e, TX_EINVAL,
@@ -192,19 +193,18 @@ static int check_end(const struct migration *m, struct tx_error *e)
     return TX_OK;
 }
 
-static void take_mark(struct migration *m, const struct piece *p)
+static int take_mark(struct migration *m, const struct token *t, struct tx_error *e)
 {
-    if (p->kind == PIECE_UP) {
-        m->has_up = true;
-        m->is_down = false;
-    } else if (p->kind == PIECE_DOWN && (m->has_up || !p->head[0].is_indented)) {
-        m->down_line = m->down_line != 0 ? m->down_line : p->line;
-        m->is_down = true;
-    }
-    if (!m->is_down && (p->kind == PIECE_NO_TRANSACTION || (p->kind == PIECE_UP && p->forbids_transaction)))
-        m->no_transaction_line = p->line;
-    if (!m->is_down && p->kind == PIECE_VARIABLES)
-        m->variables_line = p->line;
+    const struct mark mark = mark_read(t);
+    int rc = parts_take_mark(&m->parts, t, e);
+
+    if (m->parts.is_down)
+        m->down_line = m->down_line != 0 ? m->down_line : t->line;
+    else if (mark.forbids_transaction)
+        m->no_transaction_line = t->line;
+    else if (mark.kind == MARK_VARIABLES_ON)
+        m->variables_line = t->line;
+    return rc;
 }
 
 struct migration migration_new(const char *script, bool has_standard_strings)
@@ -218,15 +218,20 @@ int migration_next(struct migration *m, struct migration_statement *out, struct 
     int rc = TX_OK;
 
     while (rc == TX_OK && !runs) {
+        const struct lexer before = m->lexer;
+
         *out = (struct migration_statement){.piece = split_next(&m->lexer), .prefix = ""};
         if (out->piece.kind == PIECE_END)
             return check_end(m, e);
-        if (out->piece.kind == PIECE_STATEMENT)
-            rc = m->is_down ? TX_OK : take_statement(m, out, &runs, e);
-        else if (out->piece.kind == PIECE_COMMAND)
-            rc = m->is_down ? TX_OK : check_command(&out->piece, e);
-        else
-            take_mark(m, &out->piece);
+        if (out->piece.kind == PIECE_MARK) {
+            rc = take_mark(m, out->piece.head, e);
+        } else if (out->piece.kind == PIECE_COMMAND) {
+            rc = m->parts.is_down ? TX_OK : check_command(&out->piece, e);
+        } else {
+            rc = parts_take_statement(&m->parts, &out->piece, before, m->lexer.at, e);
+            if (rc == TX_OK && !m->parts.is_down)
+                rc = take_statement(m, out, &runs, e);
+        }
     }
     return rc;
 }

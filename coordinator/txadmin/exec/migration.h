@@ -3,17 +3,17 @@
 #ifndef ASSENT_TXADMIN_EXEC_MIGRATION_H
 #define ASSENT_TXADMIN_EXEC_MIGRATION_H
 
-#include "coordinator/txadmin/exec/split.h"
+#include "coordinator/txadmin/exec/parts.h"
 #include "libtx/shared/util/buf.h"
 #include "libtx/shared/util/err.h"
 
 /* A place in a script. It may be copied. Each line is 0 until such a piece has been passed. */
 struct migration {
     struct lexer lexer;
+    struct parts parts;
     unsigned begin_line; /* of a BEGIN without a COMMIT so far */
     unsigned commit_line, down_line, no_transaction_line, variables_line, set_local_line;
     unsigned defaults_line; /* sets the modes of later transactions */
-    bool has_up, is_down;
     bool has_large_objects; /* the open BEGIN is the one that pg_dump puts around them */
     bool has_savepoint, may_undo_session;
 };

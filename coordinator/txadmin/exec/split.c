@@ -4,84 +4,22 @@
  * END that follows a semicolon, as in the server's grammar. */
 #include "coordinator/txadmin/exec/split.h"
 
-#include <ctype.h>
-#include <string.h>
-
-/* Marks */
-
-static const struct {
-    const char *words;
-    enum piece_kind kind;
-} marks[] = {
-    {"+goose Up", PIECE_UP},
-    {"+goose Down", PIECE_DOWN},
-    {"+goose StatementEnd", PIECE_STATEMENT_END},
-    {"+goose NO TRANSACTION", PIECE_NO_TRANSACTION},
-    {"+goose ENVSUB ON", PIECE_VARIABLES},
-    {"+migrate Up", PIECE_UP},
-    {"+migrate Down", PIECE_DOWN},
-    {"+migrate StatementEnd", PIECE_STATEMENT_END},
-    {"migrate:up", PIECE_UP},
-    {"migrate:down", PIECE_DOWN},
-    {"atlas:txmode none", PIECE_NO_TRANSACTION},
-    {"no-transaction", PIECE_NO_TRANSACTION},
-};
-
-/* Returns what follows the words, or NULL if the text does not begin with them. */
-static const char *skip_words(const char *text, const char *words)
-{
-    for (; *words != '\0'; words++) {
-        size_t n_blanks = strspn(text, " \t");
-
-        if (*words == ' ' ? n_blanks == 0 : tolower((unsigned char)*text) != tolower((unsigned char)*words))
-            return NULL;
-        text += *words == ' ' ? n_blanks : 1;
-    }
-    return isalnum((unsigned char)*text) || *text == '_' ? NULL : text + strspn(text, " \t");
-}
-
-/* Tells a mark from a sentence that begins like one. In doubt it is a Down mark, because that part would
- * undo the work. */
-static bool is_mark(const struct token *t, const char *rest, enum piece_kind kind)
-{
-    return rest == t->text + t->length || (kind == PIECE_DOWN && !t->is_indented) ||
-           skip_words(rest, "notransaction") != NULL || skip_words(rest, "transaction:false") != NULL ||
-           skip_words(rest, "transaction:true") != NULL;
-}
-
-static bool contains(const struct token *t, const char *text)
-{
-    return memmem(t->text, t->length, text, strlen(text)) != NULL;
-}
+#include "coordinator/txadmin/exec/mark.h"
 
 /* Returns the piece that the token is by itself, or PIECE_STATEMENT. */
-static enum piece_kind classify(const struct token *t)
+static enum piece_kind classify(const struct token *t, bool is_in_statement)
 {
+    struct mark m;
+
     if (t->kind == TOKEN_END || t->kind == TOKEN_COMMAND)
         return t->kind == TOKEN_END ? PIECE_END : PIECE_COMMAND;
-    if (t->kind != TOKEN_LINE_COMMENT || !t->begins_line)
+    if (t->kind != TOKEN_LINE_COMMENT)
         return PIECE_STATEMENT;
-    for (size_t i = 0; i < sizeof marks / sizeof *marks; i++) {
-        const char *rest = skip_words(t->text + strspn(t->text, "- \t"), marks[i].words);
-
-        if (rest != NULL && is_mark(t, rest, marks[i].kind))
-            return marks[i].kind;
-    }
-    return PIECE_STATEMENT;
+    m = mark_read(t);
+    if (m.kind == MARK_STATEMENT_END || (m.kind == MARK_DOWN && !m.is_misspelled))
+        return PIECE_MARK;
+    return m.kind == MARK_NONE || is_in_statement ? PIECE_STATEMENT : PIECE_MARK;
 }
-
-static struct piece piece_of_token(const struct token *t)
-{
-    return (struct piece){.kind = classify(t),
-                          .text = t->text,
-                          .length = t->length,
-                          .line = t->line,
-                          .head = {*t},
-                          .forbids_transaction =
-                              contains(t, "notransaction") || contains(t, "transaction:false")};
-}
-
-/* Statements */
 
 struct statement {
     struct piece piece;
@@ -137,12 +75,13 @@ struct piece split_next(struct lexer *l)
     for (;;) {
         const struct lexer before = *l;
         const struct token t = lexer_next(l);
-        enum piece_kind kind = classify(&t);
+        enum piece_kind kind = classify(&t, s.n_tokens > 0);
         bool is_open = s.depth > 0 || s.is_in_body;
 
         if (kind != PIECE_STATEMENT && s.n_tokens == 0)
-            return piece_of_token(&t);
-        if (kind != PIECE_STATEMENT && kind != PIECE_NO_TRANSACTION && kind != PIECE_VARIABLES) {
+            return (struct piece){
+                .kind = kind, .text = t.text, .length = t.length, .line = t.line, .head = {t}};
+        if (kind != PIECE_STATEMENT) {
             *l = before;
             s.piece.is_unclosed = kind == PIECE_END && (is_open || s.last.kind == TOKEN_UNCLOSED);
             return s.piece;

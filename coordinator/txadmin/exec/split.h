@@ -8,11 +8,7 @@ enum piece_kind {
     PIECE_END,
     PIECE_STATEMENT,
     PIECE_COMMAND,
-    PIECE_UP,
-    PIECE_DOWN,
-    PIECE_STATEMENT_END,  /* a mark that can replace a semicolon */
-    PIECE_NO_TRANSACTION, /* a mark by itself; see also `forbids_transaction` */
-    PIECE_VARIABLES,      /* goose would insert environment variables */
+    PIECE_MARK, /* a comment between statements that mark_read() recognizes */
 };
 
 enum { PIECE_HEAD = 6 };
@@ -25,11 +21,11 @@ struct piece {
     struct token head[PIECE_HEAD]; /* the first tokens, without comments; TOKEN_END if there are fewer */
     bool is_unclosed;              /* the script ends inside a quote, comment, parenthesis or BEGIN ATOMIC */
     bool has_returning;
-    bool names_client;        /* it has FROM STDIN or TO STDOUT outside of parentheses */
-    bool forbids_transaction; /* an Up mark has such an option */
+    bool names_client; /* it has FROM STDIN or TO STDOUT outside of parentheses */
 };
 
-/* Skips empty statements. A command ends the statement that it interrupts. */
+/* Skips empty statements. A command, a Down mark or a StatementEnd mark ends the statement that it interrupts.
+ */
 struct piece split_next(struct lexer *l);
 
 #endif

@@ -37,7 +37,7 @@ TEST(runs_the_work)
         {"SET a = 1; begin work; b; end transaction; RESET lock_timeout", "SET a = 1|b|RESET lock_timeout|"},
         {"BEGIN; SELECT pg_catalog.lo_open(1); COMMIT; a", "SELECT pg_catalog.lo_open(1)|a|"},
         {"a\n-- migrate:up was here\nb", "a\n-- migrate:up was here\nb|"},
-        {"-- +goose Up\n  -- +goose Down is below\na;\n-- +goose Down, at last\nb", "a|"},
+        {"-- +goose Up\n  -- +goose Down is below\na;\n-- +goose Down\nb", "a|"},
         {"START TRANSACTION; a; COMMIT WORK AND NO CHAIN", "a|"},
         {"BEGIN TRANSACTION READ ONLY, DEFERRABLE; END", "SET TRANSACTION READ ONLY, DEFERRABLE|"},
         {"BEGIN\nDROP TABLE t; END", "SET TRANSACTION DROP TABLE t|"},
@@ -53,6 +53,19 @@ TEST(runs_the_work)
         {"-- migrate:up\na '\n-- migrate:down\n';\n-- migrate:downgrade\nb; -- migrate:down\nc",
          "a '\n-- migrate:down\n'|b|c|"},
         {"a;\n  -- +goose Down\nb", "a|b|"},
+        {"a\n  -- +goose Down\nb", "a\n  -- +goose Down\nb|"},
+        {"-- +migrate Up\na;\n-- -- +migrate Down\nb;\n-- +migrate  Down now\nc", "a|b|"},
+        {"-- migrate:up -- note\na;\n-- -- migrate:down\nb;\n-- migrate:down -- note\nc", "a|b|"},
+        {"--+goose up\na;\n--  +goose DOWN \nb", "a|"},
+        {"-- +goose Up\n-- +migrate Up\na;\n-- +migrate Down\n-- +goose Down\nb", "a|"},
+        {"SET a = 1;\n-- +migrate Up\nb;\n  -- +migrate Down\n", "SET a = 1|b|"},
+        {"a;\n-- scale down\n-- Down\n-- no down migration\n-- @UNDO\nb; -- !Downs\nc", "a|b|c|"},
+        {"a '\n-- Down Migration\n'; b", "a '\n-- Down Migration\n'|b|"},
+        {"BEGIN;\n-- Down migration for 7\na; END", "a|"},
+        {"BEGIN; a;\n-- Down Migration\n-- b;\nCOMMIT;", "a|"},
+        {"-- +goose Up\na;\n-- Down migration cannot undo this\nb", "a|b|"},
+        {"-- +goose ENVSUB ON\na $1; -- $B\n-- +goose ENVSUB OFF\n'${C}'", "a $1|'${C}'|"},
+        {"-- +goose Up\n-- +goose ENVSUB ON\na;\n-- +goose Down\n${B}", "a|"},
     };
 
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++)
@@ -131,6 +144,26 @@ TEST(refuses_with_the_line)
         {"\\restrict a \\\\ DROP TABLE t;", "\\restrict"},
         {"COPY t (a) FROM stdin;\n'\n\\.\n", "line 1: COPY with STDIN"},
         {"a;\n-- +goose Down\nb;", "line 2: the migration's Down part has no Up part"},
+        {"a; ---- create above / drop below ----\nb", "line 1: a Down part of tern"},
+        {"a\n---- create above / drop below ----\nb", "line 2: a Down part of tern"},
+        {"a;\n  --- down  MIGRATION: b\nb", "line 2: a Down part of node-pg-migrate"},
+        {"-- Up Migration\n-- Down Migration\nb", "line 2: a Down part of node-pg-migrate"},
+        {"-- Down Migration\nb;\n-- Up Migration\na", "line 1: a Down part of node-pg-migrate"},
+        {"a;\n --// @UNDO\nb", "line 2: a Down part of MyBatis"},
+        {"-- !Ups\na;\n-- !Downs\nb", "line 3: a Down part of Play"},
+        {"# --- !Ups\na;\n# --- !Downs\nb", "line 3: a Down part of Play"},
+        {"a;\n-- !Ups\nb", "line 1: Play would skip"},
+        {"a;\n-- +migrate Up\nb", "line 1: sql-migrate would skip"},
+        {"-- +goose Up\na;\n-- +goose Down, at last\nb", "line 3: goose may not take"},
+        {"-- +goose Up\na;\n-- -- +goose Down\nb", "line 3: goose may not take"},
+        {"-- +migrate Up\na;\n--+migrate Down\nb", "Write exactly \"-- +migrate Down\""},
+        {"-- +migrate Down\na;\n-- +migrate up\nb", "Write exactly \"-- +migrate Up\""},
+        {"-- migrate:up\na;\n-- migrate:DOWN\nb", "line 3: dbmate may not take"},
+        {"-- +migrate Down\na\n-- +migrate Up\nb", "line 3: this Up mark is inside"},
+        {"-- +goose Up\na;\n-- migrate:down\nb", "line 3: this Down mark is for dbmate"},
+        {"-- +goose ENVSUB ON\na '\n${B}'", "line 3: goose would insert"},
+        {"a\n-- +goose ENVSUB ON\n$B", "line 3: goose would insert"},
+        {"-- +goose Up\nDO $$\n-- +goose ENVSUB ON\n$B $$", "line 4: goose would insert"},
     };
     struct tx_error e;
     size_t n;
@@ -139,6 +172,22 @@ TEST(refuses_with_the_line)
         assert_int_equal(migration_check(cases[i][0], MIGRATION_STRINGS_UNKNOWN, &n, &e), TX_EINVAL);
         if (strstr(e.msg, cases[i][1]) == NULL)
             fail_msg("\"%s\" lacks \"%s\"", e.msg, cases[i][1]);
+    }
+}
+
+TEST(runs_nothing_after_an_indented_down_mark)
+{
+    static const char *const scripts[] = {
+        "-- +goose Up\na;\n  -- +goose Down\nb;",
+        "-- +migrate Up\na;\n\t-- +migrate Down notransaction\nb;",
+        "  -- migrate:up\n  a;\n  -- migrate:down\n  b;",
+    };
+
+    for (size_t i = 0; i < sizeof scripts / sizeof *scripts; i++) {
+        const char *result = run(scripts[i], true);
+
+        assert_ptr_equal(strstr(result, "a|line 3: "), result);
+        assert_non_null(strstr(result, "without indentation"));
     }
 }
 

@@ -1,0 +1,29 @@
+/* parts: follows the Up and Down parts of a migration, and refuses one whose marks could mean two things. Pure.
+ */
+#ifndef ASSENT_TXADMIN_EXEC_PARTS_H
+#define ASSENT_TXADMIN_EXEC_PARTS_H
+
+#include "coordinator/txadmin/exec/mark.h"
+#include "coordinator/txadmin/exec/split.h"
+#include "libtx/shared/util/err.h"
+
+/* Zero at the beginning of a script. Each line is 0 until such a piece has been passed. */
+struct parts {
+    unsigned up_tools; /* a bit for each tool whose MARK_UP has been passed */
+    bool is_down, inserts_variables;
+    bool has_begun;             /* a statement or a foreign Up mark has been passed */
+    unsigned work_line;         /* of the first statement that is no setting */
+    unsigned leading_down_line; /* of a foreign Down mark that begins the script */
+    struct mark doubt;          /* leaves open whether the next statement should run */
+    unsigned doubt_line;
+};
+
+/* Each returns TX_EINVAL if the script is refused; the message has the line and the remedy. */
+
+int parts_take_mark(struct parts *p, const struct token *t, struct tx_error *e);
+/* Takes a statement of either part, and the marks inside it. `from` is the lexer before split_next() returned
+ * it, and `end` its position afterwards. */
+int parts_take_statement(struct parts *p, const struct piece *s, struct lexer from, const char *end,
+                         struct tx_error *e);
+
+#endif
