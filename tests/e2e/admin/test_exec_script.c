@@ -50,7 +50,7 @@ static const struct shell_case cases[] = {
     {"test_dumps",
      SCRIPT_TOOLS
      "psql -Xq \"$A\" -c \"CREATE SCHEMA d; CREATE TABLE d.t (i serial PRIMARY KEY, t text);\n"
-     "INSERT INTO d.t (t) VALUES (E'é;\\\\n\\\\\\\\'), ('-- +goose Down');\n"
+     "INSERT INTO d.t (t) VALUES (E'é\\\\r;\\\\r\\\\n\\\\\\\\'), ('-- +goose Down');\n"
      "CREATE FUNCTION d.f() RETURNS int LANGUAGE plpgsql AS 'BEGIN RETURN 1; END'\"\n"
      "psql -Xq \"$A\" -c \"SELECT lo_from_bytea(7777, 'large')\"\n"
      "dump() { pg_dump \"$1\" -n d -b --inserts | tee dump.sql | grep -v restrict; }\n"
