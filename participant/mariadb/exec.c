@@ -504,6 +504,8 @@ static void branch_rows_result(struct branch *b, const struct rm_mariadb_result 
         branch_note_error(b, r, text);
         branch_fail(b, TX_ESTATEMENT, text);
     } else {
+        if (b->op.base.wants_new_login)
+            b->common.transcript = strdup("{\"is_new_login\":true}");
         rm_branch_answer_rows(&b->common, r->affected, NULL, false);
     }
 }
@@ -725,6 +727,7 @@ int rm_mariadb_branch_exec(struct rm_branch *branch, const struct rm_statement *
     b->has_locked = b->has_locked || lock_clause_is_in(s->text);
     if (b->phase == RM_BRANCH_NEW) {
         b->phase = RM_BRANCH_WAITING;
+        b->op.base.wants_new_login = s->transcribes;
         rm_pool_submit(&b->rm->pool, &b->op.base);
         return TX_OK;
     }

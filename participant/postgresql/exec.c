@@ -558,7 +558,7 @@ static void pg_branch_send(struct pg_branch *b, const struct rm_statement *s, bo
     if (pg_cache_is_usable(&b->conn->cache) && (s->is_batch || !rm_pg_statement_spares_cache(s->text)))
         b->conn->cache.is_stale = true;
     if (s->transcribes)
-        pg_transcript_begin(&b->transcript);
+        pg_transcript_begin(&b->transcript, b->op.base.wants_new_login);
     rm_pg_send_request(b->conn,
                        &(struct pg_request){begin, s, b->votes ? b->gid : NULL, b->describes, b->watches});
 }
@@ -606,6 +606,7 @@ int rm_pg_branch_exec(struct rm_branch *branch, const struct rm_statement *s, rm
     b->statement = statement;
     if (b->phase == RM_BRANCH_NEW) {
         b->phase = RM_BRANCH_WAITING;
+        b->op.base.wants_new_login = s->transcribes;
         rm_pool_submit(&b->rm->pool, &b->op.base);
         return TX_OK;
     }

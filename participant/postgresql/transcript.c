@@ -1,7 +1,6 @@
 /* transcript: collects tags and notices within a fixed size. */
 #include "participant/postgresql/transcript.h"
 
-#include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -12,10 +11,11 @@ enum {
     FIELD_SIZE = 1000,
 };
 
-void pg_transcript_begin(struct pg_transcript *t)
+void pg_transcript_begin(struct pg_transcript *t, bool is_new_login)
 {
     pg_transcript_release(t);
     t->json = cJSON_CreateObject();
+    cJSON_AddBoolToObject(t->json, "is_new_login", is_new_login);
     t->tags = cJSON_AddArrayToObject(t->json, "tags");
     t->notices = cJSON_AddArrayToObject(t->json, "notices");
 }

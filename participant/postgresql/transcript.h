@@ -6,12 +6,14 @@
  *                  have `detail`, `hint`, `context` and `position` (from 1)
  *   omitted        the number of further notices
  *   error          like a notice, if a statement has failed
+ *   is_new_login   the session has logged in for this branch. Since 0.8.0; MariaDB's driver sends only this
  *   counts_bytes   the database has no encoding, so `position` counts bytes instead of characters */
 #ifndef ASSENT_PARTICIPANT_POSTGRESQL_TRANSCRIPT_H
 #define ASSENT_PARTICIPANT_POSTGRESQL_TRANSCRIPT_H
 
 #include <cjson/cJSON.h>
 #include <libpq-fe.h>
+#include <stdbool.h>
 #include <stdint.h>
 
 /* A zeroed struct records nothing. */
@@ -21,7 +23,7 @@ struct pg_transcript {
     uint64_t n_omitted;
 };
 
-void pg_transcript_begin(struct pg_transcript *t);
+void pg_transcript_begin(struct pg_transcript *t, bool is_new_login);
 void pg_transcript_add_notice(struct pg_transcript *t, unsigned statement, const PGresult *r);
 void pg_transcript_add_result(struct pg_transcript *t, unsigned statement, const PGresult *r);
 /* Ends the recording. Returns the text, which the caller frees, or NULL if none was begun. */

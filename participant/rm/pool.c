@@ -52,17 +52,20 @@ static void queue_add(struct rm_queue *q, struct rm_operation *op)
     } else {
         DL_APPEND(q->waiting, op);
         q->n_waiting++;
+        q->n_wanting_login += op->wants_new_login;
     }
 }
 
 /* Returns the next operation without removing it, or NULL. Skips long-running operations unless `allows_long`
- * is set.
+ * is set, and always those that wait for a login.
  *
  * `waiting` and `short_ops` alternate, so that recovery and applications cannot starve each other. */
 static struct rm_operation *queue_next(const struct rm_queue *q, bool allows_long)
 {
     struct rm_operation *long_op = allows_long ? q->waiting : NULL;
 
+    while (long_op != NULL && long_op->wants_new_login)
+        long_op = long_op->next;
     return q->short_ops == NULL || (long_op != NULL && q->is_long_next) ? long_op : q->short_ops;
 }
 
@@ -75,6 +78,7 @@ void rm_queue_remove(struct rm_queue *q, struct rm_operation *op)
     if (op->is_long_running) {
         DL_DELETE(q->waiting, op);
         q->n_waiting--;
+        q->n_wanting_login -= op->wants_new_login;
         return;
     }
     DL_DELETE(q->short_ops, op);
@@ -422,6 +426,7 @@ void rm_conn_retire(struct rm_conn *c)
 void rm_pool_submit(struct rm_pool *p, struct rm_operation *op)
 {
     op->queued_ms = rm_pool_now(p);
+    op->n_earlier_logins = p->n_logins;
     queue_add(&p->queue, op);
     pool_kick(p);
 }
@@ -542,6 +547,7 @@ static void pool_open_conn(struct rm_pool *p, bool is_trial)
     }
     *c = (struct rm_conn){
         .pool = p, .state = RM_CONN_OPENING, .since_ms = rm_pool_now(p), .is_trial = is_trial, .fd = -1};
+    c->login_number = ++p->n_logins;
     DL_APPEND(p->conns, c);
     p->n_conns++;
     p->n_opening++;
@@ -556,6 +562,47 @@ static void pool_connect(struct rm_pool *p)
         pool_open_conn(p, false);
     if (p->trials != NULL && p->n_opening == 0 && p->n_conns <= p->options.connections)
         pool_open_conn(p, true);
+}
+
+/* Starts the branch if a session has logged in since it was queued, and otherwise opens one. That session ends
+ * with the branch, so that the pool does not grow. */
+static void pool_serve_login(struct rm_pool *p, struct rm_operation *op)
+{
+    bool exceeds_spare = pool_count_free(p) > POOL_SPARE;
+    struct rm_conn *c = p->conns;
+
+    while (c != NULL && (c->login_number <= op->n_earlier_logins || !conn_is_free(c)))
+        c = c->next;
+    if (c != NULL) {
+        if (!exceeds_spare || !conn_offer(c, op))
+            return;
+        c->is_retired = c != p->outgoing;
+        rm_queue_remove(&p->queue, op);
+        rm_conn_start(c, op);
+    } else if (pool_pauses(p)) {
+        op->wants_new_login = false;
+        p->queue.n_wanting_login--;
+    } else if (p->n_opening == 0) {
+        if (pool_size(p) >= p->options.connections && exceeds_spare && (c = pool_idle(p, NULL)) != NULL)
+            rm_conn_lost(c, "replaced by a new session");
+        if (pool_size(p) < p->options.connections)
+            pool_open_conn(p, false);
+    }
+}
+
+/* Serves one branch at a time, because starting it can change the queue. */
+static void pool_serve_logins(struct rm_pool *p)
+{
+    unsigned n_before = p->queue.n_wanting_login;
+    struct rm_operation *op = p->queue.waiting;
+
+    if (n_before == 0 || pool_room_for_branches(p) == 0)
+        return;
+    while (!op->wants_new_login)
+        op = op->next;
+    pool_serve_login(p, op);
+    if (p->queue.n_wanting_login < n_before)
+        pool_kick(p);
 }
 
 static struct rm_conn *pool_broken(const struct rm_pool *p)
@@ -576,6 +623,7 @@ static void pool_dispatch(uv_timer_t *timer)
     while ((c = pool_broken(p)) != NULL)
         rm_conn_lost(c, "connection lost");
     pool_drop_at_gate(p);
+    pool_serve_logins(p);
     pool_start_operations(p);
     if (!p->up && pool_pauses(p))
         queue_reject_all(&p->queue, TX_EUNREACHABLE);

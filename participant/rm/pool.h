@@ -54,6 +54,10 @@ struct rm_operation {
     int code;             /* the error with which the operation was rejected; 0: not rejected */
     uint64_t queued_ms;   /* the loop time at which the operation was queued */
     uint64_t deadline_ms; /* the loop time at which the pool closes the operation's connection; 0: never */
+    /* The running branch waits for a session that logs in after rm_pool_submit(), and so has the server's
+     * present defaults. The pool clears this if the login fails, and then uses any session. */
+    bool wants_new_login;
+    uint64_t n_earlier_logins; /* rm_pool.n_logins when the operation was queued */
     /* Called if the operation loses its connection or cannot get one. `code` is one of:
      *   TX_EUNKNOWN: the connection broke. Whatever was under way may or may not have happened.
      *   TX_ETOOBIG: like TX_EUNKNOWN, but the agent closed the connection because it has no room for the rows.
@@ -69,6 +73,7 @@ struct rm_queue {
     struct rm_operation *blockable;   /* operations that have `may_wait` set */
     struct rm_operation *rejected;
     unsigned n_waiting, n_short;
+    unsigned n_wanting_login; /* operations in `waiting` that have `wants_new_login` set */
     bool is_long_next; /* the next free connection goes to an operation in `waiting`, not one in `short_ops` */
 };
 
@@ -88,6 +93,7 @@ struct rm_conn {
     struct rm_conn *prev, *next;
     struct rm_pool *pool;
     enum rm_conn_state state;
+    uint64_t login_number;       /* counts the pool's attempts to connect, from 1 */
     uint64_t since_ms;           /* when the connection entered its current state */
     struct rm_operation *op;     /* the operation that uses the connection; NULL unless RM_CONN_WORKING */
     bool broken;                 /* the pool closes the connection in the next loop iteration */
@@ -152,6 +158,7 @@ struct rm_pool {
     char host[256];              /* the name from rm_resolve(), or "" */
     rm_resolve_cb resolved;
     uint64_t heard_ms, probed_ms; /* when the server last answered on any connection; when it was last probed */
+    uint64_t n_logins;            /* attempts to connect so far */
     unsigned n_conns, n_opening;
     unsigned n_in_branch; /* connections that have a running branch, or are parked */
     bool up, reported, closing;

@@ -61,7 +61,7 @@ struct rm_statement {
     const uint8_t *types; /* one enum txn_type for each value; NULL: all are TXN_TEXT */
     bool is_watched;      /* the driver should set `wrote` in the rows, if it can find that out */
     bool awaits_vote;     /* with `last`: the client would rather wait than get no `early_vote` */
-    bool transcribes;     /* the driver should set `transcript` in the rows, if it can */
+    bool transcribes;     /* the driver should log in anew, and set `transcript` in the rows, if it can */
     bool is_batch;        /* `values` are further statements; only set if the kind runs scripts */
 };
 
