@@ -53,9 +53,12 @@ static const struct command commands[] = {
      "A script may have its own BEGIN and COMMIT. Of a migration tool's file, the Up part runs.\n"
      "Exit status 0 means committed, 7 unknown, and 1 to 5 that nothing is committed.\n"
      "\n"
-     "txadmin exec --on bank_a -c 'UPDATE accounts SET balance = balance - 10 WHERE id = 1' \\\n"
-     "             --on bank_b -c 'UPDATE accounts SET balance = balance + 10 WHERE id = 1'\n"
-     "txadmin exec --on shard1,shard2,shard3 --role app -f add-column.sql"},
+     "# The division fails if the account is missing. An UPDATE alone would not.\n"
+     "add='WITH changed AS (UPDATE accounts SET balance = balance + $2 WHERE id = $1 RETURNING id)\n"
+     "     SELECT 1 / count(*) AS found FROM changed'\n"
+     "txadmin exec --on bank_a -c \"$add\" --value 1 --value -10 \\\n"
+     "             --on bank_b -c \"$add\" --value 1 --value 10\n"
+     "txadmin exec --role app --on shard1 -f add-column.sql --on shard2 -f add-column.sql"},
     {"status", "", 0, 0, "", "show the state of the coordinator, its log and recovery", cmd_status,
      "Each node reports its own state. Only the leader counts resources and branches in doubt."},
     {"transactions", "", 0, 0, "in-doubt older resource all limit ", "list unfinished transactions",

@@ -1,10 +1,11 @@
-/* batches: sends a script to its resources in rounds, and waits for all of them after each round. It splits the
- * script separately for each resource, because the split depends on the server's settings.
+/* batches: sends a script to its resources, each at its own pace. It splits the script separately for each
+ * resource, because the split depends on the server's settings.
  *
- * A script takes about REQUESTS rounds. So a short one runs statement by statement, and the progress and an
+ * A script takes about REQUESTS batches. So a short one runs statement by statement, and the progress and an
  * interrupt can name the exact line. */
 #include "coordinator/txadmin/exec/batches.h"
 
+#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -18,7 +19,15 @@
 
 enum { REQUESTS = 100, BATCH_LIMIT = 2000 /* statements */ };
 
+/* A shard sends the requests that are due in this order. */
+enum request { ALLOW_IDLING, USE_UTF8, SET_PATH, SHOW_STRINGS, RUN_BATCH, NO_REQUEST };
+
 struct shard {
+    enum request running;
+    bool is_due[NO_REQUEST];
+    bool is_at_end; /* the script has no further statement */
+    unsigned line;  /* where the latest batch begins */
+    char *set_path; /* from session_format_path() */
     struct migration migration;
     bool is_old;          /* its agent takes no batches */
     bool has_no_encoding; /* its server refuses to send rows that are not UTF-8 */
@@ -33,19 +42,29 @@ struct script_run {
     struct runner *runner;
     struct plan_step *step;
     struct shard shards[BRANCH_LIMIT];
+    struct txn_typed_statement statements[BRANCH_LIMIT]; /* each shard's running request */
+    unsigned failed_line; /* where the earliest failed batch begins; UINT_MAX: none has failed */
+    bool has_failed_request;
+    struct tx_error refusal; /* from migration_next() */
     txn_rows *roles[BRANCH_LIMIT];
     char activity[sizeof((struct runner *)NULL)->activity];
 };
 
-static int read_strings_setting(struct script_run *run, struct tx_error *e)
+static void take_strings_setting(struct shard *h, const txn_rows *rows)
+{
+    const char *value = txn_rows_value(rows, 0, 0);
+
+    h->migration.lexer.has_standard_strings = value == NULL || strcmp(value, "off") != 0;
+}
+
+static int read_sessions(struct script_run *run, struct tx_error *e)
 {
     txn_rows *rows[BRANCH_LIMIT] = {0};
     int rc = session_show(run->runner, &run->step->on, "standard_conforming_strings", rows, e);
 
     for (size_t i = 0; i < run->step->on.n && rc == TX_OK; i++) {
-        const char *value = txn_rows_value(rows[i], 0, 0);
-
-        run->shards[i].migration.lexer.has_standard_strings = value == NULL || strcmp(value, "off") != 0;
+        take_strings_setting(&run->shards[i], rows[i]);
+        findings_check_login(run->step, i, run->runner->transcripts[i]);
         run->shards[i].is_old = run->runner->transcripts[i] == NULL;
         run->shards[i].has_no_encoding = json_is_true(run->runner->transcripts[i], "counts_bytes");
         txn_rows_free(rows[i]);
@@ -62,7 +81,7 @@ static int open_shards(struct script_run *run, struct tx_error *e)
     for (size_t i = 0; i < run->step->on.n; i++)
         run->shards[i].migration = migration_new(run->step->script, true);
     if (rc == TX_OK)
-        rc = read_strings_setting(run, e);
+        rc = read_sessions(run, e);
     for (struct shard *h = run->shards; h < run->shards + run->step->on.n && rc == TX_OK; h++) {
         bool is_standard = h->migration.lexer.has_standard_strings;
         size_t n_statements;
@@ -154,74 +173,141 @@ static void note_answer(struct script_run *run, size_t i, const cJSON *transcrip
                                text != NULL ? text : old_agent_tag(h->batch, h->n, k, h->rows, guess));
         tag = tag != NULL ? tag->next : NULL;
     }
+}
+
+/* A shard's way through the script */
+
+/* Fills the batch. Restores the encoding first if it matters, because a function may have changed it. At the
+ * script's end, restores the session for the wait and for later steps. */
+static void plan_batch(struct script_run *run, struct shard *h)
+{
+    if (fill_batch(h, &run->refusal) != TX_OK) {
+        run->failed_line = MIN(run->failed_line, h->line);
+        return;
+    }
+    h->is_at_end = h->n == 0;
+    h->line = h->is_at_end ? UINT_MAX : h->batch[0].piece.head[0].line;
+    h->is_due[RUN_BATCH] = !h->is_at_end;
+    h->is_due[ALLOW_IDLING] = h->is_due[USE_UTF8] = h->is_at_end || !is_ascii(h);
+}
+
+/* Follows or undoes what the batch's last statement may have changed. */
+static void plan_restoring(struct shard *h)
+{
+    const struct migration_statement *last = &h->batch[h->n - 1];
+
+    h->is_due[ALLOW_IDLING] = h->is_due[USE_UTF8] = h->is_due[SHOW_STRINGS] = last->changes_session;
+    h->is_due[SET_PATH] = last->resets_path && h->set_path != NULL;
+}
+
+static enum request find_due(const struct shard *h)
+{
+    enum request request = ALLOW_IDLING;
+
+    while (request != NO_REQUEST && !h->is_due[request])
+        request++;
+    return request;
+}
+
+/* After a failure, the other shards go as far as the failed line, so that the earliest error is always
+ * reported. A dry run goes to the end, to discover every shard that fails. */
+static bool may_reach(const struct script_run *run, unsigned line)
+{
+    return run->runner->plan->is_dry_run || line <= run->failed_line;
+}
+
+static void put_request(struct script_run *run, size_t i, enum request request)
+{
+    struct plan_resource *on = run->step->on.items[i];
+    struct shard *h = &run->shards[i];
+    const char *const texts[NO_REQUEST] = {[ALLOW_IDLING] = SESSION_ALLOW_IDLING,
+                                           [USE_UTF8] = "SET LOCAL client_encoding = UTF8",
+                                           [SET_PATH] = h->set_path,
+                                           [SHOW_STRINGS] = "SHOW standard_conforming_strings"};
+
+    h->running = request;
+    h->is_due[request] = false;
+    run->runner->txn->sends_batches = request == RUN_BATCH;
+    if (request == RUN_BATCH) {
+        on->line = h->line;
+        on->last_line = h->batch[h->n - 1].piece.head[0].line;
+        run->statements[i] = encode_batch(h, on->name);
+    } else {
+        run->statements[i] =
+            (struct txn_typed_statement){.resource = on->name, .text = texts[request], .rows = &h->rows};
+    }
+}
+
+static void advance_shard(struct script_run *run, size_t i)
+{
+    struct shard *h = &run->shards[i];
+    enum request next;
+
+    if (h->running == RUN_BATCH)
+        plan_restoring(h);
+    else if (h->running == SHOW_STRINGS)
+        take_strings_setting(h, h->rows);
     txn_rows_free(h->rows);
     h->rows = NULL;
+    h->running = NO_REQUEST;
+    run->step->on.items[i]->line = 0;
+    if (find_due(h) == NO_REQUEST && !h->is_at_end)
+        plan_batch(run, h);
+    next = find_due(h);
+    if (next != NO_REQUEST && may_reach(run, h->line))
+        put_request(run, i, next);
 }
 
-/* Fills the batches. Restores the encoding if it matters for them, because a function may have changed it. */
-static int prepare_batches(struct script_run *run, struct tx_error *e)
+/* Shows the line of the first busy shard, which is the one that the progress names. */
+static void note_activity(struct script_run *run)
 {
-    bool needs_encoding = false;
-
-    for (struct shard *h = run->shards; h < run->shards + run->step->on.n; h++) {
-        if (fill_batch(h, e) != TX_OK)
-            return e->code;
-        needs_encoding = needs_encoding || !is_ascii(h);
-    }
-    return needs_encoding ? session_restore(run->runner, &run->step->on, e) : TX_OK;
-}
-
-static int send_batches(struct script_run *run, bool *is_over, struct tx_error *e)
-{
-    struct txn_typed_statement statements[BRANCH_LIMIT];
-    const struct plan_targets *on = &run->step->on;
-    size_t n = 0;
-    int rc;
-
-    for (size_t i = 0; i < on->n; i++) {
-        struct shard *h = &run->shards[i];
-
-        if (h->n == 0)
+    for (const struct shard *h = run->shards; h < run->shards + run->step->on.n; h++) {
+        if (h->running != RUN_BATCH)
             continue;
-        on->items[i]->line = h->batch[0].piece.head[0].line;
-        on->items[i]->last_line = h->batch[h->n - 1].piece.head[0].line;
-        snprintf(run->runner->activity, sizeof run->runner->activity, "%.40s, line %u", run->activity,
-                 on->items[i]->line);
-        statements[n++] = encode_batch(h, on->items[i]->name);
+        snprintf(run->runner->activity, sizeof run->runner->activity, "%.40s, line %u", run->activity, h->line);
+        return;
     }
-    *is_over = n == 0;
-    rc = runner_exec_batches(run->runner, statements, n, e);
-    n = 0;
-    for (size_t i = 0; i < on->n; i++) {
-        const cJSON *transcript = run->shards[i].n > 0 ? run->runner->transcripts[n++] : NULL;
-
-        note_answer(run, i, transcript);
-        if (rc == TX_OK)
-            on->items[i]->line = 0;
-    }
-    return rc;
 }
 
-/* Follows or undoes what the batches' last statements may have changed. */
-static int follow_session(struct script_run *run, struct tx_error *e)
+static bool must_wait(const struct script_run *run)
 {
-    struct plan_targets reset = {0};
-    bool has_changed = false;
-    int rc;
-
-    for (size_t i = 0; i < run->step->on.n; i++) {
-        const struct shard *h = &run->shards[i];
-
-        has_changed = has_changed || (h->n > 0 && h->batch[h->n - 1].changes_session);
-        if (h->n > 0 && h->batch[h->n - 1].resets_path)
-            reset.items[reset.n++] = run->step->on.items[i];
+    for (const struct shard *h = run->shards; h < run->shards + run->step->on.n; h++) {
+        if (h->running != NO_REQUEST && may_reach(run, h->line))
+            return true;
     }
-    if (!has_changed)
-        return TX_OK;
-    rc = session_restore(run->runner, &run->step->on, e);
-    if (rc == TX_OK)
-        rc = session_restore_defaults(run->runner, &reset, e);
-    return rc == TX_OK ? read_strings_setting(run, e) : rc;
+    return false;
+}
+
+static enum txn_sequel follow_shard(void *arg, size_t i, bool has_failed)
+{
+    struct script_run *run = arg;
+    struct shard *h = &run->shards[i];
+
+    if (h->running == RUN_BATCH)
+        note_answer(run, i, run->runner->transcripts[i]);
+    if (has_failed) {
+        h->running = NO_REQUEST;
+        run->has_failed_request = true;
+        run->failed_line = MIN(run->failed_line, h->line);
+    } else {
+        advance_shard(run, i);
+    }
+    note_activity(run);
+    if (h->running != NO_REQUEST)
+        return TXN_SEQUEL_NEXT;
+    return run->has_failed_request && !must_wait(run) ? TXN_SEQUEL_STOP : TXN_SEQUEL_NONE;
+}
+
+static int run_shards(struct script_run *run, struct tx_error *e)
+{
+    /* Begin with the same request everywhere, because the first ones share txn.sends_batches. */
+    for (size_t i = 0; i < run->step->on.n; i++) {
+        run->shards[i].set_path = session_format_path(run->step->on.items[i]);
+        put_request(run, i, ALLOW_IDLING);
+    }
+    if (runner_exec_series(run->runner, run->statements, run->step->on.n, follow_shard, run, e) == TX_OK)
+        *e = run->refusal;
+    return e->code;
 }
 
 /* The end */
@@ -246,6 +332,7 @@ static void close_shards(struct script_run *run)
         struct shard *h = &run->shards[i];
 
         add_notes(run->step, i, &h->migration);
+        free(h->set_path);
         free(h->batch);
         free(h->values);
         buf_release(&h->texts);
@@ -255,20 +342,12 @@ static void close_shards(struct script_run *run)
 
 int batches_run(struct runner *r, struct plan_step *s, struct tx_error *e)
 {
-    struct script_run run = {.runner = r, .step = s};
-    bool is_over = false;
+    struct script_run run = {.runner = r, .step = s, .failed_line = UINT_MAX};
     int rc = open_shards(&run, e);
 
     memcpy(run.activity, r->activity, sizeof run.activity);
-    while (rc == TX_OK && !is_over) {
-        rc = prepare_batches(&run, e);
-        if (rc == TX_OK)
-            rc = send_batches(&run, &is_over, e);
-        if (rc == TX_OK)
-            rc = follow_session(&run, e);
-    }
     if (rc == TX_OK)
-        rc = session_restore(r, &s->on, e);
+        rc = run_shards(&run, e);
     if (rc == TX_OK)
         rc = session_restore_roles(r, &s->on, run.roles, e);
     close_shards(&run);

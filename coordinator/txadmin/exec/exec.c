@@ -88,8 +88,11 @@ static int run_statement(struct runner *r, struct plan_step *s, struct tx_error 
             (struct txn_typed_statement){on->name, form->text, form->n_values, form->values, &s->rows[i]};
     }
     rc = runner_exec(r, statements, s->on.n, e);
-    for (size_t i = 0; i < s->on.n; i++)
+    for (size_t i = 0; i < s->on.n; i++) {
         findings_add_messages(s, i, r->transcripts[i], NULL, 0);
+        if (rc == TX_OK)
+            findings_check_login(s, i, r->transcripts[i]);
+    }
     if (rc == TX_OK && (rc = session_restore_defaults(r, &resets, e)) != TX_OK) {
         for (size_t i = 0; i < s->on.n; i++)
             txn_rows_free(s->rows[i]);
@@ -148,7 +151,7 @@ enum exit_status cmd_exec(const struct arguments *a)
 
     outcome_protect_output();
     if (prepare_plan(a, timeout_ms, &client, &o.error) == TX_OK &&
-        runner_begin(&r, client, timeout_ms, &o.error) == TX_OK)
+        runner_begin(&r, a->plan, client, timeout_ms, &o.error) == TX_OK)
         run_transaction(&r, a->plan, &o);
     runner_erase_progress(&r);
     /* Report first, because the group forgets the outcome once the client has acknowledged it. */

@@ -159,6 +159,20 @@ void findings_add_note(struct plan_step *s, size_t i, const char *severity, unsi
     cJSON_AddStringToObject(note, "message", text);
 }
 
+void findings_check_login(struct plan_step *s, size_t i, const cJSON *transcript)
+{
+    struct plan_resource *r = s->on.items[i];
+
+    if (r->is_login_checked || r->kind->takes_commands || r->kind->is_embedded)
+        return;
+    r->is_login_checked = true;
+    if (!json_is_true(transcript, "is_new_login"))
+        findings_add_note(
+            s, i, "WARNING", 0,
+            "the agent has reused a session, which may miss recent changes to default settings "
+            "such as the time zone. Upgrade an agent before 0.8.0, or look for a failed login in its log");
+}
+
 void findings_describe(const cJSON *message, char *out, size_t size)
 {
     const char *severity = json_text(message, "severity"), *context = json_text(message, "context");

@@ -24,6 +24,9 @@ void findings_add_messages(struct plan_step *s, size_t i, const cJSON *transcrip
                            const struct migration_statement *batch, size_t n);
 /* Adds a message of txadmin's own. `line` may be 0. */
 void findings_add_note(struct plan_step *s, size_t i, const char *severity, unsigned line, const char *text);
+/* Warns once for each database whose session may have outdated defaults. `transcript` is that of a statement
+ * that has succeeded, or NULL if the agent has sent none. */
+void findings_check_login(struct plan_step *s, size_t i, const cJSON *transcript);
 /* Writes a message or an error as one line. */
 void findings_describe(const cJSON *message, char *out, size_t size);
 

@@ -63,30 +63,34 @@ static enum exit_status choose_status(const struct exec_outcome *o)
     return *o->id == '\0' || o->error.code == TX_EDENIED ? client_exit_status(o->error.code) : EXIT_REFUSED;
 }
 
-/* Returns the resource that the error is about, or else any of the failed step's, or NULL. */
+/* Returns the resource that the error is about, or else one of the failed step's, preferably a busy one, or
+ * NULL. */
 static const struct plan_resource *find_culprit(const struct exec_plan *p, const struct exec_outcome *o)
 {
     for (const struct plan_resource *r = p->resources; r < p->resources + p->n_resources; r++) {
         if (strcmp(r->name, o->cause.resource) == 0)
             return r;
     }
+    for (size_t i = 0; o->step != NULL && i < o->step->on.n; i++) {
+        const struct plan_resource *r = o->step->on.items[i];
+
+        if (r->line != 0 && r->failure.code == TX_OK)
+            return r;
+    }
     return o->step != NULL ? o->step->on.items[0] : NULL;
 }
 
-static const cJSON *find_server_error(const struct exec_plan *p, const struct exec_outcome *o)
+static const cJSON *find_server_error(const struct plan_resource *r, const struct tx_error *e)
 {
-    const struct plan_resource *r = find_culprit(p, o);
-
-    return r != NULL && o->error.code == TX_ESTATEMENT ? r->error : NULL;
+    return r != NULL && e->code == TX_ESTATEMENT ? r->error : NULL;
 }
 
-/* Writes the error, with the script's line after the resource's name. */
-static void describe_error(const struct exec_plan *p, const struct exec_outcome *o,
+/* Writes the error, with the script's line after the resource's name. `r` may be NULL. */
+static void describe_error(const struct plan_resource *r, const struct tx_error *e,
                            char out[FINDINGS_TEXT_SIZE])
 {
-    const struct plan_resource *r = find_culprit(p, o);
-    const cJSON *error = find_server_error(p, o);
-    const char *text = o->error.msg;
+    const cJSON *error = find_server_error(r, e);
+    const char *text = e->msg;
     size_t n = r != NULL ? strlen(r->name) : 0;
     int n_name = n > 0 && strncmp(text, r->name, n) == 0 && text[n] == ':' ? (int)n + 2 : 0;
 
@@ -108,13 +112,24 @@ static void print_error(const struct exec_plan *p, const struct exec_outcome *o)
     const char *remedy = o->result == TX_RESULT_UNKNOWN ? "Look it up with txadmin show before you run it again"
                                                         : remedy_find(p, o->step, &o->cause, &o->error);
     const struct plan_step *s = p->refused != NULL ? p->refused : o->step;
+    const struct plan_resource *culprit = find_culprit(p, o);
     char place[TEXT_LIMIT + 1] = "", text[FINDINGS_TEXT_SIZE];
 
     if (s != NULL && s->file != NULL)
         snprintf(place, sizeof place, "%.250s: ", script_name(s->file));
     else if (s != NULL)
         snprintf(place, sizeof place, "step %u: ", s->number);
-    describe_error(p, o, text);
+    /* Name the other failures of a dry run, and those at earlier lines. Print the main error last, because the
+     * JSON repeats the last complaint. */
+    for (const struct plan_resource *r = p->resources; r < p->resources + p->n_resources; r++) {
+        bool is_wanted = p->is_dry_run || (culprit != NULL && r->line < culprit->line);
+
+        if (r->failure.code == TX_OK || (r == culprit && r->failure.code == o->error.code) || !is_wanted)
+            continue;
+        describe_error(r, &r->failure, text);
+        complain("%s%s", place, text);
+    }
+    describe_error(culprit, &o->error, text);
     complain("%s%s%s%s", place, text,
              remedy == NULL                  ? ""
              : text[strlen(text) - 1] == '.' ? " "
@@ -131,7 +146,7 @@ static void add_unless_empty(cJSON *answer, const char *name, const char *text)
 static void print_json(const struct exec_plan *p, const struct exec_outcome *o)
 {
     bool is_ok = choose_status(o) == EXIT_DONE;
-    const cJSON *error = find_server_error(p, o);
+    const cJSON *error = find_server_error(find_culprit(p, o), &o->error);
     cJSON *answer = cJSON_CreateObject();
 
     cJSON_AddBoolToObject(answer, "ok", is_ok);

@@ -33,6 +33,23 @@ static void take_transcript(void *runner, const char *resource, const char *tran
     r->transcripts[i] = cJSON_Parse(transcript);
 }
 
+static enum txn_sequel take_result(void *runner, size_t i, const struct tx_error *e)
+{
+    struct runner *r = runner;
+    enum txn_sequel sequel;
+
+    for (size_t k = 0; e != NULL && k < r->plan->n_resources; k++) {
+        if (strcmp(r->plan->resources[k].name, r->statements[i].resource) == 0)
+            r->plan->resources[k].failure = *e;
+    }
+    if (r->follow == NULL)
+        return TXN_SEQUEL_NONE;
+    sequel = r->follow(r->follow_arg, i, e != NULL);
+    cJSON_Delete(r->transcripts[i]);
+    r->transcripts[i] = NULL;
+    return sequel;
+}
+
 static void drop_transcripts(struct runner *r)
 {
     for (size_t i = 0; i < BRANCH_LIMIT; i++) {
@@ -41,7 +58,8 @@ static void drop_transcripts(struct runner *r)
     }
 }
 
-int runner_begin(struct runner *r, tx_client *client, unsigned timeout_ms, struct tx_error *e)
+int runner_begin(struct runner *r, struct exec_plan *p, tx_client *client, unsigned timeout_ms,
+                 struct tx_error *e)
 {
     const struct sigaction action = {.sa_handler = note_signal};
     struct sigaction hangup;
@@ -50,11 +68,13 @@ int runner_begin(struct runner *r, tx_client *client, unsigned timeout_ms, struc
     sigaction(SIGTERM, &action, NULL);
     if (sigaction(SIGHUP, NULL, &hangup) == 0 && hangup.sa_handler != SIG_IGN) /* respect nohup */
         sigaction(SIGHUP, &action, NULL);
-    *r = (struct runner){.began_ms = clock_now_ms(), .timeout_ms = timeout_ms, .activity = "Starting"};
+    *r = (struct runner){
+        .plan = p, .began_ms = clock_now_ms(), .timeout_ms = timeout_ms, .activity = "Starting"};
     if (txn_begin(client, &r->txn, e) != TX_OK)
         return e->code;
     r->txn->take_transcript = take_transcript;
-    r->txn->transcript_arg = r;
+    r->txn->take_result = take_result;
+    r->txn->receiver = r;
     return TX_OK;
 }
 
@@ -141,13 +161,15 @@ int runner_exec(struct runner *r, const struct txn_typed_statement *statements, 
     return e->code;
 }
 
-int runner_exec_batches(struct runner *r, const struct txn_typed_statement *statements, size_t n,
-                        struct tx_error *e)
+int runner_exec_series(struct runner *r, const struct txn_typed_statement *statements, size_t n,
+                       runner_follow_cb *follow, void *arg, struct tx_error *e)
 {
     int rc;
 
-    r->txn->sends_batches = true;
+    r->follow = follow;
+    r->follow_arg = arg;
     rc = runner_exec(r, statements, n, e);
+    r->follow = NULL;
     r->txn->sends_batches = false;
     return rc;
 }

@@ -22,7 +22,6 @@
 EMBED_SQL(checks);
 EMBED_SQL(search_path);
 
-#define ALLOW_IDLING "SET LOCAL idle_in_transaction_session_timeout = 0"
 /* Whether the agent has the rights that search_path.sql needs. */
 #define MAY_READ_PATHS                                                                                      \
     "SELECT pg_catalog.bool_and(pg_catalog.has_table_privilege(t, 'SELECT'))"                               \
@@ -141,7 +140,7 @@ int session_find_paths(struct runner *r, struct exec_plan *p, struct tx_cause *c
 
     if (p->role == NULL)
         return TX_OK;
-    if (runner_begin(&reader, r->txn->client, r->timeout_ms, e) != TX_OK)
+    if (runner_begin(&reader, p, r->txn->client, r->timeout_ms, e) != TX_OK)
         return e->code;
     if (read_paths(&reader, p, e) == TX_ESTATEMENT)
         err_wrap(e, e->code, "read the search_path of --role");
@@ -181,7 +180,7 @@ int session_set_up(struct runner *r, const struct plan_targets *on, struct tx_er
             new.items[new.n++] = resource;
         resource->is_set_up = true;
     }
-    return exec_on(r, &new, ALLOW_IDLING, NULL, NULL, e);
+    return exec_on(r, &new, SESSION_ALLOW_IDLING, NULL, NULL, e);
 }
 
 int session_show(struct runner *r, const struct plan_targets *on, const char *setting, txn_rows **rows,
@@ -194,25 +193,20 @@ int session_show(struct runner *r, const struct plan_targets *on, const char *se
     return rc;
 }
 
-int session_restore(struct runner *r, const struct plan_targets *on, struct tx_error *e)
+char *session_format_path(const struct plan_resource *r)
 {
-    int rc = exec_on(r, on, ALLOW_IDLING, NULL, NULL, e);
-
-    return rc == TX_OK ? exec_on(r, on, "SET LOCAL client_encoding = UTF8", NULL, NULL, e) : rc;
+    return r->search_path != NULL ? join("SET LOCAL search_path = ", r->search_path) : NULL;
 }
 
 int session_restore_defaults(struct runner *r, const struct plan_targets *on, struct tx_error *e)
 {
     char *texts[BRANCH_LIMIT];
-    int rc = exec_on(r, on, ALLOW_IDLING, NULL, NULL, e);
+    int rc = exec_on(r, on, SESSION_ALLOW_IDLING, NULL, NULL, e);
 
     if (rc != TX_OK)
         return rc;
-    for (size_t i = 0; i < on->n; i++) {
-        const char *path = on->items[i]->search_path;
-
-        texts[i] = path != NULL ? join("SET LOCAL search_path = ", path) : NULL;
-    }
+    for (size_t i = 0; i < on->n; i++)
+        texts[i] = session_format_path(on->items[i]);
     return exec_each(r, on, texts, e);
 }
 

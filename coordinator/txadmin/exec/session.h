@@ -11,6 +11,8 @@
 /* The SQLSTATE of checks.sql for a new object that belongs to the agent's role. */
 #define SESSION_WRONG_OWNER "TX001"
 
+#define SESSION_ALLOW_IDLING "SET LOCAL idle_in_transaction_session_timeout = 0"
+
 /* Reads the search_path of the plan's role, if it has one, in a transaction of its own. If a server hides it,
  * the agent's path stays, with a warning. */
 int session_find_paths(struct runner *r, struct exec_plan *p, struct tx_cause *cause, struct tx_error *e);
@@ -23,8 +25,8 @@ int session_set_up(struct runner *r, const struct plan_targets *on, struct tx_er
 /* Reads a setting of each target. The caller frees the rows, which are NULL after an error. */
 int session_show(struct runner *r, const struct plan_targets *on, const char *setting, txn_rows **rows,
                  struct tx_error *e);
-/* Undoes a script's changes to the encoding and to the limit on idle time. */
-int session_restore(struct runner *r, const struct plan_targets *on, struct tx_error *e);
+/* Returns the statement that sets the search_path of the plan's role, or NULL. The caller frees it. */
+char *session_format_path(const struct plan_resource *r);
 /* Follows a RESET: sets the search_path of the plan's role again, and lifts the limit on idle time. */
 int session_restore_defaults(struct runner *r, const struct plan_targets *on, struct tx_error *e);
 /* Sets the roles that session_show() has read. */

@@ -17,6 +17,14 @@ struct operation;
 struct run;
 struct steps;
 
+/* What follows a statement; see txn.take_result. */
+enum txn_sequel {
+    TXN_SEQUEL_NONE,
+    TXN_SEQUEL_NEXT, /* after a success: the receiver has overwritten the statement with the resource's next one
+                      */
+    TXN_SEQUEL_STOP, /* after any statement has failed: the call ends without waiting for the others */
+};
+
 struct txn {
     struct tx_client *client;
     struct txid id; /* all zero until the transaction has begun */
@@ -32,7 +40,10 @@ struct txn {
     bool watches_writes;   /* see txn_watch_writes() */
     /* For txadmin exec: the receiver of each wire_rows.transcript, or NULL; and wire_exec.is_batch. */
     void (*take_transcript)(void *arg, const char *resource, const char *transcript);
-    void *transcript_arg;
+    /* If set, this gets the result of each statement of a call as soon as it ends, unless it was interrupted.
+     * `e` is NULL after a success, and the statement's rows are stored then. */
+    enum txn_sequel (*take_result)(void *arg, size_t i, const struct tx_error *e);
+    void *receiver; /* the `arg` of both functions */
     bool sends_batches;
     /* A PostgreSQL branch has reported a command after which it cannot be prepared. Any thread may set it. */
     atomic_bool has_notified;

@@ -52,6 +52,8 @@ struct execution {
     bool has_left;   /* an earlier call has sent the statement to the present agent */
     bool is_refused; /* the agent has answered this request without executing it */
     bool is_unread;  /* `rpc` was sent only once, to an agent that could not read it */
+    bool is_passed;  /* txn.take_result has got the result */
+    bool is_dropped; /* the call has stopped waiting for the answer, because another statement has failed */
     bool can_end;    /* the statement could end its own branch */
     bool old;        /* the agent is too old for WIRE_EXEC_BINARY */
     /* If the request is still unsent at `move_ms`, the client looks for another agent. */
@@ -347,7 +349,7 @@ static void exec_answered(struct execution *x)
                              rows->epoch);
     }
     if (rows->transcript != NULL && b->txn->take_transcript != NULL)
-        b->txn->take_transcript(b->txn->transcript_arg, b->resource, rows->transcript);
+        b->txn->take_transcript(b->txn->receiver, b->resource, rows->transcript);
     if (rows->code != TX_OK)
         x->rc = err_set(&x->error, rows->code, "%s: %s", b->resource,
                         rows->text != NULL ? rows->text : tx_strerror(rows->code));
@@ -592,21 +594,26 @@ static void exec_note_refusal(const struct execution *x)
         refusals_note(x->branch->txn->client, x->branch->resource, x->rc != TX_OK);
 }
 
+static void exec_store_rows(struct execution *x)
+{
+    txn_rows **rows = x->statement->rows;
+
+    if (x->rc != TX_OK || rows == NULL || x->is_passed)
+        return;
+    *rows = rows_take(&x->reply->rows, &x->rpc.message);
+    if (*rows == NULL)
+        x->rc = err_set(&x->error, TX_ENOMEM, "out of memory for the rows of a statement");
+}
+
 /* Passes the rows to the caller, and returns the first error. */
 static int exec_result(struct execution *x, size_t n, struct tx_error *e)
 {
     int rc = TX_OK;
 
     for (size_t i = 0; i < n; i++) {
-        txn_rows **rows = x[i].statement->rows;
-
         exec_note_refusal(&x[i]);
-        if (x[i].rc == TX_OK && rows != NULL) {
-            *rows = rows_take(&x[i].reply->rows, &x[i].rpc.message);
-            if (*rows == NULL)
-                x[i].rc = err_set(&x[i].error, TX_ENOMEM, "out of memory for the rows of a statement");
-        }
-        if (x[i].rc == TX_OK)
+        exec_store_rows(&x[i]);
+        if (x[i].rc == TX_OK || x[i].is_dropped)
             continue;
         if (x[i].rc == TX_EINVAL) /* TX_EINVAL would mean that the transaction is still usable */
             x[i].rc = x[i].error.code = TX_EREFUSED;
@@ -713,9 +720,62 @@ static void exec_abort(struct remote_exec *r, uint64_t *due_ms)
     r->state = REMOTE_EXEC_OVER;
 }
 
+/* Sends the statement that has replaced the answered one. The call's deadline stays. */
+static void exec_send_next(struct execution *x)
+{
+    exec_end(x);
+    *x = (struct execution){
+        .run = x->run, .statement = x->statement, .branch = x->branch, .deadline_ms = x->deadline_ms};
+    exec_encode(x);
+    if (x->rc == TX_OK)
+        exec_place(x);
+}
+
+/* Passes new results to txn.take_result. Returns true if that has begun or ended a statement. */
+static bool exec_pass_results(struct remote_exec *r)
+{
+    struct txn *t = r->txn;
+    bool has_changed = false;
+
+    for (size_t i = 0; i < r->n; i++) {
+        struct execution *x = &r->executions[i];
+        enum txn_sequel sequel;
+
+        if (!exec_is_over(x) || x->is_passed || x->is_dropped)
+            continue;
+        if (open_txns_victim(&t->listed) != NULL) {
+            if (x->rc == TX_OK) /* fail the call, because the receiver may have further statements */
+                x->rc = txn_check(t, &x->error);
+            continue;
+        }
+        exec_store_rows(x);
+        x->is_passed = true;
+        sequel = t->take_result(t->receiver, i, x->rc != TX_OK ? &x->error : NULL);
+        if (sequel == TXN_SEQUEL_NEXT) {
+            exec_send_next(x);
+        } else if (sequel == TXN_SEQUEL_STOP) {
+            for (size_t k = 0; k < r->n; k++)
+                r->executions[k].is_dropped |= remote_exec_is_pending(r, k);
+            remote_exec_give_up(r);
+        }
+        has_changed = has_changed || sequel != TXN_SEQUEL_NONE;
+    }
+    return has_changed;
+}
+
+static bool exec_advance(struct remote_exec *r, uint64_t *due_ms)
+{
+    bool are_over = exec_step_all(r, due_ms);
+
+    if (r->txn->take_result == NULL || !exec_pass_results(r))
+        return are_over;
+    *due_ms = clock_now_ms();
+    return false;
+}
+
 bool remote_exec_step(struct remote_exec *r, uint64_t *due_ms)
 {
-    if (r->state == REMOTE_EXEC_RUNNING && exec_step_all(r, due_ms))
+    if (r->state == REMOTE_EXEC_RUNNING && exec_advance(r, due_ms))
         exec_finish(r);
     if (r->state == REMOTE_EXEC_ABORTING)
         exec_abort(r, due_ms);

@@ -25,7 +25,8 @@ static const struct shell_case script_cases[] = {
                   "psql -Xq \"$B\" -c 'CREATE TABLE counted AS SELECT 2 i'\n"
                   "s $'INSERT INTO counted VALUES (3), (4);\\n\\nDELETE FROM counted WHERE i = 1;' --dry-run",
      {"bank_a, bank_b: done with s.sql\n  line 1: INSERT, 2 rows each\n  line 3: DELETE, 0 rows on bank_b\n"
-      "  line 3: DELETE, 1 row on bank_a\nDry run passed"}},
+      "  line 3: DELETE, 1 row on bank_a\n",
+      "Dry run passed"}},
     {"test_rows_are_dropped",
      SCRIPT_TOOLS
      "s 'SELECT repeat($$x$$, 1000) FROM generate_series(1, 20000); SELECT repeat($$x$$, 30000000);\n"
@@ -69,6 +70,25 @@ static const struct shell_case script_cases[] = {
     {"test_the_role_ends_with_its_script",
      SCRIPT_TOOLS "s 'RESET ROLE' -c 'SELECT current_user'",
      {"current_user\napp\n", "exit 0"}},
+    /* bank_a stays in line 1 until bank_b has reached line 3. */
+    {"test_each_shard_has_its_own_pace",
+     SCRIPT_TOOLS
+     "for d in \"$A\" \"$B\"; do psql -Xq \"$d\" -c 'CREATE SEQUENCE go; CREATE SEQUENCE done'; done\n"
+     "go() { psql -Xq \"$1\" -c \"SELECT nextval('go')\" >/dev/null; }; go \"$B\"\n"
+     "s 'DO $$BEGIN WHILE NOT is_called FROM go LOOP PERFORM pg_sleep(0.02); END LOOP; END$$;\n"
+     "RESET search_path;\nSELECT nextval($$done$$) AS é' --timeout 30 &\n"
+     "while kill -0 $! && ! both 'SELECT is_called FROM done' | grep -q t; do sleep 0.1; done\n"
+     "go \"$A\"; wait",
+     {"line 1: DO\n  line 2: RESET\n  line 3: SELECT", "exit 0"}},
+    {"test_a_failure_cancels_a_shard_that_is_ahead",
+     SCRIPT_TOOLS "psql -Xq \"$A\" -c 'CREATE VIEW late AS SELECT 0 s'\n"
+                  "psql -Xq \"$B\" -c 'CREATE VIEW late AS SELECT 0.3 s'\n"
+                  "s 'SELECT pg_sleep(s) FROM late;\nSELECT 1 / (s - 0.3) FROM late;\nSELECT pg_sleep(600)'\n"
+                  "both \"SET lock_timeout = '30s'; DROP VIEW late; SELECT 'free'\"",
+     {"bank_b: line 2: 22012", "exit 1\nfree\nfree\n"}},
+    {"test_a_dry_run_names_each_failing_shard",
+     SCRIPT_TOOLS "psql -Xq \"$B\" -c 'CREATE TABLE only_b ()'; s 'TABLE only_b;\nSELECT 1/0' --dry-run",
+     {"s.sql: bank_b: line 2: 22012", "s.sql: bank_a: line 1: 42P01", "exit 1"}},
     {"test_timeouts",
      SCRIPT_TOOLS "s $'SET statement_timeout = 200;\\nSELECT pg_sleep(600)'\n"
                   "s \"SET statement_timeout = '3s'; $(yes 'SELECT pg_sleep(0.4);' | head -n 8)\"\n"

@@ -76,6 +76,9 @@ static const struct shell_case cases[] = {
      "x --dry-run --on bank_a,bank_b -c \"INSERT INTO receipts VALUES ('a')\" --on jobs -c 'SET a 1'\n"
      "x --dry-run --on bank_a -c 'INSERT INTO checked VALUES (1), (1)'",
      {"bank_b: 1 row affected", "Dry run passed", "exit 0", "bank_a: 23505", "Rolled back", "exit 1"}},
+    {"test_a_dry_run_names_each_failure",
+     "x --dry-run --on bank_a,bank_b -c 'SELECT missing'",
+     {"step 1: bank_b: ", "missing", "step 1: bank_a: 42703", "exit 1"}},
     {"test_no_retry",
      "x --on bank_a --role app -c 'CREATE SEQUENCE runs'\n"
      "x --on jobs -c 'SET a 1' --on bank_b -c \"INSERT INTO receipts VALUES ('a')\" \\\n"
@@ -122,6 +125,39 @@ TEST(test_every_kind_commits)
     assert_int_equal(kit_receipts(&kit, "a"), 2);
     assert_int_equal(world_redis_number(kit.redis, "LLEN a"), 4);
     assert_true(world_redis_says(kit.redis, "LRANGE a 0 -1", "b c {\"d\":1}  -c"));
+}
+
+/* Leaves idle sessions in both pools. */
+static void fill_pools(void)
+{
+    tx_client *client = kit_default_client(&kit);
+    txn *t = kit_begin(client);
+
+    assert_int_equal(txn_exec(t, "bank_a", "SELECT 1", 0, NULL, NULL, NULL), TX_OK);
+    assert_int_equal(txn_exec(t, "bank_b", "SELECT 1", 0, NULL, NULL, NULL), TX_OK);
+    txn_free(t);
+    tx_client_close(client);
+}
+
+TEST(test_the_defaults_are_those_of_a_new_login)
+{
+    fill_pools();
+    world_sql(kit.bank[0], "ALTER DATABASE bank SET timezone = 'Asia/Kathmandu'");
+    world_sql(kit.bank[1], "SET GLOBAL time_zone = '+05:45'");
+    assert_shell("x --on bank_a -c 'SHOW timezone' --on bank_b -c 'SELECT @@time_zone'",
+                 WORLD_ARGS("Asia/Kathmandu\nbank_b", "+05:45\nCommitted"));
+    world_sql(kit.bank[0], "ALTER DATABASE bank RESET timezone");
+    world_sql(kit.bank[1], "SET GLOBAL time_zone = DEFAULT");
+}
+
+TEST(test_a_refused_login_only_warns)
+{
+    fill_pools();
+    world_sql(kit.bank[0], "ALTER ROLE assent_agent CONNECTION LIMIT 1");
+    assert_shell("x --on bank_a -f - <<<'SELECT 1'\n"
+                 "psql -Xq \"$A user=postgres\" -c 'ALTER ROLE assent_agent CONNECTION LIMIT -1'\n"
+                 "while x --on bank_a -c 'SELECT 1' 2>&1 | grep -q WARNING; do sleep 0.1; done",
+                 WORLD_ARGS("bank_a: WARNING: the agent has reused a session", "exit 0"));
 }
 
 TEST(test_closed_output)

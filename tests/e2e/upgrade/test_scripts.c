@@ -20,4 +20,12 @@ TEST(test_the_released_txadmin)
                  WORLD_ARGS("bank_a: 1 row\ni\n7\nbank_b: 1 row\ni\n7\n", "Committed"));
 }
 
+TEST(test_new_defaults_apply_or_cause_a_warning)
+{
+    assert_shell(SCRIPT_TOOLS
+                 "s 'SELECT 1'; both 'ALTER DATABASE bank SET work_mem = 777'\n"
+                 "x --on bank_a -c 'SHOW work_mem' 2>&1 | grep -q '777kB\\|reused a session' && echo right",
+                 WORLD_ARGS("\nright"));
+}
+
 TEST_ROWS(script_cases, run_script_case);
