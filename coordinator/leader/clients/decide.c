@@ -185,6 +185,19 @@ static bool is_drained_out(const struct leader *ld, const struct branch_ref *b)
     return state == DRAIN_DONE || (state == DRAIN_BEGUN && b->kind != BRANCH_REMOTE);
 }
 
+/* Returns whether the branch's unknown resource may be about to be registered. A new agent begins branches as
+ * soon as it knows its group, while its list of resources is still on its way to the leader or the log. */
+static bool may_be_added(const struct leader *ld, const struct branch_ref *b)
+{
+    const struct served_resource *s = resources_find(ld, b->resource);
+
+    for (const struct known_agent *a = ld->agents; a != NULL && b->kind == BRANCH_REMOTE; a = a->hh.next) {
+        if (!a->introduced && leader_agent_is_alive(ld, a))
+            return true;
+    }
+    return s != NULL && s->adding;
+}
+
 /* Sets t->reason if a branch's resource is unknown or drained, lacks a needed agent, or cannot be staged. */
 static void decide_check_resources(struct leader *ld, struct leader_txn *t, const struct wire_decide *m)
 {
@@ -194,7 +207,11 @@ static void decide_check_resources(struct leader *ld, struct leader_txn *t, cons
         bool is_joined = branch_is_joined(m->branches[i].number);
         const struct known_agent *old = is_joined ? find_agent_without_joins(ld, resource) : NULL;
 
-        if (known == NULL) {
+        if (known == NULL && may_be_added(ld, &m->branches[i])) {
+            transactions_blame(t, resource, WIRE_CAUSE_UNAVAILABLE);
+            transactions_reason(
+                t, "no resource %s yet, but an agent is just starting; run the transaction again", resource);
+        } else if (known == NULL) {
             transactions_blame(t, resource, WIRE_CAUSE_REFUSED);
             transactions_reason(t,
                                 "no resource %s: txadmin resource add %s KIND SETTINGS, or start its agent, or "

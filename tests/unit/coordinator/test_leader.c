@@ -380,6 +380,32 @@ TEST(test_two_agents_of_one_name)
     kit_free(k);
 }
 
+static int refuse_remote(struct kit *k, uint64_t sequence, const char *resource)
+{
+    const struct branch_ref branches[] = {{.number = 1, .resource = "bank_a"},
+                                          {.number = 2, .resource = resource, .kind = BRANCH_REMOTE}};
+    uint32_t ask = kit_decide(k, sequence, VERDICT_COMMIT, WAIT_DECIDED, branches);
+
+    kit_turn(k);
+    return kit_expect_decided(k, ask, VERDICT_ABORT).cause.reason;
+}
+
+TEST(test_an_unknown_resource_is_temporary_only_while_an_agent_starts)
+{
+    const struct wire_resource shop = {.name = "shop", .kind = "service", .up = 1};
+    struct wire_message m = {.type = WIRE_PULL};
+    struct kit *k = kit_new(NULL);
+
+    (void)kit_pull_as(k, "shop", 2, false, NULL, 0);
+    assert_int_equal(refuse_remote(k, 1, "shop"), WIRE_REASON_UNAVAILABLE);
+    m.pull = (struct wire_pull){
+        .instance = 2, .number = ++k->pulled, .name = "shop", .n_resources = 1, .resources = &shop};
+    (void)kit_ask(k, &m);
+    assert_int_equal(refuse_remote(k, 2, "shop"), WIRE_REASON_UNAVAILABLE);
+    assert_int_equal(refuse_remote(k, 3, "shpo"), WIRE_REASON_REFUSED);
+    kit_free(k);
+}
+
 TEST(test_unknown_resource)
 {
     static const struct branch_ref branches[] = {{.number = 1, .resource = "bank_a"},
