@@ -282,9 +282,9 @@ static void rpcs_list(const struct rpcs *cs, const struct rpc_server *agent, cha
     }
 }
 
-/* Sets the error of a request that has waited in vain, for example "no coordinator answered within 5000 ms:
- * tcp://a:1 (cannot be reached), tcp://b:1 (no answer); check …". The remedy comes last, because the text
- * may be cut off. */
+/* Sets the error of a request that has waited in vain, for example "no coordinator answered within 5000 ms;
+ * check …: tcp://a:1 (cannot be reached), tcp://b:1 (no answer)". The list comes last, because callers put
+ * their own words in front, and the end may be cut off. */
 static void rpcs_explain_silence(const struct rpcs *cs, const struct rpc_server *agent, int code,
                                  uint64_t waited_ms, struct tx_error *e)
 {
@@ -294,14 +294,15 @@ static void rpcs_explain_silence(const struct rpcs *cs, const struct rpc_server 
     rpcs_list(cs, agent, list, sizeof list);
     if (leaderless)
         rpcs_explain_no_majority(cs, majority, sizeof majority);
-    err_set(e, code, "no %s within %llu ms%s: %s; %s",
+    err_set(e, code, "no %s within %llu ms%s; %s: %s",
             agent != NULL ? "agent answered"
             : leaderless  ? "leader answered"
                           : "coordinator answered",
-            (unsigned long long)waited_ms, majority, list,
+            (unsigned long long)waited_ms, majority,
             agent != NULL ? "see txadmin resources"
             : leaderless  ? "see txadmin node list"
-                          : "check that txcoordd runs there, and that no firewall blocks it");
+                          : "check txcoordd and the firewall",
+            list);
 }
 
 int rpcs_explain_outage(struct rpcs *cs, struct tx_error *e)

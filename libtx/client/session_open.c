@@ -309,8 +309,7 @@ int session_explain_outage(struct app_session *s, const char *what, struct tx_er
     int rc;
 
     pthread_mutex_lock(&s->mutex);
-    rc = err_set(e, s->outage.code, "%s needs a session, and the transaction began without one: %s", what,
-                 s->outage.msg);
+    rc = err_set(e, s->outage.code, "%s needs a session from the start: %s", what, s->outage.msg);
     pthread_mutex_unlock(&s->mutex);
     return rc;
 }

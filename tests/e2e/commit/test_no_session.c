@@ -141,6 +141,7 @@ TEST(test_a_program_that_ignores_the_refusal_commits_nothing)
         assert_says("no coordinator answered");
         assert_int_equal(txn_commit(t, TXN_COMPLETED, &e), TX_EROLLBACK);
         assert_says(n->text);
+        assert_says("check txcoordd and the firewall");
         txn_cause(t, &cause, sizeof cause);
         assert_true(cause.is_temporary);
         assert_string_equal(txn_id(t), "");
@@ -210,6 +211,7 @@ TEST(test_only_the_first_begin_waits_and_warns)
     assert_int_equal(txn_start(client, &t, &e), TX_OK);
     assert_int_equal(step_run(t, &e), TX_OK);
     assert_says("still trying to open a session");
+    assert_says("check txcoordd and the firewall");
     txn_free(t);
 
     assert_int_equal(txn_start(client, &t, &e), TX_OK);

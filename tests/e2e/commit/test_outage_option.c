@@ -132,7 +132,8 @@ static void assert_each_need_fails(void)
     pthread_mutex_unlock(&client->session.mutex);
     for (size_t i = 0; i < sizeof needs / sizeof *needs; i++) {
         assert_int_equal(txn_run(client, needs[i], NULL, 2, NULL, &e), TX_EROLLBACK);
-        if (strstr(e.msg, "after 2 attempts") == NULL || strstr(e.msg, "no coordinator answered") == NULL)
+        if (strstr(e.msg, "after 2 attempts") == NULL || strstr(e.msg, "no coordinator answered") == NULL ||
+            strstr(e.msg, "check txcoordd and the firewall") == NULL)
             fail_msg("need %zu: %s", i, e.msg);
     }
     assert_int_equal(tx_lock_acquire(client, "a name", TX_LOCK_EXCLUSIVE, 0, &held, &e), TX_EUNREACHABLE);

@@ -435,7 +435,7 @@ TEST(distinguishes_unsent_from_unanswered)
     assert_int_equal(ask(nowhere, 100, &e), TX_EUNREACHABLE);
     assert_non_null(strstr(e.msg, nowhere));
     assert_non_null(strstr(e.msg, "cannot be reached"));
-    assert_non_null(strstr(e.msg, "check that txcoordd runs"));
+    assert_non_null(strstr(e.msg, "check txcoordd and the firewall"));
     assert_int_equal(ask(k->address, 400, &e), TX_ETIMEOUT);
     assert_non_null(strstr(e.msg, "no answer"));
     kit_stop(k);
