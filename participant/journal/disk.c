@@ -1,6 +1,7 @@
 /* disk: the journal's directory in a real file system. */
 #include "participant/journal/disk.h"
 
+#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -85,10 +86,28 @@ static int disk_remove(struct journal_disk *d, const char *name)
     return disk_result(unlinkat(d->directory, name, 0));
 }
 
+static int disk_list(struct journal_disk *d, void (*found)(void *arg, const char *name), void *arg)
+{
+    int fd = openat(d->directory, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    const struct dirent *entry;
+    DIR *entries;
+
+    if (fd < 0)
+        return -errno;
+    entries = fdopendir(fd);
+    if (entries == NULL) {
+        close(fd);
+        return -ENOMEM;
+    }
+    while ((entry = readdir(entries)) != NULL)
+        found(arg, entry->d_name);
+    return disk_result(closedir(entries));
+}
+
 int journal_disk_open(struct journal_disk *d, const char *path, struct tx_error *e)
 {
     *d = (struct journal_disk){disk_open, disk_close,  disk_read, disk_write,  disk_sync, disk_sync_names,
-                               disk_find, disk_rename, disk_link, disk_remove, -1};
+                               disk_find, disk_rename, disk_link, disk_remove, disk_list, -1};
     if (durable_make_directory(path, 0700) == 0)
         d->directory = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (d->directory >= 0 && flock(d->directory, LOCK_EX | LOCK_NB) == 0)

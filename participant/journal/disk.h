@@ -22,6 +22,8 @@ struct journal_disk {
     int (*rename)(struct journal_disk *d, const char *from, const char *to);
     int (*link)(struct journal_disk *d, const char *from, const char *to);
     int (*remove)(struct journal_disk *d, const char *name);
+    /* Calls `found` with each name in the directory. */
+    int (*list)(struct journal_disk *d, void (*found)(void *arg, const char *name), void *arg);
     int directory;
 };
 

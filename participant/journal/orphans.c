@@ -8,6 +8,7 @@
 
 #include <errno.h>
 #include <stdio.h>
+#include <strings.h>
 
 #include "libtx/shared/protocol/txid.h"
 #include "libtx/shared/util/log.h"
@@ -54,6 +55,56 @@ static void orphan_check(struct journal *j, struct journal_branch *b)
     }
 }
 
+/* Returns why an operator's file has no effect. Returns NULL if it has one, or if it is no such file. */
+static const char *orphan_explain_ignored(const struct journal *j, const char *file)
+{
+    const char *dash = strchr(file, '-');
+    const struct journal_branch *b;
+
+    if (strncasecmp(file, "commit", strlen("commit")) != 0 &&
+        strncasecmp(file, "rollback", strlen("rollback")) != 0 &&
+        (strstr(file, GID_PREFIX) == NULL || strncmp(file, "skipped-", strlen("skipped-")) == 0))
+        return NULL;
+    if (dash == NULL || (strncmp(file, "commit-", strlen("commit-")) != 0 &&
+                         strncmp(file, "rollback-", strlen("rollback-")) != 0))
+        return "name it commit-BRANCH or rollback-BRANCH";
+    HASH_FIND_STR(j->branches, dash + 1, b);
+    if (b == NULL)
+        return "no prepared branch has this name. Copy the name from txadmin doctor, or remove the file";
+    return b->orphan == ORPHAN_NONE ? "this group decides the branch. Remove the file, and use txadmin resolve"
+                                    : NULL;
+}
+
+static void orphan_digest_ignored(void *arg, const char *file)
+{
+    struct journal *j = arg;
+    unsigned hash;
+
+    if (orphan_explain_ignored(j, file) == NULL)
+        return;
+    HASH_VALUE(file, strlen(file), hash);
+    j->ignored_digest ^= hash;
+}
+
+static void orphan_log_ignored(void *arg, const char *file)
+{
+    const char *why = orphan_explain_ignored(arg, file);
+
+    if (why != NULL)
+        log_line(LOG_WARN, "journal", "state=ignored file=\"%s\" text=\"%s\"", file, why);
+}
+
+/* Logs the ignored files whenever their set changes, so that a forgotten one does not fill the log. */
+static void orphan_check_ignored(struct journal *j)
+{
+    struct journal_disk *disk = j->config.disk;
+    unsigned logged = j->ignored_digest;
+
+    j->ignored_digest = 0;
+    if (disk->list(disk, orphan_digest_ignored, j) == 0 && j->ignored_digest != logged)
+        (void)disk->list(disk, orphan_log_ignored, j);
+}
+
 void journal_check_orphans(struct journal *j, uint64_t group)
 {
     char prefix[GID_GROUP_PREFIX_LEN + 1];
@@ -65,6 +116,7 @@ void journal_check_orphans(struct journal *j, uint64_t group)
         if (b->phase == PHASE_PREPARED && strncmp(b->name, prefix, GID_GROUP_PREFIX_LEN) != 0)
             orphan_check(j, b);
     }
+    orphan_check_ignored(j);
 }
 
 void journal_finish_orphan(struct journal *j, const struct journal_branch *b)

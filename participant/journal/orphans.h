@@ -5,8 +5,8 @@
 
 #include "participant/journal/state.h"
 
-/* Logs each new orphan, and queues the records that an operator has asked for. `group` is the participant's
- * own, and 0 while that is unknown. */
+/* Logs each new orphan, and queues the records that an operator has asked for. Logs files that name no orphan.
+ * `group` is the participant's own, and 0 while that is unknown. */
 void journal_check_orphans(struct journal *j, uint64_t group);
 /* Logs the end of an orphan whose record is durable, and removes the operator's file. */
 void journal_finish_orphan(struct journal *j, const struct journal_branch *b);

@@ -111,6 +111,7 @@ struct journal {
     size_t flight_bytes;
     struct journal_names names;
     struct journal_position head; /* after the last durable commit */
+    unsigned ignored_digest;      /* of the operator's files that were last logged as ignored */
 
     /* The writer */
     int fd; /* -1: no log is open */

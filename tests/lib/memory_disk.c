@@ -210,6 +210,16 @@ static int disk_remove(struct journal_disk *d, const char *name)
     return disk_rename(d, name, NULL);
 }
 
+static int disk_list(struct journal_disk *d, void (*found)(void *arg, const char *name), void *arg)
+{
+    (void)d;
+    for (int i = 0; i < NAMES; i++) {
+        if (names[i].text[0] != '\0')
+            found(arg, names[i].text);
+    }
+    return 0;
+}
+
 void memory_disk_reset(void)
 {
     for (int i = 0; i < FILES; i++)
@@ -219,7 +229,7 @@ void memory_disk_reset(void)
     random_state = 0;
     memory_disk =
         (struct memory_disk){.disk = {disk_open, disk_close, disk_read, disk_write, disk_sync, disk_sync_names,
-                                      disk_find, disk_rename, disk_link, disk_remove, -1}};
+                                      disk_find, disk_rename, disk_link, disk_remove, disk_list, -1}};
 }
 
 void memory_disk_cut_power(enum memory_loss loss)

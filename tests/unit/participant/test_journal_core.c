@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "libtx/shared/protocol/txid.h"
+#include "libtx/shared/util/log.h"
 #include "participant/journal/applier.h"
 #include "participant/journal/orphans.h"
 #include "participant/journal/replay.h"
@@ -592,6 +593,37 @@ TEST(test_only_one_request_for_another_group_s_branch_counts)
     assert_int_equal(x.held, 1);
     assert_int_equal(times_applied(1), 1);
     assert_int_equal(ask(journal_rollback, 1), TX_EHEURISTIC); /* the old group returns after all */
+}
+
+static void count_ignored(void *arg, const char *line)
+{
+    *(int *)arg += strstr(line, "state=ignored") != NULL;
+}
+
+static int count_lines_about(const char *file, uint64_t group)
+{
+    int n = 0;
+
+    memory_disk_put(file, "", 0);
+    log_divert(count_ignored, &n);
+    check_orphans(group);
+    check_orphans(group);
+    log_divert(NULL, NULL);
+    memory_disk.disk.remove(&memory_disk.disk, file);
+    return n;
+}
+
+TEST(test_a_request_without_effect_is_logged_once)
+{
+    prepare(1, 2);
+    assert_int_equal(count_lines_about(request_file("commit", 1), OWN_GROUP), 1);
+    assert_int_equal(count_lines_about(request_file("rollback", 3), NEW_GROUP), 1);
+    assert_int_equal(count_lines_about(request_file("comit", 1), NEW_GROUP), 1);
+    assert_int_equal(count_lines_about("commit", NEW_GROUP), 1);
+    assert_int_equal(count_lines_about(request_file("skipped", 3), NEW_GROUP), 0);
+    assert_int_equal(x.held, 2);
+    assert_int_equal(count_lines_about(request_file("commit", 1), NEW_GROUP), 0);
+    assert_int_equal(x.held, 1);
 }
 
 TEST(test_an_operator_s_request_survives_a_power_cut_at_each_write)
