@@ -33,6 +33,11 @@ enum {
     LIMIT_RECENT_MS = 600000,
 };
 
+/* Begins the remedy for a service that lacks commits, unless it reports that it uses libtx's journal. */
+#define OWN_COMMIT_ADVICE                                                                                  \
+    "if the service has its own commit callback and the store has the changes, redo nothing: make commit " \
+    "remember its branches for a day, and accept the store. Otherwise, "
+
 /* Findings */
 
 /* `remedy` may be NULL. */
@@ -607,11 +612,7 @@ static void check_lineage(const struct leader_resource *r, cJSON *findings)
              "%sif the wrong server answers, switch to the one that has these commits. To keep this one, run "
              "txadmin resolve --all until nothing is left, redo the changes that are still missing, then run "
              "txadmin resource accept %s",
-             kind_get(r->kind)->is_embedded
-                 ? "if the store has the changes, redo nothing: make commit remember its branches for a day, "
-                   "and accept the store. Otherwise, "
-                 : "",
-             r->name);
+             kind_get(r->kind)->is_embedded ? OWN_COMMIT_ADVICE : "", r->name);
     add_finding(findings, "error", "server", remedy,
                 "its server lacks commits: %s. The other databases have their parts of those transactions. "
                 "Prepared branches that may belong to them are not rolled back",
@@ -723,6 +724,20 @@ static void check_names(struct admin_request *rq, cJSON *findings)
 
 /* The answer */
 
+static void drop_own_commit_advice(cJSON *findings)
+{
+    const size_t n = strlen(OWN_COMMIT_ADVICE);
+    cJSON *f;
+
+    cJSON_ArrayForEach(f, findings)
+    {
+        char *remedy = cJSON_GetStringValue(json_member(f, "remedy"));
+
+        if (remedy != NULL && strncmp(remedy, OWN_COMMIT_ADVICE, n) == 0)
+            memmove(remedy, remedy + n, strlen(remedy + n) + 1);
+    }
+}
+
 /* Appends the agent's findings about a resource to those of the coordinator. */
 static void take_answer(cJSON *subject)
 {
@@ -731,6 +746,8 @@ static void take_answer(cJSON *subject)
     cJSON *silent = cJSON_DetachItemFromObjectCaseSensitive(subject, "unanswered");
     cJSON *theirs = json_member(answer, "findings"), *f;
 
+    if (json_is_true(answer, ANSWER_JOURNAL))
+        drop_own_commit_advice(findings);
     while (cJSON_IsArray(theirs) && (f = cJSON_DetachItemFromArray(theirs, 0)) != NULL)
         cJSON_AddItemToArray(findings, f);
     if (cJSON_GetStringValue(silent) != NULL)

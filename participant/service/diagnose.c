@@ -2,6 +2,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "libtx/shared/protocol/question.h"
 #include "participant/rm/report.h"
 #include "participant/service/service_internal.h"
 
@@ -50,6 +51,8 @@ static void diagnosed(struct service_operation *op)
     cJSON *o = cJSON_CreateObject();
 
     cJSON_AddArrayToObject(o, "findings");
+    if (op->rm->service->has_journal)
+        cJSON_AddTrueToObject(o, ANSWER_JOURNAL);
     mistakes_add_findings(op->rm, o);
     if (op->answer == TX_OK)
         diagnose_orphans(op, o);

@@ -194,7 +194,9 @@ static const char *why_unreported(const struct agent_resource *ar)
         return "is older than 0.3.0, and reports no open branches";
     if (list->listing == LISTING_CUT)
         return "has too many open branches to report them all";
-    return ar->up ? NULL : "cannot reach it";
+    if (ar->up)
+        return NULL;
+    return ar->is_reachable ? "gets no work for it; see txadmin doctor" : "cannot reach it";
 }
 
 struct unseen_search {
@@ -214,6 +216,9 @@ static bool resource_is_seen(void *arg, const struct ledger_resource *r)
     for (const struct agent_resource *ar = s != NULL ? s->agents : NULL; ar != NULL; ar = ar->resource_next) {
         if (!leader_agent_is_alive(search->ld, ar->agent))
             continue;
+        if (resources_is_service(ar) && ar->server.standing == STANDING_OTHER &&
+            resources_oldest_agent(search->ld, s) != NULL)
+            continue; /* skip a standby, because the working process has all branches */
         has_agent = true;
         if (why_unreported(ar) != NULL) {
             snprintf(search->why, TEXT_LIMIT + 1, "agent %s of resource %s %s", ar->agent->name, r->name,

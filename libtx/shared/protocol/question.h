@@ -56,6 +56,7 @@ const char *question_read(const cJSON *json, struct agent_question *q);
 /* Answers. Those to BRANCH, DIAGNOSE, POINT, WAITS and TEST come from the driver; see struct rm_ops. */
 
 #define ANSWER_ERROR "error"       /* any answer: why the question has failed */
+#define ANSWER_JOURNAL "journal"   /* DIAGNOSE: true if the service uses libtx's journal */
 #define ANSWER_TARGET "target"     /* repeats question.target */
 #define ANSWER_IDENTITY "identity" /* from rm_ops.identify() */
 #define ANSWER_MOMENT "moment"     /* from rm_ops.moment() */

@@ -337,11 +337,15 @@ TEST(test_an_empty_store_works_only_after_it_is_accepted)
 TEST(test_only_a_standby_with_all_commits_takes_over)
 {
     static struct process third;
+    struct world_output o;
 
     await_commit();
     start(&second, &empty, "empty", "standing=other");
     start(&third, &right, "standby", "standing=other");
     kit_await_admin(&group, WORLD_ARGS("doctor"), 0, "only if no other process runs");
+    o = world_admin(group.world, WORLD_ARGS("transactions"));
+    assert_string_equal(o.text, "No transaction is in flight, in doubt or unfinished.\n");
+    world_output_release(&o);
     stop(&first);
     await_line(&third, "standing=primary");
     await_commit();
