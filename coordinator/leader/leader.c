@@ -13,8 +13,10 @@
 #include "coordinator/leader/clients/locks.h"
 #include "coordinator/leader/clients/lookups.h"
 #include "coordinator/leader/clients/sessions.h"
+#include "coordinator/leader/core/resources.h"
 #include "coordinator/leader/parts.h"
 #include "coordinator/leader/pause/client_pause.h"
+#include "coordinator/leader/recovery/lineage.h"
 #include "coordinator/leader/txn/transactions.h"
 #include "libtx/shared/protocol/wire_table.h"
 
@@ -143,6 +145,9 @@ static void take_pull(struct leader *ld, const struct sender *sender, const stru
     if (a == NULL)
         return;
     reports_take(ld, a, sender, m);
+    /* Check a stopping service's last commit at once, because its process waits for that. */
+    if (m->availability.stopping && a->resources != NULL && resources_is_service(a->resources))
+        (void)lineage_catch_up(ld, a->resources->served->name);
     agents_wait(ld, a, from, m);
 }
 

@@ -20,8 +20,6 @@
 
 /* A day, less an hour for clocks that differ and for the delay of a check. */
 enum { SERVICE_REMEMBERS_S = 23 * 3600 };
-/* The leader ends a transaction without a new check if the last one is at most two seconds old. */
-enum { SERVICE_TRUSTED_MS = 1500 };
 
 struct reference {
     char gid[GID_SIZE]; /* "": none */
@@ -63,7 +61,6 @@ static void lineage_answer(struct service_lineage *l)
     /* A reference from another run may be almost as old as the position. */
     snprintf(a.position, sizeof a.position, "%016" PRIx64 " %" PRId64 " %s", l->rm->run,
              has_newer && !lineage_is_of_other_run(l) ? now_s : l->at_s, has_newer ? l->newer.gid : l->old.gid);
-    l->rm->checked_ms = uv_now(l->rm->options.loop);
     if (strcmp(l->newer.gid, l->rm->unchecked) == 0)
         l->rm->unchecked[0] = '\0';
     l->done(l->arg, &a, NULL);
@@ -145,10 +142,7 @@ void service_check_lineage(struct rm *rm, const struct rm_lineage *question, rm_
 
 void service_lineage_note_commit(struct service_rm *rm, const char *gid)
 {
-    bool is_trusted = rm->checked_ms != 0 && uv_now(rm->options.loop) - rm->checked_ms < SERVICE_TRUSTED_MS;
-
-    if (!is_trusted || rm->unchecked[0] != '\0')
-        snprintf(rm->unchecked, sizeof rm->unchecked, "%s", gid);
+    snprintf(rm->unchecked, sizeof rm->unchecked, "%s", gid);
 }
 
 bool service_answer_checks(struct service *s)

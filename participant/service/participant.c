@@ -445,13 +445,15 @@ void tx_participant_stop(tx_participant *p)
     p->threaded = false;
 }
 
-/* Stays for the leader's check of the store, and until the leader has the answer. Otherwise a transaction that
- * has just committed would keep its record and its named lock until the next start. */
+/* Stays for the leader's check of the store, and until the leader has the answer. Otherwise the position would
+ * lack the last commit, and its transaction might keep its record and its named lock until the next start. */
 static void participant_await_check(tx_participant *p)
 {
     const uint64_t deadline_ms = clock_now_ms() + PARTICIPANT_CLOSE_MS;
 
     log_divert(p->log, p->log_arg);
+    if (service_answer_checks(&p->service))
+        agent_drain(&p->agent); /* announce the stop, so that the leader checks at once */
     while ((service_answer_checks(&p->service) || p->agent.outbox.n > 0) && clock_now_ms() < deadline_ms)
         uv_run(&p->loop, UV_RUN_ONCE); /* the agent's ticks end each turn */
     log_divert(NULL, NULL);

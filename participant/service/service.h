@@ -95,8 +95,8 @@ void service_answer(struct service *s, const char *branch, int answer, const cha
 /* The loop time at which the next waiting operation may run. UINT64_MAX: no operation waits, or all wait for
  * another operation of the same branch. */
 uint64_t service_due_ms(const struct service *s);
-/* Answers the leader's checks of the store that need no callback. Returns whether a committed transaction may
- * still wait for one. */
+/* Answers the leader's checks of the store that need no callback. Returns whether the last commit still
+ * waits for one. */
 bool service_answer_checks(struct service *s);
 /* Frees all operations. The agent must have stopped. */
 void service_close(struct service *s);

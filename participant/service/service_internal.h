@@ -20,8 +20,7 @@ struct service_rm {
     struct service *service;
     struct service_branches branches;
     struct service_seen seen, at_start; /* the latest list of prepared branches, and the first one */
-    uint64_t checked_ms;                /* when the store was last checked, in the loop's time; 0: never */
-    char unchecked[GID_SIZE];           /* the newest commit whose transaction may wait for a check; "": none */
+    char unchecked[GID_SIZE];           /* the newest commit, until a check has covered it; "": none */
     char confirmed[GID_SIZE];           /* the last commit that a check has repeated with success */
     uint64_t run;                       /* random, and never 0 */
     bool has_reported_failure; /* the agent has reported that it cannot get the initial list of branches */
