@@ -343,7 +343,8 @@ static void finish(struct worker *w)
     if (committed)
         printf("%d committed\n", account);
     else if (code == TX_EINDOUBT || code == TX_EHEURISTIC || code == TX_EHAZARD)
-        printf("%d unknown, see `txadmin show %s`: %s\n", account, txn_id(w->txn), w->error.msg);
+        printf("%d unknown, check %s: %s\n", account, *txn_id(w->txn) != '\0' ? txn_id(w->txn) : "the data",
+               w->error.msg);
     else
         printf("%d %s: %s\n", account, again ? "runs again" : "failed", w->error.msg);
     if (!committed && !again)

@@ -103,7 +103,7 @@ static enum tx_result run_transfer(tx_client *client, struct transfer *x)
         printf("%s\n", rc == TX_EINDOUBT ? "rolled back" : e.msg);
         break;
     case TX_RESULT_UNKNOWN: /* keep the id, and do not run it again */
-        printf("%s\nCheck transaction \"%s\" before you repeat it.\n", e.msg, id);
+        printf("%s\nCheck %s before you repeat it.\n", e.msg, *id != '\0' ? id : "the data");
         break;
     }
     return result;

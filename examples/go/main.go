@@ -76,7 +76,7 @@ func run(ctx context.Context, sourceA, sourceM string) error {
 		return transfer(ctx, client, dbA, dbM, 10)
 	})
 	if errors.Is(err, assent.ErrInDoubt) {
-		return fmt.Errorf("look up the outcome with txadmin show before you try again: %w", err)
+		return fmt.Errorf("it may have committed, so check before you try again: %w", err)
 	}
 	return err
 }

@@ -113,3 +113,16 @@ test('the outcomes are those of libtx', async t => {
   assert.ok(names.length > 0);
   for (const name of names) assert.equal(await client.outcome(name), name);
 });
+
+for (const hasId of [true, false]) {
+  test(`a commit in doubt ${hasId ? 'with an id advises a' : 'without an id advises no'} look-up`, async t => {
+    failAfter(t, 'startCommit', errors.find(row => row.name === 'TX_EINDOUBT'));
+    const error = await client.transaction(async transaction => {
+      if (hasId) assert.ok(transaction.id);
+      await transaction.execute('bank_a', hasId ? 'SELECT txid_current()' : 'SELECT 1');
+    }).catch(error => error);
+    assert.equal(Boolean(error.transactionId), hasId);
+    assert.equal(error.message.includes('client.outcome'), hasId);
+    assert.ok(error.stack.includes(error.message));
+  });
+}

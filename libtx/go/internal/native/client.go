@@ -86,11 +86,8 @@ var goNames = strings.NewReplacer("the transaction timeout", "Options.Transactio
 // the program's data.
 func reword(e *C.struct_tx_error) string {
 	text := C.GoString(&e.msg[0])
-	switch e.code {
-	case fault.Statement:
+	if e.code == fault.Statement {
 		return text
-	case fault.InDoubt:
-		text += "; pass the error's TransactionID to Client.Outcome before you run it again"
 	}
 	return goNames.Replace(text)
 }

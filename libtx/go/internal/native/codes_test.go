@@ -25,8 +25,8 @@ func TestEachCodeWithoutATransaction(t *testing.T) {
 		code, _ := strconv.Atoi(cells[1])
 		setInt(&e.code, code)
 		found := explainAlone(e)
-		hasAdvice := strings.Contains(found.Message, "Client.Outcome")
-		if found.Code != code || found.Retryable != (cells[3] == "yes") || hasAdvice != (cells[2] == "in_doubt") {
+		hasAdvice := strings.Contains(found.Message, "Client.Outcome") // wrong, because the error has no id
+		if found.Code != code || found.Retryable != (cells[3] == "yes") || hasAdvice {
 			t.Errorf("TX_%s gives %+v", cells[0], found)
 		}
 	}

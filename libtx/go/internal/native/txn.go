@@ -93,6 +93,9 @@ func (t *txn) explainCause(e *C.struct_tx_error, cause *C.struct_tx_cause) fault
 	if err.Code != fault.Locked {
 		err.TransactionID = C.GoString(C.txn_id(t.handle))
 	}
+	if err.Code == fault.InDoubt && err.TransactionID != "" {
+		err.Message += "; pass the error's TransactionID to Client.Outcome before you run it again"
+	}
 	return err
 }
 

@@ -1,5 +1,5 @@
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
-import { AssentError, DeadlockError, HazardError, LockedError, LockLostError, RolledBackError, UsageError } from '../errors';
+import { AssentError, DeadlockError, HazardError, InDoubtError, LockedError, LockLostError, RolledBackError, UsageError } from '../errors';
 import { isFinal, isTemporaryError, makeRefusal, noteDroppedCause, readMessage } from '../rules/causes';
 import { Gate, refuseCall } from '../rules/gate';
 import { type Isolation, type Modes, setIsolation } from '../rules/isolation';
@@ -561,7 +561,13 @@ export class Transaction {
 
   #label(error: Error): Error {
     this.#id ??= this.#backend.readId();
-    if (error instanceof AssentError && this.#id) error.transactionId = this.#id;
+    if (!(error instanceof AssentError) || !this.#id) return error;
+    if (error instanceof InDoubtError && !error.transactionId) {
+      const advised = `${error.message}. Ask client.outcome(error.transactionId) before you run it again`;
+      error.stack &&= error.stack.replace(error.message, () => advised);
+      error.message = advised;
+    }
+    error.transactionId = this.#id;
     return error;
   }
 }

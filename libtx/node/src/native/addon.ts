@@ -95,10 +95,9 @@ classes.set(new errors.UsageError().code, errors.UsageError);
  */
 function reword(kind: typeof errors.AssentError, text: string): string {
   if (kind === errors.StatementError) return text;
-  text = text.replace(/\bthe (connect|session|transaction|commit) timeout\b/g, '$1TimeoutMs')
+  return text.replace(/\bthe (connect|session|transaction|commit) timeout\b/g, '$1TimeoutMs')
     .replace('application_name:', 'applicationName:')
     .replace('enlist it or execute a statement on it', 'await t.connect() or t.execute() for it');
-  return kind === errors.InDoubtError ? `${text}. Ask client.outcome(error.transactionId) before you run it again` : text;
 }
 
 /** `isTemporary` is -1 if the error belongs to no transaction. */
