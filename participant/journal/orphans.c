@@ -78,11 +78,12 @@ static const char *orphan_explain_ignored(const struct journal *j, const char *f
 static void orphan_digest_ignored(void *arg, const char *file)
 {
     struct journal *j = arg;
-    unsigned hash;
+    unsigned hash = 0;
 
     if (orphan_explain_ignored(j, file) == NULL)
         return;
-    HASH_VALUE(file, strlen(file), hash);
+    for (const char *c = file; *c != '\0'; c++)
+        hash = 31 * hash + (unsigned char)*c;
     j->ignored_digest ^= hash;
 }
 
