@@ -34,8 +34,8 @@
 
 /* Begins the stored text of a problem that does not prove a loss. */
 #define UNPROVEN_MARK "unproven: "
-/* The stored text of a problem that the position does not show. */
-#define REFERENCE_PROBLEM "it lacks one of the last commits"
+/* Begins the stored text of a problem that the position does not show. The missing commit's gid follows. */
+#define REFERENCE_MARK "it lacks one of the last commits: "
 
 enum {
     LINEAGE_IDLE_MS = 5000,  /* time between two checks without commits; a restored dump needs no reconnect */
@@ -355,7 +355,7 @@ static void check_judge(struct lineage *g, const struct agent_resource *ar, cons
     if (a->lacks != NULL)
         check_refuse(g, a->is_unproven ? UNPROVEN_MARK : "", a->lacks, !a->is_successor);
     else if (a->lacks_reference && may_be_lost(g, answered, is_same))
-        check_refuse(g, "", REFERENCE_PROBLEM, true);
+        check_refuse(g, REFERENCE_MARK, answered != NULL ? answered->gid : "", true);
     else if (g->named != answered)
         check_ask(g);
     else if (a->is_successor && !g->has_scanned)
@@ -506,24 +506,17 @@ const char *lineage_delaying_end(const struct leader *ld, const struct leader_tx
 
 /* Admitting a participant */
 
-static const struct reference_commit *find_newest(const struct leader *ld, const char *resource)
+void lineage_name_unchecked(const struct leader *ld, struct agent_question *question)
 {
-    const struct lineage *g = lineage_find(ld, resource);
+    const char *problem = ledger_get_position(ld->ledger, question->resource).problem;
+    const struct lineage *g = lineage_find(ld, question->resource);
 
-    if (g == NULL)
-        return NULL;
-    return references_get_newest(g->waiting.n > 0 || g->is_outdated ? &g->waiting : &g->asked);
-}
-
-void lineage_name_newest(const struct leader *ld, struct agent_question *question)
-{
-    name_reference(question, find_newest(ld, question->resource));
-}
-
-bool lineage_has_lost_reference(const struct leader *ld, const char *resource)
-{
-    return find_newest(ld, resource) == NULL &&
-           strcmp(ledger_get_position(ld->ledger, resource).problem, REFERENCE_PROBLEM) == 0;
+    name_reference(question, NULL);
+    if (strncmp(problem, REFERENCE_MARK, strlen(REFERENCE_MARK)) == 0)
+        question->lineage.gid = problem + strlen(REFERENCE_MARK);
+    else if (g != NULL)
+        name_reference(question,
+                       references_get_newest(g->waiting.n > 0 || g->is_outdated ? &g->waiting : &g->asked));
 }
 
 /* Branches that scans report */

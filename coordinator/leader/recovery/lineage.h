@@ -23,11 +23,9 @@ void lineage_note_commit(struct leader *ld, struct leader_txn *t, const struct c
  * the queued end records are proposed. */
 const char *lineage_delaying_end(const struct leader *ld, const struct leader_txn *t);
 
-/* Adds the newest commit that no check has covered to a QUESTION_LINEAGE, which borrows it until the next call
- * into the leader. */
-void lineage_name_newest(const struct leader *ld, struct agent_question *question);
-/* Returns whether an earlier leader has found such a commit missing. This one cannot ask for it any more. */
-bool lineage_has_lost_reference(const struct leader *ld, const char *resource);
+/* Adds a commit after the position to a service's QUESTION_LINEAGE: the one that a check has missed, or else
+ * the newest. The question borrows it until the next call into the leader. */
+void lineage_name_unchecked(const struct leader *ld, struct agent_question *question);
 
 /* Notes a prepared branch that counts as committed, and still has its record. */
 void lineage_note_prepared_again(struct leader *ld, const struct wire_report *r);

@@ -206,8 +206,7 @@ static void question_answered(void *arg, const char *json)
     if (asked != NULL)
         asked->verdict.retry_ms = p->leader->now + PRIMARY_RETRY_MS;
     if (waiting != NULL && asked != NULL && position_read_answer(p->leader, asked, answer, &a)) {
-        if (admits_service(waiting, asked) && a.lacks == NULL &&
-            (a.lacks_reference || lineage_has_lost_reference(p->leader, p->served->name)))
+        if (admits_service(waiting, asked) && a.lacks == NULL && a.lacks_reference)
             a.lacks = "a commit after the position";
         take_answer(p, waiting, asked, &a);
         judge_all(p);
@@ -228,7 +227,7 @@ static void question_ask(struct primary *p, const struct agent_resource *waiting
     q.question = position_make_question(p->leader, p->served->name, position);
     q.question.lineage.reconnects = asked != waiting;
     if (admits_service(waiting, asked))
-        lineage_name_newest(p->leader, &q.question);
+        lineage_name_unchecked(p->leader, &q.question);
     p->waiting = waiting->server.generation;
     p->asked = asked->server.generation;
     pending_add_inspection(p->leader, &q, question_answered, p);

@@ -155,6 +155,8 @@ static int take_token(struct parts *p, const struct token *t, struct tx_error *e
 int parts_take_statement(struct parts *p, const struct piece *s, struct lexer from, const char *end,
                          struct tx_error *e)
 {
+    bool had_begun = p->has_begun;
+
     if (TOKEN_IS_ANY(s->head, "BEGIN", "START", "COMMIT", "END"))
         return TX_OK;
     while (from.at < end) {
@@ -163,7 +165,9 @@ int parts_take_statement(struct parts *p, const struct piece *s, struct lexer fr
         if (take_token(p, &t, e) != TX_OK)
             return TX_EINVAL;
     }
-    if (p->work_line == 0 && !p->is_down && !token_is(s->head, "SET"))
+    if (token_is(s->head, "SET"))
+        p->has_begun = had_begun; /* a setting may precede a chosen reversal */
+    else if (p->work_line == 0 && !p->is_down)
         p->work_line = s->head->line;
     return TX_OK;
 }

@@ -15,6 +15,13 @@ const char *script_name(const char *path)
     return strcmp(path, "-") == 0 ? "standard input" : path;
 }
 
+static bool begins_with_crlf_line(const struct buf *text)
+{
+    const uint8_t *end = text->failed ? NULL : memchr(text->data, '\n', text->len);
+
+    return end != NULL && end > text->data && end[-1] == '\r';
+}
+
 static int append_line(void *arg, char *line, unsigned number, struct tx_error *e)
 {
     struct buf *text = arg;
@@ -27,7 +34,11 @@ static int append_line(void *arg, char *line, unsigned number, struct tx_error *
             return err_set(e, TX_EINVAL, "the text is not UTF-8; save it in UTF-8, or convert it with iconv");
     }
     buf_put_bytes(text, line, length);
-    buf_put_u8(text, '\n');
+    /* End an unfinished last line like the first one. */
+    if (line[length - 1] != '\n' && line[length - 1] != '\r' && begins_with_crlf_line(text))
+        buf_put_u8(text, '\r');
+    if (line[length - 1] != '\n')
+        buf_put_u8(text, '\n');
     return TX_OK;
 }
 
@@ -58,16 +69,14 @@ static unsigned skip_own_line(struct lexer *l)
 static int unify_line_ends(char *text, const char *name, struct tx_error *e)
 {
     struct lexer l = lexer_new(text, true);
-    bool is_crlf = false;
 
     while (*l.at != '\0') {
         const char *from = l.at;
         unsigned stray_line = skip_own_line(&l);
+        bool is_crlf = l.at - from >= 2 && l.at[-2] == '\r';
 
         if (stray_line != 0)
             return err_set(e, TX_EINVAL, "%.140s:%u: " TEXTFILE_STRAY_CR, name, stray_line);
-        /* Treat the last line like the one before it, because it may have had no end in the file. */
-        is_crlf = (l.at - from >= 2 && l.at[-2] == '\r') || (is_crlf && *l.at == '\0');
         for (; from < l.at; from++) {
             if (!is_crlf || from[0] != '\r' || from[1] != '\n')
                 *text++ = *from;

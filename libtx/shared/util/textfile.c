@@ -54,14 +54,18 @@ static int each_line(const struct content *c, const char *path, textfile_line_cb
 
     if (strncmp(line, byte_order_mark, strlen(byte_order_mark)) == 0)
         line += strlen(byte_order_mark);
-    for (unsigned number = 1; rc == TX_OK && line < end; number++, line = next + 1) {
+    for (unsigned number = 1; rc == TX_OK && line < end; number++, line = next) {
+        char following;
+
         next = memchr(line, '\n', (size_t)(end - line));
-        next = next != NULL ? next : end;
+        next = next != NULL ? next + 1 : end;
+        following = *next;
         *next = '\0';
         if (strlen(line) != (size_t)(next - line))
             rc = err_set(e, TX_EINVAL, "a NUL byte; save the file as text in UTF-8");
         else
             rc = take(arg, line, number, e);
+        *next = following;
         if (rc != TX_OK)
             err_wrap(e, rc, "%s:%u", path, number);
     }
@@ -88,11 +92,12 @@ struct line_taker {
     void *arg;
 };
 
-static int take_without_cr(void *arg, char *line, unsigned number, struct tx_error *e)
+static int take_without_end(void *arg, char *line, unsigned number, struct tx_error *e)
 {
     const struct line_taker *taker = arg;
-    size_t len = strlen(line);
+    size_t len = strcspn(line, "\n");
 
+    line[len] = '\0';
     if (len > 0 && line[len - 1] == '\r')
         line[len - 1] = '\0';
     if (strchr(line, '\r') != NULL && line[strspn(line, blanks)] != '\0')
@@ -102,7 +107,7 @@ static int take_without_cr(void *arg, char *line, unsigned number, struct tx_err
 
 int textfile_each_line(FILE *f, const char *path, textfile_line_cb take, void *arg, struct tx_error *e)
 {
-    return textfile_each_raw_line(f, path, take_without_cr, &(struct line_taker){take, arg}, e);
+    return textfile_each_raw_line(f, path, take_without_end, &(struct line_taker){take, arg}, e);
 }
 
 int textfile_check_rereadable(const char *path, struct tx_error *e)

@@ -18,7 +18,7 @@ typedef int (*textfile_line_cb)(void *arg, char *line, unsigned number, struct t
  * beginning. If `take` returns an error, puts "path:number: " in front of its message. TX_EINVAL: not UTF-8
  * text, or larger than TEXTFILE_LIMIT; TX_EIO: cannot be read; TX_ENOMEM. */
 int textfile_each_line(FILE *f, const char *path, textfile_line_cb take, void *arg, struct tx_error *e);
-/* Like textfile_each_line(), but leaves every carriage return in its line. */
+/* Like textfile_each_line(), but leaves each line its carriage returns, and its newline if it has one. */
 int textfile_each_raw_line(FILE *f, const char *path, textfile_line_cb take, void *arg, struct tx_error *e);
 
 /* Call this before a daemon's loop, or a library on it, opens a file. TX_EINVAL: it is a pipe or a device other

@@ -91,6 +91,24 @@ TEST(test_after_a_kill_the_leader_remembers_the_last_commit)
     assert_backup_needs_acceptance();
 }
 
+TEST(test_a_new_leader_admits_only_the_complete_store)
+{
+    world_process_kill(stock);
+    run_shell("mkdir complete && mv stock.db* stock.journal complete && cp -a backup/* .");
+    world_process_start_ready(stock, NULL);
+    kit_await_admin(&group, WORLD_ARGS("doctor"), 3, "its server lacks commits");
+    kit_await_admin(&group, WORLD_ARGS("resource", "add", "later", "service"), 0, "added");
+    world_process_kill(stock);
+    world_process_kill(coordinator);
+    world_process_start_ready(coordinator, NULL);
+    world_process_start_ready(stock, NULL);
+    world_process_await(stock, "standing=behind", KIT_SETTLE_MS);
+    world_process_kill(stock);
+    run_shell("rm -r stock.db* stock.journal && mv complete/* .");
+    world_process_start_ready(stock, NULL);
+    world_process_await(stock, "standing=primary", KIT_SETTLE_MS);
+}
+
 TEST(test_a_killed_service_with_all_commits_sells_on)
 {
     world_process_kill(stock);

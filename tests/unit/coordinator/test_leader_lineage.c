@@ -293,7 +293,7 @@ TEST(test_a_missing_witness_counts_only_after_a_reconnect)
     commit_by_agent(k, 3);
     reconnect(k);
     answer(k, "first", missing);
-    assert_string_equal(position(k).problem, "it lacks one of the last commits");
+    assert_non_null(strstr(position(k).problem, "it lacks one of the last commits: assent-"));
 }
 
 static void decide_commit(struct kit *k, uint64_t sequence)
@@ -336,7 +336,7 @@ TEST(test_a_commit_on_the_successor_does_not_hide_a_loss)
     answer_for(k, 3, "{\"error\":\"connection lost\"}");
     answer_for(k, 4, SUCCESSOR);
     answer_for(k, 3, "{\"position\":\"second\",\"successor\":true,\"lacks_witness\":true}");
-    assert_string_equal(position(k).problem, "it lacks one of the last commits");
+    assert_non_null(strstr(position(k).problem, "it lacks one of the last commits: assent-"));
 }
 
 TEST(test_the_position_comes_from_the_newest_commit)
@@ -373,7 +373,7 @@ TEST(test_a_late_report_of_a_lost_commit_counts)
     report_by_client(k, 2);
     answer_for(k, 3, "{\"position\":\"second\"}");
     answer_for(k, 2, "{\"position\":\"second\",\"lacks_witness\":true}");
-    assert_string_equal(position(k).problem, "it lacks one of the last commits");
+    assert_non_null(strstr(position(k).problem, "it lacks one of the last commits: assent-"));
 }
 
 /* The commits pause for a failover after one second, and no agent returns for twenty more. */

@@ -61,6 +61,7 @@ TEST(runs_the_work)
         {"SET a = 1;\n-- +migrate Up\nb;\n  -- +migrate Down\n", "SET a = 1|b|"},
         {"a;\n-- scale down\n-- Down\n-- no down migration\n-- @UNDO\nb; -- !Downs\nc", "a|b|c|"},
         {"a '\n-- Down Migration\n'; b", "a '\n-- Down Migration\n'|b|"},
+        {"SET a = 1;\n-- Down migration\nb", "SET a = 1|b|"},
         {"BEGIN;\n-- Down migration for 7\na; END", "a|"},
         {"BEGIN; a;\n-- Down Migration\n-- b;\nCOMMIT;", "a|"},
         {"-- +goose Up\na;\n-- Down migration cannot undo this\nb", "a|b|"},

@@ -26,6 +26,7 @@ TEST(keeps_only_the_carriage_returns_of_values)
     static const char *const cases[][2] = {
         {"a 'b\r\nc\rd', $$\r\n$$;\n", "a 'b\r\nc\rd', $$\r\n$$;\n"},
         {"a 'b\r\nc\r\r\n'; -- it's\r\n\r\n", "a 'b\nc\r\n'; -- it's\n\n"},
+        {"DO $$\r\na\r\n$$;", "DO $$\na\n$$;\n"},
         {"a;\r\n'b\r\nc'", "a;\n'b\nc'\n"},
         {"a;\n'b\r\n';\r\n'c\r\n';\n\n", "a;\n'b\n';\n'c\r\n';\n\n"},
     };
