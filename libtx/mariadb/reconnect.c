@@ -131,6 +131,19 @@ static int reopen_handle(MYSQL *conn, struct tx_error *e)
     return TX_OK;
 }
 
+/* Keeps the reconnect from dropping the handle's statements, so that it shows when the program has closed them.
+ * The caller must end the new session if there are any. */
+static int reopen_keeping_statements(MYSQL *conn, struct tx_error *e)
+{
+    LIST *statements = conn->stmts;
+    int rc;
+
+    conn->stmts = NULL;
+    rc = reopen_handle(conn, e);
+    conn->stmts = statements;
+    return rc;
+}
+
 /* Returns to the collation of a new connection. A reconnect sends SET NAMES, which takes the server's default
  * instead. The two differ on MySQL. */
 static bool restore_collation(MYSQL *conn)
@@ -156,9 +169,7 @@ int mariadb_reconnect_handle(MYSQL *conn, bool restores, struct tx_error *e)
                       : conn->stmts != NULL           ? "a new one would lack its prepared statements"
                                                       : NULL;
 
-    if (why != NULL) /* the reconnect drops the statements */
-        set_saved(conn, UNRESTORABLE);
-    if (reopen_handle(conn, e) != TX_OK)
+    if ((restores ? reopen_keeping_statements(conn, e) : reopen_handle(conn, e)) != TX_OK)
         return TX_EUNREACHABLE;
     if (!restores || (why == NULL && has_saved_state(conn)))
         return TX_OK;

@@ -290,7 +290,9 @@ TEST(never_reconnects_without_the_prepared_statements)
 
     assert_int_equal(mysql_stmt_prepare(statement, WRITE, strlen(WRITE)), 0);
     assert_result_after_loss(B, TX_EROLLBACK, "its prepared statements");
+    assert_run(write_both, NULL, 0, TX_EROLLBACK, "its prepared statements");
     mysql_stmt_close(statement);
+    run_once();
     PQclear(PQprepare(pg, "late", WRITE, 0, NULL));
     end_session(A);
     assert_run(write_both, NULL, 0, TX_EROLLBACK, "has not seen");
