@@ -16,7 +16,7 @@ var TemporaryNumbers = makeSet[int](
 
 // PoolerLosses: The prefixes of PgBouncer's 08P01 messages that report a lost server.
 var PoolerLosses = makeSet[string](
-	"server ", "pgbouncer cannot connect",
+	"server ", "pgbouncer cannot connect", "client_login_timeout (server down)",
 )
 
 // ReadOnlySQLstates: PostgreSQL's refusals of a write by a read-only server or transaction.

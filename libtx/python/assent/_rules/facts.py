@@ -16,7 +16,7 @@ TEMPORARY_NUMBERS = frozenset({
 })
 # The prefixes of PgBouncer's 08P01 messages that report a lost server.
 POOLER_LOSSES = frozenset({
-    "server ", "pgbouncer cannot connect",
+    "server ", "pgbouncer cannot connect", "client_login_timeout (server down)",
 })
 # PostgreSQL's refusals of a write by a read-only server or transaction.
 READ_ONLY_SQLSTATES = frozenset({

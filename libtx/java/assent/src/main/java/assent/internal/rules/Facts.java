@@ -16,7 +16,7 @@ public final class Facts {
             1927, 3169, 4031, 1040);
     /** The prefixes of PgBouncer's 08P01 messages that report a lost server. */
     public static final Set<String> POOLER_LOSSES = Set.of(
-            "server ", "pgbouncer cannot connect");
+            "server ", "pgbouncer cannot connect", "client_login_timeout (server down)");
     /** PostgreSQL's refusals of a write by a read-only server or transaction. */
     public static final Set<String> READ_ONLY_SQLSTATES = Set.of(
             "25006");
