@@ -2,6 +2,7 @@
 
 import contextlib
 import dataclasses
+import inspect
 import pathlib
 from unittest import mock
 
@@ -10,8 +11,6 @@ import django_site
 import pytest
 from assent.django import atomic
 from banks import BANK_A, before_next, python, sql
-from django.core import checks
-from django.core.signals import request_started
 from django.db import DatabaseError, connections, transaction
 from django.test import override_settings
 from django_site import ALL, add, add_everywhere, connected, denied, gains, once
@@ -175,9 +174,7 @@ def test_djangos_own_block_stays_as_it_is():
     assert (type(block), gains()) == (transaction.Atomic, [1, 1, 1])
 
 
-@pytest.mark.parametrize("start", [lambda: request_started.send(None), checks.run_checks, None],
-                         ids=["request", "command", "script"])
-def test_a_decorator_from_before_the_patch(request, caplog, start):
+def test_a_decorator_from_before_the_patch(request, caplog):
     @transaction.atomic
     def fail():
         with atomic(*ALL):
@@ -185,12 +182,41 @@ def test_a_decorator_from_before_the_patch(request, caplog, start):
             sql(connections["bank_b"], FAIL_TO_PREPARE)
 
     edges = request.getfixturevalue("edges")
-    if start:
-        start()
     with pytest.raises(assent.RolledBack):
         fail()
-    assert edges["default"] == ["enter", assent.RolledBack if start else None]
-    assert ("INSTALLED_APPS" in caplog.text) == (start is None)
+    assert edges["default"] == ["enter", assent.RolledBack]
+    assert "patched" not in caplog.text
+
+
+def test_a_decorator_from_before_a_patch_that_skips_our_wrapper(monkeypatch):
+    @transaction.atomic
+    def order():
+        with atomic(*ALL):
+            add_everywhere(1)
+
+    djangos_enter = inspect.unwrap(transaction.Atomic.__enter__)
+    monkeypatch.setattr(transaction.Atomic, "__enter__", lambda block: djangos_enter(block))
+    order()
+    assert gains() == [1, 1, 1]
+
+
+@each_shape
+@pytest.mark.parametrize("name", ["__enter__", "__exit__"])
+def test_a_patch_that_applies_itself_again(monkeypatch, shape, name):
+    def patch(block, *details):
+        seen.append(block)
+        return original(block, *details)
+
+    counts = []
+    for _ in range(3):
+        if (method := getattr(transaction.Atomic, name)) is not patch:
+            original = method
+            monkeypatch.setattr(transaction.Atomic, name, patch)
+        seen = []
+        with shape("default"):
+            add("default", 1)
+        counts.append(len(seen))
+    assert (counts, gains()) == ([1 if shape is atomic else 2] * 3, [3, 0, 0])
 
 
 def test_a_subclass_and_a_decorator_from_before_the_import():
