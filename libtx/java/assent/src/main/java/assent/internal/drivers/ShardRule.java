@@ -7,16 +7,23 @@ import java.util.concurrent.atomic.AtomicBoolean;
 public final class ShardRule {
     private final AtomicBoolean isSilent = new AtomicBoolean();
     private volatile boolean stays;
+    private volatile boolean follows; // false until the program chooses
 
     /** Records the program's choice. */
     public void choose(boolean staysInFirstShard) {
         stays = staysInFirstShard;
+        follows = !staysInFirstShard;
         isSilent.set(true);
     }
 
     /** Returns whether each transaction stays in its first shard. */
     public boolean stays() {
         return stays;
+    }
+
+    /** Returns an error's last sentence, or "" after a choice to follow, as staying would misdirect a transfer. */
+    String suggestStaying() {
+        return follows ? "" : ". If the key has changed by accident, set assent.shard-change=stay";
     }
 
     /** Warns once, because an intended transfer looks the same as a key that was reset by accident. */

@@ -165,6 +165,28 @@ class ShardChangeTest extends RouterTestBase {
         }
     }
 
+    @ParameterizedTest
+    @ValueSource(booleans = {true, false})
+    void followNeedsANullKeyForATransferIntoTheDefaultShard(boolean hasNull) {
+        try (App app = new App(Manager.ASSENT)) {
+            app.setProperty(PROPERTY, "follow");
+            app.startWithoutJpa(hasNull ? shards(app) : shardsWithoutNull(app));
+            Runnable transfer = () -> {
+                inB(() -> app.credit(1));
+                in(A, () -> app.credit(2));
+                app.credit(3); // A null key means the first shard.
+            };
+            if (hasNull) {
+                app.run(transfer);
+                assertCredited(List.of(2), List.of(1, 3));
+            } else {
+                assertThatThrownBy(() -> app.run(transfer)).hasMessageContaining("return null without a choice")
+                        .hasMessageNotContaining("=stay");
+                assertCredited(List.of(), List.of());
+            }
+        }
+    }
+
     @Test
     void refusesAnUnknownValue() {
         try (App app = new App(Manager.ASSENT)) {
