@@ -4,6 +4,7 @@ import assent.AssentException;
 import assent.AssentException.Code;
 import assent.internal.backend.Blame;
 import assent.internal.backend.Link;
+import assent.internal.rules.Facts;
 import assent.internal.rules.Gate;
 import assent.internal.rules.ServerErrors;
 import assent.internal.rules.sql.Script;
@@ -15,6 +16,7 @@ import java.util.Set;
 
 /** Decides what an error on a branch means for its transaction. The methods return the exception for the program. */
 final class Faults {
+    private static final String PG_PROTOCOL_VIOLATION = "08P01";
     private static final String PG_IN_FAILED_TRANSACTION = "25P02";
     private static final String PG_SHUTDOWN_CLASS = "57P";
     private static final int MYSQL_DEADLOCK = 1213;
@@ -54,11 +56,19 @@ final class Faults {
             return own;
         }
         boolean isLoss = error instanceof SQLTransientConnectionException || Borrowing.isTimeout(error)
-                || error instanceof SQLException sql && (PooledLink.isConnectionError(sql)
-                        || String.valueOf(sql.getSQLState()).startsWith(PG_SHUTDOWN_CLASS));
+                || error instanceof SQLException sql && isUnreachable(sql);
         return new AssentException(isLoss ? Code.IO : Code.STATEMENT,
                 resource + ": cannot " + step + ": " + error.getMessage(),
                 new Blame(resource, "", 0, isLoss), "", error);
+    }
+
+    /** Reads PgBouncer's message too, because a lost server and a wrong password have the same SQLSTATE there. */
+    private static boolean isUnreachable(SQLException error) {
+        if (PG_PROTOCOL_VIOLATION.equals(error.getSQLState())) {
+            String message = String.valueOf(error.getMessage()).replaceFirst("^(FATAL|ERROR): ", "");
+            return Facts.POOLER_LOSSES.stream().anyMatch(message::startsWith);
+        }
+        return PooledLink.isConnectionError(error) || String.valueOf(error.getSQLState()).startsWith(PG_SHUTDOWN_CLASS);
     }
 
     /** Stops the transaction, because the program has tried to end it. {@code cause} may be null. */
@@ -181,7 +191,8 @@ final class Faults {
                 ? PooledLink.isConnectionError(error)
                 : answer.sqlState().startsWith(PG_SHUTDOWN_CLASS) || MYSQL_SESSION_ENDED.contains(answer.number());
         // Count a fatal protocol violation too, because PgBouncer reports the loss of its server as one.
-        saysSo |= "08P01".equals(error.getSQLState()) && String.valueOf(error.getMessage()).startsWith("FATAL");
+        saysSo |= PG_PROTOCOL_VIOLATION.equals(error.getSQLState())
+                && String.valueOf(error.getMessage()).startsWith("FATAL");
         return saysSo || link.wire().isClosed() && !isEvicted();
     }
 

@@ -12,6 +12,11 @@ final class Failure extends Exception {
 
     private static final int TX_ECORRUPT = -4;
 
+    private static final String NOT_IDLE_IN_C = "send COMMIT or ROLLBACK first, or enlist before it";
+    private static final String NOT_IDLE_IN_JAVA = "it came from the pool that way. With autocommit off, the pool's "
+            + "test query or initial SQL can begin one, so set HikariCP's isolateInternalQueries=true. End your own "
+            + "transactions before you close a connection";
+
     private static final Map<String, String> JAVA_NAMES = Map.of(
             "the commit timeout", "the option commitTimeout",
             "application_name:", "applicationName:",
@@ -79,12 +84,12 @@ final class Failure extends Exception {
     }
 
     /**
-     * Replaces libtx's names of options and calls with Java's. It leaves a database's message alone, which may quote
+     * Replaces libtx's names and advice with Java's. It leaves names in a database's message alone, which may quote
      * the program's data.
      */
     private String reword() {
         if (code == Code.STATEMENT) {
-            return getMessage();
+            return getMessage().replace(NOT_IDLE_IN_C, NOT_IDLE_IN_JAVA);
         }
         return C_NAME.matcher(getMessage()).replaceAll(match -> JAVA_NAMES.get(match.group()));
     }
