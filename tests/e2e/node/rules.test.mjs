@@ -10,8 +10,9 @@ inspector.post('Profiler.enable');
 inspector.post('Profiler.startPreciseCoverage', { callCount: true, detailed: true }); // It counts only in code that is loaded later.
 
 const load = name => import(`../../../build/node/rules/${name}.js`);
-const [{ findControls, isHousekeeping, isRead }, { Gate }, { Sharing }] = await Promise.all(['sql', 'gate', 'sharing'].map(load));
+const [{ findControls, isRead, locksRows, mayWrite }, { Gate }, { Sharing }] = await Promise.all(['sql', 'gate', 'sharing'].map(load));
 
+const dialects = { postgresql: ['postgresql'], mariadb: ['mysql'], both: ['postgresql', 'mysql'] };
 const readRows = file =>
   readFileSync(new URL(`../drivers/${file}`, import.meta.url), 'utf8').match(/^\w.*/gm).map(line => line.split('\t'));
 
@@ -20,7 +21,6 @@ test('the shared list of reads', () => {
 });
 
 test('the shared list of statements', () => {
-  const dialects = { postgresql: ['postgresql'], mariadb: ['mysql'], both: ['postgresql', 'mysql'] };
   for (const [database, verdict, json] of readRows('statements.tsv')) {
     for (const dialect of dialects[database]) {
       const isRefused = findControls(JSON.parse(json), dialect).some(({ kind }) => kind === 'end' || kind === 'begin');
@@ -43,10 +43,11 @@ test("the words of MariaDB's compound statements are no effects, but may hide so
   assert.deepEqual(findControls('CALL p()', 'postgresql'), []);
 });
 
-test('housekeeping changes nothing but the session', () => {
-  for (const sql of ['', 'DO 1', "SET NAMES utf8; SET time_zone = '+00:00';", 'RESET ALL']) assert.ok(isHousekeeping(sql, 'mysql'), sql);
-  for (const sql of ['SET @a = f()', 'DO f()', 'SET GLOBAL a = 1', 'SET STATEMENT a = 1 FOR DELETE FROM t', 'SET a = 1; DELETE FROM t']) {
-    assert.ok(!isHousekeeping(sql, 'mysql'), sql);
+test('the shared lists of locks and writes', () => {
+  for (const [name, rule] of Object.entries({ locks: locksRows, writes: mayWrite })) {
+    for (const [database, verdict, json] of readRows(`${name}.tsv`)) {
+      for (const dialect of dialects[database]) assert.equal(rule(JSON.parse(json), dialect), verdict === name, `${dialect}: ${json}`);
+    }
   }
 });
 

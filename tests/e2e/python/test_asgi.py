@@ -800,6 +800,26 @@ def test_no_rollback_undoes_a_listeners_function_unnoticed(run, banks):
     assert isinstance(run(work).error, assent.RolledBack)
 
 
+@with_drivers(SYNC[0], "mysql+pymysql")
+def test_a_listeners_health_check_allows_a_rollback(run, banks):
+    def check(conn, *_):
+        if banks.is_mariadb:
+            conn.thread_id()
+            conn.ping(False)
+        else:
+            execute_raw(conn, "SELECT pg_is_in_recovery()")
+
+    def work(first):
+        banks.execute(first, ADD.text)
+        with banks.sync_b.connect():
+            first.rollback()
+        banks.execute(first, ADD.text)
+        first.commit()
+
+    event.listen(banks.sync_b, "checkout", check)
+    assert (run(work).error, banks.balances()[1]) == (None, UNCHANGED[1] + 10)
+
+
 @with_drivers(SYNC[0], ASYNC[0], "mysql+pymysql")
 def test_a_listeners_query_is_no_write(client, run, banks):
     def work(first):

@@ -40,7 +40,7 @@ func (b *branch) checkForGood() error {
 // noteWrites notes whether a statement of a joined transaction may write, after which the service cannot abstain.
 func (g *Gate) noteWrites(s *Statement) {
 	for i := 0; i < len(s.Texts) && !g.mustRefuse; i++ {
-		g.mustRefuse = !(lexer{rest: s.Texts[i], isMySQL: s.IsMySQL}).isRead() && !isHousekeeping(s.Texts[i])
+		g.mustRefuse = lexer{rest: s.Texts[i], isMySQL: s.IsMySQL}.mayWrite()
 	}
 }
 

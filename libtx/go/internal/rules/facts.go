@@ -44,6 +44,29 @@ var Harmless = makeSet[string](
 	"row", "array", "(", ",", "=", "<", ">", "+", "-", "*", "/", "%", "|", "&", "^", "~", "!", "[",
 )
 
+// SessionCalls: The further functions that write no data. Pools call them to check, set up or end a session.
+var SessionCalls = makeSet[string](
+	"current_setting", "set_config", "convert_tz", "to_regtype", "to_regclass", "hashtext", "pg_backend_pid",
+	"connection_id", "pg_terminate_backend", "pg_cancel_backend", "pg_advisory_unlock",
+	"pg_advisory_unlock_shared", "pg_advisory_unlock_all", "release_lock", "release_all_locks",
+	"pg_is_in_recovery", "pg_postmaster_start_time", "pg_current_wal_lsn", "pg_last_wal_receive_lsn",
+	"pg_last_wal_replay_lsn", "pg_last_xact_replay_timestamp", "pg_wal_lsn_diff", "inet_server_addr",
+	"inet_server_port", "inet_client_addr", "inet_client_port", "current_database", "current_schemas",
+	"schema", "user", "current_user", "session_user", "current_role", "clock_timestamp", "statement_timestamp",
+	"current_timestamp", "utc_timestamp", "unix_timestamp",
+)
+
+// PassiveVerbs: The first words of the statements that only control a session or its transaction.
+var PassiveVerbs = makeSet[string](
+	"start", "commit", "end", "rollback", "abort", "savepoint", "release", "reset", "discard", "use",
+	"deallocate", "close", "listen", "unlisten", "kill",
+)
+
+// LastingObjects: The second words with which SET, RESET, START, COMMIT or ROLLBACK change stored data.
+var LastingObjects = makeSet[string](
+	"password", "default", "persist", "persist_only", "master", "binary", "slave", "replica", "prepared",
+)
+
 // DefaultAttempts: The runs of a retry in all.
 const DefaultAttempts = 5
 

@@ -6,8 +6,31 @@ import (
 	"os"
 	"reflect"
 	"strconv"
+	"strings"
 	"testing"
 )
+
+func TestSharedLocksAndWrites(t *testing.T) {
+	for name, rule := range map[string]func(lexer) bool{"locks": lexer.locksRows, "writes": lexer.mayWrite} {
+		table, err := os.ReadFile(os.Getenv("ASSENT_ROOT") + "/tests/e2e/drivers/" + name + ".tsv")
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, line := range strings.Split(string(table), "\n") {
+			for _, kind := range []string{"postgresql", "mariadb"} {
+				columns := strings.Split(line, "\t")
+				if columns[0] != kind && columns[0] != "both" {
+					continue
+				}
+				text, err := strconv.Unquote(columns[2])
+				want := columns[1] == name
+				if err != nil || rule(lexer{rest: text, isMySQL: kind == "mariadb"}) != want || name == "writes" && mayWrite(text) != want {
+					t.Errorf("%s on %s: %s", name, kind, line)
+				}
+			}
+		}
+	}
+}
 
 func TestScanOfCompoundStatements(t *testing.T) {
 	for text, want := range map[string][]Verb{

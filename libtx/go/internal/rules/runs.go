@@ -110,7 +110,7 @@ func (rs Runs) NoteOutside(text string, plain *PlainTx) error {
 		return nil
 	case plain != nil && mayEndPlainTx(text):
 		return rs.NoteWork()
-	case IsRead(text) || isHousekeeping(text):
+	case !mayWrite(text):
 		return nil
 	case plain == nil:
 		return rs.NoteWork()

@@ -203,8 +203,10 @@ func IsRead(text string) bool {
 func IsLockFreeRead(text string) bool { return IsRead(text) && !(lexer{rest: text}).locksRows() }
 
 func (l lexer) locksRows() bool {
-	for l.rest != "" {
-		if token := l.next(); isOneOf(token, "FOR") && l.accept("UPDATE", "SHARE", "NO", "KEY") || isOneOf(token, "LOCK") && l.accept("IN") {
+	for previous, token := ";", l.next(); token != ""; previous, token = token, l.next() {
+		if isOneOf(token, "FOR") && l.accept("UPDATE", "SHARE", "NO", "KEY") ||
+			isOneOf(token, "LOCK") && (previous == ";" || l.accept("IN")) ||
+			token == "(" && strings.Contains(strings.ToLower(previous), "advisory_xact_lock") {
 			return true
 		}
 	}
@@ -285,16 +287,54 @@ func readRowUse(texts []string, isMySQL bool) (use rowUse) {
 // IsVersionQuery reports whether the text is the query that ORMs send at their start.
 func IsVersionQuery(text string) bool { return strings.EqualFold(text, "SELECT version()") }
 
-// isHousekeeping reports whether the text is one statement that changes no data.
-func isHousekeeping(text string) bool {
-	if IsVersionQuery(text) {
+// mayWrite reports whether the text may do more than read, control the transaction and change the session, on any
+// database.
+func mayWrite(text string) bool {
+	return lexer{rest: text}.mayWrite() || lexer{rest: text, isMySQL: true}.mayWrite()
+}
+
+// mayWrite takes an empty text for SQL that cannot be read.
+func (l lexer) mayWrite() bool {
+	if l.rest == "" {
 		return true
 	}
-	for _, isMySQL := range [...]bool{false, true} {
-		if !isOnly(text, isMySQL, "SET", "RESET", "USE", "BEGIN", "START", "COMMIT", "ROLLBACK", "SAVEPOINT", "RELEASE") ||
-			(lexer{rest: text, isMySQL: isMySQL}).mentions("(", "STATEMENT", "GLOBAL", "PERSIST", "PASSWORD", "PREPARED") {
+	for first := l.next(); first != ""; first = l.next() {
+		if first == ";" || l.skipSetStatement(first) {
+			continue
+		}
+		if !l.isPassive(first) {
+			return true
+		}
+		l.skipStatement(first)
+	}
+	return false
+}
+
+func (l lexer) isPassive(first string) bool {
+	ahead := l
+	second, third := strings.ToLower(ahead.next()), ahead.next()
+	switch {
+	case isOneOf(first, "SET", "RESET", "START", "COMMIT", "ROLLBACK") && LastingObjects[second] && third != ".":
+		return false
+	case isOneOf(first, "BEGIN"):
+		return isOneOf(second, "", ";", "WORK", "TRANSACTION", "ISOLATION", "READ", "DEFERRABLE") || isOneOf(third, "DEFERRABLE")
+	case isOneOf(first, "DO") && (isOneOf(second, "LANGUAGE", "U") || strings.ContainsAny(second, "'$")): // PostgreSQL's block
+		return false
+	case isOneOf(first, "SELECT", "WITH", "SHOW", "SET", "DO"):
+		return l.callsOnlyForSession(isOneOf(first, "WITH"))
+	}
+	return PassiveVerbs[strings.ToLower(first)] && second != ":" || isOneOf(first, "DROP") && second == "temporary"
+}
+
+// callsOnlyForSession reports whether the rest of a statement only reads and calls the functions for a session.
+func (l lexer) callsOnlyForSession(hasWith bool) bool {
+	mayOpen := true
+	for before, previous, token := "", "", l.next(); !isOneOf(token, "", ";"); before, previous, token = previous, token, l.next() {
+		if isOneOf(token, "INTO") || hasWith && isOneOf(token, "UPDATE", "DELETE") || token == "(" && !mayOpen {
 			return false
 		}
+		word := strings.ToLower(token)
+		mayOpen = (previous != "." || isOneOf(before, "pg_catalog")) && (Harmless[word] || SessionCalls[word])
 	}
 	return true
 }

@@ -1,7 +1,7 @@
 /** Decides what a retry may repeat. */
 import { AssentError, RolledBackError } from '../errors';
 import { isFinal, isTemporaryError } from './causes';
-import { type Dialect, isHousekeeping, isRead, isUndoable, readRequest } from './sql';
+import { type Dialect, isUndoable, mayCommit, mayWrite, readRequest } from './sql';
 
 /** One run of a retry's function, or of a service's, which its caller's retry would repeat. Its size is constant, because a poller may stay in one run for good. */
 export class Run {
@@ -64,7 +64,10 @@ export class OutsideSession {
       this.#writers = request.kind === 'begin' ? new Set() : undefined;
       return;
     }
-    if (sql !== undefined && (isRead(sql) || isHousekeeping(sql, this.dialect))) return;
+    if (sql !== undefined && !mayWrite(sql, this.dialect)) {
+      if (mayCommit(sql, this.dialect)) this.#writers = undefined;
+      return;
+    }
     if (sql === undefined || !isUndoable(sql, this.dialect)) this.#writers = undefined;
     for (const run of runs) {
       if (!this.#writers?.has(run)) run.noteWork();

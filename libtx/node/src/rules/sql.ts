@@ -1,5 +1,5 @@
 /** Reads enough of a text of SQL to know what it does to the transaction. */
-import { HARMLESS } from './facts';
+import { HARMLESS, LASTING_OBJECTS, PASSIVE_VERBS, SESSION_CALLS } from './facts';
 
 export type Dialect = 'postgresql' | 'mysql';
 
@@ -142,7 +142,8 @@ function readWords(text: string, dialect: Dialect): string {
 
 /** Whether the text takes locks that are meant to keep other transactions out. */
 export function locksRows(text: string, dialect: Dialect): boolean {
-  return /\bfor (no key |key )?(update|share)\b|\block in share mode\b|^lock |advisory_xact_lock/.test(readWords(text, dialect));
+  return /\bfor (no key |key )?(update|share)\b|\block in share mode\b|advisory_xact_lock/.test(readWords(text, dialect)) ||
+    (/lock/i.test(text) && readHeads(text, dialect).some(([verb]) => verb === 'lock'));
 }
 
 /** Whether the text is a query or call whose functions may take locks. */
@@ -186,21 +187,41 @@ export function isRead(text: string): boolean {
   });
 }
 
-/** Whether the text may do more than read, set savepoints, and change the session's settings. */
+/** Whether the text may do more than read, control the transaction, and change the session. */
 export function mayWrite(text: string, dialect: Dialect): boolean {
-  return !isRead(text.replace(/\b(set_config|current_setting)\s*\(/gi, 'concat(')) && !readRequest(text, dialect) && !isHousekeeping(text, dialect);
+  let words: string[] = [];
+  for (const token of readTokens(text, dialect)) {
+    if (words.length === 0 && WRITING_VERBS.includes(token)) return true;
+    if (token !== ';') words.push(token);
+    else if (isPassive(words, dialect)) words = [];
+    else return true;
+  }
+  return !isPassive(words, dialect);
+}
+
+function isPassive(words: string[], dialect: Dialect): boolean {
+  const [verb = 'select', second, third] = words, isPg = dialect === 'postgresql';
+  if (verb === 'set' && second === 'statement' && words.includes('for')) return isPassive(words.slice(words.indexOf('for') + 1), dialect);
+  if (['set', 'reset', 'start', 'commit', 'rollback'].includes(verb) && LASTING_OBJECTS.has(second) && third !== '.') return false;
+  if (verb === 'begin') return isPg || !isCompound(words);
+  if ((PASSIVE_VERBS.has(verb) && second !== ':') || (verb === 'drop' && second === 'temporary')) return true;
+  if (!['select', 'with', 'show', 'set'].includes(verb) && (verb !== 'do' || isPg)) return false;
+  return words.every((word, i) => {
+    if (word === 'into' || (verb === 'with' && (word === 'update' || word === 'delete'))) return false;
+    const isBuiltIn = words[i - 1] !== '.' || words[i - 2] === 'pg_catalog';
+    return i === 0 || words[i + 1] !== '(' || (isBuiltIn && (HARMLESS.has(word) || SESSION_CALLS.has(word)));
+  });
+}
+
+/** Whether a text that writes nothing may commit earlier writes. */
+export function mayCommit(text: string, dialect: Dialect): boolean {
+  return findControls(text, dialect).some(({ kind }) => kind === 'end' || kind === 'begin');
 }
 
 /** Whether this text, as the first of a branch on MariaDB or MySQL, makes it a writer even if no row changes. */
 export function announcesWrite(text: string): boolean {
   const [verb] = readTokens(text, 'mysql');
   return WRITING_VERBS.includes(verb);
-}
-
-/** Whether the text is empty, or only pings or changes the session's settings. */
-export function isHousekeeping(text: string, dialect: Dialect): boolean {
-  return [...readTokens(text, dialect)].join(' ').split(';').every(statement =>
-    /^ ?((set(?! (statement|password|default)\b)|reset|discard|use|do \d) ?[^(]*)?$/.test(statement) && !/global|persist|master|slave|replica\b/.test(statement));
 }
 
 /** Whether a ROLLBACK undoes the text. MariaDB and MySQL commit at DDL, and a procedure may do so too. */

@@ -1,6 +1,6 @@
 """Chooses which of a framework's databases commit last, so that their locks protect the others."""
 
-from .sql import locks_rows
+from .sql import takes_lock
 
 
 class CommitOrder:
@@ -13,7 +13,7 @@ class CommitOrder:
         self._locking: set[str] = set()
 
     def note_statement(self, resource: str, sql: object) -> None:
-        if resource not in self._locking and locks_rows(str(sql)):  # A false match only costs time.
+        if resource not in self._locking and takes_lock(str(sql)):  # A false match only costs time.
             self._locking.add(resource)
 
     def note_unseen(self, resource: str) -> None:

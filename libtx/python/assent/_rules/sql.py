@@ -6,7 +6,7 @@ import itertools
 import re
 from collections.abc import Container, Iterator
 
-from .facts import HARMLESS
+from .facts import HARMLESS, LASTING_OBJECTS, PASSIVE_VERBS, SESSION_CALLS
 
 _KEYWORD = re.compile(r"commit|rollback|abort|end|prepare|begin|start|xa", re.I)
 _SAVEPOINT_KEYWORD = re.compile(r"savepoint|release|rollback", re.I)
@@ -15,17 +15,16 @@ _ORDINARY = re.compile(r"\s*(?:select|insert|update|delete|with)\b", re.I)
 _COMMENT_MARK = re.compile(r"/\*|\*/")
 _LETTER = r"[^\x00-@\[-^`{-\x7f]"  # also the underscore, and all that is not ASCII
 _WORD = rf"{_LETTER}(?:{_LETTER}|[0-9$])*+"
-# It may also match in a string.
-_LOCKING = re.compile(r"FOR\s+(?:NO\s+)?(?:KEY\s+)?(?:UPDATE|SHARE)|LOCK\s+(?:TABLE|IN)\s|_XACT_LOCK")
+_GAP = r"(?:\s|/\*(?s:.*?)(?:\*/|\Z)|(?:--|#).*)++"
+# These two may also match in a string.
+_LOCKING = re.compile(
+    rf"FOR{_GAP}(?:NO{_GAP})?(?:KEY{_GAP})?(?:UPDATE|SHARE)|LOCK{_GAP}(?:TABLE|IN){_GAP}|_XACT_LOCK")
+_LOCK_VERB = re.compile(rf'(?:\b|\\[NT])(?!(?<=")LOCK")LOCK(?:{_GAP}|["\\])')  # A repr() escapes white space.
 
 _COMPOUNDS = {"BEGIN", "DECLARE", "IF", "CASE", "LOOP", "WHILE", "REPEAT", "FOR"}  # MariaDB's first words
 _HARMLESS = {word.upper() for word in HARMLESS}
-_UNLOCKS = {"PG_ADVISORY_UNLOCK", "PG_ADVISORY_UNLOCK_SHARED", "PG_ADVISORY_UNLOCK_ALL", "RELEASE_LOCK",
-            "RELEASE_ALL_LOCKS"}
-# Drivers, pools and frameworks call these to set a session up, reset it or end it. They write no data.
-_SESSION_CALLS = _HARMLESS | _UNLOCKS | {
-    "VERSION", "DATABASE", "CURRENT_SCHEMA", "CURRENT_SETTING", "SET_CONFIG", "CONVERT_TZ", "TO_REGTYPE",
-    "PG_BACKEND_PID", "CONNECTION_ID", "HASHTEXT", "PG_TERMINATE_BACKEND", "PG_CANCEL_BACKEND"}
+_SESSION_CALLS = _HARMLESS | {word.upper() for word in SESSION_CALLS}
+_UNLOCKS = {word for word in _SESSION_CALLS if word.startswith(("PG_ADVISORY_UNLOCK", "RELEASE_"))}
 _CHANGES = {"INSERT", "UPDATE", "DELETE", "REPLACE"}
 _CONTROLS = {"COMMIT", "END", "ROLLBACK", "ABORT", "XA", "SAVEPOINT", "RELEASE"}
 _FALSE = "false", "f", "off", "no", "n", "0"
@@ -235,6 +234,12 @@ def locks_rows(text: str) -> bool:
     return bool(_LOCKING.search(text.upper()))
 
 
+def takes_lock(text: str) -> bool:
+    """Like `locks_rows`, but also true for LOCK without the word TABLE, and so for more strings."""
+    upper = text.upper()
+    return bool(_LOCKING.search(upper) or ("LOCK" in upper and _LOCK_VERB.search(upper)))
+
+
 def changes_old_rows(text: str, is_postgresql: bool) -> bool:
     """False only for what certainly needs no lock on an existing row. A locking read does not count here."""
     return not all(_is_passive(words, is_postgresql) or (words[0] == "INSERT" and "UPDATE" not in words)
@@ -343,11 +348,13 @@ def only_sets(text: str) -> bool:
 
 
 def _is_passive(words: list[str], is_postgresql: bool) -> bool:
+    if (words[0] in ("SET", "RESET", "START", "COMMIT", "ROLLBACK") and words[1:]
+            and words[1].lower() in LASTING_OBJECTS and words[2:3] != ["."]):
+        return False
     if words[0] in ("SELECT", "WITH", "SHOW", "SET") or (words[0] == "DO" and not is_postgresql):
         return _calls_only_for_session(words)
-    return (words[0] in ("START", "SAVEPOINT", "COMMIT", "ROLLBACK", "LISTEN", "KILL")
-            or _begins(words) or (is_postgresql and words[0] in ("BEGIN", "END"))
-            or _is_clean_up(words, is_postgresql))
+    return ((words[0].lower() in PASSIVE_VERBS and words[1:2] != [":"]) or words[:2] == ["DROP", "TEMPORARY"]
+            or _begins(words) or (is_postgresql and words[0] == "BEGIN"))
 
 
 def find_effect(text: str | None, is_postgresql: bool) -> Effect:

@@ -18,7 +18,7 @@ from .branch import Branch
 
 # Other methods count as writes, unless their SQL shows that they only read.
 _PASSIVE = ("_", "fetch", "close", "nextset", "scroll", "set", "mogrify", "character_set_name", "get_",
-            "escape", "literal")
+            "escape", "literal", "thread_id", "insert_id", "affected_rows", "warning_count", "fileno")
 # A rollback could not undo most of these, so a listener must not send them while others use the session.
 _WHOLE_RESET = re.compile(
     r"\s*(\w+\s+all|select\s+(pg_advisory_unlock_all|release_all_locks)\(\))[\s;]*", re.I)
@@ -87,6 +87,8 @@ class Lease:
         value = getattr(target, name)
         if name.startswith(_PASSIVE) or isinstance(value, type) or not callable(value):
             return value
+        if name == "ping" and self.event:  # Treat it as a query, because it uses the shared connection.
+            return lambda *given, **options: self._call(lambda _: value(*given, **options), True, "SELECT 1")
         return functools.partial(self._call, value, name.startswith("execute"))
 
     def _call(self, method: Callable[..., object], takes_sql: bool, /, *arguments: Any, **options: Any) -> Any:

@@ -154,7 +154,9 @@ public final class Runs {
             // Count it as committed, because other statements may commit, as DDL does.
             if (isAutoCommit || sql == null || !isPlainWrite(sql)) {
                 noteCommit();
-                run.noteWork();
+                if (sql == null || sql.isEmpty() || Reads.mayWrite(sql)) {
+                    run.noteWork();
+                }
             } else if (writers.add(run)) {
                 run.noteWork();
             }

@@ -49,6 +49,13 @@ class ScriptTest {
         }
     }
 
+    @Test
+    void recognizesWhatMayWrite() throws IOException {
+        for (Row row : read("writes.tsv")) {
+            assertThat(Reads.mayWrite(row.text())).as(row.text()).isEqualTo(row.verdict().equals("writes"));
+        }
+    }
+
     /** The two texts have one hash code. */
     @Test
     void takesNoTextForAnEarlierOne() {

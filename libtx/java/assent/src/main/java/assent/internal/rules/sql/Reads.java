@@ -25,6 +25,66 @@ public final class Reads {
                 && !hasWrite(text);
     }
 
+    /** Returns whether the text may do more than read, control the transaction, and change the session. */
+    public static boolean mayWrite(String text) {
+        return mayWrite(new Lexer(text, Syntax.POSTGRESQL)) || mayWrite(new Lexer(text, Syntax.MYSQL));
+    }
+
+    private static boolean mayWrite(Lexer lexer) {
+        boolean isFirst = true;
+        boolean isPrefix = false; // MariaDB's SET STATEMENT ... FOR
+        for (String token = lexer.next(); !token.isEmpty(); token = lexer.next()) {
+            if (isFirst) {
+                isPrefix = isOneOf(token, "SET") && lexer.accept("STATEMENT");
+                if (!isPrefix && !token.equals(";") && !isPassive(token, lexer.copy())) {
+                    return true;
+                }
+            }
+            isFirst = token.equals(";") || isPrefix && isOneOf(token, "FOR");
+        }
+        return false;
+    }
+
+    private static boolean isPassive(String first, Lexer rest) {
+        Lexer ahead = rest.copy();
+        String second = ahead.next().toLowerCase(Locale.ROOT);
+        if (isOneOf(first, "SET", "RESET", "START", "COMMIT", "ROLLBACK") && Facts.LASTING_OBJECTS.contains(second)
+                && !ahead.accept(".")) {
+            return false;
+        }
+        String verb = first.toLowerCase(Locale.ROOT);
+        return switch (verb) {
+            case "begin" -> isOneOf(second, "", ";", "WORK", "TRANSACTION", "ISOLATION", "READ", "DEFERRABLE")
+                    || ahead.accept("DEFERRABLE");
+            case "do" -> !beginsCodeBlock(second) && callsOnlyForSession(rest, false);
+            case "select", "with", "show", "set" -> callsOnlyForSession(rest, verb.equals("with"));
+            case "drop" -> second.equals("temporary");
+            default -> Facts.PASSIVE_VERBS.contains(verb) && !second.equals(":");
+        };
+    }
+
+    /** Distinguishes PostgreSQL's DO from MariaDB's by the token that follows. */
+    private static boolean beginsCodeBlock(String token) {
+        return isOneOf(token, "LANGUAGE", "U") || token.contains("'") || token.contains("$");
+    }
+
+    private static boolean callsOnlyForSession(Lexer rest, boolean hasWith) {
+        boolean isQualified = false;
+        boolean mayOpen = true;
+        for (String token = rest.next(); !isOneOf(token, "", ";"); token = rest.next()) {
+            String word = token.toLowerCase(Locale.ROOT);
+            if (word.equals("into") || hasWith && isOneOf(word, "UPDATE", "DELETE") || word.equals("(") && !mayOpen) {
+                return false;
+            }
+            if (word.equals("pg_catalog")) {
+                rest.accept(".");
+            }
+            mayOpen = !isQualified && (Facts.HARMLESS.contains(word) || Facts.SESSION_CALLS.contains(word));
+            isQualified = word.equals(".");
+        }
+        return true;
+    }
+
     private static boolean hasWrite(Lexer lexer) {
         String previous = ";";
         boolean hasWith = false;
