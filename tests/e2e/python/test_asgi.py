@@ -16,10 +16,10 @@ import psycopg
 import pytest
 import sqlalchemy
 from assent._core.ambient import find_joined
-from assent._integrations.request import REQUEST
+from assent._integrations.request import REQUEST, warn_once
 from assent.asgi import JoinMiddleware
 from assent.sqlalchemy import atomic
-from banks import BANK_A, ISOLATION, MOVED, UNCHANGED, python, wait_until
+from banks import BANK_A, BANK_B, ISOLATION, MOVED, UNCHANGED, admin, python, wait_until
 from engines import (ASYNC, DRIVERS, POSTGRESQL, SYNC, Payee, Payer, execute_raw, make_url, open_banks,
                      prepare_to_cut, transfer)
 from fastapi import BackgroundTasks, Depends, FastAPI, HTTPException
@@ -787,6 +787,49 @@ def test_a_session_without_a_tenant_inherits_none(run, banks, caplog):
     event.listen(banks.sync_b, "checkout", choose)
     assert (run(work).error, seen) == (None, ["", "7s"])
     assert "set it at every checkout" in caplog.text
+
+
+@once
+def test_a_reset_that_drops_a_functions_tenant_warns(run, banks, caplog):
+    def commit(statement, conn, *_):
+        execute_raw(conn, statement)
+        conn.commit()
+
+    def work(_):
+        with banks.sync_b.connect(), banks.sync_b.connect() as second:
+            seen.append(second.scalar(text("SHOW app.tenant")))
+
+    seen = []
+    warn_once.cache_clear()
+    execute_raw(admin(BANK_B), "CREATE OR REPLACE FUNCTION choose_red() RETURNS text LANGUAGE sql "
+                               "AS $$SELECT set_config('app.tenant', 'red', false)$$")
+    event.listen(banks.sync_b, "checkin", functools.partial(commit, "RESET ROLE; RESET ALL"))
+    event.listen(banks.sync_b, "checkout", functools.partial(commit, "SELECT choose_red()"))
+    assert (run(work).error, seen) == (None, [""])
+    assert "choose it with SET LOCAL" in caplog.text
+
+
+@once
+@pytest.mark.parametrize("clean_up", ["RESET ROLE; RESET ALL", "RESET ALL"])
+@pytest.mark.parametrize("statements, is_inherited", [
+    ("SET app.actor = '7s'", True), ("SET lock_timeout = '7s'", True), ("SET LOCAL app.actor = '7s'", False),
+    ("SET app.tenant = '7s'", False), ("SET app.actor = '7s', RESET app.actor", False)])
+def test_a_reset_that_keeps_a_closed_sessions_setting_warns(run, banks, caplog, clean_up, statements,
+                                                            is_inherited):
+    def work(_):
+        with banks.sync_b.connect():
+            with banks.sync_b.begin() as second:
+                for statement in statements.split(", "):
+                    second.execute(text(statement))
+            with banks.sync_b.connect() as third:
+                seen.extend(third.scalar(text(f"SELECT current_setting('{name}', true)"))
+                            for name in ("app.actor", "app.tenant", "lock_timeout"))
+
+    seen = []
+    warn_once.cache_clear()
+    event.listen(banks.sync_b, "checkin", lambda conn, *_: execute_raw(conn, clean_up))
+    event.listen(banks.sync_b, "checkout", lambda conn, *_: execute_raw(conn, "SET app.tenant = 'red'"))
+    assert (run(work).error, "7s" in seen, "Use SET LOCAL" in caplog.text) == (None, is_inherited, is_inherited)
 
 
 @once

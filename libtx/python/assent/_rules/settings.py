@@ -36,6 +36,10 @@ def _insert_parameters(sql: str, parameters: object) -> str:
     return _PLACEHOLDER.sub(replace, sql) if values else sql
 
 
+def _may_set(sql: str) -> bool:
+    return not is_ordinary(sql) or "set_config" in sql.lower()
+
+
 def _list_settings(sql: str, parameters: object, is_local: bool) -> list[str]:
     return [name for name, scope in find_settings(_insert_parameters(sql, parameters))
             if scope == is_local and _NAME.fullmatch(name) and not _IRREVERSIBLE.fullmatch(name)]
@@ -114,12 +118,14 @@ class Tenants:
         self._initial: dict[str, object] = {}  # the latest choices of the pool's listeners
         self.undoes_resets = True
         self.has_undone_reset = False
+        self.has_narrowed_reset = False  # the latest RESET ALL has reached only the known settings
+        self._setters: dict[str, object] = {}  # by setting, the user whose plain SET is the latest change
 
     def _list_changes(self, sql: str, parameters: object, until_write: bool = False) -> list[tuple[str, bool]]:
         if not self._is_postgresql:
             names = [name for name in self._initial if name in _VARIABLE.findall(sql.lower())]
             return [(name, False) for name in names + ["database"] * changes_database(sql, until_write)]
-        if is_ordinary(sql) and "set_config" not in sql.lower():
+        if not _may_set(sql):
             return []
         changes = list(find_settings(_insert_parameters(sql, parameters), until_write))
         if ("all", False) in changes:
@@ -157,6 +163,7 @@ class Tenants:
         if is_undone:
             self._execute("SAVEPOINT assent_listener")
         yield
+        self._forget_setters([name for name in named if name != "all" or not is_undone])
         chosen = self._initial if sql is None else names
         values = {name: value for name in earlier
                   if (value := self._read(name)) != earlier[name] or name in chosen}
@@ -165,12 +172,20 @@ class Tenants:
             self._execute("ROLLBACK TO assent_listener")
             self._execute("RELEASE assent_listener")
             self._local.note_rollback()
-            self.has_undone_reset = True
+            self.has_undone_reset = self.has_narrowed_reset = True
             for name, value in kept.items():
                 self._execute(make_change({name: str(value)}, is_local=False))
         for name, value in values.items():
             self._keep_for_others(user, name, earlier[name])
             self._initial[name] = own.lasting[name] = value
+
+    def _forget_setters(self, names: list[str]) -> None:
+        self._setters = {name: user for name, user in self._setters.items() if {name, "all"}.isdisjoint(names)}
+
+    def list_leftovers(self) -> list[str]:
+        """Return the settings of closed users that a narrowed RESET ALL misses."""
+        names = {name for name, user in list(self._setters.items()) if user not in self._choices}
+        return sorted(names - {"all", "session_authorization", *self.list_reset_by("DISCARD")})
 
     def _keep_for_others(self, user: object, name: str, value: object) -> None:
         for other, choices in list(self._choices.items()):
@@ -213,6 +228,10 @@ class Tenants:
                 own.save(savepoint)
             elif verb == "ROLLBACK":
                 own.restore(savepoint)
+        if self._is_postgresql and _may_set(sql):
+            self._forget_setters(names := _list_settings(sql, parameters, is_local=False))
+            if not sql.lstrip().lower().startswith("reset"):
+                self._setters.update(dict.fromkeys(names, user))
         for name, is_local in self._list_changes(sql, parameters):
             for other in list(self._choices.values()):
                 if other is not own and other.lasting.get(name, "") is None:

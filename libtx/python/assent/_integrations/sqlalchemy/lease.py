@@ -97,6 +97,7 @@ class Lease:
         if self.event and _WHOLE_RESET.fullmatch(sql):
             for name in self._branch.tenants.list_reset_by(sql.split()[0].upper()):
                 self._call(method, takes_sql, f"RESET {name}")
+                self._branch.tenants.has_narrowed_reset = True
             return None
         is_set_up = bool(self.event) and not WRITING_SQL.match(sql)
         while True:
@@ -125,14 +126,18 @@ class Lease:
         tenants = self._branch.tenants
         if tenants.has_undone_reset and tenants.list_reset_by("RESET") == ["search_path"]:
             warn_once("a pool's listener has reset the settings that another open session shares. If they "
-                      "include a tenant, set it at every checkout, also if it is empty")
+                      "include a tenant, set it at every checkout, also if it is empty. A tenant from an SQL "
+                      "function is lost in the new session too: choose it with SET LOCAL in each transaction")
             tenants.undoes_resets = False
             try:
                 for sql, parameters in list(self._set_up):
                     self.cursor().execute(sql, *([] if parameters is None else [parameters]))
             finally:
                 tenants.undoes_resets = True
-        tenants.has_undone_reset = False
+        if tenants.has_narrowed_reset and (names := tenants.list_leftovers()):
+            warn_once(f"a closed session has set {names[0]}, and a pool's listener cannot reset that in a "
+                      "joined request, so later sessions may inherit it. Use SET LOCAL")
+        tenants.has_undone_reset = tenants.has_narrowed_reset = False
 
     def _send(self, sql: str, parameters: object, caller: object, is_set_up: bool,
               call: Callable[[], object]) -> Any:
