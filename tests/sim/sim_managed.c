@@ -11,6 +11,7 @@
 #include "tests/sim/sim_hosts.h"
 #include "tests/sim/sim_pg.h"
 #include "tests/sim/sim_redis.h"
+#include "tests/sim/sim_world.h"
 
 enum { MANAGED = 1, FAILOVER_CHANCE = 400 };
 
@@ -201,6 +202,17 @@ static void check_standby(const struct proc *agent, uint64_t step, const char *p
         sim_count(FAULT_marker_lacking);
 }
 
+/* Returns false for a replayed question, whose answer no leader awaits. Its marker may be gone by now. */
+static bool is_current(const char *position)
+{
+    for (const struct proc *p = sim_procs; p < sim_procs + SIM_NODES; p++) {
+        if (node_leads(p) && strncmp(ledger_get_position(node_ledger(p), server_name(MANAGED)).text, position,
+                                     strlen(position)) == 0)
+            return true;
+    }
+    return false;
+}
+
 void sim_managed_check(const struct server_request *r, const char *position, const char *gid,
                        struct rm_lineage_answer *answer)
 {
@@ -225,7 +237,7 @@ void sim_managed_check(const struct server_request *r, const char *position, con
     if (reference != NULL && check_is_meddled(&reference->id))
         reference = NULL;
     sim_pg_check(r->from, &view, own, reference, &real);
-    if (real.lacks[0] != '\0' || real.lacks_reference)
+    if ((real.lacks[0] != '\0' && is_current(position)) || real.lacks_reference)
         sim_fail("false alarm: %s has all commits, and fails the check: %s", server_name(MANAGED), real.lacks);
     snprintf(answer->position + n, sizeof answer->position - n, "|%" PRIu64 " %.200s",
              reference != NULL ? reference->reached[WORK_COMMITTED] : commit_step, real.position);
