@@ -14,9 +14,9 @@ var TemporaryNumbers = makeSet[int](
 	4031, 1040,
 )
 
-// PoolerLosses: The prefixes of PgBouncer's 08P01 messages that report a lost server.
+// PoolerLosses: The prefixes of PgBouncer's 08P01 messages that report a lost or full server.
 var PoolerLosses = makeSet[string](
-	"server ", "pgbouncer cannot connect", "client_login_timeout (server down)",
+	"server ", "pgbouncer cannot connect", "client_login_timeout (server down)", "no more connections allowed",
 )
 
 // ReadOnlySQLstates: PostgreSQL's refusals of a write by a read-only server or transaction.

@@ -11,9 +11,10 @@ export const TEMPORARY_NUMBERS: ReadonlySet<number> = new Set([
   1020, 1213, 1402, 1614, 3058, 3101, 1205, 1613, 3572, 2002, 2003, 2006, 2013, 2055, 1053, 1152, 1927,
   3169, 4031, 1040,
 ]);
-/** The prefixes of PgBouncer's 08P01 messages that report a lost server. */
+/** The prefixes of PgBouncer's 08P01 messages that report a lost or full server. */
 export const POOLER_LOSSES: ReadonlySet<string> = new Set([
-  'server ', 'pgbouncer cannot connect', 'client_login_timeout (server down)',
+  'server ', 'pgbouncer cannot connect', 'client_login_timeout (server down)', 'no more connections
+  allowed',
 ]);
 /** PostgreSQL's refusals of a write by a read-only server or transaction. */
 export const READ_ONLY_SQLSTATES: ReadonlySet<string> = new Set([

@@ -179,8 +179,8 @@ public final class Shards {
         if (intent == Intent.UNCLEAR && !isReplica(first) && !isAlias(now, first)) {
             doubt = "the transaction began in " + first.choice().describe() + ", and the router now leads to "
                     + now.describe() + ", as it did before anything was chosen, so Assent cannot tell where to write. "
-                    + "Let determineCurrentLookupKey() return null without a choice, and name the default shard with "
-                    + "setDefaultTargetDataSource()" + owners.shardRule().suggestStaying();
+                    + "To show a choice, let determineCurrentLookupKey() return null without one, and name the "
+                    + "default shard with setDefaultTargetDataSource()" + owners.shardRule().suggestStaying();
             if (writes) {
                 throw refuse(doubt);
             }

@@ -587,7 +587,7 @@ class RouterTest extends RouterTestBase {
                 assertThatThrownBy(() -> app.run(() -> {
                     inB(() -> app.credit(app.find(5).id));
                     write.run();
-                })).hasMessageContaining("return null without a choice");
+                })).hasMessageContaining("return null without one");
             }
             app.run(() -> inB(() -> app.find(1).balance++));
             app.run(() -> {

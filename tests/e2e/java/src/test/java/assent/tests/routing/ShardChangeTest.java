@@ -180,7 +180,7 @@ class ShardChangeTest extends RouterTestBase {
                 app.run(transfer);
                 assertCredited(List.of(2), List.of(1, 3));
             } else {
-                assertThatThrownBy(() -> app.run(transfer)).hasMessageContaining("return null without a choice")
+                assertThatThrownBy(() -> app.run(transfer)).hasMessageContaining("return null without one")
                         .hasMessageNotContaining("=stay");
                 assertCredited(List.of(), List.of());
             }
