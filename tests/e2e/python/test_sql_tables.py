@@ -22,3 +22,7 @@ def test_the_shared_writes():
     for database, writes, text in read_rows("writes"):
         for kind in ("postgresql", "mariadb") if database == "both" else (database,):
             assert (Effect.WRITES in find_effect(text, kind == "postgresql")) == writes, text
+
+
+def test_the_word_lock_in_a_value_does_not_change_the_order_of_commits():
+    assert not takes_lock("INSERT INTO log VALUES ('door lock broken'), ('lock it')")

@@ -24,8 +24,10 @@ LIMITS: dict[str, dict[str, Any]] = FACTS["limits"]
 
 
 def wrap(values: list[Any], indent: str, end: str = ",") -> list[str]:
-    text = ", ".join(map(json.dumps, values)) + end
-    return textwrap.wrap(text, WIDTH, initial_indent=indent, subsequent_indent=indent, break_on_hyphens=False)
+    """Hide the blanks of each value meanwhile, so that lines break only between values."""
+    text = ", ".join(json.dumps(value).replace(" ", "\0") for value in values) + end
+    lines = textwrap.wrap(text, WIDTH, initial_indent=indent, subsequent_indent=indent, break_on_hyphens=False)
+    return [line.replace("\0", " ") for line in lines]
 
 
 def has_numbers(entry: dict[str, Any]) -> bool:

@@ -17,6 +17,7 @@ var TemporaryNumbers = makeSet[int](
 // PoolerLosses: The prefixes of PgBouncer's 08P01 messages that report a lost or full server.
 var PoolerLosses = makeSet[string](
 	"server ", "pgbouncer cannot connect", "client_login_timeout (server down)", "no more connections allowed",
+	"query_wait_timeout",
 )
 
 // ReadOnlySQLstates: PostgreSQL's refusals of a write by a read-only server or transaction.

@@ -13,8 +13,8 @@ export const TEMPORARY_NUMBERS: ReadonlySet<number> = new Set([
 ]);
 /** The prefixes of PgBouncer's 08P01 messages that report a lost or full server. */
 export const POOLER_LOSSES: ReadonlySet<string> = new Set([
-  'server ', 'pgbouncer cannot connect', 'client_login_timeout (server down)', 'no more connections
-  allowed',
+  'server ', 'pgbouncer cannot connect', 'client_login_timeout (server down)',
+  'no more connections allowed', 'query_wait_timeout',
 ]);
 /** PostgreSQL's refusals of a write by a read-only server or transaction. */
 export const READ_ONLY_SQLSTATES: ReadonlySet<string> = new Set([

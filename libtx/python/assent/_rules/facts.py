@@ -16,8 +16,8 @@ TEMPORARY_NUMBERS = frozenset({
 })
 # The prefixes of PgBouncer's 08P01 messages that report a lost or full server.
 POOLER_LOSSES = frozenset({
-    "server ", "pgbouncer cannot connect", "client_login_timeout (server down)", "no more connections
-    allowed",
+    "server ", "pgbouncer cannot connect", "client_login_timeout (server down)",
+    "no more connections allowed", "query_wait_timeout",
 })
 # PostgreSQL's refusals of a write by a read-only server or transaction.
 READ_ONLY_SQLSTATES = frozenset({

@@ -13,7 +13,7 @@ class CommitOrder:
         self._locking: set[str] = set()
 
     def note_statement(self, resource: str, sql: object) -> None:
-        if resource not in self._locking and takes_lock(str(sql)):  # A false match only costs time.
+        if resource not in self._locking and takes_lock(str(sql)):
             self._locking.add(resource)
 
     def note_unseen(self, resource: str) -> None:

@@ -15,11 +15,14 @@ _ORDINARY = re.compile(r"\s*(?:select|insert|update|delete|with)\b", re.I)
 _COMMENT_MARK = re.compile(r"/\*|\*/")
 _LETTER = r"[^\x00-@\[-^`{-\x7f]"  # also the underscore, and all that is not ASCII
 _WORD = rf"{_LETTER}(?:{_LETTER}|[0-9$])*+"
-_GAP = r"(?:\s|/\*(?s:.*?)(?:\*/|\Z)|(?:--|#).*)++"
+# Limit the comments in a gap, because a search from each word would otherwise take quadratic time.
+_GAP = r"(?=[\s/#-])\s*+(?:(?>/\*(?s:.{0,250}?)\*/|(?:--|#).{0,250}+\n)\s*+){0,4}"
 # These two may also match in a string.
 _LOCKING = re.compile(
     rf"FOR{_GAP}(?:NO{_GAP})?(?:KEY{_GAP})?(?:UPDATE|SHARE)|LOCK{_GAP}(?:TABLE|IN){_GAP}|_XACT_LOCK")
-_LOCK_VERB = re.compile(rf'(?:\b|\\[NT])(?!(?<=")LOCK")LOCK(?:{_GAP}|["\\])')  # A repr() escapes white space.
+# LOCK at the start of a statement or a line, also in the repr() of bytes or of psycopg's SQL().
+_LOCK_VERB = re.compile(r"""(?:^|[;\n]|\*/|\\N|(?:^B|SQL\()['"]|\b(?:BEGIN|THEN|ELSE|LOOP))"""
+                        r"""(?:[ \t]|\\T)*+LOCK[\s"/\\-]""")
 
 _COMPOUNDS = {"BEGIN", "DECLARE", "IF", "CASE", "LOOP", "WHILE", "REPEAT", "FOR"}  # MariaDB's first words
 _HARMLESS = {word.upper() for word in HARMLESS}
@@ -235,7 +238,7 @@ def locks_rows(text: str) -> bool:
 
 
 def takes_lock(text: str) -> bool:
-    """Like `locks_rows`, but also true for LOCK without the word TABLE, and so for more strings."""
+    """Like `locks_rows`, but also true for LOCK without the word TABLE."""
     upper = text.upper()
     return bool(_LOCKING.search(upper) or ("LOCK" in upper and _LOCK_VERB.search(upper)))
 

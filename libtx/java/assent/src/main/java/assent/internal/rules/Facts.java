@@ -16,8 +16,8 @@ public final class Facts {
             1927, 3169, 4031, 1040);
     /** The prefixes of PgBouncer's 08P01 messages that report a lost or full server. */
     public static final Set<String> POOLER_LOSSES = Set.of(
-            "server ", "pgbouncer cannot connect", "client_login_timeout (server down)", "no more
-            connections allowed");
+            "server ", "pgbouncer cannot connect", "client_login_timeout (server down)",
+            "no more connections allowed", "query_wait_timeout");
     /** PostgreSQL's refusals of a write by a read-only server or transaction. */
     public static final Set<String> READ_ONLY_SQLSTATES = Set.of(
             "25006");
