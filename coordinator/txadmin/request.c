@@ -7,7 +7,7 @@
 
 #include "coordinator/txadmin/credentials.h"
 #include "coordinator/txadmin/output.h"
-#include "libtx/client/rpc_admin.h"
+#include "libtx/client/requests/rpc_admin.h"
 #include "libtx/shared/util/json.h"
 #include "libtx/shared/util/utf8.h"
 

@@ -9,10 +9,10 @@
 #include <stdbool.h>
 #include <sys/types.h>
 
-#include "libtx/client/agent_directory.h"
-#include "libtx/client/expiry.h"
-#include "libtx/client/rpc.h"
-#include "libtx/client/session.h"
+#include "libtx/client/requests/agent_directory.h"
+#include "libtx/client/requests/rpc.h"
+#include "libtx/client/session/expiry.h"
+#include "libtx/client/session/session.h"
 #include "libtx/client/settings.h"
 #include "libtx/shared/net/keys.h"
 #include "libtx/shared/util/err.h"

@@ -5,7 +5,7 @@
 
 #include <stdbool.h>
 
-#include "libtx/client/commit_delay.h"
+#include "libtx/client/requests/commit_delay.h"
 #include "libtx/shared/net/keys.h"
 #include "libtx/shared/util/err.h"
 

@@ -9,7 +9,7 @@
 #include <sys/param.h>
 #include <sys/socket.h>
 
-#include "libtx/client/rpc.h"
+#include "libtx/client/requests/rpc.h"
 #include "libtx/postgresql/pgpool.h"
 #include "libtx/shared/util/clock.h"
 #include "libtx/txn/core/branch.h"

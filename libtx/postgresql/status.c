@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "libtx/client/rpc.h"
+#include "libtx/client/requests/rpc.h"
 #include "libtx/postgresql/pgpool.h"
 #include "libtx/postgresql/query.h"
 

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
-#include "libtx/client/poller.h"
+#include "libtx/client/requests/poller.h"
 #include "libtx/txn/keep.h"
 #include "libtx/txn/snapshot/snapshot_step.h"
 

@@ -6,7 +6,7 @@
 
 #include "coordinator/leader/leader.h"
 #include "coordinator/ledger/ledger_table.h"
-#include "libtx/client/lock.h"
+#include "libtx/client/locks/lock.h"
 #include "libtx/libtx_lock.h"
 #include "libtx/txn/core/txn.h"
 #include "tests/sim/sim_check.h"

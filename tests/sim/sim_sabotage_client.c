@@ -6,7 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "libtx/client/rpc.h"
+#include "libtx/client/requests/rpc.h"
 #include "libtx/txn/commit/commit_internal.h"
 #include "libtx/txn/core/txn.h"
 #include "tests/sim/sim.h"

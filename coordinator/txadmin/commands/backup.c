@@ -12,7 +12,7 @@
 #include "coordinator/txadmin/commands/save.h"
 #include "coordinator/txadmin/output.h"
 #include "coordinator/txadmin/request.h"
-#include "libtx/client/servers.h"
+#include "libtx/client/requests/servers.h"
 #include "libtx/shared/util/json.h"
 
 struct backup_run {

@@ -17,7 +17,7 @@
 #include "coordinator/txadmin/output.h"
 #include "coordinator/txadmin/request.h"
 #include "coordinator/txadmin/table.h"
-#include "libtx/client/lock.h"
+#include "libtx/client/locks/lock.h"
 #include "libtx/shared/protocol/lock_request.h"
 #include "libtx/shared/util/json.h"
 #include "libtx/shared/util/thread.h"

@@ -12,7 +12,7 @@
 #include "coordinator/txadmin/output.h"
 #include "coordinator/txadmin/request.h"
 #include "coordinator/txadmin/table.h"
-#include "libtx/client/servers.h"
+#include "libtx/client/requests/servers.h"
 #include "libtx/shared/net/server_list.h"
 #include "libtx/shared/util/json.h"
 

@@ -13,7 +13,7 @@
 #include "coordinator/txadmin/commands/commands.h"
 #include "coordinator/txadmin/output.h"
 #include "coordinator/txadmin/request.h"
-#include "libtx/client/servers.h"
+#include "libtx/client/requests/servers.h"
 #include "libtx/shared/net/server_list.h"
 #include "libtx/shared/util/utf8.h"
 

@@ -16,7 +16,7 @@
 #include "coordinator/txadmin/output.h"
 #include "coordinator/txadmin/request.h"
 #include "coordinator/txadmin/table.h"
-#include "libtx/client/servers.h"
+#include "libtx/client/requests/servers.h"
 #include "libtx/libtx.h"
 #include "libtx/shared/net/keys.h"
 #include "libtx/shared/protocol/protocol.h"

@@ -15,7 +15,7 @@
 
 #include "coordinator/txadmin/output.h"
 #include "coordinator/txadmin/request.h"
-#include "libtx/client/servers.h"
+#include "libtx/client/requests/servers.h"
 #include "libtx/shared/util/durable.h"
 #include "libtx/shared/util/json.h"
 

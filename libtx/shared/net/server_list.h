@@ -2,8 +2,8 @@
  * which addresses they know, when they reconnect, and when they forget a coordinator. Pure: no I/O and no
  * clock.
  *
- * Clients and txadmin find the leader through libtx/client/rpc.h, which sends the request itself to one
- * coordinator at a time. An agent must find a new leader even without a request, so it probes all at once.
+ * Clients and txadmin find the leader through libtx/client/requests/rpc.h, which sends the request itself to
+ * one coordinator at a time. An agent must find a new leader even without a request, so it probes all at once.
  */
 #ifndef ASSENT_NET_SERVER_LIST_H
 #define ASSENT_NET_SERVER_LIST_H

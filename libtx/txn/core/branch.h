@@ -11,7 +11,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "libtx/client/open_txns.h"
+#include "libtx/client/session/open_txns.h"
 #include "libtx/libtx.h"
 #include "libtx/shared/protocol/protocol.h"
 #include "libtx/txn/core/cause.h"

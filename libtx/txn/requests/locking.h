@@ -6,7 +6,7 @@
 #ifndef ASSENT_LIBTX_TXN_REQUESTS_LOCKING_H
 #define ASSENT_LIBTX_TXN_REQUESTS_LOCKING_H
 
-#include "libtx/client/lock.h"
+#include "libtx/client/locks/lock.h"
 #include "libtx/txn/core/txn.h"
 
 enum locking_state { LOCKING_OVER, LOCKING_ASKING, LOCKING_WITHDRAWING };

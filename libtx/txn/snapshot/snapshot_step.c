@@ -7,7 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "libtx/client/poller.h"
+#include "libtx/client/requests/poller.h"
 #include "libtx/shared/util/thread.h"
 #include "libtx/txn/core/conn.h"
 

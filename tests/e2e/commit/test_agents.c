@@ -8,7 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "libtx/client/servers_internal.h"
+#include "libtx/client/requests/servers_internal.h"
 #include "libtx/txn/remote/remote.h"
 #include "tests/lib/banks_kit.h"
 

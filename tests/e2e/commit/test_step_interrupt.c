@@ -4,7 +4,7 @@
 #include <pthread.h>
 #include <stdatomic.h>
 
-#include "libtx/client/open_txns.h"
+#include "libtx/client/session/open_txns.h"
 #include "tests/lib/step_banks_kit.h"
 
 enum { TASK = 7, OTHER_TASK = 8 };

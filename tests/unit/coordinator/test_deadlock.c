@@ -3,7 +3,7 @@
 #include <unistd.h>
 
 #include "coordinator/leader/deadlock/deadlock.h"
-#include "libtx/client/open_txns.h"
+#include "libtx/client/session/open_txns.h"
 #include "libtx/shared/protocol/call_context.h"
 #include "tests/lib/test.h"
 #include "tests/unit/coordinator/leader_kit.h"

@@ -5,7 +5,7 @@
 #include <stdio.h>
 
 #include "coordinator/auth/authorize.h"
-#include "libtx/client/rpc.h"
+#include "libtx/client/requests/rpc.h"
 #include "tests/lib/senders.h"
 #include "tests/lib/test.h"
 #include "tests/unit/coordinator/leader_kit.h"

@@ -8,7 +8,7 @@
 #include "coordinator/txadmin/output.h"
 #include "coordinator/txadmin/request.h"
 #include "coordinator/txadmin/txadmin.h"
-#include "libtx/client/rpc_internal.h"
+#include "libtx/client/requests/rpc_internal.h"
 #include "tests/lib/test.h"
 #include "tests/unit/coordinator_kit.h"
 

@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "coordinator/leader/txn/txn_name.h"
-#include "libtx/client/open_txns.h"
+#include "libtx/client/session/open_txns.h"
 #include "libtx/client/stats.h"
 #include "tests/lib/test.h"
 

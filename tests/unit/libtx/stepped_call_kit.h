@@ -5,8 +5,8 @@
 
 #include <poll.h>
 
-#include "libtx/client/rpc.h"
-#include "libtx/client/servers_internal.h"
+#include "libtx/client/requests/rpc.h"
+#include "libtx/client/requests/servers_internal.h"
 #include "tests/lib/assertions.h"
 #include "tests/lib/stopped_clock.h"
 #include "tests/unit/countdown.h"

@@ -1,6 +1,6 @@
 /* Tests how a client handles the coordinator's answer to a request for a decision, or the lack of one. The
  * coordinator and the branches are scripted. */
-#include "libtx/client/servers_internal.h"
+#include "libtx/client/requests/servers_internal.h"
 #include "libtx/txn/core/txn.h"
 #include "tests/lib/test.h"
 #include "tests/unit/coordinator_kit.h"

@@ -2,7 +2,7 @@
 #include <stdlib.h>
 
 #include "libtx/client/client.h"
-#include "libtx/client/rpc.h"
+#include "libtx/client/requests/rpc.h"
 #include "tests/lib/stopped_clock.h"
 #include "tests/lib/test.h"
 #include "tests/unit/coordinator_kit.h"

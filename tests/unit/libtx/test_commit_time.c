@@ -4,7 +4,7 @@
 #include <string.h>
 #include <time.h>
 
-#include "libtx/client/servers_internal.h"
+#include "libtx/client/requests/servers_internal.h"
 #include "libtx/txn/commit/commit_internal.h"
 #include "tests/lib/test.h"
 

@@ -1,5 +1,5 @@
 /* Tests when unanswered requests make a client fail fast. */
-#include "libtx/client/outage.h"
+#include "libtx/client/requests/outage.h"
 #include "tests/lib/test.h"
 
 TEST(test_only_the_requests_own_time_counts)

@@ -15,7 +15,7 @@
 #include <nanomsg/nn.h>
 #include <nanomsg/reqrep.h>
 
-#include "libtx/client/rpc.h"
+#include "libtx/client/requests/rpc.h"
 #include "tests/lib/test.h"
 #include "tests/unit/coordinator_kit.h"
 #include "tests/unit/libtx/stepped_call_kit.h"

@@ -1,7 +1,7 @@
 /* test_rpc_batch: concurrent requests for decisions are batched into one message. Uses real sockets. */
 #include <stdio.h>
 
-#include "libtx/client/rpc.h"
+#include "libtx/client/requests/rpc.h"
 #include "tests/lib/test.h"
 #include "tests/unit/coordinator_kit.h"
 

@@ -5,7 +5,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "libtx/client/rpc.h"
+#include "libtx/client/requests/rpc.h"
 #include "participant/agent/chunks.h"
 #include "tests/lib/test.h"
 #include "tests/unit/countdown.h"

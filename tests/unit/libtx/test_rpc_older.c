@@ -1,6 +1,6 @@
 /* test_rpc_older: a coordinator of the previous release stalls, and then refuses every copy of a request that
  * was too new for it. The test's own thread plays the coordinator. */
-#include "libtx/client/rpc_internal.h"
+#include "libtx/client/requests/rpc_internal.h"
 #include "tests/lib/test.h"
 #include "tests/unit/coordinator_kit.h"
 #include "tests/unit/countdown.h"

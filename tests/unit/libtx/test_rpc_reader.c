@@ -1,7 +1,7 @@
 /* test_rpc_reader: a step-wise caller that is alone reads its own answers, and never keeps others from theirs.
  */
-#include "libtx/client/poller.h"
-#include "libtx/client/rpc_internal.h"
+#include "libtx/client/requests/poller.h"
+#include "libtx/client/requests/rpc_internal.h"
 #include "tests/lib/test.h"
 #include "tests/lib/until.h"
 #include "tests/unit/coordinator_kit.h"

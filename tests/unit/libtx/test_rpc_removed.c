@@ -1,5 +1,5 @@
 /* test_rpc_removed: a coordinator leaves the group while a request waits for its answer. */
-#include "libtx/client/rpc.h"
+#include "libtx/client/requests/rpc.h"
 #include "tests/lib/test.h"
 #include "tests/unit/coordinator_kit.h"
 #include "tests/unit/countdown.h"

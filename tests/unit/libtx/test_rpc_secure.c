@@ -2,7 +2,7 @@
  * reconnects to a restarted coordinator. Uses real sockets. */
 #include <sodium.h>
 
-#include "libtx/client/rpc.h"
+#include "libtx/client/requests/rpc.h"
 #include "tests/lib/test.h"
 #include "tests/unit/coordinator_kit.h"
 #include "tests/unit/libtx/stepped_call_kit.h"

@@ -2,7 +2,7 @@
  * fake coordinator and several clients talk over real sockets. */
 #include <sodium.h>
 
-#include "libtx/client/rpc.h"
+#include "libtx/client/requests/rpc.h"
 #include "libtx/libtx_participant.h"
 #include "tests/lib/test.h"
 #include "tests/unit/coordinator_kit.h"

@@ -3,7 +3,7 @@
  */
 #include <string.h>
 
-#include "libtx/client/servers_internal.h"
+#include "libtx/client/requests/servers_internal.h"
 #include "libtx/shared/net/server_list.h"
 #include "tests/lib/test.h"
 

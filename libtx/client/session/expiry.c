@@ -1,0 +1,200 @@
+/* expiry: runs the timer's thread, and the threads that cancel statements. */
+#include "libtx/client/session/expiry.h"
+
+#include <fcntl.h>
+#include <poll.h>
+#include <stdlib.h>
+#include <sys/param.h>
+#include <sys/socket.h>
+#include <unistd.h>
+#include <utlist.h>
+
+#include "libtx/shared/util/clock.h"
+#include "libtx/shared/util/err.h"
+#include "libtx/shared/util/thread.h"
+
+enum { GRACE_MS = 1000 };
+
+struct expiry_target {
+    struct expiry_target *next;
+    int socket; /* a duplicate, because the driver may close its own descriptor at any time */
+    const struct expiry_canceller *canceller;
+    void *data;           /* NULL: there is no canceller */
+    atomic_uint n_owners; /* the entry, and each thread that is cancelling */
+};
+
+static void target_release(struct expiry_target *target)
+{
+    if (--target->n_owners > 0)
+        return;
+    if (target->data != NULL)
+        target->canceller->release(target->data);
+    free(target);
+}
+
+static void *target_run_cancel(void *arg)
+{
+    struct expiry_target *target = arg;
+
+    target->canceller->cancel(target->data);
+    target_release(target);
+    return NULL;
+}
+
+/* Gives each request its own thread, so that a hung server does not delay freeing the other locks. */
+static void target_cancel(struct expiry_target *target)
+{
+    pthread_t thread;
+
+    target->n_owners++;
+    if (thread_start(&thread, target_run_cancel, target) == 0)
+        pthread_detach(thread);
+    else
+        target->n_owners--;
+}
+
+/* Cancels again after the cut, because a server does not notice it while a statement runs. */
+static void expiry_ring(struct expiry *x, uint64_t now)
+{
+    struct tx_error reason;
+
+    err_set(&reason, TX_EROLLBACK, EXPIRY_TEXT, (unsigned)x->timeout_ms);
+    open_txns_interrupt(x->listed, reason.msg);
+    for (struct expiry_target *target = x->targets; target != NULL; target = target->next) {
+        if (x->has_expired)
+            (void)shutdown(target->socket, SHUT_RDWR);
+        if (target->data != NULL)
+            target_cancel(target);
+    }
+    x->due_ms = x->has_expired ? UINT64_MAX : now + GRACE_MS;
+    x->has_expired = true;
+}
+
+static void *expiry_timer_run(void *arg)
+{
+    struct expiry_timer *timer = arg;
+
+    pthread_mutex_lock(&timer->mutex);
+    while (!timer->is_closing) {
+        uint64_t now = clock_now_ms();
+
+        /* Keep the planned time even if its entry has stopped. Later entries then need not wake the thread. */
+        if (timer->wake_ms <= now)
+            timer->wake_ms = UINT64_MAX;
+        for (struct expiry *x = timer->entries; x != NULL; x = x->next) {
+            if (x->due_ms <= now)
+                expiry_ring(x, now);
+            timer->wake_ms = MIN(timer->wake_ms, x->due_ms);
+        }
+        thread_wait_until(&timer->changed, &timer->mutex, timer->wake_ms);
+    }
+    pthread_mutex_unlock(&timer->mutex);
+    return NULL;
+}
+
+void expiry_timer_init(struct expiry_timer *timer)
+{
+    pthread_mutex_init(&timer->mutex, NULL);
+    thread_init_condition(&timer->changed);
+    timer->wake_ms = UINT64_MAX;
+}
+
+void expiry_timer_release(struct expiry_timer *timer)
+{
+    pthread_mutex_lock(&timer->mutex);
+    timer->is_closing = true;
+    pthread_cond_broadcast(&timer->changed);
+    pthread_mutex_unlock(&timer->mutex);
+    if (timer->has_thread)
+        pthread_join(timer->thread, NULL);
+    pthread_cond_destroy(&timer->changed);
+    pthread_mutex_destroy(&timer->mutex);
+}
+
+/* The caller holds the mutex. */
+static void expiry_plan(struct expiry *x, uint32_t timeout_ms)
+{
+    x->timeout_ms = timeout_ms;
+    x->due_ms = x->listed->begun_ms + timeout_ms;
+    if (x->due_ms >= x->timer->wake_ms)
+        return;
+    x->timer->wake_ms = x->due_ms;
+    pthread_cond_broadcast(&x->timer->changed);
+}
+
+int expiry_start(struct expiry *x, struct expiry_timer *timer, struct open_txn_entry *listed,
+                 uint32_t timeout_ms, struct tx_error *e)
+{
+    open_txns_allow_interrupt(listed);
+    pthread_mutex_lock(&timer->mutex);
+    if (!timer->has_thread)
+        timer->has_thread = thread_start(&timer->thread, expiry_timer_run, timer) == 0;
+    if (timer->has_thread) {
+        *x = (struct expiry){.timer = timer, .listed = listed};
+        DL_APPEND(timer->entries, x);
+        expiry_plan(x, timeout_ms);
+    }
+    pthread_mutex_unlock(&timer->mutex);
+    return x->timer != NULL ? TX_OK : err_set(e, TX_ENOMEM, "cannot start a thread");
+}
+
+void expiry_set_timeout(struct expiry *x, uint32_t timeout_ms)
+{
+    if (x->timer == NULL)
+        return;
+    pthread_mutex_lock(&x->timer->mutex);
+    if (!x->has_expired)
+        expiry_plan(x, timeout_ms);
+    pthread_mutex_unlock(&x->timer->mutex);
+}
+
+int expiry_add(struct expiry *x, int socket, struct tx_error *e)
+{
+    struct expiry_target *target = malloc(sizeof *target);
+    int duplicate = target != NULL ? fcntl(socket, F_DUPFD_CLOEXEC, 0) : -1;
+
+    if (duplicate < 0) {
+        free(target);
+        return err_set(e, TX_ENOMEM, "out of memory or file descriptors");
+    }
+    *target = (struct expiry_target){.socket = duplicate, .n_owners = 1};
+    pthread_mutex_lock(&x->timer->mutex);
+    target->next = x->targets;
+    x->targets = target;
+    if (x->due_ms == UINT64_MAX)
+        (void)shutdown(duplicate, SHUT_RDWR);
+    pthread_mutex_unlock(&x->timer->mutex);
+    return TX_OK;
+}
+
+void expiry_set_canceller(struct expiry *x, const struct expiry_canceller *canceller, void *data)
+{
+    pthread_mutex_lock(&x->timer->mutex);
+    x->targets->canceller = canceller;
+    x->targets->data = data;
+    pthread_mutex_unlock(&x->timer->mutex);
+}
+
+void expiry_stop(struct expiry *x)
+{
+    uint64_t until_ms;
+
+    if (x->timer == NULL)
+        return;
+    pthread_mutex_lock(&x->timer->mutex);
+    DL_DELETE(x->timer->entries, x);
+    pthread_mutex_unlock(&x->timer->mutex);
+    x->timer = NULL;
+    until_ms = clock_now_ms() + GRACE_MS;
+    while (x->targets != NULL) {
+        struct expiry_target *target = x->targets;
+
+        while (target->n_owners > 1 && clock_now_ms() < until_ms)
+            (void)poll(NULL, 0, 1);
+        if (target->n_owners > 1)
+            (void)shutdown(target->socket, SHUT_RDWR);
+        x->targets = target->next;
+        close(target->socket);
+        target_release(target);
+    }
+}
