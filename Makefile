@@ -65,9 +65,12 @@ dev-deps:
 define compile
 $(say) CC $@
 $(Q)mkdir -p $(@D)
-$(Q)$(CC) $(ALL_CFLAGS) -c -o $@ $<
+$(Q)$(CC) $(ALL_CFLAGS) -c -o $@ $< && $(if $(WERROR),rm -f,touch) $@.lax
 endef
 $(B)/%.o: %.c ; $(compile)
+# Compile again what was built without -Werror, so that local checks see the same warnings as CI.
+$(if $(WERROR),$(basename $(shell find $(B) -name '*.o.lax' 2>/dev/null))): strict
+.PHONY: strict
 
 # Let txn_run() roll back while the stack unwinds. That takes libgcc_s, which libtx-core must not need.
 $(B)/libtx/txn/run.o: ALL_CFLAGS += -fexceptions
@@ -378,7 +381,7 @@ tests/README.md describes the longer checks:
   test-paused-owner test-debian-13 test-toolchain check-api
   asan tsan memcheck mallocs fuzz coverage mutants
   sim sim-nightly soak model model-full model-handshake proof systemd-score
-.ci/run --changed runs those that your recent work touches.
+.ci/run --changed runs the checks before a commit, and --all those of a release.
 endef
 help: ; @:$(info $(HELP))
 

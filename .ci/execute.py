@@ -10,7 +10,7 @@ import signal
 import subprocess
 import tempfile
 import time
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from pathlib import Path
 from typing import IO
 
@@ -23,7 +23,6 @@ SHOWN_LINES = 300
 PR_SET_CHILD_SUBREAPER = 36
 
 COUNT = re.compile(r"^(\d+) passed, (\d+) failed(?:, (\d+) skipped)?$", re.MULTILINE)
-SECOND_TRY = re.compile(r"^second try: (.*)$", re.MULTILINE)
 
 
 @dataclass
@@ -33,7 +32,6 @@ class Result:
     failed: int = 0
     seconds: float = 0
     cpu_seconds: float = 0
-    second_tries: list[str] = field(default_factory=list)
 
 
 def find_obstacle(gate: Gate) -> str:
@@ -130,4 +128,4 @@ def run_gate(gate: Gate, limit_seconds: float, environment: dict[str, str]) -> R
     if failure:
         print(*output.splitlines()[-SHOWN_LINES:], f"The whole output is in {path}.", sep="\n")
     return Result(failure, passed, max(failed + skipped, int(bool(failure))), time.monotonic() - began,
-                  measure_cpu_seconds() - cpu_before, SECOND_TRY.findall(output))
+                  measure_cpu_seconds() - cpu_before)

@@ -1,28 +1,22 @@
-"""Runs the gates of .ci/gates.toml, one after the other. Their output is in build/ci.
+"""Runs a fixed list of the gates in .ci/gates.toml, one after the other. Their output is in build/ci.
 
-Without an argument it runs `make test`, `make test-long`, the linters and the manual's checks.
-Other gates follow while their limits fit into 50 minutes. Those with the most recent changes
-come first.
+Without an argument it runs `make test`, `make test-long`, the linters, the manual's checks and each
+binding's main tests. A list passes only if all of it has run.
 """
 
 import argparse
 import contextlib
-import fnmatch
 import json
-import math
 import os
 import signal
 import sys
 import time
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 
 import table
 from execute import LOGS, Result, find_obstacle, run_gate
-from table import Gate, When
+from table import Gate
 
-DEADLINE_MINUTES = 48  # the rest of the 50 is for installing Python and for ending a gate
-CHANGED_MINUTES = 12  # --changed starts a gate if its usual time, half of its limit, ends by then
-RECENT_HOURS = 3
 PROGRESS = LOGS / "all.json"
 # Remove these from the environment unless gates are named, because they select only some of the tests.
 SELECTORS = "ASSENT_TEST", "PARTS", "PART", "ARGS", "PYTEST_ARGS", "STEPS", "LANGUAGES", "TARGET"
@@ -30,38 +24,23 @@ SELECTORS = "ASSENT_TEST", "PARTS", "PART", "ARGS", "PYTEST_ARGS", "STEPS", "LAN
 
 @dataclass
 class Plan:
-    required: list[Gate]
-    optional: list[Gate] = field(default_factory=list)  # run if there is time, and if the machine can
+    gates: list[Gate]
     since: str | None = None  # the linters may leave out files that have not changed since this commit
-    deadline_minutes: float = math.inf  # ends any gate
-    aim_minutes: float = math.inf  # only keeps a gate from starting
-    second_tries: int = 0  # for each run of test programs
     is_resumable: bool = False
 
 
-def plan_default(gates: list[Gate]) -> Plan:
-    release = table.find_last_release()
-    if release is None:
-        print("The history lacks the last release, so every file counts as changed.", file=sys.stderr)
-    required = [g for g in gates if g.when is When.ALWAYS
-                or (g.when is When.UNRELEASED and table.has_changed(g.pathspecs, release))]
-    others = [g for g in gates if g not in required and g.when is not When.CHANGED]
-    optional = table.latest_first(others, interleave=True)
-    return Plan(required, optional, release, DEADLINE_MINUTES, second_tries=2)
-
-
-def plan_changed(gates: list[Gate], since: str | None) -> Plan:
-    if since is None:
-        print("The history lacks an earlier commit, so every file counts as changed.", file=sys.stderr)
-    changed = table.latest_first((g for g in gates if table.has_changed(g.pathspecs, since)), interleave=False)
-    if not changed:
-        print("No file that a gate checks has changed.", file=sys.stderr)
-    linters_first = sorted(changed, key=lambda g: not g.name.startswith("lint"))
-    return Plan([], linters_first, since, aim_minutes=CHANGED_MINUTES)
-
-
-def plan_all(gates: list[Gate]) -> Plan:
-    return Plan([g for g in gates if g.when is not When.CHANGED], is_resumable=True)
+def choose_plan(arguments: argparse.Namespace) -> Plan:
+    """Raises LookupError for an unknown gate or commit."""
+    if arguments.all:
+        return Plan(table.read_gates(), is_resumable=True)
+    if arguments.names:
+        return Plan(table.select_gates(arguments.names))
+    if arguments.changed is None:
+        return Plan(table.read_list("push"), table.find_last_release())
+    since = table.find_commit(arguments.changed or "HEAD^")
+    if since is None and arguments.changed:
+        raise LookupError(f'"{arguments.changed}" is not a commit')
+    return Plan([g for g in table.read_list("commit") if not g.lints or table.has_changed(g.lints, since)], since)
 
 
 def make_plan() -> Plan:
@@ -70,34 +49,21 @@ def make_plan() -> Plan:
     mode = parser.add_mutually_exclusive_group()
     mode.add_argument("names", nargs="*", default=[], metavar="GATE", help="run only these; * is a wildcard")
     mode.add_argument("--changed", nargs="?", const="", metavar="COMMIT",
-                      help="for about ten minutes, run the gates whose paths have changed since this commit, "
-                           f"or else in uncommitted work, in HEAD and in the {RECENT_HOURS} hours before it")
+                      help="before a commit: run `make test`, and lint what has changed since this commit, "
+                           "or else in HEAD and in uncommitted work")
     mode.add_argument("--all", action="store_true",
-                      help="run everything. After a stop it goes on with the remaining gates, unless a file "
-                           "has changed")
+                      help="before a release: run everything. After a stop it goes on with the remaining "
+                           "gates, unless a file has changed")
     parser.add_argument("--list", action="store_true", help="print the gates' names in order, and run nothing")
     arguments = parser.parse_args()
 
-    gates = table.read_gates()
-    if arguments.all:
-        plan = plan_all(gates)
-    elif arguments.changed:
-        commit = table.find_commit(arguments.changed)
-        plan = plan_changed(gates, commit or parser.error(f'"{arguments.changed}" is not a commit'))
-    elif arguments.changed is not None:
-        plan = plan_changed(gates, table.find_commit_before(RECENT_HOURS))
-    elif arguments.names:
-        named = []
-        for pattern in arguments.names:
-            matches = [g for g in gates if fnmatch.fnmatchcase(g.name, pattern)]
-            named += matches or parser.error(
-                f'no gate has the name "{pattern}". The gates are: {" ".join(g.name for g in gates)}')
-        plan = Plan(list(dict.fromkeys(named)))
-    else:
-        plan = plan_default(gates)
+    try:
+        plan = choose_plan(arguments)
+    except LookupError as error:
+        parser.error(str(error))
     if arguments.list:
         signal.signal(signal.SIGPIPE, signal.SIG_DFL)  # end quietly in front of `head`
-        print(*(g.name for g in plan.required + plan.optional), sep="\n")
+        print(*(g.name for g in plan.gates), sep="\n")
         parser.exit()
     if not arguments.names:
         for name in SELECTORS:
@@ -137,27 +103,14 @@ class Run:
         self.began = time.monotonic()
         self.progress = Progress() if plan.is_resumable else None
         self.results: dict[str, Result] = {}
-        self.not_run = {gate.name: "the run was stopped" for gate in plan.required + plan.optional}
-
-    @property
-    def minutes(self) -> float:
-        return (time.monotonic() - self.began) / 60
-
-    def has_time_for(self, gate: Gate) -> bool:
-        return (self.minutes + gate.limit_minutes <= self.plan.deadline_minutes
-                and self.minutes + gate.limit_minutes / 2 <= self.plan.aim_minutes)
 
     def execute(self, gate: Gate) -> Result:
-        limit_minutes = min(gate.limit_minutes, self.plan.deadline_minutes - self.minutes)
-        if limit_minutes <= 0:
-            return Result("the gates before it have left no time", failed=1)
         print(f"{gate.name:26} {gate.command}")
-        return run_gate(gate, limit_minutes * 60, {
+        return run_gate(gate, gate.limit_minutes * 60, {
             "CFLAGS": "-g1",  # reports need only line numbers, which compile faster
             **os.environ,
             "WERROR": "-Werror",
             "SINCE": self.plan.since or "",
-            "ASSENT_AGAIN": str(self.plan.second_tries),
         })
 
     def execute_or_recall(self, gate: Gate) -> Result:
@@ -167,35 +120,21 @@ class Run:
             self.progress.add(gate.name, self.execute(gate))
         return self.progress.results[gate.name]
 
-    def record(self, gate: Gate, result: Result) -> None:
-        self.results[gate.name] = result
-        del self.not_run[gate.name]
-        print(describe(gate.name, result))
-
     def run_gates(self) -> None:
-        for gate in self.plan.required:
+        for gate in self.plan.gates:
             obstacle = find_obstacle(gate)
-            self.record(gate, Result(obstacle, failed=1) if obstacle else self.execute_or_recall(gate))
-        for gate in self.plan.optional:
-            if not self.has_time_for(gate):
-                self.not_run[gate.name] = "no time was left"
-            elif obstacle := find_obstacle(gate):
-                self.not_run[gate.name] = obstacle
-            else:
-                self.record(gate, self.execute(gate))
+            self.results[gate.name] = Result(obstacle, failed=1) if obstacle else self.execute_or_recall(gate)
+            print(describe(gate.name, self.results[gate.name]))
         if self.progress is not None:
             PROGRESS.unlink(missing_ok=True)
 
     def summarize(self) -> int:
         """Prints the summary, and returns the number of failed tests."""
-        print(f"\nSummary after {self.minutes:.1f} minutes")
+        print(f"\nSummary after {(time.monotonic() - self.began) / 60:.1f} minutes")
         for name, result in self.results.items():
             print(describe(name, result))
-        for reason in dict.fromkeys(self.not_run.values()):
-            print(f"not run ({reason}):", *(name for name, why in self.not_run.items() if why == reason))
-        for name, result in self.results.items():
-            for line in result.second_tries:
-                print(f"second try in {name}: {line}")
+        if not_run := [gate.name for gate in self.plan.gates if gate.name not in self.results]:
+            print("not run (the run was stopped):", *not_run)
         failed = sum(result.failed for result in self.results.values())
         print(f"{sum(result.passed for result in self.results.values())} passed, {failed} failed")
         return failed

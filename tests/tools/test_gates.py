@@ -1,6 +1,5 @@
 """Tests .ci/run in small repositories with tables of their own, and checks the real table for holes."""
 
-import os
 import re
 import runpy
 import shutil
@@ -19,7 +18,7 @@ import table  # noqa: E402
 
 class Repository:
     def __init__(self, path):
-        self.path, self.clock = path, 1_700_000_000
+        self.path, self.commits = path, 0
         shutil.copytree(ROOT / ".ci", path / ".ci")
         self.git("init", "-q")
         self.write(".gitignore", "/build/\n")
@@ -29,37 +28,36 @@ class Repository:
     def git(self, *arguments):
         return subprocess.check_output(
             ["git", "-c", "user.name=t", "-c", "user.email=t@example.com", *arguments], cwd=self.path,
-            text=True, env={**os.environ, "GIT_COMMITTER_DATE": f"{self.clock} +0000"})
+            text=True)
 
     def write(self, name, text):
         (self.path / name).parent.mkdir(parents=True, exist_ok=True)
         (self.path / name).write_text(text)
 
-    def commit(self, *names, hours_later=1):
-        self.clock += hours_later * 3600
+    def commit(self, *names):
+        self.commits += 1
         for name in names:
-            self.write(name, str(self.clock))
+            self.write(name, str(self.commits))
         self.git("add", "--all")
         self.git("commit", "-qm", "Change")
 
-    def set_gates(self, **gates):
-        """Unless its row says otherwise, a gate passes and checks the file of its own name."""
-        text = '[sets]\ncore = ["core"]\n[needs]\ntool = "echo the tool is missing; false"\n'
+    def set_gates(self, commit=("*",), push=("*",), **gates):
+        """Unless its row says otherwise, a gate passes."""
+        text = f"[lists]\ncommit = {list(commit)}\npush = {list(push)}\n"
+        text += '[needs]\ntool = "echo the tool is missing; false"\n'
         for name, row in gates.items():
-            row = {"run": f"echo {name} >>build/ran", "limit": 5, "paths": [name], **row}
+            row = {"run": f"echo {name} >>build/ran", "limit": 5, **row}
             text += f'[gates."{name}{"{}" * ("each" in row)}"]\n'
             text += "".join(f"{key} = {value!r}\n" for key, value in row.items())
         self.write(table.TABLE, text)
 
-    def start(self, *arguments, deadline_minutes=48):
-        code = f"import main, sys; main.DEADLINE_MINUTES = {deadline_minutes}; sys.exit(main.main())"
-        return subprocess.Popen([sys.executable, "-Buc", code, *arguments], cwd=self.path, text=True,
-                                stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
-                                env={**os.environ, "PYTHONPATH": str(self.path / ".ci")})
+    def start(self, *arguments):
+        return subprocess.Popen([sys.executable, "-Bu", ".ci/main.py", *arguments], cwd=self.path, text=True,
+                                stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
 
-    def run(self, *arguments, status=0, **options):
+    def run(self, *arguments, status=0):
         (self.path / "build/ran").unlink(missing_ok=True)
-        process = self.start(*arguments, **options)
+        process = self.start(*arguments)
         output = process.communicate()[0]
         assert process.returncode == status, output
         return output.splitlines()
@@ -74,36 +72,26 @@ def repo(tmp_path):
     return Repository(tmp_path)
 
 
-def test_required_gates_come_first_and_then_the_latest_changes(repo):
-    repo.set_gates(a={}, b={}, c={}, first={"when": "always"}, part={"when": "changed", "paths": ["a"]})
-    repo.commit("a")
-    repo.commit("c")
-    repo.write("b", "uncommitted")
+def test_each_list_runs_whole_and_in_its_order(repo):
+    repo.set_gates(commit=["b"], push=["c", "x*", "a"], a={"limit": 99}, b={}, c={}, x={"each": ["1", "2"]})
+    assert repo.run("--list") == ["c", "x1", "x2", "a"]
     assert repo.run()[-1] == "4 passed, 0 failed"
-    assert repo.ran == ["first", "b", "c", "a"]
-
-
-def test_a_change_of_the_core_reaches_every_row_before_the_second_gate_of_one(repo):
-    repo.set_gates(x={"each": ["1", "2"], "paths": ["@core"]}, a={"paths": ["@core", "a"]},
-                   b={"paths": ["@core", "b"]}, c={})
-    repo.commit("b")
-    repo.commit("core")
-    assert repo.run("--list") == ["x1", "a", "b", "x2", "c"]
-    assert repo.run("--list", "--changed", "HEAD^") == ["x1", "x2", "a", "b"]
-    repo.commit("core", "b")
-    assert repo.run("--list")[0] == "b"
-
-
-def test_a_linter_is_required_once_its_files_have_changed_since_the_release(repo):
-    repo.set_gates(a={"when": "unreleased", "limit": 99}, b={"when": "unreleased", "limit": 99})
-    repo.commit("b")
-    assert "not run (no time was left): a" in repo.run()
+    assert repo.ran == ["c", "x", "x", "a"]
+    repo.run("--changed")
     assert repo.ran == ["b"]
+    repo.run("--all")
+    assert repo.ran == ["a", "b", "c", "x", "x"]
 
 
-def test_a_gate_whose_limit_does_not_fit_is_listed_and_not_counted(repo):
-    repo.set_gates(a={"limit": 49}, b={"run": "echo 7 passed, 0 failed"})
-    assert repo.run()[-2:] == ["not run (no time was left): a", "7 passed, 0 failed"]
+def test_only_the_list_before_a_commit_leaves_out_linters_without_changes(repo):
+    repo.set_gates(a={"lints": ["a"]}, b={"lints": ["b"], "limit": 99}, new={"lints": ["new"]}, whole={})
+    repo.commit("a")
+    repo.commit("b")
+    repo.write("new", "not added yet")
+    assert repo.run("--list", "--changed") == ["b", "new", "whole"]
+    assert repo.run("--list", "--changed", "HEAD") == ["new", "whole"]
+    assert repo.run("--list") == ["a", "b", "new", "whole"]
+    assert repo.run("--changed", "nothing", status=2)[-1].endswith('"nothing" is not a commit')
 
 
 def test_a_gate_that_exceeds_its_limit_fails_and_leaves_nothing(repo):
@@ -113,13 +101,6 @@ def test_a_gate_that_exceeds_its_limit_fails_and_leaves_nothing(repo):
     assert output[-1] == "1 passed, 1 failed" and "exceeded its limit" in output[-3]
     pid, folder = (repo.path / "build/left").read_text().split()
     assert not Path("/proc", pid).exists() and not Path(folder).exists()
-
-
-def test_the_deadline_also_ends_required_gates(repo):
-    repo.set_gates(a={"when": "always", "run": "sleep 999"}, b={"when": "always"})
-    output = repo.run(status=1, deadline_minutes=0.02)
-    assert "exceeded its limit" in output[-3] and "left no time" in output[-2]
-    assert output[-1] == "0 passed, 2 failed"
 
 
 @pytest.mark.parametrize("command, count", [
@@ -134,17 +115,12 @@ def test_failures_are_counted(repo, command, count):
     assert repo.run(status=1)[-1] == count
 
 
-def test_a_missing_tool_is_listed_and_fails_a_whole_run(repo):
+def test_a_missing_tool_is_named_and_fails_every_list(repo):
     repo.set_gates(a={"needs": ["tool"]}, b={})
-    assert repo.run()[-2:] == ["not run (the tool is missing): a", "1 passed, 0 failed"]
+    assert repo.run(status=1)[-3].endswith("FAILED: the tool is missing")
+    assert repo.run("--changed", status=1)[-1] == "1 passed, 1 failed"
     assert repo.run("--all", status=1)[-1] == "1 passed, 1 failed"
     assert repo.run("a", status=1)[-2].endswith("FAILED: the tool is missing")
-
-
-def test_second_tries_are_listed_and_a_whole_run_has_none(repo):
-    repo.set_gates(a={"run": "[ $ASSENT_AGAIN = 0 ] || echo second try: test_x passed"})
-    assert repo.run()[-2] == "second try in a: test_x passed"
-    assert not any(line.startswith("second try") for line in repo.run("--all"))
 
 
 def test_warnings_are_errors(repo):
@@ -161,17 +137,6 @@ def test_linters_start_from_the_release_except_in_a_whole_run(repo):
     assert repo.ran == [f"since={release}"]
     repo.run("--all")
     assert repo.ran == ["since="]
-
-
-def test_changed_runs_the_gates_of_recent_and_uncommitted_work(repo):
-    repo.set_gates(a={}, b={"when": "changed"}, c={}, new={}, whole={"when": "always", "paths": []})
-    repo.commit("a")
-    repo.commit("b", hours_later=9)
-    repo.write("new", "not added yet")
-    repo.run("--changed")
-    assert repo.ran == ["new", "b"]
-    repo.run("--changed", "HEAD")
-    assert repo.ran == ["new"]
 
 
 def stop_a_whole_run(repo, **gates):
@@ -259,14 +224,8 @@ def list_files(pathspecs):
 
 
 def test_every_path_names_a_file(gates):
-    pathspecs = {spec for gate in gates for spec in gate.pathspecs}
+    pathspecs = {spec for gate in gates for spec in gate.lints}
     assert [spec for spec in pathspecs if not list_files([spec])] == []
-
-
-def test_every_file_of_the_product_and_its_suites_has_a_gate_that_runs_it(gates):
-    running = {spec for gate in gates if not gate.name.startswith("lint") for spec in gate.pathspecs}
-    files = list_files(["coordinator", "participant", "libtx", "sql", "examples", "tests/e2e"])
-    assert files - list_files(running) == set()
 
 
 def list_parts(gates, target):
@@ -295,15 +254,25 @@ def test_every_program_is_in_a_suite_that_always_runs(gates):
 
     assert list_programs("quick") | list_programs("long") == list_programs("all")
     assert list_programs("quick") & list_programs("long") == {"unit/test_journal_core", "unit/test_sim"}
-    assert {"make test", "make test-long"} <= {gate.command for gate in gates if gate.when is table.When.ALWAYS}
+    assert {"make test", "make test-long"} <= {gate.command for gate in table.read_list("push")}
 
 
-def test_every_release_has_its_gates(gates):
-    commands = {gate.command.partition(" PART=")[0] for gate in gates}
-    for release, commit in map(str.split, table.RELEASES.read_text().splitlines()):
-        assert f"make test-upgrade RELEASES={release}" in commands
-        if not table.find_commit(commit):  # a shallow clone
-            continue
-        folders = table.git("ls-tree", "--name-only", f"{commit}:libtx").split()
-        for language in {"python", "node", "go", "java"}.intersection(folders):
-            assert f"make test-released-programs ARGS={release}/{language}" in commands
+def test_each_binding_is_linted_before_a_commit_and_tested_at_each_push(gates):
+    commit, push = ({gate.name for gate in table.read_list(name)} for name in ("commit", "push"))
+    assert {"lint", "test"} <= commit <= push
+    for language in "python", "node", "go", "java":
+        assert f"lint-{language}" in commit and language in push
+        assert f"make test-released-programs ARGS={language}" in {gate.command for gate in gates}
+
+
+def test_a_warning_of_an_earlier_build_fails_the_checks(tmp_path):
+    def make(werror):
+        return subprocess.run(["make", "-f", ROOT / "Makefile", f"WERROR={werror}", "V=test", "build/test/a.o"],
+                              cwd=tmp_path, capture_output=True, text=True)
+
+    (tmp_path / "a.c").write_text("static int spare;\n")
+    assert make("").returncode == 0
+    assert make("-Werror").returncode != 0 and make("-Werror").returncode != 0
+    (tmp_path / "a.c").write_text("int used;\n")
+    assert "CC" in make("-Werror").stdout
+    assert "CC" not in make("-Werror").stdout + make("").stdout
