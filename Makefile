@@ -369,7 +369,8 @@ make test             run those and the main tests with real servers: 5 minutes
 make test-long        run the rest of the simulator and of the server tests
 make lint             run the static analyzers (also: lint-python, -node, -java)
 make site             build the manual and API references, in build/site; API=
-make manual           regenerate sample files and tables (also: check-manual)
+make generate         write generated code, samples and tables (also: manual)
+make check-manual     check those, and the manual's links, names and commands
 make bench NAME=list  list the benchmarks; another NAME runs one
 make clean            remove build/ and node_modules/
 

@@ -99,7 +99,7 @@ typedef struct tx_client tx_client;
 /* A field that is zero or NULL means the default. Later releases may add fields at the end, so zero the struct
  * and set its fields by name. libtx(3) says more about each. */
 struct tx_client_options {
-    /* make manual: fields, from libtx/client/options.toml */
+    /* make generate: fields, from libtx/client/options.toml */
     /* The coordinators, as "tcp://host:port,…". Default: $ASSENT_COORDINATORS, else tcp://127.0.0.1:7401. */
     const char *coordinators;
     /* The name that txadmin shows: one line of UTF-8, at most 63 bytes. Default: the program's name. */
@@ -139,7 +139,7 @@ struct tx_client_options {
  * library reads only the fields that a program was built with, and an older library fails with an undefined
  * symbol. Options after parallel_commit need GCC or Clang, and TX_INTERFACE 2. With dlsym(), look up
  * tx_client_create() instead. */
-/* make manual: suffix, from libtx/client/options.toml */
+/* make generate: suffix, from libtx/client/options.toml */
 #define TX_OPTIONS_SUFFIX "_options_12"
 /* end */
 

@@ -18,7 +18,7 @@
 
 DEFINE_SYMBOL(tx_client_open, parallel_commit, 1, 1)
 
-/* make manual: layouts, from libtx/client/options.toml */
+/* make generate: layouts, from libtx/client/options.toml */
 DEFINE_LAYOUT(, parallel_commit)
 DEFINE_LAYOUT(_options_11, reconnect)
 DEFINE_LAYOUT(_options_12, outage)

@@ -15,7 +15,7 @@
 /* In the order of the struct. */
 /* clang-format off */
 static const struct client_option options[] = {
-    /* make manual: table, from options.toml */
+    /* make generate: table, from options.toml */
     {FIELD(coordinators), .type = OPTION_TEXT, .environment = "ASSENT_COORDINATORS",
      .fallback = "tcp://127.0.0.1:7401"},
     {FIELD(application_name)},

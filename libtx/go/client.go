@@ -23,7 +23,7 @@ import (
 	"assent/internal/seam"
 )
 
-// make manual: go_struct, from libtx/client/options.toml
+// make generate: go_struct, from libtx/client/options.toml
 
 // Options are those of tx_client_options in libtx(3). A zero field means the default.
 type Options struct {

@@ -15,10 +15,13 @@ test-gates:
 	@tests/tools/install-deps gates && tests/tools/install-deps test-gates
 	@tests/tools/run-pytest tests/tools/test_gates.py $(PYTEST_ARGS)
 
-# The manual's generated parts and its checks: see manual/README.md.
-manual: $(PROGRAMS)
-	@tests/tools/manual/generate $(B)
+# Writes the generated code, sample files and tables. It uses the test build, which a developer already has.
+generate:
+	@+tests/tools/build-quietly -j$(JOBS) V=test programs
+	@tests/tools/generate/run build/test
+manual: generate
 
+# The manual's checks: see manual/README.md.
 check-manual: deps
 	@tests/tools/install-deps site && tests/tools/install-deps manual
 	@$(MAKE) --no-print-directory -j$(JOBS) all
@@ -114,5 +117,5 @@ proof: deps
 	@tests/tools/install-deps model && $(call build,test,soak/soak) build/test/tests/demo/demo build/test/tests/sim/sim
 	@tests/tools/prove
 
-.PHONY: lint run-lint test-gates manual check-manual build-tsan tsan run-thread-tests mallocs run-mallocs memcheck run-memcheck \
+.PHONY: lint run-lint test-gates generate manual check-manual build-tsan tsan run-thread-tests mallocs run-mallocs memcheck run-memcheck \
         coverage run-coverage mutants build-mutants prepare-mutants run-mutants model model-full model-handshake proof

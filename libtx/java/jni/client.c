@@ -8,7 +8,7 @@ static jlong client_create(JAVA_STATIC, jobjectArray texts, jintArray numbers)
     tx_client *client = NULL;
     struct tx_error e;
 
-    /* make manual: jni_assignments, from libtx/client/options.toml */
+    /* make generate: jni_assignments, from libtx/client/options.toml */
     options.coordinators = arena_copy_element(env, &arena, texts, 0, NULL);
     options.application_name = arena_copy_element(env, &arena, texts, 1, NULL);
     options.connect_timeout_ms = (unsigned)int_element(env, &arena, numbers, 2);

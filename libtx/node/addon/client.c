@@ -31,7 +31,7 @@ static const struct {
     size_t offset;
     bool is_text; /* otherwise it is an int or an unsigned */
 } fields[] = {
-    /* make manual: addon_table, from libtx/client/options.toml */
+    /* make generate: addon_table, from libtx/client/options.toml */
     {"coordinators", offsetof(struct tx_client_options, coordinators), true},
     {"applicationName", offsetof(struct tx_client_options, application_name), true},
     {"connectTimeoutMs", offsetof(struct tx_client_options, connect_timeout_ms), false},

@@ -3,7 +3,7 @@ package native
 
 import "time"
 
-// make manual: go_fields, from libtx/client/options.toml
+// make generate: go_fields, from libtx/client/options.toml
 
 // Options has the fields of assent.Options.
 type Options = struct {

@@ -14,7 +14,7 @@ import (
 
 // convertOptions returns the options for libtx. An invalid one sets a.err.
 func (a *arena) convertOptions(o Options) (c C.struct_tx_client_options) {
-	// make manual: go_assignments, from libtx/client/options.toml
+	// make generate: go_assignments, from libtx/client/options.toml
 	c.coordinators = a.textOption(o.Coordinators)
 	c.application_name = a.textOption(o.ApplicationName)
 	c.connect_timeout_ms = a.timeoutOption("ConnectTimeout", o.ConnectTimeout)

@@ -14,7 +14,7 @@ import (
 	"assent/internal/rules"
 )
 
-// make manual: go_timeout, from libtx/client/options.toml
+// make generate: go_timeout, from libtx/client/options.toml
 
 // TransactionTimeout is the default of assent.Options.TransactionTimeout.
 const TransactionTimeout = 60000 * time.Millisecond

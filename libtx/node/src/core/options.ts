@@ -7,7 +7,7 @@ const timeoutOption = (name: string, value?: number) => checkMs(name, value, 1) 
 const flagOption = (name: string, value?: boolean) => Number(checkSwitch(name, value) ?? false);
 const switchOption = (name: string, value?: boolean) => (checkSwitch(name, value) === undefined ? 0 : value ? 1 : -1);
 
-// make manual: typescript, from libtx/client/options.toml
+// make generate: typescript, from libtx/client/options.toml
 export interface ClientOptions {
   /** The coordinators, as "tcp://host:port,…". Default: `$ASSENT_COORDINATORS`, else tcp://127.0.0.1:7401. */
   coordinators?: string;

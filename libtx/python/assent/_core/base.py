@@ -25,7 +25,7 @@ from .transaction import Core
 class BaseClient:
     def __init__(
         self,
-        # make manual: parameters, from libtx/client/options.toml
+        # make generate: parameters, from libtx/client/options.toml
         coordinators: str | None = None,
         *,
         application_name: str | None = None,
@@ -42,7 +42,7 @@ class BaseClient:
     ) -> None:
         application_name = application_name or script_name()
         self._backend = self._make_backend(TxClientOptions(
-            # make manual: arguments, from libtx/client/options.toml
+            # make generate: arguments, from libtx/client/options.toml
             coordinators=text_option("coordinators", coordinators),
             application_name=text_option("application_name", application_name),
             connect_timeout_ms=timeout_option("connect_timeout_ms", connect_timeout_ms),

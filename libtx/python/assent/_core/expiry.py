@@ -7,7 +7,7 @@ from .._drivers.watchdog import call_later
 from .._native.runtime import Runtime
 from .._native.system import read_clock_ms
 
-# make manual: python_timeout, from libtx/client/options.toml
+# make generate: python_timeout, from libtx/client/options.toml
 DEFAULT_TIMEOUT_MS = 60000
 # end
 GRACE_MS = 1000  # Expire this much later, so that a lock wait that ends at the timeout keeps its connections.

@@ -58,7 +58,7 @@ class TxReply(ctypes.Structure):
 
 class TxClientOptions(ctypes.Structure):
     _fields_ = [
-        # make manual: ctypes_fields, from libtx/client/options.toml
+        # make generate: ctypes_fields, from libtx/client/options.toml
         ("coordinators", c_char_p),
         ("application_name", c_char_p),
         ("connect_timeout_ms", c_uint),

@@ -11,7 +11,7 @@ public final class Options {
     private static final Duration SHORTEST = Duration.ofMillis(1);
     private static final Duration LONGEST = Duration.ofMillis(Integer.MAX_VALUE);
 
-    // make manual: java_fields, from libtx/client/options.toml
+    // make generate: java_fields, from libtx/client/options.toml
     private final String coordinators;
     private final String applicationName;
     private final Duration connectTimeout;
@@ -26,7 +26,7 @@ public final class Options {
     // end
 
     private Options(Builder builder) {
-        // make manual: java_copies, from libtx/client/options.toml
+        // make generate: java_copies, from libtx/client/options.toml
         coordinators = builder.coordinators;
         applicationName = builder.applicationName;
         connectTimeout = builder.connectTimeout;
@@ -46,7 +46,7 @@ public final class Options {
         return new Builder();
     }
 
-    // make manual: java_getters, from libtx/client/options.toml
+    // make generate: java_getters, from libtx/client/options.toml
 
     /** See {@link Builder#coordinators}. */
     public Optional<String> coordinators() {
@@ -108,7 +108,7 @@ public final class Options {
     @Override
     public String toString() {
         StringJoiner text = new StringJoiner(", ", "Options[", "]");
-        // make manual: java_descriptions, from libtx/client/options.toml
+        // make generate: java_descriptions, from libtx/client/options.toml
         describe(text, "coordinators", coordinators);
         describe(text, "applicationName", applicationName);
         describe(text, "connectTimeout", connectTimeout);
@@ -135,7 +135,7 @@ public final class Options {
      * timeout below 1 ms or above 24 days, and for a path that is not in the default file system.
      */
     public static final class Builder {
-        // make manual: java_builder_fields, from libtx/client/options.toml
+        // make generate: java_builder_fields, from libtx/client/options.toml
         private String coordinators;
         private String applicationName;
         private Duration connectTimeout;
@@ -151,7 +151,7 @@ public final class Options {
 
         private Builder() {}
 
-        // make manual: java_setters, from libtx/client/options.toml
+        // make generate: java_setters, from libtx/client/options.toml
 
         /**
          * The coordinators, as "tcp://host:port,…". Default: {@code $ASSENT_COORDINATORS}, else

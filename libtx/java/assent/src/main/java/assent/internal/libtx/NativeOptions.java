@@ -11,7 +11,7 @@ final class NativeOptions {
     private NativeOptions() {}
 
     static long createClient(Options options) throws Failure {
-        // make manual: java_arguments, from libtx/client/options.toml
+        // make generate: java_arguments, from libtx/client/options.toml
         byte[][] texts = new byte[11][];
         int[] numbers = new int[11];
         texts[0] = textOption("coordinators", options.coordinators());

@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """options.py [--check] writes the options of libtx/client/options.toml into the code and the manual.
 
-It replaces the lines between the comments "make manual: NAME" and "end" with those of the function NAME. With
+It replaces the lines between the comments "make generate: NAME" and "end" with those of the function NAME. With
 --check it writes nothing, and fails if a file is out of date. Run it in the repository's root.
 """
 
@@ -398,11 +398,11 @@ def man_page_default(option: Option) -> str:
 
 def regenerate(path: str, text: str) -> str:
     for name, function in REGIONS[path].items():
-        pattern = rf"(make manual: {name}\b[^\n]*\n).*?^([^\w\n]*end[^\w\n]*\n)"
+        pattern = rf"(make generate: {name}\b[^\n]*\n).*?^([^\w\n]*end[^\w\n]*\n)"
         lines = "".join(f"{line}\n" for line in function())
         text, count = re.subn(pattern, lambda match: match[1] + lines + match[2], text, flags=re.M | re.S)
         if count != 1:
-            sys.exit(f'{path} must have one part between the comments "make manual: {name}" and "end"')
+            sys.exit(f'{path} must have one part between the comments "make generate: {name}" and "end"')
     return text
 
 
@@ -414,7 +414,7 @@ def main() -> int:
             continue
         if "--check" in sys.argv[1:]:
             sys.stdout.writelines(difflib.unified_diff(old.splitlines(True), new.splitlines(True), path, TABLE))
-            print(f"{path} is out of date: run make manual")
+            print(f"{path} is out of date: run make generate")
             status = 1
         else:
             Path(path).write_text(new, "utf-8")

@@ -96,12 +96,12 @@ def main() -> int:
     table = "| | on public hooks | on private names or patches |\n|---|---|---|\n"
     table += "".join(map(make_row, PINS))
     old = PAGE.read_text("utf-8")
-    before, marker, rest = old.partition("<!-- make manual: integrations -->\n")
+    before, marker, rest = old.partition("<!-- make generate: integrations -->\n")
     new = before + marker + table + rest[rest.index("<!-- end -->"):]
     if new == old:
         return 0
     if "--check" in sys.argv[1:]:
-        print(f"{PAGE} is out of date: run make manual")
+        print(f"{PAGE} is out of date: run make generate")
         return 1
     PAGE.write_text(new, "utf-8")
     return 0
