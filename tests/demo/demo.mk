@@ -6,6 +6,10 @@ DEMO_LIB := deployment keys message_proxy sp transfer world \
 $(B)/tests/demo/demo: $(call obj,$(wildcard tests/demo/*.c) $(DEMO_LIB:%=tests/lib/%.c)) $(CLIENT)
 	$(say) LINK $@
 	$(Q)$(CC) $(ALL_LDFLAGS) -o $@ $^ $(AGENT_LIBS)
+# Build the demo's own code like a test program's: without optimization, and with the faster linker. The product's objects keep
+# their flags, so that `make test` can reuse them.
+$(B)/tests/demo/%.o: ALL_CFLAGS += -O0
+$(B)/tests/demo/demo: ALL_LDFLAGS += $(FAST_LINKER)
 
 build-demo: check-raft $(addprefix $(B)/,txcoordd txagentd txadmin tests/demo/demo)
 
