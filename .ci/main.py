@@ -40,7 +40,8 @@ def choose_plan(arguments: argparse.Namespace) -> Plan:
     since = table.find_commit(arguments.changed or "HEAD^")
     if since is None and arguments.changed:
         raise LookupError(f'"{arguments.changed}" is not a commit')
-    return Plan([g for g in table.read_list("commit") if not g.lints or table.has_changed(g.lints, since)], since)
+    gates = [g for g in table.read_list("commit") if not g.lints or table.has_changed(g.lints, since)]
+    return Plan(gates, since)
 
 
 def make_plan() -> Plan:
