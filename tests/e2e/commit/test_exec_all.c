@@ -160,7 +160,7 @@ static void *execute(void *arg)
 {
     struct background_exec *j = arg;
     const struct txn_statement s[] = {
-        {"bank_a", "INSERT INTO numbered (x) SELECT 'a' FROM pg_sleep(1) RETURNING id", 0, NULL, &j->rows[0]},
+        {"bank_a", "INSERT INTO numbered (x) VALUES ('a') RETURNING id, pg_sleep(1)", 0, NULL, &j->rows[0]},
         {"bank_b", "INSERT INTO receipts VALUES ('numbered')", 0, NULL, &j->rows[1]}};
 
     j->rc = txn_exec_all(j->t, s, 2, 1, &j->e);
@@ -263,12 +263,14 @@ TEST(test_the_agent_dies_meanwhile)
 {
     struct background_exec j = {.t = NULL};
     pthread_t thread;
-    long long reported;
+    long long drawn, reported;
 
     warm_up();
+    drawn = world_sql_number(kit.bank[0], "SELECT nextval('numbered_id_seq')");
     j.t = kit_begin(client);
     assert_int_equal(pthread_create(&thread, NULL, execute, &j), 0);
-    world_sleep_ms(300);
+    UNTIL (world_sql_number(kit.bank[0], "SELECT last_value FROM numbered_id_seq") > drawn, KIT_SETTLE_MS)
+        world_sleep_ms(10);
     world_process_kill(kit.agent[0]);
     world_process_start_ready(kit.agent[0], NULL);
     pthread_join(thread, NULL);

@@ -216,13 +216,32 @@ static pid_t stop_backend(txn *t)
     return (pid_t)atoi(pid);
 }
 
+/* Returns whether a statement waits in the socket of a stopped backend. */
+static bool has_unread_statement(pid_t backend)
+{
+    long long agent_port =
+        world_sql_number(kit.bank[0], "SELECT client_port FROM pg_stat_activity WHERE pid = %d", (int)backend);
+    FILE *sockets = fopen("/proc/net/tcp", "r");
+    unsigned local_port, remote_port, unread_bytes;
+    bool has_unread = false;
+    char line[256];
+
+    assert_non_null(sockets);
+    while (!has_unread && fgets(line, sizeof line, sockets) != NULL) {
+        if (sscanf(line, "%*u: %*x:%x %*x:%x %*x %*x:%x", &local_port, &remote_port, &unread_bytes) == 3)
+            has_unread =
+                local_port == world_server_port(kit.bank[0]) && remote_port == agent_port && unread_bytes > 0;
+    }
+    fclose(sockets);
+    return has_unread;
+}
+
+/* Replaces the client first, because the test may have given it short timeouts. */
 static void assert_agent_serves(void)
 {
-    txn *t = begin("next");
-    struct tx_error e;
-
-    assert_int_equal(txn_commit(t, TXN_COMPLETED, &e), TX_OK);
-    txn_free(t);
+    tx_client_close(client);
+    client = kit_default_client(&kit);
+    kit_commit(begin("next"), TXN_COMPLETED);
     assert_int_equal(kit_receipts(&kit, "next"), 1);
     assert_true(world_process_running(kit.agent[0]));
 }
@@ -234,15 +253,15 @@ static void rolls_back_while_proving(bool terminate)
     txn *t;
 
     tx_client_close(client);
-    client = open_client(4000, 500);
+    client = open_client(KIT_SETTLE_MS, 500);
     t = begin("proving");
     backend = stop_backend(t);
     start_commit(&c, t);
-    world_sleep_ms(1000); /* exceeds the commit timeout, so the client asks to roll back */
+    end_commit(&c); /* at the commit timeout, the client asks to roll back */
     if (terminate)
         world_sql(kit.bank[0], "SELECT pg_terminate_backend(%d)", (int)backend);
     kill(backend, SIGCONT);
-    assert_int_equal(end_commit(&c), TX_EROLLBACK);
+    assert_reported(&c, TX_EROLLBACK);
     assert_int_equal(kit_receipts(&kit, "proving"), 0);
     assert_agent_serves();
 }
@@ -264,7 +283,8 @@ TEST(test_connection_lost_while_proving)
     struct commit_fsm c;
 
     start_commit(&c, t);
-    world_sleep_ms(100);
+    UNTIL (has_unread_statement(backend), KIT_SETTLE_MS)
+        world_sleep_ms(10);
     world_sql(kit.bank[0], "SELECT pg_terminate_backend(%d)", (int)backend);
     kill(backend, SIGCONT);
     end_commit(&c);

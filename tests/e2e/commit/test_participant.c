@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "libtx/client/client.h"
 #include "libtx/libtx_participant.h"
 #include "tests/lib/banks_kit.h"
 #include "tests/lib/until.h"
@@ -26,7 +27,7 @@ struct branch {
     long amount;
 };
 
-struct rpc {
+struct job {
     const char *what;
     char branch[TX_BRANCH_SIZE];
     long amount;
@@ -58,7 +59,7 @@ static struct branch *find(const char *name, bool make)
     return NULL;
 }
 
-static int do_exec(const struct rpc *c, char text[64])
+static int do_exec(const struct job *c, char text[64])
 {
     struct branch *b = find(c->branch, true);
 
@@ -71,7 +72,7 @@ static int do_exec(const struct rpc *c, char text[64])
     return TX_OK;
 }
 
-static int do_prepare(const struct rpc *c, char text[64])
+static int do_prepare(const struct job *c, char text[64])
 {
     struct branch *b = find(c->branch, false);
 
@@ -82,7 +83,7 @@ static int do_prepare(const struct rpc *c, char text[64])
     return prepare_answer;
 }
 
-static int do_commit(const struct rpc *c, char text[64])
+static int do_commit(const struct job *c, char text[64])
 {
     struct branch *b = find(c->branch, false);
 
@@ -106,7 +107,7 @@ static int do_commit(const struct rpc *c, char text[64])
     return TX_OK;
 }
 
-static int do_rollback(const struct rpc *c)
+static int do_rollback(const struct job *c)
 {
     struct branch *b = find(c->branch, false);
 
@@ -120,7 +121,7 @@ static int do_rollback(const struct rpc *c)
 
 static void *work(void *arg)
 {
-    struct rpc *c = arg;
+    struct job *c = arg;
     char text[64] = "";
     int rc;
 
@@ -138,7 +139,7 @@ static void *work(void *arg)
 
 static int later(const char *what, const char *branch, long amount)
 {
-    struct rpc *c = calloc(1, sizeof *c);
+    struct job *c = calloc(1, sizeof *c);
 
     c->what = what;
     c->amount = amount;
@@ -193,7 +194,7 @@ static int on_commit(void *arg, const char *branch)
 /* Answers at once, because tx_participant_close() also rolls back, and does not wait for late answers. */
 static int on_rollback(void *arg, const char *branch)
 {
-    struct rpc c = {.what = "rollback"};
+    struct job c = {.what = "rollback"};
     int rc;
 
     (void)arg;
@@ -210,7 +211,7 @@ static int on_list(void *arg, void (*found)(void *list, const char *branch, uint
     pthread_mutex_lock(&store);
     for (int i = 0; i < BRANCHES; i++) {
         if (branches[i].state == PREPARED)
-            found(list, branches[i].name, 5000);
+            found(list, branches[i].name, 0);
     }
     pthread_mutex_unlock(&store);
     return TX_OK;
@@ -363,6 +364,12 @@ static int commit(txn *t)
     return rc;
 }
 
+static tx_client *patient(void)
+{
+    return kit_open_client(kit.world, (struct tx_client_options){.connect_timeout_ms = KIT_SETTLE_MS,
+                                                                 .session_timeout_ms = 2 * KIT_SETTLE_MS});
+}
+
 FIXTURE(set_up)
 {
     size_t n = 0;
@@ -377,7 +384,7 @@ FIXTURE(set_up)
     total = 0;
     commits = rollbacks = 0;
     open_participant();
-    client = kit_client(&kit);
+    client = patient();
     bank = kit_connect(&kit, 0);
 }
 
@@ -502,21 +509,12 @@ static void assert_refused(txn *t, const char *reason)
         fail_msg("the application reads: %s", e.msg);
 }
 
-/* The group drops the record a moment after the client has the outcome, so txadmin may come too late. */
-static bool operator_sees_refusal(void *reason)
+/* Leaves acknowledgements to the client's next request. Until then, the group keeps a transaction's record. */
+static void hold_heartbeats(void)
 {
-    txn *t = begin_all("no");
-    char id[KIT_ID_SIZE];
-    struct world_output o;
-    bool is_shown;
-
-    snprintf(id, sizeof id, "%s", txn_id(t));
-    assert_refused(t, reason);
-    o = world_admin(kit.world, WORLD_ARGS("show", id));
-    is_shown = o.code == 0;
-    assert_non_null(is_shown ? strstr(o.text, reason) : strstr(o.error, "finished and forgotten"));
-    world_output_release(&o);
-    return is_shown;
+    pthread_mutex_lock(&client->session.mutex);
+    client->session.retry_ms = clock_now_ms() + KIT_SETTLE_MS;
+    pthread_mutex_unlock(&client->session.mutex);
 }
 
 /* The service's reason for voting no reaches the application and the operator. This holds for immediate and
@@ -525,11 +523,16 @@ TEST(refused_with_a_reason)
 {
     static const int answers[] = {TX_EROLLBACK, REFUSE_AT_ONCE};
     static char *const reasons[] = {"the till is closed", "no more today"};
-    txn *t;
+    char id[KIT_ID_SIZE];
 
+    hold_heartbeats();
     for (int i = 0; i < 2; i++) {
+        txn *t = begin_all("no");
+
+        snprintf(id, sizeof id, "%s", txn_id(t));
         set(&prepare_answer, answers[i]);
-        assert_true(world_wait(KIT_SETTLE_MS, operator_sees_refusal, reasons[i]));
+        assert_refused(t, reasons[i]);
+        kit_assert_admin(&kit, WORLD_ARGS("show", id), 0, reasons[i]);
         t = kit_begin(client);
         add(t, 5, 5);
         assert_refused(t, reasons[i]);
@@ -777,7 +780,7 @@ static void await_forgotten(const char *id)
 {
     assert_true(world_wait(KIT_SETTLE_MS, nothing_open, NULL));
     tx_client_close(client);
-    client = kit_client(&kit);
+    client = patient();
     kit_await_admin(&kit, WORLD_ARGS("show", id), 1, "");
 }
 

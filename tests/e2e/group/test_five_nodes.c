@@ -81,8 +81,7 @@ static void assert_warns_of_the_last_majority(unsigned a, unsigned b)
     world_process_kill(kit.node[a]);
     kit_await_admin(&kit, WORLD_ARGS("doctor"), 0, "4 of 5 nodes are up");
     world_process_kill(kit.node[b]);
-    world_sleep_ms(2500);
-    kit_assert_admin(&kit, WORLD_ARGS("node", "list"), 0, "one more failure stops the group");
+    kit_await_admin(&kit, WORLD_ARGS("node", "list"), 0, "one more failure stops the group");
     kit_assert_admin(&kit, WORLD_ARGS("node", "remove", "1"), 1, "txadmin node transfer");
     world_process_start_ready(kit.node[a], NULL);
     world_process_start_ready(kit.node[b], NULL);

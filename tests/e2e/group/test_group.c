@@ -420,9 +420,8 @@ TEST(test_refused_changes)
     world_process_kill(kit.node[dead]);
     kit_assert_admin(&kit, WORLD_ARGS("node", "remove", number), 1, "no majority");
     kit_assert_admin(&kit, WORLD_ARGS("node", "list"), 0, "leader");
-    world_sleep_ms(2500);
+    kit_await_admin(&kit, WORLD_ARGS("node", "list"), 0, "down");
     kit_assert_admin(&kit, WORLD_ARGS("node", "remove", number), 1, "no majority");
-    kit_assert_admin(&kit, WORLD_ARGS("node", "list"), 0, "down");
     world_process_kill(kit.node[other]);
     world_process_kill(kit.node[leader]);
     world_process_start(kit.node[leader], NULL);

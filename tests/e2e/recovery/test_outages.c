@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "libtx/client/client.h"
 #include "tests/lib/banks_kit.h"
 
 static PGconn *conn[2];
@@ -82,7 +83,8 @@ TEST(test_coordinator_gone_before_commit)
     struct tx_error e;
 
     world_process_kill(kit.coordinator);
-    world_sleep_ms(100);
+    UNTIL (!rpcs_may_reach_leader(client->rpcs), KIT_SETTLE_MS)
+        world_sleep_ms(10);
     assert_int_equal(txn_commit(t, TXN_COMPLETED, &e), TX_EROLLBACK);
     txn_free(t);
     kit_assert_usable(conn[0]);
@@ -105,6 +107,7 @@ TEST(test_in_doubt_when_no_answer_comes)
 
     snprintf(id, sizeof id, "%s", txn_id(t));
     world_process_signal(kit.coordinator, SIGSTOP);
+    kit_await_stop(kit.coordinator);
     assert_int_equal(txn_commit(t, TXN_COMPLETED, &e), TX_EINDOUBT);
     assert_non_null(strstr(e.msg, id));
     txn_free(t);

@@ -184,7 +184,8 @@ TEST(test_sessions_for_ever)
     }
     assert_served(old);
     line_close(&line);
-    world_sleep_ms(2500); /* ended sessions are pruned once a second */
+    UNTIL (ledger_count_of("sessions") <= ENDED + KEPT, KIT_SETTLE_MS)
+        world_sleep_ms(100);
     assert_in_range(ledger_count_of("sessions"), 1, ENDED + KEPT);
     assert_bounded();
     tx_client_close(old);
@@ -358,7 +359,9 @@ static void commit_with_liar(const struct txid *id, uint64_t heuristic_before, e
     (void)lie(finished, id, 2, "bank_l");
     if (!world_wait_nothing_prepared(kit.world, KIT_SETTLE_MS))
         fail_msg("the honest branch is not finished");
-    world_sleep_ms(300);
+    UNTIL (ledger_count_of("heuristic") - (long long)heuristic_before >= seen, KIT_SETTLE_MS)
+        world_sleep_ms(20);
+    world_sleep_ms(300); /* time for a wrong heuristic outcome to show */
     assert_int_equal(ledger_count_of("heuristic") - (long long)heuristic_before, seen);
 }
 
