@@ -2,7 +2,8 @@
  * two PostgreSQL servers, a standby of bank_b, MariaDB, the example service and Redis. `rules` has four servers
  * of each kind instead, and `integrations` two of each and Redis. `calls` has one of each, whose
  * agent seldom scans. The variables STAGE_* say where they are. With STAGE_WITH_PGPOOL=1, `test` also has
- * Pgpool-II in front of bank_b and its standby.
+ * Pgpool-II in front of bank_b and its standby. With STAGE_AS_UPGRADED=1, it has no silence_timeout,
+ * like an upgraded installation.
  *
  * Each server has the database `bank` with the table `accounts`, and the user `app`, who may create tables
  * there. MariaDB listens on 127.0.0.1, at STAGE_BANK_M_PORT. The administrator is `postgres`, or `root` on
@@ -19,8 +20,9 @@
 enum { ACCOUNTS = 100, BALANCE = 1000 };
 
 /* Many tests wait for the deadlock detector, for the rollback of a killed example, or for an agent's scan. */
-static const char *const test_flags[] = {"--snapshot_clients=client", "--deadlock_timeout=200ms",
-                                         "--silence_timeout=2s", NULL};
+static const char *const test_flags[] = {"--silence_timeout=2s", "--snapshot_clients=client",
+                                         "--deadlock_timeout=200ms", NULL};
+static const char *const *const upgraded_test_flags = test_flags + 1;
 static const char *const agent_test_flags[] = {"--scan_interval=500ms", NULL};
 
 static struct world_pooler pgpool;
@@ -87,8 +89,9 @@ static void open_stage(struct world *w)
                                     open_mariadb_bank(w, "bank_m", "STAGE_BANK_M_PORT")};
     char conninfo[WORLD_PATH_SIZE];
     struct world_server *standby;
+    const char *const *flags = getenv("STAGE_AS_UPGRADED") != NULL ? upgraded_test_flags : test_flags;
 
-    start_daemon(world_coordinator_new(w, "coordinator", test_flags), "STAGE_COORDINATOR_PID");
+    start_daemon(world_coordinator_new(w, "coordinator", flags), "STAGE_COORDINATOR_PID");
     standby = world_standby_new(w, "standby", banks[1], false);
     setenv("STAGE_STANDBY", world_server_conninfo(standby, "app", conninfo), 1);
     if (getenv("STAGE_WITH_PGPOOL") != NULL) {

@@ -10,6 +10,14 @@ KINDS = {
 }
 
 
+def matches(pattern: str, text: str) -> bool:
+    return bool(re.fullmatch(".*".join(map(re.escape, pattern.split("*"))), text))
+
+
+def version_of(suite: str) -> list[int]:
+    return [int(number) for number in re.findall(r"\d+", suite)]
+
+
 @dataclass(frozen=True)
 class Entry:
     place: str
@@ -17,7 +25,12 @@ class Entry:
     pattern: str
 
     def matches(self, test: str) -> bool:
-        return bool(re.fullmatch(".*".join(map(re.escape, self.pattern.split("*"))), test))
+        return matches(self.pattern, test)
+
+    def applies_to(self, suite: str) -> bool:
+        if self.suite.endswith(f"+/{suite.split('/')[1]}"):
+            return version_of(suite) >= version_of(self.suite)
+        return suite == self.suite
 
 
 def read_list(name: str) -> list[Entry]:

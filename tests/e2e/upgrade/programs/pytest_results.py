@@ -1,4 +1,4 @@
-"""A plugin for a release's pytest. It applies `left-out`, and prints each test's result in one line."""
+"""A plugin for a release's pytest. It leaves out the unwanted tests, and prints each test's result."""
 
 import inspect
 import os
@@ -16,7 +16,8 @@ def name_of(nodeid: str) -> str:
 
 
 def pytest_collection_modifyitems(items: list[Any]) -> None:
-    left_out = [entry for entry in read_list("left-out") if entry.suite == os.environ["SUITE"]]
+    left_out = [entry for entry in read_list("left-out") if entry.applies_to(os.environ["SUITE"])]
+    items[:] = [item for item in items if not hasattr(item.obj, "is_switched_off")]
     items[:] = [item for item in items if not any(entry.matches(name_of(item.nodeid)) for entry in left_out)]
 
 

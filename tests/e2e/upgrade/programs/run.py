@@ -1,4 +1,4 @@
-"""run.py [RELEASE/LANGUAGE [UNIT…]] runs the releases' own tests against today's packages. See README.md."""
+"""run.py [LANGUAGE | RELEASE/LANGUAGE [UNIT…]] runs the releases' own tests. See README.md."""
 
 import os
 import re
@@ -9,15 +9,16 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
+from copies import find_copies
 from lists import Entry, read_list
 from results import READERS, Result
+from sources import find_tests, switch_off
 
 HERE = Path(__file__).parent
 BUILD = Path("build/test").absolute()
 LOGS = BUILD / "log-upgrade"
 JOBS = int(os.environ.get("ASSENT_TEST_JOBS", 3))
 SECONDS = os.environ.get("ASSENT_TEST_SECONDS", "1800")  # only ends a run that hangs
-MAX_UNITS_AGAIN = int(os.environ.get("ASSENT_AGAIN") or 0)
 PART = os.environ.get("PART") or "1/1"
 WHOLE_RUN = "the run"
 
@@ -29,6 +30,14 @@ def find_suites() -> dict[str, str]:
         folders = subprocess.check_output(["git", "ls-tree", "--name-only", f"{commit}:libtx"], text=True)
         suites |= {f"{release}/{language}": commit for language in READERS if language in folders.split()}
     return suites
+
+
+def select_suites(names: list[str], arguments: list[str]) -> list[str]:
+    selected = [name for name in names if arguments[:1] in ([], [name]) or arguments == name.split("/")[1:]]
+    if not selected:
+        raise SystemExit(f"There is no suite {arguments[0]}. Name a language alone, "
+                         f"or one of {', '.join(names)}.")
+    return selected
 
 
 def unit_of(test: str) -> str:
@@ -61,18 +70,30 @@ def find_problems(units: list[str], results: list[Result], differences: list[Ent
 class Suite:
     def __init__(self, name: str, commit: str) -> None:
         self.name, self.language, self.commit = name, name.split("/")[1], commit
-        self.differences = [entry for entry in read_list("differences") if entry.suite == name]
-        self.left_out = [entry for entry in read_list("left-out") if entry.suite == name]
+        self.differences = [entry for entry in read_list("differences") if entry.applies_to(name)]
+        self.left_out = [entry for entry in read_list("left-out") if entry.applies_to(name)]
 
     def is_left_out(self, test: str) -> bool:
         return any(entry.matches(test) for entry in self.left_out)
 
-    def prepare(self, selected: list[str]) -> dict[str, list[str]]:
+    def unpack(self, seen: set[str]) -> set[str]:
+        """Unpack the tests, switch off the copies of the sources in `seen`, and return the copies' names."""
+        subprocess.check_call([HERE / "suite", self.name, "unpack", self.commit])
+        tests = find_tests(BUILD / "released-programs" / self.name, self.language)
+        copies = find_copies(tests, self.differences + self.left_out, seen)
+        for test in tests:
+            if test in copies or self.language == "java" and self.is_left_out(test.name):
+                switch_off(test)
+        if copies:
+            print(f"{self.name:18}{len(copies):5} of {len(tests)} tests equal a newer one", flush=True)
+        return {test.name for test in copies}
+
+    def prepare(self, selected: list[str], seen: set[str]) -> dict[str, list[str]]:
         """Return the units of each worker."""
+        copies = self.unpack(seen)
         unwanted = [unit_of(entry.pattern) for entry in self.left_out if entry.pattern.split()[1:] == ["*"]]
-        listed = subprocess.check_output([HERE / "suite", self.name, "prepare", self.commit, *unwanted],
-                                         text=True)
-        units = [unit for unit in listed.split() if unit not in unwanted]
+        listed = subprocess.check_output([HERE / "suite", self.name, "prepare", *unwanted], text=True)
+        units = [unit for unit in listed.split() if unit not in unwanted and unit not in copies]
         for entry in self.differences:
             if unit_of(entry.pattern) not in units:
                 raise SystemExit(f"{entry.place}: {self.name} does not run {unit_of(entry.pattern)}.")
@@ -100,14 +121,6 @@ class Suite:
         """Return the numbers of passed tests and of problems. An expected difference counts as neither."""
         start = time.monotonic()
         results, problems = self.run(units, LOGS / f"{worker}.log")
-        again = sorted(set(map(unit_of, problems)))
-        if 0 < len(again) <= MAX_UNITS_AGAIN and set(again) <= set(units):
-            first = problems
-            repeated, problems = self.run(again, LOGS / f"{worker}.again.log")
-            results = [result for result in results if unit_of(result.test) not in again] + repeated
-            for test in first:
-                has_failed = problems.keys() & {test, unit_of(test), WHOLE_RUN}
-                print(f"second try: {self.name} {test}: {'failed' if has_failed else 'passed'}", flush=True)
         expected = [result.has_passed for result in results if result.test not in problems]
         print(f"{worker:18}{sum(expected):5} passed, {expected.count(False)} differ as listed, "
               f"{len(problems)} failed, {time.monotonic() - start:.0f} s", flush=True)
@@ -116,16 +129,20 @@ class Suite:
 
 def main(arguments: list[str]) -> int:
     commits = find_suites()
-    for name in arguments[:1] + [entry.suite for entry in read_list("differences") + read_list("left-out")]:
-        if name not in commits:
-            raise SystemExit(f"There is no suite {name}. The suites are {', '.join(commits)}.")
-    suites = [Suite(name, commits[name]) for name in arguments[:1] or commits]
+    for entry in read_list("differences") + read_list("left-out"):
+        if entry.suite.replace("+/", "/") not in commits:
+            raise SystemExit(f"{entry.place}: there is no suite {entry.suite}.")
+    suites = [Suite(name, commits[name]) for name in select_suites(list(commits), arguments)]
+    seen: set[str] = set()
+    if not arguments or arguments[0] in READERS:
+        seen = {test.source for language in arguments or READERS for test in find_tests(Path(), language)}
+    os.environ["STAGE_AS_UPGRADED"] = "1"
     # The data directories that all database servers begin with are made once (tests/lib/world_template.c).
     with TemporaryDirectory() as templates, ThreadPoolExecutor(JOBS) as pool:
         os.chmod(templates, 0o711)
         os.environ["ASSENT_TEMPLATES"] = templates
         checks = [pool.submit(suite.check, worker, units)
-                  for suite in suites for worker, units in suite.prepare(arguments[1:]).items()]
+                  for suite in suites for worker, units in suite.prepare(arguments[1:], seen).items()]
     passed, failed = (sum(check.result()[i] for check in checks) for i in (0, 1))
     print(f"{passed} passed, {failed} failed")
     return 1 if failed or not passed else 0

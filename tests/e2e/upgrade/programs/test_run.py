@@ -1,10 +1,9 @@
 """The runner must notice every result that its list does not predict."""
 
 import pytest
-import run
 from lists import Entry
 from results import READERS, Result
-from run import Suite, find_problems, select_part
+from run import find_problems, select_part, select_suites
 
 LOGS = {
     "python": ".\nresult: PASS unit good\nF\nthe cause\nresult: FAIL unit bad\n",
@@ -59,14 +58,15 @@ def test_a_wrong_part_is_refused(part: str) -> None:
         select_part(["unit"], part)
 
 
-@pytest.mark.parametrize("allowed, passes_again, counts, lines", [
-    (0, True, (0, 1), []),
-    (1, True, (1, 0), ["second try: 0.4.0/go unit t: passed"]),
-    (1, False, (0, 1), ["second try: 0.4.0/go unit t: failed"]),
-])
-def test_second_tries(monkeypatch, capsys, allowed, passes_again, counts, lines) -> None:
-    runs = iter([[Result("unit t", False, "")], [Result("unit t", passes_again, "")]])
-    monkeypatch.setattr(run, "MAX_UNITS_AGAIN", allowed)
-    monkeypatch.setattr(Suite, "run", lambda _, units, log: (r := next(runs), find_problems(units, r, [])))
-    assert Suite("0.4.0/go", "").check("worker", ["unit"]) == counts
-    assert capsys.readouterr().out.splitlines()[:-1] == lines
+def test_a_language_selects_all_its_releases() -> None:
+    names = ["0.4.0/go", "0.4.0/java", "0.3.0/go"]
+    assert select_suites(names, []) == names
+    assert select_suites(names, ["go"]) == ["0.4.0/go", "0.3.0/go"]
+    assert select_suites(names, ["0.3.0/go", "TestA"]) == ["0.3.0/go"]
+    with pytest.raises(SystemExit, match="a language alone"):
+        select_suites(names, ["go", "TestA"])
+
+
+def test_a_plus_includes_later_releases() -> None:
+    suites = ["0.4.0/go", "0.5.0/go", "0.10.0/go", "0.5.0/java"]
+    assert list(filter(Entry("", "0.5.0+/go", "").applies_to, suites)) == ["0.5.0/go", "0.10.0/go"]
