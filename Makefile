@@ -194,7 +194,8 @@ FLAGS_cov     := -O0 --coverage -fprofile-update=atomic -DASSENT_CRASH_POINTS -D
 
 PACKAGE_CFLAGS := $(shell pkg-config --cflags $(PACKAGES) 2>/dev/null)
 CPPFLAGS += -I. -D_GNU_SOURCE $(PACKAGE_CFLAGS)
-CFLAGS   ?= -g
+# Give the demo and the tests only line numbers, as CI does, because those compile faster.
+CFLAGS   ?= $(if $(filter test,$(V)),-g1,-g)
 ALL_CFLAGS = -std=c11 $(FLAGS_$(V)) -fPIC -fvisibility=hidden -pthread -Wall -Wextra -Wshadow -Wconversion \
              -Wmissing-prototypes -Wstrict-prototypes $(WERROR) -MMD -MP $(CPPFLAGS) $(CFLAGS)
 ALL_LDFLAGS = $(FLAGS_$(V)) -pthread $(LDFLAGS)

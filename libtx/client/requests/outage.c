@@ -1,4 +1,4 @@
-/* outage: see outage.h. */
+/* outage: adds up the unanswered waits, and resets them at an answer. */
 #include "libtx/client/requests/outage.h"
 
 void outage_note_answer(struct outage *o, uint64_t now)

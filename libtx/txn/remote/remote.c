@@ -58,8 +58,9 @@ int remote_branch(struct txn *t, const char *resource, struct txn_branch **out, 
         return err_set(e, TX_EINVAL, "%s has had its last statement; commit or roll back now", resource);
     if (*out != NULL)
         return TX_OK;
-    if (txn_is_private(t)) /* with a session, a known agent can commit one branch without the group */
-        return txn_refuse_for_outage(t, "a remote branch", e);
+    /* Refuse only without a session, because a known agent can commit one branch without the group. */
+    if (txn_is_private(t) && (rc = txn_refuse_for_outage(t, "a remote branch", e)) != TX_OK)
+        return rc;
     l = calloc(1, sizeof *l);
     if (l == NULL)
         return err_set(e, TX_ENOMEM, "out of memory");
