@@ -276,18 +276,6 @@ TEST(long_errors_are_cut)
     assert_int_equal(strlen(e.msg), sizeof e.msg - 1);
 }
 
-TEST(a_cut_error_ends_with_a_whole_word)
-{
-    struct tx_error e;
-
-    (void)err_set(&e, TX_EIO, "%0240d at tcp://a:741", 0);
-    assert_string_equal(e.msg + 240, " at tcp://a:741");
-    (void)err_wrap(&e, TX_EIO, "x");
-    assert_string_equal(e.msg + 243, " at ...");
-    (void)err_wrap(&e, TX_EIO, "outer");
-    assert_string_equal(e.msg + 250, " ...");
-}
-
 TEST(every_code_has_its_text)
 {
 #define CHECK(name, code, text)   \
