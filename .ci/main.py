@@ -29,6 +29,10 @@ class Plan:
     is_resumable: bool = False
 
 
+def plan_list(name: str, since: str | None) -> Plan:
+    return Plan([g for g in table.read_list(name) if not g.lints or table.has_changed(g.lints, since)], since)
+
+
 def choose_plan(arguments: argparse.Namespace) -> Plan:
     """Raises LookupError for an unknown gate or commit."""
     if arguments.all:
@@ -36,12 +40,11 @@ def choose_plan(arguments: argparse.Namespace) -> Plan:
     if arguments.names:
         return Plan(table.select_gates(arguments.names))
     if arguments.changed is None:
-        return Plan(table.read_list("push"), table.find_last_release())
+        return plan_list("push", table.find_last_release())
     since = table.find_commit(arguments.changed or "HEAD^")
     if since is None and arguments.changed:
         raise LookupError(f'"{arguments.changed}" is not a commit')
-    gates = [g for g in table.read_list("commit") if not g.lints or table.has_changed(g.lints, since)]
-    return Plan(gates, since)
+    return plan_list("commit", since)
 
 
 def make_plan() -> Plan:

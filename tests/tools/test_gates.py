@@ -83,8 +83,9 @@ def test_each_list_runs_whole_and_in_its_order(repo):
     assert repo.ran == ["a", "b", "c", "x", "x"]
 
 
-def test_only_the_list_before_a_commit_leaves_out_linters_without_changes(repo):
+def test_a_linter_runs_if_its_files_have_changed(repo):
     repo.set_gates(a={"lints": ["a"]}, b={"lints": ["b"], "limit": 99}, new={"lints": ["new"]}, whole={})
+    assert repo.run("--list") == ["whole"] and len(repo.run("--list", "--all")) == 4
     repo.commit("a")
     repo.commit("b")
     repo.write("new", "not added yet")
