@@ -14,7 +14,7 @@
 #ifdef ASSENT_COVERAGE
 #define SEEDS "100"
 #else
-#define SEEDS "320"
+#define SEEDS "380"
 #endif
 
 enum { ARGUMENTS = 8 };
