@@ -34,7 +34,7 @@
 
 /* Begins the stored text of a problem that does not prove a loss. */
 #define UNPROVEN_MARK "unproven: "
-/* Begins the stored text of a problem that the position does not show. The missing commit's gid follows. */
+/* Begins the stored problem if the server lacks a commit after the position. That commit's gid follows. */
 #define REFERENCE_MARK "it lacks one of the last commits: "
 
 enum {

@@ -18,7 +18,7 @@ struct vote_facts {
     bool is_identified; /* the group was asked about that resource during this commit */
     bool has_locks;     /* the transaction has requested named locks */
     bool needs_log;     /* the decision must be logged, even for one writer */
-    bool lacks_session; /* the transaction has begun without one */
+    bool lacks_session; /* the transaction has begun without a session */
     bool is_failing;    /* the client is in OUTAGE_FAILING (outage.h) */
     bool is_service;    /* the transaction has joined a caller's */
     bool is_too_long;   /* the service's yes vote would not fit into a header */

@@ -20,8 +20,7 @@ struct steps;
 /* What follows a statement; see txn.take_result. */
 enum txn_sequel {
     TXN_SEQUEL_NONE,
-    TXN_SEQUEL_NEXT, /* after a success: the receiver has overwritten the statement with the resource's next one
-                      */
+    TXN_SEQUEL_NEXT, /* after a success: the receiver has put the resource's next statement in its place */
     TXN_SEQUEL_STOP, /* after any statement has failed: the call ends without waiting for the others */
 };
 
@@ -82,7 +81,7 @@ bool txn_is_cut_off(const struct txn *t);
 /* Returns the temporary error for a transaction that was found cut off. `what` names the feature that needs the
  * group. The caller must then make the transaction rollback-only. Any thread may call it. */
 int txn_refuse_for_outage(struct txn *t, const char *what, struct tx_error *e);
-/* Returns that error if the transaction is cut off, or else TX_OK. */
+/* Returns the error of txn_refuse_for_outage() if the transaction is cut off, or else TX_OK. */
 int txn_check_group(struct txn *t, const char *what, struct tx_error *e);
 /* Returns TX_EREFUSED if the transaction is joined. `what` names the feature that it lacks. */
 int txn_check_not_joined(const struct txn *t, const char *what, struct tx_error *e);
