@@ -18,7 +18,8 @@ enum {
     ENDED = 1000,    /* equals SESSIONS, which also limits the ended sessions that are kept */
     FOREVER = 10000, /* far more sessions than any limit allows */
     SHORT_MS = 100,
-    FLOOD = 3000, /* more reports than the leader tracks for all resources together */
+    LONG_MS = 600000, /* no session expires during a test, even on a busy machine */
+    FLOOD = 3000,     /* more reports than the leader tracks for all resources together */
     ROUNDS_MS = 20000,
 };
 
@@ -28,8 +29,10 @@ static struct line line; /* too large for the stack */
 struct many {
     unsigned asked, answered, done, busy;
     void (*make)(unsigned i, struct wire_message *m);
-    uint64_t sessions[WINDOW]; /* the session ids from the latest answers */
 };
+
+static uint64_t nonces = 1;                  /* counts up with line.id while sessions are opened */
+static struct wire_heartbeat sessions[KEPT]; /* from the latest answers */
 
 static void take_answer(struct many *q, const struct channel_message *in)
 {
@@ -38,7 +41,8 @@ static void take_answer(struct many *q, const struct channel_message *in)
 
     assert_int_equal(wire_decode(&m, in->data, in->len, &line.scratch, &e), TX_OK);
     if (m.type == WIRE_SESSION)
-        q->sessions[q->done % WINDOW] = m.session.session;
+        sessions[q->done % KEPT] =
+            (struct wire_heartbeat){.session = m.session.session, .nonce = nonces - (line.id - in->id)};
     if (m.type == WIRE_ERROR && m.error.code == TX_EBUSY)
         q->busy++;
     else if (m.type != WIRE_ERROR)
@@ -105,7 +109,6 @@ static void ask_many(struct many *q, unsigned n, void (*make)(unsigned i, struct
 
 /* Sessions */
 
-static uint64_t nonces = 1;
 static uint32_t session_ms;
 
 static void make_open(unsigned i, struct wire_message *m)
@@ -116,6 +119,11 @@ static void make_open(unsigned i, struct wire_message *m)
                                                 .session_timeout_ms = session_ms,
                                                 .transaction_timeout_ms = session_ms,
                                                 .name = "mallory"}};
+}
+
+static void make_close(unsigned i, struct wire_message *m)
+{
+    *m = (struct wire_message){.type = WIRE_CLOSE_SESSION, .heartbeat = sessions[i]};
 }
 
 static long long ledger_count_of(const char *what)
@@ -155,12 +163,14 @@ TEST(test_sessions_are_kept)
     tx_client *old = kit_client(&kit);
     struct many q;
 
-    session_ms = 3000;
+    session_ms = LONG_MS;
     assert_true(line_open(&line, "mallory"));
     ask_many(&q, 3000, make_open);
     assert_int_equal(q.done, KEPT);
     assert_int_equal(q.busy, 3000 - KEPT);
     assert_served(old);
+    ask_many(&q, KEPT, make_close);
+    assert_int_equal(q.done, KEPT);
     line_close(&line);
     assert_bounded();
     tx_client_close(old);
