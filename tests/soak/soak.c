@@ -28,6 +28,7 @@ enum {
      */
     STUCK_MS = 30000,
     STUCK_OTHERS = 100,
+    PATIENT_STUCK_MS = 120000, /* with default timeouts, a client waits out one frozen agent after another */
     SECONDS_LIMIT = 7 * 24 * 3600,
 };
 
@@ -58,6 +59,7 @@ static unsigned all_committed(const struct soak *s)
 static void watch_clients(struct soak *s)
 {
     unsigned all = all_committed(s);
+    unsigned stuck_ms = s->options.is_new_installation ? PATIENT_STUCK_MS : STUCK_MS;
     uint64_t now = world_now_ms();
 
     for (unsigned i = 0; i < s->book.n_pages; i++) {
@@ -65,7 +67,7 @@ static void watch_clients(struct soak *s)
         unsigned own = s->book.pages[i].committed;
         bool waits = own == w->own && stage_part(s, PART_CLIENT, i)->state == PART_UP;
 
-        if (waits && (now - w->since_ms < STUCK_MS || all - w->all < STUCK_OTHERS))
+        if (waits && (now - w->since_ms < stuck_ms || all - w->all < STUCK_OTHERS))
             continue;
         if (waits && w->since_ms != 0)
             soak_violation(s, "client %u is stuck: told of no commit for %llu s, while there were %u", i,
@@ -164,7 +166,9 @@ static void usage(FILE *out)
             "usage: soak [OPTION...]\n"
             "Random faults under load against coordinators, three database servers and their agents.\n\n"
             "  --coordinators N   1, 3 or 5 [3]\n"
-            "  --clients N        1 to 16 processes, of all kinds in turn [8]\n"
+            "  --clients N        1 to 16 processes, of all kinds in turn [8; in a new installation 14]\n"
+            "  --new-installation silence_timeout=2s and default timeouts; no fault hits half of the\n"
+            "                     clients, and those must never count as silent\n"
             "  --minutes N        how long faults go on [1]\n"
             "  --seconds N        the same in seconds\n"
             "  --seed N           what is random; printed at the start [the time]\n"
@@ -185,6 +189,7 @@ static const struct option long_options[] = {
     {"pause", required_argument, NULL, 'p'},
     {"mariadb", required_argument, NULL, 'd'},
     {"mysql", required_argument, NULL, 'y'},
+    {"new-installation", no_argument, NULL, 'i'},
     {"json", no_argument, NULL, 'j'},
     {"verbose", no_argument, NULL, 'v'},
     {"forge", no_argument, NULL, 'f'},
@@ -230,6 +235,9 @@ static void take_option(struct soak_options *o, int c)
     case 'y':
         o->mysql = take_switch(optarg);
         break;
+    case 'i':
+        o->is_new_installation = true;
+        break;
     case 'j':
         o->json = true;
         break;
@@ -258,13 +266,15 @@ int main(int argc, char **argv)
 {
     static const struct world_client clients[] = {
         {"client", soak_client_main}, {"checker", soak_checker_main}, {NULL, NULL}};
-    struct soak_options options = {.nodes = 3, .clients = 8, .seconds = 60, .pause_ms = 10, .mariadb = true};
+    struct soak_options options = {.nodes = 3, .seconds = 60, .pause_ms = 10, .mariadb = true};
     int c;
 
     world_client_main(argc, argv, clients);
     options.seed = (uint64_t)time(NULL);
     while ((c = getopt_long(argc, argv, "", long_options, NULL)) != -1)
         take_option(&options, c);
+    if (options.clients == 0)
+        options.clients = options.is_new_installation ? 2 * BOOK_MODES : 8;
     if (optind < argc || !valid(&options)) {
         usage(stderr);
         return 2;

@@ -23,7 +23,7 @@ enum {
     SOAK_ACCOUNTS = 200,
     SOAK_BALANCE = 100000,
     SOAK_SETTLE_MS = 60000, /* longer than any recovery takes */
-    SOAK_SESSION_MS = 3000, /* the clients' session timeout */
+    SOAK_SESSION_MS = 3000, /* the clients' session timeout, except in a new installation */
     SOAK_TRANSACTION_MS = 6000,
     /* commit timeout of half the clients; the rest use SOAK_HASTY_MS and are often in doubt */
     SOAK_COMMIT_MS = 8000,
@@ -35,6 +35,8 @@ struct soak_options {
     uint64_t seed;
     bool mysql;   /* bank_b is a MySQL server */
     bool mariadb; /* bank_c is a MariaDB server */
+    /* Uses silence_timeout and the default timeouts. The second half of the clients are bystanders. */
+    bool is_new_installation;
     bool json, verbose;
     bool forge; /* corrupts a bank at the end, to test that the checks notice */
 };
@@ -63,6 +65,7 @@ struct part {
     struct world_process *process; /* owned by the world; NULL: not started yet */
     struct world_server *server;   /* only for PART_SERVER */
     enum part_state state;
+    bool is_bystander; /* a client that no fault hits, and that sometimes dawdles before a commit */
     uint64_t due_ms;
     uint64_t started_ms; /* the time of the latest start */
     char crash[64];      /* the process's ASSENT_CRASH setting, or empty */

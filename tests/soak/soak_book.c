@@ -153,6 +153,7 @@ static void note_reported(struct book *b, unsigned slot, size_t number, int rc, 
     e->reported = (uint8_t)word_of(rc);
     e->rc = rc;
     e->late = rc == TX_ETIMEOUT;
+    e->was_silent = strstr(text, "silence_timeout") != NULL;
     e->reported_ms = (uint32_t)(ms - b->started_ms);
     b->pages[slot].committed += e->reported == BOOK_COMMITTED;
     snprintf(what, sizeof what, "its client was told %s%s", tx_strerror(rc), text);

@@ -65,6 +65,7 @@ struct book_entry {
     uint8_t known;    /* COMMITTED or ABORTED, if any look-up said so */
     uint8_t receipts; /* bit set of the banks that have the receipt; filled in at the end */
     bool late;        /* reported as committed while some branches were unfinished */
+    bool was_silent;  /* the client's error names silence_timeout */
     int rc;
     uint32_t reported_ms; /* since the start of the run */
 };

@@ -21,6 +21,8 @@ enum {
     ASK_TIMES = 8, /* look-ups of a transaction in doubt */
     ASK_MS = 500,
     PATIENT_MS = 120000, /* the time limit for opening the first session */
+    DAWDLE_ONE_IN = 10,
+    DAWDLE_MS = 8000, /* the longest pause before a commit; longer than a new leader tolerates silence */
 };
 
 /* How a transaction is meant to end. Only TO_COMMIT may commit. */
@@ -37,6 +39,7 @@ struct application {
     tx_client *client;
     enum book_mode mode;
     unsigned slot, pause_ms;
+    bool has_default_timeouts, dawdles;
     const char *where[BOOK_BANKS]; /* the banks' addresses; see soak_bank.h */
     int fd;
     atomic_size_t number;
@@ -296,6 +299,8 @@ static bool transact(struct worker *w)
     book_write(w->app->fd, "try %zu %s %d %u %d", p.number, id, w->app->mode,
                p.banks | (p.takes_stock ? BOOK_STOCK : 0U), p.purpose != TO_COMMIT);
     worked = work(w, &p, t, &e) == TX_OK;
+    if (worked && w->app->dawdles && below(w, DAWDLE_ONE_IN) == 0)
+        world_sleep_ms(below(w, DAWDLE_MS));
     rc = finish(w, &p, t, worked, &e);
     txn_free(t);
     book_write(w->app->fd, "told %zu %d %llu %s", p.number, rc, (unsigned long long)world_now_ms(),
@@ -336,6 +341,8 @@ static bool open_client(struct application *a)
     uint64_t end = world_now_ms() + PATIENT_MS;
     struct tx_error e;
 
+    if (a->has_default_timeouts)
+        options = (struct tx_client_options){.application_name = name};
     snprintf(name, sizeof name, "%s_%u", book_mode_name(a->mode), a->slot);
     while (!stopping && tx_client_open(&a->client, &options, &e) != TX_OK) {
         if (world_now_ms() > end) {
@@ -366,20 +373,23 @@ static void run_workers(struct application *a, uint64_t seed)
         pthread_join(threads[i], NULL);
 }
 
-/* argv: name, slot, mode, pause, seed, path of the record, where each bank is (soak_bank.h). */
+/* argv: name, slot, mode, pause, seed, path of the record, "default" or "short" timeouts, "dawdles" or
+ * "hurries", where each bank is (soak_bank.h). */
 int soak_client_main(int argc, char **argv)
 {
     struct application a = {.fd = -1};
     uint64_t seed;
     size_t last;
 
-    if (argc != 6 + BOOK_BANKS)
+    if (argc != 8 + BOOK_BANKS)
         return 2;
     a.slot = (unsigned)atoi(argv[1]);
     a.mode = (enum book_mode)atoi(argv[2]);
     a.pause_ms = (unsigned)atoi(argv[3]);
+    a.has_default_timeouts = strcmp(argv[6], "default") == 0;
+    a.dawdles = strcmp(argv[7], "dawdles") == 0;
     for (int i = 0; i < BOOK_BANKS; i++)
-        a.where[i] = argv[6 + i];
+        a.where[i] = argv[8 + i];
     signal(SIGTERM, stop);
     a.fd = book_open(argv[5], &last);
     a.number = last;

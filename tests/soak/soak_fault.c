@@ -53,7 +53,7 @@ static struct part *pick(struct soak *s, enum chunk_kind kind)
     for (int i = 0; i < TRIES; i++) {
         struct part *p = stage_part(s, kind, soak_below(s, count(s, kind)));
 
-        if (p->state == PART_UP)
+        if (p->state == PART_UP && !p->is_bystander)
             return p;
     }
     return NULL;
@@ -345,7 +345,7 @@ static struct kind {
     {"that service stopped and continued", freeze_stock, 2, 0},
     {"kill -9 of a client", kill_client, 6, 0},
     {"client stopped and continued", freeze_client, 3, 0},
-    {"client stopped beyond its session", freeze_client_long, 3, 0},
+    {"client stopped until it counts as gone", freeze_client_long, 3, 0},
     {"client ended", stop_client, 3, 0},
     {"kill -9 of a PostgreSQL server", kill_postgresql, 4, 0},
     {"PostgreSQL backends terminated", terminate_backends, 4, 0},

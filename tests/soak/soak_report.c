@@ -9,7 +9,7 @@ enum { LINE_MS = 10000 };
 
 /* Transaction counts for one mode, or for all modes. */
 struct tally {
-    unsigned long long tried, committed, aborted, doubt, unreported, late, purpose;
+    unsigned long long tried, committed, aborted, doubt, unreported, late, purpose, silent;
     unsigned long long everywhere; /* committed in all banks at once */
 };
 
@@ -22,6 +22,7 @@ static void tally_add(struct tally *t, const struct book_entry *e)
     t->doubt += e->reported == BOOK_DOUBT;
     t->unreported += e->reported == BOOK_NOTHING;
     t->late += e->late;
+    t->silent += e->was_silent;
     t->purpose += e->reported == BOOK_ABORTED && e->purpose;
 }
 
@@ -123,6 +124,7 @@ static void print_table(struct soak *s, const struct tally *tally, struct gap ga
                tally[i].committed, tally[i].aborted, tally[i].purpose, tally[i].doubt, tally[i].unreported);
     printf("#\n# %-58s %8llu\n", "committed in all three banks at once", tally[BOOK_MODES].everywhere);
     printf("# %-58s %8llu\n", "committed, but not finished everywhere in time", tally[BOOK_MODES].late);
+    printf("# %-58s %8llu\n", "rolled back for silence, as reported to the client", tally[BOOK_MODES].silent);
     printf("# %-58s %8u\n", "look-ups during the run: committed", looked[BOOK_COMMITTED]);
     printf("# %-58s %8u\n", "                         rolled back", looked[BOOK_ABORTED]);
     printf("# %-58s %8u\n", "                         pending", looked[BOOK_DOUBT]);
@@ -163,6 +165,7 @@ static void print_json(struct soak *s, const struct tally *tally, struct gap gap
         cJSON_AddNumberToObject(item, "late", (double)tally[i].late);
         cJSON_AddNumberToObject(item, "rolled_back", (double)tally[i].aborted);
         cJSON_AddNumberToObject(item, "on_purpose", (double)tally[i].purpose);
+        cJSON_AddNumberToObject(item, "for_silence", (double)tally[i].silent);
         cJSON_AddNumberToObject(item, "in_doubt", (double)tally[i].doubt);
         cJSON_AddNumberToObject(item, "never_told", (double)tally[i].unreported);
     }

@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "libtx/libtx.h"
+#include "libtx/shared/protocol/txid.h"
 #include "tests/lib/sqlite_stock.h"
 #include "tests/lib/world_internal.h"
 #include "tests/soak/soak.h"
@@ -262,6 +263,24 @@ static void judge(struct soak *s, unsigned slot, size_t number, const struct boo
     }
 }
 
+/* Checks that a bystander has lost neither a transaction nor its session to its supposed silence. */
+static void judge_bystander(struct soak *s, unsigned slot)
+{
+    const struct book_page *p = &s->book.pages[slot];
+    uint64_t session = 0;
+    struct txid id;
+
+    for (size_t i = 1; i <= p->n; i++) {
+        if (p->items[i].was_silent)
+            soak_wrong(s, slot, i, "rolled back for silence, although no fault has hit its client");
+        if (!txid_parse(p->items[i].id, &id) || txid_is_private(&id))
+            continue;
+        if (session != 0 && id.session != session)
+            soak_wrong(s, slot, i, "it has a new session, although no fault has hit its client");
+        session = id.session;
+    }
+}
+
 static void judge_all(struct soak *s)
 {
     for (unsigned slot = 0; slot < s->book.n_pages; slot++) {
@@ -269,6 +288,8 @@ static void judge_all(struct soak *s)
 
         for (size_t i = 1; i <= p->n; i++)
             judge(s, slot, i, &p->items[i]);
+        if (stage_part(s, PART_CLIENT, slot)->is_bystander)
+            judge_bystander(s, slot);
     }
 }
 

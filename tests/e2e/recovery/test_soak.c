@@ -24,22 +24,15 @@ static void soak_path(char *out, size_t size)
     strcat(out, "/soak/soak");
 }
 
-static void run(const char *coordinators, const char *seconds, const char *mariadb, const char *mysql)
+static void run(const char *options)
 {
-    char path[4096];
+    char path[4096], command[4400];
     int status;
-    pid_t pid;
 
     soak_path(path, sizeof path);
+    snprintf(command, sizeof command, "exec '%s' --seed %s %s", path, SEED, options);
     fflush(NULL);
-    pid = fork();
-    assert_true(pid >= 0);
-    if (pid == 0) {
-        execl(path, path, "--seed", SEED, "--coordinators", coordinators, "--seconds", seconds, "--mariadb",
-              mariadb, "--mysql", mysql, (char *)NULL);
-        _exit(127);
-    }
-    assert_int_equal(waitpid(pid, &status, 0), pid);
+    status = system(command);
     assert_true(WIFEXITED(status));
     assert_int_equal(WEXITSTATUS(status), 0);
 }
@@ -48,18 +41,23 @@ SUITE(.only_if = world_lacks_mysql);
 
 TEST(test_three_coordinators_and_mariadb)
 {
-    run("3", "25", "on", "off");
+    run("--coordinators 3 --seconds 25 --mariadb on");
 }
 
 /* A short run is enough to show that clients work with a list of five coordinators. */
 TEST(test_five_coordinators)
 {
-    run("5", "8", "off", "off");
+    run("--coordinators 5 --seconds 8 --mariadb off");
 }
 
 TEST(test_one_coordinator)
 {
-    run("1", "10", "off", "off");
+    run("--coordinators 1 --seconds 10 --mariadb off");
+}
+
+TEST(test_new_installation)
+{
+    run("--new-installation --seconds 15 --mariadb off");
 }
 
 /* --forge deletes a receipt from one bank, outside any distributed transaction. */
@@ -84,5 +82,5 @@ SUITE(.only_if = world_is_mysql);
 
 TEST(test_postgresql_mariadb_and_mysql)
 {
-    run("3", "20", "on", "on");
+    run("--coordinators 3 --seconds 20 --mariadb on --mysql on");
 }
