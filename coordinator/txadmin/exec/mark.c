@@ -93,26 +93,50 @@ static bool is_exact(const struct token *t, const struct mark *m, const char *re
     return m->tool == TOOL_DBMATE ? begins_with(first, m->words) : ends_line(rest);
 }
 
+static bool is_commented_out(const struct token *t)
+{
+    return begins_with(skip_blanks(t->text + strspn(t->text, "-")), "--");
+}
+
+static bool is_end_or_option(const char *rest)
+{
+    return ends_line(rest) || skip_words(rest, " notransaction") != NULL ||
+           skip_words(rest, " transaction:") != NULL;
+}
+
 /* Tells a misspelled mark from a sentence that begins like one, and from a mark that is commented out. */
 static bool resembles(const struct token *t, const struct mark *m, const char *rest)
 {
     /* Except goose, because its newer versions remove every "--" from the line. */
-    if (m->tool != TOOL_GOOSE && begins_with(skip_blanks(t->text + strspn(t->text, "-")), "--"))
+    if (m->tool != TOOL_GOOSE && is_commented_out(t))
         return false;
-    rest = skip_blanks(rest);
-    return ends_line(rest) || (m->kind == MARK_DOWN && !t->is_indented) || begins_with(rest, "--") ||
-           skip_words(rest, "notransaction") != NULL || skip_words(rest, "transaction:") != NULL;
+    return is_end_or_option(rest) || (m->kind == MARK_DOWN && !t->is_indented) ||
+           begins_with(skip_blanks(rest), "--");
+}
+
+static size_t count_letters(const char *line)
+{
+    size_t n = 0;
+
+    for (const char *end = line + strcspn(line, "\r\n"); line < end; line++)
+        n += isalpha((unsigned char)*line) != 0;
+    return n;
+}
+
+static struct mark make_foreign(const struct token *t, const char *words, enum mark_kind kind,
+                                enum mark_tool tool)
+{
+    return (struct mark){
+        .kind = kind, .tool = tool, .may_be_prose = count_letters(t->text) > count_letters(words)};
 }
 
 static struct mark read_play(const struct token *t)
 {
-    struct mark m = {.tool = TOOL_PLAY};
-
     if (!t->is_indented && line_has(t->text, "!Ups"))
-        m.kind = MARK_FOREIGN_UP;
-    else if (!t->is_indented && line_has(t->text, "!Downs"))
-        m.kind = MARK_FOREIGN_DOWN;
-    return m;
+        return make_foreign(t, "!Ups", MARK_FOREIGN_UP, TOOL_PLAY);
+    if (!t->is_indented && line_has(t->text, "!Downs"))
+        return make_foreign(t, "!Downs", MARK_FOREIGN_DOWN, TOOL_PLAY);
+    return (struct mark){.kind = MARK_NONE};
 }
 
 static struct mark read_comment_line(const struct token *t)
@@ -126,6 +150,7 @@ static struct mark read_comment_line(const struct token *t)
         if (rest == NULL || isalnum((unsigned char)*rest) || *rest == '_')
             continue;
         m.is_misspelled = !is_exact(t, &m, rest);
+        m.may_be_prose = !is_end_or_option(rest) || is_commented_out(t);
         m.forbids_transaction =
             m.kind == MARK_NO_TRANSACTION ||
             (m.kind == MARK_UP && (line_has(rest, "notransaction") || line_has(rest, "transaction:false")));
@@ -133,9 +158,9 @@ static struct mark read_comment_line(const struct token *t)
             return m;
     }
     if (skip_words(text, "up migration") != NULL && isblank((unsigned char)text[strlen("up")]))
-        return (struct mark){.kind = MARK_FOREIGN_UP, .tool = TOOL_NODE_PG_MIGRATE};
+        return make_foreign(t, "up migration", MARK_FOREIGN_UP, TOOL_NODE_PG_MIGRATE);
     if (skip_words(text, "down migration") != NULL && isblank((unsigned char)text[strlen("down")]))
-        return (struct mark){.kind = MARK_FOREIGN_DOWN, .tool = TOOL_NODE_PG_MIGRATE};
+        return make_foreign(t, "down migration", MARK_FOREIGN_DOWN, TOOL_NODE_PG_MIGRATE);
     if (begins_with(skip_blanks(t->text + 2), "//") && line_has(text, "@UNDO"))
         return (struct mark){.kind = MARK_FOREIGN_DOWN, .tool = TOOL_MYBATIS};
     return read_play(t);

@@ -25,7 +25,7 @@ static int refuse_doubt(const struct parts *p, struct tx_error *e)
                        "line %u: a Down part of %s begins here, and it would run too. Remove that part, or "
                        "reword this line if it is a plain comment",
                        p->doubt_line, tool);
-    if (m->is_misspelled)
+    if (m->is_misspelled || (m->kind == MARK_UP && m->may_be_prose))
         return err_set(e, TX_EINVAL,
                        "line %u: %s may not take this line for a mark. Write exactly \"-- %s\", without "
                        "indentation, or reword it if it is a plain comment",
@@ -41,8 +41,9 @@ static int refuse_doubt(const struct parts *p, struct tx_error *e)
 
 static int check_preamble(const struct parts *p, const struct mark *m, unsigned line, struct tx_error *e)
 {
-    if (p->up_tools != 0 || p->work_line == 0 || m->is_misspelled ||
-        (m->tool != TOOL_SQL_MIGRATE && m->tool != TOOL_PLAY))
+    bool skips_preamble = m->tool == TOOL_SQL_MIGRATE || (m->tool == TOOL_PLAY && !m->may_be_prose);
+
+    if (p->up_tools != 0 || p->work_line == 0 || m->is_misspelled || !skips_preamble)
         return TX_OK;
     return err_set(e, TX_EINVAL,
                    "line %u: %s would skip this statement, because it precedes the Up mark in line %u. Move it "
@@ -52,8 +53,12 @@ static int check_preamble(const struct parts *p, const struct mark *m, unsigned 
 
 static void take_up(struct parts *p, const struct mark *m, const struct token *t)
 {
+    /* Doubt a sentence in dbmate's Down part, because only its newer versions begin another Up part there. */
+    bool is_doubtful = m->is_misspelled || (p->is_down && m->tool == TOOL_DBMATE && m->may_be_prose);
+
     p->up_tools |= 1U << m->tool;
-    if (!m->is_misspelled) {
+    if (!is_doubtful) {
+        p->has_exact_up = true;
         p->is_down = false;
         p->doubt_line = 0;
     } else if (p->is_down) {
@@ -63,7 +68,11 @@ static void take_up(struct parts *p, const struct mark *m, const struct token *t
 
 static void take_down(struct parts *p, const struct mark *m, const struct token *t)
 {
-    if (!m->is_misspelled && (p->up_tools == 0 || has_up_of(p, m->tool))) {
+    /* Accept a pair of inexact marks, as in an indented here-document. A tool that ignores both runs nothing.
+     */
+    bool completes_pair = has_up_of(p, m->tool) && !p->has_exact_up && !m->may_be_prose;
+
+    if (completes_pair || (!m->is_misspelled && (p->up_tools == 0 || has_up_of(p, m->tool)))) {
         p->is_down = true;
         p->doubt_line = 0;
     } else if (!p->is_down && (p->up_tools != 0 || !t->is_indented)) {
@@ -71,17 +80,23 @@ static void take_down(struct parts *p, const struct mark *m, const struct token 
     }
 }
 
-/* Lets a Down part run if it is the whole file, because the user has then chosen the reversal. */
+/* Lets a Down part run if it is the whole file, because the user has then chosen the reversal. Takes a sentence
+ * for a Down mark only together with an Up mark, because without one node-pg-migrate runs the whole file, and
+ * Play nothing. */
 static void take_foreign(struct parts *p, const struct mark *m, const struct token *t)
 {
+    bool has_up = (p->foreign_up_tools & 1U << m->tool) != 0;
+
     if (m->kind == MARK_FOREIGN_UP) {
-        p->has_begun = true;
-        if (p->leading_down_line != 0 && p->work_line != 0)
-            note_doubt(p, m, p->leading_down_line);
-    } else if (p->has_begun) {
+        p->foreign_up_tools |= 1U << m->tool;
+        p->has_begun = p->has_begun || !m->may_be_prose;
+        if (p->lone_down_tool == m->tool && p->work_line != 0)
+            note_doubt(p, m, p->lone_down_line);
+    } else if (m->may_be_prose ? has_up && p->has_begun : has_up || p->has_begun) {
         note_doubt(p, m, t->line);
     } else {
-        p->leading_down_line = t->line;
+        p->lone_down_line = t->line;
+        p->lone_down_tool = m->tool;
     }
 }
 
@@ -89,7 +104,7 @@ int parts_take_mark(struct parts *p, const struct token *t, struct tx_error *e)
 {
     const struct mark m = mark_read(t);
 
-    if ((m.kind == MARK_UP || m.kind == MARK_FOREIGN_UP) && p->leading_down_line == 0 &&
+    if ((m.kind == MARK_UP || m.kind == MARK_FOREIGN_UP) && p->lone_down_tool != m.tool &&
         check_preamble(p, &m, t->line, e) != TX_OK)
         return TX_EINVAL;
     if (m.kind == MARK_UP)
@@ -140,6 +155,11 @@ static int take_token(struct parts *p, const struct token *t, struct tx_error *e
             note_doubt(p, &m, t->line);
         return TX_OK;
     }
+    /* Doubt an inexact Down mark inside a statement, because the text before it would be skipped too. */
+    if (m.kind == MARK_DOWN && p->up_tools != 0 && !p->is_down) {
+        note_doubt(p, &m, t->line);
+        return TX_OK;
+    }
     if (m.kind != MARK_NONE)
         return parts_take_mark(p, t, e);
     if (t->kind == TOKEN_LINE_COMMENT || token_is(t, ";"))
@@ -165,6 +185,8 @@ int parts_take_statement(struct parts *p, const struct piece *s, struct lexer fr
         if (take_token(p, &t, e) != TX_OK)
             return TX_EINVAL;
     }
+    if (p->work_line != 0 && p->work_line < p->lone_down_line)
+        p->ignored_down_line = p->lone_down_line;
     if (token_is(s->head, "SET"))
         p->has_begun = had_begun; /* a setting may precede a chosen reversal */
     else if (p->work_line == 0 && !p->is_down)

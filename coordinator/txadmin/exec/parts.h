@@ -9,11 +9,14 @@
 
 /* Zero at the beginning of a script. Each line is 0 until such a piece has been passed. */
 struct parts {
-    unsigned up_tools; /* a bit for each tool whose MARK_UP has been passed */
-    bool is_down, inserts_variables;
-    bool has_begun;             /* a statement or a foreign Up mark has been passed */
-    unsigned work_line;         /* of the first statement that is no setting */
-    unsigned leading_down_line; /* of a foreign Down mark that begins the script */
+    unsigned up_tools;         /* a bit for each tool whose MARK_UP has been passed */
+    unsigned foreign_up_tools; /* a bit for each tool whose MARK_FOREIGN_UP has been passed */
+    bool has_exact_up, is_down, inserts_variables;
+    bool has_begun;          /* a statement or a bare foreign Up mark has been passed */
+    unsigned work_line;      /* of the first statement that is no setting */
+    unsigned lone_down_line; /* of a foreign Down mark that counts only if its Up mark follows */
+    enum mark_tool lone_down_tool;
+    unsigned ignored_down_line; /* of a lone Down mark with work before and after it */
     struct mark doubt;          /* leaves open whether the next statement should run */
     unsigned doubt_line;
 };

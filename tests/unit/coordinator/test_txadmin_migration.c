@@ -73,6 +73,29 @@ TEST(runs_the_work)
         assert_string_equal(run(cases[i][0], true), cases[i][1]);
 }
 
+TEST(takes_a_sentence_for_no_mark_without_its_counterpart)
+{
+    static const char *const scripts[] = {
+        "a;\n-- Down migration is not supported\nb",
+        "a;\n-- Down migration: none\nb",
+        "a;\n-- We lock\n-- down migration_log\nb",
+        "-- Up migration for 7\n-- Down migration is in 7.down.sql\na; b",
+        "a;\n-- see the !Downs part\nb",
+        "a;\n-- from the !Ups of 7.sql\nb",
+        "-- !Ups\na;\n-- Down migration is not supported\nb",
+        "-- Down Migration\na;\n-- from the !Ups of 7.sql\nb",
+    };
+
+    for (size_t i = 0; i < sizeof scripts / sizeof *scripts; i++)
+        assert_string_equal(run(scripts[i], true), "a|b|");
+}
+
+TEST(runs_the_up_part_if_both_marks_are_inexact)
+{
+    assert_string_equal(run("  -- migrate:up\n  a;\n  -- migrate:down\n  b;", true), "a|");
+    assert_string_equal(run("--+migrate up\na;\n--+migrate down notransaction\nb;", true), "a|");
+}
+
 TEST(follows_standard_conforming_strings)
 {
     assert_string_equal(run("a '\\'; b; \\'', U&'\\'; c", false), "a '\\'; b; \\'', U&'\\'|c|");
@@ -123,6 +146,16 @@ TEST(notes_where_goose_would_insert_variables)
     assert_int_equal(read_first("-- +goose Up\na", &s).variables_line, 0);
 }
 
+TEST(notes_a_sentence_that_resembles_a_down_mark_between_statements)
+{
+    struct migration_statement s;
+    struct migration m = read_first("-- Down migration of 7\na;\n-- Down migration: none\nb", &s);
+
+    assert_int_equal(m.parts.ignored_down_line, 0);
+    assert_int_equal(migration_next(&m, &s, NULL), TX_OK);
+    assert_int_equal(m.parts.ignored_down_line, 3);
+}
+
 TEST(refuses_with_the_line)
 {
     static const char *const cases[][2] = {
@@ -147,7 +180,14 @@ TEST(refuses_with_the_line)
         {"a;\n-- +goose Down\nb;", "line 2: the migration's Down part has no Up part"},
         {"a; ---- create above / drop below ----\nb", "line 1: a Down part of tern"},
         {"a\n---- create above / drop below ----\nb", "line 2: a Down part of tern"},
-        {"a;\n  --- down  MIGRATION: b\nb", "line 2: a Down part of node-pg-migrate"},
+        {"a;\n  --- down  MIGRATION: ---\nb", "line 2: a Down part of node-pg-migrate"},
+        {"-- Up migration: a\na;\n-- Down migration: b\nb", "line 3: a Down part of node-pg-migrate"},
+        {"-- Up migration: none\n-- Down migration\nb", "line 2: a Down part of node-pg-migrate"},
+        {"c;\n-- Down migration: b\nb;\n-- Up migration: a\na", "line 2: a Down part of node-pg-migrate"},
+        {"-- the !Ups\na;\n-- the !Downs\nb", "line 3: a Down part of Play"},
+        {"-- migrate:up\na;\n-- migrate:down\n-- migrate:up adds it again\nb", "line 4: dbmate may not take"},
+        {"  -- migrate:up\n  a\n  -- migrate:down\n  b;", "line 3: dbmate may not take"},
+        {"-- -- +goose Up\na;\n-- -- +goose Down\nb", "line 3: goose may not take"},
         {"-- Up Migration\n-- Down Migration\nb", "line 2: a Down part of node-pg-migrate"},
         {"-- Down Migration\nb;\n-- Up Migration\na", "line 1: a Down part of node-pg-migrate"},
         {"a;\n --// @UNDO\nb", "line 2: a Down part of MyBatis"},
@@ -181,7 +221,7 @@ TEST(runs_nothing_after_an_indented_down_mark)
     static const char *const scripts[] = {
         "-- +goose Up\na;\n  -- +goose Down\nb;",
         "-- +migrate Up\na;\n\t-- +migrate Down notransaction\nb;",
-        "  -- migrate:up\n  a;\n  -- migrate:down\n  b;",
+        "-- migrate:up\n  a;\n  -- migrate:down\n  b;",
     };
 
     for (size_t i = 0; i < sizeof scripts / sizeof *scripts; i++) {
