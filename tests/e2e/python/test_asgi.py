@@ -813,7 +813,8 @@ def test_a_reset_that_drops_a_functions_tenant_warns(run, banks, caplog):
 @pytest.mark.parametrize("clean_up", ["RESET ROLE; RESET ALL", "RESET ALL"])
 @pytest.mark.parametrize("statements, is_inherited", [
     ("SET app.actor = '7s'", True), ("SET lock_timeout = '7s'", True), ("SET LOCAL app.actor = '7s'", False),
-    ("SET app.tenant = '7s'", False), ("SET app.actor = '7s', RESET app.actor", False)])
+    ("SET app.tenant = '7s'", False), ("SET app.actor = '7s', RESET app.actor", False),
+    ("SET app.actor = '7s', SET app.actor TO DEFAULT", False)])
 def test_a_reset_that_keeps_a_closed_sessions_setting_warns(run, banks, caplog, clean_up, statements,
                                                             is_inherited):
     def work(_):

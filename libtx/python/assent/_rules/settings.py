@@ -16,6 +16,7 @@ _PLACEHOLDER = re.compile(r"%%|%\((\w+)\)s|\$(\d+)|%s")
 _LOCAL = re.compile("local|set_config", re.I)
 _NAME = re.compile(r"[\w.]+")
 _IRREVERSIBLE = re.compile(r"transaction_\w+|seed")
+_RESET = re.compile(r"\s*(reset|set\s[^;]*[\s=]default[\s;]*$)", re.I)
 _VARIABLE = re.compile(r"(?<![@\w])@\w+(?=\s*:?=)")
 _TENANT = re.compile(r"search_path|role|session_authorization|\w+\.[\w.]+")
 
@@ -230,7 +231,7 @@ class Tenants:
                 own.restore(savepoint)
         if self._is_postgresql and _may_set(sql):
             self._forget_setters(names := _list_settings(sql, parameters, is_local=False))
-            if not sql.lstrip().lower().startswith("reset"):
+            if not _RESET.match(sql):
                 self._setters.update(dict.fromkeys(names, user))
         for name, is_local in self._list_changes(sql, parameters):
             for other in list(self._choices.values()):
