@@ -66,7 +66,9 @@ final class Faults {
     private static boolean isUnreachable(SQLException error) {
         if (PG_PROTOCOL_VIOLATION.equals(error.getSQLState())) {
             String message = String.valueOf(error.getMessage()).replaceFirst("^(FATAL|ERROR): ", "");
-            return Facts.POOLER_LOSSES.stream().anyMatch(message::startsWith);
+            // Retry its other refusals too, because many end by themselves, such as that of a disabled database.
+            return Facts.POOLER_LOSSES.stream().anyMatch(message::startsWith)
+                    || !message.contains("authentication failed");
         }
         return PooledLink.isConnectionError(error) || String.valueOf(error.getSQLState()).startsWith(PG_SHUTDOWN_CLASS);
     }

@@ -36,14 +36,14 @@ class BorrowTest {
 
     /** PgBouncer's server is a socket file that does not exist. */
     @ParameterizedTest
-    @CsvSource({"wrong, false", "right, true"})
-    void pgBouncersLostServerIsRetriedButNoWrongPassword(String password, boolean isRetryable, @TempDir Path folder)
-            throws Exception {
+    @CsvSource({"wrong, false, false", "right, false, true", "right, true, true"})
+    void pgBouncersLostServerIsRetriedButNoWrongPassword(String password, boolean isDisabled, boolean isRetryable,
+            @TempDir Path folder) throws Exception {
         int port = findFreePort();
         Path log = folder.resolve("log");
         Path users = Files.writeString(folder.resolve("users"), "\"app\" \"right\"\n");
         Path settings = Files.writeString(folder.resolve("ini"), String.join("\n",
-                "[databases]", "bank = host=" + folder, "[pgbouncer]", "listen_addr = 127.0.0.1",
+                "[databases]", "bank = host=" + folder, "[pgbouncer]", "listen_addr = 127.0.0.1", "admin_users = app",
                 "listen_port = " + port, "unix_socket_dir =", "auth_type = md5", "auth_file = " + users,
                 "ignore_startup_parameters = extra_float_digits", "client_login_timeout = " + (isRetryable ? 3 : 0),
                 System.getProperty("user.name").equals("root") ? "user = nobody" : "", ""));
@@ -52,6 +52,10 @@ class BorrowTest {
         try (Rig rig = new Rig(Driver.PGJDBC)) {
             Stage.eventually("it starts", () -> !pooler.isAlive() || Files.readString(log).contains("process up"));
             assertThat(log).content().contains("process up");
+            if (isDisabled) {
+                String console = "postgresql://app:right@127.0.0.1:" + port + "/pgbouncer";
+                assertThat(new ProcessBuilder("psql", "-Xqc", "DISABLE bank", console).start().waitFor()).isZero();
+            }
             rig.pool.setJdbcUrl("jdbc:postgresql://127.0.0.1:" + port + "/bank?user=app&password=" + password);
             // Try twice, because PgBouncer changes its message once it knows that the server is down.
             for (int attempt = 0; attempt < 2; attempt++) {
