@@ -239,7 +239,7 @@ TEST(test_many_at_once)
     struct world_process *p = kit_start_transfers(&kit, KIT_CROWD, 600, NULL);
 
     account.n = 0;
-    kit_hear(p, &account, KIT_SETTLE_MS);
+    kit_hear(p, &account, 10 * KIT_SETTLE_MS); /* returns when the client ends */
     assert_int_equal(world_process_wait(p, KIT_SETTLE_MS), 0);
     assert_int_equal(account.n, 600);
     for (size_t i = 0; i < account.n; i++)

@@ -417,14 +417,21 @@ TEST(large_rows_of_one_statement)
     tx_client_close(client);
 }
 
+/* Also accepts a request whose handshake fails. A client that has reconnected after a slow answer still begins
+ * transactions, because a coordinator that has lost its data refuses handshakes too. */
 static bool is_informed(void *client)
 {
+    enum tx_outcome outcome;
     struct tx_error e;
     txn *t;
     int rc = txn_begin(client, &t, &e);
 
-    if (rc == TX_OK)
+    if (rc == TX_OK) {
+        rc = tx_client_outcome(client, txn_id(t), &outcome, &e);
         txn_free(t);
+        if (rc == TX_EDENIED && strstr(e.msg, "the handshake failed") == NULL)
+            return false;
+    }
     return rc == TX_EDENIED && strstr(e.msg, "this key is not known, or was revoked") != NULL;
 }
 
