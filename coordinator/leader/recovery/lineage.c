@@ -44,7 +44,6 @@ enum {
     LINEAGE_VALID_MS = 2000, /* a server is trusted this long after a check, unless an agent reconnects */
     /* A younger branch may have been committed and forgotten while the scan's report was on its way. */
     LINEAGE_OLD_MS = 500,
-    LINEAGE_RECEIPT_MS = 1800000, /* half of the shortest time for which an agent keeps receipts */
 };
 
 /* The checks of one resource. */
@@ -332,17 +331,13 @@ static bool may_be_lost(const struct lineage *g, const struct reference_commit *
 }
 
 /* ◆ Returns the latest earlier reference commit that needs a question of its own. If none is left, returns the
- * newest one, because the new position must come from its answer.
- *
- * Asks only a successor for old commits, because an agent that returns after a long time deletes their
- * receipts. */
-static const struct reference_commit *take_next_reference(struct lineage *g, bool is_same, bool is_successor)
+ * newest one, because the new position must come from its answer. */
+static const struct reference_commit *take_next_reference(struct lineage *g, bool is_same)
 {
     while (g->n_earlier > 0) {
         const struct reference_commit *earlier = &g->asked.items[--g->n_earlier];
-        bool is_recent = earlier->at_ms + LINEAGE_RECEIPT_MS > g->leader->now;
 
-        if (may_be_lost(g, earlier, is_same) && (is_recent || is_successor))
+        if (may_be_lost(g, earlier, is_same))
             return earlier;
     }
     return references_get_newest(&g->asked);
@@ -356,7 +351,7 @@ static void check_judge(struct lineage *g, const struct agent_resource *ar, cons
     bool is_same = !a->is_successor && resources_is_checked(ar);
     const struct reference_commit *answered = g->named;
 
-    g->named = take_next_reference(g, is_same, a->is_successor);
+    g->named = take_next_reference(g, is_same);
     if (a->lacks != NULL)
         check_refuse(g, a->is_unproven ? UNPROVEN_MARK : "", a->lacks, !a->is_successor);
     else if (a->lacks_reference && may_be_lost(g, answered, is_same))

@@ -1,7 +1,6 @@
 /* Tests how the leader checks a resource's server, and what waits for that. */
 #include "coordinator/leader/recovery/lineage.h"
 #include "coordinator/leader/recovery/references.h"
-#include "participant/settings/keywords.h"
 #include "tests/lib/test.h"
 #include "tests/unit/coordinator/leader_kit.h"
 
@@ -354,29 +353,19 @@ TEST(test_the_position_comes_from_the_newest_commit)
     assert_string_equal(position(k).text, "3");
 }
 
-/* Clients commit while the agent is away for so long that it may delete their receipts when it returns. */
-static void commit_during_long_absence(struct kit *k)
+/* A restored copy looks like the same server, and the agents may be away for long during a restore. */
+TEST(test_the_same_server_must_prove_old_commits)
 {
+    struct kit *k = *state;
+
     introduce(k, false);
     commit_by_client(k, 2, 3);
-    k->now += RECEIPTS_MIN_MS;
+    k->now += 3600 * 1000;
     kit_pass(k, 50);
     introduce(k, true);
-}
-
-TEST(test_the_same_server_need_not_prove_old_commits)
-{
-    commit_during_long_absence(*state);
-    answer_for(*state, 3, "{\"position\":\"3\"}");
-    assert_string_equal(position(*state).text, "3");
-}
-
-TEST(test_a_successor_must_prove_old_commits)
-{
-    commit_during_long_absence(*state);
-    answer_for(*state, 3, SUCCESSOR);
-    answer_for(*state, 2, "{\"position\":\"second\",\"successor\":true,\"lacks_witness\":true}");
-    assert_non_null(strstr(position(*state).problem, "it lacks one of the last commits"));
+    answer_for(k, 3, "{\"position\":\"3\"}");
+    answer_for(k, 2, "{\"position\":\"1\",\"lacks_witness\":true}");
+    assert_non_null(strstr(position(k).problem, "it lacks one of the last commits"));
 }
 
 TEST(test_an_unchanged_server_gets_one_question)
