@@ -323,7 +323,7 @@ static void add_notes(struct plan_step *s, size_t i, const struct migration *m)
         findings_add_note(s, i, "WARNING", m->set_local_line,
                           "SET LOCAL outlasts the file's COMMIT, and applies to the later steps too");
     if (m->parts.ignored_down_line != 0)
-        findings_add_note(s, i, "NOTICE", m->parts.ignored_down_line,
+        findings_add_note(s, i, "WARNING", m->parts.ignored_down_line,
                           "this comment is no Down mark, so the statements below it run too");
     if (m->down_line != 0)
         findings_add_note(s, i, "NOTICE", m->down_line, "only the Up part runs; the Down part begins here");

@@ -123,25 +123,29 @@ static size_t count_letters(const char *line)
     return n;
 }
 
-static struct mark make_foreign(const struct token *t, const char *words, enum mark_kind kind,
-                                enum mark_tool tool)
-{
-    return (struct mark){
-        .kind = kind, .tool = tool, .may_be_prose = count_letters(t->text) > count_letters(words)};
-}
-
 static struct mark read_play(const struct token *t)
 {
-    if (!t->is_indented && line_has(t->text, "!Ups"))
-        return make_foreign(t, "!Ups", MARK_FOREIGN_UP, TOOL_PLAY);
-    if (!t->is_indented && line_has(t->text, "!Downs"))
-        return make_foreign(t, "!Downs", MARK_FOREIGN_DOWN, TOOL_PLAY);
-    return (struct mark){.kind = MARK_NONE};
+    bool is_up = line_has(t->text, "!Ups");
+
+    if (t->is_indented || !(is_up || line_has(t->text, "!Downs")))
+        return (struct mark){.kind = MARK_NONE};
+    return (struct mark){.kind = is_up ? MARK_FOREIGN_UP : MARK_FOREIGN_DOWN,
+                         .tool = TOOL_PLAY,
+                         .may_be_prose = count_letters(t->text) > strlen(is_up ? "Ups" : "Downs")};
+}
+
+/* Takes the line for a heading if punctuation follows the mark's words, as in "Down migration (rollback)". */
+static struct mark make_node_pg_migrate(enum mark_kind kind, const char *rest)
+{
+    return (struct mark){.kind = kind,
+                         .tool = TOOL_NODE_PG_MIGRATE,
+                         .may_be_prose = *rest == '_' || isalpha((unsigned char)*skip_blanks(rest))};
 }
 
 static struct mark read_comment_line(const struct token *t)
 {
     const char *text = t->text + strspn(t->text, "-" BLANKS);
+    const char *after_up = skip_words(text, "up migration"), *after_down = skip_words(text, "down migration");
 
     for (size_t i = 0; i < sizeof spellings / sizeof *spellings; i++) {
         struct mark m = {.kind = spellings[i].kind, .tool = spellings[i].tool, .words = spellings[i].words};
@@ -157,10 +161,10 @@ static struct mark read_comment_line(const struct token *t)
         if (!m.is_misspelled || resembles(t, &m, rest))
             return m;
     }
-    if (skip_words(text, "up migration") != NULL && isblank((unsigned char)text[strlen("up")]))
-        return make_foreign(t, "up migration", MARK_FOREIGN_UP, TOOL_NODE_PG_MIGRATE);
-    if (skip_words(text, "down migration") != NULL && isblank((unsigned char)text[strlen("down")]))
-        return make_foreign(t, "down migration", MARK_FOREIGN_DOWN, TOOL_NODE_PG_MIGRATE);
+    if (after_up != NULL && isblank((unsigned char)text[strlen("up")]))
+        return make_node_pg_migrate(MARK_FOREIGN_UP, after_up);
+    if (after_down != NULL && isblank((unsigned char)text[strlen("down")]))
+        return make_node_pg_migrate(MARK_FOREIGN_DOWN, after_down);
     if (begins_with(skip_blanks(t->text + 2), "//") && line_has(text, "@UNDO"))
         return (struct mark){.kind = MARK_FOREIGN_DOWN, .tool = TOOL_MYBATIS};
     return read_play(t);

@@ -32,7 +32,7 @@ struct mark {
     enum mark_tool tool;
     const char *words;        /* the right spelling, after "-- "; NULL for a foreign mark */
     bool is_misspelled;       /* it looks like the mark, but its tool may ignore or reject it */
-    bool may_be_prose;        /* its line has other words too, or is commented out */
+    bool may_be_prose;        /* its line reads like a sentence, or is commented out */
     bool forbids_transaction; /* by itself, or with an option of an Up mark */
 };
 

@@ -68,8 +68,7 @@ static void take_up(struct parts *p, const struct mark *m, const struct token *t
 
 static void take_down(struct parts *p, const struct mark *m, const struct token *t)
 {
-    /* Accept a pair of inexact marks, as in an indented here-document. A tool that ignores both runs nothing.
-     */
+    /* Accept two inexact marks, as in an indented here-document. A tool that ignores both runs nothing. */
     bool completes_pair = has_up_of(p, m->tool) && !p->has_exact_up && !m->may_be_prose;
 
     if (completes_pair || (!m->is_misspelled && (p->up_tools == 0 || has_up_of(p, m->tool)))) {
@@ -82,7 +81,7 @@ static void take_down(struct parts *p, const struct mark *m, const struct token 
 
 /* Lets a Down part run if it is the whole file, because the user has then chosen the reversal. Takes a sentence
  * for a Down mark only together with an Up mark, because without one node-pg-migrate runs the whole file, and
- * Play nothing. */
+ * Play runs nothing. */
 static void take_foreign(struct parts *p, const struct mark *m, const struct token *t)
 {
     bool has_up = (p->foreign_up_tools & 1U << m->tool) != 0;
@@ -92,7 +91,7 @@ static void take_foreign(struct parts *p, const struct mark *m, const struct tok
         p->has_begun = p->has_begun || !m->may_be_prose;
         if (p->lone_down_tool == m->tool && p->work_line != 0)
             note_doubt(p, m, p->lone_down_line);
-    } else if (m->may_be_prose ? has_up && p->has_begun : has_up || p->has_begun) {
+    } else if (has_up || (p->has_begun && !m->may_be_prose)) {
         note_doubt(p, m, t->line);
     } else {
         p->lone_down_line = t->line;

@@ -77,9 +77,8 @@ TEST(takes_a_sentence_for_no_mark_without_its_counterpart)
 {
     static const char *const scripts[] = {
         "a;\n-- Down migration is not supported\nb",
-        "a;\n-- Down migration: none\nb",
         "a;\n-- We lock\n-- down migration_log\nb",
-        "-- Up migration for 7\n-- Down migration is in 7.down.sql\na; b",
+        "-- Down migration: see 7.down.sql\na; b",
         "a;\n-- see the !Downs part\nb",
         "a;\n-- from the !Ups of 7.sql\nb",
         "-- !Ups\na;\n-- Down migration is not supported\nb",
@@ -149,7 +148,7 @@ TEST(notes_where_goose_would_insert_variables)
 TEST(notes_a_sentence_that_resembles_a_down_mark_between_statements)
 {
     struct migration_statement s;
-    struct migration m = read_first("-- Down migration of 7\na;\n-- Down migration: none\nb", &s);
+    struct migration m = read_first("-- Down migration of 7\na;\n-- Down migration is missing\nb", &s);
 
     assert_int_equal(m.parts.ignored_down_line, 0);
     assert_int_equal(migration_next(&m, &s, NULL), TX_OK);
@@ -180,7 +179,10 @@ TEST(refuses_with_the_line)
         {"a;\n-- +goose Down\nb;", "line 2: the migration's Down part has no Up part"},
         {"a; ---- create above / drop below ----\nb", "line 1: a Down part of tern"},
         {"a\n---- create above / drop below ----\nb", "line 2: a Down part of tern"},
-        {"a;\n  --- down  MIGRATION: ---\nb", "line 2: a Down part of node-pg-migrate"},
+        {"a;\n  --- down  MIGRATION: b\nb", "line 2: a Down part of node-pg-migrate"},
+        {"a;\n-- Down Migration (rollback)\nb", "line 2: a Down part of node-pg-migrate"},
+        {"-- Up migration is empty\n-- Down migration of 7\nb", "line 2: a Down part of node-pg-migrate"},
+        {"-- no !Ups\n-- the !Downs\nb", "line 2: a Down part of Play"},
         {"-- Up migration: a\na;\n-- Down migration: b\nb", "line 3: a Down part of node-pg-migrate"},
         {"-- Up migration: none\n-- Down migration\nb", "line 2: a Down part of node-pg-migrate"},
         {"c;\n-- Down migration: b\nb;\n-- Up migration: a\na", "line 2: a Down part of node-pg-migrate"},
