@@ -66,7 +66,7 @@ final class Faults {
     private static boolean isUnreachable(SQLException error) {
         if (PG_PROTOCOL_VIOLATION.equals(error.getSQLState())) {
             String message = String.valueOf(error.getMessage()).replaceFirst("^(FATAL|ERROR): ", "");
-            // Retry its other refusals too, because many end by themselves, such as that of a disabled database.
+            // Retry every refusal of PgBouncer except a failed authentication, because many end by themselves.
             return Facts.POOLER_LOSSES.stream().anyMatch(message::startsWith)
                     || !message.contains("authentication failed");
         }
