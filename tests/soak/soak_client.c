@@ -22,7 +22,7 @@ enum {
     ASK_MS = 500,
     PATIENT_MS = 120000, /* the time limit for opening the first session */
     DAWDLE_ONE_IN = 10,
-    DAWDLE_MS = 8000, /* the longest pause before a commit; longer than a new leader tolerates silence */
+    DAWDLE_MS = 8000, /* the longest pause of a bystander; longer than a new leader tolerates silence */
 };
 
 /* How a transaction is meant to end. Only TO_COMMIT may commit. */
@@ -222,6 +222,20 @@ static int spoil(struct worker *w, const struct plan *p, txn *t, struct tx_error
     return TX_OK;
 }
 
+/* Pauses with open branches, or slows bank_a's prepare down, so that the other branches wait prepared. */
+static int dawdle(struct worker *w, const struct plan *p, txn *t, struct tx_error *e)
+{
+    unsigned ms = below(w, DAWDLE_MS);
+    char sql[64];
+
+    if ((p->banks & 1u) == 0 || below(w, 2) == 0) {
+        world_sleep_ms(ms);
+        return TX_OK;
+    }
+    snprintf(sql, sizeof sql, "INSERT INTO delays VALUES (%u)", ms);
+    return run_sql(w, p, t, 0, sql, e);
+}
+
 static int work(struct worker *w, const struct plan *p, txn *t, struct tx_error *e)
 {
     int rc = TX_OK;
@@ -232,6 +246,8 @@ static int work(struct worker *w, const struct plan *p, txn *t, struct tx_error 
     }
     if (rc == TX_OK && p->takes_stock)
         rc = sqlite_stock_take(t, "bolt", (long long)BOOK_KEY(w->app->slot, p->number), e);
+    if (rc == TX_OK && w->app->dawdles && below(w, DAWDLE_ONE_IN) == 0)
+        rc = dawdle(w, p, t, e);
     return rc == TX_OK ? spoil(w, p, t, e) : rc;
 }
 
@@ -299,8 +315,6 @@ static bool transact(struct worker *w)
     book_write(w->app->fd, "try %zu %s %d %u %d", p.number, id, w->app->mode,
                p.banks | (p.takes_stock ? BOOK_STOCK : 0U), p.purpose != TO_COMMIT);
     worked = work(w, &p, t, &e) == TX_OK;
-    if (worked && w->app->dawdles && below(w, DAWDLE_ONE_IN) == 0)
-        world_sleep_ms(below(w, DAWDLE_MS));
     rc = finish(w, &p, t, worked, &e);
     txn_free(t);
     book_write(w->app->fd, "told %zu %d %llu %s", p.number, rc, (unsigned long long)world_now_ms(),

@@ -153,7 +153,12 @@ static void open_bank(struct soak *s, unsigned i)
     world_sql(bank, "ALTER DATABASE bank SET lock_timeout = '1s'");
     world_sql(bank, "SET ROLE app;"
                     "CREATE TABLE receipts (id bigint PRIMARY KEY, delta bigint NOT NULL);"
-                    "CREATE TABLE checked (id int UNIQUE DEFERRABLE INITIALLY DEFERRED)");
+                    "CREATE TABLE checked (id int UNIQUE DEFERRABLE INITIALLY DEFERRED);"
+                    "CREATE TABLE delays (ms int);"
+                    "CREATE FUNCTION delay() RETURNS trigger LANGUAGE plpgsql"
+                    " AS 'BEGIN PERFORM pg_sleep(NEW.ms / 1000.0); RETURN NULL; END';"
+                    "CREATE CONSTRAINT TRIGGER delay AFTER INSERT ON delays INITIALLY DEFERRED"
+                    " FOR EACH ROW EXECUTE FUNCTION delay()");
 }
 
 static void open_group(struct soak *s)
