@@ -31,8 +31,9 @@ $(B)/tests/bench/bench_mysql: $(call obj,tests/bench/mysql_transfer.c $(patsubst
 # The page about speed; see README.md
 
 # The runner calls make for the targets bench-for-*, so that it builds only what the selected paths need.
-run_paths = MAKE='$(MAKE)' NEWEST=$(abspath $(NEWEST)) NODE_NEWEST=$(abspath $(NODE_NEWEST)) \
-            MYSQL_PREFIX=$(abspath $(MYSQL_PREFIX)) $(PYTHON) -B tests/bench/paths/main.py
+paths_env = MAKE='$(MAKE)' NEWEST=$(abspath $(NEWEST)) NODE_NEWEST=$(abspath $(NODE_NEWEST)) \
+            MYSQL_PREFIX=$(abspath $(MYSQL_PREFIX))
+run_paths = $(paths_env) $(PYTHON) -B tests/bench/paths/main.py
 
 bench-paths: ## every table of the page about speed; BENCH_ARGS=--help says how to select rows
 	@$(run_paths) $(BENCH_ARGS)
@@ -40,6 +41,8 @@ bench-distance: ## every language against its baselines, with a slow network and
 	@$(run_paths) --parts=distance $(BENCH_ARGS)
 bench-saturated: ## the same with 32 clients and no delay
 	@$(run_paths) --parts=saturated $(BENCH_ARGS)
+bench-versions: ## every language beside another version of Assent; BENCH_ARGS is that checkout's folder
+	@$(paths_env) tests/tools/in-temporary $(PYTHON) -B tests/bench/paths/versions.py $(BENCH_ARGS)
 
 bench-for-all: deps python-newest
 	@tests/tools/install-deps plot

@@ -62,11 +62,11 @@ class Cell:
     def format_ratio(self, variant: str) -> str:
         return f"{self.compare(variant, self.base):.2f}"
 
-    def format_spread(self, variant: str) -> str:
+    def format_spread(self, variant: str, base: str) -> str:
         """Return half the distance between the quartiles of the rounds' ratios."""
         if len(self.rounds) < 2:
             return ""
-        low, _, high = statistics.quantiles(self.list_ratios(variant, self.base), method="inclusive")
+        low, _, high = statistics.quantiles(self.list_ratios(variant, base), method="inclusive")
         return f"±{(high - low) / 2:.2f}"
 
     def format(self, variant: str, key: str) -> str:
@@ -115,7 +115,8 @@ class Report:
     def format_load(self, setting: Setting, path: Path, variant: str, load: Load) -> list[str]:
         if not (cell := self.find_cell(setting, path, load)) or variant not in cell.rounds[0]:
             return [""] * 3
-        texts = [f"**{cell.format_ratio(variant)}** {cell.format_spread(variant)}", cell.format(variant, RATE),
+        texts = [f"**{cell.format_ratio(variant)}** {cell.format_spread(variant, cell.base)}",
+                 cell.format(variant, RATE),
                  f"{cell.format(variant, 'p50_ms')} : {cell.format(cell.base, 'p50_ms')}"]
         if setting == SATURATED:
             texts.append(" : ".join(cell.format_cpu_us(each, CPU_KINDS) for each in (variant, cell.base)))
@@ -133,12 +134,13 @@ class Report:
     def tabulate_summary(self) -> str:
         rows = []
         for name, transaction, alternative, other in SUMMARY:
-            one, several = (self.cells[DISTANCE.name, name, str(load)] for load in (ONE, SEVERAL))
+            one, many = self.cells[DISTANCE.name, name, str(ONE)], self.cells[SATURATED.name, name, str(MANY)]
             ours = next(iter(one.path.rows))
             rows.append([transaction, alternative, f"{one.format(ours, 'p50_ms')} ms",
                          f"{one.format(other or one.base, 'p50_ms')} ms",
-                         f"{several.compare(ours, other or several.base):.2f}"])
-        return make_table(["transaction", "alternative", "Assent", "the alternative", "throughput"], rows, 2)
+                         *(f"{cell.compare(ours, other or cell.base):.2f}" for cell in (one, many))])
+        return make_table(["transaction", "alternative", "Assent", "the alternative", "ratio, one client",
+                           "ratio, saturated"], rows, 2)
 
     def tabulate_pause(self) -> str:
         faults = self.list_records("failover")
@@ -184,7 +186,7 @@ class Report:
         lines = [["setting", "path", "load", "variant", "ratio", "spread", "tx/s", "p50 ms", "p99 ms",
                   "forced writes", *(f"{kind} µs" for kind in CPU_KINDS)]]
         for key, cell in self.cells.items():
-            lines += [[*key, variant, cell.format_ratio(variant), cell.format_spread(variant),
+            lines += [[*key, variant, cell.format_ratio(variant), cell.format_spread(variant, cell.base),
                        *(cell.format(variant, figure) for figure in FIGURES),
                        *(cell.format_cpu_us(variant, [kind]) for kind in CPU_KINDS)]
                       for variant in (*cell.path.rows, *cell.path.bases) if variant in cell.rounds[0]]

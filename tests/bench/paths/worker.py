@@ -27,7 +27,7 @@ def find_command(path: Path, variant: str) -> tuple[str, ...]:
         "go": ("build/bench/go",),
         "java": ("java", "@build/bench/java/options", "Application", variant),
         "node": (f"{os.environ['NODE_NEWEST']}/bin/node", "tests/bench/node/bench.mjs"),
-        "python": (sys.executable, "-B", "tests/bench/python/bench.py"),
+        "python": (f"{os.environ['NEWEST']}/bin/python", "-B", "tests/bench/python/bench.py"),
     }[path.language]
 
 
