@@ -73,7 +73,7 @@ void table_add(struct table *t, const char *cell)
         t->text = realloc(t->text, t->cap * sizeof *t->text);
     }
     if (copy == NULL || t->text == NULL)
-        abort();
+        memory_exhausted("a table");
     utf8_make_line(copy);
     t->text[t->cells++] = copy;
 }

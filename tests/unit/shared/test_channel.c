@@ -18,6 +18,7 @@
 #include "tests/lib/sp.h"
 #include "tests/lib/stopped_clock.h"
 #include "tests/lib/test.h"
+#include "tests/unit/countdown.h"
 
 enum { LIMIT = 1 << 20, WAIT_MS = 5000, STEP_MS = 5, AGAIN_MS = 1000 /* pause after a refusal */ };
 enum { MINUTE_MS = 60000, HOUR_MS = 60 * MINUTE_MS };
@@ -107,10 +108,12 @@ static void serve(struct line *l)
 static bool ask(struct line *l, uint32_t id, const char *text)
 {
     struct channel_message m;
+    /* Limit the failed sends too, because a stopped clock never repeats a lost handshake. */
+    int sends_left = countdown_patience(4 * WAIT_MS) / STEP_MS;
     bool same;
 
     for (int i = 0; i < WAIT_MS / STEP_MS; i++) {
-        if (i % 20 == 0 && channel_send(&l->caller, id, text, strlen(text)) != TX_OK)
+        if (i % 20 == 0 && channel_send(&l->caller, id, text, strlen(text)) != TX_OK && sends_left-- > 0)
             i--;
         serve(l);
         poll(NULL, 0, STEP_MS);
