@@ -66,11 +66,13 @@ def compare_workers(checkouts: Checkouts, paths: list[Path], n_rounds: int) -> N
         for path in paths * WARM_UP_PASSES:
             for worker in workers.values():
                 worker.run(path, "assent", MANY, max(path.count_warm_up() // MANY.clients, 4), 0)
-        for path in paths:
-            for load in LOADS:
-                rounds = [{version: measure(workers[version], path, load) for version in shuffle(checkouts)}
-                          for _ in range(n_rounds)]
-                print_row(path.name, load, Cell(path, rounds))
+        # Visit every row in each round, so that late compilation does not fall on the first row alone.
+        rows = [(load, Cell(path, [])) for path in paths for load in LOADS]
+        for load, cell in rows * n_rounds:
+            cell.rounds.append({version: measure(workers[version], cell.path, load)
+                                for version in shuffle(checkouts)})
+    for load, cell in rows:
+        print_row(cell.path.name, load, cell)
 
 
 def parse_options() -> argparse.Namespace:
