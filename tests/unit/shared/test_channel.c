@@ -177,7 +177,8 @@ static void line_open_stopped(struct line *l)
 {
     line_open(l, true, true);
     stopped_clock_begin(STOPPED_CLOCK_JUMP_MS);
-    while (!channel_ready(&l->caller) && stopped_clock_stands()) {
+    for (int ms = 0; !channel_ready(&l->caller); ms += STEP_MS) {
+        assert_true(ms < countdown_patience(4 * WAIT_MS));
         serve(l);
         poll(NULL, 0, STEP_MS);
     }
