@@ -28,7 +28,7 @@ enum {
      */
     STUCK_MS = 30000,
     STUCK_OTHERS = 100,
-    PATIENT_STUCK_MS = 120000, /* with default timeouts, a client waits out one frozen agent after another */
+    PATIENT_STUCK_MS = 120000, /* replaces STUCK_MS with default timeouts, which outlast an agent's freeze */
     SECONDS_LIMIT = 7 * 24 * 3600,
 };
 

@@ -65,7 +65,7 @@ struct part {
     struct world_process *process; /* owned by the world; NULL: not started yet */
     struct world_server *server;   /* only for PART_SERVER */
     enum part_state state;
-    bool is_bystander; /* a client that no fault hits, and that sometimes dawdles before a commit */
+    bool is_bystander; /* a client that is never killed or frozen; some of its transactions are slow */
     uint64_t due_ms;
     uint64_t started_ms; /* the time of the latest start */
     char crash[64];      /* the process's ASSENT_CRASH setting, or empty */

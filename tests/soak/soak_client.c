@@ -222,7 +222,7 @@ static int spoil(struct worker *w, const struct plan *p, txn *t, struct tx_error
     return TX_OK;
 }
 
-/* Pauses with open branches, or slows bank_a's prepare down, so that the other branches wait prepared. */
+/* Keeps branches undecided for a while: either sleeps now, or makes bank_a's prepare slow. */
 static int dawdle(struct worker *w, const struct plan *p, txn *t, struct tx_error *e)
 {
     unsigned ms = below(w, DAWDLE_MS);

@@ -134,7 +134,7 @@ static struct mark read_play(const struct token *t)
                          .may_be_prose = count_letters(t->text) > strlen(is_up ? "Ups" : "Downs")};
 }
 
-/* Takes the line for a heading if punctuation follows the mark's words, as in "Down migration (rollback)". */
+/* Treats the line as prose only if a word follows the mark, so "Down migration (rollback)" is a mark. */
 static struct mark make_node_pg_migrate(enum mark_kind kind, const char *rest)
 {
     return (struct mark){.kind = kind,

@@ -53,7 +53,7 @@ static int check_preamble(const struct parts *p, const struct mark *m, unsigned 
 
 static void take_up(struct parts *p, const struct mark *m, const struct token *t)
 {
-    /* Doubt a sentence in dbmate's Down part, because only its newer versions begin another Up part there. */
+    /* Treat "migrate:up" with more words as ambiguous in a Down part, because dbmate's versions differ. */
     bool is_doubtful = m->is_misspelled || (p->is_down && m->tool == TOOL_DBMATE && m->may_be_prose);
 
     p->up_tools |= 1U << m->tool;

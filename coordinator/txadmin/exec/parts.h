@@ -13,7 +13,7 @@ struct parts {
     unsigned foreign_up_tools; /* a bit for each tool whose MARK_FOREIGN_UP has been passed */
     bool has_exact_up, is_down, inserts_variables;
     bool has_begun;          /* a statement or a bare foreign Up mark has been passed */
-    unsigned work_line;      /* of the first statement that is no setting */
+    unsigned work_line;      /* of the first statement other than SET */
     unsigned lone_down_line; /* of a foreign Down mark that counts only if its Up mark follows */
     enum mark_tool lone_down_tool;
     unsigned ignored_down_line; /* of a lone Down mark with work before and after it */
