@@ -74,7 +74,9 @@ void agent_report_resources(struct agent *a)
 
 void agent_report(struct agent *a, const struct wire_report *report)
 {
-    if (outbox_put(&a->outbox, report))
+    /* Send no PULL if older reports fill it, because its duplicates would swamp a slow leader. The leader's
+     * acknowledgement triggers the next one. */
+    if (outbox_put(&a->outbox, report) && a->outbox.n <= REPORT_LIMIT)
         coordinator_client_wake(&a->coordinator);
 }
 

@@ -234,6 +234,18 @@ TEST(a_request_for_all_outlasts_a_running_scan)
     assert_int_equal(x.agent.outbox.n, 1);
 }
 
+TEST(a_report_that_does_not_fit_causes_no_pull)
+{
+    const struct wire_report report = {.kind = REPORT_FOUND, .id = id, .branch = 1, .resource = "bank"};
+
+    for (size_t n = 1; n <= 2 * REPORT_LIMIT; n++) {
+        x.agent.coordinator.due = false;
+        agent_report(&x.agent, &report);
+        assert_int_equal(x.agent.outbox.n, n);
+        assert_int_equal(x.agent.coordinator.due, n <= REPORT_LIMIT);
+    }
+}
+
 ON_START(start_log)
 {
     log_init("test_agent_recovery", LOG_ERROR);
