@@ -47,6 +47,10 @@ static const struct shell_case cases[] = {
      "s 'BEGIN; SET LOCAL work_mem = 999; COMMIT' -c 'SELECT 1'",
      {"bank_a, bank_b: line 1: WARNING", "line 3: NOTICE: only the Up part runs", "exit 0\nup\nup\n",
       "has no statement", "exit 0", "SET LOCAL outlasts", "exit 0"}},
+    {"test_a_sentence_is_no_down_mark",
+     SCRIPT_TOOLS "s $'CREATE TABLE above ();\\n-- Down migration is not supported\\nCREATE TABLE below ()'\n"
+                  "both \"SELECT to_regclass('below')\"",
+     {"line 2: WARNING: this comment is no Down mark", "exit 0\nbelow\nbelow\n"}},
     {"test_dumps",
      SCRIPT_TOOLS
      "psql -Xq \"$A\" -c \"CREATE SCHEMA d; CREATE TABLE d.t (i serial PRIMARY KEY, t text);\n"
