@@ -286,7 +286,8 @@ TEST(test_a_clone_under_load_seeds_a_replica)
     world_process_start_ready(kit.agent[1], NULL);
     assert_whole();
     catch_up(replica, source);
-    assert_int_equal(world_prepared_count(replica), 0);
+    /* Wait, because XA RECOVER can list a branch for a moment after its commit's GTID counts as executed. */
+    assert_true(world_wait_nothing_prepared(kit.world, KIT_SETTLE_MS));
     assert_int_equal(world_sql_number(replica, sum), world_sql_number(source, sum));
 }
 

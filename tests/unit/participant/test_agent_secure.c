@@ -311,9 +311,11 @@ TEST(a_branch_that_no_client_began)
 {
     struct tx_error e;
 
+    pthread_mutex_lock(&x.kit->mutex);
     x.item = (struct wire_task){
         .kind = TASK_ROLLBACK, .id = branch, .branch = 1, .branch_kind = BRANCH_DIRECT, .resource = "stock"};
     x.n_items = 1;
+    pthread_mutex_unlock(&x.kit->mutex);
     send_client_keys(1U << SHOP | 1U << BANK);
     assert_int_equal(exec_as(SHOP, 1, 5000, &e), TX_EROLLBACK);
     assert_int_equal(roll_back_as(BANK, &e), TX_OK);
