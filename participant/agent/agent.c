@@ -268,7 +268,7 @@ static void agent_take_clients(struct agent *a, const struct wire_work *work)
 static bool agent_has_more(const struct agent *a, const struct wire_work *work)
 {
     return work->introduce || work->keys_version != 0 || work->n_definitions > 0 ||
-           (a->outbox.n > 0 && work->received == a->coordinator.number);
+           (a->outbox.n > 0 && work->received == a->coordinator.number) || outbox_has_only_unsent(&a->outbox);
 }
 
 static void agent_work(void *arg, const struct wire_work *work)

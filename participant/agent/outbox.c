@@ -144,6 +144,11 @@ void outbox_received(struct outbox *r, uint64_t number)
     outbox_search(r, REPORT_LIMIT);
 }
 
+bool outbox_has_only_unsent(const struct outbox *r)
+{
+    return r->list != NULL && r->list->pull == 0;
+}
+
 bool outbox_refused(struct outbox *r, size_t n, const char *why)
 {
     struct queued_report *h;

@@ -292,7 +292,7 @@ static void stopped(void *arg)
     x.stopped = true;
 }
 
-static void assert_situation(const struct situation *s)
+static void open_agent(void)
 {
     static const struct resource_config bank = {.name = "bank", .ops = &ops};
     const struct agent_options options = {.name = "agent",
@@ -311,16 +311,26 @@ static void assert_situation(const struct situation *s)
     x.agent.group = GROUP;
     x.agent.coordinator.leader = &x.leader;
     x.agent.resources[0].up = true;
-    for (int i = 0; i < STEPS; i++)
-        take_step(&s->steps[i]);
-    assert_string_equal(x.log, s->expected);
-    x.remembered = decision_cache_find(&x.agent.decisions, &id);
+}
+
+static void close_agent(void)
+{
     x.agent.coordinator.leader = NULL;
     agent_stop(&x.agent, stopped, NULL);
     uv_run(&x.loop, UV_RUN_DEFAULT);
     assert_true(x.stopped);
     agent_release(&x.agent);
     assert_int_equal(uv_loop_close(&x.loop), 0);
+}
+
+static void assert_situation(const struct situation *s)
+{
+    open_agent();
+    for (int i = 0; i < STEPS; i++)
+        take_step(&s->steps[i]);
+    assert_string_equal(x.log, s->expected);
+    x.remembered = decision_cache_find(&x.agent.decisions, &id);
+    close_agent();
 }
 
 #define COMMIT(evidence)                  \
@@ -562,4 +572,24 @@ TEST(test_the_rollback_of_a_joined_branch_proves_no_abort)
     assert_situation(&s);
     number = 1;
     assert_int_equal(x.remembered, VERDICT_NONE);
+}
+
+/* The leader is so slow that the agent renews its PULL before the answer arrives. */
+TEST(test_a_late_acknowledgement_makes_room_for_the_next_reports)
+{
+    const struct wire_report report = {.kind = REPORT_FOUND, .id = id, .branch = 1, .resource = "bank"};
+    struct coordinator_client *client = &x.agent.coordinator;
+
+    open_agent();
+    for (int i = 0; i <= REPORT_LIMIT; i++)
+        agent_report(&x.agent, &report);
+    (void)outbox_fill(&x.agent.outbox, ++client->number, x.agent.reports);
+    for (uint64_t received = 1; received <= 2; received++) {
+        (void)outbox_fill(&x.agent.outbox, ++client->number, x.agent.reports);
+        client->due = false;
+        client->options.work(client->options.arg, &(struct wire_work){.group = GROUP, .received = received});
+        assert_int_equal(x.agent.outbox.n, 1);
+        assert_int_equal(client->due, received == 1); /* the third PULL already carries the last report */
+    }
+    close_agent();
 }
