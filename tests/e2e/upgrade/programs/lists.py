@@ -6,7 +6,7 @@ from pathlib import Path
 
 KINDS = {
     "differences": ("corrected", "lifted", "forbidden", "changed-in-0.3.0"),
-    "left-out": ("private", "packaging", "scenarios", "libraries", "hangs", "races"),
+    "left-out": ("private", "packaging", "scenarios", "libraries", "hangs", "races", "order"),
 }
 
 
