@@ -74,8 +74,8 @@ void agent_report_resources(struct agent *a)
 
 void agent_report(struct agent *a, const struct wire_report *report)
 {
-    /* Send no PULL if older reports fill it, because its duplicates would swamp a slow leader. The leader's
-     * acknowledgement triggers the next one. */
+    /* Wait for the leader's acknowledgement if this report does not fit into the next PULL. That PULL would
+     * only repeat older reports, and so flood a slow leader. */
     if (outbox_put(&a->outbox, report) && a->outbox.n <= REPORT_LIMIT)
         coordinator_client_wake(&a->coordinator);
 }

@@ -40,7 +40,7 @@ bool outbox_put(struct outbox *r, const struct wire_report *report);
 size_t outbox_fill(struct outbox *r, uint64_t number, struct wire_report out[REPORT_LIMIT]);
 /* Drops the reports that the leader has acknowledged: those in PULL `number` and in earlier ones. */
 void outbox_received(struct outbox *r, uint64_t number);
-/* Whether there are reports, and no PULL under way carries any of them. */
+/* Returns true if the queue is not empty, and none of its reports has been sent yet. */
 bool outbox_has_only_unsent(const struct outbox *r);
 /* Call this when the leader has refused a PULL with `n` reports. Returns true if the next PULL will carry
  * fewer, so that a retry is useful. */
