@@ -12,9 +12,10 @@
 
 #include "libtx/client/requests/rpc.h"
 #include "libtx/mariadb/query.h"
+#include "libtx/shared/net/dial.h"
 
 enum {
-    MARIADB_CONNECT_MS = 3000, /* time limit for connecting, and again for the queries */
+    MARIADB_CONNECT_MS = 3000, /* time limit for connecting to one address, and again for the queries */
     MARIADB_PAUSE_MS = 100,    /* pause before reconnecting, or before checking again for the old session */
 };
 
@@ -33,6 +34,7 @@ struct mariadb_status {
     enum status_phase phase;
     int waits;         /* the MYSQL_WAIT_* events that connecting waits for */
     uint64_t again_ms; /* when the current pause ends, or the current attempt times out */
+    struct dial dial;
     struct mariadb_query query;
     char key[XA_KEY_SQL_SIZE];
 };
@@ -111,12 +113,20 @@ static void mariadb_status_ask(struct mariadb_status *s, uint64_t now)
     mariadb_query_start(&s->query, s->conn, NULL, sql);
 }
 
-static void mariadb_status_connected(struct mariadb_status *s, const MYSQL *connected, uint64_t now)
+/* Takes the result of one of the library's steps in connecting. */
+static void mariadb_status_take_step(struct mariadb_status *s, const MYSQL *connected, uint64_t now)
 {
-    if (connected == NULL)
+    if (s->waits != 0)
+        dial_watch(&s->dial, mysql_get_socket(s->conn), clock_now_ms());
+    else if (connected == NULL)
         mariadb_status_drop(s, now);
     else
         mariadb_status_ask(s, now);
+}
+
+static bool mariadb_status_has_several_addresses(void *lost)
+{
+    return dial_names_several(((MYSQL *)lost)->host, NULL);
 }
 
 static void mariadb_status_connect(struct mariadb_status *s, uint64_t now)
@@ -133,10 +143,11 @@ static void mariadb_status_connect(struct mariadb_status *s, uint64_t now)
     (void)mysql_options(s->conn, MYSQL_OPT_NONBLOCK, NULL);
     mariadb_copy_options(s->conn, s->lost, s->origin->tls);
     s->phase = STATUS_IN_CONNECTING;
+    s->dial = (struct dial){
+        .has_several = mariadb_status_has_several_addresses, .arg = s->lost, .tries_all = s->dial.has_skipped};
     s->waits = mysql_real_connect_start(&connected, s->conn, to->host, to->user, to->passwd, NULL, to->port,
                                         to->unix_socket, 0);
-    if (s->waits == 0)
-        mariadb_status_connected(s, connected, now);
+    mariadb_status_take_step(s, connected, now);
 }
 
 static void mariadb_status_watch(const struct mariadb_status *s, struct pollfd *fd)
@@ -157,6 +168,8 @@ static void mariadb_status_continue_connect(struct mariadb_status *s, uint64_t n
     int ready = 0;
 
     mariadb_status_watch(s, &fd);
+    if (dial_end_turn(&s->dial, fd.fd, now))
+        s->again_ms = now + MARIADB_CONNECT_MS;
     if (poll(&fd, 1, 0) <= 0)
         return;
     if ((fd.revents & POLLIN) != 0)
@@ -164,8 +177,7 @@ static void mariadb_status_continue_connect(struct mariadb_status *s, uint64_t n
     if ((fd.revents & (POLLOUT | POLLERR | POLLHUP)) != 0)
         ready |= s->waits & (MYSQL_WAIT_READ | MYSQL_WAIT_WRITE);
     s->waits = mysql_real_connect_cont(&connected, s->conn, ready);
-    if (s->waits == 0)
-        mariadb_status_connected(s, connected, now);
+    mariadb_status_take_step(s, connected, now);
 }
 
 /* Handling replies */
@@ -236,6 +248,8 @@ bool mariadb_status_step(struct mariadb_status *s, enum branch_answer *answer)
         mariadb_status_take_session(s, now);
     if (s->phase == STATUS_IN_RECEIPT && mariadb_query_step(&s->query) && mariadb_status_judge(s, answer, now))
         return true;
+    if (s->phase == STATUS_IN_CONNECTING && now >= s->again_ms)
+        dial_give_up(&s->dial);
     if (s->phase != STATUS_IN_PAUSE && s->phase != STATUS_IN_WAITING && now >= s->again_ms)
         mariadb_status_drop(s, now);
     return false;
@@ -247,6 +261,8 @@ size_t mariadb_status_wants(struct mariadb_status *s, struct pollfd *fd, uint64_
         *until_ms = s->again_ms;
     if (s->phase == STATUS_IN_PAUSE || s->phase == STATUS_IN_WAITING)
         return 0;
+    if (s->phase == STATUS_IN_CONNECTING && s->dial.until_ms != 0 && s->dial.until_ms < *until_ms)
+        *until_ms = s->dial.until_ms;
     if (s->phase == STATUS_IN_CONNECTING)
         mariadb_status_watch(s, fd);
     else

@@ -3,13 +3,15 @@
 
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "libtx/client/requests/rpc.h"
 #include "libtx/postgresql/pgpool.h"
 #include "libtx/postgresql/query.h"
+#include "libtx/shared/net/dial.h"
 
 enum {
-    STATUS_CONNECT_MS = 3000, /* time limit for one attempt to connect and get an answer */
+    STATUS_CONNECT_MS = 3000, /* time limit for connecting to one address and getting an answer */
     STATUS_PAUSE_MS = 100, /* pause before reconnecting, or before asking again about a running transaction */
     STATUS_OPTIONS = 64,   /* the most connection parameters that are copied from libpq */
 };
@@ -24,6 +26,7 @@ struct pg_status {
     bool connected, confirming;
     PostgresPollingStatusType polling;
     uint64_t again_ms; /* when the current pause ends, or the current attempt times out */
+    struct dial dial;
     struct pg_query query;
 };
 
@@ -57,13 +60,31 @@ static void pg_status_drop(struct pg_status *s, uint64_t now)
     s->again_ms = now + STATUS_PAUSE_MS;
 }
 
+static bool pg_status_has_several_addresses(void *status)
+{
+    const struct pg_status *s = status;
+    const char *host = NULL, *hostaddr = NULL;
+
+    for (size_t i = 0; s->keywords[i] != NULL; i++) {
+        if (strcmp(s->keywords[i], "host") == 0)
+            host = s->values[i];
+        else if (strcmp(s->keywords[i], "hostaddr") == 0)
+            hostaddr = s->values[i];
+    }
+    return dial_names_several(host, hostaddr);
+}
+
 static void pg_status_connect(struct pg_status *s, uint64_t now)
 {
+    s->dial = (struct dial){
+        .has_several = pg_status_has_several_addresses, .arg = s, .tries_all = s->dial.has_skipped};
     s->conn = PQconnectStartParams(s->keywords, s->values, 0);
     s->polling = PGRES_POLLING_WRITING;
     s->again_ms = now + STATUS_CONNECT_MS;
     if (s->conn != NULL && PQstatus(s->conn) == CONNECTION_BAD)
         pg_status_drop(s, now);
+    else
+        dial_watch(&s->dial, PQsocket(s->conn), clock_now_ms());
 }
 
 static void pg_status_ask(struct pg_status *s)
@@ -86,6 +107,8 @@ static void pg_status_continue_connect(struct pg_status *s, uint64_t now)
     } else if (s->polling == PGRES_POLLING_OK) {
         s->connected = true;
         pg_status_ask(s);
+    } else {
+        dial_watch(&s->dial, PQsocket(s->conn), clock_now_ms());
     }
 }
 
@@ -144,12 +167,17 @@ bool pg_status_step(struct pg_status *s, enum branch_answer *answer)
         pg_status_connect(s, now);
     if (s->conn == NULL)
         return false;
+    if (!s->connected && dial_end_turn(&s->dial, PQsocket(s->conn), now))
+        s->again_ms = now + STATUS_CONNECT_MS;
     if (!s->connected && pg_status_ready(s))
         pg_status_continue_connect(s, now);
     if (s->connected && pg_query_step(&s->query) && pg_status_is_final(s, answer, now))
         return true;
-    if (s->conn != NULL && now >= s->again_ms)
+    if (s->conn != NULL && now >= s->again_ms) {
+        if (!s->connected)
+            dial_give_up(&s->dial);
         pg_status_drop(s, now);
+    }
     return false;
 }
 
@@ -159,6 +187,8 @@ size_t pg_status_wants(struct pg_status *s, struct pollfd *fd, uint64_t *until_m
         *until_ms = s->again_ms;
     if (s->conn == NULL)
         return 0;
+    if (!s->connected && s->dial.until_ms != 0 && s->dial.until_ms < *until_ms)
+        *until_ms = s->dial.until_ms;
     if (s->connected)
         pg_query_wants(&s->query, fd);
     else

@@ -5,6 +5,7 @@
  * waits for a running one: a parked branch is finished on its own connection, and others on the reserved ones.
  */
 #include <assert.h>
+#include <errmsg.h>
 #include <inttypes.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
@@ -294,14 +295,45 @@ static void conn_connect_to(struct rm_mariadb_conn *c, const char *host)
     rm_mariadb_io_connect(c, host);
 }
 
-/* Connects after the DNS look-up, to a different address at each attempt. If the certificate must be verified,
- * the client library gets the host name instead, and repeats the look-up that has just succeeded. */
+static void conn_connect_to_next(struct rm_mariadb_conn *c)
+{
+    c->n_untried--;
+    conn_connect_to(c, c->addresses.numeric[c->next_address++ % c->addresses.n]);
+}
+
+bool rm_mariadb_conn_try_next_address(struct rm_mariadb_conn *c)
+{
+    unsigned error = mysql_errno(c->my);
+
+    if (c->n_untried == 0 ||
+        (error != CR_CONNECTION_ERROR && error != CR_CONN_HOST_ERROR && error != CR_IPSOCK_ERROR))
+        return false;
+    mysql_close(c->my);
+    c->base.broken = false;
+    conn_connect_to_next(c);
+    return true;
+}
+
+bool rm_mariadb_conn_has_several_addresses(void *conn)
+{
+    return ((struct rm_mariadb_conn *)conn)->addresses.n > 1;
+}
+
+/* Connects after the DNS look-up. After a failure it begins at another address, because the first may be a
+ * replica's. If the certificate must be verified, the client library gets the host name instead. It repeats the
+ * look-up that has just succeeded, and tries the addresses itself. */
 static void conn_resolved(struct rm_conn *conn, const struct rm_addresses *a)
 {
     struct rm_mariadb_conn *c = (struct rm_mariadb_conn *)conn;
 
-    conn_connect_to(c, rm_mariadb_tls_verifies(&c->rm->settings) ? a->host
-                                                                 : a->numeric[conn->pool->failures % a->n]);
+    c->addresses = *a;
+    if (rm_mariadb_tls_verifies(&c->rm->settings)) {
+        conn_connect_to(c, a->host);
+        return;
+    }
+    c->next_address = conn->pool->failures % a->n;
+    c->n_untried = a->n;
+    conn_connect_to_next(c);
 }
 
 void rm_mariadb_conn_connect(struct rm_conn *conn)
@@ -321,6 +353,7 @@ void rm_mariadb_conn_disconnect(struct rm_conn *conn, char why[TEXT_LIMIT + 1])
 
     if (c->why[0] != '\0')
         memcpy(why, c->why, sizeof c->why);
+    dial_explain(&conn->dial, why, TEXT_LIMIT + 1);
     rm_mariadb_io_release(c);
 }
 

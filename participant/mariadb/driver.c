@@ -36,6 +36,7 @@ static const struct rm_pool_ops rm_mariadb_pool_ops = {
     .start = rm_mariadb_conn_start,
     .wanted = rm_mariadb_wanted,
     .probe = rm_mariadb_conn_probe,
+    .has_several_addresses = rm_mariadb_conn_has_several_addresses,
     .remedy = rm_mariadb_connect_remedy,
     .classify = rm_mariadb_classify_refusal,
     .tick = rm_mariadb_prune,

@@ -174,6 +174,8 @@ struct rm_mariadb_conn {
     int status; /* the return value of the client library's last call */
     my_bool flag;
     MYSQL *connected;
+    struct rm_addresses addresses;    /* from the look-up of the host's name; `n` is 0 if there was none */
+    unsigned next_address, n_untried; /* the part of `addresses` that this attempt may still try */
     /* The client library keeps pointers to these while it connects. */
     char host[256], password[RM_MARIADB_USER_SIZE];
     MYSQL_RES *rows; /* the rows that are being fetched */
@@ -193,10 +195,14 @@ struct rm_mariadb_conn {
 
 /* These implement struct rm_pool_ops. */
 void rm_mariadb_conn_connect(struct rm_conn *conn);
+bool rm_mariadb_conn_has_several_addresses(void *conn);
 void rm_mariadb_conn_disconnect(struct rm_conn *conn, char why[TEXT_LIMIT + 1]);
 void rm_mariadb_conn_start(struct rm_conn *conn);
 void rm_mariadb_conn_probe(struct rm_conn *conn);
 
+/* After a failed connect, goes on to the host's next address. Returns false if none is left, or if a server has
+ * accepted the connection, so that its error counts. */
+bool rm_mariadb_conn_try_next_address(struct rm_mariadb_conn *c);
 /* Returns the operation's connection to the pool. Set `clean` if the session is unchanged. */
 void rm_mariadb_conn_release(struct rm_mariadb_conn *c, bool clean);
 /* The same for an operation that has sent no query, so that a clean session's counters are unchanged. */

@@ -640,6 +640,8 @@ static void io_broken(struct rm_mariadb_conn *c)
 {
     char text[TEXT_LIMIT + 1];
 
+    if (c->call == RM_MARIADB_CONNECT && rm_mariadb_conn_try_next_address(c))
+        return;
     if (row_is_too_large(c)) {
         rm_conn_close(&c->base, TX_ETOOBIG, RM_LARGE_ROW_TEXT);
         return;
@@ -766,6 +768,8 @@ void rm_mariadb_io_connect(struct rm_mariadb_conn *c, const char *host)
     c->call = RM_MARIADB_CONNECT;
     status = mysql_real_connect_start(&c->connected, c->my, host == NULL ? NULL : c->host, s->user, c->password,
                                       s->dbname, s->port, s->unix_socket, 0);
+    if (status == 0 && c->connected == NULL && rm_mariadb_conn_try_next_address(c))
+        return;
     if (status == 0 && c->connected == NULL)
         snprintf(c->why, sizeof c->why, "%s", mysql_error(c->my));
     else if (io_watch(c, status == 0 ? MYSQL_WAIT_WRITE : status))

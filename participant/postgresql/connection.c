@@ -103,6 +103,11 @@ void rm_pg_conn_start(struct rm_conn *conn)
     c->op->start(c->op, c);
 }
 
+bool rm_pg_conn_has_several_addresses(void *conn)
+{
+    return rm_pg_hosts_are_several(((struct pg_conn *)conn)->pg);
+}
+
 /* libpq's own error message, if there is one, replaces `why`. */
 void rm_pg_conn_disconnect(struct rm_conn *conn, char why[TEXT_LIMIT + 1])
 {
@@ -110,7 +115,7 @@ void rm_pg_conn_disconnect(struct rm_conn *conn, char why[TEXT_LIMIT + 1])
     const char *said = c->pg == NULL ? c->login_error.msg : PQerrorMessage(c->pg);
     char line[TEXT_LIMIT + 1];
 
-    pg_join_lines(line, sizeof line, *said == '\0' ? why : said);
+    rm_pg_hosts_explain(&conn->dial, *said == '\0' ? why : said, line, sizeof line);
     memcpy(why, line, strlen(line) + 1);
     for (int i = 0; i < c->reply.n; i++)
         PQclear(c->reply.results[i]);

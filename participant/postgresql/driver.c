@@ -46,6 +46,7 @@ static const struct rm_pool_ops rm_pg_pool_ops = {
     .start = rm_pg_conn_start,
     .wanted = rm_pg_wanted,
     .probe = rm_pg_conn_probe,
+    .has_several_addresses = rm_pg_conn_has_several_addresses,
     .remedy = rm_pg_connect_remedy,
     .classify = rm_pg_classify_refusal,
     .tick = rm_pg_pooler_tick,

@@ -18,6 +18,7 @@
  *   connection.c        one connection on the loop; pipeline.c: several commands in one round trip
  *   result.c            helpers that read results, and the evidence in them
  *   pooler.c            whether a pooler shares sessions between its clients
+ *   hosts.c             several hosts or addresses
  *   blocking.c          a blocking connection, for worker threads
  *
  * An operation waits in the pool (pool.h) for a connection. Then its start() sends a request. replied() gets
@@ -238,6 +239,7 @@ struct pg_conn {
 
 /* These implement struct rm_pool_ops. */
 void rm_pg_session_connect(struct rm_conn *conn);
+bool rm_pg_conn_has_several_addresses(void *conn);
 void rm_pg_conn_disconnect(struct rm_conn *conn, char why[TEXT_LIMIT + 1]);
 bool rm_pg_conn_suits(struct rm_conn *conn, const struct rm_operation *op);
 void rm_pg_conn_start(struct rm_conn *conn);
@@ -316,13 +318,21 @@ bool rm_pg_pooler_allows(struct pg_conn *c);
  * if it has begun to share sessions. */
 void rm_pg_pooler_tick(struct rm_pool *pool);
 
+/* Several hosts or addresses: hosts.c */
+
+/* Like dial_names_several(), with the settings that libpq uses for this connection. */
+bool rm_pg_hosts_are_several(PGconn *pg);
+/* Writes why an attempt to connect has failed, on one line. `said` is libpq's message. */
+void rm_pg_hosts_explain(const struct dial *d, const char *said, char *out, size_t size);
+
 /* A thread's own connection: blocking.c */
 
 struct pg_blocking {
     PGconn *pg;                  /* the caller must PQfinish() it */
     struct tx_error login_error; /* as in struct pg_conn */
     unsigned within_ms;
-    uint64_t deadline_ms; /* covers connecting and all statements */
+    uint64_t deadline_ms; /* covers connecting and all statements, but not the turns of silent addresses */
+    struct dial dial;
 };
 
 struct pg_blocking rm_pg_blocking_new(unsigned within_ms);

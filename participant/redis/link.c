@@ -40,8 +40,10 @@ struct redis_link {
     struct redis_address address;
     uv_getaddrinfo_t lookup;
     bool is_resolving, has_moved;
-    struct addrinfo *addresses, *untried; /* the host's addresses, and the rest of that list */
-    struct link_socket *socket;           /* NULL between two attempts */
+    struct dial_address *addresses; /* the host's addresses, in the order in which they are tried; owned */
+    unsigned n_addresses, n_untried;
+    struct dial dial;           /* the attempt at the present address; all zero after the first reply */
+    struct link_socket *socket; /* NULL between two attempts */
 
     struct link_chunk *chunks, *unsent; /* the output, and the rest of that list */
     size_t sent_bytes;                  /* of the first unsent chunk */
@@ -69,7 +71,7 @@ static void link_release(struct redis_link *link)
     if (--link->references > 0)
         return;
     link_free_chunks(link, NULL);
-    uv_freeaddrinfo(link->addresses);
+    free(link->addresses);
     redis_release(link->rm);
     free(link);
 }
@@ -113,7 +115,7 @@ void redis_link_close(struct redis_link *link)
 static void link_fail(struct redis_link *link, const char *cause)
 {
     link_close_socket(link);
-    if (link->untried != NULL)
+    if (link->n_untried > 0)
         uv_timer_start(&link->timer, link_connect, 0, 0);
     else
         link->owner->failed(link->arg, cause);
@@ -123,13 +125,28 @@ static void link_timed_out(uv_timer_t *timer)
 {
     struct redis_link *link = timer->data;
 
-    if (link->n_unanswered > 0)
+    if (link->n_unanswered == 0)
+        return;
+    dial_give_up(&link->dial);
+    link_fail(link, REDIS_SILENT_TEXT);
+}
+
+static void link_end_turn(uv_timer_t *timer)
+{
+    struct redis_link *link = timer->data;
+
+    if (dial_end_turn(&link->dial, link->socket->context->fd, uv_now(timer->loop)))
         link_fail(link, REDIS_SILENT_TEXT);
+    else
+        uv_timer_start(timer, link_timed_out, link->owner->silence_ms - DIAL_TURN_MS, 0);
 }
 
 static void link_restart_timeout(struct redis_link *link)
 {
-    uv_timer_start(&link->timer, link_timed_out, link->owner->silence_ms, 0);
+    if (link->dial.until_ms != 0 && link->n_addresses > 1)
+        uv_timer_start(&link->timer, link_end_turn, DIAL_TURN_MS, 0);
+    else
+        uv_timer_start(&link->timer, link_timed_out, link->owner->silence_ms, 0);
 }
 
 /* Reading and writing */
@@ -172,7 +189,7 @@ static int link_write(struct redis_link *link, struct tx_error *e)
             link->sent_bytes = 0;
         }
     }
-    if (link->untried == NULL)
+    if (link->n_untried == 0)
         link_free_chunks(link, link->unsent);
     link_watch(s, link->unsent != NULL);
     return n < 0 ? (int)n : TX_OK;
@@ -196,7 +213,8 @@ static int link_read(struct redis_link *link, struct tx_error *e)
             return err_set(e, TX_EUNREACHABLE, "the server sent a reply without a request");
         }
         link->n_unanswered--;
-        link->untried = NULL;
+        link->n_untried = 0;
+        link->dial = (struct dial){0};
         link_restart_timeout(link);
         link->owner->replied(link->arg, reply);
     }
@@ -272,6 +290,11 @@ void redis_link_send(struct redis_link *link, struct buf *command)
 
 /* Connecting */
 
+static bool link_has_several_addresses(void *link)
+{
+    return ((struct redis_link *)link)->n_addresses > 1;
+}
+
 /* Takes a new context, which may be NULL or have failed. */
 static void link_attach(struct redis_link *link, redisContext *context)
 {
@@ -299,6 +322,8 @@ static void link_attach(struct redis_link *link, redisContext *context)
     link->socket = s;
     link->unsent = link->chunks;
     link->sent_bytes = 0;
+    link->dial = (struct dial){.has_several = link_has_several_addresses, .arg = link, .tries_all = true};
+    dial_watch(&link->dial, context->fd, uv_now(link->timer.loop));
     link_watch(s, true);
     link_restart_timeout(link);
 }
@@ -306,15 +331,31 @@ static void link_attach(struct redis_link *link, redisContext *context)
 static void link_connect(uv_timer_t *timer)
 {
     struct redis_link *link = timer->data;
-    const struct addrinfo *a = link->untried;
-    char numeric[NI_MAXHOST];
-    int rc = getnameinfo(a->ai_addr, a->ai_addrlen, numeric, sizeof numeric, NULL, 0, NI_NUMERICHOST);
+    const struct dial_address *a = &link->addresses[link->n_addresses - link->n_untried];
 
-    link->untried = a->ai_next;
-    if (rc != 0)
-        link_fail(link, gai_strerror(rc));
-    else
-        link_attach(link, redisConnectNonBlock(numeric, (int)link->address.port));
+    link->n_untried--;
+    link_attach(link, redisConnectNonBlock(a->host, (int)a->port));
+}
+
+/* Keeps the resolver's order, but puts recently silent addresses last. */
+static void link_order_addresses(struct redis_link *link, const struct addrinfo *found)
+{
+    struct dial_address *list = memory_require(RM_ADDRESS_LIMIT, sizeof *list, "a connection to Redis");
+    unsigned n = 0, n_preferred = 0;
+
+    for (; found != NULL && n < RM_ADDRESS_LIMIT; found = found->ai_next) {
+        struct dial_address a = {.port = link->address.port};
+        unsigned at;
+
+        if (getnameinfo(found->ai_addr, found->ai_addrlen, a.host, sizeof a.host, NULL, 0, NI_NUMERICHOST) != 0)
+            continue;
+        at = dial_was_silent(&a) ? n : n_preferred++;
+        memmove(&list[at + 1], &list[at], (n - at) * sizeof *list);
+        list[at] = a;
+        n++;
+    }
+    link->addresses = list;
+    link->n_addresses = link->n_untried = n;
 }
 
 static void link_resolved(uv_getaddrinfo_t *lookup, int status, struct addrinfo *addresses)
@@ -322,9 +363,10 @@ static void link_resolved(uv_getaddrinfo_t *lookup, int status, struct addrinfo 
     struct redis_link *link = lookup->data;
 
     link->is_resolving = false;
-    link->addresses = link->untried = addresses;
-    if (link->owner != NULL && addresses == NULL)
-        link_fail(link, uv_strerror(status));
+    link_order_addresses(link, addresses);
+    uv_freeaddrinfo(addresses);
+    if (link->owner != NULL && link->n_addresses == 0)
+        link_fail(link, uv_strerror(status != 0 ? status : UV_EAI_NODATA));
     else if (link->owner != NULL)
         link_connect(&link->timer);
     link_release(link);
@@ -354,7 +396,7 @@ static void link_resolved_again(uv_getaddrinfo_t *lookup, int status, struct add
 
 bool redis_link_check_name(struct redis_link *link)
 {
-    if (link->addresses != NULL && !link->is_resolving && !rm_name_is_numeric(link->address.host))
+    if (link->n_addresses > 0 && !link->is_resolving && !rm_name_is_numeric(link->address.host))
         (void)link_resolve(link, link_resolved_again);
     return link->has_moved;
 }

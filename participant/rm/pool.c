@@ -153,9 +153,6 @@ static bool socket_adopt(struct rm_conn *c, int fd)
         free(poll);
         return false;
     }
-    /* A child process must not inherit the socket. It would stay open after the library has closed it, and the
-     * loop would get its events forever. */
-    fcntl(fd, F_SETFD, FD_CLOEXEC);
     c->pool->open_handles++;
     poll->data = c;
     c->poll = poll;
@@ -171,6 +168,12 @@ bool rm_socket_watch(struct rm_conn *c, int fd, int events, uv_poll_cb ready)
         socket_release(c);
     if (c->poll == NULL && !socket_adopt(c, fd))
         return false;
+    if (c->state == RM_CONN_OPENING) {
+        /* A child process must not inherit the socket. It would stay open after the library has closed it, and
+         * the loop would get its events forever. */
+        fcntl(fd, F_SETFD, FD_CLOEXEC);
+        dial_watch(&c->dial, fd, rm_pool_now(c->pool));
+    }
     if (c->events == events)
         return true;
     c->events = events;
@@ -184,6 +187,7 @@ void rm_socket_pause(struct rm_conn *c)
 }
 
 static void pool_dispatch(uv_timer_t *timer);
+static void pool_dial(struct rm_pool *p, bool is_trial, bool tries_all);
 
 uint64_t rm_pool_now(const struct rm_pool *p)
 {
@@ -340,6 +344,7 @@ void rm_conn_ready(struct rm_conn *c)
 {
     struct rm_pool *p = c->pool;
 
+    c->dial = (struct dial){.present = c->dial.present}; /* later errors are not about the other addresses */
     if (rm_gate_note_server(p->options.gate, c->server) && p->up)
         rm_pool_reset(p, RM_REPLACED_TEXT);
     if (p->outgoing != NULL) {
@@ -380,14 +385,16 @@ static void conn_free(struct rm_conn *c, char why[TEXT_LIMIT + 1])
 
 void rm_conn_close(struct rm_conn *c, int code, const char *why)
 {
-    bool was_opening = c->state == RM_CONN_OPENING;
+    bool was_opening = c->state == RM_CONN_OPENING, is_trial = c->is_trial, has_skipped = c->dial.has_skipped;
     struct rm_operation *op = c->op;
     struct rm_pool *p = c->pool;
     char text[TEXT_LIMIT + 1];
 
     snprintf(text, sizeof text, "%s", why);
     conn_free(c, text);
-    if (was_opening)
+    if (was_opening && has_skipped && !p->closing)
+        pool_dial(p, is_trial, true);
+    else if (was_opening)
         pool_failed(p, text);
     else if (p->n_conns == p->n_opening)
         p->retry_at_ms = 0; /* the next attempt shows whether the resource is down, so it must not wait */
@@ -537,7 +544,7 @@ static bool pool_pauses(const struct rm_pool *p)
     return p->retry_at_ms > rm_pool_now(p);
 }
 
-static void pool_open_conn(struct rm_pool *p, bool is_trial)
+static void pool_dial(struct rm_pool *p, bool is_trial, bool tries_all)
 {
     struct rm_conn *c = calloc(1, p->ops->conn_size);
 
@@ -547,11 +554,17 @@ static void pool_open_conn(struct rm_pool *p, bool is_trial)
     }
     *c = (struct rm_conn){
         .pool = p, .state = RM_CONN_OPENING, .since_ms = rm_pool_now(p), .is_trial = is_trial, .fd = -1};
+    c->dial = (struct dial){.has_several = p->ops->has_several_addresses, .arg = c, .tries_all = tries_all};
     c->login_number = ++p->n_logins;
     DL_APPEND(p->conns, c);
     p->n_conns++;
     p->n_opening++;
     p->ops->connect(c);
+}
+
+static void pool_open_conn(struct rm_pool *p, bool is_trial)
+{
+    pool_dial(p, is_trial, false);
 }
 
 static void pool_connect(struct rm_pool *p)
@@ -715,11 +728,43 @@ static bool pool_is_silent(const struct rm_pool *p, uint64_t now)
     return false;
 }
 
+/* Like pool_is_silent(), for a server among several addresses. A login leaves such a server before it times
+ * out. */
+static bool pool_is_at_silent_address(const struct rm_pool *p, uint64_t now)
+{
+    const struct rm_conn *c = pool_first_open(p);
+
+    return c != NULL && now - p->heard_ms >= RM_PROBE_MS + RM_CONNECT_TIMEOUT_MS &&
+           dial_was_silent(&c->dial.present);
+}
+
+/* Whether the address of this login has answered an open connection since the login began. */
+static bool pool_hears_from(const struct rm_pool *p, const struct rm_conn *login)
+{
+    const struct rm_conn *c = pool_first_open(p);
+
+    return c != NULL && p->heard_ms >= login->since_ms && c->dial.present.port == login->dial.present.port &&
+           strcmp(c->dial.present.host, login->dial.present.host) == 0;
+}
+
+/* Moves logins on from silent addresses. The next address gets the whole time limit. */
+static void pool_end_turns(struct rm_pool *p, uint64_t now)
+{
+    for (struct rm_conn *c = p->conns; c != NULL; c = c->next) {
+        if (c->state != RM_CONN_OPENING || c->broken)
+            continue;
+        if (dial_end_turn(&c->dial, c->fd, now))
+            c->since_ms = now;
+        else if (conn_is_overdue(c, now) && !pool_hears_from(p, c))
+            dial_give_up(&c->dial);
+    }
+}
+
 static void pool_watch(struct rm_pool *p, uint64_t now)
 {
     if (p->options.gate == NULL || !p->up)
         return;
-    if (pool_is_silent(p, now)) {
+    if (pool_is_silent(p, now) || pool_is_at_silent_address(p, now)) {
         rm_pool_reset(p, POOL_SILENT_TEXT);
         queue_reject_all(&p->queue, TX_EUNREACHABLE);
     } else if (now - p->probed_ms >= RM_PROBE_MS) {
@@ -749,6 +794,7 @@ static void pool_tick(uv_timer_t *timer)
     struct rm_queue *q = &p->queue;
     uint64_t now = rm_pool_now(p);
 
+    pool_end_turns(p, now);
     pool_watch(p, now);
     for (struct rm_conn *c = p->conns; c != NULL; c = c->next)
         c->broken = c->broken || conn_is_overdue(c, now);

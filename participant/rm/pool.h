@@ -22,6 +22,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "libtx/shared/net/dial.h"
 #include "participant/rm/rm.h"
 
 enum {
@@ -36,7 +37,7 @@ enum {
     RM_REFUSAL_LOG_MS = 60000, /* the shortest time between two log lines about the same refusal */
     RM_PROBE_MS = 2000,        /* time between two probes of the server, and between two look-ups of its name */
     /* The pool closes a connection that exceeds one of the next three timeouts. */
-    RM_CONNECT_TIMEOUT_MS = 10000,   /* for opening or cleaning a connection */
+    RM_CONNECT_TIMEOUT_MS = 10000,   /* for opening a connection at one address, or cleaning it */
     RM_OPERATION_TIMEOUT_MS = 60000, /* for any operation except a running branch */
     RM_ABANDON_TIMEOUT_MS = 5000,    /* for rolling back a running branch */
     RM_ADDRESS_LIMIT = 64,           /* most addresses that are kept for one host name */
@@ -103,6 +104,7 @@ struct rm_conn {
     uv_poll_t *poll;             /* allocated separately, because libuv closes it asynchronously */
     int fd, events;              /* what `poll` watches */
     struct rm_name_query *query; /* the DNS look-up that the connection waits for, or NULL */
+    struct dial dial;            /* gives each address its turn while the connection opens */
 };
 
 /* Why a login has failed. */
@@ -115,6 +117,8 @@ struct rm_pool_ops {
     const char *busy_text; /* the reason that comes with TX_EBUSY */
     /* Begins to connect. Later the driver calls rm_conn_ready() or rm_conn_lost(). */
     void (*connect)(struct rm_conn *c);
+    /* dial.has_several(), for a struct rm_conn. May be NULL. */
+    bool (*has_several_addresses)(void *conn);
     /* Releases what the driver holds for the connection. If it knows a better reason, it overwrites `why`. */
     void (*disconnect)(struct rm_conn *c, char why[TEXT_LIMIT + 1]);
     /* Returns whether `op` can use this idle connection without cleaning. If `op` is NULL, returns whether the

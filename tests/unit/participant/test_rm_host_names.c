@@ -115,16 +115,71 @@ TEST(test_postgresql_tries_eight_addresses)
     }
 }
 
-TEST(test_mariadb_tries_the_next_address_next_time)
+TEST(test_mariadb_tries_every_address_in_one_attempt)
 {
-    begin(&kit_mariadb, "host=localhost");
-    answer_look_up(2, 1);
-    assert_false(is_up(1));
-    assert_non_null(strstr(k.error, "127.0.0.2"));
-    kit_pass(&k, 250);
-    answer_look_up(2, 1);
-    assert_true(is_up(2));
-    end();
+    for (unsigned good = 2; good <= 3; good++) {
+        begin(&kit_mariadb, "host=localhost");
+        answer_look_up(3, good);
+        assert_int_equal(is_up(1), good == 2);
+        assert_int_equal(strstr(k.error, "127.0.0.2") != NULL, good == 3);
+        end();
+    }
+}
+
+/* Makes 127.0.0.2 drop every SYN, by filling its queue. The caller closes the returned socket. */
+static int silence(void)
+{
+    struct sockaddr_in at;
+    int filler = socket(AF_INET, SOCK_STREAM, 0);
+
+    assert_int_equal(listen(x.deaf, 0), 0);
+    assert_int_equal(getsockname(x.deaf, (struct sockaddr *)&at, &(socklen_t){sizeof at}), 0);
+    assert_int_equal(connect(filler, (struct sockaddr *)&at, sizeof at), 0);
+    return filler;
+}
+
+TEST(test_only_the_first_login_waits_for_a_silent_address)
+{
+    for (int i = 0; i < 2; i++) {
+        struct rm_pool *pool;
+        int filler;
+
+        begin(kinds[i], "host=localhost");
+        pool = (struct rm_pool *)k.rm;
+        filler = silence();
+        answer_look_up(2, 1);
+        kit_pass(&k, DIAL_TURN_MS);
+        assert_true(is_up(1));
+        rm_pool_reset(pool, "reset");
+        assert_false(is_up(2));
+        kit_settle(&k);
+        answer_look_up(2, 1);
+        assert_true(is_up(3));
+        close(filler);
+        end();
+    }
+}
+
+TEST(test_a_single_or_accepting_address_keeps_its_time)
+{
+    for (int i = 0; i < 4; i++) {
+        bool accepts = i >= 2;
+        int filler = -1;
+
+        begin(kinds[i % 2], "host=localhost");
+        if (accepts)
+            assert_int_equal(listen(x.deaf, 1), 0);
+        else
+            filler = silence();
+        answer_look_up(accepts ? 2 : 1, 1);
+        kit_pass(&k, RM_CONNECT_TIMEOUT_MS - RM_TICK_MS);
+        assert_int_equal(k.reported, 0);
+        kit_pass(&k, RM_TICK_MS);
+        assert_false(is_up(1));
+        if (!accepts)
+            close(filler);
+        end();
+    }
 }
 
 TEST(test_a_late_answer_is_ignored)

@@ -150,6 +150,7 @@ static void begin(unsigned idle)
                                  0,
                                  "all taken",
                                  note_connect,
+                                 NULL,
                                  note_disconnect,
                                  note_suits,
                                  note_start,

@@ -1,0 +1,159 @@
+/* dial: ends the turn of a silent address, and remembers that address; see dial.h. */
+#include "libtx/shared/net/dial.h"
+
+#include <netdb.h>
+#include <poll.h>
+#include <stdatomic.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <sys/stat.h>
+
+#include "libtx/shared/net/address.h"
+#include "libtx/shared/util/clock.h"
+
+/* The silent addresses. There is no mutex, because a program may fork at any time. A race can only change the
+ * order in which addresses are tried. */
+static struct {
+    _Atomic uint64_t hash, until_ms;
+} silent[DIAL_MEMORY_LIMIT];
+
+static uint64_t hash_address(const struct dial_address *a)
+{
+    uint64_t hash = 0;
+
+    for (const char *c = a->host; *c != '\0'; c++)
+        hash = hash * 131 + (unsigned char)*c;
+    return hash << 16 | a->port;
+}
+
+/* Returns the slot that has this hash, or else the one that expires first. */
+static size_t find_slot(uint64_t hash)
+{
+    size_t oldest = 0;
+
+    for (size_t i = 0; i < DIAL_MEMORY_LIMIT; i++) {
+        if (silent[i].hash == hash)
+            return i;
+        if (silent[i].until_ms < silent[oldest].until_ms)
+            oldest = i;
+    }
+    return oldest;
+}
+
+static void remember_until(const struct dial_address *a, uint64_t until_ms)
+{
+    uint64_t hash = hash_address(a);
+    size_t i = find_slot(hash);
+
+    silent[i].hash = hash;
+    silent[i].until_ms = until_ms;
+}
+
+bool dial_was_silent(const struct dial_address *a)
+{
+    uint64_t hash = hash_address(a);
+    size_t i = find_slot(hash);
+
+    return a->host[0] != '\0' && silent[i].hash == hash && clock_now_ms() < silent[i].until_ms;
+}
+
+/* Uses SO_PEERNAME, because getpeername() fails until the peer has accepted. That option needs the exact size
+ * of the address, which getsockname() provides. */
+static struct dial_address get_peer(int fd)
+{
+    union socket_address peer = {0};
+    struct sockaddr *any = (struct sockaddr *)&peer;
+    socklen_t size = sizeof peer;
+    struct dial_address a = {0};
+
+    if (getsockname(fd, any, &size) != 0 || any->sa_family == AF_UNIX ||
+        getsockopt(fd, SOL_SOCKET, SO_PEERNAME, any, &size) != 0 ||
+        getnameinfo(any, size, a.host, sizeof a.host, NULL, 0, NI_NUMERICHOST) != 0)
+        return (struct dial_address){0};
+    a.port = ntohs(any->sa_family == AF_INET ? peer.in.sin_port : peer.in6.sin6_port);
+    return a;
+}
+
+/* Makes the library's connect() fail with ECONNRESET. AF_UNSPEC does that even if the peer has just accepted;
+ * see connect(2). Some sandboxes only have shutdown(). */
+static void reset_socket(struct dial *d, int fd)
+{
+    const struct sockaddr nowhere = {.sa_family = AF_UNSPEC};
+
+    if (connect(fd, &nowhere, sizeof nowhere) != 0)
+        (void)shutdown(fd, SHUT_RDWR);
+    if (d->n_silent++ == 0)
+        d->first_silent = d->present;
+}
+
+void dial_watch(struct dial *d, int fd, uint64_t now_ms)
+{
+    struct stat st;
+
+    if (d->has_several == NULL || fstat(fd, &st) != 0 || st.st_ino == d->inode)
+        return;
+    d->inode = st.st_ino;
+    d->present = get_peer(fd);
+    d->until_ms = now_ms + DIAL_TURN_MS;
+    if (!dial_was_silent(&d->present))
+        return;
+    if (d->tries_all || !d->has_several(d->arg)) {
+        remember_until(&d->present, 0);
+        return;
+    }
+    d->has_skipped = true;
+    reset_socket(d, fd);
+}
+
+bool dial_end_turn(struct dial *d, int fd, uint64_t now_ms)
+{
+    struct pollfd connected = {.fd = fd, .events = POLLOUT};
+
+    if (d->until_ms == 0 || now_ms < d->until_ms)
+        return false;
+    d->until_ms = 0;
+    if (poll(&connected, 1, 0) != 0 || !d->has_several(d->arg))
+        return false;
+    remember_until(&d->present, clock_now_ms() + DIAL_MEMORY_MS);
+    reset_socket(d, fd);
+    return true;
+}
+
+void dial_give_up(struct dial *d)
+{
+    if (d->present.host[0] == '\0' || !d->has_several(d->arg))
+        return;
+    remember_until(&d->present, clock_now_ms() + DIAL_MEMORY_MS);
+    d->has_skipped = false; /* the addresses after this one come before the skipped ones */
+}
+
+void dial_explain(const struct dial *d, char *text, size_t size)
+{
+    char rest[512], others[32] = "";
+
+    if (d->first_silent.host[0] == '\0')
+        return;
+    snprintf(rest, sizeof rest, "%s", text);
+    if (d->n_silent > 1)
+        snprintf(others, sizeof others, " and %u more", d->n_silent - 1);
+    snprintf(text, size, "no answer from %s port %u%s%s%s", d->first_silent.host, d->first_silent.port, others,
+             rest[0] != '\0' ? "; " : "", rest);
+}
+
+bool dial_names_several(const char *host, const char *hostaddr)
+{
+    const struct addrinfo hints = {.ai_socktype = SOCK_STREAM};
+    struct addrinfo *found;
+    bool has_several;
+
+    if (hostaddr != NULL)
+        return strchr(hostaddr, ',') != NULL;
+    if (host != NULL && strchr(host, ',') != NULL)
+        return true;
+    if (host == NULL || getaddrinfo(host, NULL, &hints, &found) != 0)
+        return false;
+    has_several = found->ai_next != NULL;
+    freeaddrinfo(found);
+    return has_several;
+}
