@@ -21,7 +21,8 @@ def install(machine: Machine, release: str, fails: bool = False) -> str:
 def test_ubuntu_gets_no_backports_and_no_libraft(machine: Machine) -> None:
     install(machine, "ID=ubuntu ID_LIKE=debian")
     assert install(machine, "ID=ubuntu ID_LIKE=debian") == ""
-    assert machine.run("cat apt.log") == "-q -y update\n-q -y install --no-install-recommends libnanomsg-dev\n"
+    assert machine.run("cat apt.log") == ("-q -y --no-remove update\n"
+                                          "-q -y --no-remove install --no-install-recommends libnanomsg-dev\n")
 
 
 def test_fedora_gets_the_command(machine: Machine) -> None:
