@@ -28,6 +28,7 @@ enum {
     STREAM_LARGE = 1 << 16,    /* size of a message that may take long to leave the kernel */
     STREAM_GREETING_MS = 1000, /* time limit for the server's greeting */
     STREAM_BUFFER = 4 << 20,   /* send buffer of a Unix socket; TCP tunes its own */
+    STREAM_KEEPALIVE_S = 15,   /* idle time before a TCP keepalive probe, and between two */
     GREETING_SIZE = 8,
     SIZE_BYTES = 8,  /* each message begins with its size */
     IPC_MESSAGE = 1, /* on a Unix socket, this byte comes before the size */
@@ -151,10 +152,21 @@ static void stream_pause(struct stream *s)
     s->pause_ms = MIN(2 * s->pause_ms, STREAM_PAUSE_MAX_MS);
 }
 
+/* Turns keepalive on, so that firewalls do not forget an idle connection. */
+static void stream_tune_tcp(int fd)
+{
+    const int on = 1, seconds = STREAM_KEEPALIVE_S;
+
+    setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
+    setsockopt(fd, IPPROTO_TCP, TCP_KEEPIDLE, &seconds, sizeof seconds);
+    setsockopt(fd, IPPROTO_TCP, TCP_KEEPINTVL, &seconds, sizeof seconds);
+    setsockopt(fd, SOL_SOCKET, SO_KEEPALIVE, &on, sizeof on);
+}
+
 static bool stream_connect(struct stream *s)
 {
     const union socket_address *to = &s->endpoint.found[s->at];
-    int buffer = STREAM_BUFFER, on = 1;
+    int buffer = STREAM_BUFFER;
 
     s->socket = socket(to->any.sa_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
     if (s->socket < 0 || !endpoint_bind(&s->endpoint, s->socket, to->any.sa_family))
@@ -162,7 +174,7 @@ static bool stream_connect(struct stream *s)
     if (is_ipc(s))
         setsockopt(s->socket, SOL_SOCKET, SO_SNDBUF, &buffer, sizeof buffer);
     else
-        setsockopt(s->socket, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
+        stream_tune_tcp(s->socket);
     return (connect(s->socket, &to->any, socket_address_size(to)) == 0 || errno == EINPROGRESS) &&
            stream_watch(s, EPOLL_CTL_ADD, EPOLLOUT);
 }

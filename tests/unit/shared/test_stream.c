@@ -3,6 +3,7 @@
  * readable whenever it has work to do.
  */
 #include <arpa/inet.h>
+#include <netinet/tcp.h>
 #include <poll.h>
 #include <stdbool.h>
 #include <stdio.h>
@@ -302,4 +303,28 @@ TEST(test_addresses)
         assert_int_equal(stream_open(&s, good[i], LIMIT, NULL), TX_OK);
         stream_close(s);
     }
+}
+
+static int socket_option(int fd, int level, int name)
+{
+    int value = 0;
+
+    assert_int_equal(getsockopt(fd, level, name, &value, &(socklen_t){sizeof value}), 0);
+    return value;
+}
+
+TEST(an_idle_connection_is_kept_alive)
+{
+    struct sockaddr_in caller, own;
+    struct line l;
+    int fd = 0;
+
+    connect_line(&l, "127.0.0.1");
+    assert_int_equal(getpeername(l.server.fd, (struct sockaddr *)&caller, &(socklen_t){sizeof caller}), 0);
+    while (getsockname(fd, (struct sockaddr *)&own, &(socklen_t){sizeof own}) != 0 ||
+           own.sin_port != caller.sin_port)
+        assert_true(++fd < FD_SETSIZE);
+    assert_int_equal(socket_option(fd, SOL_SOCKET, SO_KEEPALIVE), 1);
+    assert_int_equal(socket_option(fd, IPPROTO_TCP, TCP_KEEPIDLE), 15);
+    close_line(&l);
 }
