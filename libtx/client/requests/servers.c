@@ -506,6 +506,17 @@ struct agent_signs rpcs_probe_agent(struct rpcs *cs, struct rpc_server *connecti
     return signs;
 }
 
+bool rpcs_agent_is_gone(struct rpcs *cs, struct rpc_server *connection, unsigned ms)
+{
+    bool is_gone;
+
+    rpcs_lock(cs);
+    is_gone = clock_now_ms() >= connection->heard_ms + ms &&
+              (connection->probes > ms / SERVER_PROBE_MS || channel_get_state(&connection->channel).down);
+    rpcs_unlock(cs);
+    return is_gone;
+}
+
 /* A skipped agent gets no RPCs. So this function probes it, and reconnects if it stays silent. */
 bool rpcs_agent_is_usable(struct rpcs *cs, struct rpc_server *agent)
 {

@@ -14,6 +14,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "libtx/libtx.h"
 #include "libtx/shared/db/mariadb_statement.h"
@@ -162,12 +163,25 @@ static uint64_t remote_rollback_deadline_ms(const struct remote_link *l)
     return clock_now_ms() + (l->is_lost ? REMOTE_ROLLBACK_LOST_MS : REMOTE_ROLLBACK_MS);
 }
 
+/* Shortens the wait for a rollback if the agent is known to be gone, for example from another branch. A branch
+ * that may be prepared keeps its wait, because a late answer could change its outcome. */
+static void remote_limit_rollback(struct txn_branch *b)
+{
+    struct remote_link *l = b->link;
+
+    l->deadline_ms = MIN(l->deadline_ms, remote_rollback_deadline_ms(l));
+    if (l->agent != NULL && !l->prepares &&
+        rpcs_agent_is_gone(b->txn->client->rpcs, l->agent, REMOTE_ROLLBACK_MS))
+        l->deadline_ms = MIN(l->deadline_ms, clock_now_ms() + REMOTE_ROLLBACK_LOST_MS);
+}
+
 static void remote_start(struct txn_branch *b, enum branch_op op, uint64_t deadline_ms)
 {
     struct remote_link *l = b->link;
-    uint64_t soon = remote_rollback_deadline_ms(l);
 
-    l->deadline_ms = op == OP_ROLLBACK && soon < deadline_ms ? soon : deadline_ms;
+    l->deadline_ms = deadline_ms;
+    if (op == OP_ROLLBACK)
+        remote_limit_rollback(b);
     l->awaits_evidence = op == OP_COMMIT;
     l->is_unknowable = false;
     l->denied_ms = 0;
