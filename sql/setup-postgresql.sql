@@ -2,7 +2,7 @@
 -- in the current database. Run it once in each database that is a resource. If you run it again, it changes only what
 -- its variables say.
 --
---   psql -d bank -v applications=app,billing -f setup-postgresql.sql
+--   psql -d bank -v applications=app,billing -v keepalive=on -f setup-postgresql.sql
 --
 -- Run it as a superuser. If a managed service does not give you one, run it as your administrator role, which needs
 -- CREATEROLE. It then does everything that this role may do, and shows the server's errors for the rest. The last table
@@ -14,6 +14,9 @@
 --   inherit       on: statements that applications send through the agent run with the applications' rights;
 --                 off: they get these rights only after SET ROLE
 --                                                                       [on for a new role, else unchanged]
+--   keepalive     on: the server ends the sessions of an agent that it cannot reach for 5 s. That frees the rows
+--                 of a lost machine, but a cut of 5 s also ends a healthy agent's open branches. Use this role
+--                 for nothing that reads slowly, such as a dump       [off, which changes nothing]
 --
 -- Only the role that prepared a transaction, or a superuser, may finish it. A member of that role must first become it
 -- by SET ROLE (PostgreSQL manual, "COMMIT PREPARED"). So this script makes the agent's role a member of every
@@ -35,6 +38,10 @@
 \else
     \set applications ''
 \endif
+\if :{?keepalive}
+\else
+    \set keepalive off
+\endif
 
 -- Makes every name below refer to PostgreSQL's own objects. Otherwise a function or operator that somebody has created
 -- in the schema public could match its arguments better, and would run with your rights.
@@ -47,6 +54,7 @@ SET client_min_messages = warning;
 SELECT NOT EXISTS (SELECT FROM pg_roles WHERE rolname = :'agent') AS set_inherit,
        current_setting('server_version_num')::int >= 160000 AS membership_options,
        current_setting('is_superuser') AS superuser,
+       :'keepalive'::boolean AS set_keepalive,
        has_function_privilege('pg_read_file(text)', 'EXECUTE') AS reads_files
 \gset
 \if :{?inherit}
@@ -65,6 +73,30 @@ WHERE NOT EXISTS (SELECT FROM pg_roles WHERE rolname = :'agent')
 SELECT format('ALTER ROLE %I %s', :'agent', CASE WHEN :'inherit'::boolean THEN 'INHERIT' ELSE 'NOINHERIT' END)
 FROM pg_roles
 WHERE rolname = :'agent' AND rolinherit <> :'inherit'::boolean AND :'set_inherit'::boolean
+\gexec
+
+-- Makes the server notice that an agent's machine is lost. Keepalive covers an idle connection, and tcp_user_timeout
+-- one with an unacknowledged reply. The latter also ends a client that pauses in a large result, so a role that
+-- others use too gets neither. Values that the role already has stay.
+SELECT format('DO %L', format($$
+    BEGIN
+        IF %L THEN
+            RAISE 'the role is also an application''s or an administrator''s. Give the agent a role of its own';
+        END IF;
+        %s
+    EXCEPTION WHEN OTHERS THEN
+        RAISE WARNING 'keepalive=on has no effect on %%: %%', %L, SQLERRM
+            USING HINT = 'The open branches of a lost agent keep their locks; see operations/lost-machines.md.';
+    END$$,
+    bool_or(rolsuper OR rolname = session_user
+            OR rolname IN (SELECT trim(a) FROM unnest(string_to_array(:'applications', ',')) AS a)),
+    string_agg(format('ALTER ROLE %I SET %s = %s;', rolname, name, value), ' '), rolname))
+FROM pg_roles,
+     (VALUES ('tcp_keepalives_idle', 2), ('tcp_keepalives_interval', 1), ('tcp_keepalives_count', 3),
+             ('tcp_user_timeout', 5000)) AS wanted (name, value)
+WHERE :'set_keepalive' AND rolname = :'agent'
+  AND NOT EXISTS (SELECT FROM unnest(rolconfig) AS c WHERE starts_with(c, name || '='))
+GROUP BY rolname
 \gexec
 
 -- Allows the agent to finish what these roles prepare.
@@ -197,6 +229,24 @@ SELECT CASE
        END AS "next"
 FROM pg_settings
 WHERE name = 'max_prepared_transactions'
+UNION ALL
+-- Reports the server's keepalive if the role's own values hide it from txadmin doctor. On a Unix socket, the column
+-- setting is always 0.
+SELECT 'Note: ' || CASE
+           WHEN is_hidden THEN 'your own settings hide the server''s keepalive, which frees the rows of a lost program'
+           WHEN seconds IS NULL THEN 'the server leaves keepalive to its kernel, so the rows of a lost program '
+                                     'may stay locked for two hours'
+           ELSE format('the server''s keepalive frees the rows of a lost program after %s s', seconds)
+       END || CASE
+           WHEN NOT is_hidden AND seconds <= 20 THEN '. Busy rows also need'
+           ELSE '. Set tcp_keepalives_idle = 2, tcp_keepalives_interval = 1, tcp_keepalives_count = 3 and'
+       END || ' the kernel''s net.ipv4.tcp_retries2 = 5; operations/lost-machines.md has the price'
+FROM (SELECT bool_or(source IN ('user', 'database user', 'client', 'session')) AS is_hidden,
+             max(n) FILTER (WHERE name ~ 'idle')
+                 + max(n) FILTER (WHERE name ~ 'interval') * max(n) FILTER (WHERE name ~ 'count') AS seconds
+      FROM (SELECT name, source, nullif(greatest(setting::bigint, reset_val::bigint), 0) AS n
+            FROM pg_settings WHERE starts_with(name, 'tcp_keepalives_')) AS each_setting) AS keepalive
+WHERE EXISTS (SELECT FROM pg_roles, unnest(rolconfig) AS c WHERE rolname = :'agent' AND starts_with(c, 'tcp_keepalives_'))
 UNION ALL
 SELECT format('%s may not become %s: what %2$s prepares and leaves behind stays locked. As a superuser, or as a role '
               'with ADMIN OPTION on it: GRANT %2$I TO %1$I', :'agent', rolname)

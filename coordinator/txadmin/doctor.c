@@ -11,8 +11,10 @@
 
 static void print_finding(const cJSON *f)
 {
-    printf("  %-8s %-25s %s\n", json_text(f, "level"), json_text(f, "check"), json_text(f, "text"));
-    if (*json_text(f, "remedy") == '\0' || strcmp(json_text(f, "level"), "ok") == 0)
+    const char *level = json_is_true(f, "note") ? "note" : json_text(f, "level");
+
+    printf("  %-8s %-25s %s\n", level, json_text(f, "check"), json_text(f, "text"));
+    if (*json_text(f, "remedy") == '\0' || strcmp(level, "ok") == 0)
         return;
     printf("  %-8s %-25s → %s\n", "", "", json_text(f, "remedy"));
 }

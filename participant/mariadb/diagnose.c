@@ -26,6 +26,7 @@ enum {
     COLUMN_MAY_CANCEL,
     COLUMN_METADATA_WAITER,
     COLUMN_LOCK_WAIT_TIMEOUT,
+    COLUMN_KEEPALIVE,
 };
 enum { COLUMN_OLDEST_RECEIPT };
 enum { COLUMN_UNSAFE_COUNT, COLUMN_UNSAFE_TABLES, COLUMN_KEYLESS_TABLES };
@@ -192,6 +193,9 @@ static void diagnose_server(struct diagnosis *d, const struct rm_mariadb_reply *
                           rm_mariadb_of(d->rm)->dialect->cancel_remedy);
     snprintf(text, sizeof text, "receipts reach back to %.40s", oldest == NULL ? "now" : oldest);
     rm_report_finding(d->answer, "ok", "receipts", text, NULL);
+    rm_report_keepalive(d->answer,
+                        &(struct rm_keepalive){.seconds = rm_mariadb_text(reply, AT_SERVER, COLUMN_KEEPALIVE),
+                                               .recipe = d->views->keepalive_recipe});
 }
 
 static void diagnose_list(struct diagnosis *d)
@@ -381,12 +385,11 @@ static void resource_start(struct rm_mariadb_operation *op, struct rm_mariadb_co
     const char *const sql[] = {
         server, RM_MARIADB_NO_WAIT("SELECT") "MIN(at) FROM assent.receipt WHERE gid <> ''", engines_sql};
 
-    (void)op;
     snprintf(server, sizeof server,
              "SELECT VERSION(), DATABASE(), CURRENT_USER(), " MARIADB_FORCES_LOG ", " MARIADB_FORCES_BINLOG
              ", @@log_bin, (SELECT COUNT(*) FROM information_schema.PROCESSLIST"
-             " WHERE COMMAND IN ('Binlog Dump', 'Binlog Dump GTID')), %s, " METADATA_WAIT_SQL,
-             c->rm->dialect->may_cancel_sql);
+             " WHERE COMMAND IN ('Binlog Dump', 'Binlog Dump GTID')), %s, " METADATA_WAIT_SQL ", %s",
+             c->rm->dialect->may_cancel_sql, ((struct diagnosis *)op)->views->keepalive_sql);
     rm_mariadb_send(c, sql, RESOURCE_RESULTS, false);
 }
 

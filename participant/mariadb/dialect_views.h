@@ -47,6 +47,8 @@ struct rm_mariadb_views {
     const struct rm_mariadb_requirement *requirements; /* at most RM_MARIADB_RESULTS */
     unsigned n_requirements;
     const char *replicas_risk, *replicas_remedy;
+    const char *keepalive_sql,
+        *keepalive_recipe;               /* see struct rm_keepalive; the SQL gives its seconds or NULL */
     const char *replication_filters_sql; /* returns the option and the value of each that is set */
     /* The binary log's filters drop XA COMMIT and XA ROLLBACK by the session's current database. */
     bool filters_xa;

@@ -85,6 +85,7 @@ enum resource_fact {
     FACT_READ_ONLY,
     FACT_MARKER,
     FACT_MANAGED, /* the setup script has run without a superuser, and has granted all that it could */
+    FACT_KEEPALIVE,
 };
 
 /* SQL that names the ten oldest prepared transactions in `rows`, and counts the others. */
@@ -123,6 +124,14 @@ static const char resource_query[] =
     " " PG_OWNERLESS ", " PG_FOREIGN ","
     " (SELECT 2147483647 - max(greatest(age(datfrozenxid), mxid_age(datminmxid), 0)) FROM pg_database), ";
 #define SETUP_FACTS ", " PG_KEEPS_MARKER ", " PG_HAS_NO_HISTORY
+/* The seconds until the server's keepalive ends a silent connection, or 'own' if the agent's role or connection
+ * overrides a value. On a Unix socket only reset_val shows the values, and none that the kernel decides. */
+#define PG_KEEPALIVE                                                                                 \
+    "(SELECT CASE WHEN bool_or(source IN ('user', 'database user', 'client', 'session')) THEN 'own'" \
+    " ELSE (max(n) FILTER (WHERE name ~ 'idle')"                                                     \
+    "   + max(n) FILTER (WHERE name ~ 'interval') * max(n) FILTER (WHERE name ~ 'count'))::text END" \
+    " FROM (SELECT name, source, nullif(greatest(setting::bigint, reset_val::bigint), 0) AS n"       \
+    "   FROM pg_settings WHERE starts_with(name, 'tcp_keepalives_')) s)"
 
 /* Diagnosing the resource */
 
@@ -287,6 +296,22 @@ static void diagnose_wraparound(cJSON *answer, const PGresult *r)
                       "vacuumdb --all as a superuser");
 }
 
+static void diagnose_keepalive(cJSON *answer, const PGresult *r, const struct pg_rm *rm)
+{
+    struct rm_keepalive k = {
+        .seconds = rm_pg_text(r, FACT_KEEPALIVE),
+        .recipe = "tcp_keepalives_idle = 2, tcp_keepalives_interval = 1 and tcp_keepalives_count = 3"};
+
+    if (rm->pooler != PG_POOLER_UNKNOWN)
+        k.why_unknown = "programs behind the pooler depend on the pooler's keepalive";
+    else if (rm->hides_settings)
+        k.why_unknown = "the agent may not read pg_settings";
+    else if (strcmp(k.seconds, "own") == 0)
+        k.why_unknown =
+            "the agent has values of its own (run SHOW tcp_keepalives_idle as an application, over TCP)";
+    rm_report_keepalive(answer, &k);
+}
+
 static cJSON *findings_of(const PGresult *r, const struct pg_conn *c)
 {
     cJSON *answer = cJSON_CreateObject();
@@ -310,6 +335,7 @@ static cJSON *findings_of(const PGresult *r, const struct pg_conn *c)
     rm_report_foreign(answer, rm_pg_text(r, FACT_FOREIGN), "VACUUM", "COMMIT PREPARED or ROLLBACK PREPARED");
     diagnose_wraparound(answer, r);
     diagnose_points(answer, r, c->hides_wal);
+    diagnose_keepalive(answer, r, c->rm);
     return answer;
 }
 
@@ -319,7 +345,8 @@ static void inspect_start(struct pg_operation *op, struct pg_conn *c)
 {
     struct pg_inspect *i = (struct pg_inspect *)op;
     char *name = PQescapeLiteral(c->pg, i->name, strlen(i->name)), *sql;
-    const char *last_facts = c->rm->hides_settings ? "false" SETUP_FACTS : PG_IS_MADE_READ_ONLY SETUP_FACTS;
+    const char *last_facts = c->rm->hides_settings ? "false" SETUP_FACTS ", NULL"
+                                                   : PG_IS_MADE_READ_ONLY SETUP_FACTS ", " PG_KEEPALIVE;
 
     if (name == NULL || asprintf(&sql, PG_OWN_NAMES "%sWITH given(name) AS (SELECT %s::text),%s%s",
                                  i->what == INSPECT_BRANCH ? PG_STORED_BYTES : "", name,

@@ -15,6 +15,7 @@ enum {
      * waits get their statement's text. */
     WAITS_WITH_TEXT = 128,
     WAITS_TEXT_SIZE = 1024,
+    QUICK_KEEPALIVE_S = 20, /* a slower keepalive gets a note */
 };
 
 void rm_report_send(cJSON *answer, const char *error, rm_json_cb done, void *arg)
@@ -49,14 +50,26 @@ static void report_add_texts(cJSON *entry, const char *text, const char *remedy)
         cJSON_AddStringToObject(entry, "remedy", remedy);
 }
 
-void rm_report_finding(cJSON *answer, const char *level, const char *check, const char *text,
-                       const char *remedy)
+static cJSON *report_add_finding(cJSON *answer, const char *level, const char *check, const char *text,
+                                 const char *remedy)
 {
     cJSON *entry = report_add_entry(answer, "findings");
 
     cJSON_AddStringToObject(entry, "level", level);
     cJSON_AddStringToObject(entry, "check", check);
     report_add_texts(entry, text, remedy);
+    return entry;
+}
+
+void rm_report_finding(cJSON *answer, const char *level, const char *check, const char *text,
+                       const char *remedy)
+{
+    report_add_finding(answer, level, check, text, remedy);
+}
+
+void rm_report_note(cJSON *answer, const char *check, const char *text, const char *remedy)
+{
+    cJSON_AddTrueToObject(report_add_finding(answer, "ok", check, text, remedy), "note");
 }
 
 void rm_report_remove_findings(cJSON *answer, const char *check)
@@ -125,6 +138,38 @@ void rm_report_foreign(cJSON *answer, const char *names, const char *cleanup, co
              "they hold locks and hold up %s. Let that program finish them, or do it by hand with %s", cleanup,
              statements);
     rm_report_finding(answer, "warning", "foreign transactions", text, remedy);
+}
+
+void rm_report_keepalive(cJSON *answer, const struct rm_keepalive *k)
+{
+    long long seconds = k->why_unknown == NULL ? atoll(k->seconds) : 0;
+    char text[REPORT_TEXT_SIZE], remedy[REPORT_TEXT_SIZE];
+
+    if (seconds > 0 && seconds <= QUICK_KEEPALIVE_S) {
+        snprintf(
+            text, sizeof text,
+            "frees a lost machine's rows after %lld s. Busy rows also need net.ipv4.tcp_retries2 = 5, which "
+            "the agent cannot see",
+            seconds);
+        rm_report_finding(answer, "ok", "keepalive", text, NULL);
+        return;
+    }
+    if (k->why_unknown != NULL)
+        snprintf(text, sizeof text,
+                 "unknown, because %s. By default, a lost machine's rows stay locked for two hours",
+                 k->why_unknown);
+    else if (seconds > 0)
+        snprintf(text, sizeof text, "a lost machine's rows stay locked for %lld s", seconds);
+    else
+        snprintf(text, sizeof text,
+                 "unknown, because it depends on the server's kernel. By default, a "
+                 "lost machine's rows stay locked for up to two hours");
+    snprintf(
+        remedy, sizeof remedy,
+        "the server needs %s, and its machine net.ipv4.tcp_retries2 = 5. See operations/lost-machines.md for "
+        "the price",
+        k->recipe);
+    rm_report_note(answer, "keepalive", text, remedy);
 }
 
 void rm_report_orphans(cJSON *answer, const char *gids, const char *by_hand)

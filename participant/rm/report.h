@@ -28,6 +28,9 @@ void rm_report_login(cJSON *answer, enum rm_outcome outcome, const char *why, co
 /* Adds a finding. `level` is "ok", "warning" or "error"; `remedy` may be NULL. */
 void rm_report_finding(cJSON *answer, const char *level, const char *check, const char *text,
                        const char *remedy);
+/* Adds advice that is no fault. Its level is "ok", so that it changes no count and upsets no script, but
+ * txadmin prints its remedy. */
+void rm_report_note(cJSON *answer, const char *check, const char *text, const char *remedy);
 /* The `check` of a finding that holds only if the agent executes any SQL for clients. A driver does not know
  * that, so the agent removes the finding otherwise. */
 #define RM_CHECK_ANY_STATEMENT "statements"
@@ -40,6 +43,15 @@ void rm_report_old_branches(cJSON *answer, const char *gids, const char *cleanup
 void rm_report_orphans(cJSON *answer, const char *gids, const char *by_hand);
 /* Warns of other programs' prepared transactions, if `names` is not empty. `statements` finish them. */
 void rm_report_foreign(cJSON *answer, const char *names, const char *cleanup, const char *statements);
+
+/* How a server probes the connections of applications. */
+struct rm_keepalive {
+    const char *seconds;     /* until it ends a silent one; "" if its kernel decides a part of that */
+    const char *why_unknown; /* set if the agent cannot see the server's values */
+    const char *recipe;      /* the settings that make it quick */
+};
+/* Says how long the open transaction of a lost machine keeps its locks. */
+void rm_report_keepalive(cJSON *answer, const struct rm_keepalive *k);
 
 /* Helpers for rm_ops.check_setup() */
 

@@ -14,6 +14,8 @@
 
 /* The first line of a keys file that setup has created. Purging the Debian packages looks for it too. */
 #define KEYS_FIRST_LINE "# Created by txadmin setup."
+/* Its second line since 0.9.0, so that later runs prepare their databases as the first one did. */
+#define KEYS_KEEPALIVE "# Setup prepares PostgreSQL with keepalive=on while this line is here."
 #define BYTE_ORDER_MARK "\xEF\xBB\xBF"
 #define ANY_SERVER "*:*:*:*:" /* matches every connection in libpq's password file */
 /* Servers that validate passwords demand several kinds of characters. The secret is what follows this. */
@@ -111,6 +113,20 @@ static int refuse_lost_key(const struct setup *s, const char *settings, const ch
         s->directory, key);
 }
 
+static bool has_chosen_keepalive(const struct setup *s)
+{
+    char path[PATH_MAX], line[SETUP_TEXT_SIZE];
+    FILE *f = fopen(setup_path(s, "keys", path), "re");
+    bool has_line = false;
+
+    if (f == NULL)
+        return errno == ENOENT; /* a new installation */
+    while (!has_line && fgets(line, sizeof line, f) != NULL)
+        has_line = strstr(line, KEYS_KEEPALIVE) != NULL;
+    fclose(f);
+    return has_line;
+}
+
 int setup_open_node(struct setup *s, struct tx_error *e)
 {
     char path[PATH_MAX];
@@ -124,6 +140,7 @@ int setup_open_node(struct setup *s, struct tx_error *e)
         return e->code;
     if (refuse_foreign_node(s, e) != TX_OK || refuse_lost_key(s, "txcoordd.conf", "node1.key", e) != TX_OK)
         return e->code;
+    s->has_keepalive = !s->is_temporary && has_chosen_keepalive(s);
     return refuse_lost_key(s, "txagentd.conf", "agent.key", e);
 }
 
@@ -223,8 +240,8 @@ int setup_create_keys(const struct setup *s, struct tx_error *e)
         provide_key(s, "app.key", s->person, app, e) != TX_OK)
         return e->code;
     snprintf(text, sizeof text, "%s\nnode1 coordinator %s\nagent1 agent %s %s\nops operator %s\napp %s %s\n",
-             KEYS_FIRST_LINE, node, agent, s->resources, ops, s->is_temporary ? "client,operator" : "client",
-             app);
+             s->has_keepalive ? KEYS_FIRST_LINE "\n" KEYS_KEEPALIVE : KEYS_FIRST_LINE, node, agent,
+             s->resources, ops, s->is_temporary ? "client,operator" : "client", app);
     return setup_write_file(s, "keys", text, 0644, SETUP_SAME_OWNER, e);
 }
 

@@ -222,6 +222,8 @@ static void put_preamble(FILE *f, const struct setup *s, const struct setup_data
     fputs("\\set ON_ERROR_STOP on\nSET search_path = pg_catalog, pg_temp;\n", f);
     setup_put_quoted(f, "\\set agent ", setup_database_value(d, "user", SETUP_AGENT_ROLE, value), "\n");
     setup_put_quoted(f, "\\set applications ", s->applications, "\n");
+    if (s->has_keepalive)
+        fputs("\\set keepalive on\n", f);
     put_scram_secret(f, password);
     fputs("SELECT format('CREATE ROLE %I LOGIN PASSWORD %L', :'agent', :'secret')\n"
           "WHERE NOT EXISTS (SELECT FROM pg_roles WHERE rolname = :'agent')\n\\gexec\n\n",

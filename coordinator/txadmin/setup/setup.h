@@ -55,6 +55,7 @@ struct setup {
     char directory[SETUP_DIRECTORY_LIMIT + 1]; /* an absolute path */
     /* The node belongs to txadmin dev: its daemons end with this process, and app.key also suits txadmin. */
     bool is_temporary;
+    bool has_keepalive; /* PostgreSQL's script gets keepalive=on */
     struct setup_owner coordinator, agent, person;
     struct setup_database databases[SETUP_DATABASE_LIMIT];
     size_t n_databases;

@@ -197,6 +197,14 @@ TEST(test_only_a_first_run_sets_the_silence_timeout)
                    0, "absent");
 }
 
+TEST(test_only_a_new_installation_passes_keepalive)
+{
+    assert_command(
+        "node=$PWD/lively; count() { add \"a postgresql $A\" --print-sql | grep -c 'set keepalive on' || :; };"
+        "first=$(count) second=$(count); sed -i /keepalive/d lively/keys; echo \"[$first $second $(count)]\"",
+        0, "[1 1 0]");
+}
+
 TEST(test_a_first_run_keeps_a_chosen_silence_timeout)
 {
     assert_command("node=$PWD/chosen; mkdir -m 700 chosen; txcoordd --sample-config >chosen/txcoordd.conf;"

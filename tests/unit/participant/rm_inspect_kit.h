@@ -23,6 +23,8 @@ static inline void kit_found(void *arg, const char *json, const char *error)
         kit_log(arg, "error%s\n", kit_why(error));
     cJSON_ArrayForEach(f, cJSON_GetObjectItem(o, "findings"))
     {
+        if (strcmp(kit_text_of(f, "check"), "keepalive") == 0) /* tested with real servers */
+            continue;
         /* The text for a lost connection depends on the client library, so it is left out. */
         kit_log(arg, "%s %s: %s; %.40s\n", kit_text_of(f, "level"), kit_text_of(f, "check"),
                 strcmp(kit_text_of(f, "check"), "connection") == 0 && *kit_text_of(f, "level") == 'e'
