@@ -149,11 +149,15 @@ static bool is_possible_result(struct replog *r, const struct replog_message *m)
     return a->rejected > match && a->last_log_index >= match;
 }
 
-/* Returns false for a vote in a term for which this node has not asked for votes. */
+/* Returns false for a vote in a term for which this node has not asked for votes, and for the late result of
+ * a pre-vote. libraft (0.22.1) reads `in_pre_vote` in every state, but only a candidate has that member of the
+ * union. So a follower could adopt the term that it had only proposed, and depose a healthy leader with it. */
 static bool is_possible_vote(struct replog *r, const struct replog_message *m)
 {
     const struct raft_request_vote_result *v = &m->raft.request_vote_result;
 
+    if (v->pre_vote && raft_state(&r->raft) != RAFT_CANDIDATE)
+        return false;
     return !v->vote_granted || v->term <= raft_current_term(&r->raft) + (v->pre_vote ? 1 : 0);
 }
 

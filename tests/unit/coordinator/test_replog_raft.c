@@ -258,6 +258,23 @@ TEST(impossible_messages)
     net_close(&net);
 }
 
+/* The result carries the term that the node would have begun. With that term, it would depose its leader. */
+TEST(a_late_pre_vote_result_does_not_raise_the_term)
+{
+    struct replog_message refusal;
+
+    begin();
+    assert_true(hear(3, RAFT_REQUEST_VOTE)->request_vote.pre_vote);
+    restart_killed();
+    refusal = make(2, RAFT_REQUEST_VOTE_RESULT);
+    refusal.raft.request_vote_result = (struct raft_request_vote_result){.term = 3, .pre_vote = true};
+    say(&refusal);
+    assert_int_equal(status().term, 2);
+    grant(3, 3, true);
+    assert_int_equal(status().term, 2);
+    net_close(&net);
+}
+
 /* Messages are truncated or have bits flipped. The node ignores each one, or obeys it if it is still valid. */
 TEST(damaged_messages)
 {
