@@ -3,7 +3,8 @@
  *
  * A follower whose leader is down (transport.h) answers candidates as if its timeout had passed. It also starts
  * a pre-vote itself. The voters take turns at that in the order of their ids, so that they do not split the
- * vote.
+ * vote. On a slow network two pre-votes may cross. If the logs are equal, the earlier voter then refuses the
+ * later one.
  *
  * This changes only the timing, on which Raft's safety does not depend. A follower that still reaches the
  * leader refuses the pre-vote, so a minority deposes nobody. If all turns fail, the ordinary timeout applies.
@@ -23,6 +24,8 @@ struct early_election {
     uint64_t turn_ms;  /* when this node starts its next pre-vote */
     uint64_t round_ms; /* the time in which each voter has one turn */
     unsigned turns;    /* how many pre-votes this node may still start */
+    /* Until when this node expects answers to its last pre-vote; 0: it has started none, or was refused. */
+    uint64_t asking_until_ms;
 };
 
 /* Begins an early election if the leader is down, and ends it if that node is back. Ignores other nodes. */

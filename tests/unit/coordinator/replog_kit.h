@@ -73,6 +73,7 @@ struct net {
     bool any_address;               /* deliver even if the receiver's address is wrong */
     unsigned drop, twice;           /* percent */
     unsigned delay;                 /* maximum, in ms */
+    unsigned latency_ms;            /* added to the delay of every message */
     uint64_t random, group;
     size_t padding; /* bytes added to each snapshot */
     size_t entry;   /* size of an entry in bytes */
@@ -138,7 +139,7 @@ static inline void net_queue(struct net *net, uint64_t to, const void *data, siz
 
     if (net->n_packets == NET_PACKETS)
         return;
-    p->at = uv_now(&net->loop) + (net->delay == 0 ? 0 : net_random(net, net->delay + 1));
+    p->at = uv_now(&net->loop) + net->latency_ms + (net->delay == 0 ? 0 : net_random(net, net->delay + 1));
     p->to = to;
     p->len = len;
     p->data = malloc(len);

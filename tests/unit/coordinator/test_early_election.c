@@ -82,6 +82,45 @@ TEST(a_candidate_asks_again_if_a_lagging_follower_notices_late)
     end_with_leader(2, 1);
 }
 
+TEST(a_refused_candidate_yields_to_a_follower_that_notices_late)
+{
+    start_group(3);
+    net_kill(&net, 1);
+    replog_note_node(net.nodes[2].r, 1, true);
+    net_run(&net, ELECTION_MS * 2 / 5); /* node 2 uses up its turns */
+    replog_note_node(net.nodes[3].r, 1, true);
+    net_run(&net, 3 * FIRST_TURN_MS);
+    assert_int_equal(net_leader(&net), 3);
+    end_with_leader(3, 1);
+}
+
+/* A message takes longer than the time between two turns, so the first two pre-votes cross. */
+static void kill_distant_leader(void)
+{
+    net_kill(&net, 1);
+    net.latency_ms = ELECTION_MS / 9;
+    report_to_all(1, true);
+    net_run(&net, 4 * net.latency_ms);
+}
+
+TEST(crossed_pre_votes_do_not_split_the_vote)
+{
+    for (uint64_t nodes = 3; nodes <= 5; nodes++) {
+        start_group(nodes);
+        kill_distant_leader();
+        end_with_leader(2, 1);
+    }
+}
+
+TEST(the_longer_log_wins_crossed_pre_votes)
+{
+    start_group(3);
+    net.cut[1][2] = true;
+    net_commit(&net, 1);
+    kill_distant_leader();
+    end_with_leader(3, 1);
+}
+
 TEST(the_last_entries_arrive_after_the_report)
 {
     start_group(3);
