@@ -41,7 +41,14 @@ static void check_group(struct admin_request *rq, cJSON *findings)
 {
     const char *warning = admin_group_warning(rq->with->group);
     size_t voters = group_voters(rq->with->group), up = group_voters_alive(rq->with->group);
+    struct admin_stall stall;
 
+    if (admin_find_stall(rq->with->group, &stall)) {
+        finding_add(findings, stall.stops_commits ? "error" : "warning", "group", ADMIN_STALL_REMEDY, "%s",
+                    stall.text);
+        if (up == voters)
+            return;
+    }
     if (warning != NULL)
         finding_add(findings, "warning", "group", "see txadmin node list", "%s", warning);
     else if (voters == 1)

@@ -30,13 +30,14 @@ static cJSON *node_object(const struct admin_request *rq, const struct group_nod
     cJSON_AddStringToObject(o, "role", role_of(rq, n));
     cJSON_AddBoolToObject(o, "alive", group_alive(rq->with->group, n));
     cJSON_AddStringToObject(o, "state", group_state(rq->with->group, n));
+    cJSON_AddBoolToObject(o, "stalled", group_is_stalled(n));
     cJSON_AddStringToObject(o, "peer_address", n->address);
     admin_add_text(o, "address", known != NULL ? known->address : NULL);
     if (n->id == log->node_id || n->greeted) {
-        json_add_number(o, "last_index", n->id == log->node_id ? log->last_index : n->last_index);
-        json_add_number(
-            o, "lag",
-            n->id != log->node_id && log->last_index > n->last_index ? log->last_index - n->last_index : 0);
+        uint64_t index = n->id == log->node_id && !group_is_stalled(n) ? log->last_index : n->last_index;
+
+        json_add_number(o, "last_index", index);
+        json_add_number(o, "lag", log->last_index > index ? log->last_index - index : 0);
     }
     if (n->id != log->node_id && n->heard_ms != 0)
         json_add_number(o, "heard_ms", rq->now - n->heard_ms);
@@ -50,14 +51,17 @@ void admin_add_nodes(struct admin_request *rq)
     cJSON *list = cJSON_AddArrayToObject(rq->answer, "nodes");
     const char *remedy, *outside = admin_outside(rq->with->replog, &remedy);
     struct replog_status log;
-    char warning[TEXT_LIMIT + 1];
+    struct admin_stall stall;
+    char warning[TEXT_LIMIT + 1] = "";
 
     replog_get_status(rq->with->replog, &log);
     for (size_t i = 0; i < n; i++)
         cJSON_AddItemToArray(list, node_object(rq, &nodes[i], &log));
     if (outside != NULL)
         snprintf(warning, sizeof warning, "%s: %s", outside, remedy);
-    admin_add_text(rq->answer, "warning", outside != NULL ? warning : admin_group_warning(rq->with->group));
+    else if (admin_find_stall(rq->with->group, &stall))
+        snprintf(warning, sizeof warning, "%s: " ADMIN_STALL_REMEDY, stall.text);
+    admin_add_text(rq->answer, "warning", *warning != '\0' ? warning : admin_group_warning(rq->with->group));
 }
 
 int admin_nodes(struct admin_request *rq, struct tx_error *e)

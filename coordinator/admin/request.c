@@ -1,6 +1,7 @@
 /* request: reads an operator's question, asks agents for it, and sends and audits the answer. */
 #include "coordinator/admin/request.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -273,6 +274,31 @@ const char *admin_group_warning(const struct group *g)
     if (voters % 2 == 0 && voters > 0)
         return "an even number of nodes survives no more failures than one node less: add or remove one";
     return NULL;
+}
+
+bool admin_find_stall(const struct group *g, struct admin_stall *out)
+{
+    size_t n, stalled = 0, storing = 0;
+    const struct group_node *nodes = group_nodes(g, &n);
+    char ids[REPLOG_VOTERS * sizeof "65535, "] = "";
+
+    for (size_t i = 0; i < n; i++) {
+        size_t at = strlen(ids);
+
+        if (group_is_stalled(&nodes[i])) {
+            snprintf(ids + at, sizeof ids - at, "%s%" PRIu64, at > 0 ? ", " : "", nodes[i].id);
+            stalled++;
+        } else if (nodes[i].voter && group_alive(g, &nodes[i])) {
+            storing++;
+        }
+    }
+    if (stalled == 0)
+        return false;
+    out->stops_commits = storing <= group_voters(g) / 2;
+    snprintf(out->text, sizeof out->text, "%s %s %s stored no new log entry for %d s or more%s",
+             stalled == 1 ? "node" : "nodes", ids, stalled == 1 ? "has" : "have", GROUP_STALL_MS / 1000,
+             out->stops_commits ? ", so nothing can be committed" : "");
+    return true;
 }
 
 /* Lists */

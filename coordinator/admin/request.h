@@ -210,4 +210,12 @@ const char *admin_outside(const struct replog *r, const char **remedy);
  * NULL. */
 const char *admin_group_warning(const struct group *g);
 
+#define ADMIN_STALL_REMEDY "check the disk of each such node, and its connection to the leader"
+struct admin_stall {
+    bool stops_commits; /* the nodes that are up and store entries are no majority */
+    char text[160];     /* names the stalled nodes */
+};
+/* Returns whether a node is stalled (group_is_stalled()), and if so fills `out`. */
+bool admin_find_stall(const struct group *g, struct admin_stall *out);
+
 #endif

@@ -6,13 +6,13 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "coordinator/auth/authenticate.h"
 #include "coordinator/ledger/record.h"
 #include "libtx/shared/util/log.h"
 
 enum {
-    GROUP_GREET_MS = 250,
     GROUP_GREETINGS = 4,     /* a node sends its key lists (enum group_note) with every fourth greeting */
     GROUP_SILENCE_MS = 2000, /* a node counts as down after this silence; Raft does not use this value */
     GROUP_COMPLAIN_MS = 60000,
@@ -54,6 +54,33 @@ static struct group_node *node_of(struct group *g, uint64_t id)
     return n != NULL ? &g->nodes[n - g->nodes] : NULL;
 }
 
+/* Stalled nodes */
+
+static void node_set_stored(struct group_node *n, uint64_t index)
+{
+    if (index != n->last_index)
+        n->stalled_rounds = 0;
+    n->last_index = index;
+}
+
+/* Counts rounds instead of time, so that a pause of this process blames no node. Without a leader nobody sends
+ * entries, so no node counts as stalled. */
+static void count_stalled_rounds(struct group *g, const struct replog_status *log)
+{
+    const struct group_node *leader = group_find(g, log->leader_id);
+    uint64_t newest = leader != NULL ? MAX(log->last_index, leader->last_index) : 0;
+
+    for (size_t i = 0; i < g->n; i++) {
+        struct group_node *n = &g->nodes[i];
+        bool has_index = n->greeted || n->id == log->node_id;
+
+        if (n->voter && group_alive(g, n) && has_index && n->last_index < newest)
+            n->stalled_rounds++;
+        else
+            n->stalled_rounds = 0;
+    }
+}
+
 /* Messages from other nodes */
 
 static bool on_receive(void *ctx, uint64_t from, const void *data, size_t len)
@@ -79,7 +106,7 @@ static bool on_greeted(void *ctx, const struct peer_greeting *p)
         return false;
     n->heard_ms = uv_now(g->loop);
     n->greeted = true;
-    n->last_index = p->last_index;
+    node_set_stored(n, p->last_index);
     snprintf(n->address, sizeof n->address, "%s", p->address);
     leader_set_node_address(g->leader, n->heard_ms, p->id, p->clients);
     if (p->reads != 0)
@@ -285,13 +312,14 @@ static void group_on_timer(uv_timer_t *timer)
                               .clients = g->options.clients};
 
     replog_get_status(g->replog, &status);
-    p.last_index = status.last_index;
+    p.last_index = status.stored_index;
     for (size_t i = 0; i < g->n; i++) {
         if (g->nodes[i].id != g->options.node_id)
             transport_greet(g->peers, g->nodes[i].id, g->nodes[i].address, &p);
         else
-            g->nodes[i].last_index = status.last_index;
+            node_set_stored(&g->nodes[i], status.stored_index);
     }
+    count_stalled_rounds(g, &status);
     group_send_keys(g);
     warn_of_other_group(g);
     warn_of_earlier_group(g);
@@ -320,6 +348,7 @@ static struct group_node node_make(struct group *g, const struct replog_member *
         n.heard_ms = old->heard_ms;
         n.greeted = old->greeted;
         n.last_index = old->last_index;
+        n.stalled_rounds = old->stalled_rounds;
     }
     return n;
 }

@@ -11,6 +11,11 @@
 #include "coordinator/raft/replog.h"
 #include "coordinator/raft/transport.h"
 
+enum {
+    GROUP_GREET_MS = 250,
+    GROUP_STALL_MS = 5000, /* see group_is_stalled() */
+};
+
 struct group;
 
 /* All pointers are borrowed. */
@@ -32,7 +37,9 @@ struct group_node {
     bool moved;          /* this node has a new address, and the group's configuration still has the old one */
     uint64_t heard_ms;   /* uv_now() when the node last sent anything; 0: never */
     bool greeted;        /* the node has sent a greeting, so `last_index` is valid */
-    uint64_t last_index; /* the node's last log index, from its latest greeting */
+    uint64_t last_index; /* the last entry on the node's disk, from its latest greeting */
+    /* For how many rounds of greetings the node has been up and behind, without storing an entry. */
+    unsigned stalled_rounds;
 };
 
 /* Opens the socket for other nodes. Errors: TX_EINVAL, TX_EIO (peer_listen cannot be used), TX_ENOMEM. */
@@ -77,6 +84,12 @@ const char *group_remedy(const struct group *g);
 /* Explains to an operator why there is no leader: "node 2 (tcp://…) is unreachable, 1 of 3 reachable, 2
  * needed". */
 void group_describe(const struct group *g, char *text, size_t size);
+
+/* Whether the node is a voter that is up and lacks entries, but has stored none for GROUP_STALL_MS. */
+static inline bool group_is_stalled(const struct group_node *n)
+{
+    return n->stalled_rounds >= GROUP_STALL_MS / GROUP_GREET_MS;
+}
 
 static inline size_t group_voters_alive(const struct group *g)
 {

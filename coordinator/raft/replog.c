@@ -380,6 +380,7 @@ void replog_get_status(const struct replog *r, struct replog_status *out)
                                   .leader_id = r->leader_id,
                                   .node_id = r->raft.id,
                                   .last_index = log_cache_last(&r->log),
+                                  .stored_index = r->installing ? r->applied : r->raft.last_stored,
                                   .commit_index = r->commit,
                                   .applied_index = r->applied,
                                   .snapshot_index = r->snapshot_index,

@@ -92,6 +92,7 @@ struct replog_status {
     bool is_transferring; /* this node hands the leadership over, and refuses proposals meanwhile */
     uint64_t term, leader_id, node_id;
     uint64_t last_index, commit_index, applied_index, snapshot_index;
+    uint64_t stored_index;                      /* the last entry on this node's disk */
     uint64_t appends, forced_writes, snapshots; /* counted since the start */
     uint64_t forced_ns;                         /* total time of the forced writes */
     uint64_t installs;                          /* snapshots received from a leader since start */

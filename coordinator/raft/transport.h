@@ -33,7 +33,7 @@ struct transport;
  * `address`. */
 struct peer_greeting {
     uint64_t id, group, log;
-    uint64_t last_index; /* last index of the sender's log */
+    uint64_t last_index; /* the last entry on the sender's disk; before 0.9.0, in its memory */
     uint8_t reads;       /* newest version of log records that the sender can read; 0: unknown */
     const char *address; /* where the sender listens for other nodes */
     const char *clients; /* where the sender listens for clients */

@@ -197,6 +197,8 @@ struct world_fault {
 /* Enables world_process_fault() from the process's next start on. */
 void world_process_watch(struct world_process *p);
 void world_process_fault(struct world_process *p, struct world_fault fault);
+/* Makes each sync of a watched process take this long, including one that is already waiting. */
+void world_process_delay_syncs(struct world_process *p, unsigned ms);
 
 /* Database servers (world_server.c) */
 

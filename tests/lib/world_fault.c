@@ -1,12 +1,13 @@
-/* world_fault: makes a child's writes and syncs fail. The kernel reports each call to a thread in the test
- * (user notification, seccomp(2)), which lets it proceed or returns an error. Nothing is preloaded, so this
- * works with any build and for any user. */
+/* world_fault: makes a child's writes and syncs fail or wait. The kernel reports each call to a thread in the
+ * test (user notification, seccomp(2)), which lets it proceed or returns an error. Nothing is preloaded, so
+ * this works with any build and for any user. */
 #include <assert.h>
 #include <errno.h>
 #include <linux/filter.h>
 #include <linux/seccomp.h>
 #include <poll.h>
 #include <pthread.h>
+#include <stdatomic.h>
 #include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -22,6 +23,7 @@
 struct world_watch {
     pthread_mutex_t lock;
     struct world_fault fault; /* under lock */
+    atomic_uint sync_ms;
     pthread_t thread;
     bool running;
     int pair[2];  /* socket pair over which the child sends `listener` */
@@ -104,6 +106,16 @@ static bool is_meant(const struct world_fault *f, const struct seccomp_notif *n)
     return strstr(path, f->file) != NULL;
 }
 
+/* Ends early if the test shortens the delay, or if the child is killed. */
+static void delay_sync(struct world_watch *w, struct seccomp_notif *notice)
+{
+    uint64_t began_ms = world_now_ms();
+
+    while (world_now_ms() - began_ms < w->sync_ms &&
+           ioctl(w->listener, SECCOMP_IOCTL_NOTIF_ID_VALID, &notice->id) == 0)
+        poll(NULL, 0, 2);
+}
+
 /* Errors from ioctl() are ignored: they mean that the child was killed meanwhile. */
 static void answer(struct world_watch *w)
 {
@@ -113,6 +125,8 @@ static void answer(struct world_watch *w)
     if (ioctl(w->listener, SECCOMP_IOCTL_NOTIF_RECV, &notice) != 0)
         return;
     response.id = notice.id;
+    if (notice.data.nr != SYS_pwrite64)
+        delay_sync(w, &notice);
     pthread_mutex_lock(&w->lock);
     if (is_meant(&w->fault, &notice)) {
         response.flags = 0;
@@ -190,4 +204,11 @@ void world_process_fault(struct world_process *p, struct world_fault fault)
     pthread_mutex_lock(&p->watch->lock);
     p->watch->fault = fault;
     pthread_mutex_unlock(&p->watch->lock);
+}
+
+void world_process_delay_syncs(struct world_process *p, unsigned ms)
+{
+    if (p->watch == NULL)
+        world_fail(p->world, "%s is not watched", p->name);
+    p->watch->sync_ms = ms;
 }

@@ -32,7 +32,7 @@ static void add_node_row(struct table *table, const cJSON *n)
 
     table_add_number(table, number_of(n, "node"));
     table_add(table, json_text(n, "role"));
-    table_add(table, json_text(n, "state"));
+    table_add(table, json_is_true(n, "stalled") ? "stalled" : json_text(n, "state"));
     table_add(table, or_dash(json_text(n, "address")));
     table_add(table, or_dash(json_text(n, "peer_address")));
     if (has_index) {
@@ -91,7 +91,8 @@ static bool all_caught_up(const cJSON *answer, uint64_t index, uint64_t waited_m
 
         if (cJSON_HasObjectItem(n, "heard_ms") && number_of(n, "heard_ms") + NODES_TRANSIT_MS > waited_ms)
             return false;
-        if (number_of(n, "last_index") < index || strcmp(role, "catching up") == 0)
+        if (number_of(n, "last_index") < index || strcmp(role, "catching up") == 0 ||
+            json_is_true(n, "stalled"))
             return false;
         has_leader = has_leader || strcmp(role, "leader") == 0;
     }
