@@ -94,7 +94,11 @@ static bool ask_once(struct asking *q, struct rpc *rpc)
 
 static void describe_silence(const struct arguments *a, const struct rpc_attempts *attempts)
 {
-    if (attempts->has_reached)
+    if (attempts->unreachable_leader != NULL && !attempts->is_leaderless)
+        complain_quietly("no leader answered within %s: %s. So " UNREACHABLE_LEADER_CAUSE
+                         ": " UNREACHABLE_LEADER_REMEDY,
+                         age_text(a->timeout_ms), attempts->text, attempts->unreachable_leader);
+    else if (attempts->has_reached)
         complain_quietly("no leader answered within %s%s: %s", age_text(a->timeout_ms),
                          attempts->is_leaderless ? " (no majority)" : "", attempts->text);
     else if (attempts->has_unresolved)

@@ -5,6 +5,11 @@
 #include "coordinator/txadmin/txadmin.h"
 #include "libtx/shared/util/err.h"
 
+#define UNREACHABLE_LEADER_CAUSE "the followers have a leader at %s, but it cannot be reached from here"
+#define UNREACHABLE_LEADER_REMEDY                                                                         \
+    "check the firewall and that node's listen and advertise. To elect another leader, run txadmin node " \
+    "transfer on its machine, or stop its txcoordd"
+
 /* Returns a new JSON question, {"verb": command}. */
 cJSON *request_question(const char *command);
 /* Sends a question and waits for the answer, at most for a->timeout_ms. Frees the question. After EXIT_DONE the

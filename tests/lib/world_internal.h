@@ -141,8 +141,6 @@ struct world_server *world_server_make(struct world *w, const char *name,
 /* Like world_server_make(), with this engine. */
 struct world_server *world_server_define(struct world *w, const char *name, const struct world_engine *engine,
                                          const struct world_server_options *options);
-/* Like world_run(), on host `h`. */
-struct world_output world_run_at(struct world *w, struct world_host *h, const char *const *argv);
 /* Starts intercepting the child's system calls, between fork and exec. Exits on failure. */
 void world_watch_child(const struct world_watch *watch);
 /* The parent calls world_watch_prepare() before the fork, and world_watch_begin() after it. */

@@ -17,6 +17,8 @@ struct world_host *world_host_new(struct world *w);
 struct world_host *world_process_host(const struct world_process *p);
 /* Sets the host for clients started from now on. NULL means the hub. */
 void world_clients_at(struct world *w, struct world_host *h);
+/* Like world_run(), on this host. NULL means the hub. */
+struct world_output world_run_at(struct world *w, struct world_host *h, const char *const *argv);
 /* Takes the host's address away. Packets to that address are lost silently, and the host can send none. */
 void world_host_unplug(struct world_host *h);
 /* Gives an unplugged host the address 10.77.0.n, which may have been another host's. */

@@ -105,9 +105,23 @@ static const char *last_attempt(struct rpc_server *server)
     return server->was_asked ? "no answer" : "not asked";
 }
 
+static const char *find_unreachable_leader(struct rpcs *cs)
+{
+    struct rpc_server *leader = NULL;
+
+    for (size_t i = 0; i < cs->n_servers; i++) {
+        if (cs->servers[i]->named_ms > (leader != NULL ? leader->named_ms : 0))
+            leader = cs->servers[i];
+    }
+    if (leader == NULL || channel_ready(&leader->channel) || *channel_why(&leader->channel) != '\0')
+        return NULL;
+    return leader->known.address;
+}
+
 void rpcs_list_attempts(struct rpcs *cs, struct rpc_attempts *out)
 {
     memset(out, 0, sizeof *out);
+    out->unreachable_leader = find_unreachable_leader(cs);
     for (size_t i = 0; i < cs->n_servers; i++) {
         struct rpc_server *server = cs->servers[i];
         size_t at = strlen(out->text);

@@ -27,6 +27,9 @@ struct rpc_attempts {
     bool has_unresolved;       /* a host name has no address */
     bool is_leaderless;        /* a coordinator has reported that the group has no leader */
     char text[4 * TEXT_LIMIT]; /* "tcp://a:7401: cannot be reached; tcp://b:7401: node 2 has no leader: …" */
+    /* The address of the leader that a follower named last, if it accepts no connection; otherwise NULL.
+     * Borrowed until the next RPC. */
+    const char *unreachable_leader;
 };
 
 void rpcs_list_attempts(struct rpcs *cs, struct rpc_attempts *out);

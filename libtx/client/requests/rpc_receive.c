@@ -94,6 +94,7 @@ static void rpc_redirect(struct rpc *c, struct rpc_server *from, const struct wi
         rpc_pause(c, now);
         return;
     }
+    server->named_ms = now;
     if (!rpc_may_ask(server, now)) {
         if (server->heard_ms == 0)
             server_seek_leader(cs, from, now);

@@ -277,6 +277,39 @@ TEST(test_client_reaches_no_leader)
     client_reaches(leader % NODES + 1, complaint);
 }
 
+static struct world_output admin_at(struct world_host *h, const char *timeout, const char *command,
+                                    const char *action)
+{
+    char program[WORLD_PATH_SIZE];
+
+    return world_run_at(
+        kit.world, h,
+        WORLD_ARGS(world_program(kit.world, "txadmin", program), "--timeout", timeout, command, action));
+}
+
+TEST(test_operator_reaches_only_followers)
+{
+    unsigned leader = kit_await_group(&kit);
+    char cause[WORLD_LINE_SIZE];
+    struct world_output o;
+
+    snprintf(cause, sizeof cause, "a leader at %s, but it cannot be reached",
+             world_node_address(kit.world, leader));
+    world_host_cut(edge, host(leader));
+    o = admin_at(edge, "3s", "node", "transfer");
+    assert_int_equal(o.code, 4);
+    assert_non_null(strstr(o.error, cause));
+    assert_non_null(strstr(o.error, "run txadmin node transfer on its machine"));
+    world_output_release(&o);
+
+    o = admin_at(host(leader), "20s", "node", "transfer");
+    assert_int_equal(o.code, 0);
+    world_output_release(&o);
+    o = admin_at(edge, "20s", "key", "list");
+    assert_int_equal(o.code, 0);
+    world_output_release(&o);
+}
+
 TEST(test_client_reaches_minority)
 {
     unsigned leader = kit_await_group(&kit);
