@@ -66,6 +66,16 @@ build-valkey: deps
 test-valkey: build-valkey
 	@tests/tools/in-temporary tests/tools/run-valkey build/test/log-valkey $(VALKEY_PREFIX) $(VALKEY_PROGRAMS)
 
+# Lost machines
+
+# Runs every case of test_lost_machines, of which `make test-long` runs one. Each pattern's cases run beside the others'.
+LOST_MACHINES := $(foreach kind,postgresql mariadb mysql,$(kind).lost_* $(kind).keeps_*) only_postgresql.*
+test-lost-machines: deps
+	@tests/tools/install-deps mysql $(MYSQL) $(abspath $(MYSQL_PREFIX)) && $(call build,test,e2e/test_lost_machines)
+	@ASSENT_LOST_MACHINES=all tests/tools/with-mysql $(MYSQL_PREFIX) \
+	  tests/tools/run-tests build/test/log-lost-machines $(LOST_MACHINES:%='build/test/tests/e2e/test_lost_machines:%')
+.PHONY: test-lost-machines
+
 # Upgrades
 
 # Tests this version against each release: a rolling upgrade and downgrade, the state that each leaves for the other, and

@@ -49,17 +49,25 @@ static char *read_page(const struct manual *m)
 }
 
 /* Cuts the block out of the page. */
-static char *find_block(const struct manual *m, char *page, const char *heading)
+static char *find_block(const struct manual *m, char *page, const char *heading, const char *language)
 {
-    static const char begin[] = "\n```sh\n", end[] = "\n```";
-    char *at = strstr(page, heading), *stop;
+    static const char end[] = "\n```";
+    char begin[WORLD_NAME_SIZE], *at = strstr(page, heading), *stop;
 
+    snprintf(begin, sizeof begin, "\n```%s\n", language);
     at = at != NULL ? strstr(at, begin) : NULL;
     stop = at != NULL ? strstr(at + strlen(begin), end) : NULL;
     if (stop == NULL)
-        world_fail(m->world, "%s has no commands behind \"%s\"", m->page, heading);
+        world_fail(m->world, "%s has no %s block behind \"%s\"", m->page, language, heading);
     stop[1] = '\0';
     return at + strlen(begin);
+}
+
+char *manual_read_block(const struct manual *m, const char *heading, const char *language)
+{
+    char *page = read_page(m), *block = find_block(m, page, heading, language);
+
+    return memmove(page, block, strlen(block) + 1);
 }
 
 /* If an example value starts at `at`, returns its length and sets *here to its replacement. Otherwise returns
@@ -106,7 +114,7 @@ static void write_line(const struct manual *m, const char *line, size_t len, FIL
 static void write_script(const struct manual *m, const char *heading, const char *path)
 {
     char program[WORLD_PATH_SIZE], identity[WORLD_PATH_SIZE], keys[WORLD_PATH_SIZE];
-    char *page = read_page(m), *line = find_block(m, page, heading);
+    char *page = read_page(m), *line = find_block(m, page, heading, "sh");
     FILE *f = fopen(path, "w");
 
     assert(f != NULL);

@@ -22,5 +22,7 @@ struct manual {
 
 /* Runs the first block of commands after `heading`. */
 void manual_follow(const struct manual *m, const char *heading);
+/* Returns the first block in this language after `heading`, as printed. The caller frees it. */
+char *manual_read_block(const struct manual *m, const char *heading, const char *language);
 
 #endif

@@ -22,6 +22,7 @@ enum { WORLD_PATH_SIZE = 512, WORLD_LINE_SIZE = 1024 };
 struct world;         /* the directory and everything in it */
 struct world_process; /* a program that can be started, killed and started again; owned by its world */
 struct world_server;  /* a database server; owned by its world */
+struct world_host;    /* a machine; see world_net.h */
 struct channel_security;
 struct message_proxy;
 
@@ -227,6 +228,7 @@ struct world_server_options {
     const char *const *settings;        /* extra settings, such as "work_mem=64MB", or NULL */
     /* Exactly this server, whatever `mariadb` and ASSENT_MYSQL say: &dialect_mariadb or &dialect_mysql. */
     const struct mariadb_dialect *dialect;
+    struct world_host *host; /* only for PostgreSQL; NULL means the hub */
 };
 
 /* Makes a server and starts it. It has the database bank and the users postgres or root (superuser), app (owner
@@ -239,6 +241,7 @@ void world_server_start(struct world_server *s); /* waits until it accepts conne
 void world_server_stop(struct world_server *s);  /* fast shutdown */
 void world_server_kill(struct world_server *s);  /* kill -9 of all its processes */
 const char *world_server_name(const struct world_server *s);
+const char *world_server_address(const struct world_server *s); /* an IP address */
 unsigned world_server_port(const struct world_server *s);
 bool world_server_is_mariadb(const struct world_server *s);                       /* or MySQL */
 const struct mariadb_dialect *world_server_dialect(const struct world_server *s); /* NULL for PostgreSQL */
@@ -307,6 +310,7 @@ struct world_pooler {
     struct world_server *server;
     const char *name;
     unsigned port;
+    const char *settings; /* more lines for world_pooler_configure(), or NULL */
     struct world_process *process[WORLD_POOLER_PROCESSES];
 };
 

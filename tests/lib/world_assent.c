@@ -13,9 +13,15 @@
 
 enum { JOIN_MS = 30000 /* longer than a node needs to start or catch up */ };
 
-/* With a network, every daemon has a host of its own. */
+void world_daemons_at(struct world *w, struct world_host *h)
+{
+    w->daemon_host = h;
+}
+
 static struct world_host *new_host(struct world *w)
 {
+    if (w->daemon_host != NULL)
+        return w->daemon_host;
     return w->options.network ? world_host_new(w) : NULL;
 }
 

@@ -57,6 +57,7 @@ struct world_process *world_client_new(struct world *w, const char *name, const 
     struct world_process *p = world_process_new(w, name, argv);
 
     p->has_pipe = p->has_input = true;
+    p->host = w->client_host;
     return p;
 }
 

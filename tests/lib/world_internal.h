@@ -78,6 +78,7 @@ void world_identity_renew(struct world *w, const char *data);
 struct world_server {
     struct world *world;
     const struct world_engine *engine;
+    struct world_host *host; /* NULL in the hub, or without a private network */
     char name[WORLD_NAME_SIZE];
     char data[WORLD_PATH_SIZE];
     unsigned port;
@@ -100,7 +101,7 @@ struct world {
     unsigned next_port, ports_end;
     char address[WORLD_NAME_SIZE]; /* IP address of the database servers and the test */
     int hub;                       /* descriptor of the hub's network namespace, or -1 */
-    struct world_host *hosts[WORLD_HOST_LIMIT], *client_host;
+    struct world_host *hosts[WORLD_HOST_LIMIT], *client_host, *daemon_host;
     char coordinators[WORLD_PATH_SIZE];
     char node_peers[WORLD_NODE_LIMIT + 1][WORLD_NAME_SIZE]; /* by node id */
     char node_addresses[WORLD_NODE_LIMIT + 1][WORLD_NAME_SIZE];

@@ -119,12 +119,10 @@ static void define_process(struct world_server *s, const struct world_server_opt
     char settings[WORLD_ARG_LIMIT][WORLD_PATH_SIZE];
     const char *const *own = s->engine == &world_mysql ? WORLD_ARGS(MYSQL_FLAGS)
                                                        : WORLD_ARGS(MARIADB_FLAGS, "--performance-schema=off");
+    const char *bind = s->world->options.network ? "--bind-address=0.0.0.0" : "--bind-address=127.0.0.1";
     const char *more[WORLD_ARG_LIMIT] = {NULL};
     size_t n = 0;
 
-    if (s->world->options.network)
-        world_fail(s->world, "%s servers are on the loopback address, which other hosts cannot reach",
-                   s->engine->dialect->name);
     world_server_program(s, "mysqld", program);
     snprintf(data, sizeof data, "--datadir=%s", s->data);
     snprintf(temporary, sizeof temporary, "--tmpdir=%s", s->data);
@@ -137,11 +135,10 @@ static void define_process(struct world_server *s, const struct world_server_opt
     }
     s->process = world_process_make(
         s->world, s->name,
-        WORLD_ARGS(program, "--no-defaults", data, temporary, "--skip-name-resolve", port,
-                   "--bind-address=127.0.0.1", "--socket=socket", "--pid-file=pid",
-                   "--innodb-buffer-pool-size=32M", "--innodb-buffer-pool-load-at-startup=off",
-                   "--innodb-buffer-pool-dump-at-shutdown=off", "--max-connections=200",
-                   "--lock-wait-timeout=30", "--innodb-lock-wait-timeout=10",
+        WORLD_ARGS(program, "--no-defaults", data, temporary, "--skip-name-resolve", port, bind,
+                   "--socket=socket", "--pid-file=pid", "--innodb-buffer-pool-size=32M",
+                   "--innodb-buffer-pool-load-at-startup=off", "--innodb-buffer-pool-dump-at-shutdown=off",
+                   "--max-connections=200", "--lock-wait-timeout=30", "--innodb-lock-wait-timeout=10",
                    s->world->options.no_fsync ? "--innodb-flush-method=nosync" : "--innodb-flush-method=fsync"),
         more);
     s->process->as_server_user = true;
@@ -154,7 +151,8 @@ static void kill_all(struct world_server *s)
 
 static void conninfo(const struct world_server *s, const char *user, char out[WORLD_PATH_SIZE])
 {
-    snprintf(out, WORLD_PATH_SIZE, "host=127.0.0.1 port=%u dbname=bank user=%s", s->port, user);
+    snprintf(out, WORLD_PATH_SIZE, "host=%s port=%u dbname=bank user=%s", world_server_address(s), s->port,
+             user);
 }
 
 /* Returns NULL if it cannot connect. */

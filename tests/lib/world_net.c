@@ -126,6 +126,19 @@ void world_net_open(struct world *w)
     run(w, NULL, "ip", "link set hub up");
 }
 
+void world_hub_sysctl(struct world *w, const char *setting)
+{
+    const char *value = strchr(setting, '=');
+    char path[WORLD_PATH_SIZE];
+
+    if (w->hub < 0 || value == NULL || strncmp(setting, "net.ipv4.", strlen("net.ipv4.")) != 0)
+        world_fail(w, "\"%s\" is not a setting of a private network", setting);
+    snprintf(path, sizeof path, "/proc/sys/%.*s", (int)(value - setting), setting);
+    for (char *dot = path; (dot = strchr(dot, '.')) != NULL;)
+        *dot = '/';
+    write_file(w, path, value + 1);
+}
+
 void world_net_close(struct world *w)
 {
     for (size_t i = 0; i < w->n_hosts; i++) {
@@ -161,6 +174,11 @@ struct world_host *world_host_new(struct world *w)
     run(w, h, "ip", "link set eth0 up");
     run(w, NULL, "ip", "link set host%u master hub up", n);
     return h;
+}
+
+struct world_host *world_server_host(const struct world_server *s)
+{
+    return s->host;
 }
 
 void world_host_unplug(struct world_host *h)
@@ -236,6 +254,33 @@ void world_host_lose(struct world_host *h, const struct world_host *from, unsign
 
     snprintf(what, sizeof what, " numgen random mod 100 < %u", percent);
     drop_in(h, from, what);
+}
+
+/* Lets the kernel end the fault, because a busy machine would delay a second command. */
+void world_host_interrupt(struct world_host *h, unsigned ms)
+{
+    run(h->world, h, "nft",
+        "table ip pause { set peers { type ipv4_addr; flags timeout; };"
+        " chain in { type filter hook input priority 0; ip saddr @peers drop; };"
+        " chain out { type filter hook output priority 0; ip daddr @peers drop; }; }");
+    run(h->world, h, "nft", "add element ip pause peers { %s timeout %ums }", h->world->address, ms);
+}
+
+void world_host_vanish(struct world_host *h)
+{
+    struct world *w = h->world;
+
+    run(w, h, "nft",
+        "table ip gone { chain in { type filter hook input priority 0; policy drop; };"
+        " chain out { type filter hook output priority 0; policy drop; }; }");
+    for (size_t i = 0; i < w->n_servers; i++) {
+        if (w->servers[i]->host == h)
+            world_server_kill(w->servers[i]);
+    }
+    for (size_t i = 0; i < w->n_processes; i++) {
+        if (w->processes[i]->host == h)
+            world_process_kill(w->processes[i]);
+    }
 }
 
 void world_heal(struct world *w)

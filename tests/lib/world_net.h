@@ -10,15 +10,19 @@
 
 #include "tests/lib/world.h"
 
-struct world_host; /* owned by its world */
-
+/* The world owns the host. */
 struct world_host *world_host_new(struct world *w);
-/* Returns the host that the process runs on, or NULL for the hub. */
+/* These two return the host that the process or server runs on, or NULL for the hub. */
 struct world_host *world_process_host(const struct world_process *p);
+struct world_host *world_server_host(const struct world_server *s);
 /* Sets the host for clients started from now on. NULL means the hub. */
 void world_clients_at(struct world *w, struct world_host *h);
 /* Like world_run(), on this host. NULL means the hub. */
 struct world_output world_run_at(struct world *w, struct world_host *h, const char *const *argv);
+/* Sets the host for daemons defined from now on. NULL gives each a new one. */
+void world_daemons_at(struct world *w, struct world_host *h);
+/* Changes a kernel setting of the hub alone, such as "net.ipv4.tcp_retries2=5". */
+void world_hub_sysctl(struct world *w, const char *setting);
 /* Takes the host's address away. Packets to that address are lost silently, and the host can send none. */
 void world_host_unplug(struct world_host *h);
 /* Gives an unplugged host the address 10.77.0.n, which may have been another host's. */
@@ -38,6 +42,11 @@ void world_host_mute_connections(struct world_host *h, const struct world_host *
 void world_host_deafen_connections(struct world_host *h, const struct world_host *from);
 /* Drops this percentage of the packets that `from` sends to `h`. */
 void world_host_lose(struct world_host *h, const struct world_host *from, unsigned percent);
+/* Drops all packets between the host and the hub for this long. Returns at once. */
+void world_host_interrupt(struct world_host *h, unsigned ms);
+/* Imitates a power cut: drops all of the host's packets, and then kills its processes. ARP still answers, as in
+ * a cloud, so no peer gets an error. */
+void world_host_vanish(struct world_host *h);
 /* Removes all faults from all hosts. */
 void world_heal(struct world *w);
 

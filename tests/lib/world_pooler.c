@@ -28,8 +28,8 @@ void world_pooler_configure(struct world_pooler *p, const char *mode)
     snprintf(text, sizeof text,
              "[databases]\nbank = host=%s port=%u\n[pgbouncer]\nlisten_addr = %s\nlisten_port = %u\n"
              "ignore_startup_parameters = extra_float_digits\n" /* lib/pq always sends it */
-             "unix_socket_dir =\nso_reuseport = 1\nauth_type = trust\nauth_file = %s\npool_mode = %s\n",
-             w->address, s->port, w->address, p->port, users, mode);
+             "unix_socket_dir =\nso_reuseport = 1\nauth_type = trust\nauth_file = %s\npool_mode = %s\n%s",
+             w->address, s->port, w->address, p->port, users, mode, p->settings != NULL ? p->settings : "");
     snprintf(ini, sizeof ini, "%s/%s.ini", w->dir, p->name);
     write_file(w, ini, text);
     for (int i = 0; i < WORLD_POOLER_PROCESSES; i++) {

@@ -70,7 +70,7 @@ static void allow_hosts(struct world *w, const char *data)
 
     snprintf(path, sizeof path, "%s/pg_hba.conf", data);
     f = fopen(path, "a");
-    if (f == NULL || fprintf(f, "host all all %s/24 trust\n", w->address) < 0 || fclose(f) != 0)
+    if (f == NULL || fprintf(f, "host all,replication all %s/24 trust\n", w->address) < 0 || fclose(f) != 0)
         world_fail(w, "%s: %s", path, strerror(errno));
 }
 
@@ -110,7 +110,7 @@ static void define_process(struct world_server *s, const struct world_server_opt
         find_postgresql(s->world);
     snprintf(program, sizeof program, "%s/postgres", s->world->pg_bin);
     snprintf(port, sizeof port, "port=%u", s->port);
-    snprintf(listen, sizeof listen, "listen_addresses=%s", s->world->address);
+    snprintf(listen, sizeof listen, "listen_addresses=%s", world_server_address(s));
     snprintf(max, sizeof max, "max_prepared_transactions=%u",
              slots == 0 && !o->no_prepared_transactions ? 200 : slots);
     for (size_t i = 0; o->settings != NULL && o->settings[i] != NULL && n + 2 < WORLD_ARG_LIMIT; i++) {
@@ -219,14 +219,15 @@ static void end(struct world_server *s)
 
 static void conninfo(const struct world_server *s, const char *user, char out[WORLD_PATH_SIZE])
 {
-    snprintf(out, WORLD_PATH_SIZE, "host=%s port=%u dbname=bank user=%s", s->world->address, s->port, user);
+    snprintf(out, WORLD_PATH_SIZE, "host=%s port=%u dbname=bank user=%s", world_server_address(s), s->port,
+             user);
 }
 
 static bool accepts(const struct world_server *s)
 {
     char text[WORLD_NAME_SIZE + 32];
 
-    snprintf(text, sizeof text, "host=%s port=%u", s->world->address, s->port);
+    snprintf(text, sizeof text, "host=%s port=%u", world_server_address(s), s->port);
     return PQping(text) == PQPING_OK;
 }
 
@@ -236,7 +237,7 @@ static char *ask_in(struct world_server *s, const char *database, const char *us
     PGresult *r;
     PGconn *conn;
 
-    snprintf(text, sizeof text, "host=%s port=%u dbname=%s user=%s", s->world->address, s->port, database,
+    snprintf(text, sizeof text, "host=%s port=%u dbname=%s user=%s", world_server_address(s), s->port, database,
              user);
     conn = PQconnectdb(text);
     r = PQexec(conn, sql);

@@ -102,7 +102,9 @@ struct world_server *world_server_define(struct world *w, const char *name, cons
     snprintf(s->name, sizeof s->name, "%s", name);
     snprintf(s->data, sizeof s->data, "%.*s/%s.db", WORLD_PATH_SIZE - WORLD_NAME_SIZE - 8, w->dir, s->name);
     s->port = world_port(w);
+    s->host = options != NULL ? options->host : NULL;
     s->engine->define_process(s, options);
+    s->process->host = s->host;
     w->servers[w->n_servers++] = s;
     return s;
 }
@@ -124,6 +126,8 @@ struct world_server *world_server_new(struct world *w, const char *name,
 
     make_data(s);
     world_server_start(s);
+    if (w->options.network && world_server_is_mariadb(s))
+        world_sql(s, "RENAME USER app@'127.0.0.1' TO app, assent_agent@'127.0.0.1' TO assent_agent");
     return s;
 }
 
@@ -197,6 +201,11 @@ void world_server_end_sessions(struct world_server *s, const char *condition)
 const char *world_server_name(const struct world_server *s)
 {
     return s->name;
+}
+
+const char *world_server_address(const struct world_server *s)
+{
+    return s->host != NULL ? s->host->address : s->world->address;
 }
 
 unsigned world_server_port(const struct world_server *s)

@@ -93,8 +93,8 @@ struct world_server *world_standby_new(struct world *w, const char *name, struct
     struct world_server *s = world_server_make(w, name, NULL);
     char conninfo[WORLD_PATH_SIZE];
 
-    snprintf(conninfo, sizeof conninfo, "host=127.0.0.1 port=%u user=postgres application_name=%s",
-             primary->port, name);
+    snprintf(conninfo, sizeof conninfo, "host=%s port=%u user=postgres application_name=%s",
+             world_server_address(primary), primary->port, name);
     if (cold)
         copy_cold(s, primary, conninfo);
     else
