@@ -18,7 +18,7 @@ endif
 
 # The programs
 
-BENCH_PROGRAMS := $(addprefix $(B)/tests/bench/,run_txbench decision_rate footprint failover recovery outage pause \
+BENCH_PROGRAMS := $(addprefix $(B)/tests/bench/,run_txbench decision_rate footprint failover lost_machine recovery outage pause \
                     bench_embed bench_locks round_trips scrape_cost bench_mysql bench_redis servers distance/delay)
 $(BENCH_PROGRAMS): %: %.o $(B)/libtx/txbench/bench_stats.o $(B)/tests/all.a ; $(link_harness)
 $(B)/tests/bench/failover: $(call obj,$(wildcard tests/bench/failover_*.c))
@@ -41,12 +41,14 @@ bench-distance: ## every language against its baselines, with a slow network and
 	@$(run_paths) --parts=distance $(BENCH_ARGS)
 bench-saturated: ## the same with 32 clients and no delay
 	@$(run_paths) --parts=saturated $(BENCH_ARGS)
+bench-machines: ## how long a lost machine makes a bystander wait, with and without the manual's recipe
+	@$(run_paths) --parts=machines $(BENCH_ARGS)
 bench-versions: ## every language beside another version of Assent; BENCH_ARGS is that checkout's folder
 	@$(paths_env) tests/tools/in-temporary $(PYTHON) -B tests/bench/paths/versions.py $(BENCH_ARGS)
 
 bench-for-all: deps python-newest
 	@tests/tools/install-deps plot
-	@$(MAKE) -j$(JOBS) V=release all $(addprefix build/release/tests/bench/,servers distance/delay run_txbench bench_redis failover recovery)
+	@$(MAKE) -j$(JOBS) V=release all $(addprefix build/release/tests/bench/,servers distance/delay run_txbench bench_redis failover lost_machine recovery)
 bench-for-mysql: ; @tests/tools/install-deps mysql $(MYSQL) $(abspath $(MYSQL_PREFIX))
 bench-for-java: ; @tests/tools/install-deps java && tests/bench/java/build build/bench/java
 bench-for-node: node-tools

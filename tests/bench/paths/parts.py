@@ -1,6 +1,7 @@
 """Starts the programs behind each part of the page, and yields their records."""
 
 import argparse
+import itertools
 import json
 import os
 import pathlib
@@ -9,9 +10,10 @@ import subprocess
 import sys
 import tempfile
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
-from catalog import DISTANCE, ROUNDS, SECONDS, TXBENCH, Load, Path, Setting
+from catalog import DISTANCE, LOST_MACHINES, ROUNDS, SECONDS, TXBENCH, Load, Path, Setting
 from results import Record
 
 BUILT = "build/release/tests/bench"
@@ -101,10 +103,26 @@ def run_failover(options: argparse.Namespace) -> Iterator[Record]:
         yield dict(row, path=row["fault"])
 
 
+def run_machines(options: argparse.Namespace) -> Iterator[Record]:
+    """Run a row's rounds side by side, because timers set these waits. None is a wait beyond the bound."""
+    bound_ms = 1000 if options.smoke else 60000
+
+    def run_round(name: str, settings: str) -> Any:
+        command = [f"{BUILT}/lost_machine", *name.split("."), settings, str(bound_ms)]
+        return json.loads("".join(read_lines(command)))
+
+    with ThreadPoolExecutor(6) as pool:
+        for name in LOST_MACHINES:
+            waits = {settings: pool.map(run_round, [name] * (options.rounds or 3), itertools.repeat(settings))
+                     for settings in ("installed", "recipe")}
+            yield dict(path=name, bound_ms=bound_ms, waits_ms={key: list(each) for key, each in waits.items()})
+
+
 def run_recovery(options: argparse.Namespace) -> Iterator[Record]:
     row = read_json(f"{BUILT}/recovery", f"--rounds={options.rounds or 3}",
                     f"--branches={100 if options.smoke else 10000}")
     yield dict(row, path="agent")
 
 
-OTHER_PARTS = {"profile": run_profile, "failover": run_failover, "recovery": run_recovery}
+OTHER_PARTS = {"profile": run_profile, "failover": run_failover, "machines": run_machines,
+               "recovery": run_recovery}

@@ -3,13 +3,15 @@
 import collections
 import dataclasses
 import itertools
+import math
 import pathlib
 import re
 import statistics
 import subprocess
+from collections.abc import Callable
 
-from catalog import (DISTANCE, HOT, MANY, ONE, PATHS, PATHS_BY_NAME, SATURATED, SETTINGS, SEVERAL, Load, Path,
-                     Setting)
+from catalog import (DISTANCE, HOT, LOST_MACHINES, MANY, ONE, PATHS, PATHS_BY_NAME, SATURATED, SETTINGS,
+                     SEVERAL, Load, Path, Setting)
 from results import Record
 
 RATE = "transactions_per_second"
@@ -32,6 +34,12 @@ MAIN_FAULTS = ["kill", "freeze", "prepared", "both", "lock", "agent"]  # the REA
 
 def format_wait(ms: float) -> str:
     return f"{ms / 1000:.{2 if ms < 1000 else 1}f} s"
+
+
+def format_bounded_wait(record: Record, settings: str,
+                        choose: Callable[[list[float]], float] = statistics.median_high) -> str:
+    ms = choose([math.inf if wait is None else wait for wait in record["waits_ms"][settings]])
+    return f"over {record['bound_ms'] // 1000} s" if ms == math.inf else format_wait(ms)
 
 
 def make_table(heading: list[str], rows: list[list[str]], n_labels: int = 1) -> str:
@@ -145,6 +153,11 @@ class Report:
     def tabulate_pause(self) -> str:
         faults = self.list_records("failover")
         rows = [[faults[name]["text"], format_wait(faults[name]["wait_ms"]["median"])] for name in MAIN_FAULTS]
+        busy = self.list_records("machines")["postgresql.busy"]
+        rows += [[f"a machine with {LOST_MACHINES[busy['path']]} loses its power",
+                  format_bounded_wait(busy, "installed")],
+                 ["the same, with the [recipe for the database servers](docs/operations/lost-machines.md)",
+                  format_bounded_wait(busy, "recipe")]]
         return make_table(["crash", "a bystander waits"], rows)
 
     def tabulate_settings(self) -> str:
@@ -175,6 +188,14 @@ class Report:
                           [[fault["text"], *(format_wait(fault["wait_ms"][key]) for key in ("median", "max")),
                             str(fault["rounds"])] for fault in faults])
 
+    def tabulate_machines(self) -> str:
+        records = self.list_records("machines")
+        rows = [[text, format_bounded_wait(record, "installed"), format_bounded_wait(record, "recipe"),
+                 format_bounded_wait(record, "recipe", max), str(len(record["waits_ms"]["recipe"]))]
+                for name, text in LOST_MACHINES.items() if (record := records.get(name))]
+        return make_table(["the lost machine has", "median wait", "with the recipe", "longest with it",
+                           "rounds"], rows)
+
     def tabulate_recovery(self) -> str:
         return make_table(["branches in doubt", "connections", "agent, s", "floor, s", "rate : floor"],
                           [[f"{row['branches']:,}", str(row["connections"]),
@@ -193,7 +214,7 @@ class Report:
         widths = [max(map(len, column)) for column in zip(*lines)]
         details = "\n".join("  ".join(text.ljust(width) if i < 4 else text.rjust(width)
                                       for i, (text, width) in enumerate(zip(line, widths))) for line in lines)
-        others = [self.tabulate(part) for part in ("profile", "failover", "recovery")
+        others = [self.tabulate(part) for part in ("profile", "failover", "machines", "recovery")
                   if self.list_records(part)]
         return "\n\n".join(([details, self.tabulate_settings()] if self.cells else []) + others)
 
