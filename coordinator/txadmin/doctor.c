@@ -99,18 +99,40 @@ static void add_follower_errors(cJSON *answer, const cJSON *follower)
     }
 }
 
+static void warn_of_unreachable_leader(cJSON *answer)
+{
+    cJSON *f = cJSON_CreateObject();
+    char text[sizeof UNREACHABLE_LEADER_CAUSE + ADDRESS_LIMIT];
+
+    snprintf(text, sizeof text, UNREACHABLE_LEADER_CAUSE, json_text(answer, "follows"));
+    cJSON_AddStringToObject(f, "level", "warning");
+    cJSON_AddStringToObject(f, "check", "leader");
+    cJSON_AddStringToObject(f, "text", text);
+    cJSON_AddStringToObject(f, "remedy", UNREACHABLE_LEADER_REMEDY);
+    if (!cJSON_AddItemToArray(coordinator_findings(answer), f))
+        cJSON_Delete(f);
+    add_count(answer, "warnings", 1);
+}
+
 /* Replaces a follower's answer with the leader's, because only the leader can examine resources. Does so only
  * if the operator named several nodes, and the leader answers. */
 static void prefer_leader(const struct arguments *a, cJSON **answer)
 {
     struct arguments leader = *a;
+    enum exit_status status;
+    struct tx_error e;
     cJSON *better;
 
     leader.coordinators = cJSON_GetStringValue(json_member(*answer, "follows"));
     leader.json = false; /* a failure must not print a second JSON document */
     if (leader.coordinators == NULL || strchr(a->coordinators, ',') == NULL)
         return;
-    if (request_ask(&leader, doctor_question(), &better) != EXIT_DONE)
+    status = request_try(&leader, doctor_question(), &better, &e);
+    if (status == EXIT_SILENCE)
+        warn_of_unreachable_leader(*answer);
+    else if (status != EXIT_DONE)
+        complaint_print();
+    if (status != EXIT_DONE || request_check(&leader, &better) != EXIT_DONE)
         return;
     add_follower_errors(better, *answer);
     cJSON_Delete(*answer);

@@ -301,6 +301,10 @@ TEST(test_operator_reaches_only_followers)
     assert_non_null(strstr(o.error, cause));
     assert_non_null(strstr(o.error, "run txadmin node transfer on its machine"));
     world_output_release(&o);
+    o = admin_at(edge, "3s", "doctor", NULL);
+    assert_non_null(strstr(o.text, cause));
+    assert_non_null(strstr(o.text, "run txadmin node transfer on its machine"));
+    world_output_release(&o);
 
     o = admin_at(host(leader), "20s", "node", "transfer");
     assert_int_equal(o.code, 0);
