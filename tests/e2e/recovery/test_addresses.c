@@ -10,6 +10,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "libtx/mariadb/cancel.h"
 #include "tests/lib/banks_kit.h"
 #include "tests/lib/names.h"
 #include "tests/lib/tcp_proxy.h"
@@ -162,6 +163,15 @@ TEST(test_postgresql_finds_the_primary_behind_a_silent_host_and_a_standby)
     assert_first_attempt_succeeds();
 }
 
+/* In any order, libpq tries every host for a standby before it accepts the primary. */
+TEST(test_postgresql_may_shuffle_the_hosts)
+{
+    silence("127.0.0.2", world_server_port(pg));
+    serve(pg, "host=127.0.0.2,db.test target_session_attrs=prefer-standby %s",
+          PQlibVersion() >= 160000 ? "load_balance_hosts=random" : "");
+    assert_first_attempt_succeeds();
+}
+
 TEST(test_postgresql_uses_the_name_for_certificate_and_password)
 {
     silence("::1", world_server_port(pg));
@@ -252,7 +262,7 @@ TEST(test_redis_tries_a_silent_address_last)
     assert_int_equal(poll(&listener, 1, 0), 0);
 }
 
-/* libtx's look-up of a lost commit */
+/* libtx's second connections */
 
 static void *mend_when_broken(void *proxy)
 {
@@ -298,20 +308,43 @@ TEST(test_libtx_asks_postgresql_behind_a_silent_address)
     tx_client_close(client);
 }
 
+static MYSQL *connect_to_mariadb(const struct tcp_proxy *proxy)
+{
+    MYSQL *conn = mysql_init(NULL);
+
+    mysql_options(conn, MYSQL_OPT_SSL_VERIFY_SERVER_CERT, &(my_bool){0}); /* the proxy must see clear text */
+    mysql_options(conn, MYSQL_OPT_SSL_ENFORCE, &(my_bool){0});
+    assert_non_null(mysql_real_connect(conn, "db.test", "app", NULL, "bank", tcp_proxy_port(proxy), NULL, 0));
+    return conn;
+}
+
 TEST(test_libtx_asks_mariadb_behind_a_silent_address)
 {
     struct tcp_proxy *proxy =
         tcp_proxy_new(&(struct tcp_proxy_options){.target_port = world_server_port(maria)});
     tx_client *client = kit_default_client(&kit);
     txn *t = kit_begin(client);
-    MYSQL *conn = mysql_init(NULL);
+    MYSQL *conn = connect_to_mariadb(proxy);
 
-    mysql_options(conn, MYSQL_OPT_SSL_VERIFY_SERVER_CERT, &(my_bool){0}); /* the proxy must see clear text */
-    mysql_options(conn, MYSQL_OPT_SSL_ENFORCE, &(my_bool){0});
-    assert_non_null(mysql_real_connect(conn, "db.test", "app", NULL, "bank", tcp_proxy_port(proxy), NULL, 0));
     assert_int_equal(txn_enlist_mariadb(t, "maria", conn, NULL), TX_OK);
     assert_int_equal(mysql_query(conn, "INSERT INTO accounts VALUES (1, 1)"), 0);
     assert_outcome_is_found(t, proxy);
     mysql_close(conn);
     tx_client_close(client);
+}
+
+TEST(test_libtx_reaches_mariadb_to_cancel_behind_a_silent_address)
+{
+    struct tcp_proxy *proxy =
+        tcp_proxy_new(&(struct tcp_proxy_options){.target_port = world_server_port(maria)});
+    MYSQL *conn = connect_to_mariadb(proxy);
+    struct mariadb_cancel *cancel =
+        mariadb_cancel_new(conn, &(struct mariadb_origin){.dialect = world_dialect()});
+
+    silence("::1", tcp_proxy_port(proxy));
+    mariadb_cancel_send(cancel, 0);
+    assert_int_equal(tcp_proxy_connections(proxy), 2);
+    mariadb_cancel_free(cancel);
+    mysql_close(conn);
+    tcp_proxy_free(proxy);
 }

@@ -522,3 +522,30 @@ TEST(test_a_full_pooler_is_not_silent)
     expect_after(RM_CONNECT_TIMEOUT_MS + 2 * RM_TICK_MS, "-2 +3 ");
     end();
 }
+
+static bool has_several(void *arg)
+{
+    (void)arg;
+    return true;
+}
+
+/* With several addresses, logins fail before they time out. A busy connection must not keep the resource up. */
+TEST(test_a_server_at_a_silent_address_goes_down)
+{
+    struct rm_gate gate = {.generation = 1, .standing = STANDING_PRIMARY};
+    struct dial login = {.has_several = has_several, .present = {"127.0.0.2", 1}};
+
+    begin(1);
+    x.pool.options.gate = &gate;
+    conn(1)->dial.present = login.present;
+    rm_conn_heard(conn(1));
+    submit("a");
+    expect("a@1 ");
+    expect_after(RM_PROBE_MS + DIAL_TURN_MS, "+2 ");
+    dial_give_up(&login);
+    rm_conn_lost(conn(2), "no answer");
+    expect_after(RM_CONNECT_TIMEOUT_MS - DIAL_TURN_MS - RM_TICK_MS, "-2 +3 ");
+    expect_after(RM_TICK_MS, "down:connection lost: the server, or a proxy in front of it, does not answer -1 "
+                             "a:unknown(connection lost) ");
+    end();
+}
