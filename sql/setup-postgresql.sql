@@ -236,7 +236,8 @@ SELECT 'Note: ' || CASE
            WHEN is_hidden THEN 'your own settings hide the server''s keepalive, which frees the rows of a lost program'
            WHEN seconds IS NULL THEN 'the server leaves keepalive to its kernel, so the rows of a lost program '
                                      'may stay locked for two hours'
-           ELSE format('the server''s keepalive frees the rows of a lost program after %s s', seconds)
+           ELSE format('the server''s keepalive frees the rows of a lost program after %s s, unless it uses a pooler',
+                       seconds)
        END || CASE
            WHEN NOT is_hidden AND seconds <= 20 THEN '. Busy rows also need'
            ELSE '. Set tcp_keepalives_idle = 2, tcp_keepalives_interval = 1, tcp_keepalives_count = 3 and'

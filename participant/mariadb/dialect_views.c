@@ -65,7 +65,8 @@ static const struct rm_mariadb_views mariadb_views = {
     .by_hand = "sql/in-doubt-mariadb.sql",
     .keepalive_sql =
         "NULLIF(@@tcp_keepalive_time, 0) + NULLIF(@@tcp_keepalive_interval * @@tcp_keepalive_probes, 0)",
-    .keepalive_recipe = "tcp_keepalive_time = 2, tcp_keepalive_interval = 1 and tcp_keepalive_probes = 3",
+    .keepalive_recipe =
+        "the server has tcp_keepalive_time = 2, tcp_keepalive_interval = 1 and tcp_keepalive_probes = 3",
     /* The server writes an XA statement to the binary log before its engine executes it. After a crash in
      * between, a replica has executed a statement that this server has not. The branch then stays prepared on
      * the replica, or the statement arrives there twice (MDEV-21469, MDEV-33168). */
@@ -155,8 +156,8 @@ static const struct rm_mariadb_requirement mysql_requirements[] = {
 static const struct rm_mariadb_views mysql_views = {
     .by_hand = "sql/in-doubt-mysql.sql",
     .keepalive_sql = "NULL",
-    .keepalive_recipe =
-        "the kernel's net.ipv4.tcp_keepalive_time = 2, tcp_keepalive_intvl = 1 and tcp_keepalive_probes = 3",
+    .keepalive_recipe = "the server's kernel has net.ipv4.tcp_keepalive_time = 2, tcp_keepalive_intvl = 1 and "
+                        "tcp_keepalive_probes = 3",
     .requirements = mysql_requirements,
     .n_requirements = sizeof mysql_requirements / sizeof *mysql_requirements,
     .replicas_risk = "a failover can lose branches, unless replication is semi-synchronous and never times out",

@@ -300,10 +300,13 @@ static void diagnose_keepalive(cJSON *answer, const PGresult *r, const struct pg
 {
     struct rm_keepalive k = {
         .seconds = rm_pg_text(r, FACT_KEEPALIVE),
-        .recipe = "tcp_keepalives_idle = 2, tcp_keepalives_interval = 1 and tcp_keepalives_count = 3"};
+        .recipe =
+            "the server has tcp_keepalives_idle = 2, tcp_keepalives_interval = 1 and tcp_keepalives_count = 3"};
 
     if (rm->pooler != PG_POOLER_UNKNOWN)
-        k.why_unknown = "programs behind the pooler depend on the pooler's keepalive";
+        k = (struct rm_keepalive){.why_unknown = "programs behind the pooler depend on the pooler's keepalive",
+                                  .recipe =
+                                      "the pooler has a short keepalive, such as PgBouncer's tcp_keepidle = 2"};
     else if (rm->hides_settings)
         k.why_unknown = "the agent may not read pg_settings";
     else if (strcmp(k.seconds, "own") == 0)

@@ -164,11 +164,10 @@ void rm_report_keepalive(cJSON *answer, const struct rm_keepalive *k)
         snprintf(text, sizeof text,
                  "unknown, because it depends on the server's kernel. By default, a "
                  "lost machine's rows stay locked for up to two hours");
-    snprintf(
-        remedy, sizeof remedy,
-        "the server needs %s, and its machine net.ipv4.tcp_retries2 = 5. See operations/lost-machines.md for "
-        "the price",
-        k->recipe);
+    snprintf(remedy, sizeof remedy,
+             "check that %s, and its machine net.ipv4.tcp_retries2 = 5. See operations/lost-machines.md for "
+             "the price",
+             k->recipe);
     rm_report_note(answer, "keepalive", text, remedy);
 }
 

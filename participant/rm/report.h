@@ -48,7 +48,7 @@ void rm_report_foreign(cJSON *answer, const char *names, const char *cleanup, co
 struct rm_keepalive {
     const char *seconds;     /* until it ends a silent one; "" if its kernel decides a part of that */
     const char *why_unknown; /* set if the agent cannot see the server's values */
-    const char *recipe;      /* the settings that make it quick */
+    const char *recipe;      /* who needs which settings, as in "the server has …" */
 };
 /* Says how long the open transaction of a lost machine keeps its locks. */
 void rm_report_keepalive(cJSON *answer, const struct rm_keepalive *k);

@@ -282,7 +282,8 @@ static int run_psql(const struct setup *s, const struct setup_database *d, FILE 
     snprintf(path, sizeof path, POSTGRESQL_SOCKETS "/.s.PGSQL.%s",
              setup_database_value(d, "port", "5432", port));
     by_socket = (!is_tcp || setup_is_loopback(place)) && setup_may_use_socket(s, path);
-    fputs("connect_timeout=30", f);
+    /* psql waits this long for each host of a list. */
+    fputs(strchr(place, ',') != NULL ? "connect_timeout=10" : "connect_timeout=30", f);
     if (by_socket) {
         setup_put_pair(f, "host", POSTGRESQL_SOCKETS);
         setup_put_pair(f, "port", setup_database_value(d, "port", "5432", port));

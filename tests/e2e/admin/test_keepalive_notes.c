@@ -61,14 +61,15 @@ TEST(test_a_slow_keepalive_is_a_note_and_no_warning)
     warnings = count_warnings();
     set_server_keepalive(600);
     kit_await_admin(&kit, DOCTOR, DONE, NOTE "a lost machine's rows stay locked for 603 s");
-    kit_assert_admin(&kit, DOCTOR, DONE, "→ the server needs tcp_keepalives_idle = 2");
+    kit_assert_admin(&kit, DOCTOR, DONE, "→ check that the server has tcp_keepalives_idle = 2");
     assert_int_equal(count_warnings(), warnings);
 }
 
 TEST(test_values_of_the_kernel_are_unknown)
 {
     if (world_is_mysql()) {
-        kit_assert_admin(&kit, DOCTOR, DONE, "→ the server needs the kernel's net.ipv4.tcp_keepalive_time");
+        kit_assert_admin(&kit, DOCTOR, DONE,
+                         "→ check that the server's kernel has net.ipv4.tcp_keepalive_time");
     } else {
         world_sql(kit.bank[1], "SET GLOBAL tcp_keepalive_time = 3, GLOBAL tcp_keepalive_interval = 2, GLOBAL "
                                "tcp_keepalive_probes = 4");
@@ -87,7 +88,8 @@ TEST(test_the_script_sets_nothing_by_default)
 TEST(test_the_script_keeps_a_chosen_value_and_reports_the_server)
 {
     world_sql(kit.bank[0], "ALTER ROLE assent_agent SET tcp_user_timeout = 9000");
-    assert_script("postgres", WORLD_ARGS("keepalive=on"), "after 603 s. Set tcp_keepalives_idle = 2");
+    assert_script("postgres", WORLD_ARGS("keepalive=on"),
+                  "after 603 s, unless it uses a pooler. Set tcp_keepalives_idle = 2");
     assert_role_has(
         "assent_agent",
         "tcp_keepalives_count=3 tcp_keepalives_idle=2 tcp_keepalives_interval=1 tcp_user_timeout=9000");
