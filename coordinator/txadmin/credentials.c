@@ -10,11 +10,18 @@
 static struct security credentials;
 static bool is_open;
 
+const char *credentials_path(const struct security_options *o, const char *name, char out[PATH_MAX])
+{
+    const char *keys = o->keys != NULL ? o->keys : SECURITY_KEYS_FILE, *slash = strrchr(keys, '/');
+
+    snprintf(out, PATH_MAX, "%.*s%s", slash != NULL ? (int)(slash + 1 - keys) : 0, keys, name);
+    return out;
+}
+
 int credentials_find(const struct arguments *a, const char *name, struct security_options *out,
                      struct tx_error *e)
 {
     static char path[PATH_MAX];
-    const char *keys, *slash;
     int rc;
 
     *out = (struct security_options){
@@ -22,10 +29,7 @@ int credentials_find(const struct arguments *a, const char *name, struct securit
     rc = security_environment(out, e);
     if (rc != TX_OK || out->identity != NULL || out->insecure)
         return rc;
-    keys = out->keys != NULL ? out->keys : SECURITY_KEYS_FILE;
-    slash = strrchr(keys, '/');
-    snprintf(path, sizeof path, "%.*s%s", slash != NULL ? (int)(slash + 1 - keys) : 0, keys, name);
-    if (access(path, R_OK) == 0) {
+    if (access(credentials_path(out, name, path), R_OK) == 0) {
         out->identity = path;
         return TX_OK;
     }

@@ -2,6 +2,8 @@
 #ifndef ASSENT_TXADMIN_CREDENTIALS_H
 #define ASSENT_TXADMIN_CREDENTIALS_H
 
+#include <limits.h>
+
 #include "coordinator/txadmin/txadmin.h"
 #include "libtx/shared/net/keys.h"
 
@@ -14,5 +16,7 @@ int credentials_find(const struct arguments *a, const char *name, struct securit
 int credentials_open(const struct arguments *a, const struct security **out, struct tx_error *e);
 /* Wipes and frees the keys. Call it at the end of the program. */
 void credentials_close(void);
+/* Returns the path of a file beside the keys file. */
+const char *credentials_path(const struct security_options *o, const char *name, char out[PATH_MAX]);
 
 #endif

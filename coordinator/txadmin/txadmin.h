@@ -1,7 +1,7 @@
 /* txadmin: the operator's command line. This header declares its arguments and exit statuses.
  *
- * commands/main.c reads the arguments and runs a command from its table. setup/ and dev/ have the two commands
- * that create a node, exec/ runs a transaction, and commands/ has the others. This folder has what they share:
+ * commands/main.c reads the arguments and runs a command from its table. setup/, group/ and dev/ create
+ * nodes, exec/ runs a transaction, and commands/ has the others. This folder has what they share:
  * a command asks the coordinator (request.h) and prints the answer (output.h, table.h, list.h). */
 #ifndef ASSENT_TXADMIN_TXADMIN_H
 #define ASSENT_TXADMIN_TXADMIN_H
@@ -39,7 +39,7 @@ enum exit_status {
 struct setup_options {
     const char *databases[SETUP_DATABASE_LIMIT]; /* borrowed from the command line */
     size_t n_databases;
-    char *applications, *admin, *directory, *listen, *agent_listen;
+    char *applications, *admin, *directory, *listen, *agent_listen, *group, *join;
     bool print_sql;
 };
 

@@ -76,6 +76,14 @@ test-lost-machines: deps
 	  tests/tools/run-tests build/test/log-lost-machines $(LOST_MACHINES:%='build/test/tests/e2e/test_lost_machines:%')
 .PHONY: test-lost-machines
 
+# A group from txadmin setup, on test hosts
+
+test-setup-group: deps
+	@tests/tools/install-deps setup-group
+	@+tests/tools/build-quietly -j$(JOBS) V=test binaries
+	@PYTHON=$(PYTHON) tests/tools/in-temporary tests/e2e/hosts/run build/test tests/e2e/hosts/test_setup_group.py $(PYTEST_ARGS)
+.PHONY: test-setup-group
+
 # Upgrades
 
 # Tests this version against each release: a rolling upgrade and downgrade, the state that each leaves for the other, and

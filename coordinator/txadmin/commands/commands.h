@@ -25,8 +25,7 @@ enum exit_status cmd_locks(const struct arguments *a);
 enum exit_status cmd_unlock(const struct arguments *a);
 /* Returns the exit status of the program that it ran, which may be any number. */
 enum exit_status cmd_lock(const struct arguments *a);
-/* node form, and keygen --kubernetes. The caller of the latter has initialized libsodium. */
-enum exit_status node_form(const struct arguments *a);
+/* keygen --kubernetes. The caller has initialized libsodium. */
 enum exit_status keygen_kubernetes(const struct arguments *a);
 
 /* What several commands share */

@@ -1,6 +1,5 @@
 /* key: the commands keygen and key, which manage the keys and their roles. */
 #include <inttypes.h>
-#include <poll.h>
 #include <sodium.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -10,6 +9,7 @@
 
 #include "coordinator/txadmin/commands/action.h"
 #include "coordinator/txadmin/commands/commands.h"
+#include "coordinator/txadmin/key_delivery.h"
 #include "coordinator/txadmin/list.h"
 #include "coordinator/txadmin/output.h"
 #include "coordinator/txadmin/request.h"
@@ -18,13 +18,7 @@
 #include "libtx/shared/net/keys.h"
 #include "libtx/shared/util/json.h"
 
-enum {
-    KEY_LINE_SIZE = 1024,
-    KEY_WAIT_MS = 15000, /* a running application receives the key within 5 s, an agent at once */
-    KEY_POLL_MS = 100,   /* pause between two requests to the leader */
-    PROGRESS_MS = 2000,  /* pause between two progress messages */
-    NAMES_SIZE = 768,
-};
+enum { KEY_LINE_SIZE = 1024 };
 
 /* Actions that need no coordinator */
 
@@ -152,86 +146,6 @@ static enum exit_status key_list(const struct arguments *a)
     return list_print(a, request_question("keys"), &list);
 }
 
-/* txadmin key add, which waits until all programs have received a coordinator's key.
- *
- * Applications and agents trust only the coordinators' keys that a coordinator has sent them. If a node
- * switches to its new key before they have received it, they refuse that node. If all nodes do so, applications
- * and agents are locked out.
- */
-
-/* Lists the programs that lack the key, as in "session 5 (shop), agent agent_a, …". */
-static void list_names(const cJSON *untold, char out[NAMES_SIZE])
-{
-    const cJSON *u;
-    size_t at = 0, named = 0;
-
-    *out = '\0';
-    cJSON_ArrayForEach(u, json_member(untold, "some"))
-    {
-        const char *comma = named++ > 0 ? ", " : "";
-
-        if (at >= NAMES_SIZE)
-            return;
-        if (cJSON_HasObjectItem(u, "agent"))
-            at += (size_t)snprintf(out + at, NAMES_SIZE - at, "%sagent %s", comma, json_text(u, "agent"));
-        else
-            at += (size_t)snprintf(out + at, NAMES_SIZE - at, "%ssession %" PRIu64 " (%s)", comma,
-                                   number_of(u, "session"), or_dash(json_text(u, "name")));
-    }
-    if (named < number_of(untold, "untold") && at < NAMES_SIZE)
-        snprintf(out + at, NAMES_SIZE - at, ", …");
-}
-
-static cJSON *ask_untold(const struct arguments *a, uint64_t version)
-{
-    cJSON *question = request_question("key_untold"), *answer;
-    struct arguments quiet = *a;
-
-    quiet.json = false;
-    json_add_number(question, "version", version);
-    return request_ask(&quiet, question, &answer) == EXIT_DONE ? answer : NULL;
-}
-
-/* Returns how many programs have not received the key. Prints their names every two seconds, and on the `last`
- * attempt. */
-static uint64_t count_untold(const struct arguments *a, uint64_t version, bool last, uint64_t *printed_ms)
-{
-    cJSON *untold = ask_untold(a, version);
-    char names[NAMES_SIZE];
-    uint64_t n = untold != NULL ? number_of(untold, "untold") : 1;
-
-    list_names(untold, names);
-    if (n > 0 && last)
-        complain("the key is added, but some programs have not received it yet: %s. They will not trust a node "
-                 "that restarts with it until they are restarted themselves",
-                 untold != NULL ? names : "the coordinator did not name them");
-    else if (untold != NULL && n > 0 && clock_now_ms() - *printed_ms >= PROGRESS_MS) {
-        complain("waiting until all programs have received the key; missing: %s", names);
-        *printed_ms = clock_now_ms();
-    }
-    cJSON_Delete(untold);
-    return n;
-}
-
-/* Call this with the answer to `key add` for a coordinator's key. Waits until all sessions and agents have
- * received the key, at most for a->timeout_ms, or 15 s if no timeout was given. Adds "untold" to the answer,
- * the number of those that have not received it, and prints their names. */
-static void key_await_delivery(const struct arguments *a, cJSON *answer)
-{
-    uint64_t version = number_of(answer, "keys_version"), now = clock_now_ms(), printed_ms = now, n = 1;
-    uint64_t end = now + (a->timeout_given ? a->timeout_ms : KEY_WAIT_MS);
-
-    if (version == 0)
-        return;
-    while (n > 0 && now < end) {
-        now = clock_now_ms();
-        n = count_untold(a, version, now >= end, &printed_ms);
-        if (n > 0 && now < end)
-            poll(NULL, 0, KEY_POLL_MS);
-    }
-    json_add_number(answer, "untold", n);
-}
-
 static enum exit_status key_add(const struct arguments *a)
 {
     const char *resources = a->n_operands > 4 ? a->operands[4] : NULL;
@@ -243,11 +157,8 @@ static enum exit_status key_add(const struct arguments *a)
     if (make_line((const char *const[]){a->operands[1], a->operands[2], a->operands[3], resources}, line, &e) !=
         TX_OK)
         return request_report_error(a, EXIT_USAGE, &e);
-    question = request_question("key_add");
-    cJSON_AddStringToObject(question, "name", a->operands[1]);
-    cJSON_AddStringToObject(question, "roles", a->operands[2]);
-    cJSON_AddStringToObject(question, "key", a->operands[3]);
-    cJSON_AddStringToObject(question, "resources", resources != NULL ? resources : "");
+    question =
+        key_add_question(a->operands[1], a->operands[2], a->operands[3], resources != NULL ? resources : "");
     status = request_ask(a, question, &answer);
     if (status != EXIT_DONE)
         return status;

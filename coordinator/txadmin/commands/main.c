@@ -11,6 +11,8 @@
 #include "coordinator/txadmin/doctor.h"
 #include "coordinator/txadmin/exec/exec.h"
 #include "coordinator/txadmin/exec/plan.h"
+#include "coordinator/txadmin/group/group.h"
+#include "coordinator/txadmin/group_env.h"
 #include "coordinator/txadmin/output.h"
 #include "coordinator/txadmin/setup/setup.h"
 #include "libtx/libtx.h"
@@ -28,6 +30,13 @@ struct command {
     const char *help;
 };
 
+static enum exit_status cmd_setup(const struct arguments *a)
+{
+    if (a->setup.join != NULL)
+        return group_join(a);
+    return a->setup.group != NULL ? group_invite(a) : setup_single_node(a);
+}
+
 static const struct command commands[] = {
     {"dev", "[NAME=URL...]", 0, SETUP_DATABASE_LIMIT, "env listen agent-listen http-listen ",
      "run everything for development, until Ctrl-C", cmd_dev,
@@ -39,13 +48,19 @@ static const struct command commands[] = {
      "txadmin dev\n"
      "txadmin dev orders=postgresql://app:secret@localhost/orders jobs=redis://localhost\n"
      "eval \"$(txadmin dev --env)\"   # in another terminal"},
-    {"setup", "", 0, 0, "database applications admin print-sql directory listen agent-listen ",
-     "set up a single node on this machine", cmd_setup,
+    {"setup", "", 0, 0, "group join database applications admin print-sql directory listen agent-listen ",
+     "set up a node or a group on this machine", cmd_setup,
      "Prepares your databases, creates keys and settings in /etc/assent, starts a coordinator and an agent,\n"
      "and runs doctor. On a terminal it asks for what is missing. Run it again to add a database.\n"
+     "With --group it also writes a folder for each other machine. Copy that there, and give it to --join.\n"
+     "Repeat both after an interruption, to spread a new database, or to replace a machine.\n"
      "\n"
      "sudo txadmin setup --applications app --database 'bank_a postgresql host=localhost dbname=bank'\n"
-     "sudo txadmin setup --database 'jobs redis host=localhost'"},
+     "sudo txadmin setup --database 'jobs redis host=localhost'\n"
+     "\n"
+     "sudo txadmin setup --group m1,m2,m3 --applications app --database 'a postgresql host=db1 dbname=bank'\n"
+     "scp -r /etc/assent/join/m2 m2:join\n"
+     "sudo txadmin setup --join join   # on m2; likewise m3"},
     {"exec", "--on LIST -c STATEMENT|-f FILE ...", 0, OPERAND_LIMIT, "on command file value role dry-run ",
      "run statements or scripts in one transaction", cmd_exec,
      "All steps commit, or none does. They run in order, each on its resources in parallel. Ctrl-C rolls\n"
@@ -246,6 +261,10 @@ static const struct conf_key options[] = {
      "exit status if others hold the lock [1]", 0, 255, NULL},
     {"lease", CONF_DURATION, &parsed.lock.lease_ms, NULL, "TIME",
      "release the lock if this process is silent for this long [30s]", 1000, 3600000, NULL},
+    {"group", CONF_STRING, &parsed.setup.group, NULL, "LIST",
+     "three or five machines, including this one, separated by commas", 0, 0, NULL},
+    {"join", CONF_STRING, &parsed.setup.join, NULL, "DIR", "join a group with this folder from --group", 0, 0,
+     NULL},
     {"database", CONF_EACH, &parsed.setup, NULL, "TEXT",
      "'NAME KIND SETTINGS'; KIND is " KIND_DATABASE_CHOICE "; repeat for each database", 0, 0,
      setup_collect_database},
@@ -332,7 +351,8 @@ static void print_help(void)
     printf("  %-25s%s\n", "help VERB", "explain a verb");
     print_general_options();
     printf("\nASSENT_COORDINATORS, ASSENT_IDENTITY, ASSENT_KEYS and ASSENT_INSECURE in the environment supply\n"
-           "missing options. The default coordinator is tcp://127.0.0.1:7401. See txadmin(8).\n");
+           "missing options. The default coordinators are those in group.env beside the keys file, or else\n"
+           "tcp://127.0.0.1:7401. See txadmin(8).\n");
     printf("\n" CONF_REPORT_BUGS);
 }
 
@@ -416,14 +436,18 @@ static int arguments_read(int argc, char **argv, const struct command **command,
 static int arguments_complete(struct tx_error *e)
 {
     const char *list = getenv("ASSENT_COORDINATORS");
+    char stored[GROUP_ENV_LIST_SIZE] = TXADMIN_DEFAULT_COORDINATOR;
 
     parsed.timeout_given = parsed.timeout_ms != 0;
     if (!parsed.timeout_given)
         parsed.timeout_ms = TIMEOUT_MS;
     if (parsed.coordinators != NULL)
         return TX_OK;
-    return conf_value_set(&options[0], NULL, list != NULL && *list != '\0' ? list : TXADMIN_DEFAULT_COORDINATOR,
-                          e);
+    if (list != NULL && *list != '\0')
+        return conf_value_set(&options[0], NULL, list, e);
+    if (group_env_read(&parsed, stored, e) != TX_OK)
+        return TX_EINVAL;
+    return conf_value_set(&options[0], NULL, stored, e);
 }
 
 static enum exit_status command_run(const struct command *command)

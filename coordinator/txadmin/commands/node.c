@@ -9,6 +9,7 @@
 
 #include "coordinator/txadmin/commands/action.h"
 #include "coordinator/txadmin/commands/commands.h"
+#include "coordinator/txadmin/form.h"
 #include "coordinator/txadmin/output.h"
 #include "coordinator/txadmin/request.h"
 #include "coordinator/txadmin/table.h"
@@ -320,6 +321,35 @@ static enum exit_status run_node_replace(const struct arguments *a)
     if (status == EXIT_DONE && !a->json)
         printf("Node %s has replaced node %s.\n", a->operands[2], a->operands[1]);
     return status;
+}
+
+static enum exit_status node_form(const struct arguments *a)
+{
+    cJSON *result = NULL;
+    enum exit_status status = form_group(a, a->operands + 1, a->n_operands - 1, &result);
+    const cJSON *id;
+
+    if (status != EXIT_DONE)
+        return status;
+    if (a->json)
+        return request_print_answer(result);
+    printf("All listed nodes are members of group %s.\n", json_text(result, "group"));
+    nodes_print(result);
+    cJSON_ArrayForEach(id, json_member(result, "down"))
+    {
+        printf(
+            "Warning: node %d does not answer. If it has lost its data, run txadmin node remove %d, and then "
+            "this command again.\n",
+            id->valueint, id->valueint);
+    }
+    cJSON_ArrayForEach(id, json_member(result, "unlisted"))
+    {
+        printf("Warning: node %d is a member, but you did not list it. It stays until you run txadmin node "
+               "remove %d.\n",
+               id->valueint, id->valueint);
+    }
+    cJSON_Delete(result);
+    return EXIT_DONE;
 }
 
 enum exit_status cmd_node(const struct arguments *a)

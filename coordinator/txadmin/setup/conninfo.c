@@ -33,16 +33,16 @@ void setup_put_pair(FILE *f, const char *keyword, const char *value)
         fputs(value, f);
 }
 
-static bool is_relative_file(const char *keyword, const char *value)
+bool setup_names_file(const char *keyword, const char *value)
 {
     static const char *const files[] = {"passfile",    "unix_socket", "ssl-ca",        "ssl-cert",
                                         "ssl-key",     "sslrootcert", "sslcert",       "sslkey",
                                         "sslcrl",      "sslcrldir",   "password_file", "sentinel_password_file",
                                         "scripts_file"};
 
-    /* Skip values that are no relative paths: @ begins an abstract socket's name, : follows an OpenSSL
+    /* Skip values that are no paths: @ begins an abstract socket's name, : follows an OpenSSL
      * engine's, and "system" is OpenSSL's own store. */
-    if (*value == '\0' || *value == '/' || *value == '@' || strchr(value, ':') != NULL ||
+    if (*value == '\0' || *value == '@' || (*value != '/' && strchr(value, ':') != NULL) ||
         strcmp(value, "system") == 0)
         return false;
     for (size_t i = 0; i < sizeof files / sizeof *files; i++) {
@@ -58,7 +58,8 @@ void setup_put_setting(FILE *f, const char *keyword, const char *value)
 
     /* Leave a missing password file relative, because it may be the password itself, and messages quote only
      * absolute paths. */
-    if (is_relative_file(keyword, value) && (strstr(keyword, "password") == NULL || access(value, F_OK) == 0) &&
+    if (*value != '/' && setup_names_file(keyword, value) &&
+        (strstr(keyword, "password") == NULL || access(value, F_OK) == 0) &&
         getcwd(here, sizeof here) != NULL) {
         snprintf(path, sizeof path, "%s/%s", here, value);
         value = path;
@@ -101,6 +102,23 @@ int setup_copy_pairs(struct setup_database *d, const char *text, struct tx_error
         return e->code;
     snprintf(d->resolved, sizeof d->resolved, "user=" SETUP_AGENT_ROLE " %s", d->settings);
     return TX_OK;
+}
+
+const char *setup_split_kind(const char *line, char kind[SETUP_KIND_SIZE])
+{
+    size_t n = strcspn(line, " \t");
+
+    snprintf(kind, SETUP_KIND_SIZE, "%.*s", (int)n, line);
+    return line + n + strspn(line + n, " \t");
+}
+
+int setup_parse_settings(struct pairs *p, const char *kind, const char *text, struct tx_error *e)
+{
+    const struct setup_kind *steps = setup_find_kind(kind_normalize(kind));
+
+    if (steps == NULL)
+        return err_set(e, TX_EINVAL, "the kind must be " KIND_DATABASE_CHOICE);
+    return pairs_parse(p, steps->syntax, text, e);
 }
 
 bool setup_is_loopback(const char *host)

@@ -63,8 +63,18 @@ bool setup_has_file(const struct setup *s, const char *name)
     return access(setup_path(s, name, path), F_OK) == 0;
 }
 
-int setup_write_file(const struct setup *s, const char *name, const char *text, mode_t mode,
-                     struct setup_owner owner, struct tx_error *e)
+static bool write_all(int fd, const char *bytes, size_t n)
+{
+    for (ssize_t written; n > 0; bytes += written, n -= (size_t)written) {
+        written = write(fd, bytes, n);
+        if (written <= 0)
+            return false;
+    }
+    return true;
+}
+
+int setup_write_bytes(const struct setup *s, const char *name, const void *bytes, size_t n, mode_t mode,
+                      struct setup_owner owner, struct tx_error *e)
 {
     char path[PATH_MAX], draft[PATH_MAX];
     struct stat st;
@@ -76,7 +86,7 @@ int setup_write_file(const struct setup *s, const char *name, const char *text, 
     fd = mkostemp(draft, O_CLOEXEC);
     if (fd < 0)
         return err_set(e, TX_EIO, "cannot write in %s: %s", s->directory, strerror(errno));
-    if (dprintf(fd, "%s", text) < 0 || fchown(fd, st.st_uid, st.st_gid) != 0 ||
+    if (!write_all(fd, bytes, n) || fchown(fd, st.st_uid, st.st_gid) != 0 ||
         fchmod(fd, st.st_mode & 0777) != 0 || fsync(fd) != 0 || rename(draft, path) != 0) {
         rc = err_set(e, TX_EIO, "cannot write %s: %s", path, strerror(errno));
         unlink(draft);
@@ -88,6 +98,12 @@ int setup_write_file(const struct setup *s, const char *name, const char *text, 
     return rc;
 }
 
+int setup_write_file(const struct setup *s, const char *name, const char *text, mode_t mode,
+                     struct setup_owner owner, struct tx_error *e)
+{
+    return setup_write_bytes(s, name, text, strlen(text), mode, owner, e);
+}
+
 struct setting_search {
     const char *key;
     char *value; /* receives the key's value; may be NULL */
@@ -95,6 +111,7 @@ struct setting_search {
     FILE *copy;            /* receives all lines, with `new_value` in the key's; may be NULL */
     const char *new_value; /* NULL once it is written */
     char *resources;       /* collects the names of all resources; may be NULL */
+    cJSON *all;            /* collects every setting; may be NULL */
 };
 
 /* Writes the value in double quotes, unless it contains one. Only a resource's pairs can, and they need no
@@ -108,13 +125,19 @@ static void put_new_value(struct setting_search *search, const char *comment)
     search->new_value = NULL;
 }
 
-static int collect_resource(char resources[KEY_GRANT_LIMIT + 1], const char *key, struct tx_error *e)
+const char *setup_resource_of(const char *key)
+{
+    return strncmp(key, "resource.", strlen("resource.")) == 0 ? key + strlen("resource.") : NULL;
+}
+
+/* `name` may be NULL. */
+static int collect_resource(char resources[KEY_GRANT_LIMIT + 1], const char *name, struct tx_error *e)
 {
     char before[KEY_GRANT_LIMIT + 1];
 
-    if (strncmp(key, "resource.", strlen("resource.")) != 0)
+    if (name == NULL)
         return TX_OK;
-    return grant_join(strcpy(before, resources), key + strlen("resource."), resources, e);
+    return grant_join(strcpy(before, resources), name, resources, e);
 }
 
 static int search_line(void *arg, char *line, unsigned number, struct tx_error *e)
@@ -133,13 +156,17 @@ static int search_line(void *arg, char *line, unsigned number, struct tx_error *
         (size_t)snprintf(search->value, search->value_size, "%s", textfile_trim(value)) >= search->value_size)
         rc = err_set(e, TX_EINVAL, "%s is too long for setup", key);
     if (rc == TX_OK && key != NULL && search->resources != NULL)
-        rc = collect_resource(search->resources, key, e);
+        rc = collect_resource(search->resources, setup_resource_of(key), e);
+    if (rc == TX_OK && key != NULL && search->all != NULL) {
+        cJSON_DeleteItemFromObjectCaseSensitive(search->all, key);
+        cJSON_AddStringToObject(search->all, key, textfile_trim(value));
+    }
     free(copy);
     return rc;
 }
 
-static int search_file(const struct setup *s, const char *name, struct setting_search *search,
-                       struct tx_error *e)
+int setup_each_line(const struct setup *s, const char *name, textfile_line_cb take, void *arg,
+                    struct tx_error *e)
 {
     char path[PATH_MAX];
     FILE *f = fopen(setup_path(s, name, path), "re");
@@ -147,9 +174,20 @@ static int search_file(const struct setup *s, const char *name, struct setting_s
 
     if (f == NULL)
         return errno == ENOENT ? TX_OK : err_set(e, TX_EIO, "cannot read %s: %s", path, strerror(errno));
-    rc = textfile_each_line(f, path, search_line, search, e);
+    rc = textfile_each_line(f, path, take, arg, e);
     fclose(f);
     return rc;
+}
+
+static int search_file(const struct setup *s, const char *name, struct setting_search *search,
+                       struct tx_error *e)
+{
+    return setup_each_line(s, name, search_line, search, e);
+}
+
+int setup_read_settings(const struct setup *s, const char *name, cJSON *object, struct tx_error *e)
+{
+    return search_file(s, name, &(struct setting_search){.key = "", .all = object}, e);
 }
 
 int setup_read_setting(const struct setup *s, const char *name, const char *key, char out[SETUP_TEXT_SIZE],
@@ -173,6 +211,17 @@ int setup_read_resource(const struct setup *s, const char *resource, char out[SE
 int setup_read_resources(struct setup *s, struct tx_error *e)
 {
     return search_file(s, "txagentd.conf", &(struct setting_search){.key = "", .resources = s->resources}, e);
+}
+
+int setup_read_served(const struct setup *s, char out[KEY_GRANT_LIMIT + 1], struct tx_error *e)
+{
+    char list[SETUP_TEXT_SIZE] = "";
+    int rc = setup_read_setting(s, "txagentd.conf", "serve", list, e);
+
+    *out = '\0';
+    for (char *rest = list; rc == TX_OK && rest != NULL;)
+        rc = collect_resource(out, textfile_trim(strsep(&rest, ",")), e);
+    return rc;
 }
 
 int setup_write_setting(const struct setup *s, const char *name, const char *key, const char *value,

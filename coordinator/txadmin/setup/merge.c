@@ -64,16 +64,17 @@ static bool is_contradicted(const struct pair *pair, const struct pairs *old, co
 static int read_old(const struct setup *s, const struct setup_database *d, struct pairs *old,
                     struct tx_error *e)
 {
-    char line[SETUP_SETTINGS_SIZE] = "", kind[16] = "", name[sizeof kind + 8], path[PATH_MAX];
+    char line[SETUP_SETTINGS_SIZE] = "", kind[SETUP_KIND_SIZE], name[sizeof kind + 8], path[PATH_MAX];
     const struct setup_kind *steps;
-    int at = 0;
+    const char *settings;
 
     if (setup_read_resource(s, d->name, line, e) != TX_OK)
         return e->code;
-    steps = sscanf(line, "%15s %n", kind, &at) == 1 ? setup_find_kind(kind_normalize(kind)) : NULL;
+    settings = setup_split_kind(line, kind);
+    steps = setup_find_kind(kind_normalize(kind));
     if (steps == NULL || steps->syntax != d->steps->syntax)
         return TX_OK;
-    if (pairs_parse(old, steps->syntax, line + at, e) != TX_OK)
+    if (pairs_parse(old, steps->syntax, settings, e) != TX_OK)
         return err_wrap(e, e->code, "correct or remove its line in txagentd.conf");
     snprintf(name, sizeof name, "%s.pass", kind_normalize(kind));
     if (pairs_has(old, steps->password_keyword, setup_path(s, name, path)))

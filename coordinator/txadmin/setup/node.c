@@ -78,20 +78,32 @@ static int open_node_directory(struct setup *s, const char *given, struct tx_err
     return setup_check_text("the directory's path", path, e);
 }
 
-static int refuse_foreign_node(const struct setup *s, struct tx_error *e)
+int setup_find_configuration(const struct setup *s, bool *is_configured, struct tx_error *e)
 {
     static const char *const signs[] = {"identity", "insecure", "coordinators", "peer_listen"};
-    char line[SETUP_TEXT_SIZE], value[SETUP_TEXT_SIZE] = "";
+    char value[SETUP_TEXT_SIZE] = "";
+    int rc = TX_OK;
+
+    for (size_t i = 0; rc == TX_OK && i < sizeof signs / sizeof *signs; i++) {
+        rc = setup_read_setting(s, "txcoordd.conf", signs[i], value, e);
+        if (rc == TX_OK)
+            rc = setup_read_setting(s, "txagentd.conf", signs[i], value, e);
+    }
+    *is_configured = *value != '\0';
+    return rc;
+}
+
+static int refuse_foreign_node(const struct setup *s, struct tx_error *e)
+{
+    char line[SETUP_TEXT_SIZE];
+    bool is_configured;
 
     read_first_line(s, "keys", line);
     if (strstr(line, KEYS_FIRST_LINE) != NULL)
         return TX_OK;
-    for (size_t i = 0; i < sizeof signs / sizeof *signs; i++) {
-        if (setup_read_setting(s, "txcoordd.conf", signs[i], value, e) != TX_OK ||
-            setup_read_setting(s, "txagentd.conf", signs[i], value, e) != TX_OK)
-            return e->code;
-    }
-    if (*value != '\0' || setup_has_file(s, "keys"))
+    if (setup_find_configuration(s, &is_configured, e) != TX_OK)
+        return e->code;
+    if (is_configured || setup_has_file(s, "keys"))
         return err_set(e, TX_EREFUSED,
                        "%s was configured by hand, so setup leaves it alone. To add a database, see "
                        "operations/resources.md in the manual",
@@ -127,7 +139,7 @@ static bool has_chosen_keepalive(const struct setup *s)
     return has_line;
 }
 
-int setup_open_node(struct setup *s, struct tx_error *e)
+int setup_open_directory(struct setup *s, struct tx_error *e)
 {
     char path[PATH_MAX];
 
@@ -138,7 +150,13 @@ int setup_open_node(struct setup *s, struct tx_error *e)
         (s->is_system && check_system(s, e) != TX_OK) ||
         open_node_directory(s, s->is_system ? SETUP_SYSTEM_DIRECTORY : s->options->directory, e) != TX_OK)
         return e->code;
-    if (refuse_foreign_node(s, e) != TX_OK || refuse_lost_key(s, "txcoordd.conf", "node1.key", e) != TX_OK)
+    return TX_OK;
+}
+
+int setup_open_node(struct setup *s, struct tx_error *e)
+{
+    if (setup_open_directory(s, e) != TX_OK || refuse_foreign_node(s, e) != TX_OK ||
+        refuse_lost_key(s, "txcoordd.conf", "node1.key", e) != TX_OK)
         return e->code;
     s->has_keepalive = !s->is_temporary && has_chosen_keepalive(s);
     return refuse_lost_key(s, "txagentd.conf", "agent.key", e);
@@ -219,19 +237,24 @@ static int configure_new_node(const struct setup *s, struct tx_error *e)
     return setup_write_setting(s, "txcoordd.conf", "silence_timeout", "2s", e);
 }
 
+int setup_make_points_directory(const struct setup *s, struct tx_error *e)
+{
+    char path[PATH_MAX];
+
+    if (!s->is_system && durable_make_directory(setup_path(s, TXADMIN_NODE_POINTS, path), 0700) != 0)
+        return err_set(e, TX_EIO, "cannot create %s: %s", path, strerror(errno));
+    return TX_OK;
+}
+
 /* Writes the keys file last, so that the node still counts as new after an interrupted run. */
 int setup_create_keys(const struct setup *s, struct tx_error *e)
 {
     char node[KEY_TEXT_SIZE], agent[KEY_TEXT_SIZE], ops[KEY_TEXT_SIZE], app[KEY_TEXT_SIZE],
-        text[SETUP_TEXT_SIZE], points[PATH_MAX];
+        text[SETUP_TEXT_SIZE];
 
     if (setup_has_file(s, "keys"))
         return TX_OK;
-    /* Create the directory of restore points only for a new node. An older one may have them in the home
-     * directory. */
-    if (!s->is_system && durable_make_directory(setup_path(s, TXADMIN_NODE_POINTS, points), 0700) != 0)
-        return err_set(e, TX_EIO, "cannot create %s: %s", points, strerror(errno));
-    if (configure_new_node(s, e) != TX_OK)
+    if (setup_make_points_directory(s, e) != TX_OK || configure_new_node(s, e) != TX_OK)
         return e->code;
     fprintf(s->progress, "Creating keys in %s\n", s->directory);
     if (provide_key(s, "node1.key", s->coordinator, node, e) != TX_OK ||
@@ -248,14 +271,12 @@ int setup_create_keys(const struct setup *s, struct tx_error *e)
 /* Settings */
 
 /* Sets only paths that are not set yet, because the operator may have rotated a key or moved the data. */
-static int configure_paths(const struct setup *s, struct tx_error *e)
+int setup_configure_paths(const struct setup *s, const char *node_key, struct tx_error *e)
 {
     const struct setup_setting paths[] = {
-        {"txcoordd.conf", "identity", "node1.key"},
-        {"txcoordd.conf", "keys", "keys"},
-        {"txcoordd.conf", "data_dir", s->is_system ? NULL : "data"},
-        {"txagentd.conf", "identity", "agent.key"},
-        {"txagentd.conf", "keys", "keys"},
+        {"txcoordd.conf", "keys", "keys"},          {"txcoordd.conf", "data_dir", s->is_system ? NULL : "data"},
+        {"txagentd.conf", "identity", "agent.key"}, {"txagentd.conf", "keys", "keys"},
+        {"txcoordd.conf", "identity", node_key},
     };
     int rc = TX_OK;
 
@@ -276,7 +297,7 @@ int setup_configure_daemons(const struct setup *s, struct tx_error *e)
         {"txagentd.conf", "coordinators", s->options->listen},
         {"txagentd.conf", "listen", s->options->agent_listen},
     };
-    int rc = configure_paths(s, e);
+    int rc = setup_configure_paths(s, "node1.key", e);
 
     return rc == TX_OK ? setup_write_settings(s, addresses, sizeof addresses / sizeof *addresses, e) : rc;
 }

@@ -5,18 +5,30 @@
 #include <string.h>
 
 #include "coordinator/txadmin/doctor.h"
+#include "coordinator/txadmin/group_env.h"
 #include "coordinator/txadmin/output.h"
 #include "coordinator/txadmin/setup/setup.h"
+#include "libtx/shared/util/memory.h"
 
-static int create_node(struct setup *s, struct tx_error *e)
+static void *require_memory(size_t size_bytes)
 {
-    int rc = sodium_init() < 0 ? err_set(e, TX_EIO, "libsodium cannot be used on this machine")
-                               : setup_open_node(s, e);
+    return memory_require(size_bytes, 1, "setup");
+}
 
+int setup_begin(struct setup *s, const struct arguments *a, struct tx_error *e)
+{
+    s->options = &a->setup;
+    s->progress = a->json || a->setup.print_sql ? stderr : stdout;
+    s->start_timeout_ms = a->timeout_given ? a->timeout_ms : SETUP_START_TIMEOUT_MS;
+    setlinebuf(stdout); /* keeps our output in order with that of the programs that setup runs */
+    /* Stop if memory runs out, because cJSON would silently drop a setting or a key. */
+    cJSON_InitHooks(&(cJSON_Hooks){require_memory, free});
     setup_forget_servers();
-    if (rc == TX_OK)
-        rc = setup_read_plan(s, e);
-    return rc == TX_OK ? setup_create_node(s, e) : rc;
+    if (a->insecure || a->keys != NULL)
+        return err_set(e, TX_EINVAL, "setup creates its own keys; leave out --insecure and --keys");
+    if (a->json && a->setup.print_sql)
+        return err_set(e, TX_EINVAL, "give either --json or --print-sql");
+    return sodium_init() < 0 ? err_set(e, TX_EIO, "libsodium cannot be used on this machine") : TX_OK;
 }
 
 static void print_next_steps(const struct setup *s, const struct arguments *a)
@@ -27,7 +39,7 @@ static void print_next_steps(const struct setup *s, const struct arguments *a)
     output_put_shell_line(stdout, "  export ASSENT_IDENTITY=", a->identity, "");
     if (!s->is_system)
         output_put_shell_line(stdout, "  export ASSENT_KEYS=", a->keys, "");
-    if (strcmp(a->coordinators, TXADMIN_DEFAULT_COORDINATOR) != 0)
+    if (strcmp(a->coordinators, TXADMIN_DEFAULT_COORDINATOR) != 0 && !setup_has_file(s, GROUP_ENV_FILE))
         output_put_shell_line(stdout, "  export ASSENT_COORDINATORS=", a->coordinators, "");
     printf("txadmin exec and lock need this key instead. So does your application, whose user must own it:\n");
     output_put_shell_line(stdout, "  ASSENT_IDENTITY=", setup_path(s, "app.key", path), "");
@@ -37,40 +49,34 @@ static void print_next_steps(const struct setup *s, const struct arguments *a)
     output_put_shell_line(stdout, "  kill $(cat ", s->directory, "/tx*d.pid)");
 }
 
-static enum exit_status bring_up_node(struct setup *s, const struct arguments *a)
+enum exit_status setup_report(const struct setup *s, const struct arguments *node)
 {
-    struct setup_access node;
-    enum exit_status status = setup_start_node(s, a, &node);
+    enum exit_status status;
 
-    if (status != EXIT_DONE)
-        return status;
     fputc('\n', s->progress);
-    status = cmd_doctor(&node.arguments);
-    if (!a->json && (status == EXIT_DONE || status == EXIT_FINDINGS))
-        print_next_steps(s, &node.arguments);
+    status = cmd_doctor(node);
+    if (!node->json && (status == EXIT_DONE || status == EXIT_FINDINGS))
+        print_next_steps(s, node);
     if (status == EXIT_FINDINGS)
         complain("the node cannot work yet. Correct the errors above, then check it with txadmin doctor");
     return status;
 }
 
-enum exit_status cmd_setup(const struct arguments *a)
+enum exit_status setup_single_node(const struct arguments *a)
 {
-    struct setup s = {.options = &a->setup,
-                      .progress = a->json || a->setup.print_sql ? stderr : stdout,
-                      .start_timeout_ms = a->timeout_given ? a->timeout_ms : SETUP_START_TIMEOUT_MS};
+    struct setup s = {0};
+    struct setup_access node;
+    enum exit_status status;
     struct tx_error e;
 
-    setlinebuf(stdout); /* keeps our output in order with that of the programs that setup runs */
-    if (a->insecure || a->keys != NULL)
-        return setup_failed(
-            a, &(struct tx_error){TX_EINVAL, "setup creates its own keys; leave out --insecure and --keys"});
-    if (a->json && a->setup.print_sql)
-        return setup_failed(a, &(struct tx_error){TX_EINVAL, "give either --json or --print-sql"});
-    if (create_node(&s, &e) != TX_OK)
+    if (setup_begin(&s, a, &e) != TX_OK || setup_open_node(&s, &e) != TX_OK ||
+        setup_read_plan(&s, &e) != TX_OK || setup_create_node(&s, &e) != TX_OK)
         return setup_failed(a, &e);
-    if (!a->setup.print_sql)
-        return bring_up_node(&s, a);
-    fprintf(stderr, "Run these commands. Then start the node: run setup again, with %s.\n",
-            s.is_system ? "no options" : "only --directory");
-    return EXIT_DONE;
+    if (a->setup.print_sql) {
+        fprintf(stderr, "Run these commands. Then start the node: run setup again, with %s.\n",
+                s.is_system ? "no options" : "only --directory");
+        return EXIT_DONE;
+    }
+    status = setup_start_node(&s, a, &node);
+    return status == EXIT_DONE ? setup_report(&s, &node.arguments) : status;
 }

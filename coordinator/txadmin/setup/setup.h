@@ -15,10 +15,12 @@
 #include "libtx/shared/db/kind.h"
 #include "libtx/shared/net/keys.h"
 #include "libtx/shared/util/conninfo.h"
+#include "libtx/shared/util/textfile.h"
 #include "participant/settings/pairs.h"
 
 enum {
     SETUP_DIRECTORY_LIMIT = 255, /* longest path of the node's directory, in bytes */
+    SETUP_KIND_SIZE = 16,
     SETUP_PASSWORD_SIZE = 65,
     SETUP_START_TIMEOUT_MS = 60000,
     SETUP_TEXT_SIZE = PAIR_VALUE_SIZE,         /* buffer size for an option, a typed answer or a setting */
@@ -71,7 +73,7 @@ struct setup_setting {
 
 /* How txadmin reaches the node. `arguments` points into the other fields. */
 struct setup_access {
-    char address[SETUP_TEXT_SIZE], identity[PATH_MAX], keys[PATH_MAX];
+    char address[2 * SETUP_TEXT_SIZE], identity[PATH_MAX], keys[PATH_MAX];
     struct arguments arguments;
 };
 
@@ -100,8 +102,12 @@ KIND_DATABASES(SETUP_DECLARE_KIND, , )
 
 /* setup.c */
 
-/* Runs the command. */
-enum exit_status cmd_setup(const struct arguments *a);
+/* Runs the command, if it has neither --group nor --join. */
+enum exit_status setup_single_node(const struct arguments *a);
+/* Checks the general options, and fills in a zeroed `s`. From then on, cJSON's allocations cannot fail. */
+int setup_begin(struct setup *s, const struct arguments *a, struct tx_error *e);
+/* Runs doctor on the running node, and says how to use the node. */
+enum exit_status setup_report(const struct setup *s, const struct arguments *node);
 
 /* kinds.c */
 
@@ -148,6 +154,11 @@ void setup_print_settings(FILE *f, const struct setup_database *d);
 int setup_copy_pairs(struct setup_database *d, const char *text, struct tx_error *e);
 /* Terminates the text and closes a stream from fmemopen(). Fails if the text did not fit into its `size`. */
 int setup_close_text(FILE *f, size_t size, struct tx_error *e);
+bool setup_names_file(const char *keyword, const char *value);
+/* Splits "KIND SETTINGS", and returns the settings. */
+const char *setup_split_kind(const char *line, char kind[SETUP_KIND_SIZE]);
+/* `p` must be zeroed. Release it also after an error. */
+int setup_parse_settings(struct pairs *p, const char *kind, const char *text, struct tx_error *e);
 bool setup_is_loopback(const char *host);
 /* Whether to log in through the socket of a local server. In a default installation the superuser has no other
  * way in. */
@@ -168,13 +179,24 @@ bool setup_has_file(const struct setup *s, const char *name);
 /* Replaces the file atomically and durably. An existing file keeps its owner and mode. */
 int setup_write_file(const struct setup *s, const char *name, const char *text, mode_t mode,
                      struct setup_owner owner, struct tx_error *e);
+int setup_write_bytes(const struct setup *s, const char *name, const void *bytes, size_t n, mode_t mode,
+                      struct setup_owner owner, struct tx_error *e);
+/* Like textfile_each_line(). A missing file has no lines. */
+int setup_each_line(const struct setup *s, const char *name, textfile_line_cb take, void *arg,
+                    struct tx_error *e);
+/* Adds each of a daemon's settings to the object, as a string. */
+int setup_read_settings(const struct setup *s, const char *name, cJSON *object, struct tx_error *e);
+/* Returns NAME if the key is resource.NAME, and otherwise NULL. */
+const char *setup_resource_of(const char *key);
+/* Reads the names in the agent's setting `serve`. */
+int setup_read_served(const struct setup *s, char out[KEY_GRANT_LIMIT + 1], struct tx_error *e);
 /* Reads a daemon's setting. Leaves `out` unchanged if the file or the setting is missing. */
 int setup_read_setting(const struct setup *s, const char *name, const char *key, char out[SETUP_TEXT_SIZE],
                        struct tx_error *e);
 /* The same for a resource's kind and settings. */
 int setup_read_resource(const struct setup *s, const char *resource, char out[SETUP_SETTINGS_SIZE],
                         struct tx_error *e);
-/* Sets s->resources to all databases in the agent's settings, including those of earlier runs. */
+/* Adds all databases in the agent's settings to s->resources, including those of earlier runs. */
 int setup_read_resources(struct setup *s, struct tx_error *e);
 /* Replaces or appends a daemon's setting. Keeps its comment, and all other lines. */
 int setup_write_setting(const struct setup *s, const char *name, const char *key, const char *value,
@@ -186,7 +208,11 @@ int setup_write_settings(const struct setup *s, const struct setup_setting *sett
 
 /* Leaves `out` unchanged if there is no such user. `name` may be NULL. */
 bool setup_find_user(const char *name, struct setup_owner *out);
-/* Finds the directory and the users. Refuses a node that setup did not create. */
+/* Finds the directory and the users. */
+int setup_open_directory(struct setup *s, struct tx_error *e);
+/* Finds out whether a daemon's settings already make it a part of some installation. */
+int setup_find_configuration(const struct setup *s, bool *is_configured, struct tx_error *e);
+/* Calls setup_open_directory(), and refuses a node that setup did not create. */
 int setup_open_node(struct setup *s, struct tx_error *e);
 /* Reads the agent's password for this kind of database, and creates it the first time. */
 int setup_load_password(const struct setup *s, const struct setup_database *d, char out[SETUP_PASSWORD_SIZE],
@@ -194,7 +220,11 @@ int setup_load_password(const struct setup *s, const struct setup_database *d, c
 /* Creates the keys and the first settings of a new node. Does nothing if the keys file exists. */
 int setup_create_keys(const struct setup *s, struct tx_error *e);
 int setup_read_public_key(const char *path, char out[KEY_TEXT_SIZE], struct tx_error *e);
-/* Writes the daemons' paths and addresses. */
+/* Only for a new node, because an older one may have its restore points in the home directory. */
+int setup_make_points_directory(const struct setup *s, struct tx_error *e);
+/* Writes the daemons' paths, and the coordinator's identity last. `node_key` is that file's name. */
+int setup_configure_paths(const struct setup *s, const char *node_key, struct tx_error *e);
+/* Writes a single node's paths and addresses. */
 int setup_configure_daemons(const struct setup *s, struct tx_error *e);
 /* Writes the database's line in the agent's settings. Adds `user`, and d->password_file under
  * `password_keyword`, unless they are NULL. */
@@ -209,6 +239,12 @@ int setup_create_node(const struct setup *s, struct tx_error *e);
 enum exit_status setup_failed(const struct arguments *a, const struct tx_error *e);
 /* Returns the key's item in an answer to "keys", or NULL. */
 const cJSON *setup_find_key(const cJSON *answer, const char *key);
+void setup_init_access(const struct setup *s, const struct arguments *a, const char *coordinators,
+                       struct setup_access *out);
+/* Lets a key serve s->resources too. `k` is its item in an answer to "keys". */
+enum exit_status setup_extend_grant(const struct setup *s, const struct arguments *a, const cJSON *k);
+/* Grants s->resources to the agent, restarts it, and waits until it has tried each. */
+enum exit_status setup_start_agent(const struct setup *s, const struct arguments *a);
 /* Starts both daemons, and waits until the agent has tried each database. Prints any error. Ignores
  * ASSENT_COORDINATORS, which may name another group. */
 enum exit_status setup_start_node(struct setup *s, const struct arguments *a, struct setup_access *out);

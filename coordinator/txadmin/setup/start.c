@@ -2,6 +2,7 @@
 #include <poll.h>
 #include <string.h>
 
+#include "coordinator/txadmin/key_delivery.h"
 #include "coordinator/txadmin/list.h"
 #include "coordinator/txadmin/output.h"
 #include "coordinator/txadmin/request.h"
@@ -52,10 +53,9 @@ static bool lists_key(const cJSON *answer, const char *key, unsigned waited_ms)
     return setup_find_key(answer, key) != NULL;
 }
 
-static enum exit_status extend_grant(const struct setup *s, const struct arguments *a, const cJSON *k)
+enum exit_status setup_extend_grant(const struct setup *s, const struct arguments *a, const cJSON *k)
 {
     char joined[KEY_GRANT_LIMIT + 1];
-    cJSON *question;
 
     if (k == NULL)
         return setup_failed(
@@ -64,12 +64,8 @@ static enum exit_status extend_grant(const struct setup *s, const struct argumen
     if (grant_join(json_text(k, "resources"), s->resources, joined, NULL) == TX_OK &&
         strcmp(joined, json_text(k, "resources")) == 0)
         return EXIT_DONE;
-    question = request_question("key_add");
-    cJSON_AddStringToObject(question, "name", json_text(k, "name"));
-    cJSON_AddStringToObject(question, "roles", json_text(k, "roles"));
-    cJSON_AddStringToObject(question, "key", json_text(k, "key"));
-    cJSON_AddStringToObject(question, "resources", s->resources);
-    return request_run(a, question);
+    return request_run(
+        a, key_add_question(json_text(k, "name"), json_text(k, "roles"), json_text(k, "key"), s->resources));
 }
 
 /* Lets the agent's key serve databases that were added after the key was made. */
@@ -87,7 +83,7 @@ static enum exit_status grant_resources(const struct setup *s, const struct argu
         await_list(a, "keys", lists_key, key, &answer); /* a new node first copies its keys file into the log */
     if (status != EXIT_DONE)
         return status;
-    status = extend_grant(s, a, setup_find_key(answer, key));
+    status = setup_extend_grant(s, a, setup_find_key(answer, key));
     cJSON_Delete(answer);
     return status;
 }
@@ -128,7 +124,7 @@ static void explain_failed_logins(const struct setup *s, const cJSON *answer)
     }
 }
 
-static enum exit_status start_agent(const struct setup *s, const struct arguments *a)
+enum exit_status setup_start_agent(const struct setup *s, const struct arguments *a)
 {
     enum exit_status status = grant_resources(s, a);
     cJSON *answer;
@@ -147,21 +143,27 @@ static enum exit_status start_agent(const struct setup *s, const struct argument
     return EXIT_DONE;
 }
 
-enum exit_status setup_start_node(struct setup *s, const struct arguments *a, struct setup_access *out)
+void setup_init_access(const struct setup *s, const struct arguments *a, const char *coordinators,
+                       struct setup_access *out)
 {
-    struct tx_error e;
-
-    *out = (struct setup_access){.address = TXADMIN_DEFAULT_COORDINATOR,
-                                 .arguments = {.coordinators = out->address,
+    *out = (struct setup_access){.arguments = {.coordinators = out->address,
                                                .identity = a->identity != NULL ? a->identity : out->identity,
                                                .keys = out->keys,
                                                .timeout_ms = a->timeout_ms,
                                                .json = a->json}};
     setup_path(s, "ops.key", out->identity);
     setup_path(s, "keys", out->keys);
+    snprintf(out->address, sizeof out->address, "%s", coordinators);
+}
+
+enum exit_status setup_start_node(struct setup *s, const struct arguments *a, struct setup_access *out)
+{
+    struct tx_error e;
+
+    setup_init_access(s, a, TXADMIN_DEFAULT_COORDINATOR, out);
     if (setup_read_setting(s, "txagentd.conf", "coordinators", out->address, &e) != TX_OK ||
         setup_read_resources(s, &e) != TX_OK ||
         setup_start_daemon(s, "txcoordd", s->options->listen != NULL, &e) != TX_OK)
         return setup_failed(a, &e);
-    return start_agent(s, &out->arguments);
+    return setup_start_agent(s, &out->arguments);
 }

@@ -1,16 +1,17 @@
-/* node_form: txadmin node form, which makes the listed nodes voting members of one group.
+/* form: makes the listed nodes voting members of one group.
  *
  * It keeps no state that matters. Each round asks every node for its status and takes at most one step, which
  * the coordinator checks again. So a run may be interrupted or repeated, and several may run at once. Only the
  * node with the lowest number is ever asked to create the group, so two runs with the same nodes cannot create
  * two. */
+#include "coordinator/txadmin/form.h"
+
 #include <inttypes.h>
 #include <poll.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 
-#include "coordinator/txadmin/commands/commands.h"
 #include "coordinator/txadmin/output.h"
 #include "coordinator/txadmin/request.h"
 #include "libtx/client/requests/servers.h"
@@ -495,32 +496,6 @@ static cJSON *form_make_result(const struct form *f)
     return result;
 }
 
-static enum exit_status form_print_result(const struct form *f)
-{
-    cJSON *result = form_make_result(f);
-    const cJSON *id;
-
-    if (f->arguments->json)
-        return request_print_answer(result);
-    printf("All listed nodes are members of group %s.\n", json_text(result, "group"));
-    nodes_print(result);
-    cJSON_ArrayForEach(id, json_member(result, "down"))
-    {
-        printf(
-            "Warning: node %d does not answer. If it has lost its data, run txadmin node remove %d, and then "
-            "this command again.\n",
-            id->valueint, id->valueint);
-    }
-    cJSON_ArrayForEach(id, json_member(result, "unlisted"))
-    {
-        printf("Warning: node %d is a member, but you did not list it. It stays until you run txadmin node "
-               "remove %d.\n",
-               id->valueint, id->valueint);
-    }
-    cJSON_Delete(result);
-    return EXIT_DONE;
-}
-
 static void form_warn_of_added(const struct form *f)
 {
     for (size_t i = 0; i < f->n; i++) {
@@ -531,12 +506,12 @@ static void form_warn_of_added(const struct form *f)
     }
 }
 
-static int form_read_addresses(struct form *f, struct tx_error *e)
+static int form_read_addresses(struct form *f, const char *const *lists, int n_lists, struct tx_error *e)
 {
-    for (int i = 1; i < f->arguments->n_operands; i++) {
+    for (int i = 0; i < n_lists; i++) {
         struct address_list list;
 
-        if (address_list_parse(&list, f->arguments->operands[i], e) != TX_OK)
+        if (address_list_parse(&list, lists[i], e) != TX_OK)
             return TX_EINVAL;
         for (size_t j = 0; j < list.n; j++, f->n++) {
             if (f->n == FORM_NODE_LIMIT)
@@ -547,7 +522,7 @@ static int form_read_addresses(struct form *f, struct tx_error *e)
     return TX_OK;
 }
 
-enum exit_status node_form(const struct arguments *a)
+enum exit_status form_group(const struct arguments *a, const char *const *lists, int n_lists, cJSON **result)
 {
     unsigned timeout_ms = a->timeout_given ? a->timeout_ms : FORM_MS;
     struct form f = {
@@ -555,13 +530,13 @@ enum exit_status node_form(const struct arguments *a)
     enum progress progress;
     struct tx_error e;
 
-    if (form_read_addresses(&f, &e) != TX_OK)
+    if (form_read_addresses(&f, lists, n_lists, &e) != TX_OK)
         return request_report_error(a, EXIT_USAGE, &e);
     progress = form_run(&f);
     if (progress != FORM_DONE)
         form_warn_of_added(&f);
     if (progress == FORM_DONE)
-        f.status = form_print_result(&f);
+        *result = form_make_result(&f);
     else if (progress == FORM_FAILED)
         complain("%s", f.text);
     else
@@ -571,5 +546,5 @@ enum exit_status node_form(const struct arguments *a)
     for (size_t i = 0; i < f.n; i++)
         cJSON_Delete(f.nodes[i].status);
     cJSON_Delete(f.leader);
-    return f.status;
+    return progress == FORM_DONE ? EXIT_DONE : f.status;
 }

@@ -1,0 +1,26 @@
+/* group: setup --group and setup --join, which give each of three or five machines a coordinator and an agent.
+ *
+ * Both can be interrupted and repeated. Each file calls only setup/, and the files below it here:
+ *
+ *   invite.c     --group: prepares this machine, and writes a folder for each other one
+ *   join.c       --join: installs such a folder, and completes the group
+ *   install.c    writes the files of a machine that joins
+ *   roster.c     gives each machine its number and keys
+ *   members.c    what the running group reports, and which of its ports are open
+ *   carry.c      the settings and files that travel to other machines
+ *   reach.c      whether other machines could reach a database
+ *   place.c      this machine's addresses
+ *   keys_file.c  edits the keys file
+ *   folder.c     writes and reads a folder, which another user owns
+ *   machines.c   the list of machines
+ *
+ * Functions that return an int leave their error in `e`. Those that return an exit status have printed it. */
+#ifndef ASSENT_TXADMIN_GROUP_GROUP_H
+#define ASSENT_TXADMIN_GROUP_GROUP_H
+
+#include "coordinator/txadmin/txadmin.h"
+
+enum exit_status group_invite(const struct arguments *a);
+enum exit_status group_join(const struct arguments *a);
+
+#endif

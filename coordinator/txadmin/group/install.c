@@ -1,0 +1,192 @@
+/* install: writes the files of a machine that joins.
+ *
+ * The coordinator's key comes first, and shows a later run that it may go on. peer_listen comes before the
+ * identity, because a node that could start without it would create a group of its own. The keys file comes
+ * last, and marks the installation as complete. */
+#include "coordinator/txadmin/group/install.h"
+
+#include "coordinator/txadmin/group/carry.h"
+#include "coordinator/txadmin/group/folder.h"
+#include "coordinator/txadmin/group/keys_file.h"
+
+struct installation {
+    const struct setup *s;
+    const cJSON *content, *secrets;
+    const struct machines *machines;
+    cJSON *own_lines, *new_lines; /* this machine's keys file, and the folder's */
+    bool has_joined;              /* an earlier run was complete */
+    char number[16], node_key[32];
+};
+
+static bool shares_a_coordinator(const struct installation *in)
+{
+    struct key_entry entry;
+    const cJSON *line;
+
+    cJSON_ArrayForEach(line, in->own_lines)
+    {
+        if (keys_file_read_key(line, &entry) && (entry.roles & ROLE_COORDINATOR) != 0 &&
+            keys_file_has(in->new_lines, entry.key))
+            return true;
+    }
+    return false;
+}
+
+static const char *key_file_name(const struct installation *in, enum folder_key which)
+{
+    static const char *const names[FOLDER_KEYS] = {NULL, "agent.key", "ops.key", "app.key"};
+
+    return which == FOLDER_NODE ? in->node_key : names[which];
+}
+
+static bool has_foreign_key(const struct installation *in)
+{
+    char path[PATH_MAX], text[KEY_TEXT_SIZE];
+    struct tx_error ignored;
+    uint8_t key[KEY_SIZE];
+
+    for (enum folder_key i = 0; i < FOLDER_KEYS; i++) {
+        const char *name = key_file_name(in, i);
+
+        if (setup_has_file(in->s, name) &&
+            (setup_read_public_key(setup_path(in->s, name, path), text, &ignored) != TX_OK ||
+             !key_parse(text, key) || !keys_file_has(in->new_lines, key)))
+            return true;
+    }
+    return false;
+}
+
+/* An application's machine has only the keys file, so that alone does not show a node. */
+static int check_directory(struct installation *in, struct tx_error *e)
+{
+    char id[SETUP_TEXT_SIZE] = "1", identity[SETUP_TEXT_SIZE] = "";
+    const struct setup *s = in->s;
+    bool is_foreign = setup_has_file(s, "keys") && !shares_a_coordinator(in), is_configured;
+
+    if (setup_read_setting(s, "txcoordd.conf", "node_id", id, e) != TX_OK ||
+        setup_read_setting(s, "txcoordd.conf", "identity", identity, e) != TX_OK ||
+        setup_find_configuration(s, &is_configured, e) != TX_OK)
+        return e->code;
+    in->has_joined = *identity != '\0' && setup_has_file(s, "keys");
+    if (in->has_joined)
+        is_foreign = is_foreign || strcmp(id, in->number) != 0;
+    else
+        is_foreign = is_foreign || has_foreign_key(in) || (is_configured && !setup_has_file(s, in->node_key));
+    if (is_foreign)
+        return err_set(e, TX_EREFUSED,
+                       "%s belongs to another installation or node, so setup leaves it alone. If you no longer "
+                       "need that one, %s first",
+                       s->directory,
+                       s->is_system ? "purge and reinstall the packages" : "stop it and delete the directory");
+    if (!in->has_joined && in->secrets == NULL)
+        return err_set(
+            e, TX_EREFUSED,
+            "this folder has no secret keys, because an earlier one had them. To get new ones, run on another "
+            "machine: "
+            "txadmin node remove %s (if it is a member), txadmin key revoke node%s, and setup --group",
+            in->number, in->number);
+    return TX_OK;
+}
+
+static int write_secrets(const struct installation *in, struct tx_error *e)
+{
+    const struct setup *s = in->s;
+    const struct setup_owner owners[FOLDER_KEYS] = {s->coordinator, s->agent, s->person, s->person};
+    int rc = TX_OK;
+
+    for (enum folder_key i = 0; rc == TX_OK && i < FOLDER_KEYS; i++) {
+        const char *text = json_string(in->secrets, folder_key_names[i]);
+
+        if (text == NULL)
+            rc = err_set(e, TX_EINVAL, "the folder lacks the key %s. Copy it again", key_file_name(in, i));
+        else if (!setup_has_file(s, key_file_name(in, i)))
+            rc = setup_write_file(s, key_file_name(in, i), text, 0600, owners[i], e);
+    }
+    return rc;
+}
+
+/* Names the agent, because machines from one image may have the same host name. */
+static int begin_node(const struct installation *in, struct tx_error *e)
+{
+    char name[SETUP_TEXT_SIZE];
+
+    snprintf(name, sizeof name, "agent%s", in->number);
+    if (write_secrets(in, e) != TX_OK || setup_make_points_directory(in->s, e) != TX_OK ||
+        setup_write_setting(in->s, "txcoordd.conf", "node_id", in->number, e) != TX_OK ||
+        setup_read_setting(in->s, "txagentd.conf", "name", name, e) != TX_OK)
+        return e->code;
+    return setup_write_setting(in->s, "txagentd.conf", "name", name, e);
+}
+
+/* A machine that has joined keeps its own file's comments. */
+static int write_keys_file(const struct installation *in, struct tx_error *e)
+{
+    cJSON *lines = in->has_joined ? in->own_lines : in->new_lines;
+    const cJSON *others = in->has_joined ? in->new_lines : in->own_lines, *line;
+    struct key_entry entry;
+
+    cJSON_ArrayForEach(line, others)
+    {
+        if (keys_file_read_key(line, &entry))
+            keys_file_add(lines, &entry);
+    }
+    keys_file_update(lines, json_member(in->content, "revoked"), in->machines);
+    return keys_file_store(in->s, lines, e);
+}
+
+static int plan_addresses(const struct installation *in, struct place *place, struct tx_error *e)
+{
+    const struct machine *self = in->machines->self;
+
+    if (place_plan(place, in->s, self, e) != TX_OK)
+        return e->code;
+    if (machines_port_of(place->address) != machines_port_of(self->address))
+        return err_set(e, TX_EINVAL,
+                       "the others expect this coordinator at %s, not at %s. Use that port, or see "
+                       "operations/groups.md in the manual",
+                       self->address, place->address);
+    return TX_OK;
+}
+
+static int write_node(const struct installation *in, struct place *place, struct tx_error *e)
+{
+    const struct setup *s = in->s;
+    int rc = in->has_joined ? TX_OK : begin_node(in, e);
+
+    if (rc == TX_OK)
+        rc = carry_unpack(s, in->content, in->has_joined, e);
+    if (rc == TX_OK) /* again, because the folder may have brought "listen = none" */
+        rc = plan_addresses(in, place, e);
+    for (enum place_port i = 0; rc == TX_OK && i < PLACE_PORTS; i++)
+        rc = place_write(place, s, i, e);
+    if (rc == TX_OK)
+        rc = place_write_list(s, in->machines, e);
+    if (rc == TX_OK)
+        rc = setup_configure_paths(s, in->node_key, e);
+    return rc == TX_OK ? write_keys_file(in, e) : rc;
+}
+
+int install_folder(struct setup *s, cJSON *content, const struct machines *m, struct place *place,
+                   struct tx_error *e)
+{
+    struct installation in = {.s = s,
+                              .content = content,
+                              .secrets = json_member(content, "secrets"),
+                              .machines = m,
+                              .own_lines = cJSON_CreateArray(),
+                              .new_lines = cJSON_CreateArray()};
+    int rc;
+
+    snprintf(in.number, sizeof in.number, "%u", m->self->number);
+    snprintf(in.node_key, sizeof in.node_key, "node%u.key", m->self->number);
+    keys_file_split(json_text(content, "keys"), in.new_lines);
+    if (setup_open_directory(s, e) != TX_OK || keys_file_load(s, in.own_lines, e) != TX_OK ||
+        check_directory(&in, e) != TX_OK || plan_addresses(&in, place, e) != TX_OK ||
+        carry_adapt(s, content, e) != TX_OK)
+        rc = e->code;
+    else
+        rc = write_node(&in, place, e);
+    cJSON_Delete(in.own_lines);
+    cJSON_Delete(in.new_lines);
+    return rc;
+}

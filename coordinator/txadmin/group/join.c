@@ -1,0 +1,209 @@
+/* join: the steps of setup --join, in their order. */
+#include "coordinator/txadmin/form.h"
+#include "coordinator/txadmin/group/folder.h"
+#include "coordinator/txadmin/group/group.h"
+#include "coordinator/txadmin/group/install.h"
+#include "coordinator/txadmin/group/members.h"
+#include "coordinator/txadmin/output.h"
+#include "coordinator/txadmin/request.h"
+
+enum { RESOURCE_TEST_MS = 15000 };
+
+struct joining {
+    struct setup setup;
+    cJSON *content;
+    struct machines machines;
+    struct place place;
+    struct members members;
+    struct setup_access access;
+    char missing[MACHINE_LIST_SIZE]; /* the hosts that have not joined yet */
+};
+
+static int read_folder(struct joining *j, const struct setup_options *o, struct tx_error *e)
+{
+    const char *host;
+
+    if (o->group != NULL || o->n_databases > 0 || o->applications != NULL || o->admin != NULL || o->print_sql)
+        return err_set(e, TX_EINVAL,
+                       "--join takes the machines and databases from its folder. Leave out --group, "
+                       "--database, --applications, --admin and --print-sql");
+    if (folder_read(o->join, &j->content, e) != TX_OK)
+        return e->code;
+    host = json_text(j->content, "host");
+    if (machines_from_json(&j->machines, json_member(j->content, "machines"), e) != TX_OK)
+        return err_wrap(e, e->code, "this folder is for %s", host);
+    if (strcmp(j->machines.self->host, host) != 0)
+        return err_set(e, TX_EINVAL, "this folder is for %s, but this machine is %s. Copy the right one here",
+                       host, j->machines.self->host);
+    return TX_OK;
+}
+
+static int check_any_is_open(const struct machines *m, struct tx_error *e)
+{
+    char list[MACHINE_LIST_SIZE];
+
+    if (members_find_running(m) != NULL)
+        return TX_OK;
+    return err_set(e, TX_EUNREACHABLE,
+                   "no other coordinator accepts a connection. Check that one runs, open these ports for this "
+                   "machine, and run setup again: %s",
+                   strchr(machines_format_list(m, list), ',') + 1);
+}
+
+/* Restarts a node that still waits for its group, because it trusts only the keys file that it has read. */
+static enum exit_status start_daemons(struct joining *j)
+{
+    const struct arguments *node = &j->access.arguments;
+    enum exit_status status = members_fetch(&j->members, node);
+    struct tx_error e;
+
+    if (status != EXIT_DONE) {
+        complain(
+            "open port %d of the other machines, check that this folder is the newest, and run setup again",
+            MACHINE_CLIENT_PORT);
+        return status;
+    }
+    if (place_start_coordinator(&j->setup, members_find_voter(&j->members, j->machines.self->number) == NULL,
+                                &e) != TX_OK ||
+        setup_read_served(&j->setup, j->setup.resources, &e) != TX_OK ||
+        setup_read_resources(&j->setup, &e) != TX_OK)
+        return setup_failed(node, &e);
+    return setup_start_agent(&j->setup, node);
+}
+
+/* Adds this machine first, after the others' ports have passed. So a closed port here ends the run before the
+ * group has two voters. */
+static enum exit_status complete_group(struct joining *j, const struct arguments *a)
+{
+    struct arguments form = j->access.arguments;
+    enum exit_status status;
+    cJSON *result = NULL;
+
+    form.timeout_given = a->timeout_given;
+    if (cJSON_GetArraySize(j->members.nodes) == 1)
+        fprintf(j->setup.progress, "Forming the group. If this is interrupted, run it again: two voters may "
+                                   "remain, which survive no loss\n");
+    status = form_group(&form, (const char *const[]){j->access.address}, 1, &result);
+    cJSON_Delete(result);
+    if (status != EXIT_DONE)
+        complain("the group is not complete. Check that port %d is open between all machines, in both "
+                 "directions, and run setup again",
+                 MACHINE_PEER_PORT);
+    return status;
+}
+
+static enum exit_status enter_group(struct joining *j, const struct arguments *a)
+{
+    struct arguments quiet = j->access.arguments;
+    enum exit_status status = members_fetch(&j->members, &j->access.arguments);
+    struct tx_error e;
+
+    if (status != EXIT_DONE)
+        return status;
+    if (members_check_ports(&j->members, &j->machines, &quiet, j->missing, &e) != TX_OK)
+        status = setup_failed(a, &e);
+    else if (*j->missing == '\0')
+        status = complete_group(j, a);
+    quiet.json = false;
+    if (members_fetch(&j->members, &quiet) != EXIT_DONE)
+        complain("the group may have two voters, which survive no loss. Keep all machines running, and run "
+                 "setup again");
+    return status;
+}
+
+static uint64_t print_failed_checks(const char *resource, const cJSON *agent)
+{
+    const cJSON *check;
+    uint64_t failed = 0;
+
+    cJSON_ArrayForEach(check, json_member(json_member(agent, "tested"), "checks"))
+    {
+        if (json_is_true(check, "ok"))
+            continue;
+        complain("%s, from this machine: %s. Remedy: %s", resource, json_text(check, "text"),
+                 json_text(check, "remedy"));
+        failed++;
+    }
+    return failed;
+}
+
+/* Tests this machine's agent, because doctor only warns if another agent can still log in. */
+static bool serves_all(const struct joining *j)
+{
+    char names[sizeof j->setup.resources], own[SETUP_TEXT_SIZE] = "";
+    struct arguments patient = j->access.arguments;
+    struct tx_error ignored;
+    uint64_t failed = 0;
+
+    patient.json = false;
+    patient.timeout_ms += RESOURCE_TEST_MS;
+    setup_read_setting(&j->setup, "txagentd.conf", "name", own, &ignored);
+    for (char *rest = strcpy(names, j->setup.resources); rest != NULL;) {
+        const char *resource = strsep(&rest, ",");
+        cJSON *question = request_question("test_resource"), *answer, *agent;
+
+        cJSON_AddStringToObject(question, "name", resource);
+        if (request_ask(&patient, question, &answer) != EXIT_DONE)
+            return false;
+        cJSON_ArrayForEach(agent, json_member(answer, "agents"))
+        {
+            if (*own == '\0' || strcmp(json_text(agent, "agent"), own) == 0)
+                failed += print_failed_checks(resource, agent);
+        }
+        cJSON_Delete(answer);
+    }
+    return failed == 0;
+}
+
+static enum exit_status report(const struct joining *j)
+{
+    const struct setup *s = &j->setup;
+    const cJSON *voter = members_find_voter(&j->members, j->machines.self->number);
+    enum exit_status status = setup_report(s, &j->access.arguments);
+
+    place_print_ports(&j->place, s);
+    output_put_shell_line(s->progress, "Only another machine can test that: txadmin --coordinators ",
+                          j->place.address, " status");
+    if (*j->missing != '\0')
+        fprintf(s->progress, "\nThis machine is ready. The group grows when setup --join has also run on: %s\n",
+                j->missing);
+    else
+        fprintf(s->progress, "\nAll %zu machines are members of the group.\n", j->machines.n);
+    fprintf(s->progress,
+            "The folder controls the group and its databases. Delete its original, and this copy:\n");
+    output_put_shell_line(s->progress, "  rm -r -- ", s->options->join, "");
+    if (status == EXIT_DONE && (!serves_all(j) || (voter != NULL && !json_is_true(voter, "alive"))))
+        return EXIT_FINDINGS;
+    return status;
+}
+
+static enum exit_status join(struct joining *j, const struct arguments *a)
+{
+    char list[MACHINE_LIST_SIZE];
+    enum exit_status status;
+    struct tx_error e;
+
+    if (setup_begin(&j->setup, a, &e) != TX_OK || read_folder(j, &a->setup, &e) != TX_OK ||
+        install_folder(&j->setup, j->content, &j->machines, &j->place, &e) != TX_OK ||
+        check_any_is_open(&j->machines, &e) != TX_OK)
+        return setup_failed(a, &e);
+    setup_forget_logins();
+    setup_init_access(&j->setup, a, machines_format_list(&j->machines, list), &j->access);
+    status = start_daemons(j);
+    if (status == EXIT_DONE)
+        status = enter_group(j, a);
+    if (status == EXIT_DONE)
+        status = report(j);
+    members_warn(&j->members, &j->machines);
+    return status;
+}
+
+enum exit_status group_join(const struct arguments *a)
+{
+    struct joining j = {0};
+    enum exit_status status = join(&j, a);
+
+    members_release(&j.members);
+    cJSON_Delete(j.content);
+    return status;
+}

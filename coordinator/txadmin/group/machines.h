@@ -1,0 +1,48 @@
+/* machines: the machines of a group, and which of them this is. */
+#ifndef ASSENT_TXADMIN_GROUP_MACHINES_H
+#define ASSENT_TXADMIN_GROUP_MACHINES_H
+
+#include "coordinator/txadmin/txadmin.h"
+#include "libtx/shared/net/keys.h"
+
+enum {
+    MACHINE_LIMIT = 5,
+    MACHINE_ADDRESS_SIZE = ADDRESS_LIMIT + 1,
+    MACHINE_HOST_LIMIT = ADDRESS_LIMIT - sizeof "tcp://[]:65535",
+    MACHINE_LIST_SIZE = MACHINE_LIMIT * MACHINE_ADDRESS_SIZE,
+    MACHINE_CLIENT_PORT = 7401,
+    MACHINE_PEER_PORT = 7402,
+    MACHINE_AGENT_PORT = 7501,
+};
+
+struct machine {
+    char host[MACHINE_HOST_LIMIT + 1];  /* safe as a file's name, and in a shell */
+    char address[MACHINE_ADDRESS_SIZE]; /* its coordinator's, for clients */
+    unsigned number;                    /* its node_id, which also ends its keys' names; 0: none yet */
+    char app_key[KEY_TEXT_SIZE];        /* its public key of the name "app"; "": unknown */
+    bool needs_ipv6;
+};
+
+struct machines {
+    struct machine all[MACHINE_LIMIT];
+    size_t n;
+    struct machine *self; /* points into `all` */
+};
+
+/* Reads the value of --group, and looks each host up. */
+int machines_parse(struct machines *m, const char *list, struct tx_error *e);
+/* The same from the result of machines_to_json(), which the caller frees. */
+int machines_from_json(struct machines *m, const cJSON *list, struct tx_error *e);
+cJSON *machines_to_json(const struct machines *m);
+
+/* Returns NULL if no machine has this number. */
+const struct machine *machines_find(const struct machines *m, uint64_t number);
+/* These write an address at this machine, and the addresses of all coordinators with this machine's first. */
+char *machines_format_address(const struct machine *one, unsigned port, char out[MACHINE_ADDRESS_SIZE]);
+char *machines_format_list(const struct machines *m, char out[MACHINE_LIST_SIZE]);
+/* Returns 0 unless the address is one of TCP. */
+unsigned machines_port_of(const char *address);
+/* Whether this host means the caller's own machine, wherever it is used. Looks no name up. */
+bool machines_is_loopback(const char *host);
+
+#endif

@@ -1,0 +1,265 @@
+/* members: asks the group about its nodes, keys and agents, and tries their ports. */
+#include "coordinator/txadmin/group/members.h"
+
+#include <inttypes.h>
+#include <poll.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "coordinator/txadmin/list.h"
+#include "coordinator/txadmin/output.h"
+#include "coordinator/txadmin/request.h"
+#include "libtx/shared/net/address.h"
+#include "libtx/shared/net/server_list.h"
+
+enum { CONNECT_TIMEOUT_S = 3, FIRST_PATIENCE_MS = 500 };
+
+void members_release(struct members *g)
+{
+    cJSON_Delete(g->nodes);
+    cJSON_Delete(g->keys);
+    cJSON_Delete(g->resources);
+    *g = (struct members){0};
+}
+
+static enum exit_status fetch_list(const struct arguments *a, const char *name, cJSON **items)
+{
+    cJSON *question = request_question(name), *answer;
+    enum exit_status status = list_fetch(a, question, name, &answer);
+
+    cJSON_Delete(question);
+    if (status != EXIT_DONE)
+        return status;
+    *items = cJSON_DetachItemFromObjectCaseSensitive(answer, name);
+    cJSON_Delete(answer);
+    return EXIT_DONE;
+}
+
+/* Returns the nodes in the status of the leader that this node knows, or NULL. */
+static cJSON *ask_leader_of(const struct arguments *a, const char *address)
+{
+    cJSON *status = members_ask_status(a, address), *nodes = NULL;
+
+    if (strcmp(json_text(status, "role"), "leader") != 0 && *json_text(status, "leader") != '\0') {
+        cJSON *follower = status;
+
+        status = members_ask_status(a, json_text(follower, "leader"));
+        cJSON_Delete(follower);
+    }
+    if (strcmp(json_text(status, "role"), "leader") == 0)
+        nodes = cJSON_DetachItemFromObjectCaseSensitive(status, "nodes");
+    cJSON_Delete(status);
+    return nodes;
+}
+
+/* Looks for the leader, because each node answers this question itself, even one that is in no group. */
+static enum exit_status fetch_nodes(const struct arguments *a, cJSON **nodes)
+{
+    struct arguments hasty = *a;
+    struct address_list list;
+    struct tx_error e;
+
+    if (address_list_parse(&list, a->coordinators, &e) != TX_OK)
+        return request_report_error(a, EXIT_USAGE, &e);
+    for (hasty.timeout_ms = FIRST_PATIENCE_MS;; hasty.timeout_ms *= 2) {
+        for (size_t i = 0; i < list.n; i++) {
+            *nodes = ask_leader_of(&hasty, list.items[i]);
+            if (*nodes != NULL)
+                return EXIT_DONE;
+        }
+        if (2 * hasty.timeout_ms > a->timeout_ms)
+            break;
+        poll(NULL, 0, FIRST_PATIENCE_MS);
+    }
+    err_set(&e, TX_EUNREACHABLE, "no leader answers. Start a majority of the nodes, and run setup again");
+    return request_report_error(a, EXIT_SILENCE, &e);
+}
+
+enum exit_status members_fetch(struct members *g, const struct arguments *a)
+{
+    enum exit_status status;
+
+    members_release(g);
+    status = fetch_list(a, "keys", &g->keys);
+    if (status == EXIT_DONE)
+        status = fetch_list(a, "resources", &g->resources);
+    return status == EXIT_DONE ? fetch_nodes(a, &g->nodes) : status;
+}
+
+static bool is_voter(const cJSON *node)
+{
+    return strcmp(json_text(node, "role"), "catching up") != 0;
+}
+
+const cJSON *members_find_voter(const struct members *g, uint64_t number)
+{
+    const cJSON *node;
+
+    cJSON_ArrayForEach(node, g->nodes)
+    {
+        if (number_of(node, "node") == number && is_voter(node))
+            return node;
+    }
+    return NULL;
+}
+
+cJSON *members_ask_status(const struct arguments *a, const char *address)
+{
+    char copy[MACHINE_ADDRESS_SIZE];
+    struct arguments one = *a;
+    struct tx_error ignored;
+    cJSON *status = NULL;
+
+    snprintf(copy, sizeof copy, "%s", address);
+    one.coordinators = copy;
+    if (request_try(&one, request_question("status"), &status, &ignored) != EXIT_DONE)
+        return NULL;
+    clean_texts(status);
+    return status;
+}
+
+/* Ports */
+
+static bool accepts(const union socket_address *to)
+{
+    const struct timeval timeout = {.tv_sec = CONNECT_TIMEOUT_S};
+    int fd = socket(to->any.sa_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    bool is_open;
+
+    if (fd < 0)
+        return false;
+    setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &timeout, sizeof timeout); /* also limits connect() */
+    is_open = connect(fd, &to->any, socket_address_size(to)) == 0;
+    close(fd);
+    return is_open;
+}
+
+static bool members_is_open(const char *address)
+{
+    struct endpoint p;
+    int look_up;
+
+    if (!endpoint_parse(&p, address))
+        return false;
+    look_up = *p.host != '\0' ? endpoint_look_up(&p) : -1;
+    if (look_up >= 0) {
+        while (!endpoint_take(&p, look_up))
+            poll(&(struct pollfd){.fd = look_up, .events = POLLIN}, 1, -1);
+        close(look_up);
+    }
+    for (size_t i = 0; i < p.n; i++) {
+        if (accepts(&p.found[i]))
+            return true;
+    }
+    return false;
+}
+
+const struct machine *members_find_running(const struct machines *m)
+{
+    for (const struct machine *one = m->all; one < m->all + m->n; one++) {
+        if (one != m->self && members_is_open(one->address))
+            return one;
+    }
+    return NULL;
+}
+
+/* Returns the leader's entry for the machine's agent, or NULL if that is not running. */
+static const cJSON *find_agent(const struct members *g, const struct machine *one)
+{
+    char name[NAME_LIMIT + 1], address[MACHINE_ADDRESS_SIZE];
+    const cJSON *r, *agent;
+
+    snprintf(name, sizeof name, "agent%u", one->number);
+    cJSON_ArrayForEach(r, g->resources)
+    {
+        cJSON_ArrayForEach(agent, json_member(r, "served_by"))
+        {
+            const char *its = json_text(agent, "address"), *state = json_text(agent, "state");
+
+            machines_format_address(one, machines_port_of(its), address);
+            if ((strcmp(json_text(agent, "agent"), name) == 0 || strcmp(its, address) == 0) &&
+                (strcmp(state, "serving") == 0 || strcmp(state, "spare") == 0))
+                return agent;
+        }
+    }
+    return NULL;
+}
+
+static int refuse_port(const struct machine *one, const char *address, struct tx_error *e)
+{
+    return err_set(e, TX_EUNREACHABLE,
+                   "cannot connect to %s. Open port %u of %s for this machine, check that its daemons run, and "
+                   "run setup again",
+                   address, machines_port_of(address), one->host);
+}
+
+/* Checks a machine whose coordinator accepts connections. */
+static int check_running(const struct machine *one, const struct arguments *a, struct tx_error *e)
+{
+    cJSON *status = members_ask_status(a, one->address);
+    const char *peer = json_text(status, "peer_address");
+    int rc = TX_OK;
+
+    if (status == NULL)
+        rc = err_set(e, TX_EREFUSED,
+                     "%s may lack the group's keys. Run setup --join there with its newest folder, or stop "
+                     "what else has that port. The cause: %s",
+                     one->host, complaint());
+    else if (!members_is_open(peer))
+        rc = refuse_port(one, peer, e);
+    cJSON_Delete(status);
+    return rc;
+}
+
+int members_check_ports(const struct members *g, const struct machines *m, const struct arguments *a,
+                        char missing[MACHINE_LIST_SIZE], struct tx_error *e)
+{
+    char *end = strcpy(missing, "");
+
+    for (const struct machine *one = m->all; one < m->all + m->n; one++) {
+        const cJSON *voter = members_find_voter(g, one->number), *agent = find_agent(g, one);
+        bool is_open;
+
+        if (one == m->self || (voter != NULL && !json_is_true(voter, "alive")))
+            continue;
+        is_open = members_is_open(one->address);
+        if (!is_open && (voter != NULL || agent != NULL))
+            return refuse_port(one, one->address, e);
+        if (!is_open)
+            end = stpcpy(stpcpy(end, end > missing ? ", " : ""), one->host);
+        else if (check_running(one, a, e) != TX_OK)
+            return e->code;
+        if (*json_text(agent, "address") != '\0' && !members_is_open(json_text(agent, "address")))
+            return refuse_port(one, json_text(agent, "address"), e);
+    }
+    return TX_OK;
+}
+
+void members_warn(const struct members *g, const struct machines *m)
+{
+    uint64_t voters = 0, follower = 0;
+    const cJSON *node;
+
+    cJSON_ArrayForEach(node, g->nodes)
+    {
+        uint64_t id = number_of(node, "node");
+        const struct machine *one = machines_find(m, id);
+
+        voters += is_voter(node);
+        if (strcmp(json_text(node, "role"), "follower") == 0)
+            follower = id;
+        if (one == NULL)
+            complain("node %" PRIu64 " (%s) is none of these machines, but counts for the majority. If you are "
+                     "replacing it, run: txadmin node remove %" PRIu64,
+                     id, json_text(node, "peer_address"), id);
+        else if (!json_is_true(node, "alive"))
+            complain("%s is down. If it has lost its disk, run txadmin node remove %" PRIu64
+                     " and txadmin key revoke node%" PRIu64 ", and then setup --group",
+                     one->host, id, id);
+    }
+    if (voters == 2)
+        complain("the group has two voters, so the loss of either stops commits. Finish setup --join on a "
+                 "third machine, or go back to one node with: txadmin node remove %" PRIu64,
+                 follower);
+}

@@ -1,0 +1,120 @@
+/* place: chooses and writes this machine's addresses. */
+#include "coordinator/txadmin/group/place.h"
+
+#include <fnmatch.h>
+#include <unistd.h>
+
+#include "coordinator/txadmin/group_env.h"
+#include "libtx/shared/net/address.h"
+
+#define RESTART_FILE ".setup-restart"
+
+static const struct port {
+    const char *file, *listen, *advertise, *callers;
+    unsigned number;
+} ports[PLACE_PORTS] = {
+    {"txcoordd.conf", "listen", "advertise", "applications and the group's machines", MACHINE_CLIENT_PORT},
+    {"txcoordd.conf", "peer_listen", "peer_advertise", "the group's machines", MACHINE_PEER_PORT},
+    {"txagentd.conf", "listen", "advertise", "applications and the group's machines", MACHINE_AGENT_PORT},
+};
+
+static const char *advertised(const struct place *p, enum place_port i)
+{
+    return *p->advertise[i] != '\0' ? p->advertise[i] : p->listen[i];
+}
+
+/* Listens on all addresses by default. That keeps local programs working, and the host's own name may lead to
+ * loopback. `option` may be NULL. */
+static int plan_port(struct place *p, const struct setup *s, const struct machine *self, enum place_port i,
+                     const char *option, struct tx_error *e)
+{
+    const struct port *port = &ports[i];
+    char *listen = p->listen[i], *advertise = p->advertise[i], derived[MACHINE_ADDRESS_SIZE];
+
+    if (setup_read_setting(s, port->file, port->listen, listen, e) != TX_OK ||
+        setup_read_setting(s, port->file, port->advertise, advertise, e) != TX_OK ||
+        (option != NULL && setup_check_text("an address", option, e) != TX_OK))
+        return e->code;
+    p->has_peers = p->has_peers || (i == PLACE_PEERS && *listen != '\0');
+    machines_format_address(self, machines_port_of(listen), derived);
+    if (option != NULL)
+        snprintf(listen, SETUP_TEXT_SIZE, "%s", option);
+    if (*listen == '\0')
+        snprintf(listen, SETUP_TEXT_SIZE, "tcp://%s:%u", self->needs_ipv6 ? "[::]" : "*", port->number);
+    if (security_is_local(listen) && (*advertise == '\0' || option != NULL))
+        return err_set(e, TX_EINVAL,
+                       "other machines cannot reach %s, and setup keeps an address that you chose. Set %s = "
+                       "tcp://*:%u in %s/%s",
+                       listen, port->listen,
+                       machines_port_of(listen) != 0 ? machines_port_of(listen) : port->number, s->directory,
+                       port->file);
+    if (strcmp(advertise, derived) == 0 ||
+        (*advertise == '\0' && fnmatch("tcp://@(\\*|0.0.0.0|\\[::\\]):*", listen, FNM_EXTMATCH) == 0))
+        machines_format_address(self, machines_port_of(listen), advertise);
+    return address_check(&(struct address){port->listen, strcmp(listen, "none") != 0 ? listen : NULL,
+                                           port->advertise, *advertise != '\0' ? advertise : NULL},
+                         e);
+}
+
+int place_plan(struct place *p, const struct setup *s, const struct machine *self, struct tx_error *e)
+{
+    *p = (struct place){0};
+    if (plan_port(p, s, self, PLACE_CLIENTS, s->options->listen, e) != TX_OK ||
+        plan_port(p, s, self, PLACE_PEERS, NULL, e) != TX_OK ||
+        plan_port(p, s, self, PLACE_AGENT, s->options->agent_listen, e) != TX_OK)
+        return e->code;
+    snprintf(p->address, sizeof p->address, "%.*s", ADDRESS_LIMIT, advertised(p, PLACE_CLIENTS));
+    return TX_OK;
+}
+
+static int change_setting(const struct setup *s, enum place_port i, const char *key, const char *value,
+                          struct tx_error *e)
+{
+    char old[SETUP_TEXT_SIZE] = "";
+    int rc = setup_read_setting(s, ports[i].file, key, old, e);
+
+    if (rc != TX_OK || strcmp(old, value) == 0)
+        return rc;
+    if (i != PLACE_AGENT)
+        rc = setup_write_file(s, RESTART_FILE, "", 0644, SETUP_SAME_OWNER, e);
+    return rc == TX_OK ? setup_write_setting(s, ports[i].file, key, value, e) : rc;
+}
+
+int place_write(const struct place *p, const struct setup *s, enum place_port port, struct tx_error *e)
+{
+    int rc = change_setting(s, port, ports[port].listen, p->listen[port], e);
+
+    return rc == TX_OK ? change_setting(s, port, ports[port].advertise, p->advertise[port], e) : rc;
+}
+
+int place_start_coordinator(const struct setup *s, bool restart, struct tx_error *e)
+{
+    char path[PATH_MAX];
+    int rc = setup_start_daemon(s, "txcoordd", restart || setup_has_file(s, RESTART_FILE), e);
+
+    if (rc == TX_OK)
+        unlink(setup_path(s, RESTART_FILE, path));
+    return rc;
+}
+
+int place_write_list(const struct setup *s, const struct machines *m, struct tx_error *e)
+{
+    char list[MACHINE_LIST_SIZE], text[2 * MACHINE_LIST_SIZE];
+
+    if (strpbrk(machines_format_list(m, list), "'\"\n") != NULL)
+        return err_set(e, TX_EINVAL, "the coordinators' addresses must not contain quotes: %s", list);
+    snprintf(text, sizeof text, GROUP_ENV_VARIABLE "='%s'\n", list);
+    if (setup_write_file(s, GROUP_ENV_FILE, text, 0644, SETUP_SAME_OWNER, e) != TX_OK)
+        return e->code;
+    return setup_write_setting(s, "txagentd.conf", "coordinators", list, e);
+}
+
+void place_print_ports(const struct place *p, const struct setup *s)
+{
+    fprintf(s->progress,
+            "\nThis machine now listens on these addresses. Let your firewall admit their callers:\n");
+    for (int i = 0; i < PLACE_PORTS; i++) {
+        if (machines_port_of(p->listen[i]) != 0)
+            fprintf(s->progress, "  %s  %s\n", p->listen[i], ports[i].callers);
+    }
+}

@@ -1,0 +1,17 @@
+/* group_env: the file beside the keys file in which setup lists a group's coordinators. Shells and systemd's
+ * EnvironmentFile= can read it too. */
+#ifndef ASSENT_TXADMIN_GROUP_ENV_H
+#define ASSENT_TXADMIN_GROUP_ENV_H
+
+#include "coordinator/txadmin/txadmin.h"
+#include "libtx/shared/util/err.h"
+
+#define GROUP_ENV_FILE "group.env"
+#define GROUP_ENV_VARIABLE "ASSENT_COORDINATORS"
+
+enum { GROUP_ENV_LIST_SIZE = 4096 };
+
+/* Leaves `list` unchanged if there is no such file, or with --insecure. */
+int group_env_read(const struct arguments *a, char list[GROUP_ENV_LIST_SIZE], struct tx_error *e);
+
+#endif
