@@ -689,6 +689,21 @@ void rm_pool_reconnect(struct rm *rm)
     pool_kick(p);
 }
 
+static bool pool_may_probe_by_login(const struct rm_pool *p)
+{
+    return p->n_opening == 0 && p->n_conns <= p->options.connections && !pool_pauses(p);
+}
+
+/* Whether the server leaves a probe unanswered, and another address may have taken over. */
+static bool pool_suspects_failover(const struct rm_pool *p, uint64_t now)
+{
+    for (struct rm_conn *c = p->conns; c != NULL; c = c->next) {
+        if (c->state == RM_CONN_CLEANING && now - c->since_ms >= RM_UNANSWERED_MS && p->heard_ms <= c->since_ms)
+            return p->ops->has_several_addresses != NULL && p->ops->has_several_addresses(c);
+    }
+    return false;
+}
+
 /* Busy connections may be silent because they wait for locks or for a standby. If there are no others, only a
  * new connection shows whether the server is alive. That one may exceed the pool's limit for a moment. */
 static void pool_probe(struct rm_pool *p)
@@ -701,7 +716,7 @@ static void pool_probe(struct rm_pool *p)
     if (c != NULL) {
         rm_conn_enter(c, RM_CONN_CLEANING);
         p->ops->probe(c);
-    } else if (is_quiet && p->n_opening == 0 && p->n_conns <= p->options.connections && !pool_pauses(p)) {
+    } else if (is_quiet && pool_may_probe_by_login(p)) {
         pool_open_conn(p, false);
     }
 }
@@ -769,6 +784,8 @@ static void pool_watch(struct rm_pool *p, uint64_t now)
         queue_reject_all(&p->queue, TX_EUNREACHABLE);
     } else if (now - p->probed_ms >= RM_PROBE_MS) {
         pool_probe(p);
+    } else if (pool_may_probe_by_login(p) && pool_suspects_failover(p, now)) {
+        pool_open_conn(p, true);
     }
 }
 

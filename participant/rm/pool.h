@@ -35,6 +35,7 @@ enum {
     RM_TICK_MS = 250,
     RM_REFUSED_WAIT_MS = 1000, /* how long an operation waits for a login that the server refuses */
     RM_REFUSAL_LOG_MS = 60000, /* the shortest time between two log lines about the same refusal */
+    RM_UNANSWERED_MS = 1000,   /* a probe that takes this long makes the pool try the other addresses */
     RM_PROBE_MS = 2000,        /* time between two probes of the server, and between two look-ups of its name */
     /* The pool closes a connection that exceeds one of the next three timeouts. */
     RM_CONNECT_TIMEOUT_MS = 10000,   /* for opening a connection at one address, or cleaning it */

@@ -4,7 +4,7 @@
 
 #include "tests/lib/vanish.h"
 
-enum { DELAYED_ACK_MS = 250, BUSY_PROGRAMS = 4 };
+enum { DELAYED_ACK_MS = 250, BUSY_PROGRAMS = 4, WARM_CONNECTIONS = 6 };
 
 static void cut_power(struct vanish *v, struct world_host *h)
 {
@@ -110,10 +110,28 @@ static void lose_busy(struct vanish *v)
     cut_power(v, h);
 }
 
+/* Leaves the agent with several idle connections to each database. */
+static void warm_pools(struct vanish *v)
+{
+    struct world_host *h = world_host_new(v->world);
+    struct world_process *programs[WARM_CONNECTIONS];
+
+    for (unsigned i = 0; i < WARM_CONNECTIONS; i++) {
+        programs[i] = vanish_start_program(v, h, "remote", i + 2);
+        world_client_tell(programs[i], "hold");
+        vanish_expect(v, programs[i], "paused");
+    }
+    for (unsigned i = 0; i < WARM_CONNECTIONS; i++) {
+        world_client_tell(programs[i], "resume");
+        vanish_expect(v, programs[i], "committed");
+    }
+}
+
 /* Only the agent can commit the branch on the standby. It is frozen until the loss, or it might do so before.
  */
 static void lose_database_in_use(struct vanish *v)
 {
+    warm_pools(v);
     v->survivor = vanish_start_program(v, NULL, "direct", 1);
     world_process_signal(v->agent, SIGSTOP);
     world_client_tell(v->survivor, "decide");

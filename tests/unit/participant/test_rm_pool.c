@@ -549,3 +549,27 @@ TEST(test_a_server_at_a_silent_address_goes_down)
                              "a:unknown(connection lost) ");
     end();
 }
+
+static void note_probe(struct rm_conn *c)
+{
+    kit_log(&k, "probe%u ", ((struct noted_conn *)c)->number);
+}
+
+TEST(test_a_warm_pool_tries_its_other_addresses_after_one_probe)
+{
+    struct rm_gate gate = {.generation = 1, .standing = STANDING_PRIMARY};
+
+    for (int n_addresses = 1; n_addresses <= 2; n_addresses++) {
+        begin(4);
+        x.pool.options.gate = &gate;
+        x.pool.probed_ms = rm_pool_now(&x.pool);
+        x.ops.probe = note_probe;
+        x.ops.has_several_addresses = n_addresses > 1 ? has_several : NULL;
+        expect_after(RM_PROBE_MS, "probe1 ");
+        rm_conn_heard(conn(1));
+        rm_conn_enter(conn(1), RM_CONN_IDLE);
+        expect_after(RM_PROBE_MS, "probe1 ");
+        expect_after(RM_PROBE_MS, n_addresses > 1 ? "+5 probe2 " : "probe2 ");
+        end();
+    }
+}
