@@ -43,7 +43,7 @@ static bool blocking_await_step(struct pg_blocking *b, short events)
     dial_watch(d, PQsocket(b->pg), blocking_now());
     if (d->until_ms != 0 && d->until_ms < b->deadline_ms && !blocking_wait(b, events, d->until_ms) &&
         dial_end_turn(d, PQsocket(b->pg), d->until_ms))
-        b->deadline_ms += DIAL_TURN_MS;
+        b->deadline_ms += d->turn_ms;
     if (blocking_wait(b, events, b->deadline_ms))
         return true;
     if (d->until_ms == 0) /* the address has had at least a whole turn */

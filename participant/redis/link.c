@@ -42,7 +42,7 @@ struct redis_link {
     bool is_resolving, has_moved;
     struct dial_address *addresses; /* the host's addresses, in the order in which they are tried; owned */
     unsigned n_addresses, n_untried;
-    struct dial dial;           /* the attempt at the present address; all zero after the first reply */
+    struct dial dial;           /* the attempt to connect; all zero after the first reply */
     struct link_socket *socket; /* NULL between two attempts */
 
     struct link_chunk *chunks, *unsent; /* the output, and the rest of that list */
@@ -138,13 +138,13 @@ static void link_end_turn(uv_timer_t *timer)
     if (dial_end_turn(&link->dial, link->socket->context->fd, uv_now(timer->loop)))
         link_fail(link, REDIS_SILENT_TEXT);
     else
-        uv_timer_start(timer, link_timed_out, link->owner->silence_ms - DIAL_TURN_MS, 0);
+        uv_timer_start(timer, link_timed_out, link->owner->silence_ms - link->dial.turn_ms, 0);
 }
 
 static void link_restart_timeout(struct redis_link *link)
 {
-    if (link->dial.until_ms != 0 && link->n_addresses > 1)
-        uv_timer_start(&link->timer, link_end_turn, DIAL_TURN_MS, 0);
+    if (link->dial.until_ms != 0 && link->n_addresses > 1 && link->dial.turn_ms < link->owner->silence_ms)
+        uv_timer_start(&link->timer, link_end_turn, link->dial.turn_ms, 0);
     else
         uv_timer_start(&link->timer, link_timed_out, link->owner->silence_ms, 0);
 }
@@ -214,6 +214,7 @@ static int link_read(struct redis_link *link, struct tx_error *e)
         }
         link->n_unanswered--;
         link->n_untried = 0;
+        dial_watch(&link->dial, link->socket->context->fd, uv_now(link->timer.loop));
         link->dial = (struct dial){0};
         link_restart_timeout(link);
         link->owner->replied(link->arg, reply);
@@ -322,7 +323,6 @@ static void link_attach(struct redis_link *link, redisContext *context)
     link->socket = s;
     link->unsent = link->chunks;
     link->sent_bytes = 0;
-    link->dial = (struct dial){.has_several = link_has_several_addresses, .arg = link, .tries_all = true};
     dial_watch(&link->dial, context->fd, uv_now(link->timer.loop));
     link_watch(s, true);
     link_restart_timeout(link);
@@ -354,6 +354,7 @@ static void link_order_addresses(struct redis_link *link, const struct addrinfo 
         list[at] = a;
         n++;
     }
+    link->dial = (struct dial){.has_several = link_has_several_addresses, .arg = link, .tries_all = true};
     link->addresses = list;
     link->n_addresses = link->n_untried = n;
 }

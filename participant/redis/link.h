@@ -8,7 +8,7 @@
 
 /* The callbacks never come from inside a call, and they may close the link. */
 struct redis_link_owner {
-    unsigned silence_ms; /* the link fails if a reply takes this long; more than DIAL_TURN_MS */
+    unsigned silence_ms; /* the link fails if a reply takes this long */
     /* The owner frees the reply with freeReplyObject(). */
     void (*replied)(void *arg, redisReply *reply);
     /* The owner must close the link now. */

@@ -13,10 +13,13 @@
 #include "libtx/shared/util/clock.h"
 
 /* The silent addresses. There is no mutex, because a program may fork at any time. A race can only change the
- * order in which addresses are tried. */
+ * order in which addresses are tried, and the length of a turn. */
 static struct {
     _Atomic uint64_t hash, until_ms;
+    _Atomic uint64_t long_turn_at_ms; /* when a silent address is due for a long turn; 0: not planned */
+    _Atomic bool is_slow;             /* the next turn is long */
 } silent[DIAL_MEMORY_LIMIT];
+_Static_assert(DIAL_MEMORY_LIMIT <= 64, "dial.passed_slots needs a bit for each slot");
 
 static uint64_t hash_address(const struct dial_address *a)
 {
@@ -41,13 +44,28 @@ static size_t find_slot(uint64_t hash)
     return oldest;
 }
 
-static void remember_until(const struct dial_address *a, uint64_t until_ms)
+/* Returns the address's slot. */
+static size_t remember_until(const struct dial_address *a, uint64_t until_ms)
 {
     uint64_t hash = hash_address(a);
     size_t i = find_slot(hash);
 
-    silent[i].hash = hash;
+    if (atomic_exchange(&silent[i].hash, hash) != hash) {
+        silent[i].long_turn_at_ms = 0;
+        silent[i].is_slow = false;
+    }
     silent[i].until_ms = until_ms;
+    return i;
+}
+
+static void remember_silence(const struct dial *d, bool may_be_slow)
+{
+    uint64_t until_ms = clock_now_ms() + DIAL_MEMORY_MS;
+    size_t i = remember_until(&d->present, until_ms);
+
+    silent[i].is_slow = may_be_slow;
+    if (silent[i].long_turn_at_ms == 0 || d->turn_ms == DIAL_LONG_TURN_MS)
+        silent[i].long_turn_at_ms = until_ms;
 }
 
 bool dial_was_silent(const struct dial_address *a)
@@ -83,23 +101,60 @@ static void reset_socket(struct dial *d, int fd)
 
     if (connect(fd, &nowhere, sizeof nowhere) != 0)
         (void)shutdown(fd, SHUT_RDWR);
+    d->passed_slots |= UINT64_C(1) << find_slot(hash_address(&d->present));
     if (d->n_silent++ == 0)
         d->first_silent = d->present;
+}
+
+static unsigned choose_turn_ms(const struct dial_address *a)
+{
+    uint64_t hash = hash_address(a);
+    size_t i = find_slot(hash);
+    bool is_due = dial_was_silent(a) && clock_now_ms() >= silent[i].long_turn_at_ms;
+
+    return silent[i].hash == hash && (silent[i].is_slow || is_due) ? DIAL_LONG_TURN_MS : DIAL_TURN_MS;
+}
+
+/* If the present address has accepted, remembers whether it was quick. */
+static void note_acceptance(struct dial *d, int fd, uint64_t now_ms)
+{
+    uint64_t hash = hash_address(&d->present);
+    bool is_quick = now_ms + d->turn_ms < d->until_ms + DIAL_TURN_MS;
+    union socket_address peer;
+
+    if (d->has_accepted || getpeername(fd, (struct sockaddr *)&peer, &(socklen_t){sizeof peer}) != 0)
+        return;
+    d->has_accepted = true;
+    d->has_quick_address |= is_quick;
+    for (size_t i = 0; i < DIAL_MEMORY_LIMIT; i++) {
+        if (silent[i].hash == hash) {
+            silent[i].is_slow = !is_quick;
+            silent[i].long_turn_at_ms = 0;
+        } else if (is_quick && (d->passed_slots >> i & 1) != 0) {
+            silent[i].is_slow = false;
+        }
+    }
 }
 
 void dial_watch(struct dial *d, int fd, uint64_t now_ms)
 {
     struct stat st;
 
-    if (d->has_several == NULL || fstat(fd, &st) != 0 || st.st_ino == d->inode)
+    if (d->has_several == NULL || fstat(fd, &st) != 0)
         return;
+    if (st.st_ino == d->inode) {
+        note_acceptance(d, fd, now_ms);
+        return;
+    }
     d->inode = st.st_ino;
     d->present = get_peer(fd);
-    d->until_ms = now_ms + DIAL_TURN_MS;
+    d->has_accepted = false;
+    d->turn_ms = choose_turn_ms(&d->present);
+    d->until_ms = now_ms + d->turn_ms;
     if (!dial_was_silent(&d->present))
         return;
     if (d->tries_all || !d->has_several(d->arg)) {
-        remember_until(&d->present, 0);
+        remember_until(&d->present, clock_now_ms());
         return;
     }
     d->has_skipped = true;
@@ -115,7 +170,7 @@ bool dial_end_turn(struct dial *d, int fd, uint64_t now_ms)
     d->until_ms = 0;
     if (poll(&connected, 1, 0) != 0 || !d->has_several(d->arg))
         return false;
-    remember_until(&d->present, clock_now_ms() + DIAL_MEMORY_MS);
+    remember_silence(d, d->turn_ms == DIAL_TURN_MS && !d->has_quick_address);
     reset_socket(d, fd);
     return true;
 }
@@ -124,7 +179,7 @@ void dial_give_up(struct dial *d)
 {
     if (d->present.host[0] == '\0' || !d->has_several(d->arg))
         return;
-    remember_until(&d->present, clock_now_ms() + DIAL_MEMORY_MS);
+    remember_silence(d, false);
     d->has_skipped = false; /* the addresses after this one come before the skipped ones */
 }
 

@@ -5,7 +5,11 @@
  * chooses the order, finds the password and verifies the certificate. A single address is never interrupted.
  *
  * The process remembers silent addresses, and tries them last: an attempt skips them, and if it fails, the
- * caller makes another with `tries_all`. Threads may dial at the same time. */
+ * caller makes another with `tries_all`. Threads may dial at the same time.
+ *
+ * A silent address may only be slow. So every second turn is long while no other address accepts quickly. If
+ * one does, it may be a standby that awaits its promotion, and long turns are DIAL_MEMORY_MS apart. An address
+ * that has needed a long turn keeps it. */
 #ifndef ASSENT_LIBTX_SHARED_NET_DIAL_H
 #define ASSENT_LIBTX_SHARED_NET_DIAL_H
 
@@ -14,9 +18,10 @@
 #include <stdint.h>
 
 enum {
-    DIAL_TURN_MS = 1500,    /* time to accept the connection; the kernel repeats a lost SYN after 1 s */
-    DIAL_MEMORY_MS = 60000, /* how long a silent address is tried last */
-    DIAL_MEMORY_LIMIT = 64, /* most silent addresses that are remembered */
+    DIAL_TURN_MS = 1500,      /* time to accept the connection; the kernel repeats a lost SYN after 1 s */
+    DIAL_LONG_TURN_MS = 9500, /* the turn of a slow address; it ends before the agent gives the login up */
+    DIAL_MEMORY_MS = 60000,   /* how long a silent address is tried last */
+    DIAL_MEMORY_LIMIT = 64,   /* most silent addresses that are remembered */
     DIAL_HOST_SIZE = 64,
 };
 
@@ -35,7 +40,11 @@ struct dial {
     uint64_t until_ms; /* when to call dial_end_turn(), on the caller's clock; 0: never */
     uint64_t inode;    /* identifies the present socket, because the next may get the same descriptor */
     struct dial_address present, first_silent;
-    unsigned n_silent; /* addresses that were skipped, or whose turn ran out */
+    unsigned n_silent;      /* addresses that were skipped, or whose turn ran out */
+    unsigned turn_ms;       /* the length of the present turn */
+    uint64_t passed_slots;  /* a bit for the memory slot of each address in `n_silent` */
+    bool has_accepted;      /* the present address has accepted the connection */
+    bool has_quick_address; /* an address has accepted within DIAL_TURN_MS */
 };
 
 /* Call this after each of the library's steps, before waiting for its socket. */
