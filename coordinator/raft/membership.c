@@ -47,7 +47,8 @@ static unsigned count_voters(const struct raft_configuration *c)
 
 /* Configurations */
 
-/* Copies the current configuration, but gives node `id` this role and the address r->change.address. */
+/* Copies the current configuration, but gives node `id` this role and the address r->change.address.
+ * A node that has run alone may be recorded with its address for clients, so this corrects that too. */
 static int make_configuration(struct replog *r, uint64_t id, int role, struct raft_configuration *out)
 {
     const struct raft_configuration *c = &r->raft.configuration;
@@ -57,7 +58,9 @@ static int make_configuration(struct replog *r, uint64_t id, int role, struct ra
     raft_configuration_init(out);
     for (unsigned i = 0; i < c->n && rv == 0; i++) {
         if (c->servers[i].id != id) {
-            rv = raft_configuration_add(out, c->servers[i].id, c->servers[i].address, c->servers[i].role);
+            const char *address = c->n == 1 ? r->raft.address : c->servers[i].address;
+
+            rv = raft_configuration_add(out, c->servers[i].id, address, c->servers[i].role);
         } else if (!placed) {
             rv = raft_configuration_add(out, id, r->change.address, role);
             placed = true;

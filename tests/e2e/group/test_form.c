@@ -132,6 +132,28 @@ TEST(test_a_growth_that_fails_halfway_names_the_new_member)
     kit_assert_admin(&kit, FORM(AT(1), AT(2), AT(3), AT(4), AT(6)), REFUSED, "txadmin node remove 4");
 }
 
+TEST(test_a_grown_group_records_the_peer_address_of_its_first_node)
+{
+    char data[WORLD_PATH_SIZE], key[WORLD_PATH_SIZE];
+    struct world_process *alone =
+        world_coordinator_new(kit.world, "alone",
+                              WORLD_ARGS("--data_dir", world_node_data(kit.world, 1, data), "--identity",
+                                         world_identity(kit.world, "node_1", key)));
+
+    world_process_start_ready(alone, NULL);
+    assert_int_equal(world_process_stop(alone), 0);
+    world_process_start_ready(kit.node[1], NULL);
+    start_empty(2);
+    start_empty(3);
+    kit_assert_admin(&kit, FORM(AT(1), AT(2), AT(3)), DONE, "All listed nodes are members");
+    /* Restart node 2, so that it forgets the address from node 1's messages. */
+    world_process_kill(kit.node[1]);
+    world_process_kill(kit.node[2]);
+    world_process_start(kit.node[2], NULL);
+    kit_await_admin(&kit, WORLD_ARGS("node", "list", "--json", "--coordinators", AT(2)), DONE,
+                    world_node_peer(kit.world, 1));
+}
+
 TEST(test_waiting_for_a_number_of_nodes)
 {
     start_group();
