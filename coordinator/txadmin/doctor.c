@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "coordinator/txadmin/doctor_notes.h"
 #include "coordinator/txadmin/list.h"
 #include "coordinator/txadmin/output.h"
 #include "coordinator/txadmin/request.h"
@@ -211,6 +212,7 @@ enum exit_status cmd_doctor(const struct arguments *a)
         return status;
     if (a->json)
         return request_print_answer(answer);
+    doctor_notes_add(a, answer);
     cJSON_ArrayForEach(subject, json_member(answer, "subjects"))
     {
         print_subject(subject, first);

@@ -23,6 +23,8 @@ enum {
 #define TXADMIN_DEFAULT_COORDINATOR "tcp://127.0.0.1:7401"
 /* The restore points of a node from setup --directory, next to its keys file. */
 #define TXADMIN_NODE_POINTS "restore-points"
+/* The directory of `txadmin dev` has this name, followed by the user's id. */
+#define TXADMIN_DEV_PREFIX "assent-dev-"
 
 enum exit_status {
     EXIT_DONE = 0,

@@ -85,6 +85,7 @@ enum resource_fact {
     FACT_READ_ONLY,
     FACT_MARKER,
     FACT_MANAGED, /* the setup script has run without a superuser, and has granted all that it could */
+    FACT_CONNECTED_ROLES,
     FACT_KEEPALIVE,
 };
 
@@ -123,7 +124,7 @@ static const char resource_query[] =
     " " PG_READS_HISTORY ", " PG_LOGS_FOR_POINTS ", " PG_MAY_CREATE_POINTS ","
     " " PG_OWNERLESS ", " PG_FOREIGN ","
     " (SELECT 2147483647 - max(greatest(age(datfrozenxid), mxid_age(datminmxid), 0)) FROM pg_database), ";
-#define SETUP_FACTS ", " PG_KEEPS_MARKER ", " PG_HAS_NO_HISTORY
+#define SETUP_FACTS ", " PG_KEEPS_MARKER ", " PG_HAS_NO_HISTORY ", " PG_CONNECTED_FOREIGN_ROLES
 /* The seconds until the server's keepalive ends a silent connection, or 'own' if the agent's role or connection
  * overrides a value. On a Unix socket only reset_val shows the values, and none that the kernel decides. */
 #define PG_KEEPALIVE                                                                                 \
@@ -198,6 +199,22 @@ static void diagnose_rights(cJSON *answer, const PGresult *r)
     else
         rm_report_finding(answer, "warning", "pg_read_all_stats",
                           "queries of sessions that wait for a branch cannot be shown", remedy);
+}
+
+/* Adds only a note, because these roles may never use Assent. */
+static void diagnose_connected_roles(cJSON *answer, const PGresult *r)
+{
+    const char *roles = rm_pg_text(r, FACT_CONNECTED_ROLES), *agent = rm_pg_text(r, FACT_USER);
+    char text[2048], remedy[2048];
+
+    if (*roles == '\0')
+        return;
+    utf8_format(text, sizeof text, "after a crash, %s could not finish the branches of %s", agent, roles);
+    utf8_format(remedy, sizeof remedy,
+                "GRANT %s TO %s; but leave out roles that do not use Assent, because the agent's clients get "
+                "their rights",
+                roles, agent);
+    rm_report_note(answer, "connected roles", text, remedy);
 }
 
 /* An operator may take inherit=off for a restriction of clients. But the agent must be able to become these
@@ -329,6 +346,7 @@ static cJSON *findings_of(const PGresult *r, const struct pg_conn *c)
     diagnose_rights(answer, r);
     if (!rm_pg_is_true(r, FACT_SUPERUSER))
         diagnose_superusers(answer, r);
+    diagnose_connected_roles(answer, r);
     diagnose_uninherited(answer, r);
     diagnose_ends(answer, r);
     diagnose_history(answer, r, c->hides_wal);

@@ -86,4 +86,14 @@
                                         " (SELECT string_agg(DISTINCT quote_ident(owner), ', ') FROM mine" \
                                         " WHERE " PG_FOREIGN_OWNER PG_MAY_BE_SUPERUSER("owner") ")"
 
+/* SQL that needs PG_OWN_NAMES: up to ten ordinary roles that are connected to this database, and whose branches
+ * the agent could not finish; NULL if none. A role with the setting `role` owns no branches. */
+#define PG_CONNECTED_FOREIGN_ROLES                                                                            \
+    "(SELECT string_agg(quote_ident(owner), ', ') FROM (SELECT DISTINCT usename AS owner"                     \
+    " FROM pg_stat_activity WHERE datname = current_database() AND backend_type IS DISTINCT FROM 'walsender'" \
+    " AND usesysid NOT IN (SELECT oid FROM pg_roles, unnest(rolconfig) c WHERE starts_with(c, 'role='))"      \
+    " AND NOT pg_has_role(usesysid, " PG_MAY_BECOME ") AND NOT " PG_SESSION_MAY_BE_SUPERUSER                  \
+    " ORDER BY 1 LIMIT 10) r)"
+#define PG_SESSION_MAY_BE_SUPERUSER PG_MAY_BE_SUPERUSER("usesysid")
+
 #endif

@@ -26,7 +26,7 @@ static int name_directory(struct dev *d, struct tx_error *e)
 
     if (realpath(parent, path) == NULL)
         return err_set(e, TX_EINVAL, "cannot use %s: %s. Set TMPDIR to a directory", parent, strerror(errno));
-    if (snprintf(d->directory, sizeof d->directory, "%s/assent-dev-%u", path, geteuid()) >=
+    if (snprintf(d->directory, sizeof d->directory, "%s/" TXADMIN_DEV_PREFIX "%u", path, geteuid()) >=
             (int)sizeof d->directory ||
         strchr(path, '\\') != NULL)
         return err_set(e, TX_EINVAL, "TMPDIR is too long, or contains a backslash. Choose another directory");
