@@ -31,6 +31,7 @@
 #include "libtx/shared/daemon/process.h"
 #include "libtx/shared/util/clock.h"
 #include "libtx/shared/util/durable.h"
+#include "libtx/shared/util/file_error.h"
 #include "libtx/shared/util/log.h"
 
 enum {
@@ -307,13 +308,13 @@ static int data_dir_prepare(const char *path, struct tx_error *e)
     struct stat st;
 
     if (mkdir(path, 0700) < 0 && errno != EEXIST)
-        return err_set(e, TX_EIO, "data_dir %s: cannot create it: %s", path, strerror(errno));
+        return err_set(e, TX_EIO, "data_dir %s: cannot create it: %s", path, file_error_text(path, errno));
     if (stat(path, &st) < 0)
-        return err_set(e, TX_EIO, "data_dir %s: %s", path, strerror(errno));
+        return err_set(e, TX_EIO, "data_dir %s: %s", path, file_error_text(path, errno));
     if (!S_ISDIR(st.st_mode))
         return err_set(e, TX_EIO, "data_dir %s: is not a directory", path);
     if (access(path, R_OK | W_OK | X_OK) < 0)
-        return err_set(e, TX_EIO, "data_dir %s: cannot write to it: %s", path, strerror(errno));
+        return err_set(e, TX_EIO, "data_dir %s: cannot write to it: %s", path, file_error_text(path, errno));
     if (durable_try_sync_directory_name(path) < 0)
         return err_set(e, TX_EIO,
                        "data_dir %s: cannot sync its parent: %s; look at the disk and the kernel's log", path,

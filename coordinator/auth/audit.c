@@ -11,6 +11,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "libtx/shared/util/file_error.h"
 #include "libtx/shared/util/log.h"
 #include "libtx/shared/util/utf8.h"
 
@@ -173,7 +174,7 @@ static int open_file(const char *path, struct tx_error *e)
     struct stat st;
 
     if (fd < 0)
-        return err_set(e, TX_EIO, "audit_log %s: %s", path, strerror(errno));
+        return err_set(e, TX_EIO, "audit_log %s: %s", path, file_error_text(path, errno));
     if (fstat(fd, &st) == 0 && S_ISREG(st.st_mode))
         return fd;
     close(fd);

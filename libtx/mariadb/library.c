@@ -27,6 +27,9 @@ static void detect_mixture(void)
  * handle has an aligned pointer or NULL. */
 static int check_handle(const MYSQL *conn, struct tx_error *e)
 {
+    if (conn != NULL && conn->net.pvio == NULL && conn->protocol_version == PROTOCOL_VERSION &&
+        conn->net.last_errno != 0)
+        return err_set(e, TX_EINVAL, "the connection is closed: %s", conn->net.last_error);
     if (conn == NULL || conn->net.pvio == NULL)
         return err_set(e, TX_EINVAL, "the connection is closed");
     if (conn->protocol_version != PROTOCOL_VERSION)

@@ -51,8 +51,11 @@ bool run_must_restore(const struct txn *t)
 
 int run_note_loss(struct txn *t, bool looked_open, struct tx_error *e)
 {
+    const struct tx_error cause = *e;
+
     t->run->must_restart |= looked_open;
-    return err_wrap(e, TX_EUNREACHABLE, "the function uses txn_defer(), so it must supply an open connection");
+    return err_set(e, TX_EUNREACHABLE, "%s (a function that uses txn_defer() must supply an open connection)",
+                   cause.msg);
 }
 
 /* Returns NULL if the table is full. */

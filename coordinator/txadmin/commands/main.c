@@ -417,6 +417,11 @@ static int arguments_read(int argc, char **argv, const struct command **command,
         if (strcmp(argv[i], "--") == 0 && *command != NULL &&
             strstr((*command)->operands, "-- COMMAND") != NULL) {
             parsed.program = argv + i + 1;
+        } else if (strcmp(argv[i], "-h") == 0) {
+            wants_help = true;
+            if (i + 1 < argc && !is_option(argv[i + 1]) && command_find(argv[i + 1]) == NULL)
+                rc = err_set(e, TX_EINVAL,
+                             "-h prints the help; name a host with --coordinators tcp://HOST:PORT");
         } else if (is_option(argv[i])) {
             rc = option_read(argc, argv, &i, *command, e);
         } else if (*command == NULL && strcmp(argv[i], "help") == 0) {
@@ -454,6 +459,10 @@ static enum exit_status command_run(const struct command *command)
 {
     if (command == NULL)
         complain("a verb is missing; txadmin --help lists the verbs");
+    else if (strcmp(command->name, "setup") == 0 && parsed.n_operands > 0)
+        complain(
+            "setup takes only options. Write each database in quotes, and without a password: --database 'NAME "
+            "KIND URL', as in --database 'bank postgresql postgresql://db1/bank'. NAME=URL is for txadmin dev");
     else if (parsed.n_operands < command->min_operands || parsed.n_operands > command->max_operands)
         complain("usage: txadmin [OPTION...] %s%s%s", command->name, *command->operands != '\0' ? " " : "",
                  command->operands);

@@ -10,6 +10,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "libtx/shared/util/file_error.h"
 #include "libtx/shared/util/log.h"
 #include "libtx/shared/util/secret_file.h"
 
@@ -66,7 +67,7 @@ static int read_cert(struct pem *p, const char *path, struct tx_error *e)
     int rc;
 
     if (f == NULL)
-        return err_set(e, TX_EIO, "cannot read %.150s: %s", path, strerror(errno));
+        return err_set(e, TX_EIO, "cannot read %.150s: %s", path, file_error_text(path, errno));
     rc = textfile_each_line(f, path, pem_append, p, e);
     fclose(f);
     if (rc != TX_OK)

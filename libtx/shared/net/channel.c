@@ -372,6 +372,7 @@ static int channel_secure_initiator(struct channel *c, const struct channel_secu
     c->initiator->timeout_ms = CHANNEL_HANDSHAKE_MS;
     secure_initiator_init(&c->initiator->secure, security->self, security->accept, security->ctx);
     c->initiator->secure.group = security->own_group;
+    c->initiator->secure.ring = security->ring;
     return TX_OK;
 }
 

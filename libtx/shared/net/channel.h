@@ -35,7 +35,8 @@ struct channel_security {
     void *ctx;
     struct secure_limits limits;             /* used only by a server */
     struct secure_group (*group)(void *ctx); /* server: the group that a refusal reports; may be NULL */
-    const uint64_t *own_group; /* initiator: points to the id of this program's group; may be NULL */
+    const uint64_t *own_group;  /* initiator: points to the id of this program's group; may be NULL */
+    const struct keyring *ring; /* initiator: as in struct secure_initiator; may be NULL */
 };
 
 struct channel {

@@ -248,6 +248,20 @@ static void authenticate(struct secure_initiator *c, const uint8_t *welcome, str
     c->authenticating = true;
 }
 
+static enum secure_event refuse_key(struct secure_initiator *c, const uint8_t key[KEY_SIZE])
+{
+    const struct key_entry *entry = c->ring != NULL ? keyring_find(c->ring, key) : NULL;
+    char text[KEY_TEXT_SIZE], why[sizeof c->why];
+
+    if (entry != NULL && (entry->roles & (ROLE_AGENT | ROLE_COORDINATOR)) == ROLE_AGENT)
+        return fail_handshake(
+            c, "it is an agent, not a coordinator. Use the listen address of txcoordd, by default port 7401");
+    key_format(key, text);
+    snprintf(why, sizeof why, "its key %s is not in the keys file, or lacks the required role%s", text,
+             c->ring != NULL && entry == NULL ? "; or this is an agent's port" : "");
+    return fail_handshake(c, why);
+}
+
 /* Handles WELCOME. Ignores it unless it was encrypted for this handshake. Ends the handshake if the server's
  * signature is wrong or its key is not trusted. */
 static enum secure_event take_welcome(struct secure_initiator *c, const uint8_t *message, size_t len,
@@ -265,13 +279,8 @@ static enum secure_event take_welcome(struct secure_initiator *c, const uint8_t 
         return SECURE_NOTHING;
     if (!secure_verify(secret + KEY_SIZE, &parties))
         return fail_handshake(c, "its signature is wrong: somebody may be intercepting the connection");
-    if (!c->accept(c->ctx, secret)) {
-        char text[KEY_TEXT_SIZE], why[sizeof c->why];
-
-        key_format(secret, text);
-        snprintf(why, sizeof why, "its key %s is not in the keys file, or lacks the required role", text);
-        return fail_handshake(c, why);
-    }
+    if (!c->accept(c->ctx, secret))
+        return refuse_key(c, secret);
     memcpy(c->candidate, secret, KEY_SIZE);
     authenticate(c, message, r);
     return SECURE_ANSWER;

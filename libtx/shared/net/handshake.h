@@ -93,6 +93,7 @@ struct secure_initiator {
     uint8_t peer[KEY_SIZE];      /* the server's key in the open session */
     char why[192];               /* why the last handshake failed; "" if it succeeded */
     const uint64_t *group; /* points to the id of this program's group, which is 0 until known; may be NULL */
+    const struct keyring *ring; /* the keys file, if the server must be a coordinator; only for messages */
 };
 
 /* The callback `accept` returns whether to trust the key at the other end. */

@@ -13,6 +13,7 @@
 
 #include "libtx/shared/protocol/protocol.h"
 #include "libtx/shared/util/durable.h"
+#include "libtx/shared/util/file_error.h"
 #include "libtx/shared/util/secret_file.h"
 #include "libtx/shared/util/textfile.h"
 
@@ -407,7 +408,7 @@ int keyring_load(struct keyring *r, const char *path, struct tx_error *e)
 
     *r = (struct keyring){0};
     if (fd < 0)
-        return err_set(e, TX_EIO, "%s: %s", path, strerror(errno));
+        return err_set(e, TX_EIO, "%s: %s", path, file_error_text(path, errno));
     rc = open_checked(&f, fd, path, false, e);
     if (rc != TX_OK)
         return rc;

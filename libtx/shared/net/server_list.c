@@ -125,8 +125,11 @@ void trusted_init(struct trusted_keys *t, const struct security *security)
 {
     *t = (struct trusted_keys){.security = security != NULL && !security->insecure ? security : NULL};
     if (t->security != NULL)
-        t->channel = (struct channel_security){
-            .self = &security->self, .accept = accept, .ctx = t, .own_group = &t->group};
+        t->channel = (struct channel_security){.self = &security->self,
+                                               .accept = accept,
+                                               .ctx = t,
+                                               .own_group = &t->group,
+                                               .ring = &security->ring};
 }
 
 const struct channel_security *trusted_channel(const struct trusted_keys *t)

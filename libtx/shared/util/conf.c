@@ -12,6 +12,7 @@
 
 #include "libtx/shared/util/conf_line.h"
 #include "libtx/shared/util/conninfo.h"
+#include "libtx/shared/util/file_error.h"
 #include "libtx/shared/util/invariant.h"
 #include "libtx/shared/util/secret_file.h"
 #include "libtx/shared/util/textfile.h"
@@ -547,10 +548,10 @@ static int read_flag(struct conf_run *c, int argc, char **argv, int *at)
     return entries_take(&c->flags, &entry, c->e);
 }
 
-/* Handles --help, --sample-config and --version. Returns false for any other flag. */
+/* Handles --help, -h, --sample-config and --version. Returns false for any other flag. */
 static bool print_if_asked(const struct conf_run *c, const char *flag)
 {
-    if (strcmp(flag, "--help") == 0)
+    if (strcmp(flag, "--help") == 0 || strcmp(flag, "-h") == 0)
         conf_print_help(c->keys, c->program, c->summary, c->default_file);
     else if (strcmp(flag, "--sample-config") == 0)
         conf_print_sample(c->keys, c->program, c->default_file);
@@ -673,7 +674,7 @@ static int apply_file(struct conf_run *c)
     if (f == NULL && c->file == NULL && errno == ENOENT)
         return 0;
     if (f == NULL)
-        return err_set(c->e, TX_EINVAL, "%s: %s", path, strerror(errno));
+        return err_set(c->e, TX_EINVAL, "%s: %s", path, file_error_text(path, errno));
     c->fd = fileno(f);
     rc = textfile_each_line(f, path, apply_line, c, c->e);
     fclose(f);

@@ -6,6 +6,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "libtx/shared/util/file_error.h"
+
 /* Chooses a remedy after which the program can still read the file. Suppose that root owns the file, and its
  * group is not root. Then it is probably meant for a program in that group, even if root runs this check. */
 static const char *remedy_for(const struct stat *st)
@@ -43,8 +45,8 @@ int secret_file_explain(const char *path, int failure, int code, struct tx_error
 {
     struct stat st;
 
-    if (failure != EACCES)
-        return err_set(e, code, "%.150s: %s", path, strerror(failure));
+    if (failure != EACCES || file_error_needs_owner(path))
+        return err_set(e, code, "%.150s: %s", path, file_error_text(path, failure));
     if (stat(path, &st) != 0)
         return err_set(e, code, "%.150s: %s; let user %u enter the directories of this path", path,
                        strerror(failure), (unsigned)geteuid());

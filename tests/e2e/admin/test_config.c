@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "libtx/libtx.h"
@@ -284,10 +285,43 @@ TEST(test_help_and_version)
         assert_says(o.text, "Report a bug");
         assert_string_equal(o.error, "");
         world_output_release(&o);
+        o = world_run(kit.world, WORLD_ARGS(path, "-h"));
+        assert_int_equal(o.code, 0);
+        assert_says(o.text, "Report a bug");
+        world_output_release(&o);
         o = world_run(kit.world, WORLD_ARGS(world_program(kit.world, programs[i], path), "--version"));
         assert_int_equal(o.code, 0);
         snprintf(version, sizeof version, "%s %s\n", programs[i], TX_VERSION);
         assert_string_equal(o.text, version);
         world_output_release(&o);
     }
+}
+
+TEST(test_habits_from_other_commands_get_the_right_form)
+{
+    kit_assert_admin(&kit, WORLD_ARGS("setup", "-h"), 0, "--database");
+    kit_assert_admin(&kit, WORLD_ARGS("status", "-h", "localhost"), 2, "--coordinators tcp://HOST:PORT");
+    kit_assert_admin(&kit, WORLD_ARGS("setup", "bank=postgresql://localhost/bank"), 2, "--database 'NAME KIND");
+}
+
+TEST(test_permission_denied_has_a_remedy)
+{
+    char closed[WORLD_PATH_SIZE + 16], inside[WORLD_PATH_SIZE + 32];
+    struct world_process *daemons[3];
+
+    snprintf(closed, sizeof closed, "%s/closed", world_dir(kit.world));
+    snprintf(inside, sizeof inside, "%s/file", closed);
+    assert_int_equal(mkdir(closed, 0), 0);
+    assert_true(geteuid() != 0 || chown(closed, 65534, 65534) == 0);
+    daemons[0] = world_coordinator_new(kit.world, "closed", WORLD_ARGS("--data_dir", closed));
+    daemons[1] = world_coordinator_new(kit.world, "inside", WORLD_ARGS("--data_dir", inside));
+    daemons[2] =
+        world_agent_new(kit.world, "keyless", NULL, 0, WORLD_ARGS("--serve=bank", "--identity", inside));
+    for (size_t i = 0; i < 3; i++) {
+        world_process_start(daemons[i], NULL);
+        assert_int_not_equal(world_process_wait(daemons[i], KIT_SETTLE_MS), 0);
+        assert_true(
+            world_process_logged(daemons[i], geteuid() == 0 ? "sudo -u nobody" : "Permission denied; "));
+    }
+    assert_int_equal(rmdir(closed), 0);
 }

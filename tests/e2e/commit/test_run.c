@@ -4,6 +4,7 @@
 #include <pthread.h>
 #include <signal.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -333,6 +334,27 @@ static int close_postgresql(txn *t, void *arg, struct tx_error *error)
     PQfinish(pg);
     pg = kit_connect(&kit, A);
     return 0;
+}
+
+static int defer_and_write(txn *t, void *arg, struct tx_error *error)
+{
+    assert_int_equal(txn_defer(t, free, NULL, error), TX_OK);
+    return write_both(t, arg, error);
+}
+
+TEST(a_refused_login_comes_first_in_the_error)
+{
+    char conninfo[WORLD_PATH_SIZE];
+
+    mysql_close(my);
+    my = mysql_init(NULL);
+    assert_null(
+        mysql_real_connect(my, "127.0.0.1", "app", "wrong", "bank", world_server_port(kit.bank[B]), NULL, 0));
+    assert_run(defer_and_write, NULL, 1, TX_EROLLBACK, "bank_b: the connection is closed: Access denied");
+    PQfinish(pg);
+    pg = PQconnectdb(world_server_conninfo(kit.bank[A], "stranger", conninfo));
+    assert_run(defer_and_write, NULL, 1, TX_EROLLBACK, "bank_a: the connection is closed: ");
+    assert_non_null(strstr(e.msg, "stranger"));
 }
 
 TEST(never_touches_a_closed_handle)

@@ -339,7 +339,7 @@ TEST(test_an_impostor_with_its_own_keys)
     load_identity("client", &i.identity); /* a known key without the coordinator role */
     assert_nobody_trusts(&i, "is not in the keys file, or lacks the required role");
     load_identity("agent", &i.identity);
-    assert_nobody_trusts(&i, "is not in the keys file, or lacks the required role");
+    assert_nobody_trusts(&i, "it is an agent, not a coordinator");
     load_identity("node_1", &node);
     identity_generate(&i.identity); /* claims a coordinator's public key */
     memcpy(i.identity.public_key, node.public_key, KEY_SIZE);
