@@ -110,7 +110,8 @@ static char *read_hex(const struct setup *s, const char *name)
 
     if (bytes == NULL)
         return NULL;
-    hex = sodium_bin2hex(memory_require(2 * n + 1, 1, "a file"), 2 * n + 1, (uint8_t *)bytes, n);
+    hex = memory_require(2 * n + 1, 1, "a file");
+    sodium_bin2hex(hex, 2 * n + 1, (uint8_t *)bytes, n);
     free(bytes);
     return hex;
 }
@@ -268,8 +269,10 @@ static bool should_take(const struct setup *s, const cJSON *item, const char *pr
         return true;
     if (strcmp(present, item->valuestring) == 0)
         return false;
-    if (strcmp(hash_text(present, hash), json_text(hashes, item->string)) == 0)
+    if (strcmp(hash_text(present, hash), json_text(hashes, item->string)) == 0) {
+        fprintf(s->progress, "Replacing %s\n", item->string);
         return true;
+    }
     fprintf(s->progress, "Keeping this machine's own %s. To get the folder's, delete it and run setup again\n",
             item->string);
     return false;

@@ -65,7 +65,8 @@ static int check_directory(struct installation *in, struct tx_error *e)
 
     if (setup_read_setting(s, "txcoordd.conf", "node_id", id, e) != TX_OK ||
         setup_read_setting(s, "txcoordd.conf", "identity", identity, e) != TX_OK ||
-        setup_find_configuration(s, &is_configured, e) != TX_OK)
+        setup_find_configuration(s, (const char *const[]){"identity", "insecure", NULL}, &is_configured, e) !=
+            TX_OK)
         return e->code;
     in->has_joined = *identity != '\0' && setup_has_file(s, "keys");
     if (in->has_joined)
@@ -78,6 +79,10 @@ static int check_directory(struct installation *in, struct tx_error *e)
                        "need that one, %s first",
                        s->directory,
                        s->is_system ? "purge and reinstall the packages" : "stop it and delete the directory");
+    if (keys_file_last_machine(in->new_lines) < keys_file_last_machine(in->own_lines))
+        return err_set(
+            e, TX_EREFUSED,
+            "this folder is outdated: it lacks a machine that this one knows. Delete it, and copy the newest");
     if (!in->has_joined && in->secrets == NULL)
         return err_set(
             e, TX_EREFUSED,

@@ -20,12 +20,8 @@ struct invitation {
 /* Keeps a reinstalled machine from creating a second group. */
 static int refuse_second_group(const struct invitation *v, struct tx_error *e)
 {
-    const struct machine *running;
-    bool is_configured;
+    const struct machine *running = v->place.has_peers ? NULL : members_find_running(&v->machines);
 
-    if (setup_find_configuration(&v->setup, &is_configured, e) != TX_OK)
-        return e->code;
-    running = is_configured ? NULL : members_find_running(&v->machines);
     if (running != NULL)
         return err_set(e, TX_EREFUSED,
                        "%s is in use, so a group may exist. Run setup --group there, and --join here",
@@ -123,6 +119,9 @@ static enum exit_status invite_others(struct invitation *v, const struct argumen
     status = members_fetch(&v->members, node);
     if (status != EXIT_DONE)
         return status;
+    /* Ask each machine for its number, because the group may know it under another name. */
+    for (struct machine *one = v->machines.all; one < v->machines.all + v->machines.n; one++)
+        one->number = members_identify(node, one->address, &(bool){false});
     if (write_files(v, &e) != TX_OK)
         return setup_failed(a, &e);
     status = roster_publish(&v->setup, &v->machines, &v->members, node);

@@ -56,6 +56,7 @@ static enum exit_status start_daemons(struct joining *j)
     const struct arguments *node = &j->access.arguments;
     enum exit_status status = members_fetch(&j->members, node);
     struct tx_error e;
+    bool is_empty;
 
     if (status != EXIT_DONE) {
         complain(
@@ -63,9 +64,14 @@ static enum exit_status start_daemons(struct joining *j)
             MACHINE_CLIENT_PORT);
         return status;
     }
-    if (place_start_coordinator(&j->setup, members_find_voter(&j->members, j->machines.self->number) == NULL,
-                                &e) != TX_OK ||
-        setup_read_served(&j->setup, j->setup.resources, &e) != TX_OK ||
+    members_identify(node, j->place.address, &is_empty);
+    if (place_start_coordinator(&j->setup, is_empty, &e) != TX_OK) {
+        status = setup_failed(node, &e);
+        if (members_find_voter(&j->members, j->machines.self->number) == NULL)
+            complain("if this node was removed from the group, first stop it and empty its data directory");
+        return status;
+    }
+    if (setup_read_served(&j->setup, j->setup.resources, &e) != TX_OK ||
         setup_read_resources(&j->setup, &e) != TX_OK)
         return setup_failed(node, &e);
     return setup_start_agent(&j->setup, node);
@@ -86,7 +92,8 @@ static enum exit_status complete_group(struct joining *j, const struct arguments
     status = form_group(&form, (const char *const[]){j->access.address}, 1, &result);
     cJSON_Delete(result);
     if (status != EXIT_DONE)
-        complain("the group is not complete. Check that port %d is open between all machines, in both "
+        complain("the group is not complete. If no other cause is named above, check that port %d is open "
+                 "between all machines, in both "
                  "directions, and run setup again",
                  MACHINE_PEER_PORT);
     return status;
@@ -172,9 +179,12 @@ static enum exit_status report(const struct joining *j)
     fprintf(s->progress,
             "The folder controls the group and its databases. Delete its original, and this copy:\n");
     output_put_shell_line(s->progress, "  rm -r -- ", s->options->join, "");
-    if (status == EXIT_DONE && (!serves_all(j) || (voter != NULL && !json_is_true(voter, "alive"))))
+    if (voter != NULL && !json_is_true(voter, "alive")) {
+        complain("the leader does not hear this node. Check port %d, and the log of txcoordd",
+                 MACHINE_PEER_PORT);
         return EXIT_FINDINGS;
-    return status;
+    }
+    return status == EXIT_DONE && !serves_all(j) ? EXIT_FINDINGS : status;
 }
 
 static enum exit_status join(struct joining *j, const struct arguments *a)

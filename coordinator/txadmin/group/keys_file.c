@@ -77,6 +77,20 @@ bool keys_file_read_machine(const cJSON *line, struct machine *out)
     return true;
 }
 
+unsigned keys_file_last_machine(const cJSON *lines)
+{
+    unsigned highest = 0;
+    struct machine one;
+    const cJSON *line;
+
+    cJSON_ArrayForEach(line, lines)
+    {
+        if (keys_file_read_machine(line, &one) && one.number > highest)
+            highest = one.number;
+    }
+    return highest;
+}
+
 static cJSON *find_key(const cJSON *lines, const uint8_t key[KEY_SIZE])
 {
     char text[KEY_TEXT_SIZE];

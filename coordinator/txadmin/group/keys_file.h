@@ -18,6 +18,8 @@ int keys_file_store(const struct setup *s, const cJSON *lines, struct tx_error *
 bool keys_file_read_key(const cJSON *line, struct key_entry *out);
 bool keys_file_read_machine(const cJSON *line, struct machine *out);
 
+/* Returns the highest number of a recorded machine, or 0. */
+unsigned keys_file_last_machine(const cJSON *lines);
 bool keys_file_has(const cJSON *lines, const uint8_t key[KEY_SIZE]);
 /* Does nothing if the key is there. */
 void keys_file_add(cJSON *lines, const struct key_entry *entry);

@@ -36,6 +36,22 @@ static enum exit_status fetch_list(const struct arguments *a, const char *name, 
     return EXIT_DONE;
 }
 
+/* Returns NULL if the coordinator gives no status. The caller frees it. */
+static cJSON *members_ask_status(const struct arguments *a, const char *address)
+{
+    char copy[MACHINE_ADDRESS_SIZE];
+    struct arguments one = *a;
+    struct tx_error ignored;
+    cJSON *status = NULL;
+
+    snprintf(copy, sizeof copy, "%s", address);
+    one.coordinators = copy;
+    if (request_try(&one, request_question("status"), &status, &ignored) != EXIT_DONE)
+        return NULL;
+    clean_texts(status);
+    return status;
+}
+
 /* Returns the nodes in the status of the leader that this node knows, or NULL. */
 static cJSON *ask_leader_of(const struct arguments *a, const char *address)
 {
@@ -104,21 +120,6 @@ const cJSON *members_find_voter(const struct members *g, uint64_t number)
     return NULL;
 }
 
-cJSON *members_ask_status(const struct arguments *a, const char *address)
-{
-    char copy[MACHINE_ADDRESS_SIZE];
-    struct arguments one = *a;
-    struct tx_error ignored;
-    cJSON *status = NULL;
-
-    snprintf(copy, sizeof copy, "%s", address);
-    one.coordinators = copy;
-    if (request_try(&one, request_question("status"), &status, &ignored) != EXIT_DONE)
-        return NULL;
-    clean_texts(status);
-    return status;
-}
-
 /* Ports */
 
 static bool accepts(const union socket_address *to)
@@ -153,6 +154,16 @@ static bool members_is_open(const char *address)
             return true;
     }
     return false;
+}
+
+unsigned members_identify(const struct arguments *a, const char *address, bool *is_empty)
+{
+    cJSON *status = members_is_open(address) ? members_ask_status(a, address) : NULL;
+    unsigned number = (unsigned)number_of(status, "node");
+
+    *is_empty = strcmp(json_text(status, "group"), "0000000000000000") == 0;
+    cJSON_Delete(status);
+    return number;
 }
 
 const struct machine *members_find_running(const struct machines *m)
@@ -253,7 +264,7 @@ void members_warn(const struct members *g, const struct machines *m)
             complain("node %" PRIu64 " (%s) is none of these machines, but counts for the majority. If you are "
                      "replacing it, run: txadmin node remove %" PRIu64,
                      id, json_text(node, "peer_address"), id);
-        else if (!json_is_true(node, "alive"))
+        else if (one != m->self && !json_is_true(node, "alive"))
             complain("%s is down. If it has lost its disk, run txadmin node remove %" PRIu64
                      " and txadmin key revoke node%" PRIu64 ", and then setup --group",
                      one->host, id, id);

@@ -14,8 +14,9 @@ enum exit_status members_fetch(struct members *g, const struct arguments *a);
 void members_release(struct members *g);
 /* Returns the leader's entry for the node, or NULL if it has no vote. */
 const cJSON *members_find_voter(const struct members *g, uint64_t number);
-/* Returns the status of the coordinator at this address, or NULL if it gives none. The caller frees it. */
-cJSON *members_ask_status(const struct arguments *a, const char *address);
+/* Returns the number of the trusted coordinator that runs at this address, or 0. Sets *is_empty if it has never
+ * been in a group. */
+unsigned members_identify(const struct arguments *a, const char *address, bool *is_empty);
 /* Returns another machine whose coordinator's port accepts a connection, or NULL. */
 const struct machine *members_find_running(const struct machines *m);
 

@@ -4,6 +4,7 @@
 #include <fnmatch.h>
 #include <unistd.h>
 
+#include "coordinator/txadmin/group/keys_file.h"
 #include "coordinator/txadmin/group_env.h"
 #include "libtx/shared/net/address.h"
 
@@ -56,6 +57,31 @@ static int plan_port(struct place *p, const struct setup *s, const struct machin
                          e);
 }
 
+/* Fails if a daemon advertises the name that an earlier run gave this machine. The group may depend on it. */
+static int refuse_new_name(const struct place *p, const struct setup *s, const struct machine *self,
+                           struct tx_error *e)
+{
+    cJSON *lines = cJSON_CreateArray();
+    int rc = keys_file_load(s, lines, e);
+
+    for (const cJSON *line = lines->child; rc == TX_OK && line != NULL; line = line->next) {
+        struct machine old;
+
+        if (!keys_file_read_machine(line, &old) || strcasecmp(old.host, self->host) == 0)
+            continue;
+        for (int i = 0; i < PLACE_PORTS; i++) {
+            if (strcmp(machines_format_address(&old, machines_port_of(p->listen[i]), old.address),
+                       p->advertise[i]) == 0)
+                rc = err_set(e, TX_EINVAL,
+                             "this machine was set up as %s. Use that name in --group, or first delete "
+                             "advertise and peer_advertise in txcoordd.conf and txagentd.conf",
+                             old.host);
+        }
+    }
+    cJSON_Delete(lines);
+    return rc;
+}
+
 int place_plan(struct place *p, const struct setup *s, const struct machine *self, struct tx_error *e)
 {
     *p = (struct place){0};
@@ -64,7 +90,7 @@ int place_plan(struct place *p, const struct setup *s, const struct machine *sel
         plan_port(p, s, self, PLACE_AGENT, s->options->agent_listen, e) != TX_OK)
         return e->code;
     snprintf(p->address, sizeof p->address, "%.*s", ADDRESS_LIMIT, advertised(p, PLACE_CLIENTS));
-    return TX_OK;
+    return refuse_new_name(p, s, self, e);
 }
 
 static int change_setting(const struct setup *s, enum place_port i, const char *key, const char *value,

@@ -56,8 +56,7 @@ static bool is_retired(const struct members *g, unsigned number)
 
 static unsigned highest_number(const struct members *g, const cJSON *lines)
 {
-    unsigned long highest = 1;
-    struct machine old;
+    unsigned long highest = keys_file_last_machine(lines);
     const cJSON *item;
 
     cJSON_ArrayForEach(item, g->nodes)
@@ -75,11 +74,6 @@ static unsigned highest_number(const struct members *g, const cJSON *lines)
             if (number < NODE_ID_LIMIT - MACHINE_LIMIT)
                 highest = MAX(highest, number);
         }
-    }
-    cJSON_ArrayForEach(item, lines)
-    {
-        if (keys_file_read_machine(item, &old))
-            highest = MAX(highest, old.number);
     }
     return (unsigned)highest;
 }
@@ -172,6 +166,8 @@ static cJSON *enroll(const struct setup *s, struct machines *m, const struct mem
     for (struct machine *one = m->all; one < m->all + m->n; one++) {
         const cJSON *voter;
 
+        if (one != m->self && is_retired(g, one->number))
+            one->number = 0;
         recognize(one, g, lines);
         voter = members_find_voter(g, one->number);
         if (one == m->self)

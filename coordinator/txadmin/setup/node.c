@@ -78,13 +78,13 @@ static int open_node_directory(struct setup *s, const char *given, struct tx_err
     return setup_check_text("the directory's path", path, e);
 }
 
-int setup_find_configuration(const struct setup *s, bool *is_configured, struct tx_error *e)
+int setup_find_configuration(const struct setup *s, const char *const *signs, bool *is_configured,
+                             struct tx_error *e)
 {
-    static const char *const signs[] = {"identity", "insecure", "coordinators", "peer_listen"};
     char value[SETUP_TEXT_SIZE] = "";
     int rc = TX_OK;
 
-    for (size_t i = 0; rc == TX_OK && i < sizeof signs / sizeof *signs; i++) {
+    for (size_t i = 0; rc == TX_OK && signs[i] != NULL; i++) {
         rc = setup_read_setting(s, "txcoordd.conf", signs[i], value, e);
         if (rc == TX_OK)
             rc = setup_read_setting(s, "txagentd.conf", signs[i], value, e);
@@ -95,13 +95,14 @@ int setup_find_configuration(const struct setup *s, bool *is_configured, struct 
 
 static int refuse_foreign_node(const struct setup *s, struct tx_error *e)
 {
+    static const char *const signs[] = {"identity", "insecure", "coordinators", "peer_listen", NULL};
     char line[SETUP_TEXT_SIZE];
     bool is_configured;
 
     read_first_line(s, "keys", line);
     if (strstr(line, KEYS_FIRST_LINE) != NULL)
         return TX_OK;
-    if (setup_find_configuration(s, &is_configured, e) != TX_OK)
+    if (setup_find_configuration(s, signs, &is_configured, e) != TX_OK)
         return e->code;
     if (is_configured || setup_has_file(s, "keys"))
         return err_set(e, TX_EREFUSED,

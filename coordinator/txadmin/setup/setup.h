@@ -210,8 +210,9 @@ int setup_write_settings(const struct setup *s, const struct setup_setting *sett
 bool setup_find_user(const char *name, struct setup_owner *out);
 /* Finds the directory and the users. */
 int setup_open_directory(struct setup *s, struct tx_error *e);
-/* Finds out whether a daemon's settings already make it a part of some installation. */
-int setup_find_configuration(const struct setup *s, bool *is_configured, struct tx_error *e);
+/* Finds out whether either daemon has one of the settings in `signs`, which ends with NULL. */
+int setup_find_configuration(const struct setup *s, const char *const *signs, bool *is_configured,
+                             struct tx_error *e);
 /* Calls setup_open_directory(), and refuses a node that setup did not create. */
 int setup_open_node(struct setup *s, struct tx_error *e);
 /* Reads the agent's password for this kind of database, and creates it the first time. */

@@ -13,7 +13,8 @@ def servers():
     """Starts PostgreSQL, which demands the agent's password. All servers end with the process tree of ./run."""
     assert not shell("ip -oneline link show up"), "run these tests with ./run"
     folder = Path(tempfile.mkdtemp())
-    shell(f"""ip link set lo up; ip link add hub up address 02:00:00:00:00:fe type bridge; ip address add {HUB}/24 dev hub
+    shell(f"""ip link set lo up; ip link add hub up address 02:00:00:00:00:fe type bridge
+        ip address add {HUB}/24 dev hub
         cd {folder}; chown nobody .
         as_nobody='setpriv --reuid nobody --regid nogroup --clear-groups'
         $as_nobody initdb --no-sync -U postgres pg

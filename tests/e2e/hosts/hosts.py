@@ -1,4 +1,4 @@
-"""Test hosts: namespaces on one bridge, each with its own name, /etc/hosts and home. The databases run on the bridge."""
+"""Test hosts: namespaces on one bridge, each with its own /etc/hosts and home."""
 import json
 import os
 import shutil
@@ -8,9 +8,10 @@ import time
 from pathlib import Path
 
 NAMES = ["m1", "m2", "m3", "m4", "m5", "app"]
-HUB = "10.77.0.254"
+HUB = "10.77.0.254"  # the bridge, which has the databases
 NODE = "it's #1"  # needs quoting in settings and in the shell
-BANKS = " ".join(f"--database 'bank_{x} postgresql host=db dbname=bank_{x}'" for x in "ab") + " --applications app"
+BANKS = ("--applications app --database 'bank_a postgresql host=db dbname=bank_a' "
+         "--database 'bank_b postgresql host=db dbname=bank_b'")
 TRANSFER = "transfer 'host=db user=app dbname=bank_a' 'host=db user=app dbname=bank_b' 1"
 
 
@@ -51,8 +52,8 @@ class Host:
                                        stdout=subprocess.PIPE)
         with self.holder.stdout as output:
             output.readline()
-        self.prefix = ["nsenter", f"--target={self.holder.pid}", "--net", "--mount", "env", f"--chdir={self.home}",
-                       f"node={self.node}", f"ASSENT_KEYS={self.node}/keys"]
+        self.prefix = ["nsenter", f"--target={self.holder.pid}", "--net", "--mount",
+                       "env", f"--chdir={self.home}", f"node={self.node}", f"ASSENT_KEYS={self.node}/keys"]
         shell(f"ip link add {name} up master hub type veth peer name eth0 netns {self.holder.pid} "
               f"address 02:00:00:00:00:0{NAMES.index(name) + 1}")
         self.run(f"mount --bind hosts /etc/hosts; ip link set lo up; ip link set eth0 up; "

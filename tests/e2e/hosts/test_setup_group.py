@@ -108,7 +108,9 @@ def test_the_first_machine_is_destroyed_under_load_and_replaced(three, new_hosts
     assert len(commands) == 5
     for command in commands:
         m2.run(command + " --yes" * ("revoke" in command))
+    m3.run("mv join first")
     assert "two voters" in m3.join(m2)
+    assert "outdated" in m3.setup("--join first", 1)
     m4.join(m2)
     assert m4.voters() == [2, 3, 4]
     assert "former machine" not in m3.setup("--group m2,m3,m4") and "node1" not in m3.read("keys")
@@ -146,11 +148,13 @@ def test_databases_spread_and_own_settings_stay(three, other_servers):
     m1, m2, m3 = three
     m1.append("named.sql", "one = SELECT 1\n")
     m1.append("txagentd.conf", f'connections = 8\nstatements = "{m1.node}/named.sql"\n')
+    m2.append("txcoordd.conf", f"peer_listen = tcp://{address_of('m2')}:9002\n")
     m2.append("txagentd.conf", "\ufeffconnections = 4 # mine\r\n")
     form(*three)
     m2.run('sed -i "s/dbname=bank_a/& application_name=mine/" "$node/txagentd.conf"')
     password = m1.read("postgresql.pass").split(":")[-1].strip()
-    m1.run('chmod 600 "$node/txagentd.conf"; txadmin resource add listed postgresql "host=db dbname=template1 user=app"')
+    m1.run('chmod 600 "$node/txagentd.conf"')
+    m1.run('txadmin resource add listed postgresql "host=db dbname=template1 user=app"')
     m1.append("txagentd.conf", "serve = listed\n"
               f"resource.inline = postgresql host=db dbname=postgres user=assent_agent password={password}\n")
     m1.setup(f"{GROUP} --applications app --database 'stock mariadb host=db dbname=stock' "
@@ -163,6 +167,17 @@ def test_databases_spread_and_own_settings_stay(three, other_servers):
     assert "connections = 4 # mine" in own and "name=mine" in own
     assert 'connections = "8"' in copied and "name=new" in copied and "/m1/" not in copied
     assert m3.read("named.sql") == m1.read("named.sql")
+
+
+def test_other_names_mean_the_same_machines(three):
+    m1 = three[0]
+    by_address = f"--group {address_of('m1')},m2,m3"
+    m1.setup(f"{GROUP} {BANKS}")
+    assert "was set up as m1" in m1.setup(by_address, 2)
+    m1.run('sed -i /advertise/d "$node"/*.conf')
+    form(*three, arguments=by_address)
+    assert "node remove" not in m1.setup("--group " + ",".join(address_of(host.name) for host in three))
+    assert len(m1.ask("key list")["keys"]) == 12
 
 
 def test_closed_ports_leave_no_two_voters_unannounced(three):
@@ -182,6 +197,7 @@ def test_closed_ports_leave_no_two_voters_unannounced(three):
     m3.open_ports()
     m2.close_port(7402, address_of("m1"))
     until(lambda: "the group has two voters" in m3.join(m1, None, "--timeout 15s"))
+    m1.run("txadmin node remove 3")
     m2.open_ports()
     m3.join(m1)
     assert m3.voters() == [1, 2, 3]
@@ -198,7 +214,7 @@ def test_wrong_folders_and_directories_are_refused(three):
         ("mkdir join/m2", "old copy"),
         ("chmod 755 join", "mode 0700"),
         ("sed -i 's|\"postgresql.pass\":|\"../outside\":|' join/join.json", "damaged"),
-        ("sed -i 's|dbname=bank_a|& sslrootcert=/missing.crt|' join/join.json", "this machine lacks /missing.crt"),
+        ("sed -i 's|dbname=bank_a|& sslrootcert=/missing.crt|' join/join.json", "lacks /missing.crt"),
         ("mv join real; ln -s real join", "it is a link"),
     ]:
         m2.fetch(m1)
