@@ -3,7 +3,7 @@ import json
 import re
 from pathlib import Path
 
-from hosts import address_of, shell, until
+from hosts import address_of, shell, sql, until
 
 EXAMPLE = Path(__file__).resolve().parents[3] / "examples/stunnel"
 MACHINES = ["m1", "m2", "m3", "app"]
@@ -50,6 +50,8 @@ class Group:
         self.hosts = hosts
         *self.nodes, self.app = hosts
         self.coordinators = TUNNELED if has_tls else PLAIN
+        # End the sessions of destroyed hosts, which would fill the server.
+        sql("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE datname LIKE 'bank_%'", "postgres")
         self.make_keys()
         if has_tls:
             certificates = make_certificates(self.app.home / "ca")
