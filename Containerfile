@@ -9,8 +9,7 @@ COPY tests/tools/install-deps tests/tools/
 RUN export DEBIAN_FRONTEND=noninteractive && apt-get -q update && apt-get -q -y upgrade && \
     apt-get -q -y install --no-install-recommends ca-certificates && tests/tools/install-deps unit
 COPY . .
-RUN CFLAGS='-fstack-protector-strong -D_FORTIFY_SOURCE=2' LDFLAGS='-Wl,-z,relro,-z,now' \
-    make -j"$(nproc)" programs && libtx/packaging/image/collect build/release /image
+RUN CFLAGS=-g0 make -j"$(nproc)" programs && libtx/packaging/image/collect build/release /image
 
 FROM scratch
 COPY --from=build /image /

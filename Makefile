@@ -185,20 +185,36 @@ jar-files: jar-library
 
 PACKAGES := libpq libmariadb nanomsg libcjson libuv libsodium libmicrohttpd gnutls
 FLAGS_release := -O2
-FLAGS_wheel   := -O2 -fstack-protector-strong -U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=2
+FLAGS_wheel   := -O2
 FLAGS_test    := -O1 -DASSENT_CRASH_POINTS
 FLAGS_asan    := -O1 -fsanitize=address,undefined,float-cast-overflow -fno-sanitize-recover=all -fno-omit-frame-pointer -DASSENT_CRASH_POINTS
 FLAGS_fuzz    := -O1 -fsanitize=fuzzer-no-link,address,undefined,float-cast-overflow -fno-sanitize-recover=all -fno-omit-frame-pointer
 FLAGS_tsan    := -O1 -fsanitize=thread -DASSENT_CRASH_POINTS
 FLAGS_cov     := -O0 --coverage -fprofile-update=atomic -DASSENT_CRASH_POINTS -DASSENT_COVERAGE
 
-PACKAGE_CFLAGS := $(shell pkg-config --cflags $(PACKAGES) 2>/dev/null)
+# Beside MySQL's headers, install-deps only unpacks MariaDB's. Before make 4.4, $(shell) does not see exported variables.
+ifneq ($(wildcard build/mariadb/libmariadb.pc),)
+export PKG_CONFIG_PATH := $(if $(PKG_CONFIG_PATH),$(PKG_CONFIG_PATH):)$(CURDIR)/build/mariadb
+WITH_MARIADB := PKG_CONFIG_PATH="$(PKG_CONFIG_PATH)"
+endif
+
+PACKAGE_CFLAGS := $(shell $(WITH_MARIADB) pkg-config --cflags $(PACKAGES) 2>/dev/null)
 CPPFLAGS += -I. -D_GNU_SOURCE $(PACKAGE_CFLAGS)
 # Give the demo and the tests only line numbers, as CI does, because those compile faster.
 CFLAGS   ?= $(if $(filter test,$(V)),-g1,-g)
 ALL_CFLAGS = -std=c11 $(FLAGS_$(V)) -fPIC -fvisibility=hidden -pthread -Wall -Wextra -Wshadow -Wconversion \
-             -Wmissing-prototypes -Wstrict-prototypes $(WERROR) -MMD -MP $(CPPFLAGS) $(CFLAGS)
-ALL_LDFLAGS = $(FLAGS_$(V)) -pthread $(LDFLAGS)
+             -Wmissing-prototypes -Wstrict-prototypes $(WERROR) -MMD -MP $(HARDENING) $(CPPFLAGS) $(CFLAGS)
+ALL_LDFLAGS = $(FLAGS_$(V)) -pthread $(LINK_HARDENING) $(LDFLAGS)
+
+# Harden what users install, as Debian does. Add only what the compiler and the caller's flags leave out, because they may
+# have chosen a higher level. The caller's flags come later, so they can also switch each measure off.
+ifneq ($(filter release wheel,$(V)),)
+MACROS := $(shell $(CC) $(FLAGS_$(V)) $(CPPFLAGS) $(CFLAGS) -dM -E -x c /dev/null 2>/dev/null)
+HARDENING := $(if $(filter __SSP_STRONG__ __SSP_ALL__,$(MACROS)),,-fstack-protector-strong) \
+             $(if $(filter _FORTIFY_SOURCE,$(MACROS)),,$(if $(filter __OPTIMIZE__,$(MACROS)),-D_FORTIFY_SOURCE=2))
+LINK_HARDENING := -Wl,-z,relro,-z,now
+$(PROGRAMS): LINK_HARDENING += $(if $(filter -static,$(LDFLAGS)),,-pie)
+endif
 
 MSG_LIBS := -lnanomsg -lsodium
 CORE_LIBS := -lsodium
@@ -207,7 +223,7 @@ CORE_LIBS := -lsodium
 BUNDLED_LIBS := -l:libsodium.a -Wl,--exclude-libs,ALL,-z,relro,-z,now $(if $(filter wheel,$(V)),-s)
 build/wheel/libtx-core.so: CORE_LIBS := $(BUNDLED_LIBS)
 PG_LIBS  := $(shell pkg-config --libs libpq 2>/dev/null)
-MARIADB_LIBS := $(shell pkg-config --libs libmariadb 2>/dev/null)
+MARIADB_LIBS := $(shell $(WITH_MARIADB) pkg-config --libs libmariadb 2>/dev/null)
 TX_LIBS  := $(PG_LIBS) -luv -lcjson $(MSG_LIBS)
 AGENT_LIBS := -lmicrohttpd -lgnutls -lhiredis $(MARIADB_LIBS) $(TX_LIBS)
 
@@ -312,7 +328,7 @@ uninstall: uninstall-python
 uninstall-python:
 	$(if $(PYTHON_DIR),rm -rf "$(DESTDIR)$(PYTHON_DIR)/assent")
 
-deb: deps
+deb:
 	@tests/tools/install-deps deb
 	@libtx/packaging/debian/build-packages build/deb
 

@@ -3,7 +3,8 @@
 MAN_PAGES := $(patsubst docs/reference/%.md,$(B)/man/%.3,$(wildcard docs/reference/libtx*.md)) \
              $(PROGRAMS:$(B)/%=$(B)/man/%.8)
 
-all: man
+# Only `make install` insists on lowdown.
+all: $(if $(shell command -v lowdown),man)
 man: $(MAN_PAGES)
 
 define man_page

@@ -32,6 +32,8 @@ UPGRADES := $(call program,$(UPGRADE_SOURCES))
 OPTIMIZED := %/test_record.o %/test_handshake.o %/test_ledger_model.o %/test_fuzz_corpus.o
 $(filter-out $(OPTIMIZED),$(call obj,$(TEST_SOURCES))): ALL_CFLAGS += -O0
 $(if $(filter asan tsan,$(V)),$(TLIB)): ALL_CFLAGS += -O0
+# Nobody installs the tests, and _FORTIFY_SOURCE would need optimization.
+$(B)/tests/%.o: HARDENING :=
 # The tests' tables leave out trailing zeros. Only clang warns of that in a table with designated fields.
 $(B)/tests/%.o: ALL_CFLAGS += $(if $(findstring clang,$(CC)),-Wno-missing-field-initializers)
 FAST_LINKER := $(if $(shell command -v ld.gold),-fuse-ld=gold)

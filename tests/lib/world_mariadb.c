@@ -21,13 +21,49 @@ enum { INSTALL_MS = 180000 };
         "--performance-schema-error-size=0", "--performance-schema-events-statements-history-long-size=0", \
         "--performance-schema-events-transactions-history-long-size=0"
 
+/* Beside MySQL, install-deps only unpacks MariaDB. Returns false if it has not. Otherwise `prefix` is a link in
+ * the world's directory. Root gets a copy, because the servers' user may not be able to read the source tree.
+ */
+static bool find_unpacked(struct world *w, char prefix[WORLD_PATH_SIZE])
+{
+    char files[WORLD_PATH_SIZE + 32], server[WORLD_PATH_SIZE + 64];
+    struct world_output o;
+
+    snprintf(prefix, WORLD_PATH_SIZE, "%.*s/unpacked-mariadb", WORLD_PATH_SIZE - 32, w->dir);
+    if (access(prefix, F_OK) == 0)
+        return true;
+    snprintf(files, sizeof files, "%s/../mariadb/usr", w->build);
+    snprintf(server, sizeof server, "%s/sbin/mariadbd", files);
+    if (access(server, X_OK) != 0)
+        return false;
+    o = world_run(w, geteuid() == 0 ? WORLD_ARGS("/bin/cp", "-a", files, prefix)
+                                    : WORLD_ARGS("/bin/ln", "-sr", files, prefix));
+    if (o.code != 0)
+        world_fail(w, "cannot create %s: %s", prefix, o.error);
+    world_output_release(&o);
+    return true;
+}
+
+/* Returns the flag that keeps an unpacked MariaDB from reading MySQL's files, or NULL for an installed one. */
+static const char *format_basedir(struct world *w, char out[WORLD_PATH_SIZE + 32])
+{
+    char prefix[WORLD_PATH_SIZE];
+
+    if (!find_unpacked(w, prefix))
+        return NULL;
+    snprintf(out, WORLD_PATH_SIZE + 32, "--basedir=%s", prefix);
+    return out;
+}
+
 static void find_program(struct world *w, const char *name, char out[WORLD_PATH_SIZE])
 {
-    static const char *const places[] = {"/usr/sbin", "/usr/bin", "/usr/local/sbin", "/usr/local/bin",
-                                         "/usr/libexec"};
+    static const char *const places[] = {"sbin", "bin", "local/sbin", "local/bin", "libexec"};
+    char unpacked[WORLD_PATH_SIZE];
+    const char *prefix = find_unpacked(w, unpacked) ? unpacked : "/usr";
 
     for (size_t i = 0; i < sizeof places / sizeof *places; i++) {
-        snprintf(out, WORLD_PATH_SIZE, "%s/%s", places[i], name);
+        snprintf(out, WORLD_PATH_SIZE, "%.*s/%s/%s", WORLD_PATH_SIZE - WORLD_NAME_SIZE - 16, prefix, places[i],
+                 name);
         if (access(out, X_OK) == 0)
             return;
     }
@@ -80,11 +116,12 @@ static void install(struct world *w, const char *program, const char *path, cons
 
 static void make_mariadb_data(struct world *w, const char *path)
 {
-    char program[WORLD_PATH_SIZE];
+    char program[WORLD_PATH_SIZE], basedir[WORLD_PATH_SIZE + 32];
 
     find_program(w, "mariadb-install-db", program);
     install(w, program, path,
-            WORLD_ARGS("--auth-root-authentication-method=normal", "--skip-test-db", MARIADB_FLAGS));
+            WORLD_ARGS("--auth-root-authentication-method=normal", "--skip-test-db", MARIADB_FLAGS,
+                       format_basedir(w, basedir)));
 }
 
 static void make_mysql_data(struct world *w, const char *path)
@@ -116,9 +153,10 @@ static void renew_mysql(struct world *w, const char *data)
 static void define_process(struct world_server *s, const struct world_server_options *o)
 {
     char program[WORLD_PATH_SIZE], data[WORLD_PATH_SIZE + 32], temporary[WORLD_PATH_SIZE + 32], port[32];
-    char settings[WORLD_ARG_LIMIT][WORLD_PATH_SIZE];
+    char settings[WORLD_ARG_LIMIT][WORLD_PATH_SIZE], basedir[WORLD_PATH_SIZE + 32];
     const char *const *own = s->engine == &world_mysql ? WORLD_ARGS(MYSQL_FLAGS)
-                                                       : WORLD_ARGS(MARIADB_FLAGS, "--performance-schema=off");
+                                                       : WORLD_ARGS(MARIADB_FLAGS, "--performance-schema=off",
+                                                                    format_basedir(s->world, basedir));
     const char *bind = s->world->options.network ? "--bind-address=0.0.0.0" : "--bind-address=127.0.0.1";
     const char *more[WORLD_ARG_LIMIT] = {NULL};
     size_t n = 0;

@@ -15,7 +15,7 @@ class Machine:
                      if not name.startswith(("MAKE", "WERROR", "RAFT_"))}
         self.environment = dict(inherited, PATH=f"{self.overrides}:{os.environ['PATH']}",
                                 PKG_CONFIG_PATH=str(self.overrides), MAKEFLAGS=f"-j{os.cpu_count()}")
-        source = ["Makefile", "coordinator", "participant", "libtx", "tests", "examples"]
+        source = ["Makefile", "coordinator", "participant", "libtx", "tests", "examples", "sql", "docs"]
         subprocess.run(["cp", "-a", *source, folder], cwd=ROOT, check=True)
 
     def run(self, command: str, fails: bool = False) -> str:

@@ -36,4 +36,13 @@ def test_a_user_without_sudo_gets_the_command_for_root(machine: Machine) -> None
     command = install(machine, "ID=debian", fails=True).splitlines()[-1].strip()
     assert command == f"cd '{machine.folder}' && tests/tools/install-deps demo"
     machine.run("echo nanomsg >apt.log")
-    assert install(machine, "ID=debian") == ""
+    assert "make will build it from its source" in install(machine, "ID=debian")
+
+
+@pytest.mark.parametrize("argument, packages", [("demo", "libnanomsg-dev libraft-dev"), ("nginx", "nginx")])
+def test_the_packages_are_named_before_the_password(machine: Machine, argument: str, packages: str) -> None:
+    machine.replace_program("id", "echo 1000")
+    machine.replace_program("sudo", "echo Password:; exit 1")
+    output = machine.run("unshare --mount sh -ec 'mount -t tmpfs tmpfs /usr/sbin; "
+                         f"tests/tools/install-deps {argument}'", fails=True)
+    assert output.startswith(f"install-deps: about to install {packages}\nPassword:\n")
