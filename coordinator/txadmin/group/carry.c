@@ -5,10 +5,13 @@
 #include <fcntl.h>
 #include <fnmatch.h>
 #include <sodium.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "coordinator/txadmin/group/folder.h"
+#include "coordinator/txadmin/output.h"
+#include "libtx/shared/util/clock.h"
 #include "libtx/shared/util/memory.h"
 
 /* Has a hash of each database's line and each file, as this machine last sent or received it. A value that no
@@ -141,6 +144,7 @@ static int store_hashes(const struct setup *s, const cJSON *content, struct tx_e
             cJSON_AddStringToObject(part, item->string, hash_text(item->valuestring, hash));
         }
     }
+    json_add_number(hashes, "written_ms", number_of(content, "written_ms"));
     text = cJSON_Print(hashes);
     rc = setup_write_file(s, SHARED_FILE, text, 0600, SETUP_SAME_OWNER, e);
     cJSON_free(text);
@@ -159,6 +163,15 @@ static cJSON *load_hashes(const struct setup *s)
 
     free(text);
     return hashes;
+}
+
+static uint64_t last_written_ms(const struct setup *s)
+{
+    cJSON *hashes = load_hashes(s);
+    uint64_t ms = number_of(hashes, "written_ms");
+
+    cJSON_Delete(hashes);
+    return ms;
 }
 
 /* Packing */
@@ -204,6 +217,7 @@ int carry_pack(const struct setup *s, const cJSON *resources, cJSON *content, st
     const cJSON *r;
 
     cJSON_AddStringToObject(content, "directory", s->directory);
+    json_add_number(content, "written_ms", MAX(clock_wall_ms(), last_written_ms(s) + 1));
     cJSON_AddObjectToObject(content, "files");
     if (pack_settings(s, "txcoordd.conf", content, e) != TX_OK ||
         pack_settings(s, "txagentd.conf", content, e) != TX_OK || visit_settings(&t, e) != TX_OK ||
@@ -257,6 +271,10 @@ int carry_adapt(const struct setup *s, cJSON *content, struct tx_error *e)
         !is_sound(json_member(content, "txagentd.conf"), "*[\n=]*"))
         return err_set(e, TX_EINVAL,
                        "the folder is damaged. Run txadmin setup --group again, and copy the new one");
+    if (number_of(content, "written_ms") < last_written_ms(s))
+        return err_set(e, TX_EREFUSED,
+                       "this folder is outdated: this machine has seen a newer one. Run setup --group again, "
+                       "and copy its folder. If that does not help, check the machines' clocks");
     return visit_settings(&(struct transfer){s, content, adapt_path}, e);
 }
 
@@ -312,9 +330,10 @@ static int unpack_settings(const struct setup *s, const cJSON *settings, const c
     int rc = setup_read_settings(s, file, present, e);
 
     for (const cJSON *item = settings->child; rc == TX_OK && item != NULL; item = item->next) {
-        bool is_database = setup_resource_of(item->string) != NULL || strcmp(item->string, "serve") == 0;
+        bool is_database = setup_resource_of(item->string) != NULL;
+        bool is_spread = is_database || fnmatch("@(serve|statements|listen)", item->string, FNM_EXTMATCH) == 0;
 
-        if ((has_joined && !is_database) ||
+        if ((has_joined && !is_spread) ||
             !should_take(s, item, json_string(present, item->string), json_member(hashes, file)))
             continue;
         if (is_database && secret_within(item->valuestring))

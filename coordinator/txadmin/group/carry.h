@@ -1,6 +1,7 @@
 /* carry: the settings and files that travel in a folder. Its content gets these members:
  *
  *   "directory"                        the node's directory on the machine that wrote it
+ *   "written_ms"                       when it did so; later than all that it had sent or received before
  *   "txcoordd.conf", "txagentd.conf"   the settings, except those that belong to one machine
  *   "files"                            the files in that directory which the agent's settings name, in hex
  *
@@ -12,9 +13,11 @@
 
 /* `resources` is the group's list. Prints the files that do not travel. */
 int carry_pack(const struct setup *s, const cJSON *resources, cJSON *content, struct tx_error *e);
-/* Adapts the content's paths to this node's directory, and fails if a file is missing here. */
+/* Adapts the content's paths to this node's directory. Fails if a file is missing here, or if this machine has
+ * seen newer content. */
 int carry_adapt(const struct setup *s, cJSON *content, struct tx_error *e);
-/* Installs the settings and files. If the node has joined before, it takes only the databases and the files.
+/* Installs the settings and files. If the node has joined before, it takes only the databases, the
+ * statements and the files.
  * Whatever the operator has set or changed on this machine stays, and is printed. */
 int carry_unpack(const struct setup *s, const cJSON *content, bool has_joined, struct tx_error *e);
 

@@ -79,10 +79,6 @@ static int check_directory(struct installation *in, struct tx_error *e)
                        "need that one, %s first",
                        s->directory,
                        s->is_system ? "purge and reinstall the packages" : "stop it and delete the directory");
-    if (keys_file_last_machine(in->new_lines) < keys_file_last_machine(in->own_lines))
-        return err_set(
-            e, TX_EREFUSED,
-            "this folder is outdated: it lacks a machine that this one knows. Delete it, and copy the newest");
     if (!in->has_joined && in->secrets == NULL)
         return err_set(
             e, TX_EREFUSED,

@@ -100,6 +100,9 @@ static int look_up_all(struct machines *m, struct tx_error *e)
         return err_set(e, TX_EINVAL,
                        "none of the group's machines is this one. In --group, name each by an address of "
                        "its own interfaces, or by a name that leads there");
+    /* Go by the others too, because this machine's own name may have an address on IPv4's loopback. */
+    for (size_t i = 0; i < m->n; i++)
+        m->self->needs_ipv6 = m->self->needs_ipv6 || m->all[i].needs_ipv6;
     return TX_OK;
 }
 

@@ -24,6 +24,11 @@ static const char *advertised(const struct place *p, enum place_port i)
     return *p->advertise[i] != '\0' ? p->advertise[i] : p->listen[i];
 }
 
+static bool is_wildcard(const char *listen)
+{
+    return fnmatch("tcp://@(\\*|0.0.0.0|\\[::\\]):*", listen, FNM_EXTMATCH) == 0;
+}
+
 /* Listens on all addresses by default. That keeps local programs working, and the host's own name may lead to
  * loopback. `option` may be NULL. */
 static int plan_port(struct place *p, const struct setup *s, const struct machine *self, enum place_port i,
@@ -49,8 +54,8 @@ static int plan_port(struct place *p, const struct setup *s, const struct machin
                        listen, port->listen,
                        machines_port_of(listen) != 0 ? machines_port_of(listen) : port->number, s->directory,
                        port->file);
-    if (strcmp(advertise, derived) == 0 ||
-        (*advertise == '\0' && fnmatch("tcp://@(\\*|0.0.0.0|\\[::\\]):*", listen, FNM_EXTMATCH) == 0))
+    if (machines_port_of(listen) != 0 &&
+        (strcmp(advertise, derived) == 0 || (*advertise == '\0' && is_wildcard(listen))))
         machines_format_address(self, machines_port_of(listen), advertise);
     return address_check(&(struct address){port->listen, strcmp(listen, "none") != 0 ? listen : NULL,
                                            port->advertise, *advertise != '\0' ? advertise : NULL},
@@ -139,8 +144,9 @@ void place_print_ports(const struct place *p, const struct setup *s)
 {
     fprintf(s->progress,
             "\nThis machine now listens on these addresses. Let your firewall admit their callers:\n");
-    for (int i = 0; i < PLACE_PORTS; i++) {
+    for (enum place_port i = 0; i < PLACE_PORTS; i++) {
         if (machines_port_of(p->listen[i]) != 0)
-            fprintf(s->progress, "  %s  %s\n", p->listen[i], ports[i].callers);
+            fprintf(s->progress, "  %s, advertised as %s: %s\n", p->listen[i], advertised(p, i),
+                    ports[i].callers);
     }
 }

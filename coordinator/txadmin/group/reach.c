@@ -35,8 +35,8 @@ static int refuse_own(const char *name, const char *kind, const struct pairs *p,
 {
     const char *port = pairs_has(p, "port", NULL) ? pairs_find(p, "port") : "";
 
-    return err_set(e, TX_EINVAL, LOCAL_TEXT "give its address: --database '%s %s %s%s%.*s'", name, name, kind,
-                   pairs_has(p, "sentinels", NULL) ? "sentinels=HOST:PORT,…" : "host=HOST",
+    return err_set(e, TX_EINVAL, LOCAL_TEXT "add: --applications USERS --database '%s %s %s%s%.*s'", name, name,
+                   kind, pairs_has(p, "sentinels", NULL) ? "sentinels=HOST:PORT,…" : "host=HOST",
                    *port != '\0' ? " port=" : "", (int)strspn(port, "0123456789,"), port);
 }
 

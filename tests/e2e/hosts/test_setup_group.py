@@ -147,7 +147,7 @@ def test_a_running_node_grows_to_three_and_five_and_keeps_its_address(new_hosts)
 def test_databases_spread_and_own_settings_stay(three, other_servers):
     m1, m2, m3 = three
     m1.append("named.sql", "one = SELECT 1\n")
-    m1.append("txagentd.conf", f'connections = 8\nstatements = "{m1.node}/named.sql"\n')
+    m1.append("txagentd.conf", "connections = 8\n")
     m2.append("txcoordd.conf", f"peer_listen = tcp://{address_of('m2')}:9002\n")
     m2.append("txagentd.conf", "\ufeffconnections = 4 # mine\r\n")
     form(*three)
@@ -155,7 +155,7 @@ def test_databases_spread_and_own_settings_stay(three, other_servers):
     password = m1.read("postgresql.pass").split(":")[-1].strip()
     m1.run('chmod 600 "$node/txagentd.conf"')
     m1.run('txadmin resource add listed postgresql "host=db dbname=template1 user=app"')
-    m1.append("txagentd.conf", "serve = listed\n"
+    m1.append("txagentd.conf", f'serve = listed\nstatements = "{m1.node}/named.sql"\n'
               f"resource.inline = postgresql host=db dbname=postgres user=assent_agent password={password}\n")
     m1.setup(f"{GROUP} --applications app --database 'stock mariadb host=db dbname=stock' "
              "--database 'jobs redis host=db' --database 'bank_a postgresql application_name=new'")
@@ -166,7 +166,7 @@ def test_databases_spread_and_own_settings_stay(three, other_servers):
     own, copied = m2.read("txagentd.conf"), m3.read("txagentd.conf")
     assert "connections = 4 # mine" in own and "name=mine" in own
     assert 'connections = "8"' in copied and "name=new" in copied and "/m1/" not in copied
-    assert m3.read("named.sql") == m1.read("named.sql")
+    assert m3.read("named.sql") == m1.read("named.sql") and f'"{m3.node}/named.sql"' in copied
 
 
 def test_other_names_mean_the_same_machines(three):
@@ -178,6 +178,14 @@ def test_other_names_mean_the_same_machines(three):
     form(*three, arguments=by_address)
     assert "node remove" not in m1.setup("--group " + ",".join(address_of(host.name) for host in three))
     assert len(m1.ask("key list")["keys"]) == 12
+
+
+def test_names_with_only_ipv6(three):
+    for number, host in enumerate(three, 1):
+        names = host.home / "hosts"
+        names.write_text(re.sub(r"10.77.0.(\d) ", r"fd00::\1 ", names.read_text()))
+        host.run(f"ip address add fd00::{number}/64 dev eth0 nodad")
+    form(*three)
 
 
 def test_closed_ports_leave_no_two_voters_unannounced(three):
