@@ -22,7 +22,8 @@
 
 static struct {
     char *coordinators, *name, *listen, *advertise, *serve, *log_level, *identity, *keys, *statements;
-    unsigned connections, statement_cache, max_connections, scan_interval_ms, weight, stop_timeout_ms;
+    unsigned connections, idle_timeout_ms, statement_cache, max_connections, scan_interval_ms, weight,
+        stop_timeout_ms;
     bool insecure;
     struct http_settings http;
 } conf;
@@ -194,6 +195,13 @@ static const struct conf_key txagentd_keys[] = {
      .help = "limit on connections to each resource",
      .min = 4,
      .max = 256},
+    {.name = "idle_timeout",
+     .type = CONF_DURATION,
+     .target = &conf.idle_timeout_ms,
+     .initial = "0s",
+     .argument = "TIME",
+     .help = "close database connections that were not needed for this long; 0s keeps them open",
+     .max = 86400000},
     {.name = "statement_cache",
      .type = CONF_UINT,
      .target = &conf.statement_cache,
@@ -346,6 +354,7 @@ static int run_options(struct agent_options *o, char name[NAME_LIMIT + 1], struc
     o->listen = address.listen;
     o->advertise = address_advertised(&address);
     o->connections = conf.connections;
+    o->idle_timeout_ms = conf.idle_timeout_ms;
     o->statement_cache = conf.statement_cache;
     o->scan_interval_ms = conf.scan_interval_ms;
     o->weight = conf.weight;

@@ -42,7 +42,7 @@ struct agent_options {
     const char *advertise;             /* the address that applications connect to; see address_advertised() */
     const struct security *security;   /* borrowed; NULL: clear text */
     const struct allowlist *allowlist; /* borrowed; the only statements that may run; NULL: any may */
-    unsigned connections, statement_cache, scan_interval_ms;
+    unsigned connections, idle_timeout_ms, statement_cache, scan_interval_ms;
     unsigned weight; /* the agent's share of new work, at most WEIGHT_LIMIT; 0 means 1 */
     bool is_spare;   /* the agent reports weight 0, whatever `weight` says */
     size_t n_resources;

@@ -126,6 +126,7 @@ static int resource_begin(struct resource *r, const struct resource_config *from
                                  .settings = from->settings,
                                  .context = from->context,
                                  .connections = r->agent->options.connections,
+                                 .idle_timeout_ms = r->agent->options.idle_timeout_ms,
                                  .statement_cache = r->agent->options.statement_cache,
                                  .only_finishes = r->agent->options.listen == NULL,
                                  .gate = o != NULL && from->ops->resume != NULL ? &o->gate : NULL,

@@ -41,6 +41,8 @@ static const struct rm_pool_ops rm_mariadb_pool_ops = {
     .classify = rm_mariadb_classify_refusal,
     .tick = rm_mariadb_prune,
     .destroy = rm_mariadb_destroy,
+    .n_kept =
+        1, /* pruning receipts and looking up delegations may wait for a lock, so they cannot use the spare */
 };
 
 /* Opening and closing */

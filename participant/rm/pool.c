@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <utlist.h>
 
 #include "libtx/shared/util/err.h"
@@ -308,6 +309,29 @@ static unsigned pool_size(const struct rm_pool *p)
     return p->n_conns - (p->outgoing != NULL);
 }
 
+/* Keeps `n` connections open for the next idle timeout. */
+static void pool_keep(struct rm_pool *p, unsigned n)
+{
+    p->keep_until_ms[MIN(n, p->options.connections)] = rm_pool_now(p) + p->options.idle_timeout_ms;
+}
+
+/* Notes how many connections the present operations need. Short ones may use the spare, and probes need none.
+ */
+static void pool_note_need(struct rm_pool *p)
+{
+    unsigned n_held = 0, n_short = 0;
+
+    if (p->options.idle_timeout_ms == 0)
+        return;
+    for (const struct rm_conn *c = p->conns; c != NULL; c = c->next) {
+        if (conn_is_in_branch(c) || (c->op != NULL && c->op->may_wait))
+            n_held++;
+        else if (c->op != NULL)
+            n_short++;
+    }
+    pool_keep(p, n_held + MAX(n_short, POOL_SPARE));
+}
+
 /* Sets the connection's state and operation, and updates the pool's counts. Only this may change the state. */
 static void conn_set_state(struct rm_conn *c, enum rm_conn_state state, struct rm_operation *op)
 {
@@ -366,6 +390,7 @@ void rm_conn_start(struct rm_conn *c, struct rm_operation *op)
 {
     conn_set_state(c, RM_CONN_WORKING, op);
     op->deadline_ms = op->is_long_running ? 0 : rm_pool_now(c->pool) + RM_OPERATION_TIMEOUT_MS;
+    pool_note_need(c->pool);
     c->pool->ops->start(c);
 }
 
@@ -571,10 +596,44 @@ static void pool_connect(struct rm_pool *p)
 {
     unsigned wanted = pool_wanted(p);
 
-    while (!pool_pauses(p) && p->n_opening < wanted && pool_size(p) < p->options.connections)
+    while (!pool_pauses(p) && p->n_opening < wanted && pool_size(p) < p->options.connections) {
+        /* Keep the new connection even if another one takes the work, or each short wait would cost a login. */
+        pool_keep(p, pool_size(p) + 1);
         pool_open_conn(p, false);
+    }
     if (p->trials != NULL && p->n_opening == 0 && p->n_conns <= p->options.connections)
         pool_open_conn(p, true);
+}
+
+/* Returns how many connections the pool has not needed within the idle timeout. */
+static unsigned pool_count_surplus(const struct rm_pool *p, uint64_t now)
+{
+    unsigned n_needed = p->options.connections, n_open = 0;
+
+    while (n_needed > 0 && p->keep_until_ms[n_needed] <= now)
+        n_needed--;
+    for (const struct rm_conn *c = p->conns; c != NULL; c = c->next)
+        n_open += c->state != RM_CONN_OPENING && !c->broken && !c->is_retired;
+    return n_open > n_needed ? n_open - n_needed : 0;
+}
+
+/* Closes the newest idle connections first, because the oldest get the probes, and so are known to work. */
+static void pool_shrink(struct rm_pool *p, uint64_t now)
+{
+    unsigned n_surplus;
+
+    if (p->options.idle_timeout_ms == 0 || p->conns == NULL)
+        return;
+    pool_note_need(p);
+    if (p->outgoing != NULL || p->queue.waiting != NULL || p->queue.blockable != NULL)
+        return;
+    n_surplus = pool_count_surplus(p, now);
+    for (struct rm_conn *c = p->conns->prev; n_surplus > 0 && c != p->conns; c = c->prev) {
+        if (c->state == RM_CONN_IDLE && conn_is_free(c) && pool_count_free(p) > POOL_SPARE + p->ops->n_kept) {
+            rm_conn_retire(c);
+            n_surplus--;
+        }
+    }
 }
 
 /* Starts the branch if a session has logged in since it was queued, and otherwise opens one. That session ends
@@ -818,6 +877,7 @@ static void pool_tick(uv_timer_t *timer)
     while (p->ops->wait_ms != 0 && q->waiting != NULL && now - q->waiting->queued_ms >= p->ops->wait_ms)
         queue_reject(q, q->waiting, TX_EBUSY);
     pool_reject_refused(p, now);
+    pool_shrink(p, now);
     pool_end_trials(p, now, RM_UNKNOWN);
     p->ops->tick(p);
     pool_kick(p);

@@ -10,6 +10,8 @@
  * because a full server refuses the next login. Drivers mark each such operation, and their logins and all
  * other operations must not wait for a lock.
  *
+ * With an idle timeout, the pool shrinks to the most connections that it has needed at once within that time.
+ *
  * A resource is up while it has a usable connection. When the last one has broken and no new one can be opened,
  * the resource is down. Then waiting operations are dropped, and the pool keeps trying to connect.
  *
@@ -142,6 +144,7 @@ struct rm_pool_ops {
     void (*tick)(struct rm_pool *p);
     /* Frees the resource, and with it the pool. */
     void (*destroy)(struct rm_pool *p);
+    unsigned n_kept; /* free connections, besides the spare, that the idle timeout leaves open */
 };
 
 struct rm_addresses;
@@ -176,6 +179,8 @@ struct rm_pool {
     unsigned open_handles; /* handles and threads that refer to the pool; closing waits for them */
     void (*closed)(void *arg);
     void *closed_arg;
+    /* Entry n is the time until which the idle timeout leaves n connections open. */
+    uint64_t keep_until_ms[RM_CONNECTIONS_MAX + 1];
 };
 
 /* The pool and its connections */

@@ -166,6 +166,7 @@ struct rm_options {
     const char *settings;
     void *context;
     unsigned connections; /* the pool's maximum size; a few connections are reserved for finishing branches */
+    unsigned idle_timeout_ms; /* the pool closes connections that it has not needed for this long; 0: never */
     unsigned statement_cache; /* statements that each PostgreSQL connection keeps prepared */
     bool only_finishes;       /* no branch will begin here, because the agent accepts no statements */
     /* Borrowed until the resource has closed. NULL: the driver works on any server, and does not watch it. */

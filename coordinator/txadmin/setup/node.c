@@ -226,16 +226,24 @@ static int provide_key(const struct setup *s, const char *name, struct setup_own
     return rc;
 }
 
+static int set_unless_chosen(const struct setup *s, const char *file, const char *key, const char *value,
+                             struct tx_error *e)
+{
+    char present[SETUP_TEXT_SIZE] = "";
+    int rc = setup_read_setting(s, file, key, present, e);
+
+    if (rc != TX_OK || *present != '\0')
+        return rc;
+    return setup_write_setting(s, file, key, value, e);
+}
+
 /* Writes the settings that only a new node gets, unless the operator has chosen them. An existing node keeps
  * the daemon's defaults, because its programs may rely on them. */
 static int configure_new_node(const struct setup *s, struct tx_error *e)
 {
-    char present[SETUP_TEXT_SIZE] = "";
-    int rc = setup_read_setting(s, "txcoordd.conf", "silence_timeout", present, e);
+    int rc = set_unless_chosen(s, "txcoordd.conf", "silence_timeout", "2s", e);
 
-    if (rc != TX_OK || *present != '\0')
-        return rc;
-    return setup_write_setting(s, "txcoordd.conf", "silence_timeout", "2s", e);
+    return rc == TX_OK ? set_unless_chosen(s, "txagentd.conf", "idle_timeout", "30s", e) : rc;
 }
 
 int setup_make_points_directory(const struct setup *s, struct tx_error *e)

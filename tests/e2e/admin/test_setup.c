@@ -197,6 +197,14 @@ TEST(test_only_a_first_run_sets_the_silence_timeout)
                    0, "absent");
 }
 
+TEST(test_only_a_first_run_sets_the_idle_timeout)
+{
+    assert_command("cat \"$node/txagentd.conf\"", 0, "idle_timeout = \"30s\"\n");
+    assert_command("sed -i /^idle_timeout/d \"$node/txagentd.conf\"; add \"bank_a postgresql $A\" >said;"
+                   "grep -q idle_timeout \"$node/txagentd.conf\" || echo absent",
+                   0, "absent");
+}
+
 TEST(test_only_a_new_installation_passes_keepalive)
 {
     assert_command(

@@ -159,7 +159,8 @@ static void begin(unsigned idle)
                                  NULL,
                                  classify,
                                  note_tick,
-                                 note_destroy};
+                                 note_destroy,
+                                 0};
     uv_loop_init(&k.loop);
     assert_int_equal(open_pool(4), TX_OK);
     expect("+1 ");
@@ -572,4 +573,73 @@ TEST(test_a_warm_pool_tries_its_other_addresses_after_one_probe)
         expect_after(RM_PROBE_MS, n_addresses > 1 ? "+5 probe2 " : "probe2 ");
         end();
     }
+}
+
+enum { IDLE_MS = 10000 };
+
+/* Opens a pool with an idle timeout, which has just needed all four connections. */
+static void begin_after_burst(void)
+{
+    begin(4);
+    x.pool.options.idle_timeout_ms = IDLE_MS;
+    submit("abcd");
+    expect("a@1 b@2 c@3 d@4 ");
+    for (unsigned i = 1; i <= 4; i++)
+        rm_conn_enter(conn(i), RM_CONN_IDLE);
+}
+
+TEST(test_without_an_idle_timeout_all_connections_stay)
+{
+    begin(4);
+    expect_after(3600000, "");
+    end();
+}
+
+TEST(test_an_idle_pool_keeps_only_the_spare)
+{
+    begin_after_burst();
+    expect_after(IDLE_MS - 1, "");
+    rm_conn_enter(conn(1), RM_CONN_CLEANING); /* as for a probe */
+    expect_after(1, "-2 -3 -4 ");
+    rm_conn_enter(conn(1), RM_CONN_IDLE);
+    expect_after(3600000, "");
+    end();
+}
+
+TEST(test_a_pool_shrinks_under_a_trickle)
+{
+    begin_after_burst();
+    for (int i = 0; i < 10; i++) {
+        submit("1");
+        expect("1@1 ");
+        rm_conn_enter(conn(1), RM_CONN_IDLE);
+        expect_after(IDLE_MS / 2, i == 1 ? "-3 -4 " : "");
+    }
+    expect_after(IDLE_MS / 2, "-2 ");
+    end();
+}
+
+TEST(test_the_idle_timeout_leaves_parked_connections_and_the_drivers_own)
+{
+    begin_after_burst();
+    x.ops.n_kept = 1;
+    rm_conn_enter(conn(4), RM_CONN_PARKED);
+    expect_after(3600000, "-3 ");
+    end();
+}
+
+TEST(test_a_new_connection_stays_for_the_idle_timeout_even_if_unused)
+{
+    begin_after_burst();
+    expect_after(IDLE_MS, "-2 -3 -4 ");
+    x.grows = true;
+    submit("ab");
+    expect("a@1 +5 ");
+    rm_conn_enter(conn(1), RM_CONN_IDLE);
+    expect("b@1 ");
+    rm_conn_enter(conn(1), RM_CONN_IDLE);
+    rm_conn_ready(conn(5));
+    expect_after(IDLE_MS - 1, "");
+    expect_after(1, "-5 ");
+    end();
 }
