@@ -80,6 +80,7 @@ static void client_free(struct tx_client *c)
         c->memories = m->next;
         free(m);
     }
+    resource_notes_release(&c->notes);
     if (c->rpcs != NULL)
         directory_close(&c->directory);
     rpcs_free(c->rpcs);
@@ -199,30 +200,13 @@ int tx_client_outcome(tx_client *client, const char *id, enum tx_outcome *outcom
 
 /* notes about resources */
 
-/* Returns the resource's note. If there is none, creates it if `add` is set and there is room, or else returns
- * NULL. The caller must hold the mutex. */
-static struct resource_note *client_note(struct tx_client *c, const char *resource, bool add)
-{
-    struct resource_note *n;
-
-    for (size_t i = 0; i < c->n_notes; i++) {
-        if (strcmp(c->notes[i].resource, resource) == 0)
-            return &c->notes[i];
-    }
-    if (!add || c->n_notes == NOTE_LIMIT)
-        return NULL;
-    n = &c->notes[c->n_notes++];
-    strcpy(n->resource, resource);
-    return n;
-}
-
 bool client_expects_write(struct tx_client *client, const char *resource)
 {
     struct resource_note *n;
     bool wrote;
 
     pthread_mutex_lock(&client->mutex);
-    n = client_note(client, resource, false);
+    n = resource_notes_find(&client->notes, resource);
     wrote = n != NULL && n->wrote;
     pthread_mutex_unlock(&client->mutex);
     return wrote;
@@ -233,7 +217,7 @@ void client_note_write(struct tx_client *client, const char *resource, bool wrot
     struct resource_note *n;
 
     pthread_mutex_lock(&client->mutex);
-    n = client_note(client, resource, true);
+    n = resource_notes_provide(&client->notes, resource);
     if (n != NULL)
         n->wrote = wrote;
     pthread_mutex_unlock(&client->mutex);

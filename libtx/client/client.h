@@ -11,19 +11,14 @@
 
 #include "libtx/client/requests/agent_directory.h"
 #include "libtx/client/requests/rpc.h"
+#include "libtx/client/resource_notes.h"
 #include "libtx/client/session/expiry.h"
 #include "libtx/client/session/session.h"
 #include "libtx/client/settings.h"
 #include "libtx/shared/net/keys.h"
 #include "libtx/shared/util/err.h"
 
-enum { NOTE_LIMIT = 64 }; /* resources that a client keeps notes about */
-
-/* What earlier transactions showed about a resource. A missing or outdated note only costs time. */
-struct resource_note {
-    char resource[NAME_LIMIT + 1];
-    bool wrote; /* the last branch on this resource wrote */
-};
+enum { VOTER_LIMIT = 64 };
 
 struct driver_memory;
 
@@ -41,14 +36,12 @@ struct tx_client {
     bool always_reconnects; /* the option reconnect is "always" */
     /* A transaction has depended on whether a MariaDB branch had written, so libtx no longer presumes that. */
     atomic_bool counts_writes;
-    atomic_uint n_refusals; /* resources that have last refused a branch; it changes only under the mutex */
-    pthread_mutex_t mutex;  /* guards `stats`, `notes`, `voters` and `memories` */
+    pthread_mutex_t mutex; /* guards `stats`, `notes`, `voters` and `memories` */
     struct tx_stats stats;
-    struct resource_note notes[NOTE_LIMIT];
-    size_t n_notes;
-    char voters[NOTE_LIMIT][NAME_LIMIT + 1]; /* services whose last answer had a vote; "": free */
-    size_t n_voters;                         /* all that were ever added; a new one replaces the oldest */
-    struct driver_memory *memories;          /* data of the database drivers */
+    struct resource_notes notes;
+    char voters[VOTER_LIMIT][NAME_LIMIT + 1]; /* services whose last answer had a vote; "": free */
+    size_t n_voters;                          /* all that were ever added; a new one replaces the oldest */
+    struct driver_memory *memories;           /* data of the database drivers */
 };
 
 /* Returns TX_EINVAL in a child of the process that opened the client. The client's threads do not exist there,

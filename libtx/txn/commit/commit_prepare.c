@@ -30,7 +30,8 @@ static bool commit_take_identity(struct commit *c)
     if (rpc_is_open(&c->rpc) && !rpc_step(&c->rpc))
         return false;
     if (rpc_is_open(&c->rpc))
-        c->identifying->is_drained = identify_take(&c->rpc, c->txn->client, c->identifying->resource);
+        c->identifying->is_drained =
+            identify_take(&c->rpc, c->txn->client, c->identifying->resource, &c->identifying->served);
     c->identifying = NULL;
     return true;
 }

@@ -11,6 +11,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "libtx/client/resource_notes.h"
 #include "libtx/client/session/open_txns.h"
 #include "libtx/libtx.h"
 #include "libtx/shared/protocol/protocol.h"
@@ -141,7 +142,8 @@ struct txn_branch {
                       */
     bool is_empty;   /* it has had no statement, so it holds no locks; ready() may set this */
     bool is_pooled;  /* its connection leads through a pooler */
-    bool rollback_pending; /* the rollback is unconfirmed, so the coordinator must order it */
+    bool rollback_pending;         /* the rollback is unconfirmed, so the coordinator must order it */
+    struct served_database served; /* a copy from the client's note, which another thread may evict */
     /* Why the branch failed; code 0: it has not. TX_EHEURISTIC: somebody else ended the branch before
      * txn_commit() or txn_rollback() did, and some of its work is committed. TX_EHAZARD: the same may have
      * happened. txn_commit() and txn_rollback() return these codes whenever a driver reports them. */

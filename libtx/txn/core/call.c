@@ -149,7 +149,7 @@ static char *call_find_voter(const struct tx_call *call)
 {
     struct tx_client *client = call->txn->client;
 
-    for (size_t i = 0; i < MIN(client->n_voters, NOTE_LIMIT); i++) {
+    for (size_t i = 0; i < MIN(client->n_voters, VOTER_LIMIT); i++) {
         if (strcmp(client->voters[i], call->service) == 0)
             return client->voters[i];
     }
@@ -165,7 +165,7 @@ static void call_note_voter(const struct tx_call *call)
     if (call->vote == NULL && known != NULL)
         *known = '\0';
     else if (call->vote != NULL && known == NULL)
-        strcpy(client->voters[client->n_voters++ % NOTE_LIMIT], call->service);
+        strcpy(client->voters[client->n_voters++ % VOTER_LIMIT], call->service);
 }
 
 static void call_set_failure(struct tx_call *call, enum call_state state, const struct tx_error *e,

@@ -9,7 +9,6 @@
 #include "libtx/txn/requests/refusals.h"
 
 enum {
-    IDENTIFY_LIMIT = 64, /* resources that a client remembers */
     IDENTIFY_FRESH_MS = 60000,
     IDENTIFY_AGAIN_MS = 1000, /* the shortest pause after a request that got no reply */
     /* After a request that got no reply, the pause is longer by this many times the request's duration. So a
@@ -17,70 +16,38 @@ enum {
     IDENTIFY_PAUSE = 50,
 };
 
-struct known_identity {
-    char resource[NAME_LIMIT + 1];
-    char identity[IDENTITY_LIMIT + 1]; /* the database that the agent serves; "": unknown */
-    uint64_t start_us;                 /* when its server started, by the last answer; 0: unknown */
-    uint64_t until_ms;
-};
-
-struct identify_memory {
-    struct known_identity known[IDENTIFY_LIMIT];
-    size_t next; /* the entry to overwrite next; it wraps around */
-};
-
-/* The caller must hold the client's mutex. NULL: out of memory. */
-static struct identify_memory *identify_get_memory(struct tx_client *client)
+/* Copies the client's last answer to `served`, if it has one. Returns whether it need not ask again yet. */
+static bool identify_recall(struct tx_client *client, const char *resource, struct served_database *served)
 {
-    static const char key;
-
-    return client_memory(client, &key, sizeof(struct identify_memory));
-}
-
-/* Returns NULL if the client has never asked for this resource. The caller must hold the client's mutex. */
-static struct known_identity *identify_known(struct tx_client *client, const char *resource)
-{
-    struct identify_memory *m = identify_get_memory(client);
-
-    for (size_t i = 0; m != NULL && i < IDENTIFY_LIMIT; i++) {
-        if (strcmp(m->known[i].resource, resource) == 0)
-            return &m->known[i];
-    }
-    return NULL;
-}
-
-static bool identify_is_fresh(struct tx_client *client, const char *resource)
-{
-    const struct known_identity *k;
-    bool fresh;
+    const struct resource_note *n;
+    bool is_fresh;
 
     pthread_mutex_lock(&client->mutex);
-    k = identify_known(client, resource);
-    fresh = k != NULL && clock_now_ms() < k->until_ms;
+    n = resource_notes_find(&client->notes, resource);
+    if (n != NULL && n->served.identity[0] != '\0')
+        *served = n->served;
+    is_fresh = n != NULL && clock_now_ms() < n->served_until_ms;
     pthread_mutex_unlock(&client->mutex);
-    return fresh;
+    return is_fresh;
 }
 
-/* Caches the resource's identity for `for_ms`. If `identity` is NULL, keeps the previous one, but not its
- * server's start: an agent that cannot answer may have lost that server. */
-static void identify_note(struct tx_client *client, const char *resource, const char *identity, uint64_t for_ms)
+/* Caches the resource's identity for `for_ms`, and writes it to `served`. If `identity` is NULL, keeps the
+ * previous one, but not its server's start: an agent that cannot answer may have lost that server. */
+static void identify_note(struct tx_client *client, const char *resource, const char *identity, uint64_t for_ms,
+                          struct served_database *served)
 {
-    struct identify_memory *m;
-    struct known_identity *k;
+    struct resource_note *n;
 
     pthread_mutex_lock(&client->mutex);
-    m = identify_get_memory(client);
-    k = identify_known(client, resource);
-    if (k == NULL && m != NULL) {
-        k = &m->known[m->next++ % IDENTIFY_LIMIT];
-        k->identity[0] = '\0';
-        snprintf(k->resource, sizeof k->resource, "%s", resource);
-    }
-    if (k != NULL) {
-        k->until_ms = clock_now_ms() + for_ms;
-        if (identity != NULL)
-            snprintf(k->identity, sizeof k->identity, "%s", identity);
-        k->start_us = identity != NULL ? identity_take_start(k->identity) : 0;
+    n = resource_notes_provide(&client->notes, resource);
+    if (identity != NULL)
+        snprintf(served->identity, sizeof served->identity, "%s", identity);
+    else if (n != NULL && n->served.identity[0] != '\0')
+        *served = n->served;
+    served->start_us = identity != NULL ? identity_take_start(served->identity) : 0;
+    if (n != NULL) {
+        n->served = *served;
+        n->served_until_ms = clock_now_ms() + for_ms;
     }
     pthread_mutex_unlock(&client->mutex);
 }
@@ -88,12 +55,12 @@ static void identify_note(struct tx_client *client, const char *resource, const 
 /* Lets other transactions use the previous answer while one of them asks again. */
 static void identify_extend(struct tx_client *client, const char *resource, uint64_t until_ms)
 {
-    struct known_identity *k;
+    struct resource_note *n;
 
     pthread_mutex_lock(&client->mutex);
-    k = identify_known(client, resource);
-    if (k != NULL && k->identity[0] != '\0' && k->until_ms < until_ms)
-        k->until_ms = until_ms;
+    n = resource_notes_find(&client->notes, resource);
+    if (n != NULL && n->served.identity[0] != '\0' && n->served_until_ms < until_ms)
+        n->served_until_ms = until_ms;
     pthread_mutex_unlock(&client->mutex);
 }
 
@@ -107,7 +74,8 @@ bool identify_start(struct rpc *rpc, struct tx_client *client, struct waiter *w,
 }
 
 /* A coordinator that is too old for this request answers with TX_EPROTO. */
-bool identify_take(struct rpc *rpc, struct tx_client *client, const char *resource)
+bool identify_take(struct rpc *rpc, struct tx_client *client, const char *resource,
+                   struct served_database *served)
 {
     uint64_t again_ms = IDENTIFY_AGAIN_MS + IDENTIFY_PAUSE * (clock_now_ms() - rpc->started_ms);
     const struct wire_message *reply;
@@ -117,12 +85,12 @@ bool identify_take(struct rpc *rpc, struct tx_client *client, const char *resour
 
     refusals_note(client, resource, is_drained);
     identify_note(client, resource, identity,
-                  identity != NULL || rc == TX_EPROTO ? IDENTIFY_FRESH_MS : again_ms);
+                  identity != NULL || rc == TX_EPROTO ? IDENTIFY_FRESH_MS : again_ms, served);
     rpc_end(rpc);
     return is_drained;
 }
 
-static void identify_ask(struct tx_client *client, const char *resource)
+static void identify_ask(struct tx_client *client, const char *resource, struct served_database *served)
 {
     struct waiter *w = rpcs_waiter_take(client->rpcs);
     struct rpc rpc;
@@ -130,7 +98,7 @@ static void identify_ask(struct tx_client *client, const char *resource)
     if (w != NULL && identify_start(&rpc, client, w, resource)) {
         while (!rpc_step(&rpc))
             rpcs_wait(client->rpcs, w, NULL, 0, rpc_due_ms(&rpc));
-        (void)identify_take(&rpc, client, resource);
+        (void)identify_take(&rpc, client, resource, served);
     }
     rpcs_waiter_give(client->rpcs, w);
 }
@@ -163,7 +131,7 @@ struct txn_branch *identify_find_due(const struct txn *t)
         if (b->is_identified || !identify_is_direct(b))
             continue;
         if (refusals_include(t->client, b->resource) ||
-            (b->driver->identity != NULL && !identify_is_fresh(t->client, b->resource)))
+            (b->driver->identity != NULL && !identify_recall(t->client, b->resource, &b->served)))
             return b;
     }
     return NULL;
@@ -197,37 +165,18 @@ static void identify_explain(struct txn_branch *b, const char *here, const char 
             b->resource, name, other);
 }
 
-/* Returns true if the resource's agent is known to serve another database than `here`; then `served` is that
- * database. */
-static bool identify_differs(struct tx_client *client, const char *resource, const char *here,
-                             char served[IDENTITY_LIMIT + 1])
+/* Returns true if the agent is known to serve another database than `here`. */
+static bool identify_differs(const struct served_database *served, const char *here)
 {
-    const struct known_identity *k;
-    bool differs;
-
-    pthread_mutex_lock(&client->mutex);
-    k = identify_known(client, resource);
-    differs = k != NULL && k->identity[0] != '\0' && !identity_same(k->identity, here);
-    if (differs)
-        strcpy(served, k->identity);
-    pthread_mutex_unlock(&client->mutex);
-    return differs;
+    return served->identity[0] != '\0' && !identity_same(served->identity, here);
 }
 
 /* The refusal is temporary, because the agent may be about to follow a switchover. */
 static bool identify_is_on_copy(struct txn_branch *b)
 {
-    struct tx_client *client = b->txn->client;
     uint64_t start_us = b->driver->server_start != NULL ? b->driver->server_start(b) : 0;
-    const struct known_identity *k;
-    bool is_on_copy;
+    bool is_on_copy = start_us != 0 && b->served.start_us != 0 && b->served.start_us != start_us;
 
-    if (start_us == 0)
-        return false;
-    pthread_mutex_lock(&client->mutex);
-    k = identify_known(client, b->resource);
-    is_on_copy = k != NULL && k->start_us != 0 && k->start_us != start_us;
-    pthread_mutex_unlock(&client->mutex);
     if (is_on_copy)
         (void)branch_refuse_for_now(
             b, "its connection leads to a copy of the server that the agent serves under this name; "
@@ -237,22 +186,24 @@ static bool identify_is_on_copy(struct txn_branch *b)
 
 bool identify_branch_mismatch(struct txn_branch *b)
 {
-    struct tx_client *client = b->txn->client;
     const char *here = b->driver->identity != NULL ? b->driver->identity(b) : "";
-    char served[IDENTITY_LIMIT + 1];
 
     if (*here == '\0')
         return false;
-    if (!identify_differs(client, b->resource, here, served))
+    (void)identify_recall(b->txn->client, b->resource, &b->served);
+    if (!identify_differs(&b->served, here))
         return identify_is_on_copy(b);
-    identify_explain(b, here, served);
+    identify_explain(b, here, b->served.identity);
     return true;
 }
 
 bool identify_connection_mismatch(struct tx_client *client, const char *resource, const char *here,
                                   char served[IDENTITY_LIMIT + 1])
 {
-    if (!identify_is_fresh(client, resource) || identify_differs(client, resource, here, served))
-        identify_ask(client, resource);
-    return identify_differs(client, resource, here, served);
+    struct served_database known = {0};
+
+    if (!identify_recall(client, resource, &known) || identify_differs(&known, here))
+        identify_ask(client, resource, &known);
+    strcpy(served, known.identity);
+    return identify_differs(&known, here);
 }

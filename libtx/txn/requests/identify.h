@@ -21,8 +21,9 @@ struct txn_branch *identify_find_due(const struct txn *t);
 /* Asks which database the resource's agent serves. If this returns true, call identify_take() when the RPC is
  * over. */
 bool identify_start(struct rpc *rpc, struct tx_client *client, struct waiter *w, const char *resource);
-/* Caches the answer, and ends the RPC. Returns whether the resource is drained. */
-bool identify_take(struct rpc *rpc, struct tx_client *client, const char *resource);
+/* Caches the answer, updates `served`, and ends the RPC. Returns whether the resource is drained. */
+bool identify_take(struct rpc *rpc, struct tx_client *client, const char *resource,
+                   struct served_database *served);
 /* Notes the leader's ABORT if a drain may have caused it, so that the next commit asks first. */
 void identify_note_abort(const struct txn *t, const struct wire_decided *decided);
 /* Returns whether a switchover can explain that two identities differ. A MariaDB replica has an identity of its

@@ -1,48 +1,32 @@
 /* refusals: a client's set of refusing resources. While it is empty, nothing here takes the mutex. */
 #include "libtx/txn/requests/refusals.h"
 
-#include <stdio.h>
-#include <string.h>
-
-/* Returns the entry with this name, or NULL. "" finds a free one. The caller must hold the client's mutex. */
-static char *refusals_find(struct tx_client *client, const char *resource)
-{
-    static const char key;
-    char(*names)[NAME_LIMIT + 1] = client_memory(client, &key, NOTE_LIMIT * sizeof *names);
-
-    for (size_t i = 0; names != NULL && i < NOTE_LIMIT; i++) {
-        if (strcmp(names[i], resource) == 0)
-            return names[i];
-    }
-    return NULL;
-}
-
 void refusals_note(struct tx_client *client, const char *resource, bool has_refused)
 {
-    char *entry;
+    struct resource_notes *notes = &client->notes;
+    struct resource_note *n;
 
-    if (!has_refused && client->n_refusals == 0)
+    if (!has_refused && notes->n_refusals == 0)
         return;
     pthread_mutex_lock(&client->mutex);
-    entry = refusals_find(client, resource);
-    if (entry != NULL && !has_refused) {
-        *entry = '\0';
-        client->n_refusals--;
-    } else if (entry == NULL && has_refused && (entry = refusals_find(client, "")) != NULL) {
-        snprintf(entry, NAME_LIMIT + 1, "%s", resource);
-        client->n_refusals++;
+    n = has_refused ? resource_notes_provide(notes, resource) : resource_notes_find(notes, resource);
+    if (n != NULL) {
+        notes->n_refusals = notes->n_refusals - n->has_refused + has_refused;
+        n->has_refused = has_refused;
     }
     pthread_mutex_unlock(&client->mutex);
 }
 
 bool refusals_include(struct tx_client *client, const char *resource)
 {
+    const struct resource_note *n;
     bool is_included;
 
-    if (client->n_refusals == 0)
+    if (client->notes.n_refusals == 0)
         return false;
     pthread_mutex_lock(&client->mutex);
-    is_included = refusals_find(client, resource) != NULL;
+    n = resource_notes_find(&client->notes, resource);
+    is_included = n != NULL && n->has_refused;
     pthread_mutex_unlock(&client->mutex);
     return is_included;
 }

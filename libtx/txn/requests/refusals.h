@@ -8,7 +8,7 @@
 
 #include "libtx/txn/core/txn.h"
 
-/* Adds or removes the note. It adds none beyond NOTE_LIMIT, or if memory is short. */
+/* Adds or removes the note. It adds none if memory is short. */
 void refusals_note(struct tx_client *client, const char *resource, bool has_refused);
 bool refusals_include(struct tx_client *client, const char *resource);
 /* Returns whether the transaction has a branch in such a resource. */

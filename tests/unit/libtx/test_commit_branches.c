@@ -153,6 +153,52 @@ TEST(test_a_branch_in_the_wrong_database_is_rolled_back)
     assert_commit(TX_EROLLBACK, "its connection leads to shop", "-a-astray");
 }
 
+static void commit_for_tenants(unsigned n)
+{
+    for (unsigned i = 0; i < n;) {
+        struct txn_branch *b;
+        struct txn *other;
+        char name[32];
+
+        assert_int_equal(txn_begin(client, &other, &e), TX_OK);
+        for (unsigned k = 0; k < 50; k++) {
+            snprintf(name, sizeof name, "tenant%u", i++);
+            assert_int_equal(txn_add_branch(other, BRANCH_DIRECT, name, &driver, NULL, &b, &e), TX_OK);
+        }
+        assert_int_equal(txn_commit(other, TXN_COMPLETED, &e), TX_OK);
+        txn_free(other);
+    }
+    *finished = '\0';
+}
+
+TEST(test_a_client_remembers_a_thousand_resources)
+{
+    commit_for_tenants(1000);
+    kit->asked[WIRE_IDENTIFY] = 0;
+    commit_for_tenants(1000);
+    /* A busy machine may repeat a few requests that timed out. */
+    assert_in_range(kit->asked[WIRE_IDENTIFY], 0, 20);
+}
+
+/* Acts like another thread that visits many tenants while this branch prepares. */
+static bool step_after_evictions(struct txn_branch *b)
+{
+    if (b->op == OP_PREPARE)
+        commit_for_tenants(RESOURCE_NOTE_LIMIT);
+    return step(b);
+}
+
+TEST(test_an_eviction_does_not_hide_a_wrong_database)
+{
+    static struct branch_driver slow;
+
+    slow = driver;
+    slow.step = step_after_evictions;
+    add(BRANCH_DIRECT, "a");
+    add(BRANCH_DIRECT, "astray")->driver = &slow;
+    assert_commit(TX_EROLLBACK, "its connection leads to shop", "-a-astray");
+}
+
 static const struct refusal {
     const char *name;
     char *sqlstate;
