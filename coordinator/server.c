@@ -15,6 +15,8 @@ enum {
     /* The most requests to read in one loop turn, counting each request inside a batch. The loop
      * then wakes at once for the rest. */
     SERVER_TURN_LIMIT = 512,
+    SERVER_TURN_MS =
+        5, /* time limit for a turn's requests, because Raft's messages and timers wait meanwhile */
     SERVER_TICK_MS = 50,     /* time between two calls of leader_tick() */
     SERVER_REPORT_MS = 1000, /* minimum time between log lines about malformed or refused requests */
 };
@@ -231,6 +233,7 @@ static size_t server_take_batch(struct server *s, const struct channel_message *
 static void on_server_readable(uv_poll_t *poll, int status, int events)
 {
     struct server *s = poll->data;
+    uint64_t until_ms = clock_now_ms() + SERVER_TURN_MS;
     struct channel_message in;
 
     (void)status;
@@ -241,6 +244,8 @@ static void on_server_readable(uv_poll_t *poll, int status, int events)
         else
             server_message(s, &in, &in.origin, in.data, in.len);
         channel_release(&in);
+        if (clock_now_ms() >= until_ms)
+            break;
     }
 }
 

@@ -16,6 +16,7 @@ enum {
     CHANNEL_REFUSED_MS = 1000,       /* pause after a refused handshake */
     CHANNEL_LARGE = 4096,            /* encrypt larger messages only if there is room to send them */
     CHANNEL_BATCH = 64,              /* handshake messages that one channel_receive() handles */
+    CHANNEL_BATCH_MS = 5,            /* the time that a server spends on such messages in one call */
     HANDSHAKE_REQUEST = 0,           /* request id of handshake messages; other ids start at 1 */
 };
 
@@ -274,6 +275,7 @@ static int initiator_next(struct channel *c, struct channel_message *m)
 
 int channel_receive(struct channel *c, struct channel_message *m)
 {
+    uint64_t until_ms = 0;
     int rc;
 
     if (c->socket < 0)
@@ -288,6 +290,10 @@ int channel_receive(struct channel *c, struct channel_message *m)
         if (c->end->take(c, m))
             return 1;
         channel_release(m);
+        if (i == 0)
+            until_ms = clock_now_ms() + CHANNEL_BATCH_MS;
+        else if (c->stream == NULL && clock_now_ms() >= until_ms)
+            break;
     }
     return 0;
 }
@@ -317,7 +323,9 @@ void channel_keep(struct channel *c)
     initiator_expire_sessions(c->initiator, now);
     if (!c->initiator->secure.open && c->initiator->begun_ms != 0)
         channel_check_name(c); /* a server that refuses or ignores the handshake may be the wrong one */
-    if (handshake_due(c->initiator, now))
+    /* Wait for a connection before making another HELLO, because each costs a key pair. The first is always
+     * made, so that a refusal does not outlive its connection. */
+    if (handshake_due(c->initiator, now) && (channel_connected(c) || !c->initiator->secure.greeting))
         handshake_begin(c, now);
 }
 

@@ -426,6 +426,59 @@ TEST(test_a_stale_handshake_is_begun_again)
     line_close(&l);
 }
 
+static unsigned key_pairs, key_pair_ms;
+
+/* Replaces libsodium's function, to count its calls and to make them slow. */
+int crypto_kx_keypair(unsigned char pk[crypto_kx_PUBLICKEYBYTES], unsigned char sk[crypto_kx_SECRETKEYBYTES])
+{
+    key_pairs++;
+    stopped_clock_move(key_pair_ms);
+    randombytes_buf(sk, crypto_kx_SECRETKEYBYTES);
+    return crypto_scalarmult_base(pk, sk);
+}
+
+TEST(test_no_key_pairs_are_made_without_a_connection)
+{
+    struct line l;
+
+    line_open(&l, true, true);
+    channel_close(&l.caller);
+    channel_close(&l.server);
+    assert_int_equal(channel_dial(&l.caller, l.address, LIMIT, &l.caller_security, NULL), TX_OK);
+    key_pairs = 0;
+    for (int i = 0; i < 100; i++)
+        channel_keep(&l.caller);
+    assert_in_range(key_pairs, 0, 1);
+    server_open(&l);
+    assert_true(ask(&l, 1, "back"));
+    line_close(&l);
+}
+
+TEST(test_a_slow_server_takes_few_handshakes_at_a_time)
+{
+    enum { CALLERS = 10 };
+    struct channel callers[CALLERS];
+    struct channel_message m;
+    struct line l;
+
+    line_open_stopped(&l);
+    for (int i = 0; i < CALLERS; i++) {
+        assert_int_equal(channel_dial(&callers[i], l.address, LIMIT, &l.caller_security, NULL), TX_OK);
+        for (int k = 0; k < 5; k++) {
+            poll(NULL, 0, STEP_MS);
+            channel_keep(&callers[i]);
+        }
+    }
+    key_pairs = 0;
+    key_pair_ms = 10;
+    assert_int_equal(channel_receive(&l.server, &m), 0);
+    key_pair_ms = 0;
+    assert_in_range(key_pairs, 0, 2);
+    for (int i = 0; i < CALLERS; i++)
+        channel_close(&callers[i]);
+    line_close(&l);
+}
+
 /* A forked child must not send, because it would reuse its parent's message numbers. */
 TEST(test_a_child_says_nothing)
 {
