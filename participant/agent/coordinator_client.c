@@ -292,11 +292,19 @@ bool coordinator_client_leader_is_older(const struct coordinator_client *p, uint
     return p->leader != NULL && p->leader->known.version != 0 && p->leader->known.version < version;
 }
 
+/* Whether the key lacks only some of the resources. The leader then denies a PULL and also acknowledges it,
+ * which it never does for a revoked key. */
+static bool coord_is_partly_denied(const struct coordinator_client *p)
+{
+    return p->is_denied && p->has_grant && coord_now(p) - p->accepted_ms < COORD_SILENCE_MS;
+}
+
 /* Does not require a recent WORK message: an idle leader sends an empty one from time to time, but before
  * version 9 every PULL postpones it. */
 bool coordinator_client_is_served(const struct coordinator_client *p)
 {
-    return coordinator_client_connected(p) && !p->is_foreign && coord_now(p) >= p->refused_until_ms;
+    return coordinator_client_connected(p) && !p->is_foreign &&
+           (coord_now(p) >= p->refused_until_ms || coord_is_partly_denied(p));
 }
 
 const char *coordinator_client_why_locked_out(const struct coordinator_client *p)
@@ -387,7 +395,7 @@ static void coord_follow(struct coordinator_client *p, struct coordinator_conn *
     p->leader = conn;
     p->lost_logged = p->none_logged = false;
     p->reception = RECEPTION_NONE;
-    p->heard_ms = p->ready_ms = p->task_ms = coord_now(p);
+    p->heard_ms = p->ready_ms = p->task_ms = p->accepted_ms = coord_now(p);
     p->sent_ms = p->asked_ms = 0;
     p->due = true;
     log_line(LOG_INFO, "coordinator", "state=connected address=%s", conn->known.address);
@@ -447,6 +455,7 @@ static void coord_error(struct coordinator_client *p, struct coordinator_conn *c
             log_line(LOG_WARN, "coordinator", "state=refuses address=%s error=\"%s\"", conn->known.address,
                      error->text);
         snprintf(p->reason, sizeof p->reason, "%s", error->text);
+        p->is_denied = error->code == TX_EDENIED;
         p->refused_until_ms = coord_now(p) + PULL_RENEW_OLD_MS + COORD_SILENCE_MS;
         if (error->code == TX_EPROTO && request == p->pull_request)
             coord_refused(p, error->text);
@@ -496,6 +505,10 @@ static void coord_take_work(struct coordinator_client *p, const struct wire_work
         coord_begin_search(p);
     } else {
         coord_learn(p, &work->nodes);
+        p->has_grant = p->has_grant || work->n_standings > 0 || work->n_definitions > 0;
+        if (work->received != p->accepted)
+            p->accepted_ms = coord_now(p);
+        p->accepted = work->received;
     }
     if (work->n_items > 0)
         p->task_ms = coord_now(p);

@@ -80,8 +80,11 @@ struct coordinator_client {
     size_t n_reports;               /* number of reports in the newest PULL */
     uint64_t
         refused_until_ms; /* after a refused PULL, coordinator_client_is_served() is false until this time */
-    bool is_foreign;      /* the newest WORK came from another group */
-    bool lacks_role;      /* a coordinator has denied the agent before it offered any resource */
+    bool is_denied;       /* the newest refusal was about the rights of the agent's key */
+    bool has_grant;       /* a leader has sent a verdict or a definition, so the key allows some resource */
+    uint64_t accepted, accepted_ms; /* the newest PULL that a leader has acknowledged, and when */
+    bool is_foreign;                /* the newest WORK came from another group */
+    bool lacks_role;                /* a coordinator has denied the agent before it offered any resource */
     enum coordinator_reception reception;
     struct trusted_keys trusted;
     struct buf out;
@@ -100,7 +103,8 @@ bool coordinator_client_connected(const struct coordinator_client *p);
 bool coordinator_client_reports_availability(const struct coordinator_client *p);
 /* Whether there is a leader, and it does not speak this version of the messages yet. */
 bool coordinator_client_leader_is_older(const struct coordinator_client *p, uint8_t version);
-/* Whether a leader of the agent's own group answers, and has refused no recent PULL. */
+/* Whether a leader of the agent's own group answers, and has refused no recent PULL. It may deny some of the
+ * resources. */
 bool coordinator_client_is_served(const struct coordinator_client *p);
 /* Returns why the handshake fails with every coordinator, or NULL. Valid until the loop runs again. */
 const char *coordinator_client_why_locked_out(const struct coordinator_client *p);
