@@ -123,7 +123,7 @@ static void agent_serve_metrics(void *arg, const struct http_request *request)
 void agent_metrics_start(struct agent_metrics *m, struct http *http, struct agent *a)
 {
     *m = (struct agent_metrics){.agent = a, .started_s = time(NULL)};
-    for (size_t i = 0; i < a->n_resources; i++)
+    for (size_t i = 0; i < RESOURCE_LIMIT; i++)
         on_slots(&m->slots[i], NULL, NULL);
     uv_timer_init(a->loop, &m->timer);
     m->timer.data = m;

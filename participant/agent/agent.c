@@ -479,6 +479,28 @@ int agent_open(struct agent *a, uv_loop_t *loop, const struct agent_options *opt
     return rc;
 }
 
+int agent_add_resources(struct agent *a, const struct resource_config *list, size_t n, struct tx_error *e)
+{
+    struct resource *added = a->resources + a->n_resources;
+
+    if (n > RESOURCE_LIMIT - a->n_resources)
+        return err_set(e, TX_EBUSY,
+                       "an agent serves %d resources at most, and removed ones count until it restarts",
+                       RESOURCE_LIMIT);
+    for (size_t i = 0; i < n; i++) {
+        int rc = resource_open(&added[i], a, &list[i], e);
+
+        if (rc != TX_OK) {
+            while (i > 0)
+                resource_discard(&added[--i]);
+            return rc;
+        }
+    }
+    a->n_resources += n;
+    agent_report_resources(a);
+    return TX_OK;
+}
+
 void agent_drain(struct agent *a)
 {
     a->stopping = true;

@@ -90,6 +90,9 @@ struct agent {
  * address is not on this machine; TX_EIO: cannot listen; TX_ENOMEM. After an error the caller must still call
  * agent_stop() and agent_release(), for what was opened before. */
 int agent_open(struct agent *a, uv_loop_t *loop, const struct agent_options *options, struct tx_error *e);
+/* Begins to serve `n` more resources, whose names must be new. After an error it serves none of them. TX_EBUSY:
+ * too many; otherwise see resource_open(). */
+int agent_add_resources(struct agent *a, const struct resource_config *list, size_t n, struct tx_error *e);
 /* Reports to the leader that the agent is stopping. The agent then begins no new branches, but goes on serving
  * those that it has, until agent_stop(). drain_turn() says when to call that. */
 void agent_drain(struct agent *a);

@@ -188,6 +188,12 @@ void resource_close(struct resource *r)
     resource_end(r->ops, rm, r->instance);
 }
 
+void resource_discard(struct resource *r)
+{
+    resource_close(r);
+    *r = (struct resource){.agent = r->agent, .n_closing = r->n_closing}; /* for resource_closed() */
+}
+
 /* Definitions */
 
 /* Notes what is wrong with the definition, for the coordinator, and logs it unless it is the same as before. */

@@ -96,5 +96,7 @@ void resource_turn(struct resource *r);
 struct wire_resource resource_state(const struct resource *r);
 /* Closes the resource. If it was open, agent_closed() follows. */
 void resource_close(struct resource *r);
+/* Undoes resource_open() in the same turn of the loop, so that the struct can take another resource. */
+void resource_discard(struct resource *r);
 
 #endif
