@@ -44,7 +44,7 @@ struct resource_note *resource_notes_provide(struct resource_notes *notes, const
     strcpy(r->name, resource);
     if (notes->all != NULL && HASH_COUNT(notes->all) == RESOURCE_NOTE_LIMIT)
         evict_oldest(notes);
-    HASH_ADD_KEYPTR(hh, notes->all, r->name, (unsigned)strlen(r->name), r);
+    HASH_ADD(hh, notes->all, name[0], (unsigned)strlen(r->name), r);
     if (r->hh.tbl != NULL)
         return &r->note;
     free(r);

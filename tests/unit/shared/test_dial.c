@@ -36,8 +36,10 @@ static int open_listener(struct server *s)
     static unsigned n_servers;
     int fd = socket(AF_INET, SOCK_STREAM, 0);
 
-    if (s->at.sin_family == 0)
-        s->at = (struct sockaddr_in){.sin_family = AF_INET, .sin_addr = {htonl(INADDR_LOOPBACK + ++n_servers)}};
+    if (s->at.sin_family == 0) {
+        s->at.sin_family = AF_INET;
+        s->at.sin_addr.s_addr = htonl(INADDR_LOOPBACK + ++n_servers);
+    }
     setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &(int){1}, sizeof(int));
     assert_int_equal(bind(fd, (struct sockaddr *)&s->at, sizeof s->at), 0);
     assert_int_equal(getsockname(fd, (struct sockaddr *)&s->at, &(socklen_t){sizeof s->at}), 0);
