@@ -7,6 +7,9 @@
  * If more resources follow, a paged answer has "next", the greatest name in the page. doctor_page: {after}
  * continues with the names after that one, in an answer of the same form. So resources may come and go between
  * two pages.
+ *
+ * If the question has "paced", a page also ends after a few questions to agents. Each resource then has
+ * "position", so that txadmin can restore the order of registration across these small pages.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -20,7 +23,10 @@
 #include "libtx/shared/db/kind.h"
 
 enum {
-    DOCTOR_PAGE = 100,     /* resources in a page; the leader lets only 256 questions wait for agents */
+    /* Questions to agents in a paced page. Each causes a login, and many logins at once would fill the server
+       and stall the agent. */
+    DOCTOR_QUESTIONS = 8,
+    DOCTOR_PAGE = 100,     /* resources in a page */
     DOCTOR_UNPAGED = 1000, /* most resources to examine for an old txadmin that fetches no pages */
 };
 
@@ -48,6 +54,8 @@ struct doctor_walk {
     cJSON *subjects;
     struct tx_error *error;
     int rc;
+    bool is_paced;
+    uint64_t position; /* resources visited so far, including those of other pages */
     const char *after; /* the page starts after the resource of this name */
     const char *last;  /* the name of the page's last resource; NULL: no limit */
     uint64_t n;        /* resources in the page so far */
@@ -57,7 +65,10 @@ struct doctor_walk {
 struct doctor_names {
     const char *after;
     size_t n;
-    char names[DOCTOR_PAGE + 1][NAME_LIMIT + 1];
+    struct {
+        char name[NAME_LIMIT + 1];
+        bool needs_question;
+    } items[DOCTOR_PAGE + 1];
 };
 
 static void check_agent(const struct leader_resource *r, cJSON *findings)
@@ -270,6 +281,12 @@ static void check_recovery(const struct leader_resource *r, cJSON *findings)
                     v.resolved, v.found, v.rate, v.left_ms / 1000 + 1);
 }
 
+/* A service gets the question even if it is not up, because only it knows why the check of its store fails. */
+static bool needs_question(const struct leader_resource *r)
+{
+    return r->drain != DRAIN_DONE && r->alive && (r->up || kind_get(r->kind)->is_embedded);
+}
+
 /* Adds the findings on one resource, and asks one of its agents to check it. */
 static bool examine_resource(void *arg, const struct leader_resource *r)
 {
@@ -278,11 +295,14 @@ static bool examine_resource(void *arg, const struct leader_resource *r)
                                  .name = "answer"};
     cJSON *findings;
 
+    w->position++;
     if (strcmp(r->name, w->after) <= 0 || (w->last != NULL && strcmp(r->name, w->last) > 0))
         return true;
     if (++w->n > DOCTOR_UNPAGED)
         return true;
     findings = add_subject(w->subjects, r->name, &q.into);
+    if (w->is_paced)
+        json_add_number(q.into, "position", w->position);
     check_drain(w->request, r, findings);
     if (r->drain == DRAIN_DONE)
         return true;
@@ -295,8 +315,7 @@ static bool examine_resource(void *arg, const struct leader_resource *r)
     }
     check_lineage(r, findings);
     check_recovery(r, findings);
-    /* Ask a service even if it is not up, because only it knows why the check of its store fails. */
-    if (!r->alive || (!r->up && !kind_get(r->kind)->is_embedded))
+    if (!needs_question(r))
         return true;
     w->rc = admin_inspect(w->request, &q, w->error);
     return w->rc == TX_OK;
@@ -309,23 +328,28 @@ static bool collect_page_name(void *arg, const struct leader_resource *r)
 
     if (strcmp(r->name, p->after) <= 0)
         return true;
-    while (at > 0 && strcmp(r->name, p->names[at - 1]) < 0)
+    while (at > 0 && strcmp(r->name, p->items[at - 1].name) < 0)
         at--;
     if (at > DOCTOR_PAGE)
         return true;
     p->n += p->n <= DOCTOR_PAGE;
-    memmove(p->names + at + 1, p->names + at, (p->n - 1 - at) * sizeof *p->names);
-    snprintf(p->names[at], sizeof *p->names, "%s", r->name);
+    memmove(p->items + at + 1, p->items + at, (p->n - 1 - at) * sizeof *p->items);
+    snprintf(p->items[at].name, sizeof p->items[at].name, "%s", r->name);
+    p->items[at].needs_question = needs_question(r);
     return true;
 }
 
 static void examine_page(struct doctor_walk *w)
 {
     struct doctor_names page = {.after = w->after};
+    size_t n = 0, n_questions = 0;
 
+    w->is_paced = json_is_true(w->request->question, "paced");
     leader_each_resource(w->request->with->leader, w->request->now, collect_page_name, &page);
-    if (page.n > DOCTOR_PAGE) {
-        w->last = page.names[DOCTOR_PAGE - 1];
+    while (n < page.n && n < DOCTOR_PAGE && (!w->is_paced || n_questions < DOCTOR_QUESTIONS))
+        n_questions += page.items[n++].needs_question;
+    if (n < page.n) {
+        w->last = page.items[n - 1].name;
         cJSON_AddStringToObject(w->request->answer, "next", w->last);
     }
     leader_each_resource(w->request->with->leader, w->request->now, examine_resource, w);

@@ -3,7 +3,10 @@
 
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
+#include <utlist.h>
 
+#include "coordinator/txadmin/doctor_merge.h"
 #include "coordinator/txadmin/doctor_notes.h"
 #include "coordinator/txadmin/list.h"
 #include "coordinator/txadmin/output.h"
@@ -50,6 +53,7 @@ static cJSON *doctor_question(void)
     cJSON *question = request_question("doctor");
 
     cJSON_AddTrueToObject(question, "paged");
+    cJSON_AddTrueToObject(question, "paced");
     return question;
 }
 
@@ -170,18 +174,37 @@ static void confirm_leftovers(const struct arguments *a, cJSON **answer)
     prefer_leader(a, answer);
 }
 
+/* Returns 0 after a failure. */
+static size_t count_resources(const struct arguments *a)
+{
+    cJSON *question = request_question("resources"), *answer;
+    struct tx_error e;
+    size_t n;
+
+    json_add_number(question, "limit", 1);
+    if (request_try(a, question, &answer, &e) != EXIT_DONE)
+        return 0;
+    n = number_of(answer, "total");
+    cJSON_Delete(answer);
+    return n;
+}
+
 /* Adds the resources that did not fit into the first answer. Frees the answer if that fails. */
 static enum exit_status add_further_pages(const struct arguments *a, cJSON *answer)
 {
+    size_t total = *json_text(answer, "next") != '\0' ? count_resources(a) : 0;
     char next[NAME_LIMIT + 1];
 
     snprintf(next, sizeof next, "%s", json_text(answer, "next"));
     cJSON_DeleteItemFromObjectCaseSensitive(answer, "next");
     while (*next != '\0') {
         cJSON *question = request_question("doctor_page"), *page;
+        size_t n = (size_t)cJSON_GetArraySize(json_member(answer, "subjects")) - 1;
         enum exit_status status;
 
+        progress_show("Examining resources", n, MAX(n, total));
         cJSON_AddStringToObject(question, "after", next);
+        cJSON_AddTrueToObject(question, "paced");
         status = request_ask(a, question, &page);
         if (status != EXIT_DONE) {
             cJSON_Delete(answer);
@@ -193,7 +216,30 @@ static enum exit_status add_further_pages(const struct arguments *a, cJSON *answ
         snprintf(next, sizeof next, "%s", json_text(page, "next"));
         cJSON_Delete(page);
     }
+    progress_end();
     return EXIT_DONE;
+}
+
+static int compare_positions(const cJSON *a, const cJSON *b)
+{
+    uint64_t x = number_of(a, "position"), y = number_of(b, "position");
+
+    return (x > y) - (x < y);
+}
+
+/* Sorts the subjects by their positions, and removes those. The coordinator has none, and so stays first. The
+ * sort is stable, because a leader before 0.9.0 sends no positions. */
+static void restore_order(cJSON *subjects)
+{
+    cJSON *subject;
+
+    if (subjects == NULL)
+        return;
+    DL_SORT(subjects->child, compare_positions); /* cJSON links its items as utlist does */
+    cJSON_ArrayForEach(subject, subjects)
+    {
+        cJSON_DeleteItemFromObjectCaseSensitive(subject, "position");
+    }
 }
 
 enum exit_status cmd_doctor(const struct arguments *a)
@@ -210,8 +256,10 @@ enum exit_status cmd_doctor(const struct arguments *a)
     status = add_further_pages(a, answer);
     if (status != EXIT_DONE)
         return status;
+    restore_order(json_member(answer, "subjects"));
     if (a->json)
         return request_print_answer(answer);
+    doctor_merge_resources(json_member(answer, "subjects"));
     doctor_notes_add(a, answer);
     cJSON_ArrayForEach(subject, json_member(answer, "subjects"))
     {

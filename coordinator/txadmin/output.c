@@ -1,4 +1,5 @@
-/* output: writes txadmin's errors, formats durations and counts, and reads confirmations from the terminal. */
+/* output: writes txadmin's errors and progress, formats durations and counts, and reads confirmations from the
+ * terminal. */
 #include "coordinator/txadmin/output.h"
 
 #include <errno.h>
@@ -9,10 +10,40 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "libtx/shared/util/clock.h"
 #include "libtx/shared/util/json.h"
 #include "libtx/shared/util/utf8.h"
 
+enum { PROGRESS_MS = 10000 };
+
 static char last_complaint[4096];
+static bool has_progress_line;   /* the terminal's cursor stands behind the progress */
+static uint64_t progress_due_ms; /* the time of the next line without a terminal; 0: no work is in progress */
+
+void progress_show(const char *what, size_t n, size_t total)
+{
+    if (isatty(STDERR_FILENO)) {
+        fprintf(stderr, "\r%s: %zu of %zu", what, n, total);
+        has_progress_line = true;
+    } else if (clock_now_ms() >= progress_due_ms) {
+        if (progress_due_ms != 0)
+            fprintf(stderr, "%s: %zu of %zu\n", what, n, total);
+        progress_due_ms = clock_now_ms() + PROGRESS_MS;
+    }
+}
+
+static void progress_erase(void)
+{
+    if (has_progress_line)
+        fputs("\r\033[K", stderr);
+    has_progress_line = false;
+}
+
+void progress_end(void)
+{
+    progress_erase();
+    progress_due_ms = 0;
+}
 
 void complaint_print(void)
 {
@@ -20,6 +51,7 @@ void complaint_print(void)
 
     memcpy(line, last_complaint, sizeof line);
     utf8_make_line(line);
+    progress_erase();
     fprintf(stderr, "txadmin: %s\n", line);
 }
 

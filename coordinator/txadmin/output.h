@@ -15,6 +15,11 @@ void complain_quietly(const char *format, ...) __attribute__((format(printf, 1, 
 /* Prints the text of complaint() as complain() does. */
 void complaint_print(void);
 
+/* Prints "what: 12 of 50" on standard error: on a terminal at each call, otherwise every ten seconds. */
+void progress_show(const char *what, size_t n, size_t total);
+/* Erases the progress from the terminal. An error message does so too. */
+void progress_end(void);
+
 /* For data that must not appear on a screen. If standard output is a terminal or closed, prints an error that
  * names `what` and suggests `redirection`, and returns false. */
 bool output_is_redirected(const char *what, const char *redirection);

@@ -4,7 +4,6 @@
 #include <stdio.h>
 #include <string.h>
 #include <time.h>
-#include <unistd.h>
 
 #include "coordinator/txadmin/commands/commands.h"
 #include "coordinator/txadmin/list.h"
@@ -14,7 +13,6 @@
 #include "coordinator/txadmin/table.h"
 
 enum {
-    PROGRESS_S = 10,
     FINISH_POLL_MS = 200,
 };
 
@@ -43,27 +41,6 @@ static enum exit_status batch_end(const struct arguments *a, enum exit_status st
     if (a->json && status != EXIT_DONE && status != EXIT_FINDINGS)
         request_print_failure(codes[status]);
     return status;
-}
-
-/* Prints "12 of 50" on standard error: on a terminal after each step, otherwise every ten seconds. Call it with
- * a `total` of 0 at the end. */
-static void batch_progress(const char *what, size_t n, size_t total)
-{
-    static time_t last;
-    bool terminal = isatty(STDERR_FILENO);
-    time_t now = time(NULL);
-
-    if (total == 0) {
-        fputs(terminal ? "\r\033[K" : "", stderr);
-        last = now;
-    } else if (terminal) {
-        fprintf(stderr, "\r%s: %zu of %zu", what, n, total);
-    } else if (last != 0 && now - last >= PROGRESS_S) {
-        fprintf(stderr, "%s: %zu of %zu\n", what, n, total);
-        last = now;
-    }
-    if (last == 0)
-        last = now;
 }
 
 /* resolve --all. The coordinator's advice (coordinator/admin/advice.h) says what to do with each
@@ -132,7 +109,7 @@ static enum exit_status make_plan(struct batch *b)
         json_add_number(item, "age_ms", number_of(t, "age_ms"));
         cJSON_AddStringToObject(item, "application", json_text(t, "application"));
         cJSON_AddItemToArray(b->items, item);
-        batch_progress("Inspecting transactions", ++b->n, total);
+        progress_show("Inspecting transactions", ++b->n, total);
         status = take_advice(&b->a, item);
         if (status != EXIT_DONE && status != EXIT_REFUSED)
             break;
@@ -143,7 +120,7 @@ static enum exit_status make_plan(struct batch *b)
             total--;
         }
     }
-    batch_progress("", 0, 0);
+    progress_end();
     return status == EXIT_REFUSED ? EXIT_DONE : status;
 }
 
@@ -210,10 +187,10 @@ static void run_plan(struct batch *b)
         cJSON_AddFalseToObject(item, "done");
         if (!answers || !is_resolvable(item))
             continue;
-        batch_progress("Resolving", ++n, b->n_resolvable);
+        progress_show("Resolving", ++n, b->n_resolvable);
         answers = resolve_item(b, item);
     }
-    batch_progress("", 0, 0);
+    progress_end();
 }
 
 /* Reporting the result */
@@ -267,14 +244,14 @@ static cJSON *await_finished(const struct arguments *a)
     int n = cJSON_GetArraySize(left), before = n;
 
     for (unsigned waited_ms = 0; n > 0 && waited_ms < a->timeout_ms; waited_ms += FINISH_POLL_MS) {
-        batch_progress("Transactions that agents are still finishing", (size_t)n, (size_t)before);
+        progress_show("Transactions that agents are still finishing", (size_t)n, (size_t)before);
         nanosleep(&pause, NULL);
         cJSON_Delete(left);
         left = fetch_unfinished(a);
         waited_ms = cJSON_GetArraySize(left) < n ? 0 : waited_ms;
         n = cJSON_GetArraySize(left);
     }
-    batch_progress("", 0, 0);
+    progress_end();
     return left;
 }
 
@@ -464,11 +441,11 @@ static enum exit_status forget_transactions(const struct arguments *a, const cJS
     {
         if (status != EXIT_DONE || !ended_as_decided(t))
             continue;
-        batch_progress("Forgetting", n + 1, total);
+        progress_show("Forgetting", n + 1, total);
         status = forget_transaction(&quiet, json_text(t, "id"));
         n += status == EXIT_DONE;
     }
-    batch_progress("", 0, 0);
+    progress_end();
     return status == EXIT_DONE ? print_forgotten(a, n) : status;
 }
 

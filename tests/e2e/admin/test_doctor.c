@@ -74,14 +74,85 @@ TEST(test_every_resource_is_examined)
     assert_int_equal(code, FINDINGS);
     assert_int_equal(cJSON_GetArraySize(cJSON_GetObjectItem(answer, "subjects")), 1 + n);
     assert_int_equal(cJSON_GetObjectItem(answer, "errors")->valueint, n);
+    for (int i = 0; i < n; i++) { /* in the order of registration, although the pages go by name */
+        const cJSON *subject = cJSON_GetArrayItem(cJSON_GetObjectItem(answer, "subjects"), 1 + i);
+        char name[32];
+
+        snprintf(name, sizeof name, "r%d_%d", i / RESOURCE_LIMIT, i % RESOURCE_LIMIT);
+        assert_string_equal(cJSON_GetObjectItem(subject, "subject")->valuestring, name);
+        assert_int_equal(cJSON_GetArraySize(subject), 2);
+    }
     cJSON_Delete(answer);
-    assert_admin(WORLD_ARGS("doctor"), FINDINGS, "\nr0_0\n|\nr1_35\n|\nr1_36\n|\nr15_63\n|1024 errors");
-    assert_admin(WORLD_ARGS("doctor"), FINDINGS, "txadmin resource test r0_0 says");
+    assert_admin(WORLD_ARGS("doctor"), FINDINGS, "r0_0|r1_35|r1_36|r15_63|1024 errors");
+    assert_admin(WORLD_ARGS("doctor"), FINDINGS, "txadmin resource test NAME says");
     /* The previous release's txadmin asks for no further pages. */
     assert_true(line_open(&line, "operator"));
     assert_non_null(line_ask(&line, &unpaged, LINE_MS));
     assert_non_null(strstr(line.answer.admin.json, "only 1000 of 1024 were examined"));
     line_close(&line);
+}
+
+static void declare_resources(int from, int to)
+{
+    for (int i = from; i <= to; i++) {
+        char name[16];
+
+        snprintf(name, sizeof name, "idle_%d", i);
+        assert_admin(WORLD_ARGS("resource", "add", name, "postgresql", "dbname=idle"), DONE, name);
+    }
+}
+
+static int count_in_doctor(const char *part)
+{
+    struct world_output o = world_admin(world, WORLD_ARGS("doctor"));
+    int n = 0;
+
+    for (const char *at = strstr(o.text, part); at != NULL; at = strstr(at + 1, part))
+        n++;
+    world_output_release(&o);
+    return n;
+}
+
+TEST(test_equal_findings_are_printed_once_above_20_resources)
+{
+    declare_resources(1, 20);
+    assert_int_equal(count_in_doctor("no agent has reported it"), 20);
+    /* This name is also a part of many words in the finding. */
+    assert_admin(WORLD_ARGS("resource", "add", "e", "postgresql", "dbname=e"), DONE, "e");
+    assert_int_equal(count_in_doctor("no agent has reported it"), 1);
+    assert_admin(WORLD_ARGS("doctor"), FINDINGS,
+                 "\nall 21 resources\n  error |resource remove NAME\n|21 errors");
+    assert_admin(WORLD_ARGS("doctor", "--json"), FINDINGS, "resource remove idle_1\"|resource remove e\"");
+}
+
+TEST(test_a_heading_names_the_resources_or_the_exceptions)
+{
+    int n = 1 + RESOURCE_LIMIT;
+
+    declare_resources(1, 1);
+    introduce_agent(0, NULL, 0);
+    assert_true(world_wait(KIT_SETTLE_MS, are_registered, &n));
+    /* The agent's own name is that of its first resource, which therefore stands alone. */
+    assert_admin(WORLD_ARGS("doctor"), FINDINGS,
+                 "\nall resources except idle_1, r0_0\n|\nidle_1\n  error |resource remove idle_1\n");
+    declare_resources(2, 12);
+    assert_admin(WORLD_ARGS("doctor"), FINDINGS, "\n12 resources: idle_1, |,\nidle_|\n63 resources: r0_1, ");
+}
+
+TEST(test_a_terminal_shows_the_progress)
+{
+    char program[WORLD_PATH_SIZE], key[WORLD_PATH_SIZE], command[2 * WORLD_LINE_SIZE];
+    int n = 2 * RESOURCE_LIMIT;
+    struct world_output o;
+
+    introduce_agent(0, NULL, 0);
+    introduce_agent(1, NULL, 0);
+    assert_true(world_wait(KIT_SETTLE_MS, are_registered, &n));
+    snprintf(command, sizeof command, "'%s' --identity '%s' doctor", world_program(world, "txadmin", program),
+             world_identity(world, "operator", key));
+    o = world_run(world, WORLD_ARGS("/usr/bin/script", "-qec", command, "/dev/null"));
+    assert_non_null(strstr(o.text, "\rExamining resources: 100 of 128\r\033[Kcoordinator"));
+    world_output_release(&o);
 }
 
 /* Returns the answer, and frees the question. */
