@@ -19,10 +19,11 @@ endif
 # The programs
 
 BENCH_PROGRAMS := $(addprefix $(B)/tests/bench/,run_txbench decision_rate footprint failover lost_machine recovery outage pause \
-                    bench_embed bench_locks round_trips scrape_cost bench_mysql bench_redis servers distance/delay)
+                    bench_embed bench_locks round_trips scrape_cost fleet_cost bench_mysql bench_redis servers distance/delay)
 $(BENCH_PROGRAMS): %: %.o $(B)/libtx/txbench/bench_stats.o $(B)/tests/all.a ; $(link_harness)
 $(B)/tests/bench/failover: $(call obj,$(wildcard tests/bench/failover_*.c))
 $(B)/tests/bench/outage: $(call obj,tests/bench/floor.c libtx/txbench/bench_cpu.c)
+$(B)/tests/bench/fleet_cost: $(B)/libtx/txbench/bench_cpu.o
 $(B)/tests/bench/bench_embed: $(B)/tests/bench/preparing_stock.o
 $(B)/tests/bench/bench_embed: private AGENT_LIBS += $(SQLITE_LIBS)
 $(B)/tests/bench/bench_locks: $(B)/tests/bench/etcd_lock.o
@@ -113,6 +114,8 @@ bench-trips: deps ## the round trips of a commit on each network path
 	@$(call released,bench/round_trips)
 bench-scrape: deps ## what /metrics costs with 64 resources and 10,000 transactions in flight
 	@$(call released,bench/scrape_cost)
+bench-fleet: deps ## the idle cost and a commit's cost with 10, 100 and 300 databases
+	@$(call released,bench/fleet_cost) $(BENCH_ARGS)
 bench-footprint: deps ## the memory, disk and connections of each program
 	@$(call released,bench/footprint)
 
