@@ -22,6 +22,7 @@ void *lint_list_some(const void *head);
     for ((element) = lint_list_some(head), (following) = lint_list_some(head); (element) != NULL; \
          (element) = (following), (following) = lint_list_some(head))
 #define DL_FOREACH_SAFE(head, element, following) DL_FOREACH_SAFE2(head, element, following, next)
+#define DL_SORT(head, compare) ((void)(compare), (head) = lint_list_some(&(head)))
 #define LL_PREPEND2(head, add, next) DL_PREPEND(head, add)
 #define LL_DELETE2(head, element, next) DL_DELETE2(head, element, prev, next)
 #define DL_COUNT(head, element, counter)      \
