@@ -34,6 +34,7 @@ static bool has_several(void *arg)
 static int open_listener(struct server *s)
 {
     static unsigned n_servers;
+    socklen_t size = sizeof s->at;
     int fd = socket(AF_INET, SOCK_STREAM, 0);
 
     if (s->at.sin_family == 0) {
@@ -42,7 +43,7 @@ static int open_listener(struct server *s)
     }
     setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &(int){1}, sizeof(int));
     assert_int_equal(bind(fd, (struct sockaddr *)&s->at, sizeof s->at), 0);
-    assert_int_equal(getsockname(fd, (struct sockaddr *)&s->at, &(socklen_t){sizeof s->at}), 0);
+    assert_int_equal(getsockname(fd, (struct sockaddr *)&s->at, &size), 0);
     assert_int_equal(listen(fd, 0), 0);
     return fd;
 }
