@@ -59,6 +59,14 @@ static void view_set_error(const struct leader *ld, const struct served_resource
     }
 }
 
+/* An agent that has announced its stop and fallen silent has exited, even before its timeout. */
+static bool is_running(const struct leader *ld, const struct agent_resource *ar)
+{
+    if (ar->agent->availability.stopping && !balance_is_responsive(ld, ar))
+        return false;
+    return leader_agent_is_alive(ld, ar->agent);
+}
+
 static uint32_t count_agents(const struct leader *ld, const struct served_resource *s)
 {
     const struct agent_resource *ar;
@@ -66,9 +74,7 @@ static uint32_t count_agents(const struct leader *ld, const struct served_resour
 
     DL_FOREACH2(s->agents, ar, resource_next)
     {
-        if (ar->agent->availability.stopping && !balance_is_responsive(ld, ar))
-            continue; /* it has announced its stop, and exited */
-        n += leader_agent_is_alive(ld, ar->agent) && ar->kind_matches;
+        n += is_running(ld, ar) && ar->kind_matches;
     }
     return n;
 }
@@ -150,6 +156,17 @@ static bool walk_resource(void *arg, const struct ledger_resource *resource)
     return view_emit_resource(arg, &r);
 }
 
+/* Returns whether a running agent expects the resource's settings from the ledger. The leader also remembers
+ * retired agents, which must not keep a removed resource in view. `s` may be NULL. */
+static bool is_expected(const struct leader *ld, const struct served_resource *s)
+{
+    for (const struct agent_resource *ar = s != NULL ? s->agents : NULL; ar != NULL; ar = ar->resource_next) {
+        if (ar->by_registry && is_running(ld, ar))
+            return true;
+    }
+    return false;
+}
+
 /* Lists resources whose agents expect settings from the ledger, but that no operator has declared. */
 static void walk_undeclared(struct resource_walk *w)
 {
@@ -159,7 +176,7 @@ static void walk_undeclared(struct resource_walk *w)
     {
         struct leader_resource r = {.name = s->name};
 
-        if (s->agents == NULL || !s->agents->by_registry || ledger_get_resource(w->ld->ledger, s->name) != NULL)
+        if (!is_expected(w->ld, s) || ledger_get_resource(w->ld->ledger, s->name) != NULL)
             continue;
         if (!view_emit_resource(w, &r))
             return;
@@ -172,7 +189,7 @@ static bool walk_denied(void *arg, const char *resource)
     const struct resource_walk *w = arg;
     const struct served_resource *s = resources_find(w->ld, resource);
 
-    if ((s != NULL && s->agents != NULL) || ledger_get_resource(w->ld->ledger, resource) != NULL)
+    if (is_expected(w->ld, s) || ledger_get_resource(w->ld->ledger, resource) != NULL)
         return true;
     return view_emit_resource(w, &(struct leader_resource){.name = resource});
 }

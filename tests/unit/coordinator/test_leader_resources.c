@@ -160,6 +160,27 @@ TEST(test_view_of_undeclared)
     kit_free(k);
 }
 
+static size_t count_undeclared(struct kit *k)
+{
+    size_t n = 0;
+
+    leader_each_resource(k->d, k->now, on_undeclared, &n);
+    return n;
+}
+
+TEST(test_retired_agent_keeps_no_resource_in_view)
+{
+    struct kit *k = kit_new(NULL);
+    const struct wire_resource r = {.name = "bank_r", .by_registry = 1};
+
+    (void)pull_registry(k, &r);
+    kit_pass(k, 11000);
+    assert_int_equal(count_undeclared(k), 0);
+    (void)pull_registry(k, &r);
+    assert_int_equal(count_undeclared(k), 1);
+    kit_free(k);
+}
+
 static void on_counted(void *arg, int rc, enum verdict stands)
 {
     (void)stands;
