@@ -367,6 +367,12 @@ static void on_deadlock(void *ctx, const struct deadlock *k)
                  w->query, w->lock);
 }
 
+static void on_deadlock_gap(void *ctx, const char *resource, const char *reason)
+{
+    (void)ctx;
+    log_line(LOG_WARN, "deadlock_check_incomplete", "resource=\"%s\" reason=\"%s\"", resource, reason);
+}
+
 /* txadmin dev reads the pairs in this order. */
 static void on_transaction(void *ctx, const struct txn_event *t)
 {
@@ -398,6 +404,7 @@ static int leader_open(struct tx_error *e)
     struct leader_ops ops = {.reply = on_reply,
                              .propose = on_propose,
                              .deadlock = on_deadlock,
+                             .deadlock_gap = on_deadlock_gap,
                              .transaction =
                                  log_level_parse(settings->log_level) == LOG_DEBUG ? on_transaction : NULL};
     int rc = leader_new(&node.leader, replog_group(node.replog), &options, &ops, e);

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <utlist.h>
 
 #include "coordinator/leader/pause/commit_pause.h"
@@ -14,9 +15,13 @@
 #include "libtx/shared/util/utf8.h"
 
 enum {
-    POINT_RESOURCE_LIMIT = 128,
+    POINT_RESOURCE_LIMIT = 1000,
     POINT_ANSWER_LIMIT = 2048, /* longest answer of one agent, in bytes */
     POINT_STEP_MS = 3000,      /* timeout for an agent's answer while commits are not paused */
+    /* The first step can open a connection to each database, and hundreds may share a server. So its timeout
+       grows with their number, but stays well below txadmin's. */
+    POINT_LOGIN_MS = 50,
+    POINT_FIRST_STEP_MOST_MS = 15000,
 };
 
 /* A resource that takes part in the attempt. */
@@ -41,8 +46,9 @@ struct point {
     uint64_t begun_ms, pause_ms, index;
     struct buf ledger;
     struct tx_error error;
-    size_t n;
-    struct point_member members[POINT_RESOURCE_LIMIT];
+    size_t n, capacity;
+    size_t n_asked;               /* members with is_asked */
+    struct point_member *members; /* moves while it grows, so ask no agent until it is complete */
 };
 
 static void point_advance(struct point *p);
@@ -99,6 +105,7 @@ static void member_answered(void *arg, const char *json)
     const char *error;
 
     m->is_asked = false;
+    m->point->n_asked--;
     cJSON_Delete(m->answer);
     m->answer = json != NULL && strlen(json) <= POINT_ANSWER_LIMIT ? json_parse(json) : NULL;
     error = json_text(m->answer, ANSWER_ERROR);
@@ -115,15 +122,27 @@ static void member_answered(void *arg, const char *json)
     point_advance(m->point);
 }
 
-static int member_ask(struct point_member *m, uint64_t now, leader_answer_cb answered, struct tx_error *e)
+static unsigned point_step_timeout_ms(const struct point *p)
 {
-    const struct point *p = m->point;
+    unsigned logins_ms = MIN((unsigned)p->n * POINT_LOGIN_MS, POINT_FIRST_STEP_MOST_MS);
+
+    if (p->pause_id != 0)
+        return p->limit_ms;
+    if (p->step == POINT_CHECK || p->step == POINT_RESERVE)
+        return MAX(logins_ms, POINT_STEP_MS);
+    return POINT_STEP_MS;
+}
+
+static int member_ask(const struct point *p, struct point_member *m, uint64_t now, leader_answer_cb answered,
+                      struct tx_error *e)
+{
     const struct leader_inspection q = {.question = {.kind = QUESTION_POINT,
                                                      .resource = m->resource,
                                                      .target = p->target,
                                                      .step = point_step_name(p->step)},
                                         .agent = m->agent,
-                                        .timeout_ms = p->pause_id != 0 ? p->limit_ms : POINT_STEP_MS};
+                                        .timeout_ms = point_step_timeout_ms(p),
+                                        .is_bulk = true};
 
     return leader_inspect(p->leader, now, &q, answered, m, e);
 }
@@ -136,8 +155,10 @@ static void point_ask_all(struct point *p, uint64_t now, enum point_step step)
     for (struct point_member *m = p->members; m < p->members + p->n; m++) {
         if (m->problem[0] != '\0')
             continue;
-        m->is_asked = member_ask(m, now, member_answered, &e) == TX_OK;
-        if (!m->is_asked)
+        m->is_asked = member_ask(p, m, now, member_answered, &e) == TX_OK;
+        if (m->is_asked)
+            p->n_asked++;
+        else
             member_fail(m, e.code, e.msg);
     }
 }
@@ -150,6 +171,7 @@ static void point_free(struct point **list, struct point *p)
     for (size_t i = 0; i < p->n; i++)
         cJSON_Delete(p->members[i].answer);
     buf_release(&p->ledger);
+    free(p->members);
     free(p);
 }
 
@@ -210,7 +232,7 @@ static void point_give_up(struct point *p)
         if (m->problem[0] != '\0')
             cJSON_AddStringToObject(member_add_to(m, list), "problem", m->problem);
         if (p->request.step == POINT_RESERVE)
-            (void)member_ask(m, leader_now(p->leader), answer_ignore, NULL);
+            (void)member_ask(p, m, leader_now(p->leader), answer_ignore, NULL);
     }
 }
 
@@ -301,10 +323,8 @@ static void point_pause(struct point *p)
 /* Takes the next step, unless an answer is outstanding. May free the attempt. */
 static void point_advance(struct point *p)
 {
-    for (size_t i = 0; i < p->n; i++) {
-        if (p->members[i].is_asked)
-            return;
-    }
+    if (p->n_asked > 0)
+        return;
     if (p->pause_id != 0) {
         p->pause_ms = leader_now(p->leader) - p->begun_ms;
         commit_pause_release(p->leader, p->pause_id);
@@ -317,16 +337,31 @@ static void point_advance(struct point *p)
 
 /* Choosing the resources */
 
+static void point_grow(struct point *p)
+{
+    struct point_member *old = p->members;
+
+    p->capacity = 2 * p->capacity + 4;
+    p->members = memory_require(p->capacity, sizeof *p->members, "a restore point");
+    if (old != NULL)
+        memcpy(p->members, old, p->n * sizeof *old);
+    free(old);
+}
+
 static struct point_member *member_add(struct point *p, const char *resource, const char *agent)
 {
-    struct point_member *m = p->members + p->n;
+    struct point_member *m;
 
     if (p->n == POINT_RESOURCE_LIMIT || !wire_name_valid(resource)) {
-        err_set(&p->error, TX_EINVAL, "at most %d resources can take part, each with a valid name",
+        err_set(&p->error, TX_EINVAL,
+                "at most %d resources can take part, each with a valid name; leave some out with --without "
+                "NAME,...",
                 POINT_RESOURCE_LIMIT);
         return NULL;
     }
-    p->n++;
+    if (p->n == p->capacity)
+        point_grow(p);
+    m = &p->members[p->n++];
     m->point = p;
     snprintf(m->resource, sizeof m->resource, "%s", resource);
     snprintf(m->agent, sizeof m->agent, "%s", agent);
@@ -432,7 +467,10 @@ void point_begin(struct point **list, struct leader *ld, uint64_t now, const str
     snprintf(p->target, sizeof p->target, "%s", request->target);
     buf_init(&p->ledger);
     DL_APPEND(*list, p);
+    point_grow(p);
     point_gather(p, now);
+    if (p->error.code == TX_EINVAL)
+        p->n = 0; /* ask no agent, because each question can open a connection */
     point_ask_all(p, now, p->step);
     point_advance(p);
 }

@@ -76,6 +76,13 @@ test-lost-machines: deps
 	  tests/tools/run-tests build/test/log-lost-machines $(LOST_MACHINES:%='build/test/tests/e2e/test_lost_machines:%')
 .PHONY: test-lost-machines
 
+# A restore of 300 databases
+
+test-many-databases: deps
+	@tests/tools/install-deps test && $(call build,test,e2e/test_many_databases)
+	@tests/tools/run-tests build/test/log-many-databases build/test/tests/e2e/test_many_databases
+.PHONY: test-many-databases
+
 # A group from txadmin setup, on test hosts
 
 test-setup-group: deps

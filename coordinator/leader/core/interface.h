@@ -57,6 +57,8 @@ struct leader_ops {
     void (*propose)(void *ctx, uint8_t *entry, size_t len, uint64_t proposal_id);
     /* The leader has chosen the victim of a deadlock (deadlock.h). May be NULL. */
     void (*deadlock)(void *ctx, const struct deadlock *k);
+    /* Deadlock detection has left something out. `resource` is an example, or "". May be NULL. */
+    void (*deadlock_gap)(void *ctx, const char *resource, const char *reason);
     /* A transaction has ended (txn_events.h). May be NULL. */
     void (*transaction)(void *ctx, const struct txn_event *event);
 };
@@ -107,6 +109,9 @@ struct leader_inspection {
     const char *agent;   /* the agent to ask; NULL: the one that gets the resource's tasks first */
     unsigned timeout_ms; /* 0 selects the default of 3 seconds */
     uint64_t generation; /* see struct wire_task */
+    /* The question goes to many resources at once. Such questions have their own limit, so that they cannot
+     * crowd out recovery and operators. */
+    bool is_bulk;
 };
 
 /* Returns the current leader's address for clients; "" if unknown. */

@@ -29,28 +29,33 @@ struct pending_inspection {
     /* An empty `agent` selects the resource's first agent. */
     char resource[NAME_LIMIT + 1], agent[NAME_LIMIT + 1];
     unsigned timeout_ms;
+    bool is_bulk;
     char *question;
     leader_answer_cb answer;
     void *arg;
     struct task task;
-    struct pending_inspection *prev, *next;
+    UT_hash_handle hh;
 };
 
 struct pending {
     struct pending_proposal *proposals;
-    struct pending_inspection *inspections;
-    uint64_t last_number; /* of the newest inspection */
+    struct pending_inspection *inspections; /* by number */
+    size_t n_bulk;                          /* inspections with is_bulk */
+    uint64_t last_number;                   /* of the newest inspection */
 };
 
 bool pending_is_full(const struct leader *ld)
 {
     const struct pending_proposal *a;
-    const struct pending_inspection *i;
-    size_t n_proposals, n_inspections;
+    size_t n_proposals;
 
     DL_COUNT(ld->pending->proposals, a, n_proposals);
-    DL_COUNT(ld->pending->inspections, i, n_inspections);
-    return n_proposals + n_inspections >= PENDING_LIMIT;
+    return n_proposals + HASH_COUNT(ld->pending->inspections) - ld->pending->n_bulk >= PENDING_LIMIT;
+}
+
+bool pending_is_bulk_full(const struct leader *ld)
+{
+    return ld->pending->n_bulk >= BULK_LIMIT;
 }
 
 /* Proposals */
@@ -174,14 +179,17 @@ void pending_add_inspection(struct leader *ld, const struct leader_inspection *q
     i->question = question_write(&q->question);
     i->answer = answer;
     i->arg = arg;
-    DL_APPEND(ld->pending->inspections, i);
+    i->is_bulk = q->is_bulk;
+    ld->pending->n_bulk += i->is_bulk;
+    HASH_ADD(hh, ld->pending->inspections, number, sizeof i->number, i);
     queue_inspection(ld, i);
 }
 
 static void inspection_end(struct leader *ld, struct pending_inspection *i, bool notify, const char *json)
 {
     tasks_cancel(&i->task);
-    DL_DELETE(ld->pending->inspections, i);
+    HASH_DEL(ld->pending->inspections, i);
+    ld->pending->n_bulk -= i->is_bulk;
     if (notify)
         i->answer(i->arg, json);
     free(i->question);
@@ -197,16 +205,11 @@ static bool was_asked(const struct pending_inspection *i, const struct known_age
 
 void pending_answered(struct leader *ld, const struct known_agent *a, const struct wire_report *r)
 {
-    struct pending_inspection *i, *next;
+    struct pending_inspection *i;
 
-    DL_FOREACH_SAFE(ld->pending->inspections, i, next)
-    {
-        if (i->number == r->id.sequence && (i->generation == 0 || r->id.nonce == inspection_nonce(i)) &&
-            was_asked(i, a, r)) {
-            inspection_end(ld, i, true, r->text);
-            return;
-        }
-    }
+    HASH_FIND(hh, ld->pending->inspections, &r->id.sequence, sizeof r->id.sequence, i);
+    if (i != NULL && (i->generation == 0 || r->id.nonce == inspection_nonce(i)) && was_asked(i, a, r))
+        inspection_end(ld, i, true, r->text);
 }
 
 /* Repeats unanswered questions, and gives up on those that have timed out. */
@@ -214,7 +217,7 @@ static void pending_tick(struct leader *ld)
 {
     struct pending_inspection *i, *next;
 
-    DL_FOREACH_SAFE(ld->pending->inspections, i, next)
+    HASH_ITER(hh, ld->pending->inspections, i, next)
     {
         if (ld->now - i->since_ms >= i->timeout_ms)
             inspection_end(ld, i, true, NULL);

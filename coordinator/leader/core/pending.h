@@ -9,6 +9,8 @@ extern const struct leader_part pending_part;
 
 /* Returns whether PENDING_LIMIT is reached. */
 bool pending_is_full(const struct leader *ld);
+/* Returns whether BULK_LIMIT is reached. */
+bool pending_is_bulk_full(const struct leader *ld);
 
 /* Calls `done` when the entry `proposal_id` is applied or lost, with VERDICT_NONE. */
 void pending_add_proposal(struct leader *ld, uint64_t proposal_id, leader_done_cb done, void *arg);

@@ -24,6 +24,7 @@
 /* Limits, and times in milliseconds that no option sets. */
 enum {
     PENDING_LIMIT = 256,   /* limit of operators' proposals plus questions to agents */
+    BULK_LIMIT = 16384,    /* separate limit of questions with leader_inspection.is_bulk */
     ENTRY_LIMIT = 1 << 17, /* the next log entry is proposed at once when it exceeds this many bytes */
     RESEND_MS = 1000,      /* a task without a report is handed out again after this time */
     /* An agent that has sent no PULL for this long gets no more tasks. A healthy one sends a PULL every 2 s. */

@@ -11,6 +11,7 @@
 #include "coordinator/leader/core/resources.h"
 #include "coordinator/leader/deadlock/wait_graph.h"
 #include "coordinator/ledger/ledger_locks.h"
+#include "libtx/shared/db/kind.h"
 #include "libtx/shared/util/json.h"
 #include "libtx/shared/util/utf8.h"
 
@@ -37,6 +38,7 @@ struct deadlocks {
     size_t n_open_branches;
     struct lock_round *current, *previous; /* `current` waits for answers; both may be NULL */
     struct deadlock *history;
+    struct gaps gaps;
     struct buf victims, self_blocked;            /* the lists that deadlock_answer() has last returned */
     struct open_txn_branch viewed[BRANCH_LIMIT]; /* the branches that deadlock_view_txn() has last returned */
 };
@@ -152,9 +154,12 @@ static void open_txn_take(struct leader *ld, struct client_session *cs, const st
     struct open_txn *t = open_txn_find(ld->deadlocks->open, &id);
     size_t others = ld->deadlocks->n_open_branches - (t != NULL ? wire_open_weight(t->n_branches) : 0);
 
-    if (others + wire_open_weight(o->n_branches) > OPEN_BRANCH_LIMIT ||
-        !(t != NULL ? t->client_session == cs : may_report(ld, cs, &id)))
+    if (!(t != NULL ? t->client_session == cs : may_report(ld, cs, &id)))
         return;
+    if (others + wire_open_weight(o->n_branches) > OPEN_BRANCH_LIMIT) {
+        gaps_report(ld, &ld->deadlocks->gaps, GAP_BRANCHES, "");
+        return;
+    }
     if (t == NULL)
         t = open_txn_add(ld, cs, &id);
     t->age_ms += ld->now - t->heard_ms;
@@ -444,6 +449,10 @@ static void round_evaluate(struct leader *ld)
     ld->deadlocks->current->roots = ld->deadlocks->roots;
     ld->deadlocks->current->pace_ms = deadlock_pace_ms(ld);
     wait_graph_build(ld, ld->deadlocks->current, ld->deadlocks->previous);
+    for (enum gap_cause cause = 0; cause < GAP_CAUSES; cause++) {
+        if (ld->deadlocks->current->gaps[cause] != NULL)
+            gaps_report(ld, &ld->deadlocks->gaps, cause, ld->deadlocks->current->gaps[cause]);
+    }
     victims_choose(ld, ld->deadlocks->current);
     wait_graph_free(ld->deadlocks->previous);
     ld->deadlocks->previous = ld->deadlocks->current;
@@ -464,13 +473,14 @@ static void round_answered(void *arg, const char *json)
 
 static void round_ask_agent(struct leader *ld, const struct agent_resource *ar)
 {
-    struct waits_question *q = &ld->deadlocks->current->questions[ld->deadlocks->current->n_questions++];
+    struct waits_question *q = wait_graph_add_question(ld->deadlocks->current, ar->served->name);
     const struct leader_inspection inspection = {.question = {.kind = QUESTION_WAITS, .resource = q->resource},
                                                  .agent = ar->agent->name,
-                                                 .timeout_ms = ROUND_ANSWER_MS};
+                                                 .timeout_ms = ROUND_ANSWER_MS,
+                                                 .is_bulk = true};
 
     q->leader = ld;
-    memcpy(q->resource, ar->served->name, sizeof q->resource);
+    q->has_locks = kind_get(ar->kind)->has_lock_waits;
     ld->deadlocks->current->n_unanswered++;
     pending_add_inspection(ld, &inspection, round_answered, q);
 }
@@ -479,6 +489,8 @@ static void round_ask_agent(struct leader *ld, const struct agent_resource *ar)
 static void round_ask_resource(struct leader *ld, const char *resource)
 {
     struct served_resource *s = resources_find(ld, resource);
+    struct lock_round *round = ld->deadlocks->current;
+    bool has_agent = false;
 
     if (s == NULL || (s->waits != NULL && s->waits->asked_ms == ld->now))
         return;
@@ -486,11 +498,16 @@ static void round_ask_resource(struct leader *ld, const char *resource)
         s->waits = resources_attach(s, sizeof *s->waits);
     s->waits->asked_ms = ld->now;
     for (const struct agent_resource *ar = s->agents; ar != NULL; ar = ar->resource_next) {
-        bool can_answer = balance_is_responsive(ld, ar) && !resources_is_service(ar);
-
-        if (can_answer && ld->deadlocks->current->n_questions < ROUND_QUESTIONS && !pending_is_full(ld))
+        if (!balance_is_responsive(ld, ar) || resources_is_service(ar))
+            continue;
+        has_agent = true;
+        if (round->n_questions < ROUND_QUESTIONS)
             round_ask_agent(ld, ar);
+        else
+            gaps_report(ld, &ld->deadlocks->gaps, GAP_QUESTIONS, resource);
     }
+    if (!has_agent && s->agents != NULL && kind_get(s->agents->kind)->has_lock_waits)
+        gaps_report(ld, &ld->deadlocks->gaps, GAP_ANSWER, resource);
 }
 
 static bool has_named_wait(const struct leader *ld)

@@ -44,6 +44,26 @@ static struct backend_key backend_of(const struct waits_question *q, const cJSON
     return (struct backend_key){q->server, json_number(cJSON_GetObjectItem(o, "backend"), 0)};
 }
 
+static const struct waits_question *first_question(const struct lock_round *round, const char *resource)
+{
+    const struct waits_question *q;
+
+    HASH_FIND_STR(round->by_resource, resource, q);
+    return q;
+}
+
+struct waits_question *wait_graph_add_question(struct lock_round *round, const char *resource)
+{
+    struct waits_question *q = leader_alloc(1, sizeof *q);
+
+    snprintf(q->resource, sizeof q->resource, "%s", resource);
+    if (first_question(round, resource) == NULL)
+        HASH_ADD_STR(round->by_resource, resource, q);
+    DL_APPEND(round->questions, q);
+    round->n_questions++;
+    return q;
+}
+
 /* Which transaction owns a database session */
 
 static struct backend_stamp *backend_stamp_find(const struct lock_round *round, const struct backend_key *key)
@@ -130,11 +150,12 @@ static void claim_remote(struct lock_round *round, const struct waits_question *
 
 static void claim_direct(struct lock_round *round, struct open_txn *t, const struct open_txn_branch *b)
 {
-    for (size_t i = 0; b->backend != 0 && i < round->n_questions; i++) {
-        const struct waits_question *q = &round->questions[i];
+    const struct waits_question *q = b->backend != 0 ? first_question(round, b->resource) : NULL;
+
+    for (; q != NULL && strcmp(q->resource, b->resource) == 0; q = q->next) {
         const struct backend_key key = {q->server, b->backend};
 
-        if (strcmp(q->resource, b->resource) == 0 && !backend_is_other(round, &key, b->stamp))
+        if (!backend_is_other(round, &key, b->stamp))
             backend_owner_add(round, &(struct backend_owner){.key = key, .txn = t, .branch = b->number});
     }
 }
@@ -179,8 +200,12 @@ static struct lock_wait *lock_wait_new(struct lock_round *round, const struct ba
 {
     struct lock_wait *w;
 
-    if (round->graph.n_nodes == ROUND_WAITS || key->backend == 0 || lock_wait_find(round, key) != NULL)
+    if (key->backend == 0 || lock_wait_find(round, key) != NULL)
         return NULL;
+    if (round->graph.n_nodes == ROUND_WAITS) {
+        round->gaps[GAP_WAITS] = "";
+        return NULL;
+    }
     w = leader_alloc(1, sizeof *w);
     w->key = *key;
     w->node = round->graph.n_nodes++;
@@ -203,6 +228,8 @@ static void lock_wait_add(struct lock_round *round, const struct waits_question 
     w->resource = q->resource;
     w->query = waits_json_text(o, "query");
     lock_wait_read_holders(w, waits_json_text(o, "holders"));
+    if (w->n_holders == ROUND_HOLDERS)
+        round->gaps[GAP_HOLDERS] = q->resource;
 }
 
 static void lock_wait_continue(struct lock_wait *w, const struct lock_wait *before)
@@ -261,8 +288,13 @@ static void read_waits_answer(struct lock_round *round, struct waits_question *q
     const cJSON *waits = cJSON_GetObjectItem(q->answer, "waits"), *o;
     uint8_t hash[crypto_hash_sha256_BYTES];
 
-    if (*server == '\0')
+    if (*server == '\0') {
+        if (q->has_locks)
+            round->gaps[GAP_ANSWER] = q->resource;
         return;
+    }
+    if (cJSON_GetArraySize(waits) >= ROUND_ANSWER_WAITS)
+        round->gaps[GAP_WAITS] = q->resource;
     crypto_hash_sha256(hash, (const uint8_t *)server, strlen(server));
     q->server = le_get(hash, sizeof q->server);
     cJSON_ArrayForEach(o, stamps)
@@ -410,8 +442,8 @@ void wait_graph_build(struct leader *ld, struct lock_round *round, const struct 
 {
     round->ended_ms = ld->now;
     round->next_token = ledger_locks(ld->ledger)->next_token;
-    for (size_t i = 0; i < round->n_questions; i++)
-        read_waits_answer(round, &round->questions[i]);
+    for (struct waits_question *q = round->questions; q != NULL; q = q->next)
+        read_waits_answer(round, q);
     for (struct open_root *root = round->roots; root != NULL; root = root->hh.next)
         root->waits = NULL;
     for (struct open_txn *t = round->txns; t != NULL; t = t->hh.next)
@@ -430,12 +462,15 @@ void wait_graph_build(struct leader *ld, struct lock_round *round, const struct 
     }
     for (size_t i = 0; i < round->graph.n_nodes; i++)
         edges_from(ld, round, before, round->nodes[i]);
+    if (round->graph.n_edges == ROUND_EDGES)
+        round->gaps[GAP_HOLDERS] = "";
 }
 
 void wait_graph_free(struct lock_round *round)
 {
     struct backend_stamp *s, *next_stamp;
     struct backend_owner *o, *next;
+    struct waits_question *q, *next_question;
 
     if (round == NULL)
         return;
@@ -453,8 +488,15 @@ void wait_graph_free(struct lock_round *round)
         HASH_DEL(round->waits, round->nodes[i]);
         free(round->nodes[i]);
     }
-    for (size_t i = 0; i < round->n_questions; i++)
-        cJSON_Delete(round->questions[i].answer);
+    HASH_ITER(hh, round->by_resource, q, next_question)
+    {
+        HASH_DEL(round->by_resource, q);
+    }
+    DL_FOREACH_SAFE(round->questions, q, next_question)
+    {
+        cJSON_Delete(q->answer);
+        free(q);
+    }
     free(round->graph.edges);
     free(round);
 }

@@ -20,12 +20,14 @@
 #include <cjson/cJSON.h>
 
 #include "coordinator/leader/deadlock/cycles.h"
+#include "coordinator/leader/deadlock/gaps.h"
 #include "coordinator/leader/deadlock/open_txn.h"
 
 enum {
-    ROUND_QUESTIONS = PENDING_LIMIT / 2,
+    ROUND_QUESTIONS = 4000, /* 1,000 resources with four agents each */
     ROUND_WAITS = 4096,
-    ROUND_HOLDERS = 64, /* limit of holders for one wait */
+    ROUND_ANSWER_WAITS = 512, /* an agent cuts its list of waits off at this length */
+    ROUND_HOLDERS = 64,       /* limit of holders for one wait */
     ROUND_EDGES = 1 << 17,
 };
 
@@ -64,10 +66,17 @@ struct waits_question {
     char resource[NAME_LIMIT + 1];
     cJSON *answer;   /* the agent's answer, owned; NULL if none came */
     uint64_t server; /* a hash of the server's name; 0 if unknown */
+    bool has_locks;  /* the resource is of a kind that reports lock waits */
+    struct waits_question *prev, *next;
+    UT_hash_handle hh;
 };
 
 struct lock_round {
-    struct waits_question questions[ROUND_QUESTIONS];
+    struct waits_question *questions;   /* a list, in which those of one resource are adjacent */
+    struct waits_question *by_resource; /* a table of the first question of each resource */
+    /* For each cause, a resource in which something was left out, or NULL. Valid only while the round is
+     * evaluated. */
+    const char *gaps[GAP_CAUSES];
     size_t n_questions, n_unanswered;
     uint64_t begun_ms, ended_ms;
     uint32_t pace_ms;    /* the time between two reports of a client, when the round is evaluated */
@@ -82,6 +91,8 @@ struct lock_round {
     struct cycle_graph graph;
 };
 
+/* Returns a new question, which the round owns. Add all questions of a resource in a row. */
+struct waits_question *wait_graph_add_question(struct lock_round *round, const char *resource);
 /* Builds the graph, when all questions have ended and the round has its tables. Changes nothing in those
  * but `waits`. `before` is the previous round, or NULL. */
 void wait_graph_build(struct leader *ld, struct lock_round *round, const struct lock_round *before);

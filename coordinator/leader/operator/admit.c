@@ -54,7 +54,9 @@ int leader_inspect(struct leader *ld, uint64_t now, const struct leader_inspecti
         return refuse_as_follower(ld, e);
     if (!can_answer(ld, q))
         return err_set(e, TX_ENOTFOUND, "no running agent serves resource %s", q->question.resource);
-    if (pending_is_full(ld))
+    if (q->is_bulk && pending_is_bulk_full(ld))
+        return err_set(e, TX_EBUSY, "too many restore points and snapshots are being made; try again");
+    if (!q->is_bulk && pending_is_full(ld))
         return refuse_as_busy(e);
     pending_add_inspection(ld, q, answer, arg);
     return 0;

@@ -1,8 +1,6 @@
 /* transient: recognizes a new leader, an agent that has not connected yet, and a change of keys under way. */
 #include "coordinator/leader/operator/transient.h"
 
-#include <string.h>
-
 #include "coordinator/leader/core/pending.h"
 #include "coordinator/leader/core/resources.h"
 #include "coordinator/leader/core/trust.h"
@@ -14,7 +12,6 @@ bool transient_is_new(const struct leader *ld, uint64_t now)
 
 struct absent_search {
     const struct leader *ld;
-    const char *resource;
     uint64_t elected_ms; /* wall clock */
     bool is_absent;
 };
@@ -24,17 +21,21 @@ static bool search_absent(void *arg, const struct ledger_resource *r)
     struct absent_search *s = arg;
     const struct served_resource *served = resources_find(s->ld, r->name);
 
-    s->is_absent = (s->resource == NULL || strcmp(s->resource, r->name) == 0) && r->added_ms < s->elected_ms &&
-                   (served == NULL || served->agents == NULL);
+    s->is_absent = r->added_ms < s->elected_ms && (served == NULL || served->agents == NULL);
     return !s->is_absent;
 }
 
 bool transient_awaits_agent(const struct leader *ld, uint64_t now, uint64_t wall, const char *resource)
 {
-    struct absent_search s = {.ld = ld, .resource = resource, .elected_ms = wall - (now - ld->leading_since)};
+    struct absent_search s = {.ld = ld, .elected_ms = wall - (now - ld->leading_since)};
+    const struct ledger_resource *r = resource != NULL ? ledger_get_resource(ld->ledger, resource) : NULL;
 
-    if (transient_is_new(ld, now))
+    if (!transient_is_new(ld, now))
+        return false;
+    if (resource == NULL)
         ledger_each_resource(ld->ledger, search_absent, &s);
+    else if (r != NULL)
+        (void)search_absent(&s, r);
     return s.is_absent;
 }
 

@@ -226,6 +226,7 @@ static struct pause_attempt *attempt_new(struct leader *ld, const struct commit_
     a->pause.resources = leader_alloc(request->n_resources + 1, sizeof *a->pause.resources);
     for (size_t i = 0; i < request->n_resources; i++)
         snprintf(a->pause.resources[i], sizeof *a->pause.resources, "%s", request->resources[i]);
+    qsort(a->pause.resources, a->pause.n_resources, sizeof *a->pause.resources, active_pause_compare);
     return a;
 }
 

@@ -27,7 +27,8 @@
 enum {
     CATALOG_VERSION = 1,
     DESCRIPTION_LIMIT = 1 << 20, /* bytes */
-    POINTS_TIMEOUT_MS = 30000,   /* covers the checks, waiting for another attempt, and the commit pause */
+    WITHOUT_TEXT_SIZE = 1000 * (NAME_LIMIT + 1),
+    POINTS_TIMEOUT_MS = 30000, /* covers the checks, waiting for another attempt, and the commit pause */
 };
 
 /* The catalog: a directory of restore points. Each has its ledger in TARGET.ledger, and its description in
@@ -257,7 +258,7 @@ static const char *created_text(const cJSON *point)
 
 static const char *without_text(const cJSON *point)
 {
-    static char text[4 * TEXT_LIMIT];
+    static char text[WITHOUT_TEXT_SIZE];
     const cJSON *name, *skipped;
 
     text[0] = '\0';

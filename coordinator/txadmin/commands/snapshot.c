@@ -184,15 +184,19 @@ static bool snapshot_verify(const struct open_snapshot *s, const cJSON *resource
     return is_whole;
 }
 
+static void snapshot_renew(struct open_snapshot *s)
+{
+    s->failures = snapshot_send(s, "snapshot_keep") ? 0 : s->failures + 1;
+    alarm(RENEW_S);
+}
+
 /* Waits for a signal, and renews the snapshots on SIGALRM. Returns the signal if txadmin must exit, else 0. */
 static int snapshot_wait(struct open_snapshot *s)
 {
     int number = sigwaitinfo(&s->signals, NULL);
 
-    if (number == SIGALRM) {
-        s->failures = snapshot_send(s, "snapshot_keep") ? 0 : s->failures + 1;
-        alarm(RENEW_S);
-    }
+    if (number == SIGALRM)
+        snapshot_renew(s);
     return number < 0 || number == SIGALRM || number == SIGCHLD ? 0 : number;
 }
 
@@ -236,13 +240,19 @@ static enum exit_status snapshot_run_all(struct open_snapshot *s)
     return status;
 }
 
-static enum exit_status snapshot_verify_all(const struct open_snapshot *s)
+/* Keeps renewing the snapshots, because checking hundreds of databases can outlast their lease. */
+static enum exit_status snapshot_verify_all(struct open_snapshot *s)
 {
     enum exit_status status = EXIT_DONE;
     const cJSON *resource;
+    sigset_t timer;
 
+    sigemptyset(&timer);
+    sigaddset(&timer, SIGALRM);
     cJSON_ArrayForEach(resource, cJSON_GetObjectItem(s->answer, "resources"))
     {
+        if (sigtimedwait(&timer, NULL, &(struct timespec){0}) == SIGALRM)
+            snapshot_renew(s);
         if (!snapshot_verify(s, resource))
             status = EXIT_REFUSED;
     }

@@ -9,6 +9,7 @@ static const struct resource_kind kind_postgresql = {
     .title = "PostgreSQL",
     .has_snapshots = true,
     .has_restore_points = true,
+    .has_lock_waits = true,
     .can_be_staged = true,
     .any_agent_knows_outcome = true,
     .runs_scripts = true,
@@ -21,6 +22,7 @@ static const struct resource_kind kind_mariadb = {
     .errors = KIND_ERRORS_MARIADB,
     .has_snapshots = true,
     .has_restore_points = true,
+    .has_lock_waits = true,
     .statement_can_end_branch = true,
 };
 
@@ -31,6 +33,7 @@ static const struct resource_kind kind_mysql = {
     .errors = KIND_ERRORS_MARIADB,
     .has_snapshots = true,
     .has_restore_points = true,
+    .has_lock_waits = true,
     .statement_can_end_branch = true,
 };
 

@@ -44,6 +44,8 @@ struct kit {
     struct kit_entry entries[KIT_ENTRIES];
     size_t n_entries;
     struct wire_scratch scratch;
+    unsigned n_gaps;        /* calls of leader_ops.deadlock_gap */
+    const char *gap_reason; /* of the last such call */
 };
 
 static inline void kit_on_reply(void *ctx, const struct reply_to *to, const struct wire_message *m)
@@ -65,9 +67,19 @@ static inline void kit_on_propose(void *ctx, uint8_t *entry, size_t len, uint64_
     k->entries[k->n_entries++] = (struct kit_entry){.data = entry, .len = len, .proposal_id = proposal_id};
 }
 
+static inline void kit_on_gap(void *ctx, const char *resource, const char *reason)
+{
+    struct kit *k = ctx;
+
+    (void)resource;
+    k->n_gaps++;
+    k->gap_reason = reason;
+}
+
 static inline void kit_new_leader(struct kit *k)
 {
-    const struct leader_ops ops = {.ctx = k, .reply = kit_on_reply, .propose = kit_on_propose};
+    const struct leader_ops ops = {
+        .ctx = k, .reply = kit_on_reply, .propose = kit_on_propose, .deadlock_gap = kit_on_gap};
 
     assert_int_equal(leader_new(&k->d, KIT_GROUP, &k->options, &ops, NULL), 0);
 }

@@ -17,6 +17,7 @@ TEST(test_each_row_agrees_with_its_driver)
         assert_non_null(ops);
         assert_false(k->is_embedded);
         assert_int_equal(k->has_restore_points || k->has_snapshots, ops->restore_point != NULL);
+        assert_int_equal(k->has_lock_waits, ops->waits != NULL);
         assert_string_equal(kind_normalize(k->alias != NULL ? k->alias : k->name), kinds[i]);
     }
 }
