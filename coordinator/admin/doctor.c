@@ -25,7 +25,7 @@
 enum {
     /* Questions to agents in a paced page. Each causes a login, and many logins at once would fill the server
        and stall the agent. */
-    DOCTOR_QUESTIONS = 8,
+    DOCTOR_QUESTIONS = 4,
     DOCTOR_PAGE = 100,     /* resources in a page */
     DOCTOR_UNPAGED = 1000, /* most resources to examine for an old txadmin that fetches no pages */
 };

@@ -4,7 +4,7 @@
 #include "tests/lib/fleet.h"
 #include "tests/lib/keys_kit.h"
 
-enum { DATABASES = 32, FREE_SLOTS = 28 };
+enum { DATABASES = 24, FREE_SLOTS = 20 };
 
 static struct fleet fleet = {
     .n_databases = DATABASES, .n_servers = 1, .max_connections = DATABASES + FREE_SLOTS};
@@ -43,7 +43,7 @@ TEST(test_only_a_real_refusal_of_a_login_is_an_error)
     assert_null(json_member(answer, "next"));
     cJSON_Delete(answer);
     delay_logins(0);
-    world_sql(fleet.servers[0], "ALTER DATABASE tenant_031 ALLOW_CONNECTIONS false");
+    world_sql(fleet.servers[0], "ALTER DATABASE tenant_023 ALLOW_CONNECTIONS false");
     assert_admin(WORLD_ARGS("doctor"), FINDINGS,
-                 "\nall 32 resources\n  ok       agent |\ntenant_031\n  error    login |\n1 error, ");
+                 "\nall 24 resources\n  ok       agent |\ntenant_023\n  error    login |\n1 error, ");
 }
