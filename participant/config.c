@@ -250,11 +250,13 @@ static int config_complete(struct tx_error *e)
     return TX_OK;
 }
 
-int agent_config_load(struct agent_config *out, int argc, char **argv, struct tx_error *e)
+int agent_config_load(struct agent_config *out, int argc, char **argv, bool is_reload, struct tx_error *e)
 {
-    int rc = conf_load(txagentd_keys, "txagentd",
-                       "Commits or rolls back prepared branches in the databases it serves. See txagentd(8).",
-                       "/etc/assent/txagentd.conf", argc, argv, e);
+    const char *summary =
+        "Commits or rolls back prepared branches in the databases it serves. See txagentd(8).";
+    const char *file = "/etc/assent/txagentd.conf";
+    int rc = is_reload ? conf_reload(txagentd_keys, "txagentd", file, argc, argv, e)
+                       : conf_load(txagentd_keys, "txagentd", summary, file, argc, argv, e);
 
     if (rc == TX_OK)
         rc = config_complete(e);

@@ -21,7 +21,7 @@ struct agent_config {
 
 /* Reads and checks the settings; see conf_load(). Release `out` also after an error. TX_EINVAL, TX_EBUSY (too
  * many resources), TX_ENOMEM. */
-int agent_config_load(struct agent_config *out, int argc, char **argv, struct tx_error *e);
+int agent_config_load(struct agent_config *out, int argc, char **argv, bool is_reload, struct tx_error *e);
 void agent_config_release(struct agent_config *c);
 /* Returns where the agent listens for statements. The strings are borrowed from `c`. */
 struct address agent_config_address(const struct agent_config *c);

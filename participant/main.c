@@ -221,7 +221,7 @@ int main(int argc, char **argv)
     log_init("txagentd", LOG_INFO);
     signal(SIGPIPE, SIG_IGN);
     memory_reuse();
-    rc = agent_config_load(&conf, argc, argv, &e);
+    rc = agent_config_load(&conf, argc, argv, false, &e);
     if (rc == TX_OK)
         rc = run_agent(&e);
     if (rc != TX_OK)

@@ -114,7 +114,7 @@ static void reload_run(struct reload *r)
 {
     struct agent_config next;
     struct tx_error e = {0};
-    int rc = agent_config_load(&next, r->config->argc, r->config->argv, &e);
+    int rc = agent_config_load(&next, r->config->argc, r->config->argv, true, &e);
 
     if (rc == TX_OK)
         rc = reload_apply(r, &next, &e);

@@ -21,9 +21,10 @@
 #define RECONNECTED_TEXT "the agent has connected anew meanwhile"
 
 enum {
-    INSPECTIONS_LIMIT = 64,
-    WAITS_TRIES = 3,       /* the agent warns after this many failures in a row to read lock waits */
-    WAITS_PAUSE_MS = 1000, /* each failure beyond WAITS_TRIES adds this to the pause between readings */
+    INSPECTIONS_SHARED = 64,
+    INSPECTIONS_RESERVED = 4, /* for each resource; a restore point and a check for deadlocks ask all at once */
+    WAITS_TRIES = 3,          /* the agent warns after this many failures in a row to read lock waits */
+    WAITS_PAUSE_MS = 1000,    /* each failure beyond WAITS_TRIES adds this to the pause between readings */
     WAITS_PAUSES_MOST = 60,
     CANCEL_WARNING_MS = 60000, /* the shortest time between two warnings about a denied cancellation */
 };
@@ -131,8 +132,8 @@ static bool inspection_known(const struct agent *a, const struct txid *id)
     return false;
 }
 
-/* Whether the resource may get another question. It must have fewer open questions than there are free slots,
- * so a resource that does not answer cannot block questions to the others. */
+/* Whether the resource may get another question. Beyond its reserve, it must have fewer open questions than
+ * there are free slots, so a resource that does not answer cannot block questions to the others. */
 static bool inspection_has_room(const struct agent *a, const struct resource *r)
 {
     const struct agent_inspection *q;
@@ -143,7 +144,7 @@ static bool inspection_has_room(const struct agent *a, const struct resource *r)
         n++;
         n_of_resource += strcmp(q->resource, r->name) == 0;
     }
-    return n_of_resource < INSPECTIONS_LIMIT - n;
+    return n_of_resource < INSPECTIONS_RESERVED || n_of_resource + n < INSPECTIONS_SHARED;
 }
 
 static struct agent_inspection *inspection_new(struct agent *a, const struct txid *id, const struct resource *r)

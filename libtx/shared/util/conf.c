@@ -313,6 +313,7 @@ struct conf_entries {
 struct conf_run {
     const struct conf_key *keys;
     const char *program, *summary, *default_file;
+    bool is_reload;
     bool is_option;   /* the rules of conf_read_option() apply */
     const char *file; /* the path given with --config, or NULL */
     struct conf_entries flags;
@@ -670,6 +671,8 @@ static int apply_file(struct conf_run *c)
 
     if (path == NULL)
         return 0;
+    if (c->is_reload && textfile_check_rereadable(path, c->e) != TX_OK)
+        return TX_EINVAL;
     f = fopen(path, "re");
     if (f == NULL && c->file == NULL && errno == ENOENT)
         return 0;
@@ -702,22 +705,41 @@ static int apply_defaults(const struct conf_run *c)
     return 0;
 }
 
+static int apply_all(struct conf_run *c, int argc, char **argv)
+{
+    int rc = apply_defaults(c);
+
+    if (rc == 0)
+        rc = read_flags(c, argc, argv);
+    if (rc == 0)
+        rc = apply_file(c);
+    if (rc == 0)
+        rc = apply_flags(c);
+    entries_release(&c->flags);
+    entries_release(&c->lines);
+    return rc;
+}
+
 int conf_load(const struct conf_key *keys, const char *program, const char *summary, const char *default_file,
               int argc, char **argv, struct tx_error *e)
 {
     struct conf_run c = {
         .keys = keys, .program = program, .summary = summary, .default_file = default_file, .e = e};
-    int rc = apply_defaults(&c);
 
-    if (rc == 0)
-        rc = read_flags(&c, argc, argv);
-    if (rc == 0)
-        rc = apply_file(&c);
-    if (rc == 0)
-        rc = apply_flags(&c);
-    entries_release(&c.flags);
-    entries_release(&c.lines);
-    return rc;
+    return apply_all(&c, argc, argv);
+}
+
+int conf_reload(const struct conf_key *keys, const char *program, const char *default_file, int argc,
+                char **argv, struct tx_error *e)
+{
+    struct conf_run c = {.keys = keys,
+                         .program = program,
+                         .summary = "",
+                         .default_file = default_file,
+                         .is_reload = true,
+                         .e = e};
+
+    return apply_all(&c, argc, argv);
 }
 
 void conf_release(const struct conf_key *keys)

@@ -44,6 +44,9 @@ struct conf_key {
  * value that contains a password is refused as a flag, and in a file that other users may read (conninfo.h). */
 int conf_load(const struct conf_key *keys, const char *program, const char *summary, const char *default_file,
               int argc, char **argv, struct tx_error *e);
+/* Repeats conf_load() in a running daemon. Refuses a pipe, on which the daemon's loop could wait forever. */
+int conf_reload(const struct conf_key *keys, const char *program, const char *default_file, int argc,
+                char **argv, struct tx_error *e);
 
 /* Reads and stores the single flag at argv[*at], for a program that also has verbs and operands. Advances *at
  * if the value is the next argument. Errors refer the user to "`command` --help".

@@ -240,3 +240,10 @@ TEST(test_a_signal_during_the_start_takes_effect_later)
     world_process_await(starting, "state=added resource=second", KIT_SETTLE_MS);
     assert_int_equal(world_process_stop(starting), 0);
 }
+
+TEST(test_a_pipe_is_not_read_again)
+{
+    unlink(path);
+    assert_int_equal(mkfifo(path, 0600), 0);
+    reload("state=failed");
+}

@@ -126,6 +126,19 @@ TEST(test_of_operators)
     assert_int_equal(x.other.asked, 1);
 }
 
+/* A restore point and a round of deadlock detection each ask every resource. */
+TEST(test_a_full_agent_takes_several_questions_for_each_resource)
+{
+    x.agent.n_resources = RESOURCE_LIMIT;
+    for (unsigned i = 0; i < RESOURCE_LIMIT; i++) {
+        x.agent.resources[i] = (struct resource){.agent = &x.agent, .ops = &ops, .rm = &x.other};
+        snprintf(x.agent.resources[i].name, sizeof x.agent.resources[i].name, "tenant%u", i);
+    }
+    for (unsigned i = 0; i < 3 * RESOURCE_LIMIT; i++)
+        ask_as_operator(x.agent.resources[i % RESOURCE_LIMIT].name, i + 1);
+    assert_int_equal(x.other.asked, 3 * RESOURCE_LIMIT);
+}
+
 static void get_work_after(struct resource *r, uint64_t pause_ms)
 {
     r->drain.work_ms = agent_now(&x.agent) - pause_ms;
