@@ -501,8 +501,10 @@ static int explain_missing_agent(const struct admin_request *rq, const char *nam
                        "nobody declared or serves resource %s: txadmin resource add, and start txagentd with "
                        "--serve %s",
                        name, name);
-    return err_set(e, TX_ENOTFOUND, "no running agent serves resource %s: start %s", name,
-                   leader_server_of(r->kind));
+    return err_set(e, TX_ENOTFOUND,
+                   "no running agent serves resource %s: start %s. If it runs, look at its log, for example "
+                   "for a failed reload",
+                   name, leader_server_of(r->kind));
 }
 
 int admin_test_resource(struct admin_request *rq, struct tx_error *e)
