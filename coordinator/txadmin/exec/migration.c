@@ -190,7 +190,7 @@ static int check_end(const struct migration *m, struct tx_error *e)
                        "line %u: this BEGIN has no COMMIT. Check that the file is whole, and that a semicolon "
                        "precedes its COMMIT",
                        m->begin_line);
-    return TX_OK;
+    return parts_take_end(&m->parts, e);
 }
 
 static int take_mark(struct migration *m, const struct token *t, struct tx_error *e)
@@ -221,6 +221,7 @@ int migration_next(struct migration *m, struct migration_statement *out, struct 
         const struct lexer before = m->lexer;
 
         *out = (struct migration_statement){.piece = split_next(&m->lexer), .prefix = ""};
+        parts_take_headings(&m->parts, &out->piece, before);
         if (out->piece.kind == PIECE_END)
             return check_end(m, e);
         if (out->piece.kind == PIECE_MARK) {

@@ -19,7 +19,14 @@ struct parts {
     unsigned ignored_down_line; /* of a lone Down mark with work before and after it */
     struct mark doubt;          /* leaves open whether the next statement should run */
     unsigned doubt_line;
+    /* Plain headings, which count only in a script without a known tool's marks */
+    bool has_foreign_mark, has_up_heading;
+    unsigned down_heading_line; /* 0 again after an Up heading */
+    unsigned reversal_line;     /* of the first Down heading with a statement below it */
 };
+
+/* Call this first for each piece. `from` is the lexer before split_next() returned it. */
+void parts_take_headings(struct parts *p, const struct piece *s, struct lexer from);
 
 /* Each returns TX_EINVAL if the script is refused; the message has the line and the remedy. */
 
@@ -28,5 +35,6 @@ int parts_take_mark(struct parts *p, const struct token *t, struct tx_error *e);
  * it, and `end` its position afterwards. */
 int parts_take_statement(struct parts *p, const struct piece *s, struct lexer from, const char *end,
                          struct tx_error *e);
+int parts_take_end(const struct parts *p, struct tx_error *e);
 
 #endif

@@ -89,6 +89,43 @@ TEST(takes_a_sentence_for_no_mark_without_its_counterpart)
         assert_string_equal(run(scripts[i], true), "a|b|");
 }
 
+TEST(refuses_a_pair_of_plain_headings)
+{
+    static const char *const scripts[] = {
+        "-- Up\na;\n-- Down\nb",
+        "--UP\r\na;\r\n--DOWN\r\nb",
+        "  -- up:\n  a;\n  -- === down ===\n  b",
+        "-- +micrate Up\na;\n-- +micrate Down\n-- +micrate StatementBegin\nb",
+        "-- Up\nBEGIN; a;\n-- Down\nb; COMMIT",
+        "-- Up migration of users\n-- Up\n-- Down\nb",
+        "\n\n-- Down\nb;\n-- Up\na",
+    };
+
+    for (size_t i = 0; i < sizeof scripts / sizeof *scripts; i++) {
+        if (strstr(run(scripts[i], true), "line 3: a Down part begins here") == NULL)
+            fail_msg("%s gives %s", scripts[i], run(scripts[i], true));
+    }
+}
+
+TEST(takes_other_ups_and_downs_for_comments)
+{
+    static const char *const scripts[] = {
+        "-- Up\na; b;\n-- Down\n-- c;",
+        "BEGIN;\n-- Up\na; b;\n-- Down\nCOMMIT",
+        "-- Down\n-- Up\na; b",
+        "-- Up\na;\n-- Down to ten\nb",
+        "-- Up 10 %\na;\n-- Down 10 %\nb",
+        "-- Update\na;\n-- Down\nb",
+        "-- Up\na; -- down\nb",
+        "-- +goose Up\n-- Up\na;\n-- Down\nb",
+        "-- Up Migration\n-- Up\na;\n-- Down\nb",
+    };
+
+    for (size_t i = 0; i < sizeof scripts / sizeof *scripts; i++)
+        assert_string_equal(run(scripts[i], true), "a|b|");
+    assert_string_equal(run("a (\n-- up\n1,\n-- down\n2); b", true), "a (\n-- up\n1,\n-- down\n2)|b|");
+}
+
 TEST(runs_the_up_part_if_both_marks_are_inexact)
 {
     assert_string_equal(run("  -- migrate:up\n  a;\n  -- migrate:down\n  b;", true), "a|");
