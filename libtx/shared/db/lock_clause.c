@@ -39,25 +39,36 @@ static bool clause_begins_with(const char *sql, const char *phrase)
     return true;
 }
 
+static bool clause_begins_with_any(const char *sql, const char *const *phrases)
+{
+    while (*phrases != NULL && !clause_begins_with(sql, *phrases))
+        phrases++;
+    return *phrases != NULL;
+}
+
 bool lock_clause_is_in(const char *sql)
 {
     static const char *const phrases[] = {"for update",
                                           "for no key update",
                                           "for share",
                                           "for key share",
-                                          "lock ",
+                                          "lock table",
+                                          "lock in share",
                                           "pg_advisory_xact_lock",
-                                          "pg_try_advisory_xact_lock"};
+                                          "pg_try_advisory_xact_lock",
+                                          NULL};
+    static const char *const row_verbs[] = {"select ", "insert ", "update ", "delete ", "with ", NULL};
+    /* Skip a first statement on rows in the search for a bare LOCK, because there it is a value or a name. */
+    const char *verbs_from =
+        clause_begins_with_any(clause_skip_gap(sql), row_verbs) ? sql + strcspn(sql, ";") : sql;
 
     for (const char *at = sql; *at != '\0'; at++) {
         if (at > sql && (isalnum((unsigned char)at[-1]) || at[-1] == '_'))
             continue;
         if ((at == sql || at[-1] == ';') && clause_begins_with(clause_skip_gap(at), "lock\""))
             return true;
-        for (size_t i = 0; i < sizeof phrases / sizeof *phrases; i++) {
-            if (clause_begins_with(at, phrases[i]))
-                return true;
-        }
+        if (clause_begins_with_any(at, phrases) || (at >= verbs_from && clause_begins_with(at, "lock ")))
+            return true;
     }
     return false;
 }

@@ -2,6 +2,8 @@
 
 import json
 
+from psycopg2 import sql
+
 from assent._rules.sql import Effect, find_effect, takes_lock
 from banks import ROOT
 
@@ -26,3 +28,14 @@ def test_the_shared_writes():
 
 def test_the_word_lock_in_a_value_does_not_change_the_order_of_commits():
     assert not takes_lock("INSERT INTO log VALUES ('door lock broken'), ('lock it')")
+    text = "/* note */ INSERT INTO notes VALUES ('Tür; it''s late.\nLock it; lock all')"
+    composed = sql.SQL("INSERT INTO notes VALUES ({})").format(sql.Literal("It's late;\nLock it"))
+    for each in text, text.encode(), sql.SQL(text), composed:
+        assert not takes_lock(str(each)), each
+
+
+def test_lock_counts_in_each_form_of_a_statement():
+    for text in "LOCK t", "SELECT 'a';\n\tLOCK t", "-- why\nLOCK t", "DO $$BEGIN\nLOCK t; END$$":
+        for each in text, text.encode(), sql.SQL(text):
+            assert takes_lock(str(each)), each
+    assert takes_lock(str(sql.SQL("SELECT {}; LOCK {}").format(sql.Literal("'"), sql.Identifier("t"))))

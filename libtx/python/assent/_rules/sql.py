@@ -1,5 +1,6 @@
 """Reads SQL: whether it ends the transaction, what it does to savepoints, and whether it may write."""
 
+import ast
 import enum
 import functools
 import itertools
@@ -19,10 +20,12 @@ _WORD = rf"{_LETTER}(?:{_LETTER}|[0-9$])*+"
 _GAP = r"(?=[\s/#-])\s*+(?:(?>/\*(?s:.{0,250}?)\*/|(?:--|#).{0,250}+\n)\s*+){0,4}"
 # These two may also match in a string.
 _LOCKING = re.compile(
-    rf"FOR{_GAP}(?:NO{_GAP})?(?:KEY{_GAP})?(?:UPDATE|SHARE)|LOCK{_GAP}(?:TABLE|IN){_GAP}|_XACT_LOCK")
+    rf"FOR{_GAP}(?:NO{_GAP})?(?:KEY{_GAP})?(?:UPDATE|SHARE)|LOCK{_GAP}(?:TABLE{_GAP}|IN{_GAP}SHARE)|_XACT_LOCK")
 # LOCK at the start of a statement or a line, also in the repr() of bytes or of psycopg's SQL().
 _LOCK_VERB = re.compile(r"""(?:^|[;\n]|\*/|\\N|(?:^B|SQL\()['"]|\b(?:BEGIN|THEN|ELSE|LOOP))"""
                         r"""(?:[ \t]|\\T)*+LOCK[\s"/\\-]""")
+_LOCK_WORD = re.compile(r'LOCK[\s"/\\-]')  # far quicker to search for
+_PYTHON_STRING = re.compile(r"""(^b|SQL\()?('(?:[^'\\]++|\\.)*+'|"(?:[^"\\]++|\\.)*+")""")
 
 _COMPOUNDS = {"BEGIN", "DECLARE", "IF", "CASE", "LOOP", "WHILE", "REPEAT", "FOR"}  # MariaDB's first words
 _HARMLESS = {word.upper() for word in HARMLESS}
@@ -237,10 +240,29 @@ def locks_rows(text: str) -> bool:
     return bool(_LOCKING.search(text.upper()))
 
 
+def _undo_repr(text: str) -> str:
+    """Return the SQL in the repr() of bytes or of psycopg's objects, with a ? for each value and name."""
+    if not text.startswith(("b'", 'b"', "SQL(", "Composed(")):
+        return text
+    try:
+        return "".join(ast.literal_eval(each) if is_sql else "?"
+                       for is_sql, each in _PYTHON_STRING.findall(text))
+    except (SyntaxError, ValueError):
+        return text
+
+
+def _only_works_on_rows(text: str) -> bool:
+    return is_ordinary(text) or all(words[0] in (*_CHANGES, "SELECT", "WITH", "MERGE", "CALL")
+                                    for words in _list_statements(text, is_postgresql=True))
+
+
 def takes_lock(text: str) -> bool:
     """Like `locks_rows`, but also true for LOCK without the word TABLE."""
     upper = text.upper()
-    return bool(_LOCKING.search(upper) or ("LOCK" in upper and _LOCK_VERB.search(upper)))
+    if _LOCKING.search(upper):
+        return True
+    return bool(_LOCK_WORD.search(upper) and _LOCK_VERB.search(upper)
+                and not _only_works_on_rows(_undo_repr(text)))
 
 
 def changes_old_rows(text: str, is_postgresql: bool) -> bool:
