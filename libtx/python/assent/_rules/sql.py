@@ -1,6 +1,5 @@
 """Reads SQL: whether it ends the transaction, what it does to savepoints, and whether it may write."""
 
-import ast
 import enum
 import functools
 import itertools
@@ -244,11 +243,8 @@ def _undo_repr(text: str) -> str:
     """Return the SQL in the repr() of bytes or of psycopg's objects, with a ? for each value and name."""
     if not text.startswith(("b'", 'b"', "SQL(", "Composed(")):
         return text
-    try:
-        return "".join(ast.literal_eval(each) if is_sql else "?"
-                       for is_sql, each in _PYTHON_STRING.findall(text))
-    except (SyntaxError, ValueError):
-        return text
+    escaped = "".join(each[1:-1] if is_sql else "?" for is_sql, each in _PYTHON_STRING.findall(text))
+    return escaped.encode("ascii", "backslashreplace").decode("unicode_escape", "replace")
 
 
 def _only_works_on_rows(text: str) -> bool:
