@@ -1,8 +1,7 @@
-/* pool: queues operations, assigns them to connections, and opens, probes and closes those connections. Queued
+/* pool: assigns the queued operations to connections, and opens, probes and closes those connections. Queued
  * operations start in pool_dispatch(), which runs on a timer of 0 ms, and so never from inside a call. */
 #include "participant/rm/pool.h"
 
-#include <fcntl.h>
 #include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -17,175 +16,6 @@
 enum { POOL_TIMERS = 2, POOL_SPARE = 1 /* see pool.h */ };
 
 #define POOL_SILENT_TEXT "connection lost: the server, or a proxy in front of it, does not answer"
-
-/* The queue of operations */
-
-static void queue_add_rejected(struct rm_queue *q, struct rm_operation *op, int code)
-{
-    op->code = code;
-    DL_APPEND(q->rejected, op);
-}
-
-/* Queues a short operation. Those with `first` set go ahead of the others, in order of arrival. */
-static void queue_add_short(struct rm_queue *q, struct rm_operation *op)
-{
-    q->n_short++;
-    if (!op->first) {
-        DL_APPEND(q->short_ops, op);
-        return;
-    }
-    if (q->last_urgent == NULL)
-        DL_PREPEND(q->short_ops, op);
-    else
-        DL_APPEND_ELEM(q->short_ops, q->last_urgent, op);
-    q->last_urgent = op;
-}
-
-/* Queues the operation. Rejects a branch's operation with TX_EBUSY if RM_WAITING_LIMIT of them wait already. */
-static void queue_add(struct rm_queue *q, struct rm_operation *op)
-{
-    if (op->may_wait) {
-        DL_APPEND(q->blockable, op);
-    } else if (!op->is_long_running) {
-        queue_add_short(q, op);
-    } else if (q->n_waiting == RM_WAITING_LIMIT) {
-        queue_add_rejected(q, op, TX_EBUSY);
-    } else {
-        DL_APPEND(q->waiting, op);
-        q->n_waiting++;
-        q->n_wanting_login += op->wants_new_login;
-    }
-}
-
-/* Returns the next operation without removing it, or NULL. Skips long-running operations unless `allows_long`
- * is set, and always those that wait for a login.
- *
- * `waiting` and `short_ops` alternate, so that recovery and applications cannot starve each other. */
-static struct rm_operation *queue_next(const struct rm_queue *q, bool allows_long)
-{
-    struct rm_operation *long_op = allows_long ? q->waiting : NULL;
-
-    while (long_op != NULL && long_op->wants_new_login)
-        long_op = long_op->next;
-    return q->short_ops == NULL || (long_op != NULL && q->is_long_next) ? long_op : q->short_ops;
-}
-
-void rm_queue_remove(struct rm_queue *q, struct rm_operation *op)
-{
-    if (op->may_wait) {
-        DL_DELETE(q->blockable, op);
-        return;
-    }
-    if (op->is_long_running) {
-        DL_DELETE(q->waiting, op);
-        q->n_waiting--;
-        q->n_wanting_login -= op->wants_new_login;
-        return;
-    }
-    DL_DELETE(q->short_ops, op);
-    q->n_short--;
-    if (q->last_urgent == op)
-        q->last_urgent = NULL;
-}
-
-/* Like rm_queue_remove(), but also appends the operation to `rejected`. */
-static void queue_reject(struct rm_queue *q, struct rm_operation *op, int code)
-{
-    rm_queue_remove(q, op);
-    queue_add_rejected(q, op, code);
-}
-
-/* Rejects the operations at the head of `list` that were queued at `until_ms` or earlier. */
-static void queue_reject_old(struct rm_queue *q, struct rm_operation *const *list, uint64_t until_ms, int code)
-{
-    while (*list != NULL && (*list)->queued_ms <= until_ms)
-        queue_reject(q, *list, code);
-}
-
-static void queue_reject_short(struct rm_queue *q, int code)
-{
-    queue_reject_old(q, &q->short_ops, UINT64_MAX, code);
-    queue_reject_old(q, &q->blockable, UINT64_MAX, code);
-}
-
-static void queue_reject_all(struct rm_queue *q, int code)
-{
-    queue_reject_short(q, code);
-    while (q->waiting != NULL)
-        queue_reject(q, q->waiting, code);
-}
-
-/* Takes out the first rejected operation. NULL: there is none. */
-static struct rm_operation *queue_take_rejected(struct rm_queue *q)
-{
-    struct rm_operation *op = q->rejected;
-
-    if (op != NULL)
-        DL_DELETE(q->rejected, op);
-    return op;
-}
-
-/* Watching the socket of a database's client library */
-
-static void socket_released(uv_handle_t *handle)
-{
-    struct rm_pool *p = handle->data;
-
-    free(handle);
-    p->open_handles--;
-}
-
-/* Stops watching. The socket itself belongs to the library. */
-static void socket_release(struct rm_conn *c)
-{
-    if (c->poll == NULL)
-        return;
-    c->poll->data = c->pool;
-    uv_close((uv_handle_t *)c->poll, socket_released);
-    c->poll = NULL;
-    c->events = 0;
-}
-
-static bool socket_adopt(struct rm_conn *c, int fd)
-{
-    uv_poll_t *poll = malloc(sizeof *poll);
-
-    if (poll == NULL || uv_poll_init(c->pool->options.loop, poll, fd) != 0) {
-        free(poll);
-        return false;
-    }
-    c->pool->open_handles++;
-    poll->data = c;
-    c->poll = poll;
-    c->fd = fd;
-    return true;
-}
-
-bool rm_socket_watch(struct rm_conn *c, int fd, int events, uv_poll_cb ready)
-{
-    if (fd < 0)
-        return false;
-    if (c->fd != fd)
-        socket_release(c);
-    if (c->poll == NULL && !socket_adopt(c, fd))
-        return false;
-    if (c->state == RM_CONN_OPENING) {
-        /* A child process must not inherit the socket. It would stay open after the library has closed it, and
-         * the loop would get its events forever. */
-        fcntl(fd, F_SETFD, FD_CLOEXEC);
-        dial_watch(&c->dial, fd, rm_pool_now(c->pool));
-    }
-    if (c->events == events)
-        return true;
-    c->events = events;
-    return uv_poll_start(c->poll, events, ready) == 0;
-}
-
-void rm_socket_pause(struct rm_conn *c)
-{
-    uv_poll_stop(c->poll);
-    c->events = 0;
-}
 
 static void pool_dispatch(uv_timer_t *timer);
 static void pool_dial(struct rm_pool *p, bool is_trial, bool tries_all);
@@ -272,7 +102,7 @@ static void pool_failed(struct rm_pool *p, const char *why)
     }
     if (!is_known)
         pool_report(p, why);
-    queue_reject_all(&p->queue, TX_EUNREACHABLE);
+    rm_queue_reject_all(&p->queue, TX_EUNREACHABLE);
 }
 
 /* Changing the state of a connection */
@@ -403,7 +233,7 @@ static void conn_free(struct rm_conn *c, char why[TEXT_LIMIT + 1])
         p->outgoing = NULL;
     DL_DELETE(p->conns, c);
     p->n_conns--;
-    socket_release(c);
+    rm_socket_release(c);
     p->ops->disconnect(c, why);
     free(c);
 }
@@ -459,14 +289,14 @@ void rm_pool_submit(struct rm_pool *p, struct rm_operation *op)
 {
     op->queued_ms = rm_pool_now(p);
     op->n_earlier_logins = p->n_logins;
-    queue_add(&p->queue, op);
+    rm_queue_add(&p->queue, op);
     pool_kick(p);
 }
 
 void rm_pool_withdraw(struct rm_pool *p, struct rm_operation *op)
 {
     if (op->code == 0) /* an operation with an error code has been rejected already */
-        queue_reject(&p->queue, op, TX_EROLLBACK);
+        rm_queue_reject(&p->queue, op, TX_EROLLBACK);
     pool_kick(p);
 }
 
@@ -481,7 +311,7 @@ static void pool_drop_rejected(struct rm_pool *p)
 {
     struct rm_operation *op;
 
-    while ((op = queue_take_rejected(&p->queue)) != NULL)
+    while ((op = rm_queue_take_rejected(&p->queue)) != NULL)
         op->dropped(op, op->code, pool_rejection(p, op->code));
 }
 
@@ -531,7 +361,7 @@ static struct rm_operation *pool_next(const struct rm_pool *p)
 
     if (exceeds_spare && q->blockable != NULL)
         return q->blockable;
-    return queue_next(q, exceeds_spare && pool_room_for_branches(p) > 0);
+    return rm_queue_next(q, exceeds_spare && pool_room_for_branches(p) > 0);
 }
 
 static void pool_start_operations(struct rm_pool *p)
@@ -698,7 +528,7 @@ static void pool_dispatch(uv_timer_t *timer)
     pool_serve_logins(p);
     pool_start_operations(p);
     if (!p->up && pool_pauses(p))
-        queue_reject_all(&p->queue, TX_EUNREACHABLE);
+        rm_queue_reject_all(&p->queue, TX_EUNREACHABLE);
     pool_connect(p);
     if (p->queue.rejected != NULL)
         pool_kick(p);
@@ -723,7 +553,7 @@ void rm_pool_reset(struct rm_pool *p, const char *why)
     pool_report(p, p->error);
     while ((c = pool_first_open(p)) != NULL)
         rm_conn_lost(c, p->error);
-    queue_reject_short(&p->queue, TX_EUNREACHABLE);
+    rm_queue_reject_short(&p->queue, TX_EUNREACHABLE);
     pool_kick(p);
 }
 
@@ -840,7 +670,7 @@ static void pool_watch(struct rm_pool *p, uint64_t now)
         return;
     if (pool_is_silent(p, now) || pool_is_at_silent_address(p, now)) {
         rm_pool_reset(p, POOL_SILENT_TEXT);
-        queue_reject_all(&p->queue, TX_EUNREACHABLE);
+        rm_queue_reject_all(&p->queue, TX_EUNREACHABLE);
     } else if (now - p->probed_ms >= RM_PROBE_MS) {
         pool_probe(p);
     } else if (pool_may_probe_by_login(p) && pool_suspects_failover(p, now)) {
@@ -857,11 +687,11 @@ static void pool_reject_refused(struct rm_pool *p, uint64_t now)
 
     if (!pool_pauses(p) || n_free > POOL_SPARE || now < RM_REFUSED_WAIT_MS)
         return;
-    queue_reject_old(q, &q->blockable, now - RM_REFUSED_WAIT_MS, TX_EUNREACHABLE);
+    rm_queue_reject_old(q, &q->blockable, now - RM_REFUSED_WAIT_MS, TX_EUNREACHABLE);
     if (p->n_conns - p->n_opening == n_free)
-        queue_reject_old(q, &q->waiting, now - RM_REFUSED_WAIT_MS, TX_EUNREACHABLE);
+        rm_queue_reject_old(q, &q->waiting, now - RM_REFUSED_WAIT_MS, TX_EUNREACHABLE);
     if (n_free == 0)
-        queue_reject_old(q, &q->short_ops, now - RM_REFUSED_WAIT_MS, TX_EUNREACHABLE);
+        rm_queue_reject_old(q, &q->short_ops, now - RM_REFUSED_WAIT_MS, TX_EUNREACHABLE);
 }
 
 static void pool_tick(uv_timer_t *timer)
@@ -875,7 +705,7 @@ static void pool_tick(uv_timer_t *timer)
     for (struct rm_conn *c = p->conns; c != NULL; c = c->next)
         c->broken = c->broken || conn_is_overdue(c, now);
     while (p->ops->wait_ms != 0 && q->waiting != NULL && now - q->waiting->queued_ms >= p->ops->wait_ms)
-        queue_reject(q, q->waiting, TX_EBUSY);
+        rm_queue_reject(q, q->waiting, TX_EBUSY);
     pool_reject_refused(p, now);
     pool_shrink(p, now);
     pool_end_trials(p, now, RM_UNKNOWN);
@@ -933,7 +763,7 @@ void rm_pool_close(struct rm_pool *p, void (*closed)(void *arg), void *arg)
     pool_end_trials(p, UINT64_MAX, RM_UNKNOWN);
     while (p->conns != NULL)
         rm_conn_lost(p->conns, "the agent stops");
-    queue_reject_all(&p->queue, TX_EUNREACHABLE);
+    rm_queue_reject_all(&p->queue, TX_EUNREACHABLE);
     pool_drop_rejected(p);
     uv_timer_stop(&p->kick);
     uv_timer_start(&p->tick, pool_wait_closed, 0, 10);

@@ -25,13 +25,13 @@
 #include <stdint.h>
 
 #include "libtx/shared/net/dial.h"
+#include "participant/rm/queue.h"
 #include "participant/rm/rm.h"
 
 enum {
     RM_RESERVED = 2, /* this much of the pool's limit is never given to applications' statements */
     RM_CONNECTIONS_MIN = 4,
     RM_CONNECTIONS_MAX = 256,
-    RM_WAITING_LIMIT = 4096, /* most branches that wait for a connection */
     RM_BACKOFF_MS = 250,
     RM_BACKOFF_MAX_MS = 5000,
     RM_TICK_MS = 250,
@@ -45,44 +45,6 @@ enum {
     RM_ABANDON_TIMEOUT_MS = 5000,    /* for rolling back a running branch */
     RM_ADDRESS_LIMIT = 64,           /* most addresses that are kept for one host name */
 };
-
-/* An operation is a unit of a driver's work that needs a connection to itself, such as a running branch or one
- * commit. This struct is the first member of each driver's operation struct.
- */
-struct rm_operation {
-    struct rm_operation *prev, *next;
-    const char *gid;      /* the branch's name if the operation is a running branch; otherwise NULL */
-    bool is_long_running; /* the operation keeps its connection for long, so it must not take a reserved one */
-    bool may_wait;        /* the operation is usually short, but may wait for a lock. It ignores `first` */
-    bool first;           /* the operation is urgent and short, so it goes ahead of other waiting operations */
-    int code;             /* the error with which the operation was rejected; 0: not rejected */
-    uint64_t queued_ms;   /* the loop time at which the operation was queued */
-    uint64_t deadline_ms; /* the loop time at which the pool closes the operation's connection; 0: never */
-    /* The running branch waits for a session that logs in after rm_pool_submit(), and so has the server's
-     * present defaults. The pool clears this if the login fails, and then uses any session. */
-    bool wants_new_login;
-    uint64_t n_earlier_logins; /* rm_pool.n_logins when the operation was queued */
-    /* Called if the operation loses its connection or cannot get one. `code` is one of:
-     *   TX_EUNKNOWN: the connection broke. Whatever was under way may or may not have happened.
-     *   TX_ETOOBIG: like TX_EUNKNOWN, but the agent closed the connection because it has no room for the rows.
-     *   TX_EUNREACHABLE, TX_EBUSY, TX_EROLLBACK (taken out of the queue): nothing had begun. */
-    void (*dropped)(struct rm_operation *op, int code, const char *text);
-};
-
-/* The operations that wait for a connection. */
-struct rm_queue {
-    struct rm_operation *waiting;     /* operations that keep their connection for long (`is_long_running`) */
-    struct rm_operation *short_ops;   /* short operations, which may use a reserved connection */
-    struct rm_operation *last_urgent; /* the last operation in `short_ops` that has `first` set; NULL: none */
-    struct rm_operation *blockable;   /* operations that have `may_wait` set */
-    struct rm_operation *rejected;
-    unsigned n_waiting, n_short;
-    unsigned n_wanting_login; /* operations in `waiting` that have `wants_new_login` set */
-    bool is_long_next; /* the next free connection goes to an operation in `waiting`, not one in `short_ops` */
-};
-
-/* Removes an operation, which must be in `waiting` or `blockable`, or at the head of `short_ops`. */
-void rm_queue_remove(struct rm_queue *q, struct rm_operation *op);
 
 enum rm_conn_state {
     RM_CONN_OPENING,
@@ -231,7 +193,7 @@ bool rm_conn_claim_memory(struct rm_conn *c, size_t used_bytes, bool is_large);
 #define RM_MEMORY_TEXT "the agent has too little memory for these rows; ask for fewer at a time"
 #define RM_LARGE_ROW_TEXT "a row is too large for one message; ask for it in parts"
 
-/* A connection's socket */
+/* A connection's socket: socket.c */
 
 /* Watches the client library's current socket, which can change after each step of connecting. The handle's
  * `data` is the connection. Returns false on failure. */
@@ -239,6 +201,8 @@ bool rm_socket_watch(struct rm_conn *c, int fd, int events, uv_poll_cb ready);
 /* Must be called before each step of connecting. The library may close the socket and open another one with the
  * same number, and the loop would not notice that. */
 void rm_socket_pause(struct rm_conn *c);
+/* Stops watching. The socket itself belongs to the library. */
+void rm_socket_release(struct rm_conn *c);
 
 /* Host names: host_name.c */
 
