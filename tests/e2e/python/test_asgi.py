@@ -834,6 +834,48 @@ def test_a_reset_that_keeps_a_closed_sessions_setting_warns(run, banks, caplog, 
 
 
 @once
+@pytest.mark.parametrize("events", ["checkin", "reset", "reset checkout", "checkin checkout"])
+@pytest.mark.parametrize("steps, is_inherited", [
+    ("set commit", True), ("set rollback", False), ("set", False), ("set commit reset rollback", True),
+    ("save set undo commit", False), ("set save set undo commit", True)])
+def test_only_a_setting_that_lasts_warns(run, banks, caplog, events, steps, is_inherited):
+    def work(_):
+        with contextlib.closing(banks.sync_b.raw_connection()) as first:
+            for step in steps.split():
+                first.cursor().execute(statements[step]) if step in statements else getattr(first, step)()
+        with banks.sync_b.connect() as second:
+            seen.append(second.scalar(text("SELECT current_setting('app.actor', true)")))
+
+    statements = {"set": "SET app.actor = 'red'", "reset": "RESET app.actor", "save": "SAVEPOINT s",
+                  "undo": "ROLLBACK TO s"}
+    seen = []
+    warn_once.cache_clear()
+    event.listen(banks.sync_b, events.split()[0], lambda conn, *_: execute_raw(conn, "RESET ALL"))
+    if "checkout" in events:
+        event.listen(banks.sync_b, "checkout", lambda *_: None)
+    assert (run(work).error, "red" in seen, "may inherit" in caplog.text) == (None, is_inherited, is_inherited)
+
+
+@with_drivers(*SYNC)
+@pytest.mark.parametrize("name, warns", [("checkin", True), ("reset", True), ("checkout", False), ("", False)])
+def test_a_tenant_that_no_listener_resets_warns(run, banks, caplog, name, warns):
+    def work(_):
+        with banks.sync_b.begin() as first:
+            first.execute(text(choice % "information_schema"))
+        with banks.sync_b.begin() as second:
+            second.execute(text(choice % own))
+
+    choice, own = ("USE %s", "bank") if banks.is_mariadb else ("SET search_path TO %s", "public")
+    warn_once.cache_clear()
+    banks.sync_b.pool.dispatch.checkin.clear()  # the fixture's
+    if name:
+        event.listen(banks.sync_b, name, lambda conn, *_: conn and execute_raw(conn, choice % own))
+    if name == "checkout":
+        event.listen(banks.sync_b, "reset", lambda *_: None)
+    assert (run(work).error, "may inherit" in caplog.text) == (None, warns)
+
+
+@once
 def test_no_rollback_undoes_a_listeners_function_unnoticed(run, banks):
     def work(first):
         banks.execute(first, ADD.text)

@@ -100,6 +100,7 @@ class _Choices:
         self.lasting: dict[str, object] = {}  # A value is None as long as the server certainly has it.
         self.masked: set[str] = set()  # by SET LOCAL, until the transaction's end
         self.saved: dict[str | None, tuple[dict[str, object], set[str]]] = {}  # by savepoint; None is BEGIN
+        self.setters: dict[str | None, dict[str, object]] = {}  # `Tenants._setters` at each savepoint
 
     def save(self, savepoint: str | None) -> None:
         self.saved[savepoint] = dict(self.lasting), set(self.masked)
@@ -176,6 +177,7 @@ class Tenants:
             self.has_undone_reset = self.has_narrowed_reset = True
             for name, value in kept.items():
                 self._execute(make_change({name: str(value)}, is_local=False))
+        self._forget_setters(list(values))
         for name, value in values.items():
             self._keep_for_others(user, name, earlier[name])
             self._initial[name] = own.lasting[name] = value
@@ -184,9 +186,11 @@ class Tenants:
         self._setters = {name: user for name, user in self._setters.items() if {name, "all"}.isdisjoint(names)}
 
     def list_leftovers(self) -> list[str]:
-        """Return the settings of closed users that a narrowed RESET ALL misses."""
-        names = {name for name, user in list(self._setters.items()) if user not in self._choices}
-        return sorted(names - {"all", "session_authorization", *self.list_reset_by("DISCARD")})
+        """Return the settings of closed users that no listener has changed since."""
+        names = {name for name, user in list(self._setters.items()) if user not in self._choices} - {"all"}
+        if self.has_narrowed_reset:
+            names -= {"session_authorization", *self.list_reset_by("DISCARD")}
+        return sorted(names)
 
     def _keep_for_others(self, user: object, name: str, value: object) -> None:
         for other, choices in list(self._choices.items()):
@@ -227,9 +231,11 @@ class Tenants:
         for verb, savepoint in find_savepoint_commands(sql, True) if self._is_postgresql else ():
             if verb == "SAVEPOINT":
                 own.save(savepoint)
+                own.setters[savepoint] = dict(self._setters)
             elif verb == "ROLLBACK":
-                own.restore(savepoint)
+                self.roll_back(user, savepoint)
         if self._is_postgresql and _may_set(sql):
+            own.setters.setdefault(None, dict(self._setters))
             self._forget_setters(names := _list_settings(sql, parameters, is_local=False))
             if not _RESET.match(sql):
                 self._setters.update(dict.fromkeys(names, user))
@@ -240,7 +246,9 @@ class Tenants:
             if is_local:
                 own.masked.add(name)
                 continue
-            if self._is_postgresql and None not in own.saved:  # No rollback undoes a USE.
+            if not self._is_postgresql:  # No rollback undoes a USE.
+                self._setters[name] = user
+            elif None not in own.saved:
                 own.save(None)
             own.lasting[name] = None
             own.masked.discard(name)
@@ -252,13 +260,14 @@ class Tenants:
             if own.lasting.get(name, "") is None:
                 own.lasting[name] = values[name]
 
-    def roll_back(self, user: object) -> None:
+    def roll_back(self, user: object, savepoint: str | None = None) -> None:
         if own := self._choices.get(user):
-            own.restore(None)
+            own.restore(savepoint)
+            self._setters = dict(own.setters.get(savepoint, self._setters))
 
     def end(self, user: object) -> None:
         if own := self._choices.get(user):
-            own.masked, own.saved = set(), {}
+            own.masked, own.saved, own.setters = set(), {}, {}
 
     def forget(self, user: object) -> None:
         self._choices.pop(user, None)

@@ -121,7 +121,7 @@ class Lease:
                               "cannot commit in a joined request. Use that object only in a `connect` listener")
                     raise
 
-    def finish_set_up(self) -> None:
+    def finish_set_up(self, has_skipped_listener: bool) -> None:
         """Let an undone RESET ALL take effect if no tenant's name is known, or this user would inherit one."""
         tenants = self._branch.tenants
         if tenants.has_undone_reset and tenants.list_reset_by("RESET") == ["search_path"]:
@@ -134,9 +134,10 @@ class Lease:
                     self.cursor().execute(sql, *([] if parameters is None else [parameters]))
             finally:
                 tenants.undoes_resets = True
-        if tenants.has_narrowed_reset and (names := tenants.list_leftovers()):
+        if (has_skipped_listener or tenants.has_narrowed_reset) and (names := tenants.list_leftovers()):
+            remedy = "Use SET LOCAL" if self._branch.is_postgresql else "Set it in a `checkout` listener"
             warn_once(f"a closed session has set {names[0]}, and a pool's listener cannot reset that in a "
-                      "joined request, so later sessions may inherit it. Use SET LOCAL")
+                      f"joined request, so later sessions may inherit it. {remedy}")
         tenants.has_undone_reset = tenants.has_narrowed_reset = False
 
     def _send(self, sql: str, parameters: object, caller: object, is_set_up: bool,
@@ -224,6 +225,7 @@ class Lease:
     def close(self) -> None:
         if self._savepoint:
             self._branch.abandon(self._savepoint)
+            self._branch.tenants.roll_back(self._user)
             self._savepoint = None
         self._branch.tenants.forget(self._user)
         self._branch.end(self._user)

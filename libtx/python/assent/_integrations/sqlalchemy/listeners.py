@@ -61,8 +61,15 @@ def _list_listeners(pool: Any, lease_pool: Any, event: str) -> list[Callable[...
 
 
 def repeat_checkout(pool: Any, lease_pool: Any, branch: Branch, pooled: Any) -> None:
-    """Report a `checkin` first, because listeners that count connections expect the two to alternate."""
-    if branch.invalidated or not (checkouts := _list_listeners(pool, lease_pool, "checkout")):
+    """Report a `checkin` first, because listeners that count connections expect the two to alternate.
+
+    `reset` listeners run only at the request's end, and so do those for `checkin` if none is for `checkout`.
+    """
+    if branch.invalidated:
+        return
+    has_resets = bool(_list_listeners(pool, lease_pool, "reset"))
+    if not (checkouts := _list_listeners(pool, lease_pool, "checkout")):
+        pooled.dbapi_connection.finish_set_up(has_resets or bool(_list_listeners(pool, lease_pool, "checkin")))
         return
     record = find_library("sqlalchemy").read(branch.connection, "_connection_record")
     conn = _Connection(lease := pooled.dbapi_connection, branch.conn)
@@ -77,7 +84,7 @@ def repeat_checkout(pool: Any, lease_pool: Any, branch: Branch, pooled: Any) -> 
         for listener in checkouts:
             if inspect.getmodule(listener) in keyed or not _try_stand_in(listener, conn, record, pooled):
                 lease.call_unseen(listener, branch.conn, record, branch.connection)
-        lease.finish_set_up()
+        lease.finish_set_up(has_resets)
         if "autocommit" in vars(conn):
             lease.commit()
     except BaseException:
