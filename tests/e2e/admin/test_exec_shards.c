@@ -86,6 +86,25 @@ TEST(test_one_shard_fails)
     assert_int_equal(count_migrated("first"), SHARDS);
 }
 
+TEST(test_later_shards_log_in_before_the_first_lock)
+{
+    assert_shell("x --on shard0 -c \"SELECT count(*) FROM pg_locks JOIN pg_stat_activity USING (pid)"
+                 " WHERE datname = 'shard2' AND state = 'idle in transaction'\" --on shard2 -c 'SELECT 1'",
+                 WORLD_ARGS("count\n1\n", "exit 0"));
+}
+
+TEST(test_a_failed_login_names_its_step)
+{
+    world_sql(kit.bank[0], "ALTER DATABASE shard2 ALLOW_CONNECTIONS false");
+    world_sql(kit.bank[0], "SELECT pg_terminate_backend(pid) FROM pg_stat_activity"
+                           " WHERE datname = 'shard2' AND usename = 'assent_agent'");
+    assert_shell("x --json --timeout 3s --on shard0 -c 'SELECT 1' --on shard2 -c 'SELECT 1' | tr -d ' \\t'",
+                 WORLD_ARGS("step 2: ", "\"step\":2"));
+    world_sql(kit.bank[0], "ALTER DATABASE shard2 ALLOW_CONNECTIONS true");
+    UNTIL (world_resources_up(kit.world, NULL) == SHARDS, KIT_SETTLE_MS)
+        world_sleep_ms(100);
+}
+
 /* Asserts that the migration is whole or absent, and that the id that it has printed leads to this outcome. */
 static void assert_lookup(const struct world_process *p, const char *table)
 {
