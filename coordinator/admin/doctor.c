@@ -232,7 +232,7 @@ static void report_other_database(const struct leader_resource *r, cJSON *findin
         remedy, sizeof remedy,
         "after pg_upgrade, a rename or a move of all its data, nothing is missing: run txadmin resource accept "
         "%s. "
-        "After a failover or a restore, first run txadmin resolve --all, and redo what is still missing. "
+        "After a failover or a restore, first run txadmin resolve --all, and redo what is missing afterwards. "
         "If the wrong database answers, "
         "correct the resource's settings",
         r->name);
@@ -252,8 +252,8 @@ static void check_lineage(const struct leader_resource *r, cJSON *findings)
     }
     snprintf(remedy, sizeof remedy,
              "%sif the wrong server answers, switch to the one that has these commits. To keep this one, run "
-             "txadmin resolve --all until nothing is left, redo the changes that are still missing, then run "
-             "txadmin resource accept %s",
+             "txadmin resolve --all until nothing is left, then txadmin resource accept %s, and redo the "
+             "changes that are still missing",
              kind_get(r->kind)->is_embedded ? OWN_COMMIT_ADVICE : "", r->name);
     finding_add(findings, "error", "server", remedy,
                 "its server lacks commits: %s. The other databases have their parts of those transactions. "

@@ -246,8 +246,8 @@ static enum exit_status run_resource_accept(const struct arguments *a)
     if (status == EXIT_DONE && !a->yes)
         status = confirm(
             "This keeps the present server, although it may lack commits that the other databases have.\n"
-            "First finish its prepared branches with txadmin resolve --all, then redo the changes that are\n"
-            "still missing: nothing will remind you of them afterwards.");
+            "First finish its prepared branches with txadmin resolve --all. After this command, redo the\n"
+            "changes that are still missing: nothing will remind you of them.");
     if (status != EXIT_DONE)
         return status;
     return request_resource_change(a, resource_question("accept_resource", a),

@@ -1,4 +1,6 @@
 /* commit_finish: phase two. It commits the direct branches, and waits for the agents to commit the rest. */
+#include <stdio.h>
+
 #include "libtx/shared/util/crash_point.h"
 #include "libtx/txn/commit/commit_internal.h"
 #include "libtx/txn/commit/commit_order.h"
@@ -107,24 +109,42 @@ void commit_enter_await(struct commit *c)
     (void)commit_send_request(c, VERDICT_COMMIT, WAIT_COMPLETED, left, c->deadline_ms, NULL);
 }
 
+/* Names the resources whose branches are left to agents, and returns their number. Only the leader knows which
+ * of them are unfinished. */
+static unsigned name_awaited(struct commit *c, char *out, size_t size)
+{
+    size_t len = 0;
+    unsigned n = 0;
+
+    snprintf(out, size, "another resource");
+    for (size_t i = 0; i < c->txn->n_branches; i++) {
+        const struct txn_branch *b = commit_get_branch(c, i);
+
+        if (b->state != (b->kind == BRANCH_REMOTE ? BRANCH_ACTIVE : BRANCH_LEFT))
+            continue;
+        if (len < size)
+            len += (size_t)snprintf(out + len, size - len, "%s%s", n > 0 ? " or " : "", b->resource);
+        n++;
+    }
+    if (len >= size)
+        snprintf(out, size, "one of %u resources", n);
+    return n;
+}
+
 /* Reports TX_ETIMEOUT: the transaction is committed, but a branch is unfinished, because time ran out or a
  * restored group has lost the decision. */
 static void commit_unfinished(struct commit *c, int rc)
 {
-    const char *resource = "another resource";
-    bool left = commit_count(c, BRANCH_DIRECT, BRANCH_LEFT) > 0;
+    char names[NAME_LIMIT + 1];
+    const char *next = name_awaited(c, names, sizeof names) > 1
+                           ? "its agent will finish it; txadmin show says which"
+                           : "its agent will finish it";
 
-    for (size_t i = 0; i < c->txn->n_branches; i++) {
-        const struct txn_branch *b = commit_get_branch(c, i);
-
-        if (left ? b->state == BRANCH_LEFT : b->kind == BRANCH_REMOTE)
-            resource = b->resource;
-    }
+    if (rc == TX_ESESSION)
+        next = "and the coordinators' data was restored from before that: an operator finishes it, see txadmin "
+               "resolve";
     c->code =
-        err_set(&c->error, TX_ETIMEOUT, "committed; the branch on %s is not finished yet, %s", resource,
-                rc == TX_ESESSION ? "and the coordinators' data was restored from before that: an operator "
-                                    "finishes it, see txadmin resolve"
-                                  : "its agent will finish it");
+        err_set(&c->error, TX_ETIMEOUT, "committed; the branch on %s is not finished yet, %s", names, next);
     commit_advance(c, EVENT_NO_REPLY);
 }
 

@@ -308,6 +308,9 @@ TEST(test_the_unfinished_branch_is_named)
     play.silent_once = true;
     assert_int_equal(commit(client, BRANCH_DIRECT, "dies", "b", &e), TX_ETIMEOUT);
     assert_string_equal(e.msg, "committed; the branch on dies is not finished yet, its agent will finish it");
+    assert_int_equal(commit(client, BRANCH_DIRECT, "dies", "jobs", &e), TX_ETIMEOUT);
+    assert_string_equal(e.msg, "committed; the branch on dies or jobs is not finished yet, its agent will "
+                               "finish it; txadmin show says which");
     tx_client_close(client);
 }
 
