@@ -146,6 +146,32 @@ TEST(a_new_connection_ends_the_election)
     end_with_leader(1, 0);
 }
 
+/* Node 2 uses up its turns in vain, and then reaches the leader again. */
+static void lose_and_regain_leader(void)
+{
+    start_group(3);
+    replog_note_node(net.nodes[2].r, 1, true);
+    net_run(&net, EARLY_MS);
+    replog_note_node(net.nodes[2].r, 1, false);
+    net_commit(&net, 1);
+    NET_WAIT(&net, net_all_applied(&net));
+}
+
+TEST(a_follower_that_has_regained_its_leader_defends_it)
+{
+    lose_and_regain_leader();
+    replog_note_node(net.nodes[3].r, 1, true);
+    end_with_leader(1, 0);
+}
+
+TEST(a_follower_gets_new_turns_for_a_second_loss)
+{
+    lose_and_regain_leader();
+    net_kill(&net, 1);
+    report_to_all(1, true);
+    end_with_leader(2, 1);
+}
+
 TEST(a_dead_follower_causes_no_election)
 {
     start_group(5);

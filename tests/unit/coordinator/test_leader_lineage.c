@@ -169,6 +169,41 @@ TEST(test_a_forgotten_branch_waits_for_a_check)
     assert_non_null(next_work(k, TASK_ROLLBACK, 2));
 }
 
+static bool is_rolled_back_after_check(struct kit *k)
+{
+    (void)kit_found(k, 1, 2, OLD_MS);
+    assert_null(next_work(k, TASK_ROLLBACK, 2));
+    answer_all(k, FIRST);
+    kit_turn(k);
+    return next_work(k, TASK_ROLLBACK, 2) != NULL;
+}
+
+/* A server that has all commits may be that of the original group, which can still commit the branch. */
+TEST(test_a_passed_check_does_not_end_a_rehearsal)
+{
+    struct kit *k = kit_new(NULL); /* a backup has no position */
+    uint64_t earlier_session = k->session;
+
+    commit_by_agent(k, 1);
+    assert_false(has_record(k, 1));
+    (void)kit_beat(k, WIRE_CLOSE_SESSION, NULL, NULL);
+    kit_turn(k);
+    kit_begin_anew(k);
+    introduce(k, true);
+    k->session = kit_session(k, ++k->nonce);
+    commit_by_agent(k, 1);
+    (void)answer_drain(k, FIRST, OLD_MS);
+    assert_string_equal(position(k).text, "first");
+    k->session = earlier_session;
+    k->nonce--;
+    assert_false(is_rolled_back_after_check(k));
+
+    assert_int_equal(leader_confirm_restore(k->d, k->now, KIT_WALL + k->now, kit_on_done, k, NULL), TX_OK);
+    kit_turn(k);
+    assert_true(is_rolled_back_after_check(k));
+    kit_free(k);
+}
+
 TEST(test_a_branch_of_the_wrong_server_is_never_rolled_back)
 {
     struct kit *k = *state;

@@ -208,6 +208,26 @@ TEST(test_heartbeats_keep_the_transaction)
     kit_free(k);
 }
 
+TEST(test_a_second_silence_gets_as_much_time_as_the_first)
+{
+    static const struct story stories[] = {{"new branch", .expected_ms = 2000},
+                                           {"overtaking report", 800, .idle_ms = 4000, .age_ms = 5000}};
+
+    for (unsigned i = 0; i < 4; i++) {
+        const struct story *s = &stories[i / 2];
+        bool is_prepared = i % 2 == 0;
+
+        begin(&usual);
+        for (uint64_t ms = 0; ms < 1800; ms += STEP_MS)
+            assert_false(report(&usual, is_prepared, ms));
+        beat(WIRE_VERSION);
+        kit_agent(k); /* lists no open branch */
+        kit_pass(k, s->idle_ms);
+        assert_int_equal(await_give_up(s, is_prepared), s->expected_ms);
+        kit_free(k);
+    }
+}
+
 TEST(test_a_stall_of_the_leader_is_no_silence)
 {
     begin(&usual);

@@ -33,6 +33,7 @@ struct node {
     struct identity identity;
     struct channel_security security;
     unsigned impersonated;
+    bool is_peer_down;
 };
 
 static uv_loop_t loop;
@@ -111,8 +112,13 @@ static bool on_noted(void *ctx, uint64_t from, const uint8_t *key, const void *d
     return on_receive(ctx, from, data, len);
 }
 
-/* Each call listens on a new address. */
-static void node_listen(struct node *n, uint64_t id)
+static void on_down(void *ctx, uint64_t id, bool is_down)
+{
+    (void)id;
+    ((struct node *)ctx)->is_peer_down = is_down;
+}
+
+static void node_open(struct node *n, uint64_t id)
 {
     struct transport_options options = {.node_id = id,
                                         .listen = n->address,
@@ -122,15 +128,22 @@ static void node_listen(struct node *n, uint64_t id)
                                         .noted = on_noted,
                                         .one_node = on_one_node,
                                         .impersonated = on_impersonated,
+                                        .down = on_down,
                                         .ctx = n,
                                         .security = secured ? &n->security : NULL};
     struct tx_error e;
 
     n->id = id;
     n->security = (struct channel_security){.self = &n->identity, .accept = on_accept};
-    snprintf(n->address, sizeof n->address, "ipc:///tmp/assent-peer-%d-%u", (int)getpid(), ++ports);
     if (transport_open(&n->peers, &loop, &options, &e) != TX_OK)
         fail_msg("%s", e.msg);
+}
+
+/* Each call listens on a new address. */
+static void node_listen(struct node *n, uint64_t id)
+{
+    snprintf(n->address, sizeof n->address, "ipc:///tmp/assent-peer-%d-%u", (int)getpid(), ++ports);
+    node_open(n, id);
 }
 
 static void node_end(struct node *n)
@@ -343,6 +356,20 @@ TEST(test_a_peer_that_moved_is_found)
     send_until_heard(&a, &b, "ipc:///tmp/assent-peer-nobody", "seen");
 }
 TEST_SECURED(test_a_peer_that_moved_is_found);
+
+TEST(test_each_loss_and_return_of_a_peer_is_reported)
+{
+    for (int round = 0; round < 3; round++) {
+        send_until_heard(&a, &b, b.address, "hello");
+        UNTIL (!a.is_peer_down, PATIENCE_MS)
+            turn();
+        node_end(&b);
+        UNTIL (a.is_peer_down, PATIENCE_MS)
+            turn();
+        node_open(&b, 2);
+    }
+}
+TEST_SECURED(test_each_loss_and_return_of_a_peer_is_reported);
 
 /* Node c uses a member's id without being that member. */
 TEST(test_a_stranger_takes_nobodys_place)
