@@ -232,7 +232,8 @@ static void report_other_database(const struct leader_resource *r, cJSON *findin
         remedy, sizeof remedy,
         "after pg_upgrade, a rename or a move of all its data, nothing is missing: run txadmin resource accept "
         "%s. "
-        "After a failover or a restore, first run txadmin resolve --all, and redo what is missing afterwards. "
+        "After a failover or a restore, first run txadmin resolve --all, then accept, and redo what is "
+        "missing. "
         "If the wrong database answers, "
         "correct the resource's settings",
         r->name);

@@ -46,6 +46,19 @@ static bool clause_begins_with_any(const char *sql, const char *const *phrases)
     return *phrases != NULL;
 }
 
+/* Returns the end of the first statement, or an earlier semicolon. It skips strings only up to an escape, a
+ * comment or another kind of quote, because the servers read those differently. */
+static const char *clause_skip_statement(const char *sql)
+{
+    bool is_quoted = false;
+
+    while (*(sql += strcspn(sql, is_quoted ? "'\\" : "';\"`$#/-")) == '\'') {
+        is_quoted = !is_quoted;
+        sql++;
+    }
+    return sql + strcspn(sql, ";");
+}
+
 bool lock_clause_is_in(const char *sql)
 {
     static const char *const phrases[] = {"for update",
@@ -60,7 +73,7 @@ bool lock_clause_is_in(const char *sql)
     static const char *const row_verbs[] = {"select ", "insert ", "update ", "delete ", "with ", NULL};
     /* Skip a first statement on rows in the search for a bare LOCK, because there it is a value or a name. */
     const char *verbs_from =
-        clause_begins_with_any(clause_skip_gap(sql), row_verbs) ? sql + strcspn(sql, ";") : sql;
+        clause_begins_with_any(clause_skip_gap(sql), row_verbs) ? clause_skip_statement(sql) : sql;
 
     for (const char *at = sql; *at != '\0'; at++) {
         if (at > sql && (isalnum((unsigned char)at[-1]) || at[-1] == '_'))

@@ -109,10 +109,11 @@ void commit_enter_await(struct commit *c)
     (void)commit_send_request(c, VERDICT_COMMIT, WAIT_COMPLETED, left, c->deadline_ms, NULL);
 }
 
-/* Names the resources whose branches are left to agents, and returns their number. Only the leader knows which
- * of them are unfinished. */
+/* Names the resources whose direct commits have failed, or else the remote ones, and returns their number.
+ * Only the leader knows which of them are unfinished. */
 static unsigned name_awaited(struct commit *c, char *out, size_t size)
 {
+    bool left = commit_count(c, BRANCH_DIRECT, BRANCH_LEFT) > 0;
     size_t len = 0;
     unsigned n = 0;
 
@@ -120,7 +121,7 @@ static unsigned name_awaited(struct commit *c, char *out, size_t size)
     for (size_t i = 0; i < c->txn->n_branches; i++) {
         const struct txn_branch *b = commit_get_branch(c, i);
 
-        if (b->state != (b->kind == BRANCH_REMOTE ? BRANCH_ACTIVE : BRANCH_LEFT))
+        if (left ? b->state != BRANCH_LEFT : b->kind != BRANCH_REMOTE || b->state != BRANCH_ACTIVE)
             continue;
         if (len < size)
             len += (size_t)snprintf(out + len, size - len, "%s%s", n > 0 ? " or " : "", b->resource);

@@ -875,6 +875,21 @@ def test_a_tenant_that_no_listener_resets_warns(run, banks, caplog, name, warns)
     assert (run(work).error, "may inherit" in caplog.text) == (None, warns)
 
 
+@pytest.mark.parametrize("banks, statements, warns", [
+    ("mysql+pymysql", "SET @tenant = 1", True), (SYNC[0], "SET ROLE app, RESET ALL", True),
+    (SYNC[0], "SET ROLE app, SET ROLE NONE", False)], indirect=["banks"])
+def test_an_inherited_role_or_variable_warns(run, banks, caplog, statements, warns):
+    def work(_):
+        with banks.sync_b.begin() as first:
+            for statement in statements.split(", "):
+                first.execute(text(statement))
+        banks.sync_b.connect().close()
+
+    warn_once.cache_clear()
+    event.listen(banks.sync_b, "reset", lambda *_: None)
+    assert (run(work).error, "may inherit" in caplog.text) == (None, warns)
+
+
 @once
 def test_no_rollback_undoes_a_listeners_function_unnoticed(run, banks):
     def work(first):

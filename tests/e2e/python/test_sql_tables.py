@@ -30,7 +30,8 @@ def test_the_word_lock_in_a_value_does_not_change_the_order_of_commits():
     assert not takes_lock("INSERT INTO log VALUES ('door lock broken'), ('lock it')")
     text = "/* note */ INSERT INTO notes VALUES ('Tür; it''s late.\nLock it; lock all')"
     composed = sql.SQL("INSERT INTO notes VALUES ({})").format(sql.Literal("It's late;\nLock it"))
-    for each in text, text.encode(), sql.SQL(text), composed:
+    others = "SET LOCAL a = 1; EXECUTE p('a\nLock it')", "INSERT INTO n VALUES ('It\\'s late; go.\nLock it')"
+    for each in text, text.encode(), sql.SQL(text), composed, *others:
         assert not takes_lock(str(each)), each
 
 

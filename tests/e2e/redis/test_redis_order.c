@@ -314,7 +314,7 @@ TEST(test_the_database_is_down)
     world_server_stop(kit.bank[o.bank]);
     world_process_start_ready(kit.agent[o.bank], NULL);
     world_process_signal(o.client, SIGCONT);
-    expect_result(&o, TX_ETIMEOUT, "committed; the branch on bank_a or jobs is not finished yet");
+    expect_result(&o, TX_ETIMEOUT, "committed; the branch on bank_a is not finished yet");
     expect_no_job(&o);
     begin(&other);
     expect_result(&other, TX_OK, "");

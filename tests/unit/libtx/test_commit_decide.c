@@ -23,7 +23,7 @@ static struct {
     unsigned n;
     bool
         is_last_waiting; /* a remote branch waits until a request reports the direct ones, or hands them over */
-    bool was_resolved, was_handed_over;
+    bool was_resolved, was_handed_over, is_agent_stuck;
 } play;
 
 /* the coordinator */
@@ -66,6 +66,8 @@ static int decide(struct kit *k, const struct wire_message *in, struct wire_mess
         out->decided.completed = play.was_resolved || play.was_handed_over;
         out->decided.report_at_once = !out->decided.completed;
     }
+    if (play.is_agent_stuck)
+        out->decided.completed = 0;
     note_request(in->decide.wait == WAIT_COMPLETED ? 'c' : 'd');
     if (play.n < COMMITS)
         play.acks[play.n++] = count_acknowledged(&in->decide.acks);
@@ -305,11 +307,11 @@ TEST(test_the_unfinished_branch_is_named)
     struct tx_client *client = open_client(LONG_MS);
     struct tx_error e;
 
-    play.silent_once = true;
+    play.silent_once = play.is_agent_stuck = true;
     assert_int_equal(commit(client, BRANCH_DIRECT, "dies", "b", &e), TX_ETIMEOUT);
     assert_string_equal(e.msg, "committed; the branch on dies is not finished yet, its agent will finish it");
-    assert_int_equal(commit(client, BRANCH_DIRECT, "dies", "jobs", &e), TX_ETIMEOUT);
-    assert_string_equal(e.msg, "committed; the branch on dies or jobs is not finished yet, its agent will "
+    assert_int_equal(commit(client, BRANCH_REMOTE, "a", "b", &e), TX_ETIMEOUT);
+    assert_string_equal(e.msg, "committed; the branch on a or b is not finished yet, its agent will "
                                "finish it; txadmin show says which");
     tx_client_close(client);
 }

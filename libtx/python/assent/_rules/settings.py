@@ -16,8 +16,9 @@ _PLACEHOLDER = re.compile(r"%%|%\((\w+)\)s|\$(\d+)|%s")
 _LOCAL = re.compile("local|set_config", re.I)
 _NAME = re.compile(r"[\w.]+")
 _IRREVERSIBLE = re.compile(r"transaction_\w+|seed")
-_RESET = re.compile(r"\s*(reset|set\s[^;]*[\s=]default[\s;]*$)", re.I)
+_RESET = re.compile(r"\s*(reset|set\b[^;]*[\s=](default|role\s+none)[\s;]*$)", re.I)
 _VARIABLE = re.compile(r"(?<![@\w])@\w+(?=\s*:?=)")
+_SET_VARIABLE = re.compile(r"\s*set\s+@\w", re.I)
 _TENANT = re.compile(r"search_path|role|session_authorization|\w+\.[\w.]+")
 
 
@@ -183,7 +184,8 @@ class Tenants:
             self._initial[name] = own.lasting[name] = value
 
     def _forget_setters(self, names: list[str]) -> None:
-        self._setters = {name: user for name, user in self._setters.items() if {name, "all"}.isdisjoint(names)}
+        self._setters = {name: user for name, user in self._setters.items()
+                         if name not in names and ("all" not in names or name == "role")}
 
     def list_leftovers(self) -> list[str]:
         """Return the settings of closed users that no listener has changed since."""
@@ -239,6 +241,8 @@ class Tenants:
             self._forget_setters(names := _list_settings(sql, parameters, is_local=False))
             if not _RESET.match(sql):
                 self._setters.update(dict.fromkeys(names, user))
+        elif _SET_VARIABLE.match(sql):
+            self._setters.update(dict.fromkeys(_VARIABLE.findall(sql.lower()), user))
         for name, is_local in self._list_changes(sql, parameters):
             for other in list(self._choices.values()):
                 if other is not own and other.lasting.get(name, "") is None:

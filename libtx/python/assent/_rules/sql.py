@@ -23,7 +23,7 @@ _LOCKING = re.compile(
 # LOCK at the start of a statement or a line, also in the repr() of bytes or of psycopg's SQL().
 _LOCK_VERB = re.compile(r"""(?:^|[;\n]|\*/|\\N|(?:^B|SQL\()['"]|\b(?:BEGIN|THEN|ELSE|LOOP))"""
                         r"""(?:[ \t]|\\T)*+LOCK[\s"/\\-]""")
-_LOCK_WORD = re.compile(r'LOCK[\s"/\\-]')  # far quicker to search for
+_LOCK_WORD = re.compile(r'LOCK(?<![BC_]LOCK)[\s"/\\-]')  # far quicker to search for
 _PYTHON_STRING = re.compile(r"""(^b|SQL\()?('(?:[^'\\]++|\\.)*+'|"(?:[^"\\]++|\\.)*+")""")
 
 _COMPOUNDS = {"BEGIN", "DECLARE", "IF", "CASE", "LOOP", "WHILE", "REPEAT", "FOR"}  # MariaDB's first words
@@ -247,9 +247,8 @@ def _undo_repr(text: str) -> str:
     return escaped.encode("ascii", "backslashreplace").decode("unicode_escape", "replace")
 
 
-def _only_works_on_rows(text: str) -> bool:
-    return is_ordinary(text) or all(words[0] in (*_CHANGES, "SELECT", "WITH", "MERGE", "CALL")
-                                    for words in _list_statements(text, is_postgresql=True))
+def _may_run_lock(text: str) -> bool:
+    return not is_ordinary(text) and any(words[0] in ("LOCK", "DO") for words in _list_statements(text, True))
 
 
 def takes_lock(text: str) -> bool:
@@ -257,8 +256,7 @@ def takes_lock(text: str) -> bool:
     upper = text.upper()
     if _LOCKING.search(upper):
         return True
-    return bool(_LOCK_WORD.search(upper) and _LOCK_VERB.search(upper)
-                and not _only_works_on_rows(_undo_repr(text)))
+    return bool(_LOCK_WORD.search(upper) and _LOCK_VERB.search(upper) and _may_run_lock(_undo_repr(text)))
 
 
 def changes_old_rows(text: str, is_postgresql: bool) -> bool:
