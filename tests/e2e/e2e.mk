@@ -83,6 +83,22 @@ test-many-databases: deps
 	@tests/tools/run-tests build/test/log-many-databases build/test/tests/e2e/test_many_databases
 .PHONY: test-many-databases
 
+# examples/crash_test.py
+
+# Without its SQLite transaction, stock.c stores the changes and the position in two writes.
+TWO_WRITES := tests/e2e/recovery/stock_two_writes
+$(B)/$(TWO_WRITES): examples/stock.c $(B)/libtx.a
+	$(say) CC $@
+	$(Q)mkdir -p $(@D) && sed -E 's/execute\(db, "(BEGIN|COMMIT)", NULL, e\)/0/' $< > $@.c
+	$(Q)$(CC) -Ilibtx $(ALL_LDFLAGS) -o $@ $@.c $(B)/libtx.a $(TX_LIBS) $(SQLITE_LIBS)
+
+test-store-crashes: deps
+	@tests/tools/install-deps && tests/tools/install-deps store-crashes
+	@+tests/tools/build-quietly -j$(JOBS) V=test programs \
+	  $(addprefix build/test/,$(TWO_WRITES) $(addprefix examples/,stock buy participant withdraw))
+	@PYTHON=$(PYTHON) tests/tools/in-temporary tests/tools/run-pytest tests/e2e/recovery/test_store_crashes.py $(PYTEST_ARGS)
+.PHONY: test-store-crashes
+
 # A group from txadmin setup, on test hosts
 
 test-setup-group: deps
