@@ -82,7 +82,7 @@ final class ConnectionHandle extends Handle {
     }
 
     private Object dispatchWork(Method method, Object[] arguments) throws SQLException {
-        if (isClosed) {
+        if (isClosed && (branch.isOver() || !LockTimeouts.isRestoring())) {
             throw Refusals.of(Refusals.CONNECTION_CLOSED, branch.resource(), "the connection is closed");
         }
         if (SESSION_CALLS.contains(method.getName())) {

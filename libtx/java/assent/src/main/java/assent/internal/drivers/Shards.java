@@ -144,7 +144,7 @@ public final class Shards {
     public Shard choose(boolean writes) throws SQLException {
         current();
         doubt = null;
-        if (owners.findOwner().orElse(null) != owner) {
+        if (owners.findOwner().orElse(null) != owner || open.isEmpty() && LockTimeouts.isRestoring()) {
             return current;
         }
         Choice now = router.ask();

@@ -13,6 +13,7 @@ import assent.tests.Stage;
 import assent.tests.routing.App.Manager;
 import com.zaxxer.hikari.HikariDataSource;
 import jakarta.persistence.EntityManager;
+import jakarta.persistence.LockModeType;
 import java.lang.reflect.InvocationTargetException;
 import java.lang.reflect.Proxy;
 import java.sql.Connection;
@@ -425,6 +426,32 @@ class TenantTest {
 
     private String home() {
         return driver.choose("public", "bank");
+    }
+
+    static Stream<Arguments> postgresqlSetUps() {
+        return schemaSetUps().filter(row -> row.get()[1].equals("PGJDBC"));
+    }
+
+    @ParameterizedTest
+    @MethodSource("postgresqlSetUps")
+    void aLockTimeoutLeavesNoTenantBehind(Manager manager, Driver kind, Way way) {
+        try (App app = new App(manager)) {
+            app.start(kind, setUpSchemas(app, kind, way));
+            Runnable lock = () -> app.entities.find(
+                    Account.class, 1, LockModeType.PESSIMISTIC_WRITE, Map.of(RowLockTest.TIMEOUT, 30_000));
+            app.run(lock);
+            app.inView(() -> {
+                app.find(2);
+                app.run(() -> {
+                    lock.run();
+                    app.find(1).balance++;
+                });
+            });
+            app.run(lock);
+            assertThat(kind.bank().ask("SELECT sum(balance) FROM north.accounts")).isEqualTo(1);
+            assertThat(new JdbcTemplate(pool).queryForObject("SELECT min(balance) FROM accounts", Long.class))
+                    .isEqualTo(OPENING_BALANCE);
+        }
     }
 
     private void startWithDatabases(App app, DataSource north) {
