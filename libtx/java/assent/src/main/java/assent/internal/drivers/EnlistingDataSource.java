@@ -57,10 +57,15 @@ public final class EnlistingDataSource implements DataSource, AutoCloseable {
             return Outsider.wrap(pool.getConnection(), new Origin(resource, pool), owners);
         }
         if (!owner.get().isBegunByLibrary() && Independents.isCaller()) {
-            return Outsider.wrapForLibrary(pool.getConnection(), new Origin(resource, pool), owners);
+            return borrowForLibrary();
         }
         try {
-            return owner.get().connect(resource, pool);
+            Connection enlisted = owner.get().connect(resource, pool);
+            if (Independents.isForIncrementer(enlisted)) {
+                enlisted.close();
+                return borrowForLibrary();
+            }
+            return enlisted;
         } catch (AssentException e) {
             throw Refusals.of(e);
         }
@@ -76,6 +81,10 @@ public final class EnlistingDataSource implements DataSource, AutoCloseable {
                 + "transaction; give the pool its credentials, and call getConnection()");
         owner.get().gate().forbidCommit((AssentException) refusal.getCause());
         throw refusal;
+    }
+
+    private Connection borrowForLibrary() throws SQLException {
+        return Outsider.wrapForLibrary(pool.getConnection(), new Origin(resource, pool), owners);
     }
 
     /** Closes the pool, which often is no bean of its own. */

@@ -1,10 +1,14 @@
 package assent.internal.drivers;
 
+import assent.internal.backend.Link;
 import assent.internal.patches.Libraries;
 import java.lang.reflect.InvocationHandler;
 import java.lang.reflect.Proxy;
+import java.sql.Connection;
+import java.sql.SQLException;
 import java.sql.Wrapper;
 import java.util.List;
+import java.util.function.Predicate;
 
 /**
  * Recognizes the libraries that commit their own connections. Only the stack shows them in time: until its commit(),
@@ -20,19 +24,40 @@ public final class Independents {
     /** Asks for the transaction's connection, which Spring then shares with the program. */
     private static final String SHARER = "org.springframework.jdbc.datasource.DataSourceUtils";
 
+    /** Gives Spring Batch its ids on MySQL. */
+    private static final String INCREMENTER = "org.springframework.jdbc.support.incrementer.MySQLMaxValueIncrementer";
+
     private Independents() {}
 
     /** Returns whether such a library makes the present call, directly or through Spring, routers and proxies. */
     public static boolean isCaller() {
-        return Libraries.HAS_INDEPENDENTS && STACK.walk(frames -> frames
-                .dropWhile(frame -> isForwarder(frame.getDeclaringClass()))
-                .limit(1)
-                .anyMatch(Independents::isLibrary));
+        return Libraries.HAS_INDEPENDENTS && isCalledBy(Independents::isLibrary);
+    }
+
+    /**
+     * Returns whether Spring's incrementer has asked for this connection of a branch. The branch shows the kind of
+     * server, which spares PostgreSQL the stack walk.
+     */
+    static boolean isForIncrementer(Connection enlisted) throws SQLException {
+        return Libraries.HAS_SPRING_JDBC
+                && enlisted.unwrap(ConnectionHandle.class).branch.link().session().kind() == Link.Kind.MYSQL
+                && isCalledBy(Independents::isIncrementer);
     }
 
     /** Returns whether this thread is anywhere inside a call of such a library's storage. */
     static boolean isRunning() {
-        return STACK.walk(frames -> frames.anyMatch(Independents::isLibrary));
+        return STACK.walk(frames -> frames.anyMatch(frame -> isLibrary(frame) || isIncrementer(frame)));
+    }
+
+    private static boolean isCalledBy(Predicate<StackWalker.StackFrame> caller) {
+        return STACK.walk(frames -> frames
+                .dropWhile(frame -> isForwarder(frame.getDeclaringClass()) && !isIncrementer(frame))
+                .limit(1)
+                .anyMatch(caller));
+    }
+
+    private static boolean isIncrementer(StackWalker.StackFrame frame) {
+        return frame.getDeclaringClass().getName().equals(INCREMENTER);
     }
 
     private static boolean isLibrary(StackWalker.StackFrame frame) {

@@ -8,6 +8,7 @@ public final class Libraries {
     public static final boolean HAS_HIKARI = has("com.zaxxer.hikari.HikariDataSource");
     public static final boolean HAS_INDEPENDENTS =
             has("org.jobrunr.storage.StorageProvider") || has("net.javacrumbs.shedlock.core.LockProvider");
+    public static final boolean HAS_SPRING_JDBC = has("org.springframework.jdbc.core.JdbcOperations");
     public static final boolean HAS_OPENTELEMETRY = has("io.opentelemetry.api.GlobalOpenTelemetry");
     public static final boolean HAS_OPENTELEMETRY_AGENT = has("io.opentelemetry.javaagent.OpenTelemetryAgent");
 

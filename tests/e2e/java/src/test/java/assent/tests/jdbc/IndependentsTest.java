@@ -23,6 +23,7 @@ import org.jobrunr.storage.StorageProvider;
 import org.jobrunr.storage.sql.common.SqlStorageProviderFactory;
 import org.jobrunr.utils.mapper.gson.GsonJsonMapper;
 import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
@@ -31,6 +32,7 @@ import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.jdbc.datasource.LazyConnectionDataSourceProxy;
 import org.springframework.jdbc.datasource.TransactionAwareDataSourceProxy;
 import org.springframework.jdbc.support.JdbcTransactionManager;
+import org.springframework.jdbc.support.incrementer.MySQLMaxValueIncrementer;
 import org.springframework.transaction.PlatformTransactionManager;
 import org.springframework.transaction.TransactionDefinition;
 import org.springframework.transaction.support.TransactionTemplate;
@@ -76,7 +78,7 @@ class IndependentsTest {
     @AfterEach
     void close() throws Exception {
         rig.close();
-        rig.bank.execute("DROP VIEW IF EXISTS jobrunr_jobs_stats", "DROP TABLE IF EXISTS shedlock, jobrunr_jobs, "
+        rig.bank.execute("DROP VIEW IF EXISTS jobrunr_jobs_stats", "DROP TABLE IF EXISTS ids, shedlock, jobrunr_jobs, "
                 + "jobrunr_recurring_jobs, jobrunr_backgroundjobservers, jobrunr_metadata, jobrunr_migrations");
     }
 
@@ -160,6 +162,38 @@ class IndependentsTest {
             });
         }
         assertThat(rig.bank.ask("SELECT count(*) FROM shedlock")).isEqualTo(6);
+    }
+
+    /** Returns what Spring Batch takes its ids from on MySQL. */
+    private MySQLMaxValueIncrementer createIncrementer() {
+        rig.bank.execute("CREATE TABLE ids (id bigint NOT NULL)", "INSERT INTO ids VALUES (0)");
+        return new MySQLMaxValueIncrementer(source, "ids", "id");
+    }
+
+    @Tag("mysql")
+    @ParameterizedTest
+    @CsvSource({"CONNECTOR_J, control, true", "CONNECTOR_J, plain, true", "CONNECTOR_J, lazy bean, true",
+        "CONNECTOR_J, spy, false", "MARIADB, plain, false"})
+    void anIdSurvivesTheRollback(Driver driver, String setUp, boolean autoCommit) {
+        open(driver, setUp, autoCommit);
+        MySQLMaxValueIncrementer ids = createIncrementer();
+        Long first = spring.execute(status -> ids.nextLongValue());
+        assertThat(first).isEqualTo(1);
+        assertLeavesTheTransactionAlone(ids::nextLongValue);
+        assertThat(rig.bank.ask("SELECT id FROM ids")).isEqualTo(3);
+    }
+
+    @Tag("mysql")
+    @Test
+    void anIdFromTheSharedConnectionRollsBack() {
+        open(Driver.CONNECTOR_J, "plain", true);
+        MySQLMaxValueIncrementer ids = createIncrementer();
+        ids.setUseNewConnection(false);
+        spring.executeWithoutResult(status -> {
+            assertThat(ids.nextLongValue()).isEqualTo(1);
+            status.setRollbackOnly();
+        });
+        assertThat(rig.bank.ask("SELECT id FROM ids")).isZero();
     }
 
     @Test
