@@ -437,6 +437,8 @@ void resource_turn(struct resource *r)
 {
     resource_follow_drain(r);
     resource_follow_server(r);
+    if (r->gate != NULL && coordinator_client_is_served(&r->agent->coordinator))
+        rm_gate_note_leader(r->gate, agent_now(r->agent));
     if (!r->leaving || r->rm == NULL || !r->scan.clear || agent_is_busy(r))
         return;
     r->leaving = false;

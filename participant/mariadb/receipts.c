@@ -458,8 +458,9 @@ static void prune_replied(struct rm_mariadb_operation *op, struct rm_mariadb_con
 void rm_mariadb_prune(struct rm_pool *pool)
 {
     struct rm_mariadb *rm = (struct rm_mariadb *)pool;
+    uint64_t now = rm_pool_now(pool);
     bool is_due =
-        pool->up && rm_gate_is_open(pool->options.gate) && !rm->pruning && rm->prune_at_ms <= rm_pool_now(pool);
+        pool->up && rm_gate_may_prune(pool->options.gate, now) && !rm->pruning && rm->prune_at_ms <= now;
     struct prune *p = is_due ? calloc(1, sizeof *p) : NULL;
 
     if (p == NULL)

@@ -1,5 +1,5 @@
 -- check: names the server, and deletes old receipts. It runs on each new connection, and then every second.
--- Arguments: how long receipts stay, an unused id, and INFO's master_replid2.
+-- Arguments: how long receipts stay (0: delete none), an unused id, and INFO's master_replid2.
 -- Reply: the server's id, its time, and 'more' if further receipts are due.
 local BATCH = 1000
 local keep, new_id, predecessor = tonumber(ARGV[1]), ARGV[2], ARGV[3]
@@ -16,6 +16,10 @@ redis.call('HDEL', META, 'server')
 redis.set_repl(redis.REPL_NONE)
 redis.call('HSET', META, 'server', server)
 redis.set_repl(redis.REPL_ALL)
+
+if keep == 0 then
+  return {server, digits(now), ''}
+end
 
 local function receipt_at(index)
   local gid = redis.call('LINDEX', EXPIRY, index)

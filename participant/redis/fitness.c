@@ -124,6 +124,7 @@ static bool redis_check_setting(struct redis_rm *rm, const char *name, const cha
 static void redis_config_checked(void *arg, const redisReply *reply, const char *error)
 {
     struct redis_rm *rm = arg;
+    bool may_prune = rm_gate_may_prune(rm->options.gate, uv_now(rm->options.loop));
     char id[REDIS_TOKEN_SIZE];
     struct redis_words w;
 
@@ -140,7 +141,7 @@ static void redis_config_checked(void *arg, const redisReply *reply, const char 
                              "no", REDIS_CRASH_DANGER))
         return;
     w = redis_script(rm, redis_check_lua);
-    redis_put_number(&w, rm->settings.receipts_ms);
+    redis_put_number(&w, may_prune ? rm->settings.receipts_ms : 0);
     redis_make_token(id);
     redis_put_text(&w, id);
     redis_put_text(&w, rm->predecessor);

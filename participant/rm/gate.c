@@ -26,8 +26,26 @@ const char *rm_gate_refusal(const struct rm_gate *g, uint64_t waited_ms)
     return standing_refusal(g->standing);
 }
 
+static bool gate_has_waited(const struct rm_gate *g)
+{
+    return g->keep_until_ms != 0 && g->contact_ms >= g->keep_until_ms;
+}
+
+static bool gate_is_absent(const struct rm_gate *g, uint64_t now_ms)
+{
+    return now_ms - g->contact_ms > RM_GATE_ABSENCE_MS;
+}
+
+bool rm_gate_may_prune(const struct rm_gate *g, uint64_t now_ms)
+{
+    return g == NULL || (rm_gate_is_open(g) && gate_has_waited(g) && !gate_is_absent(g, now_ms));
+}
+
 void rm_gate_begin(struct rm_gate *g, uint64_t generation)
 {
+    /* Let a running wait go on, so that frequent reconnects cannot postpone the deletion forever. */
+    if (gate_has_waited(g))
+        g->keep_until_ms = 0;
     g->generation = generation;
     g->standing = STANDING_UNCHECKED;
 }
@@ -43,4 +61,13 @@ bool rm_gate_take_verdict(struct rm_gate *g, uint64_t generation, enum standing 
         return false;
     g->standing = standing;
     return true;
+}
+
+void rm_gate_note_leader(struct rm_gate *g, uint64_t now_ms)
+{
+    if (!rm_gate_is_open(g))
+        return;
+    if (g->keep_until_ms == 0 || gate_is_absent(g, now_ms))
+        g->keep_until_ms = now_ms + RM_GATE_KEEP_MS;
+    g->contact_ms = now_ms;
 }

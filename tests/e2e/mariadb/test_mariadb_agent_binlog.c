@@ -105,7 +105,7 @@ static bool old_receipt_is_gone(void *arg)
 }
 
 /* binlog_format = STATEMENT refuses some statements at READ COMMITTED. The restart makes the agent delete old
- * receipts at once. */
+ * receipts sooner. */
 TEST(test_old_receipts_go_in_statement_format)
 {
     world_sql(kit.bank[1], "SET GLOBAL binlog_format = 'STATEMENT';"
