@@ -26,6 +26,7 @@
 #include "coordinator/leader/recovery/primary.h"
 #include "coordinator/leader/recovery/recovery.h"
 #include "coordinator/leader/recovery/restore_xid.h"
+#include "coordinator/leader/recovery/stale_reports.h"
 #include "coordinator/leader/txn/quota.h"
 #include "coordinator/leader/txn/upkeep.h"
 
@@ -40,6 +41,7 @@ const struct leader_part *const leader_parts[] = {
     &locks_part,
     &joins_part,
     &recovery_part,
+    &stale_reports_part,
     &original_part,
     &restore_xid_part,
     &primary_part,
@@ -67,6 +69,7 @@ static const struct leader_hooks hooks = {
     .find_service = joins_find_service,
     .note_commit = lineage_note_commit,
     .delaying_end = lineage_delaying_end,
+    .note_finished = recovery_note_finished,
     .find_awaited = recovery_awaited,
     .find_label = recovery_label,
 };

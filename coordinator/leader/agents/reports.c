@@ -8,6 +8,7 @@
 #include "coordinator/leader/core/tasks.h"
 #include "coordinator/leader/recovery/lineage.h"
 #include "coordinator/leader/recovery/recovery.h"
+#include "coordinator/leader/recovery/stale_reports.h"
 #include "coordinator/leader/txn/branch_tasks.h"
 #include "coordinator/leader/txn/parallel_commit.h"
 #include "coordinator/leader/txn/quota.h"
@@ -181,6 +182,8 @@ static void take_finished(struct leader *ld, const struct known_agent *a, const 
     struct commit_branch *b;
     struct leader_txn *t = finishing_txn(ld, r, &b);
 
+    if (t != NULL)
+        recovery_note_finished(ld, &t->id, b);
     if (recovery_forget_branch(ld, &r->id, r->branch, r->resource) && t == NULL) {
         ld->counters.recovered++;
         txn_events_note_recovered(ld, r, as);
@@ -234,7 +237,8 @@ static void reports_dispatch(struct leader *ld, const struct known_agent *a, con
         take_finished(ld, a, r, VERDICT_ABORT);
         break;
     case REPORT_FOUND:
-        recovery_take_report(ld, a, r);
+        if (!stale_reports_match(ld, r))
+            recovery_take_report(ld, a, r);
         break;
     case REPORT_HEURISTIC_COMMIT:
         take_heuristic(ld, r, HEURISTIC_COMMIT);

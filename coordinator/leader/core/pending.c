@@ -29,7 +29,7 @@ struct pending_inspection {
     /* An empty `agent` selects the resource's first agent. */
     char resource[NAME_LIMIT + 1], agent[NAME_LIMIT + 1];
     unsigned timeout_ms;
-    bool is_bulk;
+    bool is_bulk, is_scan;
     char *question;
     leader_answer_cb answer;
     void *arg;
@@ -180,9 +180,19 @@ void pending_add_inspection(struct leader *ld, const struct leader_inspection *q
     i->answer = answer;
     i->arg = arg;
     i->is_bulk = q->is_bulk;
+    i->is_scan = q->question.kind == QUESTION_SCAN;
     ld->pending->n_bulk += i->is_bulk;
     HASH_ADD(hh, ld->pending->inspections, number, sizeof i->number, i);
     queue_inspection(ld, i);
+}
+
+bool pending_has_scan(const struct leader *ld, const char *resource)
+{
+    for (const struct pending_inspection *i = ld->pending->inspections; i != NULL; i = i->hh.next) {
+        if (i->is_scan && strcmp(i->resource, resource) == 0)
+            return true;
+    }
+    return false;
 }
 
 static void inspection_end(struct leader *ld, struct pending_inspection *i, bool notify, const char *json)

@@ -29,5 +29,7 @@ void pending_add_inspection(struct leader *ld, const struct leader_inspection *q
                             void *arg);
 /* Handles an agent's answer. Answers from agents that were not asked are ignored. */
 void pending_answered(struct leader *ld, const struct known_agent *a, const struct wire_report *r);
+/* Returns whether a QUESTION_SCAN about the resource awaits its answer. */
+bool pending_has_scan(const struct leader *ld, const char *resource);
 
 #endif

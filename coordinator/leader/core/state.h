@@ -334,6 +334,7 @@ struct leader {
     struct recovery *recovery;
     struct restore_xids *restore_xids;
     struct sessions *sessions;
+    struct stale_reports *stale_reports;
     struct trust *trust;
 };
 

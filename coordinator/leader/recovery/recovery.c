@@ -14,6 +14,7 @@
 #include "coordinator/leader/recovery/recovery_rules.h"
 #include "coordinator/leader/recovery/restore_xid.h"
 #include "coordinator/leader/recovery/silence.h"
+#include "coordinator/leader/recovery/stale_reports.h"
 #include "coordinator/leader/txn/branch_tasks.h"
 #include "coordinator/leader/txn/decisions.h"
 #include "coordinator/leader/txn/parallel_commit.h"
@@ -197,6 +198,12 @@ static void discovered_free(struct leader *ld, struct discovered_branch *discove
     HASH_DEL(ld->recovery->branches, discovered);
     free(discovered->problem);
     free(discovered);
+}
+
+void recovery_note_finished(struct leader *ld, const struct txid *id, const struct commit_branch *b)
+{
+    if (branches_of(ld, id) != NULL)
+        stale_reports_expect(ld, id, b);
 }
 
 bool recovery_forget_branch(struct leader *ld, const struct txid *id, uint16_t branch, const char *resource)

@@ -1,6 +1,8 @@
 /* Tests how the leader checks a resource's server, and what waits for that. */
 #include "coordinator/leader/recovery/lineage.h"
+#include "coordinator/leader/recovery/recovery.h"
 #include "coordinator/leader/recovery/references.h"
+#include "coordinator/leader/recovery/stale_reports.h"
 #include "tests/lib/test.h"
 #include "tests/unit/coordinator/leader_kit.h"
 
@@ -502,4 +504,72 @@ TEST(test_a_new_server_voids_the_other_agents_checks)
     assert_string_equal(position(k).text, "second");
     commit_by_agent(k, 3);
     assert_true(has_record(k, 3));
+}
+
+/* Reports that the end of their branch has overtaken */
+
+/* Decides a transaction after a scan has reported its branch in bank_b. */
+static void decide_slowly(struct kit *k, uint64_t sequence, enum verdict verdict)
+{
+    (void)kit_found(k, sequence, 2, 1100);
+    (void)kit_decide(k, sequence, verdict, WAIT_DECIDED, kit_direct);
+    kit_turn(k);
+}
+
+static void commit_slowly(struct kit *k, uint64_t sequence)
+{
+    decide_slowly(k, sequence, VERDICT_COMMIT);
+    (void)kit_report(k, sequence, 2, REPORT_COMMITTED);
+    kit_turn(k);
+}
+
+/* Reports the branch as prepared, and returns the task of this kind that follows, or NULL. */
+static const struct wire_task *report_again(struct kit *k, uint64_t sequence, enum task_kind kind)
+{
+    uint32_t pull = kit_found(k, sequence, 2, 1300);
+
+    kit_turn(k);
+    return kit_work(k, pull, kind, 2);
+}
+
+TEST(test_a_stale_report_repeats_no_commit)
+{
+    commit_slowly(*state, 2);
+    assert_null(report_again(*state, 2, TASK_COMMIT));
+    kit_pass(*state, 2 * STALE_REPORT_MS);
+    assert_non_null(report_again(*state, 2, TASK_COMMIT));
+}
+
+TEST(test_a_stale_report_leaves_no_forgotten_branch_in_doubt)
+{
+    decide_slowly(*state, 2, VERDICT_COMMIT);
+    report_by_client(*state, 2);
+    kit_pass(*state, 200);
+    assert_false(has_record(*state, 2));
+    (void)kit_found(*state, 2, 2, 1300);
+    assert_null(recovery_newest_in(((struct kit *)*state)->d, "bank_b"));
+}
+
+TEST(test_a_stale_report_repeats_no_rollback)
+{
+    decide_slowly(*state, 2, VERDICT_ABORT);
+    (void)kit_report(*state, 2, 2, REPORT_ROLLED_BACK);
+    assert_null(report_again(*state, 2, TASK_ROLLBACK));
+    kit_pass(*state, 2 * STALE_REPORT_MS);
+    assert_non_null(report_again(*state, 2, TASK_ROLLBACK));
+}
+
+TEST(test_no_report_is_stale_after_a_reconnect)
+{
+    commit_slowly(*state, 2);
+    reconnect(*state);
+    assert_non_null(report_again(*state, 2, TASK_COMMIT));
+}
+
+TEST(test_no_report_is_stale_in_the_scan_of_a_successor)
+{
+    reconnect(*state);
+    answer(*state, "first", SUCCESSOR);
+    commit_slowly(*state, 2);
+    assert_non_null(report_again(*state, 2, TASK_COMMIT));
 }
