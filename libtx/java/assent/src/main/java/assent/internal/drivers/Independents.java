@@ -7,8 +7,8 @@ import java.lang.reflect.Proxy;
 import java.sql.Connection;
 import java.sql.SQLException;
 import java.sql.Wrapper;
+import java.util.Iterator;
 import java.util.List;
-import java.util.function.Predicate;
 
 /**
  * Recognizes the libraries that commit their own connections. Only the stack shows them in time: until its commit(),
@@ -31,7 +31,10 @@ public final class Independents {
 
     /** Returns whether such a library makes the present call, directly or through Spring, routers and proxies. */
     public static boolean isCaller() {
-        return Libraries.HAS_INDEPENDENTS && isCalledBy(Independents::isLibrary);
+        return Libraries.HAS_INDEPENDENTS && STACK.walk(frames -> frames
+                .dropWhile(frame -> isForwarder(frame.getDeclaringClass()))
+                .limit(1)
+                .anyMatch(Independents::isLibrary));
     }
 
     /**
@@ -41,7 +44,7 @@ public final class Independents {
     static boolean isForIncrementer(Connection enlisted) throws SQLException {
         return Libraries.HAS_SPRING_JDBC
                 && enlisted.unwrap(ConnectionHandle.class).branch.link().session().kind() == Link.Kind.MYSQL
-                && isCalledBy(Independents::isIncrementer);
+                && STACK.walk(frames -> isBorrowedByIncrementer(frames.iterator()));
     }
 
     /** Returns whether this thread is anywhere inside a call of such a library's storage. */
@@ -49,11 +52,17 @@ public final class Independents {
         return STACK.walk(frames -> frames.anyMatch(frame -> isLibrary(frame) || isIncrementer(frame)));
     }
 
-    private static boolean isCalledBy(Predicate<StackWalker.StackFrame> caller) {
-        return STACK.walk(frames -> frames
-                .dropWhile(frame -> isForwarder(frame.getDeclaringClass()) && !isIncrementer(frame))
-                .limit(1)
-                .anyMatch(caller));
+    /** Accepts only its own getConnection(), because a connection that opens later may be shared by Spring. */
+    private static boolean isBorrowedByIncrementer(Iterator<StackWalker.StackFrame> frames) {
+        StackWalker.StackFrame callee = frames.next();
+        while (frames.hasNext() && isForwarder(callee.getDeclaringClass())) {
+            StackWalker.StackFrame caller = frames.next();
+            if (isIncrementer(caller)) {
+                return callee.getMethodName().equals("getConnection");
+            }
+            callee = caller;
+        }
+        return false;
     }
 
     private static boolean isIncrementer(StackWalker.StackFrame frame) {

@@ -172,8 +172,8 @@ class IndependentsTest {
 
     @Tag("mysql")
     @ParameterizedTest
-    @CsvSource({"CONNECTOR_J, control, true", "CONNECTOR_J, plain, true", "CONNECTOR_J, lazy bean, true",
-        "CONNECTOR_J, spy, false", "MARIADB, plain, false"})
+    @CsvSource({"CONNECTOR_J, control, true", "CONNECTOR_J, plain, true", "CONNECTOR_J, spy, false",
+        "MARIADB, plain, false"})
     void anIdSurvivesTheRollback(Driver driver, String setUp, boolean autoCommit) {
         open(driver, setUp, autoCommit);
         MySQLMaxValueIncrementer ids = createIncrementer();
@@ -184,13 +184,15 @@ class IndependentsTest {
     }
 
     @Tag("mysql")
-    @Test
-    void anIdFromTheSharedConnectionRollsBack() {
-        open(Driver.CONNECTOR_J, "plain", true);
+    @ParameterizedTest
+    @CsvSource({"plain", "lazy", "lazy bean"})
+    void anIdFromTheSharedConnectionRollsBack(String setUp) {
+        open(Driver.CONNECTOR_J, setUp, true);
         MySQLMaxValueIncrementer ids = createIncrementer();
         ids.setUseNewConnection(false);
         spring.executeWithoutResult(status -> {
             assertThat(ids.nextLongValue()).isEqualTo(1);
+            jdbc.update(Rig.DEBIT);
             status.setRollbackOnly();
         });
         assertThat(rig.bank.ask("SELECT id FROM ids")).isZero();
