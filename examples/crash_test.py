@@ -102,27 +102,39 @@ class Process:
         self.stdout.seek(0)
         return self.stdout.read()
 
-    def kill(self) -> None:
+    def find_groups(self) -> list[int]:
+        """Includes those of its descendants, because a wrapper such as timeout makes a group of its own."""
+        groups, pids = [self.child.pid], [self.child.pid]
+        for pid in pids:
+            pids += find_children(pid)
+            with contextlib.suppress(ProcessLookupError):
+                groups.append(os.getpgid(pid))
+        return list(dict.fromkeys(groups))
+
+    def kill(self, groups: list[int]) -> None:
         """Also waits for the shell's children, which hold the store's locks until they are gone."""
-        os.killpg(self.child.pid, signal.SIGKILL)
+        for group in groups:
+            with contextlib.suppress(ProcessLookupError):
+                os.killpg(group, signal.SIGKILL)
         self.child.wait()
-        with contextlib.suppress(ChildProcessError):
-            while True:
-                os.waitpid(-self.child.pid, 0)
+        for group in groups:
+            with contextlib.suppress(ChildProcessError):
+                while True:
+                    os.waitpid(-group, 0)
 
 
-def find_children() -> set[int]:
+def find_children(parent: int) -> set[int]:
     children = set()
     for process in filter(str.isdigit, os.listdir("/proc")):
         with contextlib.suppress(OSError):
-            if b"\nPPid:\t%d\n" % os.getpid() in Path("/proc", process, "status").read_bytes():
+            if b"\nPPid:\t%d\n" % parent in Path("/proc", process, "status").read_bytes():
                 children.add(int(process))
     return children
 
 
 def kill_descendants(spared: set[int]) -> None:
     """Repeats until none is left, because this process adopts the children of each one that dies."""
-    while children := find_children() - spared:
+    while children := find_children(os.getpid()) - spared:
         for pid in children:
             os.kill(pid, signal.SIGKILL)
             os.waitpid(pid, 0)
@@ -132,7 +144,7 @@ def kill_descendants(spared: set[int]) -> None:
 def run_dev() -> Iterator[dict[str, str]]:
     """Yields the environment for a new txadmin dev. Afterwards it ends every process of the test."""
     check_errno(libc.prctl(PR_SET_CHILD_SUBREAPER, ctypes.c_ulong(1)), "adopt orphaned processes")
-    inherited = find_children()
+    inherited = find_children(os.getpid())
     with tempfile.TemporaryDirectory() as folder:
         os.chmod(folder, 0o711)  # under root, PostgreSQL runs as another user
         env = {name: value for name, value in os.environ.items() if not name.startswith("ASSENT_")}
@@ -274,6 +286,7 @@ class CrashTest:
             raise Failure(reported.explain(problem) + "\n" + self.service.explain("is running"))
 
     def crash_and_recover(self) -> None:
+        groups = self.service.find_groups()  # now, so that the kill follows a write at once
         self.writes.reset()
         for _ in range(CLIENTS):
             self.start_change()
@@ -282,7 +295,7 @@ class CrashTest:
         for _ in range(random.randrange(MAX_WRITES_BEFORE_KILL)):
             if not self.writes.wait(WRITE_TIMEOUT_S):
                 break
-        self.service.kill()
+        self.service.kill(groups)
         if self.service.child.returncode != -signal.SIGKILL:
             self.check_service()
         self.kills += 1

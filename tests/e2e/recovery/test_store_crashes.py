@@ -57,9 +57,10 @@ def test_stock_passes() -> None:
     assert sorted(os.listdir()) == ["buy", "stock"]
 
 
-def test_two_writes_are_caught() -> None:
+@pytest.mark.parametrize("options", [[], ["--start=until timeout 600 ../stock; do sleep 1; done"]])
+def test_two_writes_are_caught(options: list[str]) -> None:
     install_service("tests/e2e/recovery/stock_two_writes")
-    check(start(), 1, "applied a change too often")
+    check(start(*options), 1, "applied a change too often")
     assert list(Path().glob("crash-test-*/stock.db"))
 
 
