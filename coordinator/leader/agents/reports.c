@@ -183,7 +183,7 @@ static void take_finished(struct leader *ld, const struct known_agent *a, const 
     struct leader_txn *t = finishing_txn(ld, r, &b);
 
     if (t != NULL)
-        recovery_note_finished(ld, &t->id, b);
+        recovery_note_finished(ld, t, b);
     if (recovery_forget_branch(ld, &r->id, r->branch, r->resource) && t == NULL) {
         ld->counters.recovered++;
         txn_events_note_recovered(ld, r, as);

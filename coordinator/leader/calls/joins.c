@@ -307,7 +307,7 @@ static void settle_listed(struct leader *ld, const struct joined_txn *t, const s
         }
         if (decided->commit.verdict == VERDICT_COMMIT)
             lineage_note_commit(ld, decided, b, NULL);
-        recovery_note_finished(ld, &decided->id, b);
+        recovery_note_finished(ld, decided, b);
         leader_txn_cancel_task(decided, b);
         transactions_do(ld, decided, commit_fsm_report(&decided->commit, b));
     }

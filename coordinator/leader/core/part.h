@@ -50,7 +50,7 @@ struct leader_hooks {
                         const struct known_agent *by);
     const char *(*delaying_end)(const struct leader *ld, const struct leader_txn *t);
     /* recovery/recovery.h */
-    void (*note_finished)(struct leader *ld, const struct txid *id, const struct commit_branch *b);
+    void (*note_finished)(struct leader *ld, const struct leader_txn *t, const struct commit_branch *b);
     const char *(*find_awaited)(const struct leader *ld, const struct txid *id, const struct commit_fsm *listed,
                                 enum commit_order order);
     const char *(*find_label)(const struct leader *ld, const struct txid *id);

@@ -200,10 +200,10 @@ static void discovered_free(struct leader *ld, struct discovered_branch *discove
     free(discovered);
 }
 
-void recovery_note_finished(struct leader *ld, const struct txid *id, const struct commit_branch *b)
+void recovery_note_finished(struct leader *ld, const struct leader_txn *t, const struct commit_branch *b)
 {
-    if (branches_of(ld, id) != NULL)
-        stale_reports_expect(ld, id, b);
+    if (ld->now - t->started_ms >= STALE_REPORT_MS || branches_of(ld, &t->id) != NULL)
+        stale_reports_expect(ld, &t->id, b);
 }
 
 bool recovery_forget_branch(struct leader *ld, const struct txid *id, uint16_t branch, const char *resource)

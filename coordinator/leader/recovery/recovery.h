@@ -31,9 +31,9 @@ void recovery_roll_back(struct leader *ld, const struct txid *id, uint16_t branc
                         const char *evidence);
 /* Handles a report that an agent cannot finish the branch now. Ignores it if no scan saw the branch. */
 void recovery_take_stuck(struct leader *ld, const struct wire_report *r);
-/* Notes that a decision was carried out in this branch. If scans have seen its transaction, further reports may
- * be on their way (stale_reports.h). Call it before recovery_forget_branch(). */
-void recovery_note_finished(struct leader *ld, const struct txid *id, const struct commit_branch *b);
+/* Notes that a decision was carried out in this branch. If its transaction is slow or scans have seen it,
+ * reports may be on their way (stale_reports.h). Call it before recovery_forget_branch(). */
+void recovery_note_finished(struct leader *ld, const struct leader_txn *t, const struct commit_branch *b);
 /* Forgets a finished branch. Returns whether a scan had seen it. */
 bool recovery_forget_branch(struct leader *ld, const struct txid *id, uint16_t branch, const char *resource);
 /* Forgets all branches of the transaction that this RECORD_END ends. Call it before decisions_ended(). */

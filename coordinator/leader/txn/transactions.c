@@ -308,7 +308,7 @@ static bool takes_client_reports(const struct leader_txn *t)
 
 static void note_client_finished(struct leader *ld, struct leader_txn *t, const struct commit_branch *b)
 {
-    ld->hooks->note_finished(ld, &t->id, b);
+    ld->hooks->note_finished(ld, t, b);
     if (t->commit.verdict == VERDICT_COMMIT && b->state == BRANCH_FINISHING)
         ld->hooks->note_commit(ld, t, b, NULL);
     leader_txn_cancel_task(t, b);

@@ -65,7 +65,7 @@ static const struct command commands[] = {
      "run statements or scripts in one transaction", cmd_exec,
      "All steps commit, or none does. They run in order, each on its resources in parallel. Ctrl-C rolls\n"
      "back, and so does --timeout, which is 1min here. It needs a key with the role client.\n"
-     "A script may have its own BEGIN and COMMIT. Down parts are skipped or refused.\n"
+     "A script may have its own BEGIN and COMMIT. Known tools' Down parts never run.\n"
      "Exit status 0 means committed, 7 unknown, and 1 to 5 that nothing is committed.\n"
      "\n"
      "# The division fails if the account is missing. An UPDATE alone would not.\n"

@@ -540,6 +540,14 @@ TEST(test_a_stale_report_repeats_no_commit)
     assert_non_null(report_again(*state, 2, TASK_COMMIT));
 }
 
+TEST(test_the_first_report_of_a_slow_commit_may_be_stale)
+{
+    (void)kit_decide(*state, 2, VERDICT_COMMIT, WAIT_DECIDED, kit_direct);
+    kit_pass(*state, STALE_REPORT_MS + 100);
+    (void)kit_report(*state, 2, 2, REPORT_COMMITTED);
+    assert_null(report_again(*state, 2, TASK_COMMIT));
+}
+
 TEST(test_a_stale_report_leaves_no_forgotten_branch_in_doubt)
 {
     decide_slowly(*state, 2, VERDICT_COMMIT);
