@@ -48,7 +48,8 @@ TYPES = {
 WORDS = {
     "c": dict(program="program", in_doubt="TX_EINDOUBT", unreachable="TX_EUNREACHABLE",
               no_wait="TXN_DECISION_LOGGED"),
-    "python": dict(program="script", in_doubt="`InDoubt`", unreachable="`Unreachable`", no_wait="`wait=False`"),
+    "manual": dict(program="program", in_doubt="`TX_EINDOUBT`", unreachable="`TX_EUNREACHABLE`",
+                   no_wait="`TXN_DECISION_LOGGED`"),
     "node": dict(program="script", in_doubt="`InDoubtError`", unreachable="`UnreachableError`",
                  no_wait="`wait: false`"),
     "go": dict(program="program", in_doubt="ErrInDoubt", unreachable="ErrUnreachable", no_wait="NoWait()"),
@@ -107,12 +108,12 @@ class Option:
         return self.is_time and self.default is not None and not self.environment
 
     def format_value(self, value: str | int, language: str) -> str:
-        if language in ("go", "java") and self.is_time:
+        if language in ("go", "java", "manual") and self.is_time:
             return f"{value}ms" if int(value) % 1000 else f"{int(value) // 1000}s"
         return str(value).format(**WORDS[language])
 
     def describe_default(self, language: str) -> str:
-        quote = "`" if language in ("python", "node", "java") else ""
+        quote = "`" if language in ("node", "java", "manual") else ""
         sources = [f"{quote}${self.environment}{quote}"] if self.environment else []
         if self.default is not None:
             sources.append(self.format_value(self.default, language))
@@ -366,34 +367,17 @@ def jni_assignments() -> Iterator[str]:
         yield f"    options.{option.name} = {value};"
 
 
-@region("docs/guide/python.md")
-def markdown() -> Iterator[str]:
-    yield from ("| argument | meaning | default |", "|---|---|---|")
-    for option in BY_TYPE:
-        meaning = option.describe_meaning("python").replace("libtx(3)", "[libtx(3)](../reference/libtx.md)")
-        yield f"| `{option.name}` | {meaning} | {option.describe_default('python')} |"
-
-
-@region("docs/reference/libtx.md")
-def man_page() -> Iterator[str]:
-    yield ""
-    for option in C_OPTIONS:
-        c = TYPES[option.type]
-        text = option.manual or re.sub(r"{\w+}", r"`\g<0>`", option.description).format(**WORDS["c"])
-        values = c.c_values if option.type == "switch" else ""
-        sentences = text, values, option.describe_range("c"), f"Default: {man_page_default(option)}."
-        yield from wrap(f"`{c.c}{option.name}`: {' '.join(filter(None, sentences))}", "- ", "  ", 130)
-    yield ""
-
-
-def man_page_default(option: Option) -> str:
-    sources = []
-    if option.environment:
-        sources.append(f"`{option.environment}`" + (" (on or off)" if option.type == "switch" else ""))
-    if option.default is not None:
-        value = option.format_value(option.default, "c")
-        sources.append(f"`{value}`" if option.is_text and " " not in value else value)
-    return ", else ".join(sources) or "none"
+@region("docs/reference/configuration.md")
+def client_options() -> Iterator[str]:
+    yield from ("| C and Python | Node<br>Go<br>Java | Default | Meaning |", "|---|---|---|---|")
+    for option in sorted(C_OPTIONS, key=lambda option: option.is_time):
+        names = f"`{option.name}` | `{option.camel_name}`<br>`{option.go_name}`<br>`{option.java_name}`"
+        if option.is_c_only:
+            names = f"`{option.name}` (only C) |"
+        meaning = option.describe_meaning("manual")
+        if option.manual:
+            meaning = " ".join(f"{option.manual} {option.describe_range('manual')}".split())
+        yield f"| {names} | {option.describe_default('manual')} | {meaning} |"
 
 
 def regenerate(path: str, text: str) -> str:

@@ -166,7 +166,7 @@ class Transaction(BaseTransaction):
 class Client(BaseClient):
     """A session with the coordinators. Make one for the whole program; threads and forked workers can use it.
 
-    The options and their defaults are those of `tx_client_options` in libtx(3). So without arguments, it reads
+    The options and their defaults are on the manual's page Configuration. So without arguments, it reads
     ASSENT_COORDINATORS, ASSENT_IDENTITY and ASSENT_KEYS from the environment.
 
     It connects at its first use, or at the start of its own `with` block.
