@@ -173,6 +173,16 @@ def on_page_content(html: str, page: Page, **_: Any) -> str:
     return document.render()
 
 
+def list_words(sections: list[dict[str, Any]]) -> str:
+    """Return the text under which the search finds a page: each word of its sections, once.
+
+    A page must match whenever a section does, or the theme heads the result with the weakest section.
+    Repeated words would rank the page above its best section, which the theme would then fold away.
+    """
+    text = " ".join(part for entry in sections for part in (entry["title"], entry["text"], *entry.get("tags", ())))
+    return " ".join(dict.fromkeys(re.findall(r"\w+", text.lower())))
+
+
 def on_post_build(config: MkDocsConfig) -> None:
     """Keep source code out of the search, and add SEARCH_WORDS as tags, which outweigh titles."""
     path = Path(config.site_dir, "search/search_index.json")
@@ -180,11 +190,11 @@ def on_post_build(config: MkDocsConfig) -> None:
     index["docs"] = [entry for entry in index["docs"]
                      if not entry["location"].startswith(("source/", "api/java/"))
                      or ".md.html" in entry["location"]]
-    # Cut each page's own entry down to its introduction, because the sections have the rest of its text.
-    for page, first_section in itertools.pairwise(index["docs"]):
-        if first_section["location"].startswith(page["location"] + "#"):
-            page["text"] = first_section["text"]
     for entry in index["docs"]:
         if entry["location"] in SEARCH_WORDS:
             entry["tags"] = SEARCH_WORDS[entry["location"]]
+    for _, entries in itertools.groupby(index["docs"], lambda entry: entry["location"].partition("#")[0]):
+        page, *sections = entries
+        if sections:
+            page["text"] = list_words(sections)
     path.write_text(json.dumps(index), "utf-8")
