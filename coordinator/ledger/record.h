@@ -25,7 +25,7 @@
  * of record, never a new field of an old one. */
 enum {
     RECORD_OLDEST = 4,
-    RECORD_COMMON = 4, /* the newest version that the previous release can read */
+    RECORD_COMMON = 4, /* the newest version that every release can read */
     RECORD_GRANTS = 5,
     RECORD_REWIND = 6,
     RECORD_LOCKS = 7,
