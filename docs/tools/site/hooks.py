@@ -179,7 +179,8 @@ def list_words(sections: list[dict[str, Any]]) -> str:
     A page must match whenever a section does, or the theme heads the result with the weakest section.
     Repeated words would rank the page above its best section, which the theme would then fold away.
     """
-    text = " ".join(part for entry in sections for part in (entry["title"], entry["text"], *entry.get("tags", ())))
+    text = " ".join(part for entry in sections
+                    for part in (entry["title"], entry["text"], *entry.get("tags", ())))
     return " ".join(dict.fromkeys(re.findall(r"\w+", text.lower())))
 
 
