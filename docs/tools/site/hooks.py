@@ -194,7 +194,7 @@ def on_post_build(config: MkDocsConfig) -> None:
     for entry in index["docs"]:
         if entry["location"] in SEARCH_WORDS:
             entry["tags"] = SEARCH_WORDS[entry["location"]]
-    for _, entries in itertools.groupby(index["docs"], lambda entry: entry["location"].partition("#")[0]):
+    for _, entries in itertools.groupby(index["docs"], lambda entry: str(entry["location"]).partition("#")[0]):
         page, *sections = entries
         if sections:
             page["text"] = list_words(sections)
