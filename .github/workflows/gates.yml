@@ -1,16 +1,31 @@
-# Runs each gate of `.ci/run --all` in a job of its own, on Debian 12, and the README's two commands on Ubuntu.
+# Runs each gate in a job of its own, on Debian 12: those of `.ci/run` for a push, and those of `.ci/run --all` once a week
+# or on request. The README's two commands run on Ubuntu.
 name: gates
 on:
   push:
     branches: [main]
   pull_request:
+  schedule:
+    - cron: "17 2 * * 6"
+  workflow_dispatch:
 permissions:
   contents: read
+concurrency:
+  group: ${{ github.event_name }}-${{ github.ref }}
+  cancel-in-progress: ${{ github.event_name == 'pull_request' }}
+defaults:
+  run:
+    shell: bash # with pipefail
 
 jobs:
   ubuntu:
-    runs-on: ubuntu-24.04
-    # Use a plain container, because the runner's own MySQL conflicts with MariaDB's packages.
+    strategy:
+      fail-fast: false
+      matrix:
+        runner: [ubuntu-24.04, ubuntu-24.04-arm]
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 30
+    # Use a plain container, so that the commands must install all that they need.
     container:
       image: buildpack-deps:noble-scm
       options: --init
@@ -24,17 +39,24 @@ jobs:
 
   list:
     runs-on: ubuntu-24.04
+    timeout-minutes: 5
     outputs:
       gates: ${{ steps.list.outputs.gates }}
     steps:
       - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0
       # Leave out the cluster, because it needs cgroup v1, which GitHub's machines lack.
       - id: list
-        run: echo "gates=$(.ci/run --all --list | grep -v ^kubernetes | jq -cRn '[inputs]')" >>"$GITHUB_OUTPUT"
+        run: |
+          case $GITHUB_EVENT_NAME in schedule | workflow_dispatch) set -- --all ;; esac
+          gates=$(.ci/run --list "$@" | grep -v ^kubernetes | jq -cRn '[inputs]')
+          echo "gates=$gates" >>"$GITHUB_OUTPUT"
 
   gate:
     needs: list
     runs-on: ubuntu-24.04
+    timeout-minutes: 70
     container:
       image: buildpack-deps:bookworm-scm
       options: --privileged --init --shm-size 6g
@@ -55,3 +77,8 @@ jobs:
       - run: git config --global --add safe.directory "$PWD" && .ci/run "$GATE"
         env:
           GATE: ${{ matrix.gate }}
+      - uses: actions/upload-artifact@v4
+        if: always()
+        with:
+          name: ${{ matrix.gate }}
+          path: build/ci
