@@ -62,13 +62,15 @@ deps:
 dev-deps:
 	@tests/tools/install-deps dev
 
+keep_warnings = $(if $(MAKE_TERMERR),-fdiagnostics-color) 2>$@.lax; status=$$?; \
+  if [ -s $@.lax ]; then cat $@.lax >&2; else rm $@.lax; fi; exit $$status
 define compile
 $(say) CC $@
 $(Q)mkdir -p $(@D)
-$(Q)$(CC) $(ALL_CFLAGS) -c -o $@ $< && $(if $(WERROR),rm -f,touch) $@.lax
+$(Q)$(CC) $(ALL_CFLAGS) -c -o $@ $< $(if $(WERROR),&& rm -f $@.lax,$(keep_warnings))
 endef
 $(B)/%.o: %.c ; $(compile)
-# Compile again what was built without -Werror, so that local checks see the same warnings as CI.
+# Compile again what had warnings without -Werror, so that local checks fail where CI does.
 $(if $(WERROR),$(basename $(shell find $(B) -name '*.o.lax' 2>/dev/null))): strict
 .PHONY: strict
 
@@ -398,7 +400,7 @@ tests/README.md describes the longer checks:
   test-quickstart test-chart test-deb test-dist test-image test-kubernetes
   test-paused-owner test-debian-13 test-toolchain test-lost-machines check-api
   test-many-databases test-store-crashes
-  asan tsan memcheck mallocs fuzz coverage mutants
+  asan asan-unit tsan memcheck mallocs fuzz coverage mutants
   sim sim-nightly soak model model-full model-handshake proof systemd-score
 .ci/run --changed runs the checks before a commit, and --all those of a release.
 endef

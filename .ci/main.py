@@ -1,7 +1,7 @@
 """Runs a fixed list of the gates in .ci/gates.toml, one after the other. Their output is in build/ci.
 
-Without an argument it runs `make test`, `make test-long`, the linters, the manual's checks and each
-binding's main tests. A list passes only if all of it has run.
+Without an argument it runs `make test`, `make test-long`, the memory checkers, the linters, the manual's
+checks and each binding's main tests. A list passes only if all of it has run.
 """
 
 import argparse
@@ -56,7 +56,7 @@ def make_plan() -> Plan:
                       help="before a commit: run `make test`, and lint what has changed since this commit, "
                            "or else in HEAD and in uncommitted work")
     mode.add_argument("--all", action="store_true",
-                      help="before a release: run everything. After a stop it goes on with the remaining "
+                      help="before a release: run everything. After a stop or a failure it keeps the passed "
                            "gates, unless a file has changed")
     parser.add_argument("--list", action="store_true", help="print the gates' names in order, and run nothing")
     arguments = parser.parse_args()
@@ -76,20 +76,29 @@ def make_plan() -> Plan:
 
 
 class Progress:
-    """The results of an unfinished run of --all. They hold only for the same files."""
+    """The results of --all until every gate has passed. They hold only for the same files."""
 
     def __init__(self) -> None:
         self.files = table.identify_files()
         self.results: dict[str, Result] = {}
+        self.failures: dict[str, int] = {}  # how often a gate had failed before its latest run
         with contextlib.suppress(OSError, ValueError, LookupError, TypeError):
             saved = json.loads(PROGRESS.read_text(encoding="utf-8"))
             if saved["files"] == self.files:
+                self.failures = dict(saved["failures"])
                 self.results = {name: Result(**result) for name, result in saved["results"].items()}
-                print(f"Going on with the stopped run. To start anew, remove {PROGRESS}.")
+                print(f"Keeping the passes of the last run. To start anew, remove {PROGRESS}.")
             else:
-                print("Starting anew, because files have changed since the stopped run.")
+                print("Starting anew, because files have changed since the last run.")
+
+    def has_passed(self, name: str) -> bool:
+        return name in self.results and not self.results[name].failure
 
     def add(self, name: str, result: Result) -> None:
+        if table.identify_files() != self.files:
+            return
+        if name in self.results:
+            self.failures[name] = self.failures.get(name, 0) + 1
         self.results[name] = result
         PROGRESS.parent.mkdir(parents=True, exist_ok=True)
         PROGRESS.write_text(json.dumps(vars(self), default=vars), encoding="utf-8")
@@ -107,8 +116,11 @@ class Run:
         self.began = time.monotonic()
         self.progress = Progress() if plan.is_resumable else None
         self.results: dict[str, Result] = {}
+        self.kept: list[str] = []
 
     def execute(self, gate: Gate) -> Result:
+        if obstacle := find_obstacle(gate):
+            return Result(obstacle, failed=1)
         print(f"{gate.name:26} {gate.command}")
         return run_gate(gate, gate.limit_minutes * 60, {
             "CFLAGS": "-g1",  # reports need only line numbers, which compile faster
@@ -120,16 +132,17 @@ class Run:
     def execute_or_recall(self, gate: Gate) -> Result:
         if self.progress is None:
             return self.execute(gate)
-        if gate.name not in self.progress.results:
-            self.progress.add(gate.name, self.execute(gate))
-        return self.progress.results[gate.name]
+        if self.progress.has_passed(gate.name):
+            self.kept.append(gate.name)
+            return self.progress.results[gate.name]
+        self.progress.add(gate.name, result := self.execute(gate))
+        return result
 
     def run_gates(self) -> None:
         for gate in self.plan.gates:
-            obstacle = find_obstacle(gate)
-            self.results[gate.name] = Result(obstacle, failed=1) if obstacle else self.execute_or_recall(gate)
+            self.results[gate.name] = self.execute_or_recall(gate)
             print(describe(gate.name, self.results[gate.name]))
-        if self.progress is not None:
+        if self.progress is not None and not any(result.failure for result in self.results.values()):
             PROGRESS.unlink(missing_ok=True)
 
     def summarize(self) -> int:
@@ -137,6 +150,10 @@ class Run:
         print(f"\nSummary after {(time.monotonic() - self.began) / 60:.1f} minutes")
         for name, result in self.results.items():
             print(describe(name, result))
+        if self.kept:
+            print("kept from an earlier run:", *self.kept)
+        for name, count in self.progress.failures.items() if self.progress else ():
+            print(f"run again: {name}, after {count} failure{'s' * (count > 1)}")
         if not_run := [gate.name for gate in self.plan.gates if gate.name not in self.results]:
             print("not run (the run was stopped):", *not_run)
         failed = sum(result.failed for result in self.results.values())

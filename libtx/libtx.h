@@ -97,7 +97,7 @@ TX_API const char *tx_strerror(int code);
 typedef struct tx_client tx_client;
 
 /* A field that is zero or NULL means the default. Later releases may add fields at the end, so zero the struct
- * and set its fields by name. libtx(3) says more about each. */
+ * and set its fields by name. docs/reference/configuration.md says more about each. */
 struct tx_client_options {
     /* make generate: fields, from libtx/client/options.toml */
     /* The coordinators, as "tcp://host:port,…". Default: $ASSENT_COORDINATORS, else tcp://127.0.0.1:7401. */

@@ -162,6 +162,7 @@ unit:      ; @$(call run_suite,test,unit)
 test:      ; @$(call run_suite,test,$(if $(T)$(ASSENT_TEST),all,quick))
 test-long: ; @$(call run_suite,test,$(if $(T),all,long))
 asan:      ; @$(call run_suite,asan,all)
+asan-unit: ; @$(call run_suite,asan,unit)
 
 # The soak test
 
@@ -175,7 +176,7 @@ soak: deps
 	@$(if $(WITH_MYSQL),tests/tools/with-mysql $(MYSQL_PREFIX)) build/test/tests/soak/soak $(if $(WITH_MYSQL),--mysql on) \
 	  --minutes $(or $(MINUTES),1) $(if $(SEED),--seed $(SEED)) $(SOAK_ARGS)
 
-.PHONY: build-tests run-tests list-tests build-test build-asan test test-long asan unit soak
+.PHONY: build-tests run-tests list-tests build-test build-asan test test-long asan asan-unit unit soak
 
 include tests/demo/demo.mk tests/e2e/e2e.mk tests/e2e/debian/debian.mk tests/e2e/hosts/tls.mk
 include tests/sim/sim.mk tests/fuzz/fuzz.mk tests/tools/tools.mk tests/bench/bench.mk

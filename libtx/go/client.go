@@ -25,7 +25,7 @@ import (
 
 // make generate: go_struct, from libtx/client/options.toml
 
-// Options are those of tx_client_options in libtx(3). A zero field means the default.
+// Options are in docs/reference/configuration.md. A zero field means the default.
 type Options struct {
 	// The coordinators, as "tcp://host:port,…". Default: $ASSENT_COORDINATORS, else tcp://127.0.0.1:7401.
 	Coordinators string

@@ -67,7 +67,7 @@ struct bench_client {
     const struct bench_setup *setup;
     PGconn *conn[BENCH_DATABASES];
     tx_conn *session[BENCH_DATABASES]; /* NULL until BENCH_STEPWISE uses the connection */
-    tx_client *own; /* NULL if BENCH_APART does not run */
+    tx_client *own;                    /* NULL if BENCH_APART does not run */
     unsigned id, seed;
     unsigned n_prepared;      /* connections that have the prepared statement */
     unsigned long long count; /* transactions so far; makes the gids unique */

@@ -150,12 +150,23 @@ def stop_a_whole_run(repo, **gates):
     assert "not run (the run was stopped): c d" in process.communicate()[0] and process.returncode != 0
 
 
-def test_a_whole_run_goes_on_after_a_stop_and_repeats_no_failure(repo):
-    stop_a_whole_run(repo, a={}, b={"run": "echo b >>build/ran; false"})
+def test_a_whole_run_keeps_its_passes_and_names_what_it_ran_again(repo):
+    stop_a_whole_run(repo, a={}, b={"run": "echo b >>build/ran; [ -e build/mended ]"})
     assert repo.run("--all", status=1)[-1] == "3 passed, 1 failed"
-    assert repo.ran == ["d"]
-    repo.run("--all", status=1)
+    assert repo.ran == ["b", "d"]
+    repo.write("build/mended", "")
+    assert repo.run("--all")[-3:] == [
+        "kept from an earlier run: a c d", "run again: b, after 2 failures", "4 passed, 0 failed"]
+    assert repo.ran == ["b"]
+    assert not any("again" in line for line in repo.run("--all"))
     assert repo.ran == ["a", "b", "d"]
+
+
+def test_a_pass_on_other_files_is_not_kept(repo):
+    repo.set_gates(a={}, b={"run": "echo b >>build/ran; touch edit"}, c={"run": "rm edit; false"})
+    repo.run("--all", status=1)
+    repo.run("--all", status=1)
+    assert repo.ran == ["b"]
 
 
 @pytest.mark.parametrize("file", ["core", "build/ci/all.json"])
@@ -198,7 +209,7 @@ def test_only_changed_sources_and_readers_of_changed_headers_are_analyzed(repo):
     assert select("HEAD^") == [*sources, "new.c"]
 
 
-@pytest.mark.parametrize("model, expected", [("#define OLD 1\n#define NEW(x) x\n", ["user.c"]),
+@pytest.mark.parametrize("model, expected", [("#define OLD 1\n/* why */\n#define NEW(x) x\n", ["user.c"]),
                                              ("#define OLD 2\n", ["other.c", "user.c"]),
                                              ("#define OLD 1\nint f(void);\n", ["other.c", "user.c"])])
 def test_only_a_new_macro_in_a_simplified_header_spares_other_sources(repo, model, expected):
@@ -209,6 +220,21 @@ def test_only_a_new_macro_in_a_simplified_header_spares_other_sources(repo, mode
     repo.write(header, model)
     assert subprocess.check_output([ROOT / "tests/tools/lint/changed-sources", "HEAD", "other.c", "user.c"],
                                    cwd=repo.path, text=True).split() == expected
+
+
+def test_only_changed_files_must_be_formatted(repo):
+    def check(since):
+        output = subprocess.check_output([ROOT / "tests/tools/lint/check-format", since], cwd=repo.path)
+        return sorted(line.partition(":")[0] for line in output.decode().splitlines())
+
+    for name in "same.c", "edited.h", "gone.c":
+        repo.write(name, "int  a;\n")
+    repo.commit()
+    (repo.path / "gone.c").unlink()
+    for name, text in {"edited.h": "int  b;\n", "new.c": "int  c;\n", "good.c": "int d;\n"}.items():
+        repo.write(name, text)
+    assert check("HEAD") == ["edited.h", "new.c"]
+    assert check("") == ["edited.h", "new.c", "same.c"]
 
 
 # The real table
@@ -249,18 +275,26 @@ def test_every_part_of_the_python_suite_has_a_gate(gates):
     assert set(known) <= list_parts(gates, "python")
 
 
-def test_every_program_is_in_a_suite_that_always_runs(gates):
-    def list_programs(suite):
-        return set(subprocess.check_output(["make", "-s", "list-tests", f"SUITE={suite}"], text=True).split())
+def list_programs(selection):
+    return set(subprocess.check_output(f"make -s list-tests {selection}", shell=True, text=True).split())
 
-    assert list_programs("quick") | list_programs("long") == list_programs("all")
-    assert list_programs("quick") & list_programs("long") == {"unit/test_journal_core", "unit/test_sim"}
+
+def test_every_program_is_in_a_suite_that_always_runs(gates):
+    quick, long = list_programs("SUITE=quick"), list_programs("SUITE=long")
+    assert quick | long == list_programs("SUITE=all")
+    assert quick & long == {"unit/test_journal_core", "unit/test_sim"}
     assert {"make test", "make test-long"} <= {gate.command for gate in table.read_list("push")}
+
+
+def test_every_program_runs_under_the_sanitizers(gates):
+    others = [gate.command.removeprefix("make asan") for gate in gates if gate.command.startswith("make asan ")]
+    assert list_programs("SUITE=unit").union(*map(list_programs, others)) == list_programs("SUITE=all")
+    assert {"make asan-unit", "make memcheck"} <= {gate.command for gate in table.read_list("push")}
 
 
 def test_each_binding_is_linted_before_a_commit_and_tested_at_each_push(gates):
     commit, push = ({gate.name for gate in table.read_list(name)} for name in ("commit", "push"))
-    assert {"lint", "test"} <= commit <= push
+    assert {"lint", "lint-manual", "test"} <= commit <= push
     for language in "python", "node", "go", "java":
         assert f"lint-{language}" in commit and language in push
         assert f"make test-released-programs ARGS={language}" in {gate.command for gate in gates}
@@ -272,8 +306,18 @@ def test_a_warning_of_an_earlier_build_fails_the_checks(tmp_path):
                               cwd=tmp_path, capture_output=True, text=True)
 
     (tmp_path / "a.c").write_text("static int spare;\n")
-    assert make("").returncode == 0
+    assert (first := make("")).returncode == 0 and "spare" in first.stderr
     assert make("-Werror").returncode != 0 and make("-Werror").returncode != 0
     (tmp_path / "a.c").write_text("int used;\n")
     assert "CC" in make("-Werror").stdout
     assert "CC" not in make("-Werror").stdout + make("").stdout
+    (tmp_path / "a.c").write_text("broken\n")
+    assert make("").returncode != 0
+    (tmp_path / "a.c").write_text("int other;\n")
+    assert "CC" in make("").stdout
+    assert "CC" not in make("-Werror").stdout
+
+
+def test_the_manual_is_checked_with_the_test_build(gates):
+    commands = subprocess.check_output(["make", "-n", "MAKE=true", "check-manual"], text=True)
+    assert "V=test all" in commands and "check build/test" in commands

@@ -21,11 +21,15 @@ generate:
 	@tests/tools/generate/run build/test
 manual: generate
 
-# The manual's checks: see manual/README.md.
+# The manual's checks: see manual/README.md. They use the test build too, unless V names another.
+MANUAL_V := $(if $(filter file,$(origin V)),test,$(V))
 check-manual: deps
 	@tests/tools/install-deps site && tests/tools/install-deps manual
-	@$(MAKE) --no-print-directory -j$(JOBS) all
-	@tests/tools/manual/check $(B)
+	@$(MAKE) --no-print-directory -j$(JOBS) V=$(MANUAL_V) all
+	@tests/tools/manual/check build/$(MANUAL_V)
+lint-manual: deps
+	@+tests/tools/build-quietly -j$(JOBS) V=test programs
+	@tests/tools/manual/check build/test --quick
 
 .PHONY: check-api
 check-api: site
@@ -67,10 +71,11 @@ VALGRIND := valgrind -q --error-exitcode=9 --leak-check=full --show-leak-kinds=d
 memcheck:
 	@tests/tools/install-deps && tests/tools/install-deps memcheck
 	@$(MAKE) --no-print-directory -j$(JOBS) V=test run-memcheck
-run-memcheck: all $(MEMCHECKED) $(B)/tests/e2e/test_orderly
-	@check() { echo "memcheck $$1"; shift; "$$@" >$(B)/memcheck.log 2>&1 || { cat $(B)/memcheck.log; exit 1; }; }; \
-	for t in $(MEMCHECKED); do check $$t $(VALGRIND) $$t; done; \
-	check $(B)/tests/e2e/test_orderly env ASSENT_UNDER="$(VALGRIND)" $(B)/tests/e2e/test_orderly
+run-memcheck: $(addsuffix .memcheck,$(B)/tests/e2e/test_orderly $(MEMCHECKED))
+	@echo '$(words $^) passed, 0 failed'
+%.memcheck: % all
+	@echo memcheck $<
+	@$(if $(filter $<,$(UNITS)),$(VALGRIND),ASSENT_UNDER="$(VALGRIND)") $< >$@.log 2>&1 || { cat $@.log; false; }
 
 # Branch coverage of the protocol's core by the unit tests and the simulator: see tests/README.md.
 PURE := coordinator/leader/core/commit_fsm.c participant/agent/branch_fsm.c libtx/txn/core/branch.c libtx/txn/commit/commit_phase.c \
@@ -117,5 +122,5 @@ proof: deps
 	@tests/tools/install-deps model && $(call build,test,soak/soak) build/test/tests/demo/demo build/test/tests/sim/sim
 	@tests/tools/prove
 
-.PHONY: lint run-lint test-gates generate manual check-manual build-tsan tsan run-thread-tests mallocs run-mallocs memcheck run-memcheck \
+.PHONY: lint run-lint test-gates generate manual check-manual lint-manual build-tsan tsan run-thread-tests mallocs run-mallocs memcheck run-memcheck \
         coverage run-coverage mutants build-mutants prepare-mutants run-mutants model model-full model-handshake proof

@@ -93,7 +93,8 @@ static void assert_keys_mode(mode_t mask, const char *before, mode_t expected)
     struct stat st;
 
     snprintf(words, sizeof words,
-             "keygen other.key >other && rm -f other.key a.key keys && %s && \"$p\" keygen a.key --name a --role client >>keys",
+             "keygen other.key >other && rm -f other.key a.key keys && %s && \"$p\" keygen a.key --name a "
+             "--role client >>keys",
              before);
     assert_shell(words, DONE, "");
     umask(own_mask);

@@ -1,5 +1,5 @@
-/* test_transfer_examples: examples/transfer.c and the transfers of the README and the guides move 10, or nothing
- * if an account is missing. */
+/* test_transfer_examples: examples/transfer.c and the transfers of the README and the guides move 10, or
+ * nothing if an account is missing. */
 #include <stdio.h>
 #include <string.h>
 

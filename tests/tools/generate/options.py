@@ -269,7 +269,7 @@ def go_assignments() -> Iterator[str]:
 
 @region("libtx/go/client.go")
 def go_struct() -> Iterator[str]:
-    yield from ("", "// Options are those of tx_client_options in libtx(3). A zero field means the default.")
+    yield from ("", "// Options are in docs/reference/configuration.md. A zero field means the default.")
     yield "type Options struct {"
     for option in sorted(OPTIONS, key=lambda option: option.is_time):
         yield from wrap(option.describe("go"), "\t// ", "\t// ")
