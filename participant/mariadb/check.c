@@ -8,6 +8,7 @@
 #include <stdlib.h>
 
 #include "libtx/shared/db/mariadb.h"
+#include "libtx/shared/util/invariant.h"
 #include "libtx/shared/util/memory.h"
 #include "participant/mariadb/dialect_views.h"
 #include "participant/rm/report.h"
@@ -126,7 +127,7 @@ static void check_start(struct rm_mariadb_operation *op, struct rm_mariadb_conn 
     unsigned branch;
 
     if (!gid_parse(t->gid, &id, &branch))
-        abort();
+        invariant_abort("the branch's name is valid", __func__);
     snprintf(server, sizeof server,
              "SELECT VERSION(), DATABASE(), CURRENT_USER(), " MARIADB_FORCES_LOG " AND " MARIADB_FORCES_BINLOG
              ", %s",

@@ -21,6 +21,7 @@
 
 #include "libtx/shared/db/lock_clause.h"
 #include "libtx/shared/db/mariadb_statement.h"
+#include "libtx/shared/util/invariant.h"
 #include "participant/mariadb/driver.h"
 #include "participant/mariadb/watch.h"
 #include "participant/rm/branch.h"
@@ -119,7 +120,7 @@ static void branch_receipt(const struct branch *b, char sql[XA_RECEIPT_SQL_SIZE]
     unsigned branch;
 
     if (!gid_parse(b->gid, &id, &branch))
-        abort();
+        invariant_abort("the branch's name is valid", __func__);
     xa_xid_receipt(b->rm->dialect->shared, &id, branch, sql);
 }
 

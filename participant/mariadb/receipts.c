@@ -6,6 +6,7 @@
 #include <sys/random.h>
 
 #include "libtx/shared/db/mariadb.h"
+#include "libtx/shared/util/invariant.h"
 #include "libtx/shared/util/memory.h"
 #include "participant/mariadb/driver.h"
 
@@ -88,7 +89,7 @@ void rm_mariadb_receipt_send_one_phase(struct rm_mariadb_conn *c, char key[RM_MA
     char *tail = key + strlen(key) - 1; /* points to the key's closing quote */
 
     if (getrandom(token, sizeof token, 0) != (ssize_t)sizeof token)
-        abort();
+        invariant_abort("getrandom() fills the token", __func__);
     for (size_t i = 0; i < sizeof token; i++)
         tail += sprintf(tail, "%02x", token[i]);
     strcpy(tail, "'");

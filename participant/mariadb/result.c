@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "libtx/shared/util/invariant.h"
 #include "participant/mariadb/driver.h"
 
 void rm_mariadb_error_text(const struct rm_mariadb_result *r, char *out, size_t size)
@@ -57,7 +58,7 @@ void rm_mariadb_xid(const char *gid, char xid[XA_XID_SQL_SIZE])
     unsigned branch;
 
     if (!gid_parse(gid, &id, &branch))
-        abort();
+        invariant_abort("the branch's name is valid", __func__);
     xa_xid_format(&id, branch, xid);
 }
 
@@ -67,7 +68,7 @@ void rm_mariadb_key(const char *gid, char key[XA_KEY_SQL_SIZE])
     unsigned branch;
 
     if (!gid_parse(gid, &id, &branch))
-        abort();
+        invariant_abort("the branch's name is valid", __func__);
     xa_xid_key(&id, branch, key);
 }
 

@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "libtx/shared/util/invariant.h"
 #include "libtx/shared/util/memory.h"
 #include "participant/postgresql/marker.h"
 #include "participant/rm/report.h"
@@ -404,5 +405,5 @@ void rm_pg_check_setup(struct rm *rm, const char *gid, rm_json_cb done, void *ar
     snprintf(t->gid, sizeof t->gid, "%s", gid);
     pg_rm_of(rm)->pool.open_handles++;
     if (uv_queue_work(pg_rm_of(rm)->pool.options.loop, &t->work, check_run, check_ran) != 0)
-        abort();
+        invariant_abort("uv_queue_work() succeeds", __func__);
 }

@@ -18,6 +18,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "libtx/shared/util/invariant.h"
 #include "libtx/shared/util/memory.h"
 #include "participant/postgresql/driver.h"
 
@@ -272,7 +273,7 @@ static void pooler_task_start(struct pg_rm *rm)
     rm->probes_pooler = true;
     rm->pool.open_handles++;
     if (uv_queue_work(rm->pool.options.loop, &p->work, pooler_task_run, pooler_task_done) != 0)
-        abort();
+        invariant_abort("uv_queue_work() succeeds", __func__);
 }
 
 bool rm_pg_pooler_is_between(const PGconn *pg, const char *pid)

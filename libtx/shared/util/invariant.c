@@ -13,8 +13,12 @@ void invariant_make_fatal(void)
 
 void invariant_report(const char *condition, const char *function)
 {
-    if (!is_fatal)
-        return;
+    if (is_fatal)
+        invariant_abort(condition, function);
+}
+
+void invariant_abort(const char *condition, const char *function)
+{
     fprintf(stderr, "%s: the invariant \"%s\" is broken; please report this bug\n", function, condition);
     abort();
 }

@@ -19,5 +19,7 @@
 /* Lets a broken invariant abort this process in a release build too. Call it before any thread starts. */
 void invariant_make_fatal(void);
 void invariant_report(const char *condition, const char *function);
+/* Prints the condition that should have held, and aborts. Only for code of the daemons with no safe way out. */
+_Noreturn void invariant_abort(const char *condition, const char *function);
 
 #endif
