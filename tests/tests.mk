@@ -2,6 +2,7 @@
 
 TLIB := $(call obj,$(wildcard tests/lib/*.c))
 FUZZ := $(call obj,$(filter-out tests/fuzz/libfuzzer.c,$(wildcard tests/fuzz/*.c)))
+INVARIANTS := $(call obj,$(wildcard tests/invariants/*.c))
 
 # A recursive make selects the variant, builds on all cores and sees the libraries that were just installed.
 JOBS ?= $(shell nproc)
@@ -43,9 +44,10 @@ $(UNITS) $(E2ES) $(UPGRADES): ALL_LDFLAGS += $(FAST_LINKER)
 # conn_limit.o is left out, because it replaces accept4() for the whole process.
 # ar gets q instead of r because some files in different directories have the same name.
 PRODUCT := $(sort $(COORD) $(AGENT) $(LIBTX) $(filter-out %/conn_limit.o,$(DAEMON)) $(filter-out %/main.o,$(ADMIN)))
-$(B)/tests/all.a: $(PRODUCT) $(TLIB) $(FUZZ)
+# The invariants share an archive with the product, because each calls the other. Only --wrap activates them.
+$(B)/tests/all.a: $(PRODUCT) $(TLIB) $(FUZZ) $(INVARIANTS)
 $(B)/tests/lib.a: $(TLIB) $(FUZZ)
-$(B)/tests/product.a: $(PRODUCT)
+$(B)/tests/product.a: $(PRODUCT) $(INVARIANTS)
 $(B)/tests/%.a:
 	$(say) AR $@
 	$(Q)rm -f $@ && ar qcs $@ $^
@@ -55,6 +57,9 @@ $(E2ES) $(UPGRADES): $(B)/tests/all.a
 
 # Unit tests link a copy of the product whose allocations can be made to fail (tests/unit/countdown.h).
 COUNTDOWN := $(B)/tests/unit/countdown.o
+UNIT_WRAPS = $(call wraps,$(COUNTDOWN) $(INVARIANTS))
+# fuzz_leader.c replaces the ledger of a node that leads, which breaks the leader's invariants.
+$(B)/tests/unit/test_fuzz_corpus: UNIT_WRAPS = $(call wraps,$(COUNTDOWN) $(filter-out %/leader_events.o,$(INVARIANTS)))
 $(B)/tests/counted.a: $(B)/tests/product.a tests/unit/countdown.names
 	$(say) AR $@
 	$(Q)objcopy --redefine-syms=tests/unit/countdown.names $< $@
@@ -62,7 +67,7 @@ $(B)/tests/counted.a: $(B)/tests/product.a tests/unit/countdown.names
 $(B)/tests/unit/%.o: CPPFLAGS += -include tests/unit/compare.h
 $(UNITS): $(COUNTDOWN) $(B)/tests/unit/compare.o $(B)/tests/lib.a $(B)/tests/counted.a
 	$(say) LINK $@
-	$(Q)$(CC) $(ALL_LDFLAGS) $(call wraps,$(COUNTDOWN)) -o $@ $(filter %.o,$^) $(filter %.a,$^) -lcmocka $(RAFT_LIBS) $(AGENT_LIBS)
+	$(Q)$(CC) $(ALL_LDFLAGS) $(UNIT_WRAPS) -o $@ $(filter %.o,$^) $(filter %.a,$^) -lcmocka $(RAFT_LIBS) $(AGENT_LIBS)
 
 $(E2ES) $(UPGRADES): $(B)/tests/lib/test_e2e.o
 $(B)/tests/e2e/test_drivers: $(call obj,$(wildcard tests/e2e/drivers/*.c))

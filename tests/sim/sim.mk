@@ -4,9 +4,10 @@
 # channel.c itself, and replaces each other function NAME by defining __wrap_NAME. The linker redirects only calls from
 # another file, so a wrapped function of the product must not share a file with its callers.
 SIM := $(call obj,$(wildcard tests/sim/*.c))
+SIM_WRAPS = $(call wraps,$(SIM) $(filter %/leader_events.o,$(INVARIANTS)))
 $(B)/tests/sim/sim: $(SIM) $(B)/tests/all.a
 	$(say) LINK $@
-	$(Q)$(CC) $(ALL_LDFLAGS) $(call wraps,$(SIM)) -o $@ $^ $(RAFT_LIBS) -lcjson -lpq $(MSG_LIBS)
+	$(Q)$(CC) $(ALL_LDFLAGS) $(SIM_WRAPS) -o $@ $^ $(RAFT_LIBS) -lcjson -lpq $(MSG_LIBS)
 
 # make sim MINUTES=2 SEED=1
 sim: deps

@@ -9,6 +9,7 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
+#include "tests/invariants/invariants.h"
 #include "tests/sim/sim.h"
 
 #ifdef __SANITIZE_ADDRESS__
@@ -126,6 +127,13 @@ bool sim_step(uint64_t until_us)
     return true;
 }
 
+/* Stays silent under sabotage, which must show that the checks of the protocol catch each broken rule. */
+static void on_broken_invariant(const char *file, int line, const char *condition)
+{
+    if (sim_options.sabotage == SABOTAGE_NONE)
+        sim_fail("%s:%d: broken invariant: %s", file, line, condition);
+}
+
 void sim_start(uint64_t seed)
 {
     memset(&os, 0, sizeof os);
@@ -137,6 +145,7 @@ void sim_start(uint64_t seed)
     for (int i = 0; i < 8; i++)
         (void)sim_random(0);
     signal(SIGABRT, on_signal);
+    invariants_on_broken = on_broken_invariant;
 #ifndef __SANITIZE_ADDRESS__
     signal(SIGSEGV, on_signal);
 #endif

@@ -8,6 +8,7 @@
 #include <string.h>
 #include <uv.h>
 
+#include "tests/invariants/invariants.h"
 #include "tests/sim/sim.h"
 
 enum handle_type { TIMER, IDLE, PREPARE, CHECK, POLL };
@@ -277,6 +278,14 @@ int uv_queue_work(uv_loop_t *uv, uv_work_t *w, uv_work_cb work, uv_after_work_cb
 
 /* the loop */
 
+static void after_callback(void)
+{
+    const struct proc *p = sim_self();
+
+    if (p->kind == PROC_AGENT)
+        invariants_check_agent(p->data);
+}
+
 static struct handle *next_timer(const struct loop *l)
 {
     struct handle *next = NULL;
@@ -301,14 +310,17 @@ static void run_timers(struct loop *l)
         h->due = l->now + h->repeat;
         h->order = l->order++;
         ((uv_timer_cb)h->cb)((uv_timer_t *)h->h);
+        after_callback();
     }
 }
 
 static void run_all(struct loop *l, enum handle_type type)
 {
     for (size_t i = 0, n = l->n; i < n; i++) {
-        if (l->handles[i]->type == type && l->handles[i]->active)
+        if (l->handles[i]->type == type && l->handles[i]->active) {
             ((uv_prepare_cb)l->handles[i]->cb)((uv_prepare_t *)l->handles[i]->h);
+            after_callback();
+        }
     }
 }
 
@@ -331,11 +343,14 @@ static void run_input(struct loop *l)
     for (struct posted *next; p != NULL; p = next) {
         next = p->next;
         p->fn(p->arg);
+        after_callback();
         free(p);
     }
     for (size_t i = 0, n = l->n; i < n; i++) {
-        if (l->handles[i]->type == POLL && l->handles[i]->active && net_readable(l->handles[i]->fd))
+        if (l->handles[i]->type == POLL && l->handles[i]->active && net_readable(l->handles[i]->fd)) {
             ((uv_poll_cb)l->handles[i]->cb)((uv_poll_t *)l->handles[i]->h, 0, UV_READABLE);
+            after_callback();
+        }
     }
 }
 
@@ -356,6 +371,7 @@ static void run_closing(struct loop *l)
         next = c->next;
         if (c->cb != NULL)
             c->cb(c->h);
+        after_callback();
         free(c);
     }
 }

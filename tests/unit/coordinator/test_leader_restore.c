@@ -19,6 +19,7 @@ static void restore(struct kit *k)
     r.restore.data = snapshot.data;
     record_begin(&entry);
     record_append(&entry, &r);
+    leader_set_role(k->d, k->now, KIT_WALL + k->now, false, 0); /* a leader restores only an empty ledger */
     assert_int_equal(leader_apply(k->d, k->now, ++k->index, entry.data, entry.len, NULL), 0);
     buf_release(&snapshot);
     buf_release(&entry);

@@ -55,6 +55,12 @@ static inline void agent_kit_open(const struct rm_ops *ops)
     log_divert(note_line, NULL);
 }
 
+static inline void acknowledge_reports(void)
+{
+    while (outbox_fill(&agent.outbox, 1, agent.reports) > 0)
+        outbox_received(&agent.outbox, 1);
+}
+
 FIXTURE(agent_kit_close)
 {
     agent_server_release(&agent.server);

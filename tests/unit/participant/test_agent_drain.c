@@ -74,7 +74,7 @@ TEST(test_a_branch_is_followed_to_its_end)
     move(branch, AT_COMMITTED);
     report();
     assert_false(may_exit_after(1000));
-    agent.outbox.received = agent.outbox.last;
+    acknowledge_reports();
     assert_true(may_exit_after(0));
 }
 
@@ -88,7 +88,7 @@ TEST(test_later_work_does_not_keep_the_agent)
     move(earlier, AT_COMMITTED);
     report();
     assert_false(may_exit_after(0));
-    agent.outbox.received = agent.outbox.last;
+    acknowledge_reports();
     report();
     assert_true(may_exit_after(0));
 }

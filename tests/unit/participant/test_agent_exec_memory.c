@@ -4,6 +4,7 @@
 
 #include "libtx/shared/util/memory.h"
 #include "tests/lib/test.h"
+#include "tests/unit/broken_kit.h"
 #include "tests/unit/participant/agent_kit.h"
 
 enum { MIB = 1 << 20, MEDIUM = 60 << 10, LARGE = 200 << 10, TOO_MANY = 140 * MIB / MEDIUM };
@@ -162,4 +163,18 @@ TEST(test_statements_for_a_stuck_resource_leave_memory_to_others)
     answer(1, 1);
     answer(2, 1);
     assert_int_equal(send_first(bank, 6, 2 * MIB, false), TX_OK);
+}
+
+TEST(test_the_invariants_notice_bytes_that_stay_counted)
+{
+    const struct agent_branch *branch = read_rows(bank, 1, 1, false);
+
+    bank->quota.statement_bytes += branch->statements->size_bytes;
+    assert_breaks(send_first(shop, 2, 1, false), "quota->statement_bytes");
+}
+
+TEST(test_the_invariants_notice_an_ended_branch_among_the_open_ones)
+{
+    read_rows(bank, 1, 1, false)->state = AT_ROLLED_BACK;
+    assert_breaks(send_first(shop, 2, 1, false), "branch_is_final");
 }

@@ -78,6 +78,7 @@ static void end_branch(enum agent_branch_state how)
 {
     x.branch->state = how;
     x.branch->ended_ms = uv_now(&x.loop);
+    branch_table_moved(&x.agent.branches, x.branch);
 }
 
 static void ask_for_page(void)

@@ -128,11 +128,11 @@ TEST(test_the_next_page_waits_for_the_coordinator)
 {
     recovery_request_scan(bank, false);
     turn_after(0);
-    agent.outbox.last = 5;
+    assert_true(outbox_put(&agent.outbox, &(struct wire_report){0}));
     answer_names(PAGE, 0);
     turn_after(5000);
     assert_happened("page() ");
-    agent.outbox.received = 5;
+    acknowledge_reports();
     turn_after(0);
     turn_after(0);
     assert_happened("page(last) ");
@@ -143,18 +143,19 @@ TEST(test_the_next_page_waits_for_the_coordinator)
 
 TEST(test_a_busy_resource_gets_a_pause_between_pages)
 {
-    bank->quota.n = BUSY;
+    for (uint64_t sequence = 1; sequence <= BUSY; sequence++)
+        assert_non_null(agent_add_branch(bank, &(struct txid){GROUP, 1, sequence, 1}, 1));
     turn_after(0);
     now_ms += 100;
     answer_names(PAGE, 0);
     assert_happened("page() ");
     assert_looks_after(1900, "page(last) ");
     answer_names(PAGE, 0);
-    bank->quota.n_paused = 1;
+    branch_table_pause(agent.branches.lists[BRANCHES_OPEN]);
     turn_after(0);
     assert_happened("page(last) ");
     answer_names(PAGE, 0);
-    bank->quota.n_paused = 0;
+    branch_table_resume(bank->quota.paused);
     recovery_request_scan(bank, false);
     turn_after(0);
     assert_happened("page(last) ");

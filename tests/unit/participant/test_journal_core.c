@@ -11,6 +11,7 @@
 #include "participant/journal/writer.h"
 #include "tests/lib/memory_disk.h"
 #include "tests/lib/test.h"
+#include "tests/unit/broken_kit.h"
 
 enum { KEPT = 512 /* the store records so many changes, and counts the rest */, LATER = TX_PARTICIPANT_LATER };
 enum { OWN_GROUP = 7, NEW_GROUP = 8 };
@@ -758,6 +759,21 @@ TEST(test_a_later_version_is_refused)
     wal_format_put_frame(memory_disk_bytes(JOURNAL_LOG, &len) + WAL_FORMAT_FIRST, &start_record, 1, 0,
                          journal.header.salt, WAL_FORMAT_FIRST);
     assert_refused(TX_EPROTO, "version 2");
+}
+
+TEST(test_the_invariants_notice_commits_out_of_order)
+{
+    struct journal_branch *first;
+
+    prepare(1, 2);
+    submit(journal_commit, 1);
+    submit(journal_commit, 2);
+    assert_true(journal_compose(&journal, x.now_ms));
+    journal_finish_write(&journal, journal_force(&journal));
+    first = TAILQ_FIRST(&journal.committed);
+    TAILQ_REMOVE(&journal.committed, first, link);
+    TAILQ_INSERT_TAIL(&journal.committed, first, link);
+    assert_breaks(add(3), "next->position.commits");
 }
 
 static bool is_long_run(void)

@@ -1,0 +1,50 @@
+/* test_leader_invariants: the next event notices a mistake in the leader's state. */
+#include "coordinator/leader/txn/transactions.h"
+#include "tests/lib/test.h"
+#include "tests/unit/broken_kit.h"
+#include "tests/unit/coordinator/leader_kit.h"
+
+static struct kit *kit_with_commits(uint64_t n)
+{
+    struct kit *k = kit_new(NULL);
+
+    for (uint64_t sequence = 1; sequence <= n; sequence++) {
+        kit_decide(k, sequence, VERDICT_COMMIT, WAIT_DECIDED, kit_direct);
+        kit_turn(k);
+        kit_forget_replies(k);
+    }
+    return k;
+}
+
+TEST(test_a_verdict_that_differs_from_the_ledger)
+{
+    struct kit *k = kit_with_commits(1);
+
+    k->d->txns->commit.verdict = VERDICT_ABORT;
+    assert_breaks(kit_flush(k), "logged->verdict == t->commit.verdict");
+    kit_free(k);
+}
+
+TEST(test_a_transaction_that_is_dropped_before_its_end)
+{
+    struct kit *k = kit_with_commits(1);
+
+    transactions_do(k->d, k->d->txns, COMMIT_DO_DROP);
+    assert_breaks(kit_flush(k), "t != NULL");
+    kit_free(k);
+}
+
+static void flush_often(struct kit *k)
+{
+    for (int i = 0; i < 200; i++)
+        kit_flush(k);
+}
+
+TEST(test_a_wrong_count_in_a_large_state)
+{
+    struct kit *k = kit_with_commits(200);
+
+    k->d->served->lists.n_under_way++;
+    assert_breaks(flush_often(k), "lists->n_under_way");
+    kit_free(k);
+}
