@@ -78,7 +78,9 @@ static void check_transaction(const struct leader *ld, const struct leader_txn *
     size_t n_finishing = 0;
 
     MUST_HOLD(t->commit.state != COMMIT_NEW && t->commit.state != COMMIT_OVER);
-    if (is_decided(t))
+    if (t->commit.state == COMMIT_ENDING) /* an operator may have forgotten the record already */
+        MUST_HOLD(logged == NULL || logged->verdict == t->commit.verdict);
+    else if (t->commit.state == COMMIT_RESOLVING)
         MUST_HOLD(logged != NULL && logged->verdict == t->commit.verdict);
     else if (t->commit.state == COMMIT_STAGED || t->commit.state == COMMIT_INSPECTING)
         MUST_HOLD(logged != NULL && logged->verdict == VERDICT_STAGED);

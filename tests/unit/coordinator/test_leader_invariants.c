@@ -48,3 +48,22 @@ TEST(test_a_wrong_count_in_a_large_state)
     assert_breaks(flush_often(k), "lists->n_under_way");
     kit_free(k);
 }
+
+TEST(test_an_operator_may_forget_a_record_before_its_end)
+{
+    struct kit *k = kit_with_commits(1);
+    struct buf entry;
+
+    kit_beat(k, WIRE_HEARTBEAT, &(struct range){1, 1}, NULL);
+    kit_report(k, 1, 1, REPORT_HEURISTIC_ROLLBACK);
+    kit_report(k, 1, 2, REPORT_HEURISTIC_ROLLBACK);
+    kit_turn(k);
+    buf_init(&entry);
+    record_begin(&entry);
+    record_append(&entry, &(struct record){.type = RECORD_FORGET, .session = k->session, .sequence = 1});
+    assert_int_equal(leader_apply(k->d, k->now, ++k->index, entry.data, entry.len, NULL), TX_OK);
+    buf_release(&entry);
+    assert_null(ledger_decision(k->d->ledger, k->session, 1));
+    assert_non_null(k->d->txns);
+    kit_free(k);
+}
