@@ -58,8 +58,6 @@ $(E2ES) $(UPGRADES): $(B)/tests/all.a
 # Unit tests link a copy of the product whose allocations can be made to fail (tests/unit/countdown.h).
 COUNTDOWN := $(B)/tests/unit/countdown.o
 UNIT_WRAPS = $(call wraps,$(COUNTDOWN) $(INVARIANTS))
-# fuzz_leader.c replaces the ledger of a node that leads, which breaks the leader's invariants.
-$(B)/tests/unit/test_fuzz_corpus: UNIT_WRAPS = $(call wraps,$(COUNTDOWN) $(filter-out %/leader_events.o,$(INVARIANTS)))
 $(B)/tests/counted.a: $(B)/tests/product.a tests/unit/countdown.names
 	$(say) AR $@
 	$(Q)objcopy --redefine-syms=tests/unit/countdown.names $< $@

@@ -173,6 +173,7 @@ static void fail_over(struct world *w)
     leader_free(w->d);
     forget_entries(w);
     lead(w);
+    leader_set_role(w->d, w->now, wall(w), false, 0);
     fuzz_check(leader_restore(w->d, state.data, state.len, NULL) == 0);
     leader_set_role(w->d, w->now, wall(w), true, NODE);
     buf_release(&state);

@@ -99,8 +99,8 @@ build-mutants: deps ; @$(MAKE) --no-print-directory -j$(JOBS) V=test prepare-mut
 prepare-mutants: $(PROGRAMS) $(EXAMPLES) $(MUTANT_TESTS) $(B)/tests/tools/mutants/mistakes $(B)/tests/tools/mutants/first.o
 run-mutants: export MUTANTS_COMPILE = $(CC) $(ALL_CFLAGS) -c
 run-mutants: export MUTANTS_LINK = $(CC) $(ALL_LDFLAGS) -Wl,--strip-debug
-run-mutants: export MUTANTS_UNIT_WRAPS = $(call wraps,$(COUNTDOWN))
-run-mutants: export MUTANTS_SIM_WRAPS = $(call wraps,$(SIM))
+run-mutants: export MUTANTS_UNIT_WRAPS = $(UNIT_WRAPS)
+run-mutants: export MUTANTS_SIM_WRAPS = $(SIM_WRAPS)
 run-mutants: export MUTANTS_LIBS = -lcmocka $(RAFT_LIBS) $(AGENT_LIBS)
 run-mutants: export MUTANTS_SIM_LIBS = $(RAFT_LIBS) -lcjson $(MSG_LIBS)
 run-mutants: ; @nice -n 10 tests/tools/mutants/run $(B)

@@ -175,6 +175,7 @@ bool joins_has_part(const struct leader *ld, const struct txid *root, const stru
 const uint8_t *joins_list_calls(const struct leader *ld, const struct txid *id, uint8_t bits[CALL_LIMIT / 8])
 {
     const struct joined_txn *t = joined_txn_find(ld, id);
+    bool has_any = false;
 
     if (t == NULL)
         return NULL;
@@ -182,10 +183,12 @@ const uint8_t *joins_list_calls(const struct leader *ld, const struct txid *id, 
     for (const struct join *j = t->joins; j < t->joins + t->n; j++) {
         size_t index = j->call % CALL_LIMIT;
 
-        if (j->signer == id->session && j->call == call_context_number(id->sequence, index))
+        if (j->signer == id->session && j->call == call_context_number(id->sequence, index)) {
             bits[index / 8] |= (uint8_t)(1U << index % 8);
+            has_any = true;
+        }
     }
-    return bits;
+    return has_any ? bits : NULL; /* a message with only zeros there is malformed */
 }
 
 static bool has_joined(const struct leader *ld, const struct txid *id, uint64_t session)
