@@ -131,6 +131,19 @@ TEST(test_a_context_admits_one_join)
     kit_free(k);
 }
 
+TEST(test_an_abort_lists_no_call_with_a_foreign_number)
+{
+    uint32_t request;
+
+    open_group(0);
+    (void)join(call_of(&orders, call_context_number(2, 0)));
+    act_as(&orders);
+    request = kit_decide(k, 1, VERDICT_ABORT, WAIT_DECIDED, kit_direct);
+    kit_turn(k);
+    assert_null(kit_expect_decided(k, request, VERDICT_ABORT).joined_calls);
+    kit_free(k);
+}
+
 TEST(test_only_a_part_of_the_transaction_can_sign)
 {
     struct call_context c, forged;
