@@ -90,9 +90,9 @@ bench-locks: deps ## named locks beside etcd's
 bench-embed: deps ## a participant on SQLite at a distance, with libtx's journal and with its own prepare
 	@$(call build,release,bench/bench_embed build/release/tests/bench/distance/delay) && tests/tools/in-temporary \
 	  tests/bench/distance/run $(addprefix build/release/tests/bench/,distance/delay bench_embed) $(BENCH_ARGS)
-bench-group: deps ## decisions per second of one and three coordinators, without databases
-	@$(call released,bench/decision_rate)
 ROUNDS ?= 5
+bench-group: deps ## decisions per second of one and three coordinators, without databases; ROUNDS=5
+	@$(call build,release,bench/decision_rate) && ROUNDS=$(ROUNDS) tests/bench/decisions
 bench-etcd: deps ## the same beside etcd's puts; ROUNDS=5 of two minutes each
 	@$(call build,release,bench/decision_rate) && ROUNDS=$(ROUNDS) tests/tools/in-temporary tests/bench/etcd
 bench-failover: deps ## how long each kind of crash makes a bystander wait
