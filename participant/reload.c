@@ -6,29 +6,26 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/param.h>
 #include <sys/signalfd.h>
 #include <unistd.h>
 
 #include "libtx/shared/daemon/process.h"
-
-/* libuv starts all its threads at once, and aborts if a container's limit forbids that. So the agent reserves
- * threads for this many new resources, and not for RESOURCE_LIMIT. */
-enum { RELOAD_EXPECTED_RESOURCES = 8 };
 
 #define THREADS_VARIABLE "UV_THREADPOOL_SIZE"
 
 /* Each resource may block one thread in a DNS look-up, and libuv uses at most half of its pool for those. */
 static size_t count_threads(size_t n_resources)
 {
-    return 4 + 2 * MIN(n_resources, RESOURCE_LIMIT);
+    return 4 + 2 * n_resources;
 }
 
+/* Reserves nothing for a reload, because libuv starts all its threads at once, and aborts if a container's
+ * limit forbids that. */
 void reload_reserve_threads(size_t n_resources)
 {
     char size[24];
 
-    snprintf(size, sizeof size, "%zu", count_threads(n_resources + RELOAD_EXPECTED_RESOURCES));
+    snprintf(size, sizeof size, "%zu", count_threads(n_resources));
     setenv(THREADS_VARIABLE, size, 0);
 }
 
@@ -36,7 +33,7 @@ static void warn_of_few_threads(size_t n_resources)
 {
     const char *size = getenv(THREADS_VARIABLE);
 
-    if (size != NULL && strtoul(size, NULL, 10) < count_threads(n_resources))
+    if (size != NULL && strtoul(size, NULL, 10) / 2 < n_resources)
         log_line(LOG_WARN, "reload",
                  "state=few_threads text=\"resources now share threads, so many hung DNS look-ups can delay "
                  "the others; at the next restart, set " THREADS_VARIABLE "=%zu\"",

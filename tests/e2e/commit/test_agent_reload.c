@@ -1,5 +1,6 @@
 /* test_agent_reload: on SIGHUP, an agent serves the resources that its file has gained. It starts with bank_a
  * (PostgreSQL); bank_b is MariaDB, and jobs is Redis. */
+#include <glob.h>
 #include <signal.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -142,6 +143,20 @@ TEST(test_a_bad_file_changes_nothing_and_a_good_one_adds_every_kind)
     assert_int_equal(txn_exec(neighbour, "jobs", "LPUSH", 2, WORLD_ARGS("mail", "job"), NULL, NULL), TX_OK);
     reload("state=done added=0 resources=3");
     assert_false(world_process_logged(agent.process, "needs_restart"));
+    assert_false(world_process_logged(agent.process, "few_threads"));
+}
+
+/* The resource's test starts libuv's pool, which aborts the agent if a limit on tasks forbids a thread. */
+TEST(test_no_threads_are_started_for_later_resources)
+{
+    char pattern[WORLD_PATH_SIZE];
+    glob_t threads;
+
+    kit_assert_admin(&kit, WORLD_ARGS("resource", "test", "bank_a"), 0, "");
+    snprintf(pattern, sizeof pattern, "/proc/%d/task/*", world_process_pid(agent.process));
+    assert_int_equal(glob(pattern, 0, NULL, &threads), 0);
+    assert_in_range(threads.gl_pathc, 7, 12); /* six in the pool, the loop's, and those of libraries */
+    globfree(&threads);
 }
 
 TEST(test_a_resource_from_the_registry_is_added)
