@@ -1,7 +1,6 @@
 /* exec: connects, runs the plan's steps in one transaction, and ends it. It never retries. */
 #include "coordinator/txadmin/exec/exec.h"
 
-#include <string.h>
 #include <sys/param.h>
 #include <unistd.h>
 
@@ -101,30 +100,15 @@ static int run_statement(struct runner *r, struct plan_step *s, struct tx_error 
     return rc;
 }
 
-/* Returns the first step that uses the resource, or else the first of all. */
-static struct plan_step *find_first_use(const struct exec_plan *p, const char *resource)
-{
-    for (struct plan_step *s = p->first; s != NULL; s = s->next) {
-        for (size_t i = 0; i < s->on.n; i++) {
-            if (strcmp(s->on.items[i]->name, resource) == 0)
-                return s;
-        }
-    }
-    return p->first;
-}
-
 static int run_steps(struct runner *r, struct exec_plan *p, struct exec_outcome *o)
 {
-    int rc = session_set_up(r, p, &o->error);
+    int rc = session_take_role(r, p, &o->error);
 
-    /* Blame a step, because scripts read its number. An error about --role belongs to none. */
-    if (rc != TX_OK && p->role == NULL) {
-        txn_cause(r->txn, &o->cause, sizeof o->cause);
-        o->step = find_first_use(p, o->cause.resource);
-    }
     for (struct plan_step *s = p->first; rc == TX_OK && s != NULL; s = s->next) {
         snprintf(r->activity, sizeof r->activity, "Step %u of %u", s->number, p->last->number);
-        rc = s->file != NULL ? batches_run(r, s, &o->error) : run_statement(r, s, &o->error);
+        rc = session_set_up(r, &s->on, &o->error);
+        if (rc == TX_OK)
+            rc = s->file != NULL ? batches_run(r, s, &o->error) : run_statement(r, s, &o->error);
         runner_erase_progress(r);
         s->has_results = rc == TX_OK;
         o->step = rc == TX_OK ? NULL : s;

@@ -12,6 +12,7 @@ struct plan_resource {
     char name[NAME_LIMIT + 1];
     const struct resource_kind *kind; /* NULL until the leader has reported it */
     bool gets_text;                   /* one of its steps is not a named statement */
+    bool is_set_up;                   /* it may idle; see session_set_up() */
     bool is_login_checked;            /* see findings_check_login() */
     char *search_path;                /* that of the plan's role, as a list for SET; owned; NULL: no role */
     unsigned line, last_line;         /* the part of a script that was sent last; 0: none is running */

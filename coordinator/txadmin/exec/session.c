@@ -151,21 +151,37 @@ int session_find_paths(struct runner *r, struct exec_plan *p, struct tx_cause *c
     return e->code;
 }
 
-int session_set_up(struct runner *r, struct exec_plan *p, struct tx_error *e)
+int session_take_role(struct runner *r, struct exec_plan *p, struct tx_error *e)
 {
     const struct plan_targets *on = find_databases(p);
     char *texts[BRANCH_LIMIT];
     int rc;
 
     if (p->role == NULL)
-        return exec_on(r, on, SESSION_ALLOW_IDLING, NULL, NULL, e);
-    for (size_t i = 0; i < on->n; i++)
+        return TX_OK;
+    for (size_t i = 0; i < on->n; i++) {
+        on->items[i]->is_set_up = true;
         texts[i] = format_set_role(p->role);
+    }
     rc = exec_each(r, on, texts, e);
     return rc == TX_OK ? session_restore_defaults(r, on, e) : rc;
 }
 
 /* Settings */
+
+int session_set_up(struct runner *r, const struct plan_targets *on, struct tx_error *e)
+{
+    struct plan_targets new = {0};
+
+    for (size_t i = 0; i < on->n; i++) {
+        struct plan_resource *resource = on->items[i];
+
+        if (resource->kind->runs_scripts && resource->gets_text && !resource->is_set_up)
+            new.items[new.n++] = resource;
+        resource->is_set_up = true;
+    }
+    return exec_on(r, &new, SESSION_ALLOW_IDLING, NULL, NULL, e);
+}
 
 int session_show(struct runner *r, const struct plan_targets *on, const char *setting, txn_rows **rows,
                  struct tx_error *e)

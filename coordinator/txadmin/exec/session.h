@@ -16,9 +16,11 @@
 /* Reads the search_path of the plan's role, if it has one, in a transaction of its own. If a server hides it,
  * the agent's path stays, with a warning. */
 int session_find_paths(struct runner *r, struct exec_plan *p, struct tx_cause *cause, struct tx_error *e);
-/* Takes that role and its path, and turns off the idle timeout, because a branch may wait for slower ones. Call
- * it before the first step, so that the agents log in while the transaction holds no locks. */
-int session_set_up(struct runner *r, struct exec_plan *p, struct tx_error *e);
+/* Takes that role and its path. */
+int session_take_role(struct runner *r, struct exec_plan *p, struct tx_error *e);
+/* Call this before each step. It turns off the idle timeout in each new branch, because that branch may have to
+ * wait for slower ones. */
+int session_set_up(struct runner *r, const struct plan_targets *on, struct tx_error *e);
 
 /* Reads a setting of each target. The caller frees the rows, which are NULL after an error. */
 int session_show(struct runner *r, const struct plan_targets *on, const char *setting, txn_rows **rows,

@@ -86,11 +86,12 @@ TEST(test_one_shard_fails)
     assert_int_equal(count_migrated("first"), SHARDS);
 }
 
-TEST(test_later_shards_log_in_before_the_first_lock)
+/* Otherwise commands that wait for a row could take all connections that the row's holder needs next. */
+TEST(test_a_later_shard_gets_no_connection_before_its_step)
 {
     assert_shell("x --on shard0 -c \"SELECT count(*) FROM pg_locks JOIN pg_stat_activity USING (pid)"
                  " WHERE datname = 'shard2' AND state = 'idle in transaction'\" --on shard2 -c 'SELECT 1'",
-                 WORLD_ARGS("count\n1\n", "exit 0"));
+                 WORLD_ARGS("count\n0\n", "exit 0"));
 }
 
 TEST(test_a_failed_login_names_its_step)
