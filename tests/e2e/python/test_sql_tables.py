@@ -40,3 +40,9 @@ def test_lock_counts_in_each_form_of_a_statement():
         for each in text, text.encode(), sql.SQL(text):
             assert takes_lock(str(each)), each
     assert takes_lock(str(sql.SQL("SELECT {}; LOCK {}").format(sql.Literal("'"), sql.Identifier("t"))))
+
+
+def test_a_shared_lock_counts_across_lines():
+    for text in "SELECT 1\nLOCK IN\n\tSHARE MODE", "SELECT 1 LOCK IN \r\n  SHARE MODE":
+        for each in text, text.encode():
+            assert takes_lock(str(each)), each

@@ -19,7 +19,8 @@ _WORD = rf"{_LETTER}(?:{_LETTER}|[0-9$])*+"
 _GAP = r"(?=[\s/#-])\s*+(?:(?>/\*(?s:.{0,250}?)\*/|(?:--|#).{0,250}+\n)\s*+){0,4}"
 # These two may also match in a string.
 _LOCKING = re.compile(
-    rf"FOR{_GAP}(?:NO{_GAP})?(?:KEY{_GAP})?(?:UPDATE|SHARE)|LOCK{_GAP}(?:TABLE{_GAP}|IN{_GAP}SHARE)|_XACT_LOCK")
+    rf"FOR{_GAP}(?:NO{_GAP})?(?:KEY{_GAP})?(?:UPDATE|SHARE)|_XACT_LOCK"
+    rf"|LOCK{_GAP}(?:TABLE{_GAP}|IN(?:{_GAP}|(?:\s|\\[NRT])++)SHARE)")  # also in the repr() of bytes
 # LOCK at the start of a statement or a line, also in the repr() of bytes or of psycopg's SQL().
 _LOCK_VERB = re.compile(r"""(?:^|[;\n]|\*/|\\N|(?:^B|SQL\()['"]|\b(?:BEGIN|THEN|ELSE|LOOP))"""
                         r"""(?:[ \t]|\\T)*+LOCK[\s"/\\-]""")
