@@ -446,7 +446,7 @@ static int arguments_complete(struct tx_error *e)
     parsed.timeout_given = parsed.timeout_ms != 0;
     if (!parsed.timeout_given)
         parsed.timeout_ms = TIMEOUT_MS;
-    if (parsed.coordinators != NULL)
+    if (parsed.coordinators != NULL || wants_version || wants_help)
         return TX_OK;
     if (list != NULL && *list != '\0')
         return conf_value_set(&options[0], NULL, list, e);
