@@ -39,6 +39,9 @@ def test_lock_counts_in_each_form_of_a_statement():
     for text in "LOCK t", "SELECT 'a';\n\tLOCK t", "-- why\nLOCK t", "DO $$BEGIN\nLOCK t; END$$":
         for each in text, text.encode(), sql.SQL(text):
             assert takes_lock(str(each)), each
+    for each in (bytearray(b"SELECT 1; LOCK t"), "# why\nLOCK TABLES t WRITE",
+                 "CREATE PROCEDURE p() LANGUAGE sql AS $$\nLOCK t$$; CALL p()"):
+        assert takes_lock(str(each)), each
     assert takes_lock(str(sql.SQL("SELECT {}; LOCK {}").format(sql.Literal("'"), sql.Identifier("t"))))
 
 

@@ -25,6 +25,8 @@ _LOCKING = re.compile(
 _LOCK_VERB = re.compile(r"""(?:^|[;\n]|\*/|\\N|(?:^B|SQL\()['"]|\b(?:BEGIN|THEN|ELSE|LOOP))"""
                         r"""(?:[ \t]|\\T)*+LOCK[\s"/\\-]""")
 _LOCK_WORD = re.compile(r'LOCK(?<![BC_]LOCK)[\s"/\\-]')  # far quicker to search for
+# First words of statements that may run a LOCK: also in a body, after MySQL's comment, or in another repr().
+_LOCK_STARTS = "LOCK", "DO", "CREATE", "#", "BYTEARRAY"
 _PYTHON_STRING = re.compile(r"""(^b|SQL\()?('(?:[^'\\]++|\\.)*+'|"(?:[^"\\]++|\\.)*+")""")
 
 _COMPOUNDS = {"BEGIN", "DECLARE", "IF", "CASE", "LOOP", "WHILE", "REPEAT", "FOR"}  # MariaDB's first words
@@ -249,7 +251,7 @@ def _undo_repr(text: str) -> str:
 
 
 def _may_run_lock(text: str) -> bool:
-    return not is_ordinary(text) and any(words[0] in ("LOCK", "DO") for words in _list_statements(text, True))
+    return not is_ordinary(text) and any(words[0] in _LOCK_STARTS for words in _list_statements(text, True))
 
 
 def takes_lock(text: str) -> bool:
