@@ -258,6 +258,7 @@ static void connect_replied(struct rm_mariadb_operation *op, struct rm_mariadb_c
     (void)op;
     (void)reply;
     conn_keep_alive(c);
+    rm_mariadb_tls_unblock(c->my);
     session_begin(c);
 }
 

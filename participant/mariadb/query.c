@@ -259,6 +259,7 @@ static const char *io_sql(const struct rm_mariadb_conn *c)
 
 static int io_start(struct rm_mariadb_conn *c, enum rm_mariadb_call call)
 {
+    rm_mariadb_tls_clear_errors(c->my);
     c->call = call;
     switch (call) {
     case RM_MARIADB_RESET:
@@ -291,6 +292,7 @@ static int io_start(struct rm_mariadb_conn *c, enum rm_mariadb_call call)
 
 static int io_continue(struct rm_mariadb_conn *c, int ready)
 {
+    rm_mariadb_tls_clear_errors(c->my);
     switch (c->call) {
     case RM_MARIADB_CONNECT:
         return mysql_real_connect_cont(&c->connected, c->my, ready);

@@ -9,6 +9,7 @@
 #include "participant/mariadb/tls.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
@@ -22,6 +23,9 @@
 __attribute__((weak)) int ma_pvio_register_callback(my_bool adds,
                                                     void (*callback)(int is_write, MYSQL *my,
                                                                      const unsigned char *bytes, size_t size));
+
+/* OpenSSL's function. The reference is weak, because the library may be built with GnuTLS instead. */
+__attribute__((weak)) void ERR_clear_error(void);
 
 static void tls_observe(int is_write, MYSQL *my, const unsigned char *bytes, size_t size)
 {
@@ -61,6 +65,20 @@ void rm_mariadb_tls_apply(MYSQL *my, const struct rm_mariadb_settings *s)
     if (!is_observing && ma_pvio_register_callback != NULL)
         is_observing = ma_pvio_register_callback(1, tls_observe) == 0;
     mysql_optionsv(my, MARIADB_OPT_USERDATA, SKIPS_VERIFICATION, my);
+}
+
+void rm_mariadb_tls_unblock(MYSQL *my)
+{
+    int fd = (int)mysql_get_socket(my);
+
+    if (mysql_get_ssl_cipher(my) != NULL)
+        (void)fcntl(fd, F_SETFL, fcntl(fd, F_GETFL) | O_NONBLOCK);
+}
+
+void rm_mariadb_tls_clear_errors(MYSQL *my)
+{
+    if (ERR_clear_error != NULL && mysql_get_ssl_cipher(my) != NULL)
+        ERR_clear_error();
 }
 
 void rm_mariadb_tls_explain(const struct rm_mariadb_settings *s, char *text, size_t size)

@@ -11,6 +11,12 @@ bool rm_mariadb_tls_verifies(const struct rm_mariadb_settings *s);
 /* Call it on the loop, before connecting. If the settings require TLS, nothing is sent to a server that lacks
  * it. */
 void rm_mariadb_tls_apply(MYSQL *my, const struct rm_mariadb_settings *s);
+/* Call it after the login. Makes the socket of a TLS connection non-blocking. The library leaves it blocking,
+ * so OpenSSL would stop the whole loop until the server answers. */
+void rm_mariadb_tls_unblock(MYSQL *my);
+/* Call it before the library reads or writes. The library leaves a broken connection's error in OpenSSL's
+ * queue, where it would fail the next connection that has to wait. */
+void rm_mariadb_tls_clear_errors(MYSQL *my);
 /* Appends the first unreadable file, if any, to the text of a TLS error. The library does not name it. */
 void rm_mariadb_tls_explain(const struct rm_mariadb_settings *s, char *text, size_t size);
 /* TX_EREFUSED: others may read the private key, which may be in the certificate's file. */

@@ -350,6 +350,38 @@ TEST(test_mariadb_with_large_replies)
                  WORLD_ARGS("16"));
 }
 
+static void assert_slow_statement_works(txn *t)
+{
+    struct tx_error e;
+
+    if (txn_exec(t, "maria", "SELECT SLEEP(0.05)", 0, NULL, NULL, &e) != TX_OK)
+        fail_msg("%s", e.msg);
+}
+
+/* A branch goes on while another connection waits for the server, and after that connection has broken. */
+TEST(test_mariadb_connections_are_independent)
+{
+    static const char find[] =
+        "SELECT COALESCE(MAX(id), 0) FROM information_schema.processlist WHERE info LIKE 'SELECT SLEEP(600)%'";
+    struct world_process *sleeper;
+    tx_client *client;
+    txn *t;
+
+    assert_accepted(maria, "127.0.0.1", "ssl=on");
+    client = kit_client(&kit);
+    t = kit_begin(client);
+    assert_slow_statement_works(t);
+    sleeper = start_exec("--on maria -c 'SELECT SLEEP(600)'", NULL);
+    UNTIL (world_sql_number(maria, "%s", find) != 0, KIT_SETTLE_MS)
+        world_sleep_ms(20);
+    assert_slow_statement_works(t);
+    world_sql(maria, "KILL %lld", (long long)world_sql_number(maria, "%s", find));
+    assert_slow_statement_works(t);
+    world_process_kill(sleeper);
+    txn_free(t);
+    tx_client_close(client);
+}
+
 TEST(test_mariadb_with_only_a_key)
 {
     struct world_output o =
