@@ -94,8 +94,9 @@ static const struct shell_case cases[] = {
      "x --identity \"$ops\" --on bank_a -c \"INSERT INTO receipts VALUES ('a')\"",
      {"client's key", "exit 5"}},
     {"test_help_needs_no_coordinators",
-     "export ASSENT_COORDINATORS=nonsense; x --help; x --on bank_a -c 'SELECT 1'",
-     {"exit 0", "nonsense", "exit 2"}},
+     "mkdir k; echo 'ASSENT_COORDINATORS=\"' >k/group.env; unset ASSENT_COORDINATORS\n"
+     "x --keys k/keys --help; x --keys k/keys --on bank_a -c 'SELECT 1'",
+     {"exit 0", "group.env:1", "exit 2"}},
     {"test_no_coordinator",
      "x --coordinators \"ipc://$PWD/nobody\" --timeout 200ms --on bank_a -c 'SELECT 1'",
      {"exit 4"}},
