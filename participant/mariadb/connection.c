@@ -277,6 +277,9 @@ static void conn_options(MYSQL *my, const struct rm_mariadb_settings *s)
     else
         mysql_options(my, MYSQL_OPT_PROTOCOL, &(unsigned){MYSQL_PROTOCOL_TCP});
     rm_mariadb_tls_apply(my, s);
+    /* Limit the TLS handshake and the login, during which the library blocks the loop. */
+    if (s->tls || s->prefers_tls)
+        mysql_options(my, MYSQL_OPT_CONNECT_TIMEOUT, &(unsigned){RM_CONNECT_TIMEOUT_MS / 1000});
 }
 
 static void conn_connect_to(struct rm_mariadb_conn *c, const char *host)

@@ -1,10 +1,12 @@
 /* test_tls: the agent connects to its databases over TLS, using the client libraries' own settings. With
  * verification on, it accepts only a certificate from the right authority for the right name. txadmin reports
  * each refusal with a remedy. */
+#include <netinet/in.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include "tests/lib/exec_kit.h"
 
@@ -358,6 +360,25 @@ static void assert_slow_statement_works(txn *t)
         fail_msg("%s", e.msg);
 }
 
+/* The value exceeds the socket's buffers in both directions. */
+TEST(test_mariadb_large_value)
+{
+    static char value[8 << 20];
+    tx_client *client;
+    txn_rows *rows;
+    txn *t;
+
+    assert_accepted(maria, "127.0.0.1", "ssl=on");
+    client = kit_client(&kit);
+    t = kit_begin(client);
+    memset(value, 'a', sizeof value - 1);
+    assert_int_equal(txn_exec(t, "maria", "SELECT ?", 1, WORLD_ARGS(value), &rows, NULL), TX_OK);
+    assert_int_equal(strcmp(txn_rows_value(rows, 0, 0), value), 0);
+    txn_rows_free(rows);
+    txn_free(t);
+    tx_client_close(client);
+}
+
 /* A branch goes on while another connection waits for the server, and after that connection has broken. */
 TEST(test_mariadb_connections_are_independent)
 {
@@ -474,4 +495,36 @@ TEST(test_mysql_first_login_on_the_socket, .only_if = world_is_mysql)
     snprintf(place, sizeof place, "unix_socket=%ssocket", directory);
     free(directory);
     assert_first_login((struct login){maria_plain, "nearby", "Socket"}, place);
+}
+
+/* Opens a socket on loopback with bind() or connect(). */
+static int open_socket(unsigned port, bool listens)
+{
+    const struct sockaddr_in a = {
+        .sin_family = AF_INET, .sin_port = htons((uint16_t)port), .sin_addr = {htonl(INADDR_LOOPBACK)}};
+    int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+
+    assert_int_equal((listens ? bind : connect)(fd, (const struct sockaddr *)&a, sizeof a), 0);
+    return fd;
+}
+
+TEST(test_mariadb_falls_silent_in_the_handshake)
+{
+    unsigned port = world_port(kit.world);
+    int listener = open_socket(port, true), server = open_socket(world_server_port(maria), false), agent;
+    char flag[WORLD_LINE_SIZE], greeting[512];
+    ssize_t len = read(server, greeting, sizeof greeting);
+    struct world_process *p;
+
+    close(server);
+    assert_int_equal(listen(listener, 1), 0);
+    snprintf(flag, sizeof flag, "--resource.maria=mariadb host=127.0.0.1 port=%u user=a ssl=on", port);
+    p = world_agent_new(kit.world, "greeted", NULL, 0, WORLD_ARGS(flag));
+    world_process_start(p, NULL);
+    agent = accept(listener, NULL, NULL);
+    close(listener);
+    assert_int_equal(write(agent, greeting, (size_t)len), len);
+    world_process_await(p, "state=down", 2 * KIT_SETTLE_MS);
+    world_process_kill(p);
+    close(agent);
 }
