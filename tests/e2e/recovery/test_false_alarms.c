@@ -1,6 +1,7 @@
 /* test_false_alarms: recovery does not call for an operator when nothing is wrong. */
 #include <signal.h>
 
+#include "coordinator/leader/recovery/stale_reports.h"
 #include "libtx/shared/protocol/txid.h"
 #include "participant/rm/rm.h"
 #include "tests/lib/client_kit.h"
@@ -21,6 +22,7 @@ TEST(test_late_scan)
     kit_await_stop(agent);
     world_process_signal(application, SIGCONT);
     assert_int_equal(world_process_wait(application, KIT_SETTLE_MS), 0);
+    world_sleep_ms(4 * STALE_REPORT_MS); /* the leader would ignore an earlier report */
     world_process_signal(agent, SIGCONT);
     world_process_await(agent, "event=already_committed", KIT_SETTLE_MS);
     assert_false(world_process_logged(agent, "event=heuristic"));
