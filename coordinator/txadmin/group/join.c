@@ -1,4 +1,6 @@
 /* join: the steps of setup --join, in their order. */
+#include <poll.h>
+
 #include "coordinator/txadmin/form.h"
 #include "coordinator/txadmin/group/folder.h"
 #include "coordinator/txadmin/group/group.h"
@@ -6,8 +8,9 @@
 #include "coordinator/txadmin/group/members.h"
 #include "coordinator/txadmin/output.h"
 #include "coordinator/txadmin/request.h"
+#include "libtx/shared/util/clock.h"
 
-enum { RESOURCE_TEST_MS = 15000 };
+enum { RESOURCE_TEST_MS = 15000, RETEST_PAUSE_MS = 1000 };
 
 struct joining {
     struct setup setup;
@@ -118,20 +121,52 @@ static enum exit_status enter_group(struct joining *j, const struct arguments *a
     return status;
 }
 
-static uint64_t print_failed_checks(const char *resource, const cJSON *agent)
+/* Adds the failed checks of the agent `own` to *failed, or those of all agents if its name is unknown. Returns
+ * false if there is no check. */
+static bool print_failed_checks(const cJSON *answer, const char *own, uint64_t *failed)
 {
-    const cJSON *check;
-    uint64_t failed = 0;
+    const cJSON *agent, *check;
+    bool has_checks = false;
 
-    cJSON_ArrayForEach(check, json_member(json_member(agent, "tested"), "checks"))
+    cJSON_ArrayForEach(agent, json_member(answer, "agents"))
     {
-        if (json_is_true(check, "ok"))
+        if (*own != '\0' && strcmp(json_text(agent, "agent"), own) != 0)
             continue;
-        complain("%s, from this machine: %s. Remedy: %s", resource, json_text(check, "text"),
-                 json_text(check, "remedy"));
-        failed++;
+        cJSON_ArrayForEach(check, json_member(json_member(agent, "tested"), "checks"))
+        {
+            has_checks = true;
+            if (json_is_true(check, "ok"))
+                continue;
+            complain("%s, from this machine: %s. Remedy: %s", json_text(answer, "resource"),
+                     json_text(check, "text"), json_text(check, "remedy"));
+            ++*failed;
+        }
     }
-    return failed;
+    return has_checks;
+}
+
+/* Repeats the test until the agent answers, because it may not have reached the leader yet. Returns false
+ * after the timeout. */
+static bool test_resource(const struct arguments *a, const char *resource, const char *own, uint64_t *failed)
+{
+    uint64_t deadline_ms = clock_now_ms() + a->timeout_ms;
+
+    do {
+        cJSON *question = request_question("test_resource"), *answer;
+        bool has_checks;
+
+        cJSON_AddStringToObject(question, "name", resource);
+        if (request_ask(a, question, &answer) != EXIT_DONE)
+            return false;
+        has_checks = print_failed_checks(answer, own, failed);
+        cJSON_Delete(answer);
+        if (has_checks)
+            return true;
+        poll(NULL, 0, RETEST_PAUSE_MS);
+    } while (clock_now_ms() < deadline_ms);
+    complain("%s: this machine's agent does not answer. Check the log of txagentd, and run setup again",
+             resource);
+    return false;
 }
 
 /* Tests this machine's agent, because doctor only warns if another agent can still log in. */
@@ -146,18 +181,8 @@ static bool serves_all(const struct joining *j)
     patient.timeout_ms += RESOURCE_TEST_MS;
     setup_read_setting(&j->setup, "txagentd.conf", "name", own, &ignored);
     for (char *rest = strcpy(names, j->setup.resources); rest != NULL;) {
-        const char *resource = strsep(&rest, ",");
-        cJSON *question = request_question("test_resource"), *answer, *agent;
-
-        cJSON_AddStringToObject(question, "name", resource);
-        if (request_ask(&patient, question, &answer) != EXIT_DONE)
+        if (!test_resource(&patient, strsep(&rest, ","), own, &failed))
             return false;
-        cJSON_ArrayForEach(agent, json_member(answer, "agents"))
-        {
-            if (*own == '\0' || strcmp(json_text(agent, "agent"), own) == 0)
-                failed += print_failed_checks(resource, agent);
-        }
-        cJSON_Delete(answer);
     }
     return failed == 0;
 }

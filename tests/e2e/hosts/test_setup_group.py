@@ -211,6 +211,21 @@ def test_closed_ports_leave_no_two_voters_unannounced(three):
     assert m3.voters() == [1, 2, 3]
 
 
+def test_an_agent_that_dies_during_the_join_is_reported(three):
+    m1, m2, m3 = three
+    m1.setup(f"{GROUP} {BANKS}")
+    m2.join(m1)
+    m3.close_port(7402)  # holds the join after it has started the agent
+    with ThreadPoolExecutor() as pool:
+        joining = pool.submit(m3.join, m1, 3)
+        until(lambda: len(m1.ask("node list")["nodes"]) > 1)
+        m3.run('kill -KILL "$(cat "$node/txagentd.pid")"')
+        m3.open_ports()
+        assert "this machine's agent does not answer" in joining.result()
+    m3.join(m1)
+    assert m3.agents("bank_a") == 3
+
+
 def test_wrong_folders_and_directories_are_refused(three):
     m1, m2, m3 = three
     m1.setup(f"{GROUP} {BANKS}")
