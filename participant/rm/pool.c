@@ -583,12 +583,22 @@ static bool pool_may_probe_by_login(const struct rm_pool *p)
     return p->n_opening == 0 && p->n_conns <= p->options.connections && !pool_pauses(p);
 }
 
+/* Remembers a "no", because the driver may block in a DNS look-up, and each tick would repeat that. */
+static bool conn_has_several_addresses(struct rm_conn *c)
+{
+    const struct rm_pool_ops *ops = c->pool->ops;
+
+    if (!c->has_one_address)
+        c->has_one_address = ops->has_several_addresses == NULL || !ops->has_several_addresses(c);
+    return !c->has_one_address;
+}
+
 /* Whether the server leaves a probe unanswered, and another address may have taken over. */
 static bool pool_suspects_failover(const struct rm_pool *p, uint64_t now)
 {
     for (struct rm_conn *c = p->conns; c != NULL; c = c->next) {
         if (c->state == RM_CONN_CLEANING && now - c->since_ms >= RM_UNANSWERED_MS && p->heard_ms <= c->since_ms)
-            return p->ops->has_several_addresses != NULL && p->ops->has_several_addresses(c);
+            return conn_has_several_addresses(c);
     }
     return false;
 }

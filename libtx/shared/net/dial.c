@@ -206,7 +206,9 @@ bool dial_names_several(const char *host, const char *hostaddr)
         return strchr(hostaddr, ',') != NULL;
     if (host != NULL && strchr(host, ',') != NULL)
         return true;
-    if (host == NULL || getaddrinfo(host, NULL, &hints, &found) != 0)
+    if (host == NULL || *host == '/' || *host == '@') /* a Unix socket */
+        return false;
+    if (getaddrinfo(host, NULL, &hints, &found) != 0)
         return false;
     has_several = found->ai_next != NULL;
     freeaddrinfo(found);

@@ -575,6 +575,25 @@ TEST(test_a_warm_pool_tries_its_other_addresses_after_one_probe)
     }
 }
 
+static bool note_look_up(void *c)
+{
+    kit_log(&k, "look_up%u ", ((struct noted_conn *)c)->number);
+    return false;
+}
+
+TEST(test_an_unanswered_probe_looks_a_single_address_up_once)
+{
+    struct rm_gate gate = {.generation = 1, .standing = STANDING_PRIMARY};
+
+    begin(4);
+    x.pool.options.gate = &gate;
+    x.pool.probed_ms = rm_pool_now(&x.pool);
+    x.ops.probe = note_probe;
+    x.ops.has_several_addresses = note_look_up;
+    expect_after(2 * RM_PROBE_MS, "probe1 look_up1 probe2 ");
+    end();
+}
+
 enum { IDLE_MS = 10000 };
 
 /* Opens a pool with an idle timeout, which has just needed all four connections. */
