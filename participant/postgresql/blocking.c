@@ -77,7 +77,7 @@ bool rm_pg_blocking_connect(struct pg_blocking *b, const char *settings, const c
 {
     if (blocking_dial(b, settings, name, false))
         return true;
-    if (!b->dial.has_skipped)
+    if (!b->dial.has_skipped || blocking_now() >= b->deadline_ms)
         return false;
     PQfinish(b->pg);
     b->pg = NULL;
