@@ -139,6 +139,39 @@ static const char *verify_full(const char *authority, char out[SETTINGS_SIZE])
     return out;
 }
 
+static void assert_slow_statement_works(txn *t, const struct world_server *s, const char *sleep_function)
+{
+    char sql[SETTINGS_SIZE];
+    struct tx_error e;
+
+    snprintf(sql, sizeof sql, "SELECT %s(0.05)", sleep_function);
+    if (txn_exec(t, resource_of(s), sql, 0, NULL, NULL, &e) != TX_OK)
+        fail_msg("%s", e.msg);
+}
+
+/* A branch goes on while another connection waits for the server, and after that connection has broken.
+ * `find` returns the id of the sleeping session, or 0. */
+static void assert_connections_are_independent(struct world_server *s, const char *sleep_function,
+                                               const char *find, const char *end_session)
+{
+    tx_client *client = kit_client(&kit);
+    txn *t = kit_begin(client);
+    struct world_process *sleeper;
+    char arguments[SETTINGS_SIZE];
+
+    assert_slow_statement_works(t, s, sleep_function);
+    snprintf(arguments, sizeof arguments, "--on %s -c 'SELECT %s(600)'", resource_of(s), sleep_function);
+    sleeper = start_exec(arguments, NULL);
+    UNTIL (world_sql_number(s, "%s", find) != 0, KIT_SETTLE_MS)
+        world_sleep_ms(20);
+    assert_slow_statement_works(t, s, sleep_function);
+    world_sql(s, "%s (%lld)", end_session, (long long)world_sql_number(s, "%s", find));
+    assert_slow_statement_works(t, s, sleep_function);
+    world_process_kill(sleeper);
+    txn_free(t);
+    tx_client_close(client);
+}
+
 SUITE(.open = open_group);
 
 /* PostgreSQL */
@@ -153,6 +186,14 @@ TEST(test_postgresql_verified)
                      0);
     assert_true(world_sql_number(pg, "SELECT count(*) FROM pg_stat_ssl JOIN pg_stat_activity USING (pid)"
                                      " WHERE usename = 'assent_agent' AND ssl") > 0);
+}
+
+TEST(test_postgresql_connections_are_independent)
+{
+    assert_accepted(pg, "localhost", "sslmode=require");
+    assert_connections_are_independent(
+        pg, "pg_sleep", "SELECT COALESCE(max(pid), 0) FROM pg_stat_activity WHERE wait_event = 'PgSleep'",
+        "SELECT pg_terminate_backend");
 }
 
 TEST(test_postgresql_of_another_authority)
@@ -352,14 +393,6 @@ TEST(test_mariadb_with_large_replies)
                  WORLD_ARGS("16"));
 }
 
-static void assert_slow_statement_works(txn *t)
-{
-    struct tx_error e;
-
-    if (txn_exec(t, "maria", "SELECT SLEEP(0.05)", 0, NULL, NULL, &e) != TX_OK)
-        fail_msg("%s", e.msg);
-}
-
 /* The value exceeds the socket's buffers in both directions. */
 TEST(test_mariadb_large_value)
 {
@@ -379,28 +412,13 @@ TEST(test_mariadb_large_value)
     tx_client_close(client);
 }
 
-/* A branch goes on while another connection waits for the server, and after that connection has broken. */
 TEST(test_mariadb_connections_are_independent)
 {
-    static const char find[] =
-        "SELECT COALESCE(MAX(id), 0) FROM information_schema.processlist WHERE info LIKE 'SELECT SLEEP(600)%'";
-    struct world_process *sleeper;
-    tx_client *client;
-    txn *t;
-
     assert_accepted(maria, "127.0.0.1", "ssl=on");
-    client = kit_client(&kit);
-    t = kit_begin(client);
-    assert_slow_statement_works(t);
-    sleeper = start_exec("--on maria -c 'SELECT SLEEP(600)'", NULL);
-    UNTIL (world_sql_number(maria, "%s", find) != 0, KIT_SETTLE_MS)
-        world_sleep_ms(20);
-    assert_slow_statement_works(t);
-    world_sql(maria, "KILL %lld", (long long)world_sql_number(maria, "%s", find));
-    assert_slow_statement_works(t);
-    world_process_kill(sleeper);
-    txn_free(t);
-    tx_client_close(client);
+    assert_connections_are_independent(
+        maria, "SLEEP",
+        "SELECT COALESCE(MAX(id), 0) FROM information_schema.processlist WHERE info LIKE 'SELECT SLEEP(600)%'",
+        "KILL");
 }
 
 TEST(test_mariadb_with_only_a_key)
