@@ -39,8 +39,8 @@ struct agent_signs {
 
 /* Asks the agent for a sign of life, unless there was one just now. Any thread that polls takes the answer. */
 struct agent_signs rpcs_probe_agent(struct rpcs *cs, struct rpc_server *connection);
-/* Returns whether the agent has been silent for `ms` although it was probed, or cannot be connected to. Sends
- * nothing. */
+/* Returns whether the agent has been silent for `ms`, and either ignores probes or accepts no connection.
+ * Sends nothing. */
 bool rpcs_agent_is_gone(struct rpcs *cs, struct rpc_server *connection, unsigned ms);
 const char *server_address(const struct rpc_server *server);
 /* Assigns a new branch a connection to this agent. The branch sends all its requests on it, so that they arrive

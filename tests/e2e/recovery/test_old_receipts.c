@@ -42,15 +42,15 @@ static long long count_old_in_mariadb(void)
         kit.bank[1], "SELECT COUNT(*) FROM assent.receipt WHERE gid <> '' AND at < NOW() - INTERVAL 8 DAY");
 }
 
-/* doctor has the leader check each server. */
+/* Runs doctor, which makes the leader check each server for lost commits. */
 static void assert_no_alarm(void)
 {
     kit_await_agents(&kit);
     kit_await_admin(&kit, WORLD_ARGS("doctor"), 0, "");
 }
 
-/* The receipts' age is faked, so a position must never hold the true time of one. Here the later ones are aged,
- * which no check can have seen. */
+/* Backdates only the receipts that are written after the agent's death. The leader may have recorded the true
+ * time of an earlier one, and would take its early deletion for a lost commit. */
 static void leave_mariadb(tx_client *client)
 {
     world_process_kill(kit.agent[1]);
