@@ -780,9 +780,11 @@ void rm_mariadb_io_connect(struct rm_mariadb_conn *c, const char *host)
 }
 
 /* Shuts the socket down and detaches unread rows before closing, or the library would first read all that the
- * server still sends. A prepared branch stays prepared; the server rolls back any other. */
+ * server still sends. A prepared branch stays prepared; the server rolls back any other.
+ * An idle connection that the pool has retired still logs out, or MariaDB would log a warning. */
 void rm_mariadb_io_release(struct rm_mariadb_conn *c)
 {
+    bool logs_out = c->base.is_retired && c->connected != NULL && !c->in_flight;
     int fd;
 
     io_free_results(&c->reply);
@@ -791,7 +793,7 @@ void rm_mariadb_io_release(struct rm_mariadb_conn *c)
         return;
     fd = (int)mysql_get_socket(c->my);
     if (fd >= 0)
-        shutdown(fd, SHUT_RDWR);
+        shutdown(fd, logs_out ? SHUT_RD : SHUT_RDWR);
     if (c->rows != NULL)
         c->rows->handle = NULL;
     mysql_free_result(c->rows);

@@ -13,6 +13,15 @@ static long long count_sessions(int bank)
                                       : "information_schema.PROCESSLIST WHERE user");
 }
 
+/* Counts the sessions that have ended without a logout. MariaDB logs a warning for each. */
+static long long count_aborted(void)
+{
+    return world_sql_number(
+        kit.bank[1],
+        "SELECT variable_value FROM %s_schema.global_status WHERE variable_name = 'Aborted_clients'",
+        world_is_mysql() ? "performance" : "information");
+}
+
 static txn *begin_in_both(tx_client *client)
 {
     static unsigned n_receipts;
@@ -32,6 +41,7 @@ TEST(test_pools_shrink_around_an_open_branch_and_grow_again)
 {
     tx_client *client =
         kit_open_client(kit.world, (struct tx_client_options){.transaction_timeout_ms = PATIENT_MS});
+    long long n_aborted = count_aborted();
     txn *burst[BURST];
 
     for (int i = 0; i < BURST; i++)
@@ -44,6 +54,7 @@ TEST(test_pools_shrink_around_an_open_branch_and_grow_again)
     kit_commit(burst[BURST - 1], TXN_COMPLETED);
     UNTIL (count_sessions(0) == 1 && count_sessions(1) == 2, KIT_SETTLE_MS)
         world_sleep_ms(50);
+    assert_int_equal(count_aborted(), n_aborted);
     kit_commit(begin_in_both(client), TXN_COMPLETED);
     kit_assert_sound(&kit);
     for (int i = 0; i < 2; i++)
