@@ -126,6 +126,18 @@ void world_net_open(struct world *w)
     run(w, NULL, "ip", "link set hub up");
 }
 
+/* Mounts a private /proc for one write. A container's /proc/sys is read-only even for the test's own network.
+ */
+static void write_through_own_proc(struct world *w, const char *path, const char *text)
+{
+    struct world_output o = world_run(
+        w, WORLD_ARGS("/usr/bin/unshare", "--mount-proc", "sh", "-c", "echo \"$1\" >\"$0\"", path, text));
+
+    if (o.code != 0)
+        world_fail(w, "%s is read-only, and a private /proc needs root: %s", path, o.error);
+    world_output_release(&o);
+}
+
 void world_hub_sysctl(struct world *w, const char *setting)
 {
     const char *value = strchr(setting, '=');
@@ -136,7 +148,10 @@ void world_hub_sysctl(struct world *w, const char *setting)
     snprintf(path, sizeof path, "/proc/sys/%.*s", (int)(value - setting), setting);
     for (char *dot = path; (dot = strchr(dot, '.')) != NULL;)
         *dot = '/';
-    write_file(w, path, value + 1);
+    if (access(path, W_OK) != 0 && errno == EROFS)
+        write_through_own_proc(w, path, value + 1);
+    else
+        write_file(w, path, value + 1);
 }
 
 void world_net_close(struct world *w)
