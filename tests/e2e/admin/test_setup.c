@@ -11,7 +11,8 @@
 static unsigned ports[2];
 
 /* Every command starts in the world's directory. The node's name needs quoting in settings and shell.
- * If bank_b is MySQL, the directory clients has Oracle's programs. */
+ * If bank_b is MySQL, the directory clients has Oracle's programs. One unrelated CA replaces the system's,
+ * because Connector/C parses those at each TLS login, and on a busy machine doctor would time out. */
 static const char prelude[] =
     "node=\"$PWD/it's #1\"; PATH=${1%/*}:$PATH; listen=tcp://127.0.0.1:$2; agent=tcp://127.0.0.1:$3;"
     "a=$4; b=$5; A=\"host=127.0.0.1 port=$4 dbname=bank\"; B=\"host=127.0.0.1 port=$5 dbname=bank\";"
@@ -21,7 +22,7 @@ static const char prelude[] =
     "add() { setup --applications app --database \"$@\"; };"
     "anew() { sed -i \"/^resource.${1%% *} /d\" \"$node/txagentd.conf\"; add \"$@\"; };"
     "socket() { mariadb --no-defaults -N -h 127.0.0.1 -P $b -u root -e 'SELECT CONCAT(@@datadir, @@socket)'; };"
-    "export K=$7; PATH=$PWD/clients:$PATH;"
+    "export K=$7 SSL_CERT_FILE=$PWD/tls-wrong.crt; PATH=$PWD/clients:$PATH;"
     "export HOME=$PWD ASSENT_COORDINATORS=ipc://$PWD/nobody; exec 2>&1; eval \"$6\"";
 
 static struct world_output run_in_shell(const char *command)
