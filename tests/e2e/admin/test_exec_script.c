@@ -13,9 +13,11 @@ static const struct shell_case cases[] = {
      "  x --dry-run --role app --on bank_a -c \"SET standard_conforming_strings = $s\" -f $f.sql \\\n"
      "    -c 'TABLE copied'; done; done | sort | uniq -c",
      {"exit 0", "exit 0", "exit 0", "exit 0", "4 '$$ \\ %s é\\n$1\n"}},
+    /* Each line has 8 bytes. Only every eighth is a comment, because those are slow under the sanitizers. */
     {"test_largest_script",
+     "lines=$(printf -- '-- 4567'; printf '\\n%7.0s' {1..7})\n"
      "for last in 'SELECT 1' 'SELECT a'; do\n"
-     "  { yes -- '-- 4567' | head -n 1048575; printf \"$last\"; } | x --on bank_a -f -; done",
+     "  { yes -- \"$lines\" | head -n 1048575; printf \"$last\"; } | x --on bank_a -f -; done",
      {"exit 0", "line 1048576: 42703", "exit 1"}},
     {"test_lines_of_errors",
      SCRIPT_TOOLS

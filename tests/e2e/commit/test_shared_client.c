@@ -20,6 +20,7 @@ enum {
     READERS = 4,
     CLIENTS = 600,
     FILES = 16384,
+    QUEUE_MS = 300000, /* the last thread waits for all others, also under the sanitizers on a busy machine */
 };
 
 struct teller {
@@ -67,7 +68,7 @@ static bool all_have_begun(void *arg)
 static int try_open_client(tx_client **out, struct tx_error *e)
 {
     const struct tx_client_options options = {.coordinators = world_coordinators(kit.world),
-                                              .transaction_timeout_ms = 60000};
+                                              .transaction_timeout_ms = QUEUE_MS};
 
     return tx_client_open(out, &options, e);
 }
