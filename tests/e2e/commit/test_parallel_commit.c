@@ -284,6 +284,11 @@ TEST(test_a_refused_branch_rolls_back_all)
     assert_int_equal(kit_receipts(&kit, "refused"), NONE);
 }
 
+static bool has_ended(void *process)
+{
+    return !world_process_running(process);
+}
+
 /* The client rolls back, but the coordinator dies right after staging and stays down beyond commit_timeout_ms.
  * The application keeps using the connections. Recovery of the staged transaction must not end them. */
 TEST(test_a_lost_abort_ends_no_session)
@@ -302,10 +307,13 @@ TEST(test_a_lost_abort_ends_no_session)
                                                                    .parallel_commit = 1});
     kit_connect_both(&kit, conn);
     kit_commit(begin_move(client, conn, "before"), TXN_DECISION_LOGGED);
-    t = begin_move(client, conn, "refused");
-    kit_exec(conn[1], "INSERT INTO checked VALUES (1), (1)");
-    assert_int_equal(txn_commit(t, TXN_DECISION_LOGGED, &e), TX_EROLLBACK);
-    txn_free(t);
+    /* Repeat it, because an abort that arrives before the stage is logged skips the crash point. */
+    UNTIL (world_wait(200, has_ended, kit.coordinator), KIT_SETTLE_MS) {
+        t = begin_move(client, conn, "refused");
+        kit_exec(conn[1], "INSERT INTO checked VALUES (1), (1)");
+        assert_int_equal(txn_commit(t, TXN_DECISION_LOGGED, &e), TX_EROLLBACK);
+        txn_free(t);
+    }
     kit_await_crash(kit.coordinator, "coord.staged");
     world_process_start_ready(kit.coordinator, NULL);
     kit_await_agents(&kit);
