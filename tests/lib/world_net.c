@@ -126,8 +126,7 @@ void world_net_open(struct world *w)
     run(w, NULL, "ip", "link set hub up");
 }
 
-/* Mounts a private /proc for one write. A container's /proc/sys is read-only even for the test's own network.
- */
+/* Mounts a private /proc for one write. A container's /proc/sys is read-only even for our own network. */
 static void write_through_own_proc(struct world *w, const char *path, const char *text)
 {
     struct world_output o = world_run(
