@@ -65,7 +65,7 @@ struct rm_conn {
     bool broken;                 /* the pool closes the connection in the next loop iteration */
     bool is_retired;             /* the pool closes the connection when it becomes idle */
     bool is_trial;               /* the connection was opened only to try the login */
-    bool has_one_address;        /* has_several_addresses() has returned false */
+    bool has_one_address;        /* the database is known to have a single address */
     struct server_id server;     /* the driver sets it before rm_conn_ready() */
     uv_poll_t *poll;             /* allocated separately, because libuv closes it asynchronously */
     int fd, events;              /* what `poll` watches */

@@ -121,8 +121,8 @@ static enum exit_status enter_group(struct joining *j, const struct arguments *a
     return status;
 }
 
-/* Adds the failed checks of the agent `own` to *failed, or those of all agents if its name is unknown. Returns
- * false if there is no check. */
+/* Prints the failed checks of the agent `own`, and counts them in *failed. An empty name means all agents.
+ * Returns whether the agent has answered. */
 static bool print_failed_checks(const cJSON *answer, const char *own, uint64_t *failed)
 {
     const cJSON *agent, *check;
@@ -145,8 +145,8 @@ static bool print_failed_checks(const cJSON *answer, const char *own, uint64_t *
     return has_checks;
 }
 
-/* Repeats the test until the agent answers, because it may not have reached the leader yet. Returns false
- * after the timeout. */
+/* Repeats the test until the agent answers, because a new agent may still be connecting to the leader.
+ * Returns false if a request fails or the time runs out. */
 static bool test_resource(const struct arguments *a, const char *resource, const char *own, uint64_t *failed)
 {
     uint64_t deadline_ms = clock_now_ms() + a->timeout_ms;
