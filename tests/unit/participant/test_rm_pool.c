@@ -4,6 +4,7 @@
 #include <fcntl.h>
 
 #include "participant/rm/pool.h"
+#include "tests/lib/dial_kit.h"
 #include "tests/lib/test.h"
 #include "tests/unit/participant/rm_kit.h"
 
@@ -522,12 +523,6 @@ TEST(test_a_full_pooler_is_not_silent)
     rm_conn_heard(conn(2));
     expect_after(RM_CONNECT_TIMEOUT_MS + 2 * RM_TICK_MS, "-2 +3 ");
     end();
-}
-
-static bool has_several(void *arg)
-{
-    (void)arg;
-    return true;
 }
 
 /* With several addresses, logins fail before they time out. A busy connection must not keep the resource up. */

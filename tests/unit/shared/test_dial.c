@@ -1,11 +1,12 @@
 /* Tests of how long dial lets each address take. The sockets are real, and the test sets the time. */
+#include <netdb.h>
 #include <netinet/in.h>
 #include <poll.h>
 #include <time.h>
 #include <unistd.h>
 
 #include "libtx/shared/net/dial.h"
-#include "tests/lib/test.h"
+#include "tests/lib/dial_kit.h"
 
 enum { STEP_MS = 500, QUICK_MS = 0, SLOW_MS = 7000, NEVER_MS = 1000000 };
 
@@ -16,6 +17,7 @@ struct server {
 };
 
 static uint64_t now_ms = 1000;
+static unsigned n_look_ups;
 
 int clock_gettime(clockid_t clock_id, struct timespec *tp)
 {
@@ -24,40 +26,33 @@ int clock_gettime(clockid_t clock_id, struct timespec *tp)
     return 0;
 }
 
-static bool has_several(void *arg)
+/* Counts look-ups, and finds nothing. */
+int getaddrinfo(const char *name, const char *service, const struct addrinfo *req, struct addrinfo **pai)
 {
-    (void)arg;
-    return true;
+    (void)name, (void)service, (void)req, (void)pai;
+    n_look_ups++;
+    return EAI_NONAME;
 }
 
 /* Gives each server an address of its own, because dial remembers those of earlier tests. */
-static int open_listener(struct server *s)
+static struct silent_port open_port(struct server *s)
 {
     static unsigned n_servers;
-    socklen_t size = sizeof s->at;
-    int fd = socket(AF_INET, SOCK_STREAM, 0);
+    in_addr_t host = s->at.sin_family == 0 ? INADDR_LOOPBACK + ++n_servers : ntohl(s->at.sin_addr.s_addr);
+    struct silent_port port = silent_port_open(host, ntohs(s->at.sin_port));
 
-    if (s->at.sin_family == 0) {
-        s->at.sin_family = AF_INET;
-        s->at.sin_addr.s_addr = htonl(INADDR_LOOPBACK + ++n_servers);
-    }
-    setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &(int){1}, sizeof(int));
-    assert_int_equal(bind(fd, (struct sockaddr *)&s->at, sizeof s->at), 0);
-    assert_int_equal(getsockname(fd, (struct sockaddr *)&s->at, &size), 0);
-    assert_int_equal(listen(fd, 0), 0);
-    return fd;
+    s->at = port.at;
+    return port;
 }
 
 /* Returns whether the server accepts within its turn. A full queue drops the SYN until the handshake is due. */
 static bool take_turn(struct dial *d, struct server *s)
 {
     const struct sockaddr *at = (struct sockaddr *)&s->at;
-    int listener = open_listener(s), filler = socket(AF_INET, SOCK_STREAM, 0);
+    const struct silent_port port = open_port(s);
     int fd = socket(AF_INET, SOCK_STREAM | SOCK_NONBLOCK, 0);
     unsigned n_silent = d->n_silent;
 
-    assert_int_equal(connect(filler, at, sizeof s->at), 0);
-    assert_int_equal(poll(&(struct pollfd){.fd = listener, .events = POLLIN}, 1, -1), 1);
     assert_int_equal(connect(fd, at, sizeof s->at), -1);
     dial_watch(d, fd, now_ms);
     for (unsigned ms = 0; ms < s->handshake_ms && d->n_silent == n_silent; ms += STEP_MS) {
@@ -66,14 +61,13 @@ static bool take_turn(struct dial *d, struct server *s)
     }
     if (d->n_silent == n_silent) {
         /* Repeat the SYN now, which the kernel would do after a second. */
-        assert_int_equal(listen(listener, 8), 0);
+        assert_int_equal(listen(port.listener, 8), 0);
         if (connect(fd, &(struct sockaddr){.sa_family = AF_UNSPEC}, sizeof *at) == 0)
             (void)connect(fd, at, sizeof s->at);
         assert_int_equal(poll(&(struct pollfd){.fd = fd, .events = POLLOUT}, 1, -1), 1);
         dial_watch(d, fd, now_ms);
     }
-    close(listener);
-    close(filler);
+    silent_port_close(&port);
     close(fd);
     return d->n_silent == n_silent;
 }
@@ -130,4 +124,17 @@ TEST(test_a_lost_address_gets_no_long_turn_while_logins_succeed)
         assert_int_equal(now_ms - began_ms, DIAL_TURN_MS);
         now_ms += DIAL_MEMORY_MS;
     }
+}
+
+TEST(test_only_a_single_host_name_is_looked_up)
+{
+    assert_false(dial_names_several("/run/postgresql", NULL));
+    assert_false(dial_names_several("@postgresql", NULL));
+    assert_false(dial_names_several(NULL, NULL));
+    assert_false(dial_names_several("db", "127.0.0.1"));
+    assert_true(dial_names_several("db1,db2", NULL));
+    assert_int_equal(n_look_ups, 0);
+
+    assert_false(dial_names_several("db", NULL));
+    assert_int_equal(n_look_ups, 1);
 }
