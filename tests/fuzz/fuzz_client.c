@@ -13,6 +13,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "libtx/shared/protocol/wire_table.h"
 #include "libtx/txn/join.h"
 #include "tests/fuzz/fuzz_net.h"
 #include "tests/fuzz/fuzz_vote.h"
@@ -72,21 +73,8 @@ static struct known *known_of(const struct txid *id)
 
 static void well(const struct wire_message *in, struct wire_message *out)
 {
-    static const enum wire_type types[] = {[WIRE_OPEN_SESSION] = WIRE_SESSION,
-                                           [WIRE_DECIDE] = WIRE_DECIDED,
-                                           [WIRE_HEARTBEAT] = WIRE_HEARTBEAT_OK,
-                                           [WIRE_CLOSE_SESSION] = WIRE_CLOSED,
-                                           [WIRE_OUTCOME] = WIRE_OUTCOME_IS,
-                                           [WIRE_LOCATE] = WIRE_LOCATED,
-                                           [WIRE_EXEC] = WIRE_ROWS,
-                                           [WIRE_EXEC_BINARY] = WIRE_ROWS,
-                                           [WIRE_FINISH] = WIRE_FINISHED,
-                                           [WIRE_JOIN] = WIRE_JOINED,
-                                           [WIRE_VOTING] = WIRE_OUTCOME_IS};
-
-    fuzz_check(in->type < sizeof types / sizeof *types && types[in->type] != 0);
     memset(out, 0, sizeof *out);
-    out->type = types[in->type];
+    out->type = wire_describe_request(in).answer;
     if (out->type == WIRE_SESSION)
         out->session = (struct wire_session){.group = 7, .session = ++world.sessions, .leader = {1, 1000}};
     else if (out->type == WIRE_JOINED)
@@ -228,6 +216,13 @@ static void arrive(const struct wire_message *in, uint8_t how)
     }
 }
 
+static bool is_client_request(const struct wire_message *m)
+{
+    const struct wire_request request = wire_describe_request(m);
+
+    return wire_is_for_coordinator(m->type) ? (request.roles & ROLE_CLIENT) != 0 : request.answer != 0;
+}
+
 static bool on_sent(void *ctx, unsigned line, uint32_t id, const void *data, size_t len)
 {
     uint8_t how = cur_u8(&world.input);
@@ -240,6 +235,7 @@ static bool on_sent(void *ctx, unsigned line, uint32_t id, const void *data, siz
         return true; /* drop requests for further parts of the rows */
     buf_init(&out);
     fuzz_check(wire_decode(&in, data, len, &scratch, NULL) == TX_OK);
+    fuzz_check(is_client_request(&in));
     if (how % 8 == 2)
         return false;
     arrive(&in, how);
@@ -249,6 +245,8 @@ static bool on_sent(void *ctx, unsigned line, uint32_t id, const void *data, siz
         put_any(&in, &out);
     else if (how % 8 == 4)
         put_error(&in, &out);
+    else if (wire_describe_request(&in).answer == WIRE_ERROR)
+        return true; /* this request gets no answer if it succeeds */
     else
         put_well(&in, &out);
     if (how % 8 == 6 && world.n_late < LATE) {
