@@ -1,4 +1,4 @@
-/* dial_kit: a database with several addresses, some of which never answer. */
+/* dial_kit: ports that never answer, for tests of logins with several addresses. */
 #ifndef ASSENT_TESTS_DIAL_KIT_H
 #define ASSENT_TESTS_DIAL_KIT_H
 
@@ -9,6 +9,7 @@
 
 #include "tests/lib/test.h"
 
+/* A stub for dial.has_several. */
 static inline bool has_several(void *arg)
 {
     (void)arg;
