@@ -92,8 +92,11 @@ def run_setting(setting: Setting, paths: list[Path], options: argparse.Namespace
 
 
 def run_profile(options: argparse.Namespace) -> Iterator[Record]:
-    for row in read_json(f"{BUILT}/run_txbench", "--profile=true", "--modes=floor,direct",
-                         f"--seconds={1 if options.smoke else 3}"):
+    """Yield the round with the median ratio, because the machine's speed can change between the two modes."""
+    rounds = [read_json(f"{BUILT}/run_txbench", "--profile=true", "--modes=floor,direct", "--seconds=1")
+              for _ in range(options.rounds or ROUNDS)]
+    rounds.sort(key=lambda rows: float(rows[0]["p50_ms"] / rows[1]["p50_ms"]))
+    for row in rounds[len(rounds) // 2]:
         yield dict(row, path=row["mode"])
 
 
