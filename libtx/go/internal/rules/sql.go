@@ -199,9 +199,16 @@ func IsRead(text string) bool {
 	return lexer{rest: text}.isRead() && lexer{rest: text, isMySQL: true}.isRead()
 }
 
-// IsLockFreeRead is IsRead for a query that also locks no rows.
+// IsLockFreeRead is IsRead for a query that also locks no rows. MySQL's dialect can only clear a query, because the
+// session's backslash mode and the server's version are unknown.
 func IsLockFreeRead(text string, isMySQL bool) bool {
-	return IsRead(text) && !(lexer{rest: text, isMySQL: isMySQL}).locksRows()
+	return IsRead(text) && (!(lexer{rest: text}).locksRows() || isMySQL && isLockFreeInMySQL(text))
+}
+
+// isLockFreeInMySQL returns false if a string swallows the added semicolon, which suggests NO_BACKSLASH_ESCAPES.
+func isLockFreeInMySQL(text string) bool {
+	l := lexer{rest: text + "\n;", isMySQL: true}
+	return !l.locksRows() && l.mentions(";")
 }
 
 func (l lexer) locksRows() bool {
