@@ -6,21 +6,34 @@ import contextlib
 import os
 import pathlib
 import signal
+import time
 from unittest.mock import Mock
 
 import assent
+import asyncpg
 import psycopg
 import pytest
 from aio import POOLS, backend_pid, count_sessions, in_loop, open_pools, stopped_backend, until
 from aio import move as move_async
+from assent._drivers.libpq import LibpqLink
+from assent._native.system import read_clock_ms
 from banks import BANK_A, BANK_B, admin, move, sql, wait_until
 
+HOUR_MS = 3600_000
 SLEEP = "SELECT pg_sleep(600)"
 SLEEPERS = "FROM pg_stat_activity WHERE wait_event = 'PgSleep'"
 
 
 def is_sleeping():
     return sql(admin(BANK_B), f"SELECT count(*) {SLEEPERS}")
+
+
+def start_sleep(threads, t, a, b):
+    move(t, a, b)
+    statement = threads.submit(sql, b, SLEEP)
+    wait_until(is_sleeping)
+    wait_until(lambda: b.info.transaction_status == psycopg.pq.TransactionStatus.ACTIVE)
+    return statement
 
 
 def assert_free():
@@ -30,6 +43,11 @@ def assert_free():
 @pytest.fixture(autouse=True)
 def no_patience_ends(monkeypatch):
     monkeypatch.setattr("assent._drivers.asyncpg.PATIENCE_SECONDS", 3600)
+    monkeypatch.setattr("assent._drivers.libpq.PATIENCE_MS", HOUR_MS)
+
+
+def use_up_timeout(monkeypatch):
+    monkeypatch.setattr("assent._core.expiry.read_clock_ms", lambda: read_clock_ms() + HOUR_MS)
 
 
 @contextlib.contextmanager
@@ -49,14 +67,12 @@ def frozen(conn, part):
 
 
 @pytest.mark.parametrize("part", ["server", "backend"])
-def test_another_threads_statement(client, driver, a, b, part):
+def test_another_threads_statement(client, driver, a, b, part, monkeypatch):
     with concurrent.futures.ThreadPoolExecutor() as threads, contextlib.ExitStack() as stack:
         with pytest.raises(KeyError), client.transaction() as t:
-            move(t, a, b)
-            statement = threads.submit(sql, b, SLEEP)
-            wait_until(is_sleeping)
-            wait_until(lambda: b.info.transaction_status == psycopg.pq.TransactionStatus.ACTIVE)
+            statement = start_sleep(threads, t, a, b)
             stack.enter_context(frozen(b, part))
+            use_up_timeout(monkeypatch)
             raise KeyError
         assert_free()
         assert isinstance(statement.exception(120), driver.Error)
@@ -66,10 +82,7 @@ def test_another_threads_statement(client, driver, a, b, part):
 def test_a_cancel_needs_no_thread(client, a, b, monkeypatch, function, error):
     with concurrent.futures.ThreadPoolExecutor() as threads:
         with pytest.raises(KeyError), client.transaction() as t:
-            move(t, a, b)
-            statement = threads.submit(sql, b, SLEEP)
-            wait_until(is_sleeping)
-            wait_until(lambda: b.info.transaction_status == psycopg.pq.TransactionStatus.ACTIVE)
+            statement = start_sleep(threads, t, a, b)
             monkeypatch.setattr(f"assent._native.runtime.{function}", Mock(side_effect=error))
             raise KeyError
         assert not sql(admin(BANK_B), f"SELECT count(pg_cancel_backend(pid)) {SLEEPERS}")
@@ -79,7 +92,7 @@ def test_a_cancel_needs_no_thread(client, a, b, monkeypatch, function, error):
 @pytest.mark.parametrize("part", ["server", "backend"])
 @pytest.mark.parametrize("kind", POOLS)
 @in_loop
-async def test_another_tasks_statement(kind, part):
+async def test_another_tasks_statement(kind, part, monkeypatch):
     async with assent.AsyncClient() as client, open_pools(kind) as take, take() as (a, b):
         with contextlib.ExitStack() as stack:
             with pytest.raises(KeyError):
@@ -88,6 +101,7 @@ async def test_another_tasks_statement(kind, part):
                     statement = asyncio.create_task(b.execute(SLEEP))
                     await until(is_sleeping)
                     stack.enter_context(frozen(b, part))
+                    use_up_timeout(monkeypatch)
                     raise KeyError
             assert_free()
             if kind == "psycopg":  # With an older asyncpg, the task waits for the server.
@@ -98,14 +112,56 @@ async def test_another_tasks_statement(kind, part):
 
 
 @in_loop
-async def test_a_statement_that_asyncpg_has_given_up():
-    async with (assent.AsyncClient(transaction_timeout_ms=3600_000) as client, open_pools("asyncpg") as take,
+async def test_a_statement_that_asyncpg_has_given_up(monkeypatch):
+    async with (assent.AsyncClient(transaction_timeout_ms=HOUR_MS) as client, open_pools("asyncpg") as take,
                 take() as (a, b)):
         with contextlib.ExitStack() as stack:
             with pytest.raises(TimeoutError):
                 async with asyncio.timeout(None) as limit, client.transaction() as t:
                     await move_async(t, a, b)
                     stack.enter_context(frozen(b, "server"))
+                    use_up_timeout(monkeypatch)
                     limit.reschedule(0)
                     await b.execute("SELECT 1")
             assert_free()
+
+
+@pytest.mark.parametrize("is_given_up", [False, True])
+@in_loop
+async def test_a_slow_cancel_of_asyncpg_arrives(is_given_up, monkeypatch):
+    async def send_late(**arguments):
+        await asyncio.sleep(0.3)
+        await send(**arguments)
+
+    send = asyncpg.connect_utils._cancel
+    monkeypatch.setattr("asyncpg.connect_utils._cancel", send_late)
+    monkeypatch.setattr("assent._drivers.asyncpg.CLEAN_UP_MS", 1)
+    async with assent.AsyncClient() as client, open_pools("asyncpg") as take, take() as (a, b):
+        with pytest.raises(KeyError):
+            async with client.transaction() as t:
+                await move_async(t, a, b)
+                statement = asyncio.create_task(b.execute(SLEEP))
+                await until(is_sleeping)
+                if is_given_up:
+                    statement.cancel()
+                    await asyncio.wait([statement])
+                raise KeyError
+        n_running = sql(admin(BANK_B), f"SELECT count(pg_cancel_backend(pid)) {SLEEPERS}")
+        await asyncio.gather(statement, return_exceptions=True)
+        assert n_running == 0
+
+
+def test_a_slow_cancel_keeps_the_connection(client, a, b, monkeypatch):
+    def prepare_late(link):
+        send = prepare(link)
+        return lambda: (time.sleep(0.3), send())
+
+    prepare = LibpqLink._prepare_cancel
+    monkeypatch.setattr(LibpqLink, "_prepare_cancel", prepare_late)
+    monkeypatch.setattr("assent._drivers.libpq.CLEAN_UP_MS", 1)
+    with concurrent.futures.ThreadPoolExecutor() as threads:
+        with pytest.raises(KeyError), client.transaction() as t:
+            statement = start_sleep(threads, t, a, b)
+            raise KeyError
+        assert "canceling statement" in str(statement.exception(120))
+        assert not b.closed

@@ -18,6 +18,7 @@ class Expiry:
     """Calls `expire` after the timeout, maybe in another thread, and again until that returns True."""
 
     _is_at_work = False
+    _start_ms = 0
 
     def __init__(self, runtime: Runtime, timeout_ms: int) -> None:
         self._runtime = runtime
@@ -31,7 +32,7 @@ class Expiry:
 
     def read_left_ms(self) -> int:
         """Return the time left, which is the whole timeout before `start()`."""
-        return self._timeout_ms - (read_clock_ms() - self._start_ms if self._expire else 0)
+        return self._timeout_ms - (read_clock_ms() - self._start_ms if self._start_ms else 0)
 
     def explain(self) -> str | None:
         """Return the message for an expired transaction, or None before the timeout."""

@@ -177,12 +177,13 @@ class AsyncpgLink(CoroutineLink):
         # Ignore the error of a terminated connection, which has no status. A lost one keeps its last.
         with contextlib.suppress(self.driver_error, AttributeError):
             self._has_left = self._has_begun and not self.connection.is_in_transaction()
-        if not await self._is_busy(max(wait_ms, CLEAN_UP_MS)):
+        wait_ms = max(wait_ms, CLEAN_UP_MS)
+        if not await self._is_busy(wait_ms):
             return True
         import asyncio
         _closers.add(closer := asyncio.create_task(self._close_gracefully()))
         closer.add_done_callback(_closers.discard)
-        async with self._closing_on_failure(CLEAN_UP_MS):
+        async with self._closing_on_failure(wait_ms):
             await asyncio.shield(closer)
         return False
 

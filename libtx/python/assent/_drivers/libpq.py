@@ -16,7 +16,13 @@ from ..errors import Error
 from .link import CLEAN_UP_MS, Link
 from .watchdog import shut_down
 
+PATIENCE_MS = 30_000  # the longest wait for a cancel request or its statement
+
 _log = logging.getLogger("assent")
+
+
+def limit_wait(wait_ms: int) -> int:
+    return min(max(wait_ms, CLEAN_UP_MS), PATIENCE_MS)
 
 
 class LibpqLink(Link):
@@ -26,9 +32,9 @@ class LibpqLink(Link):
     def find_libpq(self) -> tuple[int, str, int]:
         """Return the PGconn's address, the file that leads to its libpq, and that library's version."""
 
-    async def cancel(self) -> None:
+    async def cancel(self, wait_ms: int) -> None:
         """Cancel the statement. Cut the connection if the request is late, because it could hit a later one."""
-        deadline_ms, is_done = read_clock_ms() + CLEAN_UP_MS, False
+        deadline_ms, is_done = read_clock_ms() + limit_wait(wait_ms), False
         send = self._prepare_cancel()
         try:
             request = Operation(send, 0)

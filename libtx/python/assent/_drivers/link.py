@@ -14,7 +14,7 @@ from .._native.libtx import TX_REPLY_ERROR, TX_REPLY_LOST, TX_REPLY_OK, TxReply,
 from .._native.runtime import Awaited, Runtime
 from ..errors import UsageError
 
-CLEAN_UP_MS = 2000  # the wait for a cancel request or its statement, while the other branches keep their locks
+CLEAN_UP_MS = 2000  # the wait for a cancel request or its statement, even after the transaction's timeout
 
 
 class Purpose(enum.Enum):
@@ -124,7 +124,7 @@ class Link(abc.ABC):
     async def seize(self, wait_ms: int) -> bool:
         """Make others wait until `give_back()`, if the driver can. False: it had to cancel a statement.
 
-        A statement that the program has cancelled gets `wait_ms` to end, but at least CLEAN_UP_MS.
+        A cancel gets `wait_ms`, but at least CLEAN_UP_MS, and at most 30 s.
         """
 
     @abc.abstractmethod

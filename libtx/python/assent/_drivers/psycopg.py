@@ -290,7 +290,7 @@ class PsycopgLink(LibpqLink):
         await self._try_lock()
         if self._has_lock and self._pgconn.transaction_status != PQTRANS_ACTIVE:
             return True
-        await self.cancel()
+        await self.cancel(wait_ms)
         # Wait for the other thread to release the lock. A suspended stream() never does, so discard its rows.
         await self._await_lock()
         if not self._has_lock and self._is_silent():

@@ -10,9 +10,10 @@ from typing import Any
 from .._native.libtx import (TXN_ADOPT, TXN_BEGUN, TXN_IDLE, TXN_READ_ONLY, TX_REOPENS, TX_SAW_STRAY,
                              TX_WARNINGS, TxReply)
 from .._native.runtime import Runtime
+from .._native.system import read_clock_ms
 from .._rules.sql import ends_transaction
-from .libpq import LibpqLink
-from .link import CLEAN_UP_MS, Purpose, failed, lost, succeeded, unwrap
+from .libpq import LibpqLink, limit_wait
+from .link import Purpose, failed, lost, succeeded, unwrap
 from .watchdog import Watch
 
 LEAVE_MS = 2000  # the longest that a silent server's clean-up delays the other branches
@@ -204,9 +205,10 @@ class Psycopg2Link(LibpqLink):
         self._is_seized = True
         if conn.closed or conn.get_transaction_status() != self._names.TRANSACTION_STATUS_ACTIVE:
             return True
-        await self.cancel()
+        deadline_ms = read_clock_ms() + wait_ms
+        await self.cancel(wait_ms)
         with contextlib.suppress(self.driver_error, OSError), (running := threading.Lock()):
-            watch = Watch(conn.fileno(), CLEAN_UP_MS, running)
+            watch = Watch(conn.fileno(), limit_wait(deadline_ms - read_clock_ms()), running)
             try:
                 self._cursor.execute("SELECT")  # waits for the other thread, on psycopg2's own lock
             finally:

@@ -36,7 +36,7 @@ class StandInSnapshot(Snapshot):
         try:
             for branch in self._branches:
                 try:
-                    await branch.seize(sys.maxsize if is_read else 0)
+                    await branch.seize(sys.maxsize)
                     await branch.roll_back()
                 except Failed:  # Ignore a lost connection, because the earlier reads are still valid.
                     pass

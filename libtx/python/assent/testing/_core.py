@@ -304,7 +304,7 @@ class StandInCore(Core):
         _outcomes[self._key] = Outcome.ABORTED
         self.has_loose_work |= any(call.may_have_committed_alone for call in self._calls)
         for branch in self._branches:
-            if not await branch.seize(self.expiry.read_left_ms() if commit else 0):
+            if not await branch.seize(self.expiry.read_left_ms()):
                 self.gate.forbid_commit(
                     f"{branch.resource}: rolled back, because the connection was busy at the commit")
         if self._joined_call and self._root:

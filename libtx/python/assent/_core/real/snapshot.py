@@ -39,7 +39,7 @@ class LibtxSnapshot(Snapshot):
         try:
             reconnected = steps.find_reconnected()
             if self._may_be_open:
-                await steps.seize_all(sys.maxsize if is_read else 0)
+                await steps.seize_all(sys.maxsize)
                 await steps.run(libtx().tx_snapshot_start_close, steps.pointer)
                 self._may_be_open = False
         finally:

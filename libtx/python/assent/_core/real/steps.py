@@ -11,7 +11,7 @@ from ..._drivers import make_link
 from ..._drivers.link import Link, Purpose, lost
 from ..._native.libtx import TX_CLOSE, TX_DONE, TX_SCRIPT, TX_WAIT, TxReply, TxRequest, libtx
 from ..._native.runtime import REREAD_MS, THREADS, Awaited, Runtime
-from ..._native.system import POLLIN
+from ..._native.system import POLLIN, read_clock_ms
 from ...errors import UsageError
 
 MAX_MISHAPS = 100  # exceptions in one operation; more mean that waiting itself is broken
@@ -184,7 +184,9 @@ class Steps:
 
     async def seize_all(self, wait_ms: int) -> list[str]:
         """Keep others from using the connections. Return the resources whose statements had to be cancelled."""
-        return [link.resource for link in self._links.values() if not await link.seize(wait_ms)]
+        until_ms = read_clock_ms() + wait_ms
+        return [link.resource for link in self._links.values()
+                if not await link.seize(until_ms - read_clock_ms())]
 
     def find_reconnected(self) -> list[str]:
         return [link.resource for link in self._links.values() if link.has_reconnected()]

@@ -228,7 +228,7 @@ class LibtxCore(Core):
         return self._steps.links
 
     async def _conclude(self, commit: bool) -> None:
-        if busy := await self._steps.seize_all(self.expiry.read_left_ms() if commit else 0):
+        if busy := await self._steps.seize_all(self.expiry.read_left_ms()):
             self.gate.forbid_commit(
                 f"{busy[0]}: rolled back, because the connection was busy at the commit. Wait for other "
                 "threads and tasks, and read or close every stream, inside the block")
