@@ -67,6 +67,11 @@ static void pg_probe_idle(const struct txn_branch *b, struct pg_watch *w, const 
     (void)pgpool_take(&probe, &r);
 }
 
+/* Checking these rights first keeps a denial out of the server's log. */
+#define MAY_READ_IDENTITY                                                \
+    "pg_catalog.has_table_privilege('pg_catalog.pg_database', 'SELECT')" \
+    " AND pg_catalog.has_function_privilege('pg_catalog.pg_control_system()', 'EXECUTE')"
+
 /* Finds out once which session the connection leads to. It asks only outside a transaction block, because a
  * query would fix the block's snapshot and isolation level. Inside one, an earlier PREPARE may have the answer,
  * and the commit looks for Pgpool-II. */
@@ -83,9 +88,11 @@ static int pg_learn_session(const struct txn_branch *b, struct pg_watch *w, stru
     }
     if (w->session.is_known || PQtransactionStatus(w->conn) != PQTRANS_IDLE)
         return TX_OK;
-    res = PQexec(w->conn, "SELECT " PG_SESSION_COLUMNS ", " PGPOOL_ROUTE_COLUMN PGPOOL_ON_PRIMARY);
+    res = PQexec(w->conn, "SELECT " PG_SESSION_COLUMNS ", " PGPOOL_ROUTE_COLUMN
+                          ", " MAY_READ_IDENTITY PGPOOL_ON_PRIMARY);
     w->session.is_known = true;
-    has_row = PQntuples(res) == 1 && PQnfields(res) == 3;
+    has_row = PQntuples(res) == 1 && PQnfields(res) == 4;
+    w->history.hides_identity |= has_row && *PQgetvalue(res, 0, 3) == 'f';
     if (has_row)
         pg_session_learn(&w->session, PQgetvalue(res, 0, 0), PQgetvalue(res, 0, 1), PQbackendPID(w->conn));
     if (w->session.pgpool == PGPOOL_UNKNOWN)

@@ -173,14 +173,18 @@ TEST(test_one_phase_needs_no_right_to_the_servers_identity)
     char receipt[16];
 
     start_proxy(POSTGRESQL);
-    for (int i = 0; i < 3; i++) {
-        world_sql(kit.bank[POSTGRESQL], "GRANT %s TO assent_agent", rights[i]);
-        world_sql(kit.bank[POSTGRESQL], "REVOKE %s FROM PUBLIC", rights[i]);
+    for (int i = 0; i < 6; i++) {
+        bool is_late = i >= 3; /* the first connection loses the right after libtx has checked it */
+
+        world_sql(kit.bank[POSTGRESQL], "GRANT %s TO assent_agent", rights[i % 3]);
+        if (!is_late)
+            world_sql(kit.bank[POSTGRESQL], "REVOKE %s FROM PUBLIC", rights[i % 3]);
         reopen_client(LONG_MS);
         for (int n = 0; n < 4; n++) {
             char *sent;
             size_t size;
             FILE *trace = open_memstream(&sent, &size);
+            txn *t;
 
             if (n % 3 == 0) { /* the second connection must not repeat the first one's error */
                 PQfinish(pg);
@@ -189,13 +193,16 @@ TEST(test_one_phase_needs_no_right_to_the_servers_identity)
             }
             snprintf(receipt, sizeof receipt, "hidden %d %d", i, n);
             PQtrace(pg, trace);
-            assert_committed(begin_insert(POSTGRESQL, receipt));
+            t = begin_insert(POSTGRESQL, receipt);
+            if (is_late && n == 0)
+                world_sql(kit.bank[POSTGRESQL], "REVOKE %s FROM PUBLIC", rights[i % 3]);
+            assert_committed(t);
             PQuntrace(pg);
             fclose(trace);
-            assert_int_equal(strstr(sent, "pg_control_system") != NULL, n == 0);
+            assert_int_equal(strstr(sent, "system_identifier") != NULL, is_late && n == 0);
             free(sent);
             assert_int_equal(kit_receipts(&kit, receipt), 1);
         }
-        world_sql(kit.bank[POSTGRESQL], "GRANT %s TO PUBLIC", rights[i]);
+        world_sql(kit.bank[POSTGRESQL], "GRANT %s TO PUBLIC", rights[i % 3]);
     }
 }
