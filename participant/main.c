@@ -23,7 +23,8 @@ static struct agent_config conf;
 
 enum {
     RUN_DRAIN_TICK_MS = 20,
-    RUN_WORKERS_MS = 1000, /* how long a stopping agent waits for its threads, which may be sending cancels */
+    RUN_WORKERS_MS = 1000, /* how long a stopping agent waits for look-ups and logins */
+    RUN_CANCELS_MS = 5000, /* how long it waits for cancels, without which statements keep their locks */
 };
 
 struct run {
@@ -35,6 +36,7 @@ struct run {
     struct reload reload;
     uv_signal_t term, interrupt;
     uv_timer_t drain;
+    uint64_t cancels_until_ms;
     bool watching;
 };
 
@@ -59,15 +61,22 @@ static void run_stopped(void *arg)
 static void run_leave_workers(uv_timer_t *timer)
 {
     const struct run *run = timer->data;
+    unsigned n_cancels = rm_worker_count_cancels();
 
-    if (rm_worker_count_busy() == 0)
+    if (rm_worker_count_busy() == 0 || (n_cancels > 0 && uv_now(timer->loop) < run->cancels_until_ms))
         return;
+    if (n_cancels > 0)
+        log_line(LOG_WARN, "draining",
+                 "state=timeout cancels=%u text=\"PostgreSQL has not confirmed these cancels; if the agent's "
+                 "statements still run there, call pg_terminate_backend()\"",
+                 n_cancels);
     log_line(LOG_INFO, "stopped", "agent=%s", run->agent.options.name);
     _exit(EXIT_SUCCESS);
 }
 
 static void run_stop(struct run *run)
 {
+    run->cancels_until_ms = uv_now(run->drain.loop) + RUN_CANCELS_MS;
     uv_timer_start(&run->drain, run_leave_workers, RUN_WORKERS_MS, RUN_DRAIN_TICK_MS);
     agent_stop(&run->agent, run_stopped, run);
 }

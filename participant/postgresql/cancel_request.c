@@ -77,7 +77,7 @@ static bool request_has_room(const struct pg_cancel_request *r)
 
 void rm_pg_start_cancels(struct pg_rm *rm)
 {
-    static const struct rm_worker_ops ops = {.run = request_run, .done = request_ran};
+    static const struct rm_worker_ops ops = {.run = request_run, .done = request_ran, .is_cancel = true};
     struct pg_cancel_request *oldest = NULL;
     unsigned n_waiting = 0;
 

@@ -3,7 +3,6 @@
 
 #include <malloc.h>
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -23,7 +22,7 @@ struct rm_worker {
     atomic_bool has_ended; /* the thread stores it before each wakeup, which also publishes its other data */
 };
 
-static unsigned n_busy;
+static unsigned n_busy, n_cancels;
 
 static void worker_wake_loop(struct rm_worker *w, bool has_ended)
 {
@@ -49,6 +48,7 @@ static void worker_closed(uv_handle_t *wakeup)
         snprintf(error, sizeof error, "cannot start a thread: %s; raise the agent's limit of tasks (TasksMax)",
                  strerror(w->start_errno));
     n_busy--;
+    n_cancels -= w->ops->is_cancel;
     w->ops->done(w->arg, w->start_errno != 0 ? error : NULL);
     uv_sem_destroy(&w->resumed);
     free(w);
@@ -81,6 +81,7 @@ void rm_worker_start(uv_loop_t *loop, const struct rm_worker_ops *ops, void *arg
     if (uv_sem_init(&w->resumed, 0) != 0 || uv_async_init(loop, &w->wakeup, worker_woke) != 0)
         invariant_abort("a semaphore and a wakeup need no resources", __func__);
     n_busy++;
+    n_cancels += ops->is_cancel;
     w->start_errno = thread_start(&w->thread, worker_run, w);
     if (w->start_errno != 0)
         uv_close((uv_handle_t *)&w->wakeup, worker_closed);
@@ -107,6 +108,11 @@ void rm_worker_finish(struct rm_worker *w)
 unsigned rm_worker_count_busy(void)
 {
     return n_busy;
+}
+
+unsigned rm_worker_count_cancels(void)
+{
+    return n_cancels;
 }
 
 void rm_worker_limit_memory(void)

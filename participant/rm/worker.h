@@ -6,6 +6,7 @@
 #ifndef ASSENT_PARTICIPANT_RM_WORKER_H
 #define ASSENT_PARTICIPANT_RM_WORKER_H
 
+#include <stdbool.h>
 #include <uv.h>
 
 struct rm_worker;
@@ -18,6 +19,7 @@ struct rm_worker_ops {
     void (*done)(void *arg, const char *error);
     /* Runs on the loop after each rm_worker_pause(). May be NULL if run() never pauses. */
     void (*paused)(void *arg);
+    bool is_cancel; /* run() cancels a statement, so a stopping agent waits longer for it */
 };
 
 void rm_worker_start(uv_loop_t *loop, const struct rm_worker_ops *ops, void *arg);
@@ -30,6 +32,8 @@ void rm_worker_finish(struct rm_worker *w);
 
 /* Returns how many workers of this process are neither paused nor done. */
 unsigned rm_worker_count_busy(void);
+/* Returns how many busy workers have `is_cancel`. */
+unsigned rm_worker_count_cancels(void);
 /* Gives the process's threads small stacks and one common heap. Call it before any thread starts. */
 void rm_worker_limit_memory(void);
 

@@ -1,7 +1,7 @@
 /* test_sick_database: one of an agent's databases hangs in some phase, while a healthy PostgreSQL goes on
  * committing and recovering. Both have a name, TLS and a password.
  *
- * The tests measure no time. They show that the healthy one's work begins and ends while one request to the
+ * The tests demand no speed. They show that the healthy one's work begins and ends while one request to the
  * sick one stays unanswered. Only a few cells run, unless ASSENT_SICK is set, as by `make test-sick-databases`.
  */
 #include <dirent.h>
@@ -22,6 +22,7 @@ enum {
     LONG_OUTAGE_MS = 60000, /* several times the limit of a login */
     LOGIN_THREADS = 1,      /* a resource that is down makes one attempt at a time */
     CANCEL_THREADS = CROWD, /* one for each statement */
+    SLOW_CANCEL_MS = 4000,  /* enough to connect after two lost packets */
     POLL_MS = 50,
     RETRY_MS = 200,
 };
@@ -433,6 +434,22 @@ FIXTURE(open_cell)
                                                                    .transaction_timeout_ms = KIT_SETTLE_MS});
 }
 
+/* The agent cannot tell whether an unanswered cancel is still on its way, so it must not exit at once. A busy
+ * machine only lengthens that wait. */
+static void stop_beside_sick_server(void)
+{
+    bool has_cancels = sick.kind == SECURED_POSTGRESQL && cell->phase->sicken == sicken_cancel;
+    uint64_t began_ms = clock_now_ms();
+
+    assert_int_equal(world_process_stop(agent), 0);
+    if (has_cancels) {
+        assert_true(clock_now_ms() - began_ms >= SLOW_CANCEL_MS);
+        assert_true(world_process_logged(agent, "event=draining state=timeout cancels="));
+    } else if (cell->phase->is_look_up) {
+        assert_false(world_process_logged(agent, "cancels="));
+    }
+}
+
 /* The server falls sick twice: first the agent outlasts that, and then it is stopped meanwhile. */
 static void check_cell(TEST_STATE)
 {
@@ -451,7 +468,7 @@ static void check_cell(TEST_STATE)
         world_sleep_ms(POLL_MS);
 
     sicken();
-    assert_int_equal(world_process_stop(agent), 0);
+    stop_beside_sick_server();
     heal();
     world_process_start(agent, NULL);
     assert_recovered();

@@ -2,6 +2,7 @@
 #include <netdb.h>
 #include <semaphore.h>
 
+#include "libtx/shared/util/log.h"
 #include "participant/postgresql/driver.h"
 #include "participant/rm/login.h"
 #include "tests/lib/test.h"
@@ -160,23 +161,38 @@ static void forbid_threads(pthread_attr_t *usual)
     assert_int_equal(pthread_setattr_default_np(&impossible), 0);
 }
 
+static unsigned n_delayed, n_dropped;
+
+static void count_warning(void *arg, const char *line)
+{
+    (void)arg;
+    if (strstr(line, "error=\"cannot start a thread") == NULL)
+        return;
+    n_delayed += strstr(line, "event=cancel_delayed resource=") != NULL;
+    n_dropped += strstr(line, "event=cancel_dropped resource=") != NULL;
+}
+
 TEST(test_a_cancel_waits_until_a_thread_can_start)
 {
     pthread_attr_t usual;
 
     kit_begin(&k, &kit_pg, 4, NULL);
-    n_calls = 0;
+    n_calls = n_delayed = n_dropped = 0;
+    log_divert(count_warning, NULL);
     for (int is_closing = 0; is_closing < 2; is_closing++) {
         forbid_threads(&usual);
         rm_pg_conn_cancel((struct pg_conn *)pool()->conns);
-        kit_pass(&k, RM_TICK_MS);
+        kit_pass(&k, 3 * RM_TICK_MS);
         if (is_closing)
             kit_end(&k);
         pthread_setattr_default_np(&usual);
         if (!is_closing)
             kit_pass(&k, RM_TICK_MS);
         assert_int_equal(n_calls, 1);
+        assert_int_equal(n_delayed, 1 + is_closing); /* one line for each request */
+        assert_int_equal(n_dropped, is_closing);
     }
+    log_divert(NULL, NULL);
 }
 
 TEST(test_a_thread_that_cannot_start_is_named)
