@@ -53,12 +53,12 @@ def start_worker(checkout: pathlib.Path, paths: list[Path]) -> Worker:
                        *find_command(paths[0], "assent")))
 
 
-def measure(worker: Worker, path: Path, load: Load) -> Record:
-    answer = worker.run(path, "assent", load, 1, SECONDS)
+def measure(worker: Worker, path: Path, load: Load, seconds: float) -> Record:
+    answer = worker.run(path, "assent", load, 1, seconds)
     return {RATE: sum(map(len, answer["latencies"])) / answer["seconds"]}
 
 
-def compare_workers(checkouts: Checkouts, paths: list[Path], n_rounds: int) -> None:
+def compare_workers(checkouts: Checkouts, paths: list[Path], n_rounds: int, seconds: float) -> None:
     """The paths must have the same language."""
     with contextlib.ExitStack() as stack:
         workers = {version: stack.enter_context(contextlib.closing(start_worker(checkout, paths)))
@@ -70,7 +70,7 @@ def compare_workers(checkouts: Checkouts, paths: list[Path], n_rounds: int) -> N
         # Visit every row in each round, so that late compilation does not fall on the first row alone.
         rows = [(load, Cell(path, [])) for path in paths for load in LOADS]
         for load, cell in rows * n_rounds:
-            cell.rounds.append({version: measure(workers[version], cell.path, load)
+            cell.rounds.append({version: measure(workers[version], cell.path, load, seconds)
                                 for version in shuffle(checkouts)})
     for load, cell in rows:
         print_row(cell.path.name, load, cell)
@@ -81,11 +81,13 @@ def parse_options() -> argparse.Namespace:
     parser.add_argument("other", type=pathlib.Path, help="a checkout of 0.7.0 or later")
     parser.add_argument("--languages", nargs="+", choices=LANGUAGES, default=LANGUAGES)
     parser.add_argument("--rounds", type=int, default=ROUNDS, help="each runs both versions once")
+    parser.add_argument("--seconds", type=float, default=SECONDS,
+                        help="of each run, except in C. Many short rounds suit a machine whose speed varies")
     options = parser.parse_args()
     if not (options.other / "tests/bench/paths/worker.py").is_file():
         parser.error(f"{options.other} is no checkout of Assent; make one with `git worktree add`")
-    if options.rounds < 1:
-        parser.error("--rounds must be greater than 0")
+    if options.rounds < 1 or options.seconds <= 0:
+        parser.error("--rounds and --seconds must be greater than 0")
     return options
 
 
@@ -105,7 +107,8 @@ def main() -> None:
         if language == "c":
             compare_txbench(checkouts, options.rounds)
         else:
-            compare_workers(checkouts, [path for path in paths if path.language == language], options.rounds)
+            compare_workers(checkouts, [path for path in paths if path.language == language], options.rounds,
+                            options.seconds)
 
 
 if __name__ == "__main__":
