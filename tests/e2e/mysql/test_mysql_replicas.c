@@ -77,19 +77,30 @@ static void fail_over(void)
     replace_server(replica);
 }
 
-/* A short retention time makes the ledger forget the commits of a client that has died. */
-FIXTURE(set_up)
+static void open_replicated(const char *const *flags)
 {
-    static const char *const forgetful[] = {"--retention", "1s", NULL};
-
     kit_open(&kit, "mysql-replicas",
-             &(struct kit_options){.mariadb = true, .settings = SETTINGS(1), .coordinator_flags = forgetful});
+             &(struct kit_options){.mariadb = true, .settings = SETTINGS(1), .coordinator_flags = flags});
     source = kit.bank[1];
     replica = world_server_new(kit.world, "replica",
                                &(struct world_server_options){.mariadb = true, .settings = SETTINGS(2)});
     follow(replica, source);
     catch_up(replica, source);
     kit_await_agents(&kit);
+}
+
+FIXTURE(set_up_remembering)
+{
+    open_replicated(NULL);
+}
+
+/* A short retention time makes the ledger forget the commits of a client that has died. After a failover, such
+ * a client's undecided branch would wait for an operator too. */
+FIXTURE(set_up_forgetful)
+{
+    static const char *const flags[] = {"--retention", "1s", NULL};
+
+    open_replicated(flags);
 }
 
 /* Transactions */
@@ -155,13 +166,12 @@ static void assert_held(const char *id)
     assert_true(world_prepared_count(kit.bank[1]) > 0);
 }
 
-SUITE(.set_up = set_up, .tear_down = close_kit);
+SUITE(.set_up = set_up_forgetful, .tear_down = close_kit);
 
 /* The tests */
 
-/* The address moves before the promotion, and the replica crashes on the way. Later the old source returns,
- * where the committed branch is still prepared. */
-TEST(test_semi_synchronous_failover)
+/* The address moves before the promotion, and the replica crashes on the way. */
+TEST(test_semi_synchronous_failover, .set_up = set_up_remembering)
 {
     struct kit_commit_result decided, undecided;
 
@@ -178,9 +188,22 @@ TEST(test_semi_synchronous_failover)
 
     promote(replica);
     assert_whole();
-    await_forgotten(decided.id);
+    assert_int_equal(kit_receipts(&kit, decided.id), 2);
     assert_int_equal(kit_receipts(&kit, undecided.id), 0);
     kit_await_admin(&kit, WORLD_ARGS("doctor"), 0, "");
+}
+
+/* The committed branch is still prepared there. */
+TEST(test_old_source_returns)
+{
+    struct kit_commit_result decided;
+
+    world_process_kill(kit.agent[1]);
+    decided = transfer("client.decided");
+    catch_up(replica, source);
+    fail_over();
+    world_process_start_ready(kit.agent[1], NULL);
+    await_forgotten(decided.id);
 
     /* The message names the server only if the position has a commit that the old source lacks. The leader
      * renews the position once a second. */
@@ -227,7 +250,7 @@ TEST(test_only_the_prepare_arrived)
 }
 
 /* The source becomes a replica while the agent keeps its connections. */
-TEST(test_switchover)
+TEST(test_switchover, .set_up = set_up_remembering)
 {
     struct kit_commit_result t;
 
