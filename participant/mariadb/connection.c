@@ -39,7 +39,7 @@ static void role_replied(struct rm_mariadb_operation *op, struct rm_mariadb_conn
     char why[TEXT_LIMIT + 1];
 
     (void)op;
-    c->role_checked_ms = rm_pool_now(c->base.pool);
+    rm_mariadb_note_role_answer(c);
     if (!rm_mariadb_all_done(reply, 1)) {
         rm_conn_lost(&c->base, "the server's role cannot be read");
     } else if (refusal != NULL) {
@@ -57,6 +57,7 @@ void rm_mariadb_conn_probe(struct rm_conn *conn)
 {
     struct rm_mariadb_conn *c = (struct rm_mariadb_conn *)conn;
 
+    c->role_checked_ms = rm_pool_now(conn->pool);
     c->own.replied = role_replied;
     c->op = &c->own;
     rm_mariadb_send(c, &c->rm->dialect->role_sql, 1, false);

@@ -184,7 +184,7 @@ struct rm_mariadb_conn {
     uint64_t stamp;                      /* the value of MARIADB_STAMP */
     char server[RM_MARIADB_SERVER_SIZE]; /* the beginning of the server's identity (identity.h); "": unknown */
     uint64_t server_since;               /* when the server started, in its own unix time */
-    uint64_t role_checked_ms;            /* the loop time at which the server last said that it is no replica */
+    uint64_t role_checked_ms;            /* loop time of the last question for the role, or its prompt answer */
     struct rm_mariadb_counters before;   /* the session's counters before the current branch began */
     bool is_before_stale; /* an operation may have advanced the counters since `before` was read */
     char gid[GID_SIZE];   /* the prepared branch that a parked connection holds */
@@ -228,6 +228,8 @@ void rm_mariadb_io_release(struct rm_mariadb_conn *c);
 
 /* The session: login.c */
 
+/* Trusts the answer to role_sql from now on, unless it is late: it may then predate a switchover. */
+void rm_mariadb_note_role_answer(struct rm_mariadb_conn *c);
 /* Returns why the answer to role_sql, the reply's i-th statement, rules the server out, or NULL. */
 const char *rm_mariadb_role_refusal(const struct rm_mariadb_reply *reply, unsigned i);
 

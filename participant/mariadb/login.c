@@ -84,6 +84,14 @@ static bool greeting_refusal(struct rm_mariadb_conn *c, char out[TEXT_LIMIT + 1]
     return out[0] != '\0';
 }
 
+void rm_mariadb_note_role_answer(struct rm_mariadb_conn *c)
+{
+    uint64_t now = rm_pool_now(c->base.pool);
+
+    if (now < c->role_checked_ms + RM_MARIADB_ROLE_MS)
+        c->role_checked_ms = now;
+}
+
 /* A replica lists its source's prepared branches. MySQL lets any session finish them there, even with
  * super_read_only. The source's branch would stay prepared, and replication would stop when that one ends. */
 const char *rm_mariadb_role_refusal(const struct rm_mariadb_reply *reply, unsigned i)
@@ -194,7 +202,7 @@ static void session_replied(struct rm_mariadb_operation *op, struct rm_mariadb_c
     snprintf(c->rm->user, sizeof c->rm->user, "%s", rm_mariadb_value(reply, SESSION_IN_FACTS, SERVER_USER));
     c->server_since = strtoull(rm_mariadb_value(reply, SESSION_IN_FACTS, SERVER_TIME), NULL, 10) -
                       strtoull(rm_mariadb_value(reply, SESSION_IN_UPTIME, 1), NULL, 10);
-    c->role_checked_ms = rm_pool_now(c->base.pool);
+    rm_mariadb_note_role_answer(c);
     c->is_before_stale = c->rm->dialect->has_coarse_counters;
     c->gave_up = false;
     session_note_server(c, reply);
@@ -227,6 +235,7 @@ static void session_begin(struct rm_mariadb_conn *c)
 
     for (unsigned i = 0; i < SESSION_STATEMENTS; i++)
         sql[i] = session_verify(c->rm->dialect, i).sql;
+    c->role_checked_ms = rm_pool_now(c->base.pool);
     c->own.replied = session_replied;
     rm_mariadb_send(c, sql, SESSION_STATEMENTS, true);
 }

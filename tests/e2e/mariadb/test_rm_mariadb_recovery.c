@@ -670,3 +670,28 @@ TEST(test_pool_is_exhausted_only_mariadb)
     w = begin(gid, "SELECT 1");
     abandon(w);
 }
+
+/* The loop pauses, as in a stopped agent, while the server's answer about its role is on the way. */
+TEST(test_late_answer_does_not_vouch_for_the_role)
+{
+    MYSQL *my = session_new("app");
+    enum rm_outcome outcome;
+    char gid[GID_SIZE];
+
+    session_prepare(my, gid, 1, true);
+    mysql_close(my);
+    world_sleep_ms(2 * RM_MARIADB_ROLE_MS);
+    uv_update_time(&loop);
+    seen.came = false;
+    ops->list(rm, "", "", 1, listed, NULL);
+    uv_run(&loop, UV_RUN_NOWAIT);
+    world_sleep_ms(2 * RM_MARIADB_ROLE_MS);
+    world_sql(bank, "SET GLOBAL read_only = ON");
+    turn_until(&seen.came);
+    outcome = finish(gid, false);
+    world_sql(bank, "SET GLOBAL read_only = OFF");
+    assert_int_equal(outcome, RM_UNKNOWN);
+    assert_int_equal(world_prepared_count(bank), 1);
+    turn_until(&seen.up);
+    assert_int_equal(finish_in_the_end(gid, false), RM_DONE);
+}
