@@ -14,13 +14,14 @@ static int refuse(const struct setup *s, const char *one, const char *other, str
                                 : "stop the daemons and delete the directory");
 }
 
-static bool is_listed_or_running(const struct machines *m, struct machine *original)
+/* Only a folder's machines have numbers yet. Another number shows that the name has a new owner. */
+static bool is_listed(const struct machines *m, const struct machine *original)
 {
     for (const struct machine *one = m->all; one < m->all + m->n; one++) {
         if (strcasecmp(one->host, original->host) == 0)
-            return true;
+            return one->number == 0 || one->number == original->number;
     }
-    return members_is_open(machines_format_address(original, MACHINE_CLIENT_PORT, original->address));
+    return false;
 }
 
 /* Whether an earlier run has accepted this machine with this number. Other lines then have its former names. */
@@ -35,14 +36,15 @@ static bool is_recorded_here(const cJSON *lines, unsigned number)
     return false;
 }
 
-static bool runs_same_node(const struct setup *s, struct machine *former)
+/* Returns 0 if no node of this group answers there. */
+static unsigned ask_node_id(const struct setup *s, struct machine *former)
 {
     struct setup_access access;
     bool is_empty;
 
     setup_init_access(s, s->arguments, machines_format_address(former, MACHINE_CLIENT_PORT, former->address),
                       &access);
-    return machines_may_run(former->number, members_identify(&access.arguments, former->address, &is_empty));
+    return members_identify(&access.arguments, former->address, &is_empty);
 }
 
 int clone_check_self(const struct setup *s, const struct machines *m, struct tx_error *e)
@@ -53,14 +55,16 @@ int clone_check_self(const struct setup *s, const struct machines *m, struct tx_
     for (const cJSON *line = lines->child; rc == TX_OK && line != NULL; line = line->next) {
         struct machine original;
         char key_file[32];
+        unsigned node_id;
 
         if (!keys_file_read_machine(line, &original))
             continue;
         snprintf(key_file, sizeof key_file, "node%u.key", original.number);
         if (!setup_has_file(s, key_file) || machines_is_own(&original))
             continue;
-        if (is_recorded_here(lines, original.number) ? runs_same_node(s, &original)
-                                                     : is_listed_or_running(m, &original))
+        node_id = ask_node_id(s, &original);
+        if (node_id != 0 ? machines_may_run(original.number, node_id)
+                         : is_listed(m, &original) && !is_recorded_here(lines, original.number))
             rc = refuse(s, original.host, m->self->host, e);
     }
     cJSON_Delete(lines);

@@ -2,7 +2,7 @@
 import re
 import shutil
 
-from hosts import BANKS, TRANSFER, sql
+from hosts import BANKS, TRANSFER, address_of, sql
 from test_setup_group import GROUP, form
 
 
@@ -51,6 +51,18 @@ def test_a_clone_is_refused(three, new_hosts):
     m2.kill_programs()
     assert refusal in m3.setup("--group m2,m3,m4", 1)
     assert not (m1.node / "join/m4").exists() and not (m3.node / "join/m4").exists()
+
+
+def test_a_renamed_member_is_no_clone(three):
+    _, m2, m3 = three
+    form(*three)
+    keys = m2.read("keys")
+    for arguments in "--join join", GROUP:
+        for former_name in "m3", address_of("m3"):  # another node has it now, with or without being listed
+            (m2.node / "keys").write_text(keys.replace("# machine 2 m2", f"# machine 2 {former_name}"))
+            assert "# machine 2 m2" not in m2.read("keys")
+            m2.setup(arguments)
+    assert m3.voters() == [1, 2, 3]
 
 
 def test_a_lagging_member_does_not_spread_its_old_passwords(three, other_servers):
