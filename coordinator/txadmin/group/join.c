@@ -246,8 +246,9 @@ static bool test_resource(const struct arguments *a, const char *resource, const
             return true;
         poll(NULL, 0, RETEST_PAUSE_MS);
     } while (clock_now_ms() < deadline_ms);
-    complain("%s: this machine's agent does not answer. Check the log of txagentd, and run setup again",
-             resource);
+    complain(
+        "%s: this machine's agent does not answer. Check the log of txagentd, restart it, and run setup again",
+        resource);
     return false;
 }
 

@@ -138,6 +138,25 @@ static bool is_running_in_group(const struct setup *s)
     return members_identify(&node.arguments, listen, &is_empty) != 0 && !is_empty;
 }
 
+/* Looks into every directory that the unit names, because a stopped node cannot be asked. */
+static bool has_data_in_unit_paths(void)
+{
+    const char *const show[] = {"systemctl", "show", "--property=ExecStart,BindPaths,ReadWritePaths",
+                                "txcoordd", NULL};
+    FILE *f = setup_capture_program(show, NULL);
+    char directory[1024], path[sizeof directory + sizeof WAL_META_NAME];
+    bool has_data = false;
+
+    if (f == NULL)
+        return false;
+    while (!has_data && fscanf(f, "%*[^/]%1023[^: \n]", directory) == 1) {
+        snprintf(path, sizeof path, "%s/" WAL_META_NAME, directory);
+        has_data = access(path, F_OK) == 0;
+    }
+    fclose(f);
+    return has_data;
+}
+
 bool place_has_data(const struct setup *s)
 {
     char directory[SETUP_TEXT_SIZE] = "/var/lib/assent", path[SETUP_TEXT_SIZE + sizeof WAL_META_NAME];
@@ -148,8 +167,10 @@ bool place_has_data(const struct setup *s)
     if (setup_read_setting(s, "txcoordd.conf", "data_dir", directory, &ignored) != TX_OK || *directory != '/')
         return true;
     snprintf(path, sizeof path, "%s/" WAL_META_NAME, directory);
-    /* Ask the node too, because a flag or a mount in its unit can put the data elsewhere. */
-    return access(path, F_OK) == 0 || errno != ENOENT || is_running_in_group(s);
+    if (access(path, F_OK) == 0 || errno != ENOENT)
+        return true;
+    /* Search on, because a flag or a mount in the unit can put the data elsewhere. */
+    return (s->is_system && has_data_in_unit_paths()) || is_running_in_group(s);
 }
 
 int place_start_coordinator(const struct setup *s, bool restart, struct tx_error *e)

@@ -82,6 +82,17 @@ static bool has_directory_changed(const struct setup *s, uint64_t since_ms)
     return is_changed;
 }
 
+/* Only a directory's time shows that a drop-in was deleted. systemctl revert deletes that directory too, so
+ * its parent counts in its place. */
+static bool may_have_lost_drop_in(const char *parent, const char *daemon, uint64_t since_ms)
+{
+    char drop_ins[PATH_MAX];
+    struct stat st;
+
+    snprintf(drop_ins, sizeof drop_ins, "%s/%s.service.d", parent, daemon);
+    return (stat(drop_ins, &st) == 0 || stat(parent, &st) == 0) && to_ms(st.st_ctim) >= since_ms;
+}
+
 /* systemctl prints paths, "(ignore_errors=…)" after an environment file, and "no" if it has loaded the newest
  * unit. Any other word counts as a change, such as a part of a path with blanks. */
 static bool has_unit_changed(const char *daemon, uint64_t since_ms)
@@ -90,15 +101,13 @@ static bool has_unit_changed(const char *daemon, uint64_t since_ms)
         "systemctl", "show", "--property=FragmentPath,DropInPaths,EnvironmentFiles,NeedDaemonReload",
         "--value",   daemon, NULL};
     FILE *f = setup_capture_program(show, NULL);
-    char drop_ins[PATH_MAX], word[1024];
-    struct stat st;
+    char word[1024];
     bool is_changed;
 
     if (f == NULL)
         return true;
-    /* Only its directory shows that a drop-in was deleted. */
-    snprintf(drop_ins, sizeof drop_ins, "/etc/systemd/system/%s.service.d", daemon);
-    is_changed = stat(drop_ins, &st) == 0 && to_ms(st.st_ctim) >= since_ms;
+    is_changed = may_have_lost_drop_in("/etc/systemd/system", daemon, since_ms) ||
+                 may_have_lost_drop_in("/run/systemd/system", daemon, since_ms);
     while (!is_changed && fscanf(f, "%1023s", word) == 1)
         is_changed = *word == '/' ? has_changed(word, since_ms) : *word != '(' && strcmp(word, "no") != 0;
     fclose(f);
