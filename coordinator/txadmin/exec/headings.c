@@ -70,6 +70,11 @@ static bool is_sql(const char *text)
         "DROP [A-Z][A-Z]* *[a-z]*",
         "ALTER [A-Z][A-Z]* *[a-z]*",
         "CREATE [A-Z][A-Z]* *[a-z]*",
+        "TRUNCATE *[a-z]*",
+        "COMMENT ON * IS *",
+        "SELECT *(*)*",
+        "CALL *(*)*",
+        "*; -- *",
     };
     const char *semicolon = strrchr(text, ';');
 

@@ -175,7 +175,12 @@ TEST(takes_sentences_and_commented_sql_for_no_heading)
         "--rollback DROP TABLE t;",
         "-- Down: DROP TABLE t",
         "-- Down: UPDATE t SET a = 1",
+        "-- Down: TRUNCATE t",
+        "-- Down: COMMENT ON TABLE t IS NULL",
+        "-- Down: SELECT undo(7)",
+        "-- Down: CALL undo()",
         "-- down: drop table t;",
+        "-- down: drop table t; -- loses data",
         "-- Rollback (DELETE FROM t)",
         "-- Rollback:\n--   DROP TABLE t;",
     };
