@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "participant/rm/login.h"
 #include "participant/rm/lookup.h"
 #include "participant/rm/pool.h"
 
@@ -68,6 +69,8 @@ static void resolve_answered(void *pool, const struct rm_lookup_result *result)
     char why[256];
 
     resolve_end(p);
+    if (!result->was_asked && rm_login_will_free_thread(p))
+        return;
     snprintf(why, sizeof why, "its host name \"%.200s\" cannot be resolved", a.host);
     for (const struct addrinfo *f = found; f != NULL && a.n < RM_ADDRESS_LIMIT; f = f->ai_next) {
         if (resolve_format(f->ai_addr, f->ai_addrlen, a.numeric[a.n]))

@@ -108,6 +108,19 @@ static void login_paused(void *arg)
         c->since_ms = rm_pool_now(l->pool);
 }
 
+bool rm_login_will_free_thread(const struct rm_pool *p)
+{
+    return p->n_login_threads > p->n_abandoned_logins;
+}
+
+static void login_retry_look_up(struct rm_pool *p)
+{
+    for (const struct rm_conn *c = p->conns; c != NULL; c = c->next) {
+        if (c->awaits_name)
+            rm_resolve_again(p);
+    }
+}
+
 static void login_ran(void *arg, const char *error)
 {
     struct rm_login *l = arg;
@@ -118,6 +131,10 @@ static void login_ran(void *arg, const char *error)
     n_shared_threads -= p->n_login_threads > RM_LOGIN_OWN_THREADS;
     p->n_login_threads--;
     p->open_handles--;
+    if (error != NULL && l->state == LOGIN_RUNNING && rm_login_will_free_thread(p)) {
+        l->state = LOGIN_QUEUED;
+        return;
+    }
     if (l->state == LOGIN_ABANDONED) {
         p->n_abandoned_logins--;
         p->ops->disconnect(c, (char[TEXT_LIMIT + 1]){""});
@@ -130,6 +147,7 @@ static void login_ran(void *arg, const char *error)
             l->ops->done(c);
     }
     free(l);
+    login_retry_look_up(p);
     login_start_queued(p);
 }
 

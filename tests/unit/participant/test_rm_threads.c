@@ -5,6 +5,7 @@
 #include "libtx/shared/util/log.h"
 #include "participant/postgresql/driver.h"
 #include "participant/rm/login.h"
+#include "participant/rm/pool_internal.h"
 #include "tests/lib/test.h"
 #include "tests/unit/participant/rm_kit.h"
 
@@ -210,6 +211,28 @@ TEST(test_a_thread_that_cannot_start_is_named)
         kit_assert_has(k.error, "cannot start a thread");
         kit_pass(&k, RM_BACKOFF_MS);
         assert_int_equal(k.up, !has_name);
+        kit_end(&k);
+    }
+}
+
+TEST(test_a_login_without_a_thread_waits_for_that_of_another)
+{
+    struct rm_pool *p;
+    unsigned n_conns;
+    pthread_attr_t usual;
+
+    for (int i = 0; i < 2; i++) {
+        kit_begin(&k, kinds[i], 8, NULL);
+        p = pool();
+        rm_pool_dial(p, false, (struct dial){0});
+        forbid_threads(&usual);
+        rm_pool_dial(p, false, (struct dial){0});
+        pthread_setattr_default_np(&usual);
+        assert_int_equal(p->n_opening, 2);
+        n_conns = p->n_conns;
+        kit_settle(&k);
+        assert_int_equal(p->n_opening, 0);
+        assert_int_equal(p->n_conns, n_conns);
         kit_end(&k);
     }
 }
