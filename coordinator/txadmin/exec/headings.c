@@ -129,7 +129,7 @@ static enum heading read_heading(const struct token *t, bool continues_comment, 
     if (take_word(&text, "up")) {
         if (*skip_ornaments(text) == '\0')
             return HEADING_BARE_UP;
-        if (take_word(&text, "migration") || take_word(&text, "- ") || is_title(text))
+        if (take_word(&text, "migration") || take_word(&text, "- ") || *text == ':' || is_title(text))
             return HEADING_TITLED_UP;
         return HEADING_NONE;
     }

@@ -95,6 +95,7 @@ TEST(refuses_a_pair_of_plain_headings)
         "-- Up\na;\n-- Down\nb",
         "/* Up */\na;\n/* Down */\nb",
         "-- Up - users\na;\n-- Down\nb",
+        "-- Up: TRUNCATE staging\na;\n-- Down\nb",
         "-- Up\na; -- ====\n-- down.\nb",
         "--UP\r\na;\r\n--DOWN\r\nb",
         "  -- up:\n  a;\n  -- === down ===\n  b",
