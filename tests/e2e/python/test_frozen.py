@@ -28,9 +28,9 @@ def is_sleeping():
     return sql(admin(BANK_B), f"SELECT count(*) {SLEEPERS}")
 
 
-def start_sleep(threads, t, a, b):
+def start_sleep(threads, t, a, b, text=SLEEP):
     move(t, a, b)
-    statement = threads.submit(sql, b, SLEEP)
+    statement = threads.submit(sql, b, text)
     wait_until(is_sleeping)
     wait_until(lambda: b.info.transaction_status == psycopg.pq.TransactionStatus.ACTIVE)
     return statement
@@ -164,4 +164,14 @@ def test_a_slow_cancel_keeps_the_connection(client, a, b, monkeypatch):
             statement = start_sleep(threads, t, a, b)
             raise KeyError
         assert "canceling statement" in str(statement.exception(120))
+        assert not b.closed
+
+
+def test_a_statement_that_stops_slowly_keeps_the_connection(client, a, b, monkeypatch):
+    slow = "DO 'BEGIN PERFORM pg_sleep(600); EXCEPTION WHEN query_canceled THEN PERFORM pg_sleep(2.5); END'"
+    with concurrent.futures.ThreadPoolExecutor() as threads:
+        with pytest.raises(KeyError), client.transaction() as t:
+            statement = start_sleep(threads, t, a, b, slow)
+            raise KeyError
+        statement.result(120)
         assert not b.closed

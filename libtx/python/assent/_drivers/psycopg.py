@@ -13,7 +13,7 @@ from .._native.runtime import REREAD_MS, Runtime
 from .._native.system import POLLIN, POLLOUT, is_quiet
 from .._rules.gate import POOL_REMEDY, REMEDY
 from .._rules.runs import is_older_than_run, note_adoption
-from .libpq import LibpqLink
+from .libpq import LibpqLink, limit_wait
 from .link import CLEAN_UP_MS, Purpose, failed, find_bound, lost, succeeded, unwrap
 from .patches import find_library
 from .psycopg_sentry import PsycopgSentry, is_in_own_block
@@ -290,9 +290,12 @@ class PsycopgLink(LibpqLink):
         await self._try_lock()
         if self._has_lock and self._pgconn.transaction_status != PQTRANS_ACTIVE:
             return True
+        deadline = time.monotonic() + limit_wait(wait_ms) / 1000
         await self.cancel(wait_ms)
         # Wait for the other thread to release the lock. A suspended stream() never does, so discard its rows.
         await self._await_lock()
+        while not self._has_lock and time.monotonic() < deadline and self._is_silent():
+            await self._await_lock()
         if not self._has_lock and self._is_silent():
             self.shut_down()  # Wake the other thread or task, which would not notice a close.
             await self._await_lock()
