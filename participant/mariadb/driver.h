@@ -184,7 +184,7 @@ struct rm_mariadb_conn {
     uint64_t stamp;                      /* the value of MARIADB_STAMP */
     char server[RM_MARIADB_SERVER_SIZE]; /* the beginning of the server's identity (identity.h); "": unknown */
     uint64_t server_since;               /* when the server started, in its own unix time */
-    uint64_t role_checked_ms;            /* loop time of the last question for the role, or its prompt answer */
+    uint64_t role_checked_ms;            /* the loop time from which RM_MARIADB_ROLE_MS counts */
     struct rm_mariadb_counters before;   /* the session's counters before the current branch began */
     bool is_before_stale; /* an operation may have advanced the counters since `before` was read */
     char gid[GID_SIZE];   /* the prepared branch that a parked connection holds */

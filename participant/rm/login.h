@@ -32,7 +32,7 @@ bool rm_login_awaits_name(const struct rm_conn *c);
  * Otherwise the library is still using it; it is then disconnected and freed later. */
 bool rm_login_abandon(struct rm_conn *c);
 /* Returns whether one of the pool's logins has a thread that will end. A login or look-up that cannot start its
- * own thread then waits, and is tried again at that end. */
+ * own thread waits until that thread ends, and then tries again. */
 bool rm_login_will_free_thread(const struct rm_pool *p);
 
 #endif

@@ -14,7 +14,7 @@ static int refuse(const struct setup *s, const char *one, const char *other, str
                                 : "stop the daemons and delete the directory");
 }
 
-/* Only a folder's machines have numbers yet. Another number shows that the name has a new owner. */
+/* Returns whether the list has the original's name, unless a join folder gives that name another number. */
 static bool is_listed(const struct machines *m, const struct machine *original)
 {
     for (const struct machine *one = m->all; one < m->all + m->n; one++) {
@@ -36,7 +36,7 @@ static bool is_recorded_here(const cJSON *lines, unsigned number)
     return false;
 }
 
-/* Returns 0 if no node of this group answers there. */
+/* Returns the id of the node at the machine's address, or 0 if no node of this group answers. */
 static unsigned ask_node_id(const struct setup *s, struct machine *former)
 {
     struct setup_access access;

@@ -169,7 +169,7 @@ bool place_has_data(const struct setup *s)
     snprintf(path, sizeof path, "%s/" WAL_META_NAME, directory);
     if (access(path, F_OK) == 0 || errno != ENOENT)
         return true;
-    /* Search on, because a flag or a mount in the unit can put the data elsewhere. */
+    /* Check the unit's paths and ask the node, because a flag or a mount can put the data elsewhere. */
     return (s->is_system && has_data_in_unit_paths()) || is_running_in_group(s);
 }
 

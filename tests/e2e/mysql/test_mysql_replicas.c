@@ -170,7 +170,7 @@ SUITE(.set_up = set_up_forgetful, .tear_down = close_kit);
 
 /* The tests */
 
-/* The address moves before the promotion, and the replica crashes on the way. */
+/* The replica crashes, restarts at the source's address, and is promoted only then. */
 TEST(test_semi_synchronous_failover, .set_up = set_up_remembering)
 {
     struct kit_commit_result decided, undecided;
@@ -193,7 +193,7 @@ TEST(test_semi_synchronous_failover, .set_up = set_up_remembering)
     kit_await_admin(&kit, WORLD_ARGS("doctor"), 0, "");
 }
 
-/* The committed branch is still prepared there. */
+/* The committed branch is still prepared on the old source. */
 TEST(test_old_source_returns)
 {
     struct kit_commit_result decided;

@@ -199,8 +199,8 @@ func IsRead(text string) bool {
 	return lexer{rest: text}.isRead() && lexer{rest: text, isMySQL: true}.isRead()
 }
 
-// IsLockFreeRead is IsRead for a query that also locks no rows. MySQL's dialect can only clear a query, because the
-// session's backslash mode and the server's version are unknown.
+// IsLockFreeRead is IsRead for a query that also locks no rows. It uses MySQL's syntax only to rule a lock out,
+// because the session's backslash mode and the server's version are unknown.
 func IsLockFreeRead(text string, isMySQL bool) bool {
 	return IsRead(text) && (!(lexer{rest: text}).locksRows() || isMySQL && isLockFreeInMySQL(text))
 }
