@@ -86,7 +86,7 @@ static bool report_trial(enum trial trial, const char *name)
     else if (trial != TRIAL_PASSED)
         complain(
             "warning: cannot test the folder's %s on its server. If this agent then fails to log in, do not "
-            "join further machines: run setup --group on one that has the valid password",
+            "join further machines: run setup --group on one whose agent can log in",
             name);
     return trial == TRIAL_OUTDATED;
 }
