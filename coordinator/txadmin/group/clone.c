@@ -47,6 +47,17 @@ static unsigned ask_node_id(const struct setup *s, struct machine *former)
     return members_identify(&access.arguments, former->address, &is_empty);
 }
 
+/* Whether the machine of this line in the keys file still exists beside this one. */
+static bool has_original(const struct setup *s, const struct machines *m, const cJSON *lines,
+                         struct machine *original)
+{
+    unsigned node_id = ask_node_id(s, original);
+
+    if (node_id != 0)
+        return machines_may_run(original->number, node_id);
+    return is_listed(m, original) && !is_recorded_here(lines, original->number);
+}
+
 int clone_check_self(const struct setup *s, const struct machines *m, struct tx_error *e)
 {
     cJSON *lines = cJSON_CreateArray();
@@ -55,16 +66,11 @@ int clone_check_self(const struct setup *s, const struct machines *m, struct tx_
     for (const cJSON *line = lines->child; rc == TX_OK && line != NULL; line = line->next) {
         struct machine original;
         char key_file[32];
-        unsigned node_id;
 
         if (!keys_file_read_machine(line, &original))
             continue;
         snprintf(key_file, sizeof key_file, "node%u.key", original.number);
-        if (!setup_has_file(s, key_file) || machines_is_own(&original))
-            continue;
-        node_id = ask_node_id(s, &original);
-        if (node_id != 0 ? machines_may_run(original.number, node_id)
-                         : is_listed(m, &original) && !is_recorded_here(lines, original.number))
+        if (setup_has_file(s, key_file) && !machines_is_own(&original) && has_original(s, m, lines, &original))
             rc = refuse(s, original.host, m->self->host, e);
     }
     cJSON_Delete(lines);
