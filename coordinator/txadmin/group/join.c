@@ -292,9 +292,9 @@ static void warn_of_newer_databases(const struct joining *j)
 }
 
 /* `status` is that of doctor. */
-static enum exit_status report_successor(const struct joining *j, const cJSON *voter, enum exit_status status)
+static enum exit_status report_successor(const struct joining *j, enum exit_status status)
 {
-    if (number_of(voter, "node") != j->replacement.node_id || !json_is_true(voter, "alive")) {
+    if (!json_is_true(members_find_voter(&j->members, j->replacement.node_id), "alive")) {
         complain("the leader does not list this node as a live voter. Check the log of txcoordd, and run setup "
                  "again");
         return EXIT_FINDINGS;
@@ -319,7 +319,7 @@ static enum exit_status report(const struct joining *j)
     output_put_shell_line(s->progress, "Only another machine can test that: txadmin --coordinators ",
                           j->place.address, " status");
     if (s->options->replace)
-        return report_successor(j, voter, status);
+        return report_successor(j, status);
     if (*j->missing != '\0')
         fprintf(s->progress, "\nThis machine is ready. The group grows when setup --join has also run on: %s\n",
                 j->missing);

@@ -10,9 +10,9 @@ enum {
     MACHINE_ADDRESS_SIZE = ADDRESS_LIMIT + 1,
     MACHINE_HOST_LIMIT = ADDRESS_LIMIT - sizeof "tcp://[]:65535",
     MACHINE_LIST_SIZE = MACHINE_LIMIT * MACHINE_ADDRESS_SIZE,
-    /* --replace numbers nodes from here on. Each equals its machine's number modulo the stride, because the
-     * leader indexes tables by that remainder. */
-    MACHINE_FIRST_DRAWN = 1024,
+    /* --replace numbers nodes from here on, above those that operators tend to choose, such as 2001. Each
+     * equals its machine's number modulo the stride, because the leader indexes tables by that remainder. */
+    MACHINE_FIRST_DRAWN = 32768,
     MACHINE_STRIDE = 16,
     MACHINE_CLIENT_PORT = 7401,
     MACHINE_PEER_PORT = 7402,

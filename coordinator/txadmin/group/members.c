@@ -132,7 +132,7 @@ bool members_is_retired(const struct members *g, unsigned number)
 }
 
 /* Goes by the group's keys, because a machine's keys file may lack newer machines. */
-unsigned members_machine_of(const struct members *g, uint64_t node_id)
+unsigned members_match_key(const struct members *g, uint64_t node_id)
 {
     unsigned found = 0;
     const cJSON *k;
@@ -147,6 +147,27 @@ unsigned members_machine_of(const struct members *g, uint64_t node_id)
             found = number;
     }
     return found != 0 ? found : (unsigned)node_id;
+}
+
+bool members_has_node(const struct members *g, uint64_t node_id)
+{
+    const cJSON *node;
+
+    cJSON_ArrayForEach(node, g->nodes)
+    {
+        if (number_of(node, "node") == node_id)
+            return true;
+    }
+    return false;
+}
+
+/* A replacement joins only after its predecessor has left. So a member beside the machine's first node was
+ * numbered by hand. */
+unsigned members_machine_of(const struct members *g, uint64_t node_id)
+{
+    unsigned number = members_match_key(g, node_id);
+
+    return members_has_node(g, number) && members_has_node(g, node_id) ? (unsigned)node_id : number;
 }
 
 unsigned members_find_rival(const struct members *g, unsigned number)

@@ -23,7 +23,7 @@
     "operations/install.md"
 
 enum {
-    DRAW_LIMIT = 32768,     /* leaves room for at least 128 successors */
+    DRAW_LIMIT = 49152,     /* leaves room for at least 64 successors */
     STEP_LIMIT = 16,        /* in strides */
     SILENCE_WAIT_MS = 5000, /* the leader counts a dead node as alive for 2 s */
     SILENCE_POLL_MS = 250,
@@ -41,16 +41,16 @@ static unsigned choose_number(unsigned machine, unsigned predecessor)
            MACHINE_STRIDE * randombytes_uniform((DRAW_LIMIT - MACHINE_FIRST_DRAWN) / MACHINE_STRIDE);
 }
 
-/* Returns the machine's member, with or without a vote, unless that is the new node. */
+/* Returns the machine's member, with or without a vote, or NULL once the new node has joined. */
 static const cJSON *find_predecessor(const struct replacement *r)
 {
     const cJSON *node;
 
+    if (members_has_node(r->members, r->node_id))
+        return NULL;
     cJSON_ArrayForEach(node, r->members->nodes)
     {
-        uint64_t id = number_of(node, "node");
-
-        if (id != r->node_id && members_machine_of(r->members, id) == r->machines->self->number)
+        if (members_machine_of(r->members, number_of(node, "node")) == r->machines->self->number)
             return node;
     }
     return NULL;
@@ -137,7 +137,7 @@ static int check_group(const struct replacement *r, const struct arguments *a, s
         cJSON *status;
         bool is_old;
 
-        if (members_machine_of(r->members, number_of(node, "node")) == self->number) {
+        if (members_match_key(r->members, number_of(node, "node")) == self->number) {
             if (check_is_own_node(r, node, e) != TX_OK)
                 return e->code;
             continue;
@@ -164,7 +164,7 @@ static int number_node(struct replacement *r, unsigned own, struct tx_error *e)
 
     if (!place_has_data(r->setup))
         r->node_id = is_drawn && own > member ? own : choose_number(self->number, member);
-    else if (member != 0 && member != own)
+    else if (member != 0 && !members_has_node(r->members, own))
         return err_set(e, TX_EREFUSED,
                        "node %u is the member for %s, but this machine has the data of another node. If it was "
                        "replaced, shut it down for good",

@@ -13,6 +13,8 @@ from hosts import BANKS, TRANSFER, Host, address_of, shell, sql, until
 
 NewHosts = Callable[..., list[Host]]
 REPLACE = "--join saved --replace"
+FIRST_DRAWN = 32768
+FITS_M1 = 65521  # --replace could give m1 this number, but not at its first draw
 
 
 def save(host: Host) -> str:
@@ -41,6 +43,17 @@ def lead(host: Host) -> None:
         return status_of(host)["role"] == "leader"
 
     until(is_leader)
+
+
+def renumber(host: Host, leader: Host, number: int) -> None:
+    """Lets the node rejoin by hand, with its old key and a new number."""
+    lead(leader)
+    leader.run(f"txadmin node remove {status_of(host)['node']}")
+    host.kill_programs()
+    shutil.rmtree(host.node / "data")
+    host.run(f"""sed -i 's/^node_id.*/node_id = {number}/' "$node/txcoordd.conf"
+                 setsid -f txcoordd --config "$node/txcoordd.conf" >renumbered.log 2>&1""")
+    leader.run(f"txadmin node add {number} tcp://{host.name}:7402; txadmin node list --wait")
 
 
 def move_name(hosts: list[Host], old: str, new: str) -> None:
@@ -92,7 +105,7 @@ def test_the_first_machine_returns_with_its_own_settings(three: list[Host], new_
     assert "add --replace" in m1.setup("--join saved", 1) and not list(m1.node.iterdir())
     assert "lacks the address of http_listen" in m1.setup(REPLACE)
     *others, number = m2.voters()
-    assert others == [2, 3] and number >= 1024 and number % 16 == 1
+    assert others == [2, 3] and number >= FIRST_DRAWN and number % 16 == 1
     assert f'name = "agent{number}"' in m1.read("txagentd.conf") and 'weight = "3"' in m1.read("txagentd.conf")
     with closing(HTTPConnection(address_of("m1"), 9401, timeout=60)) as http:
         http.request("GET", "/metrics", headers={"Authorization": f"Bearer {7:032}"})
@@ -117,7 +130,7 @@ def test_all_machines_are_replaced_under_load(three: list[Host], new_hosts: NewH
             three[i].setup(REPLACE)
             await_commits()
         voters = three[0].voters()
-        assert len(voters) == 3 and min(voters) >= 1024
+        assert len(voters) == 3 and min(voters) >= FIRST_DRAWN
         until(lambda: {a["agent"] for r in three[0].ask("resources")["resources"] for a in r["served_by"]}
               == {f"agent{number}" for number in voters})
         for host in three:
@@ -245,6 +258,30 @@ def test_a_node_at_another_address_is_not_removed(three: list[Host], new_hosts: 
     voters = m1.voters()
     m4.destroy()
     assert "but another address" in give(m2, folder).setup(REPLACE, 1) and m1.voters() == voters
+
+
+def test_a_node_that_was_numbered_by_hand_is_no_replacement(three: list[Host], new_hosts: NewHosts) -> None:
+    m1, m2, m3 = three
+    form(*three)
+    folder = save(m1)
+    renumber(m3, m2, FITS_M1)
+    m2.setup(GROUP)
+    m1 = reinstall(m1, folder, new_hosts)
+    assert "but another address" in m1.setup(REPLACE, 1) and m2.voters() == [1, 2, FITS_M1]
+
+
+def test_a_repeated_replacement_removes_no_other_node(three: list[Host], new_hosts: NewHosts) -> None:
+    m1, m2, m3 = three
+    form(*three)
+    renumber(m3, m2, 2001)
+    m1 = reinstall(m1, save(m1), new_hosts)
+    m1.setup(REPLACE)
+    m2.setup(GROUP)
+    renumber(m3, m2, FITS_M1)
+    voters = m2.voters()
+    lead(m2)
+    m3.kill_programs()
+    assert "is a voter again" in m1.setup(REPLACE, None) and m2.voters() == voters
 
 
 def test_two_of_five_are_replaced(new_hosts: NewHosts) -> None:
