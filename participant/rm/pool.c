@@ -302,9 +302,13 @@ void rm_conn_break(struct rm_conn *c)
 
 void rm_conn_heard(struct rm_conn *c)
 {
-    c->pool->heard_ms = rm_pool_now(c->pool);
-    if (!c->is_trial || c->state != RM_CONN_OPENING)
-        c->pool->served_ms = c->pool->heard_ms;
+    struct rm_pool *p = c->pool;
+    /* Count an operator's trial, because it keeps the pool from probing with a login of its own. */
+    bool seeks_failover = c->state == RM_CONN_OPENING && c->is_trial && p->trials == NULL;
+
+    p->heard_ms = rm_pool_now(p);
+    if (!seeks_failover)
+        p->served_ms = p->heard_ms;
 }
 
 void rm_conn_retire(struct rm_conn *c)

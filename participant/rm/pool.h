@@ -135,7 +135,7 @@ struct rm_pool {
     char host[256];        /* the name from rm_resolve(), or "" */
     rm_resolve_cb resolved;
     uint64_t heard_ms, probed_ms; /* when the server last answered on any connection; when it was last probed */
-    uint64_t served_ms;           /* like heard_ms, but without trial logins */
+    uint64_t served_ms;           /* like heard_ms, but without the logins that look for a failover */
     uint64_t n_logins;            /* attempts to connect so far */
     unsigned n_conns, n_opening;
     unsigned n_login_threads;    /* including those of abandoned logins */

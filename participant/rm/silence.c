@@ -61,8 +61,8 @@ static bool pool_is_silent(const struct rm_pool *p, uint64_t now)
 {
     for (const struct rm_conn *c = p->conns; c != NULL; c = c->next) {
         /* An answer in the same millisecond counts for a login, which can be that fast. It does not count for
-         * cleaning, which begins right after the connection's last answer. Nor does a trial login, because a
-         * firewall may have forgotten only the old connections. */
+         * cleaning, which begins right after the connection's last answer. Nor does a login that looks for a
+         * failover, because a firewall may have forgotten only the old connections. */
         bool has_heard = c->state == RM_CONN_OPENING ? p->heard_ms >= c->since_ms : p->served_ms > c->since_ms;
 
         if (c->op == NULL && !rm_login_awaits_name(c) && conn_is_overdue(c, now) && !has_heard)

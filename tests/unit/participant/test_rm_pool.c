@@ -91,8 +91,7 @@ static void note_dropped(struct rm_operation *op, int code, const char *text)
     kit_log(&k, "%c:%s(%.15s) ", (int)(op - x.operations), name, text);
 }
 
-/* Advances the clock by `ms`, compares the log with `expected`, and clears it. */
-static void expect_after(uint64_t ms, const char *expected)
+static void pass_time(uint64_t ms)
 {
     uint64_t end = kit_clock.now + ms;
 
@@ -101,6 +100,12 @@ static void expect_after(uint64_t ms, const char *expected)
         while (kit_fire())
             uv_run(&k.loop, UV_RUN_NOWAIT);
     } while (kit_clock.now < end);
+}
+
+/* Advances the clock by `ms`, compares the log with `expected`, and clears it. */
+static void expect_after(uint64_t ms, const char *expected)
+{
+    pass_time(ms);
     assert_string_equal(k.log, expected);
     k.log[0] = '\0';
 }
@@ -553,15 +558,22 @@ static void note_probe(struct rm_conn *c)
     kit_log(&k, "probe%u ", ((struct noted_conn *)c)->number);
 }
 
+/* Like begin(). The first probe is due after RM_PROBE_MS. */
+static void begin_probing(unsigned idle)
+{
+    static struct rm_gate gate;
+
+    gate = (struct rm_gate){.generation = 1, .standing = STANDING_PRIMARY};
+    begin(idle);
+    x.pool.options.gate = &gate;
+    x.pool.probed_ms = rm_pool_now(&x.pool);
+    x.ops.probe = note_probe;
+}
+
 TEST(test_a_warm_pool_tries_its_other_addresses_after_one_probe)
 {
-    struct rm_gate gate = {.generation = 1, .standing = STANDING_PRIMARY};
-
     for (int n_addresses = 1; n_addresses <= 2; n_addresses++) {
-        begin(4);
-        x.pool.options.gate = &gate;
-        x.pool.probed_ms = rm_pool_now(&x.pool);
-        x.ops.probe = note_probe;
+        begin_probing(4);
         x.ops.has_several_addresses = n_addresses > 1 ? has_several : NULL;
         expect_after(RM_PROBE_MS, "probe1 ");
         rm_conn_heard(conn(1));
@@ -580,12 +592,7 @@ static bool note_look_up(void *c)
 
 TEST(test_an_unanswered_probe_looks_a_single_address_up_once)
 {
-    struct rm_gate gate = {.generation = 1, .standing = STANDING_PRIMARY};
-
-    begin(4);
-    x.pool.options.gate = &gate;
-    x.pool.probed_ms = rm_pool_now(&x.pool);
-    x.ops.probe = note_probe;
+    begin_probing(4);
     x.ops.has_several_addresses = note_look_up;
     expect_after(2 * RM_PROBE_MS, "probe1 look_up1 probe2 ");
     end();
@@ -594,12 +601,7 @@ TEST(test_an_unanswered_probe_looks_a_single_address_up_once)
 /* A firewall has forgotten the pool's connections, while new logins work. */
 TEST(test_a_trial_login_is_no_sign_of_life_for_old_connections)
 {
-    struct rm_gate gate = {.generation = 1, .standing = STANDING_PRIMARY};
-
-    begin(4);
-    x.pool.options.gate = &gate;
-    x.pool.probed_ms = rm_pool_now(&x.pool);
-    x.ops.probe = note_probe;
+    begin_probing(4);
     x.ops.has_several_addresses = has_several;
     expect_after(RM_PROBE_MS + RM_UNANSWERED_MS, "probe1 +5 ");
     assert_int_equal(conn(5)->dial.pace, DIAL_QUICK);
@@ -607,6 +609,25 @@ TEST(test_a_trial_login_is_no_sign_of_life_for_old_connections)
     expect_after(RM_CONNECT_TIMEOUT_MS - RM_UNANSWERED_MS - RM_TICK_MS, "probe2 probe3 probe4 ");
     expect_after(RM_TICK_MS, "down:connection lost: the server, or a proxy in front of it, does not answer "
                              "-1 -2 -3 -4 ");
+    end();
+}
+
+/* The operator's logins take the place of the pool's own, which would have shown that the server is alive. */
+TEST(test_an_operators_login_keeps_a_branch_beside_a_stalled_connection)
+{
+    begin_probing(2);
+    submit("1");
+    expect("1@1 ");
+    for (unsigned ms = 0; ms <= RM_PROBE_MS + RM_CONNECT_TIMEOUT_MS; ms += RM_PROBE_MS / 2) {
+        rm_pool_try_login((struct rm *)&x.pool, note_login, &k);
+        kit_fire();
+        rm_conn_heard(conn(x.opened));
+        rm_conn_ready(conn(x.opened));
+        pass_time(RM_PROBE_MS / 2);
+    }
+    assert_null(x.conns[2]);
+    assert_non_null(x.conns[1]);
+    assert_true(x.pool.up);
     end();
 }
 
