@@ -621,10 +621,15 @@ static int node_prepare(struct tx_error *e)
         rc = data_dir_prepare(settings->data_dir, e);
     if (rc == TX_OK)
         rc = restore_check(settings->data_dir, e);
-    if (rc == TX_OK && settings->restore != NULL)
-        rc = restore_open(&node.restore, settings->restore, settings->restore_point, settings->restore_partial,
-                          settings->data_dir, e);
     return rc;
+}
+
+static int read_backup(struct tx_error *e)
+{
+    if (settings->restore == NULL)
+        return TX_OK;
+    return restore_open(&node.restore, settings->restore, settings->restore_point, settings->restore_partial,
+                        settings->data_dir, e);
 }
 
 /* Runs --check. It skips the log, which a running node owns, and process_harden(), so that root can read the
@@ -633,6 +638,8 @@ static int node_check(struct tx_error *e)
 {
     int rc = node_prepare(e);
 
+    if (rc == TX_OK)
+        rc = read_backup(e);
     if (rc == TX_OK)
         rc = audit_check(settings->audit_log, e);
     if (rc == TX_OK)
@@ -679,6 +686,8 @@ int main(int argc, char **argv)
         rc = await_own_names(&is_stopped, &e);
     if (is_stopped)
         goto out;
+    if (rc == TX_OK)
+        rc = read_backup(&e);
     if (rc == TX_OK && node.restore != NULL)
         rc = restore_mark(node.restore, &e);
     if (rc != TX_OK)
