@@ -42,8 +42,7 @@ def assert_free():
 
 @pytest.fixture(autouse=True)
 def no_patience_ends(monkeypatch):
-    monkeypatch.setattr("assent._drivers.asyncpg.PATIENCE_SECONDS", 3600)
-    monkeypatch.setattr("assent._drivers.libpq.PATIENCE_MS", HOUR_MS)
+    monkeypatch.setattr("assent._drivers.link.PATIENCE_MS", HOUR_MS)
 
 
 def use_up_timeout(monkeypatch):
@@ -135,7 +134,7 @@ async def test_a_slow_cancel_of_asyncpg_arrives(is_given_up, monkeypatch):
 
     send = asyncpg.connect_utils._cancel
     monkeypatch.setattr("asyncpg.connect_utils._cancel", send_late)
-    monkeypatch.setattr("assent._drivers.asyncpg.CLEAN_UP_MS", 1)
+    monkeypatch.setattr("assent._drivers.link.LEAST_PATIENCE_MS", 1)
     async with assent.AsyncClient() as client, open_pools("asyncpg") as take, take() as (a, b):
         with pytest.raises(KeyError):
             async with client.transaction() as t:
@@ -151,17 +150,21 @@ async def test_a_slow_cancel_of_asyncpg_arrives(is_given_up, monkeypatch):
         assert n_running == 0
 
 
-def test_a_slow_cancel_keeps_the_connection(client, a, b, monkeypatch):
+@pytest.mark.parametrize(("has_timed_out", "cancel_ms"), [(False, 10_000), (True, 4000)])
+def test_a_slow_cancel_keeps_the_connection(client, a, b, monkeypatch, has_timed_out, cancel_ms):
     def prepare_late(link):
         send = prepare(link)
+        clock.return_value = cancel_ms
         return lambda: (time.sleep(0.3), send())
 
-    prepare = LibpqLink._prepare_cancel
+    prepare, clock = LibpqLink._prepare_cancel, Mock(return_value=0)
     monkeypatch.setattr(LibpqLink, "_prepare_cancel", prepare_late)
-    monkeypatch.setattr("assent._drivers.libpq.CLEAN_UP_MS", 1)
+    monkeypatch.setattr("assent._drivers.libpq.read_clock_ms", clock)
     with concurrent.futures.ThreadPoolExecutor() as threads:
         with pytest.raises(KeyError), client.transaction() as t:
             statement = start_sleep(threads, t, a, b)
+            if has_timed_out:
+                use_up_timeout(monkeypatch)
             raise KeyError
         assert "canceling statement" in str(statement.exception(120))
         assert not b.closed

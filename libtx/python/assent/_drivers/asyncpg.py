@@ -13,10 +13,8 @@ from .._native.libtx import (TXN_ADOPT, TXN_BEGUN, TXN_IDLE, TX_COPY_VALUE, TX_L
 from .._native.runtime import Runtime
 from .asyncpg_session import SESSIONS, find_session, hear_warnings, muting
 from .coroutine_link import CoroutineLink
-from .link import CLEAN_UP_MS, Purpose, failed, succeeded, unwrap
+from .link import Purpose, failed, limit_wait, succeeded, unwrap
 from .patches import find_library
-
-PATIENCE_SECONDS = 30  # for a cancelled statement, and for the link's own BEGIN and ROLLBACK
 
 # PostgreSQL's manual, "COPY", "Binary Format": the signature, the flags, and the length of an extension.
 COPY_HEADER = struct.Struct("!11sii")
@@ -94,7 +92,7 @@ class AsyncpgLink(CoroutineLink):
         """Close the connection after an error or a timeout. libtx reports the loss at its next request."""
         import asyncio
         try:
-            async with asyncio.timeout(min(wait_ms / 1000, PATIENCE_SECONDS)):
+            async with asyncio.timeout(limit_wait(wait_ms) / 1000):
                 yield
         except Exception:
             self.close()
@@ -177,7 +175,6 @@ class AsyncpgLink(CoroutineLink):
         # Ignore the error of a terminated connection, which has no status. A lost one keeps its last.
         with contextlib.suppress(self.driver_error, AttributeError):
             self._has_left = self._has_begun and not self.connection.is_in_transaction()
-        wait_ms = max(wait_ms, CLEAN_UP_MS)
         if not await self._is_busy(wait_ms):
             return True
         import asyncio
@@ -198,7 +195,7 @@ class AsyncpgLink(CoroutineLink):
             closing = asyncio.ensure_future(self.connection.close())
             while self._session.n_calls and not closing.done():
                 await asyncio.wait([closing], timeout=1)
-            await asyncio.wait_for(closing, PATIENCE_SECONDS)
+            await asyncio.wait_for(closing, limit_wait(math.inf) / 1000)
 
     async def give_back(self, is_clean: bool) -> None:
         """End the link's `Transaction`, or leave an empty transaction for the connection's framework to end.

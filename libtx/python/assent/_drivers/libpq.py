@@ -13,16 +13,10 @@ from .._native.libtx import TX_POSTGRESQL, call, libtx
 from .._native.runtime import THREADS, Operation
 from .._native.system import read_clock_ms
 from ..errors import Error
-from .link import CLEAN_UP_MS, Link
+from .link import Link, limit_wait
 from .watchdog import shut_down
 
-PATIENCE_MS = 30_000  # the longest wait for a cancel request or its statement
-
 _log = logging.getLogger("assent")
-
-
-def limit_wait(wait_ms: int) -> int:
-    return min(max(wait_ms, CLEAN_UP_MS), PATIENCE_MS)
 
 
 class LibpqLink(Link):

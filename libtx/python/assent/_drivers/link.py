@@ -14,13 +14,20 @@ from .._native.libtx import TX_REPLY_ERROR, TX_REPLY_LOST, TX_REPLY_OK, TxReply,
 from .._native.runtime import Awaited, Runtime
 from ..errors import UsageError
 
-CLEAN_UP_MS = 2000  # the wait for a cancel request or its statement, even after the transaction's timeout
+# The bounds of the wait for a cancel request or its statement. The lower one holds even after the transaction's
+# timeout, because PgBouncer drops a cancel whose connection has closed.
+LEAST_PATIENCE_MS = 5000
+PATIENCE_MS = 30_000
 
 
 class Purpose(enum.Enum):
     OWN = enum.auto()  # a branch on the program's own connection, whose commit() and rollback() must raise
     MANAGED = enum.auto()  # a branch on a framework's connection, which the framework's hooks may have used
     SNAPSHOT = enum.auto()  # libtx must get the connection idle, and begins its transaction
+
+
+def limit_wait(wait_ms: float) -> int:
+    return int(min(max(wait_ms, LEAST_PATIENCE_MS), PATIENCE_MS))
 
 
 def _encode(text: str | bytes | None) -> bytes | None:
@@ -124,7 +131,7 @@ class Link(abc.ABC):
     async def seize(self, wait_ms: int) -> bool:
         """Make others wait until `give_back()`, if the driver can. False: it had to cancel a statement.
 
-        A cancel gets `wait_ms`, but at least CLEAN_UP_MS, and at most 30 s.
+        A cancel gets `limit_wait(wait_ms)`.
         """
 
     @abc.abstractmethod

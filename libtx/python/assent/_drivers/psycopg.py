@@ -13,8 +13,8 @@ from .._native.runtime import REREAD_MS, Runtime
 from .._native.system import POLLIN, POLLOUT, is_quiet
 from .._rules.gate import POOL_REMEDY, REMEDY
 from .._rules.runs import is_older_than_run, note_adoption
-from .libpq import LibpqLink, limit_wait
-from .link import CLEAN_UP_MS, Purpose, failed, find_bound, lost, succeeded, unwrap
+from .libpq import LibpqLink
+from .link import Purpose, failed, find_bound, limit_wait, lost, succeeded, unwrap
 from .patches import find_library
 from .psycopg_sentry import PsycopgSentry, is_in_own_block
 from .sentry import PQTRANS_ACTIVE, PQTRANS_IDLE, PQTRANS_INTRANS, note_refusal
@@ -24,6 +24,7 @@ PGRES_COMMAND_OK, PGRES_TUPLES_OK, PGRES_FATAL_ERROR, PGRES_SINGLE_TUPLE, PGRES_
 PG_DIAG_SQLSTATE, PG_DIAG_MESSAGE_PRIMARY = b"CM"
 
 RESET_SECONDS = 30
+CLEAN_UP_SECONDS = 2  # for a cancelled statement to release the lock, and for its remaining rows
 LOCK_POLL_MS = 5
 ENDING_METHODS = "commit", "rollback", "tpc_prepare", "tpc_commit", "tpc_rollback"
 TPC_NAME = "assent"  # It never reaches the server.
@@ -300,12 +301,12 @@ class PsycopgLink(LibpqLink):
             self.shut_down()  # Wake the other thread or task, which would not notice a close.
             await self._await_lock()
         if self._pgconn.transaction_status == PQTRANS_ACTIVE:
-            await self._discard_results(CLEAN_UP_MS / 1000)
+            await self._discard_results(CLEAN_UP_SECONDS)
         self._is_shared = not self._has_lock
         return False
 
     async def _await_lock(self) -> None:
-        deadline = time.monotonic() + CLEAN_UP_MS / 1000
+        deadline = time.monotonic() + CLEAN_UP_SECONDS
         while not self._has_lock and time.monotonic() < deadline:
             await self.runtime.wait([], LOCK_POLL_MS)
             await self._try_lock()

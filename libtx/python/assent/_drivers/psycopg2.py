@@ -12,8 +12,8 @@ from .._native.libtx import (TXN_ADOPT, TXN_BEGUN, TXN_IDLE, TXN_READ_ONLY, TX_R
 from .._native.runtime import Runtime
 from .._native.system import read_clock_ms
 from .._rules.sql import ends_transaction
-from .libpq import LibpqLink, limit_wait
-from .link import Purpose, failed, lost, succeeded, unwrap
+from .libpq import LibpqLink
+from .link import Purpose, failed, limit_wait, lost, succeeded, unwrap
 from .watchdog import Watch
 
 LEAVE_MS = 2000  # the longest that a silent server's clean-up delays the other branches
