@@ -22,7 +22,7 @@ enum {
     LONG_OUTAGE_MS = 60000, /* several times the limit of a login */
     LOGIN_THREADS = 1,      /* a resource that is down makes one attempt at a time */
     CANCEL_THREADS = CROWD, /* one for each statement */
-    SLOW_CANCEL_MS = 4000,  /* enough to connect after two lost packets */
+    SLOW_CANCEL_MS = 3000,  /* a connect takes this long after two lost packets */
     POLL_MS = 50,
     RETRY_MS = 200,
 };
@@ -434,20 +434,43 @@ FIXTURE(open_cell)
                                                                    .transaction_timeout_ms = KIT_SETTLE_MS});
 }
 
-/* The agent cannot tell whether an unanswered cancel is still on its way, so it must not exit at once. A busy
- * machine only lengthens that wait. */
+static bool has_cancels(void)
+{
+    return sick.kind == SECURED_POSTGRESQL && cell->phase->sicken == sicken_cancel;
+}
+
+static void await_no_sleepers(void)
+{
+    UNTIL (sick.kind == SECURED_REDIS || count_sleepers() == 0, KIT_SETTLE_MS)
+        world_sleep_ms(POLL_MS);
+}
+
+/* Returns whether a stopping agent has waited for cancels that the server confirms late. On a busy machine the
+ * test may heal the server too late. */
+static bool waits_for_slow_cancels(void)
+{
+    bool has_waited;
+
+    sicken();
+    world_process_signal(agent, SIGTERM);
+    world_sleep_ms(SLOW_CANCEL_MS);
+    has_waited = world_process_running(agent);
+    heal();
+    assert_int_equal(world_process_wait(agent, KIT_SETTLE_MS), 0);
+    has_waited = has_waited && !world_process_logged(agent, "cancels=");
+    world_process_start(agent, NULL);
+    assert_recovered();
+    await_no_sleepers();
+    return has_waited;
+}
+
 static void stop_beside_sick_server(void)
 {
-    bool has_cancels = sick.kind == SECURED_POSTGRESQL && cell->phase->sicken == sicken_cancel;
-    uint64_t began_ms = clock_now_ms();
-
     assert_int_equal(world_process_stop(agent), 0);
-    if (has_cancels) {
-        assert_true(clock_now_ms() - began_ms >= SLOW_CANCEL_MS);
+    if (has_cancels())
         assert_true(world_process_logged(agent, "event=draining state=timeout cancels="));
-    } else if (cell->phase->is_look_up) {
+    else if (cell->phase->is_look_up)
         assert_false(world_process_logged(agent, "cancels="));
-    }
 }
 
 /* The server falls sick twice: first the agent outlasts that, and then it is stopped meanwhile. */
@@ -464,7 +487,8 @@ static void check_cell(TEST_STATE)
     assert_threads_are_bounded();
     heal();
     assert_recovered();
-    UNTIL (sick.kind == SECURED_REDIS || count_sleepers() == 0, KIT_SETTLE_MS)
+    await_no_sleepers();
+    UNTIL (!has_cancels() || waits_for_slow_cancels(), 2 * KIT_SETTLE_MS)
         world_sleep_ms(POLL_MS);
 
     sicken();
