@@ -129,8 +129,9 @@ class Banks:
     def balances(self, account=1):
         return balances(account, [BANK_A, self.bank])
 
-    def read_log(self):
-        return "".join(sql(admin(bank), "SELECT pg_read_file('/proc/self/fd/2')") for bank in (BANK_A, BANK_B))
+    def count_warnings(self):
+        logs = (sql(admin(bank), "SELECT pg_read_file('/proc/self/fd/2')") for bank in (BANK_A, BANK_B))
+        return sum(log.count("WARNING") for log in logs)
 
     def check_pools(self):
         assert (self.a.pool.checkedout(), self.b.pool.checkedout(), self.returned_in_branch) == (0, 0, [])

@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import inspect
+import re
 from unittest import mock
 
 import assent
@@ -61,7 +62,8 @@ def test_psycopg2_adds_no_begin_after_it_has_left_early(client, a, b, monkeypatc
     with client.transaction() as t:
         move(t, a, b)
         sql(b, "SET LOCAL client_encoding = UTF8")
-    assert "cannot run inside" not in sql(admin(BANK_B), "SELECT pg_read_file('/proc/self/fd/2', -2000, 2000)")
+    log = sql(admin(BANK_B), "SELECT pg_read_file('/proc/self/fd/2', -2000, 2000)")
+    assert not re.search(rf"\[{b.info.backend_pid}\] .*cannot run inside", log)
     assert balances() == MOVED
     assert_usable(b)
 

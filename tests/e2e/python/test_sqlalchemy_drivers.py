@@ -19,7 +19,7 @@ def banks(request, client):
 @pytest.mark.parametrize("url", DRIVERS + ["mariadb+pymysql", "mysql+mysqldb"] * (not IS_MYSQL))
 def test_it_commits_and_rolls_back_without_a_warning(client, url, caplog):
     with open_banks(url, client, pool_pre_ping=True) as banks:
-        log = banks.read_log()
+        n_warnings = banks.count_warnings()
         for _ in range(2):
             banks.run(transfer)
             assert banks.t.is_completed
@@ -27,7 +27,7 @@ def test_it_commits_and_rolls_back_without_a_warning(client, url, caplog):
                 banks.run(fail_after(transfer))
             banks.run(lambda session: session.get(Payee, 1))
         assert banks.balances() == [980, 1020]
-    assert "WARNING" not in banks.read_log()[len(log):] and not caplog.records
+    assert banks.count_warnings() == n_warnings and not caplog.records
 
 
 def test_a_refused_prepare_rolls_back(banks):
