@@ -229,8 +229,8 @@ TEST(test_many_sessions_are_swept_in_steps)
         const struct record expire = {RECORD_EXPIRE_SESSION, k->session + i,
                                       .at_ms = i <= YOUNG ? KIT_WALL + k->now : 1};
 
-        ledger_apply(l, 1, &open, &(struct ledger_result){0});
-        ledger_apply(l, 1, &expire, &(struct ledger_result){0});
+        assert_int_equal(ledger_apply(l, 1, &open, &(struct ledger_result){0}), TX_OK);
+        assert_int_equal(ledger_apply(l, 1, &expire, &(struct ledger_result){0}), TX_OK);
     }
     kit_pass(k, 1100);
     ledger_count(l, &c);
