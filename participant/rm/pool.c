@@ -209,7 +209,8 @@ void rm_conn_ready(struct rm_conn *c)
         rm_conn_retire(p->outgoing);
     } else {
         /* See rm_pool_has_room_for_trial() for the first case. A trial must not make the pool grow. */
-        c->is_retired = p->n_conns > p->options.connections || (c->is_trial && pool_count_free(p) > 0);
+        c->is_retired =
+            p->n_conns > p->options.connections || (c->purpose != RM_FOR_WORK && pool_count_free(p) > 0);
     }
     rm_conn_enter(c, RM_CONN_IDLE);
     p->backoff_ms = RM_BACKOFF_MS;
@@ -257,22 +258,24 @@ static bool pool_needs_patience(const struct rm_pool *p, const struct dial *fail
     return open != NULL ? dial_has_passed(failed, &open->dial.present) : failed->n_silent > 0;
 }
 
-static void pool_end_login(struct rm_pool *p, bool is_trial, const struct dial *failed, const char *why)
+static void pool_end_login(struct rm_pool *p, enum rm_conn_purpose purpose, const struct dial *failed,
+                           const char *why)
 {
     if (failed->pace == DIAL_PATIENT)
         return; /* the ordinary logins report failures, and set the pauses */
     if (failed->has_skipped && !p->closing) {
-        rm_pool_dial(p, is_trial, (struct dial){.pace = failed->pace, .tries_all = true});
+        rm_pool_dial(p, purpose, (struct dial){.pace = failed->pace, .tries_all = true});
         return;
     }
     pool_failed(p, why);
     if (pool_needs_patience(p, failed))
-        rm_pool_dial(p, is_trial, (struct dial){.pace = DIAL_PATIENT});
+        rm_pool_dial(p, purpose, (struct dial){.pace = DIAL_PATIENT});
 }
 
 void rm_conn_close(struct rm_conn *c, int code, const char *why)
 {
-    bool was_opening = c->state == RM_CONN_OPENING, is_trial = c->is_trial;
+    bool was_opening = c->state == RM_CONN_OPENING;
+    enum rm_conn_purpose purpose = c->purpose;
     const struct dial dial = c->dial;
     struct rm_operation *op = c->op;
     struct rm_pool *p = c->pool;
@@ -281,7 +284,7 @@ void rm_conn_close(struct rm_conn *c, int code, const char *why)
     snprintf(text, sizeof text, "%s", why);
     conn_free(c, text);
     if (was_opening)
-        pool_end_login(p, is_trial, &dial, text);
+        pool_end_login(p, purpose, &dial, text);
     else if (p->n_conns == p->n_opening)
         p->retry_at_ms = 0; /* the next attempt shows whether the resource is down, so it must not wait */
     if (op != NULL)
@@ -302,13 +305,10 @@ void rm_conn_break(struct rm_conn *c)
 
 void rm_conn_heard(struct rm_conn *c)
 {
-    struct rm_pool *p = c->pool;
-    /* Count an operator's trial, because it keeps the pool from probing with a login of its own. */
-    bool seeks_failover = c->state == RM_CONN_OPENING && c->is_trial && p->trials == NULL;
-
-    p->heard_ms = rm_pool_now(p);
-    if (!seeks_failover)
-        p->served_ms = p->heard_ms;
+    c->pool->heard_ms = rm_pool_now(c->pool);
+    /* Count an operator's trial too, because it keeps the pool from probing with a login of its own. */
+    if (c->purpose != RM_FOR_FAILOVER || c->state != RM_CONN_OPENING)
+        c->pool->served_ms = c->pool->heard_ms;
 }
 
 void rm_conn_retire(struct rm_conn *c)
@@ -452,7 +452,7 @@ bool rm_pool_has_room_for_trial(const struct rm_pool *p)
     return pool_count_ordinary_logins(p) == 0 && p->n_conns - p->n_opening <= p->options.connections;
 }
 
-void rm_pool_dial(struct rm_pool *p, bool is_trial, struct dial how)
+void rm_pool_dial(struct rm_pool *p, enum rm_conn_purpose purpose, struct dial how)
 {
     struct rm_conn *c = calloc(1, p->ops->conn_size);
 
@@ -461,7 +461,7 @@ void rm_pool_dial(struct rm_pool *p, bool is_trial, struct dial how)
         return;
     }
     *c = (struct rm_conn){
-        .pool = p, .state = RM_CONN_OPENING, .since_ms = rm_pool_now(p), .is_trial = is_trial, .fd = -1};
+        .pool = p, .state = RM_CONN_OPENING, .since_ms = rm_pool_now(p), .purpose = purpose, .fd = -1};
     c->dial = (struct dial){
         .has_several = p->ops->has_several_addresses, .arg = c, .pace = how.pace, .tries_all = how.tries_all};
     if (how.pace == DIAL_PATIENT)
@@ -474,9 +474,9 @@ void rm_pool_dial(struct rm_pool *p, bool is_trial, struct dial how)
     p->ops->connect(c);
 }
 
-static void pool_open_conn(struct rm_pool *p, bool is_trial)
+static void pool_open_conn(struct rm_pool *p, enum rm_conn_purpose purpose)
 {
-    rm_pool_dial(p, is_trial, (struct dial){0});
+    rm_pool_dial(p, purpose, (struct dial){0});
 }
 
 static void pool_connect(struct rm_pool *p)
@@ -487,10 +487,10 @@ static void pool_connect(struct rm_pool *p)
            pool_size(p) < p->options.connections) {
         /* Keep the new connection even if another one takes the work, or each short wait would cost a login. */
         pool_keep(p, pool_size(p) + 1);
-        pool_open_conn(p, false);
+        pool_open_conn(p, RM_FOR_WORK);
     }
     if (p->trials != NULL && rm_pool_has_room_for_trial(p))
-        pool_open_conn(p, true);
+        pool_open_conn(p, RM_FOR_OPERATOR);
 }
 
 /* Returns how many connections the pool has not needed within the idle timeout. */
@@ -546,7 +546,7 @@ static void pool_serve_login(struct rm_pool *p, struct rm_operation *op)
         if (pool_size(p) >= p->options.connections && exceeds_spare && (c = rm_pool_find_idle(p, NULL)) != NULL)
             rm_conn_lost(c, "replaced by a new session");
         if (pool_size(p) < p->options.connections)
-            pool_open_conn(p, false);
+            pool_open_conn(p, RM_FOR_WORK);
     }
 }
 

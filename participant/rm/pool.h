@@ -54,18 +54,25 @@ enum rm_conn_state {
     RM_CONN_PARKED,   /* its session has a prepared branch, which no other session can finish */
 };
 
+/* Why the pool has opened a connection. It keeps a trial's connection only if no other is free. */
+enum rm_conn_purpose {
+    RM_FOR_WORK,
+    RM_FOR_OPERATOR, /* a trial that rm_pool_try_login() has asked for */
+    RM_FOR_FAILOVER, /* a trial that shows whether another address has taken over */
+};
+
 /* The first member of each driver's connection struct. */
 struct rm_conn {
     struct rm_conn *prev, *next;
     struct rm_pool *pool;
     enum rm_conn_state state;
+    enum rm_conn_purpose purpose;
     uint64_t login_number;   /* counts the pool's attempts to connect, from 1 */
     uint64_t dialed_ms;      /* when the login began, or last left a silent address */
     uint64_t since_ms;       /* when the connection entered its current state, or its login a new phase */
     struct rm_operation *op; /* the operation that uses the connection; NULL unless RM_CONN_WORKING */
     bool broken;             /* the pool closes the connection in the next loop iteration */
     bool is_retired;         /* the pool closes the connection when it becomes idle */
-    bool is_trial;           /* the connection was opened only to try the login */
     bool has_one_address;    /* the database is known to have a single address */
     struct server_id server; /* the driver sets it before rm_conn_ready() */
     uv_poll_t *poll;         /* allocated separately, because libuv closes it asynchronously */

@@ -15,7 +15,7 @@ bool rm_pool_pauses(const struct rm_pool *p);
 /* Whether a login that only tests the server may begin. It may exceed the pool's limit by one. */
 bool rm_pool_has_room_for_trial(const struct rm_pool *p);
 /* Opens a connection. Only `tries_all` and `pace` of `how` count. */
-void rm_pool_dial(struct rm_pool *p, bool is_trial, struct dial how);
+void rm_pool_dial(struct rm_pool *p, enum rm_conn_purpose purpose, struct dial how);
 
 /* silence.c */
 

@@ -44,7 +44,7 @@ static void pool_probe(struct rm_pool *p)
         rm_conn_enter(c, RM_CONN_CLEANING);
         p->ops->probe(c);
     } else if (is_quiet && pool_may_probe_by_login(p)) {
-        rm_pool_dial(p, false, (struct dial){0});
+        rm_pool_dial(p, RM_FOR_WORK, (struct dial){0});
     }
 }
 
@@ -112,7 +112,7 @@ static void pool_watch(struct rm_pool *p, uint64_t now)
     } else if (now - p->probed_ms >= RM_PROBE_MS) {
         pool_probe(p);
     } else if (pool_may_probe_by_login(p) && pool_suspects_failover(p, now)) {
-        rm_pool_dial(p, true, (struct dial){.pace = DIAL_QUICK});
+        rm_pool_dial(p, RM_FOR_FAILOVER, (struct dial){.pace = DIAL_QUICK});
     }
 }
 

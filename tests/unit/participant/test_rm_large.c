@@ -174,7 +174,8 @@ static unsigned count_turns(bool has_values, uint64_t row_ns)
     kit_begin(&k, &kit_mariadb, 4, NULL);
     k.answer = answer_rows;
     next_rows = "(1)(2)(3)(4)(5)";
-    rm_pool_dial((struct rm_pool *)k.rm, false, (struct dial){0}); /* a login takes any number of turns */
+    /* A login takes any number of turns. */
+    rm_pool_dial((struct rm_pool *)k.rm, RM_FOR_WORK, (struct dial){0});
     kit_settle(&k);
     w = kit_work(&k);
     step_ns = row_ns;

@@ -615,20 +615,23 @@ TEST(test_a_trial_login_is_no_sign_of_life_for_old_connections)
 /* The operator's logins take the place of the pool's own, which would have shown that the server is alive. */
 TEST(test_an_operators_login_keeps_a_branch_beside_a_stalled_connection)
 {
-    begin_probing(2);
-    submit("1");
-    expect("1@1 ");
-    for (unsigned ms = 0; ms <= RM_PROBE_MS + RM_CONNECT_TIMEOUT_MS; ms += RM_PROBE_MS / 2) {
-        rm_pool_try_login((struct rm *)&x.pool, note_login, &k);
-        kit_fire();
-        rm_conn_heard(conn(x.opened));
-        rm_conn_ready(conn(x.opened));
-        pass_time(RM_PROBE_MS / 2);
+    static const unsigned login_times_ms[] = {0, RM_LOGIN_MS + RM_TICK_MS};
+
+    for (size_t i = 0; i < sizeof login_times_ms / sizeof *login_times_ms; i++) {
+        begin_probing(2);
+        submit("1");
+        expect("1@1 ");
+        while (x.conns[2] != NULL) {
+            rm_pool_try_login((struct rm *)&x.pool, note_login, &k);
+            pass_time(login_times_ms[i]);
+            rm_conn_heard(conn(x.opened));
+            rm_conn_ready(conn(x.opened));
+            pass_time(RM_PROBE_MS / 2);
+        }
+        assert_non_null(x.conns[1]);
+        assert_true(x.pool.up);
+        end();
     }
-    assert_null(x.conns[2]);
-    assert_non_null(x.conns[1]);
-    assert_true(x.pool.up);
-    end();
 }
 
 /* Fails a login after it has left a silent address. */

@@ -224,9 +224,9 @@ TEST(test_a_login_without_a_thread_waits_for_that_of_another)
     for (int i = 0; i < 2; i++) {
         kit_begin(&k, kinds[i], 8, NULL);
         p = pool();
-        rm_pool_dial(p, false, (struct dial){0});
+        rm_pool_dial(p, RM_FOR_WORK, (struct dial){0});
         forbid_threads(&usual);
-        rm_pool_dial(p, false, (struct dial){0});
+        rm_pool_dial(p, RM_FOR_WORK, (struct dial){0});
         pthread_setattr_default_np(&usual);
         assert_int_equal(p->n_opening, 2);
         n_conns = p->n_conns;
