@@ -131,34 +131,57 @@ bool members_is_retired(const struct members *g, unsigned number)
     return is_retired;
 }
 
-/* Goes by the group's keys, because a machine's keys file may lack newer machines. */
-unsigned members_match_key(const struct members *g, uint64_t node_id)
-{
-    unsigned found = 0;
-    const cJSON *k;
-
-    cJSON_ArrayForEach(k, g->keys)
-    {
-        unsigned number = machine_of_key(k);
-
-        if (number == node_id)
-            return number;
-        if (number != 0 && machines_may_run(number, node_id) && (found == 0 || !json_is_true(k, "revoked")))
-            found = number;
-    }
-    return found != 0 ? found : (unsigned)node_id;
-}
-
-bool members_has_node(const struct members *g, uint64_t node_id)
+const cJSON *members_find_node(const struct members *g, uint64_t node_id)
 {
     const cJSON *node;
 
     cJSON_ArrayForEach(node, g->nodes)
     {
         if (number_of(node, "node") == node_id)
-            return true;
+            return node;
     }
-    return false;
+    return NULL;
+}
+
+/* How well a key fits a node. A higher value wins. */
+enum fit {
+    FIT_NONE,
+    FIT_RETIRED,  /* the key is revoked, and the node does not answer */
+    FIT_OCCUPIED, /* the first node of the key's machine is still a member */
+    FIT_VACANT,   /* the first node of the key's machine has left */
+    FIT_EXACT,
+};
+
+static enum fit rate_key(const struct members *g, const cJSON *k, uint64_t node_id)
+{
+    unsigned number = machine_of_key(k);
+
+    if (number == 0 || !machines_may_run(number, node_id))
+        return FIT_NONE;
+    if (number == node_id)
+        return FIT_EXACT;
+    if (json_is_true(k, "revoked"))
+        return json_is_true(members_find_node(g, node_id), "alive") ? FIT_NONE : FIT_RETIRED;
+    return members_find_node(g, number) != NULL ? FIT_OCCUPIED : FIT_VACANT;
+}
+
+/* Goes by the group's keys, because a machine's keys file may lack newer machines. */
+unsigned members_match_key(const struct members *g, uint64_t node_id)
+{
+    unsigned found = (unsigned)node_id;
+    enum fit best = FIT_NONE;
+    const cJSON *k;
+
+    cJSON_ArrayForEach(k, g->keys)
+    {
+        enum fit fit = rate_key(g, k, node_id);
+
+        if (fit > best) {
+            best = fit;
+            found = machine_of_key(k);
+        }
+    }
+    return found;
 }
 
 /* A replacement joins only after its predecessor has left. So a member beside the machine's first node was
@@ -167,7 +190,9 @@ unsigned members_machine_of(const struct members *g, uint64_t node_id)
 {
     unsigned number = members_match_key(g, node_id);
 
-    return members_has_node(g, number) && members_has_node(g, node_id) ? (unsigned)node_id : number;
+    if (members_find_node(g, number) != NULL && members_find_node(g, node_id) != NULL)
+        return (unsigned)node_id;
+    return number;
 }
 
 unsigned members_find_rival(const struct members *g, unsigned number)

@@ -14,7 +14,8 @@ enum members_task { MEMBERS_INVITING, MEMBERS_JOINING, MEMBERS_REPLACING };
 /* Replaces the answers with new ones. Release them also after an error. */
 enum exit_status members_fetch(struct members *g, const struct arguments *a);
 void members_release(struct members *g);
-bool members_has_node(const struct members *g, uint64_t node_id);
+/* Returns the leader's entry for the node, or NULL if it is no member. */
+const cJSON *members_find_node(const struct members *g, uint64_t node_id);
 /* Returns the machine whose key fits the node's number, perhaps only by chance, or else that number. */
 unsigned members_match_key(const struct members *g, uint64_t node_id);
 /* Returns the number of the node's machine. It differs from the node's own after --replace. */

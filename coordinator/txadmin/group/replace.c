@@ -46,7 +46,7 @@ static const cJSON *find_predecessor(const struct replacement *r)
 {
     const cJSON *node;
 
-    if (members_has_node(r->members, r->node_id))
+    if (members_find_node(r->members, r->node_id) != NULL)
         return NULL;
     cJSON_ArrayForEach(node, r->members->nodes)
     {
@@ -110,7 +110,8 @@ static int check_is_own_node(const struct replacement *r, const cJSON *node, str
     }
     return err_set(e, TX_EREFUSED,
                    "node %" PRIu64 " has a number of %s, but another address, %s. Only if that was this "
-                   "machine, run txadmin node remove %" PRIu64 ", and setup again",
+                   "machine, run txadmin node remove %" PRIu64
+                   ", and setup again. If not, get new keys from setup --group",
                    id, self->host, peer, id);
 }
 
@@ -164,7 +165,7 @@ static int number_node(struct replacement *r, unsigned own, struct tx_error *e)
 
     if (!place_has_data(r->setup))
         r->node_id = is_drawn && own > member ? own : choose_number(self->number, member);
-    else if (member != 0 && !members_has_node(r->members, own))
+    else if (member != 0 && members_find_node(r->members, own) == NULL)
         return err_set(e, TX_EREFUSED,
                        "node %u is the member for %s, but this machine has the data of another node. If it was "
                        "replaced, shut it down for good",

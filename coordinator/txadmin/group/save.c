@@ -39,14 +39,16 @@ static int open_member(struct saving *v, const struct arguments *a, struct tx_er
     return setup_read_setting(s, "txagentd.conf", "coordinators", v->access.address, e);
 }
 
-/* Returns the number of the newest recorded machine that may run this node, or 0. */
+/* Returns the number of a recorded machine that may run this node, or 0. Of several, it prefers the newest
+ * that has this machine's name. */
 static unsigned find_recorded_number(const struct saving *v, uint64_t node_id)
 {
     unsigned number = 0;
     struct machine one;
 
     for (const cJSON *line = v->lines->child; line != NULL; line = line->next) {
-        if (keys_file_read_machine(line, &one) && machines_may_run(one.number, node_id))
+        if (keys_file_read_machine(line, &one) && machines_may_run(one.number, node_id) &&
+            (number == 0 || machines_is_own(&one)))
             number = one.number;
     }
     return number;

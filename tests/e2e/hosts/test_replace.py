@@ -45,12 +45,17 @@ def lead(host: Host) -> None:
     until(is_leader)
 
 
-def renumber(host: Host, leader: Host, number: int) -> None:
-    """Lets the node rejoin by hand, with its old key and a new number."""
+def renumber(host: Host, leader: Host, number: int, key_name: str = "") -> None:
+    """Lets the node rejoin by hand with a new number, and with a new key if that has a name."""
     lead(leader)
     leader.run(f"txadmin node remove {status_of(host)['node']}")
     host.kill_programs()
     shutil.rmtree(host.node / "data")
+    if key_name:
+        host.run(f"""txadmin keygen "$node/new.key" --name {key_name} --role coordinator
+                     sed -i -E '/^identity/s/node[0-9]+.key/new.key/' "$node/txcoordd.conf" """)
+        key = host.run('txadmin key show "$node/new.key"').strip()
+        leader.run(f"txadmin key add {key_name} coordinator {key}")
     host.run(f"""sed -i 's/^node_id.*/node_id = {number}/' "$node/txcoordd.conf"
                  setsid -f txcoordd --config "$node/txcoordd.conf" >renumbered.log 2>&1""")
     leader.run(f"txadmin node add {number} tcp://{host.name}:7402; txadmin node list --wait")
@@ -268,6 +273,29 @@ def test_a_node_that_was_numbered_by_hand_is_no_replacement(three: list[Host], n
     m2.setup(GROUP)
     m1 = reinstall(m1, folder, new_hosts)
     assert "but another address" in m1.setup(REPLACE, 1) and m2.voters() == [1, 2, FITS_M1]
+
+
+def test_a_live_node_belongs_to_no_retired_machine(three: list[Host]) -> None:
+    m1, _, m3 = three
+    form(*three)
+    renumber(m3, m1, FITS_M1 + 2, "third")
+    m1.run("txadmin key revoke node3 --yes")
+    assert "node remove" not in m1.setup(GROUP) and f"# machine {FITS_M1 + 2} m3" in m1.read("keys")
+
+
+def test_a_replaced_machine_keeps_its_node_beside_a_fitting_key(three: list[Host], new_hosts: NewHosts) -> None:
+    m1, m2, m3 = three
+    form(*three)
+    m1 = reinstall(m1, save(m1), new_hosts)
+    m1.setup(REPLACE)
+    renumber(m3, m2, 2001, "node2001")
+    assert "former machine m1" not in m2.setup(GROUP)
+    m1.join(m2, None)
+    folder = save(m1)
+    m2.kill_programs()
+    m3.kill_programs()
+    m1.setup("--save --timeout 3s", 4)
+    assert json.dumps(folder_of(m1, "m1")) == folder and not (m1.node / "join/m3").exists()
 
 
 def test_a_repeated_replacement_removes_no_other_node(three: list[Host], new_hosts: NewHosts) -> None:
