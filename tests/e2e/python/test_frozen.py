@@ -150,7 +150,7 @@ async def test_a_slow_cancel_of_asyncpg_arrives(is_given_up, monkeypatch):
         assert n_running == 0
 
 
-@pytest.mark.parametrize(("has_timed_out", "cancel_ms"), [(False, 10_000), (True, 4000)])
+@pytest.mark.parametrize(("has_timed_out", "cancel_ms"), [(False, 6000), (True, 4000)])
 def test_a_slow_cancel_keeps_the_connection(client, a, b, monkeypatch, has_timed_out, cancel_ms):
     def prepare_late(link):
         send = prepare(link)
@@ -160,6 +160,8 @@ def test_a_slow_cancel_keeps_the_connection(client, a, b, monkeypatch, has_timed
     prepare, clock = LibpqLink._prepare_cancel, Mock(return_value=0)
     monkeypatch.setattr(LibpqLink, "_prepare_cancel", prepare_late)
     monkeypatch.setattr("assent._drivers.libpq.read_clock_ms", clock)
+    for module in "psycopg", "psycopg2":  # Their wait for the cancelled statement uses the real clock.
+        monkeypatch.setattr(f"assent._drivers.{module}.limit_wait", lambda _: HOUR_MS)
     with concurrent.futures.ThreadPoolExecutor() as threads:
         with pytest.raises(KeyError), client.transaction() as t:
             statement = start_sleep(threads, t, a, b)
