@@ -666,7 +666,7 @@ static void pool_tick(uv_timer_t *timer)
 
     rm_silence_watch(p, now);
     while (p->ops->wait_ms != 0 && q->waiting != NULL && now - q->waiting->queued_ms >= p->ops->wait_ms)
-        rm_queue_reject(q, q->waiting, TX_EBUSY);
+        rm_queue_reject(q, q->waiting, p->reported && !p->up ? TX_EUNREACHABLE : TX_EBUSY);
     pool_reject_refused(p, now);
     pool_shrink(p, now);
     pool_end_trials(p, now, RM_UNKNOWN);

@@ -88,8 +88,8 @@ enum rm_refusal { RM_REFUSAL_OTHER, RM_REFUSAL_SERVER_FULL, RM_REFUSAL_USER_LIMI
 /* What the pool needs from a driver. */
 struct rm_pool_ops {
     size_t conn_size;      /* size of the driver's connection struct, which the pool allocates */
-    unsigned wait_ms;      /* a branch that waits this long for a connection gets TX_EBUSY; 0: no limit */
-    const char *busy_text; /* the reason that comes with TX_EBUSY */
+    unsigned wait_ms;      /* a branch that waits this long for a connection fails; 0: no limit */
+    const char *busy_text; /* the reason for that, with TX_EBUSY, unless the resource is down */
     /* Begins to connect. Later the driver calls rm_conn_ready() or rm_conn_lost(). */
     void (*connect)(struct rm_conn *c);
     /* dial.has_several(), for a struct rm_conn. It must not block. May be NULL without login.h. */

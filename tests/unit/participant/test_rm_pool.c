@@ -426,6 +426,18 @@ TEST(test_time_limits)
     end();
 }
 
+/* The server is frozen, so the login neither succeeds nor fails in time. */
+TEST(test_a_resource_that_is_down_is_not_called_busy)
+{
+    begin(0);
+    x.ops.wait_ms = RM_CONNECT_TIMEOUT_MS / 2;
+    rm_conn_lost(conn(1), "off");
+    expect_after(RM_BACKOFF_MS, "-1 down:off +2 ");
+    submit("1");
+    expect_after(x.ops.wait_ms, "1:unreachable(off) ");
+    end();
+}
+
 TEST(test_unfit_connections_get_no_job)
 {
     begin(4);
