@@ -47,7 +47,7 @@ static unsigned ask_node_id(const struct setup *s, struct machine *former)
     return members_identify(&access.arguments, former->address, &is_empty);
 }
 
-/* Whether the machine of this line in the keys file still exists beside this one. */
+/* Returns whether `original` still exists as another machine, so that this one is its clone. */
 static bool has_original(const struct setup *s, const struct machines *m, const cJSON *lines,
                          struct machine *original)
 {

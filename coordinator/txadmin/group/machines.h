@@ -10,7 +10,7 @@ enum {
     MACHINE_ADDRESS_SIZE = ADDRESS_LIMIT + 1,
     MACHINE_HOST_LIMIT = ADDRESS_LIMIT - sizeof "tcp://[]:65535",
     MACHINE_LIST_SIZE = MACHINE_LIMIT * MACHINE_ADDRESS_SIZE,
-    /* --replace numbers nodes from here on, above those that operators tend to choose, such as 2001. Each
+    /* The lowest node_id that --replace chooses. Operators tend to choose lower ones, such as 2001. Each id
      * equals its machine's number modulo the stride, because the leader indexes tables by that remainder. */
     MACHINE_FIRST_DRAWN = 32768,
     MACHINE_STRIDE = 16,

@@ -143,12 +143,12 @@ const cJSON *members_find_node(const struct members *g, uint64_t node_id)
     return NULL;
 }
 
-/* How well a key fits a node. A higher value wins. */
+/* How well a key named nodeN fits a node. A higher value wins. */
 enum fit {
     FIT_NONE,
     FIT_RETIRED,  /* the key is revoked, and the node does not answer */
-    FIT_OCCUPIED, /* the first node of the key's machine is still a member */
-    FIT_VACANT,   /* the first node of the key's machine has left */
+    FIT_OCCUPIED, /* the key is valid, and node N is still a member */
+    FIT_VACANT,   /* the key is valid, and node N is no member */
     FIT_EXACT,
 };
 
