@@ -1,4 +1,5 @@
 /* save: the steps of setup --save. It changes nothing but this machine's folder. */
+#include <inttypes.h>
 #include <stdlib.h>
 #include <unistd.h>
 
@@ -39,19 +40,43 @@ static int open_member(struct saving *v, const struct arguments *a, struct tx_er
     return setup_read_setting(s, "txagentd.conf", "coordinators", v->access.address, e);
 }
 
-/* Returns the number of a recorded machine that may run this node, or 0. Of several, it prefers the newest
- * that has this machine's name. */
-static unsigned find_recorded_number(const struct saving *v, uint64_t node_id)
+/* Returns the number of the newest recorded machine that has this machine's name and fits the node, or 0. */
+static unsigned find_own_number(const struct saving *v, uint64_t node_id)
 {
     unsigned number = 0;
     struct machine one;
 
     for (const cJSON *line = v->lines->child; line != NULL; line = line->next) {
         if (keys_file_read_machine(line, &one) && machines_may_run(one.number, node_id) &&
-            (number == 0 || machines_is_own(&one)))
+            machines_is_own(&one))
             number = one.number;
     }
     return number;
+}
+
+/* Finds the number of the recorded machine that fits the node, or 0. Looks names up only if several fit. */
+static int find_recorded_number(const struct saving *v, uint64_t node_id, unsigned *number, struct tx_error *e)
+{
+    bool has_several = false;
+    struct machine one;
+
+    *number = 0;
+    for (const cJSON *line = v->lines->child; line != NULL; line = line->next) {
+        if (!keys_file_read_machine(line, &one) || !machines_may_run(one.number, node_id))
+            continue;
+        if (*number != 0 && *number != one.number)
+            has_several = true;
+        *number = one.number;
+    }
+    if (!has_several)
+        return TX_OK;
+    *number = find_own_number(v, node_id);
+    if (*number == 0)
+        return err_set(e, TX_EREFUSED,
+                       "node %" PRIu64 " fits several machines in the keys file, and none of their names leads "
+                       "here. Repair this machine's host name, or save again when the group has a leader",
+                       node_id);
+    return TX_OK;
 }
 
 /* Takes the address from the agent's list if that has the host, because its port may not be the usual one. */
@@ -82,7 +107,10 @@ static int list_machines(struct saving *v, struct tx_error *e)
     if (setup_read_setting(&v->setup, "txcoordd.conf", "node_id", id, e) != TX_OK)
         return e->code;
     node_id = strtoul(id, NULL, 10);
-    number = has_leader ? members_machine_of(&v->members, node_id) : find_recorded_number(v, node_id);
+    if (has_leader)
+        number = members_machine_of(&v->members, node_id);
+    else if (find_recorded_number(v, node_id, &number, e) != TX_OK)
+        return e->code;
     if (has_leader && number_of(members_find_voter(&v->members, number), "node") != node_id)
         return err_set(
             e, TX_EREFUSED,

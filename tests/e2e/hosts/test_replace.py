@@ -279,7 +279,7 @@ def test_a_live_node_belongs_to_no_retired_machine(three: list[Host]) -> None:
     m1, _, m3 = three
     form(*three)
     renumber(m3, m1, FITS_M1 + 2, "third")
-    m1.run("txadmin key revoke node3 --yes")
+    m1.run("txadmin key revoke node3 --yes; txadmin node list --wait")
     assert "node remove" not in m1.setup(GROUP) and f"# machine {FITS_M1 + 2} m3" in m1.read("keys")
 
 
@@ -296,6 +296,9 @@ def test_a_replaced_machine_keeps_its_node_beside_a_fitting_key(three: list[Host
     m3.kill_programs()
     m1.setup("--save --timeout 3s", 4)
     assert json.dumps(folder_of(m1, "m1")) == folder and not (m1.node / "join/m3").exists()
+    names = m1.home / "hosts"
+    names.write_text(names.read_text().replace(" m1", " unnamed"))
+    assert "fits several machines" in m1.setup("--save --timeout 3s", 1)
 
 
 def test_a_repeated_replacement_removes_no_other_node(three: list[Host], new_hosts: NewHosts) -> None:
