@@ -239,17 +239,18 @@ TEST(test_daemons_wait_for_their_own_names, .set_up = no_fixture, .tear_down = n
 /* Whatever sets the name up may still be fetching the backup. */
 TEST(test_a_restore_reads_its_file_after_the_wait, .set_up = no_fixture, .tear_down = no_fixture)
 {
-    char file[WORLD_PATH_SIZE], line[64];
+    char file[WORLD_PATH_SIZE];
     struct world_process *p;
 
     snprintf(file, sizeof file, "%s/late.backup", world_dir(kit.world));
     p = world_coordinator_new(kit.world, "restored",
                               WORLD_ARGS("--listen", "tcp://late.test:7401", "--restore", file));
+    world_host_unplug(world_process_host(p));
+    world_host_plug(world_process_host(p), 51);
     world_process_start(p, NULL);
     world_process_await(p, "event=unresolved", KIT_SETTLE_MS);
     kit_await_admin(&kit, WORLD_ARGS("backup", file), 0, "log index");
-    snprintf(line, sizeof line, "10.77.0.%d late.test\n", HOSTS + 3);
-    publish(line);
+    publish("10.77.0.51 late.test\n");
     world_process_await(p, "event=ready", KIT_SETTLE_MS);
     assert_int_equal(world_process_stop(p), 0);
     publish("");
