@@ -172,11 +172,13 @@ def test_a_slow_cancel_keeps_the_connection(client, a, b, monkeypatch, has_timed
         assert not b.closed
 
 
-def test_a_statement_that_stops_slowly_keeps_the_connection(client, a, b, monkeypatch):
-    slow = "DO 'BEGIN PERFORM pg_sleep(600); EXCEPTION WHEN query_canceled THEN PERFORM pg_sleep(2.5); END'"
-    with concurrent.futures.ThreadPoolExecutor() as threads:
+def test_a_statement_that_stops_slowly_keeps_the_connection(client, a, b):
+    """Pause the backend. Catching the cancel in SQL is unreliable, because PostgreSQL signals twice."""
+    with contextlib.ExitStack() as pause, concurrent.futures.ThreadPoolExecutor() as threads:
         with pytest.raises(KeyError), client.transaction() as t:
-            statement = start_sleep(threads, t, a, b, slow)
+            statement = start_sleep(threads, t, a, b)
+            pause.enter_context(stopped_backend(b))
+            threads.submit(lambda: (time.sleep(2.5), pause.close()))
             raise KeyError
-        statement.result(120)
+        assert "canceling statement" in str(statement.exception(120))
         assert not b.closed
