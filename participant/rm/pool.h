@@ -89,7 +89,7 @@ enum rm_refusal { RM_REFUSAL_OTHER, RM_REFUSAL_SERVER_FULL, RM_REFUSAL_USER_LIMI
 struct rm_pool_ops {
     size_t conn_size;      /* size of the driver's connection struct, which the pool allocates */
     unsigned wait_ms;      /* a branch that waits this long for a connection fails; 0: no limit */
-    const char *busy_text; /* the text of TX_EBUSY: wait_ms has passed, and the resource is not down */
+    const char *busy_text; /* the message for TX_EBUSY, used after wait_ms unless the resource is down */
     /* Begins to connect. Later the driver calls rm_conn_ready() or rm_conn_lost(). */
     void (*connect)(struct rm_conn *c);
     /* dial.has_several(), for a struct rm_conn. It must not block. May be NULL without login.h. */

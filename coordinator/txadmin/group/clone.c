@@ -47,7 +47,7 @@ static unsigned ask_node_id(const struct setup *s, struct machine *former)
     return members_identify(&access.arguments, former->address, &is_empty);
 }
 
-/* Returns whether `original` still exists as another machine, so that this one is its clone. */
+/* Returns whether `original` still exists elsewhere. If so, this machine is a clone of it. */
 static bool has_original(const struct setup *s, const struct machines *m, const cJSON *lines,
                          struct machine *original)
 {

@@ -148,7 +148,7 @@ enum fit {
     FIT_NONE,
     FIT_RETIRED,  /* the key is revoked, and the node does not answer */
     FIT_OCCUPIED, /* the key is valid, and node N is still a member */
-    FIT_VACANT,   /* the key is valid, and node N is no member */
+    FIT_VACANT,   /* the key is valid, and node N is not a member */
     FIT_EXACT,
 };
 

@@ -16,7 +16,7 @@ enum exit_status members_fetch(struct members *g, const struct arguments *a);
 void members_release(struct members *g);
 /* Returns the leader's entry for the node, or NULL if it is no member. */
 const cJSON *members_find_node(const struct members *g, uint64_t node_id);
-/* Returns N of the key nodeN that fits the node best, or `node_id` if none fits. It may fit by chance. */
+/* Finds the key nodeN that best fits the node, perhaps by chance. Returns N, or `node_id` if none fits. */
 unsigned members_match_key(const struct members *g, uint64_t node_id);
 /* Returns the number of the node's machine. It differs from the node's own after --replace. */
 unsigned members_machine_of(const struct members *g, uint64_t node_id);

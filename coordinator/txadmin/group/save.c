@@ -40,7 +40,7 @@ static int open_member(struct saving *v, const struct arguments *a, struct tx_er
     return setup_read_setting(s, "txagentd.conf", "coordinators", v->access.address, e);
 }
 
-/* Returns the number of the newest recorded machine that has this machine's name and fits the node, or 0. */
+/* Returns the number of the newest machine that may run the node and whose name resolves to us, or 0. */
 static unsigned find_own_number(const struct saving *v, uint64_t node_id)
 {
     unsigned number = 0;
@@ -54,7 +54,7 @@ static unsigned find_own_number(const struct saving *v, uint64_t node_id)
     return number;
 }
 
-/* Finds the number of the recorded machine that fits the node, or 0. Looks names up only if several fit. */
+/* Sets `number` to the recorded machine that may run the node, or 0. If several may, host names decide. */
 static int find_recorded_number(const struct saving *v, uint64_t node_id, unsigned *number, struct tx_error *e)
 {
     bool has_several = false;
