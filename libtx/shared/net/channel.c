@@ -94,8 +94,8 @@ int channel_send(struct channel *c, uint32_t id, const void *data, size_t len)
     sealed = malloc(len + SECURE_OVERHEAD);
     if (sealed == NULL)
         return TX_EBUSY;
-    secure_initiator_seal(&c->initiator->secure, id, data, len, sealed);
-    rc = channel_request(c, id, sealed, len + SECURE_OVERHEAD);
+    len = secure_initiator_seal(&c->initiator->secure, id, data, len, sealed);
+    rc = len > 0 ? channel_request(c, id, sealed, len) : TX_EBUSY;
     free(sealed);
     return rc;
 }
@@ -104,7 +104,7 @@ int channel_send(struct channel *c, uint32_t id, const void *data, size_t len)
 
 static bool handshake_due(const struct channel_initiator *k, uint64_t now)
 {
-    if (k->secure.open && now - k->opened_ms < SECURE_RENEW_MS)
+    if (k->secure.open && now - k->opened_ms < SECURE_RENEW_MS && !secure_link_is_worn(&k->secure.link))
         return false;
     return k->begun_ms == 0 || now - k->begun_ms >= (k->refused ? CHANNEL_REFUSED_MS : k->timeout_ms);
 }

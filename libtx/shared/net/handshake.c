@@ -123,11 +123,38 @@ static void write_associated_data(uint8_t out[DATA_CLEAR + 4], const uint8_t *cl
     le_put(out + DATA_CLEAR, request, 4);
 }
 
+/* A step from one number to the next has STEP_BITS random bits, so about 2^24 messages wear the keys out. The
+ * smaller steps after that last for 2^33 more, because released initiators renew keys only by their age. */
+enum { STEP_BITS = 40, WORN_STEP_BITS = 31 };
+#define WORN_NUMBER (UINT64_C(1) << 63)
+#define LAST_NUMBER (UINT64_MAX - SECURE_WINDOW) /* window_accepts() adds the window to a number */
+
+bool secure_link_is_worn(const struct secure_link *l)
+{
+    return l->sent >= WORN_NUMBER || l->seen.top >= WORN_NUMBER;
+}
+
+/* ◆ Advances the number by a random step, because copies of this process from a memory snapshot have the same
+ * key and count. Each step comes from the kernel: the copies would share any buffer of random bytes too.
+ * Returns false if no number is left. */
+static bool link_draw_number(struct secure_link *l)
+{
+    uint64_t random, step;
+
+    randombytes_buf(&random, sizeof random);
+    step = 1 + (random >> (64 - (l->sent < WORN_NUMBER ? STEP_BITS : WORN_STEP_BITS)));
+    if (step > LAST_NUMBER - l->sent)
+        return false;
+    l->sent += step;
+    return true;
+}
+
 size_t secure_link_seal(struct secure_link *l, uint32_t request, const void *data, size_t len, uint8_t *out)
 {
     uint8_t nonce[NONCE], associated[DATA_CLEAR + 4];
 
-    l->sent++;
+    if (!link_draw_number(l))
+        return 0;
     secure_head(out, SECURE_KIND_DATA);
     secure_put_u64(out + HEAD, l->id);
     secure_put_u64(out + HEAD + 8, l->sent);

@@ -21,9 +21,11 @@
  * also covers the initiator's key. Every handshake has its own keys, with a different one in each direction. So
  * nobody can decrypt recorded messages with the long-term keys. A handshake accepts only one answer.
  *
- * DATA messages are numbered in each direction. A window of SECURE_WINDOW numbers (like RFC 6479) accepts each
- * number once, and nothing older. A message is authenticated together with its header and the number of its
- * request. So nobody can attach an answer to another request.
+ * DATA messages have rising numbers in each direction, which are their nonces. The steps are random, so that
+ * copies of a process do not share a nonce; before 0.11.0 they were 1. A window of SECURE_WINDOW numbers (like
+ * RFC 6479) accepts each number once, and nothing older. So a message that another has overtaken is usually
+ * lost. A message is authenticated together with its header and the number of its request. So nobody can attach
+ * an answer to another request.
  *
  * RESET and HELLO are not encrypted. So an attacker can forge them, but gains no more than by dropping
  * messages: the two ends need one more handshake.
@@ -107,7 +109,7 @@ void secure_initiator_end_old(struct secure_initiator *c);
 /* Begins a handshake; an open session stays open meanwhile. Writes the HELLO to `out` and returns its size. */
 size_t secure_initiator_hello(struct secure_initiator *c, uint8_t out[SECURE_HANDSHAKE_MAX]);
 /* Encrypts a message for request number `request`. `out` needs len + SECURE_OVERHEAD bytes. Returns the size;
- * 0: no session is open. */
+ * 0: no session is open, or it has used up its numbers. */
 size_t secure_initiator_seal(struct secure_initiator *c, uint32_t request, const void *data, size_t len,
                              uint8_t *out);
 
@@ -157,7 +159,7 @@ void secure_server_set_group(struct secure_server *s, struct secure_group (*grou
 /* Processes a message that arrived on `connection`. now_ms comes from a monotonic clock. */
 enum secure_event secure_server_take(struct secure_server *s, uint64_t now_ms, uint32_t connection,
                                      uint32_t request, uint8_t *message, size_t len, struct secure_result *r);
-/* Like secure_initiator_seal(). Returns 0 if the session no longer exists. */
+/* Like secure_initiator_seal(). Returns 0 if the session no longer exists, or has used up its numbers. */
 size_t secure_server_seal(struct secure_server *s, uint64_t session, uint32_t request, const void *data,
                           size_t len, uint8_t *out);
 /* Ends every session of this key. */

@@ -73,7 +73,10 @@ bool secure_unwrap(const uint8_t *message, size_t clear, uint8_t *secret, size_t
 
 /* Begins a session with the keys from the handshake. */
 void secure_link_begin(struct secure_link *l, uint64_t id, const uint8_t rx[32], const uint8_t tx[32]);
+/* Returns the size of the message, or 0 if the session has used up its numbers. */
 size_t secure_link_seal(struct secure_link *l, uint32_t request, const void *data, size_t len, uint8_t *out);
+/* Returns whether either direction has used half of its numbers, so that the initiator must renew the keys. */
+bool secure_link_is_worn(const struct secure_link *l);
 
 /* The result of checking a DATA message. */
 enum secure_opened { SECURE_GENUINE, SECURE_DUPLICATE, SECURE_FORGED };

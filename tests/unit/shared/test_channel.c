@@ -359,6 +359,33 @@ TEST(test_renewals_keep_a_session_for_days)
     line_close(&l);
 }
 
+/* Either direction can run out of numbers long before the hour is over. */
+TEST(test_worn_keys_are_renewed)
+{
+    for (int is_sending = 0; is_sending <= 1; is_sending++) {
+        struct secure_initiator *initiator;
+        struct reply_to origin;
+        struct line l;
+        uint64_t worn;
+
+        line_open_stopped(&l);
+        initiator = (struct secure_initiator *)l.caller.initiator; /* its first member */
+        origin = hold_request(&l, 1);
+        worn = initiator->link.id;
+        *(is_sending ? &initiator->link.sent : &initiator->link.seen.top) = UINT64_C(1) << 63;
+        stopped_clock_move(MINUTE_MS);
+        channel_keep(&l.caller);
+        assert_true(initiator->greeting);
+        finish_handshake(&l);
+        assert_int_not_equal(initiator->link.id, worn);
+        assert_int_equal(channel_reply(&l.server, &origin, "y", 1), TX_OK);
+        assert_true(!is_sending || take_next(&l.caller, NULL));
+        assert_true(ask(&l, 2, "with new keys"));
+        assert_int_equal(channel_get_state(&l.caller).lost, 0);
+        line_close(&l);
+    }
+}
+
 /* The initiator has its own limit, because a stolen session key would otherwise let somebody answer forever. */
 TEST(test_a_frozen_initiator_shakes_hands_again)
 {

@@ -106,6 +106,84 @@ TEST(test_a_message_counts_once)
     both_close(&b);
 }
 
+static uint64_t number_of(const struct message *m)
+{
+    return secure_get_u64(m->bytes + HEAD + 8);
+}
+
+/* Both ends seal with secure_link_seal(), and a memory snapshot copies the link. */
+TEST(test_copies_of_one_end_share_no_nonce)
+{
+    enum { COPIES = 8, EACH = 8 };
+    uint64_t numbers[COPIES * EACH];
+    struct secure_result r;
+    struct message m;
+    struct both b;
+
+    both_open(&b);
+    meet(&b);
+    for (size_t i = 0; i < COPIES; i++) {
+        struct secure_link copy = b.initiator.link;
+
+        for (size_t k = i * EACH; k < (i + 1) * EACH; k++) {
+            m.len = secure_link_seal(&copy, REQUEST, "x", 1, m.bytes);
+            numbers[k] = number_of(&m);
+            for (size_t earlier = 0; earlier < k; earlier++)
+                assert_int_not_equal(numbers[earlier], numbers[k]);
+        }
+    }
+    assert_int_equal(to_server(&b, &m, &r), SECURE_DATA);
+    both_close(&b);
+}
+
+static void fill_zeros(void *const out, const size_t len)
+{
+    memset(out, 0, len);
+}
+
+static void fill_ones(void *const out, const size_t len)
+{
+    memset(out, 0xff, len);
+}
+
+static void ask_drawing(struct both *b, void (*fill)(void *const out, const size_t len), struct message *m)
+{
+    randombytes_implementation fixed = {.buf = fill};
+
+    randombytes_set_implementation(&fixed);
+    m->len = secure_initiator_seal(&b->initiator, REQUEST, "x", 1, m->bytes);
+    randombytes_set_implementation(&randombytes_sysrandom_implementation);
+}
+
+/* Numbers the message as releases before 0.11.0 do. */
+static void ask_with_next_number(struct both *b, struct message *m)
+{
+    ask_drawing(b, fill_zeros, m);
+}
+
+/* A released initiator does not renew worn keys, so a server's numbers must last for its whole session. */
+TEST(test_worn_keys_take_smaller_steps_and_never_wrap)
+{
+    const uint64_t half = UINT64_C(1) << 63, small_step = UINT64_C(1) << 31;
+    struct secure_result r;
+    struct message m;
+    struct both b;
+
+    both_open(&b);
+    meet(&b);
+    ask_drawing(&b, fill_ones, &m);
+    assert_int_equal(number_of(&m), UINT64_C(1) << 40);
+    b.initiator.link.sent = half;
+    ask_drawing(&b, fill_ones, &m);
+    assert_int_equal(number_of(&m), half + small_step);
+    b.initiator.link.sent = UINT64_MAX - SECURE_WINDOW - small_step;
+    ask_drawing(&b, fill_ones, &m);
+    assert_int_equal(to_server(&b, &m, &r), SECURE_DATA);
+    ask_drawing(&b, fill_ones, &m);
+    assert_int_equal(m.len, 0);
+    both_close(&b);
+}
+
 /* Messages within the replay window are accepted once, in any order. Older ones are dropped. */
 TEST(test_the_window)
 {
@@ -118,7 +196,7 @@ TEST(test_the_window)
     both_open(&b);
     meet(&b);
     for (size_t i = 0; i < N; i++)
-        ask(&b, "x", &sent[i]);
+        ask_with_next_number(&b, &sent[i]);
     copy_of(&m, &sent[N - 1]);
     assert_int_equal(to_server(&b, &m, &r), SECURE_DATA);
     for (size_t i = N - 1; i-- > 0;) {
@@ -140,13 +218,13 @@ TEST(test_the_window_after_a_leap)
     both_open(&b);
     meet(&b);
     for (int i = 0; i < 3 * SECURE_WINDOW; i++) {
-        ask(&b, "x", &m);
+        ask_with_next_number(&b, &m);
         if (i % 2 == 0)
             assert_int_equal(to_server(&b, &m, &r), SECURE_DATA);
     }
     b.initiator.link.sent += 5 * SECURE_WINDOW;
-    ask(&b, "late", &late);
-    ask(&b, "new", &m);
+    ask_with_next_number(&b, &late);
+    ask_with_next_number(&b, &m);
     assert_int_equal(to_server(&b, &m, &r), SECURE_DATA);
     assert_int_equal(to_server(&b, &late, &r), SECURE_DATA);
     both_close(&b);

@@ -370,6 +370,18 @@ static enum secure_event pass(struct both *b, const char *name, bool is_for_serv
     return event;
 }
 
+/* Draws a step of zero, which gives the consecutive numbers of the pinned messages. */
+static void seal_next(struct both *b, bool is_for_server, struct message *m)
+{
+    const uint8_t saved = random_byte;
+
+    random_byte = 0;
+    m->len = is_for_server
+                 ? secure_initiator_seal(&b->initiator, REQUEST, BYTES("data"), m->bytes)
+                 : secure_server_seal(b->server, b->initiator.link.id, REQUEST, BYTES("data"), m->bytes);
+    random_byte = saved;
+}
+
 TEST(test_handshake)
 {
     static randombytes_implementation fixed = {.random = draw_random, .buf = fill_random};
@@ -391,9 +403,9 @@ TEST(test_handshake)
     assert_int_equal(pass(&b, "welcome", false, &m), SECURE_ANSWER);
     assert_int_equal(pass(&b, "auth", true, &m), SECURE_ANSWER);
     assert_int_equal(pass(&b, "ready", false, &m), SECURE_OPENED);
-    m.len = secure_initiator_seal(&b.initiator, REQUEST, BYTES("data"), m.bytes);
+    seal_next(&b, true, &m);
     assert_int_equal(pass(&b, "request", true, &m), SECURE_DATA);
-    m.len = secure_server_seal(b.server, b.initiator.link.id, REQUEST, BYTES("data"), m.bytes);
+    seal_next(&b, false, &m);
     assert_int_equal(pass(&b, "answer", false, &m), SECURE_DATA);
 
     secure_server_drop(b.server, b.caller_identity.public_key);
