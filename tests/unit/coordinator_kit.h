@@ -41,18 +41,21 @@ struct kit {
 
 static inline int kit_answer_well(const struct wire_message *in, struct wire_message *out)
 {
-    static const enum wire_type answers[] = {[WIRE_OPEN_SESSION] = WIRE_SESSION,
-                                             [WIRE_DECIDE] = WIRE_DECIDED,
-                                             [WIRE_HEARTBEAT] = WIRE_HEARTBEAT_OK,
-                                             [WIRE_CLOSE_SESSION] = WIRE_CLOSED,
-                                             [WIRE_OUTCOME] = WIRE_OUTCOME_IS};
+    static const enum wire_type answers[] = {
+        [WIRE_OPEN_SESSION] = WIRE_SESSION,   [WIRE_DECIDE] = WIRE_DECIDED,
+        [WIRE_HEARTBEAT] = WIRE_HEARTBEAT_OK, [WIRE_CLOSE_SESSION] = WIRE_CLOSED,
+        [WIRE_OUTCOME] = WIRE_OUTCOME_IS,     [WIRE_LOCK] = WIRE_LOCKED};
 
-    assert(in->type <= WIRE_OUTCOME && answers[in->type] != 0);
+    assert(in->type <= WIRE_LOCK && answers[in->type] != 0);
     out->type = answers[in->type];
     if (out->type == WIRE_SESSION)
         out->session = (struct wire_session){.group = KIT_GROUP, .session = KIT_SESSION};
     if (out->type == WIRE_DECIDED)
         out->decided = (struct wire_decided){.verdict = in->decide.verdict, .completed = 1};
+    if (out->type == WIRE_OUTCOME_IS)
+        out->outcome_is.outcome = TX_OUTCOME_PENDING;
+    if (out->type == WIRE_LOCKED)
+        out->locked.state = LOCK_GONE;
     return 1;
 }
 

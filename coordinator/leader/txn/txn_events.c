@@ -8,6 +8,8 @@
 
 /* A client chooses its ranges, so only this many numbers of one record are examined. */
 enum { ACKNOWLEDGED_LIMIT = 1000 };
+/* A range of this width has numbers that the client has skipped, and no transactions. */
+enum { SKIPPED_WIDTH = 1 << 30 };
 
 static void emit_event(const struct leader *ld, struct txn_event event)
 {
@@ -33,6 +35,8 @@ void txn_events_note_acknowledged(const struct leader *ld, const struct record *
         const struct range *range = &r->acknowledge.ranges[i];
         struct txid id = {ledger_group(ld->ledger), s->id, range->from, s->nonce};
 
+        if (range->to - range->from >= SKIPPED_WIDTH)
+            continue;
         for (; id.sequence <= range->to && examined < ACKNOWLEDGED_LIMIT; id.sequence++, examined++) {
             if (ledger_branch_status(ld->ledger, &id) == STATUS_OPEN)
                 emit_event(ld, (struct txn_event){.id = id, .outcome = "local"});

@@ -72,6 +72,7 @@ static void lock_call_start(struct lock_call *c, struct tx_client *client, struc
 
 static int lock_call_judge(struct lock_call *c)
 {
+    struct app_session *s = &c->client->session;
     const struct wire_message *reply;
     int rc = rpc_result(&c->rpc, &reply, &c->error);
     uint8_t op = c->lock.request.op;
@@ -79,11 +80,16 @@ static int lock_call_judge(struct lock_call *c)
     if (rc == TX_EPROTO)
         return err_wrap(&c->error, TX_EREFUSED, "a coordinator runs an older version: upgrade it first");
     if (rc == TX_ESESSION)
-        session_lost(&c->client->session, c->lock.id.session);
+        session_lost(s, c->lock.id.session);
     if (rc != TX_OK)
         return rc;
     c->token = reply->locked.token;
-    return op == LOCK_WITHDRAW || op == LOCK_RELEASE ? TX_OK : judge_lock_state(&reply->locked, &c->error);
+    if (op == LOCK_WITHDRAW || op == LOCK_RELEASE)
+        return TX_OK;
+    if (reply->locked.state == LOCK_GONE)
+        session_suspect_copy(s, c->lock.id.session);
+    rc = session_check_kept(s, c->lock.id.session, &c->error);
+    return rc != TX_OK ? rc : judge_lock_state(&reply->locked, &c->error);
 }
 
 /* Returns true when the call has its result. It also ends if `listed`, which may be NULL, is a victim. */
@@ -137,6 +143,7 @@ static void ask_anew(struct lock_ask *a)
     open_txns_begin_wait(a->listed, r->thread, ++r->number);
     a->state = LOCK_ASK_ORDERING;
     a->deadline_ms = clock_now_ms() + a->client->commit_timeout_ms;
+    a->contest_ms = clock_now_ms() + MIN(CONTEST_MS, a->client->commit_timeout_ms / 2);
     a->last_resend = UINT64_MAX;
     a->pause_ms = 0;
 }
@@ -148,16 +155,21 @@ static void ask_end(struct lock_ask *a)
 }
 
 /* The request must not overtake what the client has given up. Otherwise the ledger would count those locks for
- * the waiting thread, and see a cycle. Ended transactions count only if a handle waits (ledger_locks.h). */
+ * the waiting thread, and see a cycle. Ended transactions count only if a handle waits (ledger_locks.h).
+ * Nor must two copies of this process ask in one session, because their threads have the same numbers. */
 static bool ask_step_order(struct lock_ask *a, uint64_t *due_ms)
 {
     const struct wire_lock *m = a->request;
     bool is_stopped = open_txns_is_interruptible(a->listed) && open_txns_victim(a->listed) != NULL;
+    struct app_session *s = &a->client->session;
     uint64_t now = clock_now_ms();
+    bool is_in_order = resends_are_answered(&s->resends, m->request.handle != m->id.sequence, &a->last_resend);
+    bool is_contested = now < a->contest_ms && !is_stopped && session_is_contested(s, m->id.session);
 
-    if (resends_are_answered(&a->client->session.resends, m->request.handle != m->id.sequence,
-                             &a->last_resend) ||
-        a->waiter == NULL) {
+    if (session_check_kept(s, m->id.session, &a->call.error) != TX_OK) {
+        a->call.rc = TX_ESESSION;
+        ask_end(a);
+    } else if ((is_in_order && !is_contested) || a->waiter == NULL) {
         lock_call_start(&a->call, a->client, a->waiter, m, (enum lock_op)m->request.op, a->deadline_ms);
         a->state = LOCK_ASK_ASKING;
     } else if (rpcs_is_failing(a->client->rpcs)) {

@@ -42,6 +42,7 @@ struct lock_ask {
 
     enum lock_ask_state state;
     uint64_t deadline_ms; /* for the leader's answer */
+    uint64_t contest_ms;  /* the end of the wait for session_is_contested() */
     uint64_t last_resend; /* see resends_are_answered() */
     unsigned pause_ms;
     struct lock_call call;

@@ -41,11 +41,13 @@ static int handle_take(struct tx_lock *lock, uint64_t until_ms, struct tx_error 
     return rc;
 }
 
-/* Takes the lock. If the session has expired, asks again in a new session. */
+/* Takes the lock. If the session has expired or belongs to another copy, asks again in a new session. */
 static int handle_take_anew(struct tx_lock *lock, uint64_t until_ms, struct tx_error *e)
 {
     int rc = handle_take(lock, until_ms, e);
 
+    if (rc == TX_ELOCKLOST && session_is_contested(&lock->client->session, lock->granted.id.session))
+        rc = handle_take(lock, until_ms, e); /* waits until the keeper knows why the number was refused */
     for (bool is_first = true; rc == TX_ESESSION && (is_first || clock_now_ms() < until_ms); is_first = false)
         rc = handle_take(lock, until_ms, e);
     return lock_ask_result(rc, lock->name, e);

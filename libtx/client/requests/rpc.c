@@ -130,6 +130,34 @@ bool rpcs_may_reach_leader(struct rpcs *cs)
     return may_reach && !rpcs_is_failing(cs);
 }
 
+uint64_t rpcs_name_leader_connection(struct rpcs *cs)
+{
+    struct rpc_server *server;
+    uint64_t name = 0;
+
+    rpcs_lock(cs);
+    server = cs->leader;
+    if (channel_ready(&server->channel)) {
+        uint64_t connection =
+            (uint64_t)server->known.dials << 32 | channel_get_state(&server->channel).connections;
+
+        if (server->named_connection != connection)
+            server->name = ++cs->last_name;
+        server->named_connection = connection;
+        name = server->name;
+    }
+    rpcs_unlock(cs);
+    return name;
+}
+
+void rpcs_look_up_at_leader(struct rpcs *cs)
+{
+    rpcs_lock(cs);
+    for (size_t i = 0; i < cs->n_coordinators && server_after(cs, cs->rotation) != cs->leader; i++)
+        cs->rotation = server_after(cs, cs->rotation);
+    rpcs_unlock(cs);
+}
+
 /* Outages */
 
 void rpcs_set_patience(struct rpcs *cs, uint32_t patience_ms)

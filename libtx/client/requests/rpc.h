@@ -129,6 +129,11 @@ unsigned rpcs_generation(struct rpcs *cs, struct rpc_server *server);
 bool rpcs_speaks_older(struct rpcs *cs, struct rpc_server *server, uint8_t version);
 /* Returns false if the connection to the presumed leader is broken, or that node has lately been silent. */
 bool rpcs_may_reach_leader(struct rpcs *cs);
+/* Returns a number for the connection to the presumed leader, which no other connection gets; 0 if it is
+ * broken. */
+uint64_t rpcs_name_leader_connection(struct rpcs *cs);
+/* Makes the presumed leader the first one to get the next look-up of an outcome. */
+void rpcs_look_up_at_leader(struct rpcs *cs);
 /* Returns true if so many coordinators reject this program's key that the others are no majority. */
 bool rpcs_is_denied(struct rpcs *cs);
 

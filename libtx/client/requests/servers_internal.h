@@ -59,6 +59,8 @@ struct rpc_server {
     uint64_t unheard_ms;       /* like silent_ms, but failed sends count too and redirects do not reset it */
     bool redial;               /* the client must reconnect before the next poll */
     uint64_t refused_ms;       /* since when either side has been refusing handshakes; 0: no refusal */
+    /* The last result of rpcs_name_leader_connection(), and the counts of dials and connections then. */
+    uint64_t name, named_connection;
     /* Agents only: the only trusted key, and whether a process with another key has answered. */
     uint8_t key[KEY_SIZE];
     bool has_other_key;
@@ -114,6 +116,7 @@ struct rpcs {
     int to_wake[WAKE_LIMIT]; /* eventfds of sleeping threads; rpcs_unlock() writes to them */
     size_t n_to_wake;
     uint32_t last_id;
+    uint64_t last_name; /* of rpcs_name_leader_connection() */
     LIST_HEAD(, rpc) pending[RPC_BUCKETS];
     struct wire_scratch scratch;
     struct buf batch; /* the batch that is being encoded */

@@ -12,9 +12,8 @@ enum {
     FIRST_COMMITS = 16, /* a session acknowledges its first commits at once, in case the program exits */
     HEARTBEAT_RETRY_MS = 200,
     CLOSE_MS = 2000,
-    CLOSING_POLL_MS = 250,    /* how often the keeper's request checks whether the client is closing */
-    KEEPALIVES = 4,           /* heartbeats per session timeout */
-    HEARTBEAT_MOST_MS = 5000, /* the longest time between two heartbeats */
+    CLOSING_POLL_MS = 250, /* how often the keeper's request checks whether the client is closing */
+    KEEPALIVES = 4,        /* heartbeats per session timeout */
 };
 
 int session_call(struct app_session *s, struct rpc *rpc, const struct wire_message *m, uint64_t deadline_ms,
@@ -90,11 +89,63 @@ struct wire_leader session_get_leader(struct app_session *s, uint64_t at_ms)
     return leader;
 }
 
+/* copies of this process */
+
+void session_leave(struct app_session *s)
+{
+    s->left_id = s->id;
+    s->lost = true;
+    open_txns_forget_report(&s->open_txns);
+}
+
+void session_taken(struct app_session *s, uint64_t session)
+{
+    pthread_mutex_lock(&s->mutex);
+    if (session == s->id)
+        session_leave(s);
+    pthread_mutex_unlock(&s->mutex);
+}
+
+void session_suspect_copy(struct app_session *s, uint64_t session)
+{
+    pthread_mutex_lock(&s->mutex);
+    if (session == s->id && !s->lost) {
+        s->copies.is_suspected = true;
+        pthread_cond_broadcast(&s->changed);
+    }
+    pthread_mutex_unlock(&s->mutex);
+}
+
+static bool session_awaits_contest(const struct app_session *s)
+{
+    return !s->lost && copies_is_contested(&s->copies) && !rpcs_is_failing(s->rpcs);
+}
+
+bool session_is_contested(struct app_session *s, uint64_t session)
+{
+    bool is_contested;
+
+    pthread_mutex_lock(&s->mutex);
+    is_contested = session == s->id && session_awaits_contest(s);
+    pthread_mutex_unlock(&s->mutex);
+    return is_contested;
+}
+
+int session_check_kept(struct app_session *s, uint64_t session, struct tx_error *e)
+{
+    bool has_left;
+
+    pthread_mutex_lock(&s->mutex);
+    has_left = session == s->left_id;
+    pthread_mutex_unlock(&s->mutex);
+    return has_left ? err_set(e, TX_ESESSION, SESSION_TAKEN_TEXT) : TX_OK;
+}
+
 /* acknowledgements */
 
-/* Notes that there is an acknowledgement to send. Wakes the background thread only from a long sleep: on a busy
- * client, that thread wakes up by itself every ACK_DELAY_MS. */
-static void session_has_acks(struct app_session *s)
+/* Wakes the background thread only from a long sleep: on a busy client, that thread wakes up by itself every
+ * ACK_DELAY_MS. */
+void session_has_acks(struct app_session *s)
 {
     if (s->acks_ms == 0)
         s->acks_ms = clock_now_ms();
@@ -329,6 +380,7 @@ static uint64_t session_beat_due(struct app_session *s, uint64_t now)
     if (s->acks_ms != 0 && s->acks_ms + ACK_DELAY_MS < due)
         due = s->acks_ms + ACK_DELAY_MS;
     due = MIN(due, MIN(report, finished_branches_due_ms(&s->finished)));
+    due = MIN(due, copies_due_ms(&s->copies));
     return due > s->retry_ms ? due : s->retry_ms;
 }
 
@@ -366,6 +418,9 @@ static void session_beat(struct app_session *s, uint64_t now)
         s->retry_ms = clock_now_ms() + HEARTBEAT_RETRY_MS;
     session_note_contact(s, sent_ms, timeout_ms, rc);
     session_wake_wants(s, NULL);
+    if (rc == TX_OK && !s->lost)
+        copies_check(s);
+    pthread_cond_broadcast(&s->changed); /* for session_begin_closing() */
 }
 
 /* The caller holds the mutex; it is released meanwhile. */
@@ -442,6 +497,7 @@ static void session_release(struct app_session *s)
     resends_close(&s->resends);
     open_txns_release(&s->open_txns);
     session_release_acks(s);
+    copies_release(&s->copies);
     pthread_cond_destroy(&s->changed);
     pthread_mutex_destroy(&s->mutex);
 }
@@ -465,7 +521,8 @@ int session_open(struct app_session *s, bool is_lazy, struct tx_error *e)
  * session, unless a transaction ended in doubt. */
 static void session_send_last(struct app_session *s, uint64_t deadline)
 {
-    while (s->acknowledged.n > RANGE_LIMIT || s->resolved.n > RANGE_LIMIT || s->finished.n > BRANCH_LIMIT) {
+    while (!s->lost &&
+           (s->acknowledged.n > RANGE_LIMIT || s->resolved.n > RANGE_LIMIT || s->finished.n > BRANCH_LIMIT)) {
         if (session_send(s, s->id, s->nonce, WIRE_HEARTBEAT, false, deadline) != TX_OK)
             return;
     }
@@ -473,16 +530,32 @@ static void session_send_last(struct app_session *s, uint64_t deadline)
         (void)session_send(s, s->id, s->nonce, s->doubt ? WIRE_HEARTBEAT : WIRE_CLOSE_SESSION, false, deadline);
 }
 
+/* Sets `closing`. After a sign of a snapshot it first waits for the keeper, so that this process does not close
+ * another copy's session. The caller holds the mutex. */
+static void session_begin_closing(struct app_session *s)
+{
+    uint64_t until_ms = clock_now_ms() + CONTEST_MS;
+    int cancel_state = thread_block_cancel();
+
+    if (!s->lost)
+        copies_look_for_signs(s);
+    while (!s->closing && session_awaits_contest(s) && clock_now_ms() < until_ms)
+        thread_wait_until(&s->changed, &s->mutex, until_ms);
+    s->closing = true;
+    thread_restore_cancel(cancel_state);
+}
+
 void session_abandon(struct app_session *s)
 {
-    uint64_t id, nonce;
+    uint64_t deadline = clock_now_ms() + CLOSE_MS, id, nonce;
 
     pthread_mutex_lock(&s->mutex);
-    s->closing = true;
+    session_begin_closing(s);
     id = s->id;
     nonce = s->nonce;
     pthread_mutex_unlock(&s->mutex);
-    (void)session_send(s, id, nonce, WIRE_CLOSE_SESSION, false, clock_now_ms() + CLOSE_MS);
+    if (session_check_kept(s, id, NULL) == TX_OK)
+        (void)session_send(s, id, nonce, WIRE_CLOSE_SESSION, false, deadline);
     session_lost(s, id);
 }
 
@@ -492,7 +565,7 @@ void session_close(struct app_session *s)
     int rc;
 
     pthread_mutex_lock(&s->mutex);
-    s->closing = true;
+    session_begin_closing(s);
     pthread_cond_broadcast(&s->changed);
     pthread_mutex_unlock(&s->mutex);
     rc = s->has_keeper ? pthread_join(s->keeper, NULL) : 0;

@@ -14,6 +14,7 @@
 #include <stdint.h>
 
 #include "libtx/client/requests/rpc.h"
+#include "libtx/client/session/copies.h"
 #include "libtx/client/session/finished_branches.h"
 #include "libtx/client/session/open_txns.h"
 #include "libtx/client/session/resends.h"
@@ -45,8 +46,8 @@ struct session_want {
     struct tx_error failure; /* why the group has refused a session */
 };
 
-/* Only session*.c may use the fields, except the settings, which must be set before session_open() and stay the
- * same. */
+/* Only session*.c and copies.c may use the fields, except the settings, which must be set before session_open()
+ * and stay the same. */
 struct app_session {
     struct rpcs *rpcs;
     struct resends resends;
@@ -66,6 +67,8 @@ struct app_session {
     bool is_beating;          /* the background thread waits for the answer to a heartbeat */
     unsigned n_first_commits; /* how often session_count_first_commit() has returned true in this session */
     uint64_t group, id, nonce, sequence;
+    struct copies copies;
+    uint64_t left_id;          /* the latest session that this client has left to another copy; 0: none */
     uint64_t trusted_until_ms; /* from this time of clock_wall_ms() on, a begin first asks the group */
     bool is_in_outage;         /* the last attempt to open a session got no answer */
     bool has_warned;           /* session_take_warning() has reported the latest outage */
@@ -151,5 +154,20 @@ void session_acks_missed(struct app_session *s, const struct session_acks *n);
 void session_doubt(struct app_session *s, uint64_t session);
 /* The group has reported that it does not know the session. The next transaction opens a new one. */
 void session_lost(struct app_session *s, uint64_t session);
+
+/* Copies of this process (copies.h) */
+
+/* A request of this session has failed in a way that another copy could cause. The keeper finds out. */
+void session_suspect_copy(struct app_session *s, uint64_t session);
+/* The group has forgotten a transaction that this client has not acknowledged. So the session is long over, or
+ * belongs to another copy. The next transaction opens a new one. */
+void session_taken(struct app_session *s, uint64_t session);
+/* Returns whether the keeper has yet to find out if this process may keep the session. It takes a few round
+ * trips, so callers wait for that at most CONTEST_MS. */
+bool session_is_contested(struct app_session *s, uint64_t session);
+enum { CONTEST_MS = 1000 };
+#define SESSION_TAKEN_TEXT "the session has expired, or another copy of this process has taken it over"
+/* Returns TX_ESESSION if this client has left the session to another copy. */
+int session_check_kept(struct app_session *s, uint64_t session, struct tx_error *e);
 
 #endif

@@ -1,10 +1,13 @@
-/* session_internal: what session.c and session_open.c share. */
+/* session_internal: what session.c, session_open.c and copies.c share. */
 #ifndef ASSENT_LIBTX_CLIENT_SESSION_INTERNAL_H
 #define ASSENT_LIBTX_CLIENT_SESSION_INTERNAL_H
 
 #include "libtx/client/session/session.h"
 
-enum { HEARTBEAT_MS = 1000 }; /* the timeout of one heartbeat */
+enum {
+    HEARTBEAT_MS = 1000,      /* the timeout of one heartbeat */
+    HEARTBEAT_MOST_MS = 5000, /* the longest time between two heartbeats */
+};
 
 /* Like rpc_sync(), but gives up if the client is closing. The mutex must not be held. */
 int session_call(struct app_session *s, struct rpc *rpc, const struct wire_message *m, uint64_t deadline_ms,
@@ -14,6 +17,10 @@ int session_call(struct app_session *s, struct rpc *rpc, const struct wire_messa
 
 /* Starts the keeper, unless it runs. TX_ENOMEM. */
 int session_start_keeper(struct app_session *s, struct tx_error *e);
+/* Notes that there is an acknowledgement to send. */
+void session_has_acks(struct app_session *s);
+/* Stops using the session without closing it, because another copy of this process may use it. */
+void session_leave(struct app_session *s);
 /* Frees all that the client has still to report about its ended transactions. */
 void session_release_acks(struct app_session *s);
 /* Makes one attempt to open a session, and releases the mutex meanwhile. */

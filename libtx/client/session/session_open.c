@@ -19,6 +19,8 @@
 #include "libtx/client/session/session_internal.h"
 #include "libtx/shared/util/thread.h"
 
+enum { SLOW_OPENING_MS = 250 };
+
 /* Opening */
 
 /* Asks for a session. The mutex must not be held: only one thread makes attempts, and so changes s->group. */
@@ -50,6 +52,7 @@ static void session_adopt(struct app_session *s, const struct wire_session *w, u
 {
     s->group = w->group;
     s->id = w->session;
+    s->left_id = s->left_id != s->id ? s->left_id : 0; /* a new group counts its sessions anew */
     s->nonce = nonce;
     s->sequence = 0;
     s->beat_ms = s->leader_ms = clock_now_ms();
@@ -62,6 +65,7 @@ static void session_adopt(struct app_session *s, const struct wire_session *w, u
     ranges_init(&s->acknowledged);
     ranges_init(&s->resolved);
     ranges_init(&s->over);
+    copies_reset(s);
 }
 
 /* Counts the private ids from a number that no session reaches, so that session_alias() can keep their sequence
@@ -91,7 +95,8 @@ uint32_t session_request_timeout_ms(const struct app_session *s)
 int session_attempt(struct app_session *s, struct tx_error *e)
 {
     uint32_t timeout_ms = session_request_timeout_ms(s);
-    uint64_t asked_ms = clock_wall_ms();
+    uint64_t asked_ms = clock_wall_ms(), begun_ms = clock_now_ms();
+    bool was_in_outage = s->is_in_outage;
     struct wire_session w = {0};
     struct {
         uint64_t nonce;
@@ -117,6 +122,9 @@ int session_attempt(struct app_session *s, struct tx_error *e)
     if (rc != TX_OK)
         return err_set(e, rc, "open a session: %s", failure.msg);
     session_adopt(s, &w, random.nonce);
+    /* ◆ Treat a slow answer as a sign of a snapshot. Its copies all send this nonce, and get one session. */
+    if (was_in_outage || MAX(clock_now_ms() - begun_ms, clock_wall_ms() - asked_ms) >= SLOW_OPENING_MS)
+        copies_skip(s);
     return TX_OK;
 }
 
@@ -249,8 +257,11 @@ static int session_issue(struct app_session *s, struct session_want *want, struc
         return rpcs_explain_outage(s->rpcs, e);
     if (s->lost) {
         s->private_id.sequence++;
+        /* ◆ Draw a nonce for each id. Copies from a memory snapshot count alike, and must share no receipt. */
+        (void)!getrandom(&s->private_id.nonce, sizeof s->private_id.nonce, 0);
         *id = s->private_id;
     } else {
+        copies_look_for_signs(s);
         *id = (struct txid){s->group, s->id, ++s->sequence, s->nonce};
     }
     return TX_OK;

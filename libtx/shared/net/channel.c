@@ -141,6 +141,7 @@ struct channel_state channel_get_state(const struct channel *c)
         state.looking_up = stream_is_looking_up(c->stream);
         state.moving = stream_is_moving(c->stream);
         state.unresolved = stream_why_unresolved(c->stream);
+        state.connections = stream_connections(c->stream);
         state.addresses = stream_count_addresses(c->stream);
     }
     if (k == NULL)

@@ -109,6 +109,7 @@ struct channel_state {
     bool looking_up; /* still looking up the host's name; a new channel would have to start this again */
     bool moving;     /* a message is partly transferred and making progress; reconnecting would restart it */
     const char *unresolved; /* a string literal that says why the host's name has no address; NULL: it has */
+    unsigned connections;   /* counts the connections, with or without encryption */
     size_t addresses;       /* how many addresses the host's name has */
     const uint8_t *key;     /* the server's key, until the next call on this channel; NULL: no open session */
 };

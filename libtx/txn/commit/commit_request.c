@@ -124,6 +124,21 @@ void commit_end_request(struct commit *c, int rc)
         session_lost(s, c->txn->id.session);
 }
 
+/* The group has forgotten a transaction that this client has not acknowledged. ◆ That proves a rollback only
+ * for the first attempt of the first request, and only if the session cannot have expired since. Otherwise a
+ * COMMIT may have come and gone. */
+static int commit_take_forgotten(struct commit *c, struct tx_error *e)
+{
+    struct app_session *s = &c->txn->client->session;
+    bool is_first = c->decision == DECISION_UNREQUESTED && !c->rpc.sent_before;
+    bool is_prompt = clock_now_ms() - c->rpc.started_ms < s->session_timeout_ms;
+
+    session_taken(s, c->txn->id.session);
+    if (c->proposed == VERDICT_ABORT || !is_first || !is_prompt)
+        return TX_ENOTFOUND;
+    return err_set(e, TX_ESESSION, SESSION_TAKEN_TEXT);
+}
+
 int commit_read_reply(struct commit *c, char *reason, struct tx_error *e)
 {
     static const enum commit_decision decisions[] = {[VERDICT_NONE] = DECISION_REQUESTED,
@@ -133,6 +148,8 @@ int commit_read_reply(struct commit *c, char *reason, struct tx_error *e)
     const struct wire_message *reply;
     int rc = rpc_result(&c->rpc, &reply, e);
 
+    if (rc == TX_ENOTFOUND)
+        rc = commit_take_forgotten(c, e);
     if (rc == TX_OK && reply->decided.verdict == VERDICT_STAGED && c->proposed != VERDICT_STAGED)
         rc = err_set(e, TX_EPROTO, "the coordinator answered \"staged\" to a decision");
     if (rc == TX_OK) {

@@ -59,6 +59,9 @@ bool remote_can_end_branch(const struct txn_branch *b, const char *statement);
  * autocommitted. Returns true when that is over. Otherwise lowers *due_ms to the time of the next call; answers
  * wake `w`. */
 bool remote_abort(struct txn_branch *b, struct waiter *w, uint64_t *due_ms);
+/* Follows an agent's answer. A rollback without a database's error may mean that another copy of this process
+ * has acknowledged its number, and a client that commits only in one phase gets no other hint. */
+void remote_suspect_copy(const struct txn_branch *b, int code, const struct wire_cause *stated);
 /* Starts to watch the branch's agent, for a request that is sent now. */
 void remote_watch_begin(struct remote_link *l);
 /* Probes the agent if that is due. Returns true if it has given no sign of life for seconds; `e` then has

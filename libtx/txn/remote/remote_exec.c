@@ -590,6 +590,8 @@ static struct tx_cause exec_cause(const struct execution *x)
  * from the leader. */
 static void exec_note_refusal(const struct execution *x)
 {
+    if (x->reply != NULL && x->reply->rows.code != TX_OK)
+        remote_suspect_copy(x->branch, x->rc, &x->reply->rows.cause);
     if (x->rc == TX_OK || x->rc == TX_ENOTFOUND || (x->rc == TX_EUNREACHABLE && x->reply != NULL))
         refusals_note(x->branch->txn->client, x->branch->resource, x->rc != TX_OK);
 }
