@@ -31,7 +31,7 @@ enum {
 
 /* Counts on from a drawn number, and otherwise draws, because the group forgets the numbers of former members.
  * The step is random too, because a machine whose attempt was abandoned may return with its number. */
-static unsigned choose_number(unsigned machine, unsigned predecessor)
+static unsigned draw_number(unsigned machine, unsigned predecessor)
 {
     unsigned next = predecessor + MACHINE_STRIDE * (1 + randombytes_uniform(STEP_LIMIT));
 
@@ -39,6 +39,18 @@ static unsigned choose_number(unsigned machine, unsigned predecessor)
         return next;
     return MACHINE_FIRST_DRAWN + machine % MACHINE_STRIDE +
            MACHINE_STRIDE * randombytes_uniform((DRAW_LIMIT - MACHINE_FIRST_DRAWN) / MACHINE_STRIDE);
+}
+
+/* ◆ Avoids `own`, the number in this machine's settings. They may be copies from a machine that still has its
+ * data. Counting on from it would not do, because that machine's successors have done the same. */
+static unsigned choose_number(unsigned machine, unsigned predecessor, unsigned own)
+{
+    unsigned number;
+
+    do
+        number = draw_number(machine, predecessor);
+    while (number == own);
+    return number;
 }
 
 /* Returns the machine's member, with or without a vote, or NULL once the new node has joined. */
@@ -156,7 +168,7 @@ static int check_group(const struct replacement *r, const struct arguments *a, s
     return TX_OK;
 }
 
-/* `own` is the number in this machine's settings. Only an empty node ever gets another. */
+/* `own` is the number in this machine's settings. An empty node always gets another, and no other node does. */
 static int number_node(struct replacement *r, unsigned own, struct tx_error *e)
 {
     const struct machine *self = r->machines->self;
@@ -164,7 +176,7 @@ static int number_node(struct replacement *r, unsigned own, struct tx_error *e)
     bool is_drawn = own != self->number && machines_may_run(self->number, own);
 
     if (!place_has_data(r->setup))
-        r->node_id = is_drawn && own > member ? own : choose_number(self->number, member);
+        r->node_id = choose_number(self->number, member, own);
     else if (member != 0 && members_find_node(r->members, own) == NULL)
         return err_set(e, TX_EREFUSED,
                        "node %u is the member for %s, but this machine has the data of another node. If it was "
@@ -240,7 +252,7 @@ static int check_secrets(const struct replacement *r, const struct arguments *a,
     return TX_OK;
 }
 
-static int plan_restore(struct replacement *r, struct tx_error *e)
+static int plan_restore(struct replacement *r, unsigned own, struct tx_error *e)
 {
     const struct machine *running = members_find_running(r->machines);
 
@@ -249,7 +261,7 @@ static int plan_restore(struct replacement *r, struct tx_error *e)
                        "txcoordd.conf has the setting restore, but %s is running. To join its group, delete "
                        "that setting. To restore, first stop all old nodes",
                        running->address);
-    r->node_id = choose_number(r->machines->self->number, 0);
+    r->node_id = choose_number(r->machines->self->number, 0, own);
     return TX_OK;
 }
 
@@ -261,19 +273,21 @@ enum exit_status replace_plan(struct replacement *r, const struct arguments *a)
     enum exit_status status;
     struct tx_error e;
     cJSON *lines;
+    unsigned own;
 
     strcpy(id, setup_has_file(s, "node1.key") ? "1" : "0"); /* the first machine has no node_id */
     if (check_secrets(r, a, &e) != TX_OK ||
         setup_read_setting(s, "txcoordd.conf", "node_id", id, &e) != TX_OK ||
         setup_read_setting(s, "txcoordd.conf", "restore", backup, &e) != TX_OK)
         return setup_failed(a, &e);
+    own = (unsigned)strtoul(id, NULL, 10);
     if (*backup != '\0' && !place_has_data(s))
-        return plan_restore(r, &e) == TX_OK ? EXIT_DONE : setup_failed(a, &e);
+        return plan_restore(r, own, &e) == TX_OK ? EXIT_DONE : setup_failed(a, &e);
     setup_init_access(s, a, machines_format_list(r->machines, list), &access);
     setup_path(s, DRAFT_IDENTITY, access.identity);
     setup_path(s, DRAFT_KEYS, access.keys);
     lines = cJSON_CreateArray();
-    status = consult_group(r, &access.arguments, (unsigned)strtoul(id, NULL, 10), lines);
+    status = consult_group(r, &access.arguments, own, lines);
     cJSON_Delete(lines);
     unlink(access.identity);
     unlink(access.keys);

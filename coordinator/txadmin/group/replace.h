@@ -1,8 +1,8 @@
 /* replace: what --replace adds to setup --join.
  *
  * The machine keeps its number, which names its keys. Its node gets a number that no node had before, because
- * the old machine may return, and two nodes with one number could elect two leaders. That number is in the
- * settings before the predecessor is removed, so a repeated run goes on with it. */
+ * the old machine may return, and two nodes with one number could elect two leaders. A repeated run
+ * keeps that number only if the node has data by then. */
 #ifndef ASSENT_TXADMIN_GROUP_REPLACE_H
 #define ASSENT_TXADMIN_GROUP_REPLACE_H
 

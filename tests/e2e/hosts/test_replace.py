@@ -202,12 +202,26 @@ def test_a_replacement_goes_on_after_interruptions(three: list[Host], new_hosts:
         if "status 137" not in said:
             break
     assert write > 5 and "status " in said and "node remove" not in said and m1.voters() == [1, 3]
-    number = status_of(m2)["node"]
-    # While the leader still tries to add the empty node, that node would take a new number.
-    until(lambda: len(m1.ask("node list")["nodes"]) == 2)
+    abandoned = status_of(m2)["node"]
     m2.open_ports()
     m2.setup(REPLACE)
-    assert m1.voters() == [1, 3, number]
+    number = status_of(m2)["node"]
+    assert number != abandoned and m1.voters() == [1, 3, number]
+
+
+def test_a_number_in_restored_settings_is_not_used_again(three: list[Host], new_hosts: NewHosts) -> None:
+    m1, m2, _ = three
+    form(*three)
+    folder = save(m2)
+    m2 = reinstall(m2, folder, new_hosts)
+    m2.setup(REPLACE)
+    former = status_of(m2)["node"]
+    m2.kill_programs()
+    until(lambda: "refused" not in m1.run(f"txadmin node remove {former} || echo refused"))
+    shutil.rmtree(m2.node / "data")  # leaves what a backup of the settings would restore
+    m2.setup(REPLACE)
+    number = status_of(m2)["node"]
+    assert number != former and m1.voters() == [1, 3, number]
 
 
 def test_outdated_folders(three: list[Host], new_hosts: NewHosts) -> None:
