@@ -118,6 +118,16 @@ TEST(test_urls_of_each_kind_work_and_their_passwords_stay_hidden)
 }
 
 /* They say mysql also for MariaDB. */
+/* A client that has waited for its session skips sequence numbers. */
+TEST(test_skipped_numbers_are_no_transactions)
+{
+    assert_script("start bank_a=$A bank_b=$B; daemons=$(children | cut -d / -f 3); kill -STOP $daemons;"
+                  "transfer & sleep 1; kill -CONT $daemons; wait $!; await committed; stop;"
+                  "test $(grep -c '  local ' dev.log) = 0",
+                  0, WORLD_ARGS("committed"));
+    assert_moved(10);
+}
+
 TEST(test_urls_of_frameworks_work)
 {
     assert_script(

@@ -14,7 +14,7 @@ static struct {
     bool silent;      /* answer no request for a decision */
     bool silent_once; /* answer no request that waits for completion */
     int abort_code;   /* the error for a request for ABORT, or 0 to grant it */
-    bool is_restored; /* refuse the session in each request for a decision */
+    int refusal;      /* the error for each request for a decision, or 0 */
     unsigned n_lost;  /* the requests for a decision that get no answer before that */
     bool reports_outcomes;
     bool reads_id;          /* the program reads the id before each commit */
@@ -56,8 +56,8 @@ static int decide(struct kit *k, const struct wire_message *in, struct wire_mess
     }
     if (in->type != WIRE_DECIDE)
         return 1;
-    if (play.is_restored)
-        return k->asked[WIRE_DECIDE] <= play.n_lost ? 0 : kit_error(out, TX_ESESSION, NULL);
+    if (play.refusal != 0)
+        return k->asked[WIRE_DECIDE] <= play.n_lost ? 0 : kit_error(out, play.refusal, NULL);
     out->decided.report_at_once = in->decide.id.sequence == play.hurried;
     if (play.is_last_waiting) {
         play.was_resolved |= in->decide.acks.n_resolved > 0;
@@ -256,13 +256,13 @@ TEST(test_one_branch_is_rolled_back)
     tx_client_close(client);
 }
 
-TEST(test_a_restored_group_refuses_the_first_attempt)
+static void assert_first_attempt_rolls_back(int refusal)
 {
     struct tx_client *client = open_client(60000);
     struct tx_error e;
     int rc;
 
-    play.is_restored = true;
+    play.refusal = refusal;
     rc = commit(client, BRANCH_DIRECT, "a", "b", &e);
     /* On a busy machine the client may have resent its request before the refusal came. */
     if (rc != TX_EINDOUBT || kit->asked[WIRE_DECIDE] == 1) {
@@ -272,17 +272,38 @@ TEST(test_a_restored_group_refuses_the_first_attempt)
     tx_client_close(client);
 }
 
-/* The group from before the restore may have decided to commit, and its answer was lost. */
-TEST(test_a_restored_group_refuses_after_an_unanswered_attempt)
+static void assert_resend_stays_in_doubt(int refusal)
 {
     struct tx_client *client = open_client(60000);
     struct tx_error e;
 
-    play.is_restored = true;
+    play.refusal = refusal;
     play.n_lost = 1;
     assert_int_equal(commit(client, BRANCH_DIRECT, "a", "b", &e), TX_EINDOUBT);
     assert_false(started_ops & (1U << OP_ROLLBACK_PREPARED | 1U << OP_COMMIT_PREPARED));
     tx_client_close(client);
+}
+
+TEST(test_a_restored_group_refuses_the_first_attempt)
+{
+    assert_first_attempt_rolls_back(TX_ESESSION);
+}
+
+/* The group from before the restore may have decided to commit, and its answer was lost. */
+TEST(test_a_restored_group_refuses_after_an_unanswered_attempt)
+{
+    assert_resend_stays_in_doubt(TX_ESESSION);
+}
+
+TEST(test_a_number_is_forgotten_at_the_first_attempt)
+{
+    assert_first_attempt_rolls_back(TX_ENOTFOUND);
+}
+
+/* The first attempt may have committed, before another copy of the client acknowledged the number. */
+TEST(test_a_number_is_forgotten_after_an_unanswered_attempt)
+{
+    assert_resend_stays_in_doubt(TX_ENOTFOUND);
 }
 
 TEST(test_branches_are_reported_at_once_only_at_first_and_on_request)
