@@ -10,6 +10,7 @@
 #include <sys/statvfs.h>
 
 #include "coordinator/admin/finding.h"
+#include "coordinator/admin/old_copies.h"
 #include "coordinator/leader/txn/suspects.h"
 
 enum {
@@ -61,6 +62,15 @@ static void check_group(struct admin_request *rq, cJSON *findings)
                     voters);
     else
         finding_add(findings, "ok", "group", NULL, "%zu nodes, all of them up", voters);
+}
+
+static void check_old_copies(const struct admin_request *rq, cJSON *findings)
+{
+    struct admin_old_copies copies;
+
+    if (admin_find_old_copies(rq, &copies))
+        finding_add(findings, copies.stops_commits ? "error" : "warning", "old copy", copies.remedy, "%s",
+                    copies.text);
 }
 
 static void check_other_groups(struct admin_request *rq, cJSON *findings)
@@ -379,6 +389,7 @@ void doctor_check_coordinator(struct admin_request *rq, cJSON *findings)
 {
     check_leader(rq, findings);
     check_group(rq, findings);
+    check_old_copies(rq, findings);
     check_other_groups(rq, findings);
     check_ledger(rq, findings);
     check_transactions(rq, findings);

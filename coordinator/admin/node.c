@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "coordinator/admin/commands.h"
+#include "coordinator/admin/old_copies.h"
 #include "libtx/shared/net/address.h"
 #include "libtx/shared/net/keys.h"
 #include "libtx/shared/protocol/node_number.h"
@@ -32,6 +33,7 @@ static cJSON *node_object(const struct admin_request *rq, const struct group_nod
     cJSON_AddBoolToObject(o, "alive", group_alive(rq->with->group, n));
     cJSON_AddStringToObject(o, "state", group_state(rq->with->group, n));
     cJSON_AddBoolToObject(o, "stalled", group_is_stalled(n));
+    cJSON_AddBoolToObject(o, "old_copy", n->id == log->node_id ? log->is_old_copy : group_is_old_copy(n));
     cJSON_AddStringToObject(o, "peer_address", n->address);
     admin_add_text(o, "address", known != NULL ? known->address : NULL);
     if (n->id == log->node_id || n->greeted) {
@@ -53,7 +55,8 @@ void admin_add_nodes(struct admin_request *rq)
     const char *remedy, *outside = admin_outside(rq->with->replog, &remedy);
     struct replog_status log;
     struct admin_stall stall;
-    char warning[TEXT_LIMIT + 1] = "";
+    struct admin_old_copies copies;
+    char warning[sizeof copies.text + TEXT_LIMIT] = "";
 
     replog_get_status(rq->with->replog, &log);
     for (size_t i = 0; i < n; i++)
@@ -62,6 +65,8 @@ void admin_add_nodes(struct admin_request *rq)
         snprintf(warning, sizeof warning, "%s: %s", outside, remedy);
     else if (admin_find_stall(rq->with->group, &stall))
         snprintf(warning, sizeof warning, "%s: " ADMIN_STALL_REMEDY, stall.text);
+    else if (admin_find_old_copies(rq, &copies))
+        snprintf(warning, sizeof warning, "%s: %s", copies.text, copies.remedy);
     admin_add_text(rq->answer, "warning", *warning != '\0' ? warning : admin_group_warning(rq->with->group));
 }
 

@@ -18,6 +18,9 @@ enum {
     GROUP_COMPLAIN_MS = 60000,
     /* A node with a new address warns after hearing no other node for this long. */
     GROUP_LOST_MS = 5000,
+    /* A lone voter listens this long at its start. That covers a redial and an exchange of greetings. */
+    GROUP_LISTEN_MS = 2000,
+    GROUP_COPY_MS = 600000, /* how long an old copy is still reported while the original node is up */
 };
 
 /* The type of a note (a non-Raft message between nodes). A note begins with the sender's group id and log id,
@@ -25,6 +28,7 @@ enum {
 enum group_note {
     NOTE_LEDGER = 1, /* the coordinators' keys of the sender's ledger */
     NOTE_FILE = 2,   /* operators of the sender's keys file */
+    NOTE_COPY = 3,   /* the sender is an old copy, and stops; has its address */
 };
 
 struct group {
@@ -44,6 +48,7 @@ struct group {
      * warning was logged. */
     uint64_t foreign_messages, complained_ms;
     bool has_logged_earlier;
+    struct group_node stranger; /* the last node that has greeted this one without being a member; id 0: none */
 };
 
 /* Like group_find(), for a caller that changes the node. */
@@ -83,12 +88,12 @@ static void count_stalled_rounds(struct group *g, const struct replog_status *lo
 
 /* Messages from other nodes */
 
-static bool on_receive(void *ctx, uint64_t from, const void *data, size_t len)
+static bool on_receive(void *ctx, uint64_t from, const void *data, size_t len, bool is_bare)
 {
     struct group *g = ctx;
     struct group_node *n;
 
-    if (g->replog == NULL || !replog_receive(g->replog, data, len))
+    if (g->replog == NULL || !(is_bare ? replog_receive_bare : replog_receive)(g->replog, data, len))
         return false;
     n = node_of(g, from);
     if (n != NULL)
@@ -96,14 +101,41 @@ static bool on_receive(void *ctx, uint64_t from, const void *data, size_t len)
     return true;
 }
 
+static void greet(struct group *g, const struct replog_status *log, uint64_t to, const char *address)
+{
+    const struct peer_greeting p = {.group = replog_group(g->replog),
+                                    .log = replog_log_id(g->replog),
+                                    .last_index = log->stored_index,
+                                    .reads = RECORD_VERSION,
+                                    .clients = g->options.clients};
+
+    transport_greet(g->peers, to, address, &p);
+}
+
+/* Remembers a node that counts this one as a member, but is missing from this node's configuration. A lone
+ * voter answers before it leads, because the node sends no watermarks until it knows this one's version. */
+static void note_stranger(struct group *g, const struct peer_greeting *p)
+{
+    struct replog_status log;
+
+    g->stranger.id = p->id;
+    snprintf(g->stranger.address, sizeof g->stranger.address, "%s", p->address);
+    replog_get_status(g->replog, &log);
+    if (group_voters(g) == 1 && log.leader_id == 0 && !log.is_behind)
+        greet(g, &log, p->id, p->address);
+}
+
 static bool on_greeted(void *ctx, const struct peer_greeting *p)
 {
     struct group *g = ctx;
     struct group_node *n = node_of(g, p->id);
 
-    if (g->replog == NULL || n == NULL || p->group != replog_group(g->replog) ||
-        p->log != replog_log_id(g->replog))
+    if (g->replog == NULL || p->group != replog_group(g->replog) || p->log != replog_log_id(g->replog))
         return false;
+    if (n == NULL) {
+        note_stranger(g, p);
+        return false;
+    }
     n->heard_ms = uv_now(g->loop);
     n->greeted = true;
     node_set_stored(n, p->last_index);
@@ -112,6 +144,22 @@ static bool on_greeted(void *ctx, const struct peer_greeting *p)
     if (p->reads != 0)
         leader_set_node_version(g->leader, p->id, p->reads);
     return true;
+}
+
+static void on_get_watermarks(void *ctx, uint64_t to, bool wants_all, struct watermark_list *out)
+{
+    struct group *g = ctx;
+
+    if (g->replog != NULL)
+        replog_get_watermarks(g->replog, to, wants_all, out);
+}
+
+static void on_take_watermarks(void *ctx, uint64_t from, const struct watermark_list *list)
+{
+    struct group *g = ctx;
+
+    if (g->replog != NULL)
+        replog_take_watermarks(g->replog, from, list);
 }
 
 static void on_down(void *ctx, uint64_t id, bool is_down)
@@ -139,6 +187,21 @@ static void add_operator(void *arg, const struct key_entry *entry)
              entry->name, text, o->from);
 }
 
+static void take_copy_note(struct group *g, struct group_node *n, struct cur *c)
+{
+    const char *address = cur_str_required(c, ADDRESS_LIMIT);
+
+    if (!cur_done(c) || !n->voter)
+        return;
+    if (strcmp(n->copy_address, address) != 0)
+        log_line(LOG_WARN, "old_copy",
+                 "node=%" PRIu64 " address=%s text=\"the node at this address runs on an old copy of its data "
+                 "directory, and stops; txadmin doctor has the remedy\"",
+                 n->id, address);
+    snprintf(n->copy_address, sizeof n->copy_address, "%s", address);
+    n->copy_ms = uv_now(g->loop);
+}
+
 static bool on_noted(void *ctx, uint64_t from, const uint8_t *key, const void *data, size_t len)
 {
     struct group *g = ctx;
@@ -146,10 +209,15 @@ static bool on_noted(void *ctx, uint64_t from, const uint8_t *key, const void *d
     uint8_t note;
 
     cur_init(&c, data, len);
-    if (key == NULL || g->replog == NULL || node_of(g, from) == NULL ||
-        cur_u64(&c) != replog_group(g->replog) || cur_u64(&c) != replog_log_id(g->replog))
+    if (g->replog == NULL || node_of(g, from) == NULL || cur_u64(&c) != replog_group(g->replog) ||
+        cur_u64(&c) != replog_log_id(g->replog))
         return false;
     note = cur_u8(&c);
+    if (note == NOTE_COPY)
+        take_copy_note(g, node_of(g, from), &c);
+    /* Do not count a copy as heard, or the messages for its original would go to the copy's address. */
+    if (note == NOTE_COPY || key == NULL)
+        return false;
     if (note == NOTE_LEDGER)
         return authenticator_take_keys(g->options.authenticator, key, c.p, (size_t)(c.end - c.p));
     if (note != NOTE_FILE)
@@ -273,6 +341,25 @@ static void group_send_keys(struct group *g)
     note_end(g, &out);
 }
 
+static void group_send_copy_note(struct group *g)
+{
+    struct buf out;
+
+    note_begin(g, &out, NOTE_COPY);
+    buf_put_str(&out, g->options.peer_address);
+    if (g->stranger.id != 0 && !out.failed)
+        transport_note(g->peers, g->stranger.id, g->stranger.address, out.data, out.len);
+    note_end(g, &out);
+}
+
+static void forget_old_copies(struct group *g)
+{
+    for (struct group_node *n = g->nodes; n < g->nodes + g->n; n++) {
+        if (n->heard_ms > n->copy_ms + GROUP_COPY_MS)
+            *n->copy_address = '\0';
+    }
+}
+
 /* Whether this node has a new address and hears from no other node. Perhaps the others have moved at the same
  * time. */
 static bool is_lost(const struct group *g)
@@ -306,20 +393,20 @@ static void group_on_timer(uv_timer_t *timer)
 {
     struct group *g = timer->data;
     struct replog_status status;
-    struct peer_greeting p = {.group = replog_group(g->replog),
-                              .log = replog_log_id(g->replog),
-                              .reads = RECORD_VERSION,
-                              .clients = g->options.clients};
 
     replog_get_status(g->replog, &status);
-    p.last_index = status.stored_index;
+    if (status.is_old_copy && group_is_listening(g))
+        group_send_copy_note(g);
+    if (status.is_behind)
+        return; /* a greeting would draw the others' messages away from the original node */
     for (size_t i = 0; i < g->n; i++) {
         if (g->nodes[i].id != g->options.node_id)
-            transport_greet(g->peers, g->nodes[i].id, g->nodes[i].address, &p);
+            greet(g, &status, g->nodes[i].id, g->nodes[i].address);
         else
             node_set_stored(&g->nodes[i], status.stored_index);
     }
     count_stalled_rounds(g, &status);
+    forget_old_copies(g);
     group_send_keys(g);
     warn_of_other_group(g);
     warn_of_earlier_group(g);
@@ -349,6 +436,8 @@ static struct group_node node_make(struct group *g, const struct replog_member *
         n.greeted = old->greeted;
         n.last_index = old->last_index;
         n.stalled_rounds = old->stalled_rounds;
+        n.copy_ms = old->copy_ms;
+        memcpy(n.copy_address, old->copy_address, sizeof n.copy_address);
     }
     return n;
 }
@@ -475,8 +564,8 @@ void group_describe(const struct group *g, char *text, size_t size)
             continue;
         reachable += group_alive(g, n);
         if (!group_alive(g, n) && at < size)
-            at += (size_t)snprintf(text + at, size - at, "node %" PRIu64 " (%s) is unreachable, ", n->id,
-                                   n->address);
+            at += (size_t)snprintf(text + at, size - at, "node %" PRIu64 " (%s) is %s, ", n->id, n->address,
+                                   group_is_old_copy(n) ? "an old copy" : "unreachable");
     }
     if (at < size)
         snprintf(text + at, size - at, "%zu of %zu reachable, %zu needed", reachable, voters, voters / 2 + 1);
@@ -496,6 +585,8 @@ int group_open(struct group **out, uv_loop_t *loop, const struct group_options *
                                      .one_node = on_one_node,
                                      .impersonated = on_impersonated,
                                      .down = on_down,
+                                     .get_watermarks = on_get_watermarks,
+                                     .take_watermarks = on_take_watermarks,
                                      .ctx = g,
                                      .security = options->security};
     int rc;
@@ -519,6 +610,8 @@ void group_start(struct group *g, struct replog *replog, struct leader *leader)
 {
     g->replog = replog;
     g->leader = leader;
+    if (group_is_listening(g))
+        replog_listen_first(replog, GROUP_LISTEN_MS);
     if (g->n > 0)
         group_publish_members(g); /* the log may have reported the members before the leader was set */
     uv_timer_start(&g->timer, group_on_timer, GROUP_GREET_MS, GROUP_GREET_MS);

@@ -6,6 +6,8 @@
 #ifndef ASSENT_GROUP_H
 #define ASSENT_GROUP_H
 
+#include <string.h>
+
 #include "coordinator/auth/authenticate.h"
 #include "coordinator/leader/leader.h"
 #include "coordinator/raft/replog.h"
@@ -40,6 +42,9 @@ struct group_node {
     uint64_t last_index; /* the last entry on the node's disk, from its latest greeting */
     /* For how many rounds of greetings the node has been up and behind, without storing an entry. */
     unsigned stalled_rounds;
+    /* Where an old copy of the node has started, and when it last reported that; "": nowhere. */
+    char copy_address[ADDRESS_LIMIT + 1];
+    uint64_t copy_ms;
 };
 
 /* Opens the socket for other nodes. Errors: TX_EINVAL, TX_EIO (peer_listen cannot be used), TX_ENOMEM. */
@@ -89,6 +94,13 @@ void group_describe(const struct group *g, char *text, size_t size);
 static inline bool group_is_stalled(const struct group_node *n)
 {
     return n->stalled_rounds >= GROUP_STALL_MS / GROUP_GREET_MS;
+}
+
+/* Whether an old copy has taken the node's place. An original that runs beside its copy keeps sending, and so
+ * does not count. */
+static inline bool group_is_old_copy(const struct group_node *n)
+{
+    return strcmp(n->copy_address, n->address) == 0 && n->copy_ms > n->heard_ms + 3 * GROUP_GREET_MS;
 }
 
 static inline size_t group_voters_alive(const struct group *g)

@@ -69,6 +69,7 @@ static bool admit_to_empty(struct replog *r, const struct replog_message *m)
     log_line(LOG_INFO, "joining", "group=%016" PRIx64 " log=%016" PRIx64 " leader=%" PRIu64, m->group, m->log,
              m->from);
     step_start(r);
+    replog_take_watermarks(r, m->from, &r->copy.offered);
     return !r->fatal;
 }
 
@@ -109,11 +110,13 @@ static bool is_same_log(const struct replog *r, const struct replog_message *m)
 
 /* Returns whether this node may act on a message of its own log. A node without data may join the sender's
  * group here, or stop with a fatal error. */
-static bool admit(struct replog *r, const struct replog_message *m)
+static bool admit(struct replog *r, const struct replog_message *m, bool is_bare)
 {
     bool empty = r->guest && raft_last_index(&r->raft) == 0 && !r->installing;
 
-    return r->identity.group == 0 || empty ? admit_to_empty(r, m) : true;
+    if ((r->identity.group == 0 || empty) && !admit_to_empty(r, m))
+        return false;
+    return old_copy_admit(r, m, is_bare);
 }
 
 /* Messages that libraft cannot handle */
@@ -320,13 +323,15 @@ static void dispatch(struct replog *r, struct replog_message *m)
     case REPLOG_MESSAGE_REMOVED:
         receive_removed(r, m);
         break;
+    case REPLOG_MESSAGE_PRESENT:
+        break;
     default:
         receive_raft(r, m);
         break;
     }
 }
 
-static bool receive_decoded(struct replog *r, struct replog_message *m)
+static bool receive_decoded(struct replog *r, struct replog_message *m, bool is_bare)
 {
     if (!is_same_log(r, m)) {
         refuse_foreign(r, m);
@@ -338,8 +343,10 @@ static bool receive_decoded(struct replog *r, struct replog_message *m)
                      m->address, m->to);
         return false;
     }
-    if (m->type != REPLOG_MESSAGE_OTHER_LOG && is_possible(r, m) && admit(r, m)) {
-        membership_heard(r, m->from, m->address);
+    if (m->type != REPLOG_MESSAGE_OTHER_LOG && is_possible(r, m) && admit(r, m, is_bare)) {
+        /* Ignore the address in a pre-vote, because an old copy sends one before it learns what it is. */
+        if (m->type != RAFT_REQUEST_VOTE || !m->raft.request_vote.pre_vote)
+            membership_heard(r, m->from, m->address);
         dispatch(r, m);
     } else if (is_from_emptied(r, m)) {
         membership_emptied(r, m->from);
@@ -347,7 +354,7 @@ static bool receive_decoded(struct replog *r, struct replog_message *m)
     return true;
 }
 
-bool replog_receive(struct replog *r, const void *data, size_t len)
+static bool receive_bytes(struct replog *r, const void *data, size_t len, bool is_bare)
 {
     struct replog_message m;
     bool taken;
@@ -359,7 +366,17 @@ bool replog_receive(struct replog *r, const void *data, size_t len)
             log_line(LOG_WARN, "message_malformed", "bytes=%zu", len);
         return false;
     }
-    taken = receive_decoded(r, &m);
+    taken = receive_decoded(r, &m, is_bare);
     replog_message_release(&m);
     return taken;
+}
+
+bool replog_receive(struct replog *r, const void *data, size_t len)
+{
+    return receive_bytes(r, data, len, false);
+}
+
+bool replog_receive_bare(struct replog *r, const void *data, size_t len)
+{
+    return receive_bytes(r, data, len, true);
 }

@@ -263,6 +263,8 @@ static int open_wal(struct replog *r, const struct replog_options *options, stru
     if (rc == 0)
         log_line(LOG_INFO, "recovered", "term=%" PRIu64 " snapshot=%" PRIu64 " first=%" PRIu64 " last=%" PRIu64,
                  r->term, r->snapshot_index, r->log.first, log_cache_last(&r->log));
+    if (rc == 0)
+        watermarks_load(r);
     return rc;
 }
 
@@ -360,6 +362,11 @@ uint64_t replog_log_id(const struct replog *r)
     return r->identity.log;
 }
 
+void replog_listen_first(struct replog *r, unsigned duration_ms)
+{
+    r->listen_ms = duration_ms;
+}
+
 void replog_note_node(struct replog *r, uint64_t id, bool is_down)
 {
     if (!r->started || r->closing)
@@ -375,6 +382,8 @@ void replog_get_status(const struct replog *r, struct replog_status *out)
     wal_get_counters(r->wal, &c);
     *out = (struct replog_status){.role = r->role,
                                   .removed = r->removed,
+                                  .is_behind = old_copy_is_behind(r),
+                                  .is_old_copy = r->copy.is_stopping,
                                   .is_transferring = membership_refuses_entries(r),
                                   .term = raft_current_term(&r->raft),
                                   .leader_id = r->leader_id,
@@ -441,6 +450,8 @@ static void on_handle_closed(uv_handle_t *handle)
 void replog_close(struct replog *r, void (*closed)(void *arg), void *arg)
 {
     assert(!r->closing);
+    if (!r->fatal)
+        watermarks_save(r);
     r->closing = true;
     r->closed = closed;
     r->closed_arg = arg;

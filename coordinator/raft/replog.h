@@ -15,6 +15,7 @@
 #include <stdint.h>
 #include <uv.h>
 
+#include "coordinator/raft/watermark_list.h"
 #include "libtx/shared/util/buf.h"
 #include "libtx/shared/util/err.h"
 
@@ -89,6 +90,8 @@ struct replog_options {
 struct replog_status {
     enum replog_role role;
     bool removed;         /* a leader has reported that this node is no longer a member */
+    bool is_behind;       /* the log lacks an entry that this node once had, so the node has no vote */
+    bool is_old_copy;     /* this node is behind, and about to stop because of that */
     bool is_transferring; /* this node hands the leadership over, and refuses proposals meanwhile */
     uint64_t term, leader_id, node_id;
     uint64_t last_index, commit_index, applied_index, snapshot_index;
@@ -130,6 +133,19 @@ void replog_propose(struct replog *r, uint8_t *data, size_t len, replog_propose_
 /* Processes a message from another node's `send` callback. Drops it and returns false if it is malformed, is
  * addressed to another node, or belongs to another log. Must not be called from a callback of replog. */
 bool replog_receive(struct replog *r, const void *data, size_t len);
+/* Like replog_receive(), for a message without watermarks from a node that knows them. */
+bool replog_receive_bare(struct replog *r, const void *data, size_t len);
+
+/* Watermarks expose a node that runs on an old copy of its data directory; see watermarks.h. */
+
+/* Returns the watermarks for a message to node `to`: its own and this node's, or all. Also saves them if that
+ * is due, so call it regularly. */
+void replog_get_watermarks(struct replog *r, uint64_t to, bool wants_all, struct watermark_list *out);
+/* Takes the watermarks of a message from node `from`. ◆ Call it before replog_receive() gets that message. */
+void replog_take_watermarks(struct replog *r, uint64_t from, const struct watermark_list *list);
+/* Makes a restarted node that is its group's only voter wait this long before it leads. Nodes that joined after
+ * its directory was copied can then expose it. Call it before the loop runs. */
+void replog_listen_first(struct replog *r, unsigned duration_ms);
 
 /* Reports that another node is down (transport.h), or is back. If the leader is down, its followers elect a new
  * one before their timeout. Must not be called from a callback of replog. */

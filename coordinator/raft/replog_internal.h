@@ -8,6 +8,8 @@
 #include "coordinator/raft/early_election.h"
 #include "coordinator/raft/install_snapshot.h"
 #include "coordinator/raft/log_cache.h"
+#include "coordinator/raft/old_copy.h"
+#include "coordinator/raft/watermarks.h"
 #include "coordinator/wal/snapshot.h"
 #include "coordinator/wal/wal.h"
 
@@ -91,9 +93,12 @@ struct replog {
     bool guest;                   /* the group existed before this node joined it */
     unsigned election_ms;
     struct early_election early;
-    uv_timer_t timer; /* sends RAFT_TIMEOUT to libraft */
-    uv_idle_t turn;   /* runs at the end of a loop turn, to submit that turn's proposals */
-    unsigned handles; /* libuv handles that are not closed yet */
+    struct watermarks watermarks;
+    struct old_copy copy;
+    unsigned listen_ms; /* see replog_listen_first(); 0 once that time is over */
+    uv_timer_t timer;   /* sends RAFT_TIMEOUT to libraft */
+    uv_idle_t turn;     /* runs at the end of a loop turn, to submit that turn's proposals */
+    unsigned handles;   /* libuv handles that are not closed yet */
 
     struct replog_proposals gathered;  /* proposals of this loop turn */
     struct replog_proposals submitted; /* proposals in the current SUBMIT event that are not in the log yet */

@@ -52,12 +52,14 @@ static void announce_members(struct replog *r)
     const struct raft *raft = &r->raft;
     struct replog_member members[REPLOG_MESSAGE_NODES];
 
-    if (r->cb.members == NULL || (r->announced_committed == raft->configuration_committed_index &&
-                                  r->announced_uncommitted == raft->configuration_uncommitted_index))
+    if (r->announced_committed == raft->configuration_committed_index &&
+        r->announced_uncommitted == raft->configuration_uncommitted_index)
         return;
     r->announced_committed = raft->configuration_committed_index;
     r->announced_uncommitted = raft->configuration_uncommitted_index;
-    r->cb.members(r->cb.ctx, members, replog_list_members(r, members, REPLOG_MESSAGE_NODES));
+    watermarks_note_members(r);
+    if (r->cb.members != NULL)
+        r->cb.members(r->cb.ctx, members, replog_list_members(r, members, REPLOG_MESSAGE_NODES));
 }
 
 /* Leading */
@@ -438,6 +440,18 @@ static int step_libraft(struct replog *r, struct raft_event *event, struct raft_
     return rv;
 }
 
+/* Hides this node's number during the start, because libraft would let a lone voter lead at once. */
+static int start_as_follower(struct replog *r, struct raft_event *event, struct raft_update *update)
+{
+    raft_id id = r->raft.id;
+    int rv;
+
+    r->raft.id = 0;
+    rv = raft_step(&r->raft, event, update);
+    r->raft.id = id;
+    return rv;
+}
+
 int step_event(struct replog *r, struct raft_event *event)
 {
     struct raft_update update;
@@ -449,7 +463,10 @@ int step_event(struct replog *r, struct raft_event *event)
     event->capacity = UINT16_MAX;
     raft_set_max_inflight_entries(&r->raft, inflight_limit(r));
     early_election_adapt_event(r, event);
-    rv = step_libraft(r, event, &update);
+    if (event->type == RAFT_START && old_copy_is_behind(r))
+        rv = start_as_follower(r, event, &update);
+    else
+        rv = step_libraft(r, event, &update);
     if (rv == 0) {
         handle_update(r, &update);
         step_advance(r);
@@ -464,8 +481,8 @@ static void on_raft_timeout(uv_timer_t *timer)
     struct raft_event event = {.type = RAFT_TIMEOUT};
     struct replog *r = timer->data;
 
-    /* A removed node stays a follower and never asks for votes. */
-    if (!r->removed)
+    /* A node that is removed or behind stays a follower and never asks for votes. */
+    if (!r->removed && !old_copy_is_behind(r))
         step_event(r, &event);
 }
 
@@ -537,22 +554,15 @@ static int find_lone_voter(const struct replog *r, bool *is_lone)
 
 /* libraft lets a lone voter lead in its old term. But a leader sends entries while it still writes them, so a
  * node that was being added may have entries of that term that a crash took from this log. Other entries with
- * the same index and term would make the two logs differ for good. A log of one entry has never had a second
- * node. */
-static void begin_term_if_lone(struct replog *r)
+ * the same index and term would make the two logs differ for good. */
+static void begin_lone_term(struct replog *r)
 {
     struct tx_error e;
-    bool is_lone;
-    int rv = find_lone_voter(r, &is_lone);
 
-    if (rv != 0) {
-        replog_die_raft(r, rv, "start");
-    } else if (is_lone && log_cache_last(&r->log) > 1) {
-        r->term++;
-        r->vote = r->raft.id;
-        if (wal_set_vote(r->wal, r->term, r->vote, &e) != 0)
-            replog_die(r, &e);
-    }
+    r->term++;
+    r->vote = r->raft.id;
+    if (wal_set_vote(r->wal, r->term, r->vote, &e) != 0)
+        replog_die(r, &e);
 }
 
 static void start_libraft(struct replog *r)
@@ -575,12 +585,37 @@ static void start_libraft(struct replog *r)
         r->log.n = 0;
 }
 
+static void on_listened(uv_timer_t *timer)
+{
+    struct replog *r = timer->data;
+
+    r->listen_ms = 0;
+    step_start(r);
+}
+
 void step_start(struct replog *r)
 {
+    bool has_history = log_cache_last(&r->log) > 1; /* a log of one entry has never had a second node */
+    bool is_lone = false;
+    int rv = find_lone_voter(r, &is_lone);
+    bool leads_again = is_lone && has_history && !old_copy_is_behind(r);
+
+    if (rv != 0)
+        replog_die_raft(r, rv, "start");
+    if (r->fatal)
+        return;
+    if (leads_again && r->listen_ms > 0) {
+        uv_timer_start(&r->timer, on_listened, r->listen_ms, 0);
+        if (r->cb.members != NULL)
+            r->cb.members(r->cb.ctx, &(struct replog_member){r->raft.id, r->raft.address, true, 0}, 1);
+        return;
+    }
     r->started = true;
-    begin_term_if_lone(r);
+    if (leads_again)
+        begin_lone_term(r);
     if (!r->fatal)
         start_libraft(r);
+    old_copy_check(r);
 }
 
 void step_on_persisted(void *ctx, uint64_t index)

@@ -28,7 +28,8 @@ void step_advance(struct replog *r);
  * from malloc(). Returns what step_event() returns. */
 int step_submit(struct replog *r, enum raft_entry_type type, void *data, size_t len);
 
-/* Starts libraft with the recovered snapshot and log, once the node has a group. */
+/* Starts libraft with the recovered snapshot and log, once the node has a group. A lone voter may start
+ * later (replog_listen_first()), and an old copy stops. */
 void step_start(struct replog *r);
 
 /* The wal's callbacks. `ctx` is the struct replog. */

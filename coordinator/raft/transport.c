@@ -2,7 +2,7 @@
  * ones.
  *
  * A message begins with 'R', version, kind, newest version (u8 each), the sender's number (u64) and the
- * sender's address. The rest depends on its kind:
+ * sender's address. From version 5 on, a list of watermarks follows. The rest depends on its kind:
  *
  *   Raft:      the bytes of replog's message
  *   greeting:  group, log, last index (u64 each), whether the sender does not hear the receiver (u8), address
@@ -23,6 +23,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "libtx/shared/net/keys.h"
 #include "libtx/shared/util/buf.h"
@@ -39,8 +40,9 @@ enum {
     PEER_STALE_MS = 500,          /* older queued messages are dropped, because the node is probably down */
     PEER_REQUEST = 1,             /* all messages use this request id, since none is answered */
     PEER_RECONNECT_GAP_MS = 2000, /* minimum time between reconnects to a node that cannot hear this one */
-    PEER_OLDEST = 3,              /* version of the previous release */
-    PEER_NEWEST = 4,
+    PEER_OLDEST = 3,              /* version of the first release */
+    PEER_WATERMARKS = 5,          /* first version with watermarks */
+    PEER_NEWEST = 5,
     PEER_READS_AT_3 = 4, /* newest log record version that a node of protocol version 3 can read */
     PEER_KIND_RAFT = 1,
     PEER_KIND_GREETING = 2,
@@ -84,9 +86,11 @@ struct transport {
     int handles;             /* libuv handles that are not closed yet */
     struct channel listener; /* closed if this node runs alone */
     struct peer_node nodes[PEER_NODES];
+    struct peer_node rival; /* the connection to a second process with a node's number; its id stays 0 */
     struct peer_refusal refusals[PEER_NODES]; /* indexed by node id modulo the size */
     uint64_t sender;                          /* the node whose message is being handled; 0: none */
     const uint8_t *sender_key;                /* that message's key */
+    uint8_t sender_newest;                    /* newest version that its sender speaks */
     struct buf out;
     struct peer_traffic traffic;
 };
@@ -181,7 +185,7 @@ static void report_down(const struct transport *p, struct peer_node *n)
 {
     bool is_down = n->is_down ? !channel_connected(&n->channel) : channel_get_state(&n->channel).down;
 
-    if (is_down == n->is_down || p->options.down == NULL)
+    if (is_down == n->is_down || p->options.down == NULL || n == &p->rival)
         return;
     n->is_down = is_down;
     p->options.down(p->options.ctx, n->id, is_down);
@@ -405,13 +409,21 @@ static void peer_node_send(struct transport *p, uint64_t to, const char *address
 
 /* Sending */
 
+static void put_watermarks(struct transport *p, uint64_t to, uint8_t kind)
+{
+    struct watermark_list list = {0};
+
+    if (p->options.get_watermarks != NULL)
+        p->options.get_watermarks(p->options.ctx, to, kind == PEER_KIND_GREETING, &list);
+    watermark_list_put(&p->out, &list);
+}
+
 /* Writes a message's header to p->out, and returns the version that the rest must use. */
 static uint8_t message_begin(struct transport *p, uint64_t to, uint8_t kind)
 {
     const struct peer_node *n = peer_node_find(p, to);
-    uint8_t version = n == NULL || n->newest < PEER_OLDEST ? PEER_OLDEST
-                      : n->newest < PEER_NEWEST            ? n->newest
-                                                           : PEER_NEWEST;
+    uint8_t newest = p->sender == to ? p->sender_newest : n != NULL ? n->newest : 0;
+    uint8_t version = MIN(MAX(newest, PEER_OLDEST), PEER_NEWEST);
 
     buf_reset(&p->out);
     buf_put_u8(&p->out, 'R');
@@ -420,6 +432,8 @@ static uint8_t message_begin(struct transport *p, uint64_t to, uint8_t kind)
     buf_put_u8(&p->out, PEER_NEWEST);
     buf_put_u64(&p->out, p->options.node_id);
     buf_put_str(&p->out, p->options.address);
+    if (version >= PEER_WATERMARKS)
+        put_watermarks(p, to, kind);
     return version;
 }
 
@@ -569,11 +583,57 @@ static void refuse_version(struct transport *p, const struct head *h)
     peer_node_refused(p, h->from, why);
 }
 
+/* Returns whether the message comes from a second process with a node's number, such as a clone. A node that
+ * has moved no longer answers at its old address. */
+static bool is_from_rival(struct transport *p, const struct head *h)
+{
+    const struct peer_node *n = peer_node_find(p, h->from);
+
+    return n != NULL && n->heard_ms != 0 && !is_silent(p, n->id) && strcmp(n->address, h->address) != 0 &&
+           channel_connected(&n->channel);
+}
+
+/* Sends the rival an empty note. Its watermarks stop the rival once that lacks an entry of the original. */
+static void answer_rival(struct transport *p, const struct head *h)
+{
+    struct peer_node *n = &p->rival;
+
+    if (h->newest < PEER_WATERMARKS || (n->poll != NULL && strcmp(n->address, h->address) != 0))
+        return;
+    n->heard_ms = uv_now(p->loop);
+    if (n->poll == NULL) {
+        n->transport = p;
+        memcpy(n->address, h->address, strlen(h->address) + 1);
+        node_dial(p, n, n->heard_ms);
+    }
+    (void)message_begin(p, h->from, PEER_KIND_NOTE);
+    if (n->poll != NULL && !p->out.failed)
+        (void)channel_send(&n->channel, PEER_REQUEST, p->out.data, p->out.len);
+}
+
+/* Returns false if the list is malformed. */
+static bool take_watermarks(struct transport *p, struct cur *c, const struct head *h, bool is_rival)
+{
+    struct watermark_list list;
+
+    watermark_list_get(c, &list);
+    if (!c->bad && !is_rival && p->options.take_watermarks != NULL)
+        p->options.take_watermarks(p->options.ctx, h->from, &list);
+    return !c->bad;
+}
+
+static bool take_raft(struct transport *p, const struct cur *c, const struct head *h, bool is_rival)
+{
+    bool is_bare = h->newest >= PEER_WATERMARKS && (h->version < PEER_WATERMARKS || is_rival);
+
+    return p->options.receive(p->options.ctx, h->from, c->p, (size_t)(c->end - c->p), is_bare);
+}
+
 static void message_take(struct transport *p, const struct channel_message *m)
 {
     struct head h;
     struct cur c;
-    bool taken = false;
+    bool is_rival, taken = false;
 
     cur_init(&c, m->data, m->len);
     if (!take_head(&c, &h) || h.from == p->options.node_id || !may_send_as(p, m->key, h.from))
@@ -582,17 +642,23 @@ static void message_take(struct transport *p, const struct channel_message *m)
         refuse_version(p, &h);
         return;
     }
+    is_rival = is_from_rival(p, &h);
+    if (h.version >= PEER_WATERMARKS && !take_watermarks(p, &c, &h, is_rival))
+        return;
     p->sender = h.from;
     p->sender_key = m->key;
+    p->sender_newest = h.newest;
     if (h.kind == PEER_KIND_RAFT)
-        taken = p->options.receive(p->options.ctx, h.from, c.p, (size_t)(c.end - c.p));
+        taken = take_raft(p, &c, &h, is_rival);
+    else if (h.kind == PEER_KIND_GREETING && is_rival)
+        answer_rival(p, &h);
     else if (h.kind == PEER_KIND_GREETING)
         taken = take_greeting(p, &c, &h);
     else if (h.kind == PEER_KIND_NOTE && p->options.noted != NULL)
         taken = p->options.noted(p->options.ctx, h.from, m->key, c.p, (size_t)(c.end - c.p));
     p->sender = 0;
     /* Record the sender only if its message was accepted, so that another group cannot replace an address. */
-    if (taken)
+    if (taken && !is_rival)
         node_heard(p, &h, m->key);
 }
 
@@ -625,6 +691,8 @@ static void on_keep(uv_timer_t *timer)
 {
     struct transport *p = timer->data;
 
+    if (uv_now(p->loop) - p->rival.heard_ms >= PEER_SILENCE_MS)
+        peer_node_close(&p->rival);
     for (size_t i = 0; i < PEER_NODES; i++) {
         struct peer_node *n = &p->nodes[i];
         const char *unresolved;
@@ -671,7 +739,7 @@ int transport_open(struct transport **out, uv_loop_t *loop, const struct transpo
         return err_set(e, TX_ENOMEM, "out of memory");
     p->options = *options;
     p->loop = loop;
-    p->listener.socket = -1;
+    p->listener.socket = p->rival.channel.socket = -1;
     for (size_t i = 0; i < PEER_NODES; i++)
         p->nodes[i].channel.socket = -1;
     buf_init(&p->out);
@@ -708,6 +776,7 @@ void transport_close(struct transport *p)
     p->handles = 2 + (p->listener.socket >= 0);
     for (size_t i = 0; i < PEER_NODES; i++)
         peer_node_close(&p->nodes[i]);
+    peer_node_close(&p->rival);
     uv_close((uv_handle_t *)&p->retry, on_peers_closed);
     uv_close((uv_handle_t *)&p->keep, on_peers_closed);
     if (p->listener.socket >= 0)

@@ -10,7 +10,8 @@
  * message. A node id belongs to the first key that used it, and to other keys of the same node, as long as that
  * key is trusted.
  *
- * Every message carries its sender's id and address, so the others learn when a node has moved. Nodes regularly
+ * Every message carries its sender's id and address, so the others learn when a node has moved. A second
+ * process with a node's number does not take its place while that node runs. Nodes regularly
  * send greetings to all members. From these they learn which nodes are up, and where those listen for
  * clients. */
 #ifndef ASSENT_RAFT_TRANSPORT_H
@@ -21,6 +22,7 @@
 #include <stdint.h>
 #include <uv.h>
 
+#include "coordinator/raft/watermark_list.h"
 #include "libtx/shared/net/channel.h"
 #include "libtx/shared/protocol/protocol.h"
 #include "libtx/shared/util/err.h"
@@ -43,8 +45,9 @@ struct transport_options {
     uint64_t node_id;
     const char *listen;  /* NULL: no connections to other nodes; nothing is sent or received */
     const char *address; /* where other nodes reach this one; borrowed */
-    /* Callbacks for messages of other nodes. They return false if the sender is not part of this group. */
-    bool (*receive)(void *ctx, uint64_t from, const void *data, size_t len);
+    /* Callbacks for messages of other nodes. They return false if the sender is not part of this group.
+     * `is_bare` means that the message has no watermarks, although its sender knows them. */
+    bool (*receive)(void *ctx, uint64_t from, const void *data, size_t len, bool is_bare);
     bool (*greeted)(void *ctx, const struct peer_greeting *greeting);
     /* Receives a message that was sent with transport_note(). `key` is the sender's key, or NULL without
      * encryption. Returns false if the sender is not part of this group. */
@@ -57,6 +60,10 @@ struct transport_options {
     /* Reports that a node is down, or connected again after that. A node is down if the connection to it has
      * closed and a redial has failed, as after the end of its process. Silence does not count. May be NULL. */
     void (*down)(void *ctx, uint64_t id, bool is_down);
+    /* Supplies the watermarks for an outgoing message. A greeting wants all. May be NULL. */
+    void (*get_watermarks)(void *ctx, uint64_t to, bool wants_all, struct watermark_list *out);
+    /* Receives a message's watermarks, before any other callback gets that message. May be NULL. */
+    void (*take_watermarks)(void *ctx, uint64_t from, const struct watermark_list *list);
     void *ctx;
     const struct channel_security *security; /* borrowed; NULL: clear text */
 };

@@ -578,6 +578,74 @@ bool wal_read_snapshot(struct wal *w)
     return true;
 }
 
+/* Saving the watermarks */
+
+#define WATERMARKS_NAME "watermarks"
+#define WATERMARKS_TMP WATERMARKS_NAME ".tmp"
+
+/* Reports only a failed sync of the directory, because the kernel may not report that error again to a task
+ * that depends on it. */
+static void watermarks_work(uv_work_t *req)
+{
+    struct wal *w = req->data;
+    struct watermarks_saving *task = &w->watermarks;
+
+    task->rc = 0;
+    if (wal_dir_write(&w->store.dir, WATERMARKS_TMP, task->file.data, task->file.len, NULL) == 0 &&
+        wal_dir_rename(&w->store.dir, WATERMARKS_TMP, WATERMARKS_NAME, NULL) == 0)
+        task->rc = wal_dir_sync(&w->store.dir, &task->error);
+}
+
+static void start_watermarks(struct wal *w);
+
+static void watermarks_done(uv_work_t *req, int status)
+{
+    struct wal *w = req->data;
+
+    assert(status == 0);
+    w->watermarks.running = false;
+    buf_release(&w->watermarks.file);
+    if (w->watermarks.rc != 0)
+        wal_fail(w, &w->watermarks.error);
+    start_watermarks(w);
+    task_ended(w);
+}
+
+static void start_watermarks(struct wal *w)
+{
+    struct watermarks_saving *task = &w->watermarks;
+
+    if (task->running || task->next.len == 0 || w->failed)
+        return;
+    task->file = task->next;
+    buf_init(&task->next);
+    task->running = true;
+    task->req.data = w;
+    uv_queue_work(w->loop, &task->req, watermarks_work, watermarks_done);
+}
+
+void wal_save_watermarks(struct wal *w, struct buf *file)
+{
+    assert(!w->closing);
+    buf_release(&w->watermarks.next);
+    w->watermarks.next = *file;
+    buf_init(file);
+    start_watermarks(w);
+}
+
+bool wal_is_saving_watermarks(const struct wal *w)
+{
+    return w->watermarks.running;
+}
+
+uint8_t *wal_read_watermarks(struct wal *w, size_t *len)
+{
+    uint8_t *data;
+
+    (void)wal_dir_read(&w->store.dir, WATERMARKS_NAME, &data, len, NULL);
+    return data;
+}
+
 /* Opening and closing */
 
 /* The log must begin where the snapshot ends, or earlier. It must also reach as far as the snapshot, which
@@ -642,6 +710,7 @@ static void wal_free(struct wal *w)
     wal_segment_close(&w->write.ended);
     wal_store_close(&w->store);
     buf_release(&w->install.file);
+    buf_release(&w->watermarks.next);
     free(w->write.entries);
     free(w->write.frame);
     free(w->queue);
@@ -699,7 +768,7 @@ static void close_if_idle(struct wal *w)
 
     if (!w->closing || w->gone || w->write.running || w->preallocate.running || w->snap.running)
         return;
-    if (w->install.running || w->read.running)
+    if (w->install.running || w->read.running || w->watermarks.running)
         return;
     if (!w->failed && w->store.identity.group != 0 && wal_store_seal(&w->store, &w->log, &e) != 0)
         wal_fail(w, &e);

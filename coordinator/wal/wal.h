@@ -105,6 +105,14 @@ void wal_install(struct wal *w, uint64_t index, struct buf *file);
  * none. */
 bool wal_read_snapshot(struct wal *w);
 
+/* Takes ownership of the bytes, and replaces the file of watermarks with them in the background. They replace
+ * earlier bytes that still wait for that. If the file cannot be written, as on a full disk, the old one stays.
+ */
+void wal_save_watermarks(struct wal *w, struct buf *file);
+bool wal_is_saving_watermarks(const struct wal *w);
+/* Returns that file's bytes, which the caller must free(). NULL: it is missing or unreadable. */
+uint8_t *wal_read_watermarks(struct wal *w, size_t *len);
+
 struct wal_counters {
     uint64_t forced_writes;
     uint64_t forced_ns;  /* total time of the forced writes, including their syncs */

@@ -1,11 +1,11 @@
 /* wal_internal: the state of an open log, for wal.c and its tests.
  *
- * Five kinds of tasks run in the thread pool, at most one of each kind at a time: writing entries,
+ * Six kinds of tasks run in the thread pool, at most one of each kind at a time: writing entries,
  * preallocating the next segment, storing a snapshot and removing what it makes obsolete, installing the
- * leader's snapshot, and reading a snapshot. The write owns the current segment while it runs. An installation
- * waits for all other tasks except reading, and none of those starts meanwhile. The tasks share the metadata
- * file and the spare files, which the store's lock protects. Everything else belongs to the event loop's
- * thread. */
+ * leader's snapshot, reading a snapshot, and saving the watermarks. The write owns the current segment while it
+ * runs. An installation waits for the first three, and none of those starts meanwhile. The tasks share the
+ * metadata file and the spare files, which the store's lock protects. Everything else belongs to the event
+ * loop's thread. */
 #ifndef ASSENT_WAL_WAL_INTERNAL_H
 #define ASSENT_WAL_WAL_INTERNAL_H
 
@@ -68,6 +68,14 @@ struct snapshot_reading {
     struct tx_error error;
 };
 
+struct watermarks_saving {
+    uv_work_t req;
+    bool running;
+    struct buf file, next; /* `next` is empty unless it waits for the running task */
+    int rc;
+    struct tx_error error;
+};
+
 struct wal {
     uv_loop_t *loop;
     struct wal_callbacks callbacks;
@@ -90,6 +98,7 @@ struct wal {
     struct snapshot_saving snap;
     struct installation install;
     struct snapshot_reading read;
+    struct watermarks_saving watermarks;
     bool failed, closing, gone;
     void (*closed)(void *arg);
     void *closed_arg;

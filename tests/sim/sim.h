@@ -17,7 +17,7 @@
  *   sim_calls   calls between applications            sim_managed  failovers of a managed server
  *   sim_pg      the real driver's proofs on that server   sim_election  a dead leader is replaced early
  *   sim_standby  a participant's processes              sim_rehearsal  a restore beside the group
- *   sim_silence  a silent program's transactions
+ *   sim_silence  a silent program's transactions        sim_old_copy  nodes from saved directories
  */
 #ifndef ASSENT_SIM_H
 #define ASSENT_SIM_H
@@ -51,6 +51,14 @@ enum {
     X(DOUBLE_VOTE, "a vote for a leader does not survive a crash", 120)                                  \
     X(DEATH_UNSEEN, "the followers of a dead leader wait for their timeout", 60)                         \
     X(MINORITY_DEPOSES, "a node that reaches the leader grants an early pre-vote", 60)                   \
+    X(WATERMARK_UNCHECKED, "a node does not compare its log with its watermark", 20)                     \
+    X(WATERMARK_UNSAVED, "a node forgets the watermarks in a restart", 20)                               \
+    X(WATERMARK_UNCOMMITTED, "a watermark counts entries that are not committed", 60)                    \
+    X(WATERMARK_WITHOUT_TERM, "uncommitted entries hide that a node lacks its watermark", 60)            \
+    X(VOTE_BEFORE_WATERMARK, "a node votes or acknowledges before it has learnt its watermark", 60)      \
+    X(LONE_HASTY, "a lone voter leads before other nodes can reach it", 60)                              \
+    X(BEHIND_CAMPAIGNS, "a restarted node that lacks its watermark tries to lead", 60)                   \
+    X(REMOVED_WITNESS, "the watermarks of a removed node count", 60)                                     \
     X(NOT_FOUND_IS_SUCCESS, "\"not found\" at commit counts as success", 150)                            \
     X(NOT_FOUND_IS_ROLLED_BACK, "\"not found\" at rollback counts as success", 400)                      \
     X(PRESUME_OPEN, "an agent rolls back a branch that must wait", 60)                                   \
@@ -212,6 +220,9 @@ enum sabotage {
     X(given_up)              \
     X(node_added)            \
     X(node_removed)          \
+    X(node_rejoined)         \
+    X(node_restored)         \
+    X(node_cloned)           \
     X(transfer)              \
     X(early_election)        \
     X(pause)                 \
@@ -412,6 +423,8 @@ void net_cut(unsigned from, unsigned to, bool cut);
 /* Closes a node's connections to another process, and fails their redial. */
 void net_refuse(const struct proc *node, const struct proc *to);
 void net_heal(void);
+/* Drops what is still on its way to or from the process, as for a machine that is installed anew. */
+void net_forget(const struct proc *p);
 /* Replays some of the latest requests to the process. */
 void net_echo(const struct proc *p);
 bool net_is_cut(const struct proc *from, const struct proc *to);
@@ -432,6 +445,11 @@ void disk_crash(unsigned node);
 /* Makes the next write or sync fail. */
 void disk_break(unsigned node);
 void disk_wipe(unsigned node);
+/* An image has the directory as a killed process would leave it. It is never freed. */
+struct disk_image *disk_save(unsigned node);
+void disk_restore(unsigned node, const struct disk_image *image);
+/* Returns the bytes that the file would at least have after a power failure. NULL: it might be missing. */
+const uint8_t *disk_read_durable(unsigned node, const char *name, size_t *len);
 extern bool disk_recovers[SIM_NODES]; /* true while the node recovers its log */
 void posix_proc_gone(struct proc *p);
 

@@ -101,6 +101,15 @@ static struct name *name_find(struct directory *d, const char *name)
 
 /* files */
 
+static struct inode *inode_new(void)
+{
+    struct inode *n = calloc(1, sizeof *n);
+
+    assert(n != NULL);
+    n->last = &n->first;
+    return n;
+}
+
 static void inode_put(uint8_t **data, size_t *len, size_t *cap, const struct write_op *op, size_t bytes)
 {
     size_t end = op->truncates ? op->len : op->offset + bytes;
@@ -220,6 +229,54 @@ void disk_wipe(unsigned node)
     directory_force(&directories[node]);
 }
 
+/* images */
+
+struct disk_image {
+    struct name names[NAMES];
+};
+
+/* The copies are durable. */
+static void copy_files(struct name to[NAMES], const struct name from[NAMES])
+{
+    for (size_t i = 0; i < NAMES; i++) {
+        to[i] = from[i];
+        if (from[i].name[0] == '\0')
+            continue;
+        to[i].inode = inode_new();
+        if (from[i].inode->len > 0)
+            inode_write(to[i].inode, from[i].inode->data, from[i].inode->len, 0, false);
+        inode_force(to[i].inode);
+    }
+}
+
+struct disk_image *disk_save(unsigned node)
+{
+    struct disk_image *image = malloc(sizeof *image);
+
+    assert(image != NULL);
+    copy_files(image->names, directories[node].now);
+    return image;
+}
+
+void disk_restore(unsigned node, const struct disk_image *image)
+{
+    copy_files(directories[node].now, image->names);
+    directory_force(&directories[node]);
+}
+
+const uint8_t *disk_read_durable(unsigned node, const char *name, size_t *len)
+{
+    const struct directory *d = &directories[node];
+
+    for (size_t i = 0; d->n_history > 0 && i < NAMES; i++) {
+        if (strcmp(d->history[i].name, name) != 0)
+            continue;
+        *len = d->history[i].inode->forced_len;
+        return d->history[i].inode->forced;
+    }
+    return NULL;
+}
+
 /* the C library's functions */
 
 static struct open_file *file_of(int fd)
@@ -275,9 +332,7 @@ int __wrap_openat(int at, const char *name, int flags, ...)
         n = name_find(d, "");
         assert(n != NULL && strlen(name) < NAME_SIZE);
         strcpy(n->name, name);
-        n->inode = calloc(1, sizeof *n->inode);
-        assert(n->inode != NULL);
-        n->inode->last = &n->inode->first;
+        n->inode = inode_new();
         directory_changed(d);
     }
     if ((flags & O_TRUNC) != 0 && n->inode->len > 0)

@@ -18,6 +18,8 @@ struct packet {
     uint64_t to; /* socket's serial number */
     uint64_t from;
     uint32_t id;
+    const struct proc *sender;
+    uint64_t sent_us;
     char address[ADDRESS_SIZE]; /* lets a replayed request reach a restarted process; may be empty */
     size_t len;
     uint8_t data[];
@@ -41,6 +43,7 @@ static struct {
     uint64_t listeners[SIM_PROCS * 4];
     size_t n_listeners;
     bool cut[SIM_PROCS][SIM_PROCS];
+    uint64_t forgotten_us[SIM_PROCS]; /* older packets to or from the process are dropped */
 } net;
 
 /* sockets */
@@ -157,6 +160,16 @@ void net_heal(void)
     memset(net.cut, 0, sizeof net.cut);
 }
 
+void net_forget(const struct proc *p)
+{
+    net.forgotten_us[index_of(p)] = sim_now_us;
+}
+
+static bool is_forgotten(const struct packet *p, const struct proc *to)
+{
+    return p->sent_us <= net.forgotten_us[index_of(to)] || p->sent_us <= net.forgotten_us[index_of(p->sender)];
+}
+
 bool net_is_cut(const struct proc *from, const struct proc *to)
 {
     return net.cut[index_of(from)][index_of(to)];
@@ -180,7 +193,7 @@ static void arrive(void *arg, uint64_t x)
     (void)x;
     if (listener != 0)
         s = end_at(listener - 1);
-    if (s == NULL) {
+    if (s == NULL || is_forgotten(p, s->proc)) {
         free(p);
         return;
     }
@@ -276,7 +289,8 @@ static struct packet *packet_new(uint64_t from, uint64_t to, uint32_t id, const 
     struct packet *p = malloc(sizeof *p + len);
 
     assert(p != NULL);
-    *p = (struct packet){.to = to, .from = from, .id = id, .len = len};
+    *p = (struct packet){
+        .to = to, .from = from, .id = id, .sender = net.sockets[from]->proc, .sent_us = sim_now_us, .len = len};
     memcpy(p->data, data, len);
     return p;
 }

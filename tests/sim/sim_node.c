@@ -115,17 +115,22 @@ static void on_role(void *ctx, enum replog_role role, uint64_t term, uint64_t le
     n->leading = role == REPLOG_LEADER;
     sim_log(n->proc->name, "%s in term %" PRIu64 ", the leader is %" PRIu64, n->leading ? "leads" : "follows",
             term, leader_id);
+    if (n->leading && places[n->proc->number].is_copy)
+        sim_fail("old copy: %s leads", n->proc->name);
     if (n->leading)
         check_leader(term, places[n->proc->number].id);
     leader_set_role(n->leader, uv_now(&n->loop), clock_wall_ms(), n->leading, leader_id);
 }
 
-/* A node may stop only after an injected disk error. Any other cause fails the seed. */
+/* A node may stop after an injected disk error, or if it is a copy. So may one that rejoins, while it is empty:
+ * a deposed leader can still address it as a voter. Any other cause fails the seed. */
 static void stop(const char *what, const struct tx_error *e)
 {
     struct proc *p = sim_self();
+    const struct place *place = &places[p->number];
+    bool is_empty = place->is_rejoined && strstr(e->msg, "data directory is empty") != NULL;
 
-    if (!p->disk_failed)
+    if (!p->disk_failed && !is_empty && !(place->is_copy && e->code == TX_EREFUSED))
         sim_fail("%s %s: %s", p->name, what, e->msg);
     sim_log(p->name, "%s: %s", what, e->msg);
     proc_kill(p);
@@ -279,6 +284,11 @@ const struct ledger *node_ledger(const struct proc *p)
 struct leader *node_leader(const struct proc *p)
 {
     return ((struct node *)p->data)->leader;
+}
+
+void node_get_status(const struct proc *p, struct replog_status *out)
+{
+    replog_get_status(((struct node *)p->data)->replog, out);
 }
 
 uint64_t node_now_ms(const struct proc *p)
@@ -466,4 +476,20 @@ static void run_propose_late(void *arg)
 void node_propose_late(struct proc *leader)
 {
     loop_post(leader, 0, run_propose_late, leader);
+}
+
+static void run_propose_empty(void *arg)
+{
+    struct buf entry;
+
+    (void)arg;
+    buf_init(&entry);
+    record_begin(&entry);
+    replog_propose(self()->replog, entry.data, entry.len, ignore_end, NULL);
+}
+
+void node_propose_empty(struct proc *leader, unsigned entries)
+{
+    for (unsigned i = 0; i < entries; i++)
+        loop_post(leader, 0, run_propose_empty, NULL);
 }

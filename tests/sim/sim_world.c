@@ -17,6 +17,7 @@
 #include "tests/sim/sim_hold.h"
 #include "tests/sim/sim_lineage.h"
 #include "tests/sim/sim_lock.h"
+#include "tests/sim/sim_old_copy.h"
 #include "tests/sim/sim_primary.h"
 #include "tests/sim/sim_rolling.h"
 #include "tests/sim/sim_server.h"
@@ -33,6 +34,7 @@ static struct {
     enum { STABLE, ADDING, REMOVING } change;
     unsigned changing; /* the slot of the node that is being added or removed */
     unsigned leaving;  /* the slot of the node that the new one replaces, or NOBODY */
+    bool rejoins;      /* the node is removed, and then added under its old number */
     bool asked;        /* the change was requested from a leader */
     uint64_t ask_us;   /* the earliest time to repeat the request */
 } world;
@@ -83,7 +85,7 @@ static struct proc *draw_proc(enum proc_kind kind)
     return &sim_procs[draw_slot(first_of(kind), count_of(kind))];
 }
 
-static struct proc *leader(void)
+struct proc *world_leader(void)
 {
     for (unsigned i = 0; i < SIM_NODES; i++) {
         if (node_leads(node_at(i)))
@@ -153,7 +155,7 @@ void world_trip(struct proc *p)
 
 /* membership: a spare node joins, and another one leaves and is wiped */
 
-static bool is_member_place(unsigned place)
+bool world_is_member(unsigned place)
 {
     return world.wanted[place] && !(world.change == ADDING && world.changing == place);
 }
@@ -168,12 +170,30 @@ static unsigned draw_other(unsigned than)
     return place;
 }
 
+bool world_is_stable(void)
+{
+    return world.change == STABLE;
+}
+
+void world_rejoin(unsigned place)
+{
+    world.change = REMOVING;
+    world.changing = place;
+    world.leaving = NOBODY;
+    world.rejoins = true;
+    sim_count(FAULT_node_rejoined);
+}
+
 static void begin_change(void)
 {
     unsigned place = 0;
 
-    if (world.change != STABLE)
+    if (world.change != STABLE || sim_old_copy_exists())
         return;
+    if (world.nodes > 1 && sim_options.seed % 3 == 2 && sim_options.sabotage == SABOTAGE_NONE) {
+        world_rejoin(draw_other(NOBODY));
+        return;
+    }
     while (world.wanted[place])
         place++;
     disk_wipe(place);
@@ -210,9 +230,29 @@ static bool change_done(const struct proc *l)
     return world.asked && (node_change_rc == TX_OK || (node_change_rc == TX_EREFUSED && there == adds));
 }
 
+static void advance_rejoin(void)
+{
+    unsigned place = world.changing;
+
+    if (world.change == ADDING) {
+        world.change = STABLE;
+        world.rejoins = false;
+        return;
+    }
+    end_removal();
+    net_forget(node_at(place));
+    places[place] = (struct place){.id = places[place].id, .is_rejoined = true};
+    world.change = ADDING;
+    want(node_at(place));
+}
+
 static void end_change(void)
 {
     world.asked = false;
+    if (world.rejoins) {
+        advance_rejoin();
+        return;
+    }
     if (world.change == ADDING && world.leaving == NOBODY) {
         begin_removal();
         return;
@@ -238,7 +278,7 @@ static void ask_for_change(struct proc *l)
 
 static void drive_change(void)
 {
-    struct proc *l = leader();
+    struct proc *l = world_leader();
 
     if (world.change == STABLE || l == NULL)
         return;
@@ -319,8 +359,8 @@ static void trouble_agent(void)
 
 static void meddle(void)
 {
-    if (sim_chance(3000) && leader() != NULL)
-        node_resolve(leader());
+    if (sim_chance(3000) && world_leader() != NULL)
+        node_resolve(world_leader());
     else if (sim_chance(3000) && server_set_back())
         sim_count(FAULT_set_back);
     else if (server_meddle())
@@ -329,16 +369,16 @@ static void meddle(void)
 
 void world_transfer(void)
 {
-    if (leader() == NULL)
+    if (world_leader() == NULL)
         return;
     sim_count(FAULT_transfer);
-    node_transfer(leader());
+    node_transfer(world_leader());
 }
 
 static void late_proposals(void)
 {
-    for (int i = 0; i < 4 && leader() != NULL; i++)
-        node_propose_late(leader());
+    for (int i = 0; i < 4 && world_leader() != NULL; i++)
+        node_propose_late(world_leader());
 }
 
 static void fault(void)
@@ -381,13 +421,14 @@ static void tick(void *arg, uint64_t x)
     (void)x;
     bring_back();
     drive_change();
-    sim_hold_make_point(leader());
-    sim_lock_break(leader());
-    sim_lineage_tick(leader());
-    sim_give_up_tick(leader());
-    sim_primary_tick(leader());
+    sim_hold_make_point(world_leader());
+    sim_lock_break(world_leader());
+    sim_lineage_tick(world_leader());
+    sim_give_up_tick(world_leader());
+    sim_primary_tick(world_leader());
     sim_standby_tick();
     sim_deadlock_tick();
+    sim_old_copy_tick(world.nodes);
     if (!world.calm && sim_now_us >= world.next_fault_us) {
         world.next_fault_us = sim_now_us + sim_random(600000);
         fault();
@@ -446,13 +487,15 @@ static void form_group(void)
         want(node_at(i));
         world.change = i == 0 ? STABLE : ADDING;
         world.changing = i;
-        while (leader() == NULL || !node_has_member(leader(), i + 1, true)) {
+        while (world_leader() == NULL || !node_has_member(world_leader(), i + 1, true)) {
             if (sim_now_us > end)
                 sim_fail("liveness: the group was not formed");
-            if (i > 0 && leader() != NULL && node_change_rc != 1)
-                node_change(leader(), true, i, 0);
+            if (i > 0 && world_leader() != NULL && node_change_rc != 1)
+                node_change(world_leader(), true, i, 0);
             world_run_for(TICK_US);
         }
+        if (i == 0)
+            sim_old_copy_note_founder();
     }
     world.change = STABLE;
     places[0].founds = false;
@@ -471,7 +514,7 @@ static void begin_calm(void)
 
 static const char *what_is_left(void)
 {
-    struct proc *l = leader();
+    struct proc *l = world_leader();
     const char *rest = check_rest(l == NULL ? NULL : node_ledger(l));
 
     if (l != NULL && sim_primary_check_rest() != NULL)
@@ -485,10 +528,12 @@ static const char *what_is_left(void)
     if (fleet_is_stopping())
         return "an agent does not stop";
     for (unsigned i = 0; i < SIM_NODES && rest == NULL; i++) {
-        if (is_member_place(i) && node_applied(node_at(i)) != node_applied(l))
+        if (world_is_member(i) && node_applied(node_at(i)) != node_applied(l))
             return "a node has not caught up";
     }
-    return rest != NULL ? rest : world.change != STABLE ? "the membership is not settled" : NULL;
+    return rest != NULL                                      ? rest
+           : world.change != STABLE || sim_old_copy_exists() ? "the membership is not settled"
+                                                             : NULL;
 }
 
 static void come_to_rest(void)
@@ -533,7 +578,8 @@ void world_run(void)
     fleet_draw();
     world.calm = true; /* no faults until the group is formed */
     form_group();
-    sim_election_play(leader(), world.nodes);
+    sim_election_play(world_leader(), world.nodes);
+    sim_old_copy_play(world.nodes);
     want_all(PROC_AGENT);
     rolling_run(&sim_procs[first_of(PROC_APP)]);
     if (sim_silence_is_used()) {

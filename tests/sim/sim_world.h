@@ -7,6 +7,7 @@
 
 struct call_run;
 struct ledger;
+struct replog_status;
 struct txn;
 struct tx_error;
 
@@ -34,10 +35,20 @@ unsigned world_election_ms(void);
 /* Returns the addresses of all coordinator slots, separated by commas. */
 const char *world_coordinators(void);
 
-/* A slot for a coordinator. Its node gets a new id after each wipe. */
+/* Returns a node that leads, or NULL. */
+struct proc *world_leader(void);
+/* Returns whether no node is being added or removed. */
+bool world_is_stable(void);
+bool world_is_member(unsigned place);
+/* Begins to remove the node, wipe it, and add it again under its number. The group must be stable. */
+void world_rejoin(unsigned place);
+
+/* A slot for a coordinator. Its node gets a new id after each wipe, unless it rejoins. */
 struct place {
     uint64_t id;
     bool founds;
+    bool is_copy;     /* the node runs on a saved directory */
+    bool is_rejoined; /* its number has belonged to another directory */
 };
 extern struct place places[SIM_NODES];
 
@@ -46,6 +57,7 @@ bool node_leads(const struct proc *p);
 const struct ledger *node_ledger(const struct proc *p);
 /* Outside of the node's own loop, use these only to read. */
 struct leader *node_leader(const struct proc *p);
+void node_get_status(const struct proc *p, struct replog_status *out);
 uint64_t node_now_ms(const struct proc *p);
 /* Returns the node's applied index, or 0 if it is down. */
 uint64_t node_applied(const struct proc *p);
@@ -58,6 +70,7 @@ void node_transfer(struct proc *leader);
 void node_resolve(struct proc *leader);
 /* Proposes a conflicting verdict, as an uninformed leader or recovery might. */
 void node_propose_late(struct proc *leader);
+void node_propose_empty(struct proc *leader, unsigned entries);
 /* Returns whether the leader counts node `id` as a member. With `voter`, the node must also have a vote. */
 bool node_has_member(const struct proc *leader, uint64_t id, bool voter);
 extern int node_change_rc;

@@ -28,13 +28,20 @@ enum {
 
 /* txadmin node list */
 
+static const char *state_of(const cJSON *n)
+{
+    if (json_is_true(n, "old_copy"))
+        return "old copy";
+    return json_is_true(n, "stalled") ? "stalled" : json_text(n, "state");
+}
+
 static void add_node_row(struct table *table, const cJSON *n)
 {
     bool has_index = cJSON_HasObjectItem(n, "last_index");
 
     table_add_number(table, number_of(n, "node"));
     table_add(table, json_text(n, "role"));
-    table_add(table, json_is_true(n, "stalled") ? "stalled" : json_text(n, "state"));
+    table_add(table, state_of(n));
     table_add(table, or_dash(json_text(n, "address")));
     table_add(table, or_dash(json_text(n, "peer_address")));
     if (has_index) {

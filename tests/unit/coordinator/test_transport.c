@@ -33,7 +33,8 @@ struct node {
     struct identity identity;
     struct channel_security security;
     unsigned impersonated;
-    bool is_peer_down;
+    bool is_peer_down, is_bare;
+    struct watermark_list taken;
 };
 
 static uv_loop_t loop;
@@ -75,10 +76,11 @@ static void on_impersonated(void *ctx, uint64_t id, const uint8_t key[KEY_SIZE])
     n->impersonated++;
 }
 
-static bool on_receive(void *ctx, uint64_t from, const void *data, size_t len)
+static bool on_receive(void *ctx, uint64_t from, const void *data, size_t len, bool is_bare)
 {
     struct node *n = ctx;
 
+    n->is_bare = is_bare;
     n->received++;
     n->from = from;
     n->last_len = len;
@@ -109,13 +111,29 @@ static bool on_noted(void *ctx, uint64_t from, const uint8_t *key, const void *d
 
     (void)key;
     n->noted++;
-    return on_receive(ctx, from, data, len);
+    return on_receive(ctx, from, data, len, false);
 }
 
 static void on_down(void *ctx, uint64_t id, bool is_down)
 {
     (void)id;
     ((struct node *)ctx)->is_peer_down = is_down;
+}
+
+static const struct watermark_list sample_watermarks = {.log = 12, .n = 1, .items = {{3, 21, 22}}};
+
+static void on_get_watermarks(void *ctx, uint64_t to, bool wants_all, struct watermark_list *out)
+{
+    (void)ctx;
+    (void)to;
+    (void)wants_all;
+    *out = sample_watermarks;
+}
+
+static void on_take_watermarks(void *ctx, uint64_t from, const struct watermark_list *list)
+{
+    (void)from;
+    ((struct node *)ctx)->taken = *list;
 }
 
 static void node_open(struct node *n, uint64_t id)
@@ -129,6 +147,8 @@ static void node_open(struct node *n, uint64_t id)
                                         .one_node = on_one_node,
                                         .impersonated = on_impersonated,
                                         .down = on_down,
+                                        .get_watermarks = on_get_watermarks,
+                                        .take_watermarks = on_take_watermarks,
                                         .ctx = n,
                                         .security = secured ? &n->security : NULL};
     struct tx_error e;
@@ -453,6 +473,13 @@ static struct buf released_message(uint8_t version, uint8_t kind, uint8_t newest
     buf_put_bytes(&out, (const uint8_t[]){'R', version, kind, newest}, 4);
     buf_put_u64(&out, from);
     buf_put_str(&out, address);
+    if (version >= 5) {
+        buf_put_u64(&out, 12);
+        buf_put_u8(&out, 1);
+        buf_put_u64(&out, 3);
+        buf_put_u64(&out, 21);
+        buf_put_u64(&out, 22);
+    }
     if (kind != GREETING) {
         buf_put_bytes(&out, "body", 4);
         return out;
@@ -504,7 +531,7 @@ static void assert_written_in(uint8_t version)
         turn();
         while (channel_receive(&other_in, &m) == 1) {
             written = ((const uint8_t *)m.data)[1];
-            assert_int_equal(((const uint8_t *)m.data)[3], 4);
+            assert_int_equal(((const uint8_t *)m.data)[3], 5);
             channel_release(&m);
         }
     }
@@ -536,19 +563,21 @@ static void other_close(void)
     unlink(c.address + strlen("ipc://"));
 }
 
-/* Release 0.1.0 speaks version 3 and announces no newest version. Version 5 doesn't exist yet. */
+/* Release 0.1.0 speaks version 3 and announces no newest version. Version 6 doesn't exist yet. */
 TEST(test_other_versions)
 {
     other_open();
     assert_written_in(3);
     assert_heard(3, 0, 4);
     assert_written_in(3);
-    assert_heard(3, 5, 0);
+    assert_heard(3, 4, 0);
     assert_written_in(4);
-    assert_heard(4, 5, 9);
+    assert_heard(4, 6, 9);
+    assert_written_in(5);
+    assert_heard(5, 6, 9);
     assert_heard(3, 0, 4); /* the peer was downgraded */
     assert_written_in(3);
-    assert_refused(5, "upgrade this node");
+    assert_refused(6, "upgrade this node");
     assert_refused(2, "upgrade that node");
     other_close();
 }
@@ -556,7 +585,7 @@ TEST(test_other_versions)
 /* Waits until node a writes the released bytes. Until it has heard node 3, it may use another version. */
 static void assert_released_bytes(uint8_t version, uint8_t kind)
 {
-    struct buf expected = released_message(version, kind, 4, a.id, a.address);
+    struct buf expected = released_message(version, kind, 5, a.id, a.address);
     struct channel_message m;
     bool is_written = false;
 
@@ -588,12 +617,28 @@ static void assert_body_read(uint8_t version, uint8_t kind)
     assert_int_equal(a.noted - noted, kind == NOTE);
     assert_int_equal(a.from, 3);
     assert_string_equal(a.last, "body");
+    assert_false(a.is_bare);
+}
+
+TEST(test_a_message_is_bare_if_its_sender_knows_watermarks)
+{
+    other_open();
+    other_sends(3, RAFT, 5);
+    UNTIL (a.received == 1, PATIENCE_MS)
+        turn();
+    assert_true(a.is_bare);
+    assert_int_equal(a.taken.n, 0);
+    assert_body_read(5, RAFT);
+    assert_int_equal(a.taken.log, sample_watermarks.log);
+    assert_int_equal(a.taken.n, 1);
+    assert_memory_equal(a.taken.items, sample_watermarks.items, sizeof(struct watermark));
+    other_close();
 }
 
 TEST(test_released_bytes)
 {
     other_open();
-    for (uint8_t version = 3; version <= 4; version++) {
+    for (uint8_t version = 3; version <= 5; version++) {
         assert_body_read(version, RAFT);
         assert_body_read(version, NOTE);
         for (uint8_t kind = RAFT; kind <= NOTE; kind++)

@@ -188,6 +188,7 @@ static const struct {
     {"piece_ack", {REPLOG_MESSAGE_PIECE_ACK, RAFT_HEAD, .ack = {.term = 21, .index = 22, .received = 23}}},
     {"removed", {REPLOG_MESSAGE_REMOVED, RAFT_HEAD, .removed_index = 21}},
     {"other_log", {REPLOG_MESSAGE_OTHER_LOG, RAFT_HEAD}},
+    {"present", {REPLOG_MESSAGE_PRESENT, RAFT_HEAD}},
 };
 
 /* Returns a record's body, or false if there is no such type. The switch has no default, so that the compiler
