@@ -1,11 +1,13 @@
 /* node: the node's users, keys, passwords and settings. */
 #include <errno.h>
+#include <fcntl.h>
 #include <limits.h>
 #include <pwd.h>
 #include <sodium.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/file.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -138,6 +140,22 @@ static int refuse_lost_key(const struct setup *s, const char *settings, const ch
         s->directory, key);
 }
 
+/* Locks the directory until this process ends. Goes on without a lock if the file system has none. */
+static int lock_directory(const struct setup *s, struct tx_error *e)
+{
+    int fd = open(s->directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+
+    if (fd < 0)
+        return err_set(e, TX_EIO, "cannot open %s: %s", s->directory, strerror(errno));
+    if (flock(fd, LOCK_EX | LOCK_NB) == 0 || errno != EWOULDBLOCK)
+        return TX_OK;
+    close(fd);
+    return err_set(e, TX_EREFUSED,
+                   "another setup is working in %s. Wait until it has ended, and run setup again; lslocks "
+                   "shows its process",
+                   s->directory);
+}
+
 int setup_open_directory(struct setup *s, struct tx_error *e)
 {
     char path[PATH_MAX];
@@ -149,7 +167,7 @@ int setup_open_directory(struct setup *s, struct tx_error *e)
         (s->is_system && check_system(s, e) != TX_OK) ||
         open_node_directory(s, s->is_system ? SETUP_SYSTEM_DIRECTORY : s->options->directory, e) != TX_OK)
         return e->code;
-    return TX_OK;
+    return s->is_temporary ? TX_OK : lock_directory(s, e); /* txadmin dev has a lock of its own */
 }
 
 int setup_open_node(struct setup *s, struct tx_error *e)

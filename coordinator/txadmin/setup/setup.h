@@ -213,7 +213,7 @@ int setup_write_settings(const struct setup *s, const struct setup_setting *sett
 
 /* Leaves `out` unchanged if there is no such user. `name` may be NULL. */
 bool setup_find_user(const char *name, struct setup_owner *out);
-/* Finds the directory and the users. */
+/* Finds the directory and the users. Refuses if another setup is working there. */
 int setup_open_directory(struct setup *s, struct tx_error *e);
 /* Finds out whether either daemon has one of the settings in `signs`, which ends with NULL. */
 int setup_find_configuration(const struct setup *s, const char *const *signs, bool *is_configured,

@@ -1,9 +1,12 @@
 """txadmin setup --save and --join --replace."""
+import fcntl
 import itertools
 import json
+import os
 import shutil
 import subprocess
 from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager
 from http.client import HTTPConnection
 
@@ -222,6 +225,28 @@ def test_a_number_in_restored_settings_is_not_used_again(three: list[Host], new_
     m2.setup(REPLACE)
     number = status_of(m2)["node"]
     assert number != former and m1.voters() == [1, 3, number]
+
+
+def test_two_setups_exclude_each_other(three: list[Host], new_hosts: NewHosts) -> None:
+    m1, m2, _ = three
+    form(*three)
+    m2 = reinstall(m2, save(m2), new_hosts)
+    # The first setup waits at its first message, because this pipe is full.
+    m2.run("mkfifo said")
+    reader = os.open(m2.home / "said", os.O_RDWR | os.O_NONBLOCK)
+    os.write(reader, bytes(fcntl.fcntl(reader, fcntl.F_GETPIPE_SZ)))
+    with ThreadPoolExecutor() as pool:
+        first = pool.submit(m2.setup, f"{REPLACE} >said")
+        try:
+            until(lambda: (m2.node / "txcoordd.conf").exists())
+            for arguments in REPLACE, "--save", GROUP, "":
+                assert "another setup is working" in m2.setup(f"{arguments} --timeout 5s", 1)
+        finally:
+            os.read(reader, 1 << 20)
+        first.result()
+    os.close(reader)
+    assert m1.voters() == [1, 3, status_of(m2)["node"]]
+    m2.setup("--save")  # the daemons have not inherited the lock
 
 
 def test_outdated_folders(three: list[Host], new_hosts: NewHosts) -> None:
