@@ -17,6 +17,7 @@
 #include "coordinator/admin/admin.h"
 #include "coordinator/auth/authenticate.h"
 #include "coordinator/group/group.h"
+#include "coordinator/group/old_image.h"
 #include "coordinator/group/restore.h"
 #include "coordinator/http/metrics.h"
 #include "coordinator/http/page.h"
@@ -49,8 +50,8 @@ static const struct node_settings *settings;
 static struct this_node {
     uv_loop_t loop;
     uv_signal_t terminate, interrupt, hangup;
-    uv_prepare_t check_keys; /* checks after each loop turn whether a key was revoked */
-    uv_timer_t stop_timer;   /* limits how long a stopping leader still runs */
+    uv_prepare_t between_turns;
+    uv_timer_t stop_timer; /* limits how long a stopping leader still runs */
     bool stopping, closing, ready;
     struct audit *audit;
     struct authenticator authenticator;
@@ -60,6 +61,7 @@ static struct this_node {
     struct page *page; /* NULL without http_listen */
     struct group *group;
     struct restore *restore; /* NULL: this start restores no backup */
+    struct old_image old_image;
     struct replog *replog;
     struct leader *leader;
     struct admin *admin;
@@ -83,15 +85,6 @@ static void drop_key(const uint8_t key[KEY_SIZE])
 {
     if (node.group != NULL)
         group_drop(node.group, key);
-}
-
-/* Disconnects nodes whose key was revoked. It runs between loop turns, before the next request is read, so an
- * operator who revokes their own key still gets the answer. */
-static void on_check_keys(uv_prepare_t *prepare)
-{
-    (void)prepare;
-    authenticator_caught_up(&node.authenticator, node.replog);
-    authenticator_drop_revoked(&node.authenticator, drop_key);
 }
 
 static int on_apply(void *ctx, uint64_t index, const void *data, size_t len, struct tx_error *e)
@@ -162,6 +155,19 @@ static void on_fatal(void *ctx, const struct tx_error *e)
     _exit(EXIT_FAILURE);
 }
 
+/* Disconnects nodes whose key was revoked. It runs between loop turns, before the next request is read, so an
+ * operator who revokes their own key still gets the answer. */
+static void on_between_turns(uv_prepare_t *prepare)
+{
+    struct tx_error e;
+
+    (void)prepare;
+    authenticator_caught_up(&node.authenticator, node.replog);
+    authenticator_drop_revoked(&node.authenticator, drop_key);
+    if (old_image_follow(&node.old_image, node.leader, uv_now(&node.loop), &e) != TX_OK)
+        on_fatal(NULL, &e);
+}
+
 /* The node serves requests only after the whole backup is applied. */
 static void on_restored(void *arg, int rc, const struct tx_error *e)
 {
@@ -175,6 +181,7 @@ static void on_restored(void *arg, int rc, const struct tx_error *e)
 static void on_role(void *ctx, enum replog_role role, uint64_t term, uint64_t leader_id)
 {
     bool leading = role == REPLOG_LEADER;
+    struct replog_status status;
 
     (void)ctx;
     node_metrics_note_leader(&node.metrics, term, leader_id);
@@ -182,6 +189,9 @@ static void on_role(void *ctx, enum replog_role role, uint64_t term, uint64_t le
     authenticator_end_grace(&node.authenticator, leading, leader_id != 0);
     if (!leading && leader_id == 0)
         authenticator_look_ahead(&node.authenticator, node.replog);
+    replog_get_status(node.replog, &status);
+    leader_set_log(node.leader, replog_log_id(node.replog), status.applied_index);
+    old_image_note_role(&node.old_image, node.leader, uv_now(&node.loop), leading, leader_id);
     leader_set_role(node.leader, uv_now(&node.loop), clock_wall_ms(), leading, leader_id);
     notify_role(leading, leader_id);
     if (node.restore != NULL && !node.ready && leading)
@@ -242,7 +252,7 @@ static void node_close(void)
     uv_close((uv_handle_t *)&node.terminate, NULL);
     uv_close((uv_handle_t *)&node.interrupt, NULL);
     uv_close((uv_handle_t *)&node.hangup, NULL);
-    uv_close((uv_handle_t *)&node.check_keys, NULL);
+    uv_close((uv_handle_t *)&node.between_turns, NULL);
     connections_unwatch();
     if (node.http != NULL)
         node_metrics_stop(&node.metrics);
@@ -375,6 +385,19 @@ static void on_deadlock_gap(void *ctx, const char *resource, const char *reason)
     log_line(LOG_WARN, "deadlock_check_incomplete", "resource=\"%s\" reason=\"%s\"", resource, reason);
 }
 
+static void on_old_image(void *ctx, const char *resource)
+{
+    struct tx_error e;
+
+    log_line(
+        LOG_ERROR, "old_image",
+        "witness=%s text=\"the group has started from an old image, and now counts as restored; run txadmin "
+        "doctor\"",
+        *resource != '\0' ? resource : "\"the file old-image\"");
+    if (old_image_remove(&node.old_image, &e) != TX_OK)
+        on_fatal(ctx, &e);
+}
+
 /* txadmin dev reads the pairs in this order. */
 static void on_transaction(void *ctx, const struct txn_event *t)
 {
@@ -407,6 +430,7 @@ static int leader_open(struct tx_error *e)
                              .propose = on_propose,
                              .deadlock = on_deadlock,
                              .deadlock_gap = on_deadlock_gap,
+                             .old_image = on_old_image,
                              .transaction =
                                  log_level_parse(settings->log_level) == LOG_DEBUG ? on_transaction : NULL};
     int rc = leader_new(&node.leader, replog_group(node.replog), &options, &ops, e);
@@ -472,8 +496,8 @@ static void signals_open(void)
     uv_signal_start(&node.interrupt, on_signal, SIGINT);
     uv_signal_init(&node.loop, &node.hangup);
     uv_signal_start(&node.hangup, on_hangup, SIGHUP);
-    uv_prepare_init(&node.loop, &node.check_keys);
-    uv_prepare_start(&node.check_keys, on_check_keys);
+    uv_prepare_init(&node.loop, &node.between_turns);
+    uv_prepare_start(&node.between_turns, on_between_turns);
 }
 
 static int node_open_group(struct tx_error *e)
@@ -692,6 +716,7 @@ int main(int argc, char **argv)
         rc = restore_mark(node.restore, &e);
     if (rc != TX_OK)
         goto out;
+    old_image_open(&node.old_image, settings->data_dir);
     buf_init(&node.snapshot);
     uv_loop_init(&node.loop);
     rc = node_start(&e);

@@ -10,6 +10,8 @@
 --                 as in GRANT, separated by commas                           [none]
 --   databases     databases in which applications execute statements
 --                 through the agent, separated by commas                     [none]
+--   witness       on: creates the table assent.witness, with which the
+--                 coordinators notice that they started from an old image    [on if the server has no receipts yet]
 --
 -- A new agent's user gets a random password that nobody knows. Set your own with ALTER USER … IDENTIFIED BY, or use
 -- auth_socket. An existing user keeps its password.
@@ -44,6 +46,10 @@ SET @applications = IF(CHARSET(@assent_typed) = 'latin1' AND HEX(@assent_utf8) =
 SET @assent_typed = @databases, @assent_utf8 = CONVERT(CAST(@databases AS BINARY) USING utf8mb4);
 SET @databases = IF(CHARSET(@assent_typed) = 'latin1' AND HEX(@assent_utf8) = HEX(@assent_typed),
                     @assent_utf8, CONVERT(@assent_typed USING utf8mb4));
+
+-- A server that has no receipts yet is a new installation.
+SET @assent_witness = COALESCE(LOWER(@witness) = 'on', NOT EXISTS
+    (SELECT 1 FROM information_schema.TABLES WHERE TABLE_SCHEMA = 'assent' AND TABLE_NAME = 'receipt'));
 
 CREATE DATABASE IF NOT EXISTS assent;
 CREATE TABLE IF NOT EXISTS assent.receipt (
@@ -117,6 +123,16 @@ BEGIN
                                      agent));
     CALL assent.setup_execute(CONCAT('GRANT SELECT, INSERT, UPDATE, DELETE ON assent.receipt TO ', agent));
     CALL assent.setup_execute(CONCAT('GRANT EXECUTE ON PROCEDURE assent.binlog_status TO ', agent));
+    IF @assent_witness THEN
+        CREATE TABLE IF NOT EXISTS assent.witness (
+            log BIGINT NOT NULL,
+            resource VARBINARY(64) NOT NULL,
+            count BIGINT NOT NULL,
+            seal BIGINT NOT NULL,
+            PRIMARY KEY (log, resource)
+        ) ENGINE = InnoDB;
+        CALL assent.setup_execute(CONCAT('GRANT SELECT, INSERT, UPDATE ON assent.witness TO ', agent));
+    END IF;
     IF applications <> '' THEN
         CALL assent.setup_execute(CONCAT('GRANT SELECT, INSERT ON assent.receipt TO ', applications));
     END IF;

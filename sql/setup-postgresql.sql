@@ -17,6 +17,9 @@
 --   keepalive     on: the server ends the sessions of an agent that it cannot reach for 5 s. That frees the rows
 --                 of a lost machine, but a cut of 5 s also ends a healthy agent's open branches. Use this role
 --                 for nothing that reads slowly, such as a dump       [off, which changes nothing]
+--   witness       on: creates the table assent.witness, with which the coordinators notice that they have started
+--                 from an old image. It gets into dumps, and into a publication FOR ALL TABLES, whose subscribers
+--                 then need it too         [on if role and schema are new, and there is no such publication]
 --
 -- Only the role that prepared a transaction, or a superuser, may finish it. A member of that role must first become it
 -- by SET ROLE (PostgreSQL manual, "COMMIT PREPARED"). So this script makes the agent's role a member of every
@@ -61,6 +64,18 @@ SELECT NOT EXISTS (SELECT FROM pg_roles WHERE rolname = :'agent') AS set_inherit
     \set set_inherit on
 \else
     \set inherit on
+\endif
+-- txadmin setup sets new_installation, because it creates the role itself.
+\if :{?new_installation}
+\else
+    SELECT to_regnamespace('assent') IS NULL AND NOT EXISTS (SELECT FROM pg_roles WHERE rolname = :'agent')
+           AS new_installation
+    \gset
+\endif
+\if :{?witness}
+\else
+    SELECT :'new_installation'::boolean AND NOT EXISTS (SELECT FROM pg_publication WHERE puballtables) AS witness
+    \gset
 \endif
 
 -- Creates the agent's role, with no attribute but LOGIN.
@@ -216,6 +231,31 @@ RESET assent.needs_marker;
         HAVING count(*) = 2 AND count(last_value) = 0
         \gexec
         \set ON_ERROR_STOP on
+    \endif
+
+    \if :witness
+        -- Replaces another role's table, whose triggers would run with the agent's rights.
+        SELECT 'DROP TABLE assent.witness'
+        FROM pg_class WHERE oid = to_regclass('assent.witness') AND pg_get_userbyid(relowner) <> current_user
+        \gexec
+        -- Dumps must load as before. So the table has no key, every role may read it and insert into it, and a trigger
+        -- discards the rows of those who may not update it.
+        CREATE TABLE IF NOT EXISTS assent.witness (log bigint, resource text, count bigint NOT NULL, seal bigint);
+        ALTER TABLE assent.witness REPLICA IDENTITY FULL;
+        DROP FUNCTION IF EXISTS assent.discard_row() CASCADE;
+        CREATE FUNCTION assent.discard_row() RETURNS trigger LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp
+            AS $$BEGIN RETURN CASE WHEN has_table_privilege(TG_RELID, 'UPDATE') THEN NEW END; END$$;
+        CREATE TRIGGER discard_row BEFORE INSERT ON assent.witness FOR EACH ROW EXECUTE FUNCTION assent.discard_row();
+        -- Takes back what ALTER DEFAULT PRIVILEGES has granted to applications.
+        SELECT DISTINCT format('REVOKE UPDATE, DELETE, TRUNCATE, TRIGGER ON assent.witness FROM %s',
+                               CASE grantee WHEN 0 THEN 'PUBLIC' ELSE grantee::regrole::text END)
+        FROM pg_class, aclexplode(relacl)
+        WHERE oid = 'assent.witness'::regclass AND grantee <> relowner
+          AND (grantee = 0 OR grantee IN (SELECT (aclexplode(defaclacl)).grantee FROM pg_default_acl))
+        \gexec
+        GRANT USAGE ON SCHEMA assent TO PUBLIC;
+        GRANT SELECT, INSERT ON assent.witness TO PUBLIC;
+        GRANT UPDATE ON assent.witness TO :"agent";
     \endif
 \endif
 

@@ -18,6 +18,7 @@
 
 #include "coordinator/admin/commands.h"
 #include "coordinator/admin/doctor_coordinator.h"
+#include "coordinator/admin/doctor_witness.h"
 #include "coordinator/admin/finding.h"
 #include "coordinator/leader/operator/drains.h"
 #include "coordinator/leader/view/agents.h"
@@ -550,6 +551,7 @@ int admin_doctor(struct admin_request *rq, struct tx_error *e)
     walk.subjects = cJSON_AddArrayToObject(rq->answer, "subjects");
     findings = add_subject(walk.subjects, "coordinator", NULL);
     doctor_check_coordinator(rq, findings);
+    doctor_check_witnesses(rq, findings);
     /* Agents report only to the leader. */
     if (leader_is_active(rq->with->leader)) {
         check_names(rq, findings);

@@ -202,6 +202,7 @@ static int ask_recollections(struct admin_request *rq, cJSON *into, const struct
  * The advice also has over: true if the transaction has ended since a scan saw it. */
 int admin_advise(struct admin_request *rq, const struct txid *id, cJSON *transaction, struct tx_error *e)
 {
+    const struct ledger *l = leader_ledger(rq->with->leader);
     bool decided = strcmp(json_text(transaction, "verdict"), verdict_name(VERDICT_NONE)) != 0;
 
     if (!json_is_true(transaction, "left_to_operator")) {
@@ -213,6 +214,14 @@ int admin_advise(struct admin_request *rq, const struct txid *id, cJSON *transac
                    "a branch that was given up is still prepared. Abort it if its change was redone by hand; "
                    "otherwise commit it",
                    "commit doubles a change that was redone, and abort loses one that was not");
+        return TX_OK;
+    }
+    if (ledger_branch_status(l, id) == STATUS_FOREIGN && !ledger_session_lost(l, id->session)) {
+        add_advice(
+            transaction, advice_action_name(ADVICE_LOOK),
+            "this log never issued its session, and any database user can prepare such a name. Commit it "
+            "only if its changes are committed in its other databases",
+            "the wrong decision leaves one part committed and another rolled back");
         return TX_OK;
     }
     rq->before_answer = conclude;

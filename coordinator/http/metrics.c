@@ -261,6 +261,8 @@ static void scrape_ledger(struct scrape *s, const struct ledger *l)
                   "Transactions that wait for txadmin forget, and whose databases may disagree.");
     scrape_number(s, "assent_restore_unconfirmed", ledger_awaits_confirmation(l),
                   "1 if the group waits for txadmin confirm-restore.");
+    scrape_number(s, "assent_old_image", ledger_is_old_image(l),
+                  "1 if the group has started from an old image, until txadmin confirm-restore.");
 }
 
 /* Refusals */

@@ -78,6 +78,16 @@ static void count_as_leader(struct leader *ld, const struct record *r, const str
         ld->counters.led.aborts[cause_of_decision(ld, r)]++;
 }
 
+/* ◆ Starts over like a new leader, once the entries under way are applied. Otherwise a transaction in flight
+ * would take the end of its session for an abort. */
+static void restart_as_restored(struct leader *ld)
+{
+    if (ld->ops.old_image != NULL)
+        ld->ops.old_image(ld->ops.ctx, witness_get_proof(ld));
+    leader_set_role(ld, ld->now, leader_wall(ld), false, ld->leader_id);
+    ld->resume_after = ld->batch.proposal_id - 1;
+}
+
 /* Updates the leader's own state after a record that was just applied. */
 static void follow_up(struct leader *ld, const struct record *r, const struct ledger_result *result)
 {
@@ -157,6 +167,10 @@ static void follow_up(struct leader *ld, const struct record *r, const struct le
          * the lead. */
         if (r->restore.at + r->restore.len == r->restore.total && ld->txns == NULL)
             upkeep_adopt_all(ld);
+        break;
+    case RECORD_OLD_IMAGE:
+        if (result->first)
+            restart_as_restored(ld);
         break;
     }
 }

@@ -273,6 +273,8 @@ void leader_proposed(struct leader *ld, uint64_t now, uint64_t proposal_id, bool
     ld->now = now;
     if (ld->leading)
         PARTS_CALL(proposed, ld, proposal_id, committed);
+    else if (proposal_id == ld->resume_after)
+        leader_set_role(ld, now, leader_wall(ld), true, ld->leader_id);
 }
 
 void leader_snapshot(const struct leader *ld, struct buf *out)
@@ -289,6 +291,7 @@ void leader_set_role(struct leader *ld, uint64_t now, uint64_t wall, bool leadin
 {
     set_time(ld, now, wall);
     ld->leader_id = leader_id;
+    ld->resume_after = 0;
     if (leading == ld->leading)
         return;
     ld->leading = leading;

@@ -11,7 +11,7 @@
  *   deadlock/    detection of deadlocks across databases
  *   calls/       services that join a transaction
  *   pause/       pauses of commits, for snapshots and restore points
- *   recovery/    branches that scans discover, and whether a server has all commits
+ *   recovery/    branches that scans discover, and whether a server and the log have all commits
  *   txn/         the transactions that are being decided or finished
  *   core/        the shared state, the next log entry, and the queues of tasks for agents
  *
@@ -36,6 +36,7 @@
 #include "coordinator/leader/core/nodes.h"
 #include "coordinator/leader/core/trust.h"
 #include "coordinator/leader/operator/operator.h"
+#include "coordinator/leader/recovery/witness.h"
 #include "coordinator/leader/view/resources.h"
 #include "coordinator/leader/view/transactions.h"
 

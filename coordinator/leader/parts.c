@@ -27,6 +27,7 @@
 #include "coordinator/leader/recovery/recovery.h"
 #include "coordinator/leader/recovery/restore_xid.h"
 #include "coordinator/leader/recovery/stale_reports.h"
+#include "coordinator/leader/recovery/witness.h"
 #include "coordinator/leader/txn/quota.h"
 #include "coordinator/leader/txn/upkeep.h"
 
@@ -40,6 +41,7 @@ const struct leader_part *const leader_parts[] = {
     &client_pause_part, /* is cleared after `commit_pause`, whose attempts point into it */
     &locks_part,
     &joins_part,
+    &witness_part,
     &recovery_part,
     &stale_reports_part,
     &original_part,

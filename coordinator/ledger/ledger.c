@@ -507,12 +507,16 @@ static int ledger_dispatch(struct ledger *l, uint64_t index, const struct record
         break;
     case RECORD_CONFIRM_RESTORE:
         l->is_confirmed = ledger_was_restored(l);
+        l->is_old_image = false;
         break;
     case RECORD_DRAIN:
         apply_drain(l, r);
         break;
     case RECORD_GIVE_UP:
         return apply_give_up(l, r);
+    case RECORD_OLD_IMAGE:
+        result->first = r->session == ledger_generation(l);
+        return result->first ? ledger_restore_in_place(l, r->at_ms) : 0;
     }
     return 0;
 }
@@ -521,7 +525,7 @@ int ledger_apply(struct ledger *l, uint64_t index, const struct record *r, struc
 {
     int rc;
 
-    assert(r->type >= RECORD_OPEN_SESSION && r->type <= RECORD_GIVE_UP);
+    assert(r->type >= RECORD_OPEN_SESSION && r->type <= RECORD_OLD_IMAGE);
     memset(result, 0, sizeof *result);
     l->locks.now_ms = r->at_ms;
     rc = ledger_dispatch(l, index, r, result);

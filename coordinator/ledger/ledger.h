@@ -109,7 +109,7 @@ struct ledger_result {
     /* DECIDE: the ledger's verdict now; may be STAGED. NONE: the ledger no longer knows it, because the client
      * has acknowledged the transaction, the retention time is over, or a restore lost the log. */
     enum verdict verdict;
-    bool first; /* DECIDE: this record has set the verdict */
+    bool first; /* DECIDE: this record has set the verdict. OLD_IMAGE: it is no duplicate */
     /* DECIDE: the record asked for COMMIT or STAGED, but the session is over, so the result is ABORT. No record
      * was made. */
     bool fenced;
@@ -157,13 +157,16 @@ const char *ledger_branch_evidence(const struct ledger *l, const struct txid *id
 /* Returns the outcome for a look-up. It never reports a forgotten outcome as an abort. */
 enum ledger_status ledger_outcome(const struct ledger *l, const struct txid *id);
 
-/* Returns whether this ledger was ever restored from a backup. */
+/* Returns whether this ledger was ever restored, from a backup or in place. */
 bool ledger_was_restored(const struct ledger *l);
 /* Returns a number that rises with each restore, and so orders the logs of a group: the last session number
  * that the latest restore skipped. 0: never restored. */
 uint64_t ledger_generation(const struct ledger *l);
 /* Returns whether this ledger was restored, and no operator has said since that the original group is gone. */
 bool ledger_awaits_confirmation(const struct ledger *l);
+/* Returns whether the restore that awaits confirmation was one in place (RECORD_OLD_IMAGE). Then snapshots have
+ * version RECORD_IMAGES. */
+bool ledger_is_old_image(const struct ledger *l);
 /* Returns true if the session is known to have been open at the backup or restore point. */
 bool ledger_was_ended_by_restore(const struct ledger *l, uint64_t session);
 /* Returns whether a restore from a backup may have lost decisions of this session. */
@@ -230,7 +233,7 @@ size_t ledger_heuristic_in(const struct ledger *l, const char *resource);
  * databases may be restored too, and older versions can read it. It needs no join term either, because a
  * restore ends all sessions. It has the branches that were given up. */
 void ledger_snapshot(const struct ledger *l, struct buf *out);
-/* Like ledger_snapshot(), with the positions, the join term, the drains and a restore's confirmation. */
+/* Like ledger_snapshot(), with the positions, the join term, the drains and a restore's state. */
 void ledger_snapshot_whole(const struct ledger *l, struct buf *out);
 /* Marks a valid snapshot, in place, as "rewound": the databases were restored to the same moment. A restore
  * from it treats sessions below `next_session` as expired instead of lost. */

@@ -1,4 +1,4 @@
-/* ledger_adopt: turns a backup into the ledger of a new group. The log after the backup is lost, so this ends
+/* ledger_adopt: turns a backup or an old image into a restored ledger. The later log is lost, so this ends
  * the open sessions and skips all numbers that the lost log may have used. */
 #include <assert.h>
 #include <utlist.h>
@@ -66,12 +66,12 @@ static int complete_decisions(struct ledger *l)
 
 /* Sessions, counters and nodes */
 
-/* Backups never contain positions, a join term, a drain or a confirmation, so a ledger that has one is refused.
- */
+/* Backups never contain positions, a join term, a drain or a restore's state, so a ledger that has one is
+ * refused. */
 bool ledger_may_begin(const struct ledger *l)
 {
-    return !ledger_has_positions(l) && !ledger_has_drains(l) && !l->is_confirmed && l->join_term == 0 &&
-           l->next_session < RESTORE_LIMIT && l->keys_version < RESTORE_LIMIT &&
+    return !ledger_has_positions(l) && !ledger_has_drains(l) && !l->is_confirmed && !l->is_old_image &&
+           l->join_term == 0 && l->next_session < RESTORE_LIMIT && l->keys_version < RESTORE_LIMIT &&
            l->locks.next_token < RESTORE_LIMIT;
 }
 
@@ -139,6 +139,25 @@ static int lose_later_sessions(struct ledger *l, uint64_t at_ms, bool rewound)
     l->locks.now_ms = at_ms;
     if (ledger_uses_locks(l))
         l->locks.next_token = first_after_restore(l->locks.next_token, at_ms);
+    return 0;
+}
+
+/* ◆ Loses every session, because this log may have expired one, or issued its number again, before anybody knew
+ * that it is old. Removes those without a decision, or their nonces would hide the lost log's sessions of the
+ * same numbers. */
+int ledger_restore_in_place(struct ledger *l, uint64_t at_ms)
+{
+    struct session_entry *s, *next;
+
+    if (lose_later_sessions(l, at_ms, false) != 0 || !ranges_add(&l->lost, 1, l->next_session - 1))
+        return TX_ENOMEM;
+    HASH_ITER(hh, l->sessions, s, next)
+    {
+        if (s->s.n_decisions == 0)
+            ledger_remove_session(l, s);
+    }
+    l->is_confirmed = false;
+    l->is_old_image = true;
     return 0;
 }
 

@@ -530,6 +530,7 @@ void ledger_collect_locks(struct ledger *l, const struct record *r)
         break;
     case RECORD_REVOKE_KEY:
     case RECORD_RESTORE:
+    case RECORD_OLD_IMAGE:
         l->locks.wakeups++;
         collect_all_lockers(l);
         break;

@@ -37,6 +37,8 @@ enum { LEDGER_SNAPSHOT_JOINS = 9 };
  * restore is confirmed, and the branches that were given up, with their count in front. It is the only frame
  * that a backup can have. */
 enum { LEDGER_SNAPSHOT_SWITCHES = 10, FRAME_HEAD_SIZE = 8 };
+/* Version 11 only puts magic number and version in front of any of these, while ledger_is_old_image(). */
+enum { LEDGER_SNAPSHOT_OLD_IMAGE = 11 };
 
 /* The locks' part of a snapshot: the next token, the lockers, and the claims. Both tables have their count in
  * front. Claims are grouped by lock, owners first, and keep their order. */
@@ -292,6 +294,8 @@ void ledger_snapshot_whole(const struct ledger *l, struct buf *out)
 {
     bool has_positions = ledger_has_positions(l), has_switches = ledger_has_switches(l);
 
+    if (l->is_old_image)
+        put_frame(out, LEDGER_SNAPSHOT_OLD_IMAGE);
     if (has_switches)
         put_frame(out, LEDGER_SNAPSHOT_SWITCHES);
     if (l->join_term != 0) {
@@ -627,7 +631,7 @@ static int get_header(const struct ledger *l, struct cur *c, uint32_t *out, stru
         return err_set(
             e, TX_EPROTO,
             "snapshot of the ledger has version %u and this program knows up to %d: upgrade this node",
-            (unsigned)version, LEDGER_SNAPSHOT_SWITCHES);
+            (unsigned)version, LEDGER_SNAPSHOT_OLD_IMAGE);
     if (group != l->group)
         return err_set(e, TX_ECORRUPT, "snapshot of the ledger of another group (%016llx, not %016llx)",
                        (unsigned long long)group, (unsigned long long)l->group);
@@ -642,10 +646,11 @@ int ledger_restore(struct ledger *l, const void *data, size_t len, struct tx_err
     struct cur c;
     uint32_t version = 0;
     uint64_t join_term = 0;
-    bool has_positions, has_switches;
+    bool has_positions, has_switches, is_old_image;
     int rc;
 
     cur_init(&c, data, len);
+    is_old_image = get_frame(&c, LEDGER_SNAPSHOT_OLD_IMAGE);
     has_switches = get_frame(&c, LEDGER_SNAPSHOT_SWITCHES);
     if (get_frame(&c, LEDGER_SNAPSHOT_JOINS)) {
         join_term = cur_u64(&c);
@@ -657,11 +662,14 @@ int ledger_restore(struct ledger *l, const void *data, size_t len, struct tx_err
         return rc;
     fresh = ledger_new(l->group);
     rc = fresh == NULL ? TX_ENOMEM : get_ledger(fresh, &c, version, has_positions, has_switches);
+    if (rc == 0 && is_old_image && !ledger_awaits_confirmation(fresh))
+        rc = TX_ECORRUPT;
     if (rc != 0) {
         err_set(e, rc, "snapshot of the ledger: %s", tx_strerror(rc));
         goto out;
     }
     fresh->join_term = join_term;
+    fresh->is_old_image = is_old_image;
     old = *l;
     *l = *fresh;
     *fresh = old;

@@ -570,6 +570,11 @@ bool ledger_awaits_confirmation(const struct ledger *l)
     return ledger_was_restored(l) && !l->is_confirmed;
 }
 
+bool ledger_is_old_image(const struct ledger *l)
+{
+    return l->is_old_image;
+}
+
 uint64_t ledger_generation(const struct ledger *l)
 {
     return l->lost.n > 0 ? l->lost.items[l->lost.n - 1].to : 0;

@@ -90,6 +90,7 @@ struct ledger {
      * missing. */
     struct ranges lost;
     bool is_confirmed;   /* see ledger_awaits_confirmation() */
+    bool is_old_image;   /* see ledger_is_old_image() */
     struct buf incoming; /* the pieces of a backup that RECORD_RESTORE has delivered so far */
 };
 
@@ -205,6 +206,8 @@ int ledger_decide(struct ledger *l, uint64_t index, const struct record *r, stru
 
 /* Replaces the ledger by a backup's snapshot, and accounts for the loss of the log after that backup. */
 int ledger_adopt(struct ledger *l, const void *data, size_t len, uint64_t at_ms);
+/* Applies RECORD_OLD_IMAGE: the ledger becomes its own restored backup. Returns 0 or TX_ENOMEM. */
+int ledger_restore_in_place(struct ledger *l, uint64_t at_ms);
 /* Returns whether ledger_snapshot_rewind() has marked this valid snapshot. */
 bool ledger_snapshot_is_rewound(const uint8_t *snapshot);
 

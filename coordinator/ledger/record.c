@@ -110,6 +110,7 @@ static bool valid(const struct record *r)
     case RECORD_FORGET:
     case RECORD_JOIN_TERM:
     case RECORD_CONFIRM_RESTORE:
+    case RECORD_OLD_IMAGE:
         return true;
     case RECORD_DECIDE:
         return decide_valid(r);
@@ -273,6 +274,7 @@ static void code_body(struct codec *c, struct record *r)
     case RECORD_FORGET:
     case RECORD_JOIN_TERM:
     case RECORD_CONFIRM_RESTORE:
+    case RECORD_OLD_IMAGE:
         break;
     case RECORD_DECIDE:
         code_decide(c, r);
@@ -358,6 +360,8 @@ unsigned record_version(const struct record *r)
         return RECORD_JOINS;
     if (r->type == RECORD_CONFIRM_RESTORE || r->type == RECORD_DRAIN || r->type == RECORD_GIVE_UP)
         return RECORD_SWITCHES;
+    if (r->type == RECORD_OLD_IMAGE)
+        return RECORD_IMAGES;
     return r->type == RECORD_GRANT_KEY ? RECORD_GRANTS : RECORD_COMMON;
 }
 
@@ -442,6 +446,7 @@ const char *record_type_name(enum record_type t)
         [RECORD_CONFIRM_RESTORE] = "confirm restore",
         [RECORD_DRAIN] = "drain",
         [RECORD_GIVE_UP] = "give up",
+        [RECORD_OLD_IMAGE] = "old image",
     };
 
     if ((size_t)t >= sizeof names / sizeof names[0] || names[t] == NULL)

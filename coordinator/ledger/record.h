@@ -17,7 +17,7 @@
 
 /* Version 4 is the first that was released. Version 5 added GRANT_KEY. Version 6 added RESTORE to a restore
  * point. Version 7 added LOCK and BREAK_LOCK. Version 8 added POSITION. Version 9 added JOIN_TERM.
- * Version 10 added CONFIRM_RESTORE, DRAIN and GIVE_UP.
+ * Version 10 added CONFIRM_RESTORE, DRAIN and GIVE_UP. Version 11 added OLD_IMAGE.
  *
  * A node stops at an entry that is too new for it. So an entry has the lowest version that knows all its
  * records, and the leader proposes a record that is newer than RECORD_COMMON only after
@@ -32,7 +32,8 @@ enum {
     RECORD_POSITIONS = 8,
     RECORD_JOINS = 9,
     RECORD_SWITCHES = 10,
-    RECORD_VERSION = 10,
+    RECORD_IMAGES = 11,
+    RECORD_VERSION = 11,
 };
 
 enum record_type {
@@ -66,6 +67,8 @@ enum record_type {
     RECORD_CONFIRM_RESTORE, /* an operator says that the group from before the restore is gone */
     RECORD_DRAIN,           /* an operator takes a resource out of service, or back into it */
     RECORD_GIVE_UP,         /* like HEURISTIC, for a branch in a lost resource; see ledger_was_given_up() */
+    RECORD_OLD_IMAGE, /* the log has lost its end; `session` is the ledger_generation() that this was found in
+                       */
 };
 
 /* The leader's two changes apply only in the state that they leave, so they cannot undo an operator's. */

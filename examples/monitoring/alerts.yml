@@ -257,6 +257,15 @@ groups:
             If the coordinator has lost its data, bring that back. Otherwise give those programs the addresses of
             their own coordinators.
 
+      - alert: AssentOldImage
+        expr: max by (job) (assent_old_image and assent_ready == 1) == 1
+        labels:
+          severity: critical
+        annotations:
+          summary: Group {{ $labels.job }} has started from an old image, and lacks later decisions
+          description: >-
+            Prepared transactions keep their locks until you decide them. Run "txadmin doctor".
+
       - alert: AssentRestoreUnconfirmed
         expr: max by (job) (assent_restore_unconfirmed and assent_ready == 1) == 1
         for: 15m

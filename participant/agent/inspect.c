@@ -477,6 +477,24 @@ static void inspect_lineage(struct agent *a, const struct txid *id, struct resou
         r->ops->lineage(r->rm, &l, lineage_done, q);
 }
 
+static void witness_done(void *arg, const struct witness_answer *answer, const char *error)
+{
+    rm_report_send(answer != NULL ? witness_answer_write(answer) : NULL, error, inspect_done, arg);
+}
+
+/* Only reads from a server that may begin no branches, because a write could disturb a former primary. */
+static void inspect_witness(struct agent *a, const struct txid *id, struct resource *r,
+                            const struct agent_question *question)
+{
+    const struct witness_count none = {.log = question->witness.log};
+    struct agent_inspection *q;
+
+    if (r->ops->witness == NULL)
+        inspect_reply(a, id, r->name, NULL, "this kind of resource keeps no witness count");
+    else if ((q = inspection_new(a, id, r)) != NULL)
+        r->ops->witness(r->rm, rm_gate_is_open(r->gate) ? &question->witness : &none, witness_done, q);
+}
+
 static void inspect_restore_point(struct agent *a, const struct txid *id, struct resource *r,
                                   const struct agent_question *question)
 {
@@ -652,6 +670,8 @@ static struct question_handler question_handler(enum question_kind kind)
         return (struct question_handler){NEEDS_NOTHING, inspect_check_setup};
     case QUESTION_DRAIN:
         return (struct question_handler){NEEDS_NOTHING, inspect_drain};
+    case QUESTION_WITNESS:
+        return (struct question_handler){NEEDS_OPEN_RESOURCE, inspect_witness};
     case QUESTION_UNKNOWN:
         break;
     }

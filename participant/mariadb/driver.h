@@ -9,6 +9,7 @@
  *   delegations.c       for clients: the outcome of a lost commit, and cancelling a victim's statement
  *   list.c              the prepared branches, for recovery
  *   lineage.c           whether the server has the commits that were finished in the resource
+ *   witness.c           the count that shows how far the coordinators' log has come
  *   restore_point.c     restore points
  *   inspect.c           one branch and its locks, for the operator; waits.c: all lock waits, for the leader
  *   detached.c          which of MariaDB's lock holders is which prepared branch
@@ -98,6 +99,7 @@ struct rm_mariadb {
     struct rm_mariadb_settings settings;
     bool pruning;
     uint64_t prune_at_ms;
+    bool is_raising;              /* a write of the witness count is under way */
     struct rm_detached *detached; /* see detached.h; a hash table by gid, the oldest first */
     uint64_t detached_stamp;
     unsigned n_detached_probes;
@@ -378,6 +380,7 @@ void rm_mariadb_connect_remedy(struct rm *rm, const char *why, char out[TEXT_LIM
 enum rm_refusal rm_mariadb_classify_refusal(const char *why);
 
 void rm_mariadb_check_lineage(struct rm *rm, const struct rm_lineage *question, rm_lineage_cb done, void *arg);
+void rm_mariadb_witness(struct rm *rm, const struct witness_count *given, rm_witness_cb done, void *arg);
 void rm_mariadb_identify(struct rm *rm, rm_text_cb done, void *arg);
 
 #endif

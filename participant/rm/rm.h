@@ -14,6 +14,7 @@
 #include <uv.h>
 
 #include "libtx/shared/db/restore_point.h"
+#include "libtx/shared/protocol/question.h"
 #include "libtx/shared/protocol/wire_cause.h"
 #include "libtx/shared/util/err.h"
 #include "participant/rm/gate.h"
@@ -159,6 +160,10 @@ struct rm_lineage_answer {
 /* After a failure `answer` is NULL, and `error` says why. */
 typedef void (*rm_lineage_cb)(void *arg, const struct rm_lineage_answer *answer, const char *error);
 
+#define RM_NO_WITNESS_TEXT "the agent finds no table assent.witness"
+/* After a failure `answer` is NULL, and `error` says why. */
+typedef void (*rm_witness_cb)(void *arg, const struct witness_answer *answer, const char *error);
+
 struct rm_options {
     uv_loop_t *loop;
     const char *name; /* the resource's name */
@@ -293,6 +298,10 @@ struct rm_ops {
     /* Checks whether the server has the commits that were finished in this resource. It writes nothing. NULL:
      * this kind cannot find out. */
     void (*lineage)(struct rm *rm, const struct rm_lineage *question, rm_lineage_cb done, void *arg);
+    /* Reads the count that the database keeps for this resource and `given->log`, and raises it to `given`.
+     * The answer waits for no lock, disk or replica, and a failed write is not reported. NULL: this kind keeps
+     * no count. */
+    void (*witness)(struct rm *rm, const struct witness_count *given, rm_witness_cb done, void *arg);
     /* Names the first few transactions that any program has prepared in the whole server; "": none. It may omit
      * those that end within a second. NULL: no other program prepares transactions in this kind. */
     void (*name_prepared)(struct rm *rm, rm_text_cb done, void *arg);

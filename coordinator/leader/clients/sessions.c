@@ -9,6 +9,7 @@
 #include "coordinator/leader/core/state.h"
 #include "coordinator/leader/core/trust.h"
 #include "coordinator/leader/deadlock/deadlock.h"
+#include "coordinator/leader/recovery/recovery.h"
 #include "coordinator/leader/txn/quota.h"
 #include "coordinator/leader/txn/transactions.h"
 #include "coordinator/leader/txn/txn_name.h"
@@ -339,6 +340,8 @@ void sessions_close(struct leader *ld, const struct reply_to *from, const struct
     if (cs->closing)
         return;
     cs->closing = true;
+    if (recovery_has_foreign(ld, cs->id))
+        r.type = RECORD_EXPIRE_SESSION; /* the ledger would remove a closed session at once */
     cs->proposal_id = leader_log(ld, &r);
 }
 
@@ -492,7 +495,7 @@ static bool drop_one(void *arg, const struct session *s)
         sweep->next = s->id; /* an open session might be gone in a second */
         return false;
     }
-    if (s->state == SESSION_OPEN || s->retention_over || !(old || spare))
+    if (s->state == SESSION_OPEN || s->retention_over || !(old || spare) || recovery_has_foreign(ld, s->id))
         return true;
     if (sweep->excess > 0)
         sweep->excess--;

@@ -59,6 +59,9 @@ struct leader_ops {
     void (*deadlock)(void *ctx, const struct deadlock *k);
     /* Deadlock detection has left something out. `resource` is an example, or "". May be NULL. */
     void (*deadlock_gap)(void *ctx, const char *resource, const char *reason);
+    /* This leader has applied RECORD_OLD_IMAGE. `resource` has shown that the log is old; "": an operator has
+     * said so. May be NULL. */
+    void (*old_image)(void *ctx, const char *resource);
     /* A transaction has ended (txn_events.h). May be NULL. */
     void (*transaction)(void *ctx, const struct txn_event *event);
 };

@@ -263,6 +263,7 @@ struct served_resource {
     struct resource_quota *quota;
     struct resource_recovery *recovery;
     struct resource_waits *waits;
+    struct witness *witness;
     UT_hash_handle hh;
 };
 
@@ -285,6 +286,8 @@ struct leader {
     struct leader_doubts unlisted_doubts;
 
     bool leading;
+    /* After a restore in place, the node leads again when this proposal has ended; 0: it does not wait. */
+    uint64_t resume_after;
     uint64_t leader_id;
     struct group_member members[NODE_LIMIT];
     size_t n_members;
@@ -336,6 +339,7 @@ struct leader {
     struct sessions *sessions;
     struct stale_reports *stale_reports;
     struct trust *trust;
+    struct witnesses *witnesses;
 };
 
 /* For all parts of the leader */

@@ -29,6 +29,7 @@
 #include "coordinator/leader/core/state.h"
 #include "coordinator/leader/recovery/position.h"
 #include "coordinator/leader/recovery/references.h"
+#include "coordinator/leader/recovery/witness.h"
 #include "libtx/shared/util/json.h"
 #include "libtx/shared/util/utf8.h"
 
@@ -381,10 +382,13 @@ static void check_answered(void *arg, const char *json)
     cJSON *answer = is_wanted ? json_parse(json) : NULL;
     struct position_answer a;
 
-    if (is_wanted && position_read_answer(g->leader, ar, answer, &a))
+    if (is_wanted && position_read_answer(g->leader, ar, answer, &a)) {
+        position_append_count(g->leader, g->served->name, witness_next_count(g->leader, g->served->name),
+                              a.position);
         check_judge(g, ar, &a);
-    else
+    } else {
         check_end(g, true);
+    }
     cJSON_Delete(answer);
 }
 

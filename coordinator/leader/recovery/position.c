@@ -3,9 +3,11 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #define POSITION_DATABASE " db="
+#define POSITION_COUNT " witness="
 
 enum { DATABASE_TEXT_SIZE = 64 };
 
@@ -90,4 +92,31 @@ bool position_read_answer(const struct leader *ld, const struct agent_resource *
                                     .lacks_reference = a.lacks_reference};
     database_format(logged, reached, database);
     return snprintf(out->position, sizeof out->position, "%s%s", a.position, database) <= TEXT_LIMIT;
+}
+
+/* ◆ Ignores the count beside a problem, whose record may have brought an earlier position back. */
+uint64_t position_get_count(const struct leader *ld, const char *resource)
+{
+    const struct ledger_position p = ledger_get_position(ld->ledger, resource);
+    const char *part = strstr(p.text, POSITION_COUNT);
+
+    return part != NULL && *p.problem == '\0' ? strtoull(part + strlen(POSITION_COUNT), NULL, 10) : 0;
+}
+
+/* Appends a count only after the database's part, because older leaders hide only that from agents. */
+void position_append_count(const struct leader *ld, const char *resource, uint64_t next_count,
+                           char position[TEXT_LIMIT + 1])
+{
+    const char *logged = ledger_get_position(ld->ledger, resource).text;
+    uint64_t count = position_get_count(ld, resource);
+    size_t n = strlen(position), room = TEXT_LIMIT + 1 - n;
+    bool is_same =
+        strncmp(logged, position, n) == 0 && strncmp(logged + n, POSITION_COUNT, strlen(POSITION_COUNT)) == 0;
+
+    if (next_count != 0 && !is_same)
+        count = next_count;
+    if (count == 0 || strstr(position, POSITION_DATABASE) == NULL)
+        return;
+    if ((size_t)snprintf(position + n, room, POSITION_COUNT "%" PRIu64, count) >= room)
+        position[n] = '\0';
 }

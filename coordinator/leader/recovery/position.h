@@ -2,7 +2,7 @@
  *
  * The ledger's position is the text from rm_ops.lineage(). The leader appends " db=HASH", and for PostgreSQL
  * " oid=NUMBER schema=NUMBER", because all databases of one server would pass the driver's check. Agents never
- * see that part. */
+ * see that part. It ends with " witness=COUNT" if the database keeps a count (witness.h). */
 #ifndef ASSENT_LEADER_RECOVERY_POSITION_H
 #define ASSENT_LEADER_RECOVERY_POSITION_H
 
@@ -24,5 +24,12 @@ struct agent_question position_make_question(const struct leader *ld, const char
 /* Returns false if `json` is NULL, or the agent could not check its server. */
 bool position_read_answer(const struct leader *ld, const struct agent_resource *from, const cJSON *json,
                           struct position_answer *out);
+
+/* Returns the witness count in the resource's logged position; 0: it has none. */
+uint64_t position_get_count(const struct leader *ld, const char *resource);
+/* Appends the logged count to an answer's position. Appends `next_count` instead if that is not 0, and the
+ * position has changed or has no count yet. */
+void position_append_count(const struct leader *ld, const char *resource, uint64_t next_count,
+                           char position[TEXT_LIMIT + 1]);
 
 #endif

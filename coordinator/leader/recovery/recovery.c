@@ -15,6 +15,7 @@
 #include "coordinator/leader/recovery/restore_xid.h"
 #include "coordinator/leader/recovery/silence.h"
 #include "coordinator/leader/recovery/stale_reports.h"
+#include "coordinator/leader/recovery/witness.h"
 #include "coordinator/leader/txn/branch_tasks.h"
 #include "coordinator/leader/txn/decisions.h"
 #include "coordinator/leader/txn/parallel_commit.h"
@@ -45,10 +46,12 @@ struct discovered_branch {
     uint64_t age_ms, heard_ms;     /* the branch's age at its latest report, and the time of that report */
     char reporter[NAME_LIMIT + 1]; /* the agent that sent that report */
     char *problem;
-    uint8_t began;    /* enum began; only for a session from before a restore */
-    uint8_t kind;     /* enum task_kind */
-    uint8_t original; /* enum original_verdict, at its latest report */
-    bool is_given_up; /* see ledger_was_given_up(); only `choice` finishes the branch */
+    uint8_t began;         /* enum began; only for a session from before a restore */
+    uint8_t kind;          /* enum task_kind */
+    uint8_t original;      /* enum original_verdict, at its latest report */
+    bool is_given_up;      /* see ledger_was_given_up(); only `choice` finishes the branch */
+    bool is_foreign;       /* its status was STATUS_FOREIGN at its latest report; only `choice` finishes it */
+    bool awaits_witnesses; /* see RECOVERY_AWAIT_WITNESSES */
     /* These three are for a branch whose outcome the ledger has forgotten (lineage.h). */
     uint64_t check;      /* the check of its server that it waits for; 0: none */
     bool is_doubted;     /* its server was found to lack commits while it waited */
@@ -76,7 +79,8 @@ struct recovery {
     /* The prepared branches that scans have discovered. by_age orders them by their latest report. */
     struct discovered_branch *branches, *by_age;
     struct discovered_txn *txns;
-    size_t n_unchecked; /* branches that wait for a `check` */
+    size_t n_unchecked;           /* branches that wait for a `check` */
+    size_t n_foreign, n_awaiting; /* branches with `is_foreign`, and with `awaits_witnesses` */
 };
 
 static struct resource_recovery *resource_recovery_get(struct leader *ld, const char *resource)
@@ -156,6 +160,14 @@ static bool recovery_has_room(struct leader *ld, const char *resource)
            resource_recovery_get(ld, resource)->n_discovered < ld->options.max_transactions - n;
 }
 
+/* Sets one of a branch's flags, and updates the number of branches that have it. */
+static void set_counted(bool *flag, size_t *n, bool value)
+{
+    *n -= *flag;
+    *flag = value;
+    *n += *flag;
+}
+
 static struct discovered_branch *recovery_note_branch(struct leader *ld, const struct wire_report *r)
 {
     struct discovered_branch *discovered = recovery_find_branch(ld, &r->id, r->branch, r->resource);
@@ -173,7 +185,10 @@ static struct discovered_branch *recovery_note_branch(struct leader *ld, const s
         DL_DELETE2(ld->recovery->by_age, discovered, heard_prev, heard_next);
     }
     DL_APPEND2(ld->recovery->by_age, discovered, heard_prev, heard_next);
-    txn_name_keep(ld, &r->id, &discovered->parent->label);
+    set_counted(&discovered->is_foreign, &ld->recovery->n_foreign,
+                ledger_branch_status(ld->ledger, &r->id) == STATUS_FOREIGN);
+    if (!discovered->is_foreign)
+        txn_name_keep(ld, &r->id, &discovered->parent->label);
     discovered->original = (uint8_t)original_judge(original_get_watch(ld, r->resource), ld->ledger, r, ld->now,
                                                    ld->options.agent_timeout_ms);
     discovered->age_ms = r->age_ms;
@@ -190,6 +205,8 @@ static void discovered_set_check(struct leader *ld, struct discovered_branch *di
 
 static void discovered_free(struct leader *ld, struct discovered_branch *discovered)
 {
+    set_counted(&discovered->is_foreign, &ld->recovery->n_foreign, false);
+    set_counted(&discovered->awaits_witnesses, &ld->recovery->n_awaiting, false);
     discovered_set_check(ld, discovered, 0);
     tasks_cancel(&discovered->task);
     resource_recovery_get(ld, discovered->key.resource)->n_discovered--;
@@ -337,7 +354,7 @@ static void recovery_hand_out(struct leader *ld, struct discovered_branch *disco
     if (!tasks_due(ld, &discovered->task))
         return;
     discovered->kind = (uint8_t)kind;
-    if (evidence != NULL)
+    if (evidence != NULL && !discovered->is_foreign)
         snprintf(discovered->evidence, sizeof discovered->evidence, "%s", evidence);
     discovered->task.resource = discovered->key.resource;
     discovered->task.id = &discovered->key.id;
@@ -351,6 +368,12 @@ static void recovery_hand_out(struct leader *ld, struct discovered_branch *disco
 static bool original_may_run(const struct discovered_branch *discovered)
 {
     return discovered->original != ORIGINAL_ABSENT && discovered->choice == VERDICT_NONE;
+}
+
+static bool log_may_be_old(const struct leader *ld, const struct discovered_branch *discovered)
+{
+    return ledger_decision(ld->ledger, discovered->key.id.session, discovered->key.id.sequence) == NULL &&
+           witness_is_awaited(ld, discovered->key.resource);
 }
 
 /* Applies the rules to a branch that turns out to be aborted: its server has passed the check, or its caller
@@ -467,6 +490,8 @@ static void take_forgotten(struct leader *ld, struct discovered_branch *discover
         discovered_set_check(ld, discovered, check);
     if (discovered->choice != VERDICT_NONE)
         hand_out_choice(ld, discovered);
+    else if (check == 0 && log_may_be_old(ld, discovered))
+        set_counted(&discovered->awaits_witnesses, &ld->recovery->n_awaiting, true);
     else if (check == 0)
         take_aborted(ld, discovered, FOR_REPORTER_OR_ANY);
     else
@@ -479,20 +504,21 @@ static bool recovery_needs_choice(const struct leader *ld, const struct discover
     return discovered->check != 0 && lineage_problem(ld, discovered->key.resource) != NULL;
 }
 
-/* ◆ Leaves a branch that was given up to the operator, who alone knows whether its change was redone. */
-static void take_given_up(struct leader *ld, struct discovered_branch *discovered)
+/* ◆ Leaves a foreign branch to the operator. Likewise one that was given up, because only the operator knows
+ * whether its change was redone. */
+static void leave_to_operator(struct leader *ld, struct discovered_branch *discovered)
 {
-    discovered->is_given_up = true;
+    discovered->is_given_up = !discovered->is_foreign;
     if (discovered->choice != VERDICT_NONE)
         hand_out_choice(ld, discovered);
 }
 
-static bool choose_for_given_up(struct leader *ld, const struct txid *id, enum verdict verdict)
+static bool choose_for_left(struct leader *ld, const struct txid *id, enum verdict verdict)
 {
     bool has_chosen = false;
 
     for (struct discovered_branch *b = branches_of(ld, id); b != NULL; b = b->next) {
-        if (!b->is_given_up || (b->choice != VERDICT_NONE && b->choice != verdict))
+        if (!(b->is_given_up || b->is_foreign) || (b->choice != VERDICT_NONE && b->choice != verdict))
             continue;
         has_chosen = true;
         b->choice = verdict;
@@ -506,7 +532,7 @@ bool recovery_choose(struct leader *ld, const struct txid *id, enum verdict verd
     bool has_chosen = false;
 
     /* Spare the other branches, because an abort here means only that these changes were redone. */
-    if (choose_for_given_up(ld, id, verdict))
+    if (choose_for_left(ld, id, verdict))
         return true;
     for (struct discovered_branch *b = branches_of(ld, id); b != NULL; b = b->next) {
         if (!recovery_needs_choice(ld, b))
@@ -535,7 +561,7 @@ static void release_checked(struct leader *ld)
             b->is_doubted = true;
         } else if (b->is_doubted) {
             discovered_free(ld, b);
-        } else if (lineage_has_passed(ld, b->key.resource, b->check)) {
+        } else if (lineage_has_passed(ld, b->key.resource, b->check) && !log_may_be_old(ld, b)) {
             b->task.check = b->check;
             discovered_set_check(ld, b, 0);
             take_aborted(ld, b, FOR_CHECKED);
@@ -566,12 +592,11 @@ static enum recovery_work recovery_find_work(const struct leader_txn *t, const s
     return WORK_IS_ELSEWHERE;
 }
 
-void recovery_take_report(struct leader *ld, const struct known_agent *a, const struct wire_report *r)
+static void apply_rules(struct leader *ld, struct discovered_branch *discovered, const struct wire_report *r)
 {
     struct leader_txn *t = transactions_find(ld, r->id.session, r->id.sequence);
     struct commit_branch *b = t == NULL ? NULL : commit_fsm_find(&t->commit, r->branch, r->resource);
     enum ledger_status status = ledger_branch_status(ld->ledger, &r->id);
-    struct discovered_branch *discovered = status == STATUS_FOREIGN ? NULL : recovery_note_branch(ld, r);
     uint64_t silence_ms = silence_judge(
         ld, &(struct silence_branch){&r->id, r->branch, r->resource, r->age_ms, .is_prepared = true});
     const struct recovery_facts facts = {
@@ -581,17 +606,19 @@ void recovery_take_report(struct leader *ld, const struct known_agent *a, const 
         .is_forgotten = r->id.sequence != TXID_TRIAL && ledger_outcome(ld->ledger, &r->id) == STATUS_FORGOTTEN,
         .is_omitted = recovery_is_omitted(ld, &r->id, r->branch),
         .is_client_silent = silence_ms != 0,
-        .original_may_run = discovered != NULL && original_may_run(discovered),
+        .original_may_run = original_may_run(discovered),
+        .log_may_be_old = log_may_be_old(ld, discovered),
     };
 
-    if (discovered == NULL)
-        return;
-    memcpy(discovered->reporter, a->name, sizeof discovered->reporter);
+    set_counted(&discovered->awaits_witnesses, &ld->recovery->n_awaiting, false);
     switch (recovery_rules_apply(&facts).action) {
     case RECOVERY_WAIT:
         break;
     case RECOVERY_ASK_OPERATOR:
-        take_given_up(ld, discovered);
+        leave_to_operator(ld, discovered);
+        break;
+    case RECOVERY_AWAIT_WITNESSES:
+        set_counted(&discovered->awaits_witnesses, &ld->recovery->n_awaiting, true);
         break;
     case RECOVERY_ABORT_IF_LATER:
         abort_later(ld, discovered, r);
@@ -626,6 +653,49 @@ void recovery_take_report(struct leader *ld, const struct known_agent *a, const 
     }
 }
 
+void recovery_take_report(struct leader *ld, const struct known_agent *a, const struct wire_report *r)
+{
+    struct discovered_branch *discovered = recovery_note_branch(ld, r);
+
+    if (discovered == NULL)
+        return;
+    memcpy(discovered->reporter, a->name, sizeof discovered->reporter);
+    apply_rules(ld, discovered, r);
+}
+
+/* Repeats the latest report of each branch that no longer awaits witnesses, so that it need not wait for a
+ * scan. Skips those that have got a record meanwhile, because a vote needs the report's evidence. */
+static void release_witnessed(struct leader *ld)
+{
+    struct discovered_branch *b, *next;
+
+    HASH_ITER(hh, ld->recovery->branches, b, next)
+    {
+        const struct wire_report r = {.kind = REPORT_FOUND,
+                                      .id = b->key.id,
+                                      .branch = (uint16_t)b->key.branch,
+                                      .resource = b->key.resource,
+                                      .age_ms = b->age_ms};
+
+        if (!b->awaits_witnesses || log_may_be_old(ld, b))
+            continue;
+        set_counted(&b->awaits_witnesses, &ld->recovery->n_awaiting, false);
+        if (ledger_decision(ld->ledger, r.id.session, r.id.sequence) == NULL)
+            apply_rules(ld, b, &r);
+    }
+}
+
+bool recovery_has_foreign(const struct leader *ld, uint64_t session)
+{
+    if (ld->recovery->n_foreign == 0)
+        return false;
+    for (const struct discovered_branch *b = ld->recovery->branches; b != NULL; b = b->hh.next) {
+        if (b->is_foreign && b->key.id.session == session)
+            return true;
+    }
+    return false;
+}
+
 void recovery_roll_back(struct leader *ld, const struct txid *id, uint16_t branch, const char *resource,
                         const char *evidence)
 {
@@ -657,7 +727,8 @@ void leader_scan_ended(struct leader *ld, const char *resource, uint64_t asked_m
         if (discovered->heard_ms >= asked_ms)
             return;
         if (strcmp(discovered->key.resource, resource) == 0 &&
-            (discovered->is_given_up || ledger_branch_status(ld->ledger, &discovered->key.id) == STATUS_LOST))
+            (discovered->is_given_up || discovered->is_foreign ||
+             ledger_branch_status(ld->ledger, &discovered->key.id) == STATUS_LOST))
             discovered_free(ld, discovered);
     }
 }
@@ -666,6 +737,8 @@ static void recovery_tick(struct leader *ld)
 {
     if (ld->recovery->n_unchecked > 0)
         release_checked(ld);
+    if (ld->recovery->n_awaiting > 0)
+        release_witnessed(ld);
     while (ld->recovery->by_age != NULL && ld->now - ld->recovery->by_age->heard_ms > DISCOVERED_MS)
         discovered_free(ld, ld->recovery->by_age);
 }
@@ -702,6 +775,7 @@ struct discovered_view recovery_view_branch(const struct leader *ld, const struc
                                     .heard_ms = b->heard_ms,
                                     .is_given_up = b->is_given_up,
                                     .awaits_check = b->check != 0,
+                                    .awaits_witnesses = b->awaits_witnesses,
                                     .needs_choice = recovery_needs_choice(ld, b),
                                     .is_watched = b->original == ORIGINAL_WATCHING,
                                     .awaits_confirmation = b->original == ORIGINAL_PRESENT &&

@@ -16,6 +16,7 @@ struct discovered_view {
     uint64_t age_ms, heard_ms; /* the branch's age at its latest report, and the time of that report */
     bool is_given_up;          /* see ledger_was_given_up() */
     bool awaits_check;         /* it is rolled back only after a check of its server (lineage.h) */
+    bool awaits_witnesses;     /* see witness_is_awaited() */
     bool needs_choice;         /* it waits for an operator, because its server lacks commits */
     bool is_watched, awaits_confirmation; /* see enum original_verdict */
     enum verdict choice;                  /* what the operator has chosen; VERDICT_NONE: nothing */
@@ -26,6 +27,9 @@ extern const struct leader_part recovery_part;
 /* Handles a report that a branch is prepared. If there is a decision, hands it out. If there is none and the
  * branch is too old, proposes ABORT. If the transaction is staged, the report counts as a vote. */
 void recovery_take_report(struct leader *ld, const struct known_agent *a, const struct wire_report *r);
+/* Returns whether a scan has seen a foreign branch with this session number. The ledger must then keep its own
+ * session of that number, whose nonce is all that keeps the branch from a presumed abort. */
+bool recovery_has_foreign(const struct leader *ld, uint64_t session);
 /* Has an agent roll back a branch of an aborted transaction, before any scan has seen it. */
 void recovery_roll_back(struct leader *ld, const struct txid *id, uint16_t branch, const char *resource,
                         const char *evidence);

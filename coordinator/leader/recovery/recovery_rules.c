@@ -16,6 +16,7 @@ enum condition {
     IF_FORGOTTEN,
     IF_OMITTED,
     IF_ORIGINAL_MAY_RUN,
+    IF_LOG_MAY_BE_OLD,
 };
 
 static const struct recovery_rule {
@@ -23,10 +24,11 @@ static const struct recovery_rule {
     enum condition condition;
     struct recovery_step step;
 } recovery_rules[] = {
-    {IS(FOREIGN), ALWAYS, {RECOVERY_WAIT, "this group never issued its id"}},
+    {IS(FOREIGN), ALWAYS, {RECOVERY_ASK_OPERATOR, "this log never issued its id"}},
     {OURS, IF_GIVEN_UP, {RECOVERY_ASK_OPERATOR, "its change may have been redone by hand"}}, /* ◆ */
 
     {IS(LOST), ALWAYS, {RECOVERY_ABORT_IF_LATER, "the lost log may have had its decision"}},
+    {IS(OPEN), IF_LOG_MAY_BE_OLD, {RECOVERY_AWAIT_WITNESSES, "a later log may have committed it"}}, /* ◆ */
     {IS(OPEN), IF_SILENT, {RECOVERY_ABORT_SILENT, "its client has probably died"}},
     {IS(OPEN), IF_UNHANDLED, {RECOVERY_ABORT_IF_OLD, "its client may still request the commit"}},
     {IS(OPEN), ALWAYS, {RECOVERY_WAIT, "its decision is under way"}},
@@ -37,7 +39,8 @@ static const struct recovery_rule {
     {DECIDED, IF_FORGOTTEN, {RECOVERY_CHECK_SERVER, "it may be committed on another server"}}, /* ◆ */
     {IS(COMMIT), IF_OMITTED, {RECOVERY_ROLL_BACK, "it belongs to a duplicate call"}},
     {IS(COMMIT), ALWAYS, {RECOVERY_COMMIT, "it is prepared again, or an operator's decision missed it"}},
-    {IS(ABORT), IF_ORIGINAL_MAY_RUN, {RECOVERY_WAIT, "the original group may still commit it"}}, /* ◆ */
+    {IS(ABORT), IF_ORIGINAL_MAY_RUN, {RECOVERY_WAIT, "the original group may still commit it"}},     /* ◆ */
+    {IS(ABORT), IF_LOG_MAY_BE_OLD, {RECOVERY_AWAIT_WITNESSES, "a later log may have committed it"}}, /* ◆ */
     {IS(ABORT), ALWAYS, {RECOVERY_ROLL_BACK, "the transaction can no longer commit"}},
 };
 
@@ -62,6 +65,8 @@ static bool condition_holds(enum condition condition, const struct recovery_fact
         return f->is_omitted;
     case IF_ORIGINAL_MAY_RUN:
         return f->original_may_run;
+    case IF_LOG_MAY_BE_OLD:
+        return f->log_may_be_old;
     }
     return false;
 }

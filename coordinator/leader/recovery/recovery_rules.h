@@ -22,14 +22,16 @@ struct recovery_facts {
     bool is_client_silent; /* see silence_judge() */
     /* This group was restored, and the group that it was copied from may own the branch (original.h). */
     bool original_may_run;
+    bool log_may_be_old; /* the transaction has no record, and witness_is_awaited() */
 };
 
 enum recovery_action {
     RECOVERY_WAIT, /* leave the branch prepared; the next scan reports it again */
     RECOVERY_ASK_OPERATOR,
-    RECOVERY_ABORT_IF_LATER, /* propose ABORT if the transaction began after the restore */
-    RECOVERY_ABORT_IF_OLD,   /* propose ABORT after the transaction's timeout */
-    RECOVERY_ABORT_SILENT,   /* propose ABORT now, as a temporary failure */
+    RECOVERY_AWAIT_WITNESSES, /* apply the rules again once the databases have shown that the log is not old */
+    RECOVERY_ABORT_IF_LATER,  /* propose ABORT if the transaction began after the restore */
+    RECOVERY_ABORT_IF_OLD,    /* propose ABORT after the transaction's timeout */
+    RECOVERY_ABORT_SILENT,    /* propose ABORT now, as a temporary failure */
     RECOVERY_COUNT_VOTE,
     RECOVERY_RESEND,
     RECOVERY_CHECK_SERVER, /* apply the rules again once the server is shown to have all commits */

@@ -217,6 +217,9 @@ static void next_in_branch(struct view *v, const struct leader_branch *b)
             "%s rolls back %s's branch in some seconds, unless the group from before the restore shows up "
             "there",
             agent, b->resource);
+    else if (find_discovered(v, b).awaits_witnesses)
+        say(v, "%s rolls back %s's branch once the databases have shown that the log is no old copy", agent,
+            b->resource);
     else if (find_discovered(v, b).awaits_check)
         say(v, "%s checks that the server of %s has all commits, and then rolls back its branch", agent,
             b->resource);
@@ -258,7 +261,13 @@ static void next_in_doubt(struct view *v)
     uint64_t silence_left = txn_silence_left_ms(v);
     char id[TXID_TEXT_SIZE];
 
-    if (v->status == STATUS_LOST) {
+    if (v->t.is_foreign) {
+        txid_format(&v->t.id, id);
+        say(v,
+            "waits for an operator: this log never issued its session. Either the log is an old copy, or "
+            "somebody else has prepared this name. Find out which, then run txadmin resolve %s commit or abort",
+            id);
+    } else if (v->t.left_to_operator) {
         txid_format(&v->t.id, id);
         say(v,
             "waits for an operator: its decision, if there was one, is not in the backup; txadmin resolve %s "
@@ -440,7 +449,7 @@ void view_next(struct view *v)
         say(v, "a majority of the coordinators logs the decision");
     else if (v->status == STATUS_STAGED)
         say(v, "its client or agents decide it; ask the group's leader for more");
-    else if (v->t.state == VIEW_TXN_COMMITTING ||
+    else if (v->t.state == VIEW_TXN_COMMITTING || (v->status == STATUS_FOREIGN && !v->t.left_to_operator) ||
              (v->status != STATUS_LOST && (v->decision != NULL || v->status == STATUS_ABORT)))
         next_of_record(v);
     else

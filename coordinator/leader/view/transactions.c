@@ -149,7 +149,8 @@ static bool is_finished(const struct view *v, uint16_t number, const char *resou
 
 static enum view_branch_state discovered_state(const struct view *v, uint16_t number)
 {
-    if (v->status == STATUS_OPEN || v->status == STATUS_STAGED || v->status == STATUS_LOST)
+    if (v->status == STATUS_OPEN || v->status == STATUS_STAGED || v->status == STATUS_LOST ||
+        v->status == STATUS_FOREIGN)
         return VIEW_BRANCH_PREPARED;
     return v->status == STATUS_COMMIT && !decision_omits_branch(v->decision, number) ? VIEW_BRANCH_COMMITTING
                                                                                      : VIEW_BRANCH_ROLLING_BACK;
@@ -404,6 +405,26 @@ static void mark_doubts(struct view *v)
     }
 }
 
+/* Shows only what scans have seen, because the ledger's session of that number is another one. After a restore
+ * that is no surprise, and the transaction counts as left by it. */
+static bool view_make_foreign(struct view *v)
+{
+    v->txn = NULL;
+    v->decision = NULL;
+    v->session = NULL;
+    add_discovered_branches(v);
+    if (v->t.n_branches == 0)
+        return false;
+    qsort(v->branches, v->t.n_branches, sizeof *v->branches, compare_branch);
+    set_undecided(v);
+    v->t.is_foreign = !ledger_session_lost(v->ld->ledger, v->t.id.session);
+    v->t.is_incomplete = true;
+    set_forgotten(v);
+    v->t.left_to_operator = v->t.verdict == VERDICT_NONE;
+    mark_doubts(v);
+    return true;
+}
+
 /* Fills in everything but the next step. Returns false if nothing is known of the transaction. */
 static bool view_make(struct view *v, const struct txid *id)
 {
@@ -415,7 +436,7 @@ static bool view_make(struct view *v, const struct txid *id)
     v->session = ledger_session(v->ld->ledger, id->session);
     v->status = ledger_branch_status(v->ld->ledger, id);
     if (v->status == STATUS_FOREIGN)
-        return false;
+        return view_make_foreign(v);
     if (v->session != NULL) {
         v->t.session_known = true;
         v->t.session_state = v->session->state;
@@ -474,7 +495,9 @@ static int compare_txid(const void *pa, const void *pb)
 
     if (a->session != b->session)
         return a->session < b->session ? -1 : 1;
-    return a->sequence < b->sequence ? -1 : a->sequence > b->sequence;
+    if (a->sequence != b->sequence)
+        return a->sequence < b->sequence ? -1 : 1;
+    return a->nonce < b->nonce ? -1 : a->nonce > b->nonce;
 }
 
 static bool filter_admits(const struct leader_filter *filter, const struct txid *id)

@@ -50,6 +50,7 @@ struct leader_transaction {
     /* The group was restored from a backup, and the decision may have been in the part of the log that is
      * lost. Also set while recovery_find_returned() finds a branch. */
     bool left_to_operator;
+    bool is_foreign; /* it is left to an operator because this log never issued its session */
     /* Or else it is left to an operator because its record is dropped, and this resource's server lacks
      * commits. Otherwise NULL. */
     const char *lacking_resource;

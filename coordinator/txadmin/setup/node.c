@@ -18,6 +18,8 @@
 #define KEYS_FIRST_LINE "# Created by txadmin setup."
 /* Its second line since 0.9.0, so that later runs prepare their databases as the first one did. */
 #define KEYS_KEEPALIVE "# Setup prepares PostgreSQL with keepalive=on while this line is here."
+/* Its third line since 0.11.0, for the same reason. */
+#define KEYS_WITNESS "# Setup creates the table assent.witness while this line is here."
 #define BYTE_ORDER_MARK "\xEF\xBB\xBF"
 #define ANY_SERVER "*:*:*:*:" /* matches every connection in libpq's password file */
 /* Servers that validate passwords demand several kinds of characters. The secret is what follows this. */
@@ -176,6 +178,7 @@ int setup_open_node(struct setup *s, struct tx_error *e)
         refuse_lost_key(s, "txcoordd.conf", "node1.key", e) != TX_OK)
         return e->code;
     s->has_keepalive = !s->is_temporary && (!setup_has_file(s, "keys") || has_keys_line(s, KEYS_KEEPALIVE));
+    s->has_witnesses = !s->is_temporary && (!setup_has_file(s, "keys") || has_keys_line(s, KEYS_WITNESS));
     return refuse_lost_key(s, "txagentd.conf", "agent.key", e);
 }
 
@@ -290,8 +293,8 @@ int setup_create_keys(const struct setup *s, struct tx_error *e)
         provide_key(s, "app.key", s->person, app, e) != TX_OK)
         return e->code;
     snprintf(text, sizeof text, "%s\nnode1 coordinator %s\nagent1 agent %s %s\nops operator %s\napp %s %s\n",
-             s->has_keepalive ? KEYS_FIRST_LINE "\n" KEYS_KEEPALIVE : KEYS_FIRST_LINE, node, agent,
-             s->resources, ops, s->is_temporary ? "client,operator" : "client", app);
+             s->is_temporary ? KEYS_FIRST_LINE : KEYS_FIRST_LINE "\n" KEYS_KEEPALIVE "\n" KEYS_WITNESS, node,
+             agent, s->resources, ops, s->is_temporary ? "client,operator" : "client", app);
     return setup_write_file(s, "keys", text, 0644, SETUP_SAME_OWNER, e);
 }
 

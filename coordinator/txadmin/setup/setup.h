@@ -59,6 +59,7 @@ struct setup {
     /* The node belongs to txadmin dev: its daemons end with this process, and app.key also suits txadmin. */
     bool is_temporary;
     bool has_keepalive; /* PostgreSQL's script gets keepalive=on */
+    bool has_witnesses; /* the installation is from 0.11.0 or later, so its databases get assent.witness */
     bool keeps_agent;   /* a running agent has seen all its files, and need not restart */
     struct setup_owner coordinator, agent, person;
     struct setup_database databases[SETUP_DATABASE_LIMIT];

@@ -10,6 +10,7 @@ static const struct resource_kind kind_postgresql = {
     .has_snapshots = true,
     .has_restore_points = true,
     .has_lock_waits = true,
+    .can_witness = true,
     .can_be_staged = true,
     .any_agent_knows_outcome = true,
     .runs_scripts = true,
@@ -23,6 +24,7 @@ static const struct resource_kind kind_mariadb = {
     .has_snapshots = true,
     .has_restore_points = true,
     .has_lock_waits = true,
+    .can_witness = true,
     .statement_can_end_branch = true,
 };
 
@@ -34,6 +36,7 @@ static const struct resource_kind kind_mysql = {
     .has_snapshots = true,
     .has_restore_points = true,
     .has_lock_waits = true,
+    .can_witness = true,
     .statement_can_end_branch = true,
 };
 

@@ -48,6 +48,7 @@ struct resource_kind {
     bool commits_last;
     bool has_snapshots, has_restore_points;
     bool has_lock_waits; /* its agent reports them for deadlock detection */
+    bool can_witness;    /* its agent can keep a witness count in it (QUESTION_WITNESS) */
     /* It can take part in parallel commit. To resolve a staged branch, its agent must be able to end the
      * application's database session. */
     bool can_be_staged;

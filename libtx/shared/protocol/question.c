@@ -195,6 +195,29 @@ static const char *read_drain(const cJSON *o, const char *name, struct agent_que
     return NULL;
 }
 
+static struct witness_count get_witness_count(const cJSON *o)
+{
+    return (struct witness_count){get_number(o, "log"), get_number(o, "count"), get_number(o, "seal")};
+}
+
+static void write_witness(cJSON *o, const char *name, const struct agent_question *q)
+{
+    put_text(o, name, q->resource);
+    put_number(o, "log", q->witness.log);
+    put_number(o, "count", q->witness.count);
+    put_number(o, "seal", q->witness.seal);
+}
+
+/* Checks the resource's name, because it becomes a part of SQL. */
+static const char *read_witness(const cJSON *o, const char *name, struct agent_question *q)
+{
+    q->resource = json_string(o, name);
+    q->witness = get_witness_count(o);
+    if (!wire_name_valid(q->resource) || (q->witness.log | q->witness.count | q->witness.seal) > INT64_MAX)
+        return "not a witness count";
+    return NULL;
+}
+
 struct question_form {
     const char *name; /* the reader recognises the kind by this member, whose value is a string */
     void (*write)(cJSON *o, const char *name, const struct agent_question *q);
@@ -229,6 +252,8 @@ static struct question_form question_form(enum question_kind kind)
         return (struct question_form){"test", write_resource, read_resource};
     case QUESTION_DRAIN:
         return (struct question_form){"drain", write_drain, read_drain};
+    case QUESTION_WITNESS:
+        return (struct question_form){"witness_of", write_witness, read_witness};
     case QUESTION_UNKNOWN:
         break;
     }
@@ -288,6 +313,24 @@ bool lineage_answer_read(const cJSON *json, struct lineage_answer *a)
     a->schema_oid = (uint32_t)json_number(json_member(json, "schema_oid"), 0);
     a->position = json_string(json, "position");
     return a->position != NULL;
+}
+
+cJSON *witness_answer_write(const struct witness_answer *a)
+{
+    cJSON *o = cJSON_CreateObject();
+
+    json_add_number(o, "log", a->stored.log);
+    json_add_number(o, "count", a->stored.count);
+    json_add_number(o, "seal", a->stored.seal);
+    cJSON_AddStringToObject(o, "unkept", a->unkept);
+    return o;
+}
+
+bool witness_answer_read(const cJSON *json, struct witness_answer *a)
+{
+    a->stored = get_witness_count(json);
+    a->unkept = json_string(json, "unkept");
+    return a->unkept != NULL && json_is_number(json_member(json, "count"));
 }
 
 static const char *const result_names[] = {

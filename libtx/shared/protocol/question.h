@@ -21,7 +21,16 @@ enum question_kind {
     QUESTION_DELEGATION, /* passes on a client's WIRE_DELEGATION */
     QUESTION_TEST,       /* tries the resource's definition and rights */
     QUESTION_DRAIN,      /* passes on the drain state, and asks what is left in the resource */
+    QUESTION_WITNESS,    /* reads and raises the count that the database keeps for this log */
     QUESTION_UNKNOWN,    /* the reader knows no such question; this kind stays last */
+};
+
+/* What a database remembers of one log, for one resource (coordinator/leader/recovery/witness.h). Each number
+ * is at most INT64_MAX, and only the leader interprets `log` and `seal`. */
+struct witness_count {
+    uint64_t log;
+    uint64_t count; /* 0: none */
+    uint64_t seal;
 };
 
 /* It borrows its strings. The comments say which kinds have each field. */
@@ -43,6 +52,8 @@ struct agent_question {
     } lineage;
     struct wire_delegation delegation; /* DELEGATION; the writer ignores its `resource` */
     enum drain_state drain;            /* DRAIN */
+    struct witness_count
+        witness;           /* WITNESS: the agent stores it, unless the database has at least this count */
     bool repeats_resource; /* SCAN: the writer also adds the member "resource", which agents ignore */
 };
 
@@ -93,6 +104,17 @@ struct lineage_answer {
 cJSON *lineage_answer_write(const struct lineage_answer *a);
 /* Returns false if `json` is NULL, or the agent could not check its server. */
 bool lineage_answer_read(const cJSON *json, struct lineage_answer *a);
+
+/* The answer to WITNESS. It borrows its text. */
+struct witness_answer {
+    struct witness_count stored; /* what the database had before the question */
+    const char *unkept;          /* why the database keeps no count; "": it does */
+};
+
+/* Returns an object that the caller frees. If memory runs out, it is NULL or one that the reader rejects. */
+cJSON *witness_answer_write(const struct witness_answer *a);
+/* Returns false if `json` is NULL, or the agent could not read the count. */
+bool witness_answer_read(const cJSON *json, struct witness_answer *a);
 
 enum delegation_result {
     DELEGATION_DONE,

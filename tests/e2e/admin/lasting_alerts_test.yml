@@ -126,6 +126,18 @@ tests:
         exp_samples: [{labels: '{alertname="AssentOtherGroup",severity="warning",job="assent"}', value: 1}]
       - *quiet_after
 
+  - name: AssentOldImage
+    interval: 10s
+    input_series:
+      - {series: 'assent_old_image{job="assent"}', values: 0x119 1x119 0x60}
+      - {series: 'assent_ready{job="assent"}', values: 1x300}
+    promql_expr_test:
+      - *quiet_before
+      - expr: *firing
+        eval_time: 20m
+        exp_samples: [{labels: '{alertname="AssentOldImage",severity="critical",job="assent"}', value: 1}]
+      - *quiet_after
+
   - name: AssentRestoreUnconfirmed
     interval: 10s
     input_series:

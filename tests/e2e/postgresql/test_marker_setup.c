@@ -56,6 +56,7 @@ static void restart_agent(void)
 
 TEST(test_a_data_only_dump_loads)
 {
+    world_sql(kit.bank[0], "DROP TABLE assent.witness"); /* as in an upgraded installation */
     assert_dump_loads(kit.bank[0], "");
 }
 

@@ -100,9 +100,9 @@ TEST(test_a_correct_setup_leaves_no_trace_but_the_marker)
 
     world_sql(kit.bank[1], "SET client_min_messages = error; CREATE PUBLICATION everything FOR ALL TABLES");
     commit_and_mark();
-    assert_int_equal(
-        world_sql_number(kit.bank[1], "SELECT count(*) FROM pg_publication_tables WHERE schemaname = 'assent'"),
-        0);
+    assert_int_equal(world_sql_number(kit.bank[1], "SELECT count(*) FROM pg_publication_tables WHERE "
+                                                   "schemaname = 'assent' AND tablename <> 'witness'"),
+                     0);
     marked = world_sql_number(kit.bank[1], MARKED_XID);
     restart_agent("standing=primary");
     o = world_admin(kit.world, WORLD_ARGS("doctor"));

@@ -15,7 +15,7 @@ static struct range ranges[RANGE_LIMIT];
 
 static char grant511[KEY_GRANT_LIMIT + 1], grant512[KEY_GRANT_LIMIT + 2];
 
-enum { MOST_SAMPLES = 32 };
+enum { MOST_SAMPLES = 40 };
 #define SOME_KEY                     \
     {                                \
         7, 1, [KEY_SIZE - 1] = 0xFF, \
@@ -80,6 +80,7 @@ static size_t samples(struct record out[MOST_SAMPLES])
     out[n++] = (struct record){.type = RECORD_POSITION, .position = {name63, text255, ""}};
     out[n++] = (struct record){.type = RECORD_JOIN_TERM};
     out[n++] = (struct record){.type = RECORD_CONFIRM_RESTORE};
+    out[n++] = (struct record){.type = RECORD_OLD_IMAGE, .session = 7};
     out[n++] =
         (struct record){.type = RECORD_DRAIN, .resource = {.name = name63, .drain = DRAIN_CHANGE_REOPEN}};
     out[n++] = (struct record){.type = RECORD_GIVE_UP, .heuristic = {2, HEURISTIC_HAZARD, name63, text255}};
@@ -553,6 +554,6 @@ TEST(test_type_names)
     for (int t = RECORD_OPEN_SESSION; t <= RECORD_REVOKE_KEY; t++)
         assert_string_not_equal(record_type_name((enum record_type)t), "unknown");
     assert_string_equal(record_type_name((enum record_type)0), "unknown");
-    assert_string_equal(record_type_name((enum record_type)(RECORD_GIVE_UP + 1)), "unknown");
+    assert_string_equal(record_type_name((enum record_type)(RECORD_OLD_IMAGE + 1)), "unknown");
     assert_string_equal(record_type_name((enum record_type)200), "unknown");
 }

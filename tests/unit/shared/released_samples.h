@@ -207,6 +207,7 @@ static inline bool record_sample(enum record_type type, struct record *r)
     case RECORD_FORGET:
     case RECORD_JOIN_TERM:
     case RECORD_CONFIRM_RESTORE:
+    case RECORD_OLD_IMAGE:
         *r = (struct record){0};
         return true;
     case RECORD_DECIDE:

@@ -42,6 +42,8 @@ static const struct {
      "\"xid\":\"9\",\"incarnation\":\"1.1\",\"level\":2}"},
     {{QUESTION_TEST, .resource = "a"}, "{\"test\":\"a\"}"},
     {{QUESTION_DRAIN, "a", .drain = DRAIN_DONE}, "{\"drain\":\"a\",\"state\":2}"},
+    {{QUESTION_WITNESS, "a", .witness = {INT64_MAX, 2, 3}},
+     "{\"witness_of\":\"a\",\"log\":9223372036854775807,\"count\":2,\"seal\":3}"},
 };
 
 static void assert_written(const struct agent_question *q, const char *expected)

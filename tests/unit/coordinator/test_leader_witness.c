@@ -1,0 +1,394 @@
+/* Tests the witness counts: what the leader hands out, what it takes for an old image, and what waits for
+ * that. The kit's agent answers from a database that the test controls. */
+#include "coordinator/leader/recovery/lineage.h"
+#include "coordinator/leader/recovery/position.h"
+#include "libtx/shared/util/json.h"
+#include "tests/lib/test.h"
+#include "tests/unit/coordinator/leader_kit.h"
+
+enum { LOG = 0x1234, ROUND_MS = 50, OLD_MS = 5000, ANSWER_MS = 1000, IDLE_MS = 5000 };
+
+static struct kit *k;
+
+/* bank_b. bank_a keeps no count. */
+static struct {
+    struct witness_count stored;
+    enum { DB_ANSWERS, DB_SILENT, DB_LOCKED, DB_WITHOUT_TABLE, DB_DOWN } state;
+    unsigned commits; /* changes the position */
+    unsigned n_tasks[TASK_INSPECT + 8];
+} db;
+
+static uint64_t sequence;
+
+static cJSON *answer_witness(const struct agent_question *q)
+{
+    struct witness_answer a = {{.log = q->witness.log}, "no table"};
+
+    if (strcmp(q->resource, "bank_b") != 0 || db.state == DB_WITHOUT_TABLE)
+        return witness_answer_write(&a);
+    if (db.state != DB_ANSWERS)
+        return db.state == DB_LOCKED ? json_parse("{\"error\":\"locked\"}") : NULL;
+    a.unkept = "";
+    if (db.stored.log == q->witness.log)
+        a.stored = db.stored;
+    if (q->witness.count > a.stored.count)
+        db.stored = q->witness;
+    return witness_answer_write(&a);
+}
+
+/* Returns NULL for no answer. The caller frees the text. */
+static char *answer_question(const char *text)
+{
+    cJSON *question = json_parse(text), *o = NULL;
+    struct agent_question q;
+    char position[16], *json;
+
+    assert_null(question_read(question, &q));
+    snprintf(position, sizeof position, "at %u", db.commits);
+    if (q.kind == QUESTION_LINEAGE)
+        o = lineage_answer_write(
+            &(struct lineage_answer){.position = position, .lacks = "", .database_oid = 5});
+    else if (q.kind == QUESTION_WITNESS)
+        o = answer_witness(&q);
+    json = o != NULL ? cJSON_PrintUnformatted(o) : NULL;
+    cJSON_Delete(o);
+    cJSON_Delete(question);
+    return json;
+}
+
+/* Counts the tasks that the leader has sent, and answers its questions. */
+static void play_agent(void)
+{
+    const struct wire_resource resources[] = {
+        kit_resources[0],
+        {.name = "bank_b", .kind = "postgresql", .up = db.state != DB_DOWN, .checks_lineage = 1}};
+    struct wire_report reports[REPORT_LIMIT];
+    struct wire_message m;
+    size_t n = 0;
+
+    for (const struct kit_reply *r = k->replies; r < k->replies + k->n_replies; r++) {
+        assert_int_equal(wire_decode(&m, r->bytes.data, r->bytes.len, &k->scratch, NULL), 0);
+        for (size_t i = 0; m.type == WIRE_WORK && i < m.work.n_items; i++) {
+            const struct wire_task *task = &m.work.items[i];
+            const char *json = task->kind == TASK_INSPECT ? answer_question(task->text) : NULL;
+            const char *resource = resources[strcmp(task->resource, "bank_b") == 0].name;
+
+            assert_in_range(task->kind, 0, sizeof db.n_tasks / sizeof *db.n_tasks - 1);
+            db.n_tasks[task->kind]++;
+            if (json != NULL)
+                reports[n++] =
+                    (struct wire_report){REPORT_ANSWER, task->id, .resource = resource, .text = json};
+        }
+    }
+    kit_forget_replies(k);
+    m = (struct wire_message){.type = WIRE_PULL};
+    m.pull = (struct wire_pull){.instance = 1,
+                                .number = ++k->pulled,
+                                .name = "agent-a",
+                                .n_resources = 2,
+                                .resources = resources,
+                                .n_reports = n,
+                                .reports = reports};
+    (void)kit_ask(k, &m);
+    while (n > 0)
+        free((char *)reports[--n].text);
+}
+
+static void run(uint64_t ms)
+{
+    for (uint64_t end = k->now + ms; k->now < end;) {
+        play_agent();
+        kit_pass(k, ROUND_MS);
+    }
+}
+
+static void commit(void)
+{
+    (void)kit_decide(k, ++sequence, VERDICT_COMMIT, WAIT_DECIDED, kit_direct);
+    kit_turn(k);
+    (void)kit_report(k, sequence, 1, REPORT_COMMITTED);
+    (void)kit_report(k, sequence, 2, REPORT_COMMITTED);
+    db.commits++;
+    run(2500);
+}
+
+/* The ledger and its index, as a copy of the data directory has them. */
+struct image {
+    struct buf state;
+    uint64_t index;
+};
+
+static struct image take_image(void)
+{
+    struct image image = {.index = k->index};
+
+    buf_init(&image.state);
+    leader_snapshot(k->d, &image.state);
+    return image;
+}
+
+/* Releases the image. The new leader has not heard of the agent yet. */
+static void start_from(struct image image, uint64_t log)
+{
+    leader_free(k->d);
+    kit_drop_entries(k);
+    kit_forget_replies(k);
+    kit_new_leader(k);
+    assert_int_equal(leader_restore(k->d, image.state.data, image.state.len, NULL), 0);
+    buf_release(&image.state);
+    k->index = image.index;
+    memset(db.n_tasks, 0, sizeof db.n_tasks);
+    leader_set_log(k->d, log, k->index);
+    leader_set_role(k->d, k->now, KIT_WALL + k->now, true, KIT_NODE);
+}
+
+/* The lost log has a commit more. */
+static void go_back(void)
+{
+    struct image image = take_image();
+
+    commit();
+    start_from(image, LOG);
+}
+
+static bool is_restored(void)
+{
+    return ledger_is_old_image(leader_ledger(k->d));
+}
+
+static void close_session(void)
+{
+    (void)kit_beat(k, WIRE_CLOSE_SESSION, NULL, NULL);
+    kit_turn(k);
+}
+
+static void add_node(unsigned version)
+{
+    leader_set_members(k->d, k->now, (const uint64_t[]){0, 2}, 2);
+    leader_set_node_version(k->d, 2, version);
+}
+
+FIXTURE(set_up)
+{
+    memset(&db, 0, sizeof db);
+    sequence = 0;
+    k = kit_new(NULL);
+    leader_set_log(k->d, LOG, 0);
+    run(200);
+    commit();
+    assert_int_not_equal(db.stored.count, 0);
+}
+
+FIXTURE(tear_down)
+{
+    kit_free(k);
+}
+
+SUITE(.set_up = set_up, .tear_down = tear_down);
+
+/* The count */
+
+TEST(test_an_idle_resource_keeps_its_count)
+{
+    uint64_t count = db.stored.count, index = k->index;
+
+    run(3 * IDLE_MS);
+    assert_int_equal(db.stored.count, count);
+    assert_int_equal(k->index, index);
+}
+
+TEST(test_counts_need_no_new_version_of_the_log)
+{
+    struct image image = take_image();
+
+    assert_int_equal(image.state.data[4], RECORD_POSITIONS);
+    start_from(image, LOG);
+    run(IDLE_MS);
+    assert_false(is_restored());
+}
+
+TEST(test_an_accepted_or_removed_resource_is_not_ahead)
+{
+    uint64_t count = db.stored.count;
+
+    (void)lineage_accept(k->d, "bank_b");
+    run(2 * IDLE_MS);
+    assert_int_equal(position_get_count(k->d, "bank_b"), 0);
+    start_from(take_image(), LOG);
+    run(200);
+    commit();
+    assert_true(db.stored.count > count);
+    (void)leader_log(k->d, &(struct record){.type = RECORD_REMOVE_RESOURCE, .resource.name = "bank_b"});
+    run(2 * IDLE_MS);
+    assert_false(is_restored());
+}
+
+TEST(test_an_image_from_before_the_first_count_is_noticed)
+{
+    (void)lineage_accept(k->d, "bank_b");
+    run(200);
+    go_back();
+    run(200);
+    assert_true(is_restored());
+}
+
+TEST(test_another_logs_count_is_not_ahead)
+{
+    struct image image = take_image();
+
+    commit();
+    start_from(image, LOG + 1);
+    run(IDLE_MS);
+    assert_false(is_restored());
+}
+
+TEST(test_a_forged_count_is_not_ahead)
+{
+    db.stored.count += 1000;
+    run(2 * IDLE_MS);
+    assert_false(is_restored());
+}
+
+TEST(test_an_old_log_does_not_overtake_an_unread_count)
+{
+    go_back();
+    db.state = DB_LOCKED;
+    while (k->index < db.stored.count + 10)
+        commit();
+    assert_false(is_restored());
+    db.state = DB_ANSWERS;
+    run(IDLE_MS);
+    assert_true(is_restored());
+}
+
+TEST(test_counts_wait_for_every_node)
+{
+    uint64_t count = db.stored.count;
+
+    add_node(RECORD_SWITCHES);
+    commit();
+    assert_int_equal(db.stored.count, count);
+    add_node(RECORD_IMAGES);
+    commit();
+    assert_true(db.stored.count > count);
+}
+
+TEST(test_the_restore_waits_for_every_node_and_aborts_nothing)
+{
+    struct tx_error e;
+
+    close_session();
+    k->session = kit_session(k, ++k->nonce);
+    go_back();
+    add_node(RECORD_SWITCHES);
+    run(200);
+    close_session();
+    (void)kit_found(k, 9, 2, OLD_MS);
+    run(IDLE_MS);
+    assert_false(is_restored());
+    assert_int_equal(db.n_tasks[TASK_ROLLBACK], 0);
+    assert_int_equal(leader_check_old_image(k->d, &e), TX_EREFUSED);
+    add_node(RECORD_IMAGES);
+    run(200);
+    assert_true(is_restored());
+}
+
+/* Waiting */
+
+/* Reports a branch of a closed session in bank_a to a new leader, while bank_b is in this state. */
+static void report_after_restart(unsigned state)
+{
+    close_session();
+    start_from(take_image(), LOG);
+    db.state = state;
+    play_agent();
+    (void)kit_found(k, 9, 1, OLD_MS);
+    run(4 * ROUND_MS);
+}
+
+TEST(test_a_rollback_follows_the_count_without_another_scan)
+{
+    report_after_restart(DB_ANSWERS);
+    assert_int_equal(db.n_tasks[TASK_ROLLBACK], 1);
+}
+
+TEST(test_a_locked_count_delays_nothing)
+{
+    report_after_restart(DB_LOCKED);
+    assert_int_equal(db.n_tasks[TASK_ROLLBACK], 1);
+}
+
+TEST(test_a_resource_that_is_down_delays_nothing)
+{
+    report_after_restart(DB_DOWN);
+    assert_int_equal(db.n_tasks[TASK_ROLLBACK], 1);
+}
+
+TEST(test_a_silent_resource_delays_for_a_second)
+{
+    report_after_restart(DB_SILENT);
+    assert_int_equal(db.n_tasks[TASK_ROLLBACK], 0);
+    run(ANSWER_MS);
+    assert_int_equal(db.n_tasks[TASK_ROLLBACK], 1);
+}
+
+/* The client repeats a request that the lost log has committed. Its first branch is gone for that reason. */
+TEST(test_a_transaction_in_flight_is_not_aborted)
+{
+    go_back();
+    play_agent();
+    (void)kit_decide(k, 9, VERDICT_COMMIT, WAIT_DECIDED, kit_remote);
+    (void)kit_report(k, 9, 1, REPORT_REFUSED);
+    run(IDLE_MS);
+    assert_true(is_restored());
+    assert_int_equal(db.n_tasks[TASK_ROLLBACK], 0);
+    (void)kit_expect_error(k, kit_decide(k, 9, VERDICT_COMMIT, WAIT_DECIDED, kit_remote), TX_ESESSION);
+}
+
+/* The restore in place */
+
+TEST(test_a_session_that_has_expired_meanwhile_is_lost)
+{
+    struct txid id = kit_id(k, 9);
+
+    go_back();
+    kit_pass(k, 31000);
+    assert_int_equal(ledger_branch_status(leader_ledger(k->d), &id), STATUS_ABORT);
+    run(200);
+    assert_int_equal(ledger_branch_status(leader_ledger(k->d), &id), STATUS_LOST);
+    assert_true(kit_session(k, 1) > ledger_generation(leader_ledger(k->d)));
+}
+
+TEST(test_the_alarm_survives_a_snapshot_and_ends_with_the_confirmation)
+{
+    struct image image;
+    uint64_t generation;
+
+    go_back();
+    run(200);
+    generation = ledger_generation(leader_ledger(k->d));
+    start_from(take_image(), LOG);
+    run(2 * IDLE_MS);
+    assert_true(is_restored());
+    assert_int_equal(ledger_generation(leader_ledger(k->d)), generation);
+    assert_int_equal(leader_confirm_restore(k->d, k->now, KIT_WALL + k->now, kit_on_done, k, NULL), TX_OK);
+    kit_turn(k);
+    image = take_image();
+    assert_int_equal(image.state.data[4], RECORD_SWITCHES);
+    start_from(image, LOG);
+    assert_false(is_restored());
+}
+
+TEST(test_a_declaration_ends_with_the_term)
+{
+    add_node(RECORD_SWITCHES);
+    leader_declare_old_image(k->d);
+    leader_set_role(k->d, k->now, KIT_WALL + k->now, false, 2);
+    add_node(RECORD_IMAGES);
+    leader_set_role(k->d, k->now, KIT_WALL + k->now, true, KIT_NODE);
+    run(200);
+    assert_false(is_restored());
+    leader_declare_old_image(k->d);
+    run(200);
+    assert_true(is_restored());
+}
