@@ -19,7 +19,7 @@
 #include "libtx/client/session/session_internal.h"
 #include "libtx/shared/util/thread.h"
 
-enum { SLOW_OPENING_MS = 250 };
+enum { SLOW_OPENING_MS = 500 }; /* more than a handshake and an opening usually take */
 
 /* Opening */
 

@@ -294,7 +294,7 @@ TEST(test_copies_that_resend_one_opening_part_ways)
     share_random_numbers();
     for (struct copy *c = a; c <= b; c++)
         assert_int_equal(pthread_create(&c->thread, NULL, open_patiently, c), 0);
-    world_sleep_ms(500); /* the outage */
+    world_sleep_ms(1000); /* the outage */
     signal_nodes(SIGCONT);
     for (struct copy *c = a; c <= b; c++) {
         assert_int_equal(pthread_join(c->thread, NULL), 0);
