@@ -28,7 +28,7 @@ static bool describe_self(const struct admin_request *rq, struct admin_old_copie
 bool admin_find_old_copies(const struct admin_request *rq, struct admin_old_copies *out)
 {
     const struct group *g = rq->with->group;
-    size_t n, found = 0, lost = 0, originals = 0;
+    size_t n, found = 0, lost = 0;
     const struct group_node *nodes = group_nodes(g, &n);
 
     *out = (struct admin_old_copies){0};
@@ -42,10 +42,9 @@ bool admin_find_old_copies(const struct admin_request *rq, struct admin_old_copi
         snprintf(out->text + at, sizeof out->text - at, "%snode %" PRIu64 " at %s",
                  found++ > 0 ? ", and of " : "the group has refused an old copy of ", node->id,
                  node->copy_address);
-        originals += group_alive(g, node) && !group_is_old_copy(node);
-        lost += group_is_old_copy(node);
+        lost += !group_alive(g, node) || group_is_old_copy(node);
     }
     out->stops_commits = lost > 0 && group_voters(g) - lost <= group_voters(g) / 2;
-    out->remedy = out->stops_commits ? RESTORE_REMEDY : originals == found ? TWIN_REMEDY : REPLACE_REMEDY;
+    out->remedy = out->stops_commits ? RESTORE_REMEDY : lost == 0 ? TWIN_REMEDY : REPLACE_REMEDY;
     return found > 0;
 }

@@ -395,6 +395,7 @@ static void group_on_timer(uv_timer_t *timer)
     struct replog_status status;
 
     replog_get_status(g->replog, &status);
+    replog_save_watermarks(g->replog);
     if (status.is_old_copy && group_is_listening(g))
         group_send_copy_note(g);
     if (status.is_behind)

@@ -67,13 +67,23 @@ void old_copy_check(struct replog *r)
 
 static void raise_watermark(struct replog *r, struct watermark w)
 {
-    if (w.index > watermarks_find(r, w.node).index)
+    struct watermark known = watermarks_find(r, w.node);
+
+    if (w.index > known.index && w.term >= known.term)
         watermarks_set(r, w);
+}
+
+void replog_save_watermarks(struct replog *r)
+{
+    if (!r->fatal && !r->closing && uv_now(r->loop) >= r->watermarks.save_ms)
+        watermarks_save(r);
 }
 
 void replog_get_watermarks(struct replog *r, uint64_t to, bool wants_all, struct watermark_list *out)
 {
     const struct watermark_list *all = &r->watermarks.list;
+    /* ◆ Let the receiver check this node first. A copy that has led could overwrite the evidence against it. */
+    bool sends_own = watermarks_is_checked_by(r, to);
 
     out->log = r->identity.log;
     out->n = 0;
@@ -84,10 +94,8 @@ void replog_get_watermarks(struct replog *r, uint64_t to, bool wants_all, struct
         raise_watermark(r, watermarks_measure(r));
     if (r->leading_term != 0)
         watermarks_note_vote(r);
-    if (uv_now(r->loop) >= r->watermarks.save_ms)
-        watermarks_save(r);
     for (const struct watermark *w = all->items; w < all->items + all->n; w++) {
-        if (w->index != 0 && (wants_all || w->node == to || w->node == r->raft.id))
+        if (w->index != 0 && (w->node == r->raft.id ? sends_own : wants_all || w->node == to))
             out->items[out->n++] = *w;
     }
 }
@@ -118,6 +126,7 @@ void replog_take_watermarks(struct replog *r, uint64_t from, const struct waterm
         r->copy.offered = *list;
     if (r->closing || r->identity.group == 0 || list->log != r->identity.log || watermarks_is_removed(r, from))
         return;
+    watermarks_note_check(r, from);
     for (const struct watermark *w = list->items; w < list->items + list->n && !r->fatal; w++) {
         if (w->node == r->raft.id)
             take_own_watermark(r, *w);

@@ -138,11 +138,12 @@ bool replog_receive_bare(struct replog *r, const void *data, size_t len);
 
 /* Watermarks expose a node that runs on an old copy of its data directory; see watermarks.h. */
 
-/* Returns the watermarks for a message to node `to`: its own and this node's, or all. Also saves them if that
- * is due, so call it regularly. */
+/* Returns the watermarks for a message to node `to`: its own and this node's, or all. */
 void replog_get_watermarks(struct replog *r, uint64_t to, bool wants_all, struct watermark_list *out);
 /* Takes the watermarks of a message from node `from`. ◆ Call it before replog_receive() gets that message. */
 void replog_take_watermarks(struct replog *r, uint64_t from, const struct watermark_list *list);
+/* Saves the watermarks if that is due. Call it several times a second. */
+void replog_save_watermarks(struct replog *r);
 /* Makes a restarted node that is its group's only voter wait this long before it leads. Nodes that joined after
  * its directory was copied can then expose it. Call it before the loop runs. */
 void replog_listen_first(struct replog *r, unsigned duration_ms);

@@ -587,10 +587,10 @@ static void refuse_version(struct transport *p, const struct head *h)
  * has moved no longer answers at its old address. */
 static bool is_from_rival(struct transport *p, const struct head *h)
 {
-    const struct peer_node *n = peer_node_find(p, h->from);
+    struct peer_node *n = peer_node_find(p, h->from);
 
     return n != NULL && n->heard_ms != 0 && !is_silent(p, n->id) && strcmp(n->address, h->address) != 0 &&
-           channel_connected(&n->channel);
+           channel_ready(&n->channel);
 }
 
 /* Sends the rival an empty note. Its watermarks stop the rival once that lacks an entry of the original. */

@@ -45,7 +45,7 @@ static size_t claim_item(struct replog *r, uint64_t node)
         return at;
     all->list.n = MAX(all->list.n, at + 1);
     items[at] = (struct watermark){.node = node};
-    all->was_member[at] = false;
+    all->was_member[at] = all->has_checked[at] = false;
     return at;
 }
 
@@ -88,6 +88,21 @@ void watermarks_note_vote(struct replog *r)
     r->watermarks.save_ms = 0;
 }
 
+void watermarks_note_check(struct replog *r, uint64_t node)
+{
+    size_t at = find_item(&r->watermarks, node);
+
+    if (at < r->watermarks.list.n)
+        r->watermarks.has_checked[at] = true;
+}
+
+bool watermarks_is_checked_by(const struct replog *r, uint64_t node)
+{
+    size_t at = find_item(&r->watermarks, node);
+
+    return at < r->watermarks.list.n && r->watermarks.has_checked[at];
+}
+
 bool watermarks_is_removed(const struct replog *r, uint64_t node)
 {
     size_t at = find_item(&r->watermarks, node);
@@ -111,7 +126,7 @@ static uint64_t snapshot_term(const struct replog *r)
 {
     if (r->installing)
         return r->installing_metadata.term;
-    return r->started ? r->raft.trail.snapshot.term : r->recovered.term;
+    return MAX(r->raft.trail.snapshot.term, r->recovered.term); /* libraft has none before its start */
 }
 
 /* ◆ Compares the term too, because a former leader's uncommitted entries can reach beyond the watermark. */

@@ -16,11 +16,12 @@
 struct replog;
 
 struct watermarks {
-    struct watermark_list list;       /* keeps removed nodes while there is room, because they may return */
-    bool was_member[WATERMARK_LIMIT]; /* for each item: its node has been in a configuration of this log */
-    bool has_had_vote;                /* this directory has been a voter, so it cannot be joining anew */
-    bool is_changed;                  /* since the last save */
-    uint64_t save_ms;                 /* the earliest time for the next save */
+    struct watermark_list list;        /* keeps removed nodes while there is room, because they may return */
+    bool was_member[WATERMARK_LIMIT];  /* for each item: its node has been in a configuration of this log */
+    bool has_checked[WATERMARK_LIMIT]; /* for each item: its node has sent watermarks in this run */
+    bool has_had_vote;                 /* this directory has been a voter, so it cannot be joining anew */
+    bool is_changed;                   /* since the last save */
+    uint64_t save_ms;                  /* the earliest time for the next save */
 };
 
 /* Reads the watermarks of the last run. Ignores a file that is missing, damaged or of another log, because the
@@ -33,6 +34,9 @@ void watermarks_save(struct replog *r);
 void watermarks_note_members(struct replog *r);
 /* Records that a leader counts this node as a voter, or that it leads. */
 void watermarks_note_vote(struct replog *r);
+/* Records that the node has sent its watermarks, if the table has that node. */
+void watermarks_note_check(struct replog *r, uint64_t node);
+bool watermarks_is_checked_by(const struct replog *r, uint64_t node);
 /* Returns whether the node has been a member, and no longer is. */
 bool watermarks_is_removed(const struct replog *r, uint64_t node);
 

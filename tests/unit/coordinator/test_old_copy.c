@@ -14,13 +14,18 @@ static struct watermark known(uint64_t id)
 {
     struct watermark_list list;
 
-    replog_get_watermarks(node(), id, false, &list);
-    wait_for_disk();
+    replog_get_watermarks(node(), id != 1 ? id : 2, false, &list);
     for (size_t i = 0; i < list.n; i++) {
         if (list.items[i].node == id)
             return list.items[i];
     }
     return (struct watermark){0};
+}
+
+static void save(void)
+{
+    replog_save_watermarks(node());
+    wait_for_disk();
 }
 
 /* Node 1 is a voter, and has three entries. Two of them are committed. */
@@ -29,7 +34,9 @@ static void begin_voting(void)
     begin();
     append(2, 2, 1, 1, 2, 2, 2);
     assert_int_equal(answer(2).last_log_index, 3);
+    tell(2, (struct watermark){1, 1, 1});
     assert_int_equal(known(1).index, 2);
+    save();
     forget();
 }
 
@@ -126,11 +133,27 @@ TEST(a_leader_that_is_a_copy_steps_down_at_once)
     begin_leading();
     store_all(2);
     assert_int_equal(net.nodes[1].role, REPLOG_LEADER);
+    tell(2, (struct watermark){1, 1, 1});
     assert_int_equal(known(1).index, 3);
     forget();
     tell(3, (struct watermark){1, 3, 2});
     assert_int_equal(net.nodes[1].role, REPLOG_FOLLOWER);
     assert_stops();
+}
+
+/* Otherwise a copy that has led would overwrite the evidence against it, and get its original refused. */
+TEST(a_node_reports_its_watermark_only_after_it_has_been_checked)
+{
+    struct watermark_list list;
+
+    begin_voting();
+    replog_get_watermarks(node(), 3, true, &list);
+    assert_int_equal(list.n, 0);
+    tell(3, (struct watermark){3, 5, 3});
+    replog_get_watermarks(node(), 3, true, &list);
+    assert_int_equal(list.n, 2);
+    tell(2, (struct watermark){3, 9, 2});
+    assert_int_equal(known(3).index, 5);
 }
 
 TEST(the_watermarks_of_others_survive_a_crash_and_a_stop)
@@ -139,7 +162,7 @@ TEST(the_watermarks_of_others_survive_a_crash_and_a_stop)
     tell(2, (struct watermark){3, 7, 2});
     tell(3, (struct watermark){3, 6, 2});
     jump(SAVE_MS);
-    assert_int_equal(known(3).index, 7);
+    save();
     restart_killed();
     assert_int_equal(known(3).index, 7);
     tell(3, (struct watermark){3, 8, 2});
@@ -182,6 +205,7 @@ TEST(a_removed_node_is_no_witness_but_an_unknown_one_is)
     begin_voting();
     change_members((const uint64_t[]){1, 2}, 2);
     for (int i = 0; i < 2; i++) {
+        save();
         tell(3, (struct watermark){1, 50, 2});
         tell(3, (struct watermark){2, 50, 2});
         tell(4, (struct watermark){2, 50, 2});
@@ -303,6 +327,28 @@ TEST(a_lone_voter_leads_after_it_has_listened)
 {
     begin_alone();
     assert_int_equal(net_wait_leader(&net), 1);
+}
+
+/* As in a group that has shrunk to one node, whose watermark no longer rises. */
+TEST(a_lone_voter_leads_at_once_if_its_watermark_is_in_the_snapshot)
+{
+    struct replog_status before;
+
+    net_open(&net);
+    net_found(&net, 1);
+    net_wait_leader(&net);
+    replog_take_watermarks(
+        node(), 2, &(struct watermark_list){.log = replog_log_id(node()), .n = 1, .items = {{1, 1, 1}}});
+    while (node()->log.first == 1) {
+        net_propose(&net, 1, 100);
+        net_run(&net, 20);
+    }
+    net_stop(&net, 1);
+    net_start(&net, 1);
+    before = status();
+    assert_true(node()->log.first > 1);
+    uv_run(&net.loop, UV_RUN_NOWAIT);
+    assert_int_equal(status().last_index, before.last_index + 1);
 }
 
 TEST(a_copy_from_before_the_group_grew_never_leads)

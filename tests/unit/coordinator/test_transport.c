@@ -371,11 +371,34 @@ TEST(test_a_peer_that_moved_is_found)
     send_until_heard(&a, &b, b.address, "here");
     send_until_heard(&b, &a, a.address, "there");
     node_end(&b);
+    turn(); /* closes its sockets */
     node_listen(&b, 2);
     send_until_heard(&b, &a, a.address, "moved");
     send_until_heard(&a, &b, "ipc:///tmp/assent-peer-nobody", "seen");
 }
 TEST_SECURED(test_a_peer_that_moved_is_found);
+
+/* The clone gets the watermarks, and the original keeps its connection. */
+TEST(test_a_clone_does_not_take_the_place_of_a_running_node)
+{
+    const struct peer_greeting g = {.clients = "tcp://c:7401"};
+
+    stopped_ms = uv_now(&loop);
+    send_until_heard(&b, &a, a.address, "hello");
+    send_until_heard(&a, &b, b.address, "hello yourself");
+    c.identity = b.identity;
+    node_listen(&c, b.id);
+    UNTIL (c.taken.n > 0, PATIENCE_MS) {
+        transport_greet(c.peers, a.id, a.address, &g);
+        turn();
+    }
+    assert_int_equal(a.greeted, 0);
+    send_until_heard(&a, &b, b.address, "still for the original");
+    node_end(&c);
+    send_until_heard(&a, &b, b.address, "and again");
+    assert_false(a.is_peer_down);
+}
+TEST_SECURED(test_a_clone_does_not_take_the_place_of_a_running_node);
 
 TEST(test_each_loss_and_return_of_a_peer_is_reported)
 {
