@@ -6,6 +6,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "coordinator/raft/install_snapshot.h"
 #include "coordinator/raft/membership.h"
@@ -319,6 +320,10 @@ static void send_messages(struct replog *r, const struct raft_message *messages,
         struct replog_message m = {
             .type = (int)messages[i].type, .to = messages[i].server_id, .raft = messages[i]};
 
+        /* libraft (0.22.1) refuses a pre-vote in the candidate's own term. Name this node's, or a candidate
+         * with an old term and the only complete log would never win. */
+        if (m.type == RAFT_REQUEST_VOTE_RESULT && !m.raft.request_vote_result.vote_granted)
+            m.raft.request_vote_result.term = MAX(m.raft.request_vote_result.term, raft_current_term(&r->raft));
         if (m.type == RAFT_INSTALL_SNAPSHOT) {
             install_snapshot_send(r, m.to, messages[i].server_address);
         } else if (m.type == RAFT_APPEND_ENTRIES) {

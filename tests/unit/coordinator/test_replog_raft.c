@@ -311,3 +311,25 @@ ON_START(start_log)
 {
     log_init("test_replog_raft", getenv("ASSENT_TEST_LOG") != NULL ? LOG_INFO : LOG_ERROR);
 }
+
+/* A node with a later term but a shorter log can win no pre-vote. So unless the other one learns that term,
+ * the two never elect a leader. */
+TEST(a_refused_pre_vote_teaches_the_later_term)
+{
+    struct replog_message m;
+
+    begin();
+    m = make(3, RAFT_REQUEST_VOTE);
+    m.raft.request_vote = (struct raft_request_vote){
+        .term = 3, .candidate_id = 3, .last_log_index = 9, .last_log_term = 2, .pre_vote = true};
+    ask_vote(2, 7, 1, 1);
+    say(&m);
+    assert_int_equal(hear(3, RAFT_REQUEST_VOTE_RESULT)->request_vote_result.term, 7);
+
+    hear(2, RAFT_REQUEST_VOTE);
+    m = make(2, RAFT_REQUEST_VOTE_RESULT);
+    m.raft.request_vote_result = (struct raft_request_vote_result){.term = 12, .pre_vote = true};
+    say(&m);
+    assert_int_equal(status().term, 12);
+    net_close(&net);
+}
