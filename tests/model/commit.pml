@@ -11,6 +11,7 @@
  *   -DBY_HAND     somebody finishes a prepared branch by hand, once
  *   -DRESTORED    the log is lost once, and the group restarts from a backup that is older than the decision
  *   -DPRIVATE     the transaction has begun without a session, so agents ignore its branches (REMOTE=0)
+ *   -DCOPIES      another copy of the client acknowledges the transaction at any time
  *   -DHOLD        somebody makes restore points; with -DSNAPSHOT, snapshots (N=2)
  *   -DLIVE        for liveness: a message is lost when its receiver crashes, until crashes stop
  *   -DFORGETFUL_CLIENT  a client in doubt stops asking, so only timeouts settle its branches
@@ -342,6 +343,10 @@ end:
             flight = NONE;
             settle() }
     :: d_step { tell_acknowledged && log_known && !log_acknowledged -> log_acknowledged = true; settle() }
+#ifdef COPIES
+    /* acknowledge_skipped(): another copy of the client has skipped this number. */
+    :: d_step { log_known && !log_acknowledged -> log_acknowledged = true; settle() }
+#endif
     :: d_step { tell_close && log_session == OPEN -> log_session = CLOSED; session_over() }
     /* A session may expire while its client lives. For liveness, that stops when the crashes stop. */
 #ifndef BREAK_NEVER_EXPIRES
@@ -767,6 +772,15 @@ end:
     :: d_step { client == ASKING && restored -> client = ROLLING_BACK; tell(ABORT) }
 #else
     :: d_step { client == ASKING && restored && !asked_lost -> client = ROLLING_BACK; tell(ABORT) }
+#endif
+#endif
+#ifdef COPIES
+    /* commit_take_forgotten(): the first attempt is refused, and so has had no effect. A refused request to stage
+     * is left out. */
+#ifdef BREAK_FORGOTTEN_RESEND
+    :: d_step { client == ASKING && outcome(log) == FORGOTTEN -> client = ROLLING_BACK; tell(ABORT) }
+#elif !defined(PARALLEL)
+    :: d_step { client == VOTING && ALL(DIRECT_YES) && outcome(log) == FORGOTTEN -> client = ROLLING_BACK; tell(ABORT) }
 #endif
 #endif
 #ifdef BREAK_CLIENT_GIVES_UP

@@ -136,6 +136,11 @@ enum {
     X(PAIRS_ONLY, "the leader overlooks cycles of more than two transactions", 150)                      \
     X(BRANCHES_UNNAMED, "agents do not say which sessions have their branches", 60)                      \
     X(NO_CANCEL, "a victim's statement is not cancelled", 60)                                            \
+    X(NO_SKIP, "a copy of a client counts on as the original does", 60)                                  \
+    X(OPENING_UNSKIPPED, "copies that resend one opening count alike", 60)                               \
+    X(SKIP_RESOLVED, "a copy reports the numbers that it has skipped as resolved", 100)                  \
+    X(COPY_STAYS, "a copy stays in a session that another one has claimed", 60)                          \
+    X(FORGOTTEN_RESEND, "\"forgotten\" counts as a rollback after a resend", 200)                        \
     X(RANKS_UNSENT, "the leader does not learn the branches' ranks", 60)                                 \
     X(RANKS_UNLOGGED, "a new leader does not know the branches' ranks", 200)                             \
     X(RANKS_OVERTAKE, "a client commits a later rank while agents still commit an earlier one", 60)      \
@@ -234,6 +239,10 @@ enum sabotage {
     X(expired)               \
     X(private_committed)     \
     X(private_refused)       \
+    X(client_copied)         \
+    X(opening_copied)        \
+    X(copy_kept_session)     \
+    X(resend_forgotten)      \
     X(outage_refused)        \
     X(fenced)                \
     X(decided_twice)         \

@@ -17,6 +17,7 @@
 #include "libtx/txn/core/txn.h"
 #include "tests/sim/sim_caller.h"
 #include "tests/sim/sim_calls.h"
+#include "tests/sim/sim_copies.h"
 #include "tests/sim/sim_deadlock.h"
 #include "tests/sim/sim_hold.h"
 #include "tests/sim/sim_lock.h"
@@ -535,10 +536,10 @@ static bool ask_doubt(struct app *a, size_t i)
     sim_log(a->proc->name, "%s: outcome %d", a->doubts[i], (int)outcome);
     if (outcome == TX_OUTCOME_PENDING)
         return false;
-    if (outcome == TX_OUTCOME_FORGOTTEN)
-        check_forgotten(&a->doubt_ids[i]);
-    else
+    if (outcome != TX_OUTCOME_FORGOTTEN)
         check_reported(&a->doubt_ids[i], outcome == TX_OUTCOME_COMMITTED ? TX_ETIMEOUT : TX_EROLLBACK);
+    else if (!sim_copies_share_session(&a->doubt_ids[i]))
+        check_forgotten(&a->doubt_ids[i]);
     return true;
 }
 
@@ -619,6 +620,7 @@ static void *work_loop(void *arg)
         fiber_current()->number = a->thread;
     while (!world_calm() || deadlock_wants_work()) {
         one_transaction(w);
+        sim_copies_step(a->client);
         sim_hold_read_snapshot(a->client);
         fiber_sleep(sim_random(sim_chance(500) ? 3000000 : 60000));
         if (sim_chance(2000))
@@ -653,6 +655,8 @@ static void open_client(struct app *a)
     bool is_lazy = sim_steps_are_used() || sim_chance(5000);
     struct tx_error e;
 
+    if (sim_copies_resume(&a->client, &options))
+        return;
     while ((is_lazy ? tx_client_new(&a->client, &options, &e) : tx_client_open(&a->client, &options, &e)) !=
            TX_OK)
         fiber_sleep(100000);

@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "tests/sim/sim.h"
+#include "tests/sim/sim_copies.h"
 #include "tests/sim/sim_wrap.h"
 
 enum { EVENTS = 4096, SLEEPERS = 64, WATCHED = 16 };
@@ -51,6 +52,7 @@ ssize_t __wrap_getrandom(void *data, size_t len, unsigned flags)
     (void)flags;
     for (size_t i = 0; i < len; i++)
         p[i] = (uint8_t)sim_random(256);
+    sim_copies_share_opening(data, len);
     return (ssize_t)len;
 }
 
