@@ -125,6 +125,7 @@ struct stale {
     struct stale_count decided, in_doubt;
     uint64_t left;          /* transactions that only an operator can decide, of any age */
     uint64_t n_returned;    /* committed transactions with a branch that was given up and has returned */
+    uint64_t n_foreign;     /* transactions of sessions that this log never issued */
     uint64_t n_unconfirmed; /* transactions that wait for confirm-restore */
     uint64_t n_in_doubt;    /* transactions with a branch in doubt, of any age */
 };
@@ -144,7 +145,8 @@ static bool count_stale(void *arg, const struct leader_transaction *t)
     s->n_unconfirmed += t->awaits_confirmation;
     if (t->left_to_operator && t->lacking_resource == NULL) {
         s->n_returned += t->verdict == VERDICT_COMMIT;
-        s->left += t->verdict != VERDICT_COMMIT;
+        s->n_foreign += t->is_foreign;
+        s->left += t->verdict != VERDICT_COMMIT && !t->is_foreign;
         return true;
     }
     if (age_ms < STALE_MS || t->state == VIEW_TXN_OPEN || t->state == VIEW_TXN_FINISHED ||
@@ -157,6 +159,7 @@ static bool count_stale(void *arg, const struct leader_transaction *t)
 
 static void check_restore(struct admin_request *rq, uint64_t n_waiting, cJSON *findings)
 {
+    const struct ledger *l = leader_ledger(rq->with->leader);
     const char *remedy = "if the original group is gone for good, run txadmin confirm-restore. In a rehearsal, "
                          "first make sure that no agent reaches a database of the original";
 
@@ -165,7 +168,7 @@ static void check_restore(struct admin_request *rq, uint64_t n_waiting, cJSON *f
                     "the group from before the restore may still be at work, so these transactions are not "
                     "rolled back: %" PRIu64,
                     n_waiting);
-    else if (ledger_awaits_confirmation(leader_ledger(rq->with->leader)))
+    else if (ledger_awaits_confirmation(l) && !ledger_is_old_image(l))
         finding_add(
             findings, "warning", "restore", remedy,
             "this group was restored from a backup, and nobody has confirmed that the original is gone");
@@ -191,6 +194,13 @@ static void check_transactions(struct admin_request *rq, cJSON *findings)
                 : RESOLVE_REMEDY,
             "transactions whose decision is not in the backup, and which wait for an operator: %" PRIu64,
             s.left);
+    if (s.n_foreign > 0)
+        finding_add(
+            findings, "error", "unknown sessions",
+            "see txadmin transactions --in-doubt. If the coordinators were started from an image, see "
+            "\"Start from an image of a machine\" in operations/backup.md in the manual. Otherwise find "
+            "out who prepared them, and run txadmin resolve",
+            "prepared transactions of sessions that this log never issued: %" PRIu64, s.n_foreign);
     if (s.n_returned > 0)
         finding_add(findings, "error", "transactions",
                     "see txadmin transactions --in-doubt. Run txadmin resolve ID abort if the branch's change "
@@ -206,7 +216,8 @@ static void check_transactions(struct admin_request *rq, cJSON *findings)
         finding_add(findings, "error", "transactions", remedy,
                     "undecided for over a minute: %" PRIu64 ", the oldest for %" PRIu64 " s", s.in_doubt.n,
                     s.in_doubt.oldest_ms / 1000);
-    if (s.left + s.n_returned + s.decided.n + s.in_doubt.n > 0 || !leader_is_active(rq->with->leader))
+    if (s.left + s.n_foreign + s.n_returned + s.decided.n + s.in_doubt.n > 0 ||
+        !leader_is_active(rq->with->leader))
         return;
     if (s.n_in_doubt > 0)
         finding_add(findings, "ok", "transactions", NULL,

@@ -330,6 +330,7 @@ TEST(test_a_branch_of_an_unknown_session_is_left_to_the_operator)
     kit_make_leader(&kit, kit_await_group(&kit) % 3 + 1);
     kit_await_admin(&kit, WORLD_ARGS("transactions"), DONE, "bank_a, bank_b");
     kit_assert_admin(&kit, WORLD_ARGS("show", id), DONE, "never issued its session");
+    kit_assert_admin(&kit, WORLD_ARGS("doctor"), FINDINGS, "sessions that this log never issued: 1");
     kit_assert_admin(&kit, WORLD_ARGS("resolve", id, "commit", "--yes"), DONE, "commit");
     kit_assert_sound(&kit);
     assert_int_equal(kit_receipts(&kit, id), 2);
