@@ -18,6 +18,7 @@
  *   sim_pg      the real driver's proofs on that server   sim_election  a dead leader is replaced early
  *   sim_standby  a participant's processes              sim_rehearsal  a restore beside the group
  *   sim_silence  a silent program's transactions        sim_old_copy  nodes from saved directories
+ *   sim_old_image  a whole group from saved directories
  */
 #ifndef ASSENT_SIM_H
 #define ASSENT_SIM_H
@@ -114,6 +115,16 @@ enum {
     X(REHEARSAL_HASTY, "a restored group presumes aborts right after its first scan", 60)                \
     X(TIMELINE_IGNORED, "a restored group presumes aborts on servers that have not gone back", 100)      \
     X(UNCONFIRMED_ABORTS, "a restored group aborts new transactions before the original is gone", 100)   \
+    X(COUNT_UNREAD, "the leader does not compare the databases' counts", 40)                             \
+    X(COUNT_UNAWAITED, "a new leader presumes an abort before it has the counts", 60)                    \
+    X(VOTE_BEFORE_COUNT, "a new leader takes a vote of no before it has the counts", 100)                \
+    X(COUNT_OVERTAKEN, "a count rises although the database's was not compared", 60)                     \
+    X(COUNT_UNLOGGED, "a database gets a count that the log does not have", 20)                          \
+    X(COUNT_FALLS, "a count starts low again when a server is accepted", 100)                            \
+    X(ENDED_NOT_LOST, "a restore in place loses only the open sessions", 60)                             \
+    X(IN_FLIGHT_ABORTED, "a restore in place aborts the transactions in flight", 100)                    \
+    X(DECLARATION_IGNORED, "an operator's word on an old image does not count", 60)                      \
+    X(FOREIGN_ABORTED, "a branch of an unknown session is rolled back when that number closes", 60)      \
     X(LOCK_UNCHECKED, "a transaction commits although its lock was broken", 60)                          \
     X(LOCK_ONE_PHASE, "a transaction with a lock commits in one phase", 60)                              \
     X(LOCK_GRANTED_TWICE, "a new leader grants locks that are held", 100)                                \
@@ -228,6 +239,7 @@ enum sabotage {
     X(node_rejoined)         \
     X(node_restored)         \
     X(node_cloned)           \
+    X(group_restored)        \
     X(transfer)              \
     X(early_election)        \
     X(pause)                 \

@@ -10,6 +10,7 @@
 #include "tests/sim/sim_give_up.h"
 #include "tests/sim/sim_lineage.h"
 #include "tests/sim/sim_managed.h"
+#include "tests/sim/sim_old_image.h"
 #include "tests/sim/sim_primary.h"
 #include "tests/sim/sim_redis.h"
 #include "tests/sim/sim_rows.h"
@@ -710,6 +711,7 @@ static const struct rm_ops sim_ops = {
     .cancel = sim_cancel,
     .list = sim_list,
     .lineage = sim_lineage,
+    .witness = sim_old_image_witness,
     .waits = sim_waits,
 };
 

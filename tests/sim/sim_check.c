@@ -296,6 +296,8 @@ static void session_ended(uint64_t session, uint64_t at_ms)
 {
     size_t n = sessions.n;
 
+    if (session > UINT32_MAX)
+        return; /* from after a restore, and too large for an index */
     if (session >= n) {
         sessions.n = session * 2 + 16;
         sessions.ended_us = realloc(sessions.ended_us, sessions.n * sizeof *sessions.ended_us);
@@ -460,6 +462,12 @@ void check_applied(uint64_t index, uint64_t digest)
     if (applied.digests[index] != 0 && applied.digests[index] != digest)
         sim_fail("ledgers: two nodes differ at index %llu", (unsigned long long)index);
     applied.digests[index] = digest;
+}
+
+void check_forget_log(void)
+{
+    memset(elections.votes, 0, elections.n * sizeof *elections.votes);
+    memset(applied.digests, 0, applied.n * sizeof *applied.digests);
 }
 
 void check_bounds(const struct ledger *l)

@@ -35,5 +35,7 @@ void check_record(const struct record *r, const struct ledger_result *result);
 /* These check that a node votes only once in a term, and that a term has only one leader. */
 void check_vote(uint64_t node, uint64_t term, uint64_t vote);
 void check_leader(uint64_t term, uint64_t node);
+/* Forgets the elections and the applied entries, because the whole group has gone back. */
+void check_forget_log(void);
 
 #endif

@@ -15,6 +15,7 @@
 #include "libtx/shared/util/clock.h"
 #include "tests/sim/sim_check.h"
 #include "tests/sim/sim_deadlock.h"
+#include "tests/sim/sim_old_image.h"
 #include "tests/sim/sim_server.h"
 #include "tests/sim/sim_silence.h"
 #include "tests/sim/sim_world.h"
@@ -119,6 +120,7 @@ static void on_role(void *ctx, enum replog_role role, uint64_t term, uint64_t le
         sim_fail("old copy: %s leads", n->proc->name);
     if (n->leading)
         check_leader(term, places[n->proc->number].id);
+    sim_old_image_note_role(n->leader, n->replog, n->leading);
     leader_set_role(n->leader, uv_now(&n->loop), clock_wall_ms(), n->leading, leader_id);
 }
 
@@ -208,8 +210,11 @@ static void open_leader(struct node *n)
         .retention_ms = 4000,
         .node_id = places[n->proc->number].id,
         .address = n->listen};
-    const struct leader_ops ops = {
-        .ctx = n, .reply = on_reply, .propose = on_propose, .deadlock = deadlock_check_choice};
+    const struct leader_ops ops = {.ctx = n,
+                                   .reply = on_reply,
+                                   .propose = on_propose,
+                                   .deadlock = deadlock_check_choice,
+                                   .old_image = sim_old_image_check_alarm};
     struct tx_error e;
     int rc = leader_new(&n->leader, replog_group(n->replog), &options, &ops, &e);
 

@@ -18,6 +18,7 @@
 #include "tests/sim/sim_lineage.h"
 #include "tests/sim/sim_lock.h"
 #include "tests/sim/sim_old_copy.h"
+#include "tests/sim/sim_old_image.h"
 #include "tests/sim/sim_primary.h"
 #include "tests/sim/sim_rolling.h"
 #include "tests/sim/sim_server.h"
@@ -28,7 +29,7 @@ enum { TICK_US = 20000, REST_US = 90000000, SETUP_US = 60000000, NOBODY = SIM_NO
 
 static struct {
     unsigned nodes, election_ms;
-    bool calm, wanted[SIM_PROCS], stumbles[SIM_PROCS];
+    bool calm, wanted[SIM_PROCS], stumbles[SIM_PROCS], stays_down[SIM_PROCS];
     uint64_t restart_us[SIM_PROCS];
     uint64_t next_id, next_fault_us, heal_us;
     enum { STABLE, ADDING, REMOVING } change;
@@ -123,7 +124,8 @@ static void bring_back(void)
     for (unsigned i = 0; i < SIM_PROCS; i++) {
         struct proc *p = &sim_procs[i];
 
-        if (p->up || !world.wanted[i] || !fleet_is_wanted(p) || (world.calm && p->kind == PROC_APP))
+        if (p->up || !world.wanted[i] || world.stays_down[i] || !fleet_is_wanted(p) ||
+            (world.calm && p->kind == PROC_APP))
             continue;
         if (world.restart_us[i] == 0)
             world.restart_us[i] =
@@ -134,6 +136,13 @@ static void bring_back(void)
         world.restart_us[i] = 0;
         proc_start(p);
     }
+}
+
+void world_keep_down(struct proc *p, bool is_down)
+{
+    world.stays_down[p - sim_procs] = is_down;
+    if (is_down)
+        proc_kill(p);
 }
 
 void world_stumble(struct proc *p)
@@ -597,5 +606,6 @@ void world_run(void)
     come_to_rest();
     if (sim_standby_play_old_store())
         come_to_rest();
+    sim_old_image_play(&sim_procs[first_of(PROC_APP)]);
     sim_tally->simulated_ms += (sim_now_us - begin) / 1000;
 }

@@ -27,6 +27,8 @@ enum standing agent_standing(const struct proc *agent);
 void world_run_for(uint64_t duration_us);
 /* Asks the leader, if there is one, to hand over to another node. */
 void world_transfer(void);
+/* Kills the process, and restarts it only after a call with `false`. */
+void world_keep_down(struct proc *p, bool is_down);
 /* Makes the process crash within a few steps and restart at once. */
 void world_stumble(struct proc *p);
 /* Returns this seed's election timeout. A short one causes competing candidates. */
