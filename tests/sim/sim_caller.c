@@ -26,7 +26,9 @@ enum server_op sim_direct_op(enum branch_op op)
                                          [OP_ROLLBACK] = SERVER_ABANDON,
                                          [OP_COMMIT_PREPARED] = SERVER_COMMIT,
                                          [OP_ROLLBACK_PREPARED] = SERVER_ROLLBACK,
-                                         [OP_BEGIN] = SERVER_PROVE};
+                                         [OP_BEGIN] = SERVER_PROVE,
+                                         [OP_HOLD] = SERVER_PROVE,
+                                         [OP_RELEASE] = SERVER_ONE_PHASE};
 
     return ops[op];
 }
