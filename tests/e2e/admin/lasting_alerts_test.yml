@@ -129,12 +129,12 @@ tests:
   - name: AssentOldImage
     interval: 10s
     input_series:
-      - {series: 'assent_old_image{job="assent"}', values: 0x119 1x119 0x60}
+      - {series: 'assent_old_image{job="assent"}', values: 0x120 1x118 0x60}
       - {series: 'assent_ready{job="assent"}', values: 1x300}
     promql_expr_test:
       - *quiet_before
       - expr: *firing
-        eval_time: 20m
+        eval_time: 21m
         exp_samples: [{labels: '{alertname="AssentOldImage",severity="critical",job="assent"}', value: 1}]
       - *quiet_after
 
