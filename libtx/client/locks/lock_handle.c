@@ -41,12 +41,21 @@ static int handle_take(struct tx_lock *lock, uint64_t until_ms, struct tx_error 
     return rc;
 }
 
+/* Asks in this order, because the keeper may end the contest at any moment. */
+static bool handle_may_have_lost_to_copy(const struct tx_lock *lock)
+{
+    struct app_session *s = &lock->client->session;
+    uint64_t session = lock->granted.id.session;
+
+    return session_is_contested(s, session) || session_check_kept(s, session, NULL) != TX_OK;
+}
+
 /* Takes the lock. If the session has expired or belongs to another copy, asks again in a new session. */
 static int handle_take_anew(struct tx_lock *lock, uint64_t until_ms, struct tx_error *e)
 {
     int rc = handle_take(lock, until_ms, e);
 
-    if (rc == TX_ELOCKLOST && session_is_contested(&lock->client->session, lock->granted.id.session))
+    if (rc == TX_ELOCKLOST && handle_may_have_lost_to_copy(lock))
         rc = handle_take(lock, until_ms, e); /* waits until the keeper knows why the number was refused */
     for (bool is_first = true; rc == TX_ESESSION && (is_first || clock_now_ms() < until_ms); is_first = false)
         rc = handle_take(lock, until_ms, e);
