@@ -164,7 +164,8 @@ static void on_between_turns(uv_prepare_t *prepare)
     (void)prepare;
     authenticator_caught_up(&node.authenticator, node.replog);
     authenticator_drop_revoked(&node.authenticator, drop_key);
-    if (old_image_follow(&node.old_image, node.leader, uv_now(&node.loop), &e) != TX_OK)
+    if (old_image_follow(&node.old_image, node.leader, uv_now(&node.loop), group_is_restore_pending(node.group),
+                         &e) != TX_OK)
         on_fatal(NULL, &e);
 }
 

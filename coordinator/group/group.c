@@ -26,9 +26,10 @@ enum {
 /* The type of a note (a non-Raft message between nodes). A note begins with the sender's group id and log id,
  * and then this type. */
 enum group_note {
-    NOTE_LEDGER = 1, /* the coordinators' keys of the sender's ledger */
-    NOTE_FILE = 2,   /* operators of the sender's keys file */
-    NOTE_COPY = 3,   /* the sender is an old copy, and stops; has its address */
+    NOTE_LEDGER = 1,          /* the coordinators' keys of the sender's ledger */
+    NOTE_FILE = 2,            /* operators of the sender's keys file */
+    NOTE_COPY = 3,            /* the sender is an old copy, and stops; has its address */
+    NOTE_PENDING_RESTORE = 4, /* the sender leads a group from an old image, and cannot log that yet */
 };
 
 struct group {
@@ -48,6 +49,7 @@ struct group {
      * warning was logged. */
     uint64_t foreign_messages, complained_ms;
     bool has_logged_earlier;
+    bool is_restore_pending;    /* NOTE_PENDING_RESTORE has arrived */
     struct group_node stranger; /* the last node that has greeted this one without being a member; id 0: none */
 };
 
@@ -215,6 +217,7 @@ static bool on_noted(void *ctx, uint64_t from, const uint8_t *key, const void *d
     note = cur_u8(&c);
     if (note == NOTE_COPY)
         take_copy_note(g, node_of(g, from), &c);
+    g->is_restore_pending = g->is_restore_pending || note == NOTE_PENDING_RESTORE;
     /* Do not count a copy as heard, or the messages for its original would go to the copy's address. */
     if (note == NOTE_COPY || key == NULL)
         return false;
@@ -352,6 +355,17 @@ static void group_send_copy_note(struct group *g)
     note_end(g, &out);
 }
 
+/* Keeps the followers from refusing their files "old-image" while the restore waits for another node. */
+static void report_pending_restore(struct group *g)
+{
+    struct buf out;
+
+    if (leader_check_old_image(g->leader, NULL) == TX_OK)
+        return;
+    note_begin(g, &out, NOTE_PENDING_RESTORE);
+    note_end(g, &out);
+}
+
 static void forget_old_copies(struct group *g)
 {
     for (struct group_node *n = g->nodes; n < g->nodes + g->n; n++) {
@@ -408,6 +422,7 @@ static void group_on_timer(uv_timer_t *timer)
     }
     count_stalled_rounds(g, &status);
     forget_old_copies(g);
+    report_pending_restore(g);
     group_send_keys(g);
     warn_of_other_group(g);
     warn_of_earlier_group(g);
@@ -466,6 +481,11 @@ void group_members(void *group, const struct replog_member *members, size_t n)
         memcpy(g->nodes, nodes, n * sizeof *nodes);
     g->n = n;
     group_publish_members(g);
+}
+
+bool group_is_restore_pending(const struct group *g)
+{
+    return g->is_restore_pending;
 }
 
 /* For admin */

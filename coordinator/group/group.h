@@ -61,6 +61,9 @@ void group_close(struct group *g);
 void group_send(void *group, uint64_t to, const char *address, const void *data, size_t len);
 void group_members(void *group, const struct replog_member *members, size_t n);
 
+/* Whether a leader has reported, since this node's start, that a restore in place waits for some member. */
+bool group_is_restore_pending(const struct group *g);
+
 /* Whether peer_listen is set. Without it, no other node can join. */
 bool group_is_listening(const struct group *g);
 /* Returns the address at which other nodes reach this one, or NULL without peer_listen. */

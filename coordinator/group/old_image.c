@@ -20,7 +20,7 @@ void old_image_open(struct old_image *o, const char *data_dir)
 
 void old_image_note_role(struct old_image *o, struct leader *ld, uint64_t now, bool leading, uint64_t leader_id)
 {
-    if (*o->path == '\0' || o->led_ms != 0)
+    if (*o->path == '\0' || (o->led_ms != 0 && !o->is_shared))
         return;
     if (leading)
         leader_declare_old_image(ld);
@@ -37,13 +37,15 @@ int old_image_remove(struct old_image *o, struct tx_error *e)
     return TX_OK;
 }
 
-int old_image_follow(struct old_image *o, const struct leader *ld, uint64_t now, struct tx_error *e)
+int old_image_follow(struct old_image *o, const struct leader *ld, uint64_t now, bool is_restore_pending,
+                     struct tx_error *e)
 {
     if (*o->path == '\0' || o->led_ms == 0)
         return TX_OK;
     if (ledger_is_old_image(leader_ledger(ld)))
         return old_image_remove(o, e);
-    if (now - o->led_ms < FOLLOW_MS)
+    o->is_shared = o->is_shared || is_restore_pending;
+    if (o->is_shared || now - o->led_ms < FOLLOW_MS)
         return TX_OK;
     if (old_image_remove(o, e) != TX_OK)
         return TX_EIO;

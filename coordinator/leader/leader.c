@@ -273,7 +273,7 @@ void leader_proposed(struct leader *ld, uint64_t now, uint64_t proposal_id, bool
     ld->now = now;
     if (ld->leading)
         PARTS_CALL(proposed, ld, proposal_id, committed);
-    else if (proposal_id == ld->resume_after)
+    else if (committed && proposal_id == ld->resume_after)
         leader_set_role(ld, now, leader_wall(ld), true, ld->leader_id);
 }
 

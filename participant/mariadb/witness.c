@@ -10,6 +10,9 @@
 #include "libtx/shared/util/memory.h"
 #include "participant/mariadb/driver.h"
 
+/* Looks at the catalog first, because a refusal would go into the server's audit log at each question. */
+#define TABLE_SQL \
+    "SELECT 1 FROM information_schema.TABLES WHERE TABLE_SCHEMA = 'assent' AND TABLE_NAME = 'witness'"
 #define READ_SQL \
     RM_MARIADB_NO_WAIT("SELECT") "count, seal FROM assent.witness WHERE log = %" PRIu64 " AND resource = '%s'"
 /* Assigns the seal first, because its condition needs the old count. */
@@ -108,20 +111,35 @@ static void read_replied(struct rm_mariadb_operation *op, struct rm_mariadb_conn
     free(w);
 }
 
-static void read_start(struct rm_mariadb_operation *op, struct rm_mariadb_conn *c)
+static void table_replied(struct rm_mariadb_operation *op, struct rm_mariadb_conn *c,
+                          const struct rm_mariadb_reply *reply)
 {
-    const struct witness *w = (struct witness *)op;
+    struct witness *w = (struct witness *)op;
     char read[sizeof READ_SQL + 20 + NAME_LIMIT];
 
+    if (rm_mariadb_failure(reply) == NULL && *rm_mariadb_text(reply, 0, 0) == '\0') {
+        rm_mariadb_conn_release(c, true);
+        w->done(w->arg, &(struct witness_answer){{.log = w->given.log}, RM_NO_WITNESS_TEXT}, NULL);
+        free(w);
+        return;
+    }
+    op->replied = read_replied;
     snprintf(read, sizeof read, READ_SQL, w->given.log, w->rm->pool.options.name);
     rm_mariadb_send(c, (const char *const[]){read}, 1, false);
+}
+
+static void read_start(struct rm_mariadb_operation *op, struct rm_mariadb_conn *c)
+{
+    (void)op;
+    rm_mariadb_send(c, (const char *const[]){TABLE_SQL}, 1, false);
 }
 
 void rm_mariadb_witness(struct rm *rm, const struct witness_count *given, rm_witness_cb done, void *arg)
 {
     struct witness *w = memory_require(1, sizeof *w, "an inquiry");
 
-    *w = (struct witness){{.start = read_start, .replied = read_replied}, rm_mariadb_of(rm), *given, done, arg};
+    *w =
+        (struct witness){{.start = read_start, .replied = table_replied}, rm_mariadb_of(rm), *given, done, arg};
     w->op.base = (struct rm_operation){.first = true, .dropped = read_dropped};
     rm_pool_submit(&w->rm->pool, &w->op.base);
 }

@@ -102,8 +102,12 @@ static void witness_compare(struct witness *w, const struct witness_count *store
 {
     struct leader *ld = w->leader;
 
-    if (stored->seal != make_seal(ld, w->served->name, stored->count))
+    if (stored->seal != make_seal(ld, w->served->name, stored->count)) {
+        if (stored->count > highest_possible(w)) /* the agent overwrites only a lower count */
+            utf8_format(w->unkept, sizeof w->unkept,
+                        "somebody has changed its row in assent.witness; delete it");
         return;
+    }
     w->stored = stored->count;
     if (w->stored <= highest_possible(w))
         return;

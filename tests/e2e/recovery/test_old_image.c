@@ -363,7 +363,14 @@ TEST(test_the_operators_file_needs_no_witness_and_acts_once)
     swap_with_image();
     for (unsigned node = 1; node <= 3; node++)
         run_on_data(node, "touch \"$0/old-image\"");
-    start_nodes();
+    for (unsigned node = 1; node <= 2; node++)
+        world_process_start(kit.node[node], NULL);
+    world_process_await(kit.node[1], "event=ready", KIT_SETTLE_MS);
+    world_sleep_ms(4000); /* the third machine is late, and the restore waits for it */
+    for (unsigned node = 1; node <= 2; node++)
+        run_on_data(node, "test -e \"$0/old-image\"");
+    world_process_start(kit.node[3], NULL);
+    (void)kit_await_group(&kit);
     for (int i = 0; i < 2; i++)
         world_process_start_ready(kit.agent[i], NULL);
     await_left_to_operator(id);

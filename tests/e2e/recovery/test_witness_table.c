@@ -133,8 +133,14 @@ TEST(test_an_upgraded_installation_must_opt_in)
     assert_false(set_up_postgresql("further", WORLD_ARGS("applications=app")));
     assert_false(set_up_mariadb("SET @agent = 'assent_agent@127.0.0.1'"));
     world_process_kill(kit.coordinator);
+    world_sql(kit.bank[1], "SET GLOBAL log_output = 'TABLE', general_log = ON");
     world_process_start_ready(kit.coordinator, NULL);
     kit_await_admin(&kit, WORLD_ARGS("doctor"), DONE, "(the agent finds no table assent.witness) and 1 more");
+    world_sql(kit.bank[1], "SET GLOBAL general_log = OFF");
+    assert_int_equal(
+        world_sql_number(kit.bank[1],
+                         "SELECT COUNT(*) FROM mysql.general_log WHERE INSTR(argument, 'assent.witness')"),
+        0);
     assert_false(world_server_logged(kit.bank[0], "\"assent.witness\" does not exist"));
 
     world_sql(kit.bank[0], "ALTER DEFAULT PRIVILEGES GRANT ALL ON TABLES TO app");

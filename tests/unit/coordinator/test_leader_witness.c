@@ -247,6 +247,7 @@ TEST(test_a_forged_count_is_not_ahead)
     db.stored.count += 1000;
     run(2 * IDLE_MS);
     assert_false(is_restored());
+    assert_non_null(leader_why_no_witness(k->d, "bank_b"));
 }
 
 TEST(test_an_old_log_does_not_overtake_an_unread_count)
