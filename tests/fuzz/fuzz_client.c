@@ -131,7 +131,7 @@ static void finished(const struct wire_finish *in, struct wire_finished *f)
                                                      : TX_EINDOUBT;
 }
 
-/* A group that does not know the session has not accepted the request. */
+/* A group that does not know the session, or has forgotten the number, has not accepted the request. */
 static void not_taken(const struct wire_message *in)
 {
     struct known *k = in->type == WIRE_DECIDE ? known_of(&in->decide.id) : NULL;
@@ -152,7 +152,7 @@ static void make_true(const struct wire_message *in, struct wire_message *out)
         outcome(&in->outcome.id, &out->outcome_is);
     else if (in->type == WIRE_FINISH && out->type == WIRE_FINISHED)
         finished(&in->finish, &out->finished);
-    else if (out->type == WIRE_ERROR && out->error.code == TX_ESESSION)
+    else if (out->type == WIRE_ERROR && (out->error.code == TX_ESESSION || out->error.code == TX_ENOTFOUND))
         not_taken(in);
 }
 

@@ -58,6 +58,8 @@ static void end_all(struct ledger *l, uint64_t index, const struct record *ackno
     for (size_t i = 0; i < acknowledged->acknowledge.n_ranges; i++) {
         const struct range *range = &acknowledged->acknowledge.ranges[i];
 
+        if (range->to - range->from >= INT32_MAX)
+            continue; /* the client has skipped these numbers */
         for (uint64_t sequence = range->from; sequence <= range->to; sequence++) {
             struct record r = {.type = RECORD_END, .session = acknowledged->session, .sequence = sequence};
 

@@ -12,9 +12,11 @@ enum {
     CLOCK_STEP_MS = 100,
     SILENT_MS = HEARTBEAT_MOST_MS + HEARTBEAT_MS,
     UNCONNECTED_MS = 1000, /* without a live connection there is no sign, so the client skips this often */
-    FIRST_WATCH_MS = 300,  /* by then, a copy that saw no sign has acknowledged its next transaction */
-    WATCH_GROWTH = 3,      /* each later pause is this multiple of the watch's age */
-    LOOK_AHEAD = 1 << 20,  /* more numbers than a client uses during one look-up */
+    OUTAGE_DIVISOR = 8, /* but at most once in this share of the outage so far, because each skip is a range */
+    FIRST_WATCH_MS = 300, /* by then, a copy that saw no sign has acknowledged its next transaction */
+    WATCH_GROWTH = 3,     /* each later pause is this multiple of the watch's age */
+    CHECK_MS = 100, /* after this time a check starts no further look-up, so that a heartbeat gets its turn */
+    LOOK_AHEAD = 1 << 20, /* more numbers than a client uses during one look-up */
 };
 
 #define CLAIM_WIDTH (UINT64_C(1) << 32)
@@ -75,6 +77,8 @@ void copies_look_for_signs(struct app_session *s)
     struct copy_signs *signs = &s->copies.signs;
     const struct copy_signs before = *signs;
     uint64_t now = clock_now_ms();
+    uint64_t outage_ms = before.skipped_ms > s->leader_ms ? before.skipped_ms - s->leader_ms : 0;
+    uint64_t pause_ms = MAX(UNCONNECTED_MS, outage_ms / OUTAGE_DIVISOR);
     bool has_stepped, is_unconnected;
 
     signs->offset_ms = read_clock_offset_ms(now);
@@ -84,7 +88,7 @@ void copies_look_for_signs(struct app_session *s)
     signs->looked_ms = now;
     is_unconnected = signs->connection == 0 || now > s->leader_ms + SILENT_MS;
     if (has_stepped || signs->connection != before.connection ||
-        (is_unconnected && now - before.skipped_ms >= UNCONNECTED_MS))
+        (is_unconnected && now - before.skipped_ms >= pause_ms))
         copies_skip(s);
 }
 
@@ -98,6 +102,8 @@ static bool ask_if_unused(struct app_session *s, const struct wire_message *m)
     struct rpc rpc;
     int rc;
 
+    if (clock_now_ms() >= s->copies.deadline_ms)
+        return false;
     pthread_mutex_unlock(&s->mutex);
     rpcs_look_up_at_leader(s->rpcs);
     rc = session_call(s, &rpc, m, clock_now_ms() + HEARTBEAT_MS, &reply, NULL);
@@ -116,11 +122,28 @@ static bool ask_if_unused(struct app_session *s, const struct wire_message *m)
     return rc == TX_OK && !s->lost;
 }
 
+static struct wire_message make_look_up(const struct app_session *s, uint64_t sequence)
+{
+    return (struct wire_message){.type = WIRE_OUTCOME, .outcome = {{s->group, s->id, sequence, s->nonce}}};
+}
+
 static bool is_pending(struct app_session *s, uint64_t sequence)
 {
-    const struct txid id = {s->group, s->id, sequence, s->nonce};
+    const struct wire_message m = make_look_up(s, sequence);
 
-    return ask_if_unused(s, &(struct wire_message){.type = WIRE_OUTCOME, .outcome = {id}});
+    return ask_if_unused(s, &m);
+}
+
+/* Remembers the first answer, because a slow leader leaves time for only one look-up in each check. */
+static bool are_both_unused(struct app_session *s, uint64_t first, struct wire_message second)
+{
+    if (s->copies.half_done != first && !is_pending(s, first))
+        return false;
+    s->copies.half_done = first;
+    if (!ask_if_unused(s, &second))
+        return false;
+    s->copies.half_done = 0;
+    return true;
 }
 
 /* Asks for a lock too, because the number of a lasting lock stays pending. */
@@ -130,7 +153,7 @@ static bool is_untouched(struct app_session *s, uint64_t sequence)
     const struct wire_lock lock = {{s->group, s->id, sequence, s->nonce},
                                    {.op = LOCK_CHECK, .number = 1, .thread = 1, .name = "any"}};
 
-    return is_pending(s, sequence) && ask_if_unused(s, &(struct wire_message){.type = WIRE_LOCK, .lock = lock});
+    return are_both_unused(s, sequence, (struct wire_message){.type = WIRE_LOCK, .lock = lock});
 }
 
 /* The keeper's steps. Each returns false if the later ones must wait. */
@@ -151,7 +174,7 @@ static bool check_claim(struct app_session *s)
         return true;
     if (ranges_contains(&s->acknowledged, claim.from)) /* the next heartbeat delivers it */
         return false;
-    if (!is_pending(s, claim.from - 1) || !is_pending(s, claim.to + 1))
+    if (!are_both_unused(s, claim.from - 1, make_look_up(s, claim.to + 1)))
         return false;
     s->copies.claim = (struct range){0};
     return true;
@@ -223,6 +246,7 @@ uint64_t copies_due_ms(const struct copies *c)
 void copies_check(struct app_session *s)
 {
     copies_look_for_signs(s);
+    s->copies.deadline_ms = clock_now_ms() + CHECK_MS;
     if (clock_now_ms() >= s->copies.retry_ms && check_suspicion(s) && check_claim(s) && make_claim(s))
         keep_watch(s);
 }

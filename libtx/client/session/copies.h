@@ -45,8 +45,10 @@ struct copies {
     uint64_t unclaimed;    /* the first number that was skipped after the latest claim; 0: none */
     struct range claim;    /* awaits step 3; zeros: none */
     struct copy_watch watch;
-    bool is_suspected; /* see session_suspect_copy() */
-    uint64_t retry_ms; /* a look-up has failed, and the next one waits until then */
+    bool is_suspected;    /* see session_suspect_copy() */
+    uint64_t retry_ms;    /* a look-up has failed, and the next one waits until then */
+    uint64_t deadline_ms; /* the current check starts no look-up after this time */
+    uint64_t half_done;   /* the first number of a pair of look-ups, if only the second is left; 0: none */
 };
 
 /* Forgets the old session, and notes the connection and the clocks of the new one. */

@@ -200,7 +200,8 @@ static enum branch_answer remote_lost(const struct txn_branch *b)
 
 void remote_suspect_copy(const struct txn_branch *b, int code, const struct wire_cause *stated)
 {
-    if (code == TX_EROLLBACK && *stated->sqlstate == '\0' && stated->number == 0)
+    if (code == TX_EROLLBACK && stated->reason != WIRE_REASON_REFUSED && *stated->sqlstate == '\0' &&
+        stated->number == 0)
         session_suspect_copy(&b->txn->client->session, b->txn->id.session);
 }
 

@@ -348,6 +348,51 @@ TEST(test_a_failover_keeps_the_session_its_lock_and_its_open_transaction)
     assert_booked(2);
 }
 
+static bool is_contested(void)
+{
+    return session_is_contested(&a->client->session, shared_session);
+}
+
+/* The keeper cannot clear a suspicion while the nodes are stopped. */
+TEST(test_an_ordinary_refusal_raises_no_suspicion)
+{
+    txn *t;
+
+    open_copies(1, LONG_SESSION_MS);
+    t = kit_begin(a->client);
+    assert_int_equal(txn_exec(t, "jobs", "SET", 2, WORLD_ARGS("text", "x"), NULL, &e), TX_OK);
+    kit_commit(t, TXN_COMPLETED);
+    t = kit_begin(a->client);
+    assert_int_equal(txn_exec(t, "jobs", "RPUSH", 2, WORLD_ARGS("text", "x"), NULL, &e), TX_OK);
+    signal_nodes(SIGSTOP);
+    a->rc = txn_commit(t, TXN_COMPLETED, &e);
+    b->rc = is_contested();
+    signal_nodes(SIGCONT);
+    txn_free(t);
+    assert_int_equal(a->rc, TX_EROLLBACK);
+    assert_false(b->rc);
+}
+
+/* Each skip is a range that the client and the ledger must keep. */
+TEST(test_a_long_outage_causes_few_skips)
+{
+    enum { HOUR_S = 3600 };
+    struct app_session *s;
+    size_t n_skips;
+
+    open_copies(1, LONG_SESSION_MS);
+    s = &a->client->session;
+    pthread_mutex_lock(&s->mutex);
+    for (int second = 0; second < HOUR_S; second++) {
+        clock_step.wall_s = clock_step.monotonic_s = second;
+        copies_look_for_signs(s);
+        s->sequence++;
+    }
+    n_skips = s->copies.skipped.n;
+    pthread_mutex_unlock(&s->mutex);
+    assert_in_range(n_skips, 10, 100);
+}
+
 TEST(test_a_client_without_a_sign_counts_on)
 {
     open_copies(1, LONG_SESSION_MS);
