@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 
 #include "tests/lib/kit.h"
 #include "tests/lib/monitored.h"
@@ -261,7 +262,7 @@ TEST(test_a_limit_is_reached)
 TEST(test_the_group_is_restored_and_then_loses_its_data)
 {
     struct world_process *node = group.node[1].process;
-    char file[WORLD_PATH_SIZE];
+    char file[WORLD_PATH_SIZE], old_image[WORLD_PATH_SIZE + 16];
 
     snprintf(file, sizeof file, "%s/backup", world_dir(group.world));
     await_admin(WORLD_ARGS("backup", file), "");
@@ -270,6 +271,13 @@ TEST(test_the_group_is_restored_and_then_loses_its_data)
     world_node_restore(group.world, node, 1, file);
     await_alert("AssentRestoreUnconfirmed");
     assert_null(strstr(monitored_get(&prometheus, FIRING), "AssentGroupChanged"));
+
+    assert_null(strstr(monitored_get(&prometheus, FIRING), "AssentOldImage"));
+    world_process_kill(node);
+    snprintf(old_image, sizeof old_image, "%s/old-image", world_node_data(group.world, 1, file));
+    assert_int_equal(mknod(old_image, S_IFREG | 0600, 0), 0);
+    world_process_start_ready(node, NULL);
+    await_alert("AssentOldImage");
 
     world_process_kill(node);
     world_node_wipe(group.world, 1);
