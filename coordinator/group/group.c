@@ -207,16 +207,17 @@ static void take_copy_note(struct group *g, struct group_node *n, struct cur *c)
 static bool on_noted(void *ctx, uint64_t from, const uint8_t *key, const void *data, size_t len)
 {
     struct group *g = ctx;
+    struct group_node *n = node_of(g, from);
     struct cur c;
     uint8_t note;
 
     cur_init(&c, data, len);
-    if (g->replog == NULL || node_of(g, from) == NULL || cur_u64(&c) != replog_group(g->replog) ||
+    if (g->replog == NULL || n == NULL || cur_u64(&c) != replog_group(g->replog) ||
         cur_u64(&c) != replog_log_id(g->replog))
         return false;
     note = cur_u8(&c);
     if (note == NOTE_COPY)
-        take_copy_note(g, node_of(g, from), &c);
+        take_copy_note(g, n, &c);
     g->is_restore_pending = g->is_restore_pending || note == NOTE_PENDING_RESTORE;
     /* Do not count a copy as heard, or the messages for its original would go to the copy's address. */
     if (note == NOTE_COPY || key == NULL)
