@@ -373,7 +373,7 @@ static void check_key_supply(const struct admin_request *rq, cJSON *findings)
                 "let the instances of a program share a key, and keep it across deployments. Beyond the limit, "
                 "you need a new group",
                 "%zu of %d keys are used, and revoking a key frees none", n.keys, KEY_LIMIT);
-    cJSON_AddTrueToObject(cJSON_GetArrayItem(findings, cJSON_GetArraySize(findings) - 1), "note");
+    finding_make_note(findings);
 }
 
 /* Reports each program whose key was refused within the last LOCKOUT_MS. */

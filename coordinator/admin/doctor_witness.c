@@ -30,11 +30,12 @@ static void note_unkept(const struct leader *ld, cJSON *findings)
     ledger_each_resource(leader_ledger(ld), count_unkept, &s);
     if (s.n > 1)
         snprintf(more, sizeof more, " and %zu more", s.n - 1);
-    if (s.n > 0)
-        finding_add(findings, "ok", "witness", NULL,
-                    "off in %s (%s)%s, which would not notice an old image of the whole group. To turn it on, "
-                    "see " OLD_IMAGE_PAGE,
-                    s.first, leader_why_no_witness(ld, s.first), more);
+    if (s.n == 0)
+        return;
+    finding_add(findings, "ok", "witness", "to turn it on, see " OLD_IMAGE_PAGE,
+                "off in %s (%s)%s, which would not notice an old image of the whole group", s.first,
+                leader_why_no_witness(ld, s.first), more);
+    finding_make_note(findings);
 }
 
 void doctor_check_witnesses(const struct admin_request *rq, cJSON *findings)
@@ -46,7 +47,8 @@ void doctor_check_witnesses(const struct admin_request *rq, cJSON *findings)
         finding_add(
             findings, "error", "old image", e.msg,
             "the group has started from an old image, and cannot log that yet. Until then it presumes no "
-            "abort");
+            "abort. If a missing node has newer data, neither start nor remove it: stop these nodes, and "
+            "restore from its log");
     else if (ledger_is_old_image(leader_ledger(ld)))
         finding_add(
             findings, "error", "old image",

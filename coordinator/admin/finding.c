@@ -22,3 +22,8 @@ void finding_add(cJSON *findings, const char *level, const char *check, const ch
     admin_add_text(o, "remedy", remedy);
     cJSON_AddItemToArray(findings, o);
 }
+
+void finding_make_note(cJSON *findings)
+{
+    cJSON_AddTrueToObject(cJSON_GetArrayItem(findings, cJSON_GetArraySize(findings) - 1), "note");
+}

@@ -4,13 +4,16 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 
-#define REPLACE_REMEDY "move the copy's data directory away, and then replace that node"
+#define REPLACE_REMEDY                                                                                         \
+    "move the copy's data directory away. Then follow \"Replace a dead node\" in operations/groups.md in the " \
+    "manual"
 #define TWIN_REMEDY \
     "move the copy's data directory away, and keep its daemon stopped; the original node is healthy"
-#define RESTORE_REMEDY                                                                                         \
-    "move the copies' data directories away. Unless their originals can return, the majority is lost: follow " \
-    "\"Restore\" in operations/backup.md in the manual, and salvage this node's log"
+#define RESTORE_REMEDY                                                                                       \
+    "move each copy's data directory away. If no majority can return with current data, follow \"Restore\" " \
+    "in operations/backup.md in the manual, and salvage this node's log"
 
 static bool describe_self(const struct admin_request *rq, struct admin_old_copies *out)
 {
@@ -44,7 +47,7 @@ bool admin_find_old_copies(const struct admin_request *rq, struct admin_old_copi
                  node->copy_address);
         lost += !group_alive(g, node) || group_is_old_copy(node);
     }
-    out->stops_commits = lost > 0 && group_voters(g) - lost <= group_voters(g) / 2;
+    out->stops_commits = lost > 0 && MIN(group_voters(g) - lost, group_voters_alive(g)) <= group_voters(g) / 2;
     out->remedy = out->stops_commits ? RESTORE_REMEDY : lost == 0 ? TWIN_REMEDY : REPLACE_REMEDY;
     return found > 0;
 }

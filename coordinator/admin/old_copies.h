@@ -5,7 +5,7 @@
 #include "coordinator/admin/request.h"
 
 struct admin_old_copies {
-    bool stops_commits; /* the other voters are no majority */
+    bool stops_commits; /* the other voters that are up are no majority */
     char text[REPLOG_VOTERS * (ADDRESS_LIMIT + 16) + 128];
     const char *remedy;
 };

@@ -185,7 +185,8 @@ static int number_node(struct replacement *r, unsigned own, struct tx_error *e)
     else if (!is_drawn)
         return err_set(
             e, TX_EREFUSED,
-            "this machine still has its data, and --replace is for a blank one. Leave out --replace");
+            "this machine still has its data, and --replace is for a blank one. Leave out "
+            "--replace. If the node has stopped as an old copy, move its data directory away instead");
     else
         r->node_id = own;
     return TX_OK;

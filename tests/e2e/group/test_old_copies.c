@@ -133,6 +133,7 @@ TEST(test_a_restored_node_and_a_lagging_one_undo_no_commit)
         world_process_start(kit.node[id], NULL);
     assert_refused(kit.node[2]);
     assert_false(world_process_logged(kit.node[3], "state=leader"));
+    assert_doctor_at(3, ERRORS, "an old copy of node 2", "If no majority can return");
 
     world_process_start_ready(kit.node[1], NULL);
     world_process_start(kit.node[2], NULL);

@@ -369,6 +369,7 @@ TEST(test_the_operators_file_needs_no_witness_and_acts_once)
     world_sleep_ms(4000); /* the third machine is late, and the restore waits for it */
     for (unsigned node = 1; node <= 2; node++)
         run_on_data(node, "test -e \"$0/old-image\"");
+    kit_assert_admin(&kit, WORLD_ARGS("doctor"), FINDINGS, "has newer data");
     world_process_start(kit.node[3], NULL);
     (void)kit_await_group(&kit);
     for (int i = 0; i < 2; i++)
