@@ -200,8 +200,7 @@ static enum branch_answer remote_lost(const struct txn_branch *b)
 
 void remote_suspect_copy(const struct txn_branch *b, int code, const struct wire_cause *stated)
 {
-    if (code == TX_EROLLBACK && stated->reason != WIRE_REASON_REFUSED && *stated->sqlstate == '\0' &&
-        stated->number == 0)
+    if (code == TX_EROLLBACK && *stated->sqlstate == '\0' && stated->number == 0)
         session_suspect_copy(&b->txn->client->session, b->txn->id.session);
 }
 
@@ -214,7 +213,8 @@ static void remote_take_finished(struct txn_branch *b, const struct wire_finishe
     l->is_unknowable = b->op == OP_STATUS && w->code == TX_EINDOUBT && w->evidence == NULL;
     b->rollback_pending = b->rollback_pending && w->code != TX_OK;
     b->answer = w->code == TX_OK ? ANSWER_YES : w->code == TX_EROLLBACK ? ANSWER_NO : remote_lost(b);
-    remote_suspect_copy(b, w->code, &w->cause);
+    if (w->cause.reason != WIRE_REASON_REFUSED) /* at the end of a branch, that is an ordinary refusal */
+        remote_suspect_copy(b, w->code, &w->cause);
     remote_explain(b, w->code, w->text != NULL ? w->text : tx_strerror(w->code));
     b->detail = txn_fit_cause(b->txn, cause_blame(cause_of_answer(w->code, &w->cause, w->text), b->resource));
 }

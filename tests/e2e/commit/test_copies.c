@@ -529,21 +529,34 @@ TEST(test_a_lock_after_the_takeover_is_granted_in_a_new_session)
     assert_int_not_equal(session_of(a), shared_session);
 }
 
+struct pastime {
+    const char *resource, *sql;
+};
+
 /* Keeps a remote branch open until its agent rolls it back, unless the session is a new one. */
 static int dawdle(txn *t, void *arg, struct tx_error *error)
 {
-    int rc = txn_exec(t, "bank_a", "UPDATE accounts SET balance = balance WHERE id = 1", 0, NULL, NULL, error);
+    const struct pastime *p = arg;
+    int rc =
+        txn_exec(t, p->resource, "UPDATE accounts SET balance = balance WHERE id = 1", 0, NULL, NULL, error);
 
-    (void)arg;
-    UNTIL (rc != TX_OK || t->id.session != shared_session, KIT_SETTLE_MS)
-        rc = txn_exec(t, "bank_a", "SELECT pg_sleep(0.05)", 0, NULL, NULL, error);
+    UNTIL (rc != TX_OK || t->id.session != shared_session, KIT_SETTLE_MS) {
+        world_sleep_ms(POLL_MS);
+        rc = txn_exec(t, p->resource, p->sql, 0, NULL, NULL, error);
+    }
     return rc;
 }
 
 TEST(test_an_agents_refusal_reveals_the_takeover_to_a_client_that_commits_in_one_phase)
 {
-    let_b_take_over();
-    assert_int_equal(txn_run(a->client, dawdle, NULL, 1, NULL, &e), TX_EROLLBACK);
-    await_leaving(a);
-    assert_int_equal(txn_run(a->client, dawdle, NULL, 1, NULL, &e), TX_OK);
+    /* The rollback comes between two statements, or interrupts one. */
+    struct pastime pastimes[] = {
+        {"bank_a", "SELECT 1"}, {"bank_a", "SELECT pg_sleep(20)"}, {"bank_b", "SELECT SLEEP(20)"}};
+
+    for (size_t i = 0; i < sizeof pastimes / sizeof *pastimes; i++) {
+        let_b_take_over();
+        assert_int_equal(txn_run(a->client, dawdle, &pastimes[i], 1, NULL, &e), TX_EROLLBACK);
+        await_leaving(a);
+        assert_int_equal(txn_run(a->client, dawdle, &pastimes[i], 1, NULL, &e), TX_OK);
+    }
 }
