@@ -18,8 +18,8 @@
 --                 of a lost machine, but a cut of 5 s also ends a healthy agent's open branches. Use this role
 --                 for nothing that reads slowly, such as a dump       [off, which changes nothing]
 --   witness       on: creates the table assent.witness, with which the coordinators notice that they have started
---                 from an old image. It gets into dumps, and into a publication FOR ALL TABLES, whose subscribers
---                 then need it too         [on if role and schema are new, and there is no such publication]
+--                 from an old image. It gets into dumps, logical decoding, and a publication FOR ALL TABLES, whose
+--                 subscribers then need it too    [on if role and schema are new, and there is no such publication]
 --
 -- Only the role that prepared a transaction, or a superuser, may finish it. A member of that role must first become it
 -- by SET ROLE (PostgreSQL manual, "COMMIT PREPARED"). So this script makes the agent's role a member of every

@@ -34,6 +34,7 @@ TEST(test_consumers_receive_rows_alone)
     static const enum kit_mode modes[] = {KIT_DIRECT, KIT_REMOTE, KIT_PARALLEL};
     char *nothing;
 
+    world_sql(kit.bank[1], "DROP TABLE assent.witness"); /* the one table whose rows Assent writes */
     world_sql(kit.bank[1], "SELECT pg_create_logical_replication_slot('consumer', 'test_decoding')");
     for (size_t i = 0; i < sizeof modes / sizeof *modes; i++) {
         char *changes;
