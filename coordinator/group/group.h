@@ -61,7 +61,7 @@ void group_close(struct group *g);
 void group_send(void *group, uint64_t to, const char *address, const void *data, size_t len);
 void group_members(void *group, const struct replog_member *members, size_t n);
 
-/* Whether a leader has reported, since this node's start, that a restore in place waits for some member. */
+/* Returns true once a leader has told this process that a restore in place is waiting for a node. */
 bool group_is_restore_pending(const struct group *g);
 
 /* Whether peer_listen is set. Without it, no other node can join. */

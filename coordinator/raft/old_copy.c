@@ -177,7 +177,8 @@ bool old_copy_admit(struct replog *r, const struct replog_message *m, bool is_ba
 {
     if (old_copy_is_behind(r))
         return admit_while_behind(r, m);
-    /* A new connection begins in a version without watermarks. Make the sender switch, and repeat itself. */
+    /* A new connection starts with an older message version, which has no watermarks. Drop the message and
+     * answer, so that the sender learns this node's version and sends it again with watermarks. */
     if (is_bare && asks_for_voice(m)) {
         replog_send(r, &(struct replog_message){.type = REPLOG_MESSAGE_PRESENT, .to = m->from}, m->address);
         return false;

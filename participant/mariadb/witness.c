@@ -15,7 +15,7 @@
     "SELECT 1 FROM information_schema.TABLES WHERE TABLE_SCHEMA = 'assent' AND TABLE_NAME = 'witness'"
 #define READ_SQL \
     RM_MARIADB_NO_WAIT("SELECT") "count, seal FROM assent.witness WHERE log = %" PRIu64 " AND resource = '%s'"
-/* Assigns the seal first, because its condition needs the old count. */
+/* The UPDATE sets `seal` before `count`, because the IF must still see the old count. */
 #define WRITE_SQL                                                                                           \
     RM_MARIADB_NO_WAIT("INSERT")                                                                            \
     "INTO assent.witness (log, resource, count, seal) VALUES (%" PRIu64 ", '%s', %" PRIu64 ", %" PRIu64 ")" \

@@ -297,7 +297,7 @@ static void session_ended(uint64_t session, uint64_t at_ms)
     size_t n = sessions.n;
 
     if (session > UINT32_MAX)
-        return; /* from after a restore, and too large for an index */
+        return; /* a restore issues such numbers, which are too large to index the array */
     if (session >= n) {
         sessions.n = session * 2 + 16;
         sessions.ended_us = realloc(sessions.ended_us, sessions.n * sizeof *sessions.ended_us);
