@@ -9,6 +9,7 @@
 #include <sys/param.h>
 
 #include "coordinator/auth/authenticate.h"
+#include "coordinator/group/handover.h"
 #include "coordinator/ledger/record.h"
 #include "libtx/shared/util/log.h"
 
@@ -30,6 +31,7 @@ enum group_note {
     NOTE_FILE = 2,            /* operators of the sender's keys file */
     NOTE_COPY = 3,            /* the sender is an old copy, and stops; has its address */
     NOTE_PENDING_RESTORE = 4, /* the sender leads a group from an old image, and cannot log that yet */
+    NOTE_BID = 5,             /* the term, and a follower's bid for the lead; see handover.h */
 };
 
 struct group {
@@ -51,6 +53,7 @@ struct group {
     bool has_logged_earlier;
     bool is_restore_pending;    /* NOTE_PENDING_RESTORE has arrived */
     struct group_node stranger; /* the last node that has greeted this one without being a member; id 0: none */
+    struct handover handover;
 };
 
 /* Like group_find(), for a caller that changes the node. */
@@ -204,6 +207,45 @@ static void take_copy_note(struct group *g, struct group_node *n, struct cur *c)
     n->copy_ms = uv_now(g->loop);
 }
 
+static void log_handover(const struct group *g, uint64_t to, enum handover_bid_kind kind,
+                         const struct reach_tally *t)
+{
+    log_line(LOG_WARN, "unreachable",
+             "address=%s to=%" PRIu64 " programs=%" PRIu32 " agents=%" PRIu32 " heard_programs=%" PRIu32
+             " heard_agents=%" PRIu32 " text=\"programs or agents cannot reach this node, so %s; check the "
+             "firewall, and this node's listen and advertise\"",
+             g->options.clients, to, t->stranded_programs, t->stranded_agents, t->heard_programs,
+             t->heard_agents,
+             kind == BID_ASK ? "it hands the lead to a node that they reach"
+                             : "it returns the lead to the node that served them");
+}
+
+static void on_handed_over(void *arg, int rc, const char *why)
+{
+    (void)arg;
+    if (rc != TX_OK)
+        log_line(LOG_WARN, "transfer", "error=\"%s\"", why != NULL ? why : tx_strerror(rc));
+}
+
+static void take_bid(struct group *g, const struct group_node *n, struct cur *c)
+{
+    uint64_t term = cur_u64(c), now = uv_now(g->loop);
+    struct replog_status log;
+    struct handover_bid bid;
+    struct reach_tally tally;
+
+    replog_get_status(g->replog, &log);
+    if (!handover_decode_bid(&bid, c) || term != log.term || !leader_is_active(g->leader) || !n->voter ||
+        group_is_stalled(n) || log.is_transferring)
+        return;
+    tally = reach_compare(g->leader, &bid.stranded);
+    handover_set_role(&g->handover, now, true);
+    if (!handover_take_bid(&g->handover, now, n->id, bid.kind, &tally))
+        return;
+    log_handover(g, n->id, bid.kind, &tally);
+    replog_transfer(g->replog, n->id, on_handed_over, NULL);
+}
+
 static bool on_noted(void *ctx, uint64_t from, const uint8_t *key, const void *data, size_t len)
 {
     struct group *g = ctx;
@@ -218,6 +260,8 @@ static bool on_noted(void *ctx, uint64_t from, const uint8_t *key, const void *d
     note = cur_u8(&c);
     if (note == NOTE_COPY)
         take_copy_note(g, n, &c);
+    if (note == NOTE_BID)
+        take_bid(g, n, &c);
     g->is_restore_pending = g->is_restore_pending || note == NOTE_PENDING_RESTORE;
     /* Do not count a copy as heard, or the messages for its original would go to the copy's address. */
     if (note == NOTE_COPY || key == NULL)
@@ -367,6 +411,27 @@ static void report_pending_restore(struct group *g)
     note_end(g, &out);
 }
 
+static void send_bid(struct group *g, const struct replog_status *log)
+{
+    const struct group_node *leader = group_find(g, log->leader_id);
+    uint64_t now = uv_now(g->loop);
+    struct handover_bid bid;
+    struct buf out;
+
+    handover_set_role(&g->handover, now, log->role == REPLOG_LEADER);
+    if (leader == NULL || leader->id == g->options.node_id)
+        return;
+    handover_make_bid(&g->handover, now, reach_list_stranded(g->leader, now, &bid.stranded), &bid);
+    if (bid.kind == BID_NONE)
+        return;
+    note_begin(g, &out, NOTE_BID);
+    buf_put_u64(&out, log->term);
+    handover_encode_bid(&bid, &out);
+    if (!out.failed)
+        transport_note(g->peers, leader->id, leader->address, out.data, out.len);
+    buf_release(&out);
+}
+
 static void forget_old_copies(struct group *g)
 {
     for (struct group_node *n = g->nodes; n < g->nodes + g->n; n++) {
@@ -424,6 +489,7 @@ static void group_on_timer(uv_timer_t *timer)
     count_stalled_rounds(g, &status);
     forget_old_copies(g);
     report_pending_restore(g);
+    send_bid(g, &status);
     group_send_keys(g);
     warn_of_other_group(g);
     warn_of_earlier_group(g);

@@ -13,6 +13,7 @@
 #include "coordinator/leader/clients/locks.h"
 #include "coordinator/leader/clients/lookups.h"
 #include "coordinator/leader/clients/sessions.h"
+#include "coordinator/leader/core/reach.h"
 #include "coordinator/leader/core/resources.h"
 #include "coordinator/leader/parts.h"
 #include "coordinator/leader/pause/client_pause.h"
@@ -180,6 +181,7 @@ void leader_request(struct leader *ld, uint64_t now, uint64_t wall, const struct
     ld->counters.requests++;
     ld->counters.agent_requests += (request.roles & ROLE_AGENT) != 0;
     ld->counters.orphan_requests += ld->group == 0 && request.knows_group;
+    reach_note_request(ld, sender, from, m);
     if (!ld->leading) {
         if (m->type != WIRE_OUTCOME || !lookups_answer_if_final(ld, from, &m->outcome))
             not_leading(ld, from);
@@ -290,6 +292,8 @@ int leader_restore(struct leader *ld, const void *data, size_t len, struct tx_er
 void leader_set_role(struct leader *ld, uint64_t now, uint64_t wall, bool leading, uint64_t leader_id)
 {
     set_time(ld, now, wall);
+    if (leader_id != ld->leader_id || leading != ld->leading)
+        reach_restart(ld);
     ld->leader_id = leader_id;
     ld->resume_after = 0;
     if (leading == ld->leading)

@@ -15,6 +15,7 @@
 #include "coordinator/leader/clients/sessions.h"
 #include "coordinator/leader/core/nodes.h"
 #include "coordinator/leader/core/pending.h"
+#include "coordinator/leader/core/reach.h"
 #include "coordinator/leader/core/resources.h"
 #include "coordinator/leader/core/trust.h"
 #include "coordinator/leader/deadlock/deadlock.h"
@@ -57,6 +58,7 @@ const struct leader_part *const leader_parts[] = {
     &open_branches_part, /* is cleared after `agents`, which forgets each agent's branches */
     &name_clash_part,
     &denials_part,
+    &reach_part,
     &quota_part,
     &resources_part, /* is cleared last, because the others point into its memory */
     NULL,

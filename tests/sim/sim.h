@@ -18,7 +18,7 @@
  *   sim_pg      the real driver's proofs on that server   sim_election  a dead leader is replaced early
  *   sim_standby  a participant's processes              sim_rehearsal  a restore beside the group
  *   sim_silence  a silent program's transactions        sim_old_copy  nodes from saved directories
- *   sim_old_image  a whole group from saved directories
+ *   sim_old_image  a whole group from saved directories  sim_handover  a leader behind a firewall
  */
 #ifndef ASSENT_SIM_H
 #define ASSENT_SIM_H
@@ -52,6 +52,11 @@ enum {
     X(DOUBLE_VOTE, "a vote for a leader does not survive a crash", 120)                                  \
     X(DEATH_UNSEEN, "the followers of a dead leader wait for their timeout", 60)                         \
     X(MINORITY_DEPOSES, "a node that reaches the leader grants an early pre-vote", 60)                   \
+    X(NO_BID, "a follower does not report its stranded senders", 20)                                     \
+    X(HEARD_IGNORED, "a leader yields although it serves as many senders", 20)                           \
+    X(NO_RECALL, "a node that has yielded leaves its programs stranded", 20)                             \
+    X(NO_PIN, "a node that has recalled the lead yields it again", 20)                                   \
+    X(NO_REST, "a node that has yielded asks for the lead at once", 20)                                  \
     X(WATERMARK_UNCHECKED, "a node does not compare its log with its watermark", 20)                     \
     X(WATERMARK_UNSAVED, "a node forgets the watermarks in a restart", 20)                               \
     X(WATERMARK_UNCOMMITTED, "a watermark counts entries that are not committed", 60)                    \
@@ -241,6 +246,7 @@ enum sabotage {
     X(node_cloned)           \
     X(group_restored)        \
     X(transfer)              \
+    X(firewall)              \
     X(early_election)        \
     X(pause)                 \
     X(late_proposal)         \
@@ -412,6 +418,8 @@ struct proc *sim_self(void);
 void fiber_wait(uint64_t until_us);
 void fiber_wake(struct fiber *f);
 void fiber_sleep(uint64_t us);
+/* Sleeps again after each wake-up by a message. */
+void fiber_sleep_fully(uint64_t duration_us);
 
 void proc_start(struct proc *p);
 /* Does not return if a process kills itself. */

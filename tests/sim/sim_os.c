@@ -321,6 +321,12 @@ void fiber_sleep(uint64_t us)
     fiber_wait(sim_now_us + us);
 }
 
+void fiber_sleep_fully(uint64_t duration_us)
+{
+    for (uint64_t until_us = sim_now_us + duration_us; sim_now_us < until_us;)
+        fiber_wait(until_us);
+}
+
 /* processes */
 
 void proc_start(struct proc *p)

@@ -79,13 +79,6 @@ uint64_t __wrap_silence_judge(struct leader *ld, const struct silence_branch *b)
 
 /* The program */
 
-/* Sleeps again after each wake-up by a message. */
-static void sleep_fully(uint64_t duration_us)
-{
-    for (uint64_t until_us = sim_now_us + duration_us; sim_now_us < until_us;)
-        fiber_wait(until_us);
-}
-
 /* Freezes the coordinators, and drops the heartbeats meanwhile, so that the agents' reports arrive first. */
 static void freeze_group(void)
 {
@@ -95,7 +88,7 @@ static void freeze_group(void)
         sim_procs[i].paused_us = until_us;
         net_cut((unsigned)(sim_self() - sim_procs), i, true);
     }
-    sleep_fully(until_us - sim_now_us);
+    fiber_sleep_fully(until_us - sim_now_us);
     net_heal();
 }
 
@@ -119,7 +112,7 @@ static void run_transaction(tx_client *client, enum pause_kind pause)
     struct txn *t;
     int rc;
 
-    sleep_fully(IDLE_US);
+    fiber_sleep_fully(IDLE_US);
     if (txn_begin(client, &t, &e) != TX_OK)
         sim_fail("silence: a transaction does not begin: %s", e.msg);
     sim_tally->transactions++;
@@ -135,7 +128,7 @@ static void run_transaction(tx_client *client, enum pause_kind pause)
         freeze_group();
     else if (pause != PAUSE_WORKS)
         sim_self()->paused_us = sim_now_us + PAUSE_US;
-    sleep_fully(PAUSE_US);
+    fiber_sleep_fully(PAUSE_US);
     if (!is_prepared)
         check_nothing_is_logged(&t->id);
     rc = txn_commit(t, TXN_COMPLETED, &e);

@@ -14,6 +14,7 @@
 #include "tests/sim/sim_election.h"
 #include "tests/sim/sim_fleet.h"
 #include "tests/sim/sim_give_up.h"
+#include "tests/sim/sim_handover.h"
 #include "tests/sim/sim_hold.h"
 #include "tests/sim/sim_lineage.h"
 #include "tests/sim/sim_lock.h"
@@ -590,6 +591,7 @@ void world_run(void)
     sim_election_play(world_leader(), world.nodes);
     sim_old_copy_play(world.nodes);
     want_all(PROC_AGENT);
+    sim_handover_play(world.nodes);
     rolling_run(&sim_procs[first_of(PROC_APP)]);
     if (sim_silence_is_used()) {
         sim_silence_play(&sim_procs[first_of(PROC_APP)]);

@@ -46,6 +46,7 @@ struct client_session *leader_touch_session(struct leader *ld, uint64_t session,
     if (cs == NULL || cs->nonce != nonce)
         return NULL;
     leader_renew_session(ld, cs);
+    cs->request = (struct heard){true, ld->awake_ms};
     return cs;
 }
 

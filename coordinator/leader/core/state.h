@@ -122,10 +122,17 @@ struct leader_txn {
     UT_hash_handle hh;
 };
 
+/* When a request last arrived at this leader, by leader.awake_ms. */
+struct heard {
+    bool has_happened;
+    uint64_t awake_ms;
+};
+
 /* An open session, which expires unless its client renews it within the timeout. */
 struct client_session {
     uint64_t id, nonce;
     uint64_t heard_ms;
+    struct heard request; /* unlike heard_ms, a new lead or a stall does not renew it */
     uint32_t timeout_ms;
     uint32_t report_ms; /* this leader has asked the client to report its branches this often; 0: it has not */
     /* The client's present silence, with times from leader.awake_ms; see silence.h. */
@@ -334,6 +341,7 @@ struct leader {
     struct open_branches *open_branches;
     struct pending *pending;
     struct quotas *quotas;
+    struct reach *reach;
     struct recovery *recovery;
     struct restore_xids *restore_xids;
     struct sessions *sessions;

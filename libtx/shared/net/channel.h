@@ -59,6 +59,14 @@ struct reply_to {
     uint8_t header[63];
 };
 
+/* Returns the listener's number for the connection that carried the request. */
+static inline uint32_t channel_connection_of(const struct reply_to *to)
+{
+    const uint8_t *h = to->header;
+
+    return (uint32_t)h[0] << 24 | (uint32_t)h[1] << 16 | (uint32_t)h[2] << 8 | h[3];
+}
+
 /* One received message. Free it with channel_release(). */
 struct channel_message {
     void *data;

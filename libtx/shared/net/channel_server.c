@@ -54,8 +54,7 @@ static void report_mismatch(struct channel *c, const struct reply_to *to)
 
 static bool server_take_sealed(struct channel *c, struct channel_message *m)
 {
-    const uint8_t *h = m->origin.header;
-    uint32_t connection = (uint32_t)h[0] << 24 | (uint32_t)h[1] << 16 | (uint32_t)h[2] << 8 | h[3];
+    uint32_t connection = channel_connection_of(&m->origin);
     struct secure_result r;
 
     switch (secure_server_take(c->server, clock_now_ms(), connection, m->id, m->data, m->len, &r)) {

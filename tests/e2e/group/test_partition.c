@@ -267,14 +267,17 @@ static void client_reaches(unsigned node, const char *complaint)
     kit_load_end_mixed(&kit);
 }
 
-/* The client reaches only a healthy follower. Its error must name the leader. */
+/* The client reaches only a healthy follower. Its error must name the leader. A second client keeps the lead in
+ * place. */
 TEST(test_client_reaches_no_leader)
 {
+    tx_client *served = kit_client(&kit);
     unsigned leader = kit_await_group(&kit);
     char complaint[WORLD_LINE_SIZE];
 
     snprintf(complaint, sizeof complaint, "%s (", world_node_address(kit.world, leader));
     client_reaches(leader % NODES + 1, complaint);
+    tx_client_close(served);
 }
 
 static struct world_output admin_at(struct world_host *h, const char *timeout, const char *command,

@@ -1,0 +1,65 @@
+/* handover: moves the lead to a follower that programs and agents reach, if they cannot reach the leader.
+ *
+ * A follower with stranded senders (reach.h) sends the leader a bid. Nobody knows in advance whether the
+ * leader's own senders reach that follower. So a node that has yielded recalls the lead if they are stranded in
+ * turn, and then keeps it. These rules only choose the leader, so safety does not depend on them.
+ *
+ * Pure: no I/O and no clock. A struct handover starts as zeros. */
+#ifndef ASSENT_GROUP_HANDOVER_H
+#define ASSENT_GROUP_HANDOVER_H
+
+#include "coordinator/leader/core/reach.h"
+#include "libtx/shared/util/buf.h"
+
+/* These values travel between nodes. */
+enum handover_bid_kind {
+    BID_NONE = 0,
+    BID_ASK = 1,    /* senders have been stranded for a while */
+    BID_RECALL = 2, /* the bidder has yielded, and that has stranded the listed senders */
+    /* The bidder has just yielded while it served a program. That program may now reach no node at all, as
+     * behind a load balancer. */
+    BID_WATCH = 3,
+};
+
+struct handover_bid {
+    enum handover_bid_kind kind;
+    struct reach_stranded stranded;
+};
+
+/* For whom a leader has recalled the lead. It then yields only to programs, and only if it hears none. */
+enum handover_pin {
+    PIN_NONE,
+    PIN_OTHERS,   /* agents, or programs that have asked no node */
+    PIN_PROGRAMS, /* programs, which must now be silent for ten minutes */
+};
+
+struct handover {
+    bool is_leading;
+    /* What this node served when it last yielded. Valid until it leads again. */
+    struct {
+        uint64_t at_ms; /* 0: it has not yielded */
+        bool had_session;
+        bool needed_agents; /* stranding its agents may stop commits */
+    } yield;
+    enum handover_pin pin;
+    uint64_t pin_until_ms;
+    uint64_t retry_ms;    /* the leader begins no transfer before this time */
+    uint64_t backoff_ms;  /* the pause after the last transfer that it began; 0: it began none */
+    uint64_t last_target; /* the node of that transfer */
+};
+
+/* Call this before the other functions, whenever the role may have changed. */
+void handover_set_role(struct handover *h, uint64_t now, bool is_leading);
+/* On a follower: sets the kind of a bid whose list is filled in, and may shorten that list. `is_lasting` is the
+ * result of reach_list_stranded(). */
+void handover_make_bid(struct handover *h, uint64_t now, bool is_lasting, struct handover_bid *bid);
+/* On the leader: returns true if the caller must transfer the lead to the bidder now. If this node still leads
+ * afterwards, the transfer has failed, and the next one waits. */
+bool handover_take_bid(struct handover *h, uint64_t now, uint64_t bidder, enum handover_bid_kind kind,
+                       const struct reach_tally *t);
+
+void handover_encode_bid(const struct handover_bid *bid, struct buf *out);
+/* Returns false if the bid is malformed, or of an unknown kind. */
+bool handover_decode_bid(struct handover_bid *bid, struct cur *c);
+
+#endif
