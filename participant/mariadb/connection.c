@@ -13,6 +13,7 @@
 #include "libtx/shared/db/mariadb.h"
 #include "libtx/shared/util/memory.h"
 #include "participant/mariadb/driver.h"
+#include "participant/rm/cancel.h"
 
 void rm_mariadb_conn_disconnect(struct rm_conn *conn, char why[TEXT_LIMIT + 1])
 {
@@ -165,54 +166,56 @@ bool rm_mariadb_conn_unpark(struct rm_mariadb *rm, const char *gid, struct rm_ma
 
 struct cancel {
     struct rm_mariadb_operation op; /* must be first, because it is cast to this struct */
-    uint64_t thread, stamp;
+    struct rm_cancel cancel;
 };
 
 static void cancel_start(struct rm_mariadb_operation *op, struct rm_mariadb_conn *c)
 {
-    const struct cancel *k = (struct cancel *)op;
+    struct rm_cancel *k = &((struct cancel *)op)->cancel;
     char sql[48];
     const char *const batch[] = {sql};
 
-    if (c->stamp != k->stamp) { /* after a restart or a failover, the number is another session's */
+    if (!rm_cancel_may_send(k, &c->base)) {
         rm_mariadb_conn_release(c, true);
-        free(op);
+        rm_cancel_end_attempt(k, NULL);
         return;
     }
-    snprintf(sql, sizeof sql, "KILL QUERY %" PRIu64, k->thread);
-    op->base.deadline_ms = rm_pool_now(&c->rm->pool) + RM_ABANDON_TIMEOUT_MS;
+    /* End the whole session if its connection is closed, because nothing else may roll the branch back. */
+    snprintf(sql, sizeof sql, "KILL %s %" PRIu64, k->conn != NULL ? "QUERY" : "CONNECTION", k->session);
     rm_mariadb_send(c, batch, 1, false);
 }
 
 static void cancel_replied(struct rm_mariadb_operation *op, struct rm_mariadb_conn *c,
                            const struct rm_mariadb_reply *reply)
 {
-    (void)reply;
+    const struct rm_mariadb_result *failure = rm_mariadb_failure(reply);
+    char error[TEXT_LIMIT + 1];
+
+    rm_mariadb_error_text(failure, error, sizeof error);
     rm_mariadb_conn_release(c, true);
-    free(op);
+    rm_cancel_end_attempt(&((struct cancel *)op)->cancel, failure != NULL ? error : NULL);
 }
 
 static void cancel_dropped(struct rm_operation *op, int code, const char *text)
 {
     (void)code;
-    (void)text;
-    free(op);
+    rm_cancel_retry(&((struct cancel *)op)->cancel, text);
 }
 
-/* The session belongs to the agent's own user, so KILL QUERY needs no further right. */
+/* The session belongs to the agent's own user, so KILL QUERY needs no further right. A proxy that greets with
+ * numbers of its own may reuse the session after the connection has closed. */
 void rm_mariadb_conn_cancel(struct rm_mariadb_conn *c)
 {
+    bool is_pooled = (uint32_t)mysql_thread_id(c->my) != (uint32_t)c->thread;
     struct cancel *k = calloc(1, sizeof *k);
 
     c->cancelled = true;
     if (k == NULL)
         return;
-    k->thread = c->thread;
-    k->stamp = c->stamp;
-    k->op.start = cancel_start;
-    k->op.replied = cancel_replied;
-    k->op.base.dropped = cancel_dropped;
-    rm_pool_submit(&c->rm->pool, &k->op.base);
+    *k = (struct cancel){
+        .op = {.base.dropped = cancel_dropped, .start = cancel_start, .replied = cancel_replied},
+        .cancel = {.op = &k->op.base, .session = c->thread, .certain_ms = is_pooled ? UINT64_MAX : 0}};
+    rm_cancel_begin(&k->cancel, &c->base);
 }
 
 /* Questions: operations that send one request and report its result */

@@ -25,6 +25,7 @@
 #include "participant/mariadb/driver.h"
 #include "participant/mariadb/watch.h"
 #include "participant/rm/branch.h"
+#include "participant/rm/cancel.h"
 
 struct branch {
     struct rm_mariadb_operation op; /* must be first, because it is cast to this struct */
@@ -775,7 +776,7 @@ static void branch_replied(struct rm_mariadb_operation *op, struct rm_mariadb_co
 {
     struct branch *b = branch_of(op);
 
-    (void)c;
+    rm_cancel_note_answer(&c->base);
     if (branch_counts_again(b, reply))
         return;
     if (b->phase == RM_BRANCH_EXECUTING)

@@ -269,16 +269,20 @@ void rm_pg_conn_release(struct pg_conn *c, bool clean);
  * role again. Otherwise it closes the connection and drops its operation. */
 bool rm_pg_conn_take_reset(struct pg_conn *c, const struct pg_reply *reply);
 
-/* Cancelling a statement: cancel_request.c */
+/* Cancelling a statement: cancel_request.c and cancel_backend.c */
 
 enum {
     PG_CANCEL_THREADS = 8, /* for each resource */
     PG_CANCEL_THREADS_PER_SERVER = 4,
     PG_CANCEL_SHARED_THREADS = 64, /* for the whole process */
+    PG_BEGIN_MS = 1000, /* a transaction that began later after a branch's first request may be another */
 };
 
 /* Asks the server to cancel the running statement. A thread sends the request, because PQcancel() blocks. */
 void rm_pg_conn_cancel(struct pg_conn *c);
+/* Cancels a branch's statement from another connection if it still runs after PG_BEGIN_MS. A cancel request is
+ * lost if it reaches another pooler, or a proxy that takes only TLS. */
+void rm_pg_conn_cancel_later(const struct pg_conn *c);
 /* Sends the waiting requests that have a thread. Of the others, it keeps one for each connection of a full
  * pool. A closing pool sends all, so that a frozen server gets them even if the agent exits. */
 void rm_pg_start_cancels(struct pg_rm *rm);

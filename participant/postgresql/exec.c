@@ -11,6 +11,7 @@
 #include "participant/postgresql/driver.h"
 #include "participant/postgresql/watch.h"
 #include "participant/rm/branch.h"
+#include "participant/rm/cancel.h"
 
 enum { BYTEA_OID = 17, TIME_OID = 1083, TIMESTAMP_OID = 1114, FIRST_USER_OID = 16384 }; /* from pg_type */
 
@@ -267,6 +268,7 @@ void rm_pg_branch_abandon(struct rm_branch *branch, rm_answer_cb done, void *arg
     case RM_BRANCH_EXECUTING:
         b->op.base.deadline_ms = rm_pool_now(&b->rm->pool) + RM_ABANDON_TIMEOUT_MS;
         rm_pg_conn_cancel(b->conn);
+        rm_pg_conn_cancel_later(b->conn);
         return;
     case RM_BRANCH_GETTING_EVIDENCE: /* a short query is in flight, so there is no need to cancel it */
         b->op.base.deadline_ms = rm_pool_now(&b->rm->pool) + RM_ABANDON_TIMEOUT_MS;
@@ -630,7 +632,7 @@ static void pg_branch_replied(struct pg_operation *op, struct pg_conn *c, const 
 {
     struct pg_branch *b = pg_branch_of(op);
 
-    (void)c;
+    rm_cancel_note_answer(&c->base);
     if (b->phase == RM_BRANCH_EXECUTING)
         pg_branch_executed(b, reply);
     else

@@ -11,6 +11,7 @@
 
 #include "libtx/shared/util/err.h"
 #include "libtx/shared/util/memory.h"
+#include "participant/rm/cancel.h"
 #include "participant/rm/login.h"
 #include "participant/rm/pool_internal.h"
 #include "participant/rm/report.h"
@@ -232,6 +233,7 @@ static void conn_free(struct rm_conn *c, char why[TEXT_LIMIT + 1])
 {
     struct rm_pool *p = c->pool;
 
+    rm_cancel_note_close(c);
     conn_set_state(c, RM_CONN_IDLE, NULL);
     if (p->outgoing == c)
         p->outgoing = NULL;
@@ -569,7 +571,7 @@ static struct rm_conn *pool_broken(const struct rm_pool *p)
 {
     struct rm_conn *c = p->conns;
 
-    while (c != NULL && !c->broken)
+    while (c != NULL && (!c->broken || rm_cancel_holds(c)))
         c = c->next;
     return c;
 }
@@ -670,6 +672,7 @@ static void pool_tick(uv_timer_t *timer)
     pool_reject_refused(p, now);
     pool_shrink(p, now);
     pool_end_trials(p, now, RM_UNKNOWN);
+    rm_cancel_tick(p);
     p->ops->tick(p);
     pool_kick(p);
 }
@@ -726,6 +729,7 @@ void rm_pool_close(struct rm_pool *p, void (*closed)(void *arg), void *arg)
         rm_conn_lost(p->conns, "the agent stops");
     rm_queue_reject_all(&p->queue, TX_EUNREACHABLE);
     pool_drop_rejected(p);
+    rm_cancel_tick(p);
     uv_timer_stop(&p->kick);
     uv_timer_start(&p->tick, pool_wait_closed, 0, 10);
 }

@@ -153,6 +153,7 @@ struct rm_pool {
     unsigned failures;          /* attempts to connect that have failed so far */
     uint64_t log_at_ms;         /* the same refusal is not logged again before this time */
     struct rm_trial *trials;    /* the calls of rm_pool_try_login() that wait */
+    struct rm_cancel *cancels;  /* see cancel.h */
     uint64_t retry_at_ms;       /* no new connection before this time */
     unsigned backoff_ms;
     unsigned open_handles; /* handles and threads that refer to the pool; closing waits for them */

@@ -37,7 +37,7 @@ MYSQL_TESTS += mariadb_shortcuts mariadb_selects keepalive_notes agent_idle old_
 MYSQL_TESTS += point_in_time tx_snapshot deadlock:test_through_* lock_waits:*_stale_tables* alarms:test_frozen_*
 MYSQL_TESTS += drivers:*_mariadb.* remote_requests watched_writes call_waits run run_reconnect metadata_locks leftovers:*_xa_*
 MYSQL_TESTS += rm_mariadb rm_mariadb_recovery mariadb agent_jobs:*mariadb* mariadb_agent_binlog:test_one_phase*
-MYSQL_TESTS += old_image:*mariadb* old_image:*locked* witness_table:*opt_in
+MYSQL_TESTS += old_image:*mariadb* old_image:*locked* witness_table:*opt_in lost_cancel:*mariadb*
 MYSQL_TESTS += aged_server soak access right_server calls commit_order outage_cause:test_s*ver*
 # The newest mysqlclient has Oracle's library, and runs the shared scenarios.
 MYSQL_PYTEST_ARGS := -m 'not debian_only' \

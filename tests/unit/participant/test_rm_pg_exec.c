@@ -14,6 +14,7 @@
 #define ASKS_XID_IF_IT_HOLDS "<assign xid if the branch holds anything>\n"
 #define UPDATES "BEGIN\nUPDATE t\nrows 0, changed 3\n"
 #define STOPPED "CANCEL -- 1\nerror -11, why\n"
+#define FINDS_BACKEND "<query with a safe search path>\n"
 #define READS "BEGIN\nSELECT 1\nrows 1, changed 0\n"
 
 static const struct kit_situation situations[] = {
@@ -143,9 +144,10 @@ static const struct kit_situation situations[] = {
      {"=BEGIN", "=UPDATE 3", PREPARED, "=", "!57014"},
      "BEGIN\nUPDATE t\n" PREPARES STOPPED "ROLLBACK PREPARED 'g'\nUNKNOWN, as the server says\n"},
     /* a silent server has five seconds for a rollback */
-    {{EXEC("SELECT 1"), ABANDON, WAIT(4999), WAIT(1)},
-     {"=BEGIN", "silent", "="},
-     "BEGIN\nSELECT 1\nCANCEL -- 1\nwaited\nerror -11, why\nDONE\nwaited\n"},
+    {{EXEC("SELECT 1"), ABANDON, WAIT(4999), WAIT(1), WAIT(3000)},
+     {"=BEGIN", "silent", "=", "()", "()", "()", "()", "()"},
+     "BEGIN\nSELECT 1\nCANCEL -- 1\n" FINDS_BACKEND FINDS_BACKEND FINDS_BACKEND FINDS_BACKEND
+     "waited\nerror -11, why\nDONE\n" FINDS_BACKEND "waited\nwaited\n"},
     {{EXEC("UPDATE t"), ABANDON, WAIT(4999), WAIT(1)},
      {"=BEGIN", "=UPDATE 3", "silent"},
      UPDATES "ROLLBACK\nwaited\nDONE\nwaited\n"},
