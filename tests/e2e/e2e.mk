@@ -316,7 +316,7 @@ test-monitoring: deps
 	@tests/tools/install-deps monitoring && $(call build,test,e2e/admin/test_prometheus)
 	@promtool check config --syntax-only examples/monitoring/prometheus.yml
 	@promtool check rules --lint-fatal examples/monitoring/alerts.yml
-	@promtool test rules tests/e2e/admin/alerts_test.yml tests/e2e/admin/lasting_alerts_test.yml
+	@promtool test rules tests/e2e/admin/*alerts_test.yml
 	@tests/tools/run-tests build/test/log-monitoring build/test/tests/e2e/admin/test_prometheus
 
 # The Helm chart, without a cluster

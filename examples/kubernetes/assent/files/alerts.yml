@@ -3,6 +3,11 @@
 groups:
   - name: assent
     rules:
+      # An election interrupts the leader's metrics, which would restart an alert's wait. So alerts that wait for two
+      # minutes or more keep their state while this series exists, or look back a minute.
+      - record: assent:electing
+        expr: count by (job) (max_over_time(assent_voters[1m])) unless on (job) assent_voters
+
       - alert: AssentNoLeader
         expr: count by (job) (up{job=~"assent.*"}) unless max by (job) (assent_ready) == 1
         for: 15s
@@ -15,7 +20,9 @@ groups:
             missing nodes. Do not finish prepared branches by hand.
 
       - alert: AssentNodeDown
-        expr: max by (job, node) (assent_node_up) == 0
+        expr: >-
+          max by (job, node) (assent_node_up) == 0
+          or max by (job, node) (ALERTS{alertname="AssentNodeDown"}) and on (job) assent:electing
         for: 2m
         labels:
           severity: warning
@@ -78,6 +85,7 @@ groups:
         expr: >-
           max by (job, resource, agent) (assent_resource_agent_state{state=~"down|silent"})
           and on (job, resource) assent_resource_up == 1
+          or max by (job, resource, agent) (ALERTS{alertname="AssentAgentFailed"}) and on (job) assent:electing
         for: 2m
         labels:
           severity: warning
@@ -91,6 +99,7 @@ groups:
         expr: >-
           max by (job, resource) (assent_resource_agent_state{state="spare"})
           unless on (job, resource) assent_resource_agent_state{state="serving"}
+          or max by (job, resource) (ALERTS{alertname="AssentOnlySpareAgents"}) and on (job) assent:electing
         for: 2m
         labels:
           severity: warning
@@ -134,6 +143,19 @@ groups:
             Check that the daemon runs. On the targets page of Prometheus, 401 means a wrong token, and 421 a name
             that is missing in http_hosts.
 
+      - alert: AssentTargetsMissing
+        expr: >-
+          count by (job) (max_over_time(up{job=~"assent.*"}[1d])) unless on (job) up{job=~"assent.*"}
+          or on () absent(up{job=~"assent.*"}) and absent({__name__=~"assent_.+"})
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: Prometheus has no targets for {{ or $labels.job "Assent" }}, so no other alert can fire
+          description: >-
+            Check that the daemons exist, and that the scrape configuration finds them. If you have retired or renamed
+            the job, silence this alert for a day.
+
       - alert: AssentServerLacksCommits
         expr: max by (job, resource) (assent_resource_lacks_commits) == 1
         for: 30s
@@ -155,19 +177,24 @@ groups:
             "txadmin node list" names the stalled nodes. Check their disks, and start any node that is down.
 
       - alert: AssentGroupChanged
+        # The second part finds a new id after an outage of up to a week.
         expr: >-
           max by (job) (count by (job, instance) (count by (job, instance, group_id) (
           max_over_time(assent_node_info{group_id!~"0+"}[1h])))) > 1
+          or count by (job) (assent_node_info{group_id!~"0+"}
+          and on (job, instance) max_over_time(assent_node_info{group_id!~"0+"}[7d] offset 1h)
+          unless on (job, instance, group_id) max_over_time(assent_node_info[7d] offset 1h))
         labels:
           severity: critical
         annotations:
           summary: The group id of {{ $labels.job }} has changed, so a coordinator may have lost its data
           description: >-
-            Mount its disk or restore a backup. This alert ends an hour after the other id was last seen, even if
-            nobody acts.
+            Mount its disk or restore a backup. This alert ends an hour after the change, even if nobody acts.
 
       - alert: AssentNodeStalled
-        expr: max by (job, node) (assent_node_stalled) == 1
+        expr: >-
+          max by (job, node) (assent_node_stalled) == 1
+          or max by (job, node) (ALERTS{alertname="AssentNodeStalled"}) and on (job) assent:electing
         for: 2m
         labels:
           severity: warning
@@ -177,7 +204,7 @@ groups:
             Check its disk, its kernel's log and its connection to the leader. Replace it if that fails.
 
       - alert: AssentNodeNotReady
-        expr: assent_ready == 0 and on (job) max by (job) (assent_ready) == 1
+        expr: assent_ready == 0 and on (job) max_over_time(assent_ready[1m]) == 1
         for: 15m
         labels:
           severity: warning
@@ -187,7 +214,9 @@ groups:
             Its /readyz gives the reason. Add it to the group, or stop it if you have removed it.
 
       - alert: AssentEvenVoters
-        expr: max by (job) (assent_voters) % 2 == 0
+        expr: >-
+          max by (job) (assent_voters) % 2 == 0
+          or max by (job) (ALERTS{alertname="AssentEvenVoters"}) and on (job) assent:electing
         for: 15m
         labels:
           severity: warning
@@ -197,7 +226,7 @@ groups:
             It survives no more failures than with one node less. Add the missing node with "txadmin node add".
 
       - alert: AssentAgentNotReady
-        expr: assent_agent_ready == 0 and on (job) max by (job) (assent_ready) == 1
+        expr: assent_agent_ready == 0 and on (job) max_over_time(assent_ready[1m]) == 1
         for: 5m
         labels:
           severity: warning
@@ -207,7 +236,7 @@ groups:
             Look for event=coordinator in its log. Check its key, and that it reaches every coordinator.
 
       - alert: AssentAgentNameClash
-        expr: max by (job) (assent_agent_name_clash) == 1
+        expr: max by (job) (max_over_time(assent_agent_name_clash[1m])) == 1
         for: 5m
         labels:
           severity: warning
@@ -217,7 +246,7 @@ groups:
             "txadmin doctor" shows the name. Give each agent its own, and restart them.
 
       - alert: AssentResourceRefused
-        expr: max by (job) (assent_refused_resources) > 0
+        expr: max by (job) (max_over_time(assent_refused_resources[1m])) > 0
         for: 15m
         labels:
           severity: warning
@@ -227,7 +256,12 @@ groups:
             "txadmin doctor" names it. Declare it, add it to the key of the agent, or take it out of its settings.
 
       - alert: AssentKeyRefused
-        expr: max by (job) (assent_key_refused) == 1
+        # The metric lasts only a minute, so also look for refusals in three periods in a row.
+        expr: >-
+          max by (job) (assent_key_refused) == 1
+          or max by (job) (max_over_time(assent_key_refused[5m])) == 1
+          and max by (job) (max_over_time(assent_key_refused[5m] offset 5m)) == 1
+          and max by (job) (max_over_time(assent_key_refused[5m] offset 10m)) == 1
         for: 5m
         labels:
           severity: warning
@@ -237,7 +271,12 @@ groups:
             Run "txadmin doctor" against each node, and read "locked out". Add the key, or stop the program.
 
       - alert: AssentLimitReached
-        expr: max by (job) (assent_limit_reached) == 1
+        # The metric lasts only a minute, so also look for refusals in three periods in a row.
+        expr: >-
+          max by (job) (assent_limit_reached) == 1
+          or max by (job) (max_over_time(assent_limit_reached[5m])) == 1
+          and max by (job) (max_over_time(assent_limit_reached[5m] offset 5m)) == 1
+          and max by (job) (max_over_time(assent_limit_reached[5m] offset 10m)) == 1
         for: 5m
         labels:
           severity: warning
@@ -247,7 +286,7 @@ groups:
             "txadmin doctor" names the limit. Find out with "txadmin sessions" who uses so much, before you raise it.
 
       - alert: AssentOtherGroup
-        expr: sum by (job) (increase(assent_other_group_messages_total[5m])) > 0
+        expr: sum by (job) (increase(assent_other_group_messages_total[6m])) > 0
         for: 10m
         labels:
           severity: warning
@@ -267,7 +306,7 @@ groups:
             Prepared transactions keep their locks until you decide them. Run "txadmin doctor".
 
       - alert: AssentRestoreUnconfirmed
-        expr: max by (job) (assent_restore_unconfirmed and assent_ready == 1) == 1
+        expr: max by (job) (assent_restore_unconfirmed and max_over_time(assent_ready[1m]) == 1) == 1
         for: 15m
         labels:
           severity: warning
