@@ -35,6 +35,7 @@
 #include "libtx/shared/util/durable.h"
 #include "libtx/shared/util/file_error.h"
 #include "libtx/shared/util/log.h"
+#include "libtx/shared/util/standard_fds.h"
 
 enum {
     TRANSFER_MS = 1000, /* how long a stopping leader waits for another node to take over */
@@ -688,6 +689,7 @@ int main(int argc, char **argv)
     bool is_stopped = false;
     int rc;
 
+    standard_fds_reserve();
     /* Ignore these signals, so that a broken connection or a file beyond the size limit makes send() or write()
      * fail instead of ending the process. */
     signal(SIGPIPE, SIG_IGN);

@@ -12,6 +12,7 @@
 #include "libtx/shared/net/address.h"
 #include "libtx/shared/util/log.h"
 #include "libtx/shared/util/memory.h"
+#include "libtx/shared/util/standard_fds.h"
 #include "participant/agent/agent.h"
 #include "participant/check.h"
 #include "participant/config.h"
@@ -249,6 +250,7 @@ int main(int argc, char **argv)
     struct tx_error e = {0};
     int rc;
 
+    standard_fds_reserve();
     reload_block_signal();
     log_init("txagentd", LOG_INFO);
     signal(SIGPIPE, SIG_IGN);

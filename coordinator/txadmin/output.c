@@ -3,7 +3,6 @@
 #include "coordinator/txadmin/output.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -12,6 +11,7 @@
 
 #include "libtx/shared/util/clock.h"
 #include "libtx/shared/util/json.h"
+#include "libtx/shared/util/standard_fds.h"
 #include "libtx/shared/util/utf8.h"
 
 enum { PROGRESS_MS = 10000 };
@@ -81,7 +81,7 @@ void complain_quietly(const char *format, ...)
 
 bool output_is_redirected(const char *what, const char *redirection)
 {
-    bool is_closed = fcntl(STDOUT_FILENO, F_GETFD) < 0;
+    bool is_closed = standard_fds_is_closed(STDOUT_FILENO);
 
     if (!is_closed && !isatty(STDOUT_FILENO))
         return true;

@@ -10,6 +10,7 @@
 #include "libtx/client/options.h"
 #include "libtx/client/own_pid.h"
 #include "libtx/libtx.h"
+#include "libtx/shared/util/standard_fds.h"
 
 struct driver_memory {
     struct driver_memory *next;
@@ -100,6 +101,7 @@ int tx_client_create(tx_client **out, const struct tx_client_options *options, s
 
     if (rc != TX_OK)
         return rc;
+    standard_fds_reserve();
     c = calloc(1, sizeof *c);
     if (c == NULL)
         return err_set(error, TX_ENOMEM, "out of memory");

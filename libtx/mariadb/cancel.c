@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "libtx/mariadb/query.h"
+#include "libtx/shared/util/standard_fds.h"
 
 struct mariadb_cancel {
     MYSQL *login;                 /* never connected */
@@ -56,6 +57,7 @@ bool mariadb_cancel_send(struct mariadb_cancel *c, uint64_t statement)
         return false;
     mariadb_copy_options(conn, c->login, c->origin.tls);
     (void)mysql_options(conn, MYSQL_OPT_READ_TIMEOUT, &seconds);
+    standard_fds_reserve();
     if (mysql_real_connect(conn, to->host, to->user, to->password, NULL, to->port, to->unix_socket, 0) != NULL)
         is_sent = cancel_kill(conn, &c->origin, statement);
     mysql_close(conn);

@@ -9,6 +9,7 @@
 #include "libtx/mariadb/library.h"
 #include "libtx/mariadb/query.h"
 #include "libtx/shared/util/err.h"
+#include "libtx/shared/util/standard_fds.h"
 #include "libtx/txn/run.h"
 
 /* The handle's user data under this key is one of the two values below, or else the checksum of its state. */
@@ -124,6 +125,7 @@ static int reopen_handle(MYSQL *conn, struct tx_error *e)
     (void)mysql_get_optionv(conn, MYSQL_OPT_RECONNECT, &was_on);
     (void)mysql_options(conn, MYSQL_OPT_RECONNECT, &on);
     conn->server_status &= ~(unsigned)SERVER_STATUS_IN_TRANS;
+    standard_fds_reserve();
     has_failed = mariadb_reconnect(conn);
     (void)mysql_options(conn, MYSQL_OPT_RECONNECT, &was_on);
     if (has_failed || mysql_autocommit(conn, autocommits) != 0)

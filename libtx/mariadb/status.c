@@ -14,6 +14,7 @@
 #include "libtx/client/session/expiry.h"
 #include "libtx/mariadb/query.h"
 #include "libtx/shared/net/dial.h"
+#include "libtx/shared/util/standard_fds.h"
 
 enum {
     MARIADB_CONNECT_MS = 3000, /* time limit for connecting to one address, and again for the queries */
@@ -150,6 +151,7 @@ static void mariadb_status_connect(struct mariadb_status *s, uint64_t now)
     s->phase = STATUS_IN_CONNECTING;
     s->dial = (struct dial){
         .has_several = mariadb_status_has_several_addresses, .arg = s->lost, .tries_all = s->dial.has_skipped};
+    standard_fds_reserve();
     s->waits = mysql_real_connect_start(&connected, s->conn, to->host, to->user, to->passwd, NULL, to->port,
                                         to->unix_socket, 0);
     mariadb_status_take_step(s, connected, now);

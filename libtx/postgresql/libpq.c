@@ -10,6 +10,7 @@
 #include "libtx/postgresql/reconnect.h"
 #include "libtx/postgresql/status.h"
 #include "libtx/shared/util/err.h"
+#include "libtx/shared/util/standard_fds.h"
 #include "libtx/txn/run.h"
 
 enum { COPY_END_MS = 1000 /* a pooler may send the end of a reply apart from its last result */ };
@@ -95,6 +96,7 @@ static void pg_quiesce(PGconn *conn, uint64_t deadline_ms)
     bool pipeline = PQpipelineStatus(conn) != PQ_PIPELINE_OFF;
     char why[256];
 
+    standard_fds_reserve();
     if (cancel != NULL)
         (void)PQcancel(cancel, why, sizeof why);
     PQfreeCancel(cancel);
@@ -537,6 +539,7 @@ static void pg_cancel_statement(void *link, uint64_t statement)
     char error[256];
 
     (void)statement;
+    standard_fds_reserve();
     if (l->cancel != NULL && !l->watch->has_left)
         (void)PQcancel(l->cancel, error, sizeof error);
 }

@@ -5,6 +5,7 @@
 #include "libtx/postgresql/libpq_internal.h"
 #include "libtx/postgresql/reconnect.h"
 #include "libtx/shared/util/err.h"
+#include "libtx/shared/util/standard_fds.h"
 #include "libtx/shared/util/thread.h"
 #include "libtx/txn/run.h"
 
@@ -195,6 +196,7 @@ static void pg_send_cancel(void *cancel)
 {
     char error[256];
 
+    standard_fds_reserve();
     (void)PQcancel(cancel, error, sizeof error);
 }
 

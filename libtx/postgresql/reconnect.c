@@ -7,6 +7,7 @@
 
 #include "libtx/postgresql/query.h"
 #include "libtx/shared/util/err.h"
+#include "libtx/shared/util/standard_fds.h"
 #include "libtx/txn/run.h"
 
 enum { SAVED_KIND, SAVED_NAME, SAVED_VALUE, SAVED_TYPES };
@@ -128,6 +129,7 @@ static void reset_connection(PGconn *conn, uint64_t deadline_ms)
     for (const PQconninfoOption *o = options; o != NULL && o->keyword != NULL; o++)
         has_limit |= strcmp(o->keyword, "connect_timeout") == 0 && o->val != NULL;
     PQconninfoFree(options);
+    standard_fds_reserve();
     if (has_limit) {
         PQreset(conn); /* only this call goes on to the next host after that time */
     } else if (PQresetStart(conn)) {

@@ -9,6 +9,7 @@
 #include "libtx/postgresql/pgpool.h"
 #include "libtx/postgresql/query.h"
 #include "libtx/shared/net/dial.h"
+#include "libtx/shared/util/standard_fds.h"
 
 enum {
     STATUS_CONNECT_MS = 3000, /* time limit for connecting to one address and getting an answer */
@@ -79,6 +80,7 @@ static void pg_status_connect(struct pg_status *s, uint64_t now)
 {
     s->dial = (struct dial){
         .has_several = pg_status_has_several_addresses, .arg = s, .tries_all = s->dial.has_skipped};
+    standard_fds_reserve();
     s->conn = PQconnectStartParams(s->keywords, s->values, 0);
     s->polling = PGRES_POLLING_WRITING;
     s->again_ms = now + STATUS_CONNECT_MS;

@@ -11,6 +11,7 @@
 
 #include "libtx/client/client.h"
 #include "libtx/shared/util/conf.h"
+#include "libtx/shared/util/standard_fds.h"
 #include "libtx/txbench/bench_books.h"
 #include "libtx/txbench/bench_journal.h"
 #include "libtx/txbench/bench_large.h"
@@ -500,6 +501,7 @@ int main(int argc, char **argv)
     struct tx_error e;
     bool ok;
 
+    standard_fds_reserve();
     if (conf_load(keys, "txbench", "Measures the cost of an atomic transfer between databases. See txbench(8).",
                   NULL, argc, argv, &e) != TX_OK) {
         fprintf(stderr, "txbench: %s\n", e.msg);

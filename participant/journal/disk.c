@@ -13,6 +13,7 @@
 
 #include "libtx/shared/util/durable.h"
 #include "libtx/shared/util/err.h"
+#include "libtx/shared/util/standard_fds.h"
 
 static int disk_result(int rc)
 {
@@ -21,6 +22,7 @@ static int disk_result(int rc)
 
 static int disk_open(struct journal_disk *d, const char *name, bool creates)
 {
+    standard_fds_reserve();
     return disk_result(openat(d->directory, name, O_RDWR | O_CLOEXEC | (creates ? O_CREAT | O_EXCL : 0), 0600));
 }
 
@@ -108,6 +110,7 @@ int journal_disk_open(struct journal_disk *d, const char *path, struct tx_error 
 {
     *d = (struct journal_disk){disk_open, disk_close,  disk_read, disk_write,  disk_sync, disk_sync_names,
                                disk_find, disk_rename, disk_link, disk_remove, disk_list, -1};
+    standard_fds_reserve();
     if (durable_make_directory(path, 0700) == 0)
         d->directory = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (d->directory >= 0 && flock(d->directory, LOCK_EX | LOCK_NB) == 0)

@@ -21,6 +21,7 @@
 #include "libtx/shared/util/clock.h"
 #include "libtx/shared/util/err.h"
 #include "libtx/shared/util/log.h"
+#include "libtx/shared/util/standard_fds.h"
 #include "libtx/shared/util/thread.h"
 #include "participant/agent/agent.h"
 #include "participant/service/participant.h"
@@ -271,6 +272,7 @@ int tx_participant_open(tx_participant **out, const struct tx_participant_option
         return rc;
     settings =
         (struct client_settings){options->coordinators, options->identity, options->keys, options->insecure};
+    standard_fds_reserve();
     p = participant_new();
     if (p == NULL)
         return err_set(error, TX_ENOMEM, "out of memory");

@@ -20,6 +20,7 @@
 #include "libtx/shared/net/keys.h"
 #include "libtx/shared/protocol/node_number.h"
 #include "libtx/shared/util/conf.h"
+#include "libtx/shared/util/standard_fds.h"
 
 struct command {
     const char *name, *operands; /* printed in the usage text */
@@ -502,6 +503,7 @@ int main(int argc, char **argv)
     enum exit_status status = EXIT_DONE;
     struct tx_error e;
 
+    standard_fds_reserve();
     if (arguments_read(argc, argv, &command, &e) != TX_OK || arguments_complete(&e) != TX_OK) {
         complain("%s", e.msg);
         status = EXIT_USAGE;

@@ -1,6 +1,7 @@
 /* exec: connects, runs the plan's steps in one transaction, and ends it. It never retries. */
 #include "coordinator/txadmin/exec/exec.h"
 
+#include <signal.h>
 #include <sys/param.h>
 #include <unistd.h>
 
@@ -149,7 +150,7 @@ enum exit_status cmd_exec(const struct arguments *a)
     struct runner r = {0};
     enum exit_status status;
 
-    outcome_protect_output();
+    signal(SIGPIPE, SIG_IGN); /* finish the transaction even if the output's reader has left */
     if (prepare_plan(a, timeout_ms, &client, &o.error) == TX_OK &&
         runner_begin(&r, a->plan, client, timeout_ms, &o.error) == TX_OK)
         run_transaction(&r, a->plan, &o);

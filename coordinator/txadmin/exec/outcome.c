@@ -1,8 +1,6 @@
 /* outcome: judges the transaction's end, and prints the error and the last line of txadmin exec. */
 #include "coordinator/txadmin/exec/outcome.h"
 
-#include <fcntl.h>
-#include <signal.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -23,18 +21,6 @@ static const struct {
     [TX_RESULT_ROLLED_BACK] = {"rolled_back", "Rolled back"},
     [TX_RESULT_UNKNOWN] = {"unknown", "Outcome unknown"},
 };
-
-void outcome_protect_output(void)
-{
-    int fd;
-
-    signal(SIGPIPE, SIG_IGN);
-    do
-        fd = open("/dev/null", O_RDONLY);
-    while (fd >= 0 && fd <= STDERR_FILENO);
-    if (fd >= 0)
-        close(fd);
-}
 
 void outcome_take_commit(struct exec_outcome *o, int rc, const struct tx_error *e)
 {

@@ -15,8 +15,6 @@ struct exec_outcome {
     cJSON *results;               /* NULL without --json */
 };
 
-/* Call this before anything is opened. A closed output then neither ends the process nor leads to a socket. */
-void outcome_protect_output(void);
 /* These take the result of the transaction's end. Before a rollback, o->error is the failed step's, if any. */
 void outcome_take_commit(struct exec_outcome *o, int rc, const struct tx_error *e);
 void outcome_take_rollback(struct exec_outcome *o, int rc, const struct tx_error *e);

@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "libtx/client/requests/servers_internal.h"
+#include "libtx/shared/util/standard_fds.h"
 #include "libtx/shared/util/thread.h"
 
 /* the mutex */
@@ -68,6 +69,7 @@ struct waiter *waiter_new(struct rpcs *cs)
     if (w == NULL)
         return NULL;
     w->rpcs = cs;
+    standard_fds_reserve();
     w->fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
     if (w->fd < 0) {
         free(w);

@@ -11,6 +11,7 @@
 
 #include "libtx/shared/util/clock.h"
 #include "libtx/shared/util/err.h"
+#include "libtx/shared/util/standard_fds.h"
 #include "libtx/shared/util/thread.h"
 
 enum { GRACE_MS = 1000, CUTOFF_LEAST_MS = 200 };
@@ -170,7 +171,7 @@ void expiry_set_timeout(struct expiry *x, uint32_t timeout_ms)
 int expiry_add(struct expiry *x, int socket, struct tx_error *e)
 {
     struct expiry_target *target = malloc(sizeof *target);
-    int duplicate = target != NULL ? fcntl(socket, F_DUPFD_CLOEXEC, 0) : -1;
+    int duplicate = target != NULL ? fcntl(socket, F_DUPFD_CLOEXEC, STANDARD_FDS) : -1;
 
     if (duplicate < 0) {
         free(target);
@@ -222,8 +223,9 @@ void expiry_start_cutoff(struct expiry_cutoff *c, struct expiry_timer *timer, in
 {
     uint64_t earliest_ms = clock_now_ms() + CUTOFF_LEAST_MS;
 
-    *c = (struct expiry_cutoff){
-        .timer = timer, .socket = fcntl(socket, F_DUPFD_CLOEXEC, 0), .due_ms = MAX(deadline_ms, earliest_ms)};
+    *c = (struct expiry_cutoff){.timer = timer,
+                                .socket = fcntl(socket, F_DUPFD_CLOEXEC, STANDARD_FDS),
+                                .due_ms = MAX(deadline_ms, earliest_ms)};
     if (c->socket < 0)
         return;
     c->cancel_state = thread_block_cancel();

@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "libtx/shared/protocol/protocol.h"
+#include "libtx/shared/util/standard_fds.h"
 #include "libtx/shared/util/thread.h"
 
 /* Addresses */
@@ -191,6 +192,7 @@ int endpoint_look_up(const struct endpoint *p)
 {
     int fds[2];
 
+    standard_fds_reserve();
     if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC | SOCK_NONBLOCK, 0, fds) != 0)
         return -1;
     if (look_up_start(p, fds[1]))

@@ -15,6 +15,7 @@
 
 #include "libtx/shared/net/address.h"
 #include "libtx/shared/util/buf.h"
+#include "libtx/shared/util/standard_fds.h"
 
 enum {
     STREAM_PAUSE_MS = 20,      /* first pause after a failed connect; doubles each time */
@@ -168,6 +169,7 @@ static bool stream_connect(struct stream *s)
     const union socket_address *to = &s->endpoint.found[s->at];
     int buffer = STREAM_BUFFER;
 
+    standard_fds_reserve();
     s->socket = socket(to->any.sa_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
     if (s->socket < 0 || !endpoint_bind(&s->endpoint, s->socket, to->any.sa_family))
         return false;
@@ -414,6 +416,7 @@ static bool stream_open_descriptors(struct stream *s)
 {
     struct epoll_event event = {.events = EPOLLIN};
 
+    standard_fds_reserve();
     s->epoll = epoll_create1(EPOLL_CLOEXEC);
     s->timer = timerfd_create(CLOCK_MONOTONIC, TFD_CLOEXEC | TFD_NONBLOCK);
     return s->epoll >= 0 && s->timer >= 0 && epoll_ctl(s->epoll, EPOLL_CTL_ADD, s->timer, &event) == 0;

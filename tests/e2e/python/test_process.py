@@ -244,6 +244,16 @@ def test_the_program_dies_in_its_commit(point, expected):
     assert balances() == expected
 
 
+def test_no_socket_replaces_a_closed_standard_descriptor():
+    python("-c", """
+import os
+from assent._native.system import copy_socket, open_socket_pair
+os.closerange(0, 3)
+pair = open_socket_pair()
+os._exit(min(*pair, copy_socket(pair[0])) < 3)
+""")
+
+
 @pytest.mark.parametrize("soname, advice", [("libtx.so.absent", "libtx0"), ("libc.so.6", "Upgrade libtx")])
 def test_no_suitable_libtx(monkeypatch, soname, advice):
     monkeypatch.setattr(assent._native.libtx, "SONAME", soname)

@@ -16,6 +16,7 @@ from typing import Any
 
 POLLIN, POLLOUT = 1, 4  # gevent has these values on Windows too
 F_DUPFD_CLOEXEC = 1030
+STANDARD_FDS = 3
 
 
 def find_unpatched(module: str, name: str) -> Any:
@@ -52,7 +53,12 @@ def read_clock_ms() -> int:
 
 
 def open_socket_pair() -> list[int]:
-    return [end.detach() for end in socket.socketpair()]
+    """Avoid the numbers of closed standard descriptors, or the program's output would go into the pair."""
+    first, second = socket.socketpair()
+    if min(first.fileno(), second.fileno()) >= STANDARD_FDS:
+        return [first.detach(), second.detach()]
+    with first, second:  # Keep these numbers taken meanwhile.
+        return open_socket_pair()
 
 
 if sys.platform == "linux":
@@ -66,7 +72,7 @@ if sys.platform == "linux":
         return not _libc.poll(ctypes.byref(_PollFd(fd, POLLIN)), 1, 0)
 
     def copy_socket(fd: int) -> int:
-        copy: int = _libc.fcntl(fd, F_DUPFD_CLOEXEC, 0)
+        copy: int = _libc.fcntl(fd, F_DUPFD_CLOEXEC, STANDARD_FDS)
         if copy < 0:
             raise OSError(number := ctypes.get_errno(), os.strerror(number))
         return copy
