@@ -152,7 +152,9 @@ static void node_serve(void)
 static void on_fatal(void *ctx, const struct tx_error *e)
 {
     (void)ctx;
-    log_line(LOG_ERROR, "fatal", "error=\"%s\" data_dir=%s", e->msg, settings->data_dir);
+    log_vital_line(LOG_ERROR, "fatal", "error=\"%s\" data_dir=%s", e->msg, settings->data_dir);
+    audit_drain(node.audit);
+    log_drain();
     _exit(EXIT_FAILURE);
 }
 
@@ -286,7 +288,7 @@ static void on_signal(uv_signal_t *handle, int number)
         return;
     node.stopping = true;
     process_notify("STOPPING=1");
-    log_line(LOG_INFO, "stopping", "signal=%s", number == SIGTERM ? "SIGTERM" : "SIGINT");
+    log_vital_line(LOG_INFO, "stopping", "signal=%s", number == SIGTERM ? "SIGTERM" : "SIGINT");
     if (!leader_is_active(node.leader) || group_voters(node.group) < 2) {
         node_close();
         return;
@@ -667,7 +669,7 @@ static int node_check(struct tx_error *e)
     if (rc == TX_OK)
         rc = read_backup(e);
     if (rc == TX_OK)
-        rc = audit_check(settings->audit_log, e);
+        rc = audit_file_check(settings->audit_log, e);
     if (rc == TX_OK)
         rc = authenticator_start(e);
     authenticator_release(&node.authenticator);
@@ -708,6 +710,8 @@ int main(int argc, char **argv)
                                 process_has_low_port(settings->http.listen),
                             &e);
     if (rc == TX_OK)
+        rc = log_start(&e);
+    if (rc == TX_OK)
         rc = node_prepare(&e);
     if (rc == TX_OK)
         rc = await_own_names(&is_stopped, &e);
@@ -729,12 +733,13 @@ int main(int argc, char **argv)
     uv_run(&node.loop, UV_RUN_DEFAULT);
     node_release();
     if (rc == TX_OK)
-        log_line(LOG_INFO, "stopped", "data_dir=%s", settings->data_dir);
+        log_vital_line(LOG_INFO, "stopped", "data_dir=%s", settings->data_dir);
 
 out:
     if (rc != TX_OK)
-        fprintf(stderr, "txcoordd: %s\n", e.msg);
+        log_plain_text("txcoordd: %s", e.msg);
     restore_free(node.restore);
     settings_release();
+    log_stop();
     return rc == TX_OK ? EXIT_SUCCESS : EXIT_FAILURE;
 }

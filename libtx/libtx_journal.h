@@ -70,7 +70,8 @@ struct tx_store {
 
 /* Opens or creates the journal, applies the commits that the store lacks, reserves the changes of prepared
  * branches, and starts a thread that serves the resource. Pass sizeof *store as `size`. The arguments are
- * copied. Without options.log, the log goes to standard error. Errors, besides those of tx_participant_open():
+ * copied. Without options.log, a second thread writes the log to standard error, and drops lines if its reader
+ * hangs. Errors, besides those of tx_participant_open():
  * TX_ELOCKED   the journal is already open. A standby should call this again later
  * TX_ECORRUPT  the journal is damaged
  * TX_EPROTO    a later release wrote the journal

@@ -104,7 +104,7 @@ struct tx_participant_options {
     unsigned scan_interval_ms; /* time between two calls of list_in_doubt [1000] */
     /* Receives log messages for the operator, each a line of key=value pairs without a newline. libtx calls it
      * on whatever thread is inside libtx, and holds its lock meanwhile. So this function must not call anything
-     * here, nor wait for a thread that may do so. [no log] */
+     * here, and must not block: commits wait for it. [no log] */
     void (*log)(void *arg, const char *line);
     void *log_arg;
     /* As in struct tx_client_options; the key needs the role "agent" for this resource. */

@@ -71,7 +71,8 @@ static void run_leave_workers(uv_timer_t *timer)
                  "state=timeout cancels=%u text=\"PostgreSQL has not confirmed these cancels; if the agent's "
                  "statements still run there, call pg_terminate_backend()\"",
                  n_cancels);
-    log_line(LOG_INFO, "stopped", "agent=%s", run->agent.options.name);
+    log_vital_line(LOG_INFO, "stopped", "agent=%s", run->agent.options.name);
+    log_drain();
     _exit(EXIT_SUCCESS);
 }
 
@@ -97,7 +98,7 @@ static void run_signal(uv_signal_t *handle, int number)
 
     if (run->agent.closing)
         return;
-    log_line(LOG_INFO, "stopping", "signal=%d", number);
+    log_vital_line(LOG_INFO, "stopping", "signal=%d", number);
     if (run->agent.stopping) {
         run_stop(run);
         return;
@@ -219,7 +220,7 @@ static int run_serve(struct run *run, const struct agent_options *options, struc
     if (rc == TX_OK && !is_stopped)
         rc = run_loop(run, options, e);
     if (rc == TX_OK)
-        log_line(LOG_INFO, "stopped", "agent=%s", options->name);
+        log_vital_line(LOG_INFO, "stopped", "agent=%s", options->name);
     return rc;
 }
 
@@ -233,6 +234,8 @@ static int run_agent(struct tx_error *e)
     /* A check keeps root's rights, so that it can read the service user's files. */
     if (rc == TX_OK && !conf.is_check)
         rc = process_harden(process_has_low_port(options.listen) || process_has_low_port(conf.http.listen), e);
+    if (rc == TX_OK && !conf.is_check)
+        rc = log_start(e);
     if (rc == TX_OK)
         rc = connections_limit(conf.max_connections, e);
     if (rc == TX_OK)
@@ -260,7 +263,8 @@ int main(int argc, char **argv)
     if (rc == TX_OK)
         rc = run_agent(&e);
     if (rc != TX_OK)
-        fprintf(stderr, "txagentd: %s\n", e.msg);
+        log_plain_text("txagentd: %s", e.msg);
     agent_config_release(&conf);
+    log_stop();
     return rc == TX_OK ? EXIT_SUCCESS : EXIT_FAILURE;
 }

@@ -191,6 +191,11 @@ static int run_command(struct admin_request *rq)
     replog_get_status(rq->with->replog, &log);
     if (log.is_transferring && (rq->command->waits & WAIT_LOG) != 0)
         return err_set(&rq->error, TX_EBUSY, "the leadership is being transferred");
+    if (admin_request_is_act(rq) && audit_is_stalled(rq->with->audit) && !admin_continues_backup(rq))
+        return err_set(&rq->error, TX_EBUSY,
+                       "node %" PRIu64
+                       " cannot write its audit log; check the reader of its log, or the disk of audit_log",
+                       log.node_id);
     return rq->command->run(rq, &rq->error);
 }
 

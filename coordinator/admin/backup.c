@@ -279,6 +279,15 @@ int admin_snapshot_close(struct admin_request *rq, struct tx_error *e)
     return run_point(rq, POINT_CLOSE, e);
 }
 
+bool admin_continues_backup(const struct admin_request *rq)
+{
+    admin_run run = rq->command->run;
+
+    if (run == admin_backup || run == admin_salvage)
+        return admin_request_number(rq, "at", 0) != 0;
+    return run == admin_point_ledger || run == admin_snapshot_keep || run == admin_snapshot_close;
+}
+
 /* confirm_restore: {} -> {} */
 int admin_confirm_restore(struct admin_request *rq, struct tx_error *e)
 {

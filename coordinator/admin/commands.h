@@ -86,6 +86,8 @@ int admin_point_ledger(struct admin_request *rq, struct tx_error *e);
 int admin_snapshot_open(struct admin_request *rq, struct tx_error *e);
 int admin_snapshot_keep(struct admin_request *rq, struct tx_error *e);
 int admin_snapshot_close(struct admin_request *rq, struct tx_error *e);
+/* Whether the request belongs to a backup, restore point or snapshot that has already begun. */
+bool admin_continues_backup(const struct admin_request *rq);
 
 /* node.c */
 

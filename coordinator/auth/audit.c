@@ -1,18 +1,11 @@
 /* audit: formats audit lines and writes them, and limits the lines about repeated denials. */
 #include "coordinator/auth/audit.h"
 
-#include <errno.h>
-#include <fcntl.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
-#include <time.h>
-#include <unistd.h>
 
-#include "libtx/shared/daemon/dry_run.h"
-#include "libtx/shared/util/file_error.h"
 #include "libtx/shared/util/log.h"
 #include "libtx/shared/util/utf8.h"
 
@@ -148,7 +141,7 @@ void audit_format(const struct audit_entry *entry, char out[AUDIT_LINE])
     put_pair(&l, "error", entry->error);
 }
 
-/* The audit file */
+/* Opening and writing */
 
 /* Counts repetitions of one denial: the same action, tried with the same key. */
 struct repeat {
@@ -159,55 +152,22 @@ struct repeat {
 };
 
 struct audit {
-    char *path; /* the audit file, owned; NULL if the lines go to the daemon's log */
-    int fd;
-    bool torn;                        /* the last line was written only in part */
+    struct audit_file *file;          /* NULL if the lines go to the daemon's log */
     struct repeat firsts[AUDIT_KEYS]; /* for each known key, counts the first action that it was denied */
     struct repeat repeats[AUDIT_REPEATS];
     struct repeat others; /* counts the denials that got no counter of their own */
     struct lockouts lockouts;
 };
 
-/* O_NONBLOCK: if the path is a pipe, open() must not wait for a reader. */
-static int open_file(const char *path, struct tx_error *e)
-{
-    int fd = open(path, O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC | O_NOCTTY | O_NONBLOCK, 0600);
-    struct stat st;
-
-    if (fd < 0)
-        return err_set(e, TX_EIO, "audit_log %s: %s", path, file_error_text(path, errno));
-    if (fstat(fd, &st) == 0 && S_ISREG(st.st_mode))
-        return fd;
-    close(fd);
-    return err_set(e, TX_EINVAL, "audit_log %s: is not a file", path);
-}
-
-int audit_check(const char *path, struct tx_error *e)
-{
-    struct stat st;
-
-    if (path == NULL)
-        return TX_OK;
-    if (dry_run_create(path) < 0 || (access(path, W_OK) < 0 && errno != ENOENT))
-        return err_set(e, TX_EIO, "audit_log %s: %s", path, file_error_text(path, errno));
-    if (stat(path, &st) == 0 && !S_ISREG(st.st_mode))
-        return err_set(e, TX_EINVAL, "audit_log %s: is not a file", path);
-    return TX_OK;
-}
-
 int audit_open(struct audit **out, const char *path, struct tx_error *e)
 {
     struct audit *a = calloc(1, sizeof *a);
-    int rc = TX_OK;
+    int rc;
 
-    if (a == NULL || (path != NULL && (a->path = strdup(path)) == NULL)) {
-        free(a);
+    if (a == NULL)
         return err_set(e, TX_ENOMEM, "out of memory");
-    }
-    a->fd = path != NULL ? open_file(path, e) : -1;
-    if (path != NULL && a->fd < 0) {
-        rc = a->fd;
-        free(a->path);
+    rc = path != NULL ? audit_file_open(&a->file, path, e) : TX_OK;
+    if (rc != TX_OK) {
         free(a);
         return rc;
     }
@@ -217,55 +177,19 @@ int audit_open(struct audit **out, const char *path, struct tx_error *e)
 
 void audit_reopen(struct audit *a)
 {
-    struct tx_error e;
-    int fd;
-
-    if (a->path == NULL)
-        return;
-    fd = open_file(a->path, &e);
-    if (fd < 0) {
-        log_line(LOG_ERROR, "audit-failed", "error=\"%s\" text=\"still writing to the old file\"", e.msg);
-        return;
-    }
-    close(a->fd);
-    a->fd = fd;
-    a->torn = false;
+    if (a->file != NULL)
+        audit_file_reopen(a->file);
 }
 
-/* Writing */
-
-static size_t put_time(char *out, size_t size)
+bool audit_is_stalled(struct audit *a)
 {
-    struct timespec now;
-    struct tm utc;
-    size_t n;
-
-    clock_gettime(CLOCK_REALTIME, &now);
-    gmtime_r(&now.tv_sec, &utc);
-    n = strftime(out, size, "%Y-%m-%dT%H:%M:%S", &utc);
-    return n + (size_t)snprintf(out + n, size - n, ".%03ldZ ", now.tv_nsec / 1000000);
+    return a->file != NULL ? audit_file_is_stalled(a->file) : log_is_stalled();
 }
 
-/* If the previous write was cut short, starts with a newline, so that the two lines stay apart. */
-static bool write_line(struct audit *a, const char *text)
+void audit_drain(struct audit *a)
 {
-    char line[AUDIT_LINE + 64];
-    size_t n = 0;
-    ssize_t written;
-
-    if (a->torn)
-        line[n++] = '\n';
-    n += put_time(line + n, sizeof line - n);
-    n += (size_t)snprintf(line + n, sizeof line - n, "%s\n", text);
-    written = write(a->fd, line, n);
-    if (written == (ssize_t)n) {
-        a->torn = false;
-        return true;
-    }
-    if (written >= 0)
-        errno = ENOSPC;
-    a->torn = a->torn || written > 0;
-    return false;
+    if (a->file != NULL)
+        audit_file_drain(a->file);
 }
 
 static void emit(struct audit *a, const struct audit_entry *entry)
@@ -273,12 +197,10 @@ static void emit(struct audit *a, const struct audit_entry *entry)
     char text[AUDIT_LINE];
 
     audit_format(entry, text);
-    if (a->fd >= 0) {
-        if (write_line(a, text))
-            return;
-        log_line(LOG_ERROR, "audit-failed", "file=%s error=\"%s\"", a->path, strerror(errno));
-    }
-    log_line(LOG_AUDIT, "audit", "%s", text);
+    if (a->file != NULL)
+        audit_file_write(a->file, text);
+    else
+        log_vital_line(LOG_AUDIT, "audit", "%s", text);
 }
 
 /* Counting repeated denials */
@@ -424,20 +346,26 @@ static void repeats_report_due(struct audit *a, struct repeat *repeats, size_t n
     }
 }
 
-void audit_tick(struct audit *a, uint64_t now)
+static void report_denials(struct audit *a, uint64_t now)
 {
     repeats_report_due(a, a->firsts, AUDIT_KEYS, now);
     repeats_report_due(a, a->repeats, AUDIT_REPEATS, now);
     repeats_report_due(a, &a->others, 1, now);
 }
 
+/* Keeps counting during a stall. No counter is freed then, so each causes at most one waiting line. */
+void audit_tick(struct audit *a, uint64_t now)
+{
+    if (!audit_is_stalled(a))
+        report_denials(a, now);
+}
+
 void audit_close(struct audit *a)
 {
     if (a == NULL)
         return;
-    audit_tick(a, UINT64_MAX);
-    if (a->fd >= 0)
-        close(a->fd);
-    free(a->path);
+    report_denials(a, UINT64_MAX);
+    if (a->file != NULL)
+        audit_file_close(a->file);
     free(a);
 }

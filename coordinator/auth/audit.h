@@ -5,14 +5,15 @@
  * 2026-11-27T19:39:24.123Z name=ops key=pJ0vXXa1 act=resolve what=… verdict=commit outcome=ok
  *
  * No value can forge a line or a key=value pair: every value with special characters is quoted and escaped. The
- * line is written before the answer is sent. Repeated denials are counted and reported once a second, so that
- * hostile traffic cannot fill the disk. */
+ * line is written before the answer is sent, if the destination keeps up (spool.h). Repeated denials are
+ * counted and reported once a second, so that hostile traffic cannot fill the disk. */
 #ifndef ASSENT_AUTH_AUDIT_H
 #define ASSENT_AUTH_AUDIT_H
 
 #include <stddef.h>
 #include <stdint.h>
 
+#include "coordinator/auth/audit_file.h"
 #include "libtx/shared/net/keys.h"
 #include "libtx/shared/protocol/protocol.h"
 #include "libtx/shared/util/err.h"
@@ -20,7 +21,6 @@
 enum {
     LOCKOUT_LIMIT = 8,      /* when the list is full, a new program replaces the least recently refused one */
     LOCKOUT_MS = 600000,    /* a program is listed for this long after its last attempt */
-    AUDIT_LINE = 4096,      /* bytes of a line, including its NUL */
     AUDIT_MORE = 3,         /* limit of extra key=value pairs in an audit line */
     AUDIT_WINDOW_MS = 1000, /* time between two lines about the same denial */
     AUDIT_KEYS = 64,        /* counters reserved for known keys, one for each key's first denied action */
@@ -70,11 +70,9 @@ void audit_format(const struct audit_entry *entry, char out[AUDIT_LINE]);
 
 struct audit;
 
-/* Opens the audit log. Appends to `path`, or creates it with mode 0600. If `path` is NULL, the lines go to the
- * daemon's log. Returns TX_EIO, TX_ENOMEM, or TX_EINVAL if the path is not a regular file. */
+/* Opens the audit log, with the errors of audit_file_open(). If `path` is NULL, the lines go to the daemon's
+ * log. */
 int audit_open(struct audit **out, const char *path, struct tx_error *e);
-/* Returns the error that audit_open() would, but neither opens nor creates the file. */
-int audit_check(const char *path, struct tx_error *e);
 /* Writes the denials that are counted and not reported yet, and frees `a`, which may be NULL. */
 void audit_close(struct audit *a);
 /* Opens the file again after it was renamed (SIGHUP). If that fails, keeps writing to the old file and reports
@@ -84,6 +82,10 @@ void audit_reopen(struct audit *a);
 /* Writes a line. `now` is monotonic, in milliseconds. If the file cannot be written, the line and the reason go
  * to the daemon's log. */
 void audit_write(struct audit *a, uint64_t now, const struct audit_entry *entry);
+/* Whether the destination hangs. Begin no action meanwhile, because a kill would leave it unrecorded. */
+bool audit_is_stalled(struct audit *a);
+/* Writes the lines that wait for the file. Call it before an exit without audit_close(). */
+void audit_drain(struct audit *a);
 /* Returns the programs that were recently refused. */
 const struct lockouts *audit_lockouts(const struct audit *a);
 /* Drops the agent from the refused programs, because it now serves, perhaps with another key. */

@@ -16,6 +16,7 @@
 #include "libtx/shared/util/clock.h"
 #include "libtx/shared/util/err.h"
 #include "libtx/shared/util/log.h"
+#include "libtx/shared/util/spool.h"
 #include "libtx/shared/util/thread.h"
 #include "participant/journal/applier.h"
 #include "participant/journal/orphans.h"
@@ -39,6 +40,7 @@ struct tx_journal {
     tx_participant *participant;
     void (*log)(void *arg, const char *line);
     void *log_arg;
+    struct spool *spool; /* writes to standard error; NULL if the program takes the lines itself */
     pthread_t thread;
     int stop_fd; /* becomes readable to end the thread */
 };
@@ -59,10 +61,9 @@ static uint64_t random_number(void)
     return n;
 }
 
-static void print_line(void *arg, const char *line)
+static void print_line(void *spool, const char *line)
 {
-    (void)arg;
-    fprintf(stderr, "%s\n", line);
+    spool_put(spool, line, false);
 }
 
 /* Takes the lock for the journal's own work, unless this thread has it. */
@@ -274,6 +275,8 @@ static void journal_free(tx_journal *j)
     if (j->stop_fd >= 0)
         close(j->stop_fd);
     journal_turns_release(&j->turns);
+    if (j->spool != NULL && spool_stop(j->spool, SPOOL_PATIENCE_MS))
+        spool_free(j->spool);
     free(j);
 }
 
@@ -285,7 +288,13 @@ static int journal_start(tx_journal *j, struct tx_participant_options options, c
     const struct tx_participant_callbacks callbacks = {j, on_prepare, on_commit, on_rollback, on_list, on_exec};
     int rc = journal_disk_open(&j->disk, path, e);
 
-    j->log = options.log = options.log != NULL ? options.log : print_line;
+    if (rc == TX_OK && options.log == NULL) {
+        if (log_open_spool(&j->spool, e) != TX_OK)
+            return TX_ENOMEM;
+        options.log = print_line;
+        options.log_arg = j->spool;
+    }
+    j->log = options.log;
     j->log_arg = options.log_arg;
     if (rc == TX_OK) {
         journal_lock(j);

@@ -125,7 +125,7 @@ static void on_name_signal(uv_signal_t *handle, int number)
 {
     struct name_wait *w = handle->data;
 
-    log_line(LOG_INFO, "stopping", "signal=%d", number);
+    log_vital_line(LOG_INFO, "stopping", "signal=%d", number);
     w->is_stopped = true;
     wait_end(w);
 }

@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "libtx/shared/net/channel.h"
+#include "libtx/shared/util/log.h"
 
 enum { SCRAPE_LABELS_SIZE = 192, SCRAPE_LINE_SIZE = 512 };
 
@@ -98,6 +99,8 @@ void scrape_begin(struct scrape *s, const char *program, int64_t started_s)
     scrape_number(s, "assent_received_messages_total", n.received_messages,
                   "Messages received, apart from HTTP.");
     scrape_number(s, "assent_received_bytes_total", n.received_bytes, "Size of the messages received.");
+    scrape_number(s, "assent_dropped_lines_total", log_count_dropped(),
+                  "Log lines that were dropped because standard error was not read.");
 }
 
 void scrape_send(struct scrape *s, const struct http_request *request)

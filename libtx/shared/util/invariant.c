@@ -1,8 +1,9 @@
 /* invariant: ends a daemon whose invariant is broken, and leaves any other process running. */
 #include "libtx/shared/util/invariant.h"
 
-#include <stdio.h>
 #include <stdlib.h>
+
+#include "libtx/shared/util/log.h"
 
 static bool is_fatal;
 
@@ -19,6 +20,7 @@ void invariant_report(const char *condition, const char *function)
 
 void invariant_abort(const char *condition, const char *function)
 {
-    fprintf(stderr, "%s: the invariant \"%s\" is broken; please report this bug\n", function, condition);
+    log_plain_text("%s: the invariant \"%s\" is broken; please report this bug", function, condition);
+    log_drain();
     abort();
 }

@@ -1,6 +1,9 @@
 /* log: formats log lines so that no value can forge a pair, and writes them. */
 #include "libtx/shared/util/log.h"
 
+#include <errno.h>
+#include <inttypes.h>
+#include <poll.h>
 #include <stdarg.h>
 #include <stdbool.h>
 #include <stdint.h>
@@ -9,8 +12,11 @@
 #include <string.h>
 #include <sys/types.h>
 #include <time.h>
+#include <unistd.h>
 
+#include "libtx/shared/util/err.h"
 #include "libtx/shared/util/invariant.h"
+#include "libtx/shared/util/spool.h"
 #include "libtx/shared/util/utf8.h"
 
 enum {
@@ -199,6 +205,7 @@ void log_vformat(char *out, size_t size, const char *format, va_list args)
 static const char *const level_names[] = {"error", "warn", "info", "debug", "audit"};
 static const char *log_program = "assent";
 static int log_max = -1;
+static struct spool *log_spool; /* NULL: each thread writes its own lines */
 /* The sink is per thread, because a program may embed several independent participants. */
 static _Thread_local void (*log_sink)(void *arg, const char *line);
 static _Thread_local void *log_sink_arg;
@@ -231,12 +238,20 @@ static bool is_written(enum log_level level)
     return most >= 0 && (level == LOG_AUDIT || (int)level <= most);
 }
 
-void log_line(enum log_level level, const char *event, const char *format, ...)
+static void send_to_stderr(const char *line, bool is_vital)
+{
+    if (log_spool != NULL)
+        spool_put(log_spool, line, is_vital);
+    else
+        fprintf(stderr, "%s\n", line);
+}
+
+__attribute__((format(printf, 4, 0))) static void log_vline(enum log_level level, bool is_vital,
+                                                            const char *event, const char *format, va_list args)
 {
     struct timespec now;
     struct tm utc;
     char line[LINE_SIZE], when[32];
-    va_list args;
     int n;
 
     if (!is_written(level))
@@ -246,13 +261,40 @@ void log_line(enum log_level level, const char *event, const char *format, ...)
     strftime(when, sizeof when, "%Y-%m-%dT%H:%M:%S", &utc);
     n = snprintf(line, sizeof line, "%s.%03ldZ %s %s event=%s ", when, now.tv_nsec / 1000000, log_program,
                  level_names[level], event);
-    va_start(args, format);
     log_vformat(line + n, sizeof line - (size_t)n, format, args);
-    va_end(args);
     if (log_sink != NULL)
         log_sink(log_sink_arg, line);
     else
-        fprintf(stderr, "%s\n", line);
+        send_to_stderr(line, is_vital);
+}
+
+void log_line(enum log_level level, const char *event, const char *format, ...)
+{
+    va_list args;
+
+    va_start(args, format);
+    log_vline(level, false, event, format, args);
+    va_end(args);
+}
+
+void log_vital_line(enum log_level level, const char *event, const char *format, ...)
+{
+    va_list args;
+
+    va_start(args, format);
+    log_vline(level, true, event, format, args);
+    va_end(args);
+}
+
+void log_plain_text(const char *format, ...)
+{
+    char line[LINE_SIZE];
+    va_list args;
+
+    va_start(args, format);
+    vsnprintf(line, sizeof line, format, args);
+    va_end(args);
+    send_to_stderr(line, true);
 }
 
 bool log_limiter_allows(struct log_limiter *s, uint64_t now_ms)
@@ -267,4 +309,67 @@ bool log_limiter_allows(struct log_limiter *s, uint64_t now_ms)
     }
     s->written++;
     return true;
+}
+
+/* The spool for standard error */
+
+/* Bypasses the stream, because a thread that hangs with its lock could keep the process from exiting. */
+static void write_to_stderr(void *arg, const char *line)
+{
+    char text[LINE_SIZE + 1];
+    size_t len = (size_t)snprintf(text, sizeof text, "%.*s\n", LINE_SIZE - 1, line);
+    int fd = fileno(stderr); /* -1 after fclose(), when number 2 may be another file's */
+
+    (void)arg;
+    for (size_t at = 0; at < len;) {
+        ssize_t n = write(fd, text + at, len - at);
+
+        if (n > 0)
+            at += (size_t)n;
+        else if (n < 0 && errno == EAGAIN)
+            (void)poll(&(struct pollfd){fd, POLLOUT, 0}, 1, -1);
+        else if (n == 0 || errno != EINTR)
+            return;
+    }
+}
+
+static void report_dropped(void *arg, uint64_t n_lines)
+{
+    log_divert(write_to_stderr, arg);
+    log_line(LOG_ERROR, "log_dropped",
+             "count=%" PRIu64 " text=\"lines are missing above; check the reader of standard error\"", n_lines);
+}
+
+int log_open_spool(struct spool **out, struct tx_error *e)
+{
+    *out = spool_start(&(struct spool_ops){.write = write_to_stderr, .report_dropped = report_dropped});
+    return *out != NULL ? TX_OK : err_set(e, TX_ENOMEM, "cannot start the log: out of memory or threads");
+}
+
+int log_start(struct tx_error *e)
+{
+    return log_open_spool(&log_spool, e);
+}
+
+bool log_is_stalled(void)
+{
+    return log_spool != NULL && spool_is_stalled(log_spool);
+}
+
+uint64_t log_count_dropped(void)
+{
+    return log_spool != NULL ? spool_count_dropped(log_spool) : 0;
+}
+
+void log_drain(void)
+{
+    if (log_spool != NULL)
+        (void)spool_drain(log_spool, SPOOL_PATIENCE_MS);
+}
+
+/* Keeps the spool's memory, because another thread may still log. */
+void log_stop(void)
+{
+    if (log_spool != NULL)
+        (void)spool_stop(log_spool, SPOOL_PATIENCE_MS);
 }

@@ -25,6 +25,28 @@ int log_level_parse(const char *name);
  * the valid conversions. */
 void log_line(enum log_level level, const char *event, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
+/* Like log_line(), but may use the spool's reserve: for an operator's action, or the reason for an exit. */
+void log_vital_line(enum log_level level, const char *event, const char *format, ...)
+    __attribute__((format(printf, 3, 4)));
+/* Writes a vital line without a prefix to standard error, whatever log_init() and log_divert() have set. */
+void log_plain_text(const char *format, ...) __attribute__((format(printf, 1, 2)));
+
+/* Standard error may hang, so a daemon writes it through a spool (spool.h). */
+
+struct spool;
+struct tx_error;
+
+/* Starts a spool that writes to standard error, and reports dropped lines there. Returns TX_ENOMEM. */
+int log_open_spool(struct spool **out, struct tx_error *e);
+/* Sends the process's later lines through a spool. Call it after dropping capabilities, or its thread keeps
+ * them. */
+int log_start(struct tx_error *e);
+bool log_is_stalled(void);
+uint64_t log_count_dropped(void);
+/* Writes the waiting lines, unless the reader hangs. Call it before _exit() or abort(). */
+void log_drain(void);
+/* Like log_drain(), for the end of main(). Later lines are dropped. */
+void log_stop(void);
 
 /* Limits the rate of log lines that other programs can cause, so that nobody can fill a disk with them.
  * Initialize it with zeros. */

@@ -3,9 +3,10 @@
 
 #include <malloc.h>
 #include <stdbool.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <sys/param.h>
+
+#include "libtx/shared/util/log.h"
 
 #ifdef __GLIBC__
 
@@ -83,7 +84,7 @@ void memory_trim_if_idle(uint64_t now_ms)
 
 void memory_exhausted(const char *what)
 {
-    /* Bypass the log, which is silent in a program that has not initialized it. */
-    fprintf(stderr, "event=no_memory what=\"%s\"\n", what);
+    log_plain_text("event=no_memory what=\"%s\"", what);
+    log_drain();
     abort();
 }

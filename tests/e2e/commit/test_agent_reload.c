@@ -162,7 +162,7 @@ static size_t count_threads(void)
 TEST(test_no_threads_are_started_for_later_resources)
 {
     kit_assert_admin(&kit, WORLD_ARGS("resource", "test", "bank_a"), 0, "");
-    UNTIL (count_threads() <= 5, KIT_SETTLE_MS) /* the loop's, a login's, and those of libraries */
+    UNTIL (count_threads() <= 6, KIT_SETTLE_MS) /* the loop's, the log's, a login's, and those of libraries */
         ;
 }
 

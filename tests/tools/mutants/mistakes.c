@@ -175,8 +175,8 @@ static void try_negation(size_t i)
 /* Returns true for code that is never mutated: asserts, log lines, crash points, varargs and sizeof. */
 static bool is_for_people(size_t i)
 {
-    static const char *const names[] = {"assert", "log_line", "crash_point", "va_start",
-                                        "va_end", "sizeof",   NULL};
+    static const char *const names[] = {"assert",   "log_line", "log_vital_line", "crash_point",
+                                        "va_start", "va_end",   "sizeof",         NULL};
 
     return is_any(i, names) || (is(i, "if") && is(closing(i + 1) + 1, "crash_point"));
 }

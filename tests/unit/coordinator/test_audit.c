@@ -10,6 +10,7 @@
 
 #include "coordinator/auth/audit.h"
 #include "libtx/shared/util/log.h"
+#include "tests/lib/log_pipe.h"
 #include "tests/lib/test.h"
 
 static const uint8_t key_one[KEY_SIZE] = {1};
@@ -110,8 +111,13 @@ TEST(test_long_values_end, .set_up = no_fixture, .tear_down = no_fixture)
 
 static char dir[256], path[288];
 
+static struct log_pipe logged; /* the daemon's log */
+static int saved_stderr;
+
 FIXTURE(set_up)
 {
+    log_init("assent", LOG_INFO);
+    saved_stderr = log_pipe_capture(&logged);
     snprintf(dir, sizeof dir, "%s/audit-XXXXXX", getenv("TMPDIR") != NULL ? getenv("TMPDIR") : "/tmp");
     assert_non_null(mkdtemp(dir));
     snprintf(path, sizeof path, "%s/audit.log", dir);
@@ -121,6 +127,7 @@ FIXTURE(tear_down)
 {
     char command[288];
 
+    log_pipe_restore(&logged, saved_stderr);
     snprintf(command, sizeof command, "rm -rf %s", dir);
     assert_int_equal(system(command), 0);
 }
@@ -162,6 +169,7 @@ static struct audit *open_audit(void)
 static void act(struct audit *a, const char *what)
 {
     audit_write(a, 0, &(struct audit_entry){.name = "ops", .act = "forget", .what = what, .outcome = AUDIT_OK});
+    audit_drain(a);
 }
 
 TEST(test_the_file)
@@ -198,22 +206,6 @@ TEST(test_rotation)
     assert_string_equal(content(path), "name=ops key=\"\" act=forget what=three outcome=ok\n");
 }
 
-/* The captured lines of the daemon's log. */
-static char logged[8192];
-
-static void keep_line(void *arg, const char *line)
-{
-    (void)arg;
-    strncat(logged, line, sizeof logged - strlen(logged) - 2);
-    strcat(logged, "\n");
-}
-
-static void divert(void)
-{
-    *logged = '\0';
-    log_divert(keep_line, NULL);
-}
-
 /* If the new file cannot be opened, lines still go to the old one. */
 TEST(test_rotation_fails)
 {
@@ -221,14 +213,13 @@ TEST(test_rotation_fails)
 
     assert_int_equal(unlink(path), 0);
     assert_int_equal(mkdir(path, 0700), 0);
-    divert();
     audit_reopen(a);
     act(a, "one");
     audit_close(a);
-    log_divert(NULL, NULL);
-    assert_non_null(strstr(logged, " error event=audit-failed "));
-    assert_non_null(strstr(logged, path));
-    assert_null(strstr(logged, "what=one"));
+    log_pipe_read(&logged);
+    assert_non_null(strstr(logged.text, " error event=audit-failed "));
+    assert_non_null(strstr(logged.text, path));
+    assert_null(strstr(logged.text, "what=one"));
 }
 
 TEST(test_no_such_file)
@@ -250,14 +241,15 @@ TEST(test_without_a_file)
     struct tx_error e;
 
     assert_int_equal(audit_open(&a, NULL, &e), TX_OK);
-    divert();
     act(a, "one");
     audit_write(a, 0, &(struct audit_entry){.act = "DECIDE", .key = key_one, .outcome = AUDIT_DENIED});
     audit_reopen(a);
     audit_close(a);
-    log_divert(NULL, NULL);
-    assert_non_null(strstr(logged, " audit event=audit name=ops key=\"\" act=forget what=one outcome=ok\n"));
-    assert_non_null(strstr(logged, " audit event=audit name=\"\" key=AQAAAAAA act=DECIDE outcome=denied\n"));
+    log_pipe_read(&logged);
+    assert_non_null(
+        strstr(logged.text, " audit event=audit name=ops key=\"\" act=forget what=one outcome=ok\n"));
+    assert_non_null(
+        strstr(logged.text, " audit event=audit name=\"\" key=AQAAAAAA act=DECIDE outcome=denied\n"));
 }
 
 /* While the disk is full, lines go to the daemon's log. The audit file continues readably once there is
@@ -274,17 +266,18 @@ TEST(test_a_full_disk)
     assert_int_equal(getrlimit(RLIMIT_FSIZE, &before), 0);
     full.rlim_max = before.rlim_max;
     act(a, "one");
-    divert();
     assert_int_equal(setrlimit(RLIMIT_FSIZE, &full), 0);
     act(a, "two");   /* partly written */
     act(a, "three"); /* not written */
     assert_int_equal(setrlimit(RLIMIT_FSIZE, &before), 0);
     act(a, "four");
     audit_close(a);
-    log_divert(NULL, NULL);
-    assert_non_null(strstr(logged, " error event=audit-failed "));
-    assert_non_null(strstr(logged, " audit event=audit name=ops key=\"\" act=forget what=two outcome=ok\n"));
-    assert_non_null(strstr(logged, " audit event=audit name=ops key=\"\" act=forget what=three outcome=ok\n"));
+    log_pipe_read(&logged);
+    assert_non_null(strstr(logged.text, " error event=audit-failed "));
+    assert_non_null(
+        strstr(logged.text, " audit event=audit name=ops key=\"\" act=forget what=two outcome=ok\n"));
+    assert_non_null(
+        strstr(logged.text, " audit event=audit name=ops key=\"\" act=forget what=three outcome=ok\n"));
     fd = open(path, O_RDONLY);
     n = read(fd, text, sizeof text - 1);
     close(fd);
@@ -303,6 +296,13 @@ static void deny(struct audit *a, uint64_t now, const char *name, const uint8_t 
     audit_write(a, now,
                 &(struct audit_entry){
                     .name = name, .key = key, .act = act, .outcome = AUDIT_DENIED, .error = "why not"});
+    audit_drain(a);
+}
+
+static void tick(struct audit *a, uint64_t now)
+{
+    audit_tick(a, now);
+    audit_drain(a);
 }
 
 #define DENIED(act) "name=eve key=AQAAAAAA act=" act " outcome=denied error=\"why not\"\n"
@@ -316,19 +316,19 @@ TEST(test_the_same_again_is_counted)
     for (int i = 0; i < 100; i++)
         deny(a, 5000, "eve", key_one, "DECIDE");
     deny(a, 5000, "eve", key_one, "PULL");
-    audit_tick(a, 5999);
+    tick(a, 5999);
     assert_string_equal(content(path), DENIED("DECIDE") DENIED("PULL"));
-    audit_tick(a, 6000);
+    tick(a, 6000);
     assert_string_equal(content(path), DENIED("DECIDE") DENIED("PULL") DENIED_AGAIN("DECIDE", "99"));
     /* Further repeats are counted in the next second. */
     deny(a, 6500, "eve", key_one, "DECIDE");
-    audit_tick(a, 6999);
+    tick(a, 6999);
     assert_string_equal(content(path), DENIED("DECIDE") DENIED("PULL") DENIED_AGAIN("DECIDE", "99"));
-    audit_tick(a, 7000);
+    tick(a, 7000);
     assert_string_equal(content(path), DENIED("DECIDE") DENIED("PULL") DENIED_AGAIN("DECIDE", "99")
                                            DENIED_AGAIN("DECIDE", "1"));
     /* After a second without repeats, the denial gets a full line again. */
-    audit_tick(a, 8000);
+    tick(a, 8000);
     deny(a, 8001, "eve", key_one, "DECIDE");
     assert_string_equal(content(path), DENIED("DECIDE") DENIED("PULL") DENIED_AGAIN("DECIDE", "99")
                                            DENIED_AGAIN("DECIDE", "1") DENIED("DECIDE"));
@@ -352,6 +352,7 @@ TEST(test_acts_are_not_counted)
 
     for (int i = 0; i < 2; i++)
         audit_write(a, 0, &(struct audit_entry){.name = "ops", .act = "forget", .outcome = AUDIT_REFUSED});
+    audit_drain(a);
     assert_string_equal(content(path), "name=ops key=\"\" act=forget outcome=refused\n"
                                        "name=ops key=\"\" act=forget outcome=refused\n");
     audit_close(a);
@@ -379,7 +380,7 @@ TEST(test_many_keys)
             key[2] = (uint8_t)(i >> 8);
             deny(a, (uint64_t)second * 1000, NULL, key, "handshake");
         }
-        audit_tick(a, (uint64_t)(second + 1) * 1000);
+        tick(a, (uint64_t)(second + 1) * 1000);
     }
     deny(a, 10000, "eve", key_one, "DECIDE");
     audit_close(a);
@@ -415,7 +416,7 @@ TEST(test_many_known_keys)
     assert_int_equal(count(text, "name=mallory key=CQAAAAAA act=DECIDE outcome=denied error="), 1);
     assert_int_equal(count(text, DENIED("DECIDE")), 1);
     assert_int_equal(count(text, "name=late"), 0);
-    audit_tick(a, 6000);
+    tick(a, 6000);
     assert_true(count(content(path), "act=others outcome=denied count=") == 1);
     deny(a, 6000, "late", key, "DECIDE"); /* expired entries have made room */
     assert_int_equal(count(content(path), "name=late"), 1);
@@ -434,4 +435,63 @@ TEST(test_an_agent_that_serves_is_no_longer_locked_out)
     audit_admit_agent(a, "stock");
     assert_null(lockouts_get(audit_lockouts(a), 2, 0));
     audit_close(a);
+}
+
+/* A destination that hangs */
+
+static int next_descriptor(void)
+{
+    int fd = dup(STDERR_FILENO);
+
+    close(fd);
+    return fd;
+}
+
+TEST(test_a_hung_disk_loses_no_line)
+{
+    static struct log_pipe disk;
+    const struct audit_entry denial = {
+        .name = "eve", .key = key_one, .act = "DECIDE", .outcome = AUDIT_DENIED, .error = "why not"};
+    int fd = next_descriptor();
+    struct audit *a = open_audit();
+
+    log_pipe_open(&disk);
+    log_pipe_attach(&disk, fd);
+    log_pipe_stall(&disk);
+    assert_false(audit_is_stalled(a));
+    audit_write(a, 0, &(struct audit_entry){.act = "forget", .outcome = AUDIT_OK});
+    UNTIL (audit_is_stalled(a), 30000)
+        usleep(1000);
+    audit_reopen(a);
+    for (uint64_t second = 0; second < 100; second++) {
+        audit_write(a, second * 1000, &denial);
+        audit_tick(a, second * 1000);
+    }
+    log_pipe_await(&disk, "act=forget outcome=ok\n");
+    audit_drain(a);
+    assert_false(audit_is_stalled(a));
+    audit_close(a);
+    assert_string_equal(content(path), DENIED("DECIDE") DENIED_AGAIN("DECIDE", "99"));
+    close(disk.fd);
+}
+
+/* Keep this test last, because the process's log cannot start again. */
+TEST(test_a_stalled_log_matters_only_if_the_file_fails)
+{
+    int full = open("/dev/full", O_WRONLY), fd = next_descriptor();
+    struct audit *a = open_audit();
+
+    assert_int_equal(log_start(NULL), TX_OK);
+    log_pipe_stall(&logged);
+    log_line(LOG_INFO, "any", "n=1");
+    UNTIL (log_is_stalled(), 30000)
+        usleep(1000);
+    assert_false(audit_is_stalled(a));
+    assert_int_equal(dup2(full, fd), fd);
+    act(a, "one");
+    assert_true(audit_is_stalled(a));
+    log_pipe_await(&logged, "what=one");
+    audit_close(a);
+    log_stop();
+    close(full);
 }

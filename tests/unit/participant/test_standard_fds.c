@@ -8,6 +8,7 @@
 
 #include "libtx/libtx_journal.h"
 #include "participant/journal/disk.h"
+#include "tests/lib/log_pipe.h"
 #include "tests/lib/test.h"
 
 #define NOBODY "ipc:///nonexistent/coordinator"
@@ -181,6 +182,21 @@ TEST(test_the_log_does_not_overwrite_the_journal)
     tx_journal_close(j);
     tx_journal_close(open_journal());
     assert_reserved_from(1);
+}
+
+TEST(test_a_journal_does_not_wait_for_a_stalled_reader)
+{
+    static struct log_pipe output;
+    tx_journal *j;
+
+    j = open_journal();
+    log_pipe_open(&output);
+    log_pipe_attach(&output, STDERR_FILENO);
+    log_pipe_stall(&output);
+    assert_int_equal(tx_journal_access(j, close_in_callback, j, NULL), TX_OK);
+    log_pipe_await(&output, "must not close the journal");
+    tx_journal_close(j);
+    close(output.fd);
 }
 
 TEST(test_a_later_file_of_the_journal)
