@@ -35,7 +35,7 @@ CLIENT := $(filter-out $(DAEMON) $(EMBED) $(BENCH) $(ADDON) $(JNI) $(call tree,l
 LIBTX  := $(CLIENT) $(EMBED)
 # libtx-core leaves out what needs libpq, libmariadb or nanomsg.
 CORE   := $(filter-out $(foreach d,postgresql mariadb,$(patsubst %,$(B)/libtx/$(d)/%.o,cancel lifetime libpq libpq_enlist libmariadb library query reconnect snapshot status txn_state)) \
-            $(patsubst %,$(B)/libtx/shared/net/%.o,channel_server handshake_server listener),$(CLIENT:%/txn/run.o=%/txn/run-core.o))
+            $(patsubst %,$(B)/libtx/shared/net/%.o,channel_server handshake_server listener swamp),$(CLIENT:%/txn/run.o=%/txn/run-core.o))
 ADMIN  := $(call tree,coordinator/txadmin)
 COORD  := $(filter-out %/main.o $(ADMIN),$(call tree,coordinator))
 AGENT  := $(filter-out %/main.o $(call tree,participant/journal participant/service),$(call tree,participant))

@@ -119,7 +119,7 @@ matching = $(call program,$(if $(T),$(sort $(foreach w,$(T),$(or $(call matches,
 
 # The slowest programs start first, so that none of them is left running alone at the end.
 SLOWEST := $(patsubst %,$(B)/tests/unit/test_%,sim parallel_commit rpc) \
-           $(patsubst %,$(B)/tests/e2e/test_%,group old_image old_copies lineage crash procedures standby restore deadlock disk reordered_messages \
+           $(patsubst %,$(B)/tests/e2e/test_%,group old_image old_copies handover lineage crash procedures standby restore deadlock disk reordered_messages \
              corrupted_messages connection_limit unauthenticated_load redis_admin dev large haproxy point_in_time self_ending soak \
              admin form agents mariadb_agent_binlog open_branches host_names misused_keys redis_crashes redis_order tls partition \
              redis_server redis_sentinel http) \

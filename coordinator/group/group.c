@@ -11,6 +11,7 @@
 #include "coordinator/auth/authenticate.h"
 #include "coordinator/group/handover.h"
 #include "coordinator/ledger/record.h"
+#include "libtx/shared/net/listener.h"
 #include "libtx/shared/util/log.h"
 
 enum {
@@ -237,6 +238,9 @@ static void take_bid(struct group *g, const struct group_node *n, struct cur *c)
     replog_get_status(g->replog, &log);
     if (!handover_decode_bid(&bid, c) || term != log.term || !leader_is_active(g->leader) || !n->voter ||
         group_is_stalled(n) || log.is_transferring)
+        return;
+    /* Ignore bids while the senders merely wait for their handshakes here. */
+    if (listener_find_swamped() >= 0)
         return;
     tally = reach_compare(g->leader, &bid.stranded);
     handover_set_role(&g->handover, now, true);

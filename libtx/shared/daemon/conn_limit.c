@@ -24,6 +24,7 @@
 #include <unistd.h>
 
 #include "libtx/shared/daemon/tcp_idle.h"
+#include "libtx/shared/net/listener.h"
 #include "libtx/shared/util/log.h"
 
 enum {
@@ -39,6 +40,8 @@ enum {
      * often than that. */
     GREETING_ONLY_MS = 2000,
     SILENT_MS = 60000,
+    BACKLOG_USUAL = 100, /* what nanomsg passes to listen() */
+    BACKLOG_SWAMPED = 2,
 };
 
 static unsigned connection_limit; /* 0: not set yet */
@@ -86,11 +89,25 @@ void connections_exempt(int listener)
     exempt = listener;
 }
 
+static void warn_if_swamped(void)
+{
+    static bool was_swamped;
+    bool is_swamped = listener_find_swamped() >= 0;
+
+    if (is_swamped && !was_swamped)
+        log_line(
+            LOG_WARN, "swamped",
+            "text=\"handshakes arrive faster than this daemon can answer, so it admits connections slowly; "
+            "give it more CPU time\"");
+    was_swamped = is_swamped;
+}
+
 static void on_watch(uv_timer_t *timer)
 {
     static uint_fast64_t reported;
     uint_fast64_t now = refused;
 
+    warn_if_swamped();
     if (now == reported)
         return;
     refused_ms = uv_now(timer->loop);
@@ -189,6 +206,30 @@ static void send_at_once(int fd)
     (void)setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
 }
 
+/* Returns 0 for a Unix socket. */
+static int port_of(int listener)
+{
+    union socket_address a = {0};
+    socklen_t size = sizeof a;
+
+    if (getsockname(listener, &a.any, &size) != 0 || a.any.sa_family == AF_UNIX)
+        return 0;
+    return ntohs(a.any.sa_family == AF_INET ? a.in.sin_port : a.in6.sin6_port);
+}
+
+/* Shortens the kernel's queue of a swamped listener, and restores it afterwards. The kernel then ignores
+ * further connections. Merely accepting and closing them can take all the time that a throttled daemon has. */
+static void size_backlog(int listener)
+{
+    static atomic_bool was_ever_swamped;
+    int swamped_port = listener_find_swamped();
+
+    if (swamped_port >= 0)
+        was_ever_swamped = true;
+    if (was_ever_swamped)
+        (void)listen(listener, port_of(listener) == swamped_port ? BACKLOG_SWAMPED : BACKLOG_USUAL);
+}
+
 __attribute__((visibility("default"))) int accept4(int listener, struct sockaddr *address, socklen_t *size,
                                                    int flags)
 {
@@ -201,6 +242,7 @@ __attribute__((visibility("default"))) int accept4(int listener, struct sockaddr
     if (fd < descriptor_limit && listener == exempt)
         return fd;
     if (fd < descriptor_limit && may_accept()) {
+        size_backlog(listener);
         taken[fd] = socket_inode(fd);
         n_taken++;
         send_at_once(fd);

@@ -18,7 +18,7 @@ int connections_limit(unsigned max, struct tx_error *e);
 /* Exempts a listening socket that has a limit of its own, so that monitoring still reaches a full daemon. */
 void connections_exempt(int listener);
 
-/* Logs refused connections, at most once a second. It does not keep the loop running. */
+/* Logs refused connections and a swamped listener, at most once a second. It does not keep the loop running. */
 void connections_watch(uv_loop_t *loop);
 /* Returns the loop time at which a refused connection was last logged, or 0 if none was. */
 uint64_t connections_refused_ms(void);

@@ -47,6 +47,7 @@ struct channel {
     struct channel_initiator *initiator; /* initiator's end; NULL: no encryption */
     bool mismatch;                       /* one end uses encryption, and the other does not */
     int pid;                             /* the process that opened the channel */
+    uint16_t port;                       /* server's end: its TCP port; 0: a Unix socket */
 };
 
 /* Identifies a request for its answer: nanomsg's header, unchanged. Plain data that may be copied and stored.

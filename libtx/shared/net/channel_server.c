@@ -68,6 +68,7 @@ static bool server_take_sealed(struct channel *c, struct channel_message *m)
         (void)channel_reply_clear(c, &m->origin, r.out, r.out_len);
         return false;
     default:
+        listener_note_swamped(c->port, secure_server_swamp(c->server)->until_ms);
         if (secure_kind_of(m->data, m->len) == 0)
             report_mismatch(c, &m->origin);
         return false;
@@ -91,6 +92,8 @@ static int server_next(struct channel *c, struct channel_message *m)
     size_t header = sizeof m->origin.header;
     int rc = listener_receive(c->socket, m->origin.header, &header, &m->chunk, &m->len);
 
+    if (c->server != NULL)
+        swamp_note_read(secure_server_swamp(c->server), rc == 1);
     if (rc != 1)
         return rc;
     m->free_chunk = listener_free;
@@ -135,7 +138,7 @@ int channel_listen(struct channel *c, const char *address, size_t max_bytes,
 {
     int rc;
 
-    *c = (struct channel){.socket = -1, .end = &server_end, .pid = getpid()};
+    *c = (struct channel){.socket = -1, .end = &server_end, .pid = getpid(), .port = listener_port_of(address)};
     rc = listener_open(&c->socket, address, max_bytes + CHANNEL_HEADERS, e);
     if (rc == TX_OK && security != NULL)
         rc = channel_secure_server(c, security, e);

@@ -7,6 +7,7 @@
 #include <sodium.h>
 
 #include "libtx/shared/net/handshake.h"
+#include "libtx/shared/net/swamp.h"
 
 enum { SECURE_VERSION = 1 };
 
@@ -70,6 +71,9 @@ uint64_t secure_get_u64(const uint8_t *in);
 void secure_wrap(uint8_t *message, size_t clear, const uint8_t *secret, size_t len, const uint8_t key[32]);
 /* Decrypts into `secret`. Returns false if the message fails authentication. */
 bool secure_unwrap(const uint8_t *message, size_t clear, uint8_t *secret, size_t len, const uint8_t key[32]);
+
+/* Returns the server's rule for a long queue. It skips no HELLO unless the caller notes its reads there. */
+struct swamp *secure_server_swamp(struct secure_server *s);
 
 /* Begins a session with the keys from the handshake. */
 void secure_link_begin(struct secure_link *l, uint64_t id, const uint8_t rx[32], const uint8_t tx[32]);

@@ -76,6 +76,7 @@ struct secure_server {
     size_t next_pending;
     size_t n_pending; /* the slots before next_pending that have not expired; some may be free */
     struct counter all, after_unfinished;
+    struct swamp swamp;
     struct greeter greeters[BUCKETS][BUCKET_SIZE];
     struct secure_session **slots;
     size_t n_slots, free_hint;
@@ -271,6 +272,11 @@ void secure_server_count(const struct secure_server *s, struct secure_counts *ou
     out->sessions = s->n_sessions;
 }
 
+struct swamp *secure_server_swamp(struct secure_server *s)
+{
+    return &s->swamp;
+}
+
 /* The handshake */
 
 static bool count_one(struct counter *c, uint64_t second, unsigned limit)
@@ -317,6 +323,7 @@ static bool may_begin(struct secure_server *s, uint64_t now_ms, uint32_t connect
     struct greeter *g = greeter_get(s, connection);
     bool is_allowed =
         may_begin_again(s, g, now_ms, second) && count_one(&g->begun, second, s->limits.per_connection) &&
+        !swamp_skips_hello(&s->swamp, now_ms) &&
         count_one(&s->all, second, g->begun.n == 1 ? s->limits.handshakes : s->limits.handshakes / 2);
 
     g->hello_ms = now_ms;
@@ -422,6 +429,7 @@ static enum secure_event admit_initiator(struct secure_server *s, uint64_t now_m
 {
     struct secure_session *n;
 
+    swamp_note_finished(&s->swamp);
     if (!s->accept(s->ctx, secret)) {
         if (s->refused != NULL && !s->refused(s->ctx, secret))
             return SECURE_NOTHING;

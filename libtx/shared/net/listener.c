@@ -9,10 +9,12 @@
 #include <poll.h>
 #include <stdbool.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
 #include "libtx/shared/net/address.h"
+#include "libtx/shared/util/clock.h"
 
 enum {
     LISTENER_BUFFER = 4 << 20,
@@ -208,6 +210,29 @@ int listener_fd(int listener)
     size_t size = sizeof fd;
 
     return nn_getsockopt(listener, NN_SOL_SOCKET, NN_RCVFD, &fd, &size) < 0 ? -1 : fd;
+}
+
+uint16_t listener_port_of(const char *address)
+{
+    if (strncmp(address, "tcp://", strlen("tcp://")) != 0)
+        return 0;
+    return (uint16_t)strtoul(strrchr(address, ':') + 1, NULL, 10);
+}
+
+static _Atomic uint64_t swamped_until_ms;
+static _Atomic int swamped_port;
+
+void listener_note_swamped(uint16_t port, uint64_t until_ms)
+{
+    if (until_ms <= swamped_until_ms)
+        return;
+    swamped_port = port;
+    swamped_until_ms = until_ms;
+}
+
+int listener_find_swamped(void)
+{
+    return clock_now_ms() < swamped_until_ms ? swamped_port : -1;
 }
 
 void *listener_alloc(size_t len)

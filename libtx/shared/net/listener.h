@@ -28,6 +28,13 @@ void listener_close(int listener);
 /* Returns a descriptor that is readable while a message waits. */
 int listener_fd(int listener);
 
+/* Returns the TCP port of a listener's address, or 0 for a Unix socket. */
+uint16_t listener_port_of(const char *address);
+/* Publishes that the listener at this port is swamped until then; see swamp.h. */
+void listener_note_swamped(uint16_t port, uint64_t until_ms);
+/* Returns the port of this process's listener that is swamped now, or -1. Any thread may ask. */
+int listener_find_swamped(void);
+
 /* Allocates memory for a message. NULL: out of memory. */
 void *listener_alloc(size_t len);
 void listener_free(void *message);
