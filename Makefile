@@ -31,7 +31,8 @@ EMBED  := $(call tree,$(addprefix participant/,journal service agent) participan
 BENCH  := $(call tree,libtx/txbench)
 ADDON  := $(call tree,libtx/node)
 JNI    := $(call tree,libtx/java)
-CLIENT := $(filter-out $(DAEMON) $(EMBED) $(BENCH) $(ADDON) $(JNI) $(call tree,libtx/go libtx/packaging),$(call tree,libtx))
+XA     := $(call tree,libtx/xa)
+CLIENT := $(filter-out $(DAEMON) $(EMBED) $(BENCH) $(ADDON) $(JNI) $(XA) $(call tree,libtx/go libtx/packaging),$(call tree,libtx))
 LIBTX  := $(CLIENT) $(EMBED)
 # libtx-core leaves out what needs libpq, libmariadb or nanomsg.
 CORE   := $(filter-out $(foreach d,postgresql mariadb,$(patsubst %,$(B)/libtx/$(d)/%.o,cancel lifetime libpq libpq_enlist libmariadb library query reconnect snapshot status txn_state)) \
@@ -47,8 +48,8 @@ PROGRAMS := $(B)/txcoordd $(B)/txagentd $(B)/txadmin $(B)/txbench
 LIBS     := $(B)/libtx.so $(B)/libtx.a $(B)/libtx-core.so $(B)/libtx-core.a
 
 all: binaries
-# Compile these two even if nothing links them, because `make lint` reads the object of each file.
-all: $(call obj,coordinator/raft/probe/main.c libtx/packaging/dist/plugin_dir.c)
+# Compile these even if nothing links them, because `make lint` reads the object of each file.
+all: $(call obj,coordinator/raft/probe/main.c libtx/packaging/dist/plugin_dir.c) $(XA)
 # Everything but the man pages, which need lowdown.
 binaries: check-libraries $(PROGRAMS) $(LIBS) $(EXAMPLES)
 programs: check-libraries $(PROGRAMS)
@@ -106,7 +107,7 @@ endef
 # objcopy cannot rename symbols in the bytecode of link-time optimization, which some distributions switch on.
 $(LIBTX): ALL_CFLAGS += -fno-lto
 # The library must not abort its user's process: see libtx/shared/util/invariant.h.
-$(sort $(LIBTX) $(CORE) $(ADDON) $(JNI)): ALL_CFLAGS += $(if $(filter release wheel,$(V)),-DNDEBUG)
+$(sort $(LIBTX) $(CORE) $(ADDON) $(JNI) $(XA)): ALL_CFLAGS += $(if $(filter release wheel,$(V)),-DNDEBUG)
 # Two members, so that only a program that calls tx_participant_*() links the agent.
 $(B)/libtx.a: $(LIBTX)
 	$(say) AR $@
@@ -170,7 +171,11 @@ JAVA_INCLUDE ?= $(or $(JAVA_HOME),$(dir $(realpath $(shell command -v javac)))..
 JNI_CFLAGS = -isystem $(JAVA_INCLUDE) -isystem $(JAVA_INCLUDE)/linux
 JAR_FILES := build/$(V)/java/native
 $(JNI): ALL_CFLAGS += $(JNI_CFLAGS)
-$(B)/libassent.so: $(JNI) $(B)/libtx-core.a
+# libtx-core.a would hide what libtx/xa calls. An archive still lets the linker hide all of it from the JVM.
+$(B)/libtx-jar.a: $(CORE) $(XA)
+	$(say) AR $@
+	$(Q)rm -f $@ && $(AR) qcs $@ $^
+$(B)/libassent.so: $(JNI) $(B)/libtx-jar.a
 	$(say) LINK $@
 	$(Q)$(CC) $(ALL_LDFLAGS) -shared -Wl,-z,defs,-z,nodelete -o $@ $^ $(BUNDLED_LIBS)
 jar-library: $(B)/libassent.so

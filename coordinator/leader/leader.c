@@ -333,5 +333,5 @@ void leader_count(const struct leader *ld, struct leader_counters *out)
 {
     *out = ld->counters;
     out->in_flight = HASH_COUNT(ld->txns);
-    out->agents = HASH_COUNT(ld->agents);
+    out->agents = HASH_COUNT(ld->agents) - ld->n_instances;
 }

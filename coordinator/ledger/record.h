@@ -33,6 +33,7 @@ enum {
     RECORD_JOINS = 9,
     RECORD_SWITCHES = 10,
     RECORD_IMAGES = 11,
+    RECORD_BROKERS = 11, /* no record of its own: such a node has the rules for a broker's branches */
     RECORD_VERSION = 11,
 };
 

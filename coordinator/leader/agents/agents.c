@@ -7,6 +7,7 @@
 
 #include "coordinator/auth/authorize.h"
 #include "coordinator/leader/agents/denials.h"
+#include "coordinator/leader/agents/instances.h"
 #include "coordinator/leader/agents/name_clash.h"
 #include "coordinator/leader/agents/open_branches.h"
 #include "coordinator/leader/core/nodes.h"
@@ -38,6 +39,7 @@ static void agent_free(struct leader *ld, struct known_agent *a)
     open_branches_forget(ld, a);
     resources_forget_agent(a);
     HASH_DEL(ld->agents, a);
+    ld->n_instances -= a->is_instance;
     free(a->name_clash);
     free(a);
 }
@@ -74,14 +76,14 @@ static bool keys_due(const struct leader *ld, const struct known_agent *a)
 {
     uint64_t version = ledger_keys_version(ld->ledger);
 
-    return a->keys_version != version && a->keys_sent != version;
+    return !a->is_instance && a->keys_version != version && a->keys_sent != version;
 }
 
 static void add_clients(struct leader *ld, struct known_agent *a, struct wire_work *work)
 {
     uint64_t version = ledger_keys_version(ld->ledger);
 
-    if (a->keys_version == version)
+    if (a->keys_version == version || a->is_instance) /* an instance serves no clients */
         return;
     a->keys_sent = version;
     work->keys_version = version;
@@ -107,7 +109,7 @@ static void answer_pull(struct leader *ld, struct known_agent *a, size_t n)
                                 .standings = ld->answer->standings};
     a->node_keys_sent = trust_nodes_version(ld);
     add_clients(ld, a, &m.work);
-    a->parked = ld->now - a->heard_ms < PULL_OPEN_MS;
+    a->parked = !a->is_instance && ld->now - a->heard_ms < PULL_OPEN_MS;
     a->due_ms = ld->now + KEEPALIVE_MS;
     leader_reply(ld, &a->to, &m);
     pass_crash_points(ld->answer->items, n);
@@ -196,21 +198,27 @@ static void agents_tick(struct leader *ld)
     {
         if (a->parked && ld->now >= a->due_ms)
             answer_pull(ld, a, tasks_take(ld, a, ld->answer->items));
+        /* Forget an instance that has ended, because its successor has another name. */
+        if (a->is_instance && (a->availability.stopping || !leader_agent_is_alive(ld, a)))
+            agent_free(ld, a);
     }
 }
 
 /* Receiving a PULL */
 
-/* Returns whether there is room for another agent. If necessary, drops one that is gone. */
-static bool agents_make_room(struct leader *ld)
+/* Returns whether there is room for another agent. If necessary, drops one that is gone. Instances have a quota
+ * of their own, so that a large fleet cannot lock out a database's agent. */
+static bool agents_make_room(struct leader *ld, bool is_instance)
 {
     struct known_agent *a, *next;
 
-    if (HASH_COUNT(ld->agents) < ld->options.max_agents)
+    if (is_instance)
+        return ld->n_instances < ld->options.max_agents;
+    if (HASH_COUNT(ld->agents) - ld->n_instances < ld->options.max_agents)
         return true;
     HASH_ITER(hh, ld->agents, a, next)
     {
-        if (!leader_agent_is_alive(ld, a)) {
+        if (!a->is_instance && !leader_agent_is_alive(ld, a)) {
             agent_free(ld, a);
             return true;
         }
@@ -223,11 +231,13 @@ static struct known_agent *agent_new(struct leader *ld, const struct wire_pull *
 {
     struct known_agent *a;
 
-    if (!agents_make_room(ld))
+    if (!agents_make_room(ld, m->is_instance))
         return NULL;
     a = leader_alloc(1, sizeof *a);
     snprintf(a->name, sizeof a->name, "%s", m->name);
     a->instance = m->instance;
+    a->is_instance = m->is_instance;
+    ld->n_instances += a->is_instance;
     a->joined_awake_ms = ld->awake_ms;
     HASH_ADD_STR(ld->agents, name, a);
     return a;
@@ -276,8 +286,8 @@ static struct known_agent *agent_get(struct leader *ld, const struct sender *sen
     if (a == NULL) {
         a = agent_new(ld, m);
         if (a == NULL) {
-            leader_reply_error(ld, from, TX_EBUSY, "%zu agents are known, and that is the limit (max_agents)",
-                               ld->options.max_agents);
+            leader_reply_error(ld, from, TX_EBUSY, "%zu %s are known, and that is the limit (max_agents)",
+                               ld->options.max_agents, m->is_instance ? "instances" : "agents");
             return NULL;
         }
     } else if (a->instance != m->instance) {
@@ -298,8 +308,8 @@ static struct known_agent *agent_get(struct leader *ld, const struct sender *sen
     return a;
 }
 
-struct known_agent *agents_heard(struct leader *ld, const struct sender *sender, const struct reply_to *from,
-                                 const struct wire_pull *m)
+static struct known_agent *agent_hear(struct leader *ld, const struct sender *sender,
+                                      const struct reply_to *from, const struct wire_pull *m)
 {
     struct known_agent *a = agent_get(ld, sender, from, m);
 
@@ -319,6 +329,20 @@ struct known_agent *agents_heard(struct leader *ld, const struct sender *sender,
     return a;
 }
 
+struct known_agent *agents_heard(struct leader *ld, const struct sender *sender, const struct reply_to *from,
+                                 const struct wire_pull *m)
+{
+    char name[NAME_LIMIT + 1];
+    struct wire_pull renamed;
+
+    if (!m->is_instance)
+        return agent_hear(ld, sender, from, m);
+    instances_make_name(m, name);
+    renamed = *m;
+    renamed.name = name;
+    return instances_admit(ld, sender, from, &renamed) ? agent_hear(ld, sender, from, &renamed) : NULL;
+}
+
 void agents_wait(struct leader *ld, struct known_agent *a, const struct reply_to *from,
                  const struct wire_pull *m)
 {
@@ -328,6 +352,8 @@ void agents_wait(struct leader *ld, struct known_agent *a, const struct reply_to
      * only after an answer. */
     if (m->n_reports > 0 || m->unprepared.len > 0 || m->availability.stopping)
         a->due_ms = ld->now;
+    else if (a->is_instance) /* its first commit waits for the first answer */
+        a->due_ms = a->due_ms == 0 ? ld->now : ld->now + INSTANCE_PULL_MS;
     else if (!a->parked || m->availability.renew_ms == 0) /* frequent PULLs must not postpone the keepalive */
         a->due_ms = ld->now + KEEPALIVE_MS;
     a->parked = true;

@@ -207,6 +207,12 @@ bool commit_branch_is_with_client(const struct commit_branch *b)
     return b->kind == BRANCH_DIRECT && !branch_is_joined(b->number);
 }
 
+/* Redis has the same place in the order, but only remote branches. */
+bool commit_branch_is_brokers_commit(const struct commit_branch *b)
+{
+    return b->order == ORDER_LAST && commit_branch_is_with_client(b);
+}
+
 bool commit_fsm_awaits_client(const struct commit_fsm *c)
 {
     bool has_waiting = false, has_direct = false;
@@ -215,7 +221,7 @@ bool commit_fsm_awaits_client(const struct commit_fsm *c)
         const struct commit_branch *b = &c->branches[i];
 
         if (commit_fsm_is_waiting(c, b))
-            has_waiting = true;
+            has_waiting |= !commit_branch_is_brokers_commit(b);
         else if (b->state == BRANCH_FINISHING && commit_branch_is_with_client(b))
             has_direct = true;
     }

@@ -75,7 +75,7 @@ enum commit_branch_state {
 enum commit_order {
     ORDER_FIRST = RANK_WRITER,       /* databases and services are ordered by their enum branch_rank */
     ORDER_UNKNOWN = RANK_LOCKER + 1, /* an unregistered resource, which may or may not be Redis */
-    ORDER_LAST,                      /* Redis */
+    ORDER_LAST,                      /* Redis and brokers */
 };
 
 /* The strings are borrowed from the caller as long as the branch exists. */
@@ -131,6 +131,8 @@ bool commit_fsm_is_waiting(const struct commit_fsm *c, const struct commit_branc
 /* Returns whether the transaction's client has the branch's connection. Agents or services finish the others.
  */
 bool commit_branch_is_with_client(const struct commit_branch *b);
+/* Returns whether the branch is in a broker, and its transaction has the decision COMMIT. */
+bool commit_branch_is_brokers_commit(const struct commit_branch *b);
 /* Returns whether a branch waits for one that its client may finish. */
 bool commit_fsm_awaits_client(const struct commit_fsm *c);
 

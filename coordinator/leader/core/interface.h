@@ -37,7 +37,7 @@ struct leader_options {
     size_t max_sessions_per_key;
     /* Limit of transactions that are being prepared, decided or finished [100000]. */
     size_t max_transactions;
-    size_t max_agents; /* limit of known agents; the default is 1000 */
+    size_t max_agents; /* limit of known agents, and a separate one of instances [1000] */
     uint64_t node_id;
     /* Where this node listens for clients; clients are sent this address. Borrowed. */
     const char *address;

@@ -187,7 +187,7 @@ struct reach_tally reach_compare(const struct leader *ld, const struct reach_str
 
     tally_programs(ld, list, &t);
     for (const struct known_agent *a = ld->agents; a != NULL; a = a->hh.next)
-        t.heard_agents += ld->awake_ms - a->heard_awake_ms < PULL_OPEN_MS;
+        t.heard_agents += !a->is_instance && ld->awake_ms - a->heard_awake_ms < PULL_OPEN_MS;
     if (t.heard_agents == 0)
         t.heard_agents = was_heard(ld, r->agent, PULL_OPEN_MS);
     t.is_certain = ld->awake_ms - r->began_awake_ms >= STEADY_MS &&
@@ -203,6 +203,8 @@ void reach_note_request(struct leader *ld, const struct sender *sender, const st
 {
     if (m->type == WIRE_OUTCOME || is_for_other_group(ld, m))
         return; /* a follower may answer a look-up itself */
+    if (m->type == WIRE_PULL && m->pull.is_instance)
+        return; /* an instance counts by its session */
     if (ld->leading)
         note_heard(ld, m);
     else if (ld->leader_id != 0)

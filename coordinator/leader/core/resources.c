@@ -249,7 +249,7 @@ void resources_move_agent_last(struct known_agent *a)
 
 /* Agents' lists of resources */
 
-static void register_resource(struct leader *ld, struct served_resource *s, const char *kind)
+void resources_register(struct leader *ld, struct served_resource *s, const char *kind)
 {
     struct record record = {.type = RECORD_ADD_RESOURCE};
 
@@ -290,7 +290,7 @@ void resources_correct_kinds(struct leader *ld, const struct known_agent *a)
     DL_FOREACH(a->resources, ar)
     {
         if (is_kind_corrected(ld, ar))
-            register_resource(ld, ar->served, ar->kind);
+            resources_register(ld, ar->served, ar->kind);
     }
 }
 
@@ -332,10 +332,10 @@ void resources_take_list(struct leader *ld, struct known_agent *a, const struct 
     for (size_t i = 0; i < m->n_resources; i++) {
         const struct wire_resource *r = &m->resources[i];
 
-        if (!authorize_serves(sender, r->name))
+        if (!authorize_serves(sender, r->name) || kind_get(r->kind)->is_broker != a->is_instance)
             continue;
         if (r->by_registry == 0 && ledger_get_resource(ld->ledger, r->name) == NULL)
-            register_resource(ld, resources_get(ld, r->name), r->kind);
+            resources_register(ld, resources_get(ld, r->name), r->kind);
         agent_resource_take(ld, agent_resource_get(ld, a, r->name), r);
     }
     DL_FOREACH_SAFE(a->resources, ar, next)

@@ -25,6 +25,8 @@ struct agent_resource *resources_find_at_agent(const struct known_agent *a, cons
 bool resources_is_service(const struct agent_resource *ar);
 /* Returns when the resource's branches commit, by its kind in the registry. */
 enum commit_order resources_commit_order(const struct leader *ld, const char *resource);
+/* Proposes to add the resource to the ledger, or to change its kind, unless that is under way. */
+void resources_register(struct leader *ld, struct served_resource *s, const char *kind);
 /* Returns whether the agent's server has passed a check (lineage.h), and no agent has reconnected since. A
  * check counts only for the agent that ran it, because agents may reach different servers. */
 bool resources_is_checked(const struct agent_resource *ar);

@@ -79,6 +79,8 @@ const char *leader_limit_reached(const struct leader *ld, uint64_t now, uint64_t
 
 const char *leader_server_of(const char *kind)
 {
+    if (kind_get(kind)->is_broker)
+        return "an instance of an application that uses it";
     return kind_get(kind)->is_embedded ? "the service itself" : "txagentd for it";
 }
 

@@ -225,6 +225,7 @@ struct agent_resource {
 struct known_agent {
     char name[NAME_LIMIT + 1], address[ADDRESS_LIMIT + 1];
     uint64_t instance, number; /* identify the agent's process and its newest PULL */
+    bool is_instance;          /* an application that recovers a broker; see instances.h */
     bool has_key;              /* the agent authenticated with a key */
     uint8_t key[KEY_SIZE];
     char key_name[NAME_LIMIT + 1]; /* "" if the agent has no key */
@@ -322,6 +323,7 @@ struct leader {
     struct leader_txn *ends; /* transactions whose end record is not proposed yet */
     struct client_session *client_sessions;
     struct known_agent *agents;
+    size_t n_instances; /* how many of `agents` have is_instance */
     struct served_resource *served;
     bool tasks_dirty; /* there are new tasks, or a new PULL that waits for them */
 

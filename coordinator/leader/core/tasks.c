@@ -34,12 +34,13 @@ static bool is_queued(const struct task *task)
 }
 
 /* Returns whether the task is stuck, and the agent that keeps trying it is the one that it is meant for. An
- * agent stops trying when its resource comes back. */
+ * agent stops trying when its resource comes back, and a broker's instance tries only once. */
 static bool is_retried(const struct leader *ld, const struct served_resource *s, const struct task *task)
 {
     const struct agent_resource *ar = task->stuck ? routes_preferred(ld, s, task) : NULL;
 
-    return ar != NULL && ar->agent->instance == task->sent_to && task->sent_changes == s->changes;
+    return ar != NULL && !ar->agent->is_instance && ar->agent->instance == task->sent_to &&
+           task->sent_changes == s->changes;
 }
 
 bool tasks_due(const struct leader *ld, const struct task *task)

@@ -15,6 +15,7 @@ struct discovered_view {
     const char *problem;       /* the last error that an agent reported; may be NULL */
     uint64_t age_ms, heard_ms; /* the branch's age at its latest report, and the time of that report */
     bool is_given_up;          /* see ledger_was_given_up() */
+    bool is_unprovable;        /* it is in a broker and its outcome is forgotten, so it waits for an operator */
     bool awaits_check;         /* it is rolled back only after a check of its server (lineage.h) */
     bool awaits_witnesses;     /* see witness_is_awaited() */
     bool needs_choice;         /* it waits for an operator, because its server lacks commits */

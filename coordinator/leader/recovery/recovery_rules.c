@@ -13,6 +13,7 @@ enum condition {
     IF_UNHANDLED,
     IF_VOTING,
     IF_FINISHING,
+    IF_UNPROVABLE,
     IF_FORGOTTEN,
     IF_OMITTED,
     IF_ORIGINAL_MAY_RUN,
@@ -36,7 +37,8 @@ static const struct recovery_rule {
     {IS(STAGED), ALWAYS, {RECOVERY_WAIT, "the transaction may already count as committed"}},
 
     {DECIDED, IF_FINISHING, {RECOVERY_RESEND, "the order to finish it may have been lost"}},
-    {DECIDED, IF_FORGOTTEN, {RECOVERY_CHECK_SERVER, "it may be committed on another server"}}, /* ◆ */
+    {DECIDED, IF_UNPROVABLE, {RECOVERY_ASK_OPERATOR, "its COMMIT may have gone to another broker"}}, /* ◆ */
+    {DECIDED, IF_FORGOTTEN, {RECOVERY_CHECK_SERVER, "it may be committed on another server"}},       /* ◆ */
     {IS(COMMIT), IF_OMITTED, {RECOVERY_ROLL_BACK, "it belongs to a duplicate call"}},
     {IS(COMMIT), ALWAYS, {RECOVERY_COMMIT, "it is prepared again, or an operator's decision missed it"}},
     {IS(ABORT), IF_ORIGINAL_MAY_RUN, {RECOVERY_WAIT, "the original group may still commit it"}},     /* ◆ */
@@ -59,6 +61,8 @@ static bool condition_holds(enum condition condition, const struct recovery_fact
         return f->work == WORK_IS_VOTE;
     case IF_FINISHING:
         return f->work == WORK_IS_FINISH;
+    case IF_UNPROVABLE:
+        return f->is_forgotten && f->is_in_broker;
     case IF_FORGOTTEN:
         return f->is_forgotten;
     case IF_OMITTED:

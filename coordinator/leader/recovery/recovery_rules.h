@@ -18,6 +18,7 @@ struct recovery_facts {
     enum recovery_work work;
     bool is_given_up;      /* see ledger_was_given_up() */
     bool is_forgotten;     /* the ledger may have dropped a COMMIT of the transaction */
+    bool is_in_broker;     /* no check can show that its server has all commits */
     bool is_omitted;       /* see decision_omits_branch() */
     bool is_client_silent; /* see silence_judge() */
     /* This group was restored, and the group that it was copied from may own the branch (original.h). */

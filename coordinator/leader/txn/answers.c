@@ -97,6 +97,8 @@ void answers_send(struct leader *ld, const struct txid *id, const struct leader_
 
 bool answers_is_due(const struct leader_txn *t, uint8_t wait)
 {
+    if (wait == WAIT_DATABASES)
+        return commit_fsm_completed_up_to(&t->commit, ORDER_UNKNOWN);
     return wait == WAIT_DECIDED || (wait == WAIT_WRITERS ? commit_fsm_completed_up_to(&t->commit, ORDER_FIRST)
                                                          : commit_fsm_completed(&t->commit));
 }

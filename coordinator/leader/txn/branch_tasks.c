@@ -66,9 +66,12 @@ const char *branch_tasks_awaited(const struct leader *ld, const struct leader_tx
  * faster because it has the connection. */
 static bool for_agents(const struct leader *ld, const struct leader_txn *t, const struct commit_branch *b)
 {
+    /* A client that hands over its pooled branches still commits its broker's branch itself. */
+    bool is_handed_over = t->commit.agents_finish && !commit_branch_is_brokers_commit(b);
+
     if (branch_tasks_awaited(ld, t, (enum commit_order)b->order) != NULL)
         return false;
-    return !commit_branch_is_with_client(b) || t->commit.agents_finish || t->client_session == NULL ||
+    return !commit_branch_is_with_client(b) || is_handed_over || t->client_session == NULL ||
            ld->now - t->since_ms >= ld->options.grace_ms;
 }
 

@@ -115,11 +115,11 @@ static void rpc_redirect(struct rpc *c, struct rpc_server *from, const struct wi
 }
 
 /* Returns whether an error only means "not now", so that the same request may succeed later. TX_EBUSY for a new
- * session is not temporary: the limit of sessions stays reached as long as the other programs run. */
+ * session or instance is not temporary: the limit stays reached as long as the other programs run. */
 static bool error_is_temporary(const struct rpc *c, int code)
 {
-    return (code == TX_EBUSY && c->want != WIRE_SESSION) || code == TX_ETIMEOUT || code == TX_EUNREACHABLE ||
-           code == TX_EUNKNOWN;
+    return (code == TX_EBUSY && c->want != WIRE_SESSION && c->want != WIRE_WORK) || code == TX_ETIMEOUT ||
+           code == TX_EUNREACHABLE || code == TX_EUNKNOWN;
 }
 
 /* Adopts the list of coordinators, if the answer has one. */
@@ -131,6 +131,8 @@ static void rpc_learn(struct rpcs *cs, struct wire_message *reply)
         rpcs_learn(cs, &reply->session.nodes);
     else if (reply->type == WIRE_HEARTBEAT_OK)
         rpcs_learn(cs, &reply->heartbeat_ok.nodes);
+    else if (reply->type == WIRE_WORK && (cs->trusted.group == 0 || cs->trusted.group == reply->work.group))
+        rpcs_learn(cs, &reply->work.nodes);
 }
 
 /* Handles a leader that refuses a further session. It may lead another group, while the client's own runs at

@@ -195,18 +195,44 @@ void session_resolved(struct app_session *s, const struct txid *id)
     pthread_mutex_unlock(&s->mutex);
 }
 
-/* If memory runs out, the transaction stays unacknowledged, and in the ledger, until the session ends. */
+/* The caller holds the mutex. If memory runs out, the transaction stays unacknowledged, and in the ledger,
+ * until the session ends. */
+static void session_acknowledge(void *session, const struct txid *id)
+{
+    struct app_session *s = session;
+
+    (void)ranges_add(&s->acknowledged, id->sequence, id->sequence);
+    (void)ranges_add(&s->over, id->sequence, id->sequence);
+    session_has_acks(s);
+}
+
 void session_over(struct app_session *s, const struct txid *id, bool resolved)
 {
     pthread_mutex_lock(&s->mutex);
     if (id->session == s->id && !s->lost) {
-        (void)ranges_add(&s->acknowledged, id->sequence, id->sequence);
-        (void)ranges_add(&s->over, id->sequence, id->sequence);
         if (resolved)
             (void)ranges_add(&s->resolved, id->sequence, id->sequence);
-        session_has_acks(s);
+        session_acknowledge(s, id);
     }
     session_wake(s); /* a verdict may need resending, even if the session is lost */
+    pthread_mutex_unlock(&s->mutex);
+}
+
+void session_leave_branches(struct app_session *s, uint64_t session, const struct left_branch *branches,
+                            size_t n)
+{
+    pthread_mutex_lock(&s->mutex);
+    if (session == s->id && !s->lost && !left_branches_add(&s->left, branches, n))
+        s->doubt = true;
+    session_wake(s); /* a release of locks may need resending */
+    pthread_mutex_unlock(&s->mutex);
+}
+
+void session_acknowledge_left(struct app_session *s, uint64_t scan_ms, left_branch_test is_gone, void *arg)
+{
+    pthread_mutex_lock(&s->mutex);
+    if (!s->lost)
+        left_branches_sweep(&s->left, scan_ms, is_gone, arg, session_acknowledge, s);
     pthread_mutex_unlock(&s->mutex);
 }
 
@@ -490,6 +516,7 @@ void session_release_acks(struct app_session *s)
     ranges_release(&s->resolved);
     ranges_release(&s->over);
     finished_branches_release(&s->finished);
+    left_branches_release(&s->left);
 }
 
 static void session_release(struct app_session *s)
@@ -518,7 +545,7 @@ int session_open(struct app_session *s, bool is_lazy, struct tx_error *e)
 }
 
 /* Sends the remaining acknowledgements, in extra heartbeats if one message cannot carry them. Then closes the
- * session, unless a transaction ended in doubt. */
+ * session, unless a transaction ended in doubt or has left a branch in a broker. */
 static void session_send_last(struct app_session *s, uint64_t deadline)
 {
     while (!s->lost &&
@@ -527,7 +554,8 @@ static void session_send_last(struct app_session *s, uint64_t deadline)
             return;
     }
     if (!s->lost)
-        (void)session_send(s, s->id, s->nonce, s->doubt ? WIRE_HEARTBEAT : WIRE_CLOSE_SESSION, false, deadline);
+        (void)session_send(s, s->id, s->nonce, s->doubt || s->left.n > 0 ? WIRE_HEARTBEAT : WIRE_CLOSE_SESSION,
+                           false, deadline);
 }
 
 /* Sets `closing`. After a sign of a snapshot it first waits for the keeper, so that this process does not close

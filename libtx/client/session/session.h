@@ -16,6 +16,7 @@
 #include "libtx/client/requests/rpc.h"
 #include "libtx/client/session/copies.h"
 #include "libtx/client/session/finished_branches.h"
+#include "libtx/client/session/left_branches.h"
 #include "libtx/client/session/open_txns.h"
 #include "libtx/client/session/resends.h"
 #include "libtx/shared/protocol/ranges.h"
@@ -82,6 +83,7 @@ struct app_session {
     uint64_t leader_ms;
     struct ranges acknowledged, resolved;
     struct finished_branches finished; /* only heartbeats carry them */
+    struct left_branches left;
     struct ranges over; /* the sequence numbers of ended transactions; each open one leaves a gap */
 };
 
@@ -127,6 +129,12 @@ void session_resolved(struct app_session *s, const struct txid *id);
 /* Acknowledges a transaction that is over and whose outcome the caller knows. Set `resolved` if the coordinator
  * knows its direct branches, and this client has finished all of them. */
 void session_over(struct app_session *s, const struct txid *id, bool resolved);
+/* Replaces session_over() for a decided transaction that has left these branches in brokers. */
+void session_leave_branches(struct app_session *s, uint64_t session, const struct left_branch *branches,
+                            size_t n);
+/* Acknowledges the transactions whose left branches are all gone, by a scan that began at `scan_ms`. `is_gone`
+ * runs under the session's mutex. */
+void session_acknowledge_left(struct app_session *s, uint64_t scan_ms, left_branch_test is_gone, void *arg);
 /* Counts a logged commit, and returns whether it is one of the session's first. The client reports those at
  * once, because a short-lived process may exit without closing it. */
 bool session_count_first_commit(struct app_session *s, const struct txid *id);

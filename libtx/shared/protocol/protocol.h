@@ -80,6 +80,7 @@ enum branch_rank {
     RANK_WRITER,
     RANK_MARKED, /* the application has passed it to txn_commit_last() */
     RANK_LOCKER, /* it has written nothing, but may hold locks */
+    RANK_BROKER, /* only inside the client; the leader goes by the kind of the resource */
 };
 
 /* Services that have joined a transaction number their branches from here on (call_context.h). */

@@ -58,7 +58,11 @@ static void code_session(struct codec *c, struct wire_message *m)
 
 static void code_wait(struct codec *c, uint8_t *wait)
 {
-    if (c->version >= WIRE_RANK_VERSION)
+    if (c->version >= WIRE_BROKER_VERSION)
+        codec_enum(c, "wait", wait, WAIT_DECIDED, WAIT_DATABASES);
+    else if (!codec_is_decoding(c) && *wait == WAIT_DATABASES)
+        buf_put_u8(c->to, WAIT_COMPLETED);
+    else if (c->version >= WIRE_RANK_VERSION)
         codec_enum(c, "wait", wait, WAIT_DECIDED, WAIT_WRITERS);
     else if (!codec_is_decoding(c) && *wait == WAIT_WRITERS)
         buf_put_u8(c->to, WAIT_DECIDED);
@@ -354,6 +358,10 @@ static void code_pull(struct codec *c, struct wire_message *m)
         codec_u16(c, "weight", &p->availability.weight);
         codec_flag(c, "stopping", &p->availability.stopping);
     }
+    if (c->version >= WIRE_BROKER_VERSION)
+        codec_flag(c, "instance flag", &p->is_instance);
+    else if (!codec_is_decoding(c) && p->is_instance)
+        c->too_new = true;
 }
 
 /* Every task has one string here, whose meaning depends on the task's kind. */

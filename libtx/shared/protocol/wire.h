@@ -155,6 +155,9 @@ enum wire_wait {
     /* Like WAIT_COMPLETED, but waits only for the branches of RANK_WRITER that are not in Redis. Versions
      * before 10 send WAIT_DECIDED instead. */
     WAIT_WRITERS,
+    /* Like WAIT_COMPLETED, but waits for no branch in Redis or a broker. Versions before 13 send WAIT_COMPLETED
+       instead. */
+    WAIT_DATABASES,
 };
 
 struct wire_decide {
@@ -420,7 +423,12 @@ struct wire_pull {
     uint8_t listing; /* enum wire_listing */
     struct wire_list unprepared;
     struct wire_availability availability;
+    /* 1: the sender is an application that recovers one broker. Its PULL gets exactly one answer, within
+     * INSTANCE_PULL_MS. Versions before 13 cannot express that. */
+    uint8_t is_instance;
 };
+
+enum { INSTANCE_PULL_MS = 500 };
 
 enum task_kind {
     TASK_PREPARE = 1,

@@ -50,7 +50,8 @@ struct wire_request {
         .answer = WIRE_LOCATED, .frees = false, .extra_ms = 0, .roles = ROLE_CLIENT | ROLE_AGENT,            \
         .act = "look for an agent", .session = NO_SESSION, .knows_group = m->locate.group != 0)              \
     ROW(WIRE_PULL, "pull", pull, MESSAGE_LIMIT,                                                              \
-        .answer = WIRE_WORK, .frees = false, .extra_ms = 0, .roles = ROLE_AGENT, .act = "pull work",         \
+        .answer = WIRE_WORK, .frees = false, .extra_ms = m->pull.is_instance ? INSTANCE_PULL_MS : 0,         \
+        .roles = ROLE_AGENT, .act = "pull work",                                                             \
         .session = NO_SESSION, .knows_group = true /* an agent sends it only to a node that has led */)      \
     ROW(WIRE_ADMIN, "admin", admin, MESSAGE_LIMIT,                                                           \
         .answer = WIRE_ADMIN_REPLY, .frees = false, .extra_ms = 0, .roles = ROLE_OPERATOR | ROLE_OBSERVER,   \

@@ -9,7 +9,8 @@
  *
  * To change a message in a release: raise WIRE_VERSION, give the new version a name, and let the message's
  * function in wire.c check for it. Version 7 is that of release 0.1.0, 8 that of 0.2.0, 9 that of
- * 0.3.0, 10 that of 0.4.0, 11 that of 0.5.0 and 0.6.0, and 12 that of 0.7.0. All stay supported.
+ * 0.3.0, 10 that of 0.4.0, 11 that of 0.5.0 and 0.6.0, 12 that of 0.7.0 to 0.10.0, and 13 that of 0.11.0. All
+ * stay supported.
  */
 #ifndef ASSENT_PROTOCOL_WIRE_VERSION_H
 #define ASSENT_PROTOCOL_WIRE_VERSION_H
@@ -21,7 +22,7 @@
 #include "libtx/shared/util/buf.h"
 #include "libtx/shared/util/err.h"
 
-enum { WIRE_OLDEST = 7, WIRE_VERSION = 12 };
+enum { WIRE_OLDEST = 7, WIRE_VERSION = 13 };
 
 /* The first version with each feature. */
 enum {
@@ -52,6 +53,8 @@ enum {
     WIRE_FINISHED_VERSION = 12, /* clients report each branch that they have committed */
     WIRE_SCRIPT_VERSION = 12,   /* agents run batches of statements, and return transcripts */
     WIRE_UNPROVEN_VERSION = 12, /* agents say if a hazard lacks only a proof */
+
+    WIRE_BROKER_VERSION = 13, /* leaders never presume the abort of a broker's forgotten branch */
 };
 
 struct wire_scratch;

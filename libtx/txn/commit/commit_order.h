@@ -7,7 +7,8 @@
 #include "libtx/txn/commit/commit.h"
 
 enum branch_rank commit_rank(const struct txn_branch *b);
-/* Returns whether any branch must end after another. */
+/* Returns whether any branch must end after another, or is a broker's, which the client always commits itself.
+ */
 bool commit_has_order(const struct commit *c);
 /* Returns the lowest rank of the prepared direct branches; RANK_WRITER if there is none. */
 enum branch_rank commit_next_rank(const struct commit *c);

@@ -186,13 +186,23 @@ int txn_commit_last(txn *t, const char *resource, struct tx_error *error)
     return TX_OK;
 }
 
-static int txn_check_branch(const struct txn *t, const char *resource, struct tx_error *e)
+static int txn_check_branch(const struct txn *t, const char *resource, const struct branch_driver *driver,
+                            struct tx_error *e)
 {
+    const struct txn_branch *other;
+
     if (resource == NULL || !wire_name_valid(resource))
         return err_set(e, TX_EINVAL, "resource \"%.80s\": write 1 to %d of a-z A-Z 0-9 _ . -",
                        resource != NULL ? resource : "", NAME_LIMIT);
-    if (txn_find_branch(t, resource) != NULL)
+    other = txn_find_branch(t, resource);
+    /* Each session of a broker has a branch of its own. */
+    if (other != NULL && !(driver->is_broker && other->driver == driver))
         return err_set(e, TX_EINVAL, "%s has a branch in this transaction already", resource);
+    /* ◆ Refuse a broker in a service, because the caller would acknowledge a branch that it cannot see. */
+    if (t->join != NULL && driver->is_broker)
+        return err_set(e, TX_EREFUSED,
+                       "a service cannot use a broker in its caller's transaction; let the caller send the "
+                       "message, or write an outbox row");
     if (t->join != NULL && t->n_branches == JOIN_BRANCH_LIMIT)
         return err_set(e, TX_EREFUSED,
                        "a service has at most %d branches in one call; use fewer resources in it",
@@ -225,7 +235,7 @@ int txn_append_branch(struct txn *t, enum branch_kind kind, const char *resource
                       const struct branch_driver *driver, void *link, struct txn_branch **out,
                       struct tx_error *e)
 {
-    int rc = txn_check_branch(t, resource, e);
+    int rc = txn_check_branch(t, resource, driver, e);
 
     return rc != TX_OK ? rc : txn_push_branch(t, kind, resource, driver, link, out, e);
 }

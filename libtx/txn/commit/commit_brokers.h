@@ -1,0 +1,17 @@
+/* commit_brokers: keeps the decision in the ledger if the client leaves a broker's branch to others.
+ *
+ * ◆ Recovery takes a broker's "not found" for success, although it may come from the wrong broker. If the
+ * branch turns up later, only the record can finish it. */
+#ifndef ASSENT_LIBTX_TXN_COMMIT_COMMIT_BROKERS_H
+#define ASSENT_LIBTX_TXN_COMMIT_COMMIT_BROKERS_H
+
+#include "libtx/txn/commit/commit.h"
+
+/* Returns whether a broker may still have a prepared branch, so that the transaction must not be acknowledged.
+ */
+bool commit_needs_record(const struct commit *c);
+/* Lets the session acknowledge such a transaction once this program's own scans lack those branches. Without a
+ * known decision, it is never acknowledged. */
+void commit_acknowledge_later(const struct commit *c);
+
+#endif
