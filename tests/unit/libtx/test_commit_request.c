@@ -17,6 +17,7 @@ _Static_assert(STATES == BRANCH_IN_DOUBT + 1, "every state needs a name");
 static void assert_named(enum verdict verdict, enum branch_kind kind, bool rollback_pending,
                          const char *expected)
 {
+    static const struct branch_driver driver;
     struct txn_branch branches[STATES];
     struct branch_ref refs[BRANCH_LIMIT];
     struct txn t = {.id = {1, 2, 3, 4}, .n_branches = STATES};
@@ -29,6 +30,7 @@ static void assert_named(enum verdict verdict, enum branch_kind kind, bool rollb
                                           .kind = (uint8_t)kind,
                                           .state = (enum branch_state)i,
                                           .rollback_pending = rollback_pending,
+                                          .driver = &driver,
                                           .evidence = "xid=7",
                                           .session = "pid=1"};
         t.branches[i] = &branches[i];

@@ -590,7 +590,7 @@ TEST(foreign_headers_are_refused)
         {0, 'B', "not an Assent message"},
         {3, 1, "not an Assent message"},
         {1, 0, "version 0"},
-        {1, WIRE_VERSION + 1, "version 13"},
+        {1, WIRE_VERSION + 1, "version 14"},
         {2, 0, "unknown type 0"},
         {2, WIRE_LAST + 1, "unknown type"},
         {2, 255, "unknown type 255"},
@@ -625,7 +625,7 @@ TEST(enumerated_fields_are_checked)
     struct wire_message cases[] = {
         {WIRE_DECIDE, .decide = {.id = id, .verdict = VERDICT_NONE}},
         {WIRE_DECIDE, .decide = {.id = id, .verdict = VERDICT_STAGED + 1}},
-        {WIRE_DECIDE, .decide = {.id = id, .verdict = VERDICT_COMMIT, .wait = WAIT_WRITERS + 1}},
+        {WIRE_DECIDE, .decide = {.id = id, .verdict = VERDICT_COMMIT, .wait = WAIT_DATABASES + 1}},
         {WIRE_DECIDE, .decide = {.id = id, .verdict = VERDICT_COMMIT, .agents_finish = 2}},
         {WIRE_DECIDE, .decide = {.id = id, .verdict = VERDICT_COMMIT, .n_branches = 1, .branches = &branch}},
         {WIRE_DECIDE,
