@@ -65,6 +65,18 @@
       <version>1.68.0</version>
       <optional>true</optional>
     </dependency>
+    <dependency>
+      <groupId>jakarta.jms</groupId>
+      <artifactId>jakarta.jms-api</artifactId>
+      <version>3.1.0</version>
+      <optional>true</optional>
+    </dependency>
+    <dependency>
+      <groupId>org.messaginghub</groupId>
+      <artifactId>pooled-jms</artifactId>
+      <version>3.2.6</version>
+      <optional>true</optional>
+    </dependency>
   </dependencies>
 
   <profiles>

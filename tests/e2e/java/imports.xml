@@ -4,7 +4,7 @@
 <!-- Imports point one way: each internal package may use only those that stand above it here. -->
 <import-control pkg="assent" strategyOnMismatch="allowed">
   <subpackage name="internal">
-    <disallow pkg="assent\.(hibernate|servlet|spring|testing)" regex="true"/>
+    <disallow pkg="assent\.(hibernate|jms|servlet|spring|testing)" regex="true"/>
     <disallow pkg="assent.internal"/>
 
     <subpackage name="backend"/>
@@ -23,8 +23,16 @@
     <subpackage name="drivers">
       <allow pkg="assent\.internal\.(backend|rules|patches|drivers)" regex="true"/>
     </subpackage>
-    <subpackage name="core">
+    <!-- Every program loads these classes, also without JMS on its class path. -->
+    <subpackage name="xa">
+      <disallow pkg="jakarta.jms"/>
       <allow pkg="assent\.internal\.(backend|rules|drivers)" regex="true"/>
+    </subpackage>
+    <subpackage name="core">
+      <allow pkg="assent\.internal\.(backend|rules|drivers|xa)" regex="true"/>
+    </subpackage>
+    <subpackage name="jms">
+      <allow pkg="assent\.internal\.(backend|rules|drivers|xa|core)" regex="true"/>
     </subpackage>
     <subpackage name="integrations">
       <allow pkg="assent\.internal\.(backend|rules|patches|drivers|core)" regex="true"/>

@@ -8,7 +8,10 @@ import assent.Outcome;
 import assent.Stats;
 import assent.internal.backend.Backend;
 import assent.internal.backend.Errors;
+import assent.internal.backend.Recovery;
 import assent.internal.backend.Txn;
+import assent.internal.backend.XaServer;
+import assent.internal.rules.Names;
 import assent.testing.TestingAssent.Failure;
 import assent.testing.TestingAssent.RemoteStatement;
 import java.time.Duration;
@@ -30,6 +33,7 @@ final class StandInBackend implements Backend {
 
     private final Duration transactionTimeout;
     private final Optional<String> keyName;
+    private final Map<String, Recovery> brokers = new ConcurrentHashMap<>();
     private final Counters counters = new Counters();
     private final Queue<Failure> failures = new ConcurrentLinkedQueue<>();
     private final Set<String> voters = ConcurrentHashMap.newKeySet(); // the services whose last answer had a vote
@@ -86,6 +90,16 @@ final class StandInBackend implements Backend {
 
     @Override
     public void ping() {}
+
+    @Override
+    public Recovery recover(String resource, XaServer server) {
+        Names.checkName("resource", resource);
+        Recovery recovery = new StandInRecovery(brokers);
+        if (brokers.putIfAbsent(resource, recovery) != null) {
+            throw Errors.duplicateBroker(resource);
+        }
+        return recovery;
+    }
 
     @Override
     public void close() {}

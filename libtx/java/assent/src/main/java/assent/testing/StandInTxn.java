@@ -60,14 +60,21 @@ final class StandInTxn implements Txn {
 
     @Override
     public void enlist(String resource, Link link) {
+        boolean isBroker = link.session().kind() == Link.Kind.BROKER;
+        boolean isFurtherSession = isBroker && ownBranches.get(resource) instanceof BrokerBranch;
         try {
-            checkNewResource(resource);
+            if (isBroker) {
+                checkNotJoined("use the broker " + resource);
+            }
+            if (!isFurtherSession) {
+                checkNewResource(resource);
+            }
         } catch (AssentException e) {
             link.release(false);
             throw e;
         }
         LocalBranch branch = LocalBranch.open(resource, link);
-        ownBranches.put(resource, branch);
+        ownBranches.put(isFurtherSession ? resource + "/" + ownBranches.size() : resource, branch);
         allBranches.add(branch);
     }
 

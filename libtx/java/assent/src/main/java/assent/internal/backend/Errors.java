@@ -12,6 +12,12 @@ public final class Errors {
         return on("", code, message);
     }
 
+    /** Returns the error for a second broker with this name. */
+    public static AssentException duplicateBroker(String resource) {
+        return on(resource, Code.INVALID, resource + ": the client already has a broker with this name; share its "
+                + "AssentConnectionFactory, or give each broker a name of its own");
+    }
+
     /** Returns an error that blames a resource. */
     public static AssentException on(String resource, Code code, String message) {
         return new AssentException(code, message, Blame.on(resource), "", null);

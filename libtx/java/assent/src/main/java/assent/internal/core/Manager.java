@@ -6,7 +6,9 @@ import assent.Vote;
 import assent.Work;
 import assent.internal.backend.Backend;
 import assent.internal.backend.JoinFailure;
+import assent.internal.backend.Recovery;
 import assent.internal.backend.Txn;
+import assent.internal.backend.XaServer;
 import assent.internal.drivers.Owner;
 import assent.internal.drivers.Owners;
 import assent.internal.drivers.ShardRule;
@@ -211,6 +213,11 @@ public final class Manager implements TransactionManager, Owners {
     @Override
     public Optional<? extends Owner> findOwner() {
         return Optional.ofNullable(current.get()).map(ManagedTransaction::participants);
+    }
+
+    /** Registers a broker with the backend. */
+    public Recovery recover(String resource, XaServer server) {
+        return backend.use(b -> b.recover(resource, server));
     }
 
     /** Hides the thread's transaction during a call. Unlike {@link #resume}, it also restores one that is over. */

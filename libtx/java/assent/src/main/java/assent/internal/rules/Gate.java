@@ -140,7 +140,7 @@ public final class Gate {
         }
     }
 
-    /** Notes that a C service may work as this resource. */
+    /** Notes work on this resource that no savepoint undoes: a C service's, or a message. */
     public void noteExport(String resource) {
         savepoints.noteExport(resource);
         noteWrite();

@@ -94,7 +94,7 @@ public final class Runs {
         }
 
         /** Notes a transaction, or a write outside of one. */
-        void noteWork() {
+        public void noteWork() {
             count(1, null);
         }
 

@@ -1,0 +1,91 @@
+package assent.internal.jms;
+
+import assent.internal.backend.Recovery;
+import assent.internal.core.Manager;
+import assent.internal.xa.Daemons;
+import jakarta.jms.Connection;
+import jakarta.jms.ConnectionFactory;
+import jakarta.jms.IllegalStateRuntimeException;
+import jakarta.jms.JMSContext;
+import jakarta.jms.JMSException;
+import jakarta.jms.XAConnectionFactory;
+import java.util.List;
+import java.util.function.Consumer;
+import org.messaginghub.pooled.jms.JmsPoolConnectionFactory;
+import org.messaginghub.pooled.jms.JmsPoolXAConnectionFactory;
+
+/** A registered broker: a pool for transactions, a pool for other work, and the recovery. */
+public final class BrokerPools {
+    private static final long CLOSE_MS = 5000;
+
+    private final String resource;
+    private final Manager manager;
+    private final Recovery recovery;
+    private final JmsPoolXAConnectionFactory enlisting = new JmsPoolXAConnectionFactory();
+    private final JmsPoolConnectionFactory local = new JmsPoolConnectionFactory();
+
+    public BrokerPools(Manager manager, String resource, XAConnectionFactory factory,
+            Consumer<JmsPoolConnectionFactory> settings) {
+        if (factory instanceof JmsPoolConnectionFactory || !(factory instanceof ConnectionFactory ordinary)) {
+            throw new IllegalArgumentException(resource + ": cannot use a " + factory.getClass().getName()
+                    + "; pass the broker's own XAConnectionFactory, which must also be a ConnectionFactory");
+        }
+        for (JmsPoolConnectionFactory pool : List.of(enlisting, local)) {
+            pool.setMaxIdleSessionsPerConnection(Integer.MAX_VALUE); // Each listener returns its session all the time.
+            settings.accept(pool);
+            if (pool.isUseProviderJMSContext()) {
+                throw new IllegalArgumentException(
+                        resource + ": with useProviderJMSContext, a JMSContext would not take part; leave it off");
+            }
+        }
+        this.resource = resource;
+        this.manager = manager;
+        this.recovery = manager.recover(resource, new RecoveryConnection(resource, factory));
+        enlisting.setTransactionManager(manager);
+        enlisting.setConnectionFactory(new XaSessions(resource, recovery).wrap(factory));
+        local.setConnectionFactory(new LocalSessions(resource, manager).wrap(ordinary));
+    }
+
+    /** Uses the factory's own credentials if both are null. */
+    public Connection createConnection(String user, String password) throws JMSException {
+        return RoutingConnection.wrap(checkOpen(enlisting.createConnection(user, password)), manager,
+                () -> checkOpen(local.createConnection(user, password)));
+    }
+
+    /** A stopped pool returns null. */
+    private <T> T checkOpen(T opened) {
+        if (opened == null) {
+            throw new IllegalStateRuntimeException(resource + ": the connection factory is closed");
+        }
+        return opened;
+    }
+
+    public JMSContext createContext(String user, String password, int mode) {
+        if (manager.findOwner().isEmpty()) {
+            return checkOpen(local.createContext(user, password, mode));
+        }
+        JMSContext context = checkOpen(enlisting.createContext(user, password, mode));
+        try {
+            context.createMessage(); // Open the session now, or it would join the transaction of its first use.
+            return context;
+        } catch (RuntimeException e) {
+            context.close();
+            throw e;
+        }
+    }
+
+    /** Leaves the rest to a thread if the broker does not answer. */
+    public void close() {
+        Thread closer = Daemons.create("assent-close-" + resource, () -> {
+            enlisting.stop();
+            local.stop();
+        });
+        closer.start();
+        recovery.close();
+        try {
+            closer.join(CLOSE_MS);
+        } catch (InterruptedException e) {
+            Thread.currentThread().interrupt();
+        }
+    }
+}

@@ -1,0 +1,64 @@
+package assent.internal.jms;
+
+import assent.AssentException.Code;
+import assent.internal.backend.Errors;
+import assent.internal.drivers.Owner;
+import assent.internal.drivers.Owners;
+import assent.internal.rules.Runs;
+import jakarta.jms.ConnectionFactory;
+import jakarta.jms.JMSException;
+import jakarta.jms.Session;
+import jakarta.jms.XASession;
+import java.lang.reflect.Method;
+import java.util.Optional;
+
+/** Stands between the ordinary pool and the broker's client. It keeps that pool's sessions out of transactions. */
+record LocalSessions(String resource, Owners owners) {
+    Object wrap(ConnectionFactory factory) {
+        return Invocation.intercept(allowLocalUse(factory), this::call, ConnectionFactory.class);
+    }
+
+    /** ActiveMQ Classic's factory makes only XA sessions, which need a setting to work outside of a branch. */
+    private static Object allowLocalUse(ConnectionFactory factory) {
+        try {
+            Method setMode = factory.getClass().getMethod("setXaAckMode", int.class);
+            Object copy = factory.getClass().getMethod("copy").invoke(factory);
+            setMode.invoke(copy, Session.AUTO_ACKNOWLEDGE);
+            return copy;
+        } catch (ReflectiveOperationException otherClient) {
+            return factory;
+        }
+    }
+
+    private Object call(Invocation call) throws Exception {
+        if (call.movesMessage()) {
+            checkOutside();
+            Runs.current().noteWork();
+        }
+        Object result = call.callAndIntercept(this::call);
+        if (result instanceof XASession session && call.method().getParameterCount() == 2) {
+            checkMode(session, (boolean) call.arguments()[0] ? Session.SESSION_TRANSACTED : (int) call.arguments()[1]);
+        }
+        return result;
+    }
+
+    private void checkOutside() throws JMSException {
+        Optional<? extends Owner> owner = owners.findOwner();
+        if (owner.isPresent()) {
+            throw Invocation.toJms(owner.get().gate().reject(Errors.on(resource, Code.REFUSED, resource + ": this "
+                    + "session was opened outside of the transaction, and would commit apart from it. Open the session "
+                    + "or JMSContext inside. Give a listener container the transaction manager, and cache no "
+                    + "sessions or consumers")));
+        }
+    }
+
+    /** Refuses a session that would acknowledge or send earlier than the program expects. */
+    private void checkMode(Session session, int mode) throws JMSException {
+        if (mode != Session.DUPS_OK_ACKNOWLEDGE && mode != session.getAcknowledgeMode()) {
+            session.close();
+            throw Invocation.toJms(Errors.on(resource, Code.REFUSED, resource + ": outside of a transaction, this "
+                    + "broker's XA factory supports only AUTO_ACKNOWLEDGE. Begin a transaction first, or use the "
+                    + "broker's ordinary ConnectionFactory"));
+        }
+    }
+}

@@ -1,0 +1,156 @@
+package assent.internal.jms;
+
+import assent.internal.backend.XaServer;
+import assent.internal.xa.BranchId;
+import assent.internal.xa.Daemons;
+import assent.internal.xa.Identity;
+import assent.internal.xa.XaErrors;
+import jakarta.jms.JMSException;
+import jakarta.jms.XAConnection;
+import jakarta.jms.XAConnectionFactory;
+import java.util.List;
+import java.util.concurrent.Callable;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ExecutionException;
+import java.util.concurrent.ExecutorService;
+import java.util.concurrent.Executors;
+import java.util.concurrent.Future;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.TimeoutException;
+import java.util.stream.Stream;
+import javax.transaction.xa.XAException;
+import javax.transaction.xa.XAResource;
+
+/**
+ * Recovery's own connection to a broker. A client may block for ever, so a worker makes the calls. No call starts
+ * while an earlier one hangs, so there is never more than one worker and one connection.
+ */
+final class RecoveryConnection implements XaServer {
+    private static final long ANSWER_MS = 2000;
+    private static final long INTERRUPT_NS = TimeUnit.SECONDS.toNanos(20); // long enough for a slow connect
+    private static final Answer SILENT = new Answer(XAException.XAER_RMFAIL, "the broker does not answer");
+
+    private final XAConnectionFactory factory;
+    private final ExecutorService worker;
+    private volatile Thread workerThread;
+    private volatile boolean isClosed;
+    private Future<Answer> latest = CompletableFuture.completedFuture(SILENT);
+    private long interruptDueNs;
+
+    // Only the worker uses these. They are null unless it is connected.
+    private XAConnection connection;
+    private XAResource xa;
+
+    RecoveryConnection(String resource, XAConnectionFactory factory) {
+        ClassLoader loader = Thread.currentThread().getContextClassLoader(); // Clients load their transports from it.
+        this.factory = factory;
+        this.worker = Executors.newSingleThreadExecutor(task -> {
+            workerThread = Daemons.create("assent-broker-" + resource, task);
+            workerThread.setContextClassLoader(loader);
+            return workerThread;
+        });
+    }
+
+    @Override
+    public Answer list() {
+        return ask(() -> {
+            String[] gids = listGids();
+            return new Answer(XAResource.XA_OK, Identity.of(xa), gids);
+        });
+    }
+
+    @Override
+    public Answer call(int call, String gid) {
+        return ask(() -> finish(call, gid));
+    }
+
+    @Override
+    public void close() {
+        isClosed = true;
+        if (!latest.isDone()) {
+            workerThread.interrupt();
+        }
+        worker.execute(this::disconnect);
+        worker.shutdown();
+    }
+
+    private Answer ask(Callable<Answer> call) {
+        if (!latest.isDone()) {
+            if (System.nanoTime() - interruptDueNs >= 0) {
+                interruptDueNs = System.nanoTime() + INTERRUPT_NS;
+                workerThread.interrupt();
+            }
+            return SILENT;
+        }
+        interruptDueNs = System.nanoTime() + INTERRUPT_NS;
+        latest = worker.submit(() -> callConnected(call));
+        try {
+            return latest.get(ANSWER_MS, TimeUnit.MILLISECONDS);
+        } catch (TimeoutException | InterruptedException e) {
+            return SILENT;
+        } catch (ExecutionException e) {
+            return new Answer(XAException.XAER_RMFAIL, XaErrors.explain(e.getCause()));
+        }
+    }
+
+    // The worker
+
+    private Answer callConnected(Callable<Answer> call) throws Exception {
+        try {
+            if (connection == null) {
+                connection = factory.createXAConnection();
+                xa = connection.createXASession().getXAResource();
+            }
+            return isClosed ? SILENT : call.call();
+        } catch (Exception | Error e) {
+            disconnect();
+            throw e;
+        }
+    }
+
+    /** Lists in one call, because some clients return the same Xids for ever if asked to continue. */
+    private String[] listGids() throws XAException {
+        return Stream.ofNullable(xa.recover(XAResource.TMSTARTRSCAN | XAResource.TMENDRSCAN))
+                .flatMap(Stream::of)
+                .flatMap(xid -> BranchId.findGid(xid).stream())
+                .toArray(String[]::new);
+    }
+
+    private Answer finish(int call, String gid) throws XAException {
+        try {
+            switch (call) {
+                case COMMIT -> xa.commit(BranchId.of(gid), false);
+                case ROLLBACK -> xa.rollback(BranchId.of(gid));
+                case FORGET -> xa.forget(BranchId.of(gid));
+                default -> throw new AssertionError("libtx has made the unknown call " + call);
+            }
+            return new Answer(XAResource.XA_OK, Identity.of(xa));
+        } catch (XAException e) {
+            int code = XaErrors.codeOf(e);
+            if (code == XAException.XAER_RMFAIL) {
+                throw e;
+            }
+            if (code != XAException.XAER_NOTA && code != XAException.XAER_RMERR) {
+                return new Answer(code, XaErrors.explain(e));
+            }
+            // ◆ Check the list, because a broker may also say "not found" while another session holds the branch.
+            return List.of(listGids()).contains(gid)
+                    ? new Answer(XAException.XA_RETRY, XaErrors.explain(e))
+                    : new Answer(code, Identity.of(xa));
+        }
+    }
+
+    private void disconnect() {
+        Thread.interrupted(); // Clear an interrupt, which would keep the client from stopping its own threads.
+        try {
+            if (connection != null) {
+                connection.close();
+            }
+        } catch (JMSException | RuntimeException e) {
+            System.getLogger("assent").log(System.Logger.Level.DEBUG, "cannot close a broker's connection", e);
+        } finally {
+            connection = null;
+            xa = null;
+        }
+    }
+}

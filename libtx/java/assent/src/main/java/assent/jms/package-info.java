@@ -1,0 +1,2 @@
+/** Lets a Jakarta Messaging broker take part in transactions. */
+package assent.jms;
