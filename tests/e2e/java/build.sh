@@ -53,3 +53,12 @@ compile() {
         javac "${quick_jvm[@]/#/-J}" --release 17 -encoding UTF-8 -g -parameters -proc:none \
             -Xlint:all,-classfile,-path -Werror -d "$1" -classpath "$2" "${@:3}"
 }
+
+# build_brokers exports BROKERS_CLASS_PATH, with which jms/brokers/Launcher.java runs Artemis or ActiveMQ Classic.
+build_brokers() {
+    local classes=$java_build/brokers libraries
+    libraries=$(dependencies tests/e2e/java/jms brokers) || return
+    is_current "$classes/assent/brokers/Launcher.class" tests/e2e/java/jms/{brokers,pom.xml} ||
+        compile "$classes" "$libraries" tests/e2e/java/jms/brokers/*.java || return
+    export BROKERS_CLASS_PATH=$classes:$PWD/tests/e2e/java/src/test/resources:$libraries
+}

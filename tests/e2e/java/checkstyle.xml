@@ -16,7 +16,7 @@
   <!-- Only the public API needs Javadoc. -->
   <module name="SuppressionSingleFilter">
     <property name="checks" value="MissingJavadoc"/>
-    <property name="files" value="/(assent/internal|tests/e2e|tests/bench|examples/spring)/"/>
+    <property name="files" value="/(assent/internal|tests/e2e|tests/bench|examples)/"/>
   </module>
 
   <module name="TreeWalker">

@@ -1,9 +1,13 @@
-/* stage test|rules|integrations|calls COMMAND…: runs a command beside a coordinator and an agent. `test` has
- * two PostgreSQL servers, a standby of bank_b, MariaDB, the example service and Redis. `rules` has four servers
- * of each kind instead, and `integrations` two of each and Redis. `calls` has one of each, whose
- * agent seldom scans. The variables STAGE_* say where they are. With STAGE_WITH_PGPOOL=1, `test` also has
- * Pgpool-II in front of bank_b and its standby. With STAGE_AS_UPGRADED=1, it has no silence_timeout,
- * like an upgraded installation.
+/* stage test|rules|integrations|calls|jms COMMAND…: runs a command beside a coordinator and an agent. `test`
+ * has two PostgreSQL servers, a standby of bank_b, MariaDB, the example service and Redis. `rules` has four
+ * servers of each kind instead, and `integrations` two of each and Redis. `calls` has one of each, whose agent
+ * seldom scans. The variables STAGE_* say where they are. With STAGE_WITH_PGPOOL=1, `test` also has Pgpool-II
+ * in front of bank_b and its standby. With STAGE_AS_UPGRADED=1, it has no silence_timeout, like an upgraded
+ * installation.
+ *
+ * `jms` has three coordinators with setup's settings, bank_a with PgBouncer, and bank_m. It restarts a
+ * coordinator that dies. The command can move a request to STAGE_KILL_FILE, which is removed when it is done:
+ * "leader" kills the leader, and "all [NAME=VALUE]" restarts all nodes, with that variable.
  *
  * Each server has the database `bank` with the table `accounts`, and the user `app`, who may create tables
  * there. MariaDB listens on 127.0.0.1, at STAGE_BANK_M_PORT. The administrator is `postgres`, or `root` on
@@ -17,7 +21,7 @@
 
 #include "tests/lib/world_redis.h"
 
-enum { ACCOUNTS = 100, BALANCE = 1000 };
+enum { ACCOUNTS = 100, BALANCE = 1000, NODES = 3, POLL_MS = 20 };
 
 /* Many tests wait for the deadlock detector, for the rollback of a killed example, or for an agent's scan. */
 static const char *const test_flags[] = {"--silence_timeout=2s", "--snapshot_clients=client",
@@ -25,7 +29,8 @@ static const char *const test_flags[] = {"--silence_timeout=2s", "--snapshot_cli
 static const char *const *const upgraded_test_flags = test_flags + 1;
 static const char *const agent_test_flags[] = {"--scan_interval=500ms", NULL};
 
-static struct world_pooler pgpool;
+static struct world_pooler pgpool, pgbouncer;
+static struct world_process *nodes[NODES];
 
 static const char *export_number(const char *variable, long number)
 {
@@ -102,6 +107,7 @@ static void open_stage(struct world *w)
     start_jobs(w, agent_test_flags);
     start_daemon(world_agent_new(w, "agent", banks, sizeof banks / sizeof *banks, agent_test_flags),
                  "STAGE_AGENT_PID");
+    export_number("STAGE_RESOURCES", 5);
     setenv("ASSENT_COORDINATORS", world_coordinators(w), 1);
 }
 
@@ -123,7 +129,66 @@ static void open_rules_stage(struct world *w, size_t n_banks, const char *const 
     setenv("ASSENT_COORDINATORS", world_coordinators(w), 1);
 }
 
-static bool command_succeeds(char **argv)
+static void open_jms_stage(struct world *w)
+{
+    struct world_server *banks[] = {open_bank(w, "bank_a", "STAGE_BANK_A"),
+                                    open_mariadb_bank(w, "bank_m", "STAGE_BANK_M_PORT")};
+    char path[WORLD_PATH_SIZE];
+
+    for (unsigned i = 0; i < NODES; i++)
+        nodes[i] = world_node_new(w, i + 1, true, WORLD_ARGS("--silence_timeout=2s"));
+    world_node_begin(w, nodes[0], 1);
+    for (unsigned i = 1; i < NODES; i++)
+        world_node_add(w, nodes[i], i + 1);
+    world_process_start_ready(world_agent_new(w, "agent", banks, 2, NULL), NULL);
+    export_number("STAGE_RESOURCES", 2);
+    world_pooler_open(&pgbouncer, banks[0], "pgbouncer", "transaction", 1);
+    export_number("STAGE_PGBOUNCER_PORT", pgbouncer.port);
+    snprintf(path, sizeof path, "%s/kill", world_dir(w));
+    setenv("STAGE_KILL_FILE", path, 1);
+    setenv("STAGE_CLIENT_KEY", world_identity(w, "client", path), 1);
+    setenv("ASSENT_IDENTITY", world_identity(w, "service", path), 1);
+    setenv("ASSENT_COORDINATORS", world_coordinators(w), 1);
+}
+
+/* Returns false if the request has to wait for an election. */
+static bool kill_nodes(struct world *w, const char *request)
+{
+    const char *space = strchr(request, ' ');
+
+    if (strcmp(request, "leader") == 0) {
+        unsigned leader = world_group_leader(w, NODES);
+
+        if (leader != 0)
+            world_process_kill(nodes[leader - 1]);
+        return leader != 0;
+    }
+    for (unsigned i = 0; i < NODES; i++) {
+        world_process_kill(nodes[i]);
+        world_process_start(nodes[i], space != NULL ? space + 1 : NULL);
+    }
+    return true;
+}
+
+static void supervise_nodes(struct world *w)
+{
+    char path[WORLD_PATH_SIZE], request[WORLD_LINE_SIZE];
+    FILE *file;
+
+    for (unsigned i = 0; i < NODES; i++) {
+        if (!world_process_running(nodes[i]))
+            world_process_start(nodes[i], NULL);
+    }
+    snprintf(path, sizeof path, "%s/kill", world_dir(w));
+    file = fopen(path, "re");
+    if (file == NULL)
+        return;
+    if (fgets(request, sizeof request, file) != NULL && kill_nodes(w, request))
+        unlink(path);
+    fclose(file);
+}
+
+static bool command_succeeds(struct world *w, char **argv)
 {
     int status = 1;
     pid_t pid = fork();
@@ -133,7 +198,11 @@ static bool command_succeeds(char **argv)
         perror(argv[0]);
         _exit(127);
     }
-    return pid > 0 && waitpid(pid, &status, 0) == pid && status == 0;
+    while (pid > 0 && waitpid(pid, &status, nodes[0] != NULL ? WNOHANG : 0) == 0) {
+        supervise_nodes(w);
+        world_sleep_ms(POLL_MS);
+    }
+    return status == 0;
 }
 
 int main(int argc, char **argv)
@@ -143,7 +212,7 @@ int main(int argc, char **argv)
     bool ok;
 
     if (argc < 3) {
-        fprintf(stderr, "usage: stage test|rules|integrations|calls COMMAND...\n");
+        fprintf(stderr, "usage: stage test|rules|integrations|calls|jms COMMAND...\n");
         return 2;
     }
     w = world_new(&(struct world_options){.name = "stage", .no_fsync = true});
@@ -154,11 +223,14 @@ int main(int argc, char **argv)
         start_jobs(w, agent_test_flags);
     } else if (strcmp(argv[1], "calls") == 0) {
         open_rules_stage(w, 2, WORLD_ARGS("--scan_interval=10s"));
+    } else if (strcmp(argv[1], "jms") == 0) {
+        open_jms_stage(w);
     } else {
         open_stage(w);
     }
     setenv("STAGE_OPERATOR_KEY", world_identity(w, "operator", key), 1);
-    ok = command_succeeds(argv + 2);
+    ok = command_succeeds(w, argv + 2);
     world_pooler_close(&pgpool);
+    world_pooler_close(&pgbouncer);
     return world_free(w, !ok) && ok ? 0 : 1;
 }

@@ -29,8 +29,6 @@ public final class Stage {
     /** MariaDB or MySQL, with Connector/J. */
     public static final Bank M = Driver.CONNECTOR_J.bank();
 
-    private static final int RESOURCES = 5;
-
     /** A stopped daemon. */
     public interface Pause extends AutoCloseable {
         /** Lets it run on. A second call does no harm. */
@@ -99,11 +97,18 @@ public final class Stage {
     }
 
     static void awaitResources() {
-        eventually("the resources are up", () -> txadmin("resources").split(" up ", -1).length > RESOURCES);
+        int resources = Integer.parseInt(variable("RESOURCES"));
+        eventually("the resources are up", () -> txadmin("resources").split(" up ", -1).length > resources);
     }
 
-    private static Pause pause(String pid) {
+    /** Stops a process. */
+    public static Pause pause(String pid) {
         signal("STOP", pid);
+        return awaitPause(pid);
+    }
+
+    /** Waits until a process is stopped. */
+    public static Pause awaitPause(String pid) {
         eventually("the daemon stops", () -> Files.readString(Path.of("/proc", pid, "stat")).contains(") T "));
         return () -> signal("CONT", pid);
     }

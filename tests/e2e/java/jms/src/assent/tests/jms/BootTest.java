@@ -1,0 +1,165 @@
+package assent.tests.jms;
+
+import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatThrownBy;
+
+import assent.Assent;
+import assent.spring.AssentAutoConfiguration;
+import assent.spring.AssentJmsAutoConfiguration;
+import assent.spring.AssentTransactionManager;
+import assent.tests.Bank;
+import assent.tests.Stage;
+import assent.tests.spring.Boot;
+import com.zaxxer.hikari.HikariDataSource;
+import jakarta.jms.Connection;
+import jakarta.jms.ConnectionFactory;
+import java.io.IOException;
+import java.util.List;
+import javax.sql.DataSource;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.CsvSource;
+import org.junit.jupiter.params.provider.EnumSource;
+import org.springframework.boot.autoconfigure.AutoConfigurations;
+import org.springframework.boot.test.context.FilteredClassLoader;
+import org.springframework.boot.test.context.runner.ApplicationContextRunner;
+import org.springframework.context.annotation.Bean;
+import org.springframework.context.annotation.Configuration;
+import org.springframework.context.annotation.Primary;
+import org.springframework.core.env.Environment;
+import org.springframework.jdbc.core.JdbcTemplate;
+import org.springframework.jms.annotation.JmsListener;
+import org.springframework.jms.core.JmsTemplate;
+import org.springframework.transaction.TransactionDefinition;
+import org.springframework.transaction.support.TransactionSynchronization;
+import org.springframework.transaction.support.TransactionSynchronizationManager;
+import org.springframework.transaction.support.TransactionTemplate;
+
+/** Spring Boot's own connection factory, listeners and template, with assent.jms. */
+class BootTest {
+    private final String queue = Broker.newName("poison.");
+
+    record Listener(JdbcTemplate jdbc, JmsTemplate jms, String out) {
+        @JmsListener(destination = "${queue}")
+        void handle(String order) {
+            jdbc.update("UPDATE accounts SET balance = balance + 1 WHERE id = 1");
+            jms.convertAndSend(out, order);
+            if (order.equals("bad")) {
+                throw new IllegalArgumentException("this order always fails");
+            }
+        }
+    }
+
+    @Configuration(proxyBeanMethods = false)
+    static class Shop {
+        @Bean
+        HikariDataSource pool() {
+            return Stage.A.pool();
+        }
+
+        @Bean
+        @Primary
+        DataSource bank(Assent assent, HikariDataSource pool) {
+            return assent.dataSource("bank_a", pool);
+        }
+
+        @Bean
+        Listener listener(DataSource bank, JmsTemplate jms, Environment environment) {
+            return new Listener(new JdbcTemplate(bank), jms, environment.getProperty("queue") + ".out");
+        }
+    }
+
+    private static String prefix(Kind kind) {
+        return kind.choose("spring.artemis.", "spring.activemq.");
+    }
+
+    private ApplicationContextRunner runner(Kind kind) throws IOException {
+        String name = kind.choose("artemis.%sArtemisAutoConfiguration", "activemq.%sActiveMQAutoConfiguration");
+        return new ApplicationContextRunner()
+                .withConfiguration(AutoConfigurations.of(
+                        AssentAutoConfiguration.class, AssentJmsAutoConfiguration.class,
+                        Boot.choose("autoconfigure.jms." + name.formatted(""), name.formatted("autoconfigure.")),
+                        Boot.choose("autoconfigure.jms.JmsAutoConfiguration",
+                                "jms.autoconfigure.JmsAutoConfiguration")))
+                .withPropertyValues("assent.jms=" + kind.broker().resource, "queue=" + queue,
+                        prefix(kind) + "broker-url=" + kind.broker().address(), prefix(kind) + "user=" + Kind.USER,
+                        prefix(kind) + "password=" + Kind.PASSWORD, "spring.jms.listener.receive-timeout=200ms");
+    }
+
+    @ParameterizedTest
+    @CsvSource({"ARTEMIS, false", "CLASSIC, false", "ARTEMIS, true"})
+    void aMessageCommitsWithItsRowOrBecomesADeadLetter(Kind kind, boolean isTesting) throws Exception {
+        Stage.A.reset();
+        Broker broker = kind.broker();
+        runner(kind).withUserConfiguration(Shop.class).withPropertyValues("assent.testing=" + isTesting).run(beans -> {
+            for (String order : List.of("first", "bad", "last")) {
+                beans.getBean(JmsTemplate.class).convertAndSend(queue, order);
+            }
+            broker.assertHolds("ActiveMQ.DLQ", "bad");
+            broker.assertHolds(queue + ".out", "first", "last");
+        });
+        assertThat(Stage.A.balance(1)).isEqualTo(Bank.OPENING_BALANCE + 2);
+        broker.assertHolds(queue);
+    }
+
+    @ParameterizedTest
+    @CsvSource({"ARTEMIS, true", "CLASSIC, false"})
+    void theTemplateFollowsSpringsPropagation(Kind kind, boolean isTransacted) throws Exception {
+        runner(kind).withPropertyValues("spring.jms.template.session.transacted=" + isTransacted).run(beans -> {
+            JmsTemplate jms = beans.getBean(JmsTemplate.class);
+            TransactionTemplate fresh = new TransactionTemplate(beans.getBean(AssentTransactionManager.class));
+            fresh.setPropagationBehavior(TransactionDefinition.PROPAGATION_REQUIRES_NEW);
+            fresh.executeWithoutResult(outer -> {
+                jms.convertAndSend(queue, "before");
+                fresh.executeWithoutResult(inner -> jms.convertAndSend(queue, "inner"));
+                outer.setRollbackOnly();
+                jms.convertAndSend(queue, "after");
+            });
+        });
+        kind.broker().assertHolds(queue, "inner");
+    }
+
+    @ParameterizedTest
+    @EnumSource
+    void aHookSendsAfterTheCommit(Kind kind) throws Exception {
+        runner(kind).run(beans -> {
+            JmsTemplate jms = beans.getBean(JmsTemplate.class);
+            new TransactionTemplate(beans.getBean(AssentTransactionManager.class)).executeWithoutResult(status -> {
+                jms.convertAndSend(queue, "inside");
+                TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
+                    @Override
+                    public void afterCommit() {
+                        jms.convertAndSend(queue, "hook");
+                    }
+                });
+            });
+        });
+        kind.broker().assertHolds(queue, "inside", "hook");
+    }
+
+    @ParameterizedTest
+    @EnumSource
+    void honoursThePoolsSettingsAndClosesIt(Kind kind) throws Exception {
+        String pool = prefix(kind) + "pool.";
+        runner(kind).withPropertyValues(
+                pool + "enabled=true", pool + "max-sessions-per-connection=1", pool + "block-if-full=false")
+                .run(beans -> {
+                    ConnectionFactory factory = beans.getBean(ConnectionFactory.class);
+                    try (Connection connection = factory.createConnection()) {
+                        connection.createSession();
+                        assertThatThrownBy(connection::createSession).hasMessageContaining("exhausted");
+                    }
+                    beans.close();
+                    assertThatThrownBy(factory::createConnection).hasMessageContaining("closed");
+                });
+    }
+
+    @Test
+    void refusesAPropertyWithoutEffect() throws Exception {
+        Broker broker = Kind.ARTEMIS.broker();
+        runner(Kind.ARTEMIS).withClassLoader(new FilteredClassLoader("org.messaginghub"))
+                .run(beans -> assertThat(beans).getFailure().hasMessageContaining("needs org.messaginghub:pooled-jms"));
+        runner(Kind.ARTEMIS).withBean(ConnectionFactory.class, () -> broker.kind.plainFactory(broker.url))
+                .run(beans -> assertThat(beans).getFailure().hasMessageContaining("assent.jms has no effect"));
+    }
+}
