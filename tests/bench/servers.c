@@ -1,7 +1,9 @@
 /* servers COORDINATORS RESOURCE,… COMMAND…: runs a command beside coordinators, and beside these servers with
  * an agent each. All force their writes. BENCH_PORT_<resource> is a server's port on 127.0.0.1.
  *
- * bank_a and bank_b are PostgreSQL, bank_m and bank_n MariaDB, bank_y is MySQL, and jobs is Redis. */
+ * bank_a and bank_b are PostgreSQL, bank_m and bank_n MariaDB, bank_y is MySQL, and jobs is Redis. broker is
+ * Artemis, which the command itself recovers. */
+#include <limits.h>
 #include <spawn.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -44,6 +46,24 @@ static void open_resource(struct world *w, const char *resource)
     setenv(name, port, 1);
 }
 
+/* Also gives the command a key that may recover the broker. */
+static void open_broker(struct world *w)
+{
+    char port[16], path[WORLD_PATH_SIZE], options[PATH_MAX + 1] = "@";
+    struct world_process *p;
+
+    if (realpath("build/bench/java/options", options + 1) == NULL)
+        world_fail(w, "the broker is not built: run make bench-for-java");
+    snprintf(port, sizeof port, "%u", world_port(w));
+    p = world_process_new(
+        w, "broker",
+        WORLD_ARGS("/usr/bin/env", "java", options, "Broker", port, world_dir(w)));
+    world_process_start(p, NULL);
+    world_process_await(p, "broker is ready", UP_MS);
+    setenv("BENCH_PORT_broker", port, 1);
+    setenv("ASSENT_IDENTITY", world_identity(w, "service", path), 1);
+}
+
 static bool resources_are_up(void *arg)
 {
     const struct deployment *d = arg;
@@ -65,8 +85,16 @@ int main(int argc, char **argv)
     }
     nodes = (unsigned)strtoul(argv[1], NULL, 10);
     deployment_open(&d, &(struct deployment_options){.name = "bench", .nodes = nodes > 1 ? nodes : 0});
-    for (char *rest = argv[2]; rest != NULL; d.databases++)
-        open_resource(d.world, strsep(&rest, ","));
+    for (char *rest = argv[2]; rest != NULL;) {
+        const char *resource = strsep(&rest, ",");
+
+        if (strcmp(resource, "broker") == 0) {
+            open_broker(d.world);
+        } else {
+            open_resource(d.world, resource);
+            d.databases++;
+        }
+    }
     if (!world_wait(UP_MS, resources_are_up, &d))
         world_fail(d.world, "the agents do not reach the servers");
     setenv("BENCH_FOLDER", world_dir(d.world), 1);

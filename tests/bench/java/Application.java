@@ -34,6 +34,7 @@ final class Application {
     private final Map<Bank, Teller> tellers = new EnumMap<>(Bank.class);
     private final ExecutorService threads = Executors.newCachedThreadPool();
     private final Setup setup;
+    private Queues queues; // null until a workload needs the broker
 
     @Configuration(proxyBeanMethods = false)
     @EnableTransactionManagement
@@ -70,6 +71,14 @@ final class Application {
         System.exit(0);
     }
 
+    private IntConsumer handleMessages(Bank bank) {
+        JdbcTemplate template = templates.get(bank);
+        if (queues == null) {
+            queues = new Queues(setup);
+        }
+        return account -> tellers.get(bank).handle(queues, template, account);
+    }
+
     private IntConsumer choose(String workload, Bank first, Bank last) {
         Teller teller = tellers.get(first);
         JdbcTemplate source = templates.get(first);
@@ -84,7 +93,9 @@ final class Application {
     }
 
     private String run(String[] words) throws Exception {
-        IntConsumer transaction = choose(words[1], Bank.of(words[7]), Bank.of(words[words.length - 1]));
+        IntConsumer transaction = words[1].equals("message")
+                ? handleMessages(Bank.of(words[7]))
+                : choose(words[1], Bank.of(words[7]), Bank.of(words[words.length - 1]));
         int count = Integer.parseInt(words[5]);
         int clientCount = Integer.parseInt(words[3]);
         int accounts = Integer.parseInt(words[4]);

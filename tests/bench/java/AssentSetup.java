@@ -1,6 +1,9 @@
 import assent.Assent;
 import assent.Options;
+import assent.jms.AssentConnectionFactory;
 import assent.spring.AssentTransactionManager;
+import jakarta.jms.ConnectionFactory;
+import jakarta.jms.XAConnectionFactory;
 import javax.sql.DataSource;
 import org.springframework.transaction.PlatformTransactionManager;
 
@@ -24,6 +27,11 @@ final class AssentSetup implements Setup {
     @Override
     public PlatformTransactionManager transactionManager(DataSource first) {
         return new AssentTransactionManager(assent);
+    }
+
+    @Override
+    public ConnectionFactory openBroker(XAConnectionFactory factory) {
+        return new AssentConnectionFactory(assent, "broker", factory);
     }
 
     @Override

@@ -9,10 +9,13 @@ import com.arjuna.common.internal.util.propertyservice.BeanPopulator;
 import io.agroal.api.AgroalDataSource;
 import io.agroal.api.configuration.supplier.AgroalDataSourceConfigurationSupplier;
 import io.agroal.narayana.NarayanaTransactionIntegration;
+import jakarta.jms.ConnectionFactory;
+import jakarta.jms.XAConnectionFactory;
 import jakarta.transaction.TransactionSynchronizationRegistry;
 import java.nio.file.Path;
 import java.sql.SQLException;
 import javax.sql.DataSource;
+import org.messaginghub.pooled.jms.JmsPoolXAConnectionFactory;
 import org.springframework.transaction.PlatformTransactionManager;
 import org.springframework.transaction.jta.JtaTransactionManager;
 
@@ -48,6 +51,16 @@ final class NarayanaSetup implements Setup {
                 new JtaTransactionManager(UserTransaction.userTransaction(), TransactionManager.transactionManager());
         manager.setTransactionSynchronizationRegistry(registry);
         return manager;
+    }
+
+    /** The same pool as Assent's, with the same settings. */
+    @Override
+    public ConnectionFactory openBroker(XAConnectionFactory factory) {
+        JmsPoolXAConnectionFactory pool = new JmsPoolXAConnectionFactory();
+        pool.setConnectionFactory(factory);
+        pool.setMaxIdleSessionsPerConnection(Integer.MAX_VALUE);
+        pool.setTransactionManager(TransactionManager.transactionManager());
+        return pool;
     }
 
     @Override

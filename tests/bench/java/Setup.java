@@ -1,3 +1,5 @@
+import jakarta.jms.ConnectionFactory;
+import jakarta.jms.XAConnectionFactory;
 import java.nio.file.Path;
 import javax.sql.DataSource;
 import org.springframework.transaction.PlatformTransactionManager;
@@ -11,6 +13,10 @@ interface Setup {
     PlatformTransactionManager transactionManager(DataSource first);
 
     DataSource openPool(Bank bank) throws Exception;
+
+    default ConnectionFactory openBroker(XAConnectionFactory factory) {
+        throw new UnsupportedOperationException("this variant is not measured with a broker");
+    }
 
     /** Runs in each transfer, before its commit. */
     default void prepareCommit() {}

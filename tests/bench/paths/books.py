@@ -27,7 +27,7 @@ def connect(resource: str) -> Any:
 
 class Books:
     def __init__(self, resources: set[str]) -> None:
-        self.servers = {resource: connect(resource) for resource in resources}
+        self.servers = {resource: connect(resource) for resource in resources - {"broker"}}
 
     def describe_versions(self) -> dict[str, str]:
         versions = {}
@@ -44,7 +44,7 @@ class Books:
     def read(self, path: Path) -> State:
         """Also empty the queue, as the next path expects."""
         state = {}
-        for resource in path.resources:
+        for resource in self.servers.keys() & path.resources:
             server = self.servers[resource]
             if resource == "jobs":
                 state[resource, 0] = server.llen("mail")

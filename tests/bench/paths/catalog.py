@@ -53,10 +53,10 @@ class Path:
 
     @property
     def written(self) -> tuple[str, ...]:
-        """The resources that a transaction changes."""
+        """The resources that a transaction changes. A worker checks its broker itself."""
         if self.workload in ("read", "read_only", "outside"):
             return ()
-        return self.resources[:1] if self.workload == "beside_read" else self.resources
+        return self.resources[:1] if self.workload in ("beside_read", "message") else self.resources
 
     @property
     def has_accounts(self) -> bool:
@@ -91,13 +91,15 @@ READ = "One read : the driver's own transaction"
 READ_WRITE = "A read, then a write : the driver's own transaction"
 BESIDE_READ = "A write, and a read in another database : the driver's own transactions"
 NARAYANA = "Two databases : the best Narayana"
+MESSAGE = "Receive, write and send : the best Narayana"
 POSTGRESQL = "Two PostgreSQL : two-phase commit by hand"
 MARIADB = "Two MariaDB : two-phase commit by hand"
 JOB = "A row and a Redis job : commit, then push"
 CALL = "A call to a service : separate commits"
 WRAPPED = "A transfer through wrapped pools : Assent's own connections"
 OUTSIDE = "A read outside of a transaction : a bare pool"
-GROUPS = [WRITE, READ, READ_WRITE, BESIDE_READ, NARAYANA, POSTGRESQL, MARIADB, JOB, CALL, WRAPPED, OUTSIDE]
+GROUPS = [WRITE, READ, READ_WRITE, BESIDE_READ, NARAYANA, MESSAGE, POSTGRESQL, MARIADB, JOB, CALL, WRAPPED,
+          OUTSIDE]
 
 A, Y, AB, MN = ("bank_a",), ("bank_y",), ("bank_a", "bank_b"), ("bank_m", "bank_n")
 BOTH, ONLY_DISTANCE, ONLY_SATURATED = (DISTANCE, SATURATED), (DISTANCE,), (SATURATED,)
@@ -166,6 +168,8 @@ PATHS = sorted([
     Path("java", "postgresql", "transfer", AB, NARAYANA, {"atomikos": "*Atomikos*"}, NARAYANAS, (), "atomikos"),
     Path("java", "mysql", "transfer", A + Y, NARAYANA,
          {"assent": "Java, with MySQL", "atomikos": "*Atomikos, with MySQL*"}, NARAYANAS, ()),
+    Path("java", "postgresql", "message", (*A, "broker"), MESSAGE, {"assent": "Java, Artemis"}, NARAYANAS,
+         ONLY_DISTANCE),
     by_hand("python", "psycopg", "Python, psycopg", AB, IN_TURN, BOTH),
     by_hand("python", "psycopg-async", "Python, async psycopg", AB, EITHER),
     by_hand("python", "psycopg2", "Python, psycopg2", AB, IN_TURN),
