@@ -29,6 +29,8 @@ enum {
     RESEND_MS = 1000,      /* a task without a report is handed out again after this time */
     /* An agent that has sent no PULL for this long gets no more tasks. A healthy one sends a PULL every 2 s. */
     PULL_OPEN_MS = 2500,
+    /* The most instances of a broker that get the same question. A whole fleet would exceed PENDING_LIMIT. */
+    ASKED_INSTANCE_LIMIT = 32,
     APPEAR_MS = 3000, /* time for all running agents to connect to a new leader */
 };
 

@@ -81,6 +81,8 @@ void recovery_each_txn(const struct leader *ld, void (*f)(void *arg, const struc
 const char *recovery_label(const struct leader *ld, const struct txid *id);
 /* Returns the resource of a branch that was given up, has returned and waits for an operator, or NULL. */
 const char *recovery_find_returned(const struct leader *ld, const struct txid *id);
+/* Returns the broker of a branch that `is_unprovable` and has no choice yet, or NULL. */
+const char *recovery_find_unprovable(const struct leader *ld, const struct txid *id);
 /* Returns the transaction of the resource's most recently reported branch, or NULL. */
 const struct txid *recovery_newest_in(const struct leader *ld, const char *resource);
 /* Returns a transaction whose outcome the ledger has forgotten, and whose branch in the resource waits for a

@@ -200,8 +200,36 @@ static bool is_awaited(const struct leader *ld, const struct served_resource *s,
     return find_agent(ld, s) != NULL || (has_branch && s->agents == NULL);
 }
 
+struct witness_search {
+    const struct leader *leader;
+    bool has_count, was_asked;
+};
+
+static bool search_asked(void *arg, const struct ledger_resource *r)
+{
+    struct witness_search *search = arg;
+    const struct served_resource *s = resources_find(search->leader, r->name);
+
+    if (position_get_count(search->leader, r->name) == 0)
+        return true;
+    search->has_count = true;
+    search->was_asked = s != NULL && s->witness != NULL && s->witness->was_asked;
+    return !search->was_asked;
+}
+
+/* Returns whether databases keep counts, but this leader has asked none of them. */
+static bool awaits_first(const struct leader *ld)
+{
+    struct witness_search search = {.leader = ld};
+
+    ledger_each_resource(ld->ledger, search_asked, &search);
+    return ld->witnesses->log_id != 0 && search.has_count && !search.was_asked;
+}
+
 bool witness_is_awaited(const struct leader *ld, const char *resource)
 {
+    if (resource != NULL && resources_is_broker(ld, resource) && awaits_first(ld))
+        return true;
     for (const struct served_resource *s = ld->served; s != NULL && ld->witnesses->log_id != 0;
          s = s->hh.next) {
         if (is_awaited(ld, s, resource != NULL && strcmp(s->name, resource) == 0))

@@ -15,7 +15,8 @@ extern const struct leader_part witness_part;
 uint64_t witness_next_count(const struct leader *ld, const char *resource);
 /* ◆ Returns whether an abort must not be presumed yet: the log is known to be old, or a database that is up has
  * not been asked. `resource` is where the branch is, or NULL. The leader waits for that database even if the
- * ledger has no count for it. */
+ * ledger has no count for it. A broker keeps no count, and its instances may connect before any agent, so its
+ * branch waits for at least one database. */
 bool witness_is_awaited(const struct leader *ld, const char *resource);
 /* Returns the resource that has shown the log to be old; "" if none has. */
 const char *witness_get_proof(const struct leader *ld);

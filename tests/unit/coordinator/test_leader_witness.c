@@ -313,6 +313,36 @@ TEST(test_a_rollback_follows_the_count_without_another_scan)
     assert_int_equal(db.n_tasks[TASK_ROLLBACK], 1);
 }
 
+/* Reports a branch in a broker, and returns whether the instance must roll it back. */
+static bool play_instance(void)
+{
+    static const struct wire_resource broker = {.name = "broker", .kind = "jms", .up = 1};
+    const struct wire_report found = {REPORT_FOUND, kit_id(k, 9), .branch = 1, .resource = "broker",
+                                      .age_ms = 3600000};
+    struct wire_message m = {WIRE_PULL, .pull = {.instance = 2, .name = "app", .is_instance = 1}};
+    uint32_t pull;
+
+    m.pull.number = ++k->pulled;
+    m.pull.n_resources = m.pull.n_reports = 1;
+    m.pull.resources = &broker;
+    m.pull.reports = &found;
+    pull = kit_ask(k, &m);
+    kit_pass(k, ROUND_MS);
+    return kit_work(k, pull, TASK_ROLLBACK, 1) != NULL;
+}
+
+TEST(test_a_brokers_branch_waits_for_the_first_database)
+{
+    (void)leader_log(
+        k->d, &(struct record){.type = RECORD_ADD_RESOURCE, .resource = {.name = "broker", .kind = "jms"}});
+    kit_turn(k);
+    start_from(take_image(), LOG);
+    for (int i = 0; i < 4; i++)
+        assert_false(play_instance());
+    run(4 * ROUND_MS);
+    assert_true(play_instance());
+}
+
 TEST(test_a_locked_count_delays_nothing)
 {
     report_after_restart(DB_LOCKED);
