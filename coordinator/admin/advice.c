@@ -16,6 +16,7 @@ enum sign {
     UNLISTED = 1 << 7, /* no staged record lists the branches */
     VACANT = 1 << 8,   /* a resource reports no branch */
     JOINED = 1 << 9,   /* a service's branch is prepared; the lost decision may have left it out */
+    BROKER = 1 << 10,  /* a branch is prepared in a broker, where a transaction often has several */
 };
 
 #define CHECK_FOR_DUPLICATES                                                                                 \
@@ -69,6 +70,11 @@ static const struct advice_rule advice_rules[] = {
      ", and a lost branch leaves no trace. Abort it if it wrote to a resource without a listed branch and the "
      "change is not there; otherwise commit it, because its application may have seen a success",
      splits},
+    {BROKER, ADVICE_LOOK, BROKER, "it is prepared in the broker ",
+     ", where each session has its own branch, and a lost one leaves no trace. Commit it if the broker's "
+     "prepared "
+     "branches have all that it received and sent; otherwise abort it",
+     splits},
     {PREPARED | UNLISTED, ADVICE_COMMIT, 0,
      "it has a prepared branch in every resource, so its application may have been told that it is committed. "
      "But if it had a second branch in one of them that was never prepared, commit splits it",
@@ -89,7 +95,7 @@ static unsigned signs_in(const struct recollection *r)
     return (is_prepared ? PREPARED : 0) | (is_committed ? COMMITTED : 0) |
            (r->has_joined_prepared ? JOINED : 0) | (r->received == VERDICT_COMMIT ? RECEIVED_COMMIT : 0) |
            (r->received == VERDICT_ABORT ? RECEIVED_ABORT : 0) | (r->unanswered != NULL ? UNSEEN : 0) |
-           (!is_prepared && !is_committed ? VACANT : 0);
+           (!is_prepared && !is_committed ? VACANT : 0) | (is_prepared && r->is_broker ? BROKER : 0);
 }
 
 /* Whether there is evidence of a branch that no resource reports.

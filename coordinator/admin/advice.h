@@ -35,6 +35,7 @@ enum advice_action {
 struct recollection {
     const char *resource;
     const char *unanswered; /* why the resource cannot be asked now; NULL if it has answered */
+    bool is_broker;
     uint64_t prepared, committed;
     bool has_joined_prepared, has_joined_committed; /* the sets have no bits for services' branches */
     uint64_t begun;                                 /* branches that the agent remembers starting */

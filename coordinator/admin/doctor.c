@@ -17,6 +17,7 @@
 #include <string.h>
 
 #include "coordinator/admin/commands.h"
+#include "coordinator/admin/doctor_broker.h"
 #include "coordinator/admin/doctor_coordinator.h"
 #include "coordinator/admin/doctor_witness.h"
 #include "coordinator/admin/finding.h"
@@ -187,10 +188,10 @@ static void check_agents_in(enum agent_state state, const char *resource, const 
 }
 
 /* Reports lost redundancy. If no agent is healthy, check_agent() reports the outage. */
-static void check_balance(const struct admin_request *rq, const char *resource, cJSON *findings)
+static void check_balance(const struct admin_request *rq, const struct leader_resource *r, cJSON *findings)
 {
     struct agent_view agents[VIEW_AGENT_LIMIT];
-    size_t n = view_agents(rq->with->leader, rq->now, resource, agents);
+    size_t n = view_agents(rq->with->leader, rq->now, r->name, agents);
     enum agent_state best = AGENT_GONE;
 
     for (size_t i = 0; i < n; i++) {
@@ -199,8 +200,9 @@ static void check_balance(const struct admin_request *rq, const char *resource, 
     }
     if (best >= AGENT_SILENT)
         return;
-    check_agents_in(AGENT_DOWN, resource, agents, n, findings);
-    check_agents_in(AGENT_SILENT, resource, agents, n, findings);
+    check_agents_in(AGENT_DOWN, r->name, agents, n, findings);
+    if (!kind_get(r->kind)->is_broker) /* a silent instance has probably ended, and is soon dropped */
+        check_agents_in(AGENT_SILENT, r->name, agents, n, findings);
     if (best == AGENT_SPARE)
         finding_add(findings, "error", "weight",
                     "start another agent, or give one a weight of 1 or more and restart it",
@@ -348,9 +350,12 @@ static bool examine_resource(void *arg, const struct leader_resource *r)
         check_lineage(r, findings);
         return true;
     }
-    check_agent(r, findings);
+    if (kind_get(r->kind)->is_broker)
+        doctor_check_broker(r, findings);
+    else
+        check_agent(r, findings);
     if (r->up && w->n <= DOCTOR_PAGE) /* an unpaged answer has no room for more */
-        check_balance(w->request, r->name, findings);
+        check_balance(w->request, r, findings);
     if (w->n <= DOCTOR_PAGE) {
         check_wrong_servers(w->request, r, findings);
         check_waiting_branches(r, findings);
@@ -499,6 +504,7 @@ static void take_answers(cJSON *subject)
     cJSON *agents = cJSON_DetachItemFromObjectCaseSensitive(subject, "agents");
     cJSON *first = agents != NULL ? agents->child : subject, *agent;
 
+    doctor_compare_brokers(agents, findings);
     cJSON_ArrayForEach(agent, agents)
     {
         if (json_member(first, "answer") == NULL && json_member(agent, "answer") != NULL)

@@ -54,13 +54,14 @@ static bool has_joined(const cJSON *numbers)
     return false;
 }
 
-static struct recollection recollection_of(const cJSON *item)
+static struct recollection recollection_of(const struct admin_request *rq, const cJSON *item)
 {
     const cJSON *trace = json_member(item, "trace");
     const char *received = json_text(trace, ANSWER_VERDICT);
 
     return (struct recollection){.resource = json_text(item, "resource"),
                                  .unanswered = trace == NULL ? json_text(item, "unanswered") : NULL,
+                                 .is_broker = admin_is_broker(rq, json_text(item, "resource")),
                                  .prepared = set_of(json_member(trace, ANSWER_PREPARED)),
                                  .committed = set_of(json_member(trace, ANSWER_COMMITTED)),
                                  .has_joined_prepared = has_joined(json_member(trace, ANSWER_PREPARED)),
@@ -98,7 +99,7 @@ static void conclude(struct admin_request *rq)
 
     cJSON_ArrayForEach(item, json_member(transaction, "witnesses"))
     {
-        recollections[c.n++] = recollection_of(item);
+        recollections[c.n++] = recollection_of(rq, item);
     }
     read_branches(transaction, &c);
     advise(&c, &advice);
@@ -216,6 +217,14 @@ int admin_advise(struct admin_request *rq, const struct txid *id, cJSON *transac
                    "commit doubles a change that was redone, and abort loses one that was not");
         return TX_OK;
     }
+    if (recovery_find_unprovable(rq->with->leader, id) != NULL) {
+        add_advice(
+            transaction, advice_action_name(ADVICE_LOOK),
+            "look at the branch's messages in the broker. Commit it if the transaction's changes are in its "
+            "databases, or if it has no database and its other messages are committed; otherwise abort it",
+            "the wrong decision loses or duplicates a message");
+        return TX_OK;
+    }
     if (ledger_branch_status(l, id) == STATUS_FOREIGN && !ledger_session_lost(l, id->session)) {
         add_advice(
             transaction, advice_action_name(ADVICE_LOOK),
@@ -251,7 +260,7 @@ unsigned admin_find_unprepared(const struct admin_request *rq)
 
     cJSON_ArrayForEach(item, json_member(rq->answer, "witnesses"))
     {
-        struct recollection r = recollection_of(item);
+        struct recollection r = recollection_of(rq, item);
 
         begun |= r.begun;
         known |= r.prepared | r.committed;

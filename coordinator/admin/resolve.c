@@ -131,7 +131,7 @@ static void forget_if_scanned(struct admin_request *rq)
     struct txid id;
 
     if (rq->error.code == TX_OK && unscanned != NULL)
-        (void)leader_refuse_unscanned(unscanned, &rq->error);
+        (void)leader_refuse_unscanned(rq->with->leader, unscanned, &rq->error);
     cJSON_DeleteItemFromObjectCaseSensitive(rq->answer, "resources");
     if (rq->error.code == TX_OK && txid_parse(json_text(rq->answer, "id"), &id))
         (void)begin_forget(rq, &id, &rq->error);

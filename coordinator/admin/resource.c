@@ -96,6 +96,7 @@ static cJSON *resource_json(const struct admin_request *rq, const struct leader_
     json_add_number(o, "heard_ms", r->heard_ms);
     json_add_number(o, "unfinished", r->unfinished);
     add_agents(o, rq, r->name);
+    cJSON_AddBoolToObject(o, "idle", r->is_idle);
     return o;
 }
 
@@ -257,7 +258,7 @@ static void warn_kind(struct admin_request *rq, const char *kind)
     char text[TEXT_LIMIT + 1];
 
     leader_each_resource(rq->with->leader, rq->now, add_kind, &l);
-    if (l.known || kind_get(kind)->is_embedded)
+    if (l.known || kind_get(kind)->is_embedded || kind_get(kind)->is_broker)
         return;
     snprintf(text, sizeof text,
              "no agent here serves anything of kind \"%s\" (kinds that are served: %s); txadmin "
@@ -286,6 +287,8 @@ int admin_add_resource(struct admin_request *rq, struct tx_error *e)
         rc = declare(rq, "add_resource", &d, e);
     if (rc == TX_OK && kind_get(d.kind)->is_embedded && *d.settings != '\0')
         rc = err_set(e, TX_EINVAL, "a service serves itself, and has no settings");
+    if (rc == TX_OK && kind_get(d.kind)->is_broker && *d.settings != '\0')
+        rc = err_set(e, TX_EINVAL, "a broker has no settings here; its applications connect to it");
     if (rc != TX_OK)
         return rc;
     rc = leader_add_resource(rq->with->leader, rq->now, rq->wall, &d, on_declared, rq, e);
@@ -308,6 +311,9 @@ int admin_alter_resource(struct admin_request *rq, struct tx_error *e)
 
     if (r != NULL && kind_get(r->kind)->is_embedded)
         rc = err_set(e, TX_EREFUSED, "%s is a service: it serves itself, and has no settings", d.name);
+    if (r != NULL && kind_get(r->kind)->is_broker)
+        rc = err_set(e, TX_EREFUSED, "%s is a broker, and has no settings here; change its applications",
+                     d.name);
     if (rc == TX_OK)
         rc = leader_alter_resource(rq->with->leader, rq->now, rq->wall, &d, on_declared, rq, e);
     if (rc == TX_OK)
@@ -501,6 +507,9 @@ static int explain_missing_agent(const struct admin_request *rq, const char *nam
                        "nobody declared or serves resource %s: txadmin resource add, and start txagentd with "
                        "--serve %s",
                        name, name);
+    if (kind_get(r->kind)->is_broker)
+        return err_set(e, TX_ENOTFOUND, "only an application can test the broker %s: start %s", name,
+                       leader_server_of(r->kind));
     return err_set(e, TX_ENOTFOUND,
                    "no running agent serves resource %s: start %s. If it runs, look at its log, for example "
                    "for a failed reload",

@@ -397,15 +397,21 @@ bool point_skips_kind(const char *kind)
 }
 
 /* ◆ One skipped resource does not make the point partial. Rolling back its later branches splits nothing,
- * because the other branches of those transactions were in the restored databases. */
+ * because the other branches of those transactions were in the restored databases. Neither do several brokers
+ * alone, because their later branches wait for an operator. */
 static void point_skip(struct point *p, const struct leader_resource *r)
 {
     cJSON *list = cJSON_GetObjectItem(p->request.answer, "skipped"), *o = cJSON_CreateObject();
+    const struct resource_kind *kind = kind_get(r->kind);
     char reason[TEXT_LIMIT + 1];
 
-    p->is_partial = p->skipped != NULL || p->is_partial;
-    p->skipped = kind_get(r->kind);
-    if (p->step == POINT_CHECK)
+    if (p->skipped != NULL && !(p->skipped->is_broker && kind->is_broker))
+        p->is_partial = true;
+    p->skipped = kind;
+    if (p->step == POINT_CHECK && kind->is_broker)
+        snprintf(reason, sizeof reason,
+                 "A message broker has no restore points, so a restore loses the messages consumed since");
+    else if (p->step == POINT_CHECK)
         snprintf(reason, sizeof reason, "%s has no restore points, so a restore keeps its %s as they are",
                  p->skipped->title, p->skipped->contents);
     else

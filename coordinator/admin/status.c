@@ -98,7 +98,7 @@ static void add_counters(struct admin_request *rq)
 }
 
 struct resource_sum {
-    uint64_t total, up, drained, doubted, in_doubt, oldest_ms;
+    uint64_t total, up, drained, idle, doubted, in_doubt, oldest_ms;
     struct admin_recovery recovery;
 };
 
@@ -109,6 +109,7 @@ static bool sum_resource(void *arg, const struct leader_resource *r)
     sum->total++;
     sum->up += r->alive && r->up;
     sum->drained += r->drain == DRAIN_DONE;
+    sum->idle += r->is_idle;
     sum->doubted += r->lacks != NULL;
     sum->in_doubt += r->in_doubt;
     admin_sum_recovery(&sum->recovery, r);
@@ -161,6 +162,7 @@ static void add_resources(struct admin_request *rq)
     json_add_number(o, "in_doubt", sum.in_doubt + unlisted.n);
     json_add_number(o, "oldest_ms", MAX(sum.oldest_ms, unlisted.oldest_ms));
     admin_add_recovery(o, &sum.recovery);
+    json_add_number(o, "idle", sum.idle);
 }
 
 int admin_status(struct admin_request *rq, struct tx_error *e)

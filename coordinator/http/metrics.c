@@ -15,6 +15,7 @@
 #include "coordinator/leader/view/agents.h"
 #include "coordinator/wal/snapshot.h"
 #include "libtx/shared/daemon/prometheus.h"
+#include "libtx/shared/db/kind.h"
 
 enum {
     DISK_WATCH_MS = 1000,
@@ -306,14 +307,20 @@ static double if_known(const struct leader_resource *r, double value)
     return r->in_doubt > 0 ? value : if_up(r, value);
 }
 
+/* Returns NAN for an idle broker. Nobody knows whether it is up, and rules that alert on 0 must stay quiet. */
+static double unless_idle(const struct leader_resource *r, double value)
+{
+    return r->is_idle ? NAN : value;
+}
+
 static bool scrape_listed_resource(void *arg, const struct leader_resource *r)
 {
     struct resource_column *c = arg;
     const struct scrape_cell row[] = {
-        {"assent_resource_up", r->up, "1 if a live agent reaches the resource."},
+        {"assent_resource_up", unless_idle(r, r->up), "1 if a live agent reaches the resource."},
         {"assent_resource_lacks_commits", r->lacks != NULL, "1 if its server lacks commits, or may lack some."},
         {"assent_resource_drained", r->drain == DRAIN_DONE, "1 if an operator has drained the resource."},
-        {"assent_resource_agents", r->agents, "Live agents that serve the resource."},
+        {"assent_resource_agents", unless_idle(r, r->agents), "Live agents that serve the resource."},
         {"assent_in_doubt_branches", if_known(r, r->in_doubt), "Branches that are prepared and not finished."},
         {"assent_in_doubt_oldest_seconds", if_known(r, (double)r->oldest_ms / 1000),
          "Age of the oldest branch in doubt."},
@@ -366,7 +373,8 @@ static bool scrape_agents_of(void *arg, const struct leader_resource *r)
 {
     const struct agent_column *c = arg;
     struct agent_view agents[VIEW_AGENT_LIMIT];
-    size_t n = view_agents(c->leader, c->now, r->name, agents);
+    /* Leave instances out, because each start would add series under a new name. */
+    size_t n = kind_get(r->kind)->is_broker ? 0 : view_agents(c->leader, c->now, r->name, agents);
 
     for (const struct agent_view *a = agents; a < agents + n; a++) {
         if (c->shows == COLUMN_STATE)

@@ -299,7 +299,8 @@ function resourcesView({ resources, total, truncated }) {
       table(null, [...resources ].sort((a, b) => a.up - b.up), {
           Resource : (r) => element('b', {}, r.resource),
           Kind : (r) => r.kind,
-          State : (r) => (isDown(r) ? toned('bad', r.alive ? 'down' : 'no agent')
+          State : (r) => (r.idle ? toned('quiet', 'idle')
+                          : isDown(r) ? toned('bad', r.alive ? 'down' : 'no agent')
                           : r.commits === 'doubted' ? toned('bad', 'may lack commits')
                           : r.drain ? toned('quiet', r.drain)
                                     : toned('good', 'up')),
@@ -404,7 +405,7 @@ function summary(transactions) {
     some(blockers.length - certain, 'transaction may block others', 'transactions may block others'),
     some(status.ledger.suspect, 'heuristic outcome'),
     resources && some(status.resources.doubted, 'resource may lack commits', 'resources may lack commits'),
-    resources && some(status.resources.total - status.resources.up - status.resources.drained,
+    resources && some(status.resources.total - status.resources.up - status.resources.drained - status.resources.idle,
                       'resource is down', 'resources are down'),
   ].filter(Boolean);
   const live = transactions.filter((t) => !isHarmless(t));
@@ -417,6 +418,9 @@ function summary(transactions) {
       some(status.nodes.filter((n) => !n.alive).length, 'node is down', 'nodes are down'), status.warning
   ].filter(Boolean);
   if (all.length > 0) return [urgent.length > 0 ? 'bad' : 'warn', all.join(' · ')];
+  if (resources && status.resources.idle > 0) {
+    return ['good', `No commit is known to be stuck. No running application uses ${count(status.resources.idle, 'broker')}.`];
+  }
   return resources ? ['good', 'All nodes and resources are up, and no commit is stuck.'] : ['quiet', 'All nodes are up. This one is a follower.'];
 }
 

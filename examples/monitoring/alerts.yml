@@ -66,7 +66,7 @@ groups:
           summary: The agent cannot reach {{ $labels.resource }}
           description: >-
             Read the error in "txadmin resources". Start the database, or correct the login of the agent. Recovery
-            then resumes by itself.
+            then resumes by itself. The agents of a broker are the applications that use it.
 
       - alert: AssentAgentMissing
         expr: >-
@@ -78,8 +78,8 @@ groups:
         annotations:
           summary: No agent serves {{ $labels.resource }}, so nobody recovers its branches
           description: >-
-            Start its txagentd or service. If that runs, "txadmin doctor" says why it is refused. If the resource is
-            retired, run "txadmin resource remove {{ $labels.resource }}".
+            Start its txagentd or service, or for a broker an application that uses it. If that runs, "txadmin doctor"
+            says why it is refused. If the resource is retired, run "txadmin resource remove {{ $labels.resource }}".
 
       - alert: AssentAgentFailed
         expr: >-

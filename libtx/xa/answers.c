@@ -106,7 +106,7 @@ void xa_answer(const struct xa_scan *s, const char *resource, const char *questi
     else if (!s->is_up)
         append(out, "\"error\":\"%s\"", s->error);
     else if (question == NULL || asks(q, "diagnose"))
-        append(out, "\"findings\":[]");
+        append(out, "\"findings\":[],\"identity\":\"%s\"", s->identity);
     else if (asks(q, "identify")) /* without any identity, clients would keep asking */
         append(out, "\"identity\":\"%s\"", *s->identity != '\0' ? s->identity : "unnamed");
     else if (asks_about_txn(q, "inspect", &id))

@@ -7,6 +7,7 @@
 
 #include "coordinator/auth/authorize.h"
 #include "coordinator/leader/core/state.h"
+#include "libtx/shared/db/kind.h"
 
 enum {
     /* The most denials that the leader records. Further ones are reported only to the agent. */
@@ -20,6 +21,7 @@ struct denied_resource {
     uint8_t key[KEY_SIZE];
     uint64_t heard_ms;
     bool is_unlogged; /* leader_take_denial() has not returned this denial yet */
+    bool is_broker;   /* `agent` is an instance's name (instances.h) */
     UT_hash_handle hh;
 };
 
@@ -69,7 +71,8 @@ const char *denials_explain(const struct leader *ld, const char *resource)
 void denials_each(const struct leader *ld, bool (*f)(void *arg, const char *resource), void *arg)
 {
     for (const struct denied_resource *n = ld->denials->by_resource; n != NULL; n = n->hh.next) {
-        if (is_current(ld, n) && !f(arg, n->resource))
+        /* Leave brokers out, or an application's wrong key would fail restore points. */
+        if (is_current(ld, n) && !n->is_broker && !f(arg, n->resource))
             return;
     }
 }
@@ -96,6 +99,7 @@ static void denial_new(struct leader *ld, const struct sender *sender, const cha
         return;
     n = leader_alloc(1, sizeof *n);
     n->heard_ms = ld->now;
+    n->is_broker = strncmp(agent, KIND_BROKER ":", strlen(KIND_BROKER ":")) == 0;
     n->is_unlogged = ld->denials->has_unlogged = true;
     memcpy(n->key, sender->key, KEY_SIZE);
     snprintf(n->resource, sizeof n->resource, "%s", resource);

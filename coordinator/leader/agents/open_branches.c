@@ -6,6 +6,7 @@
 
 #include "coordinator/leader/core/resources.h"
 #include "coordinator/leader/recovery/silence.h"
+#include "libtx/shared/db/kind.h"
 #include "libtx/shared/protocol/wire_list.h"
 #include "libtx/shared/util/utf8.h"
 
@@ -227,7 +228,9 @@ static bool resource_is_seen(void *arg, const struct ledger_resource *r)
         }
     }
     if (!has_agent)
-        snprintf(search->why, TEXT_LIMIT + 1, "no agent of resource %s is connected to the leader", r->name);
+        snprintf(search->why, TEXT_LIMIT + 1, "no %s %s is connected to the leader",
+                 kind_get(r->kind)->is_broker ? "application that uses the broker" : "agent of resource",
+                 r->name);
     return has_agent;
 }
 

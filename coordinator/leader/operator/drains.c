@@ -180,7 +180,8 @@ static void round_begin(struct served_drain *d)
     d->present = (struct drain_round){.state = q.question.drain};
     d->is_outdated = false;
     for (const struct agent_resource *ar = d->served->agents; ar != NULL; ar = ar->resource_next) {
-        if (!is_running(ld, ar->agent))
+        if (!is_running(ld, ar->agent) ||
+            (ar->agent->is_instance && d->present.n_asked >= ASKED_INSTANCE_LIMIT))
             continue;
         d->present.n_asked++;
         if (pending_is_full(ld))

@@ -21,7 +21,7 @@ int leader_forget(struct leader *ld, uint64_t now, uint64_t wall, const struct t
                   void *arg, struct tx_error *e);
 /* Sets and returns the error for an operator's COMMIT that must stay, because the resource cannot be scanned.
  */
-int leader_refuse_unscanned(const char *resource, struct tx_error *e);
+int leader_refuse_unscanned(const struct leader *ld, const char *resource, struct tx_error *e);
 
 /* An operator's definition of a resource. It is borrowed for the call; the caller has checked its strings. */
 struct leader_declaration {

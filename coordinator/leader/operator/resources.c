@@ -8,6 +8,7 @@
 #include "coordinator/leader/recovery/primary.h"
 #include "coordinator/leader/recovery/recovery.h"
 #include "coordinator/leader/view/obstacle.h"
+#include "libtx/shared/db/kind.h"
 
 /* Unfinished branches of a resource */
 
@@ -100,8 +101,12 @@ int leader_add_resource(struct leader *ld, uint64_t now, uint64_t wall,
     struct record r = {.type = RECORD_DECLARE_RESOURCE};
     int rc = operator_admit(ld, now, wall, e);
 
+    if (rc == 0 && kind_get(declaration->kind)->is_broker)
+        rc = leader_check_record_version(ld, RECORD_BROKERS, e);
     if (rc != 0)
         return rc;
+    if (resources_is_broker(ld, declaration->name))
+        return err_set(e, TX_EREFUSED, "resource %s already exists, as a message broker", declaration->name);
     if (known != NULL)
         return err_set(
             e, TX_EREFUSED,
@@ -139,6 +144,11 @@ static int may_remove_resource(const struct leader *ld, const char *name, struct
 
     if (ledger_get_resource(ld->ledger, name) == NULL)
         return operator_refuse_unregistered(name, e);
+    if (ar != NULL && ar->agent->is_instance)
+        return err_set(e, TX_EREFUSED,
+                       "instance %s uses %s, and would register it again: stop the broker's applications, then "
+                       "remove the resource",
+                       ar->agent->name, name);
     if (ar != NULL)
         return err_set(e, TX_EREFUSED,
                        "agent %s serves %s by its own configuration: delete --resource.%s from it, restart the "

@@ -5,6 +5,7 @@
 #include "coordinator/leader/clients/locks.h"
 #include "coordinator/leader/clients/sessions.h"
 #include "coordinator/leader/core/pending.h"
+#include "coordinator/leader/core/resources.h"
 #include "coordinator/leader/deadlock/deadlock.h"
 #include "coordinator/leader/operator/admit.h"
 #include "coordinator/leader/recovery/recovery.h"
@@ -195,8 +196,13 @@ static void refuse_if_committing(void *arg, const struct leader_transaction *t)
     }
 }
 
-int leader_refuse_unscanned(const char *resource, struct tx_error *e)
+int leader_refuse_unscanned(const struct leader *ld, const char *resource, struct tx_error *e)
 {
+    if (resources_is_broker(ld, resource))
+        return err_set(e, TX_EREFUSED,
+                       "%s cannot be asked, and a branch there needs this record. Start the broker and an "
+                       "application that uses it, or if it is gone for good, run txadmin resource remove %s",
+                       resource, resource);
     return err_set(e, TX_EREFUSED,
                    "%s cannot be asked, and a branch there would be rolled back once this commit is forgotten. "
                    "Bring it back, or if it is gone for good, run txadmin resource remove %s",
@@ -217,7 +223,7 @@ static int may_forget(struct leader *ld, const struct decision *decision, struct
     if (check.refusal.code != TX_OK)
         return err_set(e, check.refusal.code, "%s", check.refusal.msg);
     unscanned = view_find_unscanned(ld, decision);
-    return unscanned != NULL ? leader_refuse_unscanned(unscanned, e) : TX_OK;
+    return unscanned != NULL ? leader_refuse_unscanned(ld, unscanned, e) : TX_OK;
 }
 
 int leader_forget(struct leader *ld, uint64_t now, uint64_t wall, const struct txid *id, leader_done_cb done,

@@ -88,6 +88,8 @@ static int check_request(const struct leader *ld, const struct wire_pause *m, st
             return err_set(e, TX_ENOTFOUND, "no resource %s: correct the name, or start its agent",
                            m->resources[i]);
         k = kind_get(r->kind);
+        if (k->is_broker)
+            return err_set(e, TX_EINVAL, "%s is a message broker, and has no snapshots; leave it out", r->name);
         if (k->commits_last && !k->has_snapshots)
             return err_set(e, TX_EINVAL, "%s is a %s resource, and %s has no snapshots; leave it out", r->name,
                            k->title, k->title);

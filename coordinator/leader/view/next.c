@@ -407,6 +407,19 @@ static void next_forgotten(struct view *v)
         v->t.lacking_resource, id);
 }
 
+static void next_unprovable(struct view *v, const char *broker)
+{
+    char id[TXID_TEXT_SIZE];
+
+    txid_format(&v->t.id, id);
+    say(v,
+        "waits for an operator: its branch in the broker %s is prepared, but the log no longer has its "
+        "outcome. It "
+        "may have committed, so no abort is presumed. Find out, then run txadmin resolve %s commit or abort",
+        broker, id);
+    add_prepared_obstacle(v);
+}
+
 static void next_returned(struct view *v, const char *resource)
 {
     char id[TXID_TEXT_SIZE];
@@ -423,12 +436,15 @@ void view_next(struct view *v)
 {
     enum commit_state state = v->txn != NULL ? v->txn->commit.state : COMMIT_NEW;
     const char *returned = recovery_find_returned(v->ld, &v->t.id);
+    const char *broker = recovery_find_unprovable(v->ld, &v->t.id);
 
     v->next[0] = '\0';
     if (v->t.state == VIEW_TXN_OPEN)
         next_open(v);
     else if (returned != NULL)
         next_returned(v, returned);
+    else if (broker != NULL)
+        next_unprovable(v, broker);
     else if (v->t.lacking_resource != NULL)
         next_forgotten(v);
     else if (v->t.awaits_confirmation)

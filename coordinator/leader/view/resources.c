@@ -11,6 +11,7 @@
 #include "coordinator/leader/recovery/recovery.h"
 #include "coordinator/leader/view/obstacle.h"
 #include "coordinator/leader/view/transactions.h"
+#include "libtx/shared/db/kind.h"
 
 static void count_unfinished(struct leader *ld)
 {
@@ -115,6 +116,8 @@ static bool view_emit_resource(const struct resource_walk *w, struct leader_reso
     }
     r->drain = ledger_drain_state(w->ld->ledger, r->name);
     s = resources_find(w->ld, r->name);
+    r->is_idle = kind_get(r->kind)->is_broker && r->drain != DRAIN_DONE &&
+                 (s == NULL || (s->doubts.n == 0 && count_agents(w->ld, s) == 0));
     if (s == NULL)
         return w->f(w->arg, r);
     r->unfinished = s->unfinished;
@@ -221,6 +224,7 @@ void leader_each_agent(struct leader *ld, uint64_t now, const char *resource,
 {
     const struct served_resource *s;
     const struct agent_resource *ar;
+    size_t n_instances = 0;
 
     ld->now = now;
     s = resources_find(ld, resource);
@@ -228,7 +232,8 @@ void leader_each_agent(struct leader *ld, uint64_t now, const char *resource,
         return;
     DL_FOREACH2(s->agents, ar, resource_next)
     {
-        if (leader_agent_is_alive(ld, ar->agent))
+        n_instances += ar->agent->is_instance;
+        if (leader_agent_is_alive(ld, ar->agent) && n_instances <= ASKED_INSTANCE_LIMIT)
             f(arg, ar->agent->name);
     }
 }

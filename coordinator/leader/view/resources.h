@@ -14,6 +14,9 @@ struct leader_resource {
     /* When the resource was added and last altered, by the wall clock; altered_ms is 0 if it never was. */
     uint64_t added_ms, altered_ms;
     bool alive, up;
+    /* It is a broker that is not drained, no instance runs, and no known branch waits for it. That is no fault.
+     */
+    bool is_idle;
     enum drain_state drain; /* with DRAIN_DONE the resource is not up, and has no error */
     bool is_silent; /* the agent is alive, but has missed its last messages; the resource is not up then */
     /* How many live agents serve the resource; `agent` is the one that gets its tasks first. */
@@ -39,7 +42,8 @@ void leader_each_resource(struct leader *ld, uint64_t now,
 void leader_each_listed_resource(struct leader *ld, uint64_t now,
                                  bool (*f)(void *arg, const struct leader_resource *r), void *arg);
 
-/* Calls f with the name of each live agent that serves the resource or tries to. */
+/* Calls f with the name of each live agent that serves the resource or tries to. For a broker it stops
+ * at ASKED_INSTANCE_LIMIT. */
 void leader_each_agent(struct leader *ld, uint64_t now, const char *resource,
                        void (*f)(void *arg, const char *agent), void *arg);
 

@@ -228,9 +228,9 @@ static void add_client_branches(struct view *v, enum view_branch_state state)
         return;
     for (size_t i = 0; i < t.n_branches; i++) {
         const struct open_txn_branch *b = &t.branches[i];
+        bool is_direct = b->backend != 0 || resources_is_broker(v->ld, b->resource);
 
-        (void)add_reported_branch(v, b->number, b->backend != 0 ? BRANCH_DIRECT : BRANCH_REMOTE, b->resource,
-                                  state);
+        (void)add_reported_branch(v, b->number, is_direct ? BRANCH_DIRECT : BRANCH_REMOTE, b->resource, state);
     }
 }
 
@@ -318,6 +318,8 @@ static void set_undecided(struct view *v)
 /* Shows a transaction whose record is dropped, and whose branches are not simply rolled back (lineage.h). */
 static void set_forgotten(struct view *v)
 {
+    bool is_waiting = false;
+
     for (const struct discovered_branch *d = recovery_branches_of(v->ld, &v->t.id); d != NULL;
          d = recovery_next_branch(d)) {
         const struct discovered_view f = recovery_view_branch(v->ld, d);
@@ -325,13 +327,15 @@ static void set_forgotten(struct view *v)
 
         if (f.is_given_up)
             continue;
-        if (b != NULL && f.needs_choice) {
+        if (b != NULL && (f.needs_choice || (f.is_unprovable && f.choice == VERDICT_NONE))) {
             b->state = VIEW_BRANCH_PREPARED;
             v->t.state = VIEW_TXN_IN_DOUBT;
             v->t.verdict = VERDICT_NONE;
             v->t.reason = NULL;
             v->t.left_to_operator = v->t.is_incomplete = true;
-            v->t.lacking_resource = f.resource;
+            is_waiting = true;
+            if (f.needs_choice)
+                v->t.lacking_resource = f.resource;
         } else if (b != NULL && f.awaits_confirmation && v->status == STATUS_ABORT &&
                    f.choice == VERDICT_NONE) {
             b->state = VIEW_BRANCH_PREPARED;
@@ -339,7 +343,7 @@ static void set_forgotten(struct view *v)
             v->t.verdict = VERDICT_NONE;
             v->t.reason = NULL;
             v->t.awaits_confirmation = true;
-        } else if (b != NULL && f.choice != VERDICT_NONE && v->t.lacking_resource == NULL) {
+        } else if (b != NULL && f.choice != VERDICT_NONE && !is_waiting) {
             b->state = f.choice == VERDICT_COMMIT ? VIEW_BRANCH_COMMITTING : VIEW_BRANCH_ROLLING_BACK;
             v->t.state = f.choice == VERDICT_COMMIT ? VIEW_TXN_COMMITTING : VIEW_TXN_ABORTING;
             v->t.verdict = f.choice;

@@ -48,7 +48,7 @@ struct leader_transaction {
     /* The leader has no request or record that lists the branches, so there may be more. */
     bool is_incomplete;
     /* The group was restored from a backup, and the decision may have been in the part of the log that is
-     * lost. Also set while recovery_find_returned() finds a branch. */
+     * lost. Also set while recovery_find_returned() or recovery_find_unprovable() finds a branch. */
     bool left_to_operator;
     bool is_foreign; /* it is left to an operator because this log never issued its session */
     /* Or else it is left to an operator because its record is dropped, and this resource's server lacks

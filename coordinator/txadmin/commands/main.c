@@ -102,7 +102,7 @@ static const struct command commands[] = {
     {"resource", "ACTION ...", 1, 4, "limit yes ", "define, drain and test resources", cmd_resource,
      "resource list                         same as txadmin resources\n"
      "resource add NAME KIND [\"SETTINGS\"]   define a resource; agents with --serve NAME open it\n"
-     "                                      KIND is " KIND_DATABASE_LIST " or service\n"
+     "                                      KIND is " KIND_DATABASE_LIST ", service or jms\n"
      "resource alter NAME \"SETTINGS\"        change its settings; agents reopen it\n"
      "resource remove NAME                  remove it; agents close it\n"
      "resource drain NAME                   refuse new branches, wait for the others, and disconnect\n"

@@ -33,6 +33,8 @@ static const char *state_text(const cJSON *r)
 {
     if (is_drained(r) || (json_is_true(r, "up") && *json_text(r, "drain") != '\0'))
         return json_text(r, "drain");
+    if (json_is_true(r, "idle"))
+        return "idle";
     if (!json_is_true(r, "alive"))
         return "no agent";
     return json_is_true(r, "up") ? "up" : "down";
@@ -190,12 +192,14 @@ static enum exit_status run_resource_add(const struct arguments *a)
 {
     const char *kind = kind_normalize(a->operands[2]);
     cJSON *question = resource_question("add_resource", a);
+    const char *done = "added; agents that are started with --serve open it";
 
+    if (kind_get(kind)->is_embedded)
+        done = "added; the service that opens a participant of this name serves it";
+    else if (kind_get(kind)->is_broker)
+        done = "added; the applications that use this broker recover it";
     cJSON_AddStringToObject(question, "kind", kind);
-    return request_definition(a, question, kind, a->n_operands > 3 ? a->operands[3] : "",
-                              kind_get(kind)->is_embedded
-                                  ? "added; the service that opens a participant of this name serves it"
-                                  : "added; agents that are started with --serve open it");
+    return request_definition(a, question, kind, a->n_operands > 3 ? a->operands[3] : "", done);
 }
 
 /* Gets the state of the resource that the operator has named, which the caller frees; NULL if there is none. */
@@ -317,7 +321,7 @@ static const char *awaited_by_drain(const cJSON *r)
 
 static const char *awaited_by_resume(const cJSON *r)
 {
-    if (!json_is_true(r, "up"))
+    if (!json_is_true(r, "up") && !json_is_true(r, "idle"))
         return "waits for an agent to reach it";
     if (json_string(r, "drain_next") != NULL)
         return json_string(r, "drain_next");
@@ -377,6 +381,9 @@ static enum exit_status report_drain(const struct arguments *a, const cJSON *r, 
 {
     bool is_unscanned = cJSON_IsNull(json_member(r, "drain_others"));
     const char *others = json_text(r, "drain_others");
+    const char *found = kind_get(json_text(r, "kind"))->is_broker
+                            ? ": its instances found no branch left"
+                            : ": the agents found no branch left, and have disconnected";
     char text[TEXT_LIMIT + 256];
 
     if (is_unscanned) {
@@ -393,7 +400,7 @@ static enum exit_status report_drain(const struct arguments *a, const cJSON *r, 
     snprintf(text, sizeof text,
              "Resource %s is drained%s. Disconnect the applications too. To end the drain, run txadmin "
              "resource resume.",
-             a->operands[1], is_unscanned ? "" : ": the agents found no branch left, and have disconnected");
+             a->operands[1], is_unscanned ? "" : found);
     return request_print_act(a, answer, text);
 }
 

@@ -67,15 +67,15 @@ static void print_recovery(const cJSON *v)
 
 static void print_in_doubt(const cJSON *resources)
 {
-    uint64_t n = number_of(resources, "in_doubt");
+    uint64_t n = number_of(resources, "in_doubt"), idle = number_of(resources, "idle");
     uint64_t down =
-        number_of(resources, "total") - number_of(resources, "up") - number_of(resources, "drained");
+        number_of(resources, "total") - number_of(resources, "up") - number_of(resources, "drained") - idle;
 
     if (n > 0)
         printf("In doubt      %" PRIu64 " prepared and not finished, the oldest for %s", n,
                age_text(number_of(resources, "oldest_ms")));
     else
-        printf("In doubt      %s", down > 0 ? "none known" : "no branch");
+        printf("In doubt      %s", down + idle > 0 ? "none known" : "no branch");
     if (down > 0)
         printf("; %s down and may have %s: see txadmin doctor", down == 1 ? "a resource is" : "resources are",
                n > 0 ? "more" : "some");
@@ -93,6 +93,8 @@ static void print_resources(const cJSON *s)
                number_of(resources, "up"));
         if (number_of(resources, "drained") > 0)
             printf(", and %" PRIu64 " drained", number_of(resources, "drained"));
+        if (number_of(resources, "idle") > 0)
+            printf(", and %s", count_text(number_of(resources, "idle"), "idle broker"));
         printf("\n");
         if (number_of(resources, "doubted") > 0)
             printf("Data loss     %s may lack commits, so the databases may disagree: see txadmin doctor\n",

@@ -92,8 +92,9 @@ static void note_voters(cJSON *notes, const cJSON *nodes)
 static bool has_one_agent(const cJSON *resource)
 {
     const cJSON *agents = json_member(resource, "served_by");
+    const struct resource_kind *kind = kind_get(json_text(resource, "kind"));
 
-    return !kind_get(json_text(resource, "kind"))->is_embedded &&
+    return !kind->is_embedded && !kind->is_broker &&
            count_with(agents, "state", "serving") + count_with(agents, "state", "spare") == 1;
 }
 

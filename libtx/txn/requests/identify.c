@@ -147,7 +147,13 @@ static void identify_explain(struct txn_branch *b, const char *here, const char 
     const char *name = identity_name(here), *other = identity_name(served);
 
     b->detail.is_temporary = identify_may_be_switchover(here, served);
-    if (b->detail.is_temporary)
+    if (b->driver->is_broker)
+        err_set(
+            &b->cause, TX_EROLLBACK,
+            "%s: its connection leads to another server (%.60s) than the instance that recovers it (%.60s); "
+            "give each broker its own name",
+            b->resource, name, other);
+    else if (b->detail.is_temporary)
         err_set(&b->cause, TX_EROLLBACK,
                 "%s: its connection leads to another server (%.60s) than the agent's (%.60s); try again after "
                 "a switchover, or else enlist it under its own resource's name",

@@ -286,6 +286,19 @@ const steps = {
         await page.unrouteAll({behavior : 'wait'});
     },
 
+    async 'an idle broker is not down'() {
+        await page.route('**/api/status', spoil(({resources}) => {
+            resources.total++;
+            resources.idle = 1;
+        }));
+        await page.route('**/api/resources',
+                         spoil(({resources}) => resources.push({resource : 'mq', kind : 'jms', up : false, idle : true})));
+        await see('#resources td .quiet', 'idle');
+        await nextRefresh();
+        await until(async () => !/resources? (is|are) down/.test(await page.innerText('#summary')));
+        await page.unrouteAll({behavior : 'wait'});
+    },
+
     async 'the routes offer no other verb, and require the token'() {
         for (const path
                  of ['backup', 'keys', `forget/${checkout}`, 'show/', `show/${checkout}","verb":"forget`]) {

@@ -320,6 +320,13 @@ TEST(test_tx_snapshot_refuses_redis)
     tx_client_close(client);
 }
 
+TEST(test_a_broker_beside_redis_makes_a_point_partial)
+{
+    ASSERT_ADMIN(0, "added", "resource", "add", "hidden", "jms");
+    assert_point_is_partial();
+    AWAIT_ADMIN(0, "removed", "resource", "remove", "hidden");
+}
+
 TEST(test_a_declared_resource_that_is_vouched_for)
 {
     struct world_process *agent =

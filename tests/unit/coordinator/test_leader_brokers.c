@@ -1,4 +1,5 @@
 /* test_leader_brokers: the leader's rules for brokers and for the instances that recover them. */
+#include "coordinator/leader/core/pending.h"
 #include "coordinator/leader/recovery/recovery.h"
 #include "libtx/shared/db/kind.h"
 #include "tests/lib/test.h"
@@ -53,6 +54,43 @@ TEST(test_a_broker_is_registered_when_all_members_are_new)
     leader_set_node_version(k->d, 2, RECORD_VERSION);
     (void)pull_as(k, "app", NULL);
     expect_admitted(k, pull_as(k, "app", NULL));
+    kit_free(k);
+}
+
+TEST(test_an_operator_adds_no_broker_beside_an_old_member)
+{
+    const struct leader_declaration broker = {.name = "broker", .kind = KIND_BROKER, .settings = ""};
+    struct kit *k = kit_new(NULL);
+
+    leader_set_members(k->d, k->now, (const uint64_t[]){2}, 1);
+    leader_set_node_version(k->d, 2, RECORD_SWITCHES);
+    assert_int_equal(leader_add_resource(k->d, k->now, KIT_WALL, &broker, kit_on_done, k, NULL), TX_EREFUSED);
+    kit_free(k);
+}
+
+static void count_agent(void *n, const char *agent)
+{
+    (void)agent;
+    ++*(size_t *)n;
+}
+
+TEST(test_a_large_fleet_leaves_room_for_other_questions)
+{
+    struct kit *k = open_with_broker(&(struct leader_options){.agent_timeout_ms = 60000});
+    size_t n_tested = 0;
+    char name[16];
+
+    for (unsigned i = 0; i < PENDING_LIMIT; i++) {
+        snprintf(name, sizeof name, "app%u", i);
+        (void)pull_as(k, name, NULL);
+        kit_forget_replies(k);
+    }
+    assert_int_equal(
+        leader_drain_resource(k->d, k->now, KIT_WALL + k->now, "broker", true, kit_on_done, k, NULL), TX_OK);
+    kit_pass(k, 300);
+    assert_false(pending_is_full(k->d));
+    leader_each_agent(k->d, k->now, "broker", count_agent, &n_tested);
+    assert_in_range(n_tested, 1, PENDING_LIMIT / 2);
     kit_free(k);
 }
 
