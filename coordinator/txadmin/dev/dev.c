@@ -186,7 +186,9 @@ static enum exit_status serve(struct dev *d)
         return EXIT_REFUSED;
     }
     printf("\nStopping\n");
-    if (!d->is_scratch)
+    if (d->is_scratch)
+        dev_finish_brokers(&d->access.arguments);
+    else
         d->remainder = dev_finish_transactions(d);
     return EXIT_DONE;
 }

@@ -87,6 +87,8 @@ enum exit_status dev_check_databases(const struct arguments *node);
 
 /* finish.c */
 
+/* Drains the brokers, which only the running applications can do. Prints the branches that are left. */
+void dev_finish_brokers(const struct arguments *node);
 /* Shuts the applications out, and waits until their transactions are finished. Prints why if they are not. */
 enum dev_remainder dev_finish_transactions(struct dev *d);
 

@@ -7,6 +7,7 @@
 #include "coordinator/txadmin/request.h"
 #include "coordinator/txadmin/scan.h"
 #include "libtx/shared/db/kind.h"
+#include "libtx/shared/protocol/txid.h"
 #include "libtx/shared/util/clock.h"
 
 /* Assumes that there are some if the node does not answer. */
@@ -42,23 +43,122 @@ static bool revoke_application_key(const struct dev *d)
     return request_run(&d->access.arguments, question) == EXIT_DONE;
 }
 
-static bool is_participant(const struct arguments *node, const char *name)
+/* Returns the items of the list "resources" or "transactions", which the caller frees; NULL on failure. */
+static cJSON *fetch_items(const struct arguments *node, const char *list)
 {
-    cJSON *question = request_question("resources"), *answer;
-    enum exit_status status = list_fetch(node, question, "resources", &answer);
-    const cJSON *r;
-    bool is = false;
+    cJSON *question = request_question(list), *answer, *items = NULL;
 
-    cJSON_Delete(question);
-    if (status != EXIT_DONE)
-        return false;
-    cJSON_ArrayForEach(r, json_member(answer, "resources"))
-    {
-        if (strcmp(json_text(r, "resource"), name) == 0)
-            is = kind_get(json_text(r, "kind"))->is_embedded;
+    if (list_fetch(node, question, list, &answer) == EXIT_DONE) {
+        items = cJSON_DetachItemFromObjectCaseSensitive(answer, list);
+        cJSON_Delete(answer);
     }
-    cJSON_Delete(answer);
-    return is;
+    cJSON_Delete(question);
+    return items;
+}
+
+/* Returns the kind of the item's "resource". */
+static const struct resource_kind *find_kind(const cJSON *resources, const cJSON *item)
+{
+    const cJSON *r;
+
+    cJSON_ArrayForEach(r, resources)
+    {
+        if (strcmp(json_text(r, "resource"), json_text(item, "resource")) == 0)
+            return kind_get(json_text(r, "kind"));
+    }
+    return kind_get(NULL);
+}
+
+static bool is_unfinished(const cJSON *branch)
+{
+    const char *state = json_text(branch, "state");
+
+    return strcmp(state, "committed") != 0 && strcmp(state, "rolled back") != 0 &&
+           strcmp(state, "read-only") != 0;
+}
+
+/* Brokers */
+
+/* Begins the drain of each broker that an instance can finish. Returns whether one of them is not drained yet.
+ */
+static bool drain_brokers(const struct arguments *node, const cJSON *resources)
+{
+    bool is_draining = false;
+    const cJSON *r;
+
+    cJSON_ArrayForEach(r, resources)
+    {
+        bool may_finish = json_is_true(r, "up") || (json_is_true(r, "alive") && number_of(r, "in_doubt") > 0);
+
+        if (!kind_get(json_text(r, "kind"))->is_broker || !may_finish)
+            continue;
+        is_draining = true;
+        if (json_string(r, "drain") == NULL) {
+            cJSON *question = request_question("drain_resource");
+
+            cJSON_AddStringToObject(question, "name", json_text(r, "resource"));
+            (void)request_run(node, question);
+        }
+    }
+    return is_draining;
+}
+
+static void warn_of_brokers_branches(const cJSON *resources, const cJSON *t)
+{
+    const char *action = strcmp(json_text(t, "verdict"), "commit") == 0 ? "commit" : "roll back";
+    char gid[GID_SIZE];
+    const cJSON *b;
+    struct txid id;
+
+    if (json_is_true(t, "left_to_operator"))
+        action = "finish";
+    cJSON_ArrayForEach(b, json_member(t, "branches"))
+    {
+        if (!find_kind(resources, b)->is_broker || !is_unfinished(b) || !txid_parse(json_text(t, "id"), &id))
+            continue;
+        gid_format(&id, (unsigned)number_of(b, "branch"), gid);
+        complain("warning: no running program has finished a branch in %s. If it is still prepared, %s %s with "
+                 "the broker's own tools",
+                 json_text(b, "resource"), action, gid);
+    }
+}
+
+void dev_finish_brokers(const struct arguments *node)
+{
+    const uint64_t deadline_ms = clock_now_ms() + node->timeout_ms;
+    cJSON *resources = fetch_items(node, "resources"), *transactions;
+    const cJSON *t;
+
+    while (drain_brokers(node, resources) && clock_now_ms() < deadline_ms) {
+        poll(NULL, 0, DEV_POLL_MS);
+        cJSON_Delete(resources);
+        resources = fetch_items(node, "resources");
+    }
+    transactions = resources != NULL ? fetch_items(node, "transactions") : NULL;
+    cJSON_ArrayForEach(t, transactions)
+    {
+        warn_of_brokers_branches(resources, t);
+    }
+    cJSON_Delete(transactions);
+    cJSON_Delete(resources);
+}
+
+/* Databases */
+
+/* No later run could finish such a transaction, because its applications get another key and group. */
+static bool waits_only_for_brokers(const cJSON *resources, const cJSON *t)
+{
+    bool has_broker = false;
+    const cJSON *b;
+
+    cJSON_ArrayForEach(b, json_member(t, "branches"))
+    {
+        if (find_kind(resources, b)->is_broker)
+            has_broker = true;
+        else if (is_unfinished(b))
+            return false;
+    }
+    return has_broker;
 }
 
 /* Has the agent scan every database anew. Unless the result is DEV_NOTHING_LEFT, complaint() says why. */
@@ -66,24 +166,28 @@ static enum dev_remainder find_remainder(const struct arguments *node)
 {
     enum dev_remainder remainder = DEV_NOTHING_LEFT;
     const cJSON *item;
-    cJSON *answer;
+    cJSON *answer, *resources;
 
     if (scan_transactions(node, "in_doubt", &answer) != EXIT_DONE)
         return DEV_UNFINISHED;
+    resources = fetch_items(node, "resources");
     cJSON_ArrayForEach(item, json_member(answer, "unanswered"))
     {
         /* Skip a participant that the user has stopped. If it has not finished a commit, the list below says
-         * so. */
-        if (is_participant(node, json_text(item, "resource")))
+         * so. Skip brokers, whose instances have lost their key. */
+        if (find_kind(resources, item)->is_embedded || find_kind(resources, item)->is_broker)
             continue;
         complain_quietly("cannot check %s: %s", json_text(item, "resource"), json_text(item, "unanswered"));
         remainder = DEV_UNCHECKED;
     }
     item = cJSON_GetArrayItem(json_member(answer, "transactions"), 0);
+    while (item != NULL && waits_only_for_brokers(resources, item))
+        item = item->next;
     if (item != NULL && remainder == DEV_NOTHING_LEFT)
         complain_quietly("transaction %s is unfinished", json_text(item, "id"));
     if (item != NULL)
         remainder = DEV_UNFINISHED;
+    cJSON_Delete(resources);
     cJSON_Delete(answer);
     return remainder;
 }
@@ -91,10 +195,13 @@ static enum dev_remainder find_remainder(const struct arguments *node)
 enum dev_remainder dev_finish_transactions(struct dev *d)
 {
     const struct arguments *node = &d->access.arguments;
-    const uint64_t deadline_ms = clock_now_ms() + node->timeout_ms;
-    bool had_sessions = has_open_sessions(node);
     enum dev_remainder remainder;
+    uint64_t deadline_ms;
+    bool had_sessions;
 
+    dev_finish_brokers(node);
+    deadline_ms = clock_now_ms() + node->timeout_ms;
+    had_sessions = has_open_sessions(node);
     dev_follow_logs(d);
     if (!revoke_application_key(d))
         return DEV_UNFINISHED;

@@ -292,9 +292,10 @@ int setup_create_keys(const struct setup *s, struct tx_error *e)
         provide_key(s, "ops.key", s->person, ops, e) != TX_OK ||
         provide_key(s, "app.key", s->person, app, e) != TX_OK)
         return e->code;
-    snprintf(text, sizeof text, "%s\nnode1 coordinator %s\nagent1 agent %s %s\nops operator %s\napp %s %s\n",
+    snprintf(text, sizeof text, "%s\nnode1 coordinator %s\nagent1 agent %s %s\nops operator %s\napp %s %s%s\n",
              s->is_temporary ? KEYS_FIRST_LINE : KEYS_FIRST_LINE "\n" KEYS_KEEPALIVE "\n" KEYS_WITNESS, node,
-             agent, s->resources, ops, s->is_temporary ? "client,operator" : "client", app);
+             agent, s->resources, ops, s->is_temporary ? "client,agent,operator" : "client", app,
+             s->is_temporary ? " *" : "");
     return setup_write_file(s, "keys", text, 0644, SETUP_SAME_OWNER, e);
 }
 

@@ -276,10 +276,11 @@ TEST(test_exec_with_a_participant_and_a_superuser)
                   0, WORLD_ARGS("the agent's role postgres", "exit 1", "notes: done\nCommitted", "a \"note"));
 }
 
-TEST(test_a_participant_with_the_key_of_the_application_does_not_start)
+TEST(test_a_participant_with_the_key_of_a_client_does_not_start)
 {
     assert_script(
-        "mkdir notes; start $R; (cd notes; $build/examples/participant ipc://$PWD/socket) || echo \"exit $?\";"
+        "mkdir notes; start $R; txadmin key add plain client $(txadmin keygen notes/key);"
+        "(cd notes; ASSENT_IDENTITY=key $build/examples/participant ipc://$PWD/socket) || echo \"exit $?\";"
         "stop; rm -r notes; is_clean",
         0, WORLD_ARGS("lacks the role agent", "$PARTICIPANT_KEY", "KEY notes\nexit 1\n"));
 }
