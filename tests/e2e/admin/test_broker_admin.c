@@ -1,4 +1,5 @@
 /* test_broker_admin: what operators see of a message broker and can do with it, with and without instances. */
+#include <fcntl.h>
 #include <math.h>
 #include <signal.h>
 #include <stdlib.h>
@@ -303,6 +304,24 @@ TEST(test_a_restore_leaves_a_brokers_branch_to_the_operator)
     AWAIT(broker.n_commits == 1);
     AWAIT_ADMIN(0, "Forgotten", "forget", id, "--yes");
     txn_free(t);
+}
+
+TEST(test_an_old_image_is_confirmed_without_instances)
+{
+    char path[2 * WORLD_PATH_SIZE];
+
+    leave_committed(begin_in_both());
+    xa_instance_stop(&own);
+    world_process_kill(kit.coordinator);
+    snprintf(path, sizeof path, "%s/coordinator.data/old-image", world_dir(kit.world));
+    assert_int_equal(close(creat(path, 0600)), 0);
+    world_process_start_ready(kit.coordinator, NULL);
+    AWAIT_ADMIN(0, "", "confirm-restore", "--yes");
+    ADMIN(3, "start one", "resolve", "--all", "--yes");
+    /* A rehearsal has no instance. */
+    ADMIN(0, "1 of committed", "resource", "abandon", "broker", "--yes");
+    AWAIT_ADMIN(0, "removed", "resource", "remove", "broker");
+    AWAIT_ADMIN(0, "Nothing is left", "resolve", "--all", "--yes");
 }
 
 /* txadmin dev */
