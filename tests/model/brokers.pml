@@ -4,25 +4,38 @@
  *
  * A message between programs is a flag, so it may arrive late, twice or never. Any process may stop for good. */
 
-mtype = {ACTIVE, PREPARED, COMMITTED, ROLLED_BACK, NONE, COMMIT, ABORT, OPEN, EXPIRED, DROPPED}
+mtype = {ACTIVE, PREPARED, COMMITTED, ROLLED_BACK, NONE, COMMIT, ABORT, OPEN, EXPIRED, DROPPED, CURRENT, OLD, RESTORED}
 
 mtype row = ACTIVE, message = ACTIVE;
 mtype decision = NONE; /* the first one, which stays when its record goes */
 mtype record = NONE, session = OPEN;
+mtype ledger = CURRENT; /* OLD: it is from an image, and no database has shown that yet */
 bool is_acknowledged, is_ended;
 bool is_message_done; /* the leader has a report that the broker's branch is finished */
 bool was_listed;      /* a scan has reported that branch as prepared */
 bool must_commit, must_roll_back; /* the tasks for the instances */
 bool is_old_leader;
 
-#define IS_FORGOTTEN (record == NONE && (is_acknowledged || session == DROPPED))
+#ifdef BREAK_BROKER_RESTORED
+#define IS_FROM_BEFORE_RESTORE false
+#else
+#define IS_FROM_BEFORE_RESTORE (ledger == RESTORED)
+#endif
+
+#ifdef BREAK_BROKER_NO_WITNESS
+#define HAS_ASKED_WITNESS true
+#else
+#define HAS_ASKED_WITNESS (ledger != OLD)
+#endif
+
+#define IS_FORGOTTEN (record == NONE && (is_acknowledged || session == DROPPED || IS_FROM_BEFORE_RESTORE))
 #define IS_ABORTED (record == ABORT || (record == NONE && (is_acknowledged || session != OPEN)))
 #define IS_FINISHED(branch) (branch == COMMITTED || branch == ROLLED_BACK)
 
 #ifdef BREAK_BROKER_PRESUMED
 #define MAY_PRESUME true
 #else
-#define MAY_PRESUME (!IS_FORGOTTEN || is_old_leader)
+#define MAY_PRESUME ((!IS_FORGOTTEN && HAS_ASKED_WITNESS) || is_old_leader)
 #endif
 
 #ifdef BREAK_BROKER_OLD_LEADER
@@ -99,7 +112,9 @@ end: /* commit_needs_record(), and the instance's own scan */
 active proctype leader() {
 end:
     do
-    :: atomic { was_listed || row == PREPARED -> decide(ABORT) }
+    :: atomic { (was_listed && HAS_ASKED_WITNESS) || row == PREPARED -> decide(ABORT) }
+    :: atomic { record == COMMIT && row == COMMITTED -> record = NONE; ledger = OLD }
+    :: atomic { ledger == OLD -> ledger = RESTORED; session = EXPIRED }
     :: atomic { session == OPEN -> session = EXPIRED }
     :: atomic { session == EXPIRED -> session = DROPPED }
     :: atomic { is_old_leader = !is_old_leader; is_message_done = false }
@@ -144,8 +159,8 @@ active proctype properties() {
         is_atomic = (decision == COMMIT -> message != ROLLED_BACK && row != ROLLED_BACK
                                         : message != COMMITTED && row != COMMITTED);
         is_ordered = message != COMMITTED || row == COMMITTED;
-        /* Only the end of the retention time may leave a branch to the operator. */
-        is_recoverable = message != PREPARED || !IS_FORGOTTEN || session == DROPPED;
+        /* Only a restore, or the end of the retention time, may leave a branch to the operator. */
+        is_recoverable = message != PREPARED || !IS_FORGOTTEN || session == DROPPED || ledger != CURRENT;
 #ifdef NAMED
         is_recoverable = is_recoverable && (message != PREPARED || decision != COMMIT || !is_ended);
 #endif
