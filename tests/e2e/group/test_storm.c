@@ -16,6 +16,7 @@ enum {
     CROWD = 200,
     PERIOD_MS = 100,
     ORDERLY_PERIODS = 80, /* under the limit, the crowd would need so many periods to connect one by one */
+    STORM_MS = 20000,
     PATIENCE_MS = 120000,
 };
 
@@ -28,6 +29,7 @@ static int64_t quota_ns;
 static int run_crowd(int argc, char **argv)
 {
     static tx_client *clients[CROWD];
+    const struct tx_client_options options = {.connect_timeout_ms = PATIENCE_MS};
     struct rlimit files;
 
     (void)argc, (void)argv;
@@ -35,7 +37,7 @@ static int run_crowd(int argc, char **argv)
         setrlimit(RLIMIT_NOFILE, &(struct rlimit){files.rlim_max, files.rlim_max}) != 0)
         return 1;
     for (size_t i = 0; i < CROWD; i++) {
-        if (tx_client_open(&clients[i], NULL, NULL) != TX_OK)
+        if (tx_client_open(&clients[i], &options, NULL) != TX_OK)
             return 1;
     }
     world_client_report("open");
@@ -92,6 +94,24 @@ static tx_client *open_patiently(void)
                                                                  .commit_timeout_ms = PATIENCE_MS});
 }
 
+/* Restarts the node under its limit, and lets the whole crowd return at once. */
+static bool storm_swamps(struct world_process *node, struct world_process *crowd)
+{
+    world_process_signal(crowd, SIGSTOP);
+    world_process_kill(node);
+    world_process_start_ready(node, NULL);
+    (void)kit_await_group(&kit);
+    node_pid = world_process_pid(node);
+    is_limited = true;
+    assert_int_equal(pthread_create(&limiter, NULL, limit_node, NULL), 0);
+    world_process_signal(crowd, SIGCONT);
+    for (uint64_t end_ms = world_now_ms() + STORM_MS; world_now_ms() < end_ms; world_sleep_ms(PERIOD_MS)) {
+        if (world_process_logged(node, "event=swamped"))
+            return true;
+    }
+    return false;
+}
+
 KIT(.nodes = 1);
 
 TEST(test_a_swamped_node_admits_a_late_program, .tear_down = lift_limit)
@@ -108,16 +128,11 @@ TEST(test_a_swamped_node_admits_a_late_program, .tear_down = lift_limit)
     assert_false(world_process_logged(node, "event=swamped"));
     quota_ns = (read_cpu_ns(world_process_pid(node)) - before_ns) / ORDERLY_PERIODS;
 
-    world_process_signal(crowd, SIGSTOP);
-    world_process_kill(node);
-    world_process_start_ready(node, NULL);
-    (void)kit_await_group(&kit);
-    node_pid = world_process_pid(node);
-    is_limited = true;
-    assert_int_equal(pthread_create(&limiter, NULL, limit_node, NULL), 0);
-    world_process_signal(crowd, SIGCONT);
-
-    world_process_await(node, "event=swamped", PATIENCE_MS);
+    /* A busy machine inflates that measurement, so tighten the limit if the node copes. */
+    UNTIL (storm_swamps(node, crowd), PATIENCE_MS) {
+        lift_limit(state);
+        quota_ns /= 2;
+    }
     UNTIL (read_backlog(address) < usual_backlog, PATIENCE_MS)
         world_sleep_ms(PERIOD_MS);
     assert_int_equal(read_backlog(world_node_peer(kit.world, 1)), usual_backlog);
