@@ -27,15 +27,20 @@ void handover_set_role(struct handover *h, uint64_t now, bool is_leading)
 
 static void make_recall(struct handover *h, uint64_t now, struct handover_bid *bid)
 {
-    if (!h->yield.needed_agents)
+    bool is_for_programs;
+
+    /* A node that heard no program recalls the lead for its agents only once a program reaches it. That program
+     * may run only now and then, and need them. */
+    if (!h->yield.had_agents || (h->yield.had_stopped && !bid->stranded.is_reached))
         bid->stranded.n_agents = 0;
+    is_for_programs = bid->stranded.n_programs > 0 || (h->yield.had_stopped && bid->stranded.n_agents > 0);
     if (bid->stranded.n_programs > 0 || bid->stranded.n_agents > 0)
         bid->kind = BID_RECALL;
     else if (h->yield.had_session && now - h->yield.at_ms < WATCH_MS)
         bid->kind = BID_WATCH;
     else
         return;
-    h->pin = MAX(h->pin, bid->stranded.n_programs > 0 ? PIN_PROGRAMS : PIN_OTHERS);
+    h->pin = MAX(h->pin, is_for_programs ? PIN_PROGRAMS : PIN_OTHERS);
     h->pin_until_ms = now + RECALL_MS;
 }
 
@@ -86,7 +91,8 @@ bool handover_take_bid(struct handover *h, uint64_t now, uint64_t bidder, enum h
     if (kind == BID_ASK) {
         h->yield.at_ms = now;
         h->yield.had_session = t->has_active_session;
-        h->yield.needed_agents = t->heard_agents > 0 && !has_stopped(t);
+        h->yield.had_agents = t->heard_agents > 0;
+        h->yield.had_stopped = has_stopped(t);
     }
     return true;
 }

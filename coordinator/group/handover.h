@@ -26,11 +26,11 @@ struct handover_bid {
     struct reach_stranded stranded;
 };
 
-/* For whom a leader has recalled the lead. It then yields only to programs, and only if it hears none. */
+/* A leader that has recalled the lead is pinned: it yields only to programs, and only if it hears none. */
 enum handover_pin {
     PIN_NONE,
-    PIN_OTHERS,   /* agents, or programs that have asked no node */
-    PIN_PROGRAMS, /* programs, which must now be silent for ten minutes */
+    PIN_OTHERS,   /* it has recalled the lead for agents, or with BID_WATCH */
+    PIN_PROGRAMS, /* it has recalled the lead for programs, and yields only after ten minutes without any */
 };
 
 struct handover {
@@ -38,8 +38,8 @@ struct handover {
     /* What this node served when it last yielded. Valid until it leads again. */
     struct {
         uint64_t at_ms; /* 0: it has not yielded */
-        bool had_session;
-        bool needed_agents; /* stranding its agents may stop commits */
+        bool had_session, had_agents;
+        bool had_stopped; /* programs were stranded, and it heard none */
     } yield;
     enum handover_pin pin;
     uint64_t pin_until_ms;

@@ -16,8 +16,8 @@ enum {
     BEATING_MS = 1500, /* replaces ASKING_MS for heartbeats alone, which an idle client gives up after 1 s */
     LASTING_MS = 2000, /* a series of stranded requests is worth a report after this time */
     SERIES_PAUSE_MS = 3000, /* it ends after this pause, which a reconnect does not cause */
-    /* A request within this time came after a lasting report's senders were stranded. A client that waits for
-     * a slow answer resends its request sooner. */
+    /* A sender still reaches the leader if it was heard within this time. A follower needs longer to report a
+     * fault, and a client that waits for a slow answer resends its request sooner. */
     RECENT_MS = 2500,
     STEADY_MS = 3000, /* time for the senders to return after a stall of the leader */
 };
@@ -36,6 +36,7 @@ struct asker {
 struct reach {
     struct asker askers[ASKER_SLOTS];
     uint64_t first_ms, last_ms; /* the present series of requests from stranded connections */
+    uint64_t reached_until_ms;  /* REACH_HEARD_MS after this follower last redirected a program */
     /* The leader's times come from leader.awake_ms. */
     uint64_t began_awake_ms;
     struct heard program; /* the last request about a session */
@@ -86,6 +87,8 @@ static void note_redirect(struct leader *ld, uint32_t connection, enum asker_kin
     struct reach *r = ld->reach;
     struct asker *a = &r->askers[connection % ASKER_SLOTS];
 
+    if (kind != ASKER_AGENT)
+        r->reached_until_ms = ld->now + REACH_HEARD_MS;
     if (!is_asking(a, ld->now))
         *a = (struct asker){.connection = connection, .first_ms = ld->now};
     if (a->connection != connection)
@@ -118,6 +121,7 @@ bool reach_list_stranded(const struct leader *ld, uint64_t now, struct reach_str
     const struct reach *r = ld->reach;
 
     out->n_agents = out->n_programs = 0;
+    out->is_reached = now < r->reached_until_ms;
     if (r->last_ms == 0 || now - r->last_ms >= PAUSE_MS)
         return false;
     for (const struct asker *a = r->askers; a < r->askers + ASKER_SLOTS; a++) {

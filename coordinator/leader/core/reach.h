@@ -16,6 +16,7 @@ enum {
 struct reach_stranded {
     uint32_t n_agents, n_programs;
     uint64_t sessions[REACH_PROGRAM_LIMIT]; /* one for each program; 0: its requests name no session */
+    bool is_reached; /* some program has asked this follower lately, even once; a bid does not carry this */
 };
 
 /* The leader's view of such a list. A listed program that the leader hears only waits for a slow answer, and
@@ -23,8 +24,7 @@ struct reach_stranded {
 struct reach_tally {
     uint32_t stranded_programs, stranded_agents;
     uint32_t heard_programs, heard_agents;
-    /* False if the leader has just begun or stalled, or cannot tell yet whether any program still reaches it.
-     */
+    /* False if the leader has just begun or stalled, or cannot tell yet whether programs still reach it. */
     bool is_certain;
     bool has_active_session; /* an open session has sent a request since the senders were stranded */
     bool has_heard_program;  /* some program has sent a request since this node took the lead */

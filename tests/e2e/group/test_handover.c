@@ -104,3 +104,20 @@ TEST(test_the_lead_returns_to_a_committing_program_and_stays)
     world_heal(kit.world);
     kit_load_end_mixed(&kit);
 }
+
+/* The leader yields to a misconfigured program, because the working one runs only now and then. */
+TEST(test_the_lead_returns_to_the_agents_of_a_later_program)
+{
+    struct world_process *stranded;
+
+    confine(edge, SECOND);
+    confine_agents(FIRST);
+    stranded = kit_start_transfers(&kit, KIT_DIRECT, 1, "KIT_ANSWER_MS=600000");
+    world_process_await(kit.node[FIRST], "hands the lead", KIT_SETTLE_MS);
+    world_clients_at(kit.world, NULL);
+    UNTIL (world_process_logged(kit.node[SECOND], "returns the lead"), KIT_SETTLE_MS)
+        tx_client_close(kit_client(&kit));
+    world_process_kill(stranded);
+    kit_await_agents(&kit);
+    assert_int_equal(kit_await_group(&kit), FIRST);
+}

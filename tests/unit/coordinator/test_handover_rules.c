@@ -82,6 +82,20 @@ TEST(test_a_lead_that_agents_recalled_still_follows_all_programs)
     assert_int_equal(bid_for(&h, now, 0, 1), BID_NONE);
 }
 
+TEST(test_a_rare_program_recalls_the_lead_for_its_agents)
+{
+    const struct reach_tally between_runs = {.stranded_programs = 1, .heard_agents = 2, .is_certain = true};
+    struct handover_bid bid = {.stranded = {.n_agents = 2, .is_reached = true}};
+    struct handover h = {0};
+    uint64_t now = START_MS;
+
+    assert_int_equal(bid_until_won(&h, &now, 2, &between_runs, MINUTE_MS), 0);
+    assert_int_equal(bid_for(&h, now, 0, 2), BID_NONE);
+    handover_make_bid(&h, now, true, &bid);
+    assert_int_equal(bid.kind, BID_RECALL);
+    assert_int_equal(bid_until_won(&h, &now, 2, &between_runs, MINUTE_MS), MINUTE_MS);
+}
+
 TEST(test_a_cut_or_oversized_bid_is_refused)
 {
     struct handover_bid bid = {BID_RECALL, {.n_agents = 3, .n_programs = 2, .sessions = {0, 7}}}, read = {0};
