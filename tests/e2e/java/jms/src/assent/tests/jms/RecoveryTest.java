@@ -100,8 +100,8 @@ class RecoveryTest {
             broker.register(assent);
             trial.awaitNothingPrepared(); // The broker lists the branch until Assent lets it forget the outcome.
             String id = find("\"id\":\"([^\"]+)\"", Group.listTransactions());
-            assertThat(Stage.txadmin("show", id)).containsIgnoringCase("heuristic");
-            Stage.txadmin("forget", id);
+            assertThat(Stage.txadmin("show", id)).contains("heuristic rollback", "XA_HEURRB");
+            Stage.txadmin("forget", "--yes", id);
             Group.awaitNoTransactions();
         }
     }
