@@ -197,13 +197,24 @@ void session_resolved(struct app_session *s, const struct txid *id)
 
 /* The caller holds the mutex. If memory runs out, the transaction stays unacknowledged, and in the ledger,
  * until the session ends. */
-static void session_acknowledge(void *session, const struct txid *id)
+static void session_add_ack(struct app_session *s, const struct txid *id)
 {
-    struct app_session *s = session;
-
     (void)ranges_add(&s->acknowledged, id->sequence, id->sequence);
     (void)ranges_add(&s->over, id->sequence, id->sequence);
-    session_has_acks(s);
+}
+
+static void session_acknowledge(void *session, const struct txid *id)
+{
+    session_add_ack(session, id);
+    session_has_acks(session);
+}
+
+void session_over_lazily(struct app_session *s, const struct txid *id)
+{
+    pthread_mutex_lock(&s->mutex);
+    if (id->session == s->id && !s->lost)
+        session_add_ack(s, id);
+    pthread_mutex_unlock(&s->mutex);
 }
 
 void session_over(struct app_session *s, const struct txid *id, bool resolved)

@@ -129,6 +129,9 @@ void session_resolved(struct app_session *s, const struct txid *id);
 /* Acknowledges a transaction that is over and whose outcome the caller knows. Set `resolved` if the coordinator
  * knows its direct branches, and this client has finished all of them. */
 void session_over(struct app_session *s, const struct txid *id, bool resolved);
+/* Like session_over(), for a transaction that the group has never heard of. It causes no heartbeat, so the
+ * acknowledgement waits for the next one. */
+void session_over_lazily(struct app_session *s, const struct txid *id);
 /* Replaces session_over() for a decided transaction that has left these branches in brokers. */
 void session_leave_branches(struct app_session *s, uint64_t session, const struct left_branch *branches,
                             size_t n);

@@ -168,21 +168,23 @@ class RecoveryTest {
 
     @ParameterizedTest
     @EnumSource
-    void anIdleListenerCausesNoLogEntries(Kind kind) throws Exception {
+    void anIdleListenerCostsOnlyHeartbeats(Kind kind) throws Exception {
         try (Instance instance = new Trial(kind.broker()).open()) {
             instance.listen(4);
             Group.awaitResource(kind.broker().resource, "up");
-            // Try again after an entry, because the sessions of earlier tests may still expire.
-            Stage.eventually("50 polls leave the log alone", () -> {
-                String before = readLogIndex();
+            long decisions = readStatus("committed") + readStatus("aborted");
+            // Try again after more entries, because the sessions of earlier tests may still expire.
+            Stage.eventually("50 polls add only one heartbeat's acknowledgements to the log", () -> {
+                long before = readStatus("last_index");
                 long polls = instance.stats().committed();
                 Stage.eventually("the listener polls", () -> instance.stats().committed() >= polls + 50);
-                return readLogIndex().equals(before);
+                return readStatus("last_index") <= before + 1;
             });
+            assertThat(readStatus("committed") + readStatus("aborted")).isEqualTo(decisions);
         }
     }
 
-    private static String readLogIndex() {
-        return find("\"last_index\":\\s*(\\d+)", Stage.txadmin("--json", "status"));
+    private static long readStatus(String name) {
+        return Long.parseLong(find("\"" + name + "\":\\s*(\\d+)", Stage.txadmin("--json", "status")));
     }
 }
