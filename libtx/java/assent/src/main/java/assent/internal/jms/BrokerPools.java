@@ -40,9 +40,10 @@ public final class BrokerPools {
         }
         this.resource = resource;
         this.manager = manager;
-        this.recovery = manager.recover(resource, new RecoveryConnection(resource, factory));
+        RecoveryConnection server = new RecoveryConnection(resource, factory);
+        this.recovery = manager.recover(resource, server);
         enlisting.setTransactionManager(manager);
-        enlisting.setConnectionFactory(new XaSessions(resource, recovery).wrap(factory));
+        enlisting.setConnectionFactory(new XaSessions(resource, recovery, server.orphans()).wrap(factory));
         local.setConnectionFactory(new LocalSessions(resource, manager).wrap(ordinary));
     }
 

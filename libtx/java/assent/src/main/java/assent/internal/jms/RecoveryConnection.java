@@ -9,12 +9,14 @@ import jakarta.jms.JMSException;
 import jakarta.jms.XAConnection;
 import jakarta.jms.XAConnectionFactory;
 import java.util.List;
+import java.util.Queue;
 import java.util.concurrent.Callable;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
 import java.util.concurrent.Future;
+import java.util.concurrent.LinkedBlockingQueue;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
 import java.util.stream.Stream;
@@ -28,10 +30,12 @@ import javax.transaction.xa.XAResource;
 final class RecoveryConnection implements XaServer {
     private static final long ANSWER_MS = 2000;
     private static final long INTERRUPT_NS = TimeUnit.SECONDS.toNanos(20); // long enough for a slow connect
+    private static final int ORPHAN_LIMIT = 1024; // the broker's timeout ends any others
     private static final Answer SILENT = new Answer(XAException.XAER_RMFAIL, "the broker does not answer");
 
     private final XAConnectionFactory factory;
     private final ExecutorService worker;
+    private final Queue<BranchId> orphans = new LinkedBlockingQueue<>(ORPHAN_LIMIT);
     private volatile Thread workerThread;
     private volatile boolean isClosed;
     private Future<Answer> latest = CompletableFuture.completedFuture(SILENT);
@@ -51,10 +55,16 @@ final class RecoveryConnection implements XaServer {
         });
     }
 
+    /** Returns the branches to roll back after the next scan. They have lost their sessions, and never voted yes. */
+    Queue<BranchId> orphans() {
+        return orphans;
+    }
+
     @Override
     public Answer list() {
         return ask(() -> {
             String[] gids = listGids();
+            rollBackOrphans();
             return new Answer(XAResource.XA_OK, Identity.of(xa), gids);
         });
     }
@@ -105,6 +115,17 @@ final class RecoveryConnection implements XaServer {
         } catch (Exception | Error e) {
             disconnect();
             throw e;
+        }
+    }
+
+    /** Tries each only once, so that none can keep recovery from its scans. */
+    private void rollBackOrphans() {
+        for (BranchId id = orphans.poll(); id != null; id = orphans.poll()) {
+            try {
+                xa.rollback(id);
+            } catch (XAException e) {
+                System.getLogger("assent").log(System.Logger.Level.DEBUG, "cannot roll back " + id, e);
+            }
         }
     }
 

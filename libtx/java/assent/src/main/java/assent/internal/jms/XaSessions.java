@@ -4,6 +4,7 @@ import assent.AssentException;
 import assent.AssentException.Code;
 import assent.internal.backend.Errors;
 import assent.internal.backend.Recovery;
+import assent.internal.xa.BranchId;
 import assent.internal.xa.XaLink;
 import assent.internal.xa.XaSession;
 import jakarta.jms.Connection;
@@ -12,10 +13,11 @@ import jakarta.jms.JMSException;
 import jakarta.jms.XAConnectionFactory;
 import jakarta.jms.XASession;
 import java.util.Optional;
+import java.util.Queue;
 import javax.transaction.xa.XAResource;
 
 /** Stands between the XA pool and the broker's client. It names each XAResource, and keeps work inside its branch. */
-record XaSessions(String resource, Recovery recovery) {
+record XaSessions(String resource, Recovery recovery, Queue<BranchId> orphans) {
     Object wrap(XAConnectionFactory factory) {
         return Invocation.intercept(factory, this::callFactory, XAConnectionFactory.class);
     }
@@ -30,7 +32,8 @@ record XaSessions(String resource, Recovery recovery) {
             return result;
         }
         Connection connection = (Connection) call.target();
-        XaSession session = new XaSession(resource, recovery, opened.getXAResource(), opened, () -> cut(connection));
+        XaSession session =
+                new XaSession(resource, recovery, orphans, opened.getXAResource(), opened, () -> cut(connection));
         Object named = Invocation.intercept(opened.getXAResource(),
                 inner -> inner.method().getDeclaringClass() == XaSession.Holder.class ? session : inner.call(),
                 XAResource.class, XaSession.Holder.class);

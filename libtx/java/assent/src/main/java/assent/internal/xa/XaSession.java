@@ -6,6 +6,7 @@ import assent.internal.backend.Recovery;
 import assent.internal.drivers.Owner;
 import java.time.Duration;
 import java.util.Optional;
+import java.util.Queue;
 import javax.transaction.xa.XAException;
 import javax.transaction.xa.XAResource;
 
@@ -13,6 +14,7 @@ import javax.transaction.xa.XAResource;
 public final class XaSession {
     final String resource;
     final Recovery recovery;
+    final Queue<BranchId> orphans; // unprepared branches that recovery's connection must roll back
     final XAResource xa;
     final AutoCloseable session;
     final AutoCloseable connection;
@@ -25,10 +27,11 @@ public final class XaSession {
         XaSession xaSession();
     }
 
-    public XaSession(
-            String resource, Recovery recovery, XAResource xa, AutoCloseable session, AutoCloseable connection) {
+    public XaSession(String resource, Recovery recovery, Queue<BranchId> orphans, XAResource xa,
+            AutoCloseable session, AutoCloseable connection) {
         this.resource = resource;
         this.recovery = recovery;
+        this.orphans = orphans;
         this.xa = xa;
         this.session = session;
         this.connection = connection;
