@@ -72,7 +72,7 @@ class KillTest {
     @MethodSource("leadersSteps")
     void leaderAtItsOwnStep(Kind kind, String step) throws Exception {
         long crashes = Group.countCrashes("coord." + step);
-        Group.kill("all ASSENT_CRASH=coord." + step + ":12=kill");
+        Group.kill("all ASSENT_CRASH=coord." + step + ":6=kill");
         Trial trial = new Trial(kind.broker()).send(16);
         try (Instance first = trial.open(); Instance second = trial.open()) {
             first.listen(2);

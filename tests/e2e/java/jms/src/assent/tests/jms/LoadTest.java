@@ -4,12 +4,19 @@ import assent.Action;
 import assent.tests.Stage;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.CsvSource;
 import org.junit.jupiter.params.provider.EnumSource;
 
 /** Disturbs two instances while several consumers in each are at work. */
 @Tag("trial")
 class LoadTest {
-    private static final int MESSAGES = 400;
+    private static final int MESSAGES = 200;
+    private static final int RESTARTS = 12;
+
+    private static String reconnectingUrl(Kind kind, String addresses) {
+        return kind.choose("(%s)?ha=true&reconnectAttempts=-1&retryInterval=200&callTimeout=10000",
+                "failover:(%s)?maxReconnectDelay=200&" + Broker.REDELIVERY).formatted(addresses);
+    }
 
     private static void run(Trial trial, Action<?> disturbance) throws Exception {
         trial.send(MESSAGES);
@@ -37,13 +44,22 @@ class LoadTest {
     }
 
     @ParameterizedTest
-    @EnumSource
-    void theBrokerRestarts(Kind kind) throws Exception {
-        Broker broker = kind.broker();
-        run(new Trial(broker), () -> {
-            broker.jvm.kill();
-            broker.start();
-        });
+    @CsvSource({"CLASSIC, true", "CLASSIC, false", "ARTEMIS, true", "ARTEMIS, false"})
+    void theBrokerRestartsOften(Kind kind, boolean reconnects) throws Exception {
+        try (Broker broker = new Broker(kind).start()) {
+            if (reconnects) {
+                broker.url = reconnectingUrl(kind, broker.address());
+            }
+            Trial trial = new Trial(broker);
+            run(trial, () -> {
+                for (int i = 0; i < RESTARTS; i++) {
+                    broker.jvm.kill();
+                    broker.start();
+                    trial.send(100);
+                    trial.awaitRows(MESSAGES + 100 * i);
+                }
+            });
+        }
     }
 
     @ParameterizedTest
@@ -55,9 +71,7 @@ class LoadTest {
             if (kind == Kind.ARTEMIS) {
                 backup.jvm.await("broker ready");
             }
-            String both = "(" + primary.address() + "," + backup.address() + ")";
-            primary.url = kind.choose(both + "?ha=true&reconnectAttempts=-1&retryInterval=200&callTimeout=10000",
-                    "failover:" + both + "?maxReconnectDelay=200&" + Broker.REDELIVERY);
+            primary.url = reconnectingUrl(kind, primary.address() + "," + backup.address());
             run(new Trial(primary), primary.jvm::kill);
         }
     }

@@ -49,6 +49,7 @@ import org.junit.jupiter.params.provider.EnumSource;
 import org.junit.jupiter.params.provider.MethodSource;
 import org.junit.jupiter.params.provider.ValueSource;
 import org.springframework.jdbc.core.JdbcTemplate;
+import org.springframework.jms.JmsException;
 import org.springframework.jms.core.JmsTemplate;
 
 /** Brokers without Spring's transactions, on the real client and on the testing client. */
@@ -190,10 +191,10 @@ class PlainTest {
             connection.start();
             manager.setTransactionTimeout(2);
             manager.begin();
-            Session session = connection.createSession();
-            Message order = session.createConsumer(session.createQueue(in)).receive();
-            MessageProducer producer = session.createProducer(session.createQueue(out));
             assertThatThrownBy(() -> {
+                Session session = connection.createSession();
+                Message order = session.createConsumer(session.createQueue(in)).receive();
+                MessageProducer producer = session.createProducer(session.createQueue(out));
                 while (true) {
                     producer.send(order);
                     Thread.sleep(1);
@@ -225,6 +226,8 @@ class PlainTest {
     }
 
     private void assertNextCommits() throws Exception {
+        Stage.eventually("the aborted session is closed", () -> Thread.getAllStackTraces().keySet().stream()
+                .noneMatch(thread -> thread.getName().startsWith("assent-abort-")));
         manager.setTransactionTimeout(0);
         manager.begin();
         send("next");
@@ -287,6 +290,20 @@ class PlainTest {
         assertThatThrownBy(() -> send("second")).hasMessageContainingAll("key add", "client,agent", broker.resource);
         assertThat(Stage.A.settledBalance(1)).isEqualTo(Bank.OPENING_BALANCE);
         broker.assertHolds(out);
+    }
+
+    @ParameterizedTest
+    @ValueSource(strings = {"failover:%s", "failover://(%s?soTimeout=0)", "failover:(%s)?maxReconnectAttempts=-1"})
+    void classicsFailoverOnlyChoosesABroker(String url) throws Exception {
+        open(Kind.CLASSIC, true);
+        factory.close();
+        factory = new AssentConnectionFactory(assent, "up", broker.kind.xaFactory(url.formatted(broker.address())));
+        assertNextCommits();
+        factory.close();
+        String down = new Broker(Kind.CLASSIC).address();
+        factory = new AssentConnectionFactory(assent, "down", broker.kind.xaFactory(url.formatted(down)));
+        manager.begin();
+        assertThatThrownBy(() -> send("nowhere")).isInstanceOf(JmsException.class);
     }
 
     @Test

@@ -38,13 +38,14 @@ public final class BrokerPools {
                         resource + ": with useProviderJMSContext, a JMSContext would not take part; leave it off");
             }
         }
+        XAConnectionFactory forBranches = ClassicFactories.forbidReplay(resource, factory);
+        local.setConnectionFactory(new LocalSessions(resource, manager).wrap(ClassicFactories.allowLocalUse(ordinary)));
         this.resource = resource;
         this.manager = manager;
         RecoveryConnection server = new RecoveryConnection(resource, factory);
         this.recovery = manager.recover(resource, server);
         enlisting.setTransactionManager(manager);
-        enlisting.setConnectionFactory(new XaSessions(resource, recovery, server.orphans()).wrap(factory));
-        local.setConnectionFactory(new LocalSessions(resource, manager).wrap(ordinary));
+        enlisting.setConnectionFactory(new XaSessions(resource, recovery, server.orphans()).wrap(forBranches));
     }
 
     /** Uses the factory's own credentials if both are null. */

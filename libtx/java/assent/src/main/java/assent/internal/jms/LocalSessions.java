@@ -9,25 +9,12 @@ import jakarta.jms.ConnectionFactory;
 import jakarta.jms.JMSException;
 import jakarta.jms.Session;
 import jakarta.jms.XASession;
-import java.lang.reflect.Method;
 import java.util.Optional;
 
 /** Stands between the ordinary pool and the broker's client. It keeps that pool's sessions out of transactions. */
 record LocalSessions(String resource, Owners owners) {
     Object wrap(ConnectionFactory factory) {
-        return Invocation.intercept(allowLocalUse(factory), this::call, ConnectionFactory.class);
-    }
-
-    /** ActiveMQ Classic's factory makes only XA sessions, which need a setting to work outside of a branch. */
-    private static Object allowLocalUse(ConnectionFactory factory) {
-        try {
-            Method setMode = factory.getClass().getMethod("setXaAckMode", int.class);
-            Object copy = factory.getClass().getMethod("copy").invoke(factory);
-            setMode.invoke(copy, Session.AUTO_ACKNOWLEDGE);
-            return copy;
-        } catch (ReflectiveOperationException otherClient) {
-            return factory;
-        }
+        return Invocation.intercept(factory, this::call, ConnectionFactory.class);
     }
 
     private Object call(Invocation call) throws Exception {

@@ -1,0 +1,68 @@
+package assent.internal.jms;
+
+import jakarta.jms.ConnectionFactory;
+import jakarta.jms.Session;
+import jakarta.jms.XAConnectionFactory;
+import java.util.Objects;
+import java.util.stream.Stream;
+
+/** Adjusts copies of ActiveMQ Classic's factory, through its public setters. Other factories stay as they are. */
+final class ClassicFactories {
+    private static final String NO_RECONNECT = "maxReconnectAttempts=0&reconnectSupported=false&priorityBackup=false";
+
+    private ClassicFactories() {}
+
+    /** Classic's XA factory makes only XA sessions, which need this setting to work outside of a branch. */
+    static ConnectionFactory allowLocalUse(ConnectionFactory factory) {
+        return isClassic(factory) ? copyWith(factory, "setXaAckMode", int.class, Session.AUTO_ACKNOWLEDGE) : factory;
+    }
+
+    /**
+     * ◆ Lets "failover:" choose a broker for each new connection, but not repair a lost one. It would replay the open
+     * branches, and one of them can then commit although its message is delivered again.
+     */
+    static XAConnectionFactory forbidReplay(String resource, XAConnectionFactory factory) {
+        String url = isClassic(factory) ? (String) get(factory, "getBrokerURL") : "";
+        if (url.startsWith("discovery:") || url.startsWith("fanout:")) {
+            throw new IllegalArgumentException(resource + ": the transports discovery: and fanout: could duplicate "
+                    + "a transaction's messages; list the broker and its backups in a failover: URL");
+        }
+        if (!url.startsWith("failover:")) {
+            return factory;
+        }
+        // Without parentheses, a query belongs to the last address. Of two equal options, the later one counts.
+        String addresses = url.replaceFirst("^failover:(//)?", "");
+        String whole = "failover:" + (addresses.startsWith("(") ? addresses : "(" + addresses + ")");
+        String separator = whole.indexOf('?', whole.lastIndexOf(')')) < 0 ? "?" : "&";
+        return copyWith(factory, "setBrokerURL", String.class, whole + separator + NO_RECONNECT);
+    }
+
+    private static boolean isClassic(Object factory) {
+        return Stream.<Class<?>>iterate(factory.getClass(), Objects::nonNull, Class::getSuperclass)
+                .anyMatch(type -> type.getName().equals("org.apache.activemq.ActiveMQConnectionFactory"));
+    }
+
+    private static Object get(Object factory, String method) {
+        try {
+            return factory.getClass().getMethod(method).invoke(factory);
+        } catch (ReflectiveOperationException e) {
+            throw explain(method, e);
+        }
+    }
+
+    @SuppressWarnings("unchecked")
+    private static <F> F copyWith(F factory, String setter, Class<?> type, Object value) {
+        F copy = (F) get(factory, "copy");
+        try {
+            copy.getClass().getMethod(setter, type).invoke(copy, value);
+            return copy;
+        } catch (ReflectiveOperationException e) {
+            throw explain(setter, e);
+        }
+    }
+
+    private static RuntimeException explain(String method, Exception cause) {
+        return new IllegalArgumentException("cannot call " + method + "() of ActiveMQ Classic's factory; pass an "
+                + "ActiveMQXAConnectionFactory of version 6", cause);
+    }
+}
