@@ -55,9 +55,8 @@ static void open_broker(struct world *w)
     if (realpath("build/bench/java/options", options + 1) == NULL)
         world_fail(w, "the broker is not built: run make bench-for-java");
     snprintf(port, sizeof port, "%u", world_port(w));
-    p = world_process_new(
-        w, "broker",
-        WORLD_ARGS("/usr/bin/env", "java", options, "Broker", port, world_dir(w)));
+    p = world_process_new(w, "broker",
+                          WORLD_ARGS("/usr/bin/env", "java", options, "Broker", port, world_dir(w)));
     world_process_start(p, NULL);
     world_process_await(p, "broker is ready", UP_MS);
     setenv("BENCH_PORT_broker", port, 1);

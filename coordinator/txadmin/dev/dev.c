@@ -167,6 +167,13 @@ static const char *find_ended_program(struct dev *d)
     return setup_find_daemon(&d->setup, "txagentd") == 0 ? "txagentd" : NULL;
 }
 
+static void hide_polls_of_listeners(struct dev *d)
+{
+    d->local_lines = dev_has_broker(&d->access.arguments) ? DEV_LOCAL_HIDDEN : DEV_LOCAL_SHOWN;
+    if (d->local_lines == DEV_LOCAL_HIDDEN)
+        printf("Showing no more local transactions, because each poll of a JMS listener is one.\n");
+}
+
 static enum exit_status serve(struct dev *d)
 {
     const char *ended = NULL;
@@ -179,6 +186,8 @@ static enum exit_status serve(struct dev *d)
         poll(NULL, 0, DEV_POLL_MS);
         ended = find_ended_program(d);
         dev_follow_logs(d);
+        if (ended == NULL && d->local_lines == DEV_LOCAL_PRINTED)
+            hide_polls_of_listeners(d);
     }
     dev_set_ready(d, false);
     if (ended != NULL) {

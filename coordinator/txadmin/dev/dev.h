@@ -37,6 +37,9 @@ struct dev_log {
 struct dev {
     struct setup setup;
     struct setup_options options;
+    /* The lines for transactions without a decision. PRINTED: there was one since the last look for a broker.
+     */
+    enum { DEV_LOCAL_SHOWN, DEV_LOCAL_PRINTED, DEV_LOCAL_HIDDEN } local_lines;
     struct setup_access access;
     char directory[SETUP_DIRECTORY_LIMIT + 1];
     int lock_file;
@@ -87,6 +90,7 @@ enum exit_status dev_check_databases(const struct arguments *node);
 
 /* finish.c */
 
+bool dev_has_broker(const struct arguments *node);
 /* Drains the brokers, which only the running applications can do. Prints the branches that are left. */
 void dev_finish_brokers(const struct arguments *node);
 /* Shuts the applications out, and waits until their transactions are finished. Prints why if they are not. */

@@ -79,6 +79,20 @@ static bool is_unfinished(const cJSON *branch)
 
 /* Brokers */
 
+bool dev_has_broker(const struct arguments *node)
+{
+    cJSON *resources = fetch_items(node, "resources");
+    bool has_broker = false;
+    const cJSON *r;
+
+    cJSON_ArrayForEach(r, resources)
+    {
+        has_broker |= kind_get(json_text(r, "kind"))->is_broker;
+    }
+    cJSON_Delete(resources);
+    return has_broker;
+}
+
 /* Begins the drain of each broker that an instance can finish. Returns whether one of them is not drained yet.
  */
 static bool drain_brokers(const struct arguments *node, const cJSON *resources)
@@ -127,12 +141,18 @@ void dev_finish_brokers(const struct arguments *node)
 {
     const uint64_t deadline_ms = clock_now_ms() + node->timeout_ms;
     cJSON *resources = fetch_items(node, "resources"), *transactions;
-    const cJSON *t;
+    const cJSON *t, *r;
 
     while (drain_brokers(node, resources) && clock_now_ms() < deadline_ms) {
         poll(NULL, 0, DEV_POLL_MS);
         cJSON_Delete(resources);
         resources = fetch_items(node, "resources");
+    }
+    cJSON_ArrayForEach(r, resources)
+    {
+        if (json_is_true(r, "idle") && json_string(r, "drain") == NULL)
+            printf("No running program could check %s. If one was killed, look for prepared branches there.\n",
+                   json_text(r, "resource"));
     }
     transactions = resources != NULL ? fetch_items(node, "transactions") : NULL;
     cJSON_ArrayForEach(t, transactions)

@@ -116,9 +116,9 @@ static void print_transaction(const char *pairs)
 }
 
 /* A line is "TIME PROGRAM LEVEL event=NAME PAIRS". */
-static void print_line(const char *line)
+static void print_line(struct dev *d, const char *line)
 {
-    char level[8], event[32], when[16];
+    char level[8], event[32], when[16], outcome[LOG_TEXT_SIZE];
     int pairs_at = 0;
     bool is_transaction;
     struct tm now;
@@ -130,6 +130,11 @@ static void print_line(const char *line)
     is_transaction = strcmp(event, "transaction") == 0;
     if (!is_transaction && strcmp(level, "warn") != 0 && strcmp(level, "error") != 0)
         return;
+    if (is_transaction && strcmp(find_value(line + pairs_at, "outcome", outcome), "local") == 0) {
+        if (d->local_lines == DEV_LOCAL_HIDDEN)
+            return;
+        d->local_lines = DEV_LOCAL_PRINTED;
+    }
     strftime(when, sizeof when, "%T", localtime_r(&(time_t){time(NULL)}, &now));
     printf("%s  ", when);
     if (is_transaction)
@@ -138,7 +143,7 @@ static void print_line(const char *line)
         printf("%-11s  %s%s", level, event, line + pairs_at);
 }
 
-static void follow_log(const struct dev *d, struct dev_log *log, const char *name)
+static void follow_log(struct dev *d, struct dev_log *log, const char *name)
 {
     char path[PATH_MAX];
     ssize_t n;
@@ -150,7 +155,7 @@ static void follow_log(const struct dev *d, struct dev_log *log, const char *nam
         return;
     }
     while ((n = getline(&log->line, &log->size, log->file)) > 0 && log->line[n - 1] == '\n')
-        print_line(log->line);
+        print_line(d, log->line);
     fseek(log->file, n > 0 ? -n : 0, SEEK_CUR); /* an incomplete line is read again */
 }
 

@@ -211,6 +211,7 @@ static void note_silence(cJSON *notes, const struct arguments *a, const cJSON *n
              "give all nodes the same value in txcoordd.conf, and restart them one at a time");
 }
 
+/* Keeps a subject's only finding, such as that a broker has no instance. */
 static void remove_notes(cJSON *answer)
 {
     cJSON *subject;
@@ -219,7 +220,7 @@ static void remove_notes(cJSON *answer)
     {
         cJSON *findings = json_member(subject, "findings");
 
-        for (int i = cJSON_GetArraySize(findings) - 1; i >= 0; i--) {
+        for (int i = cJSON_GetArraySize(findings) - 1; i >= 0 && cJSON_GetArraySize(findings) > 1; i--) {
             if (json_is_true(cJSON_GetArrayItem(findings, i), "note"))
                 cJSON_DeleteItemFromArray(findings, i);
         }

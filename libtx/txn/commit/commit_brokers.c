@@ -1,10 +1,21 @@
-/* commit_brokers: lists the branches that a commit or rollback has left in brokers. */
+/* commit_brokers: orders a broker's branches, and lists those that a commit or rollback has left. */
 #include "libtx/txn/commit/commit_brokers.h"
 
 #include <stdio.h>
 #include <string.h>
 
 #include "libtx/txn/commit/commit_internal.h"
+
+bool commit_is_broker_busy(const struct commit *c, const struct txn_branch *b)
+{
+    for (size_t i = 0; b->driver->is_broker && i < c->txn->n_branches; i++) {
+        const struct txn_branch *other = commit_get_branch(c, i);
+
+        if (other->op != OP_NONE && strcmp(other->resource, b->resource) == 0)
+            return true;
+    }
+    return false;
+}
 
 static bool is_left_in_broker(const struct txn_branch *b)
 {

@@ -13,5 +13,8 @@ bool commit_needs_record(const struct commit *c);
 /* Lets the session acknowledge such a transaction once this program's own scans lack those branches. Without a
  * known decision, it is never acknowledged. */
 void commit_acknowledge_later(const struct commit *c);
+/* Returns whether another session of the branch's broker is committing. They take turns, so that their messages
+ * keep their order. */
+bool commit_is_broker_busy(const struct commit *c, const struct txn_branch *b);
 
 #endif

@@ -203,6 +203,11 @@ static int txn_check_branch(const struct txn *t, const char *resource, const str
         return err_set(e, TX_EREFUSED,
                        "a service cannot use a broker in its caller's transaction; let the caller send the "
                        "message, or write an outbox row");
+    if (other != NULL && t->n_branches == BRANCH_LIMIT)
+        return err_set(e, TX_EREFUSED,
+                       "a transaction has at most %d branches, and each session is one; send the messages "
+                       "through one session",
+                       BRANCH_LIMIT);
     if (t->join != NULL && t->n_branches == JOIN_BRANCH_LIMIT)
         return err_set(e, TX_EREFUSED,
                        "a service has at most %d branches in one call; use fewer resources in it",

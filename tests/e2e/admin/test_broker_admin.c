@@ -327,6 +327,7 @@ TEST(test_an_old_image_is_confirmed_without_instances)
 /* txadmin dev */
 
 static struct world_process *dev;
+static char dev_listen[32], dev_keys[2 * WORLD_PATH_SIZE];
 
 static void start_dev(void)
 {
@@ -339,20 +340,21 @@ static void start_dev(void)
 
 FIXTURE(open_dev)
 {
-    char program[WORLD_PATH_SIZE], url[96], listen[32], keys[2 * WORLD_PATH_SIZE], key[2 * WORLD_PATH_SIZE];
+    char program[WORLD_PATH_SIZE], url[96], key[2 * WORLD_PATH_SIZE];
 
     open_bank(NULL);
     snprintf(url, sizeof url, "bank_a=postgresql://app@127.0.0.1:%u/bank", world_server_port(kit.bank[0]));
-    snprintf(listen, sizeof listen, "tcp://127.0.0.1:%u", world_port(kit.world));
-    snprintf(keys, sizeof keys, "%s/assent-dev-%u/keys", world_dir(kit.world), geteuid());
+    snprintf(dev_listen, sizeof dev_listen, "tcp://127.0.0.1:%u", world_port(kit.world));
+    snprintf(dev_keys, sizeof dev_keys, "%s/assent-dev-%u/keys", world_dir(kit.world), geteuid());
     snprintf(key, sizeof key, "%s/assent-dev-%u/app.key", world_dir(kit.world), geteuid());
     dev = world_process_make(kit.world, "dev", WORLD_ARGS(world_program(kit.world, "txadmin", program)),
-                             WORLD_ARGS("dev", "--timeout=30s", "--listen", listen, url));
+                             WORLD_ARGS("dev", "--timeout=30s", "--listen", dev_listen, url));
     start_dev();
     broker = (struct xa_mock){.identity = ""};
-    client = kit_open_client(kit.world,
-                             (struct tx_client_options){.coordinators = listen, .keys = keys, .identity = key});
-    other_client = NULL;
+    client = kit_open_client(
+        kit.world, (struct tx_client_options){.coordinators = dev_listen, .keys = dev_keys, .identity = key});
+    other_client = kit_open_client(
+        kit.world, (struct tx_client_options){.coordinators = dev_listen, .keys = dev_keys, .identity = key});
     step_open_pg(&bank, kit_connect(&kit, 0), TX_SCRIPT_VALUE | TX_WARNINGS, true);
     assert_ok(xa_conn_new(&session, &e));
 }
@@ -370,6 +372,29 @@ TEST(test_dev_finishes_a_brokers_branch_before_it_stops)
     assert_int_equal(world_process_wait(dev, KIT_SETTLE_MS), 0);
     assert_int_equal(broker.n_commits, 1);
     assert_false(world_process_logged(dev, "own tools"));
+}
+
+TEST(test_dev_hides_idle_listeners_and_reports_a_broker_without_one)
+{
+    char ops[2 * WORLD_PATH_SIZE];
+    txn *t;
+
+    start_own();
+    t = begin_in_broker();
+    assert_ok(txn_start_commit(t, TXN_COMPLETED, &e));
+    assert_ok(run_and_free(t));
+    world_process_await(dev, "no more local transactions", KIT_SETTLE_MS);
+    t = begin_in_broker();
+    assert_ok(txn_start_commit(t, TXN_COMPLETED, &e));
+    assert_ok(run_and_free(t));
+    AWAIT(look_up() == TX_OUTCOME_FORGOTTEN);
+    xa_instance_stop(&own);
+    snprintf(ops, sizeof ops, "%s/assent-dev-%u/ops.key", world_dir(kit.world), geteuid());
+    AWAIT_ADMIN(0, "no instance runs", "--coordinators", dev_listen, "--keys", dev_keys, "--identity", ops,
+                "doctor");
+    assert_int_equal(world_process_stop(dev), 0);
+    assert_false(world_process_logged(dev, id));
+    assert_true(world_process_logged(dev, "could check broker"));
 }
 
 TEST(test_dev_names_a_branch_that_is_left_and_starts_again)

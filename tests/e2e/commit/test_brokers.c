@@ -95,6 +95,26 @@ TEST(test_each_session_has_a_branch)
     tx_conn_free(second);
 }
 
+TEST(test_sessions_commit_one_after_the_other)
+{
+    txn *t = begin_in_broker();
+    struct tx_request first, next;
+    tx_conn *second;
+
+    start_own();
+    assert_ok(xa_conn_new(&second, &e));
+    assert_ok(txn_enlist(t, "broker", second, 0, &e));
+    assert_ok(run(t));
+    assert_ok(txn_start_commit(t, TXN_COMPLETED, &e));
+    first = run_until(t, "commit");
+    assert_ptr_equal(first.conn, session);
+    assert_int_equal(txn_step(t, &next), TX_WAIT);
+    xa_mock_reply(&broker, t, &first, xa_mock_execute(&broker, first.sql));
+    assert_ok(run_and_free(t));
+    assert_int_equal(broker.n_commits, 2);
+    tx_conn_free(second);
+}
+
 /* Votes and one-phase commits */
 
 static const struct vote {
