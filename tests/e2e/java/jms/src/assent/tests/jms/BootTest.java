@@ -20,6 +20,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
 import org.junit.jupiter.params.provider.EnumSource;
+import org.springframework.beans.factory.BeanFactory;
 import org.springframework.boot.autoconfigure.AutoConfigurations;
 import org.springframework.boot.test.context.FilteredClassLoader;
 import org.springframework.boot.test.context.runner.ApplicationContextRunner;
@@ -29,6 +30,7 @@ import org.springframework.context.annotation.Primary;
 import org.springframework.core.env.Environment;
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.jms.annotation.JmsListener;
+import org.springframework.jms.config.DefaultJmsListenerContainerFactory;
 import org.springframework.jms.core.JmsTemplate;
 import org.springframework.transaction.TransactionDefinition;
 import org.springframework.transaction.support.TransactionSynchronization;
@@ -66,6 +68,16 @@ class BootTest {
         @Bean
         Listener listener(DataSource bank, JmsTemplate jms, Environment environment) {
             return new Listener(new JdbcTemplate(bank), jms, environment.getProperty("queue") + ".out");
+        }
+    }
+
+    @Configuration(proxyBeanMethods = false)
+    static class OwnContainers {
+        @Bean
+        DefaultJmsListenerContainerFactory jmsListenerContainerFactory(BeanFactory beans, Environment environment) {
+            DefaultJmsListenerContainerFactory containers = new DefaultJmsListenerContainerFactory();
+            containers.setConnectionFactory(beans.getBean(environment.getProperty("factory"), ConnectionFactory.class));
+            return containers;
         }
     }
 
@@ -120,9 +132,9 @@ class BootTest {
     }
 
     @ParameterizedTest
-    @EnumSource
-    void aHookSendsAfterTheCommit(Kind kind) throws Exception {
-        runner(kind).run(beans -> {
+    @CsvSource({"ARTEMIS, false", "CLASSIC, false", "CLASSIC, true"})
+    void aHookSendsAfterTheCommit(Kind kind, boolean isTransacted) throws Exception {
+        runner(kind).withPropertyValues("spring.jms.template.session.transacted=" + isTransacted).run(beans -> {
             JmsTemplate jms = beans.getBean(JmsTemplate.class);
             new TransactionTemplate(beans.getBean(AssentTransactionManager.class)).executeWithoutResult(status -> {
                 jms.convertAndSend(queue, "inside");
@@ -152,6 +164,24 @@ class BootTest {
                     beans.close();
                     assertThatThrownBy(factory::createConnection).hasMessageContaining("closed");
                 });
+    }
+
+    @Test
+    void refusesAContainerThatWouldReceiveOutside() throws Exception {
+        Broker broker = Kind.ARTEMIS.broker();
+        broker.send(queue, "order");
+        ApplicationContextRunner own = runner(Kind.ARTEMIS).withUserConfiguration(Shop.class, OwnContainers.class);
+        own.withPropertyValues("factory=jmsConnectionFactory").run(beans -> assertThat(beans).getFailure()
+                .rootCause().hasMessageContainingAll(queue, "DefaultJmsListenerContainerFactoryConfigurer"));
+        own.withPropertyValues("factory=nonXaJmsConnectionFactory")
+                .run(beans -> broker.assertHolds(queue + ".out", "order"));
+    }
+
+    @Test
+    void refusesADurableListenerWhoseClientIdSpringWouldDrop() throws Exception {
+        runner(Kind.ARTEMIS).withUserConfiguration(Shop.class).withPropertyValues("spring.jms.client-id=shop",
+                "spring.jms.pub-sub-domain=true", "spring.jms.subscription-durable=true")
+                .run(beans -> assertThat(beans).getFailure().rootCause().hasMessageContaining("client id"));
     }
 
     @Test

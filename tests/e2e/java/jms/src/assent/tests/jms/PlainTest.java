@@ -166,19 +166,44 @@ class PlainTest {
 
     @ParameterizedTest
     @EnumSource
-    void aLocalTransactionWorksOrIsRefused(Kind kind) throws Exception {
+    void aLocalTransactionWorks(Kind kind) throws Exception {
         open(kind, false);
         try (Connection connection = factory.createConnection()) {
-            if (kind == Kind.CLASSIC) {
-                for (int mode : List.of(Session.SESSION_TRANSACTED, Session.CLIENT_ACKNOWLEDGE)) {
-                    assertThatThrownBy(() -> connection.createSession(mode)).hasMessageContaining("AUTO_ACKNOWLEDGE");
-                }
-                return;
-            }
             Session session = connection.createSession(Session.SESSION_TRANSACTED);
             session.createProducer(session.createQueue(out)).send(session.createTextMessage("undone"));
             session.rollback();
+            session.createProducer(session.createQueue(out)).send(session.createTextMessage("done"));
+            session.commit();
         }
+        broker.assertHolds(out, "done");
+    }
+
+    @Test
+    void aSubclassOfClassicsFactoryHasOnlyAutoAcknowledgeOutside() throws Exception {
+        open(Kind.CLASSIC, true);
+        factory.close();
+        factory = new AssentConnectionFactory(assent, broker.resource,
+                new org.apache.activemq.ActiveMQXAConnectionFactory(Kind.USER, Kind.PASSWORD, broker.url) {
+                    private static final long serialVersionUID = 1;
+                });
+        try (Connection connection = factory.createConnection()) {
+            for (int mode : List.of(Session.SESSION_TRANSACTED, Session.CLIENT_ACKNOWLEDGE)) {
+                assertThatThrownBy(() -> connection.createSession(mode)).hasMessageContaining("AUTO_ACKNOWLEDGE");
+            }
+        }
+        send("alone");
+        broker.assertHolds(out, "alone");
+    }
+
+    @Test
+    void aContextsRefusedRollbackPreventsTheCommit() throws Exception {
+        open(Kind.ARTEMIS, false);
+        manager.begin();
+        try (JMSContext context = factory.createContext()) {
+            context.createProducer().send(context.createQueue(out), "undone");
+            assertThatThrownBy(context::rollback).isInstanceOf(JMSRuntimeException.class);
+        }
+        assertThatThrownBy(manager::commit).isInstanceOf(RollbackException.class);
         broker.assertHolds(out);
     }
 
@@ -288,6 +313,9 @@ class PlainTest {
         assertThatThrownBy(manager::commit).isInstanceOf(RollbackException.class).hasMessageContaining("key add");
         manager.begin();
         assertThatThrownBy(() -> send("second")).hasMessageContainingAll("key add", "client,agent", broker.resource);
+        manager.rollback();
+        manager.begin();
+        assertThatThrownBy(factory::createContext).hasMessageContaining("key add");
         assertThat(Stage.A.settledBalance(1)).isEqualTo(Bank.OPENING_BALANCE);
         broker.assertHolds(out);
     }

@@ -2,6 +2,7 @@ package assent.internal.jms;
 
 import assent.internal.backend.Recovery;
 import assent.internal.core.Manager;
+import assent.internal.drivers.Owner;
 import assent.internal.xa.Daemons;
 import jakarta.jms.Connection;
 import jakarta.jms.ConnectionFactory;
@@ -10,6 +11,7 @@ import jakarta.jms.JMSContext;
 import jakarta.jms.JMSException;
 import jakarta.jms.XAConnectionFactory;
 import java.util.List;
+import java.util.Optional;
 import java.util.function.Consumer;
 import org.messaginghub.pooled.jms.JmsPoolConnectionFactory;
 import org.messaginghub.pooled.jms.JmsPoolXAConnectionFactory;
@@ -63,17 +65,26 @@ public final class BrokerPools {
     }
 
     public JMSContext createContext(String user, String password, int mode) {
-        if (manager.findOwner().isEmpty()) {
+        Optional<? extends Owner> owner = manager.findOwner();
+        if (owner.isEmpty()) {
             return checkOpen(local.createContext(user, password, mode));
         }
         JMSContext context = checkOpen(enlisting.createContext(user, password, mode));
         try {
+            owner.get().checkOpen();
             context.createMessage(); // Open the session now, or it would join the transaction of its first use.
-            return context;
         } catch (RuntimeException e) {
             context.close();
-            throw e;
+            throw Invocation.findReason(e)
+                    .<RuntimeException>map(reason -> new IllegalStateRuntimeException(reason.getMessage(), null, e))
+                    .orElse(e);
         }
+        return (JMSContext) Invocation.intercept(context, call -> {
+            if (call.name().equals("rollback")) {
+                owner.get().gate().markRollbackOnly();
+            }
+            return call.call();
+        });
     }
 
     /** Leaves the rest to a thread if the broker does not answer. */

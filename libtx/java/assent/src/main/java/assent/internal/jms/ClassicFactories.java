@@ -3,18 +3,50 @@ package assent.internal.jms;
 import jakarta.jms.ConnectionFactory;
 import jakarta.jms.Session;
 import jakarta.jms.XAConnectionFactory;
+import java.lang.reflect.Field;
+import java.lang.reflect.InaccessibleObjectException;
+import java.lang.reflect.Modifier;
 import java.util.Objects;
+import java.util.Optional;
 import java.util.stream.Stream;
 
-/** Adjusts copies of ActiveMQ Classic's factory, through its public setters. Other factories stay as they are. */
+/** Adjusts copies of ActiveMQ Classic's factory. Other factories stay as they are. */
 final class ClassicFactories {
     private static final String NO_RECONNECT = "maxReconnectAttempts=0&reconnectSupported=false&priorityBackup=false";
 
     private ClassicFactories() {}
 
-    /** Classic's XA factory makes only XA sessions, which need this setting to work outside of a branch. */
+    /**
+     * Replaces Classic's XA factory, which makes only XA sessions, with an ordinary one. A program's own subclass must
+     * stay, so it gets a setting with which its sessions work outside of a branch, although only in one mode.
+     */
     static ConnectionFactory allowLocalUse(ConnectionFactory factory) {
-        return isClassic(factory) ? copyWith(factory, "setXaAckMode", int.class, Session.AUTO_ACKNOWLEDGE) : factory;
+        if (!isClassic(factory)) {
+            return factory;
+        }
+        return copyAsParent(factory)
+                .orElseGet(() -> copyWith(factory, "setXaAckMode", int.class, Session.AUTO_ACKNOWLEDGE));
+    }
+
+    /** Copies all fields, as the factory's own copy() does, because some settings for TLS have no getter. */
+    private static Optional<ConnectionFactory> copyAsParent(ConnectionFactory factory) {
+        if (!factory.getClass().getPackageName().equals("org.apache.activemq")) {
+            return Optional.empty();
+        }
+        try {
+            Object copy = factory.getClass().getSuperclass().getConstructor().newInstance();
+            for (Class<?> type = copy.getClass(); type != Object.class; type = type.getSuperclass()) {
+                for (Field field : type.getDeclaredFields()) {
+                    if (!Modifier.isStatic(field.getModifiers())) {
+                        field.setAccessible(true);
+                        field.set(copy, field.get(factory));
+                    }
+                }
+            }
+            return Optional.of((ConnectionFactory) copy);
+        } catch (ReflectiveOperationException | InaccessibleObjectException e) {
+            return Optional.empty();
+        }
     }
 
     /**

@@ -2,6 +2,7 @@ package assent.internal.jms;
 
 import assent.AssentException;
 import assent.internal.drivers.Proxies;
+import assent.internal.rules.Causes;
 import jakarta.jms.Connection;
 import jakarta.jms.JMSException;
 import jakarta.jms.MessageConsumer;
@@ -10,6 +11,7 @@ import jakarta.jms.Session;
 import java.lang.reflect.InvocationTargetException;
 import java.lang.reflect.Method;
 import java.lang.reflect.Proxy;
+import java.util.Optional;
 import java.util.concurrent.Callable;
 import java.util.stream.Stream;
 
@@ -45,6 +47,14 @@ record Invocation(Object target, Method method, Object[] arguments) implements C
         Stream<Class<?>> parents =
                 Stream.concat(Stream.ofNullable(type.getSuperclass()), Stream.of(type.getInterfaces()));
         return Stream.concat(Stream.of(type), parents.flatMap(Invocation::listSupertypes));
+    }
+
+    /** Returns Assent's reason for a failure, of which the pool only says "System Exception". */
+    static Optional<AssentException> findReason(Exception e) {
+        return Causes.of(e).stream()
+                .filter(AssentException.class::isInstance)
+                .map(AssentException.class::cast)
+                .findFirst();
     }
 
     /** Returns an error of Assent as the exception that JMS methods may throw. */

@@ -3,7 +3,6 @@ package assent.internal.jms;
 import assent.AssentException;
 import assent.internal.drivers.Owner;
 import assent.internal.drivers.Owners;
-import assent.internal.rules.Causes;
 import jakarta.jms.Connection;
 import jakarta.jms.ExceptionListener;
 import jakarta.jms.JMSException;
@@ -86,13 +85,7 @@ final class RoutingConnection {
             owner.checkOpen();
             return Invocation.intercept(call.call(), inner -> callEnlisted(inner, owner));
         } catch (JMSException | AssentException e) {
-            // Show Assent's reason, because the pool only says "System Exception".
-            for (Throwable cause : Causes.of(e)) {
-                if (cause instanceof AssentException reason) {
-                    throw Invocation.toJms(reason);
-                }
-            }
-            throw e;
+            throw Invocation.findReason(e).<Exception>map(Invocation::toJms).orElse(e);
         }
     }
 
