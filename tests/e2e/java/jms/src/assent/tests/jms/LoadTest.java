@@ -2,7 +2,9 @@ package assent.tests.jms;
 
 import assent.Action;
 import assent.tests.Stage;
+import java.util.concurrent.TimeUnit;
 import org.junit.jupiter.api.Tag;
+import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
 import org.junit.jupiter.params.provider.EnumSource;
@@ -45,6 +47,7 @@ class LoadTest {
 
     @ParameterizedTest
     @CsvSource({"CLASSIC, true", "CLASSIC, false", "ARTEMIS, true", "ARTEMIS, false"})
+    @Timeout(value = 10, unit = TimeUnit.MINUTES)
     void theBrokerRestartsOften(Kind kind, boolean reconnects) throws Exception {
         try (Broker broker = new Broker(kind).start()) {
             if (reconnects) {
