@@ -106,9 +106,16 @@ def test_the_caller_decides(ask):
 @once
 @pytest.mark.parametrize("others", [[], ["assent.django.AtomicRequestsMiddleware"]], ids=["django", "assent"])
 def test_atomic_requests(ask, others, monkeypatch):
+    def report_failed_save():
+        with pytest.raises(IntegrityError):
+            Account(1, 0).save(force_insert=True)
+        return HttpResponse("taken", status=409)
+
     for alias in ALL:
         monkeypatch.setitem(connections[alias].settings_dict, "ATOMIC_REQUESTS", True)
     with override_settings(MIDDLEWARE=[MIDDLEWARE, *others]):
+        answer = ask(paying(report_failed_save))
+        assert (answer.status, answer.body, type(answer.error)) == (409, "taken", assent.RolledBack)
         assert ask(paying(), commit=False).status == 200
         assert ask(paying()).error is None
     assert gains() == [1, 1, 1]

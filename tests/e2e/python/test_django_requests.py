@@ -1,5 +1,6 @@
 """ATOMIC_REQUESTS with Assent's middleware. This module is also the URLconf."""
 
+import contextlib
 import functools
 
 import assent
@@ -10,7 +11,7 @@ from asgiref.sync import async_to_sync
 from assent.django import atomic
 from banks import sql
 from django.core.exceptions import ImproperlyConfigured
-from django.db import connections, transaction
+from django.db import IntegrityError, connections, transaction
 from django.http import Http404, HttpResponse
 from django.test import AsyncClient, Client, override_settings
 from django.urls import path
@@ -50,6 +51,16 @@ def pay_and_mail(request, ending):
     return pay(request, ending)
 
 
+def register(request, alias, status):
+    add_everywhere(1)
+    block = transaction.atomic(alias) if "savepoint" in request.GET else contextlib.nullcontext()
+    with contextlib.suppress(IntegrityError), block:
+        django_site.Account(1, 0).save(using=alias, force_insert=True)
+    if "duplicate" in request.GET:
+        pay(request, "duplicate")
+    return HttpResponse(status=status)
+
+
 def touch(request, aliases=""):
     for alias in aliases.split():
         add(alias, 1)
@@ -78,7 +89,7 @@ for each in ALL:
     exempt_asynchronous = transaction.non_atomic_requests(each)(exempt_asynchronous)
 
 urlpatterns = [path("pay/<ending>", pay, name="pay"), path("touch/", touch), path("touch/<aliases>", touch),
-               path("mail/<ending>", pay_and_mail),
+               path("mail/<ending>", pay_and_mail), path("register/<alias>/<int:status>", register),
                *(path(view.__name__, view)
                  for view in (half_exempt, decorated, asynchronous, exempt_asynchronous))]
 
@@ -110,6 +121,22 @@ def test_a_view_commits_everywhere_or_nowhere(get, labels):
     with pytest.raises(LookupError):
         get("/pay/crash")
     assert gains() == [2, 2, 2]
+
+
+@pytest.mark.parametrize("alias", ALL)
+def test_a_view_may_report_its_failed_save(get, alias):
+    for status in 400, 404, 409, 500:
+        assert get(f"/register/{alias}/{status}").status_code == status
+    for status in 200, 302:
+        assert get(f"/register/{alias}/{status}").content == b"RolledBack"
+    assert gains() == [0, 0, 0]
+
+
+@once
+def test_a_status_neither_rolls_back_nor_hides_a_failed_commit(get):
+    assert get("/register/default/409?savepoint").status_code == 409
+    assert get("/register/default/409?savepoint&duplicate").content == b"RolledBack"
+    assert gains() == [1, 1, 1]
 
 
 @once

@@ -39,7 +39,12 @@ def _wrap_view(view: Callable[..., Any]) -> Callable[..., Any]:
     @functools.wraps(view, updated=())
     def run(request: Any, /, *arguments: object, **keywords: object) -> Any:
         with _RequestBlock(*aliases, name=f"{request.method} {request.resolver_match.view_name}"):
-            return view(request, *arguments, **keywords)
+            response = view(request, *arguments, **keywords)
+            for alias in aliases:
+                # Roll back without an exception, as Django does, if the view reports the failure itself.
+                if connections[alias].needs_rollback and getattr(response, "status_code", 0) >= 400:
+                    transaction.set_rollback(True, alias)
+            return response
 
     for alias in connections:
         run = transaction.non_atomic_requests(alias)(run)
