@@ -1,6 +1,8 @@
 """Words such as FOR UPDATE count as a lock in SQL that may run, and never in values or comments."""
 
 import contextlib
+import cProfile
+import pstats
 import random
 import sys
 
@@ -72,6 +74,28 @@ def test_random_values_and_comments_neither_add_nor_hide_a_lock(syntax):
             text = ";".join(Writer(seed, *syntax).write(locks))
             for form in text, text.encode():
                 assert takes_lock(read_sql(form, None), *syntax) == locks, (seed, text)
+
+
+@each_syntax
+def test_a_long_list_neither_adds_nor_hides_a_lock(syntax):
+    items = {"lower({value}) {gap}": False, "run(1, (2), 3), 'for update'": False,
+             "(SELECT 1 FROM t FOR {gap} UPDATE)": True, "run(1, (2), 'LOCK TABLE t', 3)": True,
+             "@q := 'LOCK TABLE t'": not syntax[0]}
+    for seed in range(50):
+        for item, locks in items.items():
+            text = f"SELECT {'(1, f(2)), ' * seed * 5}{{value}}, {item}, {{value}}, 'for share'"
+            assert takes_lock(text.format_map(Writer(seed, *syntax)), *syntax) == locks, (seed, item)
+
+
+@each_syntax
+@pytest.mark.parametrize("template, row", [("INSERT INTO t VALUES {}(0)", "(-1, '{}'::text, NULL, f(2)), "),
+                                           ("UPDATE t SET a = CASE {}END", "WHEN (t.id = 1) THEN '{}' "),
+                                           ("DELETE FROM t WHERE ({}false)", "a = '{}' OR ")])
+def test_a_bulk_statement_costs_less_than_a_call_for_each_row(syntax, template, row):
+    rows = row.format("it''s") * 25_000
+    with cProfile.Profile() as profile:
+        assert not takes_lock(template.format(rows + row.format("for update") + rows), *syntax)
+    assert pstats.Stats(profile).total_calls < 50_000
 
 
 @each_syntax

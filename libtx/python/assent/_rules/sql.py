@@ -38,6 +38,9 @@ _TAKING_VALUES = _SESSION_CALLS | {
     "HSTORE"}
 _UNLOCKS = {word for word in _SESSION_CALLS if word.startswith(("PG_ADVISORY_UNLOCK", "RELEASE_"))}
 _CHANGES = {"INSERT", "UPDATE", "DELETE", "REPLACE"}
+_BULK_VERBS = _CHANGES | {"SELECT", "WITH", "MERGE"}
+_BULK_MIN_WORDS = 100
+_SEPARATORS = ",", "WHEN", "OR"  # of the items in a bulk statement
 _CONTROLS = {"COMMIT", "END", "ROLLBACK", "ABORT", "XA", "SAVEPOINT", "RELEASE"}
 _FALSE = "false", "f", "off", "no", "n", "0"
 _SETTING_PHRASES = {"ROLE": "role", "SCHEMA": "search_path", "TIME ZONE": "timezone", "XML OPTION": "xmloption",
@@ -81,6 +84,20 @@ def _compile_token(is_postgresql: bool, has_escapes: bool) -> re.Pattern[str]:
     return re.compile("|".join(kinds), re.S | re.A)
 
 
+@functools.cache
+def _compile_items(is_postgresql: bool, has_escapes: bool) -> re.Pattern[str]:
+    """Match whole items and the separator after them. Stop at a comment, a variable or the statement's end."""
+    quotations = (["[eE]" + _quoted("'", True), _quoted('"', False)] if is_postgresql
+                  else [_quoted('"', has_escapes), _quoted("`", False)])
+    signs = r"\s0-9.=<>+%|&?\[\]"
+    flat = "|".join([_quoted("'", has_escapes), *quotations, _WORD,
+                     r"-(?!-)|/(?!\*)|\*(?!/)|::?+(?!\s*=)|\$[0-9]"])
+    part = flat
+    for _ in range(4):  # levels of parentheses
+        part = rf"\([,{signs}]*+(?>(?:(?:{part})[,{signs}]*+){{0,200}})\)|{flat}"
+    return re.compile(rf"[{signs}]*+(?:(?>,|{part})[{signs}]*+){{1,200}}(?:,|(?i:WHEN|OR)(?=\s))", re.S | re.A)
+
+
 def _skip_nested_comment(text: str, at: int) -> int:
     depth = 1
     for mark in _COMMENT_MARK.finditer(text, at):
@@ -90,9 +107,12 @@ def _skip_nested_comment(text: str, at: int) -> int:
     return len(text)
 
 
-def _split(text: str, token: re.Pattern[str]) -> Iterator[list[str]]:
-    """Yield each statement's words in capitals. Any other token stays as it is, with its quotes."""
-    at = 0
+def _split(text: str, token: re.Pattern[str], items: re.Pattern[str] | None) -> Iterator[list[str]]:
+    """Yield each statement's words in capitals. Any other token stays as it is, with its quotes.
+
+    Leave out a bulk statement's `items` that have no lock words, because reading each token takes seconds.
+    """
+    at = searched_to = 0
     words: list[str] = []
     while found := token.match(text, at):
         at = found.end()
@@ -103,6 +123,11 @@ def _split(text: str, token: re.Pattern[str]) -> Iterator[list[str]]:
             words = []
         elif found.lastgroup != "blank":
             words.append(found[0].upper() if found.lastgroup == "word" else found[0])
+            if items and words[-1] in _SEPARATORS and len(words) > _BULK_MIN_WORDS and words[0] in _BULK_VERBS:
+                while at >= searched_to and (run := items.match(text, at)):
+                    searched_to = run.end()
+                    if not _LOCKING.search(run[0].upper()):
+                        at = searched_to
     yield words
 
 
@@ -115,10 +140,12 @@ def _is_compound(words: list[str]) -> bool:
     return (words[0] in _COMPOUNDS and not _begins(words)) or words[1:2] == [":"]
 
 
-def _list_statements(text: str, is_postgresql: bool, has_escapes: bool | None = None) -> Iterator[list[str]]:
+def _list_statements(text: str, is_postgresql: bool, has_escapes: bool | None = None,
+                     only_for_locks: bool = False) -> Iterator[list[str]]:
     """Yield each statement's words. In MariaDB, a compound statement takes in the rest of the text."""
-    token = _compile_token(is_postgresql, not is_postgresql if has_escapes is None else has_escapes)
-    for words in (statements := filter(None, _split(text, token))):
+    syntax = is_postgresql, not is_postgresql if has_escapes is None else has_escapes
+    items = _compile_items(*syntax) if only_for_locks else None
+    for words in (statements := filter(None, _split(text, _compile_token(*syntax), items))):
         while not is_postgresql and words[:2] == ["SET", "STATEMENT"] and "FOR" in words[:-1]:
             words = words[words.index("FOR") + 1:]
         if not is_postgresql and _is_compound(words):
@@ -293,7 +320,7 @@ def takes_lock(text: str, is_postgresql: bool, has_escapes: bool | None = None) 
     # Trust the search if a quotation swallows the added mark. The server then reads the text differently, for
     # example in an encoding that has a backslash's byte inside of characters.
     last = ""
-    for words in _list_statements(f"{text}\n;?", is_postgresql, has_escapes):
+    for words in _list_statements(f"{text}\n;?", is_postgresql, has_escapes, only_for_locks=True):
         if _is_locking(words, is_postgresql):
             return True
         last = words[-1]
