@@ -25,6 +25,14 @@
 -- committed, not the OK. If a branch is in no list but its locks remain, it appears again after a restart of the
 -- server. After a restart or a failover, an unrelated session can have the number in an older receipt: ignore it.
 
+-- Override the server's settings that would refuse or change these statements.
+SET @assent_limit = @@sql_select_limit, @assent_big = @@sql_big_selects;
+SET sql_select_limit = 1000000, sql_big_selects = 1;
+SET @assent_access = (SELECT IF(MAX(VARIABLE_VALUE) = 'ON', 'ONLY', 'WRITE') FROM information_schema.SESSION_VARIABLES
+                      WHERE VARIABLE_NAME IN ('TX_READ_ONLY', 'TRANSACTION_READ_ONLY'));
+SET SESSION TRANSACTION READ WRITE; -- for the temporary tables
+SET @assent_mode = @@sql_mode, sql_mode = 'STRICT_TRANS_TABLES';
+
 SELECT 'Prepared in the whole server' AS '';
 XA RECOVER FORMAT = 'SQL';
 
@@ -94,4 +102,6 @@ LIMIT 100;
 SELECT 'Newest committed receipts' AS '';
 SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED;
 SELECT LOWER(HEX(gid)) AS receipt, at FROM assent.receipt WHERE gid <> '' ORDER BY at DESC LIMIT 10;
-SET autocommit = @assent_autocommit;
+SET autocommit = @assent_autocommit, sql_mode = @assent_mode;
+SET sql_select_limit = @assent_limit, sql_big_selects = @assent_big;
+EXECUTE IMMEDIATE CONCAT('SET SESSION TRANSACTION READ ', @assent_access);

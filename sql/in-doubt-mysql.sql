@@ -19,6 +19,10 @@
 -- Copy the xid from the second list. After a commit, the last query shows the branch's receipt. A prepared branch has
 -- left the session that wrote its receipt (column thread), so killing that session only hits other work.
 
+-- Override the server's settings that would refuse or change these statements.
+SET @assent_limit = @@sql_select_limit, @assent_big = @@sql_big_selects, @assent_read_only = @@transaction_read_only;
+SET sql_select_limit = 1000000, sql_big_selects = 1, SESSION transaction_read_only = 0;
+
 SELECT 'Prepared in the whole server' AS '';
 XA RECOVER CONVERT XID;
 
@@ -94,3 +98,4 @@ SELECT 'Newest committed receipts' AS '';
 SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED;
 SELECT LOWER(HEX(gid)) AS receipt, at FROM assent.receipt WHERE gid <> '' ORDER BY at DESC LIMIT 10;
 SET autocommit = @assent_autocommit;
+SET sql_select_limit = @assent_limit, sql_big_selects = @assent_big, SESSION transaction_read_only = @assent_read_only;

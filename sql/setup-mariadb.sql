@@ -28,6 +28,10 @@
 
 /*!80000 SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = 'This server is MySQL. Run setup-mysql.sql' */;
 
+-- Override the server's settings that would refuse or change these statements.
+SET sql_select_limit = 1000000, sql_big_selects = 1;
+SET sql_mode = REGEXP_REPLACE(@@sql_mode, 'ORACLE|EMPTY_STRING_IS_NULL', 'NO_ENGINE_SUBSTITUTION');
+
 SET @agent = COALESCE(@agent, 'assent_agent@localhost');
 SET @applications = COALESCE(@applications, '');
 SET @databases = COALESCE(@databases, '');

@@ -30,6 +30,9 @@
 
 /*M! SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = 'This server is MariaDB. Run setup-mariadb.sql' */;
 
+-- Override the server's settings that would refuse or change these statements.
+SET sql_select_limit = 1000000, sql_big_selects = 1;
+
 SET @agent = COALESCE(@agent, 'assent_agent@localhost');
 SET @applications = COALESCE(@applications, '');
 SET @databases = COALESCE(@databases, '');

@@ -52,6 +52,7 @@ SELECT pg_catalog.current_setting('search_path') AS assent_search_path
 \gset
 SET search_path = pg_catalog, pg_temp;
 SET client_min_messages = warning;
+SET exit_on_error = off;
 
 -- An existing role keeps its attributes, unless a variable says otherwise.
 SELECT NOT EXISTS (SELECT FROM pg_roles WHERE rolname = :'agent') AS set_inherit,

@@ -8,7 +8,7 @@
 const char *mariadb_snapshot_sql(enum snapshot_op op)
 {
     static const char *const sql[] = {
-        [SNAPSHOT_IDENTIFY] = ("SELECT " MARIADB_LOCATION),
+        [SNAPSHOT_IDENTIFY] = ("SELECT " MARIADB_LOCATION " LIMIT 1"),
         [SNAPSHOT_BEGIN] = "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ",
         [SNAPSHOT_TAKE] = "START TRANSACTION WITH CONSISTENT SNAPSHOT, READ ONLY",
         [SNAPSHOT_VERIFY] = NULL, /* the server itself refuses to read a table that was rebuilt since */

@@ -27,10 +27,35 @@ void rm_mariadb_conn_disconnect(struct rm_conn *conn, char why[TEXT_LIMIT + 1])
 
 /* Starting an operation */
 
-static void conn_start_operation(struct rm_mariadb_conn *c)
+static void conn_run_operation(struct rm_mariadb_conn *c)
 {
     c->op = (struct rm_mariadb_operation *)c->base.op;
     c->op->start(c->op, c);
+}
+
+static void lift_replied(struct rm_mariadb_operation *op, struct rm_mariadb_conn *c,
+                         const struct rm_mariadb_reply *reply)
+{
+    (void)op;
+    if (!rm_mariadb_all_done(reply, 1)) {
+        rm_conn_lost(&c->base, "the agent's session settings are refused");
+        return;
+    }
+    c->restrictions = RM_MARIADB_LIFTED;
+    conn_run_operation(c);
+}
+
+/* Lifts the session's restrictions first, unless it is about to run a branch or still holds a prepared one. */
+static void conn_start_operation(struct rm_mariadb_conn *c)
+{
+    if (c->restrictions != RM_MARIADB_RESTRICTED || c->base.op->is_long_running ||
+        rm_mariadb_io_in_transaction(c)) {
+        conn_run_operation(c);
+        return;
+    }
+    c->own.replied = lift_replied;
+    c->op = &c->own;
+    rm_mariadb_send(c, &c->rm->dialect->lift_sql, 1, false);
 }
 
 static void role_replied(struct rm_mariadb_operation *op, struct rm_mariadb_conn *c,
@@ -41,6 +66,9 @@ static void role_replied(struct rm_mariadb_operation *op, struct rm_mariadb_conn
 
     (void)op;
     rm_mariadb_note_role_answer(c);
+    /* Ignore the settings of a parked session, which its branch may have changed. */
+    if (rm_mariadb_is_true(reply, 0, ROLE_IS_RESTRICTED) && !rm_mariadb_io_in_transaction(c))
+        c->restrictions = RM_MARIADB_RESTRICTED;
     if (!rm_mariadb_all_done(reply, 1)) {
         rm_conn_lost(&c->base, "the server's role cannot be read");
     } else if (refusal != NULL) {
@@ -85,6 +113,8 @@ static void clean_replied(struct rm_mariadb_operation *op, struct rm_mariadb_con
     (void)op;
     c->before = (struct rm_mariadb_counters){0}; /* a reset sets them to zero */
     c->is_before_stale = false;
+    if (c->restrictions == RM_MARIADB_LIFTED)
+        c->restrictions = RM_MARIADB_RESTRICTED;
     if (rm_mariadb_failure(reply) != NULL) {
         rm_conn_lost(&c->base, "the session cannot be cleaned");
         return;

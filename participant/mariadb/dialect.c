@@ -21,13 +21,37 @@ _Static_assert(SERVER_DOES_NOT_DETACH - SERVER_LOCATION == MARIADB_LOCATION_COLU
     "IF(EXISTS (SELECT 1 FROM information_schema.USER_PRIVILEGES WHERE PRIVILEGE_TYPE = '" privilege "'" \
     " AND REPLACE(GRANTEE, CHAR(39), SPACE(0)) = CURRENT_USER()), 1, IF(" has_no_role ", 0, NULL))"
 
+/* Each restriction has a variable, the condition under which it hinders the agent, and the value that lifts it.
+ * A max_join_size turns sql_big_selects off. Time limits of a second or more do no harm. */
+/* clang-format off */
+#define RESTRICTIONS(f)                                                     \
+    f("sql_safe_updates", "= 1", "0")                                       \
+    f("sql_big_selects", "= 0", "1")                                        \
+    f("sql_select_limit", "< 1000000", "1000000")
+#define MARIADB_RESTRICTIONS(f) RESTRICTIONS(f)                             \
+    f("max_statement_time", "BETWEEN 0.000001 AND 0.999999", "0")           \
+    f("sql_mode", "RLIKE 'ORACLE|EMPTY_STRING'", "'STRICT_TRANS_TABLES'")
+#define MYSQL_RESTRICTIONS(f) RESTRICTIONS(f)                               \
+    f("transaction_read_only", "= 1", "0")                                  \
+    f("max_execution_time", "BETWEEN 1 AND 999", "0")
+/* clang-format on */
+/* MariaDB has deprecated this name, so `role_sql` must not depend on it. The login's INSERT notices the
+ * setting. */
+#define MARIADB_READ_ONLY(f) f("tx_read_only", "= 1", "0")
+#define OR_HINDERS(name, condition, value) " OR @@" name " " condition
+#define LIFT(name, condition, value) ", @assent_" name " = @@" name ", SESSION " name " = " value
+#define RESTRICT(name, condition, value) ", SESSION " name " = @assent_" name
+
 const struct rm_mariadb_dialect rm_mariadb_dialect = {
     .shared = &dialect_mariadb,
     .has_returning = true,
     .facts_sql = FACTS(MARIADB_VARIABLES),
     /* Having a replication source does not make the server a replica, because two servers often replicate from
      * each other while one is read-only. Since MariaDB 12, the value of read_only is a word. */
-    .role_sql = "SELECT FALSE, CONCAT(@@read_only) NOT IN ('0', 'OFF')",
+    .role_sql = "SELECT FALSE, CONCAT(@@read_only) NOT IN ('0', 'OFF'), FALSE" MARIADB_RESTRICTIONS(
+        OR_HINDERS) " LIMIT 1",
+    .lift_sql = RM_MARIADB_SESSION_SQL MARIADB_RESTRICTIONS(LIFT) MARIADB_READ_ONLY(LIFT),
+    .restrict_sql = RM_MARIADB_SESSION_SQL MARIADB_RESTRICTIONS(RESTRICT) MARIADB_READ_ONLY(RESTRICT),
     .server_variable = "server_id",
     .restore_sql = RM_MARIADB_SESSION_SQL,
     .may_cancel_sql = MAY_CANCEL("CONNECTION ADMIN", "CURRENT_ROLE() IS NULL"),
@@ -56,8 +80,11 @@ const struct rm_mariadb_dialect rm_mysql_dialect = {
                                         " AND " MYSQL_HAS_MANY_PRIMARIES,
     .restore_sql = "SET autocommit = IF(@@xa_detach_on_prepare AND NOT @@read_only, 1, 2), NAMES utf8mb4",
     /* A stopped replica counts too. A replication group's primary has the group's channels. */
-    .role_sql = "SELECT COUNT(*) > 0, @@read_only FROM performance_schema.replication_connection_configuration"
-                " WHERE LEFT(CHANNEL_NAME, 18) <> 'group_replication_'",
+    .role_sql = "SELECT COUNT(*) > 0, @@read_only, FALSE" MYSQL_RESTRICTIONS(
+        OR_HINDERS) " FROM performance_schema.replication_connection_configuration"
+                    " WHERE LEFT(CHANNEL_NAME, 18) <> 'group_replication_' LIMIT 1",
+    .lift_sql = RM_MARIADB_SESSION_SQL MYSQL_RESTRICTIONS(LIFT),
+    .restrict_sql = RM_MARIADB_SESSION_SQL MYSQL_RESTRICTIONS(RESTRICT),
     .writable_sql = "SET sql_notes = IF(@@read_only, 2, @@sql_notes)",
     .server_variable = "server_uuid",
     .may_cancel_sql = MAY_CANCEL("CONNECTION_ADMIN", "CURRENT_ROLE() = 'NONE'"),

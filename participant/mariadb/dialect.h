@@ -23,7 +23,7 @@ enum rm_mariadb_fact {
 };
 
 /* The columns of rm_mariadb_dialect.role_sql. */
-enum rm_mariadb_role { ROLE_HAS_SOURCE, ROLE_IS_READ_ONLY };
+enum rm_mariadb_role { ROLE_HAS_SOURCE, ROLE_IS_READ_ONLY, ROLE_IS_RESTRICTED };
 
 struct rm_mariadb_dialect {
     const struct mariadb_dialect *shared;
@@ -39,7 +39,10 @@ struct rm_mariadb_dialect {
     bool derives_types;
 
     const char *facts_sql; /* what the agent checks in a new session */
-    const char *role_sql;  /* whether the server is a replica */
+    const char *role_sql;  /* whether the server is a replica, and whether the session has restrictions */
+    /* Restrictions are settings that can refuse or change the agent's own statements. `lift_sql` saves and
+     * lifts them, and `restrict_sql` puts them back for an application's statements. */
+    const char *lift_sql, *restrict_sql;
     /* Fails while read_only is ON. NULL: the server itself then refuses the agent's writes. */
     const char *writable_sql;
     const char *server_variable; /* distinguishes a server from its replicas */

@@ -160,6 +160,9 @@ struct rm_mariadb_counters {
     uint64_t xa_starts; /* XA START statements; 0 in a branch if FLUSH STATUS has reset the counters */
 };
 
+/* The state of a session's restrictions; see dialect.h. */
+enum rm_mariadb_restrictions { RM_MARIADB_UNRESTRICTED, RM_MARIADB_RESTRICTED, RM_MARIADB_LIFTED };
+
 struct rm_mariadb_conn {
     struct rm_conn base; /* must be first, because it is cast to this struct */
     struct rm_mariadb *rm;
@@ -170,6 +173,7 @@ struct rm_mariadb_conn {
     char why[TEXT_LIMIT + 1]; /* why the connection broke; "" if unknown */
     bool cancelled;           /* KILL QUERY may still be on its way, and must not hit another operation */
     bool gave_up;             /* a statement has given up on a lock since the last release */
+    enum rm_mariadb_restrictions restrictions;
     struct rm_mariadb_request request;
     enum rm_mariadb_call call;
     int status; /* the return value of the client library's last call */

@@ -32,6 +32,7 @@ struct branch {
     struct rm_mariadb *rm;
     struct rm_mariadb_conn *conn; /* NULL while the branch has no connection */
     enum rm_branch_phase phase;
+    unsigned n_begin;      /* how many of the agent's own statements begin the branch */
     bool failed;           /* a statement has failed */
     bool has_locked;       /* a statement asked for locks, so the branch must outlast its vote */
     bool has_written;      /* a statement has reported changed rows, so the counters need not be read */
@@ -592,7 +593,7 @@ static int branch_zoned(const struct branch *b)
 static void branch_executed(struct branch *b, const struct rm_mariadb_reply *reply)
 {
     const struct rm_mariadb_result *last = &reply->results[reply->n - 1];
-    unsigned n_begin = b->thread != 0 ? 0 : b->conn->is_before_stale ? 2 : 1, n_own = n_begin + b->watches;
+    unsigned n_begin = b->thread != 0 ? 0 : b->n_begin, n_own = n_begin + b->watches;
 
     b->thread = b->conn->thread;
     b->stamp = b->conn->stamp;
@@ -600,8 +601,9 @@ static void branch_executed(struct branch *b, const struct rm_mariadb_reply *rep
         branch_not_begun(b, last);
         return;
     }
-    if (n_begin == 2) /* if counters are missing, the branch only looks like a writer */
-        (void)rm_mariadb_counters_read(reply, 1, &b->conn->before);
+    /* If counters are missing, the branch only looks like a writer. */
+    if (n_begin > 0 && b->conn->is_before_stale)
+        (void)rm_mariadb_counters_read(reply, n_begin - 1, &b->conn->before);
     if (b->watches)
         b->watched = rm_mariadb_watch_read(&reply->results[n_begin]);
     b->result = *last;
@@ -690,11 +692,17 @@ static void branch_start(struct rm_mariadb_operation *op, struct rm_mariadb_conn
 {
     struct branch *b = branch_of(op);
     char sql[XA_XID_SQL_SIZE + 16];
-    const char *own[3] = {sql};
-    unsigned n = 1;
+    const char *own[4];
+    unsigned n = 0;
 
+    if (c->restrictions == RM_MARIADB_LIFTED) {
+        own[n++] = c->rm->dialect->restrict_sql;
+        c->restrictions = RM_MARIADB_RESTRICTED;
+    }
+    own[n++] = sql;
     if (c->is_before_stale)
         own[n++] = RM_MARIADB_COUNTERS_SQL;
+    b->n_begin = n;
     if (b->watches)
         own[n++] = RM_MARIADB_WATCH_SQL;
     b->conn = c;

@@ -3,6 +3,7 @@
 
 #include <errmsg.h>
 #include <inttypes.h>
+#include <mysqld_error.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <stdio.h>
@@ -185,12 +186,27 @@ static void session_retire_others(struct rm_mariadb_conn *c, const struct rm_mar
     }
 }
 
+static bool session_is_restricted(const struct rm_mariadb_reply *reply)
+{
+    return rm_mariadb_is_true(reply, SESSION_IN_ROLE, ROLE_IS_RESTRICTED) ||
+           reply->results[SESSION_IN_ROLE].error == ER_TOO_BIG_SELECT ||
+           reply->results[SESSION_IN_INSERT].error == ER_CANT_EXECUTE_IN_READ_ONLY_TRANSACTION;
+}
+
+static void session_begin(struct rm_mariadb_conn *c);
+
 static void session_replied(struct rm_mariadb_operation *op, struct rm_mariadb_conn *c,
                             const struct rm_mariadb_reply *reply)
 {
     char refusal[TEXT_LIMIT + 1];
 
     (void)op;
+    /* Repeat the checks without the restrictions. */
+    if (c->restrictions != RM_MARIADB_LIFTED && session_is_restricted(reply)) {
+        c->restrictions = RM_MARIADB_LIFTED;
+        session_begin(c);
+        return;
+    }
     if (session_refusal(c, reply, refusal)) {
         if (mode_refusal(reply) != NULL)
             session_retire_others(c, reply);
@@ -235,6 +251,8 @@ static void session_begin(struct rm_mariadb_conn *c)
 
     for (unsigned i = 0; i < SESSION_STATEMENTS; i++)
         sql[i] = session_verify(c->rm->dialect, i).sql;
+    if (c->restrictions == RM_MARIADB_LIFTED)
+        sql[SESSION_IN_SETTINGS] = c->rm->dialect->lift_sql;
     c->role_checked_ms = rm_pool_now(c->base.pool);
     c->own.replied = session_replied;
     rm_mariadb_send(c, sql, SESSION_STATEMENTS, true);

@@ -95,6 +95,10 @@ enum pg_pooler {
     "(current_setting('synchronous_commit') NOT IN ('on', 'remote_apply')" \
     " OR current_setting('client_min_messages') IN ('error', 'fatal', 'panic'))"
 
+/* SQL: backend_start as a text that the server reads back correctly with any DateStyle and TimeZone. */
+#define PG_BACKEND_START_TEXT \
+    "pg_catalog.to_char(backend_start AT TIME ZONE 'UTC', 'YYYY-MM-DD HH24:MI:SS.US+00')"
+
 /* SQL that selects a prepared transaction; append the quoted gid. The columns are: its owner ("" if that role
  * has been dropped), its 32-bit xid, the snapshot's xmax (to widen the xid to 64 bits), whether it is in this
  * database, and whether only a superuser may be able to finish it. */

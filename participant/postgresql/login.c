@@ -38,7 +38,7 @@ static void balancer_replied(struct pg_operation *op, struct pg_conn *c, const s
 
 #define SESSION_SQL                                                                                          \
     PG_OWN_NAMES                                                                                             \
-    "SELECT pid, backend_start AT TIME ZONE 'UTC' || '+00', current_user,"                                   \
+    "SELECT pid, " PG_BACKEND_START_TEXT ", current_user,"                                                   \
     " current_setting('is_superuser') = 'on', pg_is_in_recovery()," PG_XID_INFO_SYSTEM ","                   \
     " CASE WHEN NOT pg_is_in_recovery() THEN %s END, " PG_READS_HISTORY ", " PG_SKIPS_STANDBY                \
     ", " PG_BACKEND_START ", " PG_SERVER_MARK ", current_database(), " PG_HIDES_SETTINGS ", " PG_HAS_STANDBY \

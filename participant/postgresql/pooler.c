@@ -31,7 +31,7 @@ enum {
 
 /* SQL: this session's pid and start. The pid alone is not enough, because pids are given out again. */
 #define POOLER_SESSION \
-    "SELECT pid, backend_start FROM pg_catalog.pg_stat_get_activity(pg_catalog.pg_backend_pid())"
+    "SELECT pid, " PG_BACKEND_START_TEXT " FROM pg_catalog.pg_stat_get_activity(pg_catalog.pg_backend_pid())"
 
 /* The probe, which runs in a thread */
 

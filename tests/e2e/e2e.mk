@@ -38,7 +38,7 @@ MYSQL_TESTS += point_in_time tx_snapshot deadlock:test_through_* lock_waits:*_st
 MYSQL_TESTS += drivers:*_mariadb.* remote_requests watched_writes call_waits run run_reconnect metadata_locks leftovers:*_xa_*
 MYSQL_TESTS += rm_mariadb rm_mariadb_recovery mariadb agent_jobs:*mariadb* mariadb_agent_binlog:test_one_phase*
 MYSQL_TESTS += old_image:*mariadb* old_image:*locked* witness_table:*opt_in lost_cancel:*mariadb*
-MYSQL_TESTS += aged_server soak access right_server calls commit_order outage_cause:test_s*ver*
+MYSQL_TESTS += aged_server global_settings soak access right_server calls commit_order outage_cause:test_s*ver*
 # The newest mysqlclient has Oracle's library, and runs the shared scenarios.
 MYSQL_PYTEST_ARGS := -m 'not debian_only' \
   -k '(mysql or maria or bank_m or django_requests or django_join) and not (test_scenario and not mysqlclient or without_an_answer)'

@@ -96,7 +96,8 @@ static void put_preamble(FILE *f, const struct preamble *p, const struct setup *
     /* Make the other server stop here, before the script changes anything. */
     fprintf(f, "%s SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = 'This server is %s. Write %s as the kind' */;\n",
             p->only_other, p->other->name, p->other->kind);
-    fprintf(f, "SET NAMES utf8mb4, sql_mode = '%s';\n", p->sql_mode);
+    fprintf(f, "SET NAMES utf8mb4, sql_select_limit = 1000000, sql_big_selects = 1, sql_mode = '%s';\n",
+            p->sql_mode);
     if (host != NULL && setup_is_loopback(host))
         setup_put_quoted(f, "SET @host = IF(@@skip_name_resolve, ",
                          strcmp(host, "::1") == 0 ? host : "127.0.0.1", ", 'localhost');\n");

@@ -115,7 +115,7 @@ void mariadb_look_up_session_sql(const struct mariadb_lost_commit *c, char out[M
     snprintf(out, MARIADB_LOOK_UP_SQL_SIZE,
              "SELECT " MARIADB_LOCATION
              ", (SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE ID = %" PRIu64 "), " MARIADB_STAMP
-             ", (SELECT VARIABLE_VALUE FROM %s WHERE VARIABLE_NAME = 'Uptime')",
+             ", (SELECT VARIABLE_VALUE FROM %s WHERE VARIABLE_NAME = 'Uptime') LIMIT 1",
              c->thread, c->dialect->global_status);
 }
 
@@ -145,8 +145,8 @@ void mariadb_look_up_receipt_sql(const struct mariadb_lost_commit *c, const char
 {
     snprintf(out, MARIADB_LOOK_UP_SQL_SIZE,
              "%sSELECT%s COUNT(*), (SELECT COUNT(*) FROM assent.receipt"
-             " WHERE gid = '' AND at >= SYSDATE(3) - INTERVAL %" PRIu64
-             " SECOND) FROM assent.receipt WHERE gid = %s",
+             " WHERE gid = X'' AND at >= SYSDATE(3) - INTERVAL %" PRIu64
+             " SECOND) FROM assent.receipt WHERE gid = %s LIMIT 1",
              c->dialect->utc_prefix, c->dialect->utc_hint, age_seconds(c) + RECEIPT_SLACK, key);
 }
 

@@ -155,6 +155,23 @@ TEST(test_session_pooling_serves_all)
     world_pooler_close(&pooler);
 }
 
+/* With these settings the server prints India's time as IST, which it reads as Israel's. */
+TEST(test_the_date_style_does_not_hide_session_pooling)
+{
+    char settings[WORLD_PATH_SIZE];
+    struct world_pooler pooler;
+
+    world_sql(
+        bank,
+        "ALTER DATABASE bank SET DateStyle = 'SQL, DMY'; ALTER DATABASE bank SET TimeZone = 'Asia/Kolkata'");
+    world_pooler_open(&pooler, bank, "dates", "session", 1);
+    serve(world_pooler_conninfo(&pooler, "assent_agent", settings));
+    kit_await_admin(&kit, WORLD_ARGS("resource", "test", "bank"), DONE, "keeps each session for the agent");
+    serve(world_server_conninfo(bank, "assent_agent", settings));
+    world_pooler_close(&pooler);
+    world_sql(bank, "ALTER DATABASE bank RESET DateStyle; ALTER DATABASE bank RESET TimeZone");
+}
+
 TEST(test_transaction_pooling_serves_applications)
 {
     char settings[WORLD_PATH_SIZE];
