@@ -57,6 +57,7 @@ static int driver_open(const struct rm_mariadb_dialect *dialect, struct rm **out
     if (rm == NULL)
         return err_set(e, TX_ENOMEM, "no memory");
     (void)mysql_library_init(0, NULL, NULL); /* it is not thread-safe */
+    rm_mariadb_load_plugins();
     rm_mariadb_tls_init();
     rm->dialect = dialect;
     rc = rm_mariadb_settings_parse(&rm->settings, options->settings, e);

@@ -234,6 +234,9 @@ void rm_mariadb_io_release(struct rm_mariadb_conn *c);
 
 /* The session: login.c */
 
+/* Loads the client library's authentication plugins. Call it before any login: if two threads need a new plugin
+ * at once, one login fails, and the server counts that. */
+void rm_mariadb_load_plugins(void);
 /* Trusts the answer to role_sql from now on, unless it is late: it may then predate a switchover. */
 void rm_mariadb_note_role_answer(struct rm_mariadb_conn *c);
 /* Returns why the answer to role_sql, the reply's i-th statement, rules the server out, or NULL. */

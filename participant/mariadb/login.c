@@ -260,6 +260,24 @@ static void session_begin(struct rm_mariadb_conn *c)
 
 /* Connecting */
 
+/* MYSQL_CLIENT_AUTHENTICATION_PLUGIN. Its header includes a file that Debian does not install. */
+enum { AUTHENTICATION_PLUGIN = 2 };
+
+void rm_mariadb_load_plugins(void)
+{
+    static const char *const names[] = {
+        "auth_gssapi_client",   "caching_sha2_password", "client_ed25519", "dialog",
+        "mysql_clear_password", "mysql_old_password",    "parsec",         "sha256_password"};
+    MYSQL *my = mysql_init(NULL);
+
+    if (my == NULL)
+        return;
+    /* Ignore a missing plugin, because the login that needs it reports that. */
+    for (size_t i = 0; i < sizeof names / sizeof *names; i++)
+        (void)mysql_client_find_plugin(my, names[i], AUTHENTICATION_PLUGIN);
+    mysql_close(my);
+}
+
 /* Makes sure that the agent notices a silently dead server within half a minute. */
 static void conn_keep_alive(const struct rm_mariadb_conn *c)
 {
@@ -339,8 +357,8 @@ static bool conn_connect_to(struct rm_mariadb_conn *c, struct rm_login *l, const
 {
     unsigned error = conn_attempt(c, l, host);
 
-    /* Try again if another thread has just loaded the same plugin, which the library treats as an error. */
-    if (error == CR_AUTH_PLUGIN_CANNOT_LOAD && strstr(mysql_error(c->my), "already loaded") != NULL)
+    /* Try again if another thread has just loaded the same third-party plugin. The error's number varies. */
+    if (error != 0 && strstr(mysql_error(c->my), "already loaded") != NULL)
         error = conn_attempt(c, l, host);
     return error == CR_CONNECTION_ERROR || error == CR_CONN_HOST_ERROR || error == CR_IPSOCK_ERROR;
 }
