@@ -1,5 +1,6 @@
-/* headings: reads the comment lines between statements. A heading is Up, Down or Rollback, alone or with a
- * parenthesis, or "Up:" or "Down:" with a title. It may have ornaments, and an unknown tool's "+name". */
+/* headings: reads the comment lines between statements. A line is a heading if only a direction remains without
+ * its ornaments, numbers, fillers and an unknown tool's "+name". Up, Down and Rollback may also have a title.
+ */
 #include "coordinator/txadmin/exec/headings.h"
 
 #include <ctype.h>
@@ -11,10 +12,38 @@
 
 #define BLANKS " \t\r"
 #define ORNAMENTS BLANKS "-=*#~_:.[]<>/"
+#define DIGITS "0123456789"
 
 enum { LINE_SIZE = 1024 /* the rest of a longer comment is ignored */ };
 
-enum heading { HEADING_NONE, HEADING_BARE_UP, HEADING_TITLED_UP, HEADING_BARE_DOWN, HEADING_OTHER_DOWN };
+enum heading {
+    HEADING_NONE,
+    HEADING_BARE_UP, /* only the word "Up", which also makes an earlier HEADING_BARE_DOWN count */
+    HEADING_OTHER_UP,
+    HEADING_TITLED_UP,
+    HEADING_BARE_DOWN,
+    HEADING_OTHER_DOWN,
+    /* These two may be plain comments, so they cause only a warning. */
+    HEADING_VAGUE_UP,
+    HEADING_VAGUE_DOWN,
+};
+
+static const struct word {
+    const char *text;
+    enum heading alone, with_others; /* HEADING_NONE for a filler */
+} words[] = {
+    {"up", HEADING_BARE_UP, HEADING_OTHER_UP},
+    {"upgrade", HEADING_OTHER_UP, HEADING_OTHER_UP},
+    {"down", HEADING_BARE_DOWN, HEADING_OTHER_DOWN},
+    {"downgrade", HEADING_OTHER_DOWN, HEADING_OTHER_DOWN},
+    {"rollback", HEADING_OTHER_DOWN, HEADING_OTHER_DOWN},
+    {"forward", HEADING_VAGUE_UP, HEADING_VAGUE_UP},
+    {"revert", HEADING_VAGUE_DOWN, HEADING_VAGUE_DOWN},
+    {"undo", HEADING_VAGUE_DOWN, HEADING_VAGUE_DOWN},
+    {"migration", HEADING_NONE, HEADING_NONE},
+    {"migrate", HEADING_NONE, HEADING_NONE},
+    {"script", HEADING_NONE, HEADING_NONE},
+};
 
 /* Replaces UTF-8's no-break space and box-drawing characters with blanks. */
 static void blank_wide_ornaments(char *line)
@@ -101,44 +130,98 @@ static bool is_title(const char *text)
     return is_parenthesis(text) || (*colon == ':' && !is_sql(colon));
 }
 
-/* `rest` follows the word "Rollback". With a colon, it may introduce SQL in the next comment. */
-static bool is_rollback_heading(const char *rest, struct lexer after)
+static const struct word *find_word(const char *text, size_t n)
 {
-    const struct token next = lexer_next(&after);
-    char line[LINE_SIZE];
-
-    copy_line(&next, line);
-    if (strchr(rest, ':') != NULL && is_sql(line))
-        return false;
-    return *skip_ornaments(rest) == '\0' || is_parenthesis(rest);
+    for (const struct word *w = words; w < words + sizeof words / sizeof *words; w++) {
+        if (strlen(w->text) == n && strncasecmp(w->text, text, n) == 0)
+            return w;
+    }
+    return NULL;
 }
 
-static enum heading read_heading(const struct token *t, bool continues_comment, struct lexer after)
+static enum heading read_direction(const char *text)
 {
-    char line[LINE_SIZE];
-    const char *text;
+    const struct word *direction = NULL;
+    bool has_others = strpbrk(text, DIGITS) != NULL;
 
-    copy_line(t, line);
-    text = skip_ornaments(line);
-    if (continues_comment && islower((unsigned char)*text) && text[strcspn(text, ORNAMENTS)] == '.')
-        return HEADING_NONE; /* the last word of a sentence */
-    if (*text == '+')
-        text += strcspn(text, BLANKS);
+    for (text += strspn(text, ORNAMENTS DIGITS); *text != '\0'; text += strspn(text, ORNAMENTS DIGITS)) {
+        const struct word *w = find_word(text, strcspn(text, ORNAMENTS DIGITS));
+
+        if (w == NULL || (w->alone != HEADING_NONE && direction != NULL))
+            return HEADING_NONE;
+        if (w->alone != HEADING_NONE)
+            direction = w;
+        else
+            has_others = true;
+        text += strlen(w->text);
+    }
+    if (direction == NULL)
+        return HEADING_NONE;
+    return has_others ? direction->with_others : direction->alone;
+}
+
+static enum heading read_titled(const char *text)
+{
     if (take_word(&text, "rollback"))
-        return is_rollback_heading(text, after) ? HEADING_OTHER_DOWN : HEADING_NONE;
+        return is_parenthesis(text) ? HEADING_OTHER_DOWN : HEADING_NONE;
     if (take_word(&text, "up")) {
-        if (*skip_ornaments(text) == '\0')
-            return HEADING_BARE_UP;
         if (take_word(&text, "migration") || take_word(&text, "- ") || *text == ':' || is_title(text))
             return HEADING_TITLED_UP;
         return HEADING_NONE;
     }
     if (!take_word(&text, "down"))
         return HEADING_NONE;
-    if (*skip_ornaments(text) == '\0')
-        return HEADING_BARE_DOWN;
     (void)take_word(&text, "migration");
     return *skip_ornaments(text) == '\0' || is_title(text) ? HEADING_OTHER_DOWN : HEADING_NONE;
+}
+
+/* Returns whether the line is "Rollback:", and the next comment holds that reversal. */
+static bool introduces_sql(const char *text, struct lexer after)
+{
+    char line[LINE_SIZE];
+    struct token next;
+
+    if (!take_word(&text, "rollback") || strchr(text, ':') == NULL)
+        return false;
+    next = lexer_next(&after);
+    copy_line(&next, line);
+    return is_sql(line);
+}
+
+static bool is_down(enum heading heading)
+{
+    return heading == HEADING_BARE_DOWN || heading == HEADING_OTHER_DOWN;
+}
+
+static enum heading read_heading(const struct token *t, bool continues_sentence, struct lexer after)
+{
+    char line[LINE_SIZE];
+    const char *text;
+    enum heading heading;
+
+    copy_line(t, line);
+    text = skip_ornaments(line);
+    if (*text == '+')
+        text += strcspn(text, BLANKS);
+    if (introduces_sql(text, after))
+        return HEADING_NONE;
+    heading = read_direction(text);
+    if (heading == HEADING_NONE)
+        return read_titled(text);
+    if (continues_sentence && islower((unsigned char)*text) && fnmatch("*[A-Za-z].*", text, 0) == 0)
+        return is_down(heading) ? HEADING_VAGUE_DOWN : HEADING_NONE;
+    return heading;
+}
+
+/* Follows the headings of both certainties, for the warning. */
+static void take_vague(struct headings *h, const struct token *t, enum heading heading, bool is_up)
+{
+    if (is_up || heading == HEADING_VAGUE_UP) {
+        h->has_any_up = true;
+        h->any_down_line = 0;
+    } else if ((h->has_any_up || h->up == HEADINGS_UP) && (is_down(heading) || heading == HEADING_VAGUE_DOWN)) {
+        h->any_down_line = t->line;
+    }
 }
 
 static void take_comment(struct headings *h, const struct token *t, enum heading heading)
@@ -147,15 +230,22 @@ static void take_comment(struct headings *h, const struct token *t, enum heading
     bool is_up_mark = m.kind == MARK_UP || (m.kind == MARK_FOREIGN_UP && !m.may_be_prose);
     /* Leave "Down migration" to read_heading(), which knows whether SQL follows it. */
     bool is_down_mark = m.kind == MARK_FOREIGN_DOWN && !m.may_be_prose && m.tool != TOOL_NODE_PG_MIGRATE;
+    bool is_up = is_up_mark || heading == HEADING_BARE_UP || heading == HEADING_OTHER_UP;
 
-    if (is_up_mark || heading == HEADING_BARE_UP) {
-        if (!is_up_mark && h->has_early_work)
+    /* Only warn of this word after dbmate's Up mark, because dbmate runs what follows it. */
+    h->has_dbmate_up |= m.kind == MARK_UP && m.tool == TOOL_DBMATE;
+    if (h->has_dbmate_up && is_down(heading) &&
+        memmem(t->text, t->length, ":downgrade", strlen(":downgrade")) != NULL)
+        heading = HEADING_VAGUE_DOWN;
+    take_vague(h, t, heading, is_up);
+    if (is_up) {
+        if (!is_up_mark && heading == HEADING_BARE_UP && h->has_early_work)
             h->reversal_line = h->early_line;
         h->early_line = h->has_early_work ? h->early_line : 0;
         h->up = HEADINGS_UP;
         h->down_line = 0;
     } else if (h->up == HEADINGS_UP) {
-        if (is_down_mark || heading == HEADING_BARE_DOWN || heading == HEADING_OTHER_DOWN)
+        if (is_down_mark || is_down(heading))
             h->down_line = t->line;
     } else if (heading == HEADING_TITLED_UP) {
         h->up = HEADINGS_TITLED_UP;
@@ -171,26 +261,37 @@ static void take_statement(struct headings *h, const struct token *head)
     /* Ignore a heading above ROLLBACK TO, because it describes that statement. */
     if (h->reversal_line == 0 && !token_is(head, "ROLLBACK"))
         h->reversal_line = h->down_line;
-    h->down_line = 0;
+    if (h->warning_line == 0 && !token_is(head, "ROLLBACK"))
+        h->warning_line = h->any_down_line;
+    h->down_line = h->any_down_line = 0;
     h->has_early_work = h->early_line != 0;
     if (h->up == HEADINGS_TITLED_UP)
         h->up = HEADINGS_UP;
 }
 
-static bool is_worded_comment(const struct token *t)
+/* Returns whether the comment stops in the middle of a sentence. */
+static bool is_open_sentence(struct token t)
 {
-    return t->kind == TOKEN_LINE_COMMENT && *skip_ornaments(t->text) != '\n';
+    char line[LINE_SIZE];
+    size_t n;
+
+    t.begins_line = true; /* include a remark after a statement */
+    copy_line(&t, line);
+    n = strlen(line);
+    while (n > 0 && strchr(BLANKS, line[n - 1]) != NULL)
+        n--;
+    return n > 0 && strchr(ORNAMENTS ";!?", line[n - 1]) == NULL && read_direction(line) == HEADING_NONE;
 }
 
 /* Reads no comment inside a statement, where "up" and "down" may label columns or values. */
 void headings_take_piece(struct headings *h, const struct piece *p, struct lexer from)
 {
-    struct token previous = {.kind = TOKEN_END};
+    struct token previous = {.kind = TOKEN_END, .text = ""};
 
     for (struct token t = lexer_next(&from); t.text < p->head->text; t = lexer_next(&from)) {
-        bool continues_comment = is_worded_comment(&previous) && previous.line + 1 == t.line;
+        bool continues_sentence = is_open_sentence(previous) && previous.line + 1 == t.line;
 
-        take_comment(h, &t, read_heading(&t, continues_comment, from));
+        take_comment(h, &t, read_heading(&t, continues_sentence, from));
         previous = t;
     }
     if (p->kind == PIECE_MARK)

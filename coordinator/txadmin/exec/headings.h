@@ -16,6 +16,10 @@ struct headings {
     unsigned early_line;    /* of a bare Down heading before any Up */
     bool has_early_work;    /* a statement follows `early_line` */
     unsigned reversal_line; /* the result: the first reversal heading with a statement below it, or 0 */
+    /* These three also count a vague heading, such as "Forward" or "Undo". */
+    bool has_any_up;
+    unsigned any_down_line, warning_line; /* like `down_line` and `reversal_line` */
+    bool has_dbmate_up;
 };
 
 /* Call this for each piece. `from` is the lexer before split_next() returned it. */

@@ -178,7 +178,7 @@ static int check_command(const struct piece *p, struct tx_error *e)
                    (int)MIN(n, 40), p->text);
 }
 
-static int check_end(const struct migration *m, struct tx_error *e)
+static int check_end(struct migration *m, struct tx_error *e)
 {
     if (m->down_line != 0 && m->parts.up_tools == 0)
         return err_set(e, TX_EINVAL,

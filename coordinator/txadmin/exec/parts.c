@@ -196,9 +196,13 @@ int parts_take_statement(struct parts *p, const struct piece *s, struct lexer fr
     return TX_OK;
 }
 
-int parts_take_end(const struct parts *p, struct tx_error *e)
+int parts_take_end(struct parts *p, struct tx_error *e)
 {
-    if ((p->up_tools & p->down_tools) != 0 || p->has_foreign_pair || p->headings.reversal_line == 0)
+    if ((p->up_tools & p->down_tools) != 0 || p->has_foreign_pair)
+        return TX_OK;
+    if (p->ignored_down_line == 0)
+        p->ignored_down_line = p->headings.warning_line;
+    if (p->headings.reversal_line == 0)
         return TX_OK;
     return err_set(e, TX_EINVAL,
                    "line %u: a Down part begins here, and it would run too. Remove that part, or reword this "

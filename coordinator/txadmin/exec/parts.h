@@ -17,7 +17,7 @@ struct parts {
     unsigned work_line;      /* of the first statement other than SET */
     unsigned lone_down_line; /* of a foreign Down mark that counts only if its Up mark follows */
     enum mark_tool lone_down_tool;
-    unsigned ignored_down_line; /* of a lone Down mark with work before and after it */
+    unsigned ignored_down_line; /* of a lone Down mark with work before and after it, or of a vague heading */
     struct mark doubt;          /* leaves open whether the next statement should run */
     unsigned doubt_line;
     unsigned down_tools;      /* a bit for each tool whose MARK_DOWN has been passed */
@@ -32,6 +32,6 @@ int parts_take_mark(struct parts *p, const struct token *t, struct tx_error *e);
  * it, and `end` its position afterwards. */
 int parts_take_statement(struct parts *p, const struct piece *s, struct lexer from, const char *end,
                          struct tx_error *e);
-int parts_take_end(const struct parts *p, struct tx_error *e);
+int parts_take_end(struct parts *p, struct tx_error *e);
 
 #endif

@@ -98,6 +98,10 @@ TEST(refuses_a_pair_of_plain_headings)
         "-- Up: TRUNCATE staging\na;\n-- Down\nb",
         "-- Up\na; -- ====\n-- down.\nb",
         "--UP\r\na;\r\n--DOWN\r\nb",
+        "-- up.\na; -- That is all.\n-- down.\nb",
+        "-- up.\n-- DROP TABLE old;\r\n-- down.\nb",
+        "\n-- up\n-- down.\nb",
+        "-- migrate:upgrade\na;\n-- migrate:downgrade\nb",
         "  -- up:\n  a;\n  -- === down ===\n  b",
         "-- +micrate Up\na;\n-- +micrate Down\n-- +micrate StatementBegin\nb",
         "-- Up\nBEGIN; a;\n-- Down\nb; COMMIT",
@@ -115,8 +119,9 @@ TEST(refuses_a_pair_of_plain_headings)
 static void assert_after_each_up(const char *text, const char *expected, bool is_refused)
 {
     static const char *const ups[] = {
-        "-- Up",        "-- UP: users",   "-- Up (apply)",  "-- Up Migration", "-- Up migration of users",
-        "-- +goose Up", "  -- +goose Up", "-- +migrate Up", "-- migrate:up",   "-- !Ups",
+        "-- Up",         "-- UP: users",   "-- Up (apply)",   "-- Up Migration", "-- Up migration of users",
+        "-- +goose Up",  "  -- +goose Up", "-- +migrate Up",  "-- migrate:up",   "-- !Ups",
+        "-- upgrade --", "-- 1 up",        "-- Migration Up", "-- migrate up",   "-- UPGRADE SCRIPT 1.2",
     };
 
     for (size_t i = 0; i < sizeof ups / sizeof *ups; i++) {
@@ -153,6 +158,12 @@ TEST(refuses_a_reversal_heading_after_any_up)
         "-- Rollback\nSAVEPOINT s; ROLLBACK TO s;",
         "-- Down Migration",
         "-- !Downs",
+        "-- downgrade --",
+        "-- 1 down",
+        "-- Migration Down",
+        "-- migrate: down",
+        "-- Rollback Migration",
+        "-- === DOWNGRADE_SCRIPT #007 ===",
         "-- //@UNDO",
         "---- create above / drop below ----",
     };
@@ -167,6 +178,12 @@ TEST(takes_sentences_and_commented_sql_for_no_heading)
         "-- Rollback is not supported",
         "-- Rollback: restore the backup",
         "-- Rollbacks",
+        "-- Scale down",
+        "-- Downgrade users",
+        "-- Migration script 7",
+        "-- up/down",
+        "-- See also the\n-- rollback script.",
+        "-- Rollback script:\n--   DROP TABLE t;",
         "-- Rollback 不可",
         "-- Downtime: none",
         "-- Down (or up) by ten",
@@ -201,6 +218,10 @@ TEST(takes_other_ups_and_downs_for_comments)
         "-- Up\na;\n-- Down to ten\nb",
         "-- Up 10 %\na;\n-- Down 10 %\nb",
         "-- Update\na;\n-- Down\nb",
+        "-- Clean up\na;\n-- Down\nb",
+        "-- We clean\n-- up.\na;\n-- Down\nb",
+        "-- 1 up\na;\n-- 1 down\n-- 2 up\nb",
+        "-- Downgrade\na;\n-- Upgrade\nb",
         "-- Up\na; -- down\nb",
         "-- +goose Up\n-- Up\na;\n-- Down\nb;\n-- +goose Down\nc",
         "-- +migrate Down\nc;\n-- +migrate Up\na;\n-- Rollback\nb",
@@ -282,6 +303,34 @@ TEST(notes_a_sentence_that_resembles_a_down_mark_between_statements)
     assert_int_equal(m.parts.ignored_down_line, 0);
     assert_int_equal(migration_next(&m, &s, NULL), TX_OK);
     assert_int_equal(m.parts.ignored_down_line, 3);
+}
+
+TEST(warns_of_a_heading_that_may_begin_a_reversal)
+{
+    static const struct {
+        const char *script;
+        unsigned line;
+    } cases[] = {
+        {"-- Forward\na;\n-- Revert\nb", 3},
+        {"-- forward migration\na;\n-- Down\nb", 3},
+        {"-- Up\na;\n-- == UNDO 2 ==\nb", 3},
+        {"-- Up\na;\n-- end of the work\n-- down.\nb", 4},
+        {"-- migrate:up\na;\n-- migrate:downgrade\nb", 3},
+        {"-- Up\na; b;\n-- Undo", 0},
+        {"-- Up\na;\n-- Undo\n-- Forward\nb", 0},
+        {"a;\n-- Undo\nb", 0},
+        {"-- +goose Up\na; b;\n-- +goose Down\n-- Revert\nc", 0},
+    };
+
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        struct migration_statement s;
+        struct migration m = read_first(cases[i].script, &s);
+
+        assert_string_equal(run(cases[i].script, true), "a|b|");
+        while (s.piece.kind != PIECE_END)
+            assert_int_equal(migration_next(&m, &s, NULL), TX_OK);
+        assert_int_equal(m.parts.ignored_down_line, cases[i].line);
+    }
 }
 
 TEST(refuses_with_the_line)
