@@ -6,9 +6,11 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "libtx/shared/daemon/dry_run.h"
+#include "libtx/shared/db/kind.h"
 #include "libtx/shared/net/server_list.h"
 #include "libtx/shared/net/stream.h"
 #include "libtx/shared/util/file_error.h"
@@ -24,6 +26,21 @@ static int check_coordinators(const char *text, struct tx_error *e)
     for (size_t i = 0; rc == TX_OK && i < list.n; i++)
         rc = stream_parse_address(&endpoint, list.items[i], e);
     return rc == TX_OK ? rc : err_wrap(e, rc, "coordinators");
+}
+
+/* libpq skips a file that others may use, and then logs in without a password. */
+static int check_passfile_mode(const struct pairs *settings, struct tx_error *e)
+{
+    const char *path = pairs_find(settings, "passfile");
+    struct stat st;
+
+    if (path == NULL || pairs_find(settings, "password") != NULL || stat(path, &st) != 0 ||
+        !S_ISREG(st.st_mode) || (st.st_mode & (S_IRWXG | S_IRWXO)) == 0)
+        return TX_OK;
+    return err_set(e, TX_EREFUSED,
+                   "passfile: libpq ignores %s, because others have access to it. Give it to the agent's user, "
+                   "and chmod 600 it",
+                   path);
 }
 
 /* The client libraries open these files only at a login. A missing one may be meant, as for sslcert. */
@@ -42,6 +59,8 @@ static int check_login_files(const struct resource_config *r, struct tx_error *e
             rc = err_set(e, TX_EIO, "%s: cannot read %s: %s", p->keyword, p->value,
                          file_error_text(p->value, errno));
     }
+    if (rc == TX_OK && kind_get(r->ops->kind)->uses_libpq)
+        rc = check_passfile_mode(&parsed, e);
     pairs_release(&parsed);
     return rc;
 }

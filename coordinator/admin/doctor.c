@@ -114,7 +114,7 @@ static void check_agent(const struct leader_resource *r, cJSON *findings)
         finding_add(findings, "error", "agent", start, "its agent %s has been silent for %" PRIu64 " s",
                     r->agent, r->heard_ms / 1000);
     else if (r->is_silent)
-        finding_add(findings, "error", "agent", "if that lasts, restart it",
+        finding_add(findings, "error", "agent", leader_silence_remedy(r->kind),
                     "its agent %s has been silent for %" PRIu64 " s", r->agent, r->heard_ms / 1000);
     else if (!r->up && kind_get(r->kind)->can_be_unfit)
         finding_add(findings, "error", "agent", fix, "its agent %s cannot use it: %s", r->agent,

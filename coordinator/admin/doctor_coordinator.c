@@ -21,12 +21,23 @@ enum {
     LIMIT_RECENT_MS = 600000,
 };
 
+/* A node applies its log only when a leader confirms it. So after a restart, its ledger is empty or old. */
+static bool is_ledger_behind(const struct admin_request *rq)
+{
+    struct replog_status log;
+
+    replog_get_status(rq->with->replog, &log);
+    return log.leader_id == 0 && log.applied_index < log.last_index;
+}
+
 static void check_leader(struct admin_request *rq, cJSON *findings)
 {
     const char *leader = leader_address(rq->with->leader);
     const char *remedy, *outside = admin_outside(rq->with->replog, &remedy);
     const char *earlier = group_earlier_warning(rq->with->group);
+    char nodes[REPLOG_VOTERS * (ADDRESS_LIMIT + 64)];
 
+    group_describe(rq->with->group, nodes, sizeof nodes);
     if (outside != NULL)
         finding_add(findings, "error", "leader", earlier != NULL ? earlier : remedy, "%s", outside);
     else if (leader_is_active(rq->with->leader))
@@ -36,7 +47,7 @@ static void check_leader(struct admin_request *rq, cJSON *findings)
                     "this node follows %s", leader);
     else
         finding_add(findings, "error", "leader", group_remedy(rq->with->group),
-                    "this group has no leader: nothing can be decided");
+                    "this group has no leader: nothing can be decided; %s", nodes);
 }
 
 static void check_group(struct admin_request *rq, cJSON *findings)
@@ -346,6 +357,8 @@ static void check_keys(struct admin_request *rq, cJSON *findings)
         return;
     }
     check_keys_file(rq->with->keys, findings);
+    if (is_ledger_behind(rq))
+        return;
     ledger_each_key(leader_ledger(rq->with->leader), count_active_key, &n);
     if (n.operators < 2)
         finding_add(findings, "warning", "keys",
@@ -402,8 +415,14 @@ void doctor_check_coordinator(struct admin_request *rq, cJSON *findings)
     check_group(rq, findings);
     check_old_copies(rq, findings);
     check_other_groups(rq, findings);
-    check_ledger(rq, findings);
-    check_transactions(rq, findings);
+    if (is_ledger_behind(rq)) {
+        finding_add(
+            findings, "ok", "resources", NULL,
+            "resources, keys and transactions are in the log, and can be checked once there is a leader");
+    } else {
+        check_ledger(rq, findings);
+        check_transactions(rq, findings);
+    }
     check_sessions(rq, findings);
     check_silence_timeout(rq, findings);
     check_limits(rq, findings);

@@ -77,6 +77,13 @@ const char *leader_limit_reached(const struct leader *ld, uint64_t now, uint64_t
     return *ld->limit != '\0' && now - ld->limit_ms < within_ms ? ld->limit : NULL;
 }
 
+const char *leader_silence_remedy(const char *kind)
+{
+    if (kind_get(kind)->is_embedded)
+        return "if that lasts, read its log: a callback may hang, and a service whose apply fails cannot start";
+    return "if that lasts, restart it";
+}
+
 const char *leader_server_of(const char *kind)
 {
     if (kind_get(kind)->is_broker)

@@ -16,6 +16,7 @@
 #include "coordinator/leader/txn/suspects.h"
 #include "coordinator/leader/txn/transactions.h"
 #include "coordinator/leader/view/obstacle.h"
+#include "libtx/shared/db/kind.h"
 #include "libtx/shared/util/utf8.h"
 
 /* Appends to the sentence. */
@@ -209,8 +210,13 @@ static void next_in_branch(struct view *v, const struct leader_branch *b)
             (unsigned long long)seconds_left(v->ld->options.grace_ms, v->now - v->txn->since_ms));
         return;
     }
-    if (say_obstacle(v, "", b->resource, commit ? "commit its branch" : "roll back its branch"))
+    if (say_obstacle(v, "", b->resource, commit ? "commit its branch" : "roll back its branch")) {
+        const struct ledger_resource *r = ledger_get_resource(v->ld->ledger, b->resource);
+
+        if (b->problem != NULL && r != NULL && kind_get(r->kind)->is_embedded)
+            say(v, ". Its last report: %s", b->problem);
         return;
+    }
     agent = agent_of(v, b)->agent->name;
     if (find_discovered(v, b).is_watched)
         say(v,

@@ -83,9 +83,9 @@ bool view_obstacle(const struct leader *ld, const char *resource, const char *pu
         explain_outage(ar, out);
     else if (balance_state(ld, ar) == AGENT_SILENT)
         utf8_format(out, VIEW_OBSTACLE_SIZE,
-                    "waits for an agent of %s to %s: %s has been silent for %llu s; if that lasts, restart it",
-                    resource, purpose, ar->agent->name,
-                    (unsigned long long)(balance_silence_ms(ld, ar->agent) / 1000));
+                    "waits for an agent of %s to %s: %s has been silent for %llu s; %s", resource, purpose,
+                    ar->agent->name, (unsigned long long)(balance_silence_ms(ld, ar->agent) / 1000),
+                    leader_silence_remedy(ar->kind));
     else
         return false;
     return true;

@@ -26,12 +26,14 @@ static void print_node(const cJSON *s)
     printf("Data          %s\n", json_text(s, "data_dir"));
 }
 
-static void print_log(const cJSON *log)
+static void print_log(const cJSON *log, bool has_leader)
 {
     printf("Log           term %" PRIu64 ", applied %" PRIu64 " of %" PRIu64 ", snapshot at %" PRIu64
            ", %.1f MiB on disk\n",
            number_of(log, "term"), number_of(log, "applied_index"), number_of(log, "last_index"),
            number_of(log, "snapshot_index"), (double)number_of(log, "bytes") / (1 << 20));
+    if (!has_leader && number_of(log, "applied_index") < number_of(log, "last_index"))
+        printf("              the rest needs a leader, so the counts below may be incomplete\n");
 }
 
 static void print_ledger(const cJSON *ledger, const cJSON *counters)
@@ -120,7 +122,7 @@ enum exit_status cmd_status(const struct arguments *a)
     if (status != EXIT_DONE)
         return status;
     print_node(s);
-    print_log(json_member(s, "log"));
+    print_log(json_member(s, "log"), *json_text(s, "leader") != '\0');
     print_ledger(json_member(s, "ledger"), json_member(s, "counters"));
     print_resources(s);
     if (cJSON_GetArraySize(json_member(s, "nodes")) > 1) {

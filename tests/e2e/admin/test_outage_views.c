@@ -145,7 +145,7 @@ TEST(test_a_service_is_down)
     kit_hear(client, &heard, KIT_SETTLE_MS);
     kit_await_crash(kit.stock.process, "agent.before_commit");
     snprintf(id, sizeof id, "%s", heard.results[0].id);
-    assert_waiting("stock", "has been silent for");
+    assert_waiting("stock", " s; if that lasts, read its log");
     assert_waiting("stock", "waits for an agent of stock to commit its branch: start the service itself");
     world_process_start_ready(kit.stock.process, NULL);
     assert_over();

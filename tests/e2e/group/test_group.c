@@ -30,6 +30,19 @@ static void assert_admin_at(unsigned id, const char *const *args, int code, cons
     kit_assert_admin(&kit, all, code, part);
 }
 
+static void assert_doctor_knows_no_ledger(unsigned id, unsigned missing)
+{
+    struct world_output o = world_admin(
+        kit.world, WORLD_ARGS("--coordinators", world_node_address(kit.world, id), "--timeout=3s", "doctor"));
+    char name[32];
+
+    snprintf(name, sizeof name, "node %u (", missing);
+    if (strstr(o.text, name) == NULL || strstr(o.text, "no resource is") != NULL ||
+        strstr(o.text, "operator keys") != NULL || strstr(o.text, "no heuristic") != NULL)
+        fail_msg("%s", o.text);
+    world_output_release(&o);
+}
+
 /* Runs txadmin with this node first in its list of coordinators. */
 static void assert_admin_first(unsigned id, const char *const *args, int code, const char *part)
 {
@@ -427,6 +440,8 @@ TEST(test_refused_changes)
     world_process_kill(kit.node[leader]);
     world_process_start(kit.node[leader], NULL);
     assert_admin_at(leader, WORLD_ARGS("backup", "stale.backup", "--timeout", "2s"), 4, "has no leader");
+    assert_doctor_knows_no_ledger(leader, dead);
+    assert_admin_at(leader, WORLD_ARGS("status"), 0, "may be incomplete");
 }
 
 /* The first node in txadmin's list is frozen but still accepts connections. The change must reach the leader.
