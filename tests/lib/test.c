@@ -5,7 +5,12 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 
-enum { SUITE_TEST_LIMIT = 4096 };
+#include "tests/lib/descriptors.h"
+
+enum {
+    SUITE_TEST_LIMIT = 4096,
+    KEPT_DESCRIPTOR_LIMIT = 8, /* libraries open a few once, and keep them */
+};
 
 static struct test_declaration *declarations; /* ordered by position */
 static struct test_hooks hooks;
@@ -149,10 +154,24 @@ static const struct test_declaration *gather_suite(const struct test_declaration
     return d;
 }
 
+static bool has_closed_descriptors(unsigned n_before)
+{
+    unsigned n = descriptors_count(NULL);
+
+    if (n > n_before)
+        fprintf(stderr, "the suite has left %u descriptors open\n", n - n_before);
+    if (n <= n_before + KEPT_DESCRIPTOR_LIMIT)
+        return true;
+    fprintf(stderr, "ERROR: that is a leak; these are open:\n");
+    (void)descriptors_count(stderr);
+    return false;
+}
+
 /* Returns whether all went well. */
 static bool run_suite(void)
 {
     static struct CMUnitTest tests[SUITE_TEST_LIMIT];
+    unsigned n_descriptors = descriptors_count(NULL);
     bool has_passed;
 
     if (suite.n_tests == 0)
@@ -165,7 +184,8 @@ static bool run_suite(void)
     /* cmocka reports a failed `close`, but does not count it. */
     has_passed =
         _cmocka_run_group_tests("tests", tests, suite.n_tests, open_suite, close_suite) == 0 && !is_closing;
-    return (hooks.end_suite == NULL || hooks.end_suite(!has_passed)) && has_passed;
+    return (hooks.end_suite == NULL || hooks.end_suite(!has_passed)) && has_passed &&
+           has_closed_descriptors(n_descriptors);
 }
 
 int main(int argc, char **argv)

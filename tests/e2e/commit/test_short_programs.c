@@ -5,12 +5,13 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "libtx/libtx_call.h"
 #include "tests/lib/banks_kit.h"
 #include "tests/lib/until.h"
 
 KIT(.nodes = 3);
 
-enum job_kind { JOB_PLAIN, JOB_READS_ID, JOB_HAS_OTHER, JOB_RUNS_WITH_ID };
+enum job_kind { JOB_PLAIN, JOB_READS_ID, JOB_HAS_OTHER, JOB_RUNS_WITH_ID, JOB_CALLS };
 
 static PGconn *conn[2];
 
@@ -22,6 +23,17 @@ static int transfer(txn *t, void *receipt, struct tx_error *e)
     kit_move(conn[0], receipt, -1);
     kit_move(conn[1], receipt, 1);
     return TX_OK;
+}
+
+/* The service does no work, but learns the id. */
+static bool call_service(txn *t)
+{
+    tx_call *call;
+    txn *joined;
+
+    return txn_call(t, "stock", &call, NULL) == TX_OK &&
+           txn_join(kit_default_client(&kit), tx_call_context(call), NULL, &joined, NULL) == TX_OK &&
+           txn_vote(joined, NULL) == TX_OK && txn_accept(call, txn_vote_text(joined), NULL) == TX_OK;
 }
 
 /* Writes the transaction's id to `fd`. */
@@ -40,6 +52,8 @@ static _Noreturn void run_job(enum job_kind kind, char *receipt, int fd)
         (void)txn_id(t);
     if (kind == JOB_HAS_OTHER)
         (void)kit_begin(client);
+    if (kind == JOB_CALLS && !call_service(t))
+        _exit(1);
     if (transfer(t, receipt, NULL) != TX_OK || txn_commit(t, TXN_COMPLETED, NULL) != TX_OK)
         _exit(1);
     snprintf(id, sizeof id, "%s", txn_id(t));
@@ -95,6 +109,11 @@ TEST(test_the_outcome_stays_if_the_job_has_read_its_id)
 {
     assert_job_leaves(JOB_READS_ID, TX_OUTCOME_COMMITTED);
     assert_job_leaves(JOB_RUNS_WITH_ID, TX_OUTCOME_COMMITTED);
+}
+
+TEST(test_the_outcome_stays_if_a_service_knows_the_id)
+{
+    assert_job_leaves(JOB_CALLS, TX_OUTCOME_COMMITTED);
 }
 
 TEST(test_the_outcome_stays_if_another_transaction_is_open)

@@ -85,6 +85,22 @@ static double status_of(const char *part, const char *name)
     return value;
 }
 
+static struct world_process *latest_client;
+
+static struct world_process *start_client(enum kit_mode mode, int count, const char *env)
+{
+    latest_client = kit_start_transfers(&kit, mode, count, env);
+    return latest_client;
+}
+
+/* Kills the client of a failed case, whose transfers or locks would make the next cases fail too. */
+FIXTURE(stop_client)
+{
+    if (latest_client != NULL)
+        world_process_kill(latest_client);
+    latest_client = NULL;
+}
+
 /* kill -9 at the point */
 
 /* Kills a client at `point`, so that its session expires. It runs two transfers, because the first is never
@@ -96,15 +112,15 @@ static void lose_a_client(const char *point)
     char env[96];
 
     snprintf(env, sizeof env, "ASSENT_CRASH=%s=kill", point);
-    kit_await_crash(kit_start_transfers(&kit, stages ? KIT_PARALLEL : KIT_DIRECT, 2, env), point);
+    kit_await_crash(start_client(stages ? KIT_PARALLEL : KIT_DIRECT, 2, env), point);
     UNTIL (!stages || status_of("counters", "staged") != staged, KIT_SETTLE_MS)
-        kit_await_crash(kit_start_transfers(&kit, KIT_PARALLEL, 2, env), point);
+        kit_await_crash(start_client(KIT_PARALLEL, 2, env), point);
 }
 
 static void crash_client(const struct crash_case *c, const char *point, const char *env,
                          struct kit_account *account)
 {
-    struct world_process *client = kit_start_transfers(&kit, c->mode, A_FEW, env);
+    struct world_process *client = start_client(c->mode, A_FEW, env);
 
     kit_hear(client, account, KIT_SETTLE_MS);
     kit_await_crash(client, point);
@@ -136,7 +152,7 @@ static void crash_daemon(const struct crash_case *c, const char *point, const ch
         world_process_signal(kit.agent[1], SIGSTOP);
     world_process_kill(daemon);
     world_process_start(daemon, env);
-    client = kit_start_transfers(&kit, c->mode, c->count != 0 ? c->count : A_FEW, NULL);
+    client = start_client(c->mode, c->count != 0 ? c->count : A_FEW, NULL);
     await_crash_of_daemon(daemon, point, client, account);
     if (settles)
         world_process_signal(kit.agent[1], SIGCONT);
@@ -175,7 +191,7 @@ static void stop_and_kill_server(const char *point, enum kit_mode mode)
 
     account.n = 0;
     snprintf(env, sizeof env, "ASSENT_CRASH=%s:2=stop", point);
-    client = kit_start_transfers(&kit, mode, 4, env);
+    client = start_client(mode, 4, env);
     kit_await_stop(client);
     world_server_kill(kit.bank[1]);
     world_server_start(kit.bank[1]);
@@ -194,7 +210,7 @@ static void add_kill(int point)
 #define SMALL_LOG WORLD_ARGS("--segment_size", "2M", "--snapshot_size", "64k")
 
 /* This suite has only PostgreSQL, so a run for MySQL leaves it out. */
-SUITE(.only_if = world_lacks_mysql);
+SUITE(.only_if = world_lacks_mysql, .tear_down = stop_client);
 KIT(.coordinator_flags = SMALL_LOG);
 
 MORE_TESTS(add_kills)
@@ -234,7 +250,7 @@ TEST(test_server_dies_between_commits)
 TEST(test_ledger_and_disk_stay_small)
 {
     static struct kit_account account;
-    struct world_process *client = kit_start_transfers(&kit, KIT_DIRECT, MANY, NULL);
+    struct world_process *client = start_client(KIT_DIRECT, MANY, NULL);
     double decisions, bytes;
 
     account.n = 0;
@@ -266,7 +282,7 @@ FIXTURE(use_mariadb)
     mariadb = true;
 }
 
-SUITE(.open = use_mariadb);
+SUITE(.open = use_mariadb, .tear_down = stop_client);
 KIT(.coordinator_flags = SMALL_LOG, .mariadb = true);
 
 MORE_TESTS(add_kills_with_mariadb)

@@ -40,16 +40,24 @@ static void begin_two_branches(void)
     assert_int_equal(update("b"), TX_OK);
 }
 
-/* Rolls back after a pause, and returns how long that takes on the stopped clock. */
-static unsigned time_rollback(unsigned pause_ms)
+static bool step_and_await_agent(void)
 {
     struct tx_request request;
+
+    return txn_step(t, &request) != TX_DONE &&
+           (t->branches[0]->op == OP_ROLLBACK || t->branches[1]->op == OP_ROLLBACK);
+}
+
+/* Rolls back after a pause, and returns how long it waits for the agent, on the stopped clock. A later wait for
+ * the coordinator does not count. */
+static unsigned time_rollback(unsigned pause_ms)
+{
     unsigned ms = 0;
 
     stopped_clock_begin(STOPPED_CLOCK_JUMP_MS);
     stopped_clock_move(pause_ms);
     assert_int_equal(txn_start_rollback(t, NULL), TX_OK);
-    for (; txn_step(t, &request) != TX_DONE && ms < 2 * REMOTE_ROLLBACK_MS; ms += REMOTE_ROLLBACK_LOST_MS)
+    for (; step_and_await_agent() && ms < 2 * REMOTE_ROLLBACK_MS; ms += REMOTE_ROLLBACK_LOST_MS)
         stopped_clock_move(REMOTE_ROLLBACK_LOST_MS);
     stopped_clock_end(NULL);
     txn_free(t);
@@ -96,5 +104,5 @@ TEST(a_branch_that_may_be_prepared_waits_for_an_agent_that_has_died)
     begin_two_branches();
     assert_int_equal(txn_exec_all(t, &last, 1, true, NULL), TX_OK);
     kill_agent();
-    assert_true(time_rollback(REMOTE_ROLLBACK_MS) >= REMOTE_ROLLBACK_MS);
+    assert_int_equal(time_rollback(REMOTE_ROLLBACK_MS), REMOTE_ROLLBACK_MS);
 }
