@@ -9,7 +9,7 @@
 
 enum {
     SUITE_TEST_LIMIT = 4096,
-    KEPT_DESCRIPTOR_LIMIT = 8, /* libraries open a few once, and keep them */
+    KEPT_DESCRIPTOR_LIMIT = 24, /* libraries and fuzz targets open some once, and keep them */
 };
 
 static struct test_declaration *declarations; /* ordered by position */
