@@ -22,6 +22,7 @@ enum heading {
     HEADING_OTHER_UP,
     HEADING_TITLED_UP,
     HEADING_BARE_DOWN,
+    HEADING_TITLED_DOWN, /* also the bare word "Rollback" */
     HEADING_OTHER_DOWN,
     /* These two may be plain comments, so they cause only a warning. */
     HEADING_VAGUE_UP,
@@ -36,7 +37,7 @@ static const struct word {
     {"upgrade", HEADING_OTHER_UP, HEADING_OTHER_UP},
     {"down", HEADING_BARE_DOWN, HEADING_OTHER_DOWN},
     {"downgrade", HEADING_OTHER_DOWN, HEADING_OTHER_DOWN},
-    {"rollback", HEADING_OTHER_DOWN, HEADING_OTHER_DOWN},
+    {"rollback", HEADING_TITLED_DOWN, HEADING_OTHER_DOWN},
     {"forward", HEADING_VAGUE_UP, HEADING_VAGUE_UP},
     {"revert", HEADING_VAGUE_DOWN, HEADING_VAGUE_DOWN},
     {"undo", HEADING_VAGUE_DOWN, HEADING_VAGUE_DOWN},
@@ -163,7 +164,7 @@ static enum heading read_direction(const char *text)
 static enum heading read_titled(const char *text)
 {
     if (take_word(&text, "rollback"))
-        return is_parenthesis(text) ? HEADING_OTHER_DOWN : HEADING_NONE;
+        return is_parenthesis(text) ? HEADING_TITLED_DOWN : HEADING_NONE;
     if (take_word(&text, "up")) {
         if (take_word(&text, "migration") || take_word(&text, "- ") || *text == ':' || is_title(text))
             return HEADING_TITLED_UP;
@@ -172,7 +173,7 @@ static enum heading read_titled(const char *text)
     if (!take_word(&text, "down"))
         return HEADING_NONE;
     (void)take_word(&text, "migration");
-    return *skip_ornaments(text) == '\0' || is_title(text) ? HEADING_OTHER_DOWN : HEADING_NONE;
+    return *skip_ornaments(text) == '\0' || is_title(text) ? HEADING_TITLED_DOWN : HEADING_NONE;
 }
 
 /* Returns whether the line is "Rollback:", and the next comment holds that reversal. */
@@ -188,9 +189,23 @@ static bool introduces_sql(const char *text, struct lexer after)
     return is_sql(line);
 }
 
+static bool is_letter(char c)
+{
+    return isalpha((unsigned char)c) || !isascii((unsigned char)c);
+}
+
+static bool follows_last_word(const char *text, char c)
+{
+    size_t n = strlen(text);
+
+    while (n > 0 && !is_letter(text[n - 1]))
+        n--;
+    return n > 0 && text[n] == c;
+}
+
 static bool is_down(enum heading heading)
 {
-    return heading == HEADING_BARE_DOWN || heading == HEADING_OTHER_DOWN;
+    return heading == HEADING_BARE_DOWN || heading == HEADING_TITLED_DOWN || heading == HEADING_OTHER_DOWN;
 }
 
 static enum heading read_heading(const struct token *t, bool continues_sentence, struct lexer after)
@@ -203,14 +218,12 @@ static enum heading read_heading(const struct token *t, bool continues_sentence,
     text = skip_ornaments(line);
     if (*text == '+')
         text += strcspn(text, BLANKS);
-    if (introduces_sql(text, after))
-        return HEADING_NONE;
     heading = read_direction(text);
-    if (heading == HEADING_NONE)
-        return read_titled(text);
-    if (continues_sentence && islower((unsigned char)*text) && fnmatch("*[A-Za-z].*", text, 0) == 0)
-        return is_down(heading) ? HEADING_VAGUE_DOWN : HEADING_NONE;
-    return heading;
+    if (heading == HEADING_NONE || (heading == HEADING_OTHER_DOWN && read_titled(text) != HEADING_NONE))
+        heading = read_titled(text);
+    else if (continues_sentence && islower((unsigned char)*text) && follows_last_word(text, '.'))
+        return is_down(heading) || heading == HEADING_VAGUE_DOWN ? HEADING_VAGUE_DOWN : HEADING_VAGUE_UP;
+    return heading == HEADING_TITLED_DOWN && introduces_sql(text, after) ? HEADING_VAGUE_DOWN : heading;
 }
 
 /* Follows the headings of both certainties, for the warning. */
@@ -235,18 +248,25 @@ static void take_comment(struct headings *h, const struct token *t, enum heading
     /* Only warn of this word after dbmate's Up mark, because dbmate runs what follows it. */
     h->has_dbmate_up |= m.kind == MARK_UP && m.tool == TOOL_DBMATE;
     if (h->has_dbmate_up && is_down(heading) &&
-        memmem(t->text, t->length, ":downgrade", strlen(":downgrade")) != NULL)
+        memmem(t->text, t->length, "migrate:downgrade", strlen("migrate:downgrade")) != NULL)
         heading = HEADING_VAGUE_DOWN;
     take_vague(h, t, heading, is_up);
-    if (is_up) {
-        if (!is_up_mark && heading == HEADING_BARE_UP && h->has_early_work)
+    h->has_dotted_up |= heading == HEADING_BARE_UP && memchr(t->text, '.', t->length) != NULL;
+    if (!is_up_mark && heading == HEADING_OTHER_UP) {
+        /* Keep another style's Down heading, because its comment may name what it reverses. */
+        h->down_line = h->is_down_firm ? h->down_line : 0;
+        h->up = HEADINGS_UP;
+    } else if (is_up) {
+        if (!is_up_mark && h->has_early_work)
             h->reversal_line = h->early_line;
         h->early_line = h->has_early_work ? h->early_line : 0;
         h->up = HEADINGS_UP;
         h->down_line = 0;
     } else if (h->up == HEADINGS_UP) {
-        if (is_down_mark || is_down(heading))
+        if (is_down_mark || is_down(heading)) {
+            h->is_down_firm = heading != HEADING_OTHER_DOWN || (h->is_down_firm && h->down_line != 0);
             h->down_line = t->line;
+        }
     } else if (heading == HEADING_TITLED_UP) {
         h->up = HEADINGS_TITLED_UP;
     } else if (heading == HEADING_BARE_DOWN && !h->has_early_work) {
@@ -280,7 +300,16 @@ static bool is_open_sentence(struct token t)
     n = strlen(line);
     while (n > 0 && strchr(BLANKS, line[n - 1]) != NULL)
         n--;
-    return n > 0 && strchr(ORNAMENTS ";!?", line[n - 1]) == NULL && read_direction(line) == HEADING_NONE;
+    while (n > 0 && strchr("-:,()'\"`%", line[n - 1]) != NULL)
+        n--;
+    return n > 0 && (is_letter(line[n - 1]) || isdigit((unsigned char)line[n - 1])) &&
+           read_direction(line) == HEADING_NONE;
+}
+
+static bool is_dotted_up_below_words(const struct token *t, const struct token *previous)
+{
+    return previous->kind == TOKEN_LINE_COMMENT && previous->line + 1 == t->line &&
+           *skip_ornaments(previous->text) != '\n' && memmem(t->text, t->length, "up.", strlen("up.")) != NULL;
 }
 
 /* Reads no comment inside a statement, where "up" and "down" may label columns or values. */
@@ -289,9 +318,15 @@ void headings_take_piece(struct headings *h, const struct piece *p, struct lexer
     struct token previous = {.kind = TOKEN_END, .text = ""};
 
     for (struct token t = lexer_next(&from); t.text < p->head->text; t = lexer_next(&from)) {
-        bool continues_sentence = is_open_sentence(previous) && previous.line + 1 == t.line;
+        bool continues_sentence =
+            !h->has_dotted_up && is_open_sentence(previous) && previous.line + 1 == t.line;
+        enum heading heading = read_heading(&t, continues_sentence, from);
 
-        take_comment(h, &t, read_heading(&t, continues_sentence, from));
+        /* Keep a Down part open, because this line may belong to its comment. */
+        if (heading == HEADING_BARE_UP && (h->down_line != 0 || h->early_line != 0) &&
+            is_dotted_up_below_words(&t, &previous))
+            heading = HEADING_OTHER_UP;
+        take_comment(h, &t, heading);
         previous = t;
     }
     if (p->kind == PIECE_MARK)

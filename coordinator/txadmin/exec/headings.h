@@ -19,6 +19,8 @@ struct headings {
     /* These three also count a vague heading, such as "Forward" or "Undo". */
     bool has_any_up;
     unsigned any_down_line, warning_line; /* like `down_line` and `reversal_line` */
+    bool is_down_firm;                    /* only a mark or a bare "Up" ends the part at `down_line` */
+    bool has_dotted_up;                   /* after "-- up.", a "-- down." is never the end of a sentence */
     bool has_dbmate_up;
 };
 
