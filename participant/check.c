@@ -29,18 +29,25 @@ static int check_coordinators(const char *text, struct tx_error *e)
 }
 
 /* libpq skips a file that others may use, and then logs in without a password. */
-static int check_passfile_mode(const struct pairs *settings, struct tx_error *e)
+static int check_passfile_mode(const struct resource_config *r, const struct pairs *settings,
+                               struct tx_error *e)
 {
-    const char *path = pairs_find(settings, "passfile");
+    const char *named = pairs_find(settings, "passfile"), *path = named != NULL ? named : getenv("PGPASSFILE");
     struct stat st;
 
-    if (path == NULL || pairs_find(settings, "password") != NULL || stat(path, &st) != 0 ||
-        !S_ISREG(st.st_mode) || (st.st_mode & (S_IRWXG | S_IRWXO)) == 0)
+    if (path == NULL || pairs_find(settings, "password") != NULL ||
+        pairs_find(settings, "password_file") != NULL)
         return TX_OK;
-    return err_set(e, TX_EREFUSED,
-                   "passfile: libpq ignores %s, because others have access to it. Give it to the agent's user, "
-                   "and chmod 600 it",
-                   path);
+    if (stat(path, &st) != 0 || !S_ISREG(st.st_mode) || (st.st_mode & (S_IRWXG | S_IRWXO)) == 0)
+        return TX_OK;
+    if (named != NULL)
+        return err_set(e, TX_EREFUSED,
+                       "passfile: libpq ignores %s, because others have access to it. Give it to the agent's "
+                       "user, and chmod 600 it",
+                       path);
+    /* Only warn, because the variable may be meant for another program. */
+    fprintf(stderr, "txagentd: warning: resource %s: libpq ignores PGPASSFILE; chmod 600 it\n", r->name);
+    return TX_OK;
 }
 
 /* The client libraries open these files only at a login. A missing one may be meant, as for sslcert. */
@@ -60,7 +67,7 @@ static int check_login_files(const struct resource_config *r, struct tx_error *e
                          file_error_text(p->value, errno));
     }
     if (rc == TX_OK && kind_get(r->ops->kind)->uses_libpq)
-        rc = check_passfile_mode(&parsed, e);
+        rc = check_passfile_mode(r, &parsed, e);
     pairs_release(&parsed);
     return rc;
 }

@@ -151,9 +151,9 @@ static void diagnose_replicas(struct diagnosis *d, const struct rm_mariadb_reply
 }
 
 /* The session that has waited longest is the first in its queue, typically an ALTER TABLE. */
-#define METADATA_WAIT_SQL                                                                    \
-    "(SELECT ID" RM_METADATA_WAITERS " AND TIME >= 5 ORDER BY TIME DESC, INFO NOT RLIKE '^ " \
-    "*(ALTER|DROP|RENAME|TRUNCATE|CREATE|LOCK) ' LIMIT 1),"                                  \
+#define METADATA_WAIT_SQL                                                                      \
+    "(SELECT ID" RM_METADATA_WAITERS " AND TIME >= 5 ORDER BY TIME DESC, INFO NOT RLIKE '^[ ]" \
+    "*(ALTER|DROP|RENAME|TRUNCATE|CREATE|LOCK)[ ]' LIMIT 1),"                                  \
     " @@global.lock_wait_timeout"
 
 static void diagnose_metadata_waits(struct diagnosis *d, const struct rm_mariadb_reply *reply)

@@ -356,11 +356,17 @@ TEST(test_check_covers_the_files_of_a_login)
 TEST(test_check_refuses_a_passfile_that_libpq_ignores)
 {
     char path[2 * WORLD_PATH_SIZE], flag[3 * WORLD_PATH_SIZE];
+    struct world_output o;
 
     write_file("pgpass", "*:*:*:*:s3cret\n", path);
     snprintf(flag, sizeof flag, "--resource.a=postgresql passfile=%s", path);
     assert_int_equal(chmod(path, 0640), 0);
     assert_failure(run_daemon("txagentd", true, WORLD_ARGS(flag)), "txagentd", "libpq ignores|chmod 600");
+    setenv("PGPASSFILE", path, 1);
+    o = run_daemon("txagentd", true, WORLD_ARGS("--resource.a=postgresql dbname=a"));
+    unsetenv("PGPASSFILE");
+    assert_says(o.error, "libpq ignores PGPASSFILE|the settings are valid");
+    world_output_release(&o);
     assert_int_equal(chmod(path, 0600), 0);
     assert_check_prints("txagentd", WORLD_ARGS(flag), "resource.a");
     assert_check_prints("txagentd", WORLD_ARGS("--resource.a=postgresql passfile=/dev/null"), "resource.a");

@@ -15,6 +15,7 @@ static const struct setting {
     {"empty_is_null", "sql_mode", NULL, "'EMPTY_STRING_IS_NULL'", false},
     {"strict", "sql_mode", "sql_mode",
      "'ANSI,TRADITIONAL,ONLY_FULL_GROUP_BY,HIGH_NOT_PRECEDENCE,NO_BACKSLASH_ESCAPES'", false},
+    {"regex", "default_regex_flags", NULL, "'EXTENDED'", false},
     {"completion", "completion_type", "completion_type", "'RELEASE'", false},
     {"primary_key", NULL, "sql_require_primary_key", "ON", false},
 };
@@ -92,6 +93,8 @@ static void check_setting(void **state)
         ops->inspect(rm, gid, note_report, NULL);
         await_report();
     }
+    ops->diagnose(rm, "", note_report, NULL);
+    await_report();
     assert_script_prints("in-doubt", "000000000000abcd-1-");
     assert_int_equal(finish_in_the_end(gid, true), RM_DONE);
     UNTIL (world_sql_number(bank, "SELECT COUNT(*) FROM assent.receipt WHERE gid = 'old' LIMIT 1") == 0,
