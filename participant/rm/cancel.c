@@ -24,6 +24,7 @@ void rm_cancel_begin(struct rm_cancel *k, const struct rm_conn *c)
     k->conn = c;
     k->server_run = c->server.run;
     k->op->first = true;
+    k->op->timeout_ms = RM_ABANDON_TIMEOUT_MS; /* also limit a driver's own checks before the attempt */
     DL_APPEND(k->pool->cancels, k);
     cancel_queue_if_due(k);
 }

@@ -223,8 +223,10 @@ void rm_conn_ready(struct rm_conn *c)
 
 void rm_conn_start(struct rm_conn *c, struct rm_operation *op)
 {
+    unsigned timeout_ms = op->timeout_ms != 0 ? op->timeout_ms : RM_OPERATION_TIMEOUT_MS;
+
     conn_set_state(c, RM_CONN_WORKING, op);
-    op->deadline_ms = op->is_long_running ? 0 : rm_pool_now(c->pool) + RM_OPERATION_TIMEOUT_MS;
+    op->deadline_ms = op->is_long_running ? 0 : rm_pool_now(c->pool) + timeout_ms;
     pool_note_need(c->pool);
     c->pool->ops->start(c);
 }

@@ -18,6 +18,7 @@ struct rm_operation {
     bool first;           /* the operation is urgent and short, so it goes ahead of other waiting operations */
     int code;             /* the error with which the operation was rejected; 0: not rejected */
     uint64_t queued_ms;   /* the loop time at which the operation was queued */
+    unsigned timeout_ms;  /* sets `deadline_ms` when a short operation starts; 0: RM_OPERATION_TIMEOUT_MS */
     uint64_t deadline_ms; /* the loop time at which the pool closes the operation's connection; 0: never */
     /* The running branch waits for a session that logs in after rm_pool_submit(), and so has the server's
      * present defaults. The pool clears this if the login fails, and then uses any session. */

@@ -355,3 +355,14 @@ TEST(test_mariadb_proxy_forgets_the_open_connections)
     await_rollback();
     assert_session_is_logged("");
 }
+
+/* An idle connection asks for the server's role before it sends the KILL. */
+TEST(test_mariadb_proxy_swallows_the_check_before_the_kill)
+{
+    block_with_tls(TAKE_ROW(2));
+    for (struct rm_conn *c = pool()->conns; c != NULL; c = c->next)
+        ((struct rm_mariadb_conn *)c)->role_checked_ms = 0;
+    tcp_proxy_freeze(secured.proxy, UINT_MAX);
+    begin_rollback();
+    await_rollback();
+}
