@@ -61,7 +61,7 @@ static struct recollection recollection_of(const struct admin_request *rq, const
 
     return (struct recollection){.resource = json_text(item, "resource"),
                                  .unanswered = trace == NULL ? json_text(item, "unanswered") : NULL,
-                                 .is_broker = admin_is_broker(rq, json_text(item, "resource")),
+                                 .is_broker = leader_has_broker(rq->with->leader, json_text(item, "resource")),
                                  .prepared = set_of(json_member(trace, ANSWER_PREPARED)),
                                  .committed = set_of(json_member(trace, ANSWER_COMMITTED)),
                                  .has_joined_prepared = has_joined(json_member(trace, ANSWER_PREPARED)),

@@ -7,7 +7,6 @@
 #include <string.h>
 
 #include "coordinator/leader/operator/transient.h"
-#include "libtx/shared/db/kind.h"
 #include "libtx/shared/util/utf8.h"
 
 /* Answers */
@@ -42,13 +41,6 @@ static bool may_ask_again(const struct admin_request *rq)
         return (rq->command->waits & WAIT_OUTCOME) != 0 && !rq->is_final;
     return rq->is_early || code == TX_ENOTLEADER || (code == TX_EBUSY && !rq->is_final) ||
            (is_deposed && (rq->command->waits & WAIT_AGENTS) != 0);
-}
-
-bool admin_is_broker(const struct admin_request *rq, const char *resource)
-{
-    const struct ledger_resource *r = ledger_get_resource(leader_ledger(rq->with->leader), resource);
-
-    return r != NULL && kind_get(r->kind)->is_broker;
 }
 
 int admin_await_agent(const struct admin_request *rq, const char *resource, struct tx_error *e)
@@ -433,7 +425,8 @@ int admin_inspect(struct admin_request *rq, const struct admin_inspection *q, st
     rc = leader_inspect(rq->with->leader, rq->now, &inspection, on_inspection_answered, w, &why);
     if (rc == TX_OK)
         admin_request_ref(rq);
-    else if (rc == TX_ENOTFOUND && q->agent == NULL && admin_is_broker(rq, q->question.resource))
+    else if (rc == TX_ENOTFOUND && q->agent == NULL &&
+             leader_has_broker(rq->with->leader, q->question.resource))
         cJSON_AddStringToObject(q->into, "unanswered", "no application that uses this broker runs; start one");
     else
         cJSON_AddStringToObject(q->into, "unanswered",

@@ -125,8 +125,6 @@ bool admin_request_is_act(const struct admin_request *rq);
 /* Returns TX_EBUSY if the resource's agent may still be on its way to this new leader. NULL stands for any
  * resource. */
 int admin_await_agent(const struct admin_request *rq, const char *resource, struct tx_error *e);
-/* Returns whether the resource is registered as a message broker. */
-bool admin_is_broker(const struct admin_request *rq, const char *resource);
 /* Sends an error without a request. `leader` may be NULL. */
 void admin_reply_error(struct admin *a, const struct reply_to *to, int code, const char *text,
                        const char *leader);

@@ -22,7 +22,7 @@ _Static_assert(SERVER_DOES_NOT_DETACH - SERVER_LOCATION == MARIADB_LOCATION_COLU
     " AND REPLACE(GRANTEE, CHAR(39), SPACE(0)) = CURRENT_USER()), 1, IF(" has_no_role ", 0, NULL))"
 
 /* Each restriction has a variable, the condition under which it hinders the agent, and the value that lifts it.
- * A max_join_size turns sql_big_selects off. Time limits of a second or more do no harm. */
+ * Setting sql_big_selects lifts max_join_size. Time limits of a second or more do no harm. */
 /* clang-format off */
 #define RESTRICTIONS(f)                                                     \
     f("sql_safe_updates", "= 1", "0")                                       \

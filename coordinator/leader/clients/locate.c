@@ -76,7 +76,7 @@ static void refuse_without_listener(struct leader *ld, const struct reply_to *fr
     const struct agent_resource *wrong = find_on_wrong_server(ld, resource);
     const char *denied = denials_explain(ld, resource);
 
-    if (resources_is_broker(ld, resource))
+    if (leader_has_broker(ld, resource))
         reply_not_found(ld, from, WIRE_CAUSE_REFUSED,
                         "%s is a message broker, and takes no statements; use it through JMS", resource);
     else if (ar != NULL)

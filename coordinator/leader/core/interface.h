@@ -130,6 +130,8 @@ const char *leader_limit_reached(const struct leader *ld, uint64_t now, uint64_t
 /* Returns what a user must start to serve a resource of this kind, to complete the message "start %s". `kind`
  * may be NULL. */
 const char *leader_server_of(const char *kind);
+/* Returns whether the resource is registered as a message broker. */
+bool leader_has_broker(const struct leader *ld, const char *resource);
 /* Returns advice for a silent agent of this kind of resource. */
 const char *leader_silence_remedy(const char *kind);
 /* Node `id` has reported the newest version of log records that it can read (record.h). */

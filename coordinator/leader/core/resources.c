@@ -145,13 +145,6 @@ bool resources_is_service(const struct agent_resource *ar)
     return kind_get(ar->kind)->is_embedded;
 }
 
-bool resources_is_broker(const struct leader *ld, const char *resource)
-{
-    const struct ledger_resource *r = ledger_get_resource(ld->ledger, resource);
-
-    return r != NULL && kind_get(r->kind)->is_broker;
-}
-
 /* Returns ORDER_UNKNOWN for an unregistered resource. That can happen although one with an unfinished branch
  * cannot be removed: a commit may be requested while the removal is on its way to the log, and an operator may
  * commit a branch that a scan has discovered anywhere. */

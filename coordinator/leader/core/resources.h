@@ -23,8 +23,6 @@ struct agent_resource *resources_first_agent_of(const struct leader *ld, const s
 /* Returns NULL if the agent does not serve the resource. */
 struct agent_resource *resources_find_at_agent(const struct known_agent *a, const char *resource);
 bool resources_is_service(const struct agent_resource *ar);
-/* Returns whether the resource is registered as a message broker. */
-bool resources_is_broker(const struct leader *ld, const char *resource);
 /* Returns when the resource's branches commit, by its kind in the registry. */
 enum commit_order resources_commit_order(const struct leader *ld, const char *resource);
 /* Proposes to add the resource to the ledger, or to change its kind, unless that is under way. */

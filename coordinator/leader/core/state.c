@@ -77,6 +77,13 @@ const char *leader_limit_reached(const struct leader *ld, uint64_t now, uint64_t
     return *ld->limit != '\0' && now - ld->limit_ms < within_ms ? ld->limit : NULL;
 }
 
+bool leader_has_broker(const struct leader *ld, const char *resource)
+{
+    const struct ledger_resource *r = ledger_get_resource(ld->ledger, resource);
+
+    return r != NULL && kind_get(r->kind)->is_broker;
+}
+
 const char *leader_silence_remedy(const char *kind)
 {
     if (kind_get(kind)->is_embedded)

@@ -105,7 +105,7 @@ int leader_add_resource(struct leader *ld, uint64_t now, uint64_t wall,
         rc = leader_check_record_version(ld, RECORD_BROKERS, e);
     if (rc != 0)
         return rc;
-    if (resources_is_broker(ld, declaration->name))
+    if (leader_has_broker(ld, declaration->name))
         return err_set(e, TX_EREFUSED, "resource %s already exists, as a message broker", declaration->name);
     if (known != NULL)
         return err_set(

@@ -198,7 +198,7 @@ static void refuse_if_committing(void *arg, const struct leader_transaction *t)
 
 int leader_refuse_unscanned(const struct leader *ld, const char *resource, struct tx_error *e)
 {
-    if (resources_is_broker(ld, resource))
+    if (leader_has_broker(ld, resource))
         return err_set(e, TX_EREFUSED,
                        "%s cannot be asked, and a branch there needs this record. Start the broker and an "
                        "application that uses it, or if it is gone for good, run txadmin resource remove %s",

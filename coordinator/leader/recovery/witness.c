@@ -228,7 +228,7 @@ static bool awaits_first(const struct leader *ld)
 
 bool witness_is_awaited(const struct leader *ld, const char *resource)
 {
-    if (resource != NULL && resources_is_broker(ld, resource) && awaits_first(ld))
+    if (resource != NULL && leader_has_broker(ld, resource) && awaits_first(ld))
         return true;
     for (const struct served_resource *s = ld->served; s != NULL && ld->witnesses->log_id != 0;
          s = s->hh.next) {

@@ -228,7 +228,7 @@ static void add_client_branches(struct view *v, enum view_branch_state state)
         return;
     for (size_t i = 0; i < t.n_branches; i++) {
         const struct open_txn_branch *b = &t.branches[i];
-        bool is_direct = b->backend != 0 || resources_is_broker(v->ld, b->resource);
+        bool is_direct = b->backend != 0 || leader_has_broker(v->ld, b->resource);
 
         (void)add_reported_branch(v, b->number, is_direct ? BRANCH_DIRECT : BRANCH_REMOTE, b->resource, state);
     }

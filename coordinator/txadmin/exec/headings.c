@@ -226,7 +226,7 @@ static enum heading read_heading(const struct token *t, bool continues_sentence,
     return heading == HEADING_TITLED_DOWN && introduces_sql(text, after) ? HEADING_VAGUE_DOWN : heading;
 }
 
-/* Follows the headings of both certainties, for the warning. */
+/* Tracks the line for the warning. Vague headings count here, as well as clear ones. */
 static void take_vague(struct headings *h, const struct token *t, enum heading heading, bool is_up)
 {
     if (is_up || heading == HEADING_VAGUE_UP) {

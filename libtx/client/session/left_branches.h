@@ -26,7 +26,7 @@ struct left_branches {
     size_t n;
 };
 
-/* Adds all branches of one transaction. Returns false, and adds none, beyond the limit or without memory. */
+/* Adds all branches of one transaction. Adds none and returns false if the list is full or memory runs out. */
 bool left_branches_add(struct left_branches *all, const struct left_branch *branches, size_t n);
 /* Removes the branches that were due at `scan_ms` and are gone. Calls `on_finished` for each transaction that
  * has none left. */

@@ -87,7 +87,7 @@ public final class BrokerPools {
         });
     }
 
-    /** Leaves the rest to a thread if the broker does not answer. */
+    /** Stops the pools on another thread, so that a silent broker cannot block the caller for long. */
     public void close() {
         Thread closer = Daemons.create("assent-close-" + resource, () -> {
             enlisting.stop();

@@ -22,7 +22,7 @@ public final class XaSession {
     private volatile XaLink link; // null between branches; an aborted one stays for good
     private int timeoutSeconds; // as the broker knows it, or 0
 
-    /** What the XAResource of such a session also implements. */
+    /** A registered broker's XAResource implements this, so that enlisting can find its session. */
     public interface Holder {
         XaSession xaSession();
     }
