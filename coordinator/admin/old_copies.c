@@ -6,9 +6,9 @@
 #include <string.h>
 #include <sys/param.h>
 
-#define REPLACE_REMEDY                                                                                         \
-    "move the copy's data directory away. Then follow \"Replace a dead node\" in operations/groups.md in the " \
-    "manual"
+#define REPLACE_REMEDY                                                                                      \
+    "move the copy's data directory away. Then follow \"Replace a dead node\" in operations/replace.md in " \
+    "the manual"
 #define TWIN_REMEDY \
     "move the copy's data directory away, and keep its daemon stopped; the original node is healthy"
 #define RESTORE_REMEDY                                                                                       \

@@ -44,6 +44,7 @@ API_PAGES = {language: pages for language, pages in {
 # A search for one of these words finds the section first, although its title lacks them.
 SEARCH_WORDS = {
     "operations/troubleshooting.html#a-transaction-is-stuck": ["recover", "recovery", "resolve", "stuck"],
+    "operations/replace.html": ["dead", "died"],
 }
 PICTURES = (".png", ".svg")
 LANGUAGES = {".conf": "ini", ".h": "c", ".mjs": "js", ".yml": "yaml"}  # other suffixes name their language

@@ -375,7 +375,7 @@ TEST(test_a_node_has_lost_its_data)
 {
     world_process_kill(kit.node[2]);
     world_node_wipe(kit.world, 2);
-    follow("docs/operations/groups.md", "## Rejoin a node that lost its data", 1);
+    follow("docs/operations/replace.md", "## Rejoin a node that lost its data", 1);
     await_all();
     end_work();
 }
@@ -385,7 +385,7 @@ TEST(test_a_node_is_dead_for_good)
     world_process_kill(kit.node[2]);
     kit_new_node(&kit, 4, true);
     world_process_start(kit.node[4], NULL);
-    follow("docs/operations/groups.md", "## Replace a dead node", 1);
+    follow("docs/operations/replace.md", "## Replace a dead node", 1);
     await_all();
     end_work();
 }

@@ -10,7 +10,7 @@ from test_setup_group import AS_APP, balance, form
 
 from hosts import TRANSFER, Host, sql, until
 
-PAGE = Path(__file__).parents[3] / "docs/operations/backup.md"
+PAGES = [Path(__file__).parents[3] / "docs/operations" / name for name in ("backup.md", "replace.md")]
 BLANK = "Restore onto blank machines"
 ADAPTATIONS = {
     "sudo ": "",
@@ -27,7 +27,8 @@ ADAPTATIONS = {
 
 
 def read_block(heading: str, index: int = 0) -> str:
-    block: str = re.findall(r"```sh\n(.*?)```", PAGE.read_text().split(f"# {heading}\n")[1], re.DOTALL)[index]
+    text = "".join(page.read_text() for page in PAGES)
+    block: str = re.findall(r"```sh\n(.*?)```", text.split(f"# {heading}\n")[1], re.DOTALL)[index]
     for old, new in ADAPTATIONS.items():
         block = block.replace(old, new)
     return block
