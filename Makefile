@@ -35,8 +35,8 @@ XA     := $(call tree,libtx/xa)
 CLIENT := $(filter-out $(DAEMON) $(EMBED) $(BENCH) $(ADDON) $(JNI) $(XA) $(call tree,libtx/go libtx/packaging),$(call tree,libtx))
 LIBTX  := $(CLIENT) $(EMBED)
 # libtx-core leaves out what needs libpq, libmariadb or nanomsg.
-CORE   := $(filter-out $(foreach d,postgresql mariadb,$(patsubst %,$(B)/libtx/$(d)/%.o,cancel lifetime libpq libpq_enlist libmariadb library query reconnect snapshot status txn_state)) \
-            $(patsubst %,$(B)/libtx/shared/net/%.o,channel_server handshake_server listener swamp),$(CLIENT:%/txn/run.o=%/txn/run-core.o))
+CORE   := $(filter-out $(call tree,libtx/postgresql/libpq libtx/mariadb/libmariadb libtx/shared/net/server), \
+            $(CLIENT:%/txn/run.o=%/txn/run-core.o))
 ADMIN  := $(call tree,coordinator/txadmin)
 COORD  := $(filter-out %/main.o $(ADMIN),$(call tree,coordinator))
 AGENT  := $(filter-out %/main.o $(call tree,participant/journal participant/service),$(call tree,participant))

@@ -11,7 +11,7 @@
 #include "coordinator/auth/authenticate.h"
 #include "coordinator/group/handover.h"
 #include "coordinator/ledger/record.h"
-#include "libtx/shared/net/listener.h"
+#include "libtx/shared/net/server/listener.h"
 #include "libtx/shared/util/log.h"
 
 enum {

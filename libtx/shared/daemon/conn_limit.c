@@ -24,7 +24,7 @@
 #include <unistd.h>
 
 #include "libtx/shared/daemon/tcp_idle.h"
-#include "libtx/shared/net/listener.h"
+#include "libtx/shared/net/server/listener.h"
 #include "libtx/shared/util/log.h"
 
 enum {

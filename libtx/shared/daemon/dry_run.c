@@ -9,7 +9,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "libtx/shared/net/listener.h"
+#include "libtx/shared/net/server/listener.h"
 #include "libtx/shared/util/conninfo.h"
 
 int dry_run_listen(const char *setting, const char *address, struct tx_error *e)

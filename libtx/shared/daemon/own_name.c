@@ -7,7 +7,7 @@
 #include <unistd.h>
 
 #include "libtx/shared/daemon/process.h"
-#include "libtx/shared/net/listener.h"
+#include "libtx/shared/net/server/listener.h"
 #include "libtx/shared/util/log.h"
 #include "libtx/shared/util/textfile.h"
 

@@ -7,7 +7,6 @@
 #include <sodium.h>
 
 #include "libtx/shared/net/handshake.h"
-#include "libtx/shared/net/swamp.h"
 
 enum { SECURE_VERSION = 1 };
 

@@ -5,7 +5,7 @@
 #include <sys/socket.h>
 
 #include "libtx/libtx_step.h"
-#include "libtx/postgresql/txn_state.h"
+#include "libtx/postgresql/libpq/txn_state.h"
 #include "tests/e2e/commit/run_kit.h"
 
 #define SETTINGS(isolation) "SELECT CONCAT_WS(' ', @@autocommit + 0, @@time_zone, @@sql_mode, @@" isolation ")"

@@ -10,7 +10,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "libtx/mariadb/cancel.h"
+#include "libtx/mariadb/libmariadb/cancel.h"
 #include "tests/lib/banks_kit.h"
 #include "tests/lib/names.h"
 #include "tests/lib/tcp_proxy.h"

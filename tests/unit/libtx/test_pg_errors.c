@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "libtx/postgresql/query.h"
+#include "libtx/postgresql/libpq/query.h"
 #include "tests/lib/test.h"
 
 static struct pg_response tag(const char *text)

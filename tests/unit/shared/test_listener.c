@@ -10,7 +10,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "libtx/shared/net/listener.h"
+#include "libtx/shared/net/server/listener.h"
 #include "tests/lib/test.h"
 
 enum { LIMIT = 1 << 20 };

@@ -5,7 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "libtx/postgresql/txn_state.h"
+#include "libtx/postgresql/libpq/txn_state.h"
 #include "libtx/shared/db/postgresql.h"
 #include "participant/postgresql/driver.h"
 #include "tests/lib/test.h"

@@ -1,5 +1,5 @@
 /* test_swamp: when a server skips HELLOs. */
-#include "libtx/shared/net/swamp.h"
+#include "libtx/shared/net/server/swamp.h"
 #include "tests/lib/test.h"
 
 static struct swamp swamp;

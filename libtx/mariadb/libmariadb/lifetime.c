@@ -1,5 +1,5 @@
 /* lifetime: keeps the statement that shows whether a handle still exists. */
-#include "libtx/mariadb/lifetime.h"
+#include "libtx/mariadb/libmariadb/lifetime.h"
 
 #include <string.h>
 #include <sys/stat.h>

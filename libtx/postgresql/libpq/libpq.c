@@ -6,9 +6,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "libtx/postgresql/libpq_internal.h"
-#include "libtx/postgresql/reconnect.h"
-#include "libtx/postgresql/status.h"
+#include "libtx/postgresql/libpq/libpq_internal.h"
+#include "libtx/postgresql/libpq/reconnect.h"
+#include "libtx/postgresql/libpq/status.h"
 #include "libtx/shared/util/err.h"
 #include "libtx/shared/util/standard_fds.h"
 #include "libtx/txn/run.h"

@@ -1,9 +1,9 @@
 /* cancel: keeps the login data, and sends KILL QUERY. */
-#include "libtx/mariadb/cancel.h"
+#include "libtx/mariadb/libmariadb/cancel.h"
 
 #include <stdlib.h>
 
-#include "libtx/mariadb/query.h"
+#include "libtx/mariadb/libmariadb/query.h"
 #include "libtx/shared/util/standard_fds.h"
 
 struct mariadb_cancel {

@@ -1,11 +1,11 @@
 /* library: detects a handle of Oracle's library, and a process that mixes the two libraries. */
-#include "libtx/mariadb/library.h"
+#include "libtx/mariadb/libmariadb/library.h"
 
 #include <dlfcn.h>
 #include <pthread.h>
 #include <stdbool.h>
 
-#include "libtx/mariadb/weak_symbols.h"
+#include "libtx/mariadb/libmariadb/weak_symbols.h"
 #include "libtx/shared/util/err.h"
 
 #define REMEDY ". Link with libmariadb alone, which also talks to MySQL, or use libtx_step.h with TX_MYSQL"

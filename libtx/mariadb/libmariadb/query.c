@@ -1,6 +1,6 @@
 /* query: sends a script's requests with libmariadb, and reads their answers. MariaDB Connector/C,
  * "mysql_send_query", "mysql_read_query_result". */
-#include "libtx/mariadb/query.h"
+#include "libtx/mariadb/libmariadb/query.h"
 
 #include <stddef.h>
 #include <stdio.h>

@@ -9,7 +9,7 @@
 #define ASSENT_LIBTX_POSTGRESQL_RECONNECT_H
 
 #include "libtx/libtx.h"
-#include "libtx/postgresql/txn_state.h"
+#include "libtx/postgresql/libpq/txn_state.h"
 
 /* Inspects the session if it may have changed. Does nothing unless the connection is idle, and breaks it if the
  * server has not answered by the deadline. */

@@ -1,5 +1,5 @@
 /* listener: binds a raw nanomsg REP socket, and sends and receives messages together with their headers. */
-#include "libtx/shared/net/listener.h"
+#include "libtx/shared/net/server/listener.h"
 
 #include <arpa/inet.h>
 #include <errno.h>

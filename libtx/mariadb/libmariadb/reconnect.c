@@ -1,13 +1,13 @@
 /* reconnect: keeps a session's settings as an initial command of its handle, which libmariadb repeats. */
-#include "libtx/mariadb/reconnect.h"
+#include "libtx/mariadb/libmariadb/reconnect.h"
 
 #include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "libtx/mariadb/library.h"
-#include "libtx/mariadb/query.h"
+#include "libtx/mariadb/libmariadb/library.h"
+#include "libtx/mariadb/libmariadb/query.h"
 #include "libtx/shared/util/err.h"
 #include "libtx/shared/util/standard_fds.h"
 #include "libtx/txn/run.h"

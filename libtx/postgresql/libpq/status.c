@@ -1,13 +1,13 @@
 /* status: asks for the status of a lost commit's xid on a connection of its own. */
-#include "libtx/postgresql/status.h"
+#include "libtx/postgresql/libpq/status.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "libtx/client/requests/rpc.h"
+#include "libtx/postgresql/libpq/query.h"
 #include "libtx/postgresql/pgpool.h"
-#include "libtx/postgresql/query.h"
 #include "libtx/shared/net/dial.h"
 #include "libtx/shared/util/standard_fds.h"
 

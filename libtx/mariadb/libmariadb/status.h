@@ -10,7 +10,7 @@
 
 #include <poll.h>
 
-#include "libtx/mariadb/weak_symbols.h"
+#include "libtx/mariadb/libmariadb/weak_symbols.h"
 #include "libtx/shared/db/mariadb.h"
 #include "libtx/txn/core/branch.h"
 

@@ -1,20 +1,20 @@
 /* libmariadb: executes the statements of branch.h on the application's handle, and adds what only the
  * handle knows. It opens a second connection itself to cancel a statement or to look up a lost commit. It
  * asks an agent only if that fails, as with an expired password. */
-#include "libtx/mariadb/libmariadb.h"
+#include "libtx/mariadb/libmariadb/libmariadb.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "libtx/mariadb/begin.h"
-#include "libtx/mariadb/cancel.h"
 #include "libtx/mariadb/handles.h"
-#include "libtx/mariadb/library.h"
-#include "libtx/mariadb/lifetime.h"
-#include "libtx/mariadb/query.h"
-#include "libtx/mariadb/reconnect.h"
-#include "libtx/mariadb/status.h"
+#include "libtx/mariadb/libmariadb/cancel.h"
+#include "libtx/mariadb/libmariadb/library.h"
+#include "libtx/mariadb/libmariadb/lifetime.h"
+#include "libtx/mariadb/libmariadb/query.h"
+#include "libtx/mariadb/libmariadb/reconnect.h"
+#include "libtx/mariadb/libmariadb/status.h"
 #include "libtx/shared/util/err.h"
 #include "libtx/shared/util/thread.h"
 #include "libtx/txn/requests/delegation.h"

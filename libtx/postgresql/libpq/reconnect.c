@@ -1,11 +1,11 @@
 /* reconnect: saves a session's state as the rows of one query, and replays them after PQreset(). */
-#include "libtx/postgresql/reconnect.h"
+#include "libtx/postgresql/libpq/reconnect.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "libtx/postgresql/query.h"
+#include "libtx/postgresql/libpq/query.h"
 #include "libtx/shared/util/err.h"
 #include "libtx/shared/util/standard_fds.h"
 #include "libtx/txn/run.h"

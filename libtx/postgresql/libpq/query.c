@@ -1,6 +1,6 @@
 /* query: sends SQL with libpq, and collects its results and warnings. PostgreSQL 15 manual, libpq,
  * "Asynchronous Command Processing". */
-#include "libtx/postgresql/query.h"
+#include "libtx/postgresql/libpq/query.h"
 
 #include <pthread.h>
 #include <stdio.h>

@@ -12,6 +12,7 @@
 #include <utlist.h>
 
 #include "libtx/shared/net/handshake_internal.h"
+#include "libtx/shared/net/server/swamp.h"
 
 enum {
     PENDING = 4096, /* slots for handshakes in progress */

@@ -2,9 +2,9 @@
 #ifndef ASSENT_LIBTX_POSTGRESQL_LIBPQ_INTERNAL_H
 #define ASSENT_LIBTX_POSTGRESQL_LIBPQ_INTERNAL_H
 
-#include "libtx/postgresql/libpq.h"
-#include "libtx/postgresql/query.h"
-#include "libtx/postgresql/txn_state.h"
+#include "libtx/postgresql/libpq/libpq.h"
+#include "libtx/postgresql/libpq/query.h"
+#include "libtx/postgresql/libpq/txn_state.h"
 #include "libtx/txn/requests/delegation.h"
 
 /* What the open query of a command is for. The first one is the command itself; see pgpool.h for the others. */

@@ -3,7 +3,7 @@
 #ifndef ASSENT_LIBTX_MARIADB_CANCEL_H
 #define ASSENT_LIBTX_MARIADB_CANCEL_H
 
-#include "libtx/mariadb/status.h"
+#include "libtx/mariadb/libmariadb/status.h"
 
 struct mariadb_cancel;
 

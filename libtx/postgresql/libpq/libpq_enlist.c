@@ -2,8 +2,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "libtx/postgresql/libpq_internal.h"
-#include "libtx/postgresql/reconnect.h"
+#include "libtx/postgresql/libpq/libpq_internal.h"
+#include "libtx/postgresql/libpq/reconnect.h"
 #include "libtx/shared/util/err.h"
 #include "libtx/shared/util/standard_fds.h"
 #include "libtx/shared/util/thread.h"

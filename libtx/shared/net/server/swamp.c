@@ -1,5 +1,5 @@
 /* swamp: notices a queue of HELLOs that does not drain. */
-#include "libtx/shared/net/swamp.h"
+#include "libtx/shared/net/server/swamp.h"
 
 enum {
     BEHIND_MS = 100, /* after this time without an empty queue, a HELLO may be too old to answer */

@@ -1,8 +1,8 @@
 /* snapshot: a libpq connection in a tx_snapshot. */
-#include "libtx/postgresql/libpq.h"
-#include "libtx/postgresql/query.h"
+#include "libtx/postgresql/libpq/libpq.h"
+#include "libtx/postgresql/libpq/query.h"
+#include "libtx/postgresql/libpq/txn_state.h"
 #include "libtx/postgresql/snapshot_sql.h"
-#include "libtx/postgresql/txn_state.h"
 
 struct pg_snapshot_query {
     struct pg_query query;  /* must be first: its address is cast to the enclosing struct */

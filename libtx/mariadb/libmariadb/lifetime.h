@@ -8,7 +8,7 @@
 #include <stdbool.h>
 #include <sys/types.h>
 
-#include "libtx/mariadb/weak_symbols.h"
+#include "libtx/mariadb/libmariadb/weak_symbols.h"
 
 struct mariadb_lifetime {
     MYSQL_STMT *statement; /* NULL: not started, or stopped */

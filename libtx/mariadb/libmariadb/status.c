@@ -4,7 +4,7 @@
  *                                  └─▶ look for the receipt; if there is none: may it have been deleted?
  * After any error it starts again after a pause.
  */
-#include "libtx/mariadb/status.h"
+#include "libtx/mariadb/libmariadb/status.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -12,7 +12,7 @@
 
 #include "libtx/client/requests/rpc.h"
 #include "libtx/client/session/expiry.h"
-#include "libtx/mariadb/query.h"
+#include "libtx/mariadb/libmariadb/query.h"
 #include "libtx/shared/net/dial.h"
 #include "libtx/shared/util/standard_fds.h"
 

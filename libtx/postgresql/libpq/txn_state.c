@@ -1,11 +1,11 @@
 /* txn_state: follows the results and resets of a PGconn with an event procedure. */
-#include "libtx/postgresql/txn_state.h"
+#include "libtx/postgresql/libpq/txn_state.h"
 
 #include <libpq-events.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "libtx/postgresql/query.h"
+#include "libtx/postgresql/libpq/query.h"
 
 /* Records the status after a doubtful ROLLBACK, because nothing else distinguishes it from ROLLBACK TO once the
  * connection is lost. The status usually arrives with the last result, and PQisBusy() parses it. In a pipeline

@@ -1,6 +1,6 @@
 /* snapshot: a libmariadb connection in a tx_snapshot. */
-#include "libtx/mariadb/libmariadb.h"
-#include "libtx/mariadb/query.h"
+#include "libtx/mariadb/libmariadb/libmariadb.h"
+#include "libtx/mariadb/libmariadb/query.h"
 #include "libtx/mariadb/snapshot_sql.h"
 
 static int mariadb_snapshot_check(void *conn, struct tx_error *e)

@@ -4,7 +4,8 @@
 
 #include "libtx/shared/net/channel_internal.h"
 #include "libtx/shared/net/handshake_internal.h"
-#include "libtx/shared/net/listener.h"
+#include "libtx/shared/net/server/listener.h"
+#include "libtx/shared/net/server/swamp.h"
 #include "libtx/shared/util/clock.h"
 
 /* Sending */

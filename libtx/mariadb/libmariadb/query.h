@@ -13,9 +13,9 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "libtx/mariadb/libmariadb/weak_symbols.h"
 #include "libtx/mariadb/reply.h"
 #include "libtx/mariadb/script.h"
-#include "libtx/mariadb/weak_symbols.h"
 
 struct expiry_timer;
 

@@ -7,7 +7,7 @@
 #define ASSENT_LIBTX_MARIADB_RECONNECT_H
 
 #include "libtx/libtx.h"
-#include "libtx/mariadb/weak_symbols.h"
+#include "libtx/mariadb/libmariadb/weak_symbols.h"
 #include "libtx/shared/db/mariadb_dialect.h"
 
 /* Inspects an idle session, and saves its isolation level, sql_mode and time zone. Only the first call counts.
