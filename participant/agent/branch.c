@@ -228,9 +228,9 @@ static void agent_entered(struct agent_branch *branch, enum agent_branch_state b
     branch->ended_ms = agent_now(branch->agent);
     branch->backoff_ms = 0;
     branch->generation = 0;
-    /* A branch in AT_UNSETTLED keeps `stuck`, so that the next failure does not report the same reason again.
+    /* A branch in AT_UNRESOLVED keeps `stuck`, so that the next failure does not report the same reason again.
      */
-    if (branch->state == AT_UNSETTLED)
+    if (branch->state == AT_UNRESOLVED)
         return;
     if (branch->stuck != NULL)
         agent_log(branch, LOG_INFO, "unstuck", branch->text);
@@ -294,8 +294,8 @@ static void agent_crash_points(const struct agent_branch *branch, enum rm_outcom
 {
     enum agent_branch_state s = branch->state;
 
-    if (s == AT_SETTLING)
-        crash_point(CRASH_AGENT_SETTLING);
+    if (s == AT_RESOLVING)
+        crash_point(CRASH_AGENT_RESOLVING);
     if (outcome != RM_DONE)
         return;
     if (s == AT_PREPARING)

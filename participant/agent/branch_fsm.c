@@ -24,12 +24,14 @@
 #define LATER DO_RETRY_LATER
 #define ANSWER DO_ANSWER
 
+/* The log prints the reasons, so they keep their released words: a "proof" is the branch's evidence, and
+ * "settling" is resolving. */
 static const struct branch_rule agent_branch_rules[] = {
     ROW(NONE, STATEMENT, ACTIVE, EXEC, "its first statement begins it"),
     ROW(NONE, TASK_PREPARE, LOOKING, FIND, "it may have been prepared before a restart"),
     ROW(NONE, TASK_COMMIT, COMMITTING, COMMIT, "a direct branch, or prepared before a restart"),
     ROW(NONE, TASK_ROLLBACK, ROLLING_BACK, ROLLBACK, "a direct branch, or prepared before a restart"),
-    ROW(NONE, TASK_RESOLVE_STAGED, SETTLING, RESOLVE, "staged: is it prepared, or can it still become so?"),
+    ROW(NONE, TASK_RESOLVE_STAGED, RESOLVING, RESOLVE, "staged: is it prepared, or can it still become so?"),
     ROW(NONE, FINISH_ROLLBACK, ROLLED_BACK, ANSWER, "there is nothing to roll back"),
 
     ROW(ACTIVE, STATEMENT, ACTIVE, EXEC, "the next statement"),
@@ -96,16 +98,16 @@ static const struct branch_rule agent_branch_rules[] = {
     ROW(LOOKING, INCOMPLETE, LOOKING, REPORT_NO, "another client's last statement prepared it"),
     ROW(LOOKING, FOUND, LOOKING, 0, "its vote is under way"),
 
-    ROW(SETTLING, DONE, PREPARED, REPORT, "is prepared: votes yes"),
-    ROW(SETTLING, ANSWERED_NOT_FOUND, REFUSED, REPORT, "it can no longer be prepared: votes no"),
+    ROW(RESOLVING, DONE, PREPARED, REPORT, "is prepared: votes yes"),
+    ROW(RESOLVING, ANSWERED_NOT_FOUND, REFUSED, REPORT, "it can no longer be prepared: votes no"),
     /* Waits for the leader after a failure, and never retries by itself. Another agent may have resolved the
      * branch, and the session that a retry would end may be doing other work by then. */
-    ROW(SETTLING, UNKNOWN, UNSETTLED, 0, "no vote; the coordinator asks again if it needs one"),
-    ROW(SETTLING, FAILED, UNSETTLED, STUCK, "its session cannot be ended: no vote, and reports why"),
-    ROW(SETTLING, TASK_RESOLVE_STAGED, SETTLING, 0, "a duplicate; its vote is under way"),
-    ROW(SETTLING, TASK_ROLLBACK, ROLLBACK_PENDING, 0, "aborted without this vote"),
-    ROW(SETTLING, TASK_COMMIT, COMMIT_PENDING, 0, "committed without this vote"),
-    ROW(SETTLING, FOUND, SETTLING, 0, "its vote is under way"),
+    ROW(RESOLVING, UNKNOWN, UNRESOLVED, 0, "no vote; the coordinator asks again if it needs one"),
+    ROW(RESOLVING, FAILED, UNRESOLVED, STUCK, "its session cannot be ended: no vote, and reports why"),
+    ROW(RESOLVING, TASK_RESOLVE_STAGED, RESOLVING, 0, "a duplicate; its vote is under way"),
+    ROW(RESOLVING, TASK_ROLLBACK, ROLLBACK_PENDING, 0, "aborted without this vote"),
+    ROW(RESOLVING, TASK_COMMIT, COMMIT_PENDING, 0, "committed without this vote"),
+    ROW(RESOLVING, FOUND, RESOLVING, 0, "its vote is under way"),
 
     ROW(PREPARED, TASK_PREPARE, PREPARED, REPORT, "a duplicate: votes again"),
     ROW(PREPARED, TASK_RESOLVE_STAGED, PREPARED, REPORT, "found prepared, or a duplicate: votes yes"),
@@ -149,7 +151,8 @@ static const struct branch_rule agent_branch_rules[] = {
     ROW(COMMITTING, ANSWERED_HAZARD, HAZARD, REPORT, "not there, and no proof"),
     ROW(COMMITTING, UNKNOWN, COMMITTING, LATER, "in doubt; tries again"),
     ROW(COMMITTING, FAILED, COMMITTING, LATER | STUCK, "retries for ever, and reports why"),
-    ROW(COMMITTING, RECONNECTED, UNSETTLED, 0, "it may have been given up; if not, the coordinator asks again"),
+    ROW(COMMITTING, RECONNECTED, UNRESOLVED, 0,
+        "it may have been given up; if not, the coordinator asks again"),
     ROW(COMMITTING, RETRY, COMMITTING, COMMIT, "tries again"),
     ROW(COMMITTING, TASK_COMMIT, COMMITTING, 0, "a duplicate; it is under way"),
     ROW(COMMITTING, TASK_PREPARE, COMMITTING, 0, "a late duplicate"),
@@ -162,7 +165,7 @@ static const struct branch_rule agent_branch_rules[] = {
     ROW(ROLLING_BACK, ANSWERED_HEURISTIC_COMMIT, HEURISTIC_COMMIT, REPORT | ANSWER, "somebody committed it"),
     ROW(ROLLING_BACK, UNKNOWN, ROLLING_BACK, LATER, "in doubt; tries again"),
     ROW(ROLLING_BACK, FAILED, ROLLING_BACK, LATER | STUCK, "retries for ever, and reports why"),
-    ROW(ROLLING_BACK, RECONNECTED, UNSETTLED, ANSWER,
+    ROW(ROLLING_BACK, RECONNECTED, UNRESOLVED, ANSWER,
         "this server may lack its commit; the next scan asks again"),
     ROW(ROLLING_BACK, RETRY, ROLLING_BACK, ROLLBACK, "tries again"),
     ROW(ROLLING_BACK, TASK_ROLLBACK, ROLLING_BACK, 0, "a duplicate; it is under way"),
@@ -177,16 +180,16 @@ static const struct branch_rule agent_branch_rules[] = {
     ROW(READ_ONLY, FINISH_ROLLBACK, READ_ONLY, ANSWER, "it wrote nothing"),
 
     ROW(REFUSED, TASK_PREPARE, REFUSED, REPORT, "a duplicate: votes again"),
-    ROW(REFUSED, TASK_RESOLVE_STAGED, SETTLING, RESOLVE, "checks again, since the vote may be outdated"),
+    ROW(REFUSED, TASK_RESOLVE_STAGED, RESOLVING, RESOLVE, "checks again, since the vote may be outdated"),
     ROW(REFUSED, FINISH_ROLLBACK, REFUSED, ANSWER, "rolled back already"),
     ROW(REFUSED, TASK_ROLLBACK, ROLLING_BACK, ROLLBACK, "it may have turned up prepared since"),
     ROW(REFUSED, TASK_COMMIT, COMMITTING, COMMIT, "a vote before a restart was counted; the proof shows it"),
     ROW(REFUSED, FOUND, PREPARED, ASK, "it turned up prepared after all"),
 
-    ROW(UNSETTLED, TASK_RESOLVE_STAGED, SETTLING, RESOLVE, "asked again: still staged"),
-    ROW(UNSETTLED, TASK_ROLLBACK, ROLLING_BACK, ROLLBACK, "aborted without this vote"),
-    ROW(UNSETTLED, TASK_COMMIT, COMMITTING, COMMIT, "committed without this vote"),
-    ROW(UNSETTLED, FOUND, UNSETTLED, ASK, "reports it, but votes only after settling"),
+    ROW(UNRESOLVED, TASK_RESOLVE_STAGED, RESOLVING, RESOLVE, "asked again: still staged"),
+    ROW(UNRESOLVED, TASK_ROLLBACK, ROLLING_BACK, ROLLBACK, "aborted without this vote"),
+    ROW(UNRESOLVED, TASK_COMMIT, COMMITTING, COMMIT, "committed without this vote"),
+    ROW(UNRESOLVED, FOUND, UNRESOLVED, ASK, "reports it, but votes only after settling"),
 
     ROW(COMMITTED, TASK_COMMIT, COMMITTED, REPORT, "a duplicate: reported again"),
     ROW(COMMITTED, TASK_PREPARE, COMMITTED, 0, "a late duplicate"),
@@ -198,7 +201,7 @@ static const struct branch_rule agent_branch_rules[] = {
     ROW(ROLLED_BACK, TASK_COMMIT, COMMITTING, COMMIT,
         "a vote before a restart was counted; the proof shows it"),
     ROW(ROLLED_BACK, TASK_PREPARE, ROLLED_BACK, REPORT_NO, "its work is gone: votes no"),
-    ROW(ROLLED_BACK, TASK_RESOLVE_STAGED, SETTLING, RESOLVE,
+    ROW(ROLLED_BACK, TASK_RESOLVE_STAGED, RESOLVING, RESOLVE,
         "nothing was there; its session may still prepare it"),
     ROW(ROLLED_BACK, STATEMENT, ROLLED_BACK, ANSWER, "too late"),
     ROW(ROLLED_BACK, FINISH_ROLLBACK, ROLLED_BACK, ANSWER, "a duplicate: reported again"),
@@ -293,8 +296,13 @@ const char *branch_state_name(enum agent_branch_state state)
         BRANCH_STATE_LIST(BRANCH_STATE_NAME)
 #undef BRANCH_STATE_NAME
     };
+    /* The log keeps the names that it was released with. */
+    static const char *const released_names[sizeof names / sizeof *names] = {
+        [AT_RESOLVING] = "SETTLING",
+        [AT_UNRESOLVED] = "UNSETTLED",
+    };
 
-    return names[state];
+    return released_names[state] != NULL ? released_names[state] : names[state];
 }
 
 const char *branch_event_name(enum branch_event event)

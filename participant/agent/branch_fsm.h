@@ -15,11 +15,11 @@
  * duplicate's outcome as that of the original: in branch_fsm.c, see the rows of DROPPING_DUPLICATE, and those
  * for the answers to DO_ABANDON.
  *
- * If a transaction is staged, the coordinator may ask the agent to resolve a branch (SETTLING). The agent then
+ * If a transaction is staged, the coordinator may ask the agent to resolve a branch (RESOLVING). The agent then
  * also ends the database session that may still prepare it, so that "not found" is final. Such a branch is
  * always a direct one: no statement for it came to this agent. The agent resolves a branch only right after the
  * coordinator has asked, and never retries on its own, because meanwhile the transaction may be decided and the
- * session may work on another one. So if that fails, the branch stays UNSETTLED until the coordinator asks
+ * session may work on another one. So if that fails, the branch stays UNRESOLVED until the coordinator asks
  * again.
  *
  * The coordinator's requests may come twice, late, or after a restart that made the agent forget everything.
@@ -40,7 +40,7 @@
     X(ONE_PHASE_UNKNOWN)  /* a one-phase commit has an unknown result; the evidence will show it */ \
     X(PREPARING)          /* the resource is preparing the branch */                                \
     X(LOOKING)            /* the agent asks the resource whether the branch is prepared */          \
-    X(SETTLING)           /* like LOOKING, but also ends the session that may prepare it */         \
+    X(RESOLVING)          /* like LOOKING, but also ends the session that may prepare it */         \
     X(PREPARED)           /* voted yes, or a scan found it prepared */                              \
     X(ROLLBACK_PENDING)   /* will be rolled back when the current operation has answered */         \
     X(COMMIT_PENDING)     /* will be committed when the current operation has answered */           \
@@ -48,7 +48,7 @@
     X(ROLLING_BACK)       /* the prepared branch is being rolled back, with retries */              \
     X(READ_ONLY)          /* voted read-only: it was committed in phase one */                      \
     X(REFUSED)            /* voted no: rolled back */                                               \
-    X(UNSETTLED)          /* left as it is, without a vote; the coordinator asks again */           \
+    X(UNRESOLVED)         /* left as it is, without a vote; the coordinator asks again */           \
     X(COMMITTED)                                                                                    \
     X(ROLLED_BACK)                                                                                  \
     X(HEURISTIC_COMMIT)                                                                             \

@@ -605,7 +605,8 @@ static void seed_one_phase(struct buf *b)
     put_bytes(b, 6, 255, 0);
 }
 
-/* A seed with a rollback after PREPARE, and commit requests with the wrong proof or from the wrong client. */
+/* A seed with a rollback after PREPARE, and commit requests with the wrong evidence or from the wrong client.
+ */
 static void seed_refusals(struct buf *b)
 {
     put_begin(b);

@@ -24,9 +24,9 @@ struct fuzz_branch {
     bool commit_delivered, rollback_delivered; /* the coordinator has given this order */
     unsigned prepare_delivered;                /* BY_*: the owners named in orders to prepare */
     bool last;                                 /* the owner has sent the last statement */
-    bool proved, one_phase_asked; /* the application has got a proof; has asked to commit with it */
+    bool proved, one_phase_asked; /* the application has got evidence; has asked to commit with it */
     char evidence[EVIDENCE_LIMIT +
-                  1]; /* the proof that the application got; empty if the branch wrote nothing */
+                  1]; /* the evidence that the application got; empty if the branch wrote nothing */
     bool voted[4];    /* indexed by the kind of report */
     unsigned owner;   /* BY_*: the client that began the branch */
 };
@@ -47,7 +47,7 @@ void fuzz_rm_break(uint8_t which);
 void fuzz_rm_status(uint8_t which, bool up);
 /* Finishes a prepared branch by hand, or makes one appear late. */
 void fuzz_rm_meddle(uint8_t which, uint8_t how);
-/* Returns the outcome of the one-phase commit with this proof, or TRUTH_NONE if it has not ended. */
+/* Returns the outcome of the one-phase commit with this evidence, or TRUTH_NONE if it has not ended. */
 enum truth fuzz_rm_proved(const char *evidence);
 /* The sender (BY_*) of the message that is being handled. */
 extern unsigned fuzz_agent_speaker;

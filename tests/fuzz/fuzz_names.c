@@ -1,10 +1,10 @@
 /*
  * fuzz_names: fuzzes the short texts that come from resources, applications and directories: gids, rows of XA
- * RECOVER, transaction contexts, proofs, receipts, timeline histories, backend identities and log file names.
+ * RECOVER, transaction contexts, evidence, receipts, timeline histories, backend identities and log file names.
  *
  * Input: a text, or the bytes of an xid.
- * Checks: a parsed name formats to the same text. A proof that names no receipt is not looked up as one. A fork
- * comes from its timeline's line of the history. The log ignores files with foreign names.
+ * Checks: a parsed name formats to the same text. Evidence that names no receipt is not looked up as one. A
+ * fork comes from its timeline's line of the history. The log ignores files with foreign names.
  */
 #include <stdlib.h>
 #include <string.h>

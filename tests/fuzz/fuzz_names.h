@@ -2,7 +2,7 @@
 #ifndef ASSENT_TESTS_FUZZ_NAMES_H
 #define ASSENT_TESTS_FUZZ_NAMES_H
 
-/* Tries `text` as the proof of a one-phase commit. */
+/* Tries `text` as the evidence of a one-phase commit. */
 void fuzz_names_receipt(const char *text);
 
 #endif

@@ -1,4 +1,4 @@
-/* fuzz_names_mariadb: checks which proofs of a one-phase commit the MariaDB driver accepts. */
+/* fuzz_names_mariadb: checks which evidence of a one-phase commit the MariaDB driver accepts. */
 #include <string.h>
 
 #include "participant/mariadb/driver.h"

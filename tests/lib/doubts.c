@@ -30,7 +30,7 @@ struct preparing {
     void (*gid)(const void *arg, unsigned number, char out[GID_SIZE]);
     const void *arg;
     int row;
-    char (*evidence_texts)[EVIDENCE_LIMIT + 1]; /* receives each branch's proof, by number; may be NULL */
+    char (*evidence_texts)[EVIDENCE_LIMIT + 1]; /* receives each branch's evidence, by number; may be NULL */
 };
 
 struct rpc_batch {
@@ -197,7 +197,7 @@ static struct txid open_session(struct line *l, uint64_t nonce, uint32_t timeout
     return id;
 }
 
-/* Transactions of a session, with the proofs of their branches, by number. */
+/* Transactions of a session, with the evidence of their branches, by number. */
 struct decided {
     struct txid first;
     const char *resource;

@@ -41,7 +41,7 @@
     X(AGENT_BEFORE_PREPARE, "agent.before_prepare")     \
     X(AGENT_PREPARED, "agent.prepared")                 \
     X(AGENT_VOTED, "agent.voted")                       \
-    X(AGENT_SETTLING, "agent.settling")                 \
+    X(AGENT_RESOLVING, "agent.settling")                \
     X(AGENT_BEFORE_COMMIT, "agent.before_commit")       \
     X(AGENT_COMMITTED, "agent.committed")               \
     X(AGENT_REPORTED, "agent.reported")                 \

@@ -71,7 +71,7 @@ TEST(test_agent_dies_when_committed)
     assert_int_equal(kit_receipts(&kit, "after"), 1);
 }
 
-/* The agent has not sent a proof yet, so it cannot have committed. */
+/* The agent has not sent evidence yet, so it cannot have committed. */
 TEST(test_agent_dies_before_it_is_asked)
 {
     txn *t = begin("unasked");

@@ -689,7 +689,7 @@ TEST(test_one_phase)
     world_accounts(bank, 10, 100);
 }
 
-/* A branch that is begun again under the same gid gets a different proof. */
+/* A branch that is begun again under the same gid gets different evidence. */
 TEST(test_one_phase_proofs_differ)
 {
     char gid[GID_SIZE], evidence[EVIDENCE_LIMIT + 1];

@@ -495,7 +495,7 @@ TEST(test_old_receipts_go)
     snprintf(undone, sizeof undone, "%.*s at=%lld", (int)strcspn(committed, " "), committed,
              (long long)time(NULL));
     assert_int_equal(status_of(undone), RM_REFUSED);
-    /* A proof without a valid receipt must not match the marker row that the cleanup leaves in the table. */
+    /* Evidence without a valid receipt must not match the marker row that the cleanup leaves in the table. */
     assert_int_equal(status_of("statements=1"), RM_HAZARD);
     assert_int_equal(status_of("receipt=abc at=9999999999"), RM_HAZARD);
     assert_int_equal(finish(gid, true), RM_HAZARD);

@@ -540,7 +540,7 @@ TEST(test_nothing_is_done_that_the_standby_lacks)
     assert_waits(WORLD_ARGS("ROLLBACK PREPARED"), RM_UNKNOWN);
     rm_pg_find_prepared(rm, &settle, answered, NULL);
     assert_waits(WORLD_ARGS("ROLLBACK PREPARED"), RM_UNKNOWN);
-    rm_pg_commit(rm, &finish, answered, NULL); /* this proof has no level, so the check waits for replay */
+    rm_pg_commit(rm, &finish, answered, NULL); /* this evidence has no level, so the check waits for replay */
     assert_waits(WORLD_ARGS("COMMIT PREPARED ''" GID, "COMMIT PREPARED ''" GROUP "2-"), RM_UNKNOWN);
     rm_pg_commit(rm, &finish, answered, NULL);
     assert_waits(WORLD_ARGS("COMMIT PREPARED ''" GROUP "2-"), RM_UNKNOWN);

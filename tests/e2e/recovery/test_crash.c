@@ -60,7 +60,7 @@ static const struct crash_case cases[CRASH_POINT_COUNT] = {
     [CRASH_AGENT_BEFORE_PREPARE] = {KIT_REMOTE, 3},
     [CRASH_AGENT_PREPARED] = {KIT_REMOTE, 3},
     [CRASH_AGENT_VOTED] = {KIT_REMOTE, 3},
-    [CRASH_AGENT_SETTLING] = {KIT_DIRECT, 1, .lost = "client.stage_sent"},
+    [CRASH_AGENT_RESOLVING] = {KIT_DIRECT, 1, .lost = "client.stage_sent"},
     [CRASH_AGENT_BEFORE_COMMIT] = {KIT_LOGGED, 3},
     [CRASH_AGENT_COMMITTED] = {KIT_REMOTE, 3},
     [CRASH_AGENT_REPORTED] = {KIT_LOGGED, 3},
@@ -146,15 +146,15 @@ static void crash_daemon(const struct crash_case *c, const char *point, const ch
 {
     struct world_process *daemon = strncmp(point, "coord", 5) == 0 ? kit.coordinator : kit.agent[mariadb],
                          *client;
-    bool settles = c == &cases[CRASH_AGENT_SETTLING];
+    bool resolves = c == &cases[CRASH_AGENT_RESOLVING];
 
-    if (settles) /* the other agent's "no" would abort the transaction before this agent has settled */
+    if (resolves) /* the other agent's "no" would abort the transaction before this agent has resolved */
         world_process_signal(kit.agent[1], SIGSTOP);
     world_process_kill(daemon);
     world_process_start(daemon, env);
     client = start_client(c->mode, c->count != 0 ? c->count : A_FEW, NULL);
     await_crash_of_daemon(daemon, point, client, account);
-    if (settles)
+    if (resolves)
         world_process_signal(kit.agent[1], SIGCONT);
     world_process_start_ready(daemon, NULL);
     kit_hear(client, account, 4 * KIT_SETTLE_MS);

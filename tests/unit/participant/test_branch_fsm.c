@@ -113,9 +113,9 @@ TEST(test_a_decision_is_never_forgotten)
 /* In these states the branch may be prepared, perhaps since before a restart, and no decision has come. */
 TEST(test_either_decision_is_carried_out)
 {
-    static const enum agent_branch_state undecided[] = {AT_NONE,     AT_ACTIVE,   AT_DROPPING_DUPLICATE,
-                                                        AT_LOOKING,  AT_SETTLING, AT_UNSETTLED,
-                                                        AT_PREPARED, AT_REFUSED,  AT_ROLLED_BACK};
+    static const enum agent_branch_state undecided[] = {AT_NONE,     AT_ACTIVE,    AT_DROPPING_DUPLICATE,
+                                                        AT_LOOKING,  AT_RESOLVING, AT_UNRESOLVED,
+                                                        AT_PREPARED, AT_REFUSED,   AT_ROLLED_BACK};
 
     for (size_t i = 0; i < sizeof undecided / sizeof *undecided; i++) {
         const struct branch_rule *commit = branch_on(undecided[i], ON_TASK_COMMIT),
@@ -162,7 +162,7 @@ TEST(test_only_the_resource_establishes_an_outcome)
 TEST(test_a_vote_is_the_resources_answer)
 {
     for (const struct branch_rule *r = rows; r < rows_end; r++) {
-        bool votes = r->state == AT_PREPARING || r->state == AT_LOOKING || r->state == AT_SETTLING;
+        bool votes = r->state == AT_PREPARING || r->state == AT_LOOKING || r->state == AT_RESOLVING;
 
         assert_rule(r, (votes && r->event == ON_DONE) == (enters(r, AT_PREPARED) && does(r, DO_REPORT)));
         assert_rule(r, !enters(r, AT_PREPARED) || does(r, DO_REPORT) != does(r, DO_REPORT_FOUND));
@@ -212,7 +212,7 @@ TEST(test_nobody_waits_in_vain)
         if (!is_idle(r->next) || r->next == AT_ACTIVE)
             continue;
         assert_rule(r, does(r, DO_ANSWER) == (from_application || application_waits));
-        if (is_answer(r->event) && r->state != AT_ONE_PHASE && r->next != AT_UNSETTLED)
+        if (is_answer(r->event) && r->state != AT_ONE_PHASE && r->next != AT_UNRESOLVED)
             assert_rule(r, does(r, DO_REPORT | DO_REPORT_FOUND));
         if (branch_event_is_foreign(r->event) && !from_application && !is_late_vote)
             assert_rule(r, does(r, DO_REPORT | DO_REPORT_NO));
@@ -227,15 +227,15 @@ TEST(test_the_state_says_what_the_branch_is_doing)
         assert_rule(r, r->next != AT_NONE);
         assert_rule(r, does(r, DO_COMMIT) ? r->next == AT_COMMITTING : !enters(r, AT_COMMITTING));
         assert_rule(r, does(r, DO_ROLLBACK) ? r->next == AT_ROLLING_BACK : !enters(r, AT_ROLLING_BACK));
-        assert_rule(r, does(r, DO_RESOLVE_STAGED) == enters(r, AT_SETTLING));
+        assert_rule(r, does(r, DO_RESOLVE_STAGED) == enters(r, AT_RESOLVING));
         assert_rule(r, !enters(r, AT_COMMIT_PENDING) || r->event == ON_TASK_COMMIT);
         assert_rule(r, !enters(r, AT_ROLLBACK_PENDING) || (asks_for_rollback(r->event) && !is_idle(r->state)));
         assert_rule(r, !enters(r, AT_ABANDONING) || does(r, DO_ABANDON));
         assert_rule(r, !enters(r, AT_DROPPING_DUPLICATE) || r->event == ON_FOUND);
-        assert_rule(r, !enters(r, AT_UNSETTLED) || r->state == AT_SETTLING || r->event == ON_RECONNECTED);
+        assert_rule(r, !enters(r, AT_UNRESOLVED) || r->state == AT_RESOLVING || r->event == ON_RECONNECTED);
         assert_rule(r, enters(r, AT_ONE_PHASE_UNKNOWN) == (r->state == AT_ONE_PHASE && r->event == ON_UNKNOWN));
         if (r->event == ON_FOUND && branch_is_final(r->state))
-            assert_rule(r, r->next == (r->state == AT_UNSETTLED ? AT_UNSETTLED : AT_PREPARED));
+            assert_rule(r, r->next == (r->state == AT_UNRESOLVED ? AT_UNRESOLVED : AT_PREPARED));
     }
 }
 
@@ -314,8 +314,8 @@ TEST(test_reports)
     assert_int_equal(branch_report(AT_HAZARD), REPORT_HAZARD);
     assert_int_equal(branch_report(AT_COMMITTING), 0);
     assert_int_equal(branch_report(AT_LOOKING), 0);
-    assert_int_equal(branch_report(AT_SETTLING), 0);
-    assert_int_equal(branch_report(AT_UNSETTLED), 0);
+    assert_int_equal(branch_report(AT_RESOLVING), 0);
+    assert_int_equal(branch_report(AT_UNRESOLVED), 0);
     for (const struct branch_rule *r = rows; r < rows_end; r++)
         assert_rule(r, !does(r, DO_REPORT) || branch_report(r->next) != 0);
 }
@@ -335,6 +335,8 @@ TEST(test_names_and_origins)
 {
     assert_string_equal(branch_state_name(AT_NONE), "NONE");
     assert_string_equal(branch_state_name(AT_HAZARD), "HAZARD");
+    assert_string_equal(branch_state_name(AT_RESOLVING), "SETTLING");
+    assert_string_equal(branch_state_name(AT_UNRESOLVED), "UNSETTLED");
     assert_string_equal(branch_event_name(ON_TASK_PREPARE), "WORK_PREPARE");
     assert_string_equal(branch_event_name(ON_FAILED), "FAILED");
     assert_true(branch_event_is_foreign(ON_TASK_ROLLBACK));
