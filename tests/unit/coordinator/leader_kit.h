@@ -29,7 +29,7 @@ struct kit_entry {
     uint64_t proposal_id;
 };
 
-struct kit {
+struct leader_kit {
     struct leader *d;
     struct leader_options options;
     struct sender sender;  /* sender of the requests; zeroed: insecure */
@@ -50,7 +50,7 @@ struct kit {
 
 static inline void kit_on_reply(void *ctx, const struct reply_to *to, const struct wire_message *m)
 {
-    struct kit *k = ctx;
+    struct leader_kit *k = ctx;
     struct kit_reply *r = &k->replies[k->n_replies++];
 
     assert_true(k->n_replies < KIT_REPLIES);
@@ -61,7 +61,7 @@ static inline void kit_on_reply(void *ctx, const struct reply_to *to, const stru
 
 static inline void kit_on_propose(void *ctx, uint8_t *entry, size_t len, uint64_t proposal_id)
 {
-    struct kit *k = ctx;
+    struct leader_kit *k = ctx;
 
     assert_true(k->n_entries < KIT_ENTRIES);
     k->entries[k->n_entries++] = (struct kit_entry){.data = entry, .len = len, .proposal_id = proposal_id};
@@ -69,14 +69,14 @@ static inline void kit_on_propose(void *ctx, uint8_t *entry, size_t len, uint64_
 
 static inline void kit_on_gap(void *ctx, const char *resource, const char *reason)
 {
-    struct kit *k = ctx;
+    struct leader_kit *k = ctx;
 
     (void)resource;
     k->n_gaps++;
     k->gap_reason = reason;
 }
 
-static inline void kit_new_leader(struct kit *k)
+static inline void kit_new_leader(struct leader_kit *k)
 {
     const struct leader_ops ops = {
         .ctx = k, .reply = kit_on_reply, .propose = kit_on_propose, .deadlock_gap = kit_on_gap};
@@ -86,12 +86,12 @@ static inline void kit_new_leader(struct kit *k)
 
 /* Time and the log */
 
-static inline void kit_flush(struct kit *k)
+static inline void kit_flush(struct leader_kit *k)
 {
     leader_flush(k->d, k->now);
 }
 
-static inline void kit_drop_entries(struct kit *k)
+static inline void kit_drop_entries(struct leader_kit *k)
 {
     for (size_t i = 0; i < k->n_entries; i++)
         free(k->entries[i].data);
@@ -99,7 +99,7 @@ static inline void kit_drop_entries(struct kit *k)
 }
 
 /* Applies all proposed entries, including those proposed meanwhile. */
-static inline void kit_apply(struct kit *k)
+static inline void kit_apply(struct leader_kit *k)
 {
     while (k->n_entries > 0) {
         struct kit_entry e = k->entries[0];
@@ -112,7 +112,7 @@ static inline void kit_apply(struct kit *k)
     }
 }
 
-static inline void kit_turn(struct kit *k)
+static inline void kit_turn(struct leader_kit *k)
 {
     kit_flush(k);
     kit_apply(k);
@@ -120,7 +120,7 @@ static inline void kit_turn(struct kit *k)
 }
 
 /* Advances the clock in ticks of 50 ms, applying entries and sending answers after each. */
-static inline void kit_pass(struct kit *k, uint64_t ms)
+static inline void kit_pass(struct leader_kit *k, uint64_t ms)
 {
     for (uint64_t end = k->now + ms; k->now < end;) {
         k->now += 50;
@@ -131,7 +131,7 @@ static inline void kit_pass(struct kit *k, uint64_t ms)
 
 /* Requests and answers */
 
-static inline uint32_t kit_ask(struct kit *k, const struct wire_message *m)
+static inline uint32_t kit_ask(struct leader_kit *k, const struct wire_message *m)
 {
     struct reply_to from = {.len = sizeof k->asked};
     uint32_t number = ++k->asked;
@@ -142,7 +142,7 @@ static inline uint32_t kit_ask(struct kit *k, const struct wire_message *m)
 }
 
 /* Sends later requests with the key of this number, or without a key if it is 0. */
-static inline void kit_as(struct kit *k, uint8_t number, const char *name)
+static inline void kit_as(struct leader_kit *k, uint8_t number, const char *name)
 {
     k->key[0] = number;
     k->sender = number == 0 ? (struct sender){0}
@@ -151,14 +151,14 @@ static inline void kit_as(struct kit *k, uint8_t number, const char *name)
 
 static inline void kit_on_done(void *arg, int rc, enum verdict stands)
 {
-    struct kit *k = arg;
+    struct leader_kit *k = arg;
 
     assert_int_equal(stands, VERDICT_NONE);
     k->done_rc = rc;
 }
 
 /* Proposes to add a key, or to revoke it if `roles` is 0. Call kit_turn() afterwards. */
-static inline int kit_propose_key(struct kit *k, uint8_t number, const char *name, unsigned roles,
+static inline int kit_propose_key(struct leader_kit *k, uint8_t number, const char *name, unsigned roles,
                                   struct tx_error *e)
 {
     struct key_entry entry = {.key = {number}, .roles = roles, .grant = ""};
@@ -171,7 +171,7 @@ static inline int kit_propose_key(struct kit *k, uint8_t number, const char *nam
     return leader_add_key(k->d, k->now, KIT_WALL + k->now, &entry, kit_on_done, k, e);
 }
 
-static inline void kit_set_key(struct kit *k, uint8_t number, const char *name, unsigned roles)
+static inline void kit_set_key(struct leader_kit *k, uint8_t number, const char *name, unsigned roles)
 {
     struct tx_error e = {0};
 
@@ -181,7 +181,7 @@ static inline void kit_set_key(struct kit *k, uint8_t number, const char *name, 
     assert_int_equal(k->done_rc, TX_OK);
 }
 
-static inline const struct ledger_key *kit_known(const struct kit *k, uint8_t number)
+static inline const struct ledger_key *kit_known(const struct leader_kit *k, uint8_t number)
 {
     const uint8_t key[KEY_SIZE] = {number};
 
@@ -189,7 +189,7 @@ static inline const struct ledger_key *kit_known(const struct kit *k, uint8_t nu
 }
 
 /* Decodes the newest answer to request `number`. Returns false if there is none. */
-static inline bool kit_answer(struct kit *k, uint32_t number, struct wire_message *m)
+static inline bool kit_answer(struct leader_kit *k, uint32_t number, struct wire_message *m)
 {
     for (size_t i = k->n_replies; i-- > 0;) {
         const struct kit_reply *r = &k->replies[i];
@@ -202,7 +202,7 @@ static inline bool kit_answer(struct kit *k, uint32_t number, struct wire_messag
     return false;
 }
 
-static inline size_t kit_answers(const struct kit *k, uint32_t number)
+static inline size_t kit_answers(const struct leader_kit *k, uint32_t number)
 {
     size_t n = 0;
 
@@ -211,12 +211,12 @@ static inline size_t kit_answers(const struct kit *k, uint32_t number)
     return n;
 }
 
-static inline void kit_expect_silence(struct kit *k, uint32_t number)
+static inline void kit_expect_silence(struct leader_kit *k, uint32_t number)
 {
     assert_int_equal(kit_answers(k, number), 0);
 }
 
-static inline struct wire_error kit_expect_error(struct kit *k, uint32_t number, int code)
+static inline struct wire_error kit_expect_error(struct leader_kit *k, uint32_t number, int code)
 {
     struct wire_message m;
 
@@ -226,7 +226,8 @@ static inline struct wire_error kit_expect_error(struct kit *k, uint32_t number,
     return m.error;
 }
 
-static inline struct wire_decided kit_expect_decided(struct kit *k, uint32_t number, enum verdict verdict)
+static inline struct wire_decided kit_expect_decided(struct leader_kit *k, uint32_t number,
+                                                     enum verdict verdict)
 {
     struct wire_message m;
 
@@ -238,7 +239,7 @@ static inline struct wire_decided kit_expect_decided(struct kit *k, uint32_t num
 
 /* The client */
 
-static inline uint32_t kit_open(struct kit *k, uint64_t nonce)
+static inline uint32_t kit_open(struct leader_kit *k, uint64_t nonce)
 {
     struct wire_message m = {.type = WIRE_OPEN_SESSION};
 
@@ -247,7 +248,7 @@ static inline uint32_t kit_open(struct kit *k, uint64_t nonce)
     return kit_ask(k, &m);
 }
 
-static inline uint64_t kit_session(struct kit *k, uint64_t nonce)
+static inline uint64_t kit_session(struct leader_kit *k, uint64_t nonce)
 {
     uint32_t number = kit_open(k, nonce);
     struct wire_message m;
@@ -259,7 +260,7 @@ static inline uint64_t kit_session(struct kit *k, uint64_t nonce)
     return m.session.session;
 }
 
-static inline struct txid kit_id(const struct kit *k, uint64_t sequence)
+static inline struct txid kit_id(const struct leader_kit *k, uint64_t sequence)
 {
     return (struct txid){.group = KIT_GROUP, .session = k->session, .sequence = sequence, .nonce = k->nonce};
 }
@@ -273,8 +274,8 @@ static const struct branch_ref kit_mixed[] = {{.number = 1, .kind = BRANCH_DIREC
                                               {.number = 2, .kind = BRANCH_REMOTE, .resource = "bank_b"}};
 
 /* Asks for a decision about two branches. */
-static inline uint32_t kit_decide(struct kit *k, uint64_t sequence, enum verdict verdict, enum wire_wait wait,
-                                  const struct branch_ref *branches)
+static inline uint32_t kit_decide(struct leader_kit *k, uint64_t sequence, enum verdict verdict,
+                                  enum wire_wait wait, const struct branch_ref *branches)
 {
     struct wire_message m = {.type = WIRE_DECIDE};
 
@@ -286,7 +287,7 @@ static inline uint32_t kit_decide(struct kit *k, uint64_t sequence, enum verdict
     return kit_ask(k, &m);
 }
 
-static inline uint32_t kit_beat(struct kit *k, enum wire_type type, const struct range *acknowledged,
+static inline uint32_t kit_beat(struct leader_kit *k, enum wire_type type, const struct range *acknowledged,
                                 const struct range *resolved)
 {
     struct wire_message m = {.type = type};
@@ -299,7 +300,7 @@ static inline uint32_t kit_beat(struct kit *k, enum wire_type type, const struct
     return kit_ask(k, &m);
 }
 
-static inline uint32_t kit_outcome(struct kit *k, uint64_t sequence)
+static inline uint32_t kit_outcome(struct leader_kit *k, uint64_t sequence)
 {
     struct wire_message m = {.type = WIRE_OUTCOME};
 
@@ -307,7 +308,7 @@ static inline uint32_t kit_outcome(struct kit *k, uint64_t sequence)
     return kit_ask(k, &m);
 }
 
-static inline void kit_expect_outcome(struct kit *k, uint64_t sequence, enum tx_outcome outcome)
+static inline void kit_expect_outcome(struct leader_kit *k, uint64_t sequence, enum tx_outcome outcome)
 {
     uint32_t number = kit_outcome(k, sequence);
     struct wire_message m;
@@ -322,7 +323,7 @@ static inline void kit_expect_outcome(struct kit *k, uint64_t sequence, enum tx_
 static const struct wire_resource kit_resources[] = {{.name = "bank_a", .kind = "postgresql", .up = 1},
                                                      {.name = "bank_b", .kind = "postgresql", .up = 1}};
 
-static inline uint32_t kit_pull_as(struct kit *k, const char *name, uint64_t instance, bool introduce,
+static inline uint32_t kit_pull_as(struct leader_kit *k, const char *name, uint64_t instance, bool introduce,
                                    const struct wire_report *reports, size_t n)
 {
     struct wire_message m = {.type = WIRE_PULL};
@@ -338,19 +339,20 @@ static inline uint32_t kit_pull_as(struct kit *k, const char *name, uint64_t ins
     return kit_ask(k, &m);
 }
 
-static inline uint32_t kit_pull(struct kit *k, const struct wire_report *reports, size_t n)
+static inline uint32_t kit_pull(struct leader_kit *k, const struct wire_report *reports, size_t n)
 {
     return kit_pull_as(k, "agent-a", 1, false, reports, n);
 }
 
 /* Introduces the agent. */
-static inline void kit_agent(struct kit *k)
+static inline void kit_agent(struct leader_kit *k)
 {
     (void)kit_pull_as(k, "agent-a", 1, true, NULL, 0);
     kit_turn(k);
 }
 
-static inline uint32_t kit_report(struct kit *k, uint64_t sequence, uint16_t branch, enum report_kind kind)
+static inline uint32_t kit_report(struct leader_kit *k, uint64_t sequence, uint16_t branch,
+                                  enum report_kind kind)
 {
     struct wire_report r = {.kind = (uint8_t)kind,
                             .id = kit_id(k, sequence),
@@ -362,7 +364,7 @@ static inline uint32_t kit_report(struct kit *k, uint64_t sequence, uint16_t bra
     return kit_pull(k, &r, 1);
 }
 
-static inline uint32_t kit_found(struct kit *k, uint64_t sequence, uint16_t branch, uint64_t age_ms)
+static inline uint32_t kit_found(struct leader_kit *k, uint64_t sequence, uint16_t branch, uint64_t age_ms)
 {
     struct wire_report r = {.kind = REPORT_FOUND,
                             .id = kit_id(k, sequence),
@@ -374,7 +376,7 @@ static inline uint32_t kit_found(struct kit *k, uint64_t sequence, uint16_t bran
 }
 
 /* Returns the newest work item of this kind for the branch among the answers to `pull`, or NULL. */
-static inline const struct wire_task *kit_work(struct kit *k, uint32_t pull, enum task_kind kind,
+static inline const struct wire_task *kit_work(struct leader_kit *k, uint32_t pull, enum task_kind kind,
                                                uint16_t branch)
 {
     static struct wire_message m;
@@ -394,7 +396,7 @@ static inline const struct wire_task *kit_work(struct kit *k, uint32_t pull, enu
     return NULL;
 }
 
-static inline void kit_expect_work(struct kit *k, uint32_t pull, enum task_kind kind, uint16_t branch)
+static inline void kit_expect_work(struct leader_kit *k, uint32_t pull, enum task_kind kind, uint16_t branch)
 {
     assert_non_null(kit_work(k, pull, kind, branch));
 }
@@ -402,7 +404,7 @@ static inline void kit_expect_work(struct kit *k, uint32_t pull, enum task_kind 
 /* Set-up and teardown */
 
 /* Replaces the leader by a new one that has only the ledger. */
-static inline void kit_fail_over(struct kit *k)
+static inline void kit_fail_over(struct leader_kit *k)
 {
     struct buf state;
 
@@ -417,7 +419,7 @@ static inline void kit_fail_over(struct kit *k)
 }
 
 /* Replaces the group by a new one, restored from a backup of the current ledger. */
-static inline void kit_begin_anew(struct kit *k)
+static inline void kit_begin_anew(struct leader_kit *k)
 {
     struct record r = {.type = RECORD_RESTORE, .at_ms = KIT_WALL};
     struct buf state, entry;
@@ -439,16 +441,16 @@ static inline void kit_begin_anew(struct kit *k)
     leader_set_role(k->d, k->now, KIT_WALL + k->now, true, KIT_NODE);
 }
 
-static inline void kit_forget_replies(struct kit *k)
+static inline void kit_forget_replies(struct leader_kit *k)
 {
     for (size_t i = 0; i < k->n_replies; i++)
         buf_release(&k->replies[i].bytes);
     k->n_replies = 0;
 }
 
-static inline struct kit *kit_bare(const struct leader_options *options)
+static inline struct leader_kit *kit_bare(const struct leader_options *options)
 {
-    struct kit *k = calloc(1, sizeof *k);
+    struct leader_kit *k = calloc(1, sizeof *k);
 
     assert_non_null(k);
     k->now = 1000;
@@ -460,9 +462,9 @@ static inline struct kit *kit_bare(const struct leader_options *options)
 }
 
 /* A leader with one agent of bank_a and bank_b, and one session. */
-static inline struct kit *kit_new(const struct leader_options *options)
+static inline struct leader_kit *kit_new(const struct leader_options *options)
 {
-    struct kit *k = kit_bare(options);
+    struct leader_kit *k = kit_bare(options);
 
     kit_agent(k);
     k->nonce = KIT_NONCE;
@@ -470,7 +472,7 @@ static inline struct kit *kit_new(const struct leader_options *options)
     return k;
 }
 
-static inline void kit_free(struct kit *k)
+static inline void kit_free(struct leader_kit *k)
 {
     leader_free(k->d);
     kit_drop_entries(k);

@@ -13,24 +13,24 @@
 
 enum { GROUP = 0x6001 };
 
-struct kit {
+struct ledger_kit {
     struct ledger *l;
     uint64_t index;
     struct ledger_result result; /* of the last record */
 };
 
-static inline void kit_init(struct kit *k)
+static inline void kit_init(struct ledger_kit *k)
 {
-    *k = (struct kit){.l = ledger_new(GROUP)};
+    *k = (struct ledger_kit){.l = ledger_new(GROUP)};
     assert_non_null(k->l);
 }
 
-static inline void kit_release(struct kit *k)
+static inline void kit_release(struct ledger_kit *k)
 {
     ledger_free(k->l);
 }
 
-static inline void kit_apply(struct kit *k, struct record r)
+static inline void kit_apply(struct ledger_kit *k, struct record r)
 {
     static struct record_reader reader;
     struct record read;
@@ -51,26 +51,27 @@ static inline void kit_apply(struct kit *k, struct record r)
 }
 
 /* `owner` is the number of a key, as in kit_key(), or 0 for a session without an owner. */
-static inline uint64_t kit_open_as(struct kit *k, uint64_t nonce, uint8_t owner)
+static inline uint64_t kit_open_as(struct ledger_kit *k, uint64_t nonce, uint8_t owner)
 {
     kit_apply(k, (struct record){.type = RECORD_OPEN_SESSION,
                                  .open_session = {nonce, 30000, 60000, "application", {owner}}});
     return k->result.session;
 }
 
-static inline uint64_t kit_open(struct kit *k, uint64_t nonce)
+static inline uint64_t kit_open(struct ledger_kit *k, uint64_t nonce)
 {
     return kit_open_as(k, nonce, 0);
 }
 
 /* Applies ADD_KEY, or REVOKE_KEY if `roles` is 0. */
-static inline void kit_key(struct kit *k, uint8_t number, const char *name, unsigned roles, const char *grant)
+static inline void kit_key(struct ledger_kit *k, uint8_t number, const char *name, unsigned roles,
+                           const char *grant)
 {
     kit_apply(k, (struct record){.type = roles != 0 ? RECORD_ADD_KEY : RECORD_REVOKE_KEY,
                                  .key = {{number}, name, (uint8_t)roles, grant}});
 }
 
-static inline const struct ledger_key *kit_known(const struct kit *k, uint8_t number)
+static inline const struct ledger_key *kit_known(const struct ledger_kit *k, uint8_t number)
 {
     const uint8_t key[KEY_SIZE] = {number};
 
@@ -78,12 +79,12 @@ static inline const struct ledger_key *kit_known(const struct kit *k, uint8_t nu
 }
 
 /* Applies a record without a body: CLOSE, EXPIRE or DROP of a session, END or FORGET of a transaction. */
-static inline void kit_do(struct kit *k, enum record_type type, uint64_t session, uint64_t sequence)
+static inline void kit_do(struct ledger_kit *k, enum record_type type, uint64_t session, uint64_t sequence)
 {
     kit_apply(k, (struct record){.type = type, .session = session, .sequence = sequence});
 }
 
-static inline void kit_decide(struct kit *k, uint64_t session, uint64_t sequence, enum verdict verdict,
+static inline void kit_decide(struct ledger_kit *k, uint64_t session, uint64_t sequence, enum verdict verdict,
                               enum origin origin, size_t n_branches)
 {
     static const struct branch_ref branches[] = {
@@ -103,14 +104,14 @@ static inline void kit_decide(struct kit *k, uint64_t session, uint64_t sequence
                                             .branches = verdict == VERDICT_STAGED ? staged : branches}});
 }
 
-static inline void kit_acknowledge(struct kit *k, uint64_t session, uint64_t from, uint64_t to)
+static inline void kit_acknowledge(struct ledger_kit *k, uint64_t session, uint64_t from, uint64_t to)
 {
     const struct range range = {from, to};
 
     kit_apply(k, (struct record){.type = RECORD_ACKNOWLEDGE, .session = session, .acknowledge = {1, &range}});
 }
 
-static inline void kit_heuristic(struct kit *k, uint64_t session, uint64_t sequence, uint16_t branch,
+static inline void kit_heuristic(struct ledger_kit *k, uint64_t session, uint64_t sequence, uint16_t branch,
                                  enum heuristic kind)
 {
     kit_apply(
@@ -120,24 +121,24 @@ static inline void kit_heuristic(struct kit *k, uint64_t session, uint64_t seque
                            .heuristic = {branch, (uint8_t)kind, branch == 2 ? "bank_b" : "bank_a", "by hand"}});
 }
 
-static inline void kit_resource(struct kit *k, enum record_type type, const char *name, const char *kind)
+static inline void kit_resource(struct ledger_kit *k, enum record_type type, const char *name, const char *kind)
 {
     kit_apply(k, (struct record){.type = type, .resource = {.name = name, .kind = kind}});
 }
 
 /* Applies DECLARE_RESOURCE, or ALTER_RESOURCE if `kind` is NULL. */
-static inline void kit_declare(struct kit *k, const char *name, const char *kind, const char *settings)
+static inline void kit_declare(struct ledger_kit *k, const char *name, const char *kind, const char *settings)
 {
     kit_apply(k, (struct record){.type = kind != NULL ? RECORD_DECLARE_RESOURCE : RECORD_ALTER_RESOURCE,
                                  .resource = {name, kind, settings}});
 }
 
-static inline void kit_node(struct kit *k, enum record_type type, uint64_t id, const char *address)
+static inline void kit_node(struct ledger_kit *k, enum record_type type, uint64_t id, const char *address)
 {
     kit_apply(k, (struct record){.type = type, .node = {id, address}});
 }
 
-static inline struct ledger_counts kit_counts(const struct kit *k)
+static inline struct ledger_counts kit_counts(const struct ledger_kit *k)
 {
     struct ledger_counts counts;
 
@@ -162,7 +163,7 @@ static inline void kit_assert_same(const struct ledger *a, const struct ledger *
 }
 
 /* Replaces the ledger by one restored from its snapshot, and checks that the two are equal. */
-static inline void kit_restore(struct kit *k)
+static inline void kit_restore(struct ledger_kit *k)
 {
     struct ledger *fresh = ledger_new(GROUP);
     struct buf snapshot;

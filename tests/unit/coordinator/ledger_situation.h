@@ -11,7 +11,7 @@ enum { NONCE = 7 };
 /* Each letter stands for a record about session 1 or its transaction 1. */
 static const char events[] = "oxcdCAaPpkermzRfSIit";
 
-static inline void event(struct kit *k, char letter)
+static inline void event(struct ledger_kit *k, char letter)
 {
     switch (letter) {
     case 'o': /* the client repeats this request until it is answered */
@@ -87,7 +87,7 @@ static inline void event(struct kit *k, char letter)
  *   answers  of ledger_branch_status() and ledger_outcome(): c(ommit) a(bort) o(pen) s(taged) f(orgotten)
  *            x (foreign)
  */
-static inline void describe(const struct kit *k, char out[32])
+static inline void describe(const struct ledger_kit *k, char out[32])
 {
     static const char standings[] = "caosfx", states[] = "ocx", over_states[] = "?CX", heuristics[] = " mrz";
     const struct txid id = {GROUP, 1, 1, NONCE};
@@ -113,13 +113,13 @@ static inline void describe(const struct kit *k, char out[32])
 }
 
 /* Writes the result of a DECIDE: the verdict C, A, S or N(one), then 1 if it came first, and F if fenced. */
-static inline void describe_result(const struct kit *k, char out[8])
+static inline void describe_result(const struct ledger_kit *k, char out[8])
 {
     snprintf(out, 8, "%c%s%s", "NCAS"[k->result.verdict], k -> result.first ? "1" : "",
              k->result.fenced ? "F" : "");
 }
 
-static inline void situation(struct kit *k, const char *script)
+static inline void situation(struct ledger_kit *k, const char *script)
 {
     kit_init(k);
     for (; *script != '\0'; script++)
@@ -148,7 +148,7 @@ static inline bool row_entry(const struct row *row, char letter, char out[64])
 static inline void assert_event(const struct row *row, char letter, bool restore)
 {
     char entry[64] = "", expected[32], answer[8] = "", got[32], got_answer[8];
-    struct kit k;
+    struct ledger_kit k;
 
     if (!row_entry(row, letter, entry) || sscanf(entry, "=%31[^>]", expected) != 1)
         snprintf(expected, sizeof expected, "%s", row->before);
@@ -169,7 +169,7 @@ static inline void assert_event(const struct row *row, char letter, bool restore
 /* Checks the row's initial state and the state after each record, with and without a snapshot in between. */
 static inline void assert_row(const struct row *row)
 {
-    struct kit k;
+    struct ledger_kit k;
     char got[32];
 
     situation(&k, row->script);
@@ -186,7 +186,7 @@ static inline void assert_row(const struct row *row)
 static inline void assert_twice(const struct row *row)
 {
     for (const char *letter = events; *letter != '\0'; letter++) {
-        struct kit once, twice;
+        struct ledger_kit once, twice;
 
         situation(&once, row->script);
         event(&once, *letter);

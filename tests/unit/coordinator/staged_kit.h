@@ -12,7 +12,8 @@ static const struct branch_ref prepared[] = {
     {.number = 1, .kind = BRANCH_DIRECT, .resource = "bank_a", .evidence = "xid=5"},
     {.number = 2, .kind = BRANCH_DIRECT, .resource = "bank_b", .evidence = "xid=6"}};
 
-static inline uint32_t ask(struct kit *k, enum verdict verdict, const struct branch_ref *branches, size_t n)
+static inline uint32_t ask(struct leader_kit *k, enum verdict verdict, const struct branch_ref *branches,
+                           size_t n)
 {
     struct wire_message m = {.type = WIRE_DECIDE};
 
@@ -25,22 +26,22 @@ static inline uint32_t ask(struct kit *k, enum verdict verdict, const struct bra
     return kit_ask(k, &m);
 }
 
-static inline uint32_t stage(struct kit *k)
+static inline uint32_t stage(struct leader_kit *k)
 {
     return ask(k, VERDICT_STAGED, working, 2);
 }
 
-static inline uint32_t commit(struct kit *k)
+static inline uint32_t commit(struct leader_kit *k)
 {
     return ask(k, VERDICT_COMMIT, prepared, 2);
 }
 
-static inline const struct decision *record_of(const struct kit *k)
+static inline const struct decision *record_of(const struct leader_kit *k)
 {
     return ledger_decision(leader_ledger(k->d), k->session, 1);
 }
 
-static inline void expect_record(const struct kit *k, enum verdict verdict, enum origin origin)
+static inline void expect_record(const struct leader_kit *k, enum verdict verdict, enum origin origin)
 {
     assert_non_null(record_of(k));
     assert_int_equal(record_of(k)->verdict, verdict);
@@ -48,9 +49,9 @@ static inline void expect_record(const struct kit *k, enum verdict verdict, enum
 }
 
 /* A leader at which transaction 1 is staged. */
-static inline struct kit *staged(void)
+static inline struct leader_kit *staged(void)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     uint32_t asked = stage(k);
 
     kit_turn(k);
@@ -60,7 +61,7 @@ static inline struct kit *staged(void)
 }
 
 /* Lets time pass while the client sends heartbeats and the agent pulls. Returns the last PULL. */
-static inline uint32_t live(struct kit *k, uint64_t ms)
+static inline uint32_t live(struct leader_kit *k, uint64_t ms)
 {
     uint32_t pull = 0;
 
@@ -73,7 +74,7 @@ static inline uint32_t live(struct kit *k, uint64_t ms)
 }
 
 /* Closes the client's session, so that agents inspect the staged transaction. Returns the waiting PULL. */
-static inline uint32_t doubted(struct kit *k)
+static inline uint32_t doubted(struct leader_kit *k)
 {
     uint32_t pull = kit_pull(k, NULL, 0);
 
@@ -83,7 +84,7 @@ static inline uint32_t doubted(struct kit *k)
     return pull;
 }
 
-static inline void finish(struct kit *k, enum report_kind kind)
+static inline void finish(struct leader_kit *k, enum report_kind kind)
 {
     (void)kit_report(k, 1, 1, kind);
     (void)kit_report(k, 1, 2, kind);

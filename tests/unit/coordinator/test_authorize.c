@@ -10,7 +10,7 @@ enum { SHOP = 1, SHOP_TOO, WEB, AGENT, ALL, OPS, EYE, NODE, BOTH, GONE, IN_FILE,
 /* Sessions as set_up() opens them. */
 enum { OF_SHOP = 1, OF_WEB, OF_NOBODY, OF_STRANGER, NO_SESSION };
 
-static struct kit k;
+static struct ledger_kit k;
 static struct key_entry file_entries[] = {{.key = {IN_FILE}, .roles = ROLE_CLIENT, .name = "filed"},
                                           {.key = {GONE}, .roles = ROLE_OPERATOR, .name = "gone"},
                                           {.key = {SHOP}, .roles = ROLE_OPERATOR, .name = "shop"}};

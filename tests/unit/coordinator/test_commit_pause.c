@@ -1,11 +1,11 @@
-/* test_commit_pause: the leader holds back commits for restore points and snapshots. */
+/* test_commit_pause: the leader pauses commits for restore points and snapshots. */
 #include "coordinator/leader/pause/commit_pause.h"
 #include "tests/lib/test.h"
 #include "tests/unit/coordinator/staged_kit.h"
 
 enum { NO_EVENT = -1 };
 
-struct watched_hold {
+struct watched_pause {
     uint64_t id;
     int event;
     struct tx_error error;
@@ -13,7 +13,7 @@ struct watched_hold {
 
 static void on_event(void *arg, enum commit_pause_event event, const struct tx_error *e)
 {
-    struct watched_hold *w = arg;
+    struct watched_pause *w = arg;
 
     assert_true(w->event == NO_EVENT || w->event == PAUSE_READY);
     w->event = (int)event;
@@ -21,45 +21,45 @@ static void on_event(void *arg, enum commit_pause_event event, const struct tx_e
         w->error = *e;
 }
 
-/* A NULL `resource` holds all resources. */
-static void hold(struct kit *k, struct watched_hold *w, enum commit_pause_strength strength,
-                 const char *resource)
+/* A NULL `resource` pauses all resources. */
+static void begin_pause(struct leader_kit *k, struct watched_pause *w, enum commit_pause_strength strength,
+                        const char *resource)
 {
     const struct commit_pause_request request = {strength, 0, resource != NULL, &resource, on_event, w};
 
-    *w = (struct watched_hold){.event = NO_EVENT};
+    *w = (struct watched_pause){.event = NO_EVENT};
     assert_int_equal(commit_pause_begin(k->d, k->now, &request, &w->id, NULL), TX_OK);
 }
 
-static void expect_event(struct kit *k, const struct watched_hold *w, int event)
+static void expect_event(struct leader_kit *k, const struct watched_pause *w, int event)
 {
     kit_turn(k);
     assert_int_equal(w->event, event);
 }
 
-static struct kit *held(struct watched_hold *w)
+static struct leader_kit *paused(struct watched_pause *w)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
 
-    hold(k, w, PAUSE_APPLIED, NULL);
+    begin_pause(k, w, PAUSE_APPLIED, NULL);
     expect_event(k, w, PAUSE_READY);
     return k;
 }
 
-static uint32_t ask_commit(struct kit *k, uint64_t sequence)
+static uint32_t ask_commit(struct leader_kit *k, uint64_t sequence)
 {
     return kit_decide(k, sequence, VERDICT_COMMIT, WAIT_DECIDED, kit_direct);
 }
 
-static void report_resolved(struct kit *k, uint64_t sequence)
+static void report_resolved(struct leader_kit *k, uint64_t sequence)
 {
     (void)kit_ask(k, &(struct wire_message){WIRE_RESOLVED, .outcome = {kit_id(k, sequence)}});
 }
 
 TEST(test_commits_and_stages_wait_but_aborts_do_not)
 {
-    struct watched_hold w;
-    struct kit *k = held(&w);
+    struct watched_pause w;
+    struct leader_kit *k = paused(&w);
     uint32_t staging = stage(k), asked = ask_commit(k, 2);
     uint32_t aborted = kit_decide(k, 3, VERDICT_ABORT, WAIT_DECIDED, kit_direct);
 
@@ -76,11 +76,11 @@ TEST(test_commits_and_stages_wait_but_aborts_do_not)
 
 TEST(test_earlier_proposals_are_applied_first)
 {
-    struct kit *k = kit_new(NULL);
-    struct watched_hold w;
+    struct leader_kit *k = kit_new(NULL);
+    struct watched_pause w;
 
     (void)ask_commit(k, 1);
-    hold(k, &w, PAUSE_APPLIED, NULL);
+    begin_pause(k, &w, PAUSE_APPLIED, NULL);
     kit_flush(k);
     kit_flush(k);
     assert_int_equal(w.event, NO_EVENT);
@@ -91,8 +91,8 @@ TEST(test_earlier_proposals_are_applied_first)
 
 TEST(test_the_fence_hits_a_kept_commit)
 {
-    struct watched_hold w;
-    struct kit *k = held(&w);
+    struct watched_pause w;
+    struct leader_kit *k = paused(&w);
 
     (void)ask_commit(k, 1);
     (void)kit_beat(k, WIRE_CLOSE_SESSION, NULL, NULL);
@@ -106,8 +106,8 @@ TEST(test_the_fence_hits_a_kept_commit)
 TEST(test_a_deposed_leader_confirms_nothing)
 {
     for (int knows = 0; knows < 2; knows++) {
-        struct watched_hold w;
-        struct kit *k = held(&w);
+        struct watched_pause w;
+        struct leader_kit *k = paused(&w);
 
         commit_pause_release(k->d, w.id);
         kit_flush(k);
@@ -126,12 +126,12 @@ TEST(test_a_deposed_leader_confirms_nothing)
 
 TEST(test_commits_get_half_of_the_time)
 {
-    struct watched_hold first, second, third;
-    struct kit *k = held(&first);
+    struct watched_pause first, second, third;
+    struct leader_kit *k = paused(&first);
     uint32_t asked = ask_commit(k, 1);
 
-    hold(k, &second, PAUSE_APPLIED, NULL);
-    hold(k, &third, PAUSE_APPLIED, NULL);
+    begin_pause(k, &second, PAUSE_APPLIED, NULL);
+    begin_pause(k, &third, PAUSE_APPLIED, NULL);
     kit_pass(k, PAUSE_DEFAULT_MS);
     assert_int_equal(first.error.code, TX_ETIMEOUT);
     kit_expect_decided(k, asked, VERDICT_COMMIT);
@@ -146,10 +146,10 @@ TEST(test_commits_get_half_of_the_time)
     kit_free(k);
 }
 
-TEST(test_an_operators_commit_ends_the_hold)
+TEST(test_an_operators_commit_ends_the_pause)
 {
-    struct watched_hold w;
-    struct kit *k = held(&w);
+    struct watched_pause w;
+    struct leader_kit *k = paused(&w);
     const struct txid id = kit_id(k, 1);
 
     (void)kit_found(k, 1, 1, 10);
@@ -161,14 +161,14 @@ TEST(test_an_operators_commit_ends_the_hold)
 }
 
 /* Transaction 1 was decided before the snapshot, 2 after it. */
-static struct kit *waiting_for_the_second(struct watched_hold *w)
+static struct leader_kit *waiting_for_the_second(struct watched_pause *w)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     uint32_t asked;
 
     (void)ask_commit(k, 1);
     kit_turn(k);
-    hold(k, w, PAUSE_FINISHED, "bank_b");
+    begin_pause(k, w, PAUSE_FINISHED, "bank_b");
     kit_pass(k, 150);
     asked = ask_commit(k, 2);
     kit_turn(k);
@@ -180,8 +180,8 @@ static struct kit *waiting_for_the_second(struct watched_hold *w)
 
 TEST(test_lazy_reports_pause_no_commits)
 {
-    struct watched_hold w;
-    struct kit *k = waiting_for_the_second(&w);
+    struct watched_pause w;
+    struct leader_kit *k = waiting_for_the_second(&w);
 
     report_resolved(k, 2);
     expect_event(k, &w, PAUSE_READY);
@@ -190,8 +190,8 @@ TEST(test_lazy_reports_pause_no_commits)
 
 TEST(test_agents_take_over_from_a_silent_client)
 {
-    struct watched_hold w;
-    struct kit *k = waiting_for_the_second(&w);
+    struct watched_pause w;
+    struct leader_kit *k = waiting_for_the_second(&w);
     uint32_t pull = kit_pull(k, NULL, 0);
 
     kit_pass(k, 100);
@@ -203,14 +203,14 @@ TEST(test_agents_take_over_from_a_silent_client)
 
 TEST(test_a_stuck_branch_concerns_only_its_resource)
 {
-    struct kit *k = kit_new(NULL);
-    struct watched_hold stuck, other;
+    struct leader_kit *k = kit_new(NULL);
+    struct watched_pause stuck, other;
     uint32_t asked;
 
     (void)ask_commit(k, 1);
     kit_turn(k);
-    hold(k, &stuck, PAUSE_FINISHED, "bank_b");
-    hold(k, &other, PAUSE_FINISHED, "bank_c");
+    begin_pause(k, &stuck, PAUSE_FINISHED, "bank_b");
+    begin_pause(k, &other, PAUSE_FINISHED, "bank_c");
     expect_event(k, &other, PAUSE_READY);
     asked = ask_commit(k, 2);
     kit_turn(k);
@@ -222,13 +222,13 @@ TEST(test_a_stuck_branch_concerns_only_its_resource)
 
 TEST(test_only_a_snapshot_lets_staged_ones_commit)
 {
-    struct kit *k = kit_new(NULL);
-    struct watched_hold point, snapshot;
+    struct leader_kit *k = kit_new(NULL);
+    struct watched_pause point, snapshot;
     uint32_t asked;
 
     (void)stage(k);
-    hold(k, &point, PAUSE_APPLIED, NULL);
-    hold(k, &snapshot, PAUSE_FINISHED, NULL);
+    begin_pause(k, &point, PAUSE_APPLIED, NULL);
+    begin_pause(k, &snapshot, PAUSE_FINISHED, NULL);
     expect_event(k, &point, PAUSE_READY);
     asked = commit(k);
     kit_turn(k);
@@ -243,8 +243,8 @@ TEST(test_only_a_snapshot_lets_staged_ones_commit)
 
 /* Clients */
 
-/* A NULL `resource` ends the hold. */
-static uint32_t ask_hold(struct kit *k, uint64_t token, uint64_t index, const char *resource)
+/* A NULL `resource` ends the pause. */
+static uint32_t ask_pause(struct leader_kit *k, uint64_t token, uint64_t index, const char *resource)
 {
     uint32_t asked =
         kit_ask(k, &(struct wire_message){WIRE_PAUSE, .pause = {token, index, resource != NULL, &resource}});
@@ -253,7 +253,7 @@ static uint32_t ask_hold(struct kit *k, uint64_t token, uint64_t index, const ch
     return asked;
 }
 
-static uint64_t expect_held(struct kit *k, uint32_t asked, int code)
+static uint64_t expect_paused(struct leader_kit *k, uint32_t asked, int code)
 {
     struct wire_message m = {0};
 
@@ -265,48 +265,48 @@ static uint64_t expect_held(struct kit *k, uint32_t asked, int code)
 
 TEST(test_duplicates_change_nothing)
 {
-    struct kit *k = kit_new(NULL);
-    uint64_t index = expect_held(k, ask_hold(k, 7, 0, "bank_a"), TX_OK);
+    struct leader_kit *k = kit_new(NULL);
+    uint64_t index = expect_paused(k, ask_pause(k, 7, 0, "bank_a"), TX_OK);
     uint32_t asked;
 
-    assert_int_equal(expect_held(k, ask_hold(k, 7, 0, "bank_a"), TX_OK), index);
-    expect_held(k, ask_hold(k, 7, index, NULL), TX_OK);
-    expect_held(k, ask_hold(k, 7, index, NULL), TX_OK);
-    (void)ask_hold(k, 7, 0, "bank_a");
+    assert_int_equal(expect_paused(k, ask_pause(k, 7, 0, "bank_a"), TX_OK), index);
+    expect_paused(k, ask_pause(k, 7, index, NULL), TX_OK);
+    expect_paused(k, ask_pause(k, 7, index, NULL), TX_OK);
+    (void)ask_pause(k, 7, 0, "bank_a");
     asked = ask_commit(k, 1);
     kit_turn(k);
     kit_expect_decided(k, asked, VERDICT_COMMIT);
     kit_free(k);
 }
 
-TEST(test_a_broken_hold_is_not_confirmed)
+TEST(test_a_broken_pause_is_not_confirmed)
 {
-    struct kit *k = kit_new(NULL);
-    uint64_t index = expect_held(k, ask_hold(k, 7, 0, "bank_a"), TX_OK);
+    struct leader_kit *k = kit_new(NULL);
+    uint64_t index = expect_paused(k, ask_pause(k, 7, 0, "bank_a"), TX_OK);
 
     kit_pass(k, PAUSE_DEFAULT_MS);
-    expect_held(k, ask_hold(k, 7, index, NULL), TX_ETIMEOUT);
+    expect_paused(k, ask_pause(k, 7, index, NULL), TX_ETIMEOUT);
     kit_fail_over(k);
-    expect_held(k, ask_hold(k, 7, index, NULL), TX_ENOTLEADER);
-    expect_held(k, ask_hold(k, 7, 0, "bank_a"), TX_OK); /* a late duplicate */
-    expect_held(k, ask_hold(k, 7, index, NULL), TX_ENOTLEADER);
+    expect_paused(k, ask_pause(k, 7, index, NULL), TX_ENOTLEADER);
+    expect_paused(k, ask_pause(k, 7, 0, "bank_a"), TX_OK); /* a late duplicate */
+    expect_paused(k, ask_pause(k, 7, index, NULL), TX_ENOTLEADER);
     kit_free(k);
 }
 
 TEST(test_refusals)
 {
-    struct kit *k = kit_new(&(struct leader_options){.snapshot_clients = "audit,reports"});
-    struct watched_hold w;
+    struct leader_kit *k = kit_new(&(struct leader_options){.snapshot_clients = "audit,reports"});
+    struct watched_pause w;
 
     kit_as(k, 1, "shop");
     assert_non_null(
-        strstr(kit_expect_error(k, ask_hold(k, 1, 0, "bank_a"), TX_EDENIED).text, "snapshot_clients"));
+        strstr(kit_expect_error(k, ask_pause(k, 1, 0, "bank_a"), TX_EDENIED).text, "snapshot_clients"));
     kit_as(k, 2, "reports");
-    kit_expect_error(k, ask_hold(k, 1, 0, "bank_x"), TX_ENOTFOUND);
+    kit_expect_error(k, ask_pause(k, 1, 0, "bank_x"), TX_ENOTFOUND);
     for (uint64_t token = 1; token <= PAUSE_LIMIT / 2; token++)
-        (void)ask_hold(k, token, 0, "bank_a");
-    kit_expect_error(k, ask_hold(k, PAUSE_LIMIT, 0, "bank_a"), TX_EBUSY);
-    hold(k, &w, PAUSE_APPLIED, NULL);
+        (void)ask_pause(k, token, 0, "bank_a");
+    kit_expect_error(k, ask_pause(k, PAUSE_LIMIT, 0, "bank_a"), TX_EBUSY);
+    begin_pause(k, &w, PAUSE_APPLIED, NULL);
     assert_int_equal(commit_pause_begin(k->d, k->now,
                                         &(struct commit_pause_request){.limit_ms = PAUSE_MOST_MS + 1}, &w.id,
                                         NULL),

@@ -13,7 +13,7 @@ enum { TXNS = 3, STEP_MS = 50, LONG_MS = 4000 };
 #define WAIT(backend, holders) "{\"backend\":" #backend ",\"statement\":#,\"holders\":\"" holders "\"}"
 
 static struct scene {
-    struct kit *k;
+    struct leader_kit *k;
     struct open_txns open_txns;
     struct open_txn_entry txn[TXNS];
     struct open_txns_branch branch[TXNS][2];
@@ -293,7 +293,7 @@ TEST(another_is_chosen_if_cancelling_fails)
 /* Hides the kit during the failover, because it cannot be freed if the failover fails halfway. */
 static void fail_over(void)
 {
-    struct kit *k = s.k;
+    struct leader_kit *k = s.k;
 
     s.k = NULL;
     kit_fail_over(k);

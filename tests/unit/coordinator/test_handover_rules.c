@@ -122,7 +122,7 @@ TEST(test_a_cut_or_oversized_bid_is_refused)
  * and agents that it lists in a lasting report. */
 static struct reach_stranded keep_asking(struct wire_message m, uint64_t pause_ms, uint64_t connection_ms)
 {
-    struct kit *k = kit_bare(NULL);
+    struct leader_kit *k = kit_bare(NULL);
     struct reach_stranded list, most = {0};
 
     leader_set_role(k->d, k->now, KIT_WALL, false, 2);
@@ -158,7 +158,7 @@ TEST(test_short_idle_and_foreign_senders_do_not_count)
 
 TEST(test_a_program_that_awaits_a_slow_answer_is_not_stranded)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     const struct reach_stranded list = {.n_programs = 1, .sessions = {k->session}};
     struct reach_tally t;
 
@@ -176,7 +176,7 @@ TEST(test_a_program_that_awaits_a_slow_answer_is_not_stranded)
 TEST(test_a_new_or_stalled_leader_is_not_certain)
 {
     const struct reach_stranded list = {.n_agents = 1};
-    struct kit *k = kit_bare(NULL);
+    struct leader_kit *k = kit_bare(NULL);
 
     for (int i = 0; i < 2; i++) {
         kit_pass(k, 2500);

@@ -6,7 +6,7 @@
 
 TEST(test_direct_commit)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     uint32_t ask = kit_decide(k, 1, VERDICT_COMMIT, WAIT_COMPLETED, kit_direct);
     const struct decision *decision;
     const struct range one = {1, 1};
@@ -34,7 +34,7 @@ TEST(test_direct_commit)
 /* Duplicate requests get the same verdict, and the transaction is decided only once. */
 TEST(test_duplicates)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     uint32_t a, b, c, late;
     const struct range one = {1, 1};
     struct leader_counters n;
@@ -67,7 +67,7 @@ TEST(test_duplicates)
 /* The client goes silent, so an agent commits its branches after the grace period. */
 TEST(test_direct_by_agent_after_grace)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     struct leader_counters n;
     uint32_t pull;
 
@@ -92,7 +92,7 @@ TEST(test_direct_by_agent_after_grace)
     kit_free(k);
 }
 
-static uint32_t decide_logged(struct kit *k, uint64_t sequence, enum verdict verdict)
+static uint32_t decide_logged(struct leader_kit *k, uint64_t sequence, enum verdict verdict)
 {
     struct wire_message m = {.type = WIRE_DECIDE};
 
@@ -107,7 +107,7 @@ static uint32_t decide_logged(struct kit *k, uint64_t sequence, enum verdict ver
 
 TEST(test_agents_finish)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     uint32_t pull = kit_pull(k, NULL, 0), ask = decide_logged(k, 1, VERDICT_ABORT), again;
 
     kit_turn(k);
@@ -127,7 +127,7 @@ TEST(test_agents_finish)
 
 TEST(test_remote_commit)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     uint32_t pull = kit_pull(k, NULL, 0);
     uint32_t decided = kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, kit_remote);
     uint32_t completed = kit_decide(k, 1, VERDICT_COMMIT, WAIT_COMPLETED, kit_remote);
@@ -159,7 +159,7 @@ TEST(test_early_votes_are_not_asked_for)
     static const struct branch_ref voted[] = {
         {1, BRANCH_REMOTE, "bank_a", "statements=1", NULL, "xid=7", .rank = RANK_WRITER},
         {2, BRANCH_REMOTE, "bank_b", "statements=1", NULL, "xid=8", .rank = RANK_WRITER}};
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     uint32_t pull = kit_pull(k, NULL, 0), ask = kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, voted);
 
     kit_turn(k);
@@ -175,7 +175,7 @@ TEST(test_an_early_vote_counts_only_for_its_branch)
     static const struct branch_ref half[] = {
         {1, BRANCH_REMOTE, "bank_a", "statements=1", NULL, "xid=7", .rank = RANK_WRITER},
         {2, BRANCH_REMOTE, "bank_b", "statements=1", NULL, NULL, .rank = RANK_WRITER}};
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     uint32_t pull = kit_pull(k, NULL, 0), ask = kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, half);
 
     kit_turn(k);
@@ -191,7 +191,7 @@ TEST(test_an_early_vote_counts_only_for_its_branch)
 
 TEST(test_vote_no)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     uint32_t ask = kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, kit_remote), pull;
 
     kit_turn(k);
@@ -213,7 +213,7 @@ TEST(test_vote_no)
 
 TEST(test_no_vote)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     uint32_t ask = kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, kit_remote);
 
     kit_turn(k);
@@ -229,7 +229,7 @@ TEST(test_no_vote)
 
 TEST(test_read_only_votes)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     uint32_t ask = kit_decide(k, 1, VERDICT_COMMIT, WAIT_COMPLETED, kit_remote);
 
     kit_turn(k);
@@ -243,7 +243,7 @@ TEST(test_read_only_votes)
 
 TEST(test_mixed_commit)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     uint32_t pull = kit_pull(k, NULL, 0), ask = kit_decide(k, 1, VERDICT_COMMIT, WAIT_COMPLETED, kit_mixed);
     const struct range one = {1, 1};
 
@@ -266,7 +266,7 @@ TEST(test_mixed_commit)
  * agent. */
 TEST(test_work_again)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     uint32_t pull = kit_pull(k, NULL, 0);
 
     (void)kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, kit_remote);
@@ -291,7 +291,7 @@ TEST(test_work_again)
 /* The leader answers the same PULL again when there is new work, but stops if the agent stays silent. */
 TEST(test_a_pull_stays_open)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     uint32_t pull = kit_pull(k, NULL, 0);
     size_t n;
 
@@ -314,7 +314,7 @@ TEST(test_a_pull_stays_open)
 /* Statements went to the first agent of the resource, so nobody else can prepare. */
 TEST(test_prepare_goes_to_the_first_agent)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     uint32_t second = kit_pull_as(k, "agent-b", 2, true, NULL, 0), first;
 
     kit_pass(k, 3600); /* the first agent's PULL expires */
@@ -332,7 +332,7 @@ TEST(test_prepare_goes_to_the_first_agent)
     kit_free(k);
 }
 
-static void expect_refused(struct kit *k, uint32_t pull)
+static void expect_refused(struct leader_kit *k, uint32_t pull)
 {
     struct wire_message m;
 
@@ -344,7 +344,7 @@ static void expect_refused(struct kit *k, uint32_t pull)
 }
 
 /* Checks that the leader accepted the PULL: it is either still open or was answered with WORK. */
-static void expect_taken(struct kit *k, uint32_t pull)
+static void expect_taken(struct leader_kit *k, uint32_t pull)
 {
     struct wire_message m;
 
@@ -357,7 +357,7 @@ static void expect_taken(struct kit *k, uint32_t pull)
  * the leader reports a name clash. */
 TEST(test_two_agents_of_one_name)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     struct leader_name_clash n;
 
     expect_taken(k, kit_pull_as(k, "agent-a", 2, true, NULL, 0));
@@ -380,7 +380,7 @@ TEST(test_two_agents_of_one_name)
     kit_free(k);
 }
 
-static int refuse_remote(struct kit *k, uint64_t sequence, const char *resource)
+static int refuse_remote(struct leader_kit *k, uint64_t sequence, const char *resource)
 {
     const struct branch_ref branches[] = {{.number = 1, .resource = "bank_a"},
                                           {.number = 2, .resource = resource, .kind = BRANCH_REMOTE}};
@@ -394,7 +394,7 @@ TEST(test_an_unknown_resource_is_temporary_only_while_an_agent_starts)
 {
     const struct wire_resource shop = {.name = "shop", .kind = "service", .up = 1};
     struct wire_message m = {.type = WIRE_PULL};
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
 
     (void)kit_pull_as(k, "shop", 2, false, NULL, 0);
     assert_int_equal(refuse_remote(k, 1, "shop"), WIRE_REASON_UNAVAILABLE);
@@ -410,7 +410,7 @@ TEST(test_unknown_resource)
 {
     static const struct branch_ref branches[] = {{.number = 1, .resource = "bank_a"},
                                                  {.number = 2, .resource = "bnak_b"}};
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     uint32_t ask = kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, branches);
     const struct decision *decision;
 
@@ -427,7 +427,7 @@ TEST(test_unknown_resource)
 
 TEST(test_no_living_agent)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     uint32_t ask;
 
     kit_pass(k, 11000);
@@ -442,7 +442,7 @@ TEST(test_no_living_agent)
 
 TEST(test_hazard)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     uint32_t ask = kit_decide(k, 1, VERDICT_COMMIT, WAIT_COMPLETED, kit_remote);
     const struct range one = {1, 1};
 
@@ -463,7 +463,7 @@ TEST(test_hazard)
 
 TEST(test_finished_against_the_decision)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     uint32_t ask = decide_logged(k, 1, VERDICT_COMMIT);
 
     kit_turn(k);
@@ -478,7 +478,7 @@ TEST(test_finished_against_the_decision)
  * abort. */
 TEST(test_heuristic_without_a_record)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     uint32_t ask;
 
     (void)kit_report(k, 1, 1, REPORT_HEURISTIC_COMMIT);
@@ -496,7 +496,7 @@ TEST(test_heuristic_without_a_record)
  * leader answers with a rollback. The commit that the agent then sees is not a heuristic outcome. */
 TEST(test_committed_and_forgotten)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     const struct range one = {1, 1};
 
     (void)kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, kit_direct);
@@ -516,7 +516,7 @@ static void on_forgotten(void *arg, int rc, enum verdict stands)
     assert_int_equal(stands, VERDICT_COMMIT);
 }
 
-static void forget(struct kit *k, uint64_t sequence)
+static void forget(struct leader_kit *k, uint64_t sequence)
 {
     struct txid id = kit_id(k, sequence);
     struct tx_error e;
@@ -531,7 +531,7 @@ static void forget(struct kit *k, uint64_t sequence)
  * because an operator may forget the outcome and so remove the record that the work is built from. */
 TEST(test_a_heuristic_outcome_that_is_logged_slowly)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     const struct range one = {1, 1};
     uint32_t pull;
 

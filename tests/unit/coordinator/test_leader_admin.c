@@ -7,7 +7,7 @@
 
 TEST(test_found_pending_then_old)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     uint32_t pull = kit_found(k, 1, 1, 5000), ask;
 
     kit_pass(k, 100);
@@ -31,7 +31,7 @@ TEST(test_found_pending_then_old)
 /* A scan's report changes nothing while the client's decision is being logged. */
 TEST(test_found_while_deciding)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     uint32_t ask = kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, kit_direct), pull;
 
     (void)kit_found(k, 1, 1, 90000);
@@ -45,7 +45,7 @@ TEST(test_found_while_deciding)
 
 TEST(test_found_of_expired_session)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     struct leader_counters n;
     uint32_t pull;
 
@@ -63,7 +63,7 @@ TEST(test_found_of_expired_session)
 /* A branch that shows up as prepared after its transaction has ended gets the same verdict again. */
 TEST(test_found_after_the_end)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     const struct range one = {1, 1};
     uint32_t pull;
 
@@ -85,7 +85,7 @@ TEST(test_found_after_the_end)
 
 TEST(test_found_foreign)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     uint32_t pull;
 
     k->nonce++;
@@ -97,7 +97,7 @@ TEST(test_found_foreign)
 
 /* Agents */
 
-static bool is_introduced(struct kit *k, uint32_t pull)
+static bool is_introduced(struct leader_kit *k, uint32_t pull)
 {
     struct wire_message m;
 
@@ -108,7 +108,7 @@ static bool is_introduced(struct kit *k, uint32_t pull)
 
 TEST(test_pulls)
 {
-    struct kit *k = kit_bare(NULL);
+    struct leader_kit *k = kit_bare(NULL);
     uint32_t first = kit_pull(k, NULL, 0), second;
     struct wire_message m;
 
@@ -135,7 +135,7 @@ TEST(test_pulls)
 
 TEST(test_locate)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     struct wire_message m = {.type = WIRE_LOCATE, .locate = {.resource = "bank_a"}}, answer;
 
     assert_true(kit_answer(k, kit_ask(k, &m), &answer));
@@ -154,7 +154,7 @@ TEST(test_locate)
 TEST(test_agents_refused)
 {
     const struct leader_options options = {.max_agents = 1};
-    struct kit *k = kit_new(&options);
+    struct leader_kit *k = kit_new(&options);
 
     kit_expect_error(k, kit_pull_as(k, "agent-b", 2, true, NULL, 0), TX_EBUSY);
     kit_pass(k, 11000); /* a dead agent frees its slot */
@@ -180,7 +180,7 @@ static void on_done(void *arg, int rc, enum verdict stands)
     o->stands = stands;
 }
 
-static int resolve(struct kit *k, uint64_t sequence, enum verdict verdict, struct outcome *o)
+static int resolve(struct leader_kit *k, uint64_t sequence, enum verdict verdict, struct outcome *o)
 {
     struct txid id = kit_id(k, sequence);
     struct tx_error e;
@@ -188,7 +188,7 @@ static int resolve(struct kit *k, uint64_t sequence, enum verdict verdict, struc
     return leader_resolve(k->d, k->now, KIT_WALL + k->now, &id, verdict, on_done, o, &e);
 }
 
-static int forget(struct kit *k, uint64_t sequence, struct outcome *o)
+static int forget(struct leader_kit *k, uint64_t sequence, struct outcome *o)
 {
     struct txid id = kit_id(k, sequence);
     struct tx_error e;
@@ -198,7 +198,7 @@ static int forget(struct kit *k, uint64_t sequence, struct outcome *o)
 
 TEST(test_resolve_and_forget)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     struct outcome o = {0};
     const struct range one = {1, 1};
     uint32_t pull, ask;
@@ -230,7 +230,7 @@ TEST(test_resolve_and_forget)
 
 TEST(test_resolve_refused)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     struct outcome o = {0};
 
     (void)kit_found(k, 1, 1, 100);
@@ -248,7 +248,7 @@ TEST(test_resolve_refused)
 /* The session's expiry is already proposed, so any node may soon report the transaction as aborted. */
 TEST(test_resolve_too_late)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     struct outcome o = {0};
 
     for (int i = 0; i < 900; i++) {
@@ -268,7 +268,7 @@ TEST(test_resolve_too_late)
 /* The node loses leadership before it learns the result of the proposal. */
 TEST(test_resolve_unknown)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     struct outcome o = {0};
 
     (void)kit_found(k, 1, 1, 100);
@@ -280,7 +280,7 @@ TEST(test_resolve_unknown)
     kit_free(k);
 }
 
-static int remove_resource(struct kit *k, const char *name, struct outcome *o)
+static int remove_resource(struct leader_kit *k, const char *name, struct outcome *o)
 {
     struct tx_error e;
 
@@ -289,7 +289,7 @@ static int remove_resource(struct kit *k, const char *name, struct outcome *o)
 
 TEST(test_remove_resource)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     struct outcome o = {0};
     const struct range one = {1, 1};
     uint32_t pull;
@@ -321,7 +321,7 @@ static void on_answer(void *arg, const char *json)
     snprintf(o->json, sizeof o->json, "%s", json != NULL ? json : "none");
 }
 
-static int ask_to_inspect(struct kit *k, const char *agent, struct outcome *o)
+static int ask_to_inspect(struct leader_kit *k, const char *agent, struct outcome *o)
 {
     const struct leader_inspection q = {.question = {.kind = QUESTION_DIAGNOSE, .resource = "bank_a"},
                                         .agent = agent};
@@ -331,7 +331,7 @@ static int ask_to_inspect(struct kit *k, const char *agent, struct outcome *o)
 
 TEST(test_inspection_request)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     struct outcome o = {0};
     struct wire_report r = {.kind = REPORT_ANSWER, .branch = 0, .resource = "bank_a", .text = "{\"a\":1}"};
     const struct wire_task *w;
@@ -383,7 +383,7 @@ static bool count_one(void *arg, const struct leader_transaction *t)
     return true;
 }
 
-static void expect_view(struct kit *k, uint64_t sequence, const char *view_state, const char *branch,
+static void expect_view(struct leader_kit *k, uint64_t sequence, const char *view_state, const char *branch,
                         const char *next)
 {
     struct txid id = kit_id(k, sequence);
@@ -400,7 +400,7 @@ static void expect_view(struct kit *k, uint64_t sequence, const char *view_state
 
 TEST(test_view_of_a_commit)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     const struct range one = {1, 1};
 
     (void)kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, kit_remote);
@@ -428,7 +428,7 @@ TEST(test_view_of_a_commit)
 
 TEST(test_view_in_doubt)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     struct txid id = kit_id(k, 9);
     struct seen s = {0};
 
@@ -464,7 +464,7 @@ static bool on_walk(void *arg, const struct leader_transaction *t)
 /* Views are sorted by number, whatever the order of discovery, and can start after any transaction. */
 TEST(test_views_are_sorted)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     struct txid after = kit_id(k, 3);
     struct walked all = {.n = 0}, rest = {.n = 0};
 
@@ -497,7 +497,7 @@ static bool on_resource(void *arg, const struct leader_resource *r)
 
 TEST(test_view_of_resources)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     size_t n = 0;
 
     (void)kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, kit_mixed);

@@ -9,7 +9,7 @@ static const struct branch_ref row_and_message[] = {
     {.number = 1, .kind = BRANCH_DIRECT, .resource = "bank_a", .rank = RANK_LOCKER},
     {.number = 2, .kind = BRANCH_DIRECT, .resource = "broker"}};
 
-static uint32_t pull_as(struct kit *k, const char *name, const struct wire_report *report)
+static uint32_t pull_as(struct leader_kit *k, const char *name, const struct wire_report *report)
 {
     static const struct wire_resource broker = {.name = "broker", .kind = KIND_BROKER, .up = 1};
     uint32_t number = kit_ask(k, &(struct wire_message){WIRE_PULL, .pull = {.instance = 9,
@@ -25,7 +25,7 @@ static uint32_t pull_as(struct kit *k, const char *name, const struct wire_repor
     return number;
 }
 
-static void expect_admitted(struct kit *k, uint32_t pull)
+static void expect_admitted(struct leader_kit *k, uint32_t pull)
 {
     struct wire_message m;
 
@@ -33,9 +33,9 @@ static void expect_admitted(struct kit *k, uint32_t pull)
     assert_int_equal(m.type, WIRE_WORK);
 }
 
-static struct kit *open_with_broker(const struct leader_options *options)
+static struct leader_kit *open_with_broker(const struct leader_options *options)
 {
-    struct kit *k = kit_new(options);
+    struct leader_kit *k = kit_new(options);
 
     kit_expect_error(k, pull_as(k, "app", NULL), TX_EUNKNOWN);
     expect_admitted(k, pull_as(k, "app", NULL));
@@ -44,7 +44,7 @@ static struct kit *open_with_broker(const struct leader_options *options)
 
 TEST(test_a_broker_is_registered_when_all_members_are_new)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
 
     leader_set_members(k->d, k->now, (const uint64_t[]){2}, 1);
     leader_set_node_version(k->d, 2, RECORD_SWITCHES);
@@ -60,7 +60,7 @@ TEST(test_a_broker_is_registered_when_all_members_are_new)
 TEST(test_an_operator_adds_no_broker_beside_an_old_member)
 {
     const struct leader_declaration broker = {.name = "broker", .kind = KIND_BROKER, .settings = ""};
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
 
     leader_set_members(k->d, k->now, (const uint64_t[]){2}, 1);
     leader_set_node_version(k->d, 2, RECORD_SWITCHES);
@@ -76,7 +76,7 @@ static void count_agent(void *n, const char *agent)
 
 TEST(test_a_large_fleet_leaves_room_for_other_questions)
 {
-    struct kit *k = open_with_broker(&(struct leader_options){.agent_timeout_ms = 60000});
+    struct leader_kit *k = open_with_broker(&(struct leader_options){.agent_timeout_ms = 60000});
     size_t n_tested = 0;
     char name[16];
 
@@ -96,7 +96,7 @@ TEST(test_a_large_fleet_leaves_room_for_other_questions)
 
 TEST(test_instances_have_their_own_quota_and_names)
 {
-    struct kit *k = open_with_broker(&(struct leader_options){.max_agents = 2});
+    struct leader_kit *k = open_with_broker(&(struct leader_options){.max_agents = 2});
     uint32_t pull;
 
     expect_admitted(k, pull_as(k, "agent-b", NULL));
@@ -111,7 +111,7 @@ TEST(test_instances_have_their_own_quota_and_names)
 
 TEST(test_an_idle_instance_gets_one_answer_and_causes_no_entry)
 {
-    struct kit *k = open_with_broker(NULL);
+    struct leader_kit *k = open_with_broker(NULL);
     uint64_t index = k->index;
     uint32_t pull = pull_as(k, "app", NULL);
 
@@ -124,7 +124,7 @@ TEST(test_an_idle_instance_gets_one_answer_and_causes_no_entry)
 
 TEST(test_a_new_leader_commits_the_broker_after_a_database_that_only_locks)
 {
-    struct kit *k = open_with_broker(NULL);
+    struct leader_kit *k = open_with_broker(NULL);
     uint32_t pull = kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, row_and_message);
 
     kit_turn(k);
@@ -142,7 +142,7 @@ TEST(test_a_new_leader_commits_the_broker_after_a_database_that_only_locks)
 
 TEST(test_a_client_behind_a_pooler_keeps_its_brokers_branch_for_a_second)
 {
-    struct kit *k = open_with_broker(NULL);
+    struct leader_kit *k = open_with_broker(NULL);
     uint32_t decide = kit_ask(k, &(struct wire_message){WIRE_DECIDE, .decide = {.id = kit_id(k, 1),
                                                                                 .verdict = VERDICT_COMMIT,
                                                                                 .wait = WAIT_DATABASES,
@@ -162,7 +162,7 @@ TEST(test_a_client_behind_a_pooler_keeps_its_brokers_branch_for_a_second)
 
 TEST(test_a_forgotten_branch_gets_no_task_and_is_dropped_once_it_is_gone)
 {
-    struct kit *k = open_with_broker(NULL);
+    struct leader_kit *k = open_with_broker(NULL);
     const struct wire_report found = {
         .kind = REPORT_FOUND, .id = kit_id(k, 1), .branch = 2, .resource = "broker"};
 

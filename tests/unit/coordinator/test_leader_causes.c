@@ -4,7 +4,7 @@
 
 static void expect_cause_from_new_leader(struct wire_cause cause, const char *sqlstate)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     const struct wire_report vote = {.kind = REPORT_REFUSED,
                                      .id = kit_id(k, 1),
                                      .branch = kit_remote[0].number,
@@ -39,7 +39,7 @@ TEST(test_a_new_leader_knows_the_cause_of_an_abort)
 TEST(test_a_missing_agent_may_return)
 {
     const struct wire_message m = {.type = WIRE_LOCATE, .locate = {.resource = "unserved"}};
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
 
     assert_int_equal(kit_expect_error(k, kit_ask(k, &m), TX_ENOTFOUND).cause.reason, WIRE_REASON_UNAVAILABLE);
     kit_free(k);

@@ -7,7 +7,7 @@ TEST(test_each_abort_has_its_cause)
 {
     static const struct branch_ref unknown[] = {{.number = 1, .kind = BRANCH_DIRECT, .resource = "bank_a"},
                                                 {.number = 2, .kind = BRANCH_DIRECT, .resource = "nowhere"}};
-    struct kit *k = kit_new(&(struct leader_options){.vote_timeout_ms = 200});
+    struct leader_kit *k = kit_new(&(struct leader_options){.vote_timeout_ms = 200});
     struct leader_counters n;
 
     kit_decide(k, 1, VERDICT_ABORT, WAIT_DECIDED, kit_direct);
@@ -27,7 +27,7 @@ TEST(test_each_abort_has_its_cause)
 
 TEST(test_a_heuristic_outcome_counts_once)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     struct leader_counters n;
 
     for (int i = 0; i < 2; i++) {

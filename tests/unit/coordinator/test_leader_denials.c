@@ -3,7 +3,7 @@
 #include "tests/lib/test.h"
 #include "tests/unit/coordinator/leader_kit.h"
 
-static struct kit *k;
+static struct leader_kit *k;
 
 FIXTURE(set_up)
 {

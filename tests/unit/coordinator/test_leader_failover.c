@@ -24,7 +24,7 @@ enum scenario {
 enum { PREPARED_AT = 12 /* the step at which the second staged branch becomes prepared */ };
 
 struct play {
-    struct kit *k;
+    struct leader_kit *k;
     enum scenario scenario;
     int fail_at, fail_again, step; /* the leader is replaced at these steps */
     bool late_commit;              /* the old leader's proposals are still committed */
@@ -38,7 +38,7 @@ struct play {
 
 static void replace_leader(struct play *p)
 {
-    struct kit *k = p->k;
+    struct leader_kit *k = p->k;
     struct buf state;
     struct kit_entry entries[KIT_ENTRIES];
     size_t n = p->late_commit ? k->n_entries : 0;
@@ -314,7 +314,7 @@ TEST(test_two_failovers)
                 perform((enum scenario)s, at, again, (at + again) % 2);
 }
 
-static uint32_t pull_of(struct kit *k, const char *name, const char *address, bool introduce)
+static uint32_t pull_of(struct leader_kit *k, const char *name, const char *address, bool introduce)
 {
     struct wire_message m = {.type = WIRE_PULL};
     uint32_t number;
@@ -338,7 +338,7 @@ static const struct branch_ref held_by_a[] = {
  * must not ask the other one to prepare, since that one would have to vote no. */
 TEST(test_the_holder_prepares)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     uint32_t ask, a, b;
 
     kit_fail_over(k);
@@ -360,7 +360,7 @@ TEST(test_the_holder_prepares)
  * are prepared. */
 TEST(test_the_holder_is_gone)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     uint32_t b;
 
     kit_fail_over(k);
@@ -372,7 +372,7 @@ TEST(test_the_holder_is_gone)
     kit_free(k);
 }
 
-static uint32_t locate(struct kit *k, const char *resource)
+static uint32_t locate(struct leader_kit *k, const char *resource)
 {
     struct wire_message m = {.type = WIRE_LOCATE, .locate = {.resource = resource}};
 
@@ -382,7 +382,7 @@ static uint32_t locate(struct kit *k, const char *resource)
 /* Until agents have had time to reach a new leader, LOCATE returns an error that makes the client retry. */
 TEST(test_agents_are_on_their_way)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     struct wire_message m;
 
     kit_fail_over(k);
@@ -399,7 +399,7 @@ TEST(test_agents_are_on_their_way)
 
 TEST(test_a_foreign_transaction_is_refused_with_both_groups)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     struct wire_message m = {.type = WIRE_DECIDE};
 
     m.decide = (struct wire_decide){.id = kit_id(k, 1),
@@ -417,7 +417,7 @@ TEST(test_a_foreign_transaction_is_refused_with_both_groups)
 /* A deposed leader answers all waiting requests with TX_ENOTLEADER and then stays passive. */
 TEST(test_deposed)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     const uint64_t members[] = {KIT_NODE, 2};
     uint32_t ask, pull;
 
@@ -446,7 +446,7 @@ TEST(test_deposed)
 /* If a proposal's result is unknown, the waiting requests get TX_EUNKNOWN at once, and a retry is safe. */
 TEST(test_lost_proposal)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     uint32_t ask = kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, kit_direct), open = kit_open(k, 5);
     struct kit_entry e;
 
@@ -469,7 +469,7 @@ TEST(test_lost_proposal)
 /* If a proposal never reached the log, the client's retry causes a new one. */
 TEST(test_refused_proposal)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     const struct range one = {1, 1};
     uint32_t ask, beat;
 
@@ -502,7 +502,7 @@ TEST(test_refused_proposal)
 TEST(test_refused_for_a_while)
 {
     enum { MS = 1000, TURNS = 20 /* per millisecond */ };
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     const struct range one = {1, 1};
     size_t proposed = 0;
 

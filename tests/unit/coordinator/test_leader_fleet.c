@@ -16,7 +16,7 @@ enum { TENANTS = 1000, BATCH = 50, BATCHES = TENANTS / BATCH, AGENTS_MOST = 5 * 
     "{\"server\":\"" server "\",\"waits\":[{\"backend\":" #backend ",\"holders\":\"" #holder "\"}]}"
 
 static struct fleet {
-    struct kit *k;
+    struct leader_kit *k;
     char names[TENANTS][NAME_LIMIT + 1];
     struct wire_resource resources[TENANTS];
     const char *answers[TENANTS];

@@ -2,7 +2,7 @@
 #include "tests/lib/test.h"
 #include "tests/unit/coordinator/leader_kit.h"
 
-static struct kit *k;
+static struct leader_kit *k;
 
 static void decide(enum verdict verdict, const struct branch_ref *branches)
 {

@@ -5,7 +5,7 @@
 
 #include "libtx/shared/db/identity.h"
 
-static uint32_t ask_identity(struct kit *k, const char *resource)
+static uint32_t ask_identity(struct leader_kit *k, const char *resource)
 {
     const struct wire_message m = {.type = WIRE_IDENTIFY, .locate = {.resource = resource}};
     uint32_t number = kit_ask(k, &m);
@@ -15,7 +15,7 @@ static uint32_t ask_identity(struct kit *k, const char *resource)
 }
 
 /* A NULL `identity` expects the answer that the identity is unknown. */
-static void expect_identity(struct kit *k, uint32_t number, const char *identity)
+static void expect_identity(struct leader_kit *k, uint32_t number, const char *identity)
 {
     struct wire_message m;
 
@@ -29,7 +29,7 @@ static void expect_identity(struct kit *k, uint32_t number, const char *identity
 
 /* Checks that `pull` was answered with an inspection, and replies with `json`. Returns the agent's next PULL.
  */
-static uint32_t agent_replies(struct kit *k, uint32_t pull, const char *json)
+static uint32_t agent_replies(struct leader_kit *k, uint32_t pull, const char *json)
 {
     const struct wire_task *w = kit_work(k, pull, TASK_INSPECT, 0);
     struct wire_report r = {.kind = REPORT_ANSWER, .resource = "bank_a", .text = json};
@@ -42,7 +42,7 @@ static uint32_t agent_replies(struct kit *k, uint32_t pull, const char *json)
 
 TEST(test_asked_once)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     uint32_t pull = kit_pull(k, NULL, 0), first = ask_identity(k, "bank_a"), second = ask_identity(k, "bank_a");
 
     kit_expect_silence(k, first);
@@ -55,7 +55,7 @@ TEST(test_asked_once)
 
 TEST(test_not_known)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     uint32_t pull = kit_pull(k, NULL, 0), asked;
 
     expect_identity(k, ask_identity(k, "nobody's"), NULL);
@@ -71,7 +71,7 @@ TEST(test_not_known)
 /* After an outage, the agent may reconnect to a different database. */
 TEST(test_asked_again_after_an_outage)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     struct wire_resource r = {.name = "bank_a", .kind = "postgresql", .up = 0};
     struct wire_message m = {.type = WIRE_PULL};
     uint32_t pull = kit_pull(k, NULL, 0), asked = ask_identity(k, "bank_a");

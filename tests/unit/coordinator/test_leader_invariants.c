@@ -4,9 +4,9 @@
 #include "tests/unit/broken_kit.h"
 #include "tests/unit/coordinator/leader_kit.h"
 
-static struct kit *kit_with_commits(uint64_t n)
+static struct leader_kit *kit_with_commits(uint64_t n)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
 
     for (uint64_t sequence = 1; sequence <= n; sequence++) {
         kit_decide(k, sequence, VERDICT_COMMIT, WAIT_DECIDED, kit_direct);
@@ -18,7 +18,7 @@ static struct kit *kit_with_commits(uint64_t n)
 
 TEST(test_a_verdict_that_differs_from_the_ledger)
 {
-    struct kit *k = kit_with_commits(1);
+    struct leader_kit *k = kit_with_commits(1);
 
     k->d->txns->commit.verdict = VERDICT_ABORT;
     assert_breaks(kit_flush(k), "logged->verdict == t->commit.verdict");
@@ -27,14 +27,14 @@ TEST(test_a_verdict_that_differs_from_the_ledger)
 
 TEST(test_a_transaction_that_is_dropped_before_its_end)
 {
-    struct kit *k = kit_with_commits(1);
+    struct leader_kit *k = kit_with_commits(1);
 
     transactions_do(k->d, k->d->txns, COMMIT_DO_DROP);
     assert_breaks(kit_flush(k), "t != NULL");
     kit_free(k);
 }
 
-static void flush_often(struct kit *k)
+static void flush_often(struct leader_kit *k)
 {
     for (int i = 0; i < 200; i++)
         kit_flush(k);
@@ -42,7 +42,7 @@ static void flush_often(struct kit *k)
 
 TEST(test_a_wrong_count_in_a_large_state)
 {
-    struct kit *k = kit_with_commits(200);
+    struct leader_kit *k = kit_with_commits(200);
 
     k->d->served->lists.n_under_way++;
     assert_breaks(flush_often(k), "lists->n_under_way");
@@ -51,7 +51,7 @@ TEST(test_a_wrong_count_in_a_large_state)
 
 TEST(test_an_operator_may_forget_a_record_before_its_end)
 {
-    struct kit *k = kit_with_commits(1);
+    struct leader_kit *k = kit_with_commits(1);
     struct buf entry;
 
     kit_beat(k, WIRE_HEARTBEAT, &(struct range){1, 1}, NULL);

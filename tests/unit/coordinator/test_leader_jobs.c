@@ -13,7 +13,7 @@ struct agent {
     uint32_t pull;
 };
 
-static struct kit *k;
+static struct leader_kit *k;
 static struct agent first, second;
 
 static void pull(struct agent *a, const struct wire_report *report)

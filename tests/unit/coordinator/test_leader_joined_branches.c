@@ -12,7 +12,7 @@ static const struct branch_ref two_calls[] = {
     {.number = SECOND, .resource = "bank_b", .rank = RANK_LOCKER, .service = "prices"}};
 
 /* Returns a PULL that has received the tasks of the decision. */
-static uint32_t commit(struct kit *k, const struct branch_ref *branches, uint32_t *request)
+static uint32_t commit(struct leader_kit *k, const struct branch_ref *branches, uint32_t *request)
 {
     uint32_t pull = kit_pull(k, NULL, 0);
 
@@ -23,7 +23,7 @@ static uint32_t commit(struct kit *k, const struct branch_ref *branches, uint32_
 
 TEST(test_only_agents_finish_a_joined_branch)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     uint32_t request, pull = commit(k, one_call, &request);
 
     kit_expect_work(k, pull, TASK_COMMIT, FIRST);
@@ -47,7 +47,7 @@ static void expect_services(void *arg, const struct leader_transaction *t)
 
 TEST(test_a_new_leader_knows_services_and_ranks)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     const struct txid id = kit_id(k, 1);
     uint32_t request, pull;
 
@@ -68,7 +68,7 @@ TEST(test_a_remote_branch_is_prepared_for_its_service)
 {
     const struct branch_ref branches[] = {
         one_call[0], {.number = FIRST, .kind = BRANCH_REMOTE, .resource = "bank_b", .owner = "stock-key"}};
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     uint32_t request;
     const struct wire_task *task = kit_work(k, commit(k, branches, &request), TASK_PREPARE, FIRST);
 
@@ -77,7 +77,7 @@ TEST(test_a_remote_branch_is_prepared_for_its_service)
     kit_free(k);
 }
 
-static void expect_abort(struct kit *k, enum wire_reason reason, const char *text)
+static void expect_abort(struct leader_kit *k, enum wire_reason reason, const char *text)
 {
     uint32_t request = kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, one_call);
     struct wire_decided decided;
@@ -91,7 +91,7 @@ static void expect_abort(struct kit *k, enum wire_reason reason, const char *tex
 
 TEST(test_a_joined_branch_needs_a_running_agent)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
 
     kit_pass(k, 11000);
     expect_abort(k, WIRE_REASON_UNAVAILABLE, "no running agent serves resource bank_b");
@@ -103,7 +103,7 @@ TEST(test_a_joined_branch_needs_new_agents)
         .type = WIRE_PULL,
         .pull = {.instance = 2, .number = 1, .name = "old", .n_resources = 2, .resources = kit_resources}};
     const struct reply_to from = {.len = 4, .version = WIRE_CALLS_VERSION - 1};
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
 
     leader_request(k->d, k->now, KIT_WALL + k->now, &k->sender, &from, &m);
     expect_abort(k, WIRE_REASON_REFUSED,
@@ -112,7 +112,7 @@ TEST(test_a_joined_branch_needs_new_agents)
 
 TEST(test_a_joined_branch_cannot_be_staged)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     uint32_t request = kit_decide(k, 1, VERDICT_STAGED, WAIT_DECIDED, two_calls);
 
     assert_string_equal(kit_expect_error(k, request, TX_EINVAL).text, "a joined branch cannot be staged");
@@ -121,7 +121,7 @@ TEST(test_a_joined_branch_cannot_be_staged)
 
 /* Branches that the decision does not list */
 
-static void expect_recovery(struct kit *k, uint16_t branch, enum task_kind kind)
+static void expect_recovery(struct leader_kit *k, uint16_t branch, enum task_kind kind)
 {
     uint32_t pull = kit_found(k, 1, branch, 2000);
 
@@ -131,7 +131,7 @@ static void expect_recovery(struct kit *k, uint16_t branch, enum task_kind kind)
 
 TEST(test_an_unlisted_branch_is_rolled_back)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     uint32_t request;
 
     (void)commit(k, one_call, &request);
@@ -153,7 +153,7 @@ TEST(test_an_unlisted_branch_is_rolled_back)
 TEST(test_another_resource_may_see_a_listed_branch)
 {
     const struct branch_ref branches[] = {one_call[0], {.number = FIRST, .resource = "bank_a"}};
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     uint32_t request;
 
     (void)commit(k, branches, &request);
@@ -170,7 +170,7 @@ static void on_resolved(void *arg, int rc, enum verdict decision)
 
 TEST(test_a_commit_by_an_operator_covers_later_discoveries)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     const struct txid id = kit_id(k, 1);
 
     kit_begin_anew(k);

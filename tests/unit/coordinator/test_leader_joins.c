@@ -12,7 +12,7 @@ struct party {
     struct txid id; /* the last one that it has used */
 };
 
-static struct kit *k;
+static struct leader_kit *k;
 static struct party orders, stock, mallory;
 
 static void act_as(struct party *p)

@@ -7,7 +7,7 @@ enum { SHOP = 1, WEB, OPS, OPS_TOO, AGENT, NODE };
 
 /* The operator's commands */
 
-static int refused(struct kit *k, uint8_t number, const char *name, unsigned roles, const char *why)
+static int refused(struct leader_kit *k, uint8_t number, const char *name, unsigned roles, const char *why)
 {
     struct tx_error e = {0};
     int rc = kit_propose_key(k, number, name, roles, &e);
@@ -21,7 +21,7 @@ static int refused(struct kit *k, uint8_t number, const char *name, unsigned rol
 
 TEST(test_adding)
 {
-    struct kit *k = kit_bare(NULL);
+    struct leader_kit *k = kit_bare(NULL);
 
     kit_set_key(k, SHOP, "shop", ROLE_CLIENT);
     assert_string_equal(kit_known(k, SHOP)->name, "shop");
@@ -33,7 +33,7 @@ TEST(test_adding)
     kit_free(k);
 }
 
-static int add_agent(struct kit *k, const char *resources, const char *why)
+static int add_agent(struct leader_kit *k, const char *resources, const char *why)
 {
     struct key_entry entry = {.key = {AGENT}, .roles = ROLE_AGENT, .name = "bank"};
     struct tx_error e = {0};
@@ -49,7 +49,7 @@ static int add_agent(struct kit *k, const char *resources, const char *why)
 
 TEST(test_more_resources)
 {
-    struct kit *k = kit_bare(NULL);
+    struct leader_kit *k = kit_bare(NULL);
 
     assert_int_equal(add_agent(k, "a", ""), TX_OK);
     assert_int_equal(add_agent(k, "b,a", ""), TX_OK);
@@ -64,7 +64,7 @@ TEST(test_more_resources)
 TEST(test_older_nodes)
 {
     const uint64_t ids[] = {1, 2, 3};
-    struct kit *k = kit_bare(NULL);
+    struct leader_kit *k = kit_bare(NULL);
 
     leader_set_members(k->d, k->now, ids, 3);
     assert_int_equal(add_agent(k, "a", ""), TX_OK);
@@ -84,7 +84,7 @@ TEST(test_older_nodes)
 TEST(test_revoking)
 {
     struct leader_revocation last = {.key = (const uint8_t[KEY_SIZE]){OPS_TOO}, .force = true};
-    struct kit *k = kit_bare(NULL);
+    struct leader_kit *k = kit_bare(NULL);
     char text[KEY_TEXT_SIZE];
 
     kit_set_key(k, OPS, "ops", ROLE_OPERATOR);
@@ -106,7 +106,7 @@ TEST(test_revoking)
 /* The caller and the live nodes that revoke() passes to the leader. */
 static const struct leader_revocation unknown, *circumstances = &unknown;
 
-static int revoke(struct kit *k, uint8_t number, bool force, const char *why)
+static int revoke(struct leader_kit *k, uint8_t number, bool force, const char *why)
 {
     const uint8_t key[KEY_SIZE] = {number};
     struct leader_revocation revocation = *circumstances;
@@ -127,7 +127,7 @@ static int revoke(struct kit *k, uint8_t number, bool force, const char *why)
 TEST(test_revoking_coordinators)
 {
     const uint64_t ids[] = {1, 2, 3};
-    struct kit *k = kit_bare(NULL);
+    struct leader_kit *k = kit_bare(NULL);
 
     leader_set_members(k->d, k->now, ids, 3);
     for (uint8_t i = 0; i < 4; i++)
@@ -155,7 +155,7 @@ TEST(test_spare_keys_of_coordinators)
     const struct leader_live_node live_nodes[] = {{1, {NODE}}, {2, {NODE + 1}}, {3, {NODE + 2}}};
     const struct leader_revocation all_are_up = {.live_nodes = live_nodes, .n_live_nodes = 3};
     const struct leader_revocation two_are_up = {.live_nodes = live_nodes, .n_live_nodes = 2};
-    struct kit *k = kit_bare(NULL);
+    struct leader_kit *k = kit_bare(NULL);
 
     circumstances = &two_are_up;
     leader_set_members(k->d, k->now, ids, 3);
@@ -174,7 +174,7 @@ TEST(test_spare_keys_of_coordinators)
 TEST(test_spare_keys_of_operators)
 {
     const struct leader_revocation by_ops = {.asker = (const uint8_t[KEY_SIZE]){OPS}};
-    struct kit *k = kit_bare(NULL);
+    struct leader_kit *k = kit_bare(NULL);
 
     circumstances = &by_ops;
     kit_set_key(k, OPS, "ops", ROLE_OPERATOR);
@@ -190,7 +190,7 @@ TEST(test_spare_keys_of_operators)
 TEST(test_revoking_one_of_both)
 {
     const uint64_t ids[] = {1};
-    struct kit *k = kit_bare(NULL);
+    struct leader_kit *k = kit_bare(NULL);
 
     leader_set_members(k->d, k->now, ids, 1);
     kit_set_key(k, NODE, "all", ROLE_COORDINATOR | ROLE_OPERATOR);
@@ -203,7 +203,7 @@ TEST(test_revoking_one_of_both)
 /* A concurrent key change could invalidate the checks of the first one. */
 TEST(test_one_change_at_a_time)
 {
-    struct kit *k = kit_bare(NULL);
+    struct leader_kit *k = kit_bare(NULL);
     struct tx_error e;
 
     kit_set_key(k, OPS, "ops", ROLE_OPERATOR);
@@ -219,7 +219,7 @@ TEST(test_one_change_at_a_time)
 
 TEST(test_lost_and_not_leading)
 {
-    struct kit *k = kit_bare(NULL);
+    struct leader_kit *k = kit_bare(NULL);
     struct tx_error e;
 
     assert_int_equal(kit_propose_key(k, SHOP, "shop", ROLE_CLIENT, &e), 0);
@@ -235,7 +235,7 @@ TEST(test_lost_and_not_leading)
 
 TEST(test_bounds)
 {
-    struct kit *k = kit_bare(NULL);
+    struct leader_kit *k = kit_bare(NULL);
 
     for (unsigned i = 1; i <= NODE_KEY_LIMIT; i++)
         kit_set_key(k, (uint8_t)(100 + i), "nodes", ROLE_COORDINATOR);
@@ -266,7 +266,7 @@ static const struct leader_options with_file = {.bootstrap = &ring};
 
 TEST(test_own_file)
 {
-    struct kit *k = kit_bare(&with_file);
+    struct leader_kit *k = kit_bare(&with_file);
     struct tx_error e;
 
     assert_int_equal(kit_propose_key(k, OPS_TOO, "ops", ROLE_OPERATOR, &e), TX_EBUSY);
@@ -287,7 +287,7 @@ TEST(test_own_file)
 
 TEST(test_own_file_is_lost)
 {
-    struct kit *k = kit_bare(&with_file);
+    struct leader_kit *k = kit_bare(&with_file);
 
     kit_flush(k);
     assert_int_equal(k->n_entries, 1);
@@ -303,7 +303,7 @@ TEST(test_own_file_is_lost)
 /* A restore replaces all keys with those of the backup. The leader then adds the keys from its file again. */
 TEST(test_own_file_after_restore)
 {
-    struct kit *k = kit_bare(NULL), *other = kit_bare(&with_file);
+    struct leader_kit *k = kit_bare(NULL), *other = kit_bare(&with_file);
     struct record r = {.type = RECORD_RESTORE};
     struct buf snapshot, entry;
 
@@ -333,7 +333,7 @@ TEST(test_own_file_after_restore)
 /* The operator is in another node's keys file. That node keeps reporting the key until the ledger has it. */
 TEST(test_operator_of_another_file)
 {
-    struct kit *k = kit_bare(NULL);
+    struct leader_kit *k = kit_bare(NULL);
 
     kit_set_key(k, SHOP, "shop", ROLE_CLIENT);
     assert_true(leader_add_operator(k->d, k->now, &entries[1]));
@@ -350,7 +350,7 @@ TEST(test_operator_of_another_file)
 
 TEST(test_owner)
 {
-    struct kit *k = kit_bare(NULL);
+    struct leader_kit *k = kit_bare(NULL);
     uint64_t session;
 
     kit_as(k, SHOP, "shop");
@@ -364,7 +364,7 @@ TEST(test_owner)
 
 TEST(test_nonce_of_another)
 {
-    struct kit *k = kit_bare(NULL);
+    struct leader_kit *k = kit_bare(NULL);
     struct wire_message m;
     uint64_t session;
     uint32_t first, other;
@@ -386,7 +386,7 @@ TEST(test_nonce_of_another)
 TEST(test_sessions_per_key)
 {
     const struct leader_options options = {.max_sessions_per_key = 2};
-    struct kit *k = kit_bare(&options);
+    struct leader_kit *k = kit_bare(&options);
 
     kit_set_key(k, SHOP, "shop", ROLE_CLIENT);
     kit_set_key(k, WEB, "shop", ROLE_CLIENT); /* a second key of the same name */
@@ -417,7 +417,7 @@ TEST(test_sessions_per_key)
 TEST(test_transactions_per_client)
 {
     const struct leader_options options = {.max_transactions = 8};
-    struct kit *k = kit_bare(&options);
+    struct leader_kit *k = kit_bare(&options);
     uint32_t other;
 
     kit_agent(k);
@@ -447,7 +447,7 @@ TEST(test_transactions_per_client)
 TEST(test_lost_opening_is_not_counted)
 {
     const struct leader_options options = {.max_sessions_per_key = 1};
-    struct kit *k = kit_bare(&options);
+    struct leader_kit *k = kit_bare(&options);
 
     kit_as(k, SHOP, "shop");
     (void)kit_open(k, 71);
@@ -463,7 +463,7 @@ TEST(test_lost_opening_is_not_counted)
 /* The client's session and transactions end at once; another client's do not. */
 TEST(test_revoked_client)
 {
-    struct kit *k = kit_bare(NULL);
+    struct leader_kit *k = kit_bare(NULL);
     const struct range one = {1, 1};
     uint32_t commit, beat, other;
     struct leader_counters c;
@@ -504,7 +504,7 @@ TEST(test_revoked_client)
 /* Agents finish the decided transactions of a revoked client, since nobody else will. */
 TEST(test_revoked_client_has_decided)
 {
-    struct kit *k = kit_bare(NULL);
+    struct leader_kit *k = kit_bare(NULL);
     uint32_t pull;
 
     kit_agent(k);
@@ -524,7 +524,7 @@ TEST(test_revoked_client_has_decided)
 
 TEST(test_follower_expires_too)
 {
-    struct kit *k = kit_bare(NULL);
+    struct leader_kit *k = kit_bare(NULL);
     uint64_t session;
 
     kit_as(k, SHOP, "shop");
@@ -544,7 +544,7 @@ TEST(test_follower_expires_too)
 /* The request passed the access check just before the revocation was applied. */
 TEST(test_revoked_while_opening)
 {
-    struct kit *k = kit_bare(NULL);
+    struct leader_kit *k = kit_bare(NULL);
     struct leader_counters c;
     uint32_t open;
 

@@ -15,7 +15,7 @@
 enum { OLD_MS = 5000 };
 
 /* Reports the resources. Only the server of bank_b can be checked. */
-static void introduce(struct kit *k, bool up)
+static void introduce(struct leader_kit *k, bool up)
 {
     const struct wire_resource resources[] = {
         kit_resources[0], {.name = "bank_b", .kind = "postgresql", .up = up, .checks_lineage = 1}};
@@ -27,14 +27,14 @@ static void introduce(struct kit *k, bool up)
     kit_turn(k);
 }
 
-static void reconnect(struct kit *k)
+static void reconnect(struct leader_kit *k)
 {
     introduce(k, false);
     introduce(k, true);
 }
 
 /* Returns the newest work of this kind for bank_b, after a pause that lets the leader send it. */
-static const struct wire_task *next_work(struct kit *k, enum task_kind kind, uint16_t branch)
+static const struct wire_task *next_work(struct leader_kit *k, enum task_kind kind, uint16_t branch)
 {
     uint32_t pull = kit_pull(k, NULL, 0);
 
@@ -43,7 +43,7 @@ static const struct wire_task *next_work(struct kit *k, enum task_kind kind, uin
 }
 
 /* Answers the open question, which must contain `part`. */
-static void answer(struct kit *k, const char *part, const char *json)
+static void answer(struct leader_kit *k, const char *part, const char *json)
 {
     const struct wire_task *item = next_work(k, TASK_INSPECT, 0);
     struct wire_report r = {.kind = REPORT_ANSWER, .resource = "bank_b", .text = json};
@@ -56,7 +56,7 @@ static void answer(struct kit *k, const char *part, const char *json)
     kit_turn(k);
 }
 
-static void commit_by_agent(struct kit *k, uint64_t sequence)
+static void commit_by_agent(struct leader_kit *k, uint64_t sequence)
 {
     (void)kit_decide(k, sequence, VERDICT_COMMIT, WAIT_DECIDED, kit_direct);
     kit_turn(k);
@@ -66,12 +66,12 @@ static void commit_by_agent(struct kit *k, uint64_t sequence)
     kit_pass(k, 200);
 }
 
-static bool has_record(const struct kit *k, uint64_t sequence)
+static bool has_record(const struct leader_kit *k, uint64_t sequence)
 {
     return ledger_decision(leader_ledger(k->d), k->session, sequence) != NULL;
 }
 
-static struct ledger_position position(const struct kit *k)
+static struct ledger_position position(const struct leader_kit *k)
 {
     return ledger_get_position(leader_ledger(k->d), "bank_b");
 }
@@ -79,7 +79,7 @@ static struct ledger_position position(const struct kit *k)
 /* Leaves transaction 1 committed and forgotten. Its record must wait for the first position. */
 FIXTURE(set_up)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
 
     introduce(k, true);
     commit_by_agent(k, 1);
@@ -103,7 +103,7 @@ TEST(test_an_idle_server_is_not_checked)
 }
 
 /* Answers the questions of a drain that the leader has sent, and those of checks if `json` is not NULL. */
-static void answer_all(struct kit *k, const char *json)
+static void answer_all(struct leader_kit *k, const char *json)
 {
     struct wire_report reports[REPORT_LIMIT];
     struct wire_message m;
@@ -125,7 +125,7 @@ static void answer_all(struct kit *k, const char *json)
 }
 
 /* Repeats that until the drain is done, or for `ms`. */
-static enum drain_state answer_drain(struct kit *k, const char *json, unsigned ms)
+static enum drain_state answer_drain(struct leader_kit *k, const char *json, unsigned ms)
 {
     const uint64_t until = k->now + ms;
 
@@ -137,7 +137,7 @@ static enum drain_state answer_drain(struct kit *k, const char *json, unsigned m
     return ledger_drain_state(leader_ledger(k->d), "bank_b");
 }
 
-static void drain_after_a_commit(struct kit *k)
+static void drain_after_a_commit(struct leader_kit *k)
 {
     (void)answer_drain(k, FIRST, APPEAR_MS);
     (void)kit_decide(k, 2, VERDICT_COMMIT, WAIT_DECIDED, kit_direct);
@@ -163,7 +163,7 @@ TEST(test_a_drain_gives_up_on_a_check_that_hangs)
 
 TEST(test_a_forgotten_branch_waits_for_a_check)
 {
-    struct kit *k = *state;
+    struct leader_kit *k = *state;
 
     (void)kit_found(k, 1, 2, OLD_MS);
     assert_null(next_work(k, TASK_ROLLBACK, 2));
@@ -171,7 +171,7 @@ TEST(test_a_forgotten_branch_waits_for_a_check)
     assert_non_null(next_work(k, TASK_ROLLBACK, 2));
 }
 
-static bool is_rolled_back_after_check(struct kit *k)
+static bool is_rolled_back_after_check(struct leader_kit *k)
 {
     (void)kit_found(k, 1, 2, OLD_MS);
     assert_null(next_work(k, TASK_ROLLBACK, 2));
@@ -183,7 +183,7 @@ static bool is_rolled_back_after_check(struct kit *k)
 /* A server that has all commits may be that of the original group, which can still commit the branch. */
 TEST(test_a_passed_check_does_not_end_a_rehearsal)
 {
-    struct kit *k = kit_new(NULL); /* a backup has no position */
+    struct leader_kit *k = kit_new(NULL); /* a backup has no position */
     uint64_t earlier_session = k->session;
 
     commit_by_agent(k, 1);
@@ -208,7 +208,7 @@ TEST(test_a_passed_check_does_not_end_a_rehearsal)
 
 TEST(test_a_branch_of_the_wrong_server_is_never_rolled_back)
 {
-    struct kit *k = *state;
+    struct leader_kit *k = *state;
 
     (void)kit_found(k, 1, 2, OLD_MS);
     answer(k, "first", BEHIND);
@@ -222,7 +222,7 @@ TEST(test_a_branch_of_the_wrong_server_is_never_rolled_back)
 /* An agent with an address gets the work before one without. The two may reach different servers. */
 TEST(test_the_agent_that_would_roll_back_is_asked)
 {
-    struct kit *k = *state;
+    struct leader_kit *k = *state;
     const struct wire_resource bank_b = {.name = "bank_b", .kind = "postgresql", .up = 1, .checks_lineage = 1};
     struct wire_message m = {.type = WIRE_PULL};
     uint32_t pull;
@@ -245,7 +245,7 @@ TEST(test_the_agent_that_would_roll_back_is_asked)
 /* A copy issues the missing commit's xid again. Then it would answer like the right server. */
 TEST(test_a_copy_is_not_checked_again)
 {
-    struct kit *k = *state;
+    struct leader_kit *k = *state;
 
     (void)kit_found(k, 1, 2, OLD_MS);
     answer(k, "first", COPY);
@@ -261,7 +261,7 @@ static void ignore_result(void *arg, int rc, enum verdict verdict)
 /* The operator may commit the very branch that the position names. The server can still lack others. */
 TEST(test_an_operators_choice_keeps_the_problem)
 {
-    struct kit *k = *state;
+    struct leader_kit *k = *state;
     const struct txid id = kit_id(k, 1);
 
     (void)kit_found(k, 1, 2, OLD_MS);
@@ -275,7 +275,7 @@ TEST(test_an_operators_choice_keeps_the_problem)
 
 TEST(test_a_record_waits_for_the_position_of_a_successor)
 {
-    struct kit *k = *state;
+    struct leader_kit *k = *state;
 
     reconnect(k);
     commit_by_agent(k, 2);
@@ -295,7 +295,7 @@ static void assert_names_check(void *arg, const struct leader_transaction *t)
 
 TEST(test_show_says_that_a_record_waits_for_a_check)
 {
-    struct kit *k = *state;
+    struct leader_kit *k = *state;
     const struct txid id = kit_id(k, 2);
 
     reconnect(k);
@@ -305,7 +305,7 @@ TEST(test_show_says_that_a_record_waits_for_a_check)
 
 TEST(test_a_successor_with_a_forgotten_branch_needs_an_operator)
 {
-    struct kit *k = *state;
+    struct leader_kit *k = *state;
 
     reconnect(k);
     answer(k, "first", SUCCESSOR);
@@ -322,7 +322,7 @@ TEST(test_a_successor_with_a_forgotten_branch_needs_an_operator)
 TEST(test_a_missing_witness_counts_only_after_a_reconnect)
 {
     static const char missing[] = "{\"position\":\"first\",\"lacks_witness\":true}";
-    struct kit *k = *state;
+    struct leader_kit *k = *state;
 
     commit_by_agent(k, 2);
     answer(k, "first", missing);
@@ -333,19 +333,19 @@ TEST(test_a_missing_witness_counts_only_after_a_reconnect)
     assert_non_null(strstr(position(k).problem, "it lacks one of the last commits: assent-"));
 }
 
-static void decide_commit(struct kit *k, uint64_t sequence)
+static void decide_commit(struct leader_kit *k, uint64_t sequence)
 {
     (void)kit_decide(k, sequence, VERDICT_COMMIT, WAIT_DECIDED, kit_direct);
     kit_pass(k, 50);
 }
 
-static void report_by_client(struct kit *k, uint64_t sequence)
+static void report_by_client(struct leader_kit *k, uint64_t sequence)
 {
     (void)kit_beat(k, WIRE_HEARTBEAT, &(struct range){sequence, sequence}, &(struct range){sequence, sequence});
     kit_turn(k);
 }
 
-static void commit_by_client(struct kit *k, uint64_t from, uint64_t to)
+static void commit_by_client(struct leader_kit *k, uint64_t from, uint64_t to)
 {
     for (uint64_t sequence = from; sequence <= to; sequence++) {
         decide_commit(k, sequence);
@@ -353,7 +353,7 @@ static void commit_by_client(struct kit *k, uint64_t from, uint64_t to)
     }
 }
 
-static void answer_for(struct kit *k, uint64_t sequence, const char *json)
+static void answer_for(struct leader_kit *k, uint64_t sequence, const char *json)
 {
     const struct txid id = kit_id(k, sequence);
     char gid[GID_SIZE];
@@ -364,7 +364,7 @@ static void answer_for(struct kit *k, uint64_t sequence, const char *json)
 
 TEST(test_a_commit_on_the_successor_does_not_hide_a_loss)
 {
-    struct kit *k = *state;
+    struct leader_kit *k = *state;
 
     introduce(k, false);
     commit_by_client(k, 2, 4);
@@ -378,7 +378,7 @@ TEST(test_a_commit_on_the_successor_does_not_hide_a_loss)
 
 TEST(test_the_position_comes_from_the_newest_commit)
 {
-    struct kit *k = *state;
+    struct leader_kit *k = *state;
 
     introduce(k, false);
     commit_by_client(k, 2, 3);
@@ -393,7 +393,7 @@ TEST(test_the_position_comes_from_the_newest_commit)
 /* A restored copy looks like the same server, and the agents may be away for long during a restore. */
 TEST(test_the_same_server_must_prove_old_commits)
 {
-    struct kit *k = *state;
+    struct leader_kit *k = *state;
 
     introduce(k, false);
     commit_by_client(k, 2, 3);
@@ -414,7 +414,7 @@ TEST(test_an_unchanged_server_gets_one_question)
 
 TEST(test_a_late_report_of_a_lost_commit_counts)
 {
-    struct kit *k = *state;
+    struct leader_kit *k = *state;
 
     decide_commit(k, 2);
     reconnect(k);
@@ -449,7 +449,7 @@ TEST(test_a_full_set_keeps_the_commit_before_a_pause)
 
 TEST(test_a_check_expires)
 {
-    struct kit *k = *state;
+    struct leader_kit *k = *state;
 
     commit_by_agent(k, 2);
     assert_false(has_record(k, 2));
@@ -462,7 +462,7 @@ TEST(test_a_check_expires)
 }
 
 /* Sends a PULL of a second agent of bank_b. `report` may be NULL. */
-static uint32_t pull_second(struct kit *k, const struct wire_report *report)
+static uint32_t pull_second(struct leader_kit *k, const struct wire_report *report)
 {
     const struct wire_resource bank_b = {.name = "bank_b", .kind = "postgresql", .up = 1, .checks_lineage = 1};
     struct wire_message m = {.type = WIRE_PULL};
@@ -484,7 +484,7 @@ static uint32_t pull_second(struct kit *k, const struct wire_report *report)
 TEST(test_a_new_server_voids_the_other_agents_checks)
 {
     static const char *const answers[] = {SUCCESSOR, "{}", SUCCESSOR};
-    struct kit *k = *state;
+    struct leader_kit *k = *state;
     struct wire_report r = {.kind = REPORT_COMMITTED, .id = kit_id(k, 2), .branch = 2, .resource = "bank_b"};
     uint32_t pull;
 
@@ -509,14 +509,14 @@ TEST(test_a_new_server_voids_the_other_agents_checks)
 /* Reports that the end of their branch has overtaken */
 
 /* Decides a transaction after a scan has reported its branch in bank_b. */
-static void decide_slowly(struct kit *k, uint64_t sequence, enum verdict verdict)
+static void decide_slowly(struct leader_kit *k, uint64_t sequence, enum verdict verdict)
 {
     (void)kit_found(k, sequence, 2, 1100);
     (void)kit_decide(k, sequence, verdict, WAIT_DECIDED, kit_direct);
     kit_turn(k);
 }
 
-static void commit_slowly(struct kit *k, uint64_t sequence)
+static void commit_slowly(struct leader_kit *k, uint64_t sequence)
 {
     decide_slowly(k, sequence, VERDICT_COMMIT);
     (void)kit_report(k, sequence, 2, REPORT_COMMITTED);
@@ -524,7 +524,7 @@ static void commit_slowly(struct kit *k, uint64_t sequence)
 }
 
 /* Reports the branch as prepared, and returns the task of this kind that follows, or NULL. */
-static const struct wire_task *report_again(struct kit *k, uint64_t sequence, enum task_kind kind)
+static const struct wire_task *report_again(struct leader_kit *k, uint64_t sequence, enum task_kind kind)
 {
     uint32_t pull = kit_found(k, sequence, 2, 1300);
 
@@ -555,7 +555,7 @@ TEST(test_a_stale_report_leaves_no_forgotten_branch_in_doubt)
     kit_pass(*state, 200);
     assert_false(has_record(*state, 2));
     (void)kit_found(*state, 2, 2, 1300);
-    assert_null(recovery_newest_in(((struct kit *)*state)->d, "bank_b"));
+    assert_null(recovery_newest_in(((struct leader_kit *)*state)->d, "bank_b"));
 }
 
 TEST(test_a_stale_report_repeats_no_rollback)

@@ -2,12 +2,12 @@
 #include "tests/lib/test.h"
 #include "tests/unit/coordinator/leader_kit.h"
 
-static uint32_t ask_lock(struct kit *k, uint64_t sequence, uint8_t op, const char *name)
+static uint32_t ask_lock(struct leader_kit *k, uint64_t sequence, uint8_t op, const char *name)
 {
     return kit_ask(k, &(struct wire_message){WIRE_LOCK, .lock = {kit_id(k, sequence), {op, 0, 1, 1, 0, name}}});
 }
 
-static enum lock_state answered_state(struct kit *k, uint32_t request)
+static enum lock_state answered_state(struct leader_kit *k, uint32_t request)
 {
     struct wire_message m;
 
@@ -19,7 +19,7 @@ static enum lock_state answered_state(struct kit *k, uint32_t request)
 /* No time passes here, so the waiter cannot have polled. */
 TEST(test_the_logged_release_wakes_the_waiter)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     uint32_t first = ask_lock(k, 1, LOCK_ACQUIRE, "a"), second = ask_lock(k, 2, LOCK_ACQUIRE, "a"), release;
 
     kit_flush(k);
@@ -40,7 +40,7 @@ TEST(test_the_logged_release_wakes_the_waiter)
 
 TEST(test_limits_count_requests_under_way)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     uint32_t duplicate, other;
     uint64_t second = kit_session(k, 5);
 
@@ -59,14 +59,14 @@ TEST(test_limits_count_requests_under_way)
     kit_free(k);
 }
 
-static uint32_t ask_second_lock(struct kit *k, uint64_t sequence, uint8_t op, const char *name)
+static uint32_t ask_second_lock(struct leader_kit *k, uint64_t sequence, uint8_t op, const char *name)
 {
     return kit_ask(k, &(struct wire_message){WIRE_LOCK, .lock = {kit_id(k, sequence), {op, 0, 2, 1, 0, name}}});
 }
 
 /* Transaction 1 owns "a" and waits for "b". Transaction 2 owns "b", and the ledger refuses it "a". Returns the
  * watch of transaction 2, after which the leader has answered that of transaction 1. */
-static uint32_t close_cycle(struct kit *k)
+static uint32_t close_cycle(struct leader_kit *k)
 {
     uint32_t watch, request;
 
@@ -86,7 +86,7 @@ static uint32_t close_cycle(struct kit *k)
     return request;
 }
 
-static bool is_confirmed_deadlock(struct kit *k, uint32_t request)
+static bool is_confirmed_deadlock(struct leader_kit *k, uint32_t request)
 {
     struct wire_message m;
 
@@ -97,7 +97,7 @@ static bool is_confirmed_deadlock(struct kit *k, uint32_t request)
 
 TEST(test_a_renewed_watch_confirms_a_deadlock)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     uint32_t request = close_cycle(k);
 
     (void)ask_second_lock(k, 1, LOCK_AWAIT_GRANT, "b");
@@ -108,7 +108,7 @@ TEST(test_a_renewed_watch_confirms_a_deadlock)
 
 TEST(test_a_waiter_whose_withdrawal_is_late_confirms_none)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     uint32_t request = close_cycle(k);
 
     kit_pass(k, LOCK_WATCH_MS);

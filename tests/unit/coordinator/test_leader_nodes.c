@@ -6,14 +6,14 @@ enum { MEMBERS = 3 };
 
 static const uint64_t members[MEMBERS] = {KIT_NODE, 2, 3};
 
-static const char *address_of(struct kit *k, uint64_t id)
+static const char *address_of(struct leader_kit *k, uint64_t id)
 {
     const struct ledger_node *n = ledger_get_node(leader_ledger(k->d), id);
 
     return n != NULL ? n->address : NULL;
 }
 
-static void announce_node(struct kit *k, uint64_t id, const char *address)
+static void announce_node(struct leader_kit *k, uint64_t id, const char *address)
 {
     leader_set_node_address(k->d, k->now, id, address);
     kit_flush(k);
@@ -21,7 +21,7 @@ static void announce_node(struct kit *k, uint64_t id, const char *address)
 }
 
 /* Opens a session and returns the number of nodes that the answer lists. */
-static size_t reported_nodes(struct kit *k, uint64_t nonce, struct wire_message *m)
+static size_t reported_nodes(struct leader_kit *k, uint64_t nonce, struct wire_message *m)
 {
     uint32_t request = kit_open(k, nonce);
 
@@ -35,7 +35,7 @@ static size_t reported_nodes(struct kit *k, uint64_t nonce, struct wire_message 
 TEST(test_nodes_are_reported)
 {
     const struct leader_options options = {.node_id = KIT_NODE, .address = "tcp://one:7401"};
-    struct kit *k = kit_bare(&options);
+    struct leader_kit *k = kit_bare(&options);
     struct wire_message m;
 
     assert_int_equal(reported_nodes(k, 71, &m), 0);
@@ -50,7 +50,7 @@ TEST(test_nodes_are_reported)
 
 TEST(test_a_node_moves)
 {
-    struct kit *k = kit_bare(NULL);
+    struct leader_kit *k = kit_bare(NULL);
 
     leader_set_members(k->d, k->now, members, MEMBERS);
     announce_node(k, 2, "tcp://two:7401");
@@ -64,7 +64,7 @@ TEST(test_a_node_moves)
 
 TEST(test_strangers_are_not_listed)
 {
-    struct kit *k = kit_bare(NULL);
+    struct leader_kit *k = kit_bare(NULL);
 
     announce_node(k, 2, "tcp://two:7401");
     assert_null(address_of(k, 2));
@@ -76,7 +76,7 @@ TEST(test_strangers_are_not_listed)
 
 TEST(test_removed_nodes_go)
 {
-    struct kit *k = kit_bare(NULL);
+    struct leader_kit *k = kit_bare(NULL);
 
     leader_set_members(k->d, k->now, members, MEMBERS);
     announce_node(k, 2, "tcp://two:7401");
@@ -92,7 +92,7 @@ TEST(test_removed_nodes_go)
 /* If a leader is deposed before it records a membership change, the next leader records it. */
 TEST(test_the_next_leader_corrects_the_list)
 {
-    struct kit *k = kit_bare(NULL);
+    struct leader_kit *k = kit_bare(NULL);
 
     leader_set_members(k->d, k->now, members, MEMBERS);
     announce_node(k, 3, "tcp://three:7401");
@@ -110,7 +110,7 @@ TEST(test_the_next_leader_corrects_the_list)
 /* A follower answers with final outcomes, and refers all other lookups to the leader. */
 TEST(test_lookups_at_a_follower)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     uint32_t ask = kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, kit_direct);
 
     kit_flush(k);
@@ -125,7 +125,7 @@ TEST(test_lookups_at_a_follower)
 /* A leader may be deposed without knowing it, so it answers "pending" only after the log confirms its role. */
 TEST(test_lookups_wait_for_the_log)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     struct wire_message m;
     uint32_t ask;
 

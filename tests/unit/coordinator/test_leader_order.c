@@ -15,7 +15,7 @@ static const struct branch_ref remote[] = {
     {.number = JOBS, .kind = BRANCH_REMOTE, .resource = "jobs", .early_vote = "yes"},
     {.number = STOCK, .kind = BRANCH_REMOTE, .resource = "stock", .early_vote = "yes"}};
 
-static struct kit *k;
+static struct leader_kit *k;
 
 static void pull(const struct wire_report *report)
 {

@@ -7,7 +7,7 @@
 
 TEST(test_the_way_of_one)
 {
-    struct kit *k = staged();
+    struct leader_kit *k = staged();
     const struct range one = {1, 1};
     struct leader_counters n;
     uint32_t pull, asked;
@@ -38,7 +38,7 @@ TEST(test_the_way_of_one)
 /* A client resends STAGED when the answer is lost. */
 TEST(test_staged_twice)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     uint32_t first = stage(k), second = stage(k), third;
     uint64_t index;
 
@@ -62,7 +62,7 @@ TEST(test_staged_twice)
 TEST(test_commit_while_staging)
 {
     for (int apart = 0; apart < 2; apart++) {
-        struct kit *k = kit_new(NULL);
+        struct leader_kit *k = kit_new(NULL);
         uint32_t staging = stage(k), asked;
 
         if (apart)
@@ -81,7 +81,7 @@ TEST(test_commit_while_staging)
 TEST(test_abort_by_the_client)
 {
     for (int early = 0; early < 2; early++) {
-        struct kit *k = early ? kit_new(NULL) : staged();
+        struct leader_kit *k = early ? kit_new(NULL) : staged();
         uint32_t asked;
 
         if (early)
@@ -104,7 +104,7 @@ TEST(test_what_could_never_be_settled_is_not_staged)
     static const struct branch_ref nobody[] = {
         {.number = 1, .kind = BRANCH_DIRECT, .resource = "bank_a"},
         {.number = 2, .kind = BRANCH_DIRECT, .resource = "bank_b", .evidence = "x"}};
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     uint32_t asked = ask(k, VERDICT_STAGED, nobody, 2);
 
     kit_turn(k);
@@ -120,7 +120,7 @@ TEST(test_refused_requests)
     static const struct branch_ref elsewhere[] = {{.number = 1, .kind = BRANCH_DIRECT, .resource = "bank_b"}};
     static const struct branch_ref twice[] = {{.number = 1, .kind = BRANCH_DIRECT, .resource = "bank_a"},
                                               {.number = 1, .kind = BRANCH_DIRECT, .resource = "bank_a"}};
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
 
     assert_non_null(
         strstr(kit_expect_error(k, ask(k, VERDICT_STAGED, &remote[1], 1), TX_EINVAL).text, "a remote branch"));
@@ -146,7 +146,7 @@ TEST(test_no_such_resource)
     static const struct branch_ref unknown[] = {
         {.number = 1, .kind = BRANCH_DIRECT, .resource = "bank_a", .evidence = "pid=1 start=2"},
         {.number = 2, .kind = BRANCH_DIRECT, .resource = "bnak", .evidence = "pid=3 start=4"}};
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     uint32_t asked = ask(k, VERDICT_STAGED, unknown, 2);
 
     kit_turn(k);
@@ -160,7 +160,7 @@ TEST(test_no_such_resource)
 /* The session's expiry precedes the staged record in the log. */
 TEST(test_fenced)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     uint32_t asked;
 
     for (int i = 0; i < 620; i++) {
@@ -180,7 +180,7 @@ TEST(test_fenced)
  * for too long. By the time the ABORT is applied, the client may have reported a commit. */
 TEST(test_its_own_abort_comes_too_late)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     struct kit_entry stage_entry, abort_entry;
     uint32_t asked;
 
@@ -212,7 +212,7 @@ TEST(test_its_own_abort_comes_too_late)
 /* ◆ The leader never aborts a staged transaction because of a branch's age. */
 TEST(test_old_branches)
 {
-    struct kit *k = staged();
+    struct leader_kit *k = staged();
 
     (void)kit_found(k, 1, 1, 90000);
     kit_pass(k, 1000);
@@ -225,7 +225,7 @@ TEST(test_old_branches)
 TEST(test_a_lost_decision)
 {
     for (int late = 0; late < 2; late++) {
-        struct kit *k = staged();
+        struct leader_kit *k = staged();
         uint32_t asked = commit(k);
         struct kit_entry e;
 
@@ -252,7 +252,7 @@ TEST(test_a_lost_decision)
 /* If it is unknown whether the staged record was logged, the client's retry is answered through the log. */
 TEST(test_a_lost_stage)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     uint32_t asked = stage(k);
 
     kit_flush(k);

@@ -28,7 +28,7 @@ struct fake_agent {
     bool was_primary; /* at any time since it connected */
 };
 
-static struct kit *k;
+static struct leader_kit *k;
 static const char *kind; /* of bank_b */
 static struct fake_agent agents[2], *const A = &agents[0], *const B = &agents[1];
 static struct fake_agent *senders[KIT_REPLIES]; /* by the request's number */

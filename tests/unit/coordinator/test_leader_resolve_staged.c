@@ -9,7 +9,7 @@
 /* The client's final COMMIT is lost, and scans find every branch prepared. */
 TEST(test_all_are_found)
 {
-    struct kit *k = staged();
+    struct leader_kit *k = staged();
     struct leader_counters n;
     uint32_t pull;
 
@@ -33,7 +33,7 @@ TEST(test_all_are_found)
 /* A discovered branch counts only if both its number and its resource match the staged record. */
 TEST(test_found_elsewhere)
 {
-    struct kit *k = staged();
+    struct leader_kit *k = staged();
     struct wire_report r = {
         .kind = REPORT_FOUND, .id = kit_id(k, 1), .branch = 1, .resource = "bank_b", .age_ms = 10};
 
@@ -47,7 +47,7 @@ TEST(test_found_elsewhere)
 
 TEST(test_all_are_prepared)
 {
-    struct kit *k = staged();
+    struct leader_kit *k = staged();
     uint32_t pull = doubted(k);
 
     assert_string_equal(kit_work(k, pull, TASK_RESOLVE_STAGED, 1)->evidence, "pid=1 start=2");
@@ -67,7 +67,7 @@ TEST(test_all_are_prepared)
 /* The branch that can never be prepared needs no more work. The other one is rolled back. */
 TEST(test_one_never_will_be)
 {
-    struct kit *k = staged();
+    struct leader_kit *k = staged();
     uint32_t pull;
     struct decision_notes notes;
 
@@ -96,7 +96,7 @@ TEST(test_other_reports)
                                              REPORT_HEURISTIC_ROLLBACK, REPORT_HAZARD};
 
     for (int over = 0; over < 2; over++) {
-        struct kit *k = staged();
+        struct leader_kit *k = staged();
 
         if (over)
             (void)doubted(k);
@@ -114,7 +114,7 @@ TEST(test_other_reports)
 /* Silence does not count as a vote. The leader keeps asking, but only about the branch that has not voted. */
 TEST(test_no_answer)
 {
-    struct kit *k = staged();
+    struct leader_kit *k = staged();
     uint32_t pull = 0;
 
     (void)doubted(k);
@@ -140,7 +140,7 @@ TEST(test_no_answer)
  * resolved. */
 TEST(test_staged_for_too_long)
 {
-    struct kit *k = staged();
+    struct leader_kit *k = staged();
     uint32_t pull = 0;
 
     for (int i = 0; i < 118; i++)
@@ -155,7 +155,7 @@ TEST(test_staged_for_too_long)
 /* The client comes back while agents are resolving the branches. */
 TEST(test_the_client_is_only_late)
 {
-    struct kit *k = staged();
+    struct leader_kit *k = staged();
     uint32_t asked;
 
     (void)doubted(k);
@@ -177,7 +177,7 @@ TEST(test_the_client_is_only_late)
 
 TEST(test_a_new_leader)
 {
-    struct kit *k = staged();
+    struct leader_kit *k = staged();
     uint32_t asked;
 
     kit_fail_over(k);
@@ -198,7 +198,7 @@ TEST(test_a_new_leader)
  * leader. */
 TEST(test_a_new_leader_inspects)
 {
-    struct kit *k = staged();
+    struct leader_kit *k = staged();
     uint32_t pull;
 
     (void)doubted(k);
@@ -218,7 +218,7 @@ TEST(test_a_new_leader_inspects)
 /* A new leader may receive the answer to the old leader's request. */
 TEST(test_a_new_leader_hears_a_no)
 {
-    struct kit *k = staged();
+    struct leader_kit *k = staged();
 
     kit_fail_over(k);
     kit_agent(k);
@@ -242,7 +242,7 @@ static void on_done(void *arg, int rc, enum verdict stands)
     *o = (struct outcome){o->calls + 1, rc, stands};
 }
 
-static int resolve(struct kit *k, enum verdict verdict, struct outcome *o)
+static int resolve(struct leader_kit *k, enum verdict verdict, struct outcome *o)
 {
     struct txid id = kit_id(k, 1);
 
@@ -254,7 +254,7 @@ TEST(test_resolve)
     static const enum verdict verdicts[] = {VERDICT_COMMIT, VERDICT_ABORT};
 
     for (size_t i = 0; i < 2; i++) {
-        struct kit *k = staged();
+        struct leader_kit *k = staged();
         struct outcome o = {0};
 
         assert_int_equal(resolve(k, VERDICT_ABORT, &o), TX_EREFUSED); /* the client may still decide */
@@ -278,7 +278,7 @@ TEST(test_resolve)
  * like one that was never prepared. So the leader resolves nothing, and an operator decides. */
 TEST(test_a_restored_group)
 {
-    struct kit *k = staged();
+    struct leader_kit *k = staged();
     struct outcome o = {0};
     uint32_t pull;
 
@@ -318,7 +318,7 @@ static void on_transaction(void *arg, const struct leader_transaction *t)
     s->verdict = t->verdict;
 }
 
-static void expect_view(struct kit *k, const char *state, const char *branch, const char *next)
+static void expect_view(struct leader_kit *k, const char *state, const char *branch, const char *next)
 {
     struct txid id = kit_id(k, 1);
     struct seen s;
@@ -333,7 +333,7 @@ static void expect_view(struct kit *k, const char *state, const char *branch, co
 
 TEST(test_views)
 {
-    struct kit *k = staged();
+    struct leader_kit *k = staged();
 
     kit_pass(k, 2000);
     expect_view(k, "staged", "preparing",
@@ -360,7 +360,7 @@ TEST(test_views)
 
 TEST(test_view_of_staging)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     struct txid id = kit_id(k, 1);
     struct seen s;
 

@@ -5,7 +5,7 @@
 #include "tests/unit/coordinator/staged_kit.h"
 
 /* Sends a PULL from agent-r that lists the resource `r`, or none if `r` is NULL. */
-static uint32_t pull_registry(struct kit *k, const struct wire_resource *r)
+static uint32_t pull_registry(struct leader_kit *k, const struct wire_resource *r)
 {
     struct wire_message m = {.type = WIRE_PULL};
 
@@ -19,7 +19,7 @@ static uint32_t pull_registry(struct kit *k, const struct wire_resource *r)
 }
 
 /* Returns the only definition in the answer to the PULL, or NULL if it has none. */
-static const struct wire_definition *definition_in(struct kit *k, uint32_t pull)
+static const struct wire_definition *definition_in(struct leader_kit *k, uint32_t pull)
 {
     struct wire_message m;
 
@@ -37,7 +37,7 @@ static void on_ignored(void *arg, int rc, enum verdict stands)
     assert_int_equal(rc, 0);
 }
 
-static int declare(struct kit *k, const char *name, const char *kind, const char *settings)
+static int declare(struct leader_kit *k, const char *name, const char *kind, const char *settings)
 {
     const struct leader_declaration d = {name, kind, settings};
     struct tx_error e;
@@ -50,7 +50,7 @@ static int declare(struct kit *k, const char *name, const char *kind, const char
 
 TEST(test_definitions)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     struct wire_resource r = {.name = "bank_r", .by_registry = 1};
     const struct wire_definition *d = definition_in(k, pull_registry(k, &r));
     uint32_t pull;
@@ -96,7 +96,7 @@ static bool on_wrong_kind(void *arg, const struct leader_resource *r)
  * leader sends no clients to it. */
 TEST(test_agent_of_another_kind)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     struct wire_message m = {.type = WIRE_LOCATE, .locate = {.resource = "bank_r"}};
     struct wire_resource r = {.name = "bank_r", .kind = "mariadb", .up = 1, .error = "as mariadb"};
     const struct wire_definition *d;
@@ -114,7 +114,7 @@ TEST(test_agent_of_another_kind)
 }
 
 /* Lets `agent` list bank_r with its own settings, and returns the registered kind afterwards. */
-static const char *offer(struct kit *k, const char *agent, const char *kind, bool up)
+static const char *offer(struct leader_kit *k, const char *agent, const char *kind, bool up)
 {
     const struct wire_resource r = {.name = "bank_r", .kind = kind, .up = up};
     struct wire_message m = {.type = WIRE_PULL};
@@ -128,7 +128,7 @@ static const char *offer(struct kit *k, const char *agent, const char *kind, boo
 
 TEST(test_corrected_kind)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
 
     assert_string_equal(offer(k, "one", "mariadb", false), "mariadb");
     assert_string_equal(offer(k, "two", "mysql", true), "mariadb"); /* the leader is new */
@@ -150,7 +150,7 @@ static bool on_undeclared(void *arg, const struct leader_resource *r)
 
 TEST(test_view_of_undeclared)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     const struct wire_resource r = {.name = "bank_r", .by_registry = 1};
     size_t n = 0;
 
@@ -160,7 +160,7 @@ TEST(test_view_of_undeclared)
     kit_free(k);
 }
 
-static size_t count_undeclared(struct kit *k)
+static size_t count_undeclared(struct leader_kit *k)
 {
     size_t n = 0;
 
@@ -170,7 +170,7 @@ static size_t count_undeclared(struct kit *k)
 
 TEST(test_retired_agent_keeps_no_resource_in_view)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     const struct wire_resource r = {.name = "bank_r", .by_registry = 1};
 
     (void)pull_registry(k, &r);
@@ -192,7 +192,7 @@ static void on_counted(void *arg, int rc, enum verdict stands)
  * branches. */
 TEST(test_remove_served_resource)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     struct tx_error e;
     unsigned calls = 0;
     struct wire_resource r = {.name = "bank_r", .kind = "postgresql", .by_registry = 1, .up = 1, .in_doubt = 1};
@@ -218,7 +218,7 @@ TEST(test_remove_served_resource)
 
 /* Drains */
 
-static void drain(struct kit *k)
+static void drain(struct leader_kit *k)
 {
     assert_int_equal(
         leader_drain_resource(k->d, k->now, KIT_WALL + k->now, "bank_b", true, on_ignored, NULL, NULL), 0);
@@ -226,7 +226,7 @@ static void drain(struct kit *k)
 }
 
 /* Answers the leader's questions about the drain for a while. Returns the state after that. */
-static enum drain_state answer_drain(struct kit *k, const char *json, unsigned ms)
+static enum drain_state answer_drain(struct leader_kit *k, const char *json, unsigned ms)
 {
     for (uint64_t until = k->now + ms; k->now < until;) {
         const struct wire_task *question;
@@ -251,7 +251,7 @@ static enum drain_state answer_drain(struct kit *k, const char *json, unsigned m
 
 TEST(test_a_drain_ends_only_when_an_agent_has_seen_the_resource_empty)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     char next[VIEW_OBSTACLE_SIZE];
 
     drain(k);
@@ -272,7 +272,7 @@ TEST(test_a_drain_ends_only_when_an_agent_has_seen_the_resource_empty)
 
 TEST(test_a_repeated_drain_reports_only_its_own_scan)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
 
     drain(k);
     assert_int_equal(answer_drain(k, WITH_OTHERS("first"), 4000), DRAIN_DONE);
@@ -285,7 +285,7 @@ TEST(test_a_repeated_drain_reports_only_its_own_scan)
 }
 
 /* The agent reports that it cannot reach the server of bank_b. */
-static void lose_server(struct kit *k)
+static void lose_server(struct leader_kit *k)
 {
     const struct wire_resource resources[] = {kit_resources[0], {.name = "bank_b", .kind = "postgresql"}};
     struct wire_message m = {.type = WIRE_PULL};
@@ -302,7 +302,7 @@ static void lose_server(struct kit *k)
 
 TEST(test_a_repeated_drain_that_cannot_reach_the_server_reports_no_scan)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     char next[VIEW_OBSTACLE_SIZE];
 
     drain(k);
@@ -319,7 +319,7 @@ TEST(test_a_repeated_drain_that_cannot_reach_the_server_reports_no_scan)
 
 TEST(test_the_end_of_a_drain_waits_for_the_agents)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     char next[VIEW_OBSTACLE_SIZE];
 
     drain(k);
@@ -337,7 +337,7 @@ TEST(test_the_end_of_a_drain_waits_for_the_agents)
 
 TEST(test_a_refused_branch_that_its_client_leaves_reopens_a_drain)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     uint32_t asked;
 
     drain(k);
@@ -355,7 +355,7 @@ TEST(test_a_refused_branch_that_its_client_leaves_reopens_a_drain)
 
 /* Lost resources */
 
-static struct leader_given_up give_up(struct kit *k, const char *resource)
+static struct leader_given_up give_up(struct leader_kit *k, const char *resource)
 {
     struct leader_given_up n;
 
@@ -366,7 +366,7 @@ static struct leader_given_up give_up(struct kit *k, const char *resource)
 
 TEST(test_one_command_gives_up_every_decided_branch)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     struct leader_given_up n;
     struct ledger_counts counts;
 

@@ -7,7 +7,7 @@
 #include "tests/unit/coordinator/staged_kit.h"
 
 /* Restores the ledger from a backup of itself, so the client's session predates the restore. */
-static void restore(struct kit *k)
+static void restore(struct leader_kit *k)
 {
     struct record r = {.type = RECORD_RESTORE};
     struct buf snapshot, entry;
@@ -33,14 +33,14 @@ static void on_done(void *arg, int rc, enum verdict stands)
     *(enum verdict *)arg = stands;
 }
 
-static int resolve(struct kit *k, enum verdict verdict, enum verdict *stands)
+static int resolve(struct leader_kit *k, enum verdict verdict, enum verdict *stands)
 {
     struct txid id = kit_id(k, 1);
 
     return leader_resolve(k->d, k->now, KIT_WALL + k->now, &id, verdict, on_done, stands, NULL);
 }
 
-static int forget(struct kit *k, enum verdict *stands)
+static int forget(struct leader_kit *k, enum verdict *stands)
 {
     struct txid id = kit_id(k, 1);
 
@@ -52,7 +52,7 @@ static void keep_left(void *arg, const struct leader_transaction *t)
     *(bool *)arg = t->left_to_operator;
 }
 
-static bool is_left(struct kit *k)
+static bool is_left(struct leader_kit *k)
 {
     struct txid id = kit_id(k, 1);
     bool left = false;
@@ -64,7 +64,7 @@ static bool is_left(struct kit *k)
 /* A scan reports the branch again while the operator's commit is on its way into the log. */
 TEST(test_seen_while_the_operator_commits)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     enum verdict stands = VERDICT_NONE;
     uint32_t pull;
 
@@ -88,7 +88,7 @@ TEST(test_seen_while_the_operator_commits)
 /* The branch's session is from before the restore, and the group has dropped all that it knew of it. */
 TEST(test_a_given_up_branch_waits_after_a_restore)
 {
-    struct kit *k = kit_new(&(struct leader_options){.retention_ms = 1000});
+    struct leader_kit *k = kit_new(&(struct leader_options){.retention_ms = 1000});
     enum verdict stands = VERDICT_NONE;
     struct leader_given_up n;
     struct txid id = kit_id(k, 1);
@@ -118,7 +118,7 @@ TEST(test_a_given_up_branch_waits_after_a_restore)
 
 TEST(test_giving_up_a_resource_forgets_only_its_branches)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     const struct txid first = kit_id(k, 1), second = kit_id(k, 2);
 
     restore(k);
@@ -133,7 +133,7 @@ TEST(test_giving_up_a_resource_forgets_only_its_branches)
 /* The record stays for the other branch, but FORGET has erased its hazard. */
 TEST(test_a_new_leader_does_not_commit_a_given_up_branch)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     enum verdict stands = VERDICT_NONE;
     struct leader_given_up n;
     uint32_t pull;
@@ -158,7 +158,7 @@ TEST(test_a_new_leader_does_not_commit_a_given_up_branch)
  * back. */
 TEST(test_forget_what_was_staged)
 {
-    struct kit *k = staged();
+    struct leader_kit *k = staged();
     enum verdict stands = VERDICT_NONE;
 
     restore(k);
@@ -184,7 +184,7 @@ static bool assert_whole_id(void *arg, const struct leader_transaction *t)
     return true;
 }
 
-static void assert_listed_with_whole_id(struct kit *k)
+static void assert_listed_with_whole_id(struct leader_kit *k)
 {
     unsigned n = 0;
 
@@ -195,7 +195,7 @@ static void assert_listed_with_whole_id(struct kit *k)
 /* The next leader also needs the id to name the branch in its database. */
 TEST(test_an_id_stays_whole_if_its_session_is_not_in_the_backup)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     enum verdict stands = VERDICT_NONE;
     const struct wire_task *task;
     uint32_t pull;
@@ -217,7 +217,7 @@ TEST(test_an_id_stays_whole_if_its_session_is_not_in_the_backup)
 
 TEST(test_so_does_that_of_a_hazard_whose_session_is_gone)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
 
     (void)kit_beat(k, WIRE_CLOSE_SESSION, NULL, NULL);
     kit_turn(k);
@@ -233,9 +233,9 @@ TEST(test_so_does_that_of_a_hazard_whose_session_is_gone)
 enum { WATCH_MS = 10000 }; /* the default of agent_timeout_ms */
 
 /* Restores a backup in which the session is closed, so that its branches count as aborted. */
-static struct kit *restore_closed_session(void)
+static struct leader_kit *restore_closed_session(void)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
 
     (void)kit_beat(k, WIRE_CLOSE_SESSION, NULL, NULL);
     kit_turn(k);
@@ -244,7 +244,7 @@ static struct kit *restore_closed_session(void)
 }
 
 /* Answers the leader's requests for a scan. It must ask once for each resource. */
-static void answer_scans(struct kit *k)
+static void answer_scans(struct leader_kit *k)
 {
     struct wire_report reports[2];
     struct wire_message m;
@@ -265,7 +265,7 @@ static void answer_scans(struct kit *k)
 }
 
 /* Reports a branch every second. Returns whether the leader orders its rollback within `ms`. */
-static bool is_rolled_back(struct kit *k, uint64_t sequence, uint64_t ms)
+static bool is_rolled_back(struct leader_kit *k, uint64_t sequence, uint64_t ms)
 {
     for (uint64_t end = k->now + ms; k->now < end;) {
         uint32_t pull = kit_found(k, sequence, 1, 20000);
@@ -279,7 +279,7 @@ static bool is_rolled_back(struct kit *k, uint64_t sequence, uint64_t ms)
 
 TEST(test_a_presumed_abort_waits_for_signs_of_the_original_group)
 {
-    struct kit *k = restore_closed_session();
+    struct leader_kit *k = restore_closed_session();
 
     (void)kit_found(k, 1, 1, 20000);
     answer_scans(k);
@@ -290,7 +290,7 @@ TEST(test_a_presumed_abort_waits_for_signs_of_the_original_group)
 
 TEST(test_a_branch_after_the_first_scan_is_left_to_the_original_group)
 {
-    struct kit *k = restore_closed_session();
+    struct leader_kit *k = restore_closed_session();
 
     answer_scans(k);
     assert_false(is_rolled_back(k, 1, 3 * WATCH_MS));
@@ -298,7 +298,7 @@ TEST(test_a_branch_after_the_first_scan_is_left_to_the_original_group)
 }
 
 /* Commits a transaction in a new session of the restored group. A scan meets its branch before the decision. */
-static void commit_own_work(struct kit *k)
+static void commit_own_work(struct leader_kit *k)
 {
     uint64_t earlier_session = k->session, earlier_nonce = k->nonce;
     uint32_t request;
@@ -314,7 +314,7 @@ static void commit_own_work(struct kit *k)
 
 TEST(test_a_commit_in_a_rehearsal_does_not_confirm_the_restore)
 {
-    struct kit *k = restore_closed_session();
+    struct leader_kit *k = restore_closed_session();
 
     answer_scans(k);
     commit_own_work(k);
@@ -324,7 +324,7 @@ TEST(test_a_commit_in_a_rehearsal_does_not_confirm_the_restore)
 
 TEST(test_its_own_commit_is_no_sign_of_the_original_group)
 {
-    struct kit *k = restore_closed_session();
+    struct leader_kit *k = restore_closed_session();
 
     (void)kit_found(k, 1, 1, 20000);
     answer_scans(k);
@@ -335,7 +335,7 @@ TEST(test_its_own_commit_is_no_sign_of_the_original_group)
 
 TEST(test_a_commit_in_the_backup_is_no_sign_of_the_original_group)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     const struct txid committed = kit_id(k, 1), unknown = kit_id(k, 2);
     struct original_watch w = {.scanned_ms = 1};
     const struct ledger *l;

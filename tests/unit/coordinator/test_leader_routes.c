@@ -20,7 +20,7 @@ static struct {
     struct txid inspection;          /* the last one that it got */
 } agents[AGENTS];
 
-static struct kit *k;
+static struct leader_kit *k;
 static const char *kind;
 static int sender[1 << 16];   /* the agent that sent each request */
 static int got_it[SEQUENCES]; /* the agent that last got work for each transaction */

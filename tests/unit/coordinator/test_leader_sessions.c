@@ -4,7 +4,7 @@
 #include "tests/lib/test.h"
 #include "tests/unit/coordinator/leader_kit.h"
 
-static const struct session *session_of(const struct kit *k, uint64_t id)
+static const struct session *session_of(const struct leader_kit *k, uint64_t id)
 {
     return ledger_session(leader_ledger(k->d), id);
 }
@@ -13,7 +13,7 @@ static const struct session *session_of(const struct kit *k, uint64_t id)
 
 TEST(test_duplicate_opens)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     uint32_t a = kit_open(k, 5), b = kit_open(k, 5), c;
     struct wire_message m;
     uint64_t session;
@@ -34,7 +34,7 @@ TEST(test_duplicate_opens)
 TEST(test_open_refused)
 {
     const struct leader_options options = {.max_sessions = 2};
-    struct kit *k = kit_new(&options);
+    struct leader_kit *k = kit_new(&options);
     struct wire_message m = {.type = WIRE_OPEN_SESSION, .open_session = {.nonce = 9, .name = "app"}};
     uint32_t full;
 
@@ -49,7 +49,7 @@ TEST(test_open_refused)
 
 TEST(test_close)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     uint32_t a = kit_beat(k, WIRE_CLOSE_SESSION, NULL, NULL), b = kit_beat(k, WIRE_CLOSE_SESSION, NULL, NULL);
     struct wire_message m;
     uint64_t nonce = k->nonce;
@@ -70,7 +70,7 @@ TEST(test_close)
 /* The session is closed while a commit waits for votes. */
 TEST(test_close_in_flight)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     uint32_t ask = kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, kit_remote);
 
     kit_turn(k);
@@ -85,7 +85,7 @@ TEST(test_close_in_flight)
 
 TEST(test_heartbeats)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     struct wire_message m;
 
     for (int i = 0; i < 5; i++) {
@@ -108,7 +108,7 @@ TEST(test_heartbeats)
 /* A heartbeat with new acknowledgements is answered once they are logged. Duplicates are not logged again. */
 TEST(test_acks)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     const struct range first = {1, 10}, second = {5, 12};
     uint32_t a = kit_beat(k, WIRE_HEARTBEAT, &first, NULL), b;
     struct leader_counters before, after;
@@ -133,7 +133,7 @@ TEST(test_acks)
 
 TEST(test_expiry_fence)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     uint32_t late, known;
 
     known = kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, kit_direct);
@@ -158,7 +158,7 @@ TEST(test_expiry_fence)
 TEST(test_expiry_hands_over)
 {
     const struct leader_options options = {.grace_ms = 3600000};
-    struct kit *k = kit_new(&options);
+    struct leader_kit *k = kit_new(&options);
     uint32_t pull = 0;
 
     (void)kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, kit_direct);
@@ -180,7 +180,7 @@ TEST(test_expiry_hands_over)
 TEST(test_retention)
 {
     const struct leader_options options = {.retention_ms = 60000};
-    struct kit *k = kit_new(&options);
+    struct leader_kit *k = kit_new(&options);
     uint32_t ask;
 
     (void)kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, kit_direct);
@@ -201,7 +201,7 @@ TEST(test_retention)
 TEST(test_ended_sessions_are_bounded)
 {
     const struct leader_options options = {.max_sessions = 4};
-    struct kit *k = kit_new(&options);
+    struct leader_kit *k = kit_new(&options);
     struct ledger_counts c;
 
     for (uint64_t round = 0; round < 5; round++) {
@@ -220,7 +220,7 @@ TEST(test_many_sessions_are_swept_in_steps)
 {
     enum { YOUNG = 20000, OLD = 20000 };
     const struct leader_options options = {.retention_ms = 60000, .max_sessions = YOUNG + OLD};
-    struct kit *k = kit_new(&options);
+    struct leader_kit *k = kit_new(&options);
     struct ledger *l = (struct ledger *)(uintptr_t)leader_ledger(k->d);
     struct ledger_counts c;
 
@@ -244,7 +244,7 @@ TEST(test_many_sessions_are_swept_in_steps)
 /* A leader that was stopped for a while has not heard its clients, and must not take them for dead. */
 TEST(test_standstill)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
 
     k->now += 300000;
     leader_tick(k->d, k->now, KIT_WALL + k->now);
@@ -259,7 +259,7 @@ TEST(test_bad_requests)
 {
     static const struct branch_ref duplicate[] = {{.number = 1, .resource = "bank_a"},
                                                   {.number = 1, .resource = "bank_b"}};
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     struct wire_message m = {.type = WIRE_CLOSED};
 
     kit_expect_error(k, kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, duplicate), TX_EINVAL);
@@ -276,7 +276,7 @@ TEST(test_bad_requests)
 TEST(test_too_many_transactions)
 {
     const struct leader_options options = {.max_transactions = 2};
-    struct kit *k = kit_new(&options);
+    struct leader_kit *k = kit_new(&options);
     uint32_t a = kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, kit_direct), b;
     const struct range one = {1, 1};
 
@@ -296,7 +296,7 @@ TEST(test_too_many_transactions)
 /* If too many requests wait for one transaction, only the newest are answered. */
 TEST(test_waiters_are_bounded)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     uint32_t asks[6];
 
     for (int i = 0; i < 6; i++)
@@ -311,7 +311,7 @@ TEST(test_waiters_are_bounded)
 /* All decisions of one turn of the loop share one log entry. */
 TEST(test_one_entry_a_turn)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     struct leader_counters before, after;
 
     leader_count(k->d, &before);
@@ -330,7 +330,7 @@ TEST(test_one_entry_a_turn)
 /* Decisions that do not fit into one entry are proposed in several, in order. */
 TEST(test_large_entries)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     struct leader_counters n;
 
     for (uint64_t i = 1; i <= 3500; i++)
@@ -344,7 +344,7 @@ TEST(test_large_entries)
     kit_free(k);
 }
 
-static bool is_discovered(const struct kit *k, uint64_t sequence)
+static bool is_discovered(const struct leader_kit *k, uint64_t sequence)
 {
     const struct txid id = kit_id(k, sequence);
 
@@ -353,7 +353,7 @@ static bool is_discovered(const struct kit *k, uint64_t sequence)
 
 TEST(test_a_branch_that_its_client_has_rolled_back_is_no_longer_in_doubt)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
 
     for (uint64_t sequence = 1; sequence <= 3; sequence++)
         kit_found(k, sequence, 1, 1500);

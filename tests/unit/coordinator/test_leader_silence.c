@@ -8,7 +8,7 @@
 
 enum { STEP_MS = 200, NEVER = 24000 };
 
-static struct kit *k;
+static struct leader_kit *k;
 
 struct story {
     const char *name;

@@ -6,7 +6,7 @@
 /* Some records must be applied together, so they share a log entry even if it reaches its size limit. */
 TEST(test_records_that_are_kept_together)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     struct record r = {.type = RECORD_FORGET, .session = k->session, .sequence = 1};
 
     for (size_t bytes = 0; bytes < 4 * ENTRY_LIMIT; bytes += 3 * 16) {

@@ -6,7 +6,7 @@
 enum { SHOP = 1, WEB, AGENT, AGENT_TOO, NODE, NODE_TOO };
 
 /* Sends a PULL from agent-a, which serves both banks and has this version of the keys. */
-static uint32_t pull_with(struct kit *k, uint64_t instance, uint64_t keys_version)
+static uint32_t pull_with(struct leader_kit *k, uint64_t instance, uint64_t keys_version)
 {
     struct wire_message m = {.type = WIRE_PULL};
 
@@ -20,12 +20,12 @@ static uint32_t pull_with(struct kit *k, uint64_t instance, uint64_t keys_versio
     return kit_ask(k, &m);
 }
 
-static uint64_t version(const struct kit *k)
+static uint64_t version(const struct leader_kit *k)
 {
     return ledger_keys_version(leader_ledger(k->d));
 }
 
-static struct wire_work work_in(struct kit *k, uint32_t pull)
+static struct wire_work work_in(struct leader_kit *k, uint32_t pull)
 {
     struct wire_message m;
 
@@ -39,7 +39,7 @@ static struct wire_work work_in(struct kit *k, uint32_t pull)
 
 TEST(test_clients_keys)
 {
-    struct kit *k = kit_bare(NULL);
+    struct leader_kit *k = kit_bare(NULL);
     struct wire_work work;
     uint32_t pull;
 
@@ -75,7 +75,7 @@ TEST(test_clients_keys)
 /* An answer may be lost, so the leader resends the keys, but only when the PULL times out. */
 TEST(test_clients_keys_lost)
 {
-    struct kit *k = kit_bare(NULL);
+    struct leader_kit *k = kit_bare(NULL);
     uint32_t pull;
 
     kit_set_key(k, SHOP, "shop", ROLE_CLIENT);
@@ -98,7 +98,7 @@ static void assert_nodes_keys(const struct wire_nodes *nodes, size_t n, uint8_t 
 
 TEST(test_nodes_keys)
 {
-    struct kit *k = kit_bare(NULL);
+    struct leader_kit *k = kit_bare(NULL);
     struct wire_message m;
     uint32_t number;
 
@@ -129,7 +129,7 @@ static void count_stale_peers(void *arg, const struct leader_stale_peer *u)
 }
 
 /* Returns how many clients and agents have not been sent the current coordinator keys. */
-static size_t stale_peers(struct kit *k)
+static size_t stale_peers(struct leader_kit *k)
 {
     size_t n = 0;
 
@@ -139,7 +139,7 @@ static size_t stale_peers(struct kit *k)
 
 TEST(test_who_has_not_heard_of_a_node)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
 
     assert_int_equal(stale_peers(k), 0);
     kit_set_key(k, NODE, "node1", ROLE_COORDINATOR);
@@ -151,7 +151,7 @@ TEST(test_who_has_not_heard_of_a_node)
     kit_free(k);
 }
 
-static uint8_t located_key(struct kit *k)
+static uint8_t located_key(struct leader_kit *k)
 {
     struct wire_message m = {.type = WIRE_LOCATE, .locate = {.resource = "bank_a"}};
 
@@ -162,7 +162,7 @@ static uint8_t located_key(struct kit *k)
 
 TEST(test_located)
 {
-    struct kit *k = kit_bare(NULL);
+    struct leader_kit *k = kit_bare(NULL);
 
     kit_agent(k);
     assert_int_equal(located_key(k), 0);
@@ -181,7 +181,7 @@ TEST(test_located)
 
 TEST(test_name_of_another)
 {
-    struct kit *k = kit_bare(NULL);
+    struct leader_kit *k = kit_bare(NULL);
     uint32_t theirs;
 
     kit_as(k, AGENT, "bank");
@@ -202,7 +202,7 @@ TEST(test_name_of_another)
 
 TEST(test_name_of_another_gets_no_work)
 {
-    struct kit *k = kit_bare(NULL);
+    struct leader_kit *k = kit_bare(NULL);
     uint32_t theirs, ours;
 
     kit_as(k, AGENT, "bank");
@@ -226,7 +226,7 @@ TEST(test_name_of_another_gets_no_work)
 /* A revoked agent is cut off at once, and its work goes to the next agent. */
 TEST(test_revoked_agent)
 {
-    struct kit *k = kit_bare(NULL);
+    struct leader_kit *k = kit_bare(NULL);
     uint32_t theirs, other;
 
     kit_set_key(k, AGENT, "bank", ROLE_AGENT);
@@ -257,13 +257,13 @@ static void on_answer(void *arg, const char *json)
     snprintf(answered, sizeof answered, "%s", json != NULL ? json : "none");
 }
 
-static const struct wire_task *inspection_in(struct kit *k, uint32_t pull)
+static const struct wire_task *inspection_in(struct leader_kit *k, uint32_t pull)
 {
     kit_turn(k);
     return kit_work(k, pull, TASK_INSPECT, 0);
 }
 
-static void answer_as(struct kit *k, const char *agent, uint64_t instance, uint64_t number,
+static void answer_as(struct leader_kit *k, const char *agent, uint64_t instance, uint64_t number,
                       const char *resource, const char *json)
 {
     const struct wire_report r = {
@@ -274,11 +274,11 @@ static void answer_as(struct kit *k, const char *agent, uint64_t instance, uint6
 }
 
 /* agent-a serves both banks, agent-c bank_c. */
-static struct kit *two_agents(const struct leader_options *options)
+static struct leader_kit *two_agents(const struct leader_options *options)
 {
     const struct wire_resource c = {.name = "bank_c", .kind = "postgresql", .up = 1};
     struct wire_message m = {.type = WIRE_PULL};
-    struct kit *k = kit_new(options);
+    struct leader_kit *k = kit_new(options);
 
     m.pull = (struct wire_pull){.instance = 7,
                                 .number = ++k->pulled,
@@ -297,7 +297,7 @@ TEST(test_answers_of_others)
     const struct leader_inspection q = {.question = {.kind = QUESTION_DIAGNOSE, .resource = "bank_c"}};
     const struct leader_inspection named = {.question = {.kind = QUESTION_DIAGNOSE, .resource = "bank_a"},
                                             .agent = "agent-a"};
-    struct kit *k = two_agents(NULL);
+    struct leader_kit *k = two_agents(NULL);
     uint32_t pull = kit_pull_as(k, "agent-c", 7, false, NULL, 0);
     uint64_t number;
 
@@ -324,7 +324,7 @@ TEST(test_answers_of_others)
 
 /* Sends a report from agent-c that combines its own resource with the number of another agent's branch. */
 
-static void report_as_c(struct kit *k, uint64_t sequence, enum report_kind kind, uint64_t age_ms)
+static void report_as_c(struct leader_kit *k, uint64_t sequence, enum report_kind kind, uint64_t age_ms)
 {
     const struct wire_report r = {.kind = (uint8_t)kind,
                                   .id = kit_id(k, sequence),
@@ -357,7 +357,7 @@ static void on_shown(void *arg, const struct leader_transaction *t)
 }
 
 /* The branch in bank_a as an operator sees it. */
-static struct seen show(struct kit *k, uint64_t sequence)
+static struct seen show(struct leader_kit *k, uint64_t sequence)
 {
     const struct txid id = kit_id(k, sequence);
     struct seen s = {0};
@@ -368,7 +368,7 @@ static struct seen show(struct kit *k, uint64_t sequence)
 
 TEST(test_found_of_others)
 {
-    struct kit *k = two_agents(NULL);
+    struct leader_kit *k = two_agents(NULL);
     uint32_t pull;
 
     report_as_c(k, 1, REPORT_FOUND, 10); /* the wrong agent reports first */
@@ -393,7 +393,7 @@ TEST(test_found_of_others)
 
 TEST(test_votes_of_others)
 {
-    struct kit *k = two_agents(NULL);
+    struct leader_kit *k = two_agents(NULL);
     uint32_t commit = kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, kit_remote);
 
     (void)kit_report(k, 1, 2, REPORT_PREPARED);
@@ -411,7 +411,7 @@ TEST(test_votes_of_others)
 TEST(test_heuristic_outcomes_have_a_bound)
 {
     const struct leader_options options = {.max_transactions = 3};
-    struct kit *k = kit_new(&options);
+    struct leader_kit *k = kit_new(&options);
     struct ledger_counts c;
 
     (void)kit_beat(k, WIRE_CLOSE_SESSION, NULL, NULL);
@@ -430,7 +430,7 @@ TEST(test_heuristic_outcomes_have_a_bound)
 TEST(test_hazards_of_a_client_have_a_bound)
 {
     const struct leader_options options = {.max_transactions = 3};
-    struct kit *k = kit_new(&options);
+    struct leader_kit *k = kit_new(&options);
     struct ledger_counts c;
 
     for (uint64_t sequence = 1; sequence <= 9; sequence++) {
@@ -453,7 +453,7 @@ TEST(test_hazards_of_a_client_have_a_bound)
 TEST(test_found_branches_have_a_bound)
 {
     const struct leader_options options = {.max_transactions = 8};
-    struct kit *k = two_agents(&options);
+    struct leader_kit *k = two_agents(&options);
     uint32_t pull;
 
     (void)kit_beat(k, WIRE_CLOSE_SESSION, NULL, NULL);
@@ -471,7 +471,7 @@ TEST(test_found_branches_have_a_bound)
 TEST(test_what_recovery_aborts_has_a_bound)
 {
     const struct leader_options options = {.max_transactions = 8};
-    struct kit *k = two_agents(&options);
+    struct leader_kit *k = two_agents(&options);
     uint32_t commit;
 
     for (uint64_t sequence = 1; sequence <= 20; sequence++) {

@@ -8,7 +8,7 @@
 
 enum { LOG = 0x1234, ROUND_MS = 50, OLD_MS = 5000, ANSWER_MS = 1000, IDLE_MS = 5000 };
 
-static struct kit *k;
+static struct leader_kit *k;
 
 /* bank_b. bank_a keeps no count. */
 static struct {

@@ -97,7 +97,7 @@ TEST(test_every_record_twice)
 
 TEST(test_open_session)
 {
-    struct kit k;
+    struct ledger_kit k;
 
     kit_init(&k);
     assert_int_equal(kit_open(&k, 11), 1);
@@ -121,7 +121,7 @@ TEST(test_foreign)
     const struct txid right = {GROUP, 1, 1, NONCE}, group = {GROUP + 1, 1, 1, NONCE},
                       later = {GROUP, 2, 1, NONCE}, none = {GROUP, 0, 1, NONCE},
                       nonce = {GROUP, 1, 1, NONCE + 1};
-    struct kit k;
+    struct ledger_kit k;
 
     situation(&k, "oC");
     assert_int_equal(ledger_branch_status(k.l, &right), STATUS_COMMIT);
@@ -138,7 +138,7 @@ TEST(test_foreign)
 TEST(test_gone_session_takes_any_nonce)
 {
     const struct txid other = {GROUP, 1, 2, NONCE + 1};
-    struct kit k;
+    struct ledger_kit k;
 
     situation(&k, "oxd");
     assert_int_equal(ledger_branch_status(k.l, &other), STATUS_ABORT);
@@ -162,7 +162,7 @@ TEST(test_gone_session_takes_any_nonce)
 /* A heuristic outcome for a session number that is not assigned yet must not use up that number. */
 TEST(test_session_never_opened)
 {
-    struct kit k;
+    struct ledger_kit k;
 
     kit_init(&k);
     for (const char *letter = events + 1; *letter != '\0'; letter++)
@@ -178,7 +178,7 @@ TEST(test_session_never_opened)
 TEST(test_drop_session)
 {
     const struct txid dropped = {GROUP, 1, 1, NONCE};
-    struct kit k;
+    struct ledger_kit k;
 
     situation(&k, "oCe");
     kit_decide(&k, 1, 2, VERDICT_COMMIT, ORIGIN_CLIENT, 2);
@@ -203,7 +203,7 @@ TEST(test_decision_content)
 {
     const struct decision *d;
     struct txid expected = {GROUP, 1, 1, NONCE};
-    struct kit k;
+    struct ledger_kit k;
 
     situation(&k, "oC");
     kit_restore(&k);
@@ -231,7 +231,7 @@ TEST(test_decision_content)
 TEST(test_acknowledge_ranges)
 {
     const struct range wide[] = {{1, UINT64_MAX}}, few[] = {{2, 3}, {9, 9}};
-    struct kit k;
+    struct ledger_kit k;
 
     for (int way = 0; way < 2; way++) {
         kit_init(&k);
@@ -257,7 +257,7 @@ TEST(test_acknowledge_ranges)
 TEST(test_heuristic_texts)
 {
     const struct decision *d;
-    struct kit k;
+    struct ledger_kit k;
 
     situation(&k, "oCzm");
     kit_heuristic(&k, 1, 1, 9, HEURISTIC_HAZARD);
@@ -291,7 +291,7 @@ TEST(test_heuristic_texts)
 TEST(test_forget_keeps_what_others_need)
 {
     const struct txid id = {GROUP, 1, 1, NONCE};
-    struct kit k;
+    struct ledger_kit k;
 
     situation(&k, "oCrkf");
     assert_int_equal(ledger_branch_status(k.l, &id), STATUS_COMMIT);
@@ -302,7 +302,7 @@ TEST(test_forget_keeps_what_others_need)
 
 TEST(test_heuristic_when_full)
 {
-    struct kit k;
+    struct ledger_kit k;
 
     situation(&k, "oC");
     for (uint16_t branch = 1; branch <= BRANCH_LIMIT + 5; branch++)
@@ -317,7 +317,7 @@ TEST(test_heuristic_when_full)
 
 TEST(test_resources)
 {
-    struct kit k;
+    struct ledger_kit k;
 
     kit_init(&k);
     kit_resource(&k, RECORD_ADD_RESOURCE, "bank_a", "postgresql");
@@ -370,7 +370,7 @@ static void assert_walk(const struct walk *w, const char *expected)
 
 TEST(test_walks)
 {
-    struct kit k;
+    struct ledger_kit k;
 
     kit_init(&k);
     for (uint64_t nonce = 1; nonce <= 3; nonce++)

@@ -71,7 +71,7 @@ static bool add_key(void *text, const struct ledger_key *k)
     return true;
 }
 
-static void assert_content(const struct kit *k, const char *expected)
+static void assert_content(const struct ledger_kit *k, const char *expected)
 {
     struct ledger_counts c = kit_counts(k);
     char text[TEXT] = "";
@@ -129,7 +129,7 @@ static const char all_fields[] =
     "key 7 name=stranger grant= roles=0 revoked=1 added=0 revoked=1003\n"
     "sessions=4 open=1 decisions=6 resources=2 heuristic=2 keys=3 next=5 version=26\n";
 
-static void register_parties(struct kit *k)
+static void register_parties(struct ledger_kit *k)
 {
     kit_key(k, 5, "shop", ROLE_CLIENT, "");
     kit_key(k, 6, "agent", ROLE_AGENT, "bank_a");
@@ -144,7 +144,7 @@ static void register_parties(struct kit *k)
     kit_node(k, RECORD_ADD_NODE, 1, "tcp://10.0.0.1:7401");
 }
 
-static void decide_and_end(struct kit *k)
+static void decide_and_end(struct ledger_kit *k)
 {
     kit_decide(k, 1, 3, VERDICT_COMMIT, ORIGIN_CLIENT, 2);
     kit_decide(k, 1, 4, VERDICT_ABORT, ORIGIN_COORDINATOR, 1);
@@ -165,7 +165,7 @@ static void decide_and_end(struct kit *k)
 
 TEST(test_all_fields)
 {
-    struct kit k;
+    struct ledger_kit k;
 
     kit_init(&k);
     register_parties(&k);

@@ -122,7 +122,7 @@ static void put_keys(struct buf *b, const struct made *m)
 static int restore_version(const struct made *m)
 {
     uint64_t sessions = 0, decisions = 0;
-    struct kit k;
+    struct ledger_kit k;
     struct buf b;
     int rc;
 

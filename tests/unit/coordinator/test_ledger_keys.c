@@ -4,7 +4,7 @@
 
 TEST(test_added)
 {
-    struct kit k;
+    struct ledger_kit k;
 
     kit_init(&k);
     assert_null(kit_known(&k, 1));
@@ -25,7 +25,7 @@ TEST(test_added)
 /* All active keys of one name must have the same roles and grant. */
 TEST(test_names)
 {
-    struct kit k;
+    struct ledger_kit k;
 
     kit_init(&k);
     kit_key(&k, 1, "bank_a", ROLE_AGENT, "bank_a");
@@ -48,7 +48,7 @@ TEST(test_names)
 
 TEST(test_revoked_for_good)
 {
-    struct kit k;
+    struct ledger_kit k;
 
     kit_init(&k);
     kit_key(&k, 1, "shop", ROLE_CLIENT, "");
@@ -68,7 +68,7 @@ TEST(test_revoked_for_good)
 /* A key can be revoked even if it is only in a keys file and not in the ledger. */
 TEST(test_revoked_unheard)
 {
-    struct kit k;
+    struct ledger_kit k;
 
     kit_init(&k);
     kit_key(&k, 1, "shop", 0, NULL);
@@ -86,7 +86,7 @@ TEST(test_revoked_unheard)
  * abort. */
 TEST(test_revoking_is_a_fence)
 {
-    struct kit k;
+    struct ledger_kit k;
     struct txid id = {GROUP, 1, 2, 101};
 
     kit_init(&k);
@@ -124,7 +124,7 @@ TEST(test_revoking_is_a_fence)
 /* A session may be proposed before its key is revoked, but applied afterwards. */
 TEST(test_revoked_opens_nothing)
 {
-    struct kit k;
+    struct ledger_kit k;
 
     kit_init(&k);
     kit_key(&k, 1, "shop", 0, NULL);
@@ -137,7 +137,7 @@ TEST(test_revoked_opens_nothing)
 /* Knowing the nonce gives no access to another key's session. Any key may use a session that has no owner. */
 TEST(test_nonce_of_another)
 {
-    struct kit k;
+    struct ledger_kit k;
 
     kit_init(&k);
     assert_int_equal(kit_open_as(&k, 101, 1), 1);
@@ -156,7 +156,7 @@ TEST(test_nonce_of_another)
 TEST(test_version)
 {
     uint64_t last = 0;
-    struct kit k;
+    struct ledger_kit k;
 
     kit_init(&k);
     assert_int_not_equal(ledger_keys_version(k.l), 0);
@@ -184,7 +184,7 @@ TEST(test_version)
     kit_release(&k);
 }
 
-static void grant(struct kit *k, uint8_t number, const char *name, const char *resources)
+static void grant(struct ledger_kit *k, uint8_t number, const char *name, const char *resources)
 {
     kit_apply(k, (struct record){.type = RECORD_GRANT_KEY,
                                  .key = {.key = {number}, .name = name, .grant = resources}});
@@ -193,7 +193,7 @@ static void grant(struct kit *k, uint8_t number, const char *name, const char *r
 /* A grant applies to all keys of the name. */
 TEST(test_granted)
 {
-    struct kit k;
+    struct ledger_kit k;
     uint64_t version;
 
     kit_init(&k);
@@ -220,7 +220,7 @@ TEST(test_granted)
 TEST(test_granted_in_vain)
 {
     char most[KEY_GRANT_LIMIT + 1] = "";
-    struct kit k;
+    struct ledger_kit k;
 
     kit_init(&k);
     while (strlen(most) < KEY_GRANT_LIMIT)
@@ -244,7 +244,7 @@ TEST(test_granted_in_vain)
 TEST(test_bound)
 {
     struct record r = {.type = RECORD_ADD_KEY, .key = {.name = "shop", .roles = ROLE_CLIENT, .grant = ""}};
-    struct kit k;
+    struct ledger_kit k;
 
     kit_init(&k);
     for (unsigned i = 1; i <= KEY_LIMIT + 1; i++) {
@@ -268,7 +268,7 @@ TEST(test_bound)
 TEST(test_heuristic_of_anothers_number)
 {
     const struct decision *d;
-    struct kit k;
+    struct ledger_kit k;
 
     kit_init(&k);
     kit_open(&k, 7);
@@ -296,7 +296,7 @@ static bool take_name(void *arg, const struct ledger_key *key)
 TEST(test_walk)
 {
     char names[8] = "";
-    struct kit k;
+    struct ledger_kit k;
 
     kit_init(&k);
     kit_key(&k, 9, "c", ROLE_CLIENT, "");

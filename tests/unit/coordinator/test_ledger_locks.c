@@ -12,7 +12,7 @@ enum { VERSION_AT = 4, VERSION_WITHOUT_LOCKS = 4, VERSION_WITH_LOCKS = 7 }; /* o
 #define REQUEST(n) (n) /* the nth request of a transaction or handle; the same number is a duplicate */
 #define TOKEN(n) (n)   /* the fencing token of the ledger's nth grant */
 
-static struct kit k;
+static struct ledger_kit k;
 
 FIXTURE(set_up)
 {

@@ -10,7 +10,7 @@ static const struct branch_ref branch = {1, BRANCH_DIRECT, "bank_a", NULL, NULL,
 
 /* Session 1 is open. Session 2 is closed and has a heuristic outcome. Session 3 is gone. Session 4 has
  * acknowledgements, a decision and a staged transaction. */
-static void fill(struct kit *k)
+static void fill(struct ledger_kit *k)
 {
     kit_init(k);
     for (uint64_t nonce = 1; nonce <= 4; nonce++)
@@ -28,7 +28,7 @@ static void fill(struct kit *k)
     kit_key(k, 1, "shop", ROLE_CLIENT, "");
 }
 
-static void snapshot_of(struct kit *k, struct buf *out)
+static void snapshot_of(struct ledger_kit *k, struct buf *out)
 {
     buf_init(out);
     ledger_snapshot(k->l, out);
@@ -36,13 +36,13 @@ static void snapshot_of(struct kit *k, struct buf *out)
 }
 
 /* A node stops on TX_ENOMEM, but its ledger must still yield a readable snapshot. */
-static void assert_apply_survives(void (*before)(struct kit *k), struct record r)
+static void assert_apply_survives(void (*before)(struct ledger_kit *k), struct record r)
 {
     int rc = TX_ENOMEM;
     long n;
 
     for (n = 1; rc != 0; n++) {
-        struct kit k;
+        struct ledger_kit k;
 
         assert_true(n < TRIES);
         before(&k);
@@ -105,7 +105,7 @@ TEST(test_tables)
 TEST(test_snapshot)
 {
     struct buf whole, b;
-    struct kit k;
+    struct ledger_kit k;
 
     fill(&k);
     snapshot_of(&k, &whole);
@@ -129,7 +129,7 @@ TEST(test_snapshot)
 /* The ledger stays unchanged until the whole snapshot has been read. */
 TEST(test_restore)
 {
-    struct kit full, k, untouched;
+    struct ledger_kit full, k, untouched;
     struct buf snapshot;
     int rc = TX_ENOMEM;
 
@@ -155,10 +155,10 @@ TEST(test_restore)
 }
 
 /* Returns a RESTORE record for the ledger that `before` builds. The record points into `bytes`. */
-static struct record backup_of(void (*before)(struct kit *k), struct buf *bytes)
+static struct record backup_of(void (*before)(struct ledger_kit *k), struct buf *bytes)
 {
     struct record r = {.type = RECORD_RESTORE, .at_ms = 1790000000000ULL};
-    struct kit k;
+    struct ledger_kit k;
 
     before(&k);
     snapshot_of(&k, bytes);
@@ -170,13 +170,13 @@ static struct record backup_of(void (*before)(struct kit *k), struct buf *bytes)
 }
 
 /* Checks that a failed restore leaves the ledger unchanged, and that a retry succeeds. */
-static void assert_backup_survives(void (*before)(struct kit *k), size_t sessions)
+static void assert_backup_survives(void (*before)(struct ledger_kit *k), size_t sessions)
 {
     const struct txid later = {GROUP, 99, 1, 1};
     struct buf backup;
     struct record r = backup_of(before, &backup);
     int rc = TX_ENOMEM;
-    struct kit k;
+    struct ledger_kit k;
 
     kit_init(&k);
     kit_node(&k, RECORD_ADD_NODE, 2, "tcp://10.0.0.2:7401");
@@ -202,7 +202,7 @@ TEST(test_backup)
 
 /* Restores an empty backup. An operator's decision for a session from the lost log must then allocate that
  * session. */
-static void lost(struct kit *k)
+static void lost(struct ledger_kit *k)
 {
     struct buf backup;
     struct record r = backup_of(kit_init, &backup);

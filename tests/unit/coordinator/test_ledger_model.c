@@ -251,7 +251,7 @@ static struct draw draw(void)
     return d;
 }
 
-static void apply_to_ledger(struct kit *k, const struct draw *d)
+static void apply_to_ledger(struct ledger_kit *k, const struct draw *d)
 {
     switch (d->type) {
     case RECORD_OPEN_SESSION:
@@ -310,7 +310,8 @@ static enum verdict apply_to_model(struct model *m, const struct draw *d)
     return stands;
 }
 
-static void compare_transaction(const struct model *m, const struct kit *k, uint64_t session, uint64_t sequence)
+static void compare_transaction(const struct model *m, const struct ledger_kit *k, uint64_t session,
+                                uint64_t sequence)
 {
     const struct model_transaction *t = &m->s[session].t[sequence];
     const struct decision *d = ledger_decision(k->l, session, sequence);
@@ -327,7 +328,7 @@ static void compare_transaction(const struct model *m, const struct kit *k, uint
     assert_int_equal(d->heuristic == HEURISTIC_HAZARD, model_worst(t) == HEURISTIC_HAZARD);
 }
 
-static void compare_keys(const struct model *m, const struct kit *k)
+static void compare_keys(const struct model *m, const struct ledger_kit *k)
 {
     size_t n = 0;
 
@@ -344,7 +345,7 @@ static void compare_keys(const struct model *m, const struct kit *k)
     assert_int_equal(kit_counts(k).keys, n);
 }
 
-static void compare(const struct model *m, const struct kit *k)
+static void compare(const struct model *m, const struct ledger_kit *k)
 {
     struct ledger_counts counts = kit_counts(k);
     size_t open = 0, decisions = 0, heuristic = 0;
@@ -376,7 +377,7 @@ static struct {
 } at;
 
 /* Only one of the two ledgers is reloaded from snapshots along the way. They must stay identical. */
-static void run_history(struct model *m, struct kit *k, struct kit *other)
+static void run_history(struct model *m, struct ledger_kit *k, struct ledger_kit *other)
 {
     for (at.step = 0; at.step < STEPS; at.step++) {
         uint64_t version = ledger_keys_version(k->l), changes = m->key_changes;
@@ -413,7 +414,7 @@ TEST(test_random_histories)
 {
     for (at.seed = 1; at.seed <= SEEDS; at.seed++) {
         struct model m = {.next = 1};
-        struct kit k, other;
+        struct ledger_kit k, other;
 
         random_state = at.seed * 0x9e3779b97f4a7c15ull;
         kit_init(&k);
@@ -439,7 +440,7 @@ static size_t snapshot_size(const struct ledger *l)
 }
 
 /* Decides `n` transactions, then ends and acknowledges each in one of several orders. */
-static void run_window(struct kit *k, uint64_t first, uint64_t n)
+static void run_window(struct ledger_kit *k, uint64_t first, uint64_t n)
 {
     for (uint64_t i = 0; i < n; i++)
         kit_decide(k, 1, first + i, i % 5 == 0 ? VERDICT_ABORT : VERDICT_COMMIT, ORIGIN_CLIENT, 2);
@@ -468,7 +469,7 @@ static void run_window(struct kit *k, uint64_t first, uint64_t n)
 TEST(test_a_million_transactions, .tear_down = no_fixture)
 {
     enum { WINDOW = 100, WINDOWS = 10000 };
-    struct kit k;
+    struct ledger_kit k;
     size_t size = 0;
 
     random_state = 1;

@@ -2,8 +2,8 @@
 #include "tests/lib/test.h"
 #include "tests/unit/coordinator/ledger_kit.h"
 
-static void assert_resource(const struct kit *k, const char *kind, const char *settings, uint64_t added_ms,
-                            uint64_t altered_ms)
+static void assert_resource(const struct ledger_kit *k, const char *kind, const char *settings,
+                            uint64_t added_ms, uint64_t altered_ms)
 {
     const struct ledger_resource *r = ledger_get_resource(k->l, "bank_a");
 
@@ -16,7 +16,7 @@ static void assert_resource(const struct kit *k, const char *kind, const char *s
 
 TEST(test_declared_resources)
 {
-    struct kit k;
+    struct ledger_kit k;
 
     kit_init(&k);
     kit_declare(&k, "bank_a", NULL, "host=x"); /* alters a resource that does not exist */
@@ -39,7 +39,7 @@ TEST(test_declared_resources)
 /* A resource that an agent announced counts as declared once an operator alters it. */
 TEST(test_brought_resource_altered)
 {
-    struct kit k;
+    struct ledger_kit k;
 
     kit_init(&k);
     kit_resource(&k, RECORD_ADD_RESOURCE, "bank_a", "postgresql");
@@ -55,7 +55,7 @@ TEST(test_brought_resource_altered)
 TEST(test_trial)
 {
     struct txid id = {.group = GROUP, .session = 1, .sequence = TXID_TRIAL, .nonce = 77};
-    struct kit k;
+    struct ledger_kit k;
 
     kit_init(&k);
     assert_int_equal(ledger_branch_status(k.l, &id), STATUS_ABORT);
@@ -78,7 +78,7 @@ static bool note_node(void *arg, const struct ledger_node *n)
 TEST(test_nodes_walked)
 {
     char seen[4] = "";
-    struct kit k;
+    struct ledger_kit k;
 
     kit_init(&k);
     for (uint64_t id = 'c'; id >= 'a'; id--)

@@ -19,7 +19,7 @@ static struct txid id_of(uint64_t session, uint64_t sequence, uint64_t nonce)
 }
 
 /* Session 1 is open, with transaction 1 decided and transaction 2 acknowledged. Session 2 is closed. */
-static void fill(struct kit *k)
+static void fill(struct ledger_kit *k)
 {
     kit_init(k);
     kit_open(k, 101);
@@ -33,7 +33,7 @@ static void fill(struct kit *k)
     kit_key(k, 2, "shop", 0, NULL);
 }
 
-static void feed(struct kit *k, const struct buf *b, size_t from, uint64_t at_ms)
+static void feed(struct ledger_kit *k, const struct buf *b, size_t from, uint64_t at_ms)
 {
     for (size_t at = from; at < b->len; at += PIECE) {
         struct record r = {.type = RECORD_RESTORE, .at_ms = at_ms};
@@ -47,9 +47,9 @@ static void feed(struct kit *k, const struct buf *b, size_t from, uint64_t at_ms
 }
 
 /* Restores a backup of fill()'s ledger into a new group. The caller releases *k. */
-static void restore_at(struct kit *k, uint64_t at_ms)
+static void restore_at(struct ledger_kit *k, uint64_t at_ms)
 {
-    struct kit before;
+    struct ledger_kit before;
     struct buf b;
 
     fill(&before);
@@ -63,7 +63,7 @@ static void restore_at(struct kit *k, uint64_t at_ms)
     buf_release(&b);
 }
 
-static void restore(struct kit *k)
+static void restore(struct ledger_kit *k)
 {
     restore_at(k, NOW);
 }
@@ -71,7 +71,7 @@ static void restore(struct kit *k)
 TEST(test_what_the_backup_knows_stands)
 {
     struct txid decided = id_of(1, 1, 101), acknowledged = id_of(1, 2, 101), closed = id_of(2, 1, 102);
-    struct kit k;
+    struct ledger_kit k;
 
     restore(&k);
     assert_int_equal(ledger_branch_status(k.l, &decided), STATUS_COMMIT);
@@ -87,7 +87,7 @@ TEST(test_what_the_backup_knows_stands)
 /* The backup's keys replace those that the new group had. */
 TEST(test_keys_go_along)
 {
-    struct kit k, before;
+    struct ledger_kit k, before;
 
     fill(&before);
     restore(&k);
@@ -102,7 +102,7 @@ TEST(test_keys_go_along)
     kit_release(&k);
 }
 
-static void assert_lost(struct kit *k, struct txid id)
+static void assert_lost(struct ledger_kit *k, struct txid id)
 {
     assert_int_equal(ledger_branch_status(k->l, &id), STATUS_LOST);
     assert_int_equal(ledger_outcome(k->l, &id), STATUS_FORGOTTEN);
@@ -113,7 +113,7 @@ static void assert_lost(struct kit *k, struct txid id)
 TEST(test_what_began_later_is_aborted)
 {
     struct txid later = id_of(3, 1, 103);
-    struct kit k;
+    struct ledger_kit k;
 
     restore(&k);
     kit_decide(&k, 3, 1, VERDICT_ABORT, ORIGIN_INSPECTION, 2);
@@ -127,7 +127,7 @@ TEST(test_what_began_later_is_aborted)
 /* Neither a client nor recovery gets a verdict that the lost log may contradict. */
 TEST(test_what_came_later_is_lost)
 {
-    struct kit k;
+    struct ledger_kit k;
 
     restore(&k);
     assert_lost(&k, id_of(1, 3, 101));
@@ -154,7 +154,7 @@ TEST(test_what_came_later_is_lost)
 TEST(test_an_operator_decides_what_is_lost)
 {
     struct txid early = id_of(1, 3, 101), late = id_of(3, 1, 103);
-    struct kit k;
+    struct ledger_kit k;
 
     restore(&k);
     kit_decide(&k, 1, 3, VERDICT_COMMIT, ORIGIN_OPERATOR, 2);
@@ -173,7 +173,7 @@ TEST(test_an_operator_decides_what_is_lost)
 TEST(test_what_was_staged_is_lost)
 {
     struct txid ids[] = {id_of(1, 1, 101), id_of(2, 1, 102), id_of(1, 2, 101)};
-    struct kit before, k;
+    struct ledger_kit before, k;
     struct buf b;
 
     kit_init(&before);
@@ -209,7 +209,7 @@ TEST(test_what_was_staged_is_lost)
  * snapshot would be unreadable. */
 TEST(test_what_the_restore_settles_goes)
 {
-    struct kit before, k;
+    struct ledger_kit before, k;
     struct buf b;
 
     kit_init(&before);
@@ -231,7 +231,7 @@ TEST(test_what_the_restore_settles_goes)
 /* No session number that the lost log may have assigned is reused. */
 TEST(test_new_sessions_are_far_off)
 {
-    struct kit k;
+    struct ledger_kit k;
     struct txid id;
 
     restore(&k);
@@ -248,7 +248,7 @@ TEST(test_new_sessions_are_far_off)
  * must not be attributed to a new session, or be presumed aborted. */
 TEST(test_the_same_backup_twice)
 {
-    struct kit first, second;
+    struct ledger_kit first, second;
     struct txid id;
 
     restore_at(&first, NOW);
@@ -272,7 +272,7 @@ TEST(test_numbers_grow_whatever_the_clock_says)
 {
     static const uint64_t times[] = {1, NOW, UINT64_MAX >> 12, UINT64_MAX};
     struct txid id = id_of(3, 1, 103);
-    struct kit k;
+    struct ledger_kit k;
 
     for (size_t i = 0; i < sizeof times / sizeof *times; i++) {
         restore_at(&k, times[i]);
@@ -285,7 +285,7 @@ TEST(test_numbers_grow_whatever_the_clock_says)
 
 TEST(test_pieces_out_of_order)
 {
-    struct kit k, before;
+    struct ledger_kit k, before;
     struct buf b;
 
     fill(&before);
@@ -317,7 +317,7 @@ TEST(test_the_file)
     char path[] = "/tmp/assent-backup-XXXXXX";
     struct backup loaded;
     struct tx_error e;
-    struct kit k;
+    struct ledger_kit k;
     struct buf b;
 
     close(mkstemp(path));
@@ -357,7 +357,7 @@ TEST(test_a_rewound_ledger_lacks_no_decision)
                  {{GROUP, 1, 4, 101}, STATUS_ABORT},
                  {{GROUP, 3, 1, 103}, STATUS_ABORT},
                  {{GROUP, 4, 1, 104}, STATUS_LOST}};
-    struct kit k;
+    struct ledger_kit k;
     struct buf b;
 
     fill(&k);
@@ -381,7 +381,7 @@ TEST(test_a_rewound_ledger_lacks_no_decision)
 TEST(test_the_last_numbers)
 {
     enum { AT_NEXT_SESSION = 16, BEHIND_KEYS_VERSION = 16 };
-    struct kit k;
+    struct ledger_kit k;
     struct buf b;
 
     kit_init(&k);
@@ -405,7 +405,7 @@ TEST(test_numbers_without_an_end)
     char path[] = "/tmp/assent-backup-XXXXXX";
     struct backup loaded;
     struct tx_error e;
-    struct kit k;
+    struct ledger_kit k;
     struct buf b;
 
     kit_init(&k);

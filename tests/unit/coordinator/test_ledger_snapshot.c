@@ -5,7 +5,7 @@
 /* Snapshots */
 
 /* Builds a ledger with resources, nodes and keys, and with sessions and decisions in various states. */
-static void fill(struct kit *k)
+static void fill(struct ledger_kit *k)
 {
     kit_init(k);
     for (uint64_t nonce = 1; nonce <= 5; nonce++)
@@ -45,7 +45,7 @@ static void take(const struct ledger *l, struct buf *out)
 
 TEST(test_restore_replaces)
 {
-    struct kit full, k;
+    struct ledger_kit full, k;
     struct buf snapshot;
 
     fill(&full);
@@ -72,7 +72,7 @@ static void assert_survives(const void *data, size_t len)
 {
     uint8_t *exact = malloc(len == 0 ? 1 : len); /* lets the sanitizer catch an overrun */
     struct tx_error e = {0};
-    struct kit k, empty;
+    struct ledger_kit k, empty;
     int rc;
 
     kit_init(&k);
@@ -97,7 +97,7 @@ static void assert_survives(const void *data, size_t len)
 
 TEST(test_every_truncation)
 {
-    struct kit k, other;
+    struct ledger_kit k, other;
     struct buf snapshot;
 
     fill(&k);
@@ -117,7 +117,7 @@ TEST(test_every_truncation)
 TEST(test_every_byte_flipped)
 {
     static const uint8_t flips[] = {0x01, 0x02, 0x04, 0x80, 0xff};
-    struct kit k;
+    struct ledger_kit k;
     struct buf snapshot;
 
     fill(&k);
@@ -138,7 +138,7 @@ TEST(test_header)
     struct ledger *other = ledger_new(GROUP + 1);
     struct tx_error e;
     struct buf snapshot;
-    struct kit k;
+    struct ledger_kit k;
 
     fill(&k);
     take(k.l, &snapshot);
@@ -156,7 +156,7 @@ TEST(test_header)
 
 TEST(test_positions)
 {
-    struct kit k, other;
+    struct ledger_kit k, other;
     struct buf plain, backup, whole;
 
     fill(&k);
@@ -190,7 +190,7 @@ TEST(test_positions)
 
 TEST(test_join_term)
 {
-    struct kit k, other;
+    struct ledger_kit k, other;
     struct buf plain, backup, whole;
 
     fill(&k);
@@ -222,7 +222,7 @@ TEST(test_join_term)
 static void assert_switches(const struct ledger *l, bool is_draining, bool awaits_confirmation)
 {
     struct buf whole, backup;
-    struct kit other;
+    struct ledger_kit other;
 
     buf_init(&whole);
     ledger_snapshot_whole(l, &whole);
@@ -243,7 +243,7 @@ TEST(test_switches)
 {
     struct record drain = {.type = RECORD_DRAIN, .resource = {.name = "drained", .drain = DRAIN_CHANGE_BEGIN}};
     struct buf backup;
-    struct kit k;
+    struct ledger_kit k;
 
     fill(&k);
     kit_apply(&k, drain);
@@ -271,7 +271,7 @@ TEST(test_the_leader_cannot_undo_the_end_of_a_drain)
                                        {DRAIN_CHANGE_FINISH, DRAIN_DONE},  {DRAIN_CHANGE_BEGIN, DRAIN_DONE},
                                        {DRAIN_CHANGE_REOPEN, DRAIN_BEGUN}, {DRAIN_CHANGE_RESUME, DRAIN_NONE},
                                        {DRAIN_CHANGE_REOPEN, DRAIN_NONE}};
-    struct kit k;
+    struct ledger_kit k;
 
     kit_init(&k);
     kit_apply(&k, (struct record){.type = RECORD_ADD_RESOURCE, .resource = {"a", "postgresql"}});
@@ -286,7 +286,7 @@ TEST(test_the_leader_cannot_undo_the_end_of_a_drain)
 static void assert_given_up_after_restore(const struct ledger *l, const struct txid *id, bool is_point)
 {
     struct record r = {.type = RECORD_RESTORE};
-    struct kit restored;
+    struct ledger_kit restored;
     struct buf backup;
 
     take(l, &backup);
@@ -309,7 +309,7 @@ TEST(test_a_given_up_branch_outlasts_its_record)
 {
     const struct branch_ref branch = {.number = 2, .resource = "lost"};
     const struct txid id = {.session = 1, .sequence = 7};
-    struct kit k, other;
+    struct ledger_kit k, other;
     struct buf whole;
 
     kit_init(&k);
@@ -359,7 +359,7 @@ static size_t first_node(const struct buf *snapshot)
 static int restore_with_another_node(size_t nodes, uint64_t id)
 {
     struct buf snapshot, b;
-    struct kit k;
+    struct ledger_kit k;
     size_t at;
     int rc;
 

@@ -46,7 +46,7 @@ TEST(test_every_record_twice)
 TEST(test_content)
 {
     const struct decision *d;
-    struct kit k;
+    struct ledger_kit k;
 
     situation(&k, "oS");
     kit_restore(&k);
@@ -65,7 +65,7 @@ TEST(test_the_decision_replaces_all)
     static const struct branch_ref branch = {2,    BRANCH_DIRECT, "bank_b",           "xid=9",
                                              NULL, NULL,          .rank = RANK_WRITER};
     const struct decision *d;
-    struct kit k;
+    struct ledger_kit k;
 
     situation(&k, "oS");
     kit_apply(&k, (struct record){.type = RECORD_DECIDE,
@@ -90,7 +90,7 @@ TEST(test_the_decision_replaces_all)
 /* Even an ABORT that lists no branches must replace the staged record. */
 TEST(test_an_abort_without_branches)
 {
-    struct kit k;
+    struct ledger_kit k;
 
     for (int over = 0; over < 2; over++) {
         situation(&k, over ? "oSx" : "oS");
@@ -107,7 +107,7 @@ TEST(test_an_abort_without_branches)
 /* Revoking a key ends its sessions, but keeps their staged records. */
 TEST(test_a_revoked_key)
 {
-    struct kit k;
+    struct ledger_kit k;
 
     kit_init(&k);
     kit_key(&k, 1, "shop", ROLE_CLIENT, "");
@@ -126,7 +126,7 @@ TEST(test_a_revoked_key)
 TEST(test_the_session_stays)
 {
     const struct txid other = {GROUP, 1, 1, NONCE + 1};
-    struct kit k;
+    struct ledger_kit k;
 
     situation(&k, "oSckd");
     assert_int_equal(ledger_session(k.l, 1)->transaction_timeout_ms, 60000);

@@ -5,7 +5,7 @@
 #include "tests/unit/coordinator/leader_kit.h"
 
 /* Reports branch 2 of the first `n` transactions as open in the resource. Returns the request's number. */
-static uint32_t report_open(struct kit *k, const char *resource, uint64_t n)
+static uint32_t report_open(struct leader_kit *k, const char *resource, uint64_t n)
 {
     struct wire_message m = {.type = WIRE_PULL};
     struct buf list = {0};
@@ -29,7 +29,7 @@ static uint32_t report_open(struct kit *k, const char *resource, uint64_t n)
 
 /* Reports transaction 1, and returns whether the answer abandons it. The answer must come before the agent's
  * next report replaces the PULL. */
-static bool is_abandoned(struct kit *k)
+static bool is_abandoned(struct leader_kit *k)
 {
     uint32_t pull = report_open(k, "bank_b", 1);
     struct wire_message m;
@@ -48,7 +48,7 @@ static void describe(void *arg, const struct leader_transaction *t)
         text += sprintf(text, "; %s %s", t->branches[i].resource, view_branch_state_name(t->branches[i].state));
 }
 
-static void expect_shown(struct kit *k, const char *expected)
+static void expect_shown(struct leader_kit *k, const char *expected)
 {
     struct txid id = kit_id(k, 1);
     char text[256] = "nothing";
@@ -64,7 +64,7 @@ static void ignore_result(void *arg, int rc, enum verdict verdict)
     assert_int_equal(rc, TX_OK);
 }
 
-static int resolve_first(struct kit *k, enum verdict verdict)
+static int resolve_first(struct leader_kit *k, enum verdict verdict)
 {
     struct txid id = kit_id(k, 1);
 
@@ -73,7 +73,7 @@ static int resolve_first(struct kit *k, enum verdict verdict)
 
 TEST(test_an_open_branch_allows_only_an_abort)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
 
     assert_false(is_abandoned(k));
     expect_shown(k, "open, incomplete; bank_b open");
@@ -89,7 +89,7 @@ TEST(test_an_open_branch_allows_only_an_abort)
 
 TEST(test_a_scan_overrules_an_older_report)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
 
     (void)report_open(k, "bank_b", 1);
     (void)kit_found(k, 1, 2, 1500);
@@ -102,7 +102,7 @@ TEST(test_a_scan_overrules_an_older_report)
 /* The branch may have committed in one phase since the report, so the leader must not call it aborted. */
 TEST(test_an_ended_session_abandons_its_branches)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
 
     kit_pass(k, 46000);
     assert_true(is_abandoned(k));
@@ -112,7 +112,7 @@ TEST(test_an_ended_session_abandons_its_branches)
 
 TEST(test_each_list_replaces_the_last)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
 
     (void)report_open(k, "bank_b", 1);
     (void)kit_pull(k, NULL, 0);
@@ -126,7 +126,7 @@ TEST(test_each_list_replaces_the_last)
 
 TEST(test_unseen_resources_are_named)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     char why[TEXT_LIMIT + 1];
 
     assert_true(open_branches_find_unseen(k->d, why));

@@ -7,12 +7,12 @@ enum { LIMIT = 256, SHOP = 1, WEB = 2, THIRD = 3, OLD_MS = 3600000 };
 static const struct leader_options options = {.max_transactions = LIMIT};
 
 /* Sets up two agents and three client keys. The agents report nothing unless a test does it for them. */
-static struct kit *shares_kit(void)
+static struct leader_kit *shares_kit(void)
 {
     static const struct wire_resource more[] = {{.name = "bank_c", .kind = "postgresql", .up = 1},
                                                 {.name = "bank_d", .kind = "postgresql", .up = 1}};
     struct wire_message m = {.type = WIRE_PULL};
-    struct kit *k = kit_bare(&options);
+    struct leader_kit *k = kit_bare(&options);
 
     kit_agent(k);
     m.pull = (struct wire_pull){.instance = 2,
@@ -30,7 +30,7 @@ static struct kit *shares_kit(void)
 }
 
 /* Opens a new session for this client, which the kit's later requests use. */
-static void speak_for(struct kit *k, uint8_t key, const char *name)
+static void speak_for(struct leader_kit *k, uint8_t key, const char *name)
 {
     kit_as(k, key, name);
     k->nonce++;
@@ -38,7 +38,7 @@ static void speak_for(struct kit *k, uint8_t key, const char *name)
 }
 
 /* Requests a commit in these resources, for agents to finish. Returns TX_OK or the error code. */
-static int commit_in(struct kit *k, uint64_t sequence, const char *a, const char *b)
+static int commit_in(struct leader_kit *k, uint64_t sequence, const char *a, const char *b)
 {
     const struct branch_ref branches[] = {{.number = 1, .kind = BRANCH_DIRECT, .resource = a, .evidence = "p"},
                                           {.number = 2, .kind = BRANCH_DIRECT, .resource = b, .evidence = "p"}};
@@ -60,7 +60,7 @@ static int commit_in(struct kit *k, uint64_t sequence, const char *a, const char
 }
 
 /* Commits in the resource until the leader is busy. Returns the number of accepted commits. */
-static unsigned fill(struct kit *k, uint64_t *sequence, const char *resource)
+static unsigned fill(struct leader_kit *k, uint64_t *sequence, const char *resource)
 {
     unsigned n = 0;
     int rc;
@@ -74,7 +74,7 @@ static unsigned fill(struct kit *k, uint64_t *sequence, const char *resource)
 
 TEST(test_a_client_goes_on_in_other_resources)
 {
-    struct kit *k = shares_kit();
+    struct leader_kit *k = shares_kit();
     uint64_t sequence = 0;
 
     speak_for(k, SHOP, "shop");
@@ -93,7 +93,7 @@ TEST(test_a_client_goes_on_in_other_resources)
 /* All clients together can fill only three quarters of the table with one resource. */
 TEST(test_all_clients_go_on_in_other_resources)
 {
-    struct kit *k = shares_kit();
+    struct leader_kit *k = shares_kit();
     uint64_t sequence = 0;
     unsigned n = 0;
 
@@ -112,7 +112,7 @@ TEST(test_all_clients_go_on_in_other_resources)
 /* A finished branch stops counting even while its transaction has unfinished ones. */
 TEST(test_finished_branches_do_not_count)
 {
-    struct kit *k = shares_kit();
+    struct leader_kit *k = shares_kit();
     struct wire_report r = {.kind = REPORT_COMMITTED, .branch = 2, .resource = "bank_b"};
     uint64_t sequence = 0;
 
@@ -133,7 +133,7 @@ TEST(test_finished_branches_do_not_count)
 /* Two branches of one transaction in a resource count once, and until both are finished. */
 TEST(test_branches_in_one_resource)
 {
-    struct kit *k = shares_kit();
+    struct leader_kit *k = shares_kit();
     struct wire_report r = {.kind = REPORT_COMMITTED, .branch = 1, .resource = "bank_a"};
     uint64_t sequence = 0;
 
@@ -156,7 +156,7 @@ TEST(test_branches_in_one_resource)
 /* Abandoned branches in bank_b are rolled back, although those in bank_a never finish. */
 TEST(test_recovery_goes_on_in_other_resources)
 {
-    struct kit *k = shares_kit();
+    struct leader_kit *k = shares_kit();
     struct ledger_counts before, after;
 
     speak_for(k, 0, NULL);
@@ -174,7 +174,7 @@ TEST(test_recovery_goes_on_in_other_resources)
     kit_free(k);
 }
 
-static size_t kept(const struct kit *k)
+static size_t kept(const struct leader_kit *k)
 {
     struct ledger_counts c;
 
@@ -183,7 +183,7 @@ static size_t kept(const struct kit *k)
 }
 
 /* Commits in a resource and reports hazards, until the leader stops recording them. */
-static void lose_branches(struct kit *k, uint64_t *sequence, uint16_t branch)
+static void lose_branches(struct leader_kit *k, uint64_t *sequence, uint16_t branch)
 {
     size_t before;
 
@@ -203,7 +203,7 @@ static void lose_branches(struct kit *k, uint64_t *sequence, uint16_t branch)
 /* bank_a was restored to an old state. Its heuristic outcomes must leave room for those of other resources. */
 TEST(test_heuristic_outcomes_in_other_resources)
 {
-    struct kit *k = shares_kit();
+    struct leader_kit *k = shares_kit();
     uint64_t sequence = 0;
 
     speak_for(k, 0, NULL);

@@ -106,7 +106,7 @@ TEST(test_every_request_has_a_case)
 
 TEST(test_owners_and_denials)
 {
-    struct kit *k = kit_bare(&(struct leader_options){0});
+    struct leader_kit *k = kit_bare(&(struct leader_options){0});
     struct sender owner, other;
     struct tx_error e;
 
@@ -134,7 +134,7 @@ TEST(test_owners_and_denials)
 
 TEST(test_counters_of_a_node_without_a_group)
 {
-    struct kit *k = calloc(1, sizeof *k);
+    struct leader_kit *k = calloc(1, sizeof *k);
     const struct leader_ops ops = {.ctx = k, .reply = kit_on_reply, .propose = kit_on_propose};
     struct leader_counters before, after;
 

@@ -26,7 +26,7 @@ static const struct row {
 };
 
 /* Answers the leader's question about this bank's moment, which must be in the answer to `pull`. */
-static void answer_moment(struct kit *k, uint32_t pull, const char *bank, const char *json)
+static void answer_moment(struct leader_kit *k, uint32_t pull, const char *bank, const char *json)
 {
     struct wire_message m;
 
@@ -51,9 +51,9 @@ static void on_confirmed(void *arg, int rc, enum verdict verdict)
     assert_int_equal(rc, TX_OK);
 }
 
-static struct kit *restored_with(const struct leader_options *options, const char *json)
+static struct leader_kit *restored_with(const struct leader_options *options, const char *json)
 {
-    struct kit *k = kit_new(options);
+    struct leader_kit *k = kit_new(options);
     uint32_t pull;
 
     kit_begin_anew(k);
@@ -67,13 +67,13 @@ static struct kit *restored_with(const struct leader_options *options, const cha
     return k;
 }
 
-static struct kit *restored(const char *json)
+static struct leader_kit *restored(const char *json)
 {
     return restored_with(NULL, json);
 }
 
 /* Reports the branches of transaction 1 repeatedly for `for_ms`, as scans do. Returns the last PULL. */
-static uint32_t find(struct kit *k, const char *const evidence_texts[2], uint64_t for_ms)
+static uint32_t find(struct leader_kit *k, const char *const evidence_texts[2], uint64_t for_ms)
 {
     uint64_t end = k->now + for_ms;
     struct wire_report r[2];
@@ -99,7 +99,7 @@ static uint32_t find(struct kit *k, const char *const evidence_texts[2], uint64_
 static void test_rows(void **state)
 {
     const struct row *r = *state;
-    struct kit *k = restored("{\"moment\":\"xid=1000 sys=7 tli=1 lsn=0/1\"}");
+    struct leader_kit *k = restored("{\"moment\":\"xid=1000 sys=7 tli=1 lsn=0/1\"}");
     uint32_t pull = find(k, r->evidence_texts, r->for_ms);
 
     for (uint16_t i = 0; i < 2; i++) {
@@ -118,7 +118,7 @@ TEST_ROWS(rows, test_rows);
 TEST(test_another_branch_turns_up)
 {
     static const char *const first[2] = {"xid=1001 sys=7 tli=1", NULL}, *const second[2] = {NULL, ""};
-    struct kit *k = restored("{\"moment\":\"xid=1000 sys=7 tli=1\"}");
+    struct leader_kit *k = restored("{\"moment\":\"xid=1000 sys=7 tli=1\"}");
 
     kit_expect_work(k, find(k, first, AGENTS_MS), TASK_ROLLBACK, 1);
     (void)kit_report(k, 1, 1, REPORT_ROLLED_BACK);
@@ -133,7 +133,7 @@ TEST(test_no_room)
 {
     static const char *const later[2] = {"xid=1001 sys=7 tli=1", NULL};
     const struct leader_options options = {.max_transactions = 1};
-    struct kit *k = restored_with(&options, "{\"moment\":\"xid=1000 sys=7 tli=1\"}");
+    struct leader_kit *k = restored_with(&options, "{\"moment\":\"xid=1000 sys=7 tli=1\"}");
     uint64_t lost = k->session;
 
     (void)find(k, later, AGENTS_MS - 500);
@@ -151,7 +151,7 @@ TEST(test_no_room)
 TEST(test_abort_is_sent_after_it_is_logged)
 {
     static const char *const later[2] = {"xid=1001 sys=7 tli=1", NULL};
-    struct kit *k = restored("{\"moment\":\"xid=1000 sys=7 tli=1\"}");
+    struct leader_kit *k = restored("{\"moment\":\"xid=1000 sys=7 tli=1\"}");
     struct wire_report r = {
         .kind = REPORT_FOUND, .id = kit_id(k, 1), .branch = 1, .resource = "bank_a", .evidence = later[0]};
 
@@ -168,7 +168,7 @@ TEST(test_abort_is_sent_after_it_is_logged)
 
 TEST(test_no_moment_is_taken_before_the_confirmation)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     struct wire_message m;
     uint32_t pull;
 
@@ -184,7 +184,7 @@ TEST(test_no_moment_is_taken_before_the_confirmation)
 
 TEST(test_an_older_agent)
 {
-    struct kit *k = restored("{\"error\":\"the agent does not understand the question\"}");
+    struct leader_kit *k = restored("{\"error\":\"the agent does not understand the question\"}");
     static const char *const later[2] = {"xid=1001 sys=7 tli=1", NULL};
 
     assert_null(kit_work(k, find(k, later, AGENTS_MS), TASK_ROLLBACK, 1));
@@ -194,7 +194,7 @@ TEST(test_an_older_agent)
 /* The first answer to an old session says that the group was restored. */
 TEST(test_the_client_is_refused)
 {
-    struct kit *k = restored("{}");
+    struct leader_kit *k = restored("{}");
     struct wire_error e;
 
     e = kit_expect_error(k, kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, kit_direct), TX_ESESSION);

@@ -20,7 +20,7 @@ static const struct branch_ref branch = {1, BRANCH_DIRECT, "bank_a", "proof", NU
         .type = RECORD_END, .session = 1, .sequence = (n) \
     }
 
-static struct kit applied;
+static struct ledger_kit applied;
 static struct salvage salvaged;
 
 FIXTURE(set_up)

@@ -4,13 +4,13 @@
 #include "coordinator/txadmin/commands/commands.h"
 #include "coordinator/txadmin/credentials.h"
 #include "tests/lib/test.h"
-#include "tests/unit/coordinator_kit.h"
+#include "tests/unit/fake_coordinator.h"
 
 static atomic_uint n_begun, n_dropped;
 static atomic_bool is_behind;
 
 /* The ledger has two pieces of one byte. The first is the number of the attempt. */
-static int answer_piece(struct kit *k, const struct wire_message *in, struct wire_message *out)
+static int answer_piece(struct fake_coordinator *k, const struct wire_message *in, struct wire_message *out)
 {
     static char text[256];
     unsigned n;
@@ -40,7 +40,7 @@ static const char *save_with(enum exit_status (*command)(const struct arguments 
 {
     static char saved[8];
     char dir[] = "/tmp/assent-save-XXXXXX", ledger[64], description[64];
-    struct kit *k = kit_start(answer_piece);
+    struct fake_coordinator *k = fake_start(answer_piece);
     struct arguments a = {.coordinators = k->address,
                           .timeout_ms = timeout_ms,
                           .timeout_given = true,
@@ -58,7 +58,7 @@ static const char *save_with(enum exit_status (*command)(const struct arguments 
     n_dropped = dropped;
     status = command(&a);
     credentials_close();
-    kit_stop(k);
+    fake_stop(k);
     memset(saved, 0, sizeof saved);
     f = fopen(ledger, "r");
     if (f != NULL) {

@@ -12,7 +12,7 @@ enum {
 };
 
 /* Commits transactions that leave both branches to agents, and forgets the answers. */
-static void commit_many(struct kit *k, uint64_t n)
+static void commit_many(struct leader_kit *k, uint64_t n)
 {
     struct wire_message m = {.type = WIRE_DECIDE};
 
@@ -37,7 +37,7 @@ struct given {
 };
 
 /* Adds the work in all answers to `pull` to `g`, and discards the answers. */
-static void take(struct kit *k, uint32_t pull, struct given *g)
+static void take(struct leader_kit *k, uint32_t pull, struct given *g)
 {
     struct wire_message m;
 
@@ -57,7 +57,7 @@ static void take(struct kit *k, uint32_t pull, struct given *g)
     kit_forget_replies(k);
 }
 
-static struct given pull_work(struct kit *k, const struct wire_report *reports, size_t n)
+static struct given pull_work(struct leader_kit *k, const struct wire_report *reports, size_t n)
 {
     uint32_t pull = kit_pull(k, reports, n);
     struct given g = {0};
@@ -70,7 +70,7 @@ static struct given pull_work(struct kit *k, const struct wire_report *reports, 
 /*
  * Reports `kind` for every commit of this branch number in `before`. Returns the work that the agent gets next.
  */
-static struct given report_all(struct kit *k, enum report_kind kind, uint16_t branch,
+static struct given report_all(struct leader_kit *k, enum report_kind kind, uint16_t branch,
                                const struct given *before)
 {
     static struct wire_report reports[REPORT_LIMIT];
@@ -94,7 +94,7 @@ static struct given report_all(struct kit *k, enum report_kind kind, uint16_t br
 }
 
 /* Builds a backlog, fails over and reconnects the agent. Returns the agent's first work. */
-static struct given begin_recovery(struct kit *k)
+static struct given begin_recovery(struct leader_kit *k)
 {
     struct given g = {0};
 
@@ -107,7 +107,7 @@ static struct given begin_recovery(struct kit *k)
 
 TEST(test_more_than_a_message_carries)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     uint32_t pull = kit_pull(k, NULL, 0);
     struct given g = {0};
 
@@ -122,7 +122,7 @@ TEST(test_more_than_a_message_carries)
 /* However long the backlog, an agent gets just enough work to stay busy. */
 TEST(test_under_way_is_bounded)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     struct given g = begin_recovery(k);
 
     assert_in_range(g.n_commits[1], REPORT_LIMIT, ENOUGH);
@@ -135,7 +135,7 @@ TEST(test_under_way_is_bounded)
 /* An agent with a slow database gets the same work again, in case an answer was lost, but no new work. */
 TEST(test_a_slow_resource_is_not_given_more)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     struct given g = begin_recovery(k);
     size_t times = g.n_commits[1];
     uint64_t last = 0;
@@ -158,7 +158,7 @@ TEST(test_a_slow_resource_is_not_given_more)
 /* The agent never reports on bank_a. */
 TEST(test_a_silent_resource_holds_up_no_other)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     struct given g = begin_recovery(k);
     size_t finished = 0;
 
@@ -170,7 +170,7 @@ TEST(test_a_silent_resource_holds_up_no_other)
 
 TEST(test_what_an_application_waits_for_goes_first)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     struct given g = begin_recovery(k);
     uint32_t pull = kit_pull(k, NULL, 0);
 
@@ -189,7 +189,7 @@ TEST(test_what_an_application_waits_for_goes_first)
 }
 
 /* Builds a backlog and reports each of its branches in bank_a as stuck. */
-static void get_stuck(struct kit *k)
+static void get_stuck(struct leader_kit *k)
 {
     struct given g = begin_recovery(k);
     size_t tried = 0;
@@ -200,7 +200,7 @@ static void get_stuck(struct kit *k)
 }
 
 /* Returns how many commits in bank_a this instance of the agent gets within AGAIN_MS. */
-static size_t given_again(struct kit *k, uint64_t instance)
+static size_t given_again(struct leader_kit *k, uint64_t instance)
 {
     uint32_t pull = kit_pull_as(k, "agent-a", instance, true, NULL, 0);
     struct given g = {0};
@@ -213,7 +213,7 @@ static size_t given_again(struct kit *k, uint64_t instance)
 /* The agent retries stuck branches by itself, so the leader seldom resends them. */
 TEST(test_stuck_branches_make_room)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
     size_t n = 0;
 
     get_stuck(k);
@@ -227,7 +227,7 @@ TEST(test_stuck_branches_make_room)
 /* A restarted agent has forgotten its stuck branches. */
 TEST(test_stuck_branches_are_given_to_another_agent_at_once)
 {
-    struct kit *k = kit_new(NULL);
+    struct leader_kit *k = kit_new(NULL);
 
     get_stuck(k);
     assert_int_equal(given_again(k, 1), 0);

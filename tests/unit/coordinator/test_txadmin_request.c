@@ -10,7 +10,7 @@
 #include "coordinator/txadmin/txadmin.h"
 #include "libtx/client/requests/rpc_internal.h"
 #include "tests/lib/test.h"
-#include "tests/unit/coordinator_kit.h"
+#include "tests/unit/fake_coordinator.h"
 
 /* A multicast address: TCP cannot connect to it, so no packet leaves even if the guard fails. */
 #define FAR "tcp://233.252.0.2:7401"
@@ -33,7 +33,7 @@ enum node_mood {
 };
 
 static struct scripted_node {
-    struct kit *kit;
+    struct fake_coordinator *fake;
     enum node_mood mood;
     unsigned questions; /* does not count probes */
 } nodes[2];
@@ -48,7 +48,7 @@ int clock_gettime(clockid_t clock, struct timespec *t)
     return rc;
 }
 
-static int answer_by_mood(struct kit *k, const struct wire_message *in, struct wire_message *out)
+static int answer_by_mood(struct fake_coordinator *k, const struct wire_message *in, struct wire_message *out)
 {
     struct scripted_node *node = k->arg;
     bool is_probe = strstr(in->admin.json, "\"nodes\"") != NULL;
@@ -58,10 +58,10 @@ static int answer_by_mood(struct kit *k, const struct wire_message *in, struct w
     out->admin.json = node->mood == OUTSIDE ? "{\"ok\":true,\"outside\":\"no group\"}" : "{\"ok\":true}";
     switch (node->mood) {
     case FOLLOWS:
-        return kit_error(out, TX_ENOTLEADER, nodes[1].kit->address);
+        return fake_error(out, TX_ENOTLEADER, nodes[1].fake->address);
     case FOLLOWS_FAR:
         atomic_fetch_add(&skipped_s, 1);
-        return kit_error(out, TX_ENOTLEADER, FAR);
+        return fake_error(out, TX_ENOTLEADER, FAR);
     case STAYS_BUSY:
     case IS_BUSY_ONCE:
         out->admin.json = "{\"ok\":false,\"code\":-6,\"error\":\"busy\",\"ask_again\":true}";
@@ -80,9 +80,9 @@ static int answer_by_mood(struct kit *k, const struct wire_message *in, struct w
         return 1;
     case LEADERLESS:
         atomic_fetch_add(&skipped_s, 1);
-        return kit_error(out, TX_ENOTLEADER, NULL);
+        return fake_error(out, TX_ENOTLEADER, NULL);
     case REFUSES:
-        return kit_error(out, TX_EREFUSED, NULL);
+        return fake_error(out, TX_EREFUSED, NULL);
     case HANGS:
     case WORKS_LONG:
         atomic_fetch_add(&skipped_s, 1);
@@ -139,24 +139,24 @@ static const struct caller_case {
 static void run_case(void **state)
 {
     const struct caller_case *c = *state;
-    char list[2 * sizeof nodes->kit->address];
+    char list[2 * sizeof nodes->fake->address];
     const struct arguments a = {.coordinators = list, .timeout_ms = c->timeout_ms, .insecure = true};
     enum exit_status status;
     cJSON *answer;
 
     for (size_t i = 0; i < 2; i++)
-        nodes[i] = (struct scripted_node){kit_start(answer_by_mood), c->moods[i], 0};
+        nodes[i] = (struct scripted_node){fake_start(answer_by_mood), c->moods[i], 0};
     for (size_t i = 0; i < 2; i++) {
-        pthread_mutex_lock(&nodes[i].kit->mutex);
-        nodes[i].kit->arg = &nodes[i];
-        pthread_mutex_unlock(&nodes[i].kit->mutex);
+        pthread_mutex_lock(&nodes[i].fake->mutex);
+        nodes[i].fake->arg = &nodes[i];
+        pthread_mutex_unlock(&nodes[i].fake->mutex);
     }
-    snprintf(list, sizeof list, "%s,%s", nodes[0].kit->address, nodes[1].kit->address);
+    snprintf(list, sizeof list, "%s,%s", nodes[0].fake->address, nodes[1].fake->address);
     status = request_ask(&a, request_question(c->command), &answer);
     cJSON_Delete(answer);
     credentials_close();
-    kit_stop(nodes[0].kit);
-    kit_stop(nodes[1].kit);
+    fake_stop(nodes[0].fake);
+    fake_stop(nodes[1].fake);
     assert_int_equal(status, c->status);
     assert_non_null(strstr(complaint(), c->complaint));
     assert_in_range(nodes[1].questions, 1, c->may_repeat ? 100 : 1);
@@ -196,7 +196,7 @@ static const struct short_case {
 
 static const char *short_list;
 
-static int answer_with_list(struct kit *k, const struct wire_message *in, struct wire_message *out)
+static int answer_with_list(struct fake_coordinator *k, const struct wire_message *in, struct wire_message *out)
 {
     static char endless[16384];
     char *end = stpcpy(endless, "{\"ok\":true,\"next\":\"more\",\"transactions\":[");
@@ -216,14 +216,14 @@ static void expand_short_id(void **state)
     struct arguments a = {.timeout_ms = 20000, .insecure = true, .n_operands = 1, .operands = {c->part}};
     char id[TXID_TEXT_SIZE] = "";
     enum exit_status status;
-    struct kit *node;
+    struct fake_coordinator *node;
 
     short_list = c->list;
-    node = kit_start(answer_with_list);
+    node = fake_start(answer_with_list);
     a.coordinators = node->address;
     status = short_id_expand(&a, c->use, id);
     credentials_close();
-    kit_stop(node);
+    fake_stop(node);
     assert_int_equal(status, c->complaint == NULL ? EXIT_DONE : EXIT_REFUSED);
     assert_string_equal(id, c->complaint == NULL ? MEANT : "");
     assert_true(c->complaint == NULL || strstr(complaint(), c->complaint) != NULL);

@@ -8,7 +8,7 @@ enum { RENEW_MS = 250, DEAD_MS = 10001 };
 static const struct wire_resource reached = {.name = "bank_a", .kind = "postgresql", .up = 1};
 static const struct wire_resource unreached = {.name = "bank_a", .kind = "postgresql", .error = "refused"};
 
-static struct kit *k;
+static struct leader_kit *k;
 static struct agent_view agents[VIEW_AGENT_LIMIT];
 
 FIXTURE(open_leader)

@@ -5,7 +5,7 @@
 #include "tests/lib/test.h"
 #include "tests/unit/coordinator/staged_kit.h"
 
-static struct kit *k;
+static struct leader_kit *k;
 static struct wire_resource bank_b;
 static bool is_silent; /* the agent of bank_b */
 

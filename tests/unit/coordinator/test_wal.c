@@ -97,7 +97,7 @@ TEST(header_refused)
 
 TEST(empty_directory)
 {
-    struct kit k;
+    struct wal_kit k;
 
     kit_init(&k);
     kit_must_open(&k);
@@ -115,7 +115,7 @@ TEST(many_segments)
 {
     struct wal_counters c;
     uint64_t group;
-    struct kit k;
+    struct wal_kit k;
 
     kit_init(&k);
     kit_must_open(&k);
@@ -142,7 +142,7 @@ TEST(many_segments)
 TEST(killed)
 {
     struct kit_image image;
-    struct kit k;
+    struct wal_kit k;
 
     kit_init(&k);
     for (size_t n = 1; n < 30; n++) {
@@ -165,7 +165,7 @@ TEST(killed)
 TEST(killed_at_birth)
 {
     struct kit_image image;
-    struct kit k;
+    struct wal_kit k;
 
     kit_init(&k);
     kit_must_open(&k);
@@ -193,7 +193,7 @@ TEST(killed_at_birth)
 TEST(vote_is_stored)
 {
     struct kit_image image;
-    struct kit k;
+    struct wal_kit k;
 
     kit_init(&k);
     kit_must_open(&k);
@@ -215,7 +215,7 @@ TEST(largest_entry)
     static uint8_t data[KIT_SEGMENT];
     struct wal_entry e = {.term = 1, .type = 1, .data = data};
     struct tx_error error;
-    struct kit k;
+    struct wal_kit k;
 
     kit_init(&k);
     kit_must_open(&k);
@@ -235,7 +235,7 @@ TEST(largest_entry)
 TEST(other_segment_size)
 {
     static const size_t sizes[] = {16384, 8192, 65536, 12288};
-    struct kit k;
+    struct wal_kit k;
 
     kit_init(&k);
     kit_must_open(&k);
@@ -261,7 +261,7 @@ TEST(recycling)
 {
     struct kit_image image;
     struct wal_counters c;
-    struct kit k;
+    struct wal_kit k;
 
     kit_init(&k);
     kit_must_open(&k);
@@ -296,7 +296,7 @@ TEST(recycling)
 TEST(leftovers)
 {
     struct kit_image before, after;
-    struct kit k;
+    struct wal_kit k;
     size_t i;
 
     kit_init(&k);
@@ -330,7 +330,7 @@ TEST(leftovers)
 
 TEST(locked)
 {
-    struct kit k, other;
+    struct wal_kit k, other;
     char pid[32];
 
     kit_init(&k);
@@ -348,7 +348,7 @@ TEST(locked)
 
 TEST(no_directory)
 {
-    struct kit k;
+    struct wal_kit k;
 
     kit_init(&k);
     kit_rmdir(k.dir);
@@ -363,7 +363,7 @@ TEST(other_node)
 {
     struct wal_store store;
     struct tx_error e;
-    struct kit k;
+    struct wal_kit k;
 
     kit_init(&k);
     kit_must_open(&k);
@@ -390,7 +390,7 @@ TEST(disk_full)
 {
     static const rlim_t limits[] = {4200, 5000, 6000, 8000};
     uint64_t persisted;
-    struct kit k;
+    struct wal_kit k;
 
     signal(SIGXFSZ, SIG_IGN);
     for (size_t i = 0; i < 4; i++) {

@@ -84,7 +84,7 @@ int openat(int dir, const char *name, int flags, ...)
 
 /* The log */
 
-static void work(struct kit *k)
+static void work(struct wal_kit *k)
 {
     for (size_t n = 1; n <= APPENDS && k->failed == 0; n++)
         kit_append(k, n);
@@ -92,7 +92,7 @@ static void work(struct kit *k)
 
 TEST(short_calls)
 {
-    struct kit k;
+    struct wal_kit k;
 
     short_io = true;
     kit_init(&k);
@@ -114,7 +114,7 @@ static bool fails_at(long n, int error)
 {
     uint64_t persisted;
     bool failed;
-    struct kit k;
+    struct wal_kit k;
 
     kit_init(&k);
     kit_must_open(&k);

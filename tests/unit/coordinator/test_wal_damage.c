@@ -17,7 +17,7 @@ struct place {
 };
 
 struct fixture {
-    struct kit kit;
+    struct wal_kit kit;
     struct kit_image image;
     struct place frames[MAX_FRAMES];
     size_t n;
@@ -89,7 +89,7 @@ static void assert_ends_with_directory(const char *message, const char *dir)
 /* Opens the image. Returns the last recovered index, or -1 if the log is refused as damaged. */
 static int64_t try_open(struct fixture *fx)
 {
-    struct kit *k = &fx->kit;
+    struct wal_kit *k = &fx->kit;
     int rc;
 
     kit_store(&fx->image, k->dir);
@@ -349,7 +349,7 @@ TEST(cut_and_go_on)
 {
     static struct fixture fx;
     const struct place *last;
-    struct kit *k = &fx.kit;
+    struct wal_kit *k = &fx.kit;
 
     setup(&fx, false);
     last = &fx.frames[fx.n - 1];

@@ -9,7 +9,7 @@
 #include "tests/lib/test.h"
 #include "tests/unit/countdown.h"
 
-static struct kit k;
+static struct wal_kit k;
 static struct {
     uv_work_t *tasks[8];
     size_t n;

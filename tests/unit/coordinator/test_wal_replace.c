@@ -8,7 +8,7 @@
 #include "libtx/shared/util/log.h"
 
 /* Writes n entries of a later term from `index` on, and waits for the disk. */
-static void replace(struct kit *k, uint64_t index, size_t n)
+static void replace(struct wal_kit *k, uint64_t index, size_t n)
 {
     struct wal_entry *entries = calloc(n, sizeof *entries);
 
@@ -37,7 +37,7 @@ SUITE();
 
 TEST(shorter_tail)
 {
-    struct kit k;
+    struct wal_kit k;
 
     kit_init(&k);
     kit_must_open(&k);
@@ -58,7 +58,7 @@ TEST(shorter_tail)
 /* Replaces the tail many times across several segments, starting before and after earlier replacements. */
 TEST(many_tails)
 {
-    struct kit k;
+    struct wal_kit k;
 
     kit_init(&k);
     kit_must_open(&k);
@@ -90,7 +90,7 @@ TEST(many_tails)
 TEST(replaced_in_flight)
 {
     struct wal_entry e[12];
-    struct kit k;
+    struct wal_kit k;
 
     kit_init(&k);
     kit_must_open(&k);
@@ -118,7 +118,7 @@ TEST(replaced_in_flight)
 /* A snapshot in place of the log */
 
 /* Puts the bytes of a snapshot file for this log's group into `out`. */
-static void make_file(struct kit *k, uint64_t index, struct buf *out)
+static void make_file(struct wal_kit *k, uint64_t index, struct buf *out)
 {
     struct wal_dir d;
     struct snapshot s;
@@ -144,7 +144,7 @@ static void make_file(struct kit *k, uint64_t index, struct buf *out)
     free(data);
 }
 
-static void install(struct kit *k, uint64_t index)
+static void install(struct wal_kit *k, uint64_t index)
 {
     struct buf file;
 
@@ -156,7 +156,7 @@ static void install(struct kit *k, uint64_t index)
 
 TEST(installed_log_goes_on)
 {
-    struct kit k;
+    struct wal_kit k;
 
     kit_init(&k);
     kit_must_open(&k);
@@ -201,7 +201,7 @@ TEST(install_in_between)
     struct wal_entry e = kit_make(2);
     struct snapshot s;
     struct buf file;
-    struct kit k;
+    struct wal_kit k;
 
     kit_init(&k);
     kit_must_open(&k);
@@ -226,7 +226,7 @@ TEST(install_in_between)
     kit_release(&k);
 }
 
-static void put_file(struct kit *k, const struct kit_image *image, const char *from, const char *to)
+static void put_file(struct wal_kit *k, const struct kit_image *image, const char *from, const char *to)
 {
     size_t i = kit_find(image, from);
 
@@ -240,7 +240,7 @@ static void put_file(struct kit *k, const struct kit_image *image, const char *f
 TEST(install_cut_off)
 {
     struct kit_image before, after;
-    struct kit k;
+    struct wal_kit k;
     size_t old;
 
     kit_init(&k);
@@ -281,7 +281,7 @@ TEST(install_cut_off)
 
 TEST(empty_log_without_its_snapshot)
 {
-    struct kit k;
+    struct wal_kit k;
 
     kit_init(&k);
     kit_must_open(&k);

@@ -188,7 +188,7 @@ static inline size_t kit_find(const struct kit_image *image, const char *name)
 /* KIT_LATER is the term of entries that replace others. */
 enum { KIT_SEGMENT = 8192, KIT_MAX_ENTRY = 4096, KIT_LATER = 99999 };
 
-struct kit {
+struct wal_kit {
     char dir[KIT_PATH];
     uv_loop_t loop;
     struct wal *w;
@@ -219,7 +219,7 @@ static inline int kit_recovered(void *ctx, uint64_t index, const struct wal_entr
 {
     uint8_t expected[KIT_MAX_ENTRY];
     uint32_t len = kit_entry(index, expected);
-    struct kit *k = ctx;
+    struct wal_kit *k = ctx;
 
     if (k->first == 0 || index < k->first)
         k->first = index;
@@ -236,7 +236,7 @@ static inline int kit_recovered(void *ctx, uint64_t index, const struct wal_entr
 
 static inline void kit_persisted(void *ctx, uint64_t index)
 {
-    struct kit *k = ctx;
+    struct wal_kit *k = ctx;
 
     assert_int_equal(k->failed, 0);
     assert_true(index <= k->appended);
@@ -246,14 +246,14 @@ static inline void kit_persisted(void *ctx, uint64_t index)
 
 static inline void kit_installed(void *ctx, uint64_t index)
 {
-    struct kit *k = ctx;
+    struct wal_kit *k = ctx;
 
     k->installed = k->appended = k->persisted = k->last = index;
 }
 
 static inline void kit_read(void *ctx, uint64_t index, uint8_t *data, size_t len)
 {
-    struct kit *k = ctx;
+    struct wal_kit *k = ctx;
 
     k->read_index = index;
     free(k->read_data);
@@ -263,7 +263,7 @@ static inline void kit_read(void *ctx, uint64_t index, uint8_t *data, size_t len
 
 static inline void kit_snapshotted(void *ctx, struct snapshot *s)
 {
-    struct kit *k = ctx;
+    struct wal_kit *k = ctx;
 
     assert_true(s->index > 0);
     k->snapshotted++;
@@ -271,7 +271,7 @@ static inline void kit_snapshotted(void *ctx, struct snapshot *s)
 
 static inline void kit_failed(void *ctx, const struct tx_error *e)
 {
-    struct kit *k = ctx;
+    struct wal_kit *k = ctx;
 
     k->failed++;
     k->error = *e;
@@ -279,13 +279,13 @@ static inline void kit_failed(void *ctx, const struct tx_error *e)
 
 static inline void kit_on_closed(void *arg)
 {
-    ((struct kit *)arg)->closed = true;
+    ((struct wal_kit *)arg)->closed = true;
 }
 
 /* The `in_loop_us` of kits that are initialised from now on. */
 static unsigned kit_in_loop_us;
 
-static inline void kit_init(struct kit *k)
+static inline void kit_init(struct wal_kit *k)
 {
     memset(k, 0, sizeof *k);
     k->segment_bytes = KIT_SEGMENT;
@@ -294,7 +294,7 @@ static inline void kit_init(struct kit *k)
     assert_int_equal(uv_loop_init(&k->loop), 0);
 }
 
-static inline int kit_open(struct kit *k)
+static inline int kit_open(struct wal_kit *k)
 {
     const struct wal_callbacks callbacks = {
         .ctx = k,
@@ -334,14 +334,14 @@ static inline int kit_open(struct kit *k)
     return 0;
 }
 
-static inline void kit_must_open(struct kit *k)
+static inline void kit_must_open(struct wal_kit *k)
 {
     if (kit_open(k) != 0)
         fail_msg("open: %s", k->error.msg);
 }
 
 /* Ends cleanly: the log is sealed. */
-static inline void kit_close(struct kit *k)
+static inline void kit_close(struct wal_kit *k)
 {
     snapshot_release(&k->state.snapshot);
     wal_close(k->w, kit_on_closed, k);
@@ -350,7 +350,7 @@ static inline void kit_close(struct kit *k)
     k->w = NULL;
 }
 
-static inline void kit_release(struct kit *k)
+static inline void kit_release(struct wal_kit *k)
 {
     free(k->read_data);
     assert_int_equal(uv_loop_close(&k->loop), 0);
@@ -367,7 +367,7 @@ static inline struct wal_entry kit_make(uint64_t index)
     return (struct wal_entry){.term = 1 + index / 10, .type = 1, .len = len, .data = data};
 }
 
-static inline void kit_bootstrap(struct kit *k)
+static inline void kit_bootstrap(struct wal_kit *k)
 {
     struct wal_entry e = kit_make(1);
 
@@ -377,7 +377,7 @@ static inline void kit_bootstrap(struct kit *k)
 }
 
 /* Appends n entries in one go, and waits until all are persisted, or the log failed. */
-static inline void kit_append(struct kit *k, size_t n)
+static inline void kit_append(struct wal_kit *k, size_t n)
 {
     struct wal_entry *entries = calloc(n, sizeof *entries);
 
@@ -394,7 +394,7 @@ static inline void kit_append(struct kit *k, size_t n)
     free(entries);
 }
 
-static inline void kit_snapshot(struct kit *k, uint64_t index, uint64_t keep)
+static inline void kit_snapshot(struct wal_kit *k, uint64_t index, uint64_t keep)
 {
     struct snapshot s;
 
@@ -414,7 +414,7 @@ static inline void kit_snapshot(struct kit *k, uint64_t index, uint64_t keep)
  * Builds the image of a log of n entries, one in each frame. The log is closed cleanly if `sealed`, and
  * otherwise as kill -9 leaves it.
  */
-static inline void kit_build(struct kit *k, size_t n, bool sealed, struct kit_image *image)
+static inline void kit_build(struct wal_kit *k, size_t n, bool sealed, struct kit_image *image)
 {
     kit_must_open(k);
     kit_bootstrap(k);

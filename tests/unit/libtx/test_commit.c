@@ -3,7 +3,7 @@
  * prints the seed; set TEST_SEED in the environment to repeat it. */
 #include "libtx/txn/core/txn.h"
 #include "tests/lib/test.h"
-#include "tests/unit/coordinator_kit.h"
+#include "tests/unit/fake_coordinator.h"
 
 enum { SCRIPTS = 2500, STAGED_LEAST = 300, BRANCHES = 3, OPS = OP_ROLLBACK_PREPARED + 1 };
 
@@ -157,7 +157,7 @@ static const struct branch_driver script_driver = {
 static int answer_what_stands(struct wire_message *out)
 {
     if (play.decision == DECIDE_NO_SESSION)
-        return kit_error(out, TX_ESESSION, NULL);
+        return fake_error(out, TX_ESESSION, NULL);
     out->decided.verdict = (uint8_t)stands;
     return play.decision != DECIDE_NOTHING && stands != VERDICT_NONE;
 }
@@ -172,9 +172,9 @@ static int stage(struct wire_message *out)
 }
 
 /* The coordinator prepares remote branches, so a request for COMMIT may list only unprepared remote ones. */
-static int decide(struct kit *k, const struct wire_message *in, struct wire_message *out)
+static int decide(struct fake_coordinator *k, const struct wire_message *in, struct wire_message *out)
 {
-    kit_answer_well(in, out);
+    fake_answer_well(in, out);
     if (in->type == WIRE_OPEN_SESSION)
         out->session.session = k->asked[WIRE_OPEN_SESSION];
     if (in->type != WIRE_DECIDE || in->decide.id.sequence != play.sequence ||
@@ -330,7 +330,7 @@ static bool check_looks(const struct txn *t, int rc)
 
 /* A transaction must be acknowledged if its outcome is known or it never reached the coordinator. It may count
  * as resolved only if the client has finished all its branches. */
-static void check_acks(struct kit *k, struct tx_client *client, const struct txn *t, int rc)
+static void check_acks(struct fake_coordinator *k, struct tx_client *client, const struct txn *t, int rc)
 {
     struct app_session *s = &client->session;
     bool acknowledged, resolved, open = false;
@@ -409,7 +409,7 @@ static void check_play(const struct txn *t, int rc)
         assert_true(asked_abort && abort_wait == WAIT_COMPLETED);
 }
 
-static void run_play(struct kit *k, struct tx_client *client)
+static void run_play(struct fake_coordinator *k, struct tx_client *client)
 {
     struct tx_error e;
     struct txn *t;
@@ -442,7 +442,7 @@ static void play_many(int parallel_commit, unsigned least)
                                   .application_name = "test",
                                   .insecure = 1,
                                   .parallel_commit = parallel_commit};
-    struct kit *k = kit_start(decide);
+    struct fake_coordinator *k = fake_start(decide);
     struct tx_client *client;
     struct tx_error e;
     unsigned staged = 0;
@@ -459,7 +459,7 @@ static void play_many(int parallel_commit, unsigned least)
         staged += asked_stage;
     }
     tx_client_close(client);
-    kit_stop(k);
+    fake_stop(k);
     assert_true(parallel ? staged >= least : staged == 0);
 }
 
@@ -498,7 +498,7 @@ static int roll_back(struct tx_client *client, enum branch_answer answer, enum h
 TEST(not_found_is_not_rolled_back)
 {
     struct tx_client_options o = {.commit_timeout_ms = 1000, .application_name = "test", .insecure = 1};
-    struct kit *k = kit_start(decide);
+    struct fake_coordinator *k = fake_start(decide);
     struct tx_client *client;
     struct tx_error e;
 
@@ -511,7 +511,7 @@ TEST(not_found_is_not_rolled_back)
     assert_int_equal(roll_back(client, ANSWER_LOST, HEURISTIC_COMMIT), TX_EROLLBACK);
     assert_int_equal(abort_wait, WAIT_DECIDED);
     tx_client_close(client);
-    kit_stop(k);
+    fake_stop(k);
 }
 
 /* An operator forgets the heuristic outcome between the coordinator's two answers. The client still reports
@@ -519,7 +519,7 @@ TEST(not_found_is_not_rolled_back)
 TEST(a_heuristic_outcome_is_not_taken_back)
 {
     struct tx_client_options o = {.commit_timeout_ms = 1000, .application_name = "test", .insecure = 1};
-    struct kit *k = kit_start(decide);
+    struct fake_coordinator *k = fake_start(decide);
     struct tx_client *client;
     struct tx_error e;
     struct txn *t;
@@ -536,7 +536,7 @@ TEST(a_heuristic_outcome_is_not_taken_back)
     assert_int_equal(t->branches[0]->state, BRANCH_LEFT);
     txn_free(t);
     tx_client_close(client);
-    kit_stop(k);
+    fake_stop(k);
 }
 
 /* Ends a transaction in which the driver discovers during `op` that somebody else has ended a branch. */
@@ -560,7 +560,7 @@ static int end_elsewhere(struct tx_client *client, int ended, enum branch_op op)
 TEST(what_somebody_else_ended_is_reported)
 {
     struct tx_client_options o = {.commit_timeout_ms = 1000, .application_name = "test", .insecure = 1};
-    struct kit *k = kit_start(decide);
+    struct fake_coordinator *k = fake_start(decide);
     struct tx_client *client;
     struct tx_error e;
 
@@ -571,14 +571,14 @@ TEST(what_somebody_else_ended_is_reported)
     assert_int_equal(end_elsewhere(client, TX_EHEURISTIC, OP_ROLLBACK), TX_EHEURISTIC);
     assert_int_equal(end_elsewhere(client, TX_EHAZARD, OP_ROLLBACK), TX_EHAZARD);
     tx_client_close(client);
-    kit_stop(k);
+    fake_stop(k);
 }
 
 /* The unanswered request may have reached no coordinator, so only a resend can get it decided. */
 TEST(who_is_in_doubt_is_asked_for_until_answered)
 {
     struct tx_client_options o = {.commit_timeout_ms = 300, .application_name = "test", .insecure = 1};
-    struct kit *k = kit_start(decide);
+    struct fake_coordinator *k = fake_start(decide);
     struct tx_client *client;
     struct tx_error e;
     struct txn *t;
@@ -599,14 +599,14 @@ TEST(who_is_in_doubt_is_asked_for_until_answered)
     assert_int_equal(stands, VERDICT_COMMIT);
     txn_free(t);
     tx_client_close(client);
-    kit_stop(k);
+    fake_stop(k);
 }
 
 /* Waiting would not help, so the error must not suggest a retry. */
 TEST(one_branch_more_than_possible_is_refused)
 {
     struct tx_client_options o = {.application_name = "test", .insecure = 1};
-    struct kit *k = kit_start(decide);
+    struct fake_coordinator *k = fake_start(decide);
     struct tx_client *client;
     struct txn_branch *b;
     char name[24];
@@ -627,5 +627,5 @@ TEST(one_branch_more_than_possible_is_refused)
     assert_int_equal(txn_rollback(t, &e), TX_OK);
     txn_free(t);
     tx_client_close(client);
-    kit_stop(k);
+    fake_stop(k);
 }

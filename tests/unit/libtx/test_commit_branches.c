@@ -7,11 +7,11 @@
 #include "libtx/txn/core/conn.h"
 #include "libtx/txn/requests/refusals.h"
 #include "tests/lib/test.h"
-#include "tests/unit/coordinator_kit.h"
+#include "tests/unit/fake_coordinator.h"
 
 #define SERVED "1/5 bank"
 
-static struct kit *kit;
+static struct fake_coordinator *fake;
 static struct tx_client *client;
 static struct txn *t;
 static struct tx_error e;
@@ -29,7 +29,7 @@ static char finished[64]; /* the branches that the client has committed or rolle
 
 /* The coordinator */
 
-static int answer(struct kit *k, const struct wire_message *in, struct wire_message *out)
+static int answer(struct fake_coordinator *k, const struct wire_message *in, struct wire_message *out)
 {
     const struct wire_decide *request = &in->decide;
 
@@ -39,7 +39,7 @@ static int answer(struct kit *k, const struct wire_message *in, struct wire_mess
         out->identity.identity = SERVED;
         return 1;
     }
-    kit_answer_well(in, out);
+    fake_answer_well(in, out);
     if (in->type != WIRE_DECIDE)
         return 1;
     leader.was_handed_over |= request->agents_finish != 0;
@@ -56,7 +56,7 @@ static int answer(struct kit *k, const struct wire_message *in, struct wire_mess
         return 1;
     leader.n_incomplete -= leader.n_incomplete > 0;
     leader.n_finished = (unsigned)request->acks.n_finished;
-    return leader.completion_error != 0 ? kit_error(out, leader.completion_error, NULL) : 1;
+    return leader.completion_error != 0 ? fake_error(out, leader.completion_error, NULL) : 1;
 }
 
 /* The driver. A branch's link is the SQLSTATE with which it refuses to prepare, or NULL. */
@@ -127,8 +127,8 @@ FIXTURE(set_up)
 
     memset(&leader, 0, sizeof leader);
     *finished = '\0';
-    kit = kit_start(answer);
-    o.coordinators = kit->address;
+    fake = fake_start(answer);
+    o.coordinators = fake->address;
     assert_int_equal(tx_client_open(&client, &o, &e), TX_OK);
     assert_int_equal(txn_begin(client, &t, &e), TX_OK);
 }
@@ -137,7 +137,7 @@ FIXTURE(tear_down)
 {
     txn_free(t);
     tx_client_close(client);
-    kit_stop(kit);
+    fake_stop(fake);
 }
 
 SUITE(.set_up = set_up, .tear_down = tear_down);
@@ -172,10 +172,10 @@ static void commit_for_tenants(unsigned n)
 TEST(test_a_client_remembers_a_thousand_resources)
 {
     commit_for_tenants(1000);
-    kit->asked[WIRE_IDENTIFY] = 0;
+    fake->asked[WIRE_IDENTIFY] = 0;
     commit_for_tenants(1000);
     /* A busy machine may repeat a few requests that timed out. */
-    assert_in_range(kit->asked[WIRE_IDENTIFY], 0, 20);
+    assert_in_range(fake->asked[WIRE_IDENTIFY], 0, 20);
 }
 
 /* Acts like another thread that visits many tenants while this branch prepares. */

@@ -3,13 +3,13 @@
 #include "libtx/client/requests/servers_internal.h"
 #include "libtx/txn/core/txn.h"
 #include "tests/lib/test.h"
-#include "tests/unit/coordinator_kit.h"
+#include "tests/unit/fake_coordinator.h"
 
 enum { COMMITS = 3, FIRST_COMMITS = 16, SHORT_MS = 400, LONG_MS = 2200 };
 
-static struct kit *kit;
+static struct fake_coordinator *fake;
 
-/* Guarded by the kit's mutex. */
+/* Guarded by the fake's mutex. */
 static struct {
     bool silent;      /* answer no request for a decision */
     bool silent_once; /* answer no request that waits for completion */
@@ -47,9 +47,9 @@ static void note_request(char letter)
         play.asked[n] = letter;
 }
 
-static int decide(struct kit *k, const struct wire_message *in, struct wire_message *out)
+static int decide(struct fake_coordinator *k, const struct wire_message *in, struct wire_message *out)
 {
-    kit_answer_well(in, out);
+    fake_answer_well(in, out);
     if (in->type == WIRE_OUTCOME) {
         out->outcome_is.outcome = TX_OUTCOME_PENDING;
         return play.reports_outcomes;
@@ -57,7 +57,7 @@ static int decide(struct kit *k, const struct wire_message *in, struct wire_mess
     if (in->type != WIRE_DECIDE)
         return 1;
     if (play.refusal != 0)
-        return k->asked[WIRE_DECIDE] <= play.n_lost ? 0 : kit_error(out, play.refusal, NULL);
+        return k->asked[WIRE_DECIDE] <= play.n_lost ? 0 : fake_error(out, play.refusal, NULL);
     out->decided.report_at_once = in->decide.id.sequence == play.hurried;
     if (play.is_last_waiting) {
         play.was_resolved |= in->decide.acks.n_resolved > 0;
@@ -71,7 +71,7 @@ static int decide(struct kit *k, const struct wire_message *in, struct wire_mess
     if (play.n < COMMITS)
         play.acks[play.n++] = count_acknowledged(&in->decide.acks);
     if (in->decide.verdict == VERDICT_ABORT && play.abort_code != 0)
-        return kit_error(out, play.abort_code, NULL);
+        return fake_error(out, play.abort_code, NULL);
     return !play.silent && !(play.silent_once && in->decide.wait == WAIT_COMPLETED);
 }
 
@@ -135,7 +135,7 @@ static const struct branch_driver driver = {
 
 static struct tx_client *open_client(unsigned commit_timeout_ms)
 {
-    const struct tx_client_options o = {.coordinators = kit->address,
+    const struct tx_client_options o = {.coordinators = fake->address,
                                         .commit_timeout_ms = commit_timeout_ms,
                                         .application_name = "test",
                                         .insecure = 1};
@@ -169,9 +169,9 @@ static void assert_asked(const char *expected)
 {
     char asked[sizeof play.asked];
 
-    pthread_mutex_lock(&kit->mutex);
+    pthread_mutex_lock(&fake->mutex);
     memcpy(asked, play.asked, sizeof asked);
-    pthread_mutex_unlock(&kit->mutex);
+    pthread_mutex_unlock(&fake->mutex);
     assert_string_equal(asked, expected);
 }
 
@@ -179,12 +179,12 @@ FIXTURE(set_up)
 {
     memset(&play, 0, sizeof play);
     started_ops = 0;
-    kit = kit_start(decide);
+    fake = fake_start(decide);
 }
 
 FIXTURE(tear_down)
 {
-    kit_stop(kit);
+    fake_stop(fake);
 }
 
 SUITE(.set_up = set_up, .tear_down = tear_down);
@@ -198,11 +198,11 @@ TEST(test_each_transaction_is_acknowledged_once)
 
     for (int i = 0; i < COMMITS; i++)
         assert_int_equal(commit(client, BRANCH_DIRECT, "a", "b", &e), TX_OK);
-    pthread_mutex_lock(&kit->mutex);
+    pthread_mutex_lock(&fake->mutex);
     assert_int_equal(play.acks[0], 0);
     assert_int_equal(play.acks[1], 1);
     assert_int_equal(play.acks[2], 1);
-    pthread_mutex_unlock(&kit->mutex);
+    pthread_mutex_unlock(&fake->mutex);
     tx_client_close(client);
 }
 
@@ -265,7 +265,7 @@ static void assert_first_attempt_rolls_back(int refusal)
     play.refusal = refusal;
     rc = commit(client, BRANCH_DIRECT, "a", "b", &e);
     /* On a busy machine the client may have resent its request before the refusal came. */
-    if (rc != TX_EINDOUBT || kit->asked[WIRE_DECIDE] == 1) {
+    if (rc != TX_EINDOUBT || fake->asked[WIRE_DECIDE] == 1) {
         assert_int_equal(rc, TX_EROLLBACK);
         assert_true(started_ops & 1U << OP_ROLLBACK_PREPARED);
     }
@@ -312,16 +312,16 @@ TEST(test_branches_are_reported_at_once_only_at_first_and_on_request)
     struct tx_error e;
     unsigned reports;
 
-    pthread_mutex_lock(&kit->mutex);
+    pthread_mutex_lock(&fake->mutex);
     play.hurried = FIRST_COMMITS + 2;
     play.reads_id = true;
-    pthread_mutex_unlock(&kit->mutex);
+    pthread_mutex_unlock(&fake->mutex);
     for (int i = 0; i < FIRST_COMMITS + COMMITS; i++)
         assert_int_equal(commit(client, BRANCH_DIRECT, "a", "b", &e), TX_OK);
     tx_client_close(client);
-    pthread_mutex_lock(&kit->mutex);
-    reports = kit->asked[WIRE_RESOLVED];
-    pthread_mutex_unlock(&kit->mutex);
+    pthread_mutex_lock(&fake->mutex);
+    reports = fake->asked[WIRE_RESOLVED];
+    pthread_mutex_unlock(&fake->mutex);
     assert_int_equal(reports, FIRST_COMMITS + 1);
 }
 
@@ -351,11 +351,11 @@ static void commit_before_jobs(const char *database, bool is_committed)
     assert_int_equal(commit(client, BRANCH_DIRECT, database, "jobs", &e), TX_OK);
     assert_asked("dc");
     tx_client_close(client);
-    pthread_mutex_lock(&kit->mutex);
+    pthread_mutex_lock(&fake->mutex);
     was_resolved = play.was_resolved;
     was_handed_over = play.was_handed_over;
-    reports = kit->asked[WIRE_RESOLVED];
-    pthread_mutex_unlock(&kit->mutex);
+    reports = fake->asked[WIRE_RESOLVED];
+    pthread_mutex_unlock(&fake->mutex);
     assert_int_equal(was_resolved, is_committed);
     assert_int_equal(was_handed_over, !is_committed);
     assert_int_equal(reports, 0);
@@ -420,8 +420,8 @@ TEST(test_agents_get_a_pooled_branch_at_once)
     play.is_last_waiting = true;
     play.silent_once = true; /* no agent runs, so the client commits in the end */
     assert_int_equal(commit(client, BRANCH_DIRECT, "a", "pooled", &e), TX_OK);
-    pthread_mutex_lock(&kit->mutex);
+    pthread_mutex_lock(&fake->mutex);
     assert_true(play.was_handed_over);
-    pthread_mutex_unlock(&kit->mutex);
+    pthread_mutex_unlock(&fake->mutex);
     tx_client_close(client);
 }

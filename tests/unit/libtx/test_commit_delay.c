@@ -5,13 +5,13 @@
 #include "libtx/client/requests/rpc.h"
 #include "tests/lib/stopped_clock.h"
 #include "tests/lib/test.h"
-#include "tests/unit/coordinator_kit.h"
 #include "tests/unit/countdown.h"
+#include "tests/unit/fake_coordinator.h"
 
 enum { THREADS = COMMIT_DELAY_ENOUGH + 1, PATIENCE_MS = 20000 };
 
 static struct {
-    struct kit *coordinator;
+    struct fake_coordinator *coordinator;
     struct rpcs *client;
     struct waiter *waiters[THREADS];
     struct rpc rpcs[THREADS];
@@ -23,7 +23,7 @@ static bool ask_about(unsigned i, enum branch_kind kind)
     const struct branch_ref branch = {1, (uint8_t)kind, "a", NULL, NULL, NULL, .rank = RANK_WRITER};
     struct wire_message m = {.type = WIRE_DECIDE};
 
-    m.decide.id = (struct txid){KIT_GROUP, KIT_SESSION, i + 1, 1};
+    m.decide.id = (struct txid){FAKE_GROUP, FAKE_SESSION, i + 1, 1};
     m.decide.verdict = VERDICT_COMMIT;
     m.decide.n_branches = 1;
     m.decide.branches = &branch;
@@ -57,7 +57,7 @@ static void await_answer(unsigned i)
 static void begin(enum commit_delay delay, unsigned preparing)
 {
     stopped_clock_end(NULL);
-    x.coordinator = kit_start(NULL);
+    x.coordinator = fake_start(NULL);
     assert_int_equal(rpcs_new(&x.client, x.coordinator->address, NULL, NULL), TX_OK);
     rpcs_set_commit_delay(x.client, delay);
     for (unsigned i = 0; i < THREADS; i++) {
@@ -81,7 +81,7 @@ static void end(void)
         rpcs_waiter_give(x.client, x.waiters[i]);
     }
     rpcs_free(x.client);
-    kit_stop(x.coordinator);
+    fake_stop(x.coordinator);
 }
 
 TEST(test_the_last_committer_sends_for_all)

@@ -3,7 +3,7 @@
  * states. */
 #include "libtx/txn/core/txn.h"
 #include "tests/lib/test.h"
-#include "tests/unit/coordinator_kit.h"
+#include "tests/unit/fake_coordinator.h"
 
 enum { BRANCHES = 2, OPS = OP_ROLLBACK_PREPARED + 1, SOON_MS = 2000 };
 
@@ -63,7 +63,7 @@ static struct {
     const struct row *row;
     char asked[8];
     bool abort_stands, reachable;
-} play; /* the kit's mutex guards it */
+} play; /* the fake's mutex guards it */
 
 static struct link {
     const char *session;
@@ -72,7 +72,7 @@ static struct link {
 
 static atomic_uint prepared;
 static atomic_bool stage_answered;
-static struct kit *kit;
+static struct fake_coordinator *fake;
 
 /* the driver */
 
@@ -96,12 +96,12 @@ static void row_start(struct txn_branch *b, enum branch_op op, uint64_t deadline
     assert_int_not_equal(op, OP_COMMIT_PREPARED);
     if (op != OP_ROLLBACK_PREPARED)
         return;
-    pthread_mutex_lock(&kit->mutex);
+    pthread_mutex_lock(&fake->mutex);
     if (strchr(r->votes, 'n') != NULL)
         assert_null(strchr(play.asked, 'A'));
     else
         assert_true(play.abort_stands || !play.reachable || r->says[0] == 'g');
-    pthread_mutex_unlock(&kit->mutex);
+    pthread_mutex_unlock(&fake->mutex);
 }
 
 static bool row_step(struct txn_branch *b)
@@ -173,7 +173,7 @@ static int say(char what, struct wire_message *out)
         ['s'] = VERDICT_STAGED, ['c'] = VERDICT_COMMIT, ['a'] = VERDICT_ABORT, ['-'] = VERDICT_NONE};
 
     if (what == 'g' || what == 'r')
-        return kit_error(out, what == 'g' ? TX_ESESSION : TX_EREFUSED, NULL);
+        return fake_error(out, what == 'g' ? TX_ESESSION : TX_EREFUSED, NULL);
     out->decided.verdict = (uint8_t)verdicts[(int)what];
     out->decided.reason = "as the test wants it";
     return what != '-';
@@ -205,14 +205,14 @@ static void note(char letter)
         play.asked[n] = letter;
 }
 
-static int decide(struct kit *k, const struct wire_message *in, struct wire_message *out)
+static int decide(struct fake_coordinator *k, const struct wire_message *in, struct wire_message *out)
 {
     static const char letters[] = {[VERDICT_COMMIT] = 'C', [VERDICT_ABORT] = 'A', [VERDICT_STAGED] = 'S'};
     const struct row *r = play.row;
     char what;
 
     (void)k;
-    kit_answer_well(in, out);
+    fake_answer_well(in, out);
     if (in->type == WIRE_OPEN_SESSION)
         out->session.session = k->asked[WIRE_OPEN_SESSION];
     if (in->type == WIRE_OUTCOME)
@@ -237,10 +237,10 @@ static void *answer_then_vote(void *arg)
 {
     (void)arg;
     for (int i = 0; i < SOON_MS; i++) {
-        pthread_mutex_lock(&kit->mutex);
+        pthread_mutex_lock(&fake->mutex);
         if (*play.asked != '\0')
             i = SOON_MS;
-        pthread_mutex_unlock(&kit->mutex);
+        pthread_mutex_unlock(&fake->mutex);
         usleep(1000);
     }
     usleep(20000);
@@ -252,11 +252,11 @@ static void *answer_then_vote(void *arg)
 
 static void begin(const struct row *r)
 {
-    pthread_mutex_lock(&kit->mutex);
+    pthread_mutex_lock(&fake->mutex);
     memset(&play, 0, sizeof play);
     play.row = r;
     play.reachable = true;
-    pthread_mutex_unlock(&kit->mutex);
+    pthread_mutex_unlock(&fake->mutex);
     memset(links, 0, sizeof links);
     links[0].session = "pid=1 start=7";
     links[1].session = "pid=2 start=7";
@@ -279,16 +279,16 @@ static void assert_asked(const char *want)
 
     for (int i = 0; i < SOON_MS && strcmp(asked, want) != 0; i++) {
         usleep(1000);
-        pthread_mutex_lock(&kit->mutex);
+        pthread_mutex_lock(&fake->mutex);
         memcpy(asked, play.asked, sizeof asked);
-        pthread_mutex_unlock(&kit->mutex);
+        pthread_mutex_unlock(&fake->mutex);
     }
     assert_string_equal(asked, want);
 }
 
 static struct tx_client *open_client(int parallel)
 {
-    const struct tx_client_options o = {.coordinators = kit->address,
+    const struct tx_client_options o = {.coordinators = fake->address,
                                         .commit_timeout_ms = 400,
                                         .application_name = "test",
                                         .insecure = 1,
@@ -378,12 +378,12 @@ static void goes(struct tx_client *client, enum branch_kind kind, const struct b
 
 FIXTURE(open_kit)
 {
-    kit = kit_start(decide);
+    fake = fake_start(decide);
 }
 
 FIXTURE(close_kit)
 {
-    kit_stop(kit);
+    fake_stop(fake);
 }
 
 SUITE(.open = open_kit, .close = close_kit);
@@ -452,7 +452,7 @@ TEST(is_off_by_default)
 
 TEST(is_switched_on_by_the_environment)
 {
-    const struct tx_client_options o = {.coordinators = kit->address, .insecure = 1};
+    const struct tx_client_options o = {.coordinators = fake->address, .insecure = 1};
     struct tx_client_options wrong = o;
     struct tx_client *client;
     struct tx_error e;
@@ -487,13 +487,13 @@ TEST(rolls_back_what_nobody_was_asked)
         assert_int_equal(txn_begin(client, &t, &e), TX_OK);
         add(t, BRANCH_DIRECT, "b0", &named);
         add(t, BRANCH_DIRECT, "b1", &named);
-        kit_silence(kit);
+        fake_silence(fake);
         usleep(100000); /* lets the client notice the disconnect */
         play.reachable = false;
         assert_int_equal(txn_commit(t, TXN_DECISION_LOGGED, &e), TX_EROLLBACK);
         assert_int_equal(t->branches[0]->state, BRANCH_ROLLED_BACK);
         txn_free(t);
-        kit_listen(kit);
+        fake_listen(fake);
         tx_client_close(client);
     }
 }
@@ -520,11 +520,11 @@ static void *goes_away(void *arg)
     (void)arg;
     for (int i = 0; i < SOON_MS && !asked; i++) {
         usleep(1000);
-        pthread_mutex_lock(&kit->mutex);
+        pthread_mutex_lock(&fake->mutex);
         asked = *play.asked != '\0';
-        pthread_mutex_unlock(&kit->mutex);
+        pthread_mutex_unlock(&fake->mutex);
     }
-    kit_silence(kit);
+    fake_silence(fake);
     return NULL;
 }
 
@@ -550,7 +550,7 @@ TEST(what_may_be_staged_is_in_doubt)
     assert_int_equal(t->branches[1]->state, BRANCH_PREPARED);
     check_acks(client, t, TX_EINDOUBT);
     txn_free(t);
-    kit_listen(kit);
+    fake_listen(fake);
     tx_client_close(client);
 }
 
@@ -560,17 +560,17 @@ static unsigned decides_asked(void)
 {
     unsigned n;
 
-    pthread_mutex_lock(&kit->mutex);
-    n = kit->asked[WIRE_DECIDE];
-    pthread_mutex_unlock(&kit->mutex);
+    pthread_mutex_lock(&fake->mutex);
+    n = fake->asked[WIRE_DECIDE];
+    pthread_mutex_unlock(&fake->mutex);
     return n;
 }
 
 static void now_plays(const struct row *r)
 {
-    pthread_mutex_lock(&kit->mutex);
+    pthread_mutex_lock(&fake->mutex);
     play.row = r;
-    pthread_mutex_unlock(&kit->mutex);
+    pthread_mutex_unlock(&fake->mutex);
 }
 
 static struct tx_client *ends(const struct row *r, struct txid *id)
@@ -682,7 +682,7 @@ TEST(asks_once_more_when_it_is_closed)
 }
 
 /* Closing a client waits in resends_drain(). Without a deadline, only the answer can end the wait. */
-TEST(settling_ends_with_the_answer)
+TEST(resolving_ends_with_the_answer)
 {
     const struct resend_row *r = &resend_rows[0];
     struct txid id;
@@ -706,7 +706,7 @@ TEST(limits_the_list_of_resends)
     begin(&mute);
     client = open_client(1);
     pending = &client->session.resends;
-    m.decide.id = (struct txid){KIT_GROUP, KIT_SESSION, 0, 5};
+    m.decide.id = (struct txid){FAKE_GROUP, FAKE_SESSION, 0, 5};
     for (unsigned i = 0; i < RESENDS_LIMIT + 50; i++) {
         m.decide.id.sequence++;
         resends_add(pending, &m);

@@ -2,15 +2,15 @@
  * keeps to that for the rest of the connection. */
 #include "libtx/libtx.h"
 #include "tests/lib/test.h"
-#include "tests/unit/coordinator_kit.h"
+#include "tests/unit/fake_coordinator.h"
 
 static struct buf cells;
 
 /* Acts as both the coordinator and the agent. */
-static int answer(struct kit *k, const struct wire_message *in, struct wire_message *out)
+static int answer(struct fake_coordinator *k, const struct wire_message *in, struct wire_message *out)
 {
     if (in->type == WIRE_EXEC_BINARY)
-        return kit_error(out, TX_EPROTO, NULL);
+        return fake_error(out, TX_EPROTO, NULL);
     if (in->type == WIRE_LOCATE)
         *out = (struct wire_message){.type = WIRE_LOCATED, .located = {.address = k->address}};
     else if (in->type == WIRE_EXEC)
@@ -20,14 +20,14 @@ static int answer(struct kit *k, const struct wire_message *in, struct wire_mess
     else if (in->type == WIRE_FINISH)
         *out = (struct wire_message){.type = WIRE_FINISHED};
     else
-        return kit_answer_well(in, out);
+        return fake_answer_well(in, out);
     return 1;
 }
 
 TEST(an_old_agent_is_asked_as_ever)
 {
     struct tx_client_options o = {.application_name = "test", .insecure = 1};
-    struct kit *k = kit_start(answer);
+    struct fake_coordinator *k = fake_start(answer);
     struct tx_client *client;
     struct tx_error e;
     txn_rows *rows;
@@ -49,6 +49,6 @@ TEST(an_old_agent_is_asked_as_ever)
     tx_client_close(client);
     assert_int_equal(k->asked[WIRE_EXEC_BINARY], 1);
     assert_int_equal(k->asked[WIRE_EXEC], 3);
-    kit_stop(k);
+    fake_stop(k);
     buf_release(&cells);
 }

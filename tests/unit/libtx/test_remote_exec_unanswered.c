@@ -2,7 +2,7 @@
  * has the answers of agents and coordinators of each release, and what the application must hear. */
 #include "libtx/libtx.h"
 #include "tests/lib/test.h"
-#include "tests/unit/coordinator_kit.h"
+#include "tests/unit/fake_coordinator.h"
 
 #define PG_IDENTITY "7001/16384 bank"
 #define MARIADB_IDENTITY "00ff db/1:3306"
@@ -32,7 +32,7 @@ static const struct scene {
 static const struct scene *_Atomic scene;
 
 /* Acts as both the coordinator and an agent that has lost its database session during the statement. */
-static int answer(struct kit *k, const struct wire_message *in, struct wire_message *out)
+static int answer(struct fake_coordinator *k, const struct wire_message *in, struct wire_message *out)
 {
     if (in->type == WIRE_LOCATE)
         *out = (struct wire_message){WIRE_LOCATED, .located = {.address = k->address, .kind = scene->kind}};
@@ -44,13 +44,13 @@ static int answer(struct kit *k, const struct wire_message *in, struct wire_mess
         *out = (struct wire_message){WIRE_FINISHED,
                                      .finished = {scene->rollback_code, "text", scene->evidence, .cause = {0}}};
     else
-        return kit_answer_well(in, out);
+        return fake_answer_well(in, out);
     return 1;
 }
 
 TEST(only_a_certain_rollback_is_reported)
 {
-    struct kit *k = kit_start(answer);
+    struct fake_coordinator *k = fake_start(answer);
     struct tx_client_options o = {.coordinators = k->address, .application_name = "test", .insecure = 1};
 
     for (size_t i = 0; i < sizeof scenes / sizeof *scenes; i++) {
@@ -68,13 +68,14 @@ TEST(only_a_certain_rollback_is_reported)
         if (executed != scenes[i].result || committed != scenes[i].result)
             fail_msg("scene %zu: the statement returns %d, and the commit %d", i, executed, committed);
     }
-    kit_stop(k);
+    fake_stop(k);
 }
 
-static struct kit *_Atomic old_agent;
+static struct fake_coordinator *_Atomic old_agent;
 static atomic_bool has_refused;
 
-static int refuse_as_unknown(struct kit *k, const struct wire_message *in, struct wire_message *out)
+static int refuse_as_unknown(struct fake_coordinator *k, const struct wire_message *in,
+                             struct wire_message *out)
 {
     (void)k;
     if (in->type == WIRE_FINISH)
@@ -82,15 +83,15 @@ static int refuse_as_unknown(struct kit *k, const struct wire_message *in, struc
     else if (strcmp(in->exec.statement, "SELECT 1") == 0)
         *out = (struct wire_message){WIRE_ROWS, .rows = {.code = TX_ESTATEMENT, .text = "no", .epoch = 5}};
     else
-        has_refused = kit_error(out, TX_EPROTO, NULL);
+        has_refused = fake_error(out, TX_EPROTO, NULL);
     return 1;
 }
 
 /* Names the old agent once. During the next lookup, that agent refuses its request and ends. */
-static int locate_once(struct kit *k, const struct wire_message *in, struct wire_message *out)
+static int locate_once(struct fake_coordinator *k, const struct wire_message *in, struct wire_message *out)
 {
     if (in->type != WIRE_LOCATE)
-        return kit_answer_well(in, out);
+        return fake_answer_well(in, out);
     if (k->asked[WIRE_LOCATE] == 1) {
         *out = (struct wire_message){WIRE_LOCATED, .located = {old_agent->address, NULL, "mariadb"}};
         return 1;
@@ -98,21 +99,21 @@ static int locate_once(struct kit *k, const struct wire_message *in, struct wire
     if (k->asked[WIRE_LOCATE] == 2) {
         while (!has_refused)
             (void)poll(NULL, 0, 1);
-        kit_silence(old_agent);
+        fake_silence(old_agent);
     }
-    return kit_error(out, TX_ENOTFOUND, NULL);
+    return fake_error(out, TX_ENOTFOUND, NULL);
 }
 
 TEST(a_refused_call_whose_agent_ends_is_rolled_back)
 {
     const struct txn_statement statements[] = {{.resource = "bank", .text = "CALL p()"},
                                                {.resource = "other", .text = "SELECT 1"}};
-    struct kit *k = kit_start(locate_once);
+    struct fake_coordinator *k = fake_start(locate_once);
     struct tx_client_options o = {.coordinators = k->address, .application_name = "test", .insecure = 1};
     struct tx_client *client;
     txn *t;
 
-    old_agent = kit_start(refuse_as_unknown);
+    old_agent = fake_start(refuse_as_unknown);
     assert_int_equal(tx_client_open(&client, &o, NULL), TX_OK);
     assert_int_equal(txn_begin(client, &t, NULL), TX_OK);
     assert_int_equal(txn_exec(t, "bank", "SELECT 1", 0, NULL, NULL, NULL), TX_ESTATEMENT); /* connects */
@@ -122,7 +123,7 @@ TEST(a_refused_call_whose_agent_ends_is_rolled_back)
     assert_int_equal(txn_commit(t, TXN_COMPLETED, NULL), TX_EROLLBACK);
     txn_free(t);
     tx_client_close(client);
-    kit_stop(k);
-    kit_listen(old_agent);
-    kit_stop(old_agent);
+    fake_stop(k);
+    fake_listen(old_agent);
+    fake_stop(old_agent);
 }

@@ -2,13 +2,13 @@
  * itself. */
 #include "libtx/txn/remote/remote.h"
 #include "tests/lib/test.h"
-#include "tests/unit/coordinator_kit.h"
+#include "tests/unit/fake_coordinator.h"
 
 static txn *_Atomic victim;
 static atomic_int rollback_code;
 
 /* Acts as both the coordinator and the agent. It never answers a statement. */
-static int answer(struct kit *k, const struct wire_message *in, struct wire_message *out)
+static int answer(struct fake_coordinator *k, const struct wire_message *in, struct wire_message *out)
 {
     if (in->type == WIRE_EXEC_BINARY) {
         victim->listed.victim = VICTIM_OF_DEADLOCK;
@@ -20,13 +20,13 @@ static int answer(struct kit *k, const struct wire_message *in, struct wire_mess
         *out = (struct wire_message){.type = WIRE_FINISHED,
                                      .finished = {rollback_code, "ended", NULL, .cause = {0}}};
     else
-        return kit_answer_well(in, out);
+        return fake_answer_well(in, out);
     return 1;
 }
 
 TEST(a_victim_learns_that_its_branch_committed)
 {
-    struct kit *k = kit_start(answer);
+    struct fake_coordinator *k = fake_start(answer);
     struct tx_client_options o = {.coordinators = k->address, .application_name = "test", .insecure = 1};
     struct tx_client *client;
     struct tx_error e;
@@ -42,5 +42,5 @@ TEST(a_victim_learns_that_its_branch_committed)
     assert_int_equal(txn_commit(t, TXN_COMPLETED, &e), TX_EHEURISTIC);
     txn_free(t);
     tx_client_close(client);
-    kit_stop(k);
+    fake_stop(k);
 }

@@ -4,13 +4,13 @@
 #include "libtx/txn/remote/remote.h"
 #include "tests/lib/stopped_clock.h"
 #include "tests/lib/until.h"
-#include "tests/unit/coordinator_kit.h"
+#include "tests/unit/fake_coordinator.h"
 
-static struct kit *coordinator, *_Atomic agent;
+static struct fake_coordinator *coordinator, *_Atomic agent;
 static tx_client *client;
 static txn *t;
 
-static int answer(struct kit *k, const struct wire_message *in, struct wire_message *out)
+static int answer(struct fake_coordinator *k, const struct wire_message *in, struct wire_message *out)
 {
     (void)k;
     if (in->type == WIRE_LOCATE)
@@ -18,7 +18,7 @@ static int answer(struct kit *k, const struct wire_message *in, struct wire_mess
     else if (in->type == WIRE_EXEC_BINARY)
         *out = (struct wire_message){WIRE_ROWS, .rows = {.affected = 1, .epoch = 5}};
     else
-        return in->type == WIRE_FINISH ? 0 : kit_answer_well(in, out);
+        return in->type == WIRE_FINISH ? 0 : fake_answer_well(in, out);
     return 1;
 }
 
@@ -31,8 +31,8 @@ static void begin_two_branches(void)
 {
     struct tx_client_options o = {.application_name = "test", .insecure = 1};
 
-    agent = kit_start(answer);
-    coordinator = kit_start(answer);
+    agent = fake_start(answer);
+    coordinator = fake_start(answer);
     o.coordinators = coordinator->address;
     assert_int_equal(tx_client_open(&client, &o, NULL), TX_OK);
     assert_int_equal(txn_begin(client, &t, NULL), TX_OK);
@@ -62,7 +62,7 @@ static unsigned time_rollback(unsigned pause_ms)
     stopped_clock_end(NULL);
     txn_free(t);
     tx_client_close(client);
-    kit_stop(coordinator);
+    fake_stop(coordinator);
     return ms;
 }
 
@@ -70,21 +70,21 @@ TEST(an_agent_that_was_merely_idle_gets_the_whole_wait)
 {
     begin_two_branches();
     assert_int_equal(time_rollback(REMOTE_ROLLBACK_MS), REMOTE_ROLLBACK_MS);
-    kit_stop(agent);
+    fake_stop(agent);
 }
 
 TEST(no_branch_waits_for_an_agent_that_another_has_given_up)
 {
     begin_two_branches();
-    kit_stall(agent);
+    fake_stall(agent);
     assert_int_equal(update("a"), TX_EUNREACHABLE);
     assert_int_equal(time_rollback(0), REMOTE_ROLLBACK_LOST_MS);
-    kit_stop(agent);
+    fake_stop(agent);
 }
 
 static void kill_agent(void)
 {
-    kit_stop(agent);
+    fake_stop(agent);
     UNTIL (rpcs_agent_is_gone(client->rpcs, remote_link_of(t->branches[0])->agent, 0), 30000)
         poll(NULL, 0, 10);
 }

@@ -17,7 +17,7 @@
 
 #include "libtx/client/requests/rpc.h"
 #include "tests/lib/test.h"
-#include "tests/unit/coordinator_kit.h"
+#include "tests/unit/fake_coordinator.h"
 #include "tests/unit/libtx/stepped_call_kit.h"
 
 enum {
@@ -37,7 +37,7 @@ static struct wire_message question(uint64_t sequence)
 {
     struct wire_message m = {.type = WIRE_OUTCOME};
 
-    m.outcome.id = (struct txid){KIT_GROUP, KIT_SESSION, sequence, 1};
+    m.outcome.id = (struct txid){FAKE_GROUP, FAKE_SESSION, sequence, 1};
     return m;
 }
 
@@ -69,21 +69,21 @@ static int ask_one(struct rpcs *cs, const struct wire_message *m, struct tx_erro
     return rc;
 }
 
-static int echo(struct kit *k, const struct wire_message *in, struct wire_message *out)
+static int echo(struct fake_coordinator *k, const struct wire_message *in, struct wire_message *out)
 {
     (void)k;
-    kit_answer_well(in, out);
+    fake_answer_well(in, out);
     out->outcome_is.outcome = (uint8_t)(in->outcome.id.sequence % 4);
     return 1;
 }
 
-static int echo_second(struct kit *k, const struct wire_message *in, struct wire_message *out)
+static int echo_second(struct fake_coordinator *k, const struct wire_message *in, struct wire_message *out)
 {
     echo(k, in, out);
     return k->asked[WIRE_OUTCOME] > 1;
 }
 
-static int mute(struct kit *k, const struct wire_message *in, struct wire_message *out)
+static int mute(struct fake_coordinator *k, const struct wire_message *in, struct wire_message *out)
 {
     (void)k;
     (void)in;
@@ -91,33 +91,34 @@ static int mute(struct kit *k, const struct wire_message *in, struct wire_messag
     return 0;
 }
 
-static int follow(struct kit *k, const struct wire_message *in, struct wire_message *out)
+static int follow(struct fake_coordinator *k, const struct wire_message *in, struct wire_message *out)
 {
     (void)in;
-    return kit_error(out, TX_ENOTLEADER, k->arg);
+    return fake_error(out, TX_ENOTLEADER, k->arg);
 }
 
-static int elected_at_last(struct kit *k, const struct wire_message *in, struct wire_message *out)
+static int elected_at_last(struct fake_coordinator *k, const struct wire_message *in, struct wire_message *out)
 {
-    return k->asked[WIRE_OUTCOME] < 5 ? kit_error(out, TX_ENOTLEADER, NULL) : echo(k, in, out);
+    return k->asked[WIRE_OUTCOME] < 5 ? fake_error(out, TX_ENOTLEADER, NULL) : echo(k, in, out);
 }
 
-static int busy_at_first(struct kit *k, const struct wire_message *in, struct wire_message *out)
+static int busy_at_first(struct fake_coordinator *k, const struct wire_message *in, struct wire_message *out)
 {
-    return k->asked[WIRE_OUTCOME] < 4 ? kit_error(out, TX_EBUSY, NULL) : echo(k, in, out);
+    return k->asked[WIRE_OUTCOME] < 4 ? fake_error(out, TX_EBUSY, NULL) : echo(k, in, out);
 }
 
-static int refuse(struct kit *k, const struct wire_message *in, struct wire_message *out)
+static int refuse(struct fake_coordinator *k, const struct wire_message *in, struct wire_message *out)
 {
     (void)k;
     (void)in;
-    return kit_error(out, TX_ENOTFOUND, NULL);
+    return fake_error(out, TX_ENOTFOUND, NULL);
 }
 
 /* Redirects the first four requests to the old leader, then answers as the new leader. */
-static int elected_in_its_place(struct kit *k, const struct wire_message *in, struct wire_message *out)
+static int elected_in_its_place(struct fake_coordinator *k, const struct wire_message *in,
+                                struct wire_message *out)
 {
-    return k->asked[WIRE_OUTCOME] < 5 ? kit_error(out, TX_ENOTLEADER, k->arg) : echo(k, in, out);
+    return k->asked[WIRE_OUTCOME] < 5 ? fake_error(out, TX_ENOTLEADER, k->arg) : echo(k, in, out);
 }
 
 /* Stops the clock, and starts a request from a new client. */
@@ -134,7 +135,7 @@ static struct rpcs *start_stepped(struct rpc *rpc, const char *coordinators)
 
 TEST(asks_again_when_an_answer_is_lost, .tear_down = stopped_clock_end)
 {
-    struct kit *k = kit_start(echo_second);
+    struct fake_coordinator *k = fake_start(echo_second);
     struct rpc rpc;
     struct rpcs *cs = start_stepped(&rpc, k->address);
 
@@ -146,7 +147,7 @@ TEST(asks_again_when_an_answer_is_lost, .tear_down = stopped_clock_end)
     assert_int_equal(stepped_finish(&rpc, NULL), TX_OK);
     assert_int_equal(k->asked[WIRE_OUTCOME], 2);
     rpcs_free(cs);
-    kit_stop(k);
+    fake_stop(k);
 }
 
 /* A coordinator whose network is cut: it sends nanomsg's greeting, then stays silent and keeps its connections
@@ -297,7 +298,7 @@ TEST(lets_a_large_message_take_its_time)
 /* The client goes to the leader before a resend is due. */
 TEST(follows_to_the_leader, .tear_down = stopped_clock_end)
 {
-    struct kit *leader = kit_start(echo), *follower = kit_start(follow);
+    struct fake_coordinator *leader = fake_start(echo), *follower = fake_start(follow);
     struct rpcs *cs;
     struct rpc rpc;
 
@@ -309,23 +310,24 @@ TEST(follows_to_the_leader, .tear_down = stopped_clock_end)
     assert_int_equal(stepped_finish(&rpc, NULL), TX_OK);
     assert_int_equal(leader->asked[WIRE_OUTCOME], 1);
     rpcs_free(cs);
-    kit_stop(follower);
-    kit_stop(leader);
+    fake_stop(follower);
+    fake_stop(leader);
 }
 
 TEST(waits_for_an_election)
 {
-    struct kit *k = kit_start(elected_at_last);
+    struct fake_coordinator *k = fake_start(elected_at_last);
     struct tx_error e;
 
     assert_int_equal(ask(k->address, 3000, &e), TX_OK);
-    kit_stop(k);
+    fake_stop(k);
 }
 
 /* The leader is frozen, but the other nodes still redirect to it. The client keeps asking them instead. */
 TEST(leaves_a_silent_leader_alone)
 {
-    struct kit *frozen = kit_start(mute), *a = kit_start(elected_in_its_place), *b = kit_start(follow);
+    struct fake_coordinator *frozen = fake_start(mute), *a = fake_start(elected_in_its_place),
+                            *b = fake_start(follow);
     char list[512];
     struct tx_error e;
 
@@ -333,28 +335,28 @@ TEST(leaves_a_silent_leader_alone)
     snprintf(list, sizeof list, "%s,%s,%s", frozen->address, a->address, b->address);
     assert_int_equal(ask(list, 5000, &e), TX_OK);
     assert_int_equal(frozen->asked[WIRE_OUTCOME], 1);
-    kit_stop(frozen);
-    kit_stop(a);
-    kit_stop(b);
+    fake_stop(frozen);
+    fake_stop(a);
+    fake_stop(b);
 }
 
 /* The leader is gone and the next nodes do not know the new one, so the client must try the whole list. The
  * test uses heartbeats, because outcome look-ups rotate through the nodes anyway. */
 TEST(asks_all_when_the_leader_is_gone)
 {
-    struct wire_message beat = {.type = WIRE_HEARTBEAT, .heartbeat.session = KIT_SESSION};
-    struct kit *old = kit_start(NULL), *k[4];
+    struct wire_message beat = {.type = WIRE_HEARTBEAT, .heartbeat.session = FAKE_SESSION};
+    struct fake_coordinator *old = fake_start(NULL), *k[4];
     char list[800];
     struct rpcs *cs;
     struct tx_error e;
 
     for (int i = 0; i < 4; i++)
-        k[i] = kit_start(i < 3 ? follow : NULL);
+        k[i] = fake_start(i < 3 ? follow : NULL);
     snprintf(list, sizeof list, "%s,%s,%s,%s,%s,%s", old->address, k[0]->address, nowhere, k[1]->address,
              k[2]->address, k[3]->address);
     assert_int_equal(rpcs_new(&cs, list, NULL, &e), TX_OK);
     assert_int_equal(ask_one(cs, &beat, &e), TX_OK);
-    kit_stop(old);
+    fake_stop(old);
     assert_int_equal(ask_one(cs, &beat, &e), TX_OK);
     /* Two nodes keep redirecting to a dead one. */
     k[2]->answer = NULL;
@@ -363,7 +365,7 @@ TEST(asks_all_when_the_leader_is_gone)
     assert_int_equal(ask_one(cs, &beat, &e), TX_OK);
     rpcs_free(cs);
     for (int i = 0; i < 4; i++)
-        kit_stop(k[i]);
+        fake_stop(k[i]);
 }
 
 static void *many_asks(void *arg)
@@ -386,7 +388,7 @@ static void *many_asks(void *arg)
 /* Outcome look-ups go to each coordinator in turn, because followers can answer them too. */
 TEST(spreads_questions_for_outcomes)
 {
-    struct kit *k[3] = {kit_start(echo), kit_start(echo), kit_start(follow)};
+    struct fake_coordinator *k[3] = {fake_start(echo), fake_start(echo), fake_start(follow)};
     char list[512];
     struct rpcs *cs;
     struct tx_error e;
@@ -399,12 +401,12 @@ TEST(spreads_questions_for_outcomes)
         assert_in_range(k[i]->asked[WIRE_OUTCOME], CALLS / 6, CALLS);
     rpcs_free(cs);
     for (int i = 0; i < 3; i++)
-        kit_stop(k[i]);
+        fake_stop(k[i]);
 }
 
 TEST(survives_two_who_send_it_to_each_other)
 {
-    struct kit *a = kit_start(follow), *b = kit_start(follow);
+    struct fake_coordinator *a = fake_start(follow), *b = fake_start(follow);
     struct tx_error e;
 
     a->arg = b->address;
@@ -412,24 +414,24 @@ TEST(survives_two_who_send_it_to_each_other)
     assert_int_equal(ask(a->address, 300, &e), TX_ETIMEOUT);
     assert_in_range(a->asked[WIRE_OUTCOME], 1, 60);
     assert_non_null(strstr(e.msg, "does not lead"));
-    kit_stop(a);
-    kit_stop(b);
+    fake_stop(a);
+    fake_stop(b);
 }
 
 TEST(passes_over_who_is_not_there)
 {
-    struct kit *k = kit_start(echo);
+    struct fake_coordinator *k = fake_start(echo);
     char list[256];
     struct tx_error e;
 
     snprintf(list, sizeof list, "%s,%s", nowhere, k->address);
     assert_int_equal(ask(list, 3000, &e), TX_OK);
-    kit_stop(k);
+    fake_stop(k);
 }
 
 TEST(distinguishes_unsent_from_unanswered)
 {
-    struct kit *k = kit_start(mute);
+    struct fake_coordinator *k = fake_start(mute);
     struct tx_error e;
 
     assert_int_equal(ask(nowhere, 100, &e), TX_EUNREACHABLE);
@@ -438,20 +440,20 @@ TEST(distinguishes_unsent_from_unanswered)
     assert_non_null(strstr(e.msg, "check txcoordd and the firewall"));
     assert_int_equal(ask(k->address, 400, &e), TX_ETIMEOUT);
     assert_non_null(strstr(e.msg, "no answer"));
-    kit_stop(k);
+    fake_stop(k);
 }
 
 TEST(knows_passing_errors_from_final_ones)
 {
-    struct kit *busy = kit_start(busy_at_first), *no = kit_start(refuse);
+    struct fake_coordinator *busy = fake_start(busy_at_first), *no = fake_start(refuse);
     struct tx_error e;
 
     assert_int_equal(ask(busy->address, 3000, &e), TX_OK);
     assert_int_equal(ask(no->address, 3000, &e), TX_ENOTFOUND);
     assert_int_equal(no->asked[WIRE_OUTCOME], 1);
     assert_string_equal(e.msg, "as the test wants it");
-    kit_stop(busy);
-    kit_stop(no);
+    fake_stop(busy);
+    fake_stop(no);
 }
 
 TEST(refuses_bad_addresses)
@@ -465,7 +467,7 @@ TEST(refuses_bad_addresses)
 }
 
 /* Loses every 97th answer and duplicates every fourth. */
-static int unreliable(struct kit *k, const struct wire_message *in, struct wire_message *out)
+static int unreliable(struct fake_coordinator *k, const struct wire_message *in, struct wire_message *out)
 {
     unsigned n = k->asked[WIRE_OUTCOME];
 
@@ -475,7 +477,7 @@ static int unreliable(struct kit *k, const struct wire_message *in, struct wire_
 
 TEST(gives_every_thread_its_own_answer)
 {
-    struct kit *k = kit_start(unreliable);
+    struct fake_coordinator *k = fake_start(unreliable);
     pthread_t threads[THREADS];
     struct rpcs *cs;
     struct tx_error e;
@@ -486,14 +488,14 @@ TEST(gives_every_thread_its_own_answer)
     for (int i = 0; i < THREADS; i++)
         pthread_join(threads[i], NULL);
     rpcs_free(cs);
-    kit_stop(k);
+    fake_stop(k);
 }
 
 /* Calls beyond a connection's limit wait their turn, and all are answered. */
 TEST(keeps_within_the_limit)
 {
     static struct rpc rpcs[MANY];
-    struct kit *k = kit_start(mute);
+    struct fake_coordinator *k = fake_start(mute);
     struct waiter *w;
     struct rpcs *cs;
     struct tx_error e;
@@ -523,11 +525,11 @@ TEST(keeps_within_the_limit)
         rpc_end(&rpcs[i]);
     rpcs_waiter_give(cs, w);
     rpcs_free(cs);
-    kit_stop(k);
+    fake_stop(k);
 }
 
 /* Answers each heartbeat with a list of two nodes: this one, and an address that changes every time. */
-static int lead_many(struct kit *k, const struct wire_message *in, struct wire_message *out)
+static int lead_many(struct fake_coordinator *k, const struct wire_message *in, struct wire_message *out)
 {
     static char gone[64];
     static const char *list[2];
@@ -541,7 +543,7 @@ static int lead_many(struct kit *k, const struct wire_message *in, struct wire_m
     return 1;
 }
 
-static void await_asked(struct kit *k, unsigned n)
+static void await_asked(struct fake_coordinator *k, unsigned n)
 {
     for (int i = 0; i < countdown_patience(PATIENCE_MS) && k->asked[WIRE_OUTCOME] < n; i++)
         usleep(1000);
@@ -563,7 +565,7 @@ static void await_sent(struct rpc *c, struct rpcs *cs, struct waiter *w)
 TEST(a_call_without_a_waiter_needs_no_slot)
 {
     static struct rpc rpcs[OUTSTANDING_LIMIT], unawaited;
-    struct kit *k = kit_start(mute);
+    struct fake_coordinator *k = fake_start(mute);
     struct wire_message m = question(7);
     struct tx_error e;
     struct waiter *w;
@@ -594,10 +596,10 @@ TEST(a_call_without_a_waiter_needs_no_slot)
     await_asked(k, OUTSTANDING_LIMIT + 2);
     rpcs_waiter_give(cs, w);
     rpcs_free(cs);
-    kit_stop(k);
+    fake_stop(k);
 }
 
-static int answer_beats(struct kit *k, const struct wire_message *in, struct wire_message *out)
+static int answer_beats(struct fake_coordinator *k, const struct wire_message *in, struct wire_message *out)
 {
     return in->type == WIRE_HEARTBEAT ? echo(k, in, out) : mute(k, in, out);
 }
@@ -606,8 +608,8 @@ static int answer_beats(struct kit *k, const struct wire_message *in, struct wir
 TEST(what_frees_others_waits_for_no_place)
 {
     static struct rpc rpcs[OUTSTANDING_LIMIT + 1];
-    struct wire_message m = question(7), beat = {.type = WIRE_HEARTBEAT, .heartbeat.session = KIT_SESSION};
-    struct kit *k = kit_start(answer_beats);
+    struct wire_message m = question(7), beat = {.type = WIRE_HEARTBEAT, .heartbeat.session = FAKE_SESSION};
+    struct fake_coordinator *k = fake_start(answer_beats);
     struct tx_error e;
     struct waiter *w;
     struct rpcs *cs;
@@ -626,27 +628,27 @@ TEST(what_frees_others_waits_for_no_place)
         rpc_end(&rpcs[i]);
     rpcs_waiter_give(cs, w);
     rpcs_free(cs);
-    kit_stop(k);
+    fake_stop(k);
 }
 
 /* A call without a waiter that starts while the coordinator is down is sent as soon as there is a
  * connection. */
 TEST(a_call_without_a_waiter_is_sent_on_connect)
 {
-    struct kit *k = kit_start(echo);
+    struct fake_coordinator *k = fake_start(echo);
     struct wire_message m = question(7);
     static struct rpc unawaited;
     struct tx_error e;
     struct waiter *w;
     struct rpcs *cs;
 
-    kit_silence(k);
+    fake_silence(k);
     assert_int_equal(rpcs_new(&cs, k->address, NULL, &e), TX_OK);
     w = rpcs_waiter_take(cs);
     assert_int_equal(rpc_start(&unawaited, cs, NULL, &m, NULL, clock_now_ms() + 10000, &e), 0);
     rpcs_wait(cs, w, NULL, 0, clock_now_ms() + 50);
     assert_false(rpc_step(&unawaited));
-    kit_listen(k);
+    fake_listen(k);
     while (!rpc_step(&unawaited))
         rpcs_wait(cs, w, NULL, 0, clock_now_ms() + 5);
     assert_int_equal(unawaited.error.code, TX_OK);
@@ -654,15 +656,15 @@ TEST(a_call_without_a_waiter_is_sent_on_connect)
     rpc_end(&unawaited);
     rpcs_waiter_give(cs, w);
     rpcs_free(cs);
-    kit_stop(k);
+    fake_stop(k);
 }
 
 /* Nodes come and go over the years, so the client drops those that are neither configured nor listed any
  * more. */
 TEST(forgets_who_is_gone)
 {
-    struct wire_message beat = {.type = WIRE_HEARTBEAT, .heartbeat.session = KIT_SESSION}, m = question(2);
-    struct kit *first = kit_start(lead_many), *second = kit_start(echo);
+    struct wire_message beat = {.type = WIRE_HEARTBEAT, .heartbeat.session = FAKE_SESSION}, m = question(2);
+    struct fake_coordinator *first = fake_start(lead_many), *second = fake_start(echo);
     struct rpcs *cs;
     struct tx_error e;
 
@@ -679,8 +681,8 @@ TEST(forgets_who_is_gone)
     second->answer = lead_many;
     assert_int_equal(ask_one(cs, &beat, &e), TX_OK);
     first->answer = echo;
-    kit_stop(second);
+    fake_stop(second);
     assert_int_equal(ask_one(cs, &m, &e), TX_OK);
     rpcs_free(cs);
-    kit_stop(first);
+    fake_stop(first);
 }

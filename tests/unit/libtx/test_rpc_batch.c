@@ -3,9 +3,9 @@
 
 #include "libtx/client/requests/rpc.h"
 #include "tests/lib/test.h"
-#include "tests/unit/coordinator_kit.h"
+#include "tests/unit/fake_coordinator.h"
 
-static int mute(struct kit *k, const struct wire_message *in, struct wire_message *out)
+static int mute(struct fake_coordinator *k, const struct wire_message *in, struct wire_message *out)
 {
     (void)k;
     (void)in;
@@ -18,7 +18,7 @@ static struct wire_message decision(uint64_t sequence)
     static const struct branch_ref direct = {1, BRANCH_DIRECT, "a", NULL, NULL, NULL, .rank = RANK_WRITER};
     struct wire_message m = {.type = WIRE_DECIDE};
 
-    m.decide.id = (struct txid){KIT_GROUP, KIT_SESSION, sequence, 1};
+    m.decide.id = (struct txid){FAKE_GROUP, FAKE_SESSION, sequence, 1};
     m.decide.verdict = (uint8_t)(sequence % 2 == 0 ? VERDICT_COMMIT : VERDICT_ABORT);
     m.decide.n_branches = 1;
     m.decide.branches = &direct;
@@ -26,7 +26,8 @@ static struct wire_message decision(uint64_t sequence)
 }
 
 /* Starts n requests. Waits until the first has reached the coordinator before it starts the others. */
-static void start_decisions(struct rpc *rpcs, size_t n, struct kit *k, struct rpcs *cs, struct waiter *w)
+static void start_decisions(struct rpc *rpcs, size_t n, struct fake_coordinator *k, struct rpcs *cs,
+                            struct waiter *w)
 {
     uint64_t until = clock_now_ms() + 5000;
     struct tx_error e;
@@ -68,7 +69,7 @@ enum { TOGETHER = 40 };
 TEST(decisions_go_together)
 {
     static struct rpc rpcs[TOGETHER];
-    struct kit *k = kit_start(mute);
+    struct fake_coordinator *k = fake_start(mute);
     struct waiter *w;
     struct rpcs *cs;
     struct tx_error e;
@@ -85,19 +86,19 @@ TEST(decisions_go_together)
     assert_in_range(k->messages, 2, 6);
     rpcs_waiter_give(cs, w);
     rpcs_free(cs);
-    kit_stop(k);
+    fake_stop(k);
 }
 
-static int loses_the_first(struct kit *k, const struct wire_message *in, struct wire_message *out)
+static int loses_the_first(struct fake_coordinator *k, const struct wire_message *in, struct wire_message *out)
 {
-    return k->asked[WIRE_DECIDE] > 1 ? kit_answer_well(in, out) : 0;
+    return k->asked[WIRE_DECIDE] > 1 ? fake_answer_well(in, out) : 0;
 }
 
 /* An unanswered request delays the others for a few milliseconds only, not until it is resent. */
 TEST(a_lost_decision_holds_up_no_other)
 {
     static struct rpc rpcs[4];
-    struct kit *k = kit_start(loses_the_first);
+    struct fake_coordinator *k = fake_start(loses_the_first);
     const struct wire_message *reply;
     struct waiter *w;
     struct rpcs *cs;
@@ -112,14 +113,14 @@ TEST(a_lost_decision_holds_up_no_other)
     end_decisions(rpcs, 4, cs, w);
     rpcs_waiter_give(cs, w);
     rpcs_free(cs);
-    kit_stop(k);
+    fake_stop(k);
 }
 
 /* A call that is ended while it waits for its batch is never sent. */
 TEST(gathered_calls_can_be_ended)
 {
     static struct rpc rpcs[4];
-    struct kit *k = kit_start(mute);
+    struct fake_coordinator *k = fake_start(mute);
     struct waiter *w;
     struct rpcs *cs;
     struct tx_error e;
@@ -133,5 +134,5 @@ TEST(gathered_calls_can_be_ended)
     assert_in_range(k->asked[WIRE_DECIDE], 1, 2);
     rpcs_waiter_give(cs, w);
     rpcs_free(cs);
-    kit_stop(k);
+    fake_stop(k);
 }

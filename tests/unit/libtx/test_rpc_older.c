@@ -2,13 +2,13 @@
  * was too new for it. The test's own thread plays the coordinator. */
 #include "libtx/client/requests/rpc_internal.h"
 #include "tests/lib/test.h"
-#include "tests/unit/coordinator_kit.h"
 #include "tests/unit/countdown.h"
+#include "tests/unit/fake_coordinator.h"
 
 enum { PATIENCE_MS = 20000 };
 
 static struct {
-    struct kit *older, *newer; /* stalled; the client knows the newer one only in some tests */
+    struct fake_coordinator *older, *newer; /* stalled; the client knows the newer one only in some tests */
     struct rpcs *client;
     struct waiter *waiter;
     struct rpc rpcs[2];
@@ -30,10 +30,10 @@ static void open_client(bool knows_both)
 FIXTURE(set_up)
 {
     memset(&x, 0, sizeof x);
-    x.older = kit_start(NULL);
-    x.newer = kit_start(NULL);
-    kit_stall(x.older);
-    kit_stall(x.newer);
+    x.older = fake_start(NULL);
+    x.newer = fake_start(NULL);
+    fake_stall(x.older);
+    fake_stall(x.newer);
 }
 
 FIXTURE(tear_down)
@@ -43,8 +43,8 @@ FIXTURE(tear_down)
     if (x.client != NULL)
         rpcs_waiter_give(x.client, x.waiter);
     rpcs_free(x.client);
-    kit_stop(x.older);
-    kit_stop(x.newer);
+    fake_stop(x.older);
+    fake_stop(x.newer);
 }
 
 static void ask(unsigned i)
@@ -64,7 +64,7 @@ static bool is_copy(const struct channel_message *m, unsigned i, uint8_t version
 
 /* Drives call i until a copy of it arrives in this version, and returns where to answer. Drops other requests.
  */
-static struct reply_to await_copy(struct kit *k, unsigned i, uint8_t version)
+static struct reply_to await_copy(struct fake_coordinator *k, unsigned i, uint8_t version)
 {
     struct channel_message m;
 
@@ -79,7 +79,7 @@ static struct reply_to await_copy(struct kit *k, unsigned i, uint8_t version)
     return m.origin;
 }
 
-static void answer(struct kit *k, const struct reply_to *to, const struct wire_message *m)
+static void answer(struct fake_coordinator *k, const struct reply_to *to, const struct wire_message *m)
 {
     struct buf out;
 

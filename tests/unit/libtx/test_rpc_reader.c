@@ -4,20 +4,20 @@
 #include "libtx/client/requests/rpc_internal.h"
 #include "tests/lib/test.h"
 #include "tests/lib/until.h"
-#include "tests/unit/coordinator_kit.h"
 #include "tests/unit/countdown.h"
+#include "tests/unit/fake_coordinator.h"
 
 #define PATIENCE_MS countdown_patience(20000)
 
 static const struct wire_message beat = {.type = WIRE_HEARTBEAT, .heartbeat = {.session = 1, .nonce = 1}};
-static struct kit *kit;
+static struct fake_coordinator *fake;
 static struct rpcs *cs;
 static struct waiter *reader;
 
-static int answer(struct kit *k, const struct wire_message *in, struct wire_message *out)
+static int answer(struct fake_coordinator *k, const struct wire_message *in, struct wire_message *out)
 {
     (void)k;
-    return kit_answer_well(in, out);
+    return fake_answer_well(in, out);
 }
 
 static bool is_readable(const struct waiter *w, int ms)
@@ -64,8 +64,8 @@ static void lend_for_long(void)
 
 FIXTURE(set_up)
 {
-    kit = kit_start(answer);
-    assert_int_equal(rpcs_new(&cs, kit->address, NULL, NULL), TX_OK);
+    fake = fake_start(answer);
+    assert_int_equal(rpcs_new(&cs, fake->address, NULL, NULL), TX_OK);
     ask_blocking();
     reader = poller_take_waiter(cs);
     assert_true(reader != NULL && reader->is_reader);
@@ -75,7 +75,7 @@ FIXTURE(tear_down)
 {
     poller_give_waiter(reader);
     rpcs_free(cs);
-    kit_stop(kit);
+    fake_stop(fake);
 }
 
 SUITE(.set_up = set_up, .tear_down = tear_down);

@@ -1,29 +1,31 @@
 /* test_rpc_removed: a coordinator leaves the group while a request waits for its answer. */
 #include "libtx/client/requests/rpc.h"
 #include "tests/lib/test.h"
-#include "tests/unit/coordinator_kit.h"
 #include "tests/unit/countdown.h"
+#include "tests/unit/fake_coordinator.h"
 
 enum { PATIENCE_MS = 30000 };
 
-static const struct wire_message beat = {.type = WIRE_HEARTBEAT, .heartbeat.session = KIT_SESSION};
+static const struct wire_message beat = {.type = WIRE_HEARTBEAT, .heartbeat.session = FAKE_SESSION};
 static atomic_bool is_removed;
 
-static int lead_until_removed(struct kit *k, const struct wire_message *in, struct wire_message *out)
+static int lead_until_removed(struct fake_coordinator *k, const struct wire_message *in,
+                              struct wire_message *out)
 {
     (void)k;
-    return is_removed ? 0 : kit_answer_well(in, out);
+    return is_removed ? 0 : fake_answer_well(in, out);
 }
 
-static int follow_then_lead_alone(struct kit *k, const struct wire_message *in, struct wire_message *out)
+static int follow_then_lead_alone(struct fake_coordinator *k, const struct wire_message *in,
+                                  struct wire_message *out)
 {
     static const char *list[1];
 
     if (!is_removed)
-        return kit_error(out, TX_ENOTLEADER, k->arg);
+        return fake_error(out, TX_ENOTLEADER, k->arg);
     list[0] = k->address;
     out->heartbeat_ok.nodes = (struct wire_nodes){.n = 1, .addresses = list};
-    return kit_answer_well(in, out);
+    return fake_answer_well(in, out);
 }
 
 static void assert_answered(struct rpcs *cs, uint64_t deadline_ms)
@@ -39,7 +41,8 @@ static void assert_answered(struct rpcs *cs, uint64_t deadline_ms)
 TEST(keeps_a_removed_node_while_a_call_waits_for_it)
 {
     uint64_t deadline_ms = clock_now_ms() + (uint64_t)countdown_patience(PATIENCE_MS);
-    struct kit *first = kit_start(follow_then_lead_alone), *removed = kit_start(lead_until_removed);
+    struct fake_coordinator *first = fake_start(follow_then_lead_alone),
+                            *removed = fake_start(lead_until_removed);
     const struct wire_message *reply;
     struct waiter *w;
     struct rpcs *cs;
@@ -62,6 +65,6 @@ TEST(keeps_a_removed_node_while_a_call_waits_for_it)
     rpc_end(&rpc);
     rpcs_waiter_give(cs, w);
     rpcs_free(cs);
-    kit_stop(removed);
-    kit_stop(first);
+    fake_stop(removed);
+    fake_stop(first);
 }

@@ -4,7 +4,7 @@
 
 #include "libtx/client/requests/rpc.h"
 #include "tests/lib/test.h"
-#include "tests/unit/coordinator_kit.h"
+#include "tests/unit/fake_coordinator.h"
 #include "tests/unit/libtx/stepped_call_kit.h"
 
 /* Two trusted coordinators, one that no keys file lists, and an agent before and after a change of its key. */
@@ -50,26 +50,26 @@ FIXTURE(tear_down)
     stopped_clock_end(state);
 }
 
-static int answer(struct kit *k, const struct wire_message *in, struct wire_message *out)
+static int answer(struct fake_coordinator *k, const struct wire_message *in, struct wire_message *out)
 {
     if (in->type == WIRE_EXEC)
         *out = (struct wire_message){.type = WIRE_ROWS};
     else
-        kit_answer_well(in, out);
+        fake_answer_well(in, out);
     (void)k;
     return 1;
 }
 
-static struct kit *start(int party)
+static struct fake_coordinator *start(int party)
 {
-    return kit_start_secure(&parties[party].security, answer);
+    return fake_start_secure(&parties[party].security, answer);
 }
 
 static struct wire_message request_for(const struct rpc_server *agent)
 {
     struct wire_message m = {.type = WIRE_OUTCOME}, x = {.type = WIRE_EXEC};
 
-    m.outcome.id = (struct txid){KIT_GROUP, KIT_SESSION, 2, 1};
+    m.outcome.id = (struct txid){FAKE_GROUP, FAKE_SESSION, 2, 1};
     x.exec = (struct wire_exec){
         .id = m.outcome.id, .branch = 1, .number = 1, .timeout_ms = 1000, .resource = "bank", .statement = "x"};
     return agent != NULL ? x : m;
@@ -112,25 +112,25 @@ static int ask_once(const char *coordinators, struct tx_error *e)
 
 /* Moves the clock first, because the client does not replace a connection that has just opened. 200 ms is below
  * the handshake's timeout, so that timeout cannot trigger the next handshake. */
-static void restart_with_key(struct kit *k, int party)
+static void restart_with_key(struct fake_coordinator *k, int party)
 {
     stopped_clock_move(200);
-    kit_silence(k);
+    fake_silence(k);
     k->security = &parties[party].security;
-    kit_listen(k);
+    fake_listen(k);
 }
 
 SUITE(.set_up = set_up, .tear_down = tear_down);
 
 TEST(the_first_call_goes_as_soon_as_the_line_is_there)
 {
-    struct kit *k = start(FIRST);
+    struct fake_coordinator *k = start(FIRST);
     struct tx_error e;
 
     stepped_stop_clock();
     for (int i = 0; i < 5; i++)
         assert_int_equal(ask_once(k->address, &e), TX_OK);
-    kit_stop(k);
+    fake_stop(k);
 }
 
 /* Checks that a new client reports the refusal without waiting for any timer. */
@@ -152,21 +152,21 @@ static void denied(const char *address, const struct security *as, const char *w
 TEST(says_at_once_why_nobody_helps)
 {
     const struct security insecure = {.insecure = true};
-    struct kit *k = start(FIRST), *foreign = start(FOREIGN), *clear = kit_start(answer);
+    struct fake_coordinator *k = start(FIRST), *foreign = start(FOREIGN), *clear = fake_start(answer);
 
     atomic_store(&parties[FIRST].refuses, true);
     denied(k->address, &client, "an operator can add it: txadmin key add");
     denied(foreign->address, &client, "is not in the keys file");
     denied(clear->address, &client, "it sends clear text");
     denied(foreign->address, &insecure, "it requires encryption");
-    kit_stop(k);
-    kit_stop(foreign);
-    kit_stop(clear);
+    fake_stop(k);
+    fake_stop(foreign);
+    fake_stop(clear);
 }
 
 static const char *named_leader;
 
-static int redirect(struct kit *k, const struct wire_message *in, struct wire_message *out)
+static int redirect(struct fake_coordinator *k, const struct wire_message *in, struct wire_message *out)
 {
     (void)k;
     (void)in;
@@ -177,7 +177,7 @@ static int redirect(struct kit *k, const struct wire_message *in, struct wire_me
 
 TEST(an_unknown_key_of_the_leader_is_not_blamed_on_the_firewall)
 {
-    struct kit *leader = start(FOREIGN), *follower;
+    struct fake_coordinator *leader = start(FOREIGN), *follower;
     struct wire_message m = request_for(NULL);
     uint64_t deadline_ms = clock_now_ms() + (uint64_t)stepped_patience_ms();
     const struct wire_message *reply;
@@ -186,7 +186,7 @@ TEST(an_unknown_key_of_the_leader_is_not_blamed_on_the_firewall)
     struct rpc rpc;
 
     named_leader = leader->address;
-    follower = kit_start_secure(&parties[FIRST].security, redirect);
+    follower = fake_start_secure(&parties[FIRST].security, redirect);
     assert_int_equal(rpcs_new(&cs, follower->address, &client, &e), TX_OK);
     do {
         assert_int_not_equal(rpc_sync(&rpc, cs, &m, NULL, clock_now_ms() + 100, &reply, &e), TX_OK);
@@ -195,36 +195,36 @@ TEST(an_unknown_key_of_the_leader_is_not_blamed_on_the_firewall)
     if (strstr(e.msg, "is not in the keys file") == NULL || strstr(e.msg, "firewall") != NULL)
         fail_msg("\"%s\"", e.msg);
     rpcs_free(cs);
-    kit_stop(follower);
-    kit_stop(leader);
+    fake_stop(follower);
+    fake_stop(leader);
 }
 
 /* An agent or another client may be listening at a coordinator's former address. */
 TEST(a_key_of_another_role_is_no_coordinator)
 {
-    struct kit *k = start(AGENT);
+    struct fake_coordinator *k = start(AGENT);
 
     denied(k->address, &client, "lacks the required role");
-    kit_stop(k);
+    fake_stop(k);
 }
 
 TEST(one_who_serves_is_enough)
 {
-    struct kit *k = start(FIRST), *refusing = start(SECOND), *foreign = start(FOREIGN);
+    struct fake_coordinator *k = start(FIRST), *refusing = start(SECOND), *foreign = start(FOREIGN);
     char list[512];
     struct tx_error e;
 
     atomic_store(&parties[SECOND].refuses, true);
     snprintf(list, sizeof list, "%s,%s,%s", refusing->address, foreign->address, k->address);
     assert_int_equal(ask_once(list, &e), TX_OK);
-    kit_stop(k);
-    kit_stop(refusing);
-    kit_stop(foreign);
+    fake_stop(k);
+    fake_stop(refusing);
+    fake_stop(foreign);
 }
 
 TEST(a_restarted_coordinator_costs_next_to_nothing)
 {
-    struct kit *k = start(FIRST);
+    struct fake_coordinator *k = start(FIRST);
     struct rpcs *cs;
     struct tx_error e;
 
@@ -236,14 +236,14 @@ TEST(a_restarted_coordinator_costs_next_to_nothing)
         assert_int_equal(ask(cs, NULL, &e), TX_OK);
     }
     rpcs_free(cs);
-    kit_stop(k);
+    fake_stop(k);
 }
 
 /* A coordinator that has just started may not know all of the group's keys yet. So a client that was accepted
  * before retries for a while before it reports a refusal. */
 TEST(a_caller_accepted_before_doubts_a_refusal)
 {
-    struct kit *k = start(FIRST);
+    struct fake_coordinator *k = start(FIRST);
     struct rpcs *cs;
     struct rpc rpc;
     struct tx_error e;
@@ -265,13 +265,13 @@ TEST(a_caller_accepted_before_doubts_a_refusal)
     stopped_clock_move(1000);
     assert_int_equal(ask(cs, NULL, &e), TX_OK);
     rpcs_free(cs);
-    kit_stop(k);
+    fake_stop(k);
 }
 
 /* The coordinator keys that answer_with_keys() sends. */
 static const uint8_t *relayed;
 
-static int answer_with_keys(struct kit *k, const struct wire_message *in, struct wire_message *out)
+static int answer_with_keys(struct fake_coordinator *k, const struct wire_message *in, struct wire_message *out)
 {
     if (in->type != WIRE_HEARTBEAT)
         return answer(k, in, out);
@@ -282,14 +282,14 @@ static int answer_with_keys(struct kit *k, const struct wire_message *in, struct
 }
 
 /* SECOND rejects heartbeats, so they reach FIRST however late it connects. */
-static int leave_beats(struct kit *k, const struct wire_message *in, struct wire_message *out)
+static int leave_beats(struct fake_coordinator *k, const struct wire_message *in, struct wire_message *out)
 {
-    return in->type == WIRE_HEARTBEAT ? kit_error(out, TX_ENOTLEADER, NULL) : answer(k, in, out);
+    return in->type == WIRE_HEARTBEAT ? fake_error(out, TX_ENOTLEADER, NULL) : answer(k, in, out);
 }
 
 static void beat(struct rpcs *cs)
 {
-    struct wire_message m = {.type = WIRE_HEARTBEAT, .heartbeat.session = KIT_SESSION};
+    struct wire_message m = {.type = WIRE_HEARTBEAT, .heartbeat.session = FAKE_SESSION};
     const struct wire_message *reply;
     struct rpc rpc;
     struct tx_error e;
@@ -301,8 +301,9 @@ static void beat(struct rpcs *cs)
 /* FIRST sends its own key and FOREIGN's. SECOND is in the client's keys file, but has been revoked. */
 TEST(trusts_the_keys_that_the_group_sends)
 {
-    struct kit *k = kit_start_secure(&parties[FIRST].security, answer_with_keys),
-               *second = kit_start_secure(&parties[SECOND].security, leave_beats), *foreign = start(FOREIGN);
+    struct fake_coordinator *k = fake_start_secure(&parties[FIRST].security, answer_with_keys),
+                            *second = fake_start_secure(&parties[SECOND].security, leave_beats),
+                            *foreign = start(FOREIGN);
     uint8_t keys[2 * KEY_SIZE];
     char list[512];
     struct rpcs *cs;
@@ -326,15 +327,15 @@ TEST(trusts_the_keys_that_the_group_sends)
     assert_int_equal(second->asked[WIRE_OUTCOME], 0);
     assert_int_not_equal(foreign->asked[WIRE_OUTCOME], 0);
     rpcs_free(cs);
-    kit_stop(k);
-    kit_stop(second);
-    kit_stop(foreign);
+    fake_stop(k);
+    fake_stop(second);
+    fake_stop(foreign);
 }
 
 /* The client trusts only the key that the coordinator last named for the agent. */
 TEST(an_agent_is_trusted_by_its_key)
 {
-    struct kit *k = start(AGENT), *coordinator = start(FIRST);
+    struct fake_coordinator *k = start(AGENT), *coordinator = start(FIRST);
     struct rpc rpc;
     struct rpc_server *agent, *again;
     struct rpcs *cs;
@@ -354,6 +355,6 @@ TEST(an_agent_is_trusted_by_its_key)
     assert_ptr_equal(again, agent);
     assert_int_equal(ask(cs, agent, &e), TX_OK);
     rpcs_free(cs);
-    kit_stop(coordinator);
-    kit_stop(k);
+    fake_stop(coordinator);
+    fake_stop(k);
 }

@@ -23,7 +23,7 @@ static inline const char *answer_nothing(const char *sql)
 static inline void kit_pool_taken(const struct kit_pool *p)
 {
     struct rm_branch *w[4];
-    struct kit k;
+    struct rm_kit k;
 
     kit_begin(&k, p->kind, 4, NULL);
     k.answer = p->answer;
@@ -57,7 +57,7 @@ static inline void kit_pool_many(const struct kit_pool *p)
 {
     enum { HELD = 2, MANY = HELD + 4096 };
     static struct rm_branch *w[MANY + 1];
-    struct kit k;
+    struct rm_kit k;
 
     kit_begin(&k, p->kind, 4, NULL);
     k.answer = p->answer;
@@ -82,7 +82,7 @@ static inline void kit_pool_many(const struct kit_pool *p)
 static inline void kit_pool_breaks(const struct kit_pool *p)
 {
     struct rm_branch *idle, *busy;
-    struct kit k;
+    struct rm_kit k;
 
     kit_begin(&k, p->kind, 4, NULL);
     k.answer = p->answer;
@@ -113,7 +113,7 @@ static inline void kit_pool_order(const struct kit_pool *p)
 {
     const struct rm_queue *queue;
     unsigned first = 0;
-    struct kit k;
+    struct rm_kit k;
 
     kit_begin(&k, p->kind, 4, NULL);
     queue = &((const struct rm_pool *)k.rm)->queue;
@@ -135,7 +135,7 @@ static inline void kit_pool_order(const struct kit_pool *p)
 /* Wrong settings leave nothing open. A server that refuses is tried again. */
 static inline void kit_pool_opening(const struct kit_pool *p)
 {
-    struct kit k;
+    struct rm_kit k;
 
     kit_serve(&k, p->kind, NULL);
     assert_int_equal(kit_open(&k, "nonsense", 4), TX_EINVAL);
@@ -154,7 +154,7 @@ static inline void kit_pool_opening(const struct kit_pool *p)
 static inline void kit_pool_no_socket(const struct kit_pool *p)
 {
     char settings[256];
-    struct kit k;
+    struct rm_kit k;
 
     kit_serve(&k, p->kind, NULL);
     snprintf(settings, sizeof settings, "%s%s/none%s", p->kind->before, k.dir, p->kind->behind);
@@ -168,7 +168,7 @@ static inline void kit_pool_no_socket(const struct kit_pool *p)
  * Opens the driver with a temporary password file. If the server denies logins, the file is deleted only after
  * the first attempt.
  */
-static inline int kit_open_with_passfile(struct kit *k, const char *content)
+static inline int kit_open_with_passfile(struct rm_kit *k, const char *content)
 {
     char path[96], settings[320];
     int fd, rc;
@@ -192,7 +192,7 @@ static inline int kit_open_with_passfile(struct kit *k, const char *content)
 static inline void kit_assert_login(const struct kit_kind *kind, struct db_mock_login login, const char *error,
                                     const char *remedy)
 {
-    struct kit k;
+    struct rm_kit k;
 
     kit_serve(&k, kind, NULL);
     *db_mock_login(k.server) = login;
@@ -212,7 +212,7 @@ static inline void kit_pool_long_statement(const struct kit_pool *p)
 {
     static char sql[60000];
     struct rm_branch *w;
-    struct kit k;
+    struct rm_kit k;
 
     snprintf(sql, sizeof sql, "SELECT %059000d", 1);
     kit_begin(&k, p->kind, 4, NULL);
@@ -234,7 +234,7 @@ static inline const char *answer_error(const char *sql)
     return strcmp(sql, "BEGIN") == 0 || strncmp(sql, "XA START", 8) == 0 ? "=0" : "!1142";
 }
 
-static inline void kit_assert_longest_reason(struct kit *k)
+static inline void kit_assert_longest_reason(struct rm_kit *k)
 {
     kit_settle(k);
     assert_int_equal(strlen(k->text), TEXT_LIMIT);
@@ -246,7 +246,7 @@ static inline void kit_pool_long_error(const struct kit_pool *p)
 {
     char message[TEXT_LIMIT + 50];
     struct rm_branch *w;
-    struct kit k;
+    struct rm_kit k;
 
     snprintf(message, sizeof message, "%0*d", TEXT_LIMIT + 40, 1);
     kit_begin(&k, p->kind, 4, NULL);
@@ -283,7 +283,7 @@ static inline void kit_pool_long_error(const struct kit_pool *p)
 static inline void kit_pool_longest_proof(const struct kit_pool *p)
 {
     char evidence[EVIDENCE_LIMIT + 1];
-    struct kit k;
+    struct rm_kit k;
 
     snprintf(evidence, sizeof evidence, "%0*d", EVIDENCE_LIMIT, 1);
     kit_begin(&k, p->kind, 4, NULL);

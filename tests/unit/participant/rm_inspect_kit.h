@@ -53,7 +53,7 @@ static inline void kit_listed(void *arg, const struct rm_list *l)
 /* Logs the result of a resource test and marks the test as finished. */
 static inline void kit_checked(void *arg, const char *json, const char *error)
 {
-    struct kit *k = arg;
+    struct rm_kit *k = arg;
     cJSON *o = json == NULL ? NULL : cJSON_Parse(json);
     const cJSON *c;
 
@@ -71,7 +71,7 @@ static inline void kit_checked(void *arg, const char *json, const char *error)
 }
 
 /* Runs the driver's resource test to its end. */
-static inline void kit_try(struct kit *k)
+static inline void kit_try(struct rm_kit *k)
 {
     kit_ops->check_setup(k->rm, k->kind->gid, kit_checked, k);
     kit_settle(k);

@@ -34,7 +34,7 @@ struct kit_kind {
 
 static const struct rm_ops *kit_ops; /* the driver under test */
 
-struct kit {
+struct rm_kit {
     uv_loop_t loop;
     char dir[64];
     const struct kit_kind *kind;
@@ -122,8 +122,8 @@ static const struct kit_kind kit_mariadb = {
     "mariadb",        "unix_socket=",    "/mariadb user=agent dbname=bank",
     mariadb_mock_new, kit_begin_mariadb, "assent-0000000000000001-2-3-0000000000000004-1"};
 
-static inline void kit_log(struct kit *k, const char *format, ...) __attribute__((format(printf, 2, 3)));
-static inline void kit_log(struct kit *k, const char *format, ...)
+static inline void kit_log(struct rm_kit *k, const char *format, ...) __attribute__((format(printf, 2, 3)));
+static inline void kit_log(struct rm_kit *k, const char *format, ...)
 {
     size_t used = strlen(k->log);
     va_list args;
@@ -153,7 +153,7 @@ static inline bool kit_is_well_formed(const char *sql)
 
 static inline const char *kit_answer(void *arg, unsigned connection, const char *sql, const char *values)
 {
-    struct kit *k = arg;
+    struct rm_kit *k = arg;
     const char *begins = k->kind->begin(connection, sql), *answer;
     char line[256];
 
@@ -191,7 +191,7 @@ static inline const char *kit_why(const char *text)
     return ", without the error";
 }
 
-static inline void kit_keep_text(struct kit *k, const char *text)
+static inline void kit_keep_text(struct rm_kit *k, const char *text)
 {
     if (text != NULL)
         snprintf(k->text, sizeof k->text, "%s", text);
@@ -202,7 +202,7 @@ static inline void kit_keep_text(struct kit *k, const char *text)
 
 /* Sets the answers to the next statements, and clears the log. */
 #define kit_script(k, ...) kit_set_answers(k, (const char *const[]){__VA_ARGS__, NULL})
-static inline void kit_set_answers(struct kit *k, const char *const *answers)
+static inline void kit_set_answers(struct rm_kit *k, const char *const *answers)
 {
     static const char *copy[32];
 
@@ -226,7 +226,7 @@ static inline void kit_answered(void *arg, const struct rm_answer *a)
 }
 
 /* Copies the column names and the values to `cells`, and checks that no bytes follow them. */
-static inline void kit_take_cells(struct kit *k, const struct wire_rows *rows)
+static inline void kit_take_cells(struct rm_kit *k, const struct wire_rows *rows)
 {
     size_t cells = rows->n_columns == 0 ? 0 : (size_t)rows->n_columns * (1 + rows->n_rows);
     struct cur c;
@@ -274,7 +274,7 @@ struct kit_question {
     const char *expected; /* the statements that are sent, and the outcome */
 };
 
-static inline void kit_ask(struct kit *k, const struct kit_question *q)
+static inline void kit_ask(struct rm_kit *k, const struct kit_question *q)
 {
     const struct rm_prepared finish = {
         .gid = k->kind->gid, .evidence = q->evidence, .by_application = q->asked == COMMIT_APPLICATIONS};
@@ -293,12 +293,12 @@ static inline void kit_ask(struct kit *k, const struct kit_question *q)
         kit_ops->find_prepared(k->rm, &look, kit_answered, k);
 }
 
-static inline struct rm_branch *kit_work(struct kit *k)
+static inline struct rm_branch *kit_work(struct rm_kit *k)
 {
     return kit_ops->begin(k->rm, k->kind->gid, kit_lost, k);
 }
 
-static inline int kit_exec(struct kit *k, struct rm_branch *w, const char *sql, bool last)
+static inline int kit_exec(struct rm_kit *k, struct rm_branch *w, const char *sql, bool last)
 {
     k->application_sql = sql;
     return kit_ops->exec(w, &(struct rm_statement){.text = sql, .last = last}, kit_rows, k, &k->e);
@@ -306,7 +306,7 @@ static inline int kit_exec(struct kit *k, struct rm_branch *w, const char *sql, 
 
 static inline void kit_status(void *arg, bool up, const char *error)
 {
-    struct kit *k = arg;
+    struct rm_kit *k = arg;
 
     snprintf(k->error, sizeof k->error, "%s", error == NULL ? "" : error);
     k->reported++;
@@ -316,7 +316,7 @@ static inline void kit_status(void *arg, bool up, const char *error)
 static atomic_uint kit_n_hung; /* worker threads that the test keeps blocked */
 
 /* Runs the loop until it and its worker threads are idle. The clock stands still. */
-static inline void kit_settle(struct kit *k)
+static inline void kit_settle(struct rm_kit *k)
 {
     for (int quiet = 0; quiet < KIT_QUIET; quiet++) {
         uint64_t progress = db_mock_progress(k->server);
@@ -337,19 +337,19 @@ static inline void kit_settle(struct kit *k)
 }
 
 /* Advances the clock by `ms`, stopping at each timer. */
-static inline void kit_pass(struct kit *k, uint64_t ms)
+static inline void kit_pass(struct rm_kit *k, uint64_t ms)
 {
     for (uint64_t end = kit_clock.now + ms; kit_clock.now < end; kit_settle(k))
         kit_advance(end);
 }
 
 /* Starts the server without opening the driver. */
-static inline void kit_serve(struct kit *k, const struct kit_kind *kind, const char *const *answers)
+static inline void kit_serve(struct rm_kit *k, const struct kit_kind *kind, const char *const *answers)
 {
     static const char *const none[] = {NULL};
 
     memset(kit_clock.timers, 0, sizeof kit_clock.timers);
-    *k = (struct kit){.kind = kind, .answers = answers == NULL ? none : answers};
+    *k = (struct rm_kit){.kind = kind, .answers = answers == NULL ? none : answers};
     strcpy(k->dir, "/tmp/assent-rm-XXXXXX");
     assert_non_null(mkdtemp(k->dir));
     uv_loop_init(&k->loop);
@@ -358,7 +358,7 @@ static inline void kit_serve(struct kit *k, const struct kit_kind *kind, const c
 }
 
 /* Opens the driver. If `settings` is NULL, it connects to the server's local socket. */
-static inline int kit_open(struct kit *k, const char *settings, unsigned connections)
+static inline int kit_open(struct rm_kit *k, const char *settings, unsigned connections)
 {
     char local[256];
     const struct rm_options options = {.loop = &k->loop,
@@ -372,7 +372,7 @@ static inline int kit_open(struct kit *k, const char *settings, unsigned connect
     return kit_ops->open(&k->rm, &options, &k->e);
 }
 
-static inline void kit_begin(struct kit *k, const struct kit_kind *kind, unsigned connections,
+static inline void kit_begin(struct rm_kit *k, const struct kit_kind *kind, unsigned connections,
                              const char *const *answers)
 {
     kit_serve(k, kind, answers);
@@ -382,13 +382,13 @@ static inline void kit_begin(struct kit *k, const struct kit_kind *kind, unsigne
 
 static inline void kit_closed(void *arg)
 {
-    struct kit *k = arg;
+    struct rm_kit *k = arg;
 
     k->closed = true;
 }
 
 /* Checks that only open branches still hold a connection, then closes the driver and the server. */
-static inline void kit_end(struct kit *k)
+static inline void kit_end(struct rm_kit *k)
 {
     const struct rm_pool *pool = (const struct rm_pool *)k->rm;
     unsigned taken = 0;
@@ -408,7 +408,7 @@ static inline void kit_end(struct kit *k)
 /* Like kit_assert_question(), but looks for `expected` in the reason or in the full statements. */
 static inline void kit_assert_detail(const struct kit_kind *kind, const struct kit_question *q)
 {
-    struct kit k;
+    struct rm_kit k;
 
     kit_begin(&k, kind, 4, q->answers);
     kit_ask(&k, q);
@@ -420,7 +420,7 @@ static inline void kit_assert_detail(const struct kit_kind *kind, const struct k
 
 static inline void kit_assert_question(const struct kit_kind *kind, const struct kit_question *q)
 {
-    struct kit k;
+    struct rm_kit k;
 
     kit_begin(&k, kind, 4, q->answers);
     assert_true(k.up);

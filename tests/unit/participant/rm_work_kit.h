@@ -33,7 +33,7 @@ struct kit_situation {
     const char *expected; /* the statements that are sent, and what is reported */
 };
 
-static struct kit k;
+static struct rm_kit k;
 static struct rm_branch *work;
 static void (*kit_before_steps)(void); /* may be NULL */
 

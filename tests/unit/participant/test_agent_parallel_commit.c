@@ -3,13 +3,13 @@
  * manager and a fake coordinator. */
 #include "participant/agent/agent.h"
 #include "tests/lib/test.h"
-#include "tests/unit/coordinator_kit.h"
+#include "tests/unit/fake_coordinator.h"
 
 enum { WAIT_MS = 10000, RESEND_MS = 50, QUIET_MS = 1500, ANSWERS = 4, REPORTS = 16 };
 
 #define BACKEND "pid=4711 start=1763675418123456"
 
-static const struct txid id = {KIT_GROUP, KIT_SESSION, 2, 1};
+static const struct txid id = {FAKE_GROUP, FAKE_SESSION, 2, 1};
 
 struct reported {
     uint8_t kind;
@@ -19,9 +19,9 @@ struct reported {
 static struct fixture {
     uv_loop_t loop;
     struct agent agent;
-    struct kit *kit;
+    struct fake_coordinator *fake;
     bool stopped;
-    /* The coordinator's state. Guarded by the kit's mutex. */
+    /* The coordinator's state. Guarded by the fake's mutex. */
     bool due; /* `item` has yet to be sent */
     struct wire_task item;
     struct reported reports[REPORTS];
@@ -159,16 +159,16 @@ static void note_reports(const struct wire_pull *pull)
     }
 }
 
-static int coordinate(struct kit *k, const struct wire_message *in, struct wire_message *out)
+static int coordinate(struct fake_coordinator *k, const struct wire_message *in, struct wire_message *out)
 {
     (void)k;
     if (in->type == WIRE_LOCATE) {
-        *out = (struct wire_message){.type = WIRE_LOCATED, .located = {x.kit->address, NULL, NULL}};
+        *out = (struct wire_message){.type = WIRE_LOCATED, .located = {x.fake->address, NULL, NULL}};
         return 1;
     }
     note_reports(&in->pull);
     *out = (struct wire_message){.type = WIRE_WORK};
-    out->work = (struct wire_work){.group = KIT_GROUP, .received = in->pull.number};
+    out->work = (struct wire_work){.group = FAKE_GROUP, .received = in->pull.number};
     if (x.due)
         out->work.n_items = 1;
     out->work.items = &x.item;
@@ -181,7 +181,7 @@ static void send_work(uint8_t kind, const char *evidence)
 {
     for (uint64_t end = uv_hrtime() / 1000000 + WAIT_MS; x.agent.outbox.n > 0; uv_run(&x.loop, UV_RUN_ONCE))
         assert_true(uv_hrtime() / 1000000 < end);
-    pthread_mutex_lock(&x.kit->mutex);
+    pthread_mutex_lock(&x.fake->mutex);
     x.item = (struct wire_task){.kind = kind,
                                 .id = id,
                                 .branch = 1,
@@ -189,8 +189,8 @@ static void send_work(uint8_t kind, const char *evidence)
                                 .resource = "bank",
                                 .evidence = evidence};
     x.due = true;
-    pthread_mutex_unlock(&x.kit->mutex);
-    coordinator_client_wake(&x.agent.coordinator); /* the kit answers each PULL only once */
+    pthread_mutex_unlock(&x.fake->mutex);
+    coordinator_client_wake(&x.agent.coordinator); /* the fake answers each PULL only once */
 }
 
 /* Waits for report number n, counted from 0, and returns it. */
@@ -202,10 +202,10 @@ static struct reported report(size_t n)
 
     while (have <= n && uv_hrtime() / 1000000 < end) {
         uv_run(&x.loop, UV_RUN_ONCE);
-        pthread_mutex_lock(&x.kit->mutex);
+        pthread_mutex_lock(&x.fake->mutex);
         have = x.n_reports;
         t = x.reports[n];
-        pthread_mutex_unlock(&x.kit->mutex);
+        pthread_mutex_unlock(&x.fake->mutex);
     }
     assert_true(have > n);
     return t;
@@ -242,8 +242,8 @@ FIXTURE(set_up)
     memset(&x, 0, sizeof x);
     memset(&rm, 0, sizeof rm);
     uv_loop_init(&x.loop);
-    x.kit = kit_start(coordinate);
-    options.coordinators = x.kit->address;
+    x.fake = fake_start(coordinate);
+    options.coordinators = x.fake->address;
     options.connections = 4;
     options.scan_interval_ms = 1000;
     if (agent_open(&x.agent, &x.loop, &options, &e) != TX_OK)
@@ -392,9 +392,9 @@ TEST(many_reports_at_once)
         agent_report(&x.agent, &r);
     while (reported < 12 * REPORT_LIMIT && uv_hrtime() / 1000000 < end) {
         uv_run(&x.loop, UV_RUN_ONCE);
-        pthread_mutex_lock(&x.kit->mutex);
+        pthread_mutex_lock(&x.fake->mutex);
         reported = x.n_reported;
-        pthread_mutex_unlock(&x.kit->mutex);
+        pthread_mutex_unlock(&x.fake->mutex);
     }
     assert_int_equal(reported, 12 * REPORT_LIMIT);
 }
@@ -412,7 +412,7 @@ FIXTURE(tear_down)
     assert_true(x.stopped);
     agent_release(&x.agent);
     assert_int_equal(uv_loop_close(&x.loop), 0);
-    kit_stop(x.kit);
+    fake_stop(x.fake);
 }
 
 SUITE(.set_up = set_up, .tear_down = tear_down);

@@ -5,7 +5,7 @@
 #include "libtx/client/requests/rpc.h"
 #include "libtx/libtx_participant.h"
 #include "tests/lib/test.h"
-#include "tests/unit/coordinator_kit.h"
+#include "tests/unit/fake_coordinator.h"
 
 /* shop has two keys. */
 enum { SHOP, SHOP_LATER, BANK, STRANGER, CLIENTS };
@@ -20,9 +20,9 @@ static struct fixture {
     struct security clients[CLIENTS];
     struct rpcs *rpcs[CLIENTS];
     struct rpc_server *peers[CLIENTS];
-    struct kit *kit;
+    struct fake_coordinator *fake;
     tx_participant *participant;
-    /* What the coordinator sends to the agent. Guarded by the kit's mutex. */
+    /* What the coordinator sends to the agent. Guarded by the fake's mutex. */
     uint64_t version;
     unsigned keys_sent; /* one bit for each client whose key is sent */
     size_t n_items;
@@ -41,7 +41,7 @@ static bool accept_agent(void *ctx, const uint8_t key[KEY_SIZE])
 }
 
 /* Like a real coordinator, answers the first PULL, and later ones only if there is something new. */
-static int coordinate(struct kit *k, const struct wire_message *in, struct wire_message *out)
+static int coordinate(struct fake_coordinator *k, const struct wire_message *in, struct wire_message *out)
 {
     static struct wire_client_key list[CLIENTS];
     static struct wire_standing verdict = {.standing = STANDING_PRIMARY};
@@ -64,7 +64,7 @@ static int coordinate(struct kit *k, const struct wire_message *in, struct wire_
             list[n++] = (struct wire_client_key){x.clients[i].self.public_key, names[i]};
     }
     *out = (struct wire_message){.type = WIRE_WORK};
-    out->work = (struct wire_work){.group = KIT_GROUP,
+    out->work = (struct wire_work){.group = FAKE_GROUP,
                                    .received = in->pull.number,
                                    .keys_version = x.version,
                                    .n_clients = n,
@@ -78,10 +78,10 @@ static int coordinate(struct kit *k, const struct wire_message *in, struct wire_
 
 static void send_client_keys(unsigned clients)
 {
-    pthread_mutex_lock(&x.kit->mutex);
+    pthread_mutex_lock(&x.fake->mutex);
     x.version++;
     x.keys_sent = clients;
-    pthread_mutex_unlock(&x.kit->mutex);
+    pthread_mutex_unlock(&x.fake->mutex);
 }
 
 /* the agent */
@@ -143,7 +143,7 @@ static void begin_agent(void)
     const struct tx_participant_callbacks callbacks = {
         .prepare = vote, .commit = vote, .rollback = vote, .list_in_doubt = list_none, .exec = exec};
     const struct tx_participant_options options = {.resource = "stock",
-                                                   .coordinators = x.kit->address,
+                                                   .coordinators = x.fake->address,
                                                    .listen = x.listen,
                                                    .advertise = x.listen,
                                                    .identity = x.identity,
@@ -190,7 +190,7 @@ FIXTURE(set_up)
     identity_generate(&x.agent);
     write_files();
     x.security = (struct channel_security){.self = &x.coordinator, .accept = accept_agent};
-    x.kit = kit_start_secure(&x.security, coordinate);
+    x.fake = fake_start_secure(&x.security, coordinate);
     for (int i = 0; i < CLIENTS; i++) {
         identity_generate(&x.clients[i].self);
         assert_int_equal(rpcs_new(&x.rpcs[i], nowhere, &x.clients[i], &e), TX_OK);
@@ -206,7 +206,7 @@ FIXTURE(tear_down)
     tx_participant_close(x.participant);
     for (int i = 0; i < CLIENTS; i++)
         rpcs_free(x.rpcs[i]);
-    kit_stop(x.kit);
+    fake_stop(x.fake);
     (void)unlink(x.identity);
     (void)unlink(x.keys);
     snprintf(path, sizeof path, "%s/agent", x.dir);
@@ -217,7 +217,7 @@ FIXTURE(tear_down)
 
 /* the clients */
 
-static const struct txid branch = {KIT_GROUP, KIT_SESSION, 2, 1};
+static const struct txid branch = {FAKE_GROUP, FAKE_SESSION, 2, 1};
 
 static int ask(int client, const struct wire_message *m, enum wire_type want, unsigned patience_ms,
                struct tx_error *e)
@@ -311,11 +311,11 @@ TEST(a_branch_that_no_client_began)
 {
     struct tx_error e;
 
-    pthread_mutex_lock(&x.kit->mutex);
+    pthread_mutex_lock(&x.fake->mutex);
     x.item = (struct wire_task){
         .kind = TASK_ROLLBACK, .id = branch, .branch = 1, .branch_kind = BRANCH_DIRECT, .resource = "stock"};
     x.n_items = 1;
-    pthread_mutex_unlock(&x.kit->mutex);
+    pthread_mutex_unlock(&x.fake->mutex);
     send_client_keys(1U << SHOP | 1U << BANK);
     assert_int_equal(exec_as(SHOP, 1, 5000, &e), TX_EROLLBACK);
     assert_int_equal(roll_back_as(BANK, &e), TX_OK);

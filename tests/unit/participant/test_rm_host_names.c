@@ -8,7 +8,7 @@
 
 static const struct kit_kind *const kinds[] = {&kit_pg, &kit_mariadb};
 
-static struct kit k;
+static struct rm_kit k;
 static struct {
     void *request; /* NULL: no look-up is under way */
     rm_lookup_cb done;

@@ -10,7 +10,7 @@
 
 enum { MIB = 1 << 20 };
 
-static struct kit k;
+static struct rm_kit k;
 static size_t in_use;
 static const char *next_rows;
 

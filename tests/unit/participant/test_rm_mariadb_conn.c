@@ -85,7 +85,7 @@ TEST(test_pool)
 TEST(test_waiting_ends)
 {
     struct rm_branch *w[3];
-    struct kit k;
+    struct rm_kit k;
 
     kit_begin(&k, &kit_mariadb, 4, NULL);
     k.answer = answer_all;
@@ -115,7 +115,7 @@ TEST(test_unfit_servers)
         {"agent|1000000|1|1|7|0|NULL", "sync_binlog is 7"},
         {"agent|1000000|1|1|1|1|1", "Galera"},
     };
-    struct kit k;
+    struct rm_kit k;
 
     for (size_t i = 0; i < sizeof servers / sizeof *servers; i++) {
         kit_mariadb_facts = servers[i].facts;
@@ -145,7 +145,7 @@ TEST(test_kinds_and_versions)
     };
     const char *usual = kit_mariadb_facts;
     struct kit_kind kind = kit_mariadb;
-    struct kit k;
+    struct rm_kit k;
 
     for (size_t i = 0; i < sizeof servers / sizeof *servers; i++) {
         kind.name = servers[i].kind;
@@ -171,7 +171,7 @@ static const char *begin_failing(unsigned connection, const char *sql)
     return usual != NULL && strstr(sql, failing_sql) != NULL ? failing_answer : usual;
 }
 
-static void begin_to_fail(struct kit *k, const char *behind, const char *sql, const char *answer)
+static void begin_to_fail(struct rm_kit *k, const char *behind, const char *sql, const char *answer)
 {
     static struct kit_kind kind;
 
@@ -191,7 +191,7 @@ TEST(test_missing_rights_name_their_remedy)
         {"INNODB_TRX", "!1227", "GRANT PROCESS"},
         {"SESSION STATUS", "(Com_xa_end|0)", "counters are missing"},
     };
-    struct kit k;
+    struct rm_kit k;
 
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
         begin_to_fail(&k, kit_mariadb.behind, cases[i][0], cases[i][1]);
@@ -204,7 +204,7 @@ TEST(test_missing_rights_name_their_remedy)
 TEST(test_a_session_that_is_not_clean_is_closed)
 {
     struct rm_branch *w;
-    struct kit k;
+    struct rm_kit k;
 
     for (int i = 0; i < 3; i++) {
         begin_to_fail(&k, i == 0 ? "/mariadb user=agent" : kit_mariadb.behind, "USE `bank`",
@@ -226,7 +226,7 @@ TEST(test_a_session_that_is_not_clean_is_closed)
 
 TEST(test_the_password_file_is_read_for_each_connection)
 {
-    struct kit k;
+    struct rm_kit k;
 
     kit_serve(&k, &kit_mariadb, NULL);
     assert_int_equal(kit_open_with_passfile(&k, "secret\n"), TX_OK);
@@ -247,7 +247,7 @@ TEST(test_the_librarys_options)
 {
     const struct rm_mariadb_conn *c;
     const char *charset = NULL;
-    struct kit k;
+    struct rm_kit k;
 
     begin_to_fail(&k, "/mariadb user=agent password=secret dbname=bank", "nothing", NULL);
     assert_true(k.up);
@@ -266,7 +266,7 @@ TEST(test_old_receipts_are_deleted_in_batches)
 {
     static char full[RM_MARIADB_PRUNE_BATCH * sizeof "(AB|1)"];
     char *end = full;
-    struct kit k;
+    struct rm_kit k;
 
     for (int i = 0; i < RM_MARIADB_PRUNE_BATCH; i++)
         end = stpcpy(end, "(AB|1)");
@@ -292,7 +292,7 @@ TEST(test_old_receipts_are_deleted_in_batches)
 
 TEST(test_one_search_for_old_receipts_at_a_time)
 {
-    struct kit k;
+    struct rm_kit k;
 
     kit_begin(&k, &kit_mariadb, 4, NULL);
     kit_script(&k, "silent");
@@ -303,7 +303,7 @@ TEST(test_one_search_for_old_receipts_at_a_time)
 
 TEST(test_logins)
 {
-    struct kit k;
+    struct rm_kit k;
 
     kit_assert_login(&kit_mariadb, (struct db_mock_login){"5.5.5-10.6.0-MariaDB", NULL}, "", NULL);
     kit_assert_login(&kit_mariadb, (struct db_mock_login){"5.5.5-10.5.9-MariaDB", NULL}, "is 10.5.9", NULL);
@@ -324,7 +324,7 @@ TEST(test_logins)
 TEST(test_tls_settings_reach_the_library)
 {
     char settings[256];
-    struct kit k;
+    struct rm_kit k;
     MYSQL *my;
 
     for (unsigned verify = 0; verify <= 1; verify++) {

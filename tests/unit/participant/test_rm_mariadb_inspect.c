@@ -266,7 +266,7 @@ static const struct situation situations[] = {
      "bad connection: lost; start the server, or correct the setting\n"},
 };
 
-static void ask(struct kit *k, const struct situation *s)
+static void ask(struct rm_kit *k, const struct situation *s)
 {
     const struct txid id = {1, 2, 3, 4};
 
@@ -286,7 +286,7 @@ static void ask(struct kit *k, const struct situation *s)
 
 TEST(test_answers)
 {
-    struct kit k;
+    struct rm_kit k;
 
     for (size_t i = 0; i < sizeof situations / sizeof *situations; i++) {
         kit_begin(&k, &kit_mariadb, 4, situations[i].answers);
@@ -312,7 +312,7 @@ TEST(test_statements_name_the_branch)
          "thread_id = 0"},
         {TRY, {"(10.11|bank|agent|1)", "=0", "lost"}, KEY "0001'"},
     };
-    struct kit k;
+    struct rm_kit k;
 
     for (size_t i = 0; i < sizeof details / sizeof *details; i++) {
         kit_begin(&k, &kit_mariadb, 4, details[i].answers);
@@ -336,7 +336,7 @@ static const char *many_rows(unsigned n)
 
 TEST(test_long_lists)
 {
-    struct kit k;
+    struct rm_kit k;
 
     kit_begin(&k, &kit_mariadb, 4, NULL);
     kit_script(&k, many_rows(1005), "=0", "()", "()"); /* the branches that the driver looks up are gone */
@@ -355,7 +355,7 @@ TEST(test_long_lists)
 TEST(test_more_receipts_than_a_transaction_has_branches)
 {
     char rows[(BRANCH_LIMIT + 1) * sizeof "(" ID("1", "3") ")"], *end = rows;
-    struct kit k;
+    struct rm_kit k;
 
     for (int i = 0; i <= BRANCH_LIMIT; i++)
         end = stpcpy(end, "(" ID("1", "3") ")");
@@ -374,7 +374,7 @@ static void on_lineage(void *arg, const struct rm_lineage_answer *answer, const 
 TEST(test_the_check_of_the_server_gives_up_on_locked_receipts)
 {
     char position[TEXT_LIMIT + 1];
-    struct kit k;
+    struct rm_kit k;
 
     kit_begin(&k, &kit_mariadb, 4, (const char *const[]){"=0", "!1205", "=0", NULL});
     snprintf(position, sizeof position, "1 1000 %s", k.kind->gid);

@@ -101,7 +101,7 @@ static const struct situation situations[] = {
 
 TEST(test_trials)
 {
-    struct kit k;
+    struct rm_kit k;
 
     for (size_t i = 0; i < sizeof situations / sizeof *situations; i++) {
         kit_begin(&k, &kit_pg, 4, situations[i].answers);
@@ -114,7 +114,7 @@ TEST(test_trials)
 TEST(test_no_connection)
 {
     static const char *const nothing[] = {NULL};
-    struct kit k;
+    struct rm_kit k;
 
     kit_begin(&k, &kit_pg, 4, nothing);
     db_mock_refuse(k.server, true);

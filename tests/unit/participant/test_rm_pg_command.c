@@ -7,7 +7,7 @@
 #define RESETS "=RESET", "=RESET", "=RESET"
 #define OWNED "(app|7|9|t|f)", "(1)"
 
-static struct kit k;
+static struct rm_kit k;
 
 /* Starts with one connection, and keeps the pool from opening more. */
 static void begin(const char *facts)

@@ -159,7 +159,7 @@ static const char *answer_some(const char *sql)
     return number_of(sql) % 4 == 0 ? "!42704" : "=COMMIT PREPARED";
 }
 
-static void commit_many(struct kit *k, bool by_application)
+static void commit_many(struct rm_kit *k, bool by_application)
 {
     char gid[8];
 
@@ -178,7 +178,7 @@ static void commit_many(struct kit *k, bool by_application)
 TEST(test_each_of_a_batch_has_its_answer)
 {
     static const char *const owned[] = {"(app|7|9|t|f)", "(1)", "=SET", "=COMMIT PREPARED", "=RESET", NULL};
-    struct kit k;
+    struct rm_kit k;
 
     for (int by_application = 0; by_application <= 1; by_application++) {
         kit_begin(&k, &kit_pg, 4, owned);
@@ -203,7 +203,7 @@ TEST(test_each_of_a_batch_has_its_answer)
 TEST(test_silence)
 {
     static const char *const silent[] = {"silent", NULL};
-    struct kit k;
+    struct rm_kit k;
 
     kit_begin(&k, &kit_pg, 4, silent);
     kit_ops->commit(k.rm, &(struct rm_prepared){.gid = "g"}, kit_answered, &k);
@@ -242,7 +242,7 @@ TEST(test_the_only_owner_is_asked_for_once)
                                           NULL};
     static const char as_owner[] = "SET ROLE \"app\"\n" COMMITS;
     char expected[1024];
-    struct kit k;
+    struct rm_kit k;
 
     kit_begin(&k, &kit_pg, 4, answers);
     for (int i = 0; i < 4; i++) {

@@ -80,7 +80,7 @@ TEST(test_unfit_servers)
 {
     static const char *const servers[][2] = {{"(1|2024|agent|f|t|71|NULL|f|f)", "is a standby"},
                                              {"!42501", "as the test says"}};
-    struct kit k;
+    struct rm_kit k;
 
     for (int i = 0; i < 2; i++) {
         kit_pg_facts = servers[i][0];
@@ -93,7 +93,7 @@ TEST(test_unfit_servers)
 
 TEST(test_a_password_file_that_libpq_would_misread)
 {
-    struct kit k;
+    struct rm_kit k;
 
     kit_serve(&k, &kit_pg, NULL);
     assert_int_equal(kit_open_with_passfile(&k, "\xef\xbb\xbf*:*:*:*:secret\n"), TX_EINVAL);
@@ -105,7 +105,7 @@ TEST(test_a_password_file_that_libpq_would_misread)
 /* The pool's growth depends on how long connecting took, and on how many branches were finished since. */
 TEST(test_it_measures_the_server)
 {
-    struct kit k;
+    struct rm_kit k;
 
     kit_serve(&k, &kit_pg, NULL);
     assert_int_equal(kit_open(&k, NULL, 4), TX_OK);
@@ -126,7 +126,7 @@ TEST(test_a_blocking_connection_has_a_deadline)
 {
     struct pg_blocking b = rm_pg_blocking_new(20);
     char why[TEXT_LIMIT + 1];
-    struct kit k;
+    struct rm_kit k;
 
     kit_begin(&k, &kit_pg, 4, NULL);
     rm_pg_blocking_why(&b, NULL, why, sizeof why);

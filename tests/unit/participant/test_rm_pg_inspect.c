@@ -89,7 +89,7 @@ static const struct situation situations[] = {
 
 TEST(test_findings)
 {
-    struct kit k;
+    struct rm_kit k;
 
     for (size_t i = 0; i < sizeof situations / sizeof *situations; i++) {
         const char *const answers[] = {situations[i].facts, NULL};
@@ -104,7 +104,7 @@ TEST(test_findings)
     }
 }
 
-static void ask_all(struct kit *k)
+static void ask_all(struct rm_kit *k)
 {
     kit_ops->inspect(k->rm, "g", kit_on_inspected, k);
     kit_settle(k);
@@ -135,7 +135,7 @@ TEST(test_questions)
                                           "lost",
                                           "lost",
                                           NULL};
-    struct kit k;
+    struct rm_kit k;
 
     kit_begin(&k, &kit_pg, 4, answers);
     for (int i = 0; i < 3; i++)

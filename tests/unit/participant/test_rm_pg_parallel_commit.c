@@ -70,7 +70,7 @@ static const char *answer_another(const char *sql)
     return kit_statement_is(sql, "prepared branches") ? "()" : "(f|t|f|app|f|t)";
 }
 
-static unsigned resolve_many(struct kit *k, int n)
+static unsigned resolve_many(struct rm_kit *k, int n)
 {
     static const struct kit_question question = {RESOLVE_STAGED, SESSION, {NULL}, NULL};
     unsigned asked = k->asked;
@@ -91,7 +91,7 @@ static void count_line(void *count, const char *line)
 TEST(test_guesses)
 {
     static unsigned warnings;
-    struct kit k;
+    struct rm_kit k;
 
     kit_begin(&k, &kit_pg, 4, NULL);
     k.answer = answer_another;
@@ -127,7 +127,7 @@ TEST(test_details)
 
 TEST(test_sessions_that_are_gone_are_no_guesses)
 {
-    struct kit k;
+    struct rm_kit k;
 
     kit_begin(&k, &kit_pg, 4, NULL);
     for (int i = 0; i < 22; i++) {
@@ -139,7 +139,7 @@ TEST(test_sessions_that_are_gone_are_no_guesses)
 
 TEST(test_a_connection_that_keeps_a_role_is_closed)
 {
-    struct kit k;
+    struct rm_kit k;
 
     kit_begin(&k, &kit_pg, 4, NULL);
     kit_script(&k, "(NULL|t|f|app|f|t)", "()", "=SET", "()", "()", "!57014");

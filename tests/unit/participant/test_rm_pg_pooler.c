@@ -15,7 +15,7 @@ struct played_pooler {
     const char *error;   /* a part of the reason why the resource is down; "": it is up */
 };
 
-static struct kit k;
+static struct rm_kit k;
 static struct played_pooler pooler;
 static unsigned ended; /* sessions that the agent has terminated */
 

@@ -2,7 +2,7 @@
 #include "tests/lib/test.h"
 #include "tests/unit/participant/rm_inspect_kit.h"
 
-static struct kit k;
+static struct rm_kit k;
 
 static const char *step(enum point_step which, const char *answer)
 {

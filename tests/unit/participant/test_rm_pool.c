@@ -14,7 +14,7 @@ struct noted_conn {
     bool dirty;
 };
 
-static struct kit k;
+static struct rm_kit k;
 static struct {
     struct rm_pool pool;
     struct rm_pool_ops ops;

@@ -11,7 +11,7 @@
 
 static const struct kit_kind *const kinds[] = {&kit_pg, &kit_mariadb};
 
-static struct kit k;
+static struct rm_kit k;
 static sem_t thawed;
 static atomic_bool is_frozen;
 static atomic_uint n_calls;

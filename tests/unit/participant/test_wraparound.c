@@ -63,7 +63,7 @@ static const char *markers_row(unsigned timeline, uint64_t xid)
     return text_of("(%" PRIu64 "|NULL|t)", timeline * EPOCH + xid % EPOCH);
 }
 
-static void begin(struct kit *k, bool reads_history, const char *const *answers)
+static void begin(struct rm_kit *k, bool reads_history, const char *const *answers)
 {
     kit_pg_facts = "(1|2024-01-01|agent|f|f|71|000000030000000000000001|f|f)";
     kit_begin(k, &kit_pg, 4, answers);
@@ -74,7 +74,7 @@ static void begin(struct kit *k, bool reads_history, const char *const *answers)
 #define is_committed(vote, ...) ask_commit(vote, (const char *const[]){"!42704", __VA_ARGS__, "(f)", NULL})
 static bool ask_commit(const char *vote, const char *const *answers)
 {
-    struct kit k;
+    struct rm_kit k;
     bool is_done;
 
     begin(&k, false, answers);
@@ -100,7 +100,7 @@ static struct rm_lineage_answer ask_lineage(bool reads_history, const char *posi
                                             const char *const *answers)
 {
     struct rm_lineage_answer answer = {.position = ""};
-    struct kit k;
+    struct rm_kit k;
 
     begin(&k, reads_history, answers);
     kit_ops->lineage(k.rm, &(struct rm_lineage){position, "", ""}, keep_lineage, &answer);

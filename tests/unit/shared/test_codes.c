@@ -17,7 +17,7 @@
 #include "libtx/txn/core/cause.h"
 #include "libtx/txn/core/trace.h"
 #include "tests/lib/test.h"
-#include "tests/unit/coordinator_kit.h"
+#include "tests/unit/fake_coordinator.h"
 
 #define TABLE "tests/e2e/rules/codes.tsv"
 #define NAME_AND_CODE(name, code, text) {#name, code},
@@ -305,16 +305,16 @@ TEST(test_statuses_of_a_command_that_is_a_client)
 
 static atomic_int scripted;
 
-static int refuse_question(struct kit *k, const struct wire_message *in, struct wire_message *out)
+static int refuse_question(struct fake_coordinator *k, const struct wire_message *in, struct wire_message *out)
 {
     (void)k;
     (void)in;
-    return kit_error(out, scripted, NULL);
+    return fake_error(out, scripted, NULL);
 }
 
 TEST(test_statuses_of_a_refused_question)
 {
-    struct kit *k = kit_start(refuse_question);
+    struct fake_coordinator *k = fake_start(refuse_question);
 
     for (const struct row *r = errors; r < end; r++) {
         /* txadmin asks again after these, until its time is over. */
@@ -330,7 +330,7 @@ TEST(test_statuses_of_a_refused_question)
                                              : *r->exit - '0');
         credentials_close();
     }
-    kit_stop(k);
+    fake_stop(k);
 }
 
 TEST(test_json_codes_of_a_batch)
@@ -343,7 +343,7 @@ TEST(test_json_codes_of_a_batch)
                  {TX_EBUSY, TX_EUNREACHABLE, EXIT_SILENCE},
                  {TX_EDENIED, TX_EDENIED, EXIT_DENIED},
                  {TX_OK, TX_EINVAL, EXIT_USAGE}};
-    struct kit *k = kit_start(refuse_question);
+    struct fake_coordinator *k = fake_start(refuse_question);
 
     for (size_t i = 0; i < 2 * sizeof cases / sizeof *cases; i++) {
         enum exit_status expected = cases[i / 2].status, status;
@@ -365,7 +365,7 @@ TEST(test_json_codes_of_a_batch)
         assert_int_equal((int)cJSON_GetNumberValue(json_member(json, "code")), cases[i / 2].code);
         cJSON_Delete(json);
     }
-    kit_stop(k);
+    fake_stop(k);
 }
 
 /* `expected` is "" if there must be no such line. */
@@ -405,10 +405,10 @@ TEST(test_the_outcome_line_of_show)
 
 /* Outcomes */
 
-static int report_outcome(struct kit *k, const struct wire_message *in, struct wire_message *out)
+static int report_outcome(struct fake_coordinator *k, const struct wire_message *in, struct wire_message *out)
 {
     (void)k;
-    kit_answer_well(in, out);
+    fake_answer_well(in, out);
     if (in->type == WIRE_OUTCOME)
         out->outcome_is.outcome = (uint8_t)scripted;
     return 1;
@@ -416,7 +416,7 @@ static int report_outcome(struct kit *k, const struct wire_message *in, struct w
 
 TEST(test_a_client_passes_on_each_outcome)
 {
-    struct kit *k = kit_start(report_outcome);
+    struct fake_coordinator *k = fake_start(report_outcome);
     const struct tx_client_options options = {.coordinators = k->address, .insecure = 1};
     char id[TXN_ID_SIZE];
     enum tx_outcome outcome;
@@ -424,13 +424,13 @@ TEST(test_a_client_passes_on_each_outcome)
     struct tx_error e;
 
     assert_int_equal(tx_client_open(&client, &options, &e), TX_OK);
-    txid_format(&(struct txid){KIT_GROUP, KIT_SESSION + 1, 1, 1}, id);
+    txid_format(&(struct txid){FAKE_GROUP, FAKE_SESSION + 1, 1, 1}, id);
     for (scripted = TX_OUTCOME_COMMITTED; scripted <= TX_OUTCOME_FORGOTTEN; scripted++) {
         assert_int_equal(tx_client_outcome(client, id, &outcome, &e), TX_OK);
         assert_int_equal(outcome, scripted);
     }
     tx_client_close(client);
-    kit_stop(k);
+    fake_stop(k);
 }
 
 /* Each switch lacks a default, so that the compiler reports a new value without a row. */

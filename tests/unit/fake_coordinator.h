@@ -1,9 +1,9 @@
 /*
- * coordinator_kit: a minimal coordinator that runs in a thread of the test. It answers as the test specifies
+ * fake_coordinator: a minimal coordinator that runs in a thread of the test. It answers as the test specifies
  * and counts the requests. Each test starts its own.
  */
-#ifndef ASSENT_COORDINATOR_KIT_H
-#define ASSENT_COORDINATOR_KIT_H
+#ifndef ASSENT_FAKE_COORDINATOR_H
+#define ASSENT_FAKE_COORDINATOR_H
 
 #include <assert.h>
 #include <poll.h>
@@ -19,18 +19,18 @@
 #include "libtx/shared/protocol/wire.h"
 #include "libtx/shared/protocol/wire_batch.h"
 
-enum { KIT_GROUP = 7, KIT_SESSION = 11 };
+enum { FAKE_GROUP = 7, FAKE_SESSION = 11 };
 
-struct kit {
-    /* Fills in the answer and says how often to send it. Runs in the kit's thread with the mutex held. */
-    int (*answer)(struct kit *k, const struct wire_message *in, struct wire_message *out);
+struct fake_coordinator {
+    /* Fills in the answer and says how often to send it. Runs in the fake's thread with the mutex held. */
+    int (*answer)(struct fake_coordinator *k, const struct wire_message *in, struct wire_message *out);
     void *arg;
     const struct channel_security *security; /* NULL: clear text */
     char dir[64], address[100];
     struct channel channel;
     pthread_t thread;
     atomic_bool stop;
-    /* Atomic, because a test reads them while the kit's thread may still serve a resend. */
+    /* Atomic, because a test reads them while the fake's thread may still serve a resend. */
     atomic_uint asked[WIRE_LAST + 1];
     atomic_uint messages;      /* one message may hold several requests */
     pthread_mutex_t mutex;     /* guards what follows */
@@ -39,7 +39,7 @@ struct kit {
     struct wire_scratch scratch;
 };
 
-static inline int kit_answer_well(const struct wire_message *in, struct wire_message *out)
+static inline int fake_answer_well(const struct wire_message *in, struct wire_message *out)
 {
     static const enum wire_type answers[] = {
         [WIRE_OPEN_SESSION] = WIRE_SESSION,   [WIRE_DECIDE] = WIRE_DECIDED,
@@ -49,7 +49,7 @@ static inline int kit_answer_well(const struct wire_message *in, struct wire_mes
     assert(in->type <= WIRE_LOCK && answers[in->type] != 0);
     out->type = answers[in->type];
     if (out->type == WIRE_SESSION)
-        out->session = (struct wire_session){.group = KIT_GROUP, .session = KIT_SESSION};
+        out->session = (struct wire_session){.group = FAKE_GROUP, .session = FAKE_SESSION};
     if (out->type == WIRE_DECIDED)
         out->decided = (struct wire_decided){.verdict = in->decide.verdict, .completed = 1};
     if (out->type == WIRE_OUTCOME_IS)
@@ -59,14 +59,14 @@ static inline int kit_answer_well(const struct wire_message *in, struct wire_mes
     return 1;
 }
 
-static inline int kit_error(struct wire_message *out, int code, const char *leader)
+static inline int fake_error(struct wire_message *out, int code, const char *leader)
 {
     out->type = WIRE_ERROR;
     out->error = (struct wire_error){.code = code, .text = "as the test wants it", .leader = leader};
     return 1;
 }
 
-static inline void kit_note_acks(struct kit *k, const struct wire_acks *n)
+static inline void fake_note_acks(struct fake_coordinator *k, const struct wire_acks *n)
 {
     for (size_t i = 0; i < n->n_acknowledged; i++)
         ranges_add(&k->acknowledged, n->acknowledged[i].from, n->acknowledged[i].to);
@@ -75,7 +75,8 @@ static inline void kit_note_acks(struct kit *k, const struct wire_acks *n)
 }
 
 /* Answers one request. `part` is the whole message, or one request of a batch. */
-static inline void kit_serve_one(struct kit *k, struct channel_message *m, const struct wire_batch_item *part)
+static inline void fake_serve_one(struct fake_coordinator *k, struct channel_message *m,
+                                  const struct wire_batch_item *part)
 {
     struct wire_message in, out;
     struct buf b, many;
@@ -89,11 +90,11 @@ static inline void kit_serve_one(struct kit *k, struct channel_message *m, const
     if (in.type == WIRE_DECIDE)
         k->decide = in.decide;
     if (in.type == WIRE_DECIDE || in.type == WIRE_HEARTBEAT || in.type == WIRE_CLOSE_SESSION)
-        kit_note_acks(k, in.type == WIRE_DECIDE ? &in.decide.acks : &in.heartbeat.acks);
+        fake_note_acks(k, in.type == WIRE_DECIDE ? &in.decide.acks : &in.heartbeat.acks);
     if (in.type == WIRE_RESOLVED) /* a leader never answers it */
         times = 0;
     else
-        times = k->answer != NULL ? k->answer(k, &in, &out) : kit_answer_well(&in, &out);
+        times = k->answer != NULL ? k->answer(k, &in, &out) : fake_answer_well(&in, &out);
     pthread_mutex_unlock(&k->mutex);
     buf_init(&b);
     buf_init(&many);
@@ -108,65 +109,65 @@ static inline void kit_serve_one(struct kit *k, struct channel_message *m, const
     buf_release(&many);
 }
 
-static inline void kit_serve(struct kit *k, struct channel_message *m)
+static inline void fake_serve(struct fake_coordinator *k, struct channel_message *m)
 {
     struct wire_batch_item part = {0, m->data, m->len};
     struct wire_batch_reader many;
 
     k->messages++;
     if (!wire_batch_is(m->data, m->len)) {
-        kit_serve_one(k, m, &part);
+        fake_serve_one(k, m, &part);
         return;
     }
     wire_batch_open(&many, m->data, m->len);
     while (wire_batch_next(&many, &part) == 1)
-        kit_serve_one(k, m, &part);
+        fake_serve_one(k, m, &part);
 }
 
-static inline void *kit_run(void *arg)
+static inline void *fake_run(void *arg)
 {
-    struct kit *k = arg;
+    struct fake_coordinator *k = arg;
     struct pollfd fd = {channel_fd(&k->channel), POLLIN, 0};
     struct channel_message m;
 
     while (!atomic_load(&k->stop)) {
         (void)poll(&fd, 1, 5);
         while (channel_receive(&k->channel, &m) == 1) {
-            kit_serve(k, &m);
+            fake_serve(k, &m);
             channel_release(&m);
         }
     }
     return NULL;
 }
 
-static inline void kit_listen(struct kit *k)
+static inline void fake_listen(struct fake_coordinator *k)
 {
     struct tx_error e;
 
     if (channel_listen(&k->channel, k->address, ROWS_LIMIT, k->security, &e) != TX_OK)
         abort();
     atomic_store(&k->stop, false);
-    pthread_create(&k->thread, NULL, kit_run, k);
+    pthread_create(&k->thread, NULL, fake_run, k);
 }
 
-/* Stops the kit's thread but keeps its channel open, so that the test can receive and answer by itself. */
-static inline void kit_stall(struct kit *k)
+/* Stops the fake's thread but keeps its channel open, so that the test can receive and answer by itself. */
+static inline void fake_stall(struct fake_coordinator *k)
 {
     if (!atomic_exchange(&k->stop, true))
         pthread_join(k->thread, NULL);
 }
 
-static inline void kit_silence(struct kit *k)
+static inline void fake_silence(struct fake_coordinator *k)
 {
-    kit_stall(k);
+    fake_stall(k);
     channel_close(&k->channel);
 }
 
-static inline struct kit *kit_start_secure(const struct channel_security *security,
-                                           int (*answer)(struct kit *, const struct wire_message *,
-                                                         struct wire_message *))
+static inline struct fake_coordinator *
+fake_start_secure(const struct channel_security *security,
+                  int (*answer)(struct fake_coordinator *, const struct wire_message *, struct wire_message *))
 {
-    struct kit *k = calloc(1, sizeof *k);
+    struct fake_coordinator *k = calloc(1, sizeof *k);
 
     assert(k != NULL);
     k->answer = answer;
@@ -176,21 +177,21 @@ static inline struct kit *kit_start_secure(const struct channel_security *securi
         abort();
     snprintf(k->address, sizeof k->address, "ipc://%s/socket", k->dir);
     k->security = security;
-    kit_listen(k);
+    fake_listen(k);
     return k;
 }
 
-static inline struct kit *kit_start(int (*answer)(struct kit *, const struct wire_message *,
-                                                  struct wire_message *))
+static inline struct fake_coordinator *
+fake_start(int (*answer)(struct fake_coordinator *, const struct wire_message *, struct wire_message *))
 {
-    return kit_start_secure(NULL, answer);
+    return fake_start_secure(NULL, answer);
 }
 
-static inline void kit_stop(struct kit *k)
+static inline void fake_stop(struct fake_coordinator *k)
 {
     char path[120];
 
-    kit_silence(k);
+    fake_silence(k);
     snprintf(path, sizeof path, "%s/socket", k->dir);
     (void)unlink(path);
     (void)rmdir(k->dir);
