@@ -30,7 +30,7 @@ STEPS = {"work": "`BEGIN` and `UPDATE` in each database, ms", "prepare": "`PREPA
 COUNTS = {"client_messages": "messages to and from the coordinator",
           "forced_writes": "forced writes at the coordinator",
           "database_syncs": "forced writes in the databases"}
-MAIN_FAULTS = ["kill", "freeze", "prepared", "both", "lock", "agent"]  # the README's rows
+MAIN_FAULTS = ["kill", "prepared"]  # the README's rows
 MOST_SPREAD = 1.2  # Delays set one client's rate at a distance, so its quartiles differ by a smaller factor.
 
 
@@ -196,10 +196,9 @@ class Report:
         faults = self.list_records("failover")
         rows = [[faults[name]["text"], format_wait(faults[name]["wait_ms"]["median"])] for name in MAIN_FAULTS]
         busy = self.list_records("machines")["postgresql.busy"]
-        rows += [[f"a machine with {LOST_MACHINES[busy['path']]} loses its power",
-                  format_bounded_wait(busy, "installed")],
-                 ["the same, with the [recipe for the database servers](docs/operations/lost-machines.md)",
-                  format_bounded_wait(busy, "recipe")]]
+        rows.append([f"a machine with {LOST_MACHINES[busy['path']]} loses its power, with the "
+                     "[recipe for the database servers](docs/operations/lost-machines.md)",
+                     format_bounded_wait(busy, "recipe")])
         return make_table(["crash", "a bystander waits"], rows)
 
     def tabulate_settings(self) -> str:
