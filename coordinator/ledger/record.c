@@ -142,7 +142,7 @@ static bool valid(const struct record *r)
     case RECORD_GRANT_KEY:
         return key_valid(r);
     case RECORD_LOCK:
-        return r->lock.op <= LOCK_WITHDRAW && lock_request_valid(&r->lock);
+        return lock_op_is_record(r->lock.op) && lock_request_valid(&r->lock);
     case RECORD_BREAK_LOCK:
         return r->break_lock.name != NULL && text_valid(r->break_lock.name, LOCK_NAME_LIMIT);
     case RECORD_POSITION:

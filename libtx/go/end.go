@@ -52,6 +52,15 @@ func (t *Tx) explainAge() error {
 }
 
 // finish takes the connections from the program, and commits, votes or rolls back. It runs in endOnce.
+//
+//	step           acts on                   so that
+//	1. seal        t.poolTurnstile           no further branch begins; a login may still run, so nothing waits here
+//	2. seal, drain t.turnstile               no call on the transaction itself runs, such as Lock
+//	3. seal        each branch's turnstile   the program sends no further statement
+//	4. tidy        each busy branch          its call has returned, and its rows are closed
+//	   and check   its probe, if it has one  a savepoint shows whether hidden SQL has undone a part of the branch
+//	5. report      each branch, to libtx     libtx knows its status and writes, or that its marker was never set
+//	6. decide      t.gate                    any reason against the commit, from any step, leads to a rollback
 func (t *Tx) finish(workErr error, isAbort bool) {
 	defer t.releaseKeptLocks()
 	pools.Leave(&t.borrower)
@@ -161,6 +170,25 @@ func (t *Tx) end(workErr error) (err error) {
 	return err
 }
 
+// explainEnd chooses the error of Transact. The gate has up to four reasons (rules.State): a halt has stopped all calls,
+// a veto forbids the commit, a refusal is a server's latest error, and a conflict is its latest temporary one.
+//
+// The first row that applies gives the error:
+//
+//	if                                            the error is                                in
+//	the commit was tried                          libtx's, or nil; a refusal is its cause     explainCommit
+//	the rollback has failed                       libtx's                                     explainEnd
+//	it is a deadlock's victim, unknown to cause   the deadlock                                chooseError
+//	workErr is Assent's own, or is not temporary  workErr                                     chooseError
+//	otherwise                                     ErrRolledBack, retryable if its cause is    explainRollback
+//
+// The cause is workErr. If that is nil, it is the veto, but a halt goes first unless the rollback has failed. The
+// errors of the last three rows then pass the first two of these corrections, and end applies the third to all:
+//
+//	if                                            the error becomes                           in
+//	isInContext, after a temporary conflict/veto  retryable, as an ORM may hide the cause     restoreCause
+//	the halt is an *Error                         the halt, unless workErr can safely stand   explainHalt
+//	a service may have committed by itself        not retryable                               forbidRetry
 func (t *Tx) explainEnd(workErr error) error {
 	state := t.gate.State()
 	veto, refusal, conflict, halt := state.Veto, state.Refusal, state.Conflict, state.Halt

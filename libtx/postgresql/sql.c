@@ -7,6 +7,9 @@
  * PREPARE waits for the standby whatever the session's settings say, and makes sure that libtx sees the warning
  * if the server stops waiting. COMMIT PREPARED cannot change the session's settings, and SET LOCAL has
  * ended by then. If they are not sufficient, libtx leaves the commit to the agent.
+ *
+ * The examples show the finished SQL for PostgreSQL 15, but without `pg_catalog.` and OPERATOR(). Angle
+ * brackets stand for the text of a macro or function.
  */
 #include "libtx/postgresql/sql.h"
 
@@ -38,7 +41,14 @@
 #define PG_RUN_COLUMN PG_XID_INFO_TIMELINE " OPERATOR(pg_catalog.||) " PG_RUN_WITHOUT_WAL
 #define PG_SYSTEM_COLUMNS ", " PG_XID_INFO_SYSTEM ", " PG_BACKEND_COLUMN ", " PG_DATABASE_COLUMNS
 
-/* Returns SQL columns for the facts about the server that libtx does not know yet; "" if it knows all. */
+/* Returns SQL columns for the facts about the server that libtx does not know yet; "" if it knows all. For a
+ * new connection:
+ *
+ *     , pg_walfile_name(pg_current_wal_insert_lsn()) || ' ' || <PG_SERVER_START>
+ *     , (pg_control_system()).system_identifier, <PG_BACKEND_COLUMN>
+ *     , (SELECT oid FROM pg_database WHERE datname = current_database()), current_database()
+ *
+ * If only the timeline is unknown, it returns the first line. */
 static const char *pg_missing_columns(const struct pg_system *system, bool hides_wal)
 {
     if (*system->system == '\0')
@@ -50,7 +60,16 @@ static const char *pg_missing_columns(const struct pg_system *system, bool hides
 
 /* Fetches the evidence. The query assigns an xid if there is none, as PREPARE would anyway. SHOW returns the
  * level with which COMMIT PREPARED would run. A trial includes the incarnation, so that it calls the same
- * functions as the agent's. */
+ * functions as the agent's. For a known writer on a known server:
+ *
+ *     SELECT 1, pg_current_xact_id(), pg_current_wal_insert_lsn(),
+ *            current_setting('synchronous_standby_names'), current_setting('synchronous_commit')
+ *
+ * If the server may have a standby, these follow, and then pg_missing_columns():
+ *
+ *            current_setting('client_min_messages') = 'error', set_config('synchronous_commit', 'on', true),
+ *            <PG_ENABLE_WARNINGS>, NULL -- or the incarnation
+ */
 static void pg_prepare_columns(const struct pg_hints *h, const struct pg_system *system, struct pg_command *out)
 {
     bool careful = pg_system_may_have_standby(system);
@@ -70,7 +89,15 @@ static void pg_prepare_columns(const struct pg_hints *h, const struct pg_system 
  * for a transaction's only branch: its locks end with the whole transaction anyway.
  *
  * For the agent it also names the database. The cached name would not do, because a pooler may have changed
- * servers. */
+ * servers. For a possible reader beside other branches, without an agent:
+ *
+ *     SELECT CASE WHEN <PG_HOLDS> THEN pg_current_xact_id() END,
+ *            extract(epoch FROM pg_stat_get_bgwriter_stat_reset_time()) || '/' ||
+ *                substr(pg_walfile_name(pg_current_wal_insert_lsn()), 1, 8), -- the incarnation
+ *            current_setting('synchronous_standby_names'), current_setting('synchronous_commit'),
+ *            <PG_CHANGES_ROWS>, <PG_PID_IF_ALLOWED>, <PG_ENABLE_WARNINGS>
+ *
+ * A known writer has `true` in place of <PG_HOLDS> and <PG_CHANGES_ROWS>. */
 static void pg_ask_columns(const struct pg_hints *h, bool is_only_branch, struct pg_command *out)
 {
     snprintf(out->columns, sizeof out->columns,
@@ -90,6 +117,12 @@ static void pg_clear_command(struct pg_command *c)
     c->shortcut = SHORTCUT_NONE;
 }
 
+/*     SELECT pg_current_xact_id_if_assigned(),
+ *            CASE WHEN pg_current_xact_id_if_assigned() IS NULL THEN pg_relation_size(3118, 'main') END,
+ *            current_setting('synchronous_standby_names'), current_setting('synchronous_commit'),
+ *            CASE WHEN current_setting('client_min_messages') = 'error'
+ *                THEN set_config('client_min_messages', 'warning', true) END
+ */
 void pg_sql_short_question(struct pg_command *out)
 {
     pg_clear_command(out);
@@ -98,6 +131,12 @@ void pg_sql_short_question(struct pg_command *out)
     out->shortcut = SHORTCUT_QUESTION;
 }
 
+/*     SELECT CASE WHEN <PG_HOLDS> THEN pg_current_xact_id() END, 0,
+ *            current_setting('synchronous_standby_names'), current_setting('synchronous_commit'),
+ *            (pg_current_xact_id_if_assigned() IS NOT NULL AND EXISTS (SELECT FROM pg_lock_status() l
+ *                WHERE l.pid = pg_backend_pid() AND l.mode = 'RowExclusiveLock')),
+ *            <PG_ENABLE_WARNINGS>
+ */
 void pg_sql_holds_question(struct pg_command *out)
 {
     pg_clear_command(out);
@@ -106,6 +145,10 @@ void pg_sql_holds_question(struct pg_command *out)
     out->shortcut = SHORTCUT_HOLDS;
 }
 
+/* For OP_PREPARE behind Pgpool-II:
+ *
+ *     SELECT <pg_prepare_columns()>; PREPARE TRANSACTION 'GID'; START TRANSACTION
+ */
 void pg_sql(const struct txn_branch *b, enum branch_op op, const struct pg_hints *hints,
             const struct pg_system *system, struct pg_command *out)
 {
@@ -130,7 +173,11 @@ void pg_sql(const struct txn_branch *b, enum branch_op op, const struct pg_hints
 }
 
 /* A transaction waits for the standby only if it has written to the log. So this one creates and deletes a
- * large object. That changes only catalogs, which consumers of logical decoding do not receive. */
+ * large object. That changes only catalogs, which consumers of logical decoding do not receive.
+ *
+ *     SELECT set_config('synchronous_commit', 'on', true), set_config('client_min_messages', 'warning', true),
+ *            CASE WHEN current_setting('synchronous_standby_names') <> '' THEN lo_unlink(lo_create(0)) END
+ */
 void pg_sql_confirm(enum pg_level level, struct pg_command *out)
 {
     pg_clear_command(out);

@@ -1,4 +1,10 @@
-/* locks: logs clients' requests about named locks, and answers them when the lock's state allows. */
+/* locks: logs clients' requests about named locks, and answers them when the lock's state allows.
+ *
+ * Short names:
+ *   c  a client's request that is not answered yet (struct pending_lock); c->op is what it asks for
+ *   w  such a request that is a watch
+ *   k  the locker in the ledger: the transaction or handle that a request belongs to
+ */
 #include "coordinator/leader/clients/locks.h"
 
 #include <inttypes.h>
@@ -53,10 +59,15 @@ static struct wire_locked state_of_request(const struct leader *ld, const struct
  * been given up, with its withdrawal still on the way. So the refused request is only a suspect, until each
  * other member of a cycle has renewed its watch. */
 
+static bool gives_up(const struct pending_lock *c)
+{
+    return c->op == LOCK_WITHDRAW || lock_op_releases(c->op);
+}
+
 static bool is_waiting_watch(const struct leader *ld, const struct pending_lock *w)
 {
     for (const struct pending_lock *c = ld->locks->logged; c != NULL; c = c->next)
-        if (c->session == w->session && c->sequence == w->sequence && c->op >= LOCK_WITHDRAW)
+        if (c->session == w->session && c->sequence == w->sequence && gives_up(c))
             return false;
     return w->op == LOCK_AWAIT_GRANT && state_of_request(ld, w).state == LOCK_QUEUED;
 }
@@ -88,11 +99,12 @@ static bool closes_watched_cycle(const struct leader *ld, const struct pending_l
     for (const struct pending_lock *c = suspect; c != NULL;) {
         const struct named_lock *lock = lock_table_find(ledger_locks(ld->ledger), c->name);
 
-        for (const struct lock_claim *o = lock != NULL ? lock->owners : NULL; o != NULL; o = o->next) {
-            if (c == suspect && o->locker == start)
+        for (const struct lock_claim *owner = lock != NULL ? lock->owners : NULL; owner != NULL;
+             owner = owner->next) {
+            if (c == suspect && owner->locker == start)
                 continue; /* an upgrade does not wait for itself */
-            is_closed |= o->locker->session == start->session && locker_is_stalled_by(o->locker, start);
-            reach_watches(ld, o->locker, due_ms, &todo);
+            is_closed |= owner->locker->session == start->session && locker_is_stalled_by(owner->locker, start);
+            reach_watches(ld, owner->locker, due_ms, &todo);
         }
         c = todo;
         todo = todo != NULL ? todo->search_next : NULL;
@@ -273,8 +285,8 @@ static bool adds_nothing(const struct leader *ld, const struct pending_lock *c)
 {
     const struct locker *k = locker_of_request(ld, c);
 
-    for (const struct pending_lock *o = ld->locks->logged; o != NULL; o = o->next)
-        if (o->session == c->session && o->sequence == c->sequence && o->number == c->number)
+    for (const struct pending_lock *other = ld->locks->logged; other != NULL; other = other->next)
+        if (other->session == c->session && other->sequence == c->sequence && other->number == c->number)
             return true;
     return k != NULL && (c->number <= k->request || c->op == LOCK_WITHDRAW);
 }
@@ -344,9 +356,10 @@ int locks_may_break(const struct leader *ld, const char *name, uint64_t token, s
     const struct decision *decision = NULL;
     char id[TXID_TEXT_SIZE];
 
-    for (const struct lock_claim *c = lock != NULL ? lock->owners : NULL; c != NULL; c = c->next)
-        if (c->token <= token &&
-            (decision = ledger_decision(ld->ledger, c->locker->session, c->locker->sequence)) == NULL)
+    for (const struct lock_claim *owner = lock != NULL ? lock->owners : NULL; owner != NULL;
+         owner = owner->next)
+        if (owner->token <= token &&
+            (decision = ledger_decision(ld->ledger, owner->locker->session, owner->locker->sequence)) == NULL)
             return TX_OK;
     if (decision == NULL)
         return err_set(e, TX_ENOTFOUND, "%s; see txadmin locks",
@@ -370,9 +383,9 @@ void locks_request(struct leader *ld, struct client_session *cs, const struct re
     snprintf(c.name, sizeof c.name, "%s", m->request.name != NULL ? m->request.name : "");
     if (ld->locks->n_pending >= 2 * LOCK_GROUP_LIMIT)
         leader_reply_error(ld, from, TX_EBUSY, "too many requests for locks are under way");
-    else if (c.op <= LOCK_WITHDRAW)
+    else if (lock_op_is_record(c.op))
         log_lock_request(ld, &c, m);
-    else if (c.op >= LOCK_RELEASE)
+    else if (lock_op_releases(c.op))
         log_lock_release(ld, cs, &c);
     else if (keeps_watching(ld, &c))
         keep_request(ld, &ld->locks->watches, &c);

@@ -9,8 +9,8 @@ bool lock_request_valid(const struct lock_request *r)
 {
     if (r->op < LOCK_ACQUIRE || r->op > LOCK_FINISHED || r->is_shared > 1)
         return false;
-    return r->op >= LOCK_RELEASE || (r->number != 0 && r->thread != 0 && r->name != NULL && *r->name != '\0' &&
-                                     strlen(r->name) <= LOCK_NAME_LIMIT);
+    return lock_op_releases(r->op) || (r->number != 0 && r->thread != 0 && r->name != NULL &&
+                                       *r->name != '\0' && strlen(r->name) <= LOCK_NAME_LIMIT);
 }
 
 void lock_request_put(struct buf *b, const struct lock_request *r)

@@ -43,6 +43,18 @@ struct lock_request {
     const char *name;
 };
 
+/* Returns whether the operation goes into the log as a RECORD_LOCK. */
+static inline bool lock_op_is_record(enum lock_op op)
+{
+    return op == LOCK_ACQUIRE || op == LOCK_TRY || op == LOCK_REQUIRE || op == LOCK_WITHDRAW;
+}
+
+/* Returns whether the operation releases all locks of its transaction or handle. */
+static inline bool lock_op_releases(enum lock_op op)
+{
+    return op == LOCK_RELEASE || op == LOCK_FINISHED;
+}
+
 /* Returns whether the leader may delay its answer, for up to LOCK_WATCH_MS. */
 static inline bool lock_request_awaits(const struct lock_request *r)
 {

@@ -35,24 +35,36 @@ export abstract class Link implements Session {
   abstract readonly backend: number;
   /** The driver's connection. */
   abstract readonly raw: object;
+
+  // Its pool
   source!: Home;
   /** The most connections that its pool opens, if it may be kept after a vote. 0 stands for no limit. */
   poolSize?: number;
-  /** The gate and guard of the transaction that it serves. */
+
+  // Its health. With either flag, `release()` closes the connection.
+  /** It is unusable now: `run()` answers LOST without sending anything. */
+  isBroken = false;
+  /** It still works, and serves its transaction to the end. But it would harm its next user, as a read-only session does. */
+  isUnfit = false;
+
+  // The transaction that it serves. `release()` resets these.
   gate?: Gate;
   guard?: Guard;
-  /** Whether an attached pool has lent it in that transaction. */
+  /** An attached pool has lent it in this transaction. */
   hasBorrowers = false;
-  isBroken = false;
-  isUnfit = false;
+  /** MariaDB and MySQL: the driver has shown changed rows that no return to a savepoint may have undone. */
   hasWritten = false;
+  /** PostgreSQL, with `tracesNotify`: the branch has a NOTIFY or LISTEN that no savepoint has undone. */
   hasNotified = false;
   /** PostgreSQL: the client for tests has made the server report each NOTIFY and LISTEN, among other messages for debugging. */
   tracesNotify = false;
+
+  // The listeners for the program's own statements
   /** PostgreSQL: gets each command tag and transaction status that does not answer `run()`. */
   onResult?: (tag: string | undefined, status?: string) => void;
   /** MariaDB and MySQL: gets each statement until `run()`. If it returns one, send that first, and ask again. */
   onStatement?: (sql: string | undefined) => string | undefined;
+
   #isClosed = false;
   #onReply?: (reply: Reply) => void;
 
