@@ -69,6 +69,7 @@ $(UNITS): $(COUNTDOWN) $(B)/tests/unit/compare.o $(B)/tests/lib.a $(B)/tests/cou
 
 $(E2ES) $(UPGRADES): $(B)/tests/lib/test_e2e.o
 $(B)/tests/e2e/test_drivers: $(call obj,$(wildcard tests/e2e/drivers/*.c))
+$(B)/tests/e2e/test_rm_pg: ALL_LDFLAGS += -Wl,--wrap=rm_pg_statement
 $(B)/tests/e2e/test_remote_requests: $(B)/tests/e2e/drivers/requests.o
 
 # The first program of a page, with its function pay() under the object's name.

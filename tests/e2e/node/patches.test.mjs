@@ -1,4 +1,5 @@
-// Untested releases of the drivers and of Express. They are copies of the real ones, with another version and a changed line.
+// Untested releases of the drivers and of Express. They are copies of the real ones, with another version and a
+// changed line.
 import assert from 'node:assert/strict';
 import { cpSync, mkdtempSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
@@ -18,7 +19,8 @@ function loadRelease(name, changes = {}) {
   const root = mkdtempSync(`${tmpdir()}/release-`), folder = `${root}/app/node_modules`;
   symlinkSync(resolve('node_modules'), `${root}/node_modules`);
   const edits = { ...changes, [`${name}/package.json`]: [/"version": "\d+/, '"version": "99'] };
-  for (const each of new Set(Object.keys(edits).map(file => file.split('/')[0]))) cpSync(`node_modules/${each}`, `${folder}/${each}`, { recursive: true });
+  const packages = new Set(Object.keys(edits).map(file => file.split('/')[0]));
+  for (const each of packages) cpSync(`node_modules/${each}`, `${folder}/${each}`, { recursive: true });
   for (const [file, [pattern, text]] of Object.entries(edits)) {
     const source = readFileSync(`${folder}/${file}`, 'utf8');
     assert.match(source, pattern);
@@ -27,7 +29,10 @@ function loadRelease(name, changes = {}) {
   return createRequire(`${root}/app/main.js`)(name);
 }
 
-const refusal = (library, name) => ({ name: 'UsageError', message: new RegExp(`this release of ${library} .* ${name}.*Install a tested one: \\w+ \\d`) });
+const refusal = (library, name) => ({
+  name: 'UsageError',
+  message: new RegExp(`this release of ${library} .* ${name}.*Install a tested one: \\w+ \\d`),
+});
 
 function openPool(context, { driver, resource }, changes) {
   const loaded = loadRelease(driver, changes);
@@ -44,7 +49,10 @@ for (const bank of [bankA, bankM]) {
 }
 
 test('a pool whose queries bypass the patch is refused', context => {
-  const bypass = (method, kind) => [new RegExp(`this\\.${method}\\(\\(`, 'g'), `${kind}.prototype.${method}.call(this, (`];
+  const bypass = (method, kind) => [
+    new RegExp(`this\\.${method}\\(\\(`, 'g'),
+    `${kind}.prototype.${method}.call(this, (`,
+  ];
   const pg = openPool(context, bankA, { 'pg-pool/index.js': bypass('connect', 'Pool') });
   assert.throws(() => attach('bank_a', pg), refusal('pg', 'connect'));
   const mysql = openPool(context, bankM, { 'mysql2/lib/base/pool.js': bypass('getConnection', 'BasePool') });
@@ -52,9 +60,15 @@ test('a pool whose queries bypass the patch is refused', context => {
 });
 
 test('a connection whose statements or results Assent would miss is refused', async context => {
-  const mysql = openPool(context, bankM, { 'mysql2/lib/base/connection.js': [/this\.addCommand\(/g, 'BaseConnection.prototype.addCommand.call(this, '] });
+  const bypassAddCommand = [/this\.addCommand\(/g, 'BaseConnection.prototype.addCommand.call(this, '];
+  const mysql = openPool(context, bankM, { 'mysql2/lib/base/connection.js': bypassAddCommand });
   await assert.rejects(client.transaction(t => t.connect('bank_m', mysql)), refusal('mysql2', 'addCommand'));
-  const pg = openPool(context, bankA, { 'pg/lib/connection.js': [/this\.emit\(eventName, msg\)/, "if (eventName === 'commandComplete') this.listeners(eventName)[0](msg); else $&"] });
+
+  const callOnlyFirstListener = [
+    /this\.emit\(eventName, msg\)/,
+    "if (eventName === 'commandComplete') this.listeners(eventName)[0](msg); else $&",
+  ];
+  const pg = openPool(context, bankA, { 'pg/lib/connection.js': callOnlyFirstListener });
   await assert.rejects(client.transaction(t => t.connect('bank_a', pg)), refusal('pg', 'events'));
 });
 
@@ -68,6 +82,8 @@ test('a newer Express takes part, unless its router bypasses the patch', async (
     const call = await expose(express().use(joinRequests(client), (request, response) => response.end()));
     return client.transaction(() => call());
   };
-  await callService([/^/, '']);
-  await assert.rejects(callService([/layer\.handleRequest\(/g, 'Layer.prototype.handleRequest.call(layer, ']), /this release of Express .* bypasses handleRequest/);
+  const noChange = [/^/, ''];
+  const bypassHandleRequest = [/layer\.handleRequest\(/g, 'Layer.prototype.handleRequest.call(layer, '];
+  await callService(noChange);
+  await assert.rejects(callService(bypassHandleRequest), /this release of Express .* bypasses handleRequest/);
 });

@@ -3,12 +3,6 @@
  * transaction unexpectedly. No known statement gets past the check of its text, so these tests turn that check
  * off. */
 #include "participant/postgresql/driver.h"
-
-enum pg_statement rm_pg_statement_read(const char *sql);
-#define rm_pg_statement rm_pg_statement_read
-#include "participant/postgresql/statement.c"
-#undef rm_pg_statement
-
 #include "participant/postgresql/exec.h"
 #include "tests/lib/kit.h"
 
@@ -27,9 +21,12 @@ static struct {
     char evidence[EVIDENCE_LIMIT + 1];
 } seen;
 
-enum pg_statement rm_pg_statement(const char *sql)
+__typeof__(rm_pg_statement) __real_rm_pg_statement, __wrap_rm_pg_statement;
+
+/* The linker sends the driver's calls here. Lets through the statements that end a transaction. */
+enum pg_statement __wrap_rm_pg_statement(const char *sql)
 {
-    enum pg_statement s = rm_pg_statement_read(sql);
+    enum pg_statement s = __real_rm_pg_statement(sql);
 
     return s == PG_STATEMENT_ENDS ? PG_STATEMENT_PLAIN : s;
 }
