@@ -1,9 +1,30 @@
 /* pool: the connections to one database, for any driver. The pool decides when to open and close them, and
  * which operation gets which. The driver sends the requests and reads the results.
  *
- *   opening ─▶ idle ⇄ working ─▶ cleaning ─▶ idle
- *                        ⇅
- *                      parked
+ *                          ┌──── probe ─────┐
+ *                          │                ▼
+ *   login ─▶ opening ───▶ idle ◀──────── cleaning
+ *            [patient]     ⇅                ▲
+ *                       working ────────────┘
+ *                          ⇅   [in_reserve]          [outgoing]: any state but opening
+ *                        parked
+ *
+ * A name in brackets is a further state that at most one connection has, so a pointer in the pool holds it:
+ *
+ *   pointer     the connection                     begins                     ends
+ *   patient     waits long for a silent address    a DIAL_PATIENT login       it opens or fails, or another
+ *                                                                             address answers
+ *   outgoing    keeps its slot on the server       rm_pool_reconnect()        a login succeeds, or fails
+ *                                                                             although the server has room
+ *   in_reserve  may read beyond MEMORY_SHARED      rm_conn_claim_memory()     it leaves its operation
+ *
+ * Each login has a purpose (rm_conn.purpose) and a pace (dial.h), which is how long it waits at each address:
+ *
+ *   purpose          pace           the pool begins it if
+ *   RM_FOR_WORK      DIAL_ADAPTIVE  it needs a connection, or all are busy and the server has been quiet
+ *   RM_FOR_OPERATOR  DIAL_ADAPTIVE  rm_pool_try_login() waits
+ *   RM_FOR_FAILOVER  DIAL_QUICK     a probe is unanswered, and the database has several addresses
+ *   as before        DIAL_PATIENT   a login has failed, and may have left a slow server too early
  *
  * ◆ The pool always keeps a spare connection, on which it can finish a prepared branch. Whatever may wait for
  * that branch's locks starts only if another connection is open and stays free. A limit alone would not do,
@@ -129,18 +150,24 @@ struct rm_pool {
     uv_timer_t kick, tick;
     struct rm_queue queue;
     struct rm_conn *conns;
+
+    /* The states that at most one connection has */
     struct rm_conn *in_reserve; /* the connection that may read large rows while memory is short, or NULL */
     /* After rm_pool_reconnect(), the old connection that stays open until a new one is ready; or NULL. It
      * gets operations only while the server has no room for the new one. */
     struct rm_conn *outgoing;
-    bool uses_outgoing;
+    bool uses_outgoing; /* the last login has failed for lack of room */
     /* A login that gives silent addresses a long turn, because they may only be slow; or NULL. It runs beside
      * the ordinary logins, so that it does not delay a failover. */
     struct rm_conn *patient;
+
+    /* The host name */
     bool is_resolving;     /* a DNS look-up is under way */
     bool name_has_several; /* the last answer for rm_name_has_several() */
     char host[256];        /* the name from rm_resolve(), or "" */
     rm_resolve_cb resolved;
+
+    /* Silence and counts */
     uint64_t heard_ms, probed_ms; /* when the server last answered on any connection; when it was last probed */
     uint64_t served_ms;           /* like heard_ms, but without the logins that look for a failover */
     uint64_t n_logins;            /* attempts to connect so far */
@@ -148,6 +175,8 @@ struct rm_pool {
     unsigned n_login_threads;    /* including those of abandoned logins */
     unsigned n_abandoned_logins; /* closed connections that a client library has not returned yet */
     unsigned n_in_branch;        /* connections that have a running branch, or are parked */
+
+    /* Whether the resource is up, and what the logins have shown */
     bool up, reported, closing;
     char error[TEXT_LIMIT + 1]; /* why the last attempt to connect failed */
     unsigned failures;          /* attempts to connect that have failed so far */
@@ -156,6 +185,8 @@ struct rm_pool {
     struct rm_cancel *cancels;  /* see cancel.h */
     uint64_t retry_at_ms;       /* no new connection before this time */
     unsigned backoff_ms;
+
+    /* Closing and shrinking */
     unsigned open_handles; /* handles and threads that refer to the pool; closing waits for them */
     void (*closed)(void *arg);
     void *closed_arg;

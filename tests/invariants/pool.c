@@ -1,5 +1,7 @@
 /* Checks that a pool's counters and pointers agree with its lists. The checks run after the calls by which a
- * driver changes a connection or the queue, and at each tick. */
+ * driver changes a connection or the queue, and at each tick. The rule of the spare connection is checked
+ * before each operation starts, because a spare may break at any time afterwards. */
+#include "participant/rm/gate.h"
 #include "participant/rm/login.h"
 #include "participant/rm/pool_internal.h"
 #include "tests/invariants/invariants.h"
@@ -54,6 +56,53 @@ static void check_pool(const struct rm_pool *p)
     MUST_HOLD(p->n_abandoned_logins <= p->n_login_threads && p->n_login_threads <= p->open_handles);
     MUST_HOLD(p->n_login_threads <= RM_LOGIN_OWN_THREADS + RM_LOGIN_SHARED_THREADS);
     check_queue(&p->queue);
+}
+
+static bool may_wait_for_lock(const struct rm_operation *op)
+{
+    return op != NULL && (op->is_long_running || op->may_wait);
+}
+
+/* Whether the connection could finish a prepared branch, now or after an operation that waits for no lock. */
+static bool can_finish_branch(const struct rm_conn *c)
+{
+    if (c->state == RM_CONN_OPENING || c->state == RM_CONN_PARKED || c->broken || c->is_retired)
+        return false;
+    return !may_wait_for_lock(c->op) && (c != c->pool->outgoing || c->pool->uses_outgoing);
+}
+
+/* ◆ of pool.h, for an operation that is about to take a free connection. */
+static void check_spare(const struct rm_pool *p, const struct rm_operation *op)
+{
+    unsigned n_free = 0;
+
+    if (!may_wait_for_lock(op))
+        return;
+    for (const struct rm_conn *c = p->conns; c != NULL; c = c->next)
+        n_free += can_finish_branch(c);
+    MUST_HOLD(n_free >= 2); /* its own, and the spare */
+    MUST_HOLD(!op->is_long_running || p->n_in_branch + RM_RESERVED < p->options.connections);
+}
+
+__typeof__(rm_queue_remove) __real_rm_queue_remove, __wrap_rm_queue_remove;
+__typeof__(rm_conn_start) __real_rm_conn_start, __wrap_rm_conn_start;
+
+/* The linker cannot wrap the pool's own calls of rm_conn_start(). But the pool takes an operation from its
+ * queue only to start it, or because the gate refuses it. */
+void __wrap_rm_queue_remove(struct rm_queue *q, struct rm_operation *op)
+{
+    const struct rm_pool *p = (const void *)((const char *)q - offsetof(struct rm_pool, queue));
+
+    if (!op->is_long_running || rm_gate_refusal(p->options.gate, rm_pool_now(p) - op->queued_ms) == NULL)
+        check_spare(p, op);
+    __real_rm_queue_remove(q, op);
+}
+
+void __wrap_rm_conn_start(struct rm_conn *c, struct rm_operation *op)
+{
+    if (c->state != RM_CONN_PARKED)
+        check_spare(c->pool, op);
+    __real_rm_conn_start(c, op);
 }
 
 /* Like CHECK_AFTER_VOID(), for a function that may free its connection `c`. */

@@ -6,6 +6,7 @@
 #include "participant/rm/pool.h"
 #include "tests/lib/dial_kit.h"
 #include "tests/lib/test.h"
+#include "tests/unit/broken_kit.h"
 #include "tests/unit/participant/rm_kit.h"
 
 struct noted_conn {
@@ -260,6 +261,26 @@ TEST(test_nothing_that_may_wait_for_a_lock_takes_the_spare)
     expect("1@1 ");
     rm_conn_lost(conn(3), "ended");
     expect("-3 +4 ");
+    end();
+}
+
+TEST(test_the_invariants_notice_a_taken_spare)
+{
+    begin(2);
+    submit("1");
+    expect("1@1 ");
+    submit("w");
+    assert_breaks(rm_queue_remove(&x.pool.queue, &x.operations['w']), "n_free >= 2");
+    assert_breaks(rm_conn_start(conn(2), &x.operations['w']), "n_free >= 2");
+    end();
+}
+
+TEST(test_the_invariants_notice_a_branch_on_a_reserved_connection)
+{
+    begin(4);
+    submit("123");
+    expect("1@1 2@2 ");
+    assert_breaks(rm_queue_remove(&x.pool.queue, &x.operations['3']), "RM_RESERVED");
     end();
 }
 
