@@ -195,10 +195,9 @@ static void on_declared(void *arg, int rc, enum verdict decision)
  * precedence over the registry. */
 static void warn_local(struct admin_request *rq, const char *name)
 {
-    const char *agent = leader_local_agent(rq->with->leader, rq->now, name);
-    char text[TEXT_LIMIT + 1];
+    char agent[LEADER_AGENT_TEXT_SIZE], text[TEXT_LIMIT + LEADER_AGENT_TEXT_SIZE];
 
-    if (agent == NULL)
+    if (leader_local_agent(rq->with->leader, rq->now, name, agent) == NULL)
         return;
     snprintf(text, sizeof text,
              "agent %s serves it by its own configuration, which applies until the agent is started with "

@@ -104,7 +104,10 @@ int leader_revoke_key(struct leader *ld, uint64_t now, uint64_t wall,
 int leader_inspect(struct leader *ld, uint64_t now, const struct leader_inspection *q, leader_answer_cb answer,
                    void *arg, struct tx_error *e);
 
-/* The name of a live agent that serves the resource by its own configuration; NULL if there is none. */
-const char *leader_local_agent(struct leader *ld, uint64_t now, const char *resource);
+enum { LEADER_AGENT_TEXT_SIZE = NAME_LIMIT + sizeof " at " + ADDRESS_LIMIT };
+/* Writes "NAME at ADDRESS" for a live agent that serves the resource by its own configuration, or only the name
+ * if it does not listen. Returns `out`, or NULL if there is no such agent. */
+const char *leader_local_agent(struct leader *ld, uint64_t now, const char *resource,
+                               char out[LEADER_AGENT_TEXT_SIZE]);
 
 #endif

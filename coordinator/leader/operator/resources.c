@@ -1,4 +1,5 @@
 /* operator/resources: changes the registry of resources, accepts a server, and confirms a restore. */
+#include <stdio.h>
 #include <string.h>
 
 #include "coordinator/leader/core/pending.h"
@@ -93,6 +94,13 @@ static const struct txid *unfinished_in(const struct leader *ld, const char *res
 
 /* The registry */
 
+/* Adds the agent's address to its name, because a name such as "agent2" does not lead to a machine. */
+static const char *describe_agent(const struct known_agent *a, char out[LEADER_AGENT_TEXT_SIZE])
+{
+    snprintf(out, LEADER_AGENT_TEXT_SIZE, "%s%s%s", a->name, *a->address != '\0' ? " at " : "", a->address);
+    return out;
+}
+
 int leader_add_resource(struct leader *ld, uint64_t now, uint64_t wall,
                         const struct leader_declaration *declaration, leader_done_cb done, void *arg,
                         struct tx_error *e)
@@ -140,7 +148,7 @@ static int may_remove_resource(const struct leader *ld, const char *name, struct
 {
     const struct agent_resource *ar = blocking_agent(ld, name, false);
     const struct txid *id = unfinished_in(ld, name);
-    char text[TXID_TEXT_SIZE], obstacle[VIEW_OBSTACLE_SIZE];
+    char text[TXID_TEXT_SIZE], obstacle[VIEW_OBSTACLE_SIZE], agent[LEADER_AGENT_TEXT_SIZE];
 
     if (ledger_get_resource(ld->ledger, name) == NULL)
         return operator_refuse_unregistered(name, e);
@@ -153,7 +161,7 @@ static int may_remove_resource(const struct leader *ld, const char *name, struct
         return err_set(e, TX_EREFUSED,
                        "agent %s serves %s by its own configuration: delete --resource.%s from it, restart the "
                        "agent, then remove the resource",
-                       ar->agent->name, name, name);
+                       describe_agent(ar->agent, agent), name, name);
     if (id != NULL) {
         txid_format(id, text);
         if (view_obstacle(ld, name, "", obstacle))
@@ -267,11 +275,12 @@ int leader_confirm_restore(struct leader *ld, uint64_t now, uint64_t wall, leade
     return rc;
 }
 
-const char *leader_local_agent(struct leader *ld, uint64_t now, const char *resource)
+const char *leader_local_agent(struct leader *ld, uint64_t now, const char *resource,
+                               char out[LEADER_AGENT_TEXT_SIZE])
 {
     const struct agent_resource *ar;
 
     ld->now = now;
     ar = blocking_agent(ld, resource, false);
-    return ar == NULL ? NULL : ar->agent->name;
+    return ar == NULL ? NULL : describe_agent(ar->agent, out);
 }

@@ -216,6 +216,19 @@ TEST(test_remove_served_resource)
     kit_free(k);
 }
 
+TEST(test_a_refused_removal_names_the_agents_address)
+{
+    struct leader_kit *k = kit_new(NULL);
+    struct tx_error e;
+    char agent[LEADER_AGENT_TEXT_SIZE];
+
+    assert_int_equal(leader_remove_resource(k->d, k->now, KIT_WALL + k->now, "bank_a", on_ignored, NULL, &e),
+                     TX_EREFUSED);
+    assert_non_null(strstr(e.msg, "agent agent-a at tcp://127.0.0.1:7500 serves bank_a by its own"));
+    assert_string_equal(leader_local_agent(k->d, k->now, "bank_a", agent), "agent-a at tcp://127.0.0.1:7500");
+    kit_free(k);
+}
+
 /* Drains */
 
 static void drain(struct leader_kit *k)
