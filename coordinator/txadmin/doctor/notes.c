@@ -75,6 +75,7 @@ static unsigned count_with(const cJSON *items, const char *member, const char *v
     return n;
 }
 
+/* Does not advise setup --group, because after a restore that would create another group. */
 static void note_voters(cJSON *notes, const cJSON *nodes)
 {
     unsigned n = count_with(nodes, "role", "leader") + count_with(nodes, "role", "follower");
@@ -86,7 +87,9 @@ static void note_voters(cJSON *notes, const cJSON *nodes)
         n == 1
             ? "one node: the loss of its machine stops commits, and loses the decisions since the last backup"
             : "two nodes: the loss of either machine stops commits",
-        "run three nodes: txadmin setup --group, or \"Grow a group\" in operations/groups.md");
+        "run three nodes; see \"Grow a group\" in operations/groups.md. If you are restoring a group from "
+        "setup, "
+        "run txadmin setup --join FOLDER --replace on its other machines");
 }
 
 static bool has_one_agent(const cJSON *resource)
