@@ -28,25 +28,29 @@ static int check_coordinators(const char *text, struct tx_error *e)
     return rc == TX_OK ? rc : err_wrap(e, rc, "coordinators");
 }
 
-/* libpq skips a file that others may use, and then logs in without a password. */
+/* libpq skips a directory, or a file that others may use, and then logs in without a password. */
 static int check_passfile_mode(const struct resource_config *r, const struct pairs *settings,
                                struct tx_error *e)
 {
     const char *named = pairs_find(settings, "passfile"), *path = named != NULL ? named : getenv("PGPASSFILE");
+    const char *reason;
     struct stat st;
 
     if (path == NULL || pairs_find(settings, "password") != NULL ||
         pairs_find(settings, "password_file") != NULL)
         return TX_OK;
-    if (stat(path, &st) != 0 || !S_ISREG(st.st_mode) || (st.st_mode & (S_IRWXG | S_IRWXO)) == 0)
+    if (stat(path, &st) != 0)
+        return TX_OK;
+    if (S_ISDIR(st.st_mode))
+        reason = "it is a directory. Name the file with the password";
+    else if (S_ISREG(st.st_mode) && (st.st_mode & (S_IRWXG | S_IRWXO)) != 0)
+        reason = "others have access to it. Give it to the agent's user, and chmod 600 it";
+    else
         return TX_OK;
     if (named != NULL)
-        return err_set(e, TX_EREFUSED,
-                       "passfile: libpq ignores %s, because others have access to it. Give it to the agent's "
-                       "user, and chmod 600 it",
-                       path);
+        return err_set(e, TX_EREFUSED, "passfile: libpq ignores %s, because %s", path, reason);
     /* Only warn, because the variable may be meant for another program. */
-    fprintf(stderr, "txagentd: warning: resource %s: libpq ignores PGPASSFILE; chmod 600 it\n", r->name);
+    fprintf(stderr, "txagentd: warning: resource %s: libpq ignores PGPASSFILE, because %s\n", r->name, reason);
     return TX_OK;
 }
 

@@ -372,6 +372,19 @@ TEST(test_check_refuses_a_passfile_that_libpq_ignores)
     assert_check_prints("txagentd", WORLD_ARGS("--resource.a=postgresql passfile=/dev/null"), "resource.a");
 }
 
+TEST(test_check_refuses_a_directory_as_passfile)
+{
+    struct world_output o;
+
+    assert_failure(run_daemon("txagentd", true, WORLD_ARGS("--resource.a=postgresql passfile=/")), "txagentd",
+                   "passfile: libpq ignores /, because it is a directory");
+    setenv("PGPASSFILE", "/", 1);
+    o = run_daemon("txagentd", true, WORLD_ARGS("--resource.a=postgresql dbname=a"));
+    unsetenv("PGPASSFILE");
+    assert_says(o.error, "libpq ignores PGPASSFILE|directory|the settings are valid");
+    world_output_release(&o);
+}
+
 TEST(test_flag_wins_over_file)
 {
     char conf[2 * WORLD_PATH_SIZE], text[128], listen_at[64];
