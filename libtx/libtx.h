@@ -131,8 +131,9 @@ struct tx_client_options {
     /* After a connect timeout without an answer, calls that need a coordinator "wait", or "fail" at once.
      * Default: $ASSENT_OUTAGE, else wait. */
     const char *outage;
-    /* Declares that plain SELECTs write nothing in MariaDB or MySQL, not even through a view. 1 means on, and
-     * -1 off. Default: $ASSENT_READ_ONLY_SELECTS, else off. */
+    /* Declares that plain SELECTs write nothing in MariaDB or MySQL, not even through a view. Only the
+     * step-wise interface with TX_ANNOUNCES reads it; txn_enlist_mariadb() ignores it. 1 means on, and -1 off.
+     * Default: $ASSENT_READ_ONLY_SELECTS, else off. */
     int read_only_selects;
     int reserved_13; /* must be zero */
 #endif

@@ -70,6 +70,7 @@ class Option:
     range: list[int] | None = None
     filled_by: str | None = None
     manual: str | None = None
+    c_note: str = ""
     is_c_only: bool = False
 
     def __post_init__(self) -> None:
@@ -125,7 +126,8 @@ class Option:
 
     def describe_meaning(self, language: str) -> str:
         values = TYPES[self.type].c_values if language == "c" else ""
-        sentences = self.description.format(**WORDS[language]), values, self.describe_range(language)
+        note = self.c_note if language == "c" else ""
+        sentences = self.description.format(**WORDS[language]), note, values, self.describe_range(language)
         return " ".join(filter(None, sentences))
 
     def describe(self, language: str) -> str:
