@@ -394,6 +394,7 @@ make test-long        run the rest of the simulator and of the server tests
 make lint             run the static analyzers (also: lint-python, -node, -java)
 make site             build the manual and API references, in build/site; API=
 make generate         write generated code, samples and tables (also: manual)
+make page-picture     take the manual's picture of the status page
 make check-manual     check those, and the manual's links, names and commands
 make bench NAME=list  list the benchmarks; another NAME runs one
 make clean            remove build/ and node_modules/

@@ -39,10 +39,17 @@ const toned = (tone, text) => element('span', { class: tone }, text);
 const note = (...text) => element('p', { class: 'quiet' }, text);
 const code = (text) => text && element('code', {}, text);
 
+// Only a cell with a long word may break inside words. Otherwise a crowded table would break the short ones too.
+function cellView(heading, content) {
+  const cell = element('td', { 'data-label': heading }, content);
+  if (/[^ ]{12}/.test(cell.textContent)) cell.classList.add('breakable');
+  return cell;
+}
+
 // `columns` maps each heading to the function that makes a row's cell. Empty columns are left out.
 function table(caption, rows, columns) {
   const used = Object.entries(columns).filter(([, cell]) => rows.some((row) => cell(row) || cell(row) === 0));
-  const cells = (row) => used.map(([heading, cell]) => element('td', { 'data-label': heading }, cell(row)));
+  const cells = (row) => used.map(([heading, cell]) => cellView(heading, cell(row)));
   return rows.length > 0 && element('table', {},
     caption && element('caption', {}, caption),
     element('thead', {}, element('tr', {}, used.map(([heading]) => element('th', { scope: 'col' }, heading)))),
@@ -91,13 +98,15 @@ const figure = (n) => n.toLocaleString('en', { maximumSignificantDigits: 3 });
 const count = (n, one, many = `${one}s`) => `${n.toLocaleString('en')} ${n === 1 ? one : many}`;
 const unlessNone = (word) => word !== 'none' && word;
 
-function age(ms) {
+function spellAge(ms) {
   const s = Math.floor(ms / 1000);
   if (s < 60) return `${s} s`;
   if (s < 3600) return `${Math.floor(s / 60)} min ${s % 60} s`;
   if (s < 86400) return `${Math.floor(s / 3600)} h ${Math.floor(s / 60) % 60} min`;
   return `${Math.floor(s / 86400)} d ${Math.floor(s / 3600) % 24} h`;
 }
+
+const age = (ms) => spellAge(ms).replaceAll(' ', '\u00a0'); // stays on one line
 
 // Transactions
 

@@ -306,8 +306,15 @@ $(NODE_MODULES)/.package-lock.json: tests/e2e/page/package.json tests/e2e/page/p
 # Opens the page in a real browser. SCREENSHOTS=DIR also saves pictures there, after LOAD_SECONDS of transfers for the plots.
 test-page: deps
 	@tests/tools/install-deps page && $(MAKE) --no-print-directory -j$(JOBS) V=test run-page
-run-page lint-page: export NODE_PATH := $(CURDIR)/$(NODE_MODULES)
-run-page: $(PROGRAMS) $(B)/tests/e2e/page/scene $(NODE_MODULES)/.package-lock.json
+# Takes the picture for the manual and the README.
+page-picture: deps
+	@tests/tools/install-deps page && $(MAKE) --no-print-directory -j$(JOBS) V=test run-page-picture
+.PHONY: page-picture run-page-picture
+run-page run-page-picture lint-page: export NODE_PATH := $(CURDIR)/$(NODE_MODULES)
+run-page run-page-picture: $(PROGRAMS) $(B)/tests/e2e/page/scene $(NODE_MODULES)/.package-lock.json
+run-page-picture:
+	@tests/tools/in-temporary node tests/e2e/page/picture.js $(B)/tests/e2e/page/scene docs/operations/status-page.png
+run-page:
 	@tests/tools/in-temporary node tests/e2e/page/test_page.js $(B)/tests/e2e/page/scene
 lint-page: $(NODE_MODULES)/.package-lock.json
 	@$(NODE_MODULES)/.bin/eslint --max-warnings 0 --config tests/e2e/page/eslint.config.js coordinator/http docs/tools tests/e2e/page

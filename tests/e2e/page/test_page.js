@@ -1,31 +1,17 @@
 // test_page.js SCENE: the status page in headless Chromium, against the real group that scene.c runs.
-// The steps build on each other. CHROMIUM names the browser if it is not on the PATH.
+// The steps build on each other.
 const assert = require('node:assert/strict');
-const { execSync, spawn } = require('node:child_process');
-const { once } = require('node:events');
-const { createInterface } = require('node:readline');
 const { test } = require('node:test');
 const { setTimeout: sleep } = require('node:timers/promises');
 const axe = require('axe-core');
-const { chromium } = require('playwright-core');
+const { TOKEN, closeScene, launchBrowser, order } = require('./scene');
 
 const PATIENCE_MS = 60000;
-const TOKEN = '0123456789abcdef0123456789abcdef';
 const HOSTILE = '"></script><img src=x onerror=alert(1)>&amp;\'$(id)\\';
-const { CHROMIUM, SCREENSHOTS, LOAD_SECONDS = 0 } = process.env;
+const { SCREENSHOTS, LOAD_SECONDS = 0 } = process.env;
 
-const scene = spawn(process.argv[2], { stdio: ['pipe', 'pipe', 'inherit'] });
-const sceneExit = once(scene, 'exit');
-const answers = createInterface(scene.stdout)[Symbol.asyncIterator]();
 const complaints = [];
 let browser, page, ports, checkout;
-
-async function order(command) {
-  scene.stdin.write(`${command}\n`);
-  const { done, value } = await answers.next();
-  assert(!done, `the scene ended at: ${command}`);
-  return value;
-}
 
 async function until(holds) {
   for (const end = Date.now() + PATIENCE_MS; !await holds(); await sleep(200)) assert(Date.now() < end, `never true: ${holds}`);
@@ -38,11 +24,7 @@ const nextRefresh = () => page.waitForResponse('**/api/status');
 const focusedRow = () => page.evaluate(() => document.activeElement.closest('details')?.id);
 
 async function openBrowser() {
-  browser = await chromium.launch({
-    executablePath: CHROMIUM ?? execSync('command -v chromium').toString().trim(),
-    args: ['--disable-gpu', '--disable-quic', '--no-first-run', '--disable-background-networking',
-      '--disable-component-update', '--disable-sync', '--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1'],
-  });
+  browser = await launchBrowser();
   page = await browser.newPage({ permissions: ['clipboard-read'], httpCredentials: { username: 'any', password: TOKEN } });
   page.setDefaultTimeout(PATIENCE_MS);
   page.on('pageerror', (error) => complaints.push(error.stack));
@@ -74,6 +56,23 @@ const spoil = (change) => async (route) => {
     await route.fulfill({json});
 };
 
+// Runs in the page. Returns the words and ages in the tables of resources and nodes that take more than one line.
+function findBrokenWords() {
+  const broken = [];
+  for (const cell of document.querySelectorAll('#resources td, #group td')) {
+    const texts = document.createTreeWalker(cell, NodeFilter.SHOW_TEXT);
+    while (texts.nextNode()) {
+      for (const word of texts.currentNode.data.matchAll(/\d+\smin\s\d+\ss|\w+/g)) {
+        const range = new Range();
+        range.setStart(texts.currentNode, word.index);
+        range.setEnd(texts.currentNode, word.index + word[0].length);
+        if (new Set([...range.getClientRects()].map((box) => box.top)).size > 1) broken.push(word[0]);
+      }
+    }
+  }
+  return broken;
+}
+
 const steps = {
     async 'a healthy group, with plots from before the page was opened'() {
         const end = Date.now() + LOAD_SECONDS * 1000;
@@ -102,7 +101,7 @@ const steps = {
 
     async 'a dead agent leaves its resource up'() {
         await order('kill agent_c');
-        await see('#resources tr', /bank_bagent_csilent for \d+ s30%/);
+        await see('#resources tr', /bank_bagent_csilent for \d+\ss30%/);
         await see('#resources tr', 'bank_bagent_bserving1100%');
         await see('#resources tr', 'bank_bmariadbupagent_b');
         await see('#summary .warn', '1 agent is down or silent');
@@ -299,6 +298,22 @@ const steps = {
         await page.unrouteAll({behavior : 'wait'});
     },
 
+    async 'no word breaks, and no number leaves its unit'() {
+        const age = 127000;
+        await page.route('**/api/resources', spoil(({resources}) => {
+            for (const r of resources)
+                Object.assign(r, {in_doubt : 12, oldest_ms : age, recovery : {resolved : 100, found : 112}});
+            Object.assign(resources[1], {up : false, alive : false, heard_ms : age});
+        }));
+        await see('#resources tr', /postgresql.*oldest 2\smin\s7\ss/);
+        for (const width of [390, 720, 1100, 1280, 1400]) {
+            await page.setViewportSize({width, height : 800});
+            assert.deepEqual(await page.evaluate(findBrokenWords), [], `at ${width} px`);
+            assert(await page.evaluate(() => document.documentElement.scrollWidth) <= width);
+        }
+        await page.unrouteAll({behavior : 'wait'});
+    },
+
     async 'the routes offer no other verb, and require the token'() {
         for (const path
                  of ['backup', 'keys', `forget/${checkout}`, 'show/', `show/${checkout}","verb":"forget`]) {
@@ -344,6 +359,7 @@ const steps = {
 };
 
 test('the status page', async (t) => {
+  let exitCode;
   try {
     await openBrowser();
     ports = (await order(`open ${TOKEN}`)).split(' ');
@@ -354,9 +370,7 @@ test('the status page', async (t) => {
       if (!hasPassed) assert.fail(`the page shows:\n${await page.innerText('body')}`);
     }
   } finally {
-    scene.stdin.end();
-    await browser?.close();
-    await sceneExit;
+    [exitCode] = await Promise.all([closeScene(), browser?.close()]);
   }
-  assert.equal(scene.exitCode, 0);
+  assert.equal(exitCode, 0);
 });
