@@ -1,8 +1,10 @@
 /* test: the main() of all test programs. It gathers each suite's tests, and hands them to cmocka. */
 #include "tests/lib/test.h"
 
+#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/stat.h>
 
 #include "tests/lib/descriptors.h"
@@ -51,9 +53,23 @@ void test_set_hooks(const struct test_hooks *h)
     hooks = *h;
 }
 
+/* $ASSENT_LEAVE_OUT has words such as "test_dial:test_name". */
+static bool is_left_out(const struct test *test)
+{
+    const char *list = getenv("ASSENT_LEAVE_OUT");
+    char word[256];
+    size_t n = (size_t)snprintf(word, sizeof word, "%s:%s", program_invocation_short_name, test->name);
+
+    for (const char *at = list; at != NULL && (at = strstr(at, word)) != NULL; at++) {
+        if ((at == list || at[-1] == ' ') && strcspn(at, " ") == n)
+            return true;
+    }
+    return false;
+}
+
 void test_add(const struct test *test)
 {
-    if (test->only_if != NULL && !test->only_if())
+    if (is_left_out(test) || (test->only_if != NULL && !test->only_if()))
         return;
     if (suite.n_tests == SUITE_TEST_LIMIT)
         refuse("a suite has more tests than SUITE_TEST_LIMIT");

@@ -488,7 +488,7 @@ static pid_t start_child(const char *dir, const char *crash, int *acks)
     if (pid == 0) {
         if (crash != NULL)
             setenv("ASSENT_CRASH", crash, 1);
-        execl("/proc/self/exe", "test_replog", "--propose", dir, fd, (char *)NULL);
+        execl(program_invocation_name, program_invocation_name, "--propose", dir, fd, (char *)NULL);
         _exit(6);
     }
     close(fds[1]);
