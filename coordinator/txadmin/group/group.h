@@ -6,6 +6,7 @@
  *   join.c       --join: installs such a folder, and completes the group
  *   save.c       --save: writes a member's own folder
  *   replace.c    --replace: numbers the new node, and removes its predecessor
+ *   stale.c      compares a folder's databases with the group's
  *   install.c    writes the files of a machine that joins
  *   roster.c     gives each machine its number and keys
  *   clone.c      refuses a copy of a member's machine

@@ -1,6 +1,8 @@
 /* join: the steps of setup --join, in their order. */
 #include <poll.h>
+#include <pwd.h>
 #include <stdlib.h>
+#include <sys/stat.h>
 
 #include "coordinator/txadmin/form.h"
 #include "coordinator/txadmin/group/folder.h"
@@ -9,11 +11,10 @@
 #include "coordinator/txadmin/group/members.h"
 #include "coordinator/txadmin/group/replace.h"
 #include "coordinator/txadmin/group/restart.h"
+#include "coordinator/txadmin/group/stale.h"
 #include "coordinator/txadmin/output.h"
 #include "coordinator/txadmin/request.h"
 #include "libtx/shared/util/clock.h"
-
-#define CATCH_UP "run setup --group on another member, --join here with its folder, and then --save"
 
 enum { RESOURCE_TEST_MS = 15000, RETEST_PAUSE_MS = 1000 };
 
@@ -106,9 +107,12 @@ static enum exit_status start_agent(struct joining *j)
 {
     struct tx_error e;
 
-    if (setup_read_served(&j->setup, j->setup.resources, &e) != TX_OK ||
+    if (stale_drop_removed(&j->setup, j->content, &j->members, &e) != TX_OK ||
+        setup_read_served(&j->setup, j->setup.resources, &e) != TX_OK ||
         setup_read_resources(&j->setup, &e) != TX_OK)
         return setup_failed(&j->access.arguments, &e);
+    if (*j->setup.resources == '\0') /* an agent cannot start without a database; serves_all() reports it */
+        return EXIT_DONE;
     j->setup.keeps_agent = !restart_is_due(&j->setup, "txagentd");
     return setup_start_agent(&j->setup, &j->access.arguments);
 }
@@ -258,37 +262,42 @@ static bool serves_all(const struct joining *j)
     char names[sizeof j->setup.resources], own[SETUP_TEXT_SIZE] = "";
     struct arguments patient = j->access.arguments;
     struct tx_error ignored;
+    bool has_unknown = false;
     uint64_t failed = 0;
 
+    if (*j->setup.resources == '\0') {
+        complain(
+            "this machine has no database, so its agent has not started. To get the group's, " STALE_REMEDY);
+        return false;
+    }
     patient.json = false;
     patient.timeout_ms += RESOURCE_TEST_MS;
     setup_read_setting(&j->setup, "txagentd.conf", "name", own, &ignored);
     for (char *rest = strcpy(names, j->setup.resources); rest != NULL;) {
-        if (!test_resource(&patient, strsep(&rest, ","), own, &failed))
+        const char *name = strsep(&rest, ",");
+
+        if (stale_report_unknown(&j->setup, &j->members, name))
+            has_unknown = true;
+        else if (!test_resource(&patient, name, own, &failed))
             return false;
     }
-    return failed == 0;
+    if (failed > 0 && j->setup.options->replace)
+        complain("if the folder has an outdated password or address, " STALE_REMEDY);
+    return failed == 0 && !has_unknown;
 }
 
-/* Only warns, because the operator may have taken a database from this agent on purpose. */
-static void warn_of_newer_databases(const struct joining *j)
+/* A folder does not record the key's owner, and a blank machine may not have that user yet. */
+static void print_key_owner(const struct setup *s)
 {
-    const char *secret = json_text(json_member(j->content, "secrets"), folder_key_names[FOLDER_AGENT]),
-               *grant = "";
-    const cJSON *item;
+    const struct passwd *owner;
+    char path[PATH_MAX];
+    struct stat st;
 
-    cJSON_ArrayForEach(item, j->members.keys)
-    {
-        if (strstr(secret, json_text(item, "key")) != NULL)
-            grant = json_text(item, "resources");
-    }
-    cJSON_ArrayForEach(item, j->members.resources)
-    {
-        const char *name = json_text(item, "resource");
-
-        if (grant_has(grant, name) && !grant_has(j->setup.resources, name))
-            complain("this machine does not serve %s. If the folder is older than that, " CATCH_UP, name);
-    }
+    if (stat(setup_path(s, "app.key", path), &st) != 0 || (owner = getpwuid(st.st_uid)) == NULL)
+        return;
+    fprintf(s->progress, "app.key belongs to %s. If an application here runs as another user, give it back:\n",
+            owner->pw_name);
+    output_put_shell_line(s->progress, "  sudo chown USER ", path, "");
 }
 
 /* `status` is that of doctor. */
@@ -302,11 +311,9 @@ static enum exit_status report_successor(const struct joining *j, enum exit_stat
     fprintf(j->setup.progress,
             "\n%s is a voter again, as node %u. Keep its saved folder, but delete this copy.\n",
             j->machines.self->host, j->replacement.node_id);
-    warn_of_newer_databases(j);
-    if (serves_all(j))
-        return status;
-    complain("if the folder has an outdated password, " CATCH_UP);
-    return EXIT_FINDINGS;
+    print_key_owner(&j->setup);
+    stale_warn_of_missing(&j->setup, &j->members);
+    return serves_all(j) ? status : EXIT_FINDINGS;
 }
 
 static enum exit_status report(const struct joining *j)

@@ -204,7 +204,7 @@ int setup_read_resource(const struct setup *s, const char *resource, char out[SE
                         struct tx_error *e);
 /* Adds all databases in the agent's settings to s->resources, including those of earlier runs. */
 int setup_read_resources(struct setup *s, struct tx_error *e);
-/* Replaces or appends a daemon's setting. Keeps its comment, and all other lines. */
+/* Replaces or appends a daemon's setting, and keeps its comment and all other lines. NULL deletes its line. */
 int setup_write_setting(const struct setup *s, const char *name, const char *key, const char *value,
                         struct tx_error *e);
 int setup_write_settings(const struct setup *s, const struct setup_setting *settings, size_t n,

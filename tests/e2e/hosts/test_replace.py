@@ -1,5 +1,6 @@
 """txadmin setup --save and --join --replace."""
 import fcntl
+import getpass
 import itertools
 import json
 import os
@@ -273,6 +274,57 @@ def test_outdated_folders(three: list[Host], new_hosts: NewHosts) -> None:
     assert len(m1.voters()) == 3 and "m4" in m2.read("group.env") and "m3" not in m2.read("group.env")
     m1.setup("--group m1,m2,m4")
     assert "Replacing postgresql.pass" in m2.join(m1)
+
+
+def remove_database(hosts: list[Host], name: str) -> None:
+    for host in hosts:
+        host.run(f'sed -i "/^resource.{name} /d" "$node/txagentd.conf"')
+        host.setup("", None)  # restarts the agent; doctor misses one for the database
+    hosts[0].run(f"txadmin resource remove {name}")
+
+
+def databases(host: Host) -> list[str]:
+    return [r["resource"] for r in host.ask("resources")["resources"] if r["listed"]]
+
+
+def test_an_old_folder_brings_no_removed_database_back(three: list[Host], new_hosts: NewHosts) -> None:
+    m1, m2, m3 = three
+    form(*three)
+    folder = save(m3)
+    remove_database(three, "bank_b")
+    assert "leaving out bank_b" in m2.setup("--join join")
+    m3 = reinstall(m3, folder, new_hosts)
+    said = m3.setup(REPLACE)
+    assert "leaving out bank_b" in said and "outdated password" not in said
+    assert f"app.key belongs to {getpass.getuser()}" in said and "chown USER" in said
+    assert databases(m1) == ["bank_a"] and m1.agents("bank_a") == 3
+    assert "bank_b" not in m3.read("txagentd.conf")
+
+    # The folder has none of the group's databases.
+    m1.setup(f"{GROUP} --applications app --database 'bank_c postgresql host=db dbname=bank_b'")
+    m2.join(m1)
+    m3.join(m1)
+    remove_database([m1, m2, m3], "bank_a")
+    m3 = reinstall(m3, folder, new_hosts)
+    said = m3.setup(REPLACE, 3)
+    assert "is a voter again" in said and "does not serve bank_c" in said and "outdated password" not in said
+    m1.setup(GROUP)
+    m3.join(m1)
+    assert databases(m1) == ["bank_c"] and m1.agents("bank_c") == 3
+
+
+def test_a_removed_database_of_the_registry_is_named(three: list[Host], new_hosts: NewHosts) -> None:
+    m1, _, m3 = three
+    form(*three)
+    m1.run("txadmin resource add extra postgresql 'host=db dbname=bank_b user=assent_agent'")
+    m3.append("txagentd.conf", "serve = extra\n")
+    folder = save(m3)
+    m1.run("txadmin resource remove extra")
+    m3 = reinstall(m3, folder, new_hosts)
+    said = m3.setup(REPLACE, 3)
+    assert "the group has no database extra" in said and "outdated password" not in said
+    m3.run('sed -i /^serve/d "$node/txagentd.conf"')
+    m3.setup("")
 
 
 def test_a_plain_join_does_not_wait_for_a_retired_machine(three: list[Host], new_hosts: NewHosts) -> None:
