@@ -407,7 +407,7 @@ tests/README.md describes the longer checks:
   test-paused-owner test-debian-13 test-toolchain test-lost-machines check-api
   test-sick-databases test-many-databases test-store-crashes test-patroni
   test-arm64
-  asan asan-unit tsan memcheck mallocs fuzz coverage mutants
+  asan asan-unit tsan memcheck mallocs fuzz coverage mutants lint-ansible
   sim sim-nightly soak model model-full model-handshake proof systemd-score
 .ci/run --changed runs the checks before a commit, and --all those of a release.
 endef

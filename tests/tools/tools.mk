@@ -10,6 +10,11 @@ lint:
 run-lint:
 	@CPPFLAGS='$(CPPFLAGS) $(JNI_CFLAGS)' SINCE='$(SINCE)' tests/tools/lint/check $(LINTED)
 
+lint-ansible:
+	@tests/tools/install-deps lint-ansible
+	@ansible-lint --offline --strict --profile production examples/ansible </dev/null 2>&1
+.PHONY: lint-ansible
+
 # The tests of .ci/run and its table.
 test-gates:
 	@tests/tools/install-deps gates && tests/tools/install-deps test-gates

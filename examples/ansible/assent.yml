@@ -1,0 +1,77 @@
+# Makes a group of three or five machines match inventory.yml. See docs/operations/install.md.
+#
+# A failed step stops the changes on all machines, but not the playbook, so that the last play still saves the folders
+# and runs doctor. Differences are hidden, because the files hold secrets.
+
+- name: Compare the machines with the inventory
+  hosts: assent
+  become: true
+  diff: false
+  gather_facts: false
+  vars_files: vars.yml
+  tasks:
+    - name: Check the inventory
+      ansible.builtin.import_tasks: tasks/check_inventory.yml
+    - name: Reach the machine
+      ansible.builtin.ping:
+    - name: Read the machine
+      ansible.builtin.import_tasks: tasks/read_machine.yml
+    - name: Check the group
+      ansible.builtin.import_tasks: tasks/check_group.yml
+    - name: Bring the packages
+      ansible.builtin.import_tasks: tasks/bring_packages.yml
+    - name: Show what differs
+      ansible.builtin.debug:
+        msg: "{{ assent_plan }}"
+      changed_when: ansible_check_mode
+      when: assent_plan | length > 0
+
+# This comes first, because a whole group can then restart one machine at a time.
+- name: Replace blank machines
+  hosts: assent
+  serial: 1
+  become: true
+  diff: false
+  gather_facts: false
+  vars_files: vars.yml
+  tasks:
+    - name: Replace the machine
+      ansible.builtin.include_tasks: tasks/step.yml
+      vars:
+        assent_step: replace.yml
+      when: assent_may_change and assent_needs_replacing
+
+- name: Change one machine at a time
+  hosts: assent_inviters:assent # the inviter goes first
+  serial: 1
+  become: true
+  diff: false
+  gather_facts: false
+  vars_files: vars.yml
+  tasks:
+    - name: Change the machine
+      ansible.builtin.include_tasks: tasks/step.yml
+      vars:
+        assent_step: change.yml
+      when: assent_may_change
+
+- name: Save the folders, and examine the group
+  hosts: assent
+  become: true
+  diff: false
+  gather_facts: false
+  vars_files: vars.yml
+  tasks:
+    - name: Remove the absent databases from the group
+      ansible.builtin.include_tasks: tasks/step.yml
+      vars:
+        assent_step: unregister.yml
+      when: assent_may_change and assent_is_inviter and assent_to_unregister | length > 0
+    - name: Save the machine's folder
+      ansible.builtin.include_tasks: tasks/step.yml
+      vars:
+        assent_step: save.yml
+      when: not ansible_check_mode
+    - name: Examine the group
+      ansible.builtin.include_tasks: tasks/doctor.yml
+      when: assent_is_inviter

@@ -1,0 +1,45 @@
+# One group. Edit this file, and run: ansible-playbook assent.yml
+# Keep the secrets in Ansible Vault, as in: ansible-vault create group_vars/assent.yml
+assent:
+  # Three or five machines with Debian, systemd and sudo. They and the applications must reach each other by these names.
+  hosts:
+    m1:
+    m2:
+    m3:
+      # The system user of an application on this machine, who must own /etc/assent/app.key. Optional.
+      # assent_app_key_owner: shop
+
+  vars:
+    # A directory on your machine with the packages: assent-coordinator, assent-agent, assent-tools, and any others.
+    # For Debian 12, add the file from: apt-get download libraft0/bookworm-backports
+    assent_packages: ~/assent-packages
+
+    # The directory on your machine for this group's saved folders. They control the group and its databases, so keep
+    # them secret, and back them up.
+    assent_folders: ~/assent-folders
+
+    # The database users of your applications. The playbook grants them rights, and never revokes any.
+    assent_applications: [app]
+
+    assent_databases:
+      bank_a:
+        kind: postgresql # or mariadb, mysql, redis
+        settings: host=db1 dbname=bank # as for "txadmin setup --database", without a password
+        admin_password: "{{ vault_postgres_password }}" # for the login that prepares the database; optional
+      bank_b:
+        kind: mariadb
+        settings: host=db2 dbname=stock
+        admin: dba # optional; the default is postgres, root, or the default user of Redis
+        admin_password: "{{ vault_dba_password }}"
+        # The agent's password. Without it, setup creates one. Databases on one server need the same one.
+        # To change it, first change it on the server.
+        # password: "{{ vault_agent_password }}"
+      # Only this removes a database. The playbook leaves alone a database that is not listed here.
+      # old_bank:
+      #   state: absent
+
+    # Files on your machine that the settings name, such as sslrootcert=/etc/assent/ca.crt. Optional.
+    # assent_files: [~/certificates/ca.crt]
+
+    # With a token, both daemons serve their metrics, on the ports 7480 and 7580. Make it with: openssl rand -hex 32
+    # assent_metrics_token: "{{ vault_metrics_token }}"

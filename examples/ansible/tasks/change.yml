@@ -1,0 +1,49 @@
+# Makes one machine match the inventory. The next machine begins only when this one serves again.
+
+- name: Install the packages
+  ansible.builtin.include_tasks: install.yml
+  when: assent_needs_packages
+
+- name: Copy the files that the settings name
+  ansible.builtin.copy:
+    src: "{{ item | expanduser }}"
+    dest: /etc/assent/
+    owner: assent-agent
+    mode: "0600"
+  loop: "{{ assent_files | default([]) }}"
+
+- name: Write the agent's passwords
+  ansible.builtin.copy:
+    content: "{{ assent_databases[item].password | string }}"
+    dest: /etc/assent/db-{{ item }}.password
+    owner: assent-agent
+    mode: "0600"
+  loop: "{{ assent_changed_databases }}"
+  when: "'password' in assent_databases[item]"
+  no_log: true
+
+- name: Prepare the databases, and write the others' folders
+  ansible.builtin.include_tasks: invite.yml
+  when: assent_is_inviter
+
+- name: Follow the inviter
+  ansible.builtin.include_tasks: follow.yml
+  when: not assent_is_inviter and assent_needs_setup
+
+- name: Take the absent databases from the agent
+  ansible.builtin.include_tasks: remove.yml
+  when: assent_to_remove | length > 0
+
+- name: Set up the metrics
+  ansible.builtin.include_tasks: metrics.yml
+  when: "'metrics' in assent_differences"
+
+- name: Give the application its key
+  ansible.builtin.file:
+    path: /etc/assent/app.key
+    owner: "{{ assent_app_key_owner }}"
+  when: assent_app_key_owner is defined
+
+- name: Check the agent, and record the changes
+  ansible.builtin.include_tasks: confirm.yml
+  when: assent_plan | length > 0 or assent_setup is defined

@@ -1,0 +1,98 @@
+# Stops unless the group works, or does not exist yet. Chooses the inviter.
+
+- name: Find the saved folders
+  ansible.builtin.find:
+    paths: "{{ assent_folders | expanduser }}"
+    patterns: join.json
+    recurse: true
+    follow: true
+  delegate_to: localhost
+  become: false
+  run_once: true
+  register: assent_found
+  when: assent_folders | expanduser is directory
+
+- name: Sort the machines
+  ansible.builtin.set_fact:
+    assent_saved: >-
+      {{ assent_found.files | default([]) | map(attribute='path') | map('dirname') | map('basename') | list }}
+    assent_missing: "{{ assent_machines | reject('in', ansible_play_hosts) | list }}"
+    assent_members: >-
+      {{ ansible_play_hosts | map('extract', hostvars) | selectattr('assent_has_data')
+         | map(attribute='inventory_hostname') | list }}
+
+# A new group has no saved folders, and may have only its first member so far.
+- name: Stop if a majority is missing or blank
+  ansible.builtin.assert:
+    that: 2 * assent_members | length > assent_machines | length or assent_saved + assent_missing == []
+    fail_msg: >-
+      Only {{ assent_members | length }} of {{ assent_machines | length }} machines answer and have their data, so
+      nothing was changed. Start the others{{ ': ' if assent_missing }}{{ assent_missing | join(', ') }}.
+      {% if assent_saved %}If they are lost, restore a backup with the folders in {{ assent_folders }}: see "Replace a
+      machine" in the manual. A new group needs another directory in assent_folders.{% endif %}
+    quiet: true
+  run_once: true
+
+- name: Ask the leader
+  ansible.builtin.command: txadmin --json --timeout 30s {{ item }}
+  loop: [resources, node list]
+  when: assent_has_data
+  register: assent_answers
+  changed_when: false
+  failed_when: false
+  check_mode: false
+
+- name: Note whether the leader has answered
+  ansible.builtin.set_fact:
+    assent_has_leader: "{{ assent_answers.results | map(attribute='rc', default=1) | list == [0, 0] }}"
+
+- name: Stop if the group has no leader
+  ansible.builtin.assert:
+    that: assent_members == [] or assent_members | map('extract', hostvars, 'assent_has_leader') is any
+    fail_msg: >-
+      No leader answers on {{ assent_members | join(', ') }}, so nothing was changed. Start the coordinators, and run
+      "txadmin doctor" there. If a majority is lost, see "Replace a machine" in the manual.
+    quiet: true
+  run_once: true
+
+- name: Note the voters and the resources
+  ansible.builtin.set_fact:
+    assent_resources: "{{ (answers[0].stdout | from_json).resources if answers else [] }}"
+    assent_voters: >-
+      {{ (answers[1].stdout | from_json).nodes | rejectattr('role', '==', 'catching up') | map(attribute='node') | list
+         if answers else [] }}
+  vars:
+    answers: >-
+      {{ assent_members | map('extract', hostvars) | selectattr('assent_has_leader')
+         | map(attribute='assent_answers.results') | first | default([]) }}
+
+- name: Note whether the machine can invite the others
+  ansible.builtin.set_fact:
+    assent_can_invite: "{{ assent_has_leader and assent_node | int in assent_voters }}"
+
+# A member that has missed a run must not invite, because it would spread its old passwords.
+- name: Choose the inviter
+  ansible.builtin.set_fact:
+    assent_inviter: >-
+      {{ candidates[lags.index(lags | min)] if candidates else assent_machines[0] }}
+  vars:
+    candidates: >-
+      {{ assent_members | map('extract', hostvars) | selectattr('assent_can_invite')
+         | map(attribute='inventory_hostname') | list }}
+    lags: "{{ candidates | map('extract', hostvars, 'assent_differences') | map('length') | list }}"
+
+- name: Let the inviter go first
+  ansible.builtin.group_by:
+    key: assent_inviters
+  when: assent_is_inviter
+  changed_when: false
+
+# The agent of a missing machine would register the database again.
+- name: Stop if a removal would miss a machine
+  ansible.builtin.assert:
+    that: assent_to_unregister == [] or assent_missing == []
+    fail_msg: >-
+      Removing {{ assent_to_unregister | join(', ') }} needs all machines, so nothing was changed. First start or
+      replace {{ assent_missing | join(', ') }}.
+    quiet: true
+  run_once: true

@@ -1,0 +1,46 @@
+# Finds out whether the machine has a node's data, and where it differs from the inventory.
+
+- name: Read the settings and the record of the last run
+  ansible.builtin.slurp:
+    src: "{{ item }}"
+  loop: [/etc/assent/txcoordd.conf, /etc/assent/txagentd.conf, "{{ assent_record }}"]
+  register: assent_texts
+  failed_when: false # a blank machine has none of them
+  no_log: true
+
+- name: Compute the checksums of the passwords and tokens
+  ansible.builtin.find:
+    paths: /etc
+    depth: 2
+    recurse: true
+    patterns: [db-*.password, "*http.token"]
+    get_checksum: true
+  register: assent_secrets
+  no_log: true
+
+- name: Parse the settings
+  ansible.builtin.set_fact:
+    assent_coordinator_settings: "{{ dict(texts[0] | regex_findall(setting)) }}"
+    assent_agent_settings: "{{ dict(texts[1] | regex_findall(setting)) }}"
+    assent_recorded: "{{ texts[2].splitlines() }}"
+    assent_checksums: "{{ assent_secrets.files | items2dict(key_name='path', value_name='checksum') }}"
+  vars:
+    texts: "{{ assent_texts.results | map(attribute='content', default='') | map('b64decode') | list }}"
+    setting: '(?m)^[^#\w\n]*([-.\w]+)[ \t]*=[ \t]*(.*?)[ \t\r]*$'
+  no_log: true
+
+- name: Look for the node's data
+  ansible.builtin.stat:
+    path: "{{ assent_coordinator_settings.data_dir | default('/var/lib/assent') | regex_search(path) | trim }}/meta"
+    get_checksum: false
+  vars:
+    path: '/[^"#]*'
+  register: assent_meta
+
+- name: Compare the machine with the inventory
+  ansible.builtin.set_fact:
+    assent_has_data: "{{ assent_meta.stat.exists }}"
+    assent_node: "{{ assent_coordinator_settings.node_id | default('1') | regex_search('[0-9]+') }}"
+    assent_differences: >-
+      {{ lookup('template', 'record.j2').splitlines() | reject('in', assent_recorded if assent_meta.stat.exists else [])
+         | map('split') | map('first') | list }}

@@ -1,0 +1,25 @@
+- name: Install the packages
+  ansible.builtin.include_tasks: install.yml
+  when: assent_needs_packages
+
+- name: Take the place of the lost machine
+  ansible.builtin.include_tasks: join.yml
+  vars:
+    assent_folder_text: "{{ lookup('file', assent_saved_folder ~ '/join.json') | string }}"
+    assent_join_options: [--replace]
+
+# If the folder is older than the inventory, this record differs from it, and the next play catches up.
+- name: Restore the record of the last run
+  ansible.builtin.copy:
+    content: "{{ lookup('file', assent_saved_folder ~ '/record', errors='ignore') or '' }}\n"
+    dest: "{{ assent_record }}"
+    mode: "0600"
+  no_log: true
+
+- name: Read the machine again
+  ansible.builtin.import_tasks: read_machine.yml
+
+- name: Note that the machine is a member
+  ansible.builtin.set_fact:
+    assent_needs_packages: false
+    assent_voters: "{{ assent_voters + [assent_node | int] }}"

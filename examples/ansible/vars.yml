@@ -1,0 +1,52 @@
+# Values that the playbook derives. Your own belong into the inventory.
+
+# Sends each task through the connection, so that no secret passes through a module's temporary file.
+ansible_pipelining: true
+
+assent_machines: "{{ groups['assent'] }}"
+assent_absent: >-
+  {{ assent_databases | dict2items | selectattr('value.state', 'defined') | selectattr('value.state', '==', 'absent')
+     | map(attribute='key') | list }}
+assent_present: "{{ assent_databases | reject('in', assent_absent) | list }}"
+
+# The machine's folder on your side, and on the machine itself
+assent_saved_folder: "{{ assent_folders | expanduser }}/{{ inventory_hostname }}"
+assent_own_folder: /etc/assent/join/{{ inventory_hostname }}
+# Hashes of what the last complete run has applied. The dot hides the file from setup, which restarts an agent after a
+# change of any other file.
+assent_record: /etc/assent/.ansible-record
+
+# The member that runs "setup --group", and writes the others' folders
+assent_is_inviter: "{{ inventory_hostname == assent_inviter }}"
+assent_needs_replacing: >-
+  {{ inventory_hostname in assent_saved and not (assent_has_data and assent_node | int in assent_voters) }}
+assent_needs_setup: "{{ assent_differences | reject('==', 'metrics') | list | length > 0 }}"
+assent_changed_databases: >-
+  {{ assent_differences | select('match', 'resource[.]') | map('regex_replace', '^resource[.]', '') | list }}
+assent_to_unregister: >-
+  {{ assent_resources | selectattr('listed') | map(attribute='resource') | select('in', assent_absent) | list }}
+assent_served: "{{ assent_agent_settings.serve | default('') | regex_replace('#.*', '') | regex_findall('[-._A-Za-z0-9]+') }}"
+# The absent databases that the group or this machine's agent still has
+assent_to_remove: >-
+  {{ (assent_to_unregister + assent_served
+      + assent_agent_settings | select('match', 'resource[.]') | map('regex_replace', '^resource[.]', '') | list)
+     | select('in', assent_absent) | unique | list }}
+assent_plan: >-
+  {{ (['packages'] if assent_needs_packages else [])
+     + (['replace this machine'] if assent_needs_replacing else assent_differences)
+     + assent_to_remove | map('regex_replace', '^', 'remove ') | list }}
+
+assent_failures: >-
+  {{ assent_machines | map('extract', hostvars) | selectattr('assent_failure', 'defined')
+     | map(attribute='assent_failure') | list }}
+assent_may_change: "{{ not ansible_check_mode and assent_failures | length == 0 }}"
+
+assent_daemons:
+  - { name: txcoordd, user: assent, http_port: 7480, token_file: /etc/assent/http.token }
+  - { name: txagentd, user: assent-agent, http_port: 7580, token_file: /etc/assent/agent-http.token }
+# For each kind of database: the programs of which setup needs one, and a package that has it
+assent_clients:
+  postgresql: { programs: psql, package: postgresql-client }
+  mariadb: { programs: mariadb mysql, package: mariadb-client-core }
+  mysql: { programs: mariadb mysql, package: mariadb-client-core }
+  redis: { programs: redis-cli valkey-cli, package: redis-tools }
