@@ -1,15 +1,18 @@
 # The suites with real servers that `make test` leaves out, because they need more software. Included by tests/tests.mk.
 
+# $(call tests_in,FOLDER[,EXCEPT]) names the programs in a folder of tests/e2e, so that a new one needs no entry here.
+tests_in = $(filter-out $(2),$(patsubst tests/e2e/$(1)/test_%.c,%,$(wildcard tests/e2e/$(1)/test_*.c)))
+
 # Other versions of PostgreSQL
 
 # Runs the tests that depend on PostgreSQL's version against other versions. By default they cover direct
 # branches, the agent's driver and its cache, the set-up without a superuser, and lost answers. TESTS=all runs every program
-# in which the version may matter.
+# in tests/e2e/postgresql, and the others in which the version may matter.
 POSTGRESQL ?= 13 16 17 18
 TESTS ?= commit one_phase_direct rm_pg managed hidden_wal statement_cache access
-TESTS_all := deadlock standby point_in_time one_phase parallel_commit connection_reuse search_path commit statements exec_all \
-             resource refusals crash outages recovery roles tls pg_branches pg_facts pg_txn_state pg_synchronous managed bench \
-             heuristic rm_pg_parallel_commit rm_pg one_phase_direct statement_cache access hidden_wal marker
+TESTS_all := $(call tests_in,postgresql) deadlock standby point_in_time one_phase one_phase_direct parallel_commit \
+             connection_reuse search_path commit statements exec_all resource refusals crash outages recovery roles tls bench \
+             heuristic access marker
 VERSIONED := $(patsubst %,$(B)/tests/e2e/test_%,$(if $(filter all,$(TESTS)),$(TESTS_all),$(TESTS)))
 test-postgresql: deps
 	@$(MAKE) --no-print-directory -j$(JOBS) V=test all $(VERSIONED:$(B)/%=build/test/%)
@@ -26,19 +29,16 @@ test-managed:
 
 # MySQL
 
-# Runs tests with MySQL in MariaDB's place: every program in tests/e2e/mysql, and those below. NAME:PATTERN runs only the
-# matching cases. The server comes from conda-forge, and is installed in MYSQL_PREFIX once.
+# Runs tests with MySQL in MariaDB's place: every program in tests/e2e/mysql and tests/e2e/mariadb, and those below.
+# NAME:PATTERN runs only the matching cases. The server comes from conda-forge, and is installed in MYSQL_PREFIX once.
 MYSQL ?= 8.4
 MYSQL_PREFIX ?= build/mysql-$(MYSQL)
-MYSQL_TESTS := $(patsubst tests/e2e/mysql/test_%.c,%,$(wildcard tests/e2e/mysql/test_*.c))
-MYSQL_TESTS += sql_scripts setup removal:*mysql dev:*each* settings:test_urls* tls:test_m*
-MYSQL_TESTS += mariadb_direct mariadb_direct_ended mariadb_direct_lost mariadb_direct_binlog mariadb_steps mariadb_raises mariadb_guess
-MYSQL_TESTS += mariadb_shortcuts mariadb_selects keepalive_notes agent_idle old_receipts sick_direct shared_server
-MYSQL_TESTS += point_in_time tx_snapshot deadlock:test_through_* lock_waits:*_stale_tables* alarms:test_frozen_*
-MYSQL_TESTS += drivers:*_mariadb.* remote_requests watched_writes call_waits run run_reconnect metadata_locks leftovers:*_xa_*
-MYSQL_TESTS += rm_mariadb rm_mariadb_recovery mariadb agent_jobs:*mariadb* mariadb_agent_binlog:test_one_phase*
-MYSQL_TESTS += old_image:*mariadb* old_image:*locked* witness_table:*opt_in lost_cancel:*mariadb*
-MYSQL_TESTS += aged_server global_settings soak access right_server calls commit_order outage_cause:test_s*ver*
+MYSQL_TESTS := $(call tests_in,mysql) $(call tests_in,mariadb,mariadb_agent_binlog) mariadb_agent_binlog:test_one_phase*
+MYSQL_TESTS += setup removal:*mysql dev:*each* settings:test_urls* tls:test_m* keepalive_notes agent_idle old_receipts
+MYSQL_TESTS += sick_direct point_in_time tx_snapshot deadlock:test_through_* lock_waits:*_stale_tables* alarms:test_frozen_*
+MYSQL_TESTS += drivers:*_mariadb.* remote_requests watched_writes call_waits run run_reconnect leftovers:*_xa_*
+MYSQL_TESTS += agent_jobs:*mariadb* old_image:*mariadb* old_image:*locked* witness_table:*opt_in lost_cancel:*mariadb*
+MYSQL_TESTS += soak access right_server calls commit_order outage_cause:test_s*ver*
 # The newest mysqlclient has Oracle's library, and runs the shared scenarios.
 MYSQL_PYTEST_ARGS := -m 'not debian_only' \
   -k '(mysql or maria or bank_m or django_requests or django_join) and not (test_scenario and not mysqlclient or without_an_answer)'
@@ -60,7 +60,7 @@ test-mysql: build-mysql
 # VALKEY_PREFIX once.
 VALKEY ?= 9
 VALKEY_PREFIX ?= build/valkey-$(VALKEY)
-VALKEY_PROGRAMS := $(patsubst tests/e2e/redis/%.c,build/test/tests/e2e/%,$(wildcard tests/e2e/redis/test_*.c))
+VALKEY_PROGRAMS := $(addprefix build/test/tests/e2e/test_,$(call tests_in,redis))
 build-valkey: deps
 	@tests/tools/install-deps valkey $(VALKEY) $(abspath $(VALKEY_PREFIX))
 	@$(MAKE) --no-print-directory -j$(JOBS) V=test all $(VALKEY_PROGRAMS)

@@ -100,7 +100,8 @@ TEST(test_ordered_commit_needs_no_session)
         assert_true(round < ROUNDS);
 }
 
-TEST(test_rollback_frees_the_row_first)
+/* MySQL detaches a prepared branch, so there the agent can free the row while the client waits. */
+TEST(test_rollback_frees_the_row_first_only_mariadb)
 {
     assert_true(needs_pool(ABORTS));
 }

@@ -29,7 +29,8 @@ static long long count_sequences(struct world_server *s)
     return world_sql_number(s, "SELECT count(*) FROM pg_sequences WHERE schemaname = 'assent'");
 }
 
-/* Loads the application's data into a database that has only its tables. */
+/* Loads the application's data into a database that has only its tables. pg_dump must be as new as the server.
+ */
 static void assert_dump_loads(struct world_server *s, const char *options)
 {
     char conninfo[WORLD_PATH_SIZE];
@@ -38,6 +39,7 @@ static void assert_dump_loads(struct world_server *s, const char *options)
     world_sql(s, "CREATE DATABASE staging OWNER app");
     o = world_run(kit.world,
                   WORLD_ARGS("/bin/sh", "-c",
+                             "PATH=${ASSENT_POSTGRESQL:+$ASSENT_POSTGRESQL:}$PATH; "
                              "{ pg_dump -s --no-acl --exclude-schema=assent "
                              "\"$0\"; pg_dump --data-only $1 \"$0\"; } | psql -X -v ON_ERROR_STOP=on \"$0 "
                              "dbname=staging\"",
