@@ -20,6 +20,8 @@
       ansible.builtin.import_tasks: tasks/check_group.yml
     - name: Bring the packages
       ansible.builtin.import_tasks: tasks/bring_packages.yml
+    - name: Check the changes
+      ansible.builtin.import_tasks: tasks/check_changes.yml
     - name: Show what differs
       ansible.builtin.debug:
         msg: "{{ assent_plan }}"

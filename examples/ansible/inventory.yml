@@ -37,6 +37,7 @@ assent:
       # Only this removes a database. The playbook leaves alone a database that is not listed here.
       # old_bank:
       #   state: absent
+      #   drain: false # only if it is gone for good
 
     # Files on your machine that the settings name, such as sslrootcert=/etc/assent/ca.crt. Optional.
     # assent_files: [~/certificates/ca.crt]

@@ -1,4 +1,4 @@
-# Values that the playbook derives. Your own belong into the inventory.
+# Values that the playbook derives. Your own belong in the inventory.
 
 # Sends each task through the connection, so that no secret passes through a module's temporary file.
 ansible_pipelining: true
@@ -18,13 +18,18 @@ assent_record: /etc/assent/.ansible-record
 
 # The member that runs "setup --group", and writes the others' folders
 assent_is_inviter: "{{ inventory_hostname == assent_inviter }}"
-assent_needs_replacing: >-
-  {{ inventory_hostname in assent_saved and not (assent_has_data and assent_node | int in assent_voters) }}
+assent_voting: >-
+  {{ assent_members | map('extract', hostvars) | selectattr('assent_is_voter') | map(attribute='inventory_hostname')
+     | list }}
+assent_needs_replacing: "{{ inventory_hostname in assent_saved and not assent_is_voter }}"
 assent_needs_setup: "{{ assent_differences | reject('==', 'metrics') | list | length > 0 }}"
 assent_changed_databases: >-
   {{ assent_differences | select('match', 'resource[.]') | map('regex_replace', '^resource[.]', '') | list }}
 assent_to_unregister: >-
   {{ assent_resources | selectattr('listed') | map(attribute='resource') | select('in', assent_absent) | list }}
+assent_to_drain: >-
+  {{ assent_to_unregister | reject('in', assent_databases | dict2items | selectattr('value.drain', 'defined')
+                                         | rejectattr('value.drain') | map(attribute='key') | list) | list }}
 assent_served: "{{ assent_agent_settings.serve | default('') | regex_replace('#.*', '') | regex_findall('[-._A-Za-z0-9]+') }}"
 # The absent databases that the group or this machine's agent still has
 assent_to_remove: >-

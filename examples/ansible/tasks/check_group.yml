@@ -66,9 +66,24 @@
       {{ assent_members | map('extract', hostvars) | selectattr('assent_has_leader')
          | map(attribute='assent_answers.results') | first | default([]) }}
 
-- name: Note whether the machine can invite the others
+- name: Note whether the machine has a vote
   ansible.builtin.set_fact:
-    assent_can_invite: "{{ assent_has_leader and assent_node | int in assent_voters }}"
+    assent_is_voter: "{{ assent_has_data and assent_node | int in assent_voters }}"
+
+# Each other voter must belong to a missing machine, or to one that its saved folder will replace.
+- name: Stop if the inventory lacks a voter
+  ansible.builtin.assert:
+    that: strangers | length <= excused | length
+    fail_msg: >-
+      The group's nodes {{ strangers | join(', ') }} run on none of the inventory's machines, and no saved folder can
+      replace them. Nothing was changed. List their machines, or remove them as in "Use new keys" of the manual's page
+      "Replace a machine".
+    quiet: true
+  vars:
+    excused: "{{ assent_machines | reject('in', assent_voting) | select('in', assent_missing + assent_saved) | list }}"
+    known: "{{ assent_voting | map('extract', hostvars, 'assent_node') | map('int') | list }}"
+    strangers: "{{ assent_voters | reject('in', known) | list }}"
+  run_once: true
 
 # A member that has missed a run must not invite, because it would spread its old passwords.
 - name: Choose the inviter
@@ -77,7 +92,7 @@
       {{ candidates[lags.index(lags | min)] if candidates else assent_machines[0] }}
   vars:
     candidates: >-
-      {{ assent_members | map('extract', hostvars) | selectattr('assent_can_invite')
+      {{ assent_voting | map('extract', hostvars) | selectattr('assent_has_leader')
          | map(attribute='inventory_hostname') | list }}
     lags: "{{ candidates | map('extract', hostvars, 'assent_differences') | map('length') | list }}"
 
@@ -86,13 +101,3 @@
     key: assent_inviters
   when: assent_is_inviter
   changed_when: false
-
-# The agent of a missing machine would register the database again.
-- name: Stop if a removal would miss a machine
-  ansible.builtin.assert:
-    that: assent_to_unregister == [] or assent_missing == []
-    fail_msg: >-
-      Removing {{ assent_to_unregister | join(', ') }} needs all machines, so nothing was changed. First start or
-      replace {{ assent_missing | join(', ') }}.
-    quiet: true
-  run_once: true

@@ -1,5 +1,13 @@
-# A failure of a task with run_once stops all machines.
+# Ansible would take a setting with a mistyped variable for a missing one.
+- name: Check that the settings have values
+  ansible.builtin.assert:
+    that: lookup('vars', item, default='') != ''
+    fail_msg: "{{ item }} is empty, or names an undefined variable. Check its spelling, and your vault."
+    quiet: true
+  loop: "{{ query('varnames', '^assent_(databases|applications|files|metrics_token|app_key_owner)$') }}"
+  any_errors_fatal: true
 
+# A failure of a task with run_once stops all machines.
 - name: Check the machines and the directories
   ansible.builtin.assert:
     that:
@@ -19,7 +27,8 @@
     that:
       - item is string and item is match('[-._A-Za-z0-9]+$')
       - database is mapping
-      - database | reject('in', ['kind', 'settings', 'password', 'admin', 'admin_password', 'state']) | list == []
+      - database | reject('in', ['kind', 'settings', 'password', 'admin', 'admin_password', 'state', 'drain']) | list == []
+      - database.drain | default(true) is boolean
       - database.state | default('present') in ['present', 'absent']
       - item in assent_absent or database.kind | default('') in assent_clients
       - item in assent_absent or database.settings | default(none) is string

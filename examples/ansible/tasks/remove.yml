@@ -3,7 +3,7 @@
 - name: Drain the databases
   ansible.builtin.command:
     argv: [txadmin, resource, drain, "{{ item }}"]
-  loop: "{{ assent_to_unregister }}"
+  loop: "{{ assent_to_drain }}"
   when: assent_is_inviter
   changed_when: true
 

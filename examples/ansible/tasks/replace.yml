@@ -8,6 +8,10 @@
     assent_folder_text: "{{ lookup('file', assent_saved_folder ~ '/join.json') | string }}"
     assent_join_options: [--replace]
 
+- name: Show what setup has said
+  ansible.builtin.debug:
+    msg: "{{ assent_setup.stdout_lines }}"
+
 # If the folder is older than the inventory, this record differs from it, and the next play catches up.
 - name: Restore the record of the last run
   ansible.builtin.copy:
@@ -22,4 +26,4 @@
 - name: Note that the machine is a member
   ansible.builtin.set_fact:
     assent_needs_packages: false
-    assent_voters: "{{ assent_voters + [assent_node | int] }}"
+    assent_is_voter: true

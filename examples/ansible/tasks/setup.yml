@@ -35,4 +35,4 @@
       no_log: true
     - name: Report the failure of txadmin setup
       ansible.builtin.fail:
-        msg: "{{ assent_setup.stdout | default('The connection to the machine has failed.') }}"
+        msg: "{{ assent_setup.stdout | default('Ansible could not run the command.') }}"

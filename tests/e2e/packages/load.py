@@ -1,7 +1,7 @@
 #!/usr/bin/python3
-"""Moves money from PostgreSQL to MariaDB with one client, until the file `stop` exists. Prints a line for each commit.
+"""Moves money from PostgreSQL to MariaDB with one client, until the file `stop` exists.
 
-Any error that outlasts the client's own retries ends it.
+It prints a line for each commit. Any error that outlasts the client's own retries ends it.
 """
 import os
 import time
