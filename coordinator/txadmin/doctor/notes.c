@@ -88,8 +88,7 @@ static void note_voters(cJSON *notes, const cJSON *nodes)
             ? "one node: the loss of its machine stops commits, and loses the decisions since the last backup"
             : "two nodes: the loss of either machine stops commits",
         "run three nodes; see \"Grow a group\" in operations/groups.md. If you are restoring a group from "
-        "setup, "
-        "run txadmin setup --join FOLDER --replace on its other machines");
+        "setup, run txadmin setup --join FOLDER --replace on its other machines");
 }
 
 static bool has_one_agent(const cJSON *resource)
