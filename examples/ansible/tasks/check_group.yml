@@ -21,16 +21,21 @@
       {{ ansible_play_hosts | map('extract', hostvars) | selectattr('assent_has_data')
          | map(attribute='inventory_hostname') | list }}
 
-# A new group has no saved folders, and may have only its first member so far.
+# A blank machine without a saved folder is new, and does not count. Neither does a new group, which has no folders.
 - name: Stop if a majority is missing or blank
   ansible.builtin.assert:
-    that: 2 * assent_members | length > assent_machines | length or assent_saved + assent_missing == []
+    that: 2 * assent_members | length > expected | length or assent_saved + assent_missing == []
     fail_msg: >-
-      Only {{ assent_members | length }} of {{ assent_machines | length }} machines answer and have their data, so
-      nothing was changed. Start the others{{ ': ' if assent_missing }}{{ assent_missing | join(', ') }}.
+      Only {{ assent_members | length }} of {{ expected | length }} machines answer and have their data, so nothing was
+      changed. {{ 'Leave out --limit, or start' if ansible_limit is defined else 'Start' }} the others:
+      {{ expected | reject('in', assent_members) | join(', ') }}.
       {% if assent_saved %}If they are lost, restore a backup with the folders in {{ assent_folders }}: see "Replace a
       machine" in the manual. A new group needs another directory in assent_folders.{% endif %}
     quiet: true
+  vars:
+    expected: >-
+      {{ (assent_members + assent_missing + assent_saved | select('in', assent_machines) | list) | unique | list
+         or assent_saved }}
   run_once: true
 
 - name: Ask the leader

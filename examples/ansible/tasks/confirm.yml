@@ -33,8 +33,7 @@
       ansible.builtin.fail:
         msg: >-
           The agent on {{ inventory_hostname }} does not serve {{ unserved | join(', ') }}, so the remaining machines
-          stay as they are. Correct the inventory or the server, and run the playbook again. A new password must be set
-          on the server first. The agent reports:
+          stay as they are. A new password must be set on the server first. The agent reports:
           {{ own_entries | map(attribute='1.error') | select | unique | join('; ') or assent_now.stderr }}
 
 - name: Read the machine again

@@ -8,14 +8,21 @@
 
 - name: Show doctor's findings
   ansible.builtin.debug:
-    msg: "{{ assent_doctor.stdout_lines + assent_doctor.stderr_lines }}"
+    msg: "{{ assent_doctor.stdout }}\n{{ assent_doctor.stderr }}"
   when: assent_has_data
 
 - name: Report the result
   ansible.builtin.fail:
-    msg: >-
-      {% if assent_failures %}These steps have failed: {{ assent_failures | join('; ') }}.
-      {% elif assent_missing %}This run has not reached {{ assent_missing | join(', ') }}.
-      {% else %}Doctor has found errors.
-      {% endif %}Correct the cause above, and run the playbook again.
+    msg: |-
+      {% for failure in assent_failures %}
+      {{ failure }}
+      {% endfor %}
+      {% if assent_missing %}
+      This run has not reached {{ assent_missing | join(', ') }}.
+      {% endif %}
+      {% if assent_failures or assent_missing %}
+      Correct the cause, and run the playbook again.
+      {% else %}
+      No step has failed, but doctor has found the errors above.
+      {% endif %}
   when: assent_failures + assent_missing != [] or assent_doctor.rc | default(0) != 0

@@ -8,9 +8,10 @@
     assent_folder_text: "{{ lookup('file', assent_saved_folder ~ '/join.json') | string }}"
     assent_join_options: [--replace]
 
-- name: Show what setup has said
+- name: Tell the operator about the application's key
   ansible.builtin.debug:
-    msg: "{{ assent_setup.stdout_lines }}"
+    msg: If an application runs on {{ inventory_hostname }}, set assent_app_key_owner to let it read app.key again.
+  when: assent_app_key_owner is not defined
 
 # If the folder is older than the inventory, this record differs from it, and the next play catches up.
 - name: Restore the record of the last run

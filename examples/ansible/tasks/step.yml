@@ -7,4 +7,8 @@
   rescue:
     - name: Note the failure
       ansible.builtin.set_fact:
-        assent_failure: "{{ assent_failure | default(inventory_hostname ~ ': ' ~ ansible_failed_task.name) }}"
+        assent_failure: "{{ assent_failure | default(inventory_hostname ~ ': ' ~ cause) }}"
+      vars: # the result of any other task could have a secret
+        cause: >-
+          {{ ansible_failed_result.msg if ansible_failed_task.action == 'ansible.builtin.fail'
+             else 'The task "' ~ ansible_failed_task.name ~ '" has failed; see above.' }}
