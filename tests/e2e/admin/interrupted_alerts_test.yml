@@ -34,6 +34,25 @@ tests:
           - {labels: '{alertname="AssentAgentNameClash",job="assent"}', value: 1}
           - {labels: '{alertname="AssentResourceRefused",job="assent"}', value: 1}
 
+  - name: a scrape every two minutes restarts no wait
+    interval: 2m
+    input_series:
+      - {series: 'assent_ready{job="assent",instance="a"}', values: 1x10}
+      - {series: 'assent_ready{job="assent",instance="b"}', values: 0x10}
+      - {series: 'assent_agent_ready{job="assent"}', values: 0x10}
+      - {series: 'assent_restore_unconfirmed{job="assent",instance="a"}', values: 1x10}
+      - {series: 'assent_agent_name_clash{job="assent"}', values: 1x10}
+      - {series: 'assent_refused_resources{job="assent"}', values: 1x10}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 16m
+        exp_samples:
+          - {labels: '{alertname="AssentNodeNotReady",job="assent"}', value: 1}
+          - {labels: '{alertname="AssentAgentNotReady",job="assent"}', value: 1}
+          - {labels: '{alertname="AssentRestoreUnconfirmed",job="assent"}', value: 1}
+          - {labels: '{alertname="AssentAgentNameClash",job="assent"}', value: 1}
+          - {labels: '{alertname="AssentResourceRefused",job="assent"}', value: 1}
+
   - name: a long time without a leader does not prolong a short fault
     interval: 30s
     input_series:

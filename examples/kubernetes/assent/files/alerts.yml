@@ -4,7 +4,8 @@ groups:
   - name: assent
     rules:
       # An election interrupts the leader's metrics, which would restart an alert's wait. So alerts that wait for two
-      # minutes or more keep their state while this series exists, or look back a minute.
+      # minutes or more keep their state while this series exists, or look back a minute. They also read the present
+      # value, because that minute can be empty if scrapes are rare.
       - record: assent:electing
         expr: count by (job) (max_over_time(assent_voters[1m])) unless on (job) assent_voters
 
@@ -204,7 +205,7 @@ groups:
             Check its disk, its kernel's log and its connection to the leader. Replace it if that fails.
 
       - alert: AssentNodeNotReady
-        expr: assent_ready == 0 and on (job) max_over_time(assent_ready[1m]) == 1
+        expr: assent_ready == 0 and on (job) (max_over_time(assent_ready[1m]) or assent_ready) == 1
         for: 15m
         labels:
           severity: warning
@@ -226,7 +227,7 @@ groups:
             It survives no more failures than with one node less. Add the missing node with "txadmin node add".
 
       - alert: AssentAgentNotReady
-        expr: assent_agent_ready == 0 and on (job) max_over_time(assent_ready[1m]) == 1
+        expr: assent_agent_ready == 0 and on (job) (max_over_time(assent_ready[1m]) or assent_ready) == 1
         for: 5m
         labels:
           severity: warning
@@ -236,7 +237,7 @@ groups:
             Look for event=coordinator in its log. Check its key, and that it reaches every coordinator.
 
       - alert: AssentAgentNameClash
-        expr: max by (job) (max_over_time(assent_agent_name_clash[1m])) == 1
+        expr: max by (job) (max_over_time(assent_agent_name_clash[1m]) or assent_agent_name_clash) == 1
         for: 5m
         labels:
           severity: warning
@@ -246,7 +247,7 @@ groups:
             "txadmin doctor" shows the name. Give each agent its own, and restart them.
 
       - alert: AssentResourceRefused
-        expr: max by (job) (max_over_time(assent_refused_resources[1m])) > 0
+        expr: max by (job) (max_over_time(assent_refused_resources[1m]) or assent_refused_resources) > 0
         for: 15m
         labels:
           severity: warning
@@ -306,7 +307,7 @@ groups:
             Prepared transactions keep their locks until you decide them. Run "txadmin doctor".
 
       - alert: AssentRestoreUnconfirmed
-        expr: max by (job) (assent_restore_unconfirmed and max_over_time(assent_ready[1m]) == 1) == 1
+        expr: max by (job) (assent_restore_unconfirmed and (max_over_time(assent_ready[1m]) or assent_ready) == 1) == 1
         for: 15m
         labels:
           severity: warning
