@@ -242,11 +242,20 @@ RESET assent.needs_marker;
         -- Dumps must load as before. So the table has no key, every role may read it and insert into it, and a trigger
         -- discards the rows of those who may not update it.
         CREATE TABLE IF NOT EXISTS assent.witness (log bigint, resource text, count bigint NOT NULL, seal bigint);
-        ALTER TABLE assent.witness REPLICA IDENTITY FULL;
-        DROP FUNCTION IF EXISTS assent.discard_row() CASCADE;
-        CREATE FUNCTION assent.discard_row() RETURNS trigger LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp
-            AS $$BEGIN RETURN CASE WHEN has_table_privilege(TG_RELID, 'UPDATE') THEN NEW END; END$$;
-        CREATE TRIGGER discard_row BEFORE INSERT ON assent.witness FOR EACH ROW EXECUTE FUNCTION assent.discard_row();
+        -- Skips these steps if they are done, because their locks would wait for a running dump.
+        SELECT count(*) = 0 AS needs_trigger
+        FROM pg_trigger JOIN pg_proc p ON p.oid = tgfoid JOIN pg_class c ON c.oid = tgrelid
+        WHERE c.oid = 'assent.witness'::regclass AND relreplident = 'f' AND tgenabled = 'O'
+          AND p.oid = to_regprocedure('assent.discard_row()') AND proowner = relowner
+        \gset
+        \if :needs_trigger
+            ALTER TABLE assent.witness REPLICA IDENTITY FULL;
+            DROP FUNCTION IF EXISTS assent.discard_row() CASCADE;
+            CREATE FUNCTION assent.discard_row() RETURNS trigger LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp
+                AS $$BEGIN RETURN CASE WHEN has_table_privilege(TG_RELID, 'UPDATE') THEN NEW END; END$$;
+            CREATE TRIGGER discard_row BEFORE INSERT ON assent.witness
+                FOR EACH ROW EXECUTE FUNCTION assent.discard_row();
+        \endif
         -- Takes back what ALTER DEFAULT PRIVILEGES has granted to applications.
         SELECT DISTINCT format('REVOKE UPDATE, DELETE, TRUNCATE, TRIGGER ON assent.witness FROM %s',
                                CASE grantee WHEN 0 THEN 'PUBLIC' ELSE grantee::regrole::text END)

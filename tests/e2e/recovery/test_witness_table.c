@@ -151,6 +151,17 @@ TEST(test_an_upgraded_installation_must_opt_in)
     await_counts();
 }
 
+TEST(test_a_repeated_setup_does_not_wait_for_a_dump)
+{
+    PGconn *dump = kit_connect(&kit, 0);
+
+    PQclear(PQexec(dump, "SET idle_in_transaction_session_timeout = '30s';"
+                         " BEGIN; LOCK assent.witness IN ACCESS SHARE MODE"));
+    assert_int_equal(PQtransactionStatus(dump), PQTRANS_INTRANS);
+    assert_true(set_up_postgresql("bank options=-clock_timeout=5s", WORLD_ARGS("witness=on")));
+    PQfinish(dump);
+}
+
 /* Its subscribers would stop at the first change of a table that they lack. */
 TEST(test_a_publication_of_all_tables_prevents_the_default)
 {
