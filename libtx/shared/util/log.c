@@ -318,9 +318,13 @@ static void write_to_stderr(void *arg, const char *line)
 {
     char text[LINE_SIZE + 1];
     size_t len = (size_t)snprintf(text, sizeof text, "%.*s\n", LINE_SIZE - 1, line);
-    int fd = fileno(stderr); /* -1 after fclose(), when number 2 may be another file's */
+    int fd = fileno(stderr);
 
     (void)arg;
+    if (fd < 0) { /* the program has closed the stream, or replaced it with one from fopencookie() */
+        fputs(text, stderr);
+        return;
+    }
     for (size_t at = 0; at < len;) {
         ssize_t n = write(fd, text + at, len - at);
 

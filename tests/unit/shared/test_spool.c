@@ -190,3 +190,24 @@ TEST(test_each_line_arrives_in_order_or_is_counted)
     }
     assert_int_equal(n_seen, n_logged);
 }
+
+#ifdef __GLIBC__ /* other libraries do not let a program assign to stderr */
+/* A service may pass its standard error to syslog in this way. */
+TEST(test_a_stream_without_a_descriptor_gets_the_lines)
+{
+    FILE *original = stderr;
+    struct spool *own;
+    char *text;
+    size_t len;
+
+    assert_int_equal(log_open_spool(&own, NULL), TX_OK);
+    stderr = open_memstream(&text, &len);
+    spool_put(own, "a line", false);
+    assert_true(spool_stop(own, PATIENCE_MS));
+    fclose(stderr);
+    stderr = original;
+    spool_free(own);
+    assert_string_equal(text, "a line\n");
+    free(text);
+}
+#endif
