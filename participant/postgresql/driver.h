@@ -84,6 +84,9 @@ enum pg_pooler {
     "NOT (has_table_privilege('pg_db_role_setting', 'SELECT') AND has_table_privilege('pg_settings', " \
     "'SELECT')"                                                                                        \
     " AND has_function_privilege('pg_show_all_settings()', 'EXECUTE'))"
+/* SQL that needs PG_OWN_NAMES: whether the agent lacks a right that it needs to look for assent.witness. */
+#define PG_HIDES_CATALOG \
+    "NOT (has_table_privilege('pg_class', 'SELECT') AND has_table_privilege('pg_roles', 'SELECT'))"
 #define PG_READ_ONLY_TEXT "default_transaction_read_only is on, so the database refuses writes"
 #define PG_READ_ONLY_REMEDY                                                                                \
     "after a switchover, move the resource's address to the new server, and the agent follows. Otherwise " \
@@ -183,8 +186,8 @@ struct pg_rm {
     char sole_owner[PG_USER_SIZE];
     bool by_superuser;      /* `sole_owner` may be a superuser */
     uint64_t sole_owner_ms; /* when `sole_owner` was read */
-    /* Properties of the agent's role; see PG_READS_HISTORY, PG_SKIPS_STANDBY and PG_HIDES_SETTINGS. */
-    bool superuser, reads_history, skips_standby, hides_settings;
+    /* Properties of the agent's role; see PG_READS_HISTORY, PG_SKIPS_STANDBY and PG_HIDES_*. */
+    bool superuser, reads_history, skips_standby, hides_settings, hides_catalog;
     /* The pooler's mode, valid while a connection is open; PG_POOLER_UNKNOWN if there is no pooler. */
     enum pg_pooler pooler;
     bool probes_pooler;    /* a thread is probing the pooler */

@@ -42,8 +42,8 @@ static void balancer_replied(struct pg_operation *op, struct pg_conn *c, const s
     " current_setting('is_superuser') = 'on', pg_is_in_recovery()," PG_XID_INFO_SYSTEM ","                   \
     " CASE WHEN NOT pg_is_in_recovery() THEN %s END, " PG_READS_HISTORY ", " PG_SKIPS_STANDBY                \
     ", " PG_BACKEND_START ", " PG_SERVER_MARK ", current_database(), " PG_HIDES_SETTINGS ", " PG_HAS_STANDBY \
-    ", " PG_SERVER_START                                                                                     \
-    ", CASE WHEN NOT pg_is_in_recovery() THEN %s END FROM pg_stat_activity WHERE pid = pg_backend_pid()"
+    ", " PG_SERVER_START ", CASE WHEN NOT pg_is_in_recovery() THEN %s END, " PG_HIDES_CATALOG                \
+    " FROM pg_stat_activity WHERE pid = pg_backend_pid()"
 
 /* Calls each WAL function that a commit needs, to find out whether the server hides one. */
 static void session_ask(struct pg_conn *c)
@@ -81,6 +81,7 @@ static void session_replied(struct pg_operation *op, struct pg_conn *c, const st
     c->rm->reads_history = strcmp(PQgetvalue(r, 0, 7), "t") == 0;
     c->rm->skips_standby = strcmp(PQgetvalue(r, 0, 8), "t") == 0;
     c->rm->hides_settings = rm_pg_is_true(r, 12);
+    c->rm->hides_catalog = rm_pg_is_true(r, 16);
     snprintf(c->system, sizeof c->system, "%s", PQgetvalue(r, 0, 5));
     c->derived_timeline = pg_timeline_derive(strtoull(rm_pg_text(r, 14), NULL, 10));
     c->timeline = c->hides_wal ? c->derived_timeline : pg_timeline_parse(PQgetvalue(r, 0, 6));

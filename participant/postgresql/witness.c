@@ -90,8 +90,10 @@ static void witness_send_count(const struct witness_count *given, struct pg_conn
     rm_pg_send(c, sql);
 }
 
-static const char *why_unkept(const PGresult *table)
+static const char *why_unkept(const struct pg_rm *rm, const PGresult *table)
 {
+    if (rm->hides_catalog)
+        return "the agent may not read pg_class or pg_roles";
     if (PQntuples(table) == 0)
         return RM_NO_WITNESS_TEXT;
     if (!rm_pg_is_true(table, TABLE_IS_TRUSTED))
@@ -103,7 +105,7 @@ static void witness_take_table(struct pg_operation *op, struct pg_conn *c, const
 {
     struct pg_witness *w = (struct pg_witness *)op;
     const PGresult *table = rm_pg_result(reply, 1);
-    const struct witness_answer answer = {.stored.log = w->given.log, .unkept = why_unkept(table)};
+    const struct witness_answer answer = {.stored.log = w->given.log, .unkept = why_unkept(c->rm, table)};
 
     if (answer.unkept != NULL) {
         witness_end(w, c, reply, table, &answer);
@@ -116,7 +118,7 @@ static void witness_take_table(struct pg_operation *op, struct pg_conn *c, const
 static void witness_start(struct pg_operation *op, struct pg_conn *c)
 {
     (void)op;
-    rm_pg_send(c, TABLE_SQL);
+    rm_pg_send(c, c->rm->hides_catalog ? PG_OWN_NAMES "SELECT WHERE false" : TABLE_SQL);
 }
 
 void rm_pg_witness(struct rm *rm, const struct witness_count *given, rm_witness_cb done, void *arg)

@@ -6,7 +6,7 @@
 
 #include "tests/lib/banks_kit.h"
 
-enum { DONE };
+enum { DONE, FINDINGS = 3 };
 
 #define ROWS "SELECT count(*) FROM assent.witness"
 
@@ -177,4 +177,13 @@ TEST(test_the_agent_ignores_an_applications_table)
     world_process_kill(kit.coordinator);
     world_process_start_ready(kit.coordinator, NULL);
     kit_await_admin(&kit, WORLD_ARGS("doctor"), DONE, "belongs to a role that is no administrator");
+}
+
+/* The leader asks every few seconds, so a failing query would fill the server's log. */
+TEST(test_a_hidden_catalog_causes_no_error)
+{
+    world_sql(kit.bank[0], "REVOKE SELECT ON pg_class FROM PUBLIC");
+    world_process_kill(kit.agent[0]);
+    world_process_start_ready(kit.agent[0], NULL);
+    kit_await_admin(&kit, WORLD_ARGS("doctor"), FINDINGS, "the agent may not read pg_class");
 }
