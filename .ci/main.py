@@ -19,7 +19,8 @@ from table import Gate
 
 PROGRESS = LOGS / "all.json"
 # Remove these from the environment unless gates are named, because they select only some of the tests.
-SELECTORS = "ASSENT_TEST", "ASSENT_LEAVE_OUT", "PARTS", "PART", "ARGS", "PYTEST_ARGS", "STEPS", "LANGUAGES", "TARGET"
+SELECTORS = ("ASSENT_TEST", "ASSENT_LEAVE_OUT", "PARTS", "PART", "ARGS", "PYTEST_ARGS", "STEPS", "LANGUAGES",
+             "TARGET")
 
 
 @dataclass
