@@ -34,7 +34,7 @@ static bool revoke_application_key(const struct dev *d)
     if (setup_read_public_key(setup_path(&d->setup, "app.key", path), key, NULL) != TX_OK ||
         request_ask(&d->access.arguments, request_question("keys"), &answer) != EXIT_DONE)
         return false;
-    is_revoked = json_is_true(setup_find_key(answer, key), "revoked");
+    is_revoked = json_is_true(setup_find_key(json_member(answer, "keys"), key), "revoked");
     cJSON_Delete(answer);
     if (is_revoked)
         return true;

@@ -111,7 +111,8 @@ static enum exit_status start_agent(struct joining *j)
         setup_read_served(&j->setup, j->setup.resources, &e) != TX_OK ||
         setup_read_resources(&j->setup, &e) != TX_OK)
         return setup_failed(&j->access.arguments, &e);
-    if (*j->setup.resources == '\0') /* an agent cannot start without a database; serves_all() reports it */
+    /* Leave the agent stopped, because it cannot start without a database. serves_all() reports that later. */
+    if (*j->setup.resources == '\0')
         return EXIT_DONE;
     j->setup.keeps_agent = !restart_is_due(&j->setup, "txagentd");
     return setup_start_agent(&j->setup, &j->access.arguments);

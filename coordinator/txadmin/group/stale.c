@@ -8,17 +8,11 @@ static const char *find_grant(const struct setup *s, const struct members *g)
 {
     char path[SETUP_TEXT_SIZE] = "", key[KEY_TEXT_SIZE];
     struct tx_error ignored;
-    const cJSON *k;
 
     if (setup_read_setting(s, "txagentd.conf", "identity", path, &ignored) != TX_OK ||
         setup_read_public_key(path, key, &ignored) != TX_OK)
         return "";
-    cJSON_ArrayForEach(k, g->keys)
-    {
-        if (strcmp(json_text(k, "key"), key) == 0)
-            return json_text(k, "resources");
-    }
-    return "";
+    return json_text(setup_find_key(g->keys, key), "resources");
 }
 
 static bool is_unknown(const struct members *g, const char *name)

@@ -244,8 +244,8 @@ int setup_create_node(const struct setup *s, struct tx_error *e);
 
 /* Prints the error, and returns its exit status. */
 enum exit_status setup_failed(const struct arguments *a, const struct tx_error *e);
-/* Returns the key's item in an answer to "keys", or NULL. */
-const cJSON *setup_find_key(const cJSON *answer, const char *key);
+/* Returns the key's item in the group's list of keys, or NULL. */
+const cJSON *setup_find_key(const cJSON *keys, const char *key);
 void setup_init_access(const struct setup *s, const struct arguments *a, const char *coordinators,
                        struct setup_access *out);
 /* Lets a key serve s->resources too. `k` is its item in an answer to "keys". */

@@ -35,11 +35,11 @@ static enum exit_status await_list(const struct arguments *a, const char *name, 
     return status;
 }
 
-const cJSON *setup_find_key(const cJSON *answer, const char *key)
+const cJSON *setup_find_key(const cJSON *keys, const char *key)
 {
     const cJSON *k;
 
-    cJSON_ArrayForEach(k, json_member(answer, "keys"))
+    cJSON_ArrayForEach(k, keys)
     {
         if (strcmp(json_text(k, "key"), key) == 0)
             return k;
@@ -50,7 +50,7 @@ const cJSON *setup_find_key(const cJSON *answer, const char *key)
 static bool lists_key(const cJSON *answer, const char *key, unsigned waited_ms)
 {
     (void)waited_ms;
-    return setup_find_key(answer, key) != NULL;
+    return setup_find_key(json_member(answer, "keys"), key) != NULL;
 }
 
 enum exit_status setup_extend_grant(const struct setup *s, const struct arguments *a, const cJSON *k)
@@ -83,7 +83,7 @@ static enum exit_status grant_resources(const struct setup *s, const struct argu
         await_list(a, "keys", lists_key, key, &answer); /* a new node first copies its keys file into the log */
     if (status != EXIT_DONE)
         return status;
-    status = setup_extend_grant(s, a, setup_find_key(answer, key));
+    status = setup_extend_grant(s, a, setup_find_key(json_member(answer, "keys"), key));
     cJSON_Delete(answer);
     return status;
 }
