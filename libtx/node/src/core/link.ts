@@ -41,16 +41,16 @@ export abstract class Link implements Session {
   /** The most connections that its pool opens, if it may be kept after a vote. 0 stands for no limit. */
   poolSize?: number;
 
-  // Its health. With either flag, `release()` closes the connection.
-  /** It is unusable now: `run()` answers LOST without sending anything. */
+  // The connection's health. With either flag, `release()` closes the connection.
+  /** The connection is unusable: `run()` answers LOST without sending anything. */
   isBroken = false;
-  /** It still works, and serves its transaction to the end. But it would harm its next user, as a read-only session does. */
+  /** The connection can finish its transaction, but must not be reused, for example because it is read-only. */
   isUnfit = false;
 
   // The transaction that it serves. `release()` resets these.
   gate?: Gate;
   guard?: Guard;
-  /** An attached pool has lent it in this transaction. */
+  /** An attached pool has lent the connection to this transaction. */
   hasBorrowers = false;
   /** MariaDB and MySQL: the driver has shown changed rows that no return to a savepoint may have undone. */
   hasWritten = false;
