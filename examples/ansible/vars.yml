@@ -46,6 +46,9 @@ assent_failures: >-
      | map(attribute='assent_failure') | list }}
 assent_may_change: "{{ not ansible_check_mode and assent_failures | length == 0 }}"
 
+# Matches the line of the database `item` in txagentd.conf
+assent_database_line: '^[^#\w]*resource\.{{ item | regex_escape }}[ \t]*='
+
 assent_daemons:
   - { name: txcoordd, user: assent, http_port: 7480, token_file: /etc/assent/http.token }
   - { name: txagentd, user: assent-agent, http_port: 7580, token_file: /etc/assent/agent-http.token }

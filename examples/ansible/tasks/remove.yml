@@ -10,7 +10,7 @@
 - name: Delete their lines
   ansible.builtin.lineinfile:
     path: /etc/assent/txagentd.conf
-    regexp: '^[^#\w]*resource\.{{ item | regex_escape }}[ \t]*='
+    regexp: "{{ assent_database_line }}"
     state: absent
   loop: "{{ assent_to_remove }}"
 

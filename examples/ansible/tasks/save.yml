@@ -11,9 +11,9 @@
           {{ 2 * ansible_play_hosts | map('extract', hostvars, 'assent_has_data') | select | list | length
              > assent_machines | length }}
 
-    # The saved folders of an unfinished group would keep the next run from finishing it.
+    # The first folders of an unfinished group would keep the next run from finishing it.
     - name: Save a member's folder
-      when: assent_has_data and assent_has_majority
+      when: assent_has_data and (assent_has_majority or assent_saved | length > 0)
       block:
         - name: Run txadmin setup --save
           ansible.builtin.command: txadmin setup --save

@@ -4,7 +4,7 @@
 - name: Delete the databases' old lines
   ansible.builtin.lineinfile:
     path: /etc/assent/txagentd.conf
-    regexp: '^[^#\w]*resource\.{{ item | regex_escape }}[ \t]*='
+    regexp: "{{ assent_database_line }}"
     state: absent
   loop: "{{ assent_renewed | default([]) }}"
 
@@ -28,7 +28,7 @@
     - name: Put the old lines back
       ansible.builtin.lineinfile:
         path: /etc/assent/txagentd.conf
-        regexp: '^[^#\w]*resource\.{{ item | regex_escape }}[ \t]*='
+        regexp: "{{ assent_database_line }}"
         line: "resource.{{ item }} = {{ assent_agent_settings['resource.' ~ item] }}"
       loop: "{{ assent_renewed | default([]) }}"
       when: "'resource.' ~ item in assent_agent_settings"
