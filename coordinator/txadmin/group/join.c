@@ -345,7 +345,7 @@ static enum exit_status report(const struct joining *j)
     return status == EXIT_DONE && !serves_all(j) ? EXIT_FINDINGS : status;
 }
 
-/* Restarts an empty node, which may still run under its old number. */
+/* Restarts an empty node, which before a restore may still run under its old number. */
 static enum exit_status start_successor(struct joining *j)
 {
     struct tx_error e;

@@ -166,6 +166,12 @@ static int check_group(const struct replacement *r, const struct arguments *a, s
     return TX_OK;
 }
 
+/* The leader may still be adding the node of an abandoned run, and would send it data under its old number. */
+static int stop_empty_node(const struct setup *s, struct tx_error *e)
+{
+    return place_has_data(s) ? TX_OK : setup_stop_daemon(s, "txcoordd", e);
+}
+
 /* `own` is the number in this machine's settings. An empty node always gets another, and no other node does. */
 static int number_node(struct replacement *r, unsigned own, struct tx_error *e)
 {
@@ -229,12 +235,12 @@ static enum exit_status consult_group(struct replacement *r, const struct argume
                  r->setup->directory);
         return status;
     }
-    if (check_group(r, node, &e) != TX_OK || number_node(r, own, &e) != TX_OK)
+    if (check_group(r, node, &e) != TX_OK || stop_empty_node(r->setup, &e) != TX_OK ||
+        number_node(r, own, &e) != TX_OK)
         return setup_failed(node, &e);
     members_update_machines(r->members, r->machines);
     roster_pack_keys(r->machines, r->members, lines, r->content);
-    /* Leave the wait to the removal if the leader may be hearing this machine's own emptied node. */
-    return number_of(find_predecessor(r), "node") == own ? EXIT_DONE : await_silence(r, node);
+    return await_silence(r, node);
 }
 
 static int check_secrets(const struct replacement *r, const struct arguments *a, struct tx_error *e)

@@ -28,12 +28,14 @@ static bool is_unknown(const struct members *g, const char *name)
 }
 
 /* A removal leaves the name in the agent's key. That distinguishes it from a database that the group has never
- * had, as after a restore from an older backup. */
+ * had, as after a restore from an older backup. A key for all resources distinguishes nothing. */
 int stale_drop_removed(const struct setup *s, const cJSON *content, const struct members *g, struct tx_error *e)
 {
     const char *grant = find_grant(s, g);
     const cJSON *setting;
 
+    if (strcmp(grant, "*") == 0)
+        return TX_OK;
     cJSON_ArrayForEach(setting, json_member(content, "txagentd.conf"))
     {
         const char *name = setup_resource_of(setting->string);

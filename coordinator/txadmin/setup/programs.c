@@ -150,15 +150,18 @@ static pid_t running_pid(int pid_file)
     return fcntl(pid_file, F_GETLK, &lock) == 0 && lock.l_type != F_UNLCK && lock.l_pid > 0 ? lock.l_pid : 0;
 }
 
-static bool stop_background(const struct setup *s, const struct background *b)
+static int stop_background(const struct setup *s, const char *daemon, struct tx_error *e)
 {
-    pid_t pid = running_pid(b->pid_file);
+    pid_t pid = setup_find_daemon(s, daemon);
 
     if (pid != 0)
         kill(pid, SIGTERM);
-    for (unsigned ms = 0; running_pid(b->pid_file) != 0 && ms < s->start_timeout_ms; ms += DAEMON_POLL_MS)
+    for (unsigned ms = 0; (pid = setup_find_daemon(s, daemon)) != 0; ms += DAEMON_POLL_MS) {
+        if (ms >= s->start_timeout_ms)
+            return err_set(e, TX_EBUSY, "%s does not stop. End process %d, then run setup again", daemon, pid);
         poll(NULL, 0, DAEMON_POLL_MS);
-    return running_pid(b->pid_file) == 0;
+    }
+    return TX_OK;
 }
 
 /* Binds the socket to an abstract name that the kernel chooses, and exports it as NOTIFY_SOCKET. */
@@ -201,9 +204,8 @@ static int restart_background(const struct setup *s, const struct background *b,
 {
     pid_t pid;
 
-    if (!stop_background(s, b))
-        return err_set(e, TX_EBUSY, "%s does not stop. End process %d, then run setup again", daemon,
-                       running_pid(b->pid_file));
+    if (stop_background(s, daemon, e) != TX_OK)
+        return e->code;
     pid = announce_socket(b->ready_socket) && ftruncate(b->pid_file, 0) == 0 ? fork() : -1;
     if (pid < 0)
         return err_set(e, TX_EIO, "cannot start %s: %s", daemon, strerror(errno));
@@ -211,7 +213,7 @@ static int restart_background(const struct setup *s, const struct background *b,
         become_daemon(b);
     if (becomes_ready(s, b, pid) && dprintf(b->pid_file, "%d\n", pid) > 0)
         return TX_OK;
-    stop_background(s, b);
+    stop_background(s, daemon, e);
     setup_print_log_end(s, b->log);
     if (s->is_temporary)
         return err_set(e, TX_EREFUSED, "%s did not start. Correct the cause above, then try again", daemon);
@@ -243,6 +245,13 @@ int setup_start_daemon(const struct setup *s, const char *daemon, bool restart, 
 {
     fprintf(s->progress, "Starting %s\n", daemon);
     return (s->is_system ? start_unit : start_background)(s, daemon, restart, e);
+}
+
+int setup_stop_daemon(const struct setup *s, const char *daemon, struct tx_error *e)
+{
+    const char *const stop[] = {"systemctl", "stop", daemon, NULL};
+
+    return s->is_system ? setup_run_program(s, stop, NULL, e) : stop_background(s, daemon, e);
 }
 
 pid_t setup_find_daemon(const struct setup *s, const char *daemon)

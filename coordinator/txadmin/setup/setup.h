@@ -296,6 +296,8 @@ void setup_print_log_end(const struct setup *s, const char *path);
 /* Starts the daemon and waits until it is ready. A daemon that already runs is left alone, unless `restart` is
  * set. */
 int setup_start_daemon(const struct setup *s, const char *daemon, bool restart, struct tx_error *e);
+/* Stops the daemon if it runs, and waits until it has ended. */
+int setup_stop_daemon(const struct setup *s, const char *daemon, struct tx_error *e);
 /* These two are for a node without systemd. The first returns 0 if the daemon does not run. */
 pid_t setup_find_daemon(const struct setup *s, const char *daemon);
 void setup_kill_daemon(const struct setup *s, const char *daemon);

@@ -213,6 +213,27 @@ def test_a_replacement_goes_on_after_interruptions(three: list[Host], new_hosts:
     assert number != abandoned and m1.voters() == [1, 3, number]
 
 
+def test_an_abandoned_node_gets_no_data_while_it_is_renumbered(three: list[Host], new_hosts: NewHosts) -> None:
+    m1, m2, _ = three
+    form(*three)
+    m2 = reinstall(m2, save(m2), new_hosts)
+    m2.close_port(7402)
+    assert "status " in m2.setup(f"{REPLACE} --timeout 10s || echo status $?")
+    abandoned = status_of(m2)["node"]
+    # Pause setup at its third write: the first two are the drafts, after which it has chosen the number.
+    pauser = "strace -o paused -e trace=/^rename -e inject=/^rename:signal=STOP:when=3"
+    with ThreadPoolExecutor() as pool:
+        second = pool.submit(m2.setup, REPLACE, under=f"echo $$ >tracer; exec {pauser}")
+        until(lambda: "stopped by SIGSTOP" in m2.run("cat paused", None))
+        try:
+            m2.open_ports()
+            m1.run(f"txadmin --timeout 10s node add {abandoned} tcp://m2:7402", None)
+        finally:
+            m2.run("kill -CONT $(cat /proc/$(cat tracer)/task/*/children)")
+        second.result()
+    assert m1.voters() == [1, 3, status_of(m2)["node"]]
+
+
 def test_a_number_in_restored_settings_is_not_used_again(three: list[Host], new_hosts: NewHosts) -> None:
     m1, m2, _ = three
     form(*three)
@@ -285,6 +306,17 @@ def remove_database(hosts: list[Host], name: str) -> None:
 
 def databases(host: Host) -> list[str]:
     return [r["resource"] for r in host.ask("resources")["resources"] if r["listed"]]
+
+
+def test_a_key_for_all_resources_does_not_show_a_removal(three: list[Host], new_hosts: NewHosts) -> None:
+    m1, _, m3 = three
+    form(*three)
+    key, = (k["key"] for k in m1.ask("key list")["keys"] if k["name"] == "agent3")
+    m1.run(f"txadmin key add agent3 agent {key} '*'")
+    folder = save(m3)
+    remove_database(three, "bank_b")  # as after a restore from a backup that is older than the folder
+    reinstall(m3, folder, new_hosts).setup(REPLACE)
+    assert databases(m1) == ["bank_a", "bank_b"]
 
 
 def test_an_old_folder_brings_no_removed_database_back(three: list[Host], new_hosts: NewHosts) -> None:
@@ -385,6 +417,7 @@ def test_a_replaced_machine_keeps_its_node_beside_a_fitting_key(three: list[Host
     folder = save(m1)
     m2.kill_programs()
     m3.kill_programs()
+    until(lambda: status_of(m1)["role"] != "leader")
     m1.setup("--save --timeout 3s", 4)
     assert json.dumps(folder_of(m1, "m1")) == folder and not (m1.node / "join/m3").exists()
     names = m1.home / "hosts"
