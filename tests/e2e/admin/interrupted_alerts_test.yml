@@ -62,6 +62,30 @@ tests:
     promql_expr_test:
       - {expr: 'count_over_time(ALERTS{alertstate="firing"}[20m])', eval_time: 20m, exp_samples: []}
 
+  - name: a node exits soon after each start, as an old copy does, until it is repaired
+    interval: 10s
+    input_series:
+      - {series: 'assent_ready{job="assent",instance="a"}', values: 1x50}
+      - series: assent_node_up{job="assent",node="3"}
+        values: &restarts 1 0 0 1 0 0 0 1 0 1 0 0 1 0 0 0 1 0 0 1 0 1 0 0 0 1 0 0 1 0 0 1x19
+      - {series: 'up{job="assent",instance="c"}', values: *restarts}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 5m
+        exp_samples:
+          - {labels: '{alertname="AssentNodeDown",job="assent"}', value: 1}
+          - {labels: '{alertname="AssentScrapeFails",job="assent"}', value: 1}
+      - {expr: *firing, eval_time: 6m30s, exp_samples: []}
+
+  - name: three short restarts raise no alert
+    interval: 10s
+    input_series:
+      - {series: 'assent_ready{job="assent",instance="a"}', values: 1x50}
+      - {series: 'assent_node_up{job="assent",node="3"}', values: &thrice 1 0 1x3 0 1x3 0 0 1x37}
+      - {series: 'up{job="assent",instance="c"}', values: *thrice}
+    promql_expr_test:
+      - {expr: 'count_over_time(ALERTS{alertstate="firing"}[8m])', eval_time: 8m, exp_samples: []}
+
   - name: refusals every five minutes
     interval: 1m
     input_series:

@@ -21,8 +21,10 @@ groups:
             missing nodes. Do not finish prepared branches by hand.
 
       - alert: AssentNodeDown
+        # The second part finds a node that keeps restarting, and is heard for a moment after each start.
         expr: >-
           max by (job, node) (assent_node_up) == 0
+          or max by (job, node) (min_over_time(assent_node_up[1m]) == 0 and resets(assent_node_up[5m]) > 2)
           or max by (job, node) (ALERTS{alertname="AssentNodeDown"}) and on (job) assent:electing
         for: 2m
         labels:
@@ -134,7 +136,10 @@ groups:
             Never delete files in data_dir.
 
       - alert: AssentScrapeFails
-        expr: up{job=~"assent.*"} == 0
+        # The second part finds a daemon that keeps restarting.
+        expr: >-
+          up{job=~"assent.*"} == 0
+          or min_over_time(up{job=~"assent.*"}[1m]) == 0 and resets(up{job=~"assent.*"}[5m]) > 2
         for: 2m
         labels:
           severity: warning
