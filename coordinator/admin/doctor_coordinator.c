@@ -389,6 +389,13 @@ static void check_key_supply(const struct admin_request *rq, cJSON *findings)
     finding_make_note(findings);
 }
 
+static void check_audit_log(struct admin_request *rq, cJSON *findings)
+{
+    if (audit_is_stalled(rq->with->audit))
+        finding_add(findings, "warning", "audit log", "check the reader of its log, or the disk of audit_log",
+                    "this node cannot write its audit log, so it refuses operators' actions, such as backups");
+}
+
 /* Reports each program whose key was refused within the last LOCKOUT_MS. */
 static void check_lockouts(struct admin_request *rq, cJSON *findings)
 {
@@ -427,6 +434,7 @@ void doctor_check_coordinator(struct admin_request *rq, cJSON *findings)
     check_silence_timeout(rq, findings);
     check_limits(rq, findings);
     check_disk(rq, findings);
+    check_audit_log(rq, findings);
     check_keys(rq, findings);
     check_key_supply(rq, findings);
     check_lockouts(rq, findings);

@@ -66,6 +66,7 @@ TEST(test_a_coordinator_commits_but_refuses_new_actions)
     kit_await_admin(&kit, WORLD_ARGS("--timeout=300ms", "resource", "add", "stock", "service"), 1,
                     "cannot write its audit log");
     kit_assert_admin(&kit, WORLD_ARGS("resources"), 0, "bank_a");
+    kit_assert_admin(&kit, WORLD_ARGS("doctor"), 0, "cannot write its audit log");
     log_pipe_await(&output, "event=transaction");
     assert_null(strstr(output.text, "what=stock"));
     kit_assert_admin(&kit, WORLD_ARGS("resource", "add", "stock", "service"), 0, "");
