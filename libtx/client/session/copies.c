@@ -55,7 +55,12 @@ void copies_reset(struct app_session *s)
 
 /* Signs */
 
-void copies_skip(struct app_session *s)
+void copies_note_slow_opening(struct app_session *s)
+{
+    s->copies.signs.was_opening_slow = true;
+}
+
+static void copies_skip(struct app_session *s)
 {
     struct copies *c = &s->copies;
     uint64_t first = s->sequence + 1;
@@ -86,8 +91,9 @@ void copies_look_for_signs(struct app_session *s)
     if (now != before.looked_ms) /* spares a busy client the system call */
         signs->connection = rpcs_name_leader_connection(s->rpcs);
     signs->looked_ms = now;
+    signs->was_opening_slow = false;
     is_unconnected = signs->connection == 0 || now > s->leader_ms + SILENT_MS;
-    if (has_stepped || signs->connection != before.connection ||
+    if (has_stepped || before.was_opening_slow || signs->connection != before.connection ||
         (is_unconnected && now - before.skipped_ms >= pause_ms))
         copies_skip(s);
 }

@@ -30,6 +30,7 @@ struct copy_signs {
     uint64_t looked_ms, skipped_ms;
     uint64_t connection; /* from rpcs_name_leader_connection() */
     int64_t offset_ms;   /* the wall clock minus the monotonic one */
+    bool was_opening_slow;
 };
 
 /* The time between passing and acknowledging the skipped numbers. */
@@ -55,9 +56,11 @@ struct copies {
 void copies_reset(struct app_session *s);
 void copies_release(struct copies *c);
 
-/* ◆ Skips a random range of sequence numbers. */
-void copies_skip(struct app_session *s);
-/* ◆ Calls copies_skip() if the process may have resumed from a snapshot since the last call. */
+/* ◆ Leaves a sign for the next look, which precedes the first id. A skip right now would start look-ups, and in
+ * a burst those delay the other clients' openings. */
+void copies_note_slow_opening(struct app_session *s);
+/* ◆ Skips a random range of sequence numbers if the process may have resumed from a snapshot since the last
+ * call. */
 void copies_look_for_signs(struct app_session *s);
 
 /* Returns whether the keeper has yet to find out if this process may keep the session. */

@@ -124,7 +124,7 @@ int session_attempt(struct app_session *s, struct tx_error *e)
     session_adopt(s, &w, random.nonce);
     /* ◆ Treat a slow answer as a sign of a snapshot. Its copies all send this nonce, and get one session. */
     if (was_in_outage || MAX(clock_now_ms() - begun_ms, clock_wall_ms() - asked_ms) >= SLOW_OPENING_MS)
-        copies_skip(s);
+        copies_note_slow_opening(s);
     return TX_OK;
 }
 

@@ -11,7 +11,9 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "libtx/client/session/session_internal.h"
 #include "libtx/libtx_lock.h"
+#include "libtx/shared/util/clock.h"
 #include "libtx/txn/core/txn.h"
 #include "tests/lib/banks_kit.h"
 #include "tests/lib/tcp_proxy.h"
@@ -275,6 +277,7 @@ TEST(test_a_long_silence_is_a_sign)
 static void *open_patiently(void *copy)
 {
     const struct tx_client_options options = {.coordinators = world_coordinators(kit.world),
+                                              .session_timeout_ms = LONG_SESSION_MS,
                                               .connect_timeout_ms = KIT_SETTLE_MS};
     struct copy *c = copy;
 
@@ -288,19 +291,24 @@ static void signal_nodes(int signal)
         world_process_signal(kit.node[id], signal);
 }
 
-TEST(test_copies_that_resend_one_opening_part_ways)
+static void open_slowly(size_t n)
 {
     signal_nodes(SIGSTOP);
     share_random_numbers();
-    for (struct copy *c = a; c <= b; c++)
+    for (struct copy *c = copies; c < copies + n; c++)
         assert_int_equal(pthread_create(&c->thread, NULL, open_patiently, c), 0);
     world_sleep_ms(1000); /* the outage */
     signal_nodes(SIGCONT);
-    for (struct copy *c = a; c <= b; c++) {
+    for (struct copy *c = copies; c < copies + n; c++) {
         assert_int_equal(pthread_join(c->thread, NULL), 0);
         assert_int_equal(c->rc, TX_OK);
     }
     shared_byte = 0;
+}
+
+TEST(test_copies_that_resend_one_opening_part_ways)
+{
+    open_slowly(2);
     assert_ids_differ();
     UNTIL (next_id(a).session != next_id(b).session, KIT_SETTLE_MS)
         world_sleep_ms(POLL_MS);
@@ -346,6 +354,22 @@ TEST(test_a_failover_keeps_the_session_its_lock_and_its_open_transaction)
     kit_commit(t, TXN_COMPLETED);
     assert_int_equal(next_id(a).session, shared_session);
     assert_booked(2);
+}
+
+/* In a burst, the look-ups of the first clients would make the openings of the others time out. */
+TEST(test_a_slow_opening_alone_starts_no_look_ups)
+{
+    const uint64_t first_heartbeat_ms = clock_now_ms() + HEARTBEAT_MOST_MS; /* at the earliest */
+    struct app_session *s;
+    uint64_t skipped_ms;
+
+    open_slowly(1);
+    s = &a->client->session;
+    pthread_mutex_lock(&s->mutex);
+    skipped_ms = s->copies.signs.skipped_ms;
+    pthread_mutex_unlock(&s->mutex);
+    assert_true(skipped_ms == 0 || skipped_ms >= first_heartbeat_ms);
+    assert_true(next_id(a).sequence > UINT32_MAX);
 }
 
 static bool is_contested(void)
