@@ -62,7 +62,7 @@ tests:
     promql_expr_test:
       - {expr: 'count_over_time(ALERTS{alertstate="firing"}[20m])', eval_time: 20m, exp_samples: []}
 
-  - name: a node exits soon after each start, as an old copy does, until it is repaired
+  - name: a node exits soon after each start, until it is repaired
     interval: 10s
     input_series:
       - {series: 'assent_ready{job="assent",instance="a"}', values: 1x50}
