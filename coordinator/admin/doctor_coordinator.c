@@ -404,6 +404,9 @@ static void check_lockouts(struct admin_request *rq, cJSON *findings)
     char key[KEY_TEXT_SIZE];
 
     for (size_t i = 0; (o = lockouts_get(lockouts, rq->now, i)) != NULL; i++) {
+        /* Skip a key that was unknown then, and has arrived since. A joining node at first lacks most keys. */
+        if (*o->name == '\0' && authorize_name(leader_ledger(rq->with->leader), o->key) != NULL)
+            continue;
         key_format(o->key, key);
         finding_add(findings, "warning", "locked out",
                     "check the key with txadmin key list. To admit the program, run txadmin key add. If "

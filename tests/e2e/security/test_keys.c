@@ -286,6 +286,27 @@ TEST(test_doctor_on_keys)
     assert_int_equal(chmod(keys, 0644), 0);
 }
 
+static bool doctor_says(const char *text)
+{
+    struct world_output o = world_admin(world, WORLD_ARGS("doctor"));
+    bool says = strstr(o.text, text) != NULL;
+
+    assert_int_equal(o.code, DONE);
+    world_output_release(&o);
+    return says;
+}
+
+TEST(test_doctor_drops_a_refused_key_once_it_is_known)
+{
+    char text[KEY_TEXT_SIZE];
+
+    world_identity_make(world, "early", text);
+    assert_status_as("early", DENIED, "does not know");
+    assert_true(doctor_says(text));
+    assert_admin(WORLD_ARGS("key", "add", "early", "observer", text), DONE, "early");
+    assert_false(doctor_says(text));
+}
+
 /* This test must run last, because it revokes the key that the others use. */
 TEST(test_the_last_operator)
 {
