@@ -186,7 +186,7 @@ bool __wrap_rpc_step(struct rpc *c)
 /* Sabotage */
 
 __typeof__(copies_look_for_signs) __real_copies_look_for_signs, __wrap_copies_look_for_signs;
-__typeof__(copies_note_slow_opening) __real_copies_note_slow_opening, __wrap_copies_note_slow_opening;
+__typeof__(copies_skip) __real_copies_skip, __wrap_copies_skip;
 __typeof__(session_leave) __real_session_leave, __wrap_session_leave;
 
 void __wrap_copies_look_for_signs(struct app_session *s)
@@ -199,10 +199,11 @@ void __wrap_copies_look_for_signs(struct app_session *s)
         add_range(&s->resolved, first, s->sequence);
 }
 
-void __wrap_copies_note_slow_opening(struct app_session *s)
+/* Only an opening calls it from another file. */
+void __wrap_copies_skip(struct app_session *s)
 {
     if (sim_options.sabotage != SABOTAGE_OPENING_UNSKIPPED)
-        __real_copies_note_slow_opening(s);
+        __real_copies_skip(s);
 }
 
 void __wrap_session_leave(struct app_session *s)

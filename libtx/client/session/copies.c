@@ -55,12 +55,7 @@ void copies_reset(struct app_session *s)
 
 /* Signs */
 
-void copies_note_slow_opening(struct app_session *s)
-{
-    s->copies.signs.was_opening_slow = true;
-}
-
-static void copies_skip(struct app_session *s)
+void copies_skip(struct app_session *s)
 {
     struct copies *c = &s->copies;
     uint64_t first = s->sequence + 1;
@@ -91,9 +86,8 @@ void copies_look_for_signs(struct app_session *s)
     if (now != before.looked_ms) /* spares a busy client the system call */
         signs->connection = rpcs_name_leader_connection(s->rpcs);
     signs->looked_ms = now;
-    signs->was_opening_slow = false;
     is_unconnected = signs->connection == 0 || now > s->leader_ms + SILENT_MS;
-    if (has_stepped || before.was_opening_slow || signs->connection != before.connection ||
+    if (has_stepped || signs->connection != before.connection ||
         (is_unconnected && now - before.skipped_ms >= pause_ms))
         copies_skip(s);
 }
@@ -236,6 +230,18 @@ static void keep_watch(struct app_session *s)
         *w = (struct copy_watch){c->skipped.items[c->skipped.n - 1].to, now, now + FIRST_WATCH_MS};
 }
 
+void copies_postpone(struct app_session *s)
+{
+    s->copies.postponed_ms = clock_now_ms() + s->session_timeout_ms / 3;
+}
+
+void copies_hurry(struct app_session *s)
+{
+    if (s->copies.postponed_ms != 0)
+        pthread_cond_broadcast(&s->changed);
+    s->copies.postponed_ms = 0;
+}
+
 bool copies_is_contested(const struct copies *c)
 {
     return c->unclaimed != 0 || c->claim.from != 0 || c->is_suspected;
@@ -244,7 +250,7 @@ bool copies_is_contested(const struct copies *c)
 uint64_t copies_due_ms(const struct copies *c)
 {
     if (copies_is_contested(c))
-        return c->retry_ms;
+        return MAX(c->retry_ms, c->postponed_ms);
     return c->watch.last != 0 ? MAX(c->watch.due_ms, c->retry_ms) : UINT64_MAX;
 }
 
@@ -253,6 +259,8 @@ void copies_check(struct app_session *s)
 {
     copies_look_for_signs(s);
     s->copies.deadline_ms = clock_now_ms() + CHECK_MS;
-    if (clock_now_ms() >= s->copies.retry_ms && check_suspicion(s) && check_claim(s) && make_claim(s))
+    if (clock_now_ms() < MAX(s->copies.retry_ms, s->copies.postponed_ms))
+        return;
+    if (check_suspicion(s) && check_claim(s) && make_claim(s))
         keep_watch(s);
 }

@@ -30,7 +30,6 @@ struct copy_signs {
     uint64_t looked_ms, skipped_ms;
     uint64_t connection; /* from rpcs_name_leader_connection() */
     int64_t offset_ms;   /* the wall clock minus the monotonic one */
-    bool was_opening_slow;
 };
 
 /* The time between passing and acknowledging the skipped numbers. */
@@ -46,22 +45,25 @@ struct copies {
     uint64_t unclaimed;    /* the first number that was skipped after the latest claim; 0: none */
     struct range claim;    /* awaits step 3; zeros: none */
     struct copy_watch watch;
-    bool is_suspected;    /* see session_suspect_copy() */
-    uint64_t retry_ms;    /* a look-up has failed, and the next one waits until then */
-    uint64_t deadline_ms; /* the current check starts no look-up after this time */
-    uint64_t half_done;   /* the first number of a pair of look-ups, if only the second is left; 0: none */
+    bool is_suspected;     /* see session_suspect_copy() */
+    uint64_t postponed_ms; /* no look-up starts before then, unless a caller waits for the result */
+    uint64_t retry_ms;     /* a look-up has failed, and the next one waits until then */
+    uint64_t deadline_ms;  /* the current check starts no look-up after this time */
+    uint64_t half_done;    /* the first number of a pair of look-ups, if only the second is left; 0: none */
 };
 
 /* Forgets the old session, and notes the connection and the clocks of the new one. */
 void copies_reset(struct app_session *s);
 void copies_release(struct copies *c);
 
-/* ◆ Leaves a sign for the next look, which precedes the first id. A skip right now would start look-ups, and in
- * a burst those delay the other clients' openings. */
-void copies_note_slow_opening(struct app_session *s);
-/* ◆ Skips a random range of sequence numbers if the process may have resumed from a snapshot since the last
- * call. */
+/* ◆ Skips a random range of sequence numbers. */
+void copies_skip(struct app_session *s);
+/* ◆ Calls copies_skip() if the process may have resumed from a snapshot since the last call. */
 void copies_look_for_signs(struct app_session *s);
+
+/* Postpones the look-ups for a third of the session timeout, or until copies_hurry(). */
+void copies_postpone(struct app_session *s);
+void copies_hurry(struct app_session *s);
 
 /* Returns whether the keeper has yet to find out if this process may keep the session. */
 bool copies_is_contested(const struct copies *c);

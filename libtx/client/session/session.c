@@ -111,13 +111,15 @@ void session_suspect_copy(struct app_session *s, uint64_t session)
     pthread_mutex_lock(&s->mutex);
     if (session == s->id && !s->lost) {
         s->copies.is_suspected = true;
+        copies_hurry(s);
         pthread_cond_broadcast(&s->changed);
     }
     pthread_mutex_unlock(&s->mutex);
 }
 
-static bool session_awaits_contest(const struct app_session *s)
+static bool session_awaits_contest(struct app_session *s)
 {
+    copies_hurry(s);
     return !s->lost && copies_is_contested(&s->copies) && !rpcs_is_failing(s->rpcs);
 }
 

@@ -174,7 +174,7 @@ void session_suspect_copy(struct app_session *s, uint64_t session);
  * belongs to another copy. The next transaction opens a new one. */
 void session_taken(struct app_session *s, uint64_t session);
 /* Returns whether the keeper has yet to find out if this process may keep the session. It takes a few round
- * trips, so callers wait for that at most CONTEST_MS. */
+ * trips, so callers wait for that at most CONTEST_MS. Starts look-ups that were postponed. */
 bool session_is_contested(struct app_session *s, uint64_t session);
 enum { CONTEST_MS = 1000 };
 #define SESSION_TAKEN_TEXT "the session has expired, or another copy of this process has taken it over"

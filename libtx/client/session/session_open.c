@@ -123,8 +123,11 @@ int session_attempt(struct app_session *s, struct tx_error *e)
         return err_set(e, rc, "open a session: %s", failure.msg);
     session_adopt(s, &w, random.nonce);
     /* ◆ Treat a slow answer as a sign of a snapshot. Its copies all send this nonce, and get one session. */
-    if (was_in_outage || MAX(clock_now_ms() - begun_ms, clock_wall_ms() - asked_ms) >= SLOW_OPENING_MS)
-        copies_note_slow_opening(s);
+    if (was_in_outage || MAX(clock_now_ms() - begun_ms, clock_wall_ms() - asked_ms) >= SLOW_OPENING_MS) {
+        copies_skip(s);
+        /* Postpone the look-ups, because in a burst they would make other clients' openings time out. */
+        copies_postpone(s);
+    }
     return TX_OK;
 }
 

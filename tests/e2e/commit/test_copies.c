@@ -13,7 +13,6 @@
 
 #include "libtx/client/session/session_internal.h"
 #include "libtx/libtx_lock.h"
-#include "libtx/shared/util/clock.h"
 #include "libtx/txn/core/txn.h"
 #include "tests/lib/banks_kit.h"
 #include "tests/lib/tcp_proxy.h"
@@ -25,6 +24,7 @@ enum { COPIES = 3, SESSION_MS = 1500, LONG_SESSION_MS = 60000, POLL_MS = 20 };
 static struct copy {
     struct tcp_proxy *proxy;
     tx_client *client;
+    uint32_t session_ms; /* for open_patiently() */
     pthread_t thread;
     int rc;
     tx_lock *lock;
@@ -276,10 +276,10 @@ TEST(test_a_long_silence_is_a_sign)
 
 static void *open_patiently(void *copy)
 {
-    const struct tx_client_options options = {.coordinators = world_coordinators(kit.world),
-                                              .session_timeout_ms = LONG_SESSION_MS,
-                                              .connect_timeout_ms = KIT_SETTLE_MS};
     struct copy *c = copy;
+    const struct tx_client_options options = {.coordinators = world_coordinators(kit.world),
+                                              .session_timeout_ms = c->session_ms,
+                                              .connect_timeout_ms = KIT_SETTLE_MS};
 
     c->rc = tx_client_open(&c->client, &options, NULL);
     return NULL;
@@ -291,12 +291,14 @@ static void signal_nodes(int signal)
         world_process_signal(kit.node[id], signal);
 }
 
-static void open_slowly(size_t n)
+static void open_slowly(size_t n, uint32_t session_ms)
 {
     signal_nodes(SIGSTOP);
     share_random_numbers();
-    for (struct copy *c = copies; c < copies + n; c++)
+    for (struct copy *c = copies; c < copies + n; c++) {
+        c->session_ms = session_ms;
         assert_int_equal(pthread_create(&c->thread, NULL, open_patiently, c), 0);
+    }
     world_sleep_ms(1000); /* the outage */
     signal_nodes(SIGCONT);
     for (struct copy *c = copies; c < copies + n; c++) {
@@ -308,7 +310,7 @@ static void open_slowly(size_t n)
 
 TEST(test_copies_that_resend_one_opening_part_ways)
 {
-    open_slowly(2);
+    open_slowly(2, 4 * SESSION_MS);
     assert_ids_differ();
     UNTIL (next_id(a).session != next_id(b).session, KIT_SETTLE_MS)
         world_sleep_ms(POLL_MS);
@@ -356,20 +358,27 @@ TEST(test_a_failover_keeps_the_session_its_lock_and_its_open_transaction)
     assert_booked(2);
 }
 
-/* In a burst, the look-ups of the first clients would make the openings of the others time out. */
-TEST(test_a_slow_opening_alone_starts_no_look_ups)
+static bool has_claimed(struct copy *c)
 {
-    const uint64_t first_heartbeat_ms = clock_now_ms() + HEARTBEAT_MOST_MS; /* at the earliest */
-    struct app_session *s;
-    uint64_t skipped_ms;
+    struct app_session *s = &c->client->session;
+    uint64_t unclaimed;
 
-    open_slowly(1);
-    s = &a->client->session;
     pthread_mutex_lock(&s->mutex);
-    skipped_ms = s->copies.signs.skipped_ms;
+    unclaimed = s->copies.unclaimed;
     pthread_mutex_unlock(&s->mutex);
-    assert_true(skipped_ms == 0 || skipped_ms >= first_heartbeat_ms);
+    return unclaimed == 0;
+}
+
+/* In a burst, the look-ups of the first clients would make the openings of the others time out. */
+TEST(test_a_slow_opening_postpones_the_claim_until_a_lock_needs_it)
+{
+    open_slowly(1, 10 * LONG_SESSION_MS);
     assert_true(next_id(a).sequence > UINT32_MAX);
+    world_sleep_ms(500); /* time for a wrong claim */
+    assert_false(has_claimed(a));
+    assert_int_equal(tx_lock_acquire(a->client, "job", TX_LOCK_EXCLUSIVE, 0, &a->lock, &e), TX_OK);
+    UNTIL (has_claimed(a), KIT_SETTLE_MS)
+        world_sleep_ms(POLL_MS);
 }
 
 static bool is_contested(void)
