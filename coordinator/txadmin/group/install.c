@@ -185,32 +185,51 @@ static int write_node(const struct installation *in, struct place *place, struct
     return rc == TX_OK ? write_keys_file(in, e) : rc;
 }
 
+/* Fills in `in`, also if it fails. */
+static int examine(struct installation *in, const struct setup *s, const cJSON *content, struct machines *m,
+                   unsigned node_id, struct tx_error *e)
+{
+    *in = (struct installation){.s = s,
+                                .content = content,
+                                .secrets = json_member(content, "secrets"),
+                                .machines = m,
+                                .own_lines = cJSON_CreateArray(),
+                                .new_lines = cJSON_CreateArray()};
+    snprintf(in->node_id, sizeof in->node_id, "%u", node_id != 0 ? node_id : m->self->number);
+    snprintf(in->node_key, sizeof in->node_key, "node%u.key", m->self->number);
+    keys_file_split(json_text(content, "keys"), in->new_lines);
+    if (keys_file_load(s, in->own_lines, e) != TX_OK || clone_check_self(s, m, e) != TX_OK)
+        return e->code;
+    return check_directory(in, e);
+}
+
+static void release(struct installation *in)
+{
+    cJSON_Delete(in->own_lines);
+    cJSON_Delete(in->new_lines);
+}
+
+int install_check(const struct setup *s, const cJSON *content, struct machines *m, struct tx_error *e)
+{
+    struct installation in;
+    int rc = examine(&in, s, content, m, 0, e);
+
+    release(&in);
+    return rc;
+}
+
 int install_folder(const struct setup *s, cJSON *content, struct machines *m, unsigned node_id,
                    struct place *place, struct tx_error *e)
 {
-    struct installation in = {.s = s,
-                              .content = content,
-                              .secrets = json_member(content, "secrets"),
-                              .machines = m,
-                              .own_lines = cJSON_CreateArray(),
-                              .new_lines = cJSON_CreateArray()};
-    int rc;
+    struct installation in;
+    int rc = examine(&in, s, content, m, node_id, e);
 
-    snprintf(in.node_id, sizeof in.node_id, "%u", node_id != 0 ? node_id : m->self->number);
-    snprintf(in.node_key, sizeof in.node_key, "node%u.key", m->self->number);
-    keys_file_split(json_text(content, "keys"), in.new_lines);
-    rc = keys_file_load(s, in.own_lines, e);
-    if (rc == TX_OK)
-        rc = clone_check_self(s, m, e);
-    if (rc == TX_OK)
-        rc = check_directory(&in, e);
     if (rc == TX_OK && !folder_is_saved(content)) /* a saved folder brings its own addresses */
         rc = plan_addresses(&in, place, e);
     if (rc == TX_OK && !in.keeps_settings)
         rc = carry_adapt(s, content, e);
     if (rc == TX_OK)
         rc = write_node(&in, place, e);
-    cJSON_Delete(in.own_lines);
-    cJSON_Delete(in.new_lines);
+    release(&in);
     return rc;
 }

@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "coordinator/txadmin/group/folder.h"
+#include "coordinator/txadmin/group/install.h"
 #include "coordinator/txadmin/group/keys_file.h"
 #include "coordinator/txadmin/group/place.h"
 #include "coordinator/txadmin/group/roster.h"
@@ -167,9 +168,13 @@ static int check_group(const struct replacement *r, const struct arguments *a, s
 }
 
 /* The leader may still be adding the node of an abandoned run, and would send it data under its old number. */
-static int stop_empty_node(const struct setup *s, struct tx_error *e)
+static int stop_empty_node(const struct replacement *r, struct tx_error *e)
 {
-    return place_has_data(s) ? TX_OK : setup_stop_daemon(s, "txcoordd", e);
+    if (place_has_data(r->setup))
+        return TX_OK;
+    if (install_check(r->setup, r->content, r->machines, e) != TX_OK)
+        return e->code;
+    return setup_stop_daemon(r->setup, "txcoordd", e);
 }
 
 /* `own` is the number in this machine's settings. An empty node always gets another, and no other node does. */
@@ -235,11 +240,12 @@ static enum exit_status consult_group(struct replacement *r, const struct argume
                  r->setup->directory);
         return status;
     }
-    if (check_group(r, node, &e) != TX_OK || stop_empty_node(r->setup, &e) != TX_OK ||
-        number_node(r, own, &e) != TX_OK)
+    if (check_group(r, node, &e) != TX_OK)
         return setup_failed(node, &e);
     members_update_machines(r->members, r->machines);
     roster_pack_keys(r->machines, r->members, lines, r->content);
+    if (stop_empty_node(r, &e) != TX_OK || number_node(r, own, &e) != TX_OK)
+        return setup_failed(node, &e);
     return await_silence(r, node);
 }
 

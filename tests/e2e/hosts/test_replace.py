@@ -234,6 +234,17 @@ def test_an_abandoned_node_gets_no_data_while_it_is_renumbered(three: list[Host]
     assert m1.voters() == [1, 3, status_of(m2)["node"]]
 
 
+def test_an_empty_node_of_another_machine_keeps_running(three: list[Host], new_hosts: NewHosts) -> None:
+    form(*three)
+    m2 = reinstall(three[1], save(three[1]), new_hosts)
+    m2.close_port(7402)
+    assert "status " in m2.setup(f"{REPLACE} --timeout 3s || echo status $?")
+    before = status_of(m2)["node"]
+    m2.run("""sed -i 's/^node_id.*/node_id = 3/' "$node/txcoordd.conf" """)
+    assert "leaves it alone" in m2.setup(REPLACE, 1)
+    assert status_of(m2)["node"] == before
+
+
 def test_a_number_in_restored_settings_is_not_used_again(three: list[Host], new_hosts: NewHosts) -> None:
     m1, m2, _ = three
     form(*three)
