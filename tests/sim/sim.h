@@ -134,7 +134,7 @@ enum {
     X(LOCK_ONE_PHASE, "a transaction with a lock commits in one phase", 60)                              \
     X(LOCK_GRANTED_TWICE, "a new leader grants locks that are held", 100)                                \
     X(LOCK_RELEASED_EARLY, "a lock is released before the branches are finished", 60)                    \
-    X(LOCK_OVERTAKES, "a request for a named lock overtakes its thread's earlier releases", 150)         \
+    X(LOCK_OVERTAKES, "a request for a named lock overtakes its thread's earlier releases", 400)         \
     X(PHASE_TWO_EARLY, "a client commits branches that are only staged", 60)                             \
     X(FENCE_HITS_STAGED, "a staged transaction is aborted when its session ends", 60)                    \
     X(BACKEND_LIVES, "a branch counts as missing while its session lives", 400)                          \
@@ -156,7 +156,7 @@ enum {
     X(OPENING_UNSKIPPED, "copies that resend one opening count alike", 60)                               \
     X(SKIP_RESOLVED, "a copy reports the numbers that it has skipped as resolved", 100)                  \
     X(COPY_STAYS, "a copy stays in a session that another one has claimed", 60)                          \
-    X(FORGOTTEN_RESEND, "\"forgotten\" counts as a rollback after a resend", 200)                        \
+    X(FORGOTTEN_RESEND, "\"forgotten\" counts as a rollback after a resend", 400)                        \
     X(RANKS_UNSENT, "the leader does not learn the branches' ranks", 60)                                 \
     X(RANKS_UNLOGGED, "a new leader does not know the branches' ranks", 200)                             \
     X(RANKS_OVERTAKE, "a client commits a later rank while agents still commit an earlier one", 60)      \
