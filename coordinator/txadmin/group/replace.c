@@ -305,17 +305,36 @@ enum exit_status replace_plan(struct replacement *r, const struct arguments *a)
     return status;
 }
 
-/* The leader refuses the removal unless a majority of the remaining nodes answers. */
-enum exit_status replace_remove_predecessor(const struct replacement *r, const struct arguments *node)
+/* The leader refuses the removal unless a majority of the remaining nodes answers. It drops an abandoned node
+ * by itself if that does not catch up, which sets *was_gone. */
+static enum exit_status try_removal(const struct replacement *r, const struct arguments *node, bool *was_gone)
 {
     enum exit_status status = await_silence(r, node);
     uint64_t id = number_of(find_predecessor(r), "node");
-    cJSON *question;
+    cJSON *question, *answer;
 
+    *was_gone = false;
     if (status != EXIT_DONE || id == 0)
         return status;
     fprintf(r->setup->progress, "Replacing node %" PRIu64 " with node %u\n", id, r->node_id);
     question = request_question("node_remove");
     json_add_number(question, "node", id);
-    return request_run(node, question);
+    status = request_exchange(node, question, &answer);
+    if (status != EXIT_DONE)
+        return status;
+    *was_gone = cJSON_GetNumberValue(json_member(answer, "code")) == (int)TX_ENOTFOUND;
+    status = *was_gone ? members_fetch(r->members, node) : request_check(node, &answer);
+    cJSON_Delete(answer);
+    return status;
+}
+
+enum exit_status replace_remove_predecessor(const struct replacement *r, const struct arguments *node)
+{
+    enum exit_status status;
+    bool was_gone;
+
+    do
+        status = try_removal(r, node, &was_gone);
+    while (status == EXIT_DONE && was_gone);
+    return status;
 }

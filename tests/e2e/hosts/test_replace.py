@@ -41,6 +41,19 @@ def status_of(host: Host) -> dict:
     return host.ask("--coordinators tcp://127.0.0.1:7401 status")
 
 
+@contextmanager
+def paused_setup(host: Host, arguments: str, stop: str) -> Iterator[None]:
+    """Runs the block while strace's options `stop` hold setup, which must then succeed."""
+    with ThreadPoolExecutor() as pool:
+        setup = pool.submit(host.setup, arguments, under=f"echo $$ >tracer; exec strace -o paused {stop}")
+        until(lambda: "stopped by SIGSTOP" in host.run("cat paused", None))
+        try:
+            yield
+        finally:
+            host.run("kill -CONT $(cat /proc/$(cat tracer)/task/*/children)")
+        setup.result()
+
+
 def lead(host: Host) -> None:
     def is_leader() -> bool:
         host.run(f"txadmin node transfer {status_of(host)['node']}", None)
@@ -221,16 +234,21 @@ def test_an_abandoned_node_gets_no_data_while_it_is_renumbered(three: list[Host]
     assert "status " in m2.setup(f"{REPLACE} --timeout 10s || echo status $?")
     abandoned = status_of(m2)["node"]
     # Pause setup at its third write: the first two are the drafts, after which it has chosen the number.
-    pauser = "strace -o paused -e trace=/^rename -e inject=/^rename:signal=STOP:when=3"
-    with ThreadPoolExecutor() as pool:
-        second = pool.submit(m2.setup, REPLACE, under=f"echo $$ >tracer; exec {pauser}")
-        until(lambda: "stopped by SIGSTOP" in m2.run("cat paused", None))
-        try:
-            m2.open_ports()
-            m1.run(f"txadmin --timeout 10s node add {abandoned} tcp://m2:7402", None)
-        finally:
-            m2.run("kill -CONT $(cat /proc/$(cat tracer)/task/*/children)")
-        second.result()
+    with paused_setup(m2, REPLACE, "-e trace=/^rename -e inject=/^rename:signal=STOP:when=3"):
+        m2.open_ports()
+        m1.run(f"txadmin --timeout 10s node add {abandoned} tcp://m2:7402", None)
+    assert m1.voters() == [1, 3, status_of(m2)["node"]]
+
+
+def test_the_predecessor_may_leave_just_before_its_removal(three: list[Host], new_hosts: NewHosts) -> None:
+    """The leader drops an abandoned node by itself, when its addition times out."""
+    m1, m2, _ = three
+    form(*three)
+    m2 = reinstall(m2, save(m2), new_hosts)
+    third_line = '-P "$PWD/said" -e trace=write -e inject=write:signal=STOP:when=3'
+    with paused_setup(m2, f"{REPLACE} >said", third_line):
+        assert "Replacing node 2 " in m2.run("cat said")
+        m1.run("txadmin node remove 2")
     assert m1.voters() == [1, 3, status_of(m2)["node"]]
 
 
