@@ -36,10 +36,17 @@ struct kit_situation {
 static struct rm_kit k;
 static struct rm_branch *work;
 static void (*kit_before_steps)(void); /* may be NULL */
+static bool awaits_rows;
+
+static inline void take_rows(void *arg, const struct wire_rows *rows, bool lost)
+{
+    awaits_rows = false;
+    kit_rows(arg, rows, lost);
+}
 
 static inline void last_rows(void *arg, const struct wire_rows *rows, bool lost)
 {
-    kit_rows(arg, rows, lost);
+    take_rows(arg, rows, lost);
     if (rows->code == TX_OK && !lost)
         kit_ops->prepare(work, k.kind->gid, kit_answered, arg);
 }
@@ -79,7 +86,8 @@ static inline void step(const char *s)
     case 'e':
     case 'l':
         k.application_sql = s + 1;
-        if (kit_ops->exec(work, &statement, *s == 'l' ? last_rows : kit_rows, &k, &e) != TX_OK)
+        awaits_rows = kit_ops->exec(work, &statement, *s == 'l' ? last_rows : take_rows, &k, &e) == TX_OK;
+        if (!awaits_rows)
             kit_log(&k, "refused\n");
         return;
     case 'p':
@@ -111,13 +119,16 @@ static inline void kit_play(const struct kit_kind *kind, const struct kit_situat
     kit_begin(&k, kind, 4, s->answers);
     work = kit_work(&k);
     assert_non_null(work);
+    awaits_rows = false;
     if (kit_before_steps != NULL)
         kit_before_steps();
     for (int i = 0; i < KIT_STEPS && s->steps[i] != NULL; i++) {
-        /* After an unexpected result, the next step might break the rules of rm.h. */
-        if (strncmp(k.log, s->expected, strlen(k.log)) != 0)
+        const char *next = s->steps[i] + (*s->steps[i] == '-');
+
+        /* After an unexpected or a missing result, the next step might break the rules of rm.h. */
+        if (strncmp(k.log, s->expected, strlen(k.log)) != 0 || (awaits_rows && strchr("belpvo", *next) != NULL))
             break;
-        step(s->steps[i] + (*s->steps[i] == '-'));
+        step(next);
         if (*s->steps[i] != '-')
             kit_settle(&k);
     }
