@@ -185,7 +185,7 @@ static int write_node(const struct installation *in, struct place *place, struct
     return rc == TX_OK ? write_keys_file(in, e) : rc;
 }
 
-/* Fills in `in`, also if it fails. */
+/* The caller must release `in`, even after a failure. */
 static int examine(struct installation *in, const struct setup *s, const cJSON *content, struct machines *m,
                    unsigned node_id, struct tx_error *e)
 {

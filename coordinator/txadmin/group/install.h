@@ -4,9 +4,9 @@
 
 #include "coordinator/txadmin/group/place.h"
 
-/* Refuses a directory of another installation, and changes nothing. */
+/* Fails if the directory belongs to another installation. Writes nothing. */
 int install_check(const struct setup *s, const cJSON *content, struct machines *m, struct tx_error *e);
-/* Begins with that check, and fills in `place`. `node_id` is the number from --replace, or 0. */
+/* Makes the same check first. Fills in `place`. `node_id` is the number from --replace, or 0. */
 int install_folder(const struct setup *s, cJSON *content, struct machines *m, unsigned node_id,
                    struct place *place, struct tx_error *e);
 

@@ -305,8 +305,8 @@ enum exit_status replace_plan(struct replacement *r, const struct arguments *a)
     return status;
 }
 
-/* The leader refuses the removal unless a majority of the remaining nodes answers. It drops an abandoned node
- * by itself if that does not catch up, which sets *was_gone. */
+/* The leader refuses the removal unless a majority of the remaining nodes answers. Sets *was_gone if the node
+ * has already left. That happens when the leader gives up adding the node of an abandoned run. */
 static enum exit_status try_removal(const struct replacement *r, const struct arguments *node, bool *was_gone)
 {
     enum exit_status status = await_silence(r, node);

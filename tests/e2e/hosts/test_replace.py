@@ -43,13 +43,14 @@ def status_of(host: Host) -> dict:
 
 @contextmanager
 def paused_setup(host: Host, arguments: str, stop: str) -> Iterator[None]:
-    """Runs the block while strace's options `stop` hold setup, which must then succeed."""
+    """Pauses setup during the block, and expects it to succeed. `stop` tells strace where to pause it."""
     with ThreadPoolExecutor() as pool:
         setup = pool.submit(host.setup, arguments, under=f"echo $$ >tracer; exec strace -o paused {stop}")
         until(lambda: "stopped by SIGSTOP" in host.run("cat paused", None))
         try:
             yield
         finally:
+            # Resume setup, which is the child of strace.
             host.run("kill -CONT $(cat /proc/$(cat tracer)/task/*/children)")
         setup.result()
 

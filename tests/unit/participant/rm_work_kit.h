@@ -125,7 +125,7 @@ static inline void kit_play(const struct kit_kind *kind, const struct kit_situat
     for (int i = 0; i < KIT_STEPS && s->steps[i] != NULL; i++) {
         const char *next = s->steps[i] + (*s->steps[i] == '-');
 
-        /* After an unexpected or a missing result, the next step might break the rules of rm.h. */
+        /* Stop if a result is wrong or has not arrived, because the next step could then misuse the driver. */
         if (strncmp(k.log, s->expected, strlen(k.log)) != 0 || (awaits_rows && strchr("belpvo", *next) != NULL))
             break;
         step(next);
