@@ -19,7 +19,6 @@
 #include "libtx/shared/util/json.h"
 
 enum {
-    CHANGE_MS = 120000, /* long enough for a new node to catch up */
     NODES_WAIT_MS = 120000,
     NODES_POLL_MS = 100,     /* pause between two requests for the list */
     NODES_REQUEST_MS = 2000, /* each request may take this long, even if the wait is almost over */
@@ -209,7 +208,7 @@ static enum exit_status request_node_change(const struct arguments *a, const cha
     if ((node != NULL && !parse_id(node, &id)) || (replaced != NULL && !parse_id(replaced, &replaces)))
         return EXIT_USAGE;
     if (!with_timeout.timeout_given)
-        with_timeout.timeout_ms = CHANGE_MS;
+        with_timeout.timeout_ms = REQUEST_NODE_CHANGE_MS;
     question = request_question(command);
     json_add_number(question, "node", id);
     if (address != NULL)

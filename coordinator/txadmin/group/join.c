@@ -187,6 +187,16 @@ static enum members_task task_of(const struct arguments *a)
     return a->setup.replace ? MEMBERS_REPLACING : MEMBERS_JOINING;
 }
 
+/* Waits as long as for any change of nodes, because the leader may still be adding an abandoned run's node. */
+static enum exit_status remove_predecessor(const struct joining *j, const struct arguments *a)
+{
+    struct arguments patient = j->access.arguments;
+
+    if (!a->timeout_given)
+        patient.timeout_ms = REQUEST_NODE_CHANGE_MS;
+    return replace_remove_predecessor(&j->replacement, &patient);
+}
+
 static enum exit_status enter_group(struct joining *j, const struct arguments *a)
 {
     struct arguments quiet = j->access.arguments;
@@ -198,7 +208,7 @@ static enum exit_status enter_group(struct joining *j, const struct arguments *a
     if (members_check_ports(&j->members, &j->machines, &quiet, task_of(a), j->missing, &e) != TX_OK)
         status = setup_failed(a, &e);
     else if (a->setup.replace)
-        status = replace_remove_predecessor(&j->replacement, &j->access.arguments);
+        status = remove_predecessor(j, a);
     if (status == EXIT_DONE && (a->setup.replace || *j->missing == '\0'))
         status = complete_group(j, a);
     quiet.json = false;

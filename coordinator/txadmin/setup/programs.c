@@ -251,7 +251,12 @@ int setup_stop_daemon(const struct setup *s, const char *daemon, struct tx_error
 {
     const char *const stop[] = {"systemctl", "stop", daemon, NULL};
 
-    return s->is_system ? setup_run_program(s, stop, NULL, e) : stop_background(s, daemon, e);
+    if (!s->is_system)
+        return stop_background(s, daemon, e);
+    if (setup_run_program(s, stop, NULL, e) != TX_OK)
+        return err_set(e, TX_EREFUSED, "%s did not stop. Correct the cause above, then run setup again",
+                       daemon);
+    return TX_OK;
 }
 
 pid_t setup_find_daemon(const struct setup *s, const char *daemon)

@@ -241,6 +241,25 @@ def test_an_abandoned_node_gets_no_data_while_it_is_renumbered(three: list[Host]
     assert m1.voters() == [1, 3, status_of(m2)["node"]]
 
 
+def test_a_repetition_waits_for_the_abandoned_addition(three: list[Host], new_hosts: NewHosts) -> None:
+    """The leader allows no other change for 20 election timeouts, which here outlasts an ordinary request."""
+    m1, m2, _ = three
+    for host in three:
+        host.append("txcoordd.conf", "election = 1500ms\n")
+    form(*three)
+    lead(m1)
+    m2 = reinstall(m2, save(m2), new_hosts)
+    m2.close_port(7402)
+    with ThreadPoolExecutor() as pool:
+        first = pool.submit(m2.setup, REPLACE, None)
+        until(lambda: any(node["role"] == "catching up" for node in m1.ask("node list")["nodes"]))
+        m2.kill_programs()
+        first.result()
+    m2.open_ports()
+    m2.setup(REPLACE)
+    assert m1.voters() == [1, 3, status_of(m2)["node"]]
+
+
 def test_the_predecessor_may_leave_just_before_its_removal(three: list[Host], new_hosts: NewHosts) -> None:
     """The leader drops an abandoned node by itself, when its addition times out."""
     m1, m2, _ = three
