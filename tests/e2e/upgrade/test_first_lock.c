@@ -8,15 +8,23 @@
 
 enum { NODES = 3, PAIRS = 500 /* more than a snapshot's worth of log */ };
 
-static void assert_no_locks_yet(tx_client *client, const char *why)
+static struct tx_error refusal;
+
+/* Returns false while a restarted node has not reported its version. */
+static bool is_refused_for_its_version(void *client)
 {
-    struct tx_error e;
     tx_lock *lock;
 
+    assert_int_equal(tx_lock_acquire(client, "a", TX_LOCK_EXCLUSIVE, 0, &lock, &refusal), TX_EREFUSED);
+    return strstr(refusal.msg, "has not reported") == NULL;
+}
+
+static void assert_no_locks_yet(tx_client *client, const char *why)
+{
     kit_make_leader(&kit, 1);
     kit_transfer(&kit, client); /* finds the leader, because an old follower does not redirect a lock request */
-    assert_int_equal(tx_lock_acquire(client, "a", TX_LOCK_EXCLUSIVE, 0, &lock, &e), TX_EREFUSED);
-    assert_non_null(strstr(e.msg, why));
+    assert_true(world_wait(KIT_SETTLE_MS, is_refused_for_its_version, client));
+    assert_non_null(strstr(refusal.msg, why));
     kit_transfer(&kit, client);
 }
 

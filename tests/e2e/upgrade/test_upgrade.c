@@ -251,14 +251,16 @@ TEST(test_a_new_record_waits_for_all_nodes)
     world_identity_make(k->world, "branch", key);
     kit_assert_admin(k, WORLD_ARGS("key", "add", "branch", "agent", key, "bank_a"), 0, "");
     if (versions_release_is("0.1.0")) {
-        kit_assert_admin(k, WORLD_ARGS("key", "add", "branch", "agent", key, "bank_b"), 1,
-                         "node 3 runs an older version: upgrade it first");
+        /* Wait, because the restarted node 2 may not have reported its version yet. */
+        kit_await_admin(k, WORLD_ARGS("key", "add", "branch", "agent", key, "bank_b"), 1,
+                        "node 3 runs an older version: upgrade it first");
         assert_int_equal(world_process_stop(k->node[NODES]), 0);
         kit_assert_admin(k, WORLD_ARGS("key", "add", "branch", "agent", key, "bank_b"), 1,
                          "node 3 runs an older");
         versions_change(k, k->node[NODES], CURRENT);
     }
     kit_await_admin(k, WORLD_ARGS("key", "add", "branch", "agent", key, "bank_b"), 0, "serve bank_a,bank_b");
+    versions_change(k, k->node[1], CURRENT); /* keeps the refusals' audit lines out of the next test's count */
     kit_await_group(k);
 }
 
