@@ -11,7 +11,7 @@
 #include "libtx/txbench/bench.h"
 #include "tests/lib/fleet.h"
 
-enum { NODES = 3, SERVERS = 3, SIZES = 3, DATABASE_LIMIT = 300, ROUND_LIMIT = 9 };
+enum { NODES = 3, SERVERS = 3, SIZES = 3, DATABASE_LIMIT = 300, ROUND_LIMIT = 9, BUSY_PACE_MS = 1000 };
 
 struct plan {
     unsigned databases[SIZES];
@@ -29,6 +29,7 @@ enum row {
     IDLE_SERVERS_RARE_SCANS,
     IDLE_AGENTS,
     IDLE_COORDINATORS,
+    BUSY_WITNESSES,
     COMMIT_SERVERS,
     COMMIT_APPLICATION,
     COMMIT_DAEMONS,
@@ -46,6 +47,7 @@ static const struct {
     [IDLE_SERVERS_RARE_SCANS] = {"idle, % of a core: databases, with `scan_interval = 10s`", 1},
     [IDLE_AGENTS] = {"idle, % of a core: agents", 1},
     [IDLE_COORDINATORS] = {"idle, % of a core: three coordinators", 1},
+    [BUSY_WITNESSES] = {"all busy, % of a core: witness counts", 0},
     [COMMIT_SERVERS] = {"a transfer, ms of CPU: databases", 2},
     [COMMIT_APPLICATION] = {"a transfer, ms of CPU: application", 2},
     [COMMIT_DAEMONS] = {"a transfer, ms of CPU: coordinators and agents", 2},
@@ -135,17 +137,69 @@ static struct bench_cpu run_transfers(struct load *l, unsigned n,
     return cpu;
 }
 
-static void measure_commits(struct load *l, const struct plan *plan, double figures[ROWS])
+static void load_open(struct load *l)
 {
     const struct fleet *f = l->fleet;
     const struct tx_client_options options = {.coordinators = world_coordinators(f->world)};
-    double rounds[ROWS][ROUND_LIMIT];
     struct tx_error e;
 
     if (tx_client_open(&l->client, &options, &e) != TX_OK)
         world_fail(f->world, "%s", e.msg);
     for (unsigned i = 0; i < f->n_databases; i++)
         l->conns[i] = fleet_connect(f, i);
+}
+
+static void load_close(struct load *l)
+{
+    tx_client_close(l->client);
+    for (unsigned i = 0; i < l->fleet->n_databases; i++)
+        PQfinish(l->conns[i]);
+}
+
+/* Commits once a second in each database. */
+static void keep_busy(struct load *l, unsigned duration_ms)
+{
+    unsigned all = l->fleet->n_databases;
+
+    for (unsigned ms = 0; ms < duration_ms; ms += BUSY_PACE_MS) {
+        uint64_t began_ms = clock_now_ms(), took_ms;
+
+        for (unsigned i = 0; i < all; i += 2)
+            transfer_atomically(l, (const unsigned[]){i, (i + 1) % all});
+        took_ms = clock_now_ms() - began_ms;
+        if (took_ms < BUSY_PACE_MS)
+            world_sleep_ms(BUSY_PACE_MS - (unsigned)took_ms);
+    }
+}
+
+/* Returns the CPU time of all processes per millisecond. */
+static double measure_busy(struct load *l, const struct plan *plan)
+{
+    struct bench_cpu cpu;
+    uint64_t began_ms;
+
+    keep_busy(l, plan->settle_ms);
+    began_ms = clock_now_ms();
+    cpu = bench_cpu_read(getpid());
+    keep_busy(l, plan->idle_ms);
+    cpu = bench_cpu_since(getpid(), &cpu, (double)(clock_now_ms() - began_ms));
+    return bench_cpu_sum_ms(&cpu);
+}
+
+/* Leaves the counts off. They follow a commit by a second or two, so the rounds of separate commits would
+ * otherwise pay for some of them. */
+static double measure_witnesses(struct load *l, const struct plan *plan)
+{
+    double with_counts = measure_busy(l, plan);
+
+    fleet_drop_witnesses(l->fleet);
+    return with_counts - measure_busy(l, plan);
+}
+
+static void measure_commits(struct load *l, const struct plan *plan, double figures[ROWS])
+{
+    double rounds[ROWS][ROUND_LIMIT];
+
     run_transfers(l, plan->transfers, transfer_atomically); /* warms up */
     for (unsigned i = 0; i < plan->rounds; i++) {
         struct bench_cpu separate = run_transfers(l, plan->transfers, transfer_separately);
@@ -158,10 +212,6 @@ static void measure_commits(struct load *l, const struct plan *plan, double figu
     }
     for (int row = COMMIT_SERVERS; row < ROWS; row++)
         figures[row] = bench_median(rounds[row], plan->rounds);
-    check_balances(l);
-    tx_client_close(l->client);
-    for (unsigned i = 0; i < f->n_databases; i++)
-        PQfinish(l->conns[i]);
 }
 
 /* Returns the CPU time per millisecond. */
@@ -189,6 +239,8 @@ static bool measure_fleet(const struct plan *plan, unsigned n_databases, double 
         world_node_add(w, world_node_new(w, id, true, NULL), id);
     fleet_open(&f);
     fprintf(stderr, "%u databases: measuring\n", n_databases);
+    fleet_start_agents(&f, "scan_interval = 10s");
+    figures[IDLE_SERVERS_RARE_SCANS] = 100 * measure_idle(plan).ms[BENCH_SERVERS];
     fleet_start_agents(&f, "");
     l.idle = measure_idle(plan);
     figures[AGENTS] = f.n_agents;
@@ -196,9 +248,11 @@ static bool measure_fleet(const struct plan *plan, unsigned n_databases, double 
     figures[IDLE_SERVERS] = 100 * l.idle.ms[BENCH_SERVERS];
     figures[IDLE_AGENTS] = 100 * l.idle.ms[BENCH_AGENTS];
     figures[IDLE_COORDINATORS] = 100 * l.idle.ms[BENCH_COORDINATORS];
+    load_open(&l);
+    figures[BUSY_WITNESSES] = 100 * measure_witnesses(&l, plan);
     measure_commits(&l, plan, figures);
-    fleet_start_agents(&f, "scan_interval = 10s");
-    figures[IDLE_SERVERS_RARE_SCANS] = 100 * measure_idle(plan).ms[BENCH_SERVERS];
+    check_balances(&l);
+    load_close(&l);
     return world_free(w, false);
 }
 

@@ -98,14 +98,32 @@ void fleet_start_agents(struct fleet *f, const char *settings)
                    f->n_databases);
 }
 
-PGconn *fleet_connect(const struct fleet *f, unsigned database)
+static PGconn *connect_as(const struct fleet *f, unsigned database, const char *user)
 {
     char conninfo[WORLD_LINE_SIZE];
-    PGconn *conn = PQconnectdb(format_conninfo(f, database, "app", conninfo));
+    PGconn *conn = PQconnectdb(format_conninfo(f, database, user, conninfo));
 
     if (PQstatus(conn) != CONNECTION_OK)
         world_fail(f->world, "%s: %s", conninfo, PQerrorMessage(conn));
     return conn;
+}
+
+PGconn *fleet_connect(const struct fleet *f, unsigned database)
+{
+    return connect_as(f, database, "app");
+}
+
+void fleet_drop_witnesses(const struct fleet *f)
+{
+    for (unsigned i = 0; i < f->n_databases; i++) {
+        PGconn *conn = connect_as(f, i, "postgres");
+        PGresult *r = PQexec(conn, "DROP TABLE assent.witness");
+
+        if (PQresultStatus(r) != PGRES_COMMAND_OK)
+            world_fail(f->world, "cannot drop assent.witness: %s", PQresultErrorMessage(r));
+        PQclear(r);
+        PQfinish(conn);
+    }
 }
 
 long long fleet_count_agent_connections(const struct fleet *f)

@@ -26,6 +26,8 @@ void fleet_start_agents(struct fleet *f, const char *settings);
 const char *fleet_name(unsigned database, char out[FLEET_NAME_SIZE]);
 /* Connects as the role app. Close with PQfinish(). */
 PGconn *fleet_connect(const struct fleet *f, unsigned database);
+/* Turns the witness count off in every database. */
+void fleet_drop_witnesses(const struct fleet *f);
 long long fleet_count_agent_connections(const struct fleet *f);
 
 #endif
