@@ -10,7 +10,7 @@
     "check the firewall and that node's listen and advertise. To elect another leader, run txadmin node " \
     "transfer on its machine, or stop its txcoordd"
 
-/* The default timeout of a change of the group's nodes. It may have to wait for a new node to catch up. */
+/* The default timeout for changing the group's nodes. It is long enough for a new node to catch up. */
 enum { REQUEST_NODE_CHANGE_MS = 120000 };
 
 /* Returns a new JSON question, {"verb": command}. */

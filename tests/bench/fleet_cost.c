@@ -172,7 +172,7 @@ static void keep_busy(struct load *l, unsigned duration_ms)
     }
 }
 
-/* Returns the CPU time of all processes per millisecond. */
+/* Returns how many cores all processes use together while every database is busy. */
 static double measure_busy(struct load *l, const struct plan *plan)
 {
     struct bench_cpu cpu;
@@ -186,8 +186,8 @@ static double measure_busy(struct load *l, const struct plan *plan)
     return bench_cpu_sum_ms(&cpu);
 }
 
-/* Leaves the counts off. They follow a commit by a second or two, so the rounds of separate commits would
- * otherwise pay for some of them. */
+/* Returns how many cores the witness counts use, and drops their tables. A count is written a second or two
+ * after a commit, so it could otherwise fall into a round of separate commits and distort the ratio. */
 static double measure_witnesses(struct load *l, const struct plan *plan)
 {
     double with_counts = measure_busy(l, plan);

@@ -187,7 +187,7 @@ static enum members_task task_of(const struct arguments *a)
     return a->setup.replace ? MEMBERS_REPLACING : MEMBERS_JOINING;
 }
 
-/* Waits as long as for any change of nodes, because the leader may still be adding an abandoned run's node. */
+/* Uses the long timeout, because the leader may still be busy adding the node of an abandoned run. */
 static enum exit_status remove_predecessor(const struct joining *j, const struct arguments *a)
 {
     struct arguments patient = j->access.arguments;

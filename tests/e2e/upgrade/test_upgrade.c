@@ -260,7 +260,8 @@ TEST(test_a_new_record_waits_for_all_nodes)
         versions_change(k, k->node[NODES], CURRENT);
     }
     kit_await_admin(k, WORLD_ARGS("key", "add", "branch", "agent", key, "bank_b"), 0, "serve bank_a,bank_b");
-    versions_change(k, k->node[1], CURRENT); /* keeps the refusals' audit lines out of the next test's count */
+    /* Restart node 1, because each refusal above has logged a line, and the next test counts its lines. */
+    versions_change(k, k->node[1], CURRENT);
     kit_await_group(k);
 }
 
