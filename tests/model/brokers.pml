@@ -4,7 +4,8 @@
  *
  * A message between programs is a flag, so it may arrive late, twice or never. Any process may stop for good. */
 
-mtype = {ACTIVE, PREPARED, COMMITTED, ROLLED_BACK, NONE, COMMIT, ABORT, OPEN, EXPIRED, DROPPED, CURRENT, OLD, RESTORED}
+/* HIDDEN: the broker no longer lists the branch, but has not stored its end. A restart makes it PREPARED again. */
+mtype = {ACTIVE, PREPARED, HIDDEN, COMMITTED, ROLLED_BACK, NONE, COMMIT, ABORT, OPEN, EXPIRED, DROPPED, CURRENT, OLD, RESTORED}
 
 mtype row = ACTIVE, message = ACTIVE;
 mtype decision = NONE; /* the first one, which stays when its record goes */
@@ -15,6 +16,8 @@ bool is_message_done; /* the leader has a report that the broker's branch is fin
 bool was_listed;      /* a scan has reported that branch as prepared */
 bool must_commit, must_roll_back; /* the tasks for the instances */
 bool is_old_leader;
+bool was_hidden; /* the branch has returned from HIDDEN */
+bool is_left;    /* the client could not finish the broker's branch */
 
 #ifdef BREAK_BROKER_RESTORED
 #define IS_FROM_BEFORE_RESTORE false
@@ -44,10 +47,15 @@ bool is_old_leader;
 #define HEARS_INSTANCES !is_old_leader
 #endif
 
+/* The model assumes that a broker restarts within a day if its disk hangs, and that the client's list has room. */
+#define IS_MISSING_FOR_A_DAY (message != PREPARED && message != HIDDEN)
+
 #ifdef BREAK_BROKER_ACKNOWLEDGED
 #define MAY_ACKNOWLEDGE true
-#else
+#elif defined(BREAK_BROKER_NOT_HELD)
 #define MAY_ACKNOWLEDGE (message != PREPARED)
+#else
+#define MAY_ACKNOWLEDGE (!is_left || IS_MISSING_FOR_A_DAY)
 #endif
 
 #if defined(NAMED) && !defined(BREAK_BROKER_ANY_SERVER)
@@ -82,6 +90,14 @@ inline finish(branch, verdict) {
     fi
 }
 
+/* A call that gets no answer, because the broker's disk hangs. */
+inline hide_message() {
+    if
+    :: message == PREPARED -> message = HIDDEN
+    :: else
+    fi
+}
+
 active proctype client() {
     mtype answer;
 
@@ -101,10 +117,11 @@ active proctype client() {
     :: skip
     fi;
     if
-    :: atomic { answer == ABORT || IS_CLIENTS_TURN -> finish(message, answer) }
-    :: skip
+    :: atomic { (answer == ABORT || IS_CLIENTS_TURN) && message == PREPARED -> finish(message, answer) }
+    :: atomic { answer == ABORT || IS_CLIENTS_TURN -> hide_message(); is_left = true }
+    :: is_left = true
     fi;
-end: /* commit_needs_record(), and the instance's own scan */
+end: /* commit_needs_record() and left_branches_sweep() */
     MAY_ACKNOWLEDGE;
     is_acknowledged = true
 }
@@ -142,6 +159,14 @@ end:
     :: atomic { message == PREPARED -> was_listed = true }
     :: atomic { must_commit -> finish(message, COMMIT); is_message_done = true }
     :: atomic { must_roll_back -> finish(message, ABORT); is_message_done = true }
+    :: atomic { must_commit || must_roll_back -> hide_message() }
+    od
+}
+
+active proctype broker() {
+end:
+    do
+    :: atomic { message == HIDDEN -> message = PREPARED; was_hidden = true }
     od
 }
 
@@ -162,7 +187,7 @@ active proctype properties() {
         /* Only a restore, or the end of the retention time, may leave a branch to the operator. */
         is_recoverable = message != PREPARED || !IS_FORGOTTEN || session == DROPPED || ledger != CURRENT;
 #ifdef NAMED
-        is_recoverable = is_recoverable && (message != PREPARED || decision != COMMIT || !is_ended);
+        is_recoverable = is_recoverable && (message != PREPARED || decision != COMMIT || !is_ended || was_hidden);
 #endif
         assert(is_atomic);
         assert(is_ordered);

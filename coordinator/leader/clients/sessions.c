@@ -65,14 +65,6 @@ static void client_session_add(struct leader *ld, const struct session *s)
 
 /* Acknowledgements */
 
-static bool covered(const struct ranges *set, const struct range *r)
-{
-    for (size_t i = 0; i < set->n; i++)
-        if (set->items[i].from <= r->from && set->items[i].to >= r->to)
-            return true;
-    return false;
-}
-
 static void unqueue_acks(struct leader *ld, struct client_session *cs)
 {
     if (cs->has_acks)
@@ -107,7 +99,7 @@ bool sessions_take_acks(struct leader *ld, struct client_session *cs, const stru
     for (size_t i = 0; i < acks->n_acknowledged; i++) {
         const struct range *r = &acks->acknowledged[i];
 
-        if (r->from > r->to || (s != NULL && covered(s->acknowledged, r)))
+        if (r->from > r->to || (s != NULL && ranges_covers(s->acknowledged, r->from, r->to)))
             continue;
         if (cs->acks.n >= RANGE_LIMIT)
             log_acks(ld, cs);

@@ -235,17 +235,17 @@ void session_leave_branches(struct app_session *s, uint64_t session, const struc
                             size_t n)
 {
     pthread_mutex_lock(&s->mutex);
-    if (session == s->id && !s->lost && !left_branches_add(&s->left, branches, n))
+    if (session == s->id && !s->lost && !left_branches_add(&s->left, branches, n, session_acknowledge, s))
         s->doubt = true;
     session_wake(s); /* a release of locks may need resending */
     pthread_mutex_unlock(&s->mutex);
 }
 
-void session_acknowledge_left(struct app_session *s, uint64_t scan_ms, left_branch_test is_gone, void *arg)
+void session_acknowledge_left(struct app_session *s, const struct left_scan *scan)
 {
     pthread_mutex_lock(&s->mutex);
     if (!s->lost)
-        left_branches_sweep(&s->left, scan_ms, is_gone, arg, session_acknowledge, s);
+        left_branches_sweep(&s->left, scan, session_acknowledge, s);
     pthread_mutex_unlock(&s->mutex);
 }
 

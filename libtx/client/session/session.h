@@ -135,9 +135,9 @@ void session_over_lazily(struct app_session *s, const struct txid *id);
 /* Replaces session_over() for a decided transaction that has left these branches in brokers. */
 void session_leave_branches(struct app_session *s, uint64_t session, const struct left_branch *branches,
                             size_t n);
-/* Acknowledges the transactions whose left branches are all gone, by a scan that began at `scan_ms`. `is_gone`
- * runs under the session's mutex. */
-void session_acknowledge_left(struct app_session *s, uint64_t scan_ms, left_branch_test is_gone, void *arg);
+/* Acknowledges the transactions that the scan releases (left_branches.h). Its function runs under the session's
+ * mutex. */
+void session_acknowledge_left(struct app_session *s, const struct left_scan *scan);
 /* Counts a logged commit, and returns whether it is one of the session's first. The client reports those at
  * once, because a short-lived process may exit without closing it. */
 bool session_count_first_commit(struct app_session *s, const struct txid *id);

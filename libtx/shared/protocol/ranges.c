@@ -119,9 +119,14 @@ bool ranges_remove(struct ranges *r, uint64_t from, uint64_t to)
     return ranges_replace(r, first, end, pieces, n_pieces);
 }
 
+bool ranges_covers(const struct ranges *r, uint64_t from, uint64_t to)
+{
+    size_t i = ranges_ending_from(r, to);
+
+    return i < r->n && r->items[i].from <= from;
+}
+
 bool ranges_contains(const struct ranges *r, uint64_t v)
 {
-    size_t i = ranges_ending_from(r, v);
-
-    return i < r->n && r->items[i].from <= v;
+    return ranges_covers(r, v, v);
 }

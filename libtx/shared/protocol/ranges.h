@@ -19,6 +19,8 @@ void ranges_release(struct ranges *r);
 bool ranges_add(struct ranges *r, uint64_t from, uint64_t to);
 /* Removes the numbers. Returns false if memory runs out; then nothing has changed. */
 bool ranges_remove(struct ranges *r, uint64_t from, uint64_t to);
+/* Returns whether the set has all numbers of from..to. */
+bool ranges_covers(const struct ranges *r, uint64_t from, uint64_t to);
 bool ranges_contains(const struct ranges *r, uint64_t v);
 
 #endif

@@ -10,8 +10,8 @@
 /* Returns whether a broker may still have a prepared branch, so that the transaction must not be acknowledged.
  */
 bool commit_needs_record(const struct commit *c);
-/* Lets the session acknowledge such a transaction once this program's own scans lack those branches. Without a
- * known decision, it is never acknowledged. */
+/* Lets the session acknowledge such a transaction once this program's own scans have lacked those
+ * branches for a day. Without a known decision, it is never acknowledged. */
 void commit_acknowledge_later(const struct commit *c);
 /* Returns whether another session of the branch's broker is committing. They take turns, so that their messages
  * keep their order. */

@@ -176,9 +176,45 @@ TEST(test_the_record_outlasts_a_wrong_brokers_answer)
     await_scans(&broker, 4);
     assert_int_equal(look_up(), TX_OUTCOME_COMMITTED);
     broker.finish_code = XA_OK;
-    AWAIT(look_up() == TX_OUTCOME_FORGOTTEN);
-    assert_int_equal(broker.n_commits, 1);
+    AWAIT(broker.n_commits == 1);
 }
+
+static const struct lost_end {
+    const char *name, *verb;
+    int other_vote, result;
+} lost_ends[] = {
+    {"a commit that the broker has not stored is repeated", "commit", XA_OK, TX_OK},
+    {"so is a rollback", "rollback", XA_RBBASE, TX_EROLLBACK},
+};
+
+/* The broker stops listing the branch, gives no answer, and has the branch again after its restart. */
+static void check_lost_end(void **state)
+{
+    const struct lost_end *row = *state;
+    txn *t = begin_in_broker();
+    struct tx_request r;
+    tx_conn *second;
+
+    start_own();
+    assert_ok(xa_conn_new(&second, &e));
+    assert_ok(txn_enlist(t, "broker", second, 0, &e));
+    assert_ok(run(t));
+    assert_ok(txn_start_commit(t, TXN_COMPLETED, &e));
+    r = run_until(t, "prepare");
+    xa_mock_reply(&broker, t, &r, row->other_vote != XA_OK ? row->other_vote : xa_mock_execute(&broker, r.sql));
+    r = run_until(t, row->verb);
+    assert_int_equal(xa_mock_execute(&broker, r.sql), XA_OK);
+    xa_mock_reply(&broker, t, &r, XAER_RMFAIL);
+    assert_int_equal(run_and_free(t), row->result);
+    await_scans(&broker, 4);
+    broker.n_commits = broker.n_rollbacks = 0;
+    prepare_in_broker(gid);
+    AWAIT(broker.n_prepared == 0);
+    assert_int_equal(broker.n_commits, row->result == TX_OK);
+    tx_conn_free(second);
+}
+
+TEST_ROWS(lost_ends, check_lost_end);
 
 TEST(test_the_record_stays_for_a_branch_that_an_interrupt_has_left)
 {
