@@ -208,6 +208,33 @@ class PlainTest {
     }
 
     @ParameterizedTest
+    @ValueSource(booleans = {false, true})
+    void reportsWhyArtemisRefusesADuplicate(boolean hasRow) throws Exception {
+        open(Kind.ARTEMIS, false);
+        broker.send(in, "first", "second");
+        Action<Exception> forward = () -> {
+            manager.begin();
+            try (JMSContext jms = factory.createContext()) {
+                jms.createProducer().setProperty("_AMQ_DUPL_ID", "order-1").send(jms.createQueue(out), receive(jms));
+            }
+            if (hasRow) {
+                write();
+            }
+            manager.commit();
+        };
+        forward.run();
+        manager.begin();
+        send("bystander");
+        Transaction bystander = manager.suspend();
+        assertThatThrownBy(forward::run).isInstanceOf(RollbackException.class)
+                .hasMessageContaining(": Duplicate message detected").hasMessageNotContaining("XAER_RMFAIL");
+        broker.assertHolds(in, "second");
+        manager.resume(bystander);
+        manager.commit();
+        broker.assertHolds(out, "first", "bystander");
+    }
+
+    @ParameterizedTest
     @EnumSource
     void aTimeoutFreesTheMessageAndStopsLaterSends(Kind kind) throws Exception {
         open(kind, false);
