@@ -41,13 +41,15 @@ public final class BrokerPools {
             }
         }
         XAConnectionFactory forBranches = ClassicFactories.forbidReplay(resource, factory);
-        local.setConnectionFactory(new LocalSessions(resource, manager).wrap(ClassicFactories.allowLocalUse(ordinary)));
+        local.setConnectionFactory(WatchedConnection.wrapFactory(
+                new LocalSessions(resource, manager).wrap(ClassicFactories.allowLocalUse(ordinary))));
         this.resource = resource;
         this.manager = manager;
         RecoveryConnection server = new RecoveryConnection(resource, factory);
         this.recovery = manager.recover(resource, server);
         enlisting.setTransactionManager(manager);
-        enlisting.setConnectionFactory(new XaSessions(resource, recovery, server.orphans()).wrap(forBranches));
+        enlisting.setConnectionFactory(WatchedConnection.wrapFactory(
+                new XaSessions(resource, recovery, server.orphans()).wrap(forBranches)));
     }
 
     /** Uses the factory's own credentials if both are null. */
