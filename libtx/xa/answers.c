@@ -58,12 +58,12 @@ static void append(char *out, const char *format, ...)
     va_end(args);
 }
 
-static void answer_drain(const struct xa_scan *s, const char *question, char *out)
+static void answer_drain(const struct xa_scan *s, bool is_current, const char *question, char *out)
 {
     bool is_done = read_number(question, "\"state\":") == DRAIN_DONE;
 
     append(out, "\"held\":0,\"released\":%s", is_done ? "true" : "false");
-    if (s->is_up)
+    if (s->is_up && is_current)
         append(out, ",\"listed\":%u", HASH_COUNT(s->listed));
 }
 
@@ -93,14 +93,15 @@ static void answer_recall(const struct xa_scan *s, const struct txid *id, char *
     append(out, "]");
 }
 
-void xa_answer(const struct xa_scan *s, const char *resource, const char *question, char out[XA_ANSWER_SIZE])
+void xa_answer(const struct xa_scan *s, bool is_current, const char *resource, const char *question,
+               char out[XA_ANSWER_SIZE])
 {
     const char *q = question != NULL ? question : "";
     struct txid id;
 
     snprintf(out, XA_ANSWER_SIZE, "{\"resource\":\"%s\",", resource);
     if (asks(q, "drain"))
-        answer_drain(s, q, out);
+        answer_drain(s, is_current, q, out);
     else if (asks(q, "test"))
         answer_test(s, out);
     else if (!s->is_up)
@@ -109,6 +110,8 @@ void xa_answer(const struct xa_scan *s, const char *resource, const char *questi
         append(out, "\"findings\":[],\"identity\":\"%s\"", s->identity);
     else if (asks(q, "identify")) /* without any identity, clients would keep asking */
         append(out, "\"identity\":\"%s\"", *s->identity != '\0' ? s->identity : "unnamed");
+    else if (!is_current)
+        append(out, "\"error\":\"the broker is too slow to list its prepared branches now; try again later\"");
     else if (asks_about_txn(q, "inspect", &id))
         append(out, "\"prepared\":%s",
                xa_scan_find(s, &id, read_number(q, "\"branch\":")) != NULL ? "true" : "false");

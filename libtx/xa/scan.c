@@ -3,8 +3,7 @@
 
 #include <stdio.h>
 #include <stdlib.h>
-
-#include "libtx/shared/util/clock.h"
+#include <string.h>
 
 enum { LISTED_LIMIT = 1000000 };
 
@@ -74,21 +73,48 @@ void xa_scan_fail(struct xa_scan *s, const char *error)
     }
 }
 
-void xa_scan_run(struct xa_scan *s, const struct xa_server *server)
+static int request_list(struct xa_scan *s, const struct xa_server *server, char text[XA_TEXT_SIZE])
 {
-    char text[XA_TEXT_SIZE] = "";
-
     s->number++;
     s->is_incomplete = false;
-    if (server->list(server->arg, on_found, s, text) != XA_OK) {
+    xa_wait_begin(&s->wait);
+    return server->list(server->arg, on_found, s, text);
+}
+
+bool xa_scan_run(struct xa_scan *s, const struct xa_server *server)
+{
+    char text[XA_TEXT_SIZE] = "";
+    int code =
+        s->wait.is_pending ? server->resume(server->arg, on_found, s, text) : request_list(s, server, text);
+
+    if (!xa_wait_take(&s->wait, code))
+        return false;
+    if (code != XA_OK) {
         xa_scan_fail(s, text);
-        return;
+        return false;
     }
     drop_unseen(s);
     wire_name_make_plain(s->identity, text);
+    s->as_of_ms = s->wait.requested_ms;
     s->is_up = true;
     if (s->is_incomplete)
         xa_scan_fail(s, "no memory for the list of prepared branches");
+    return s->is_up;
+}
+
+void xa_scan_remove(struct xa_scan *s, const struct txid *id, unsigned branch)
+{
+    struct xa_listed *l = xa_scan_find(s, id, branch);
+
+    if (l == NULL)
+        return;
+    HASH_DEL(s->listed, l);
+    free(l);
+}
+
+bool xa_scan_is_of_other_server(const struct xa_scan *s, const char *prepared_on)
+{
+    return *prepared_on != '\0' && strcmp(prepared_on, s->identity) != 0;
 }
 
 void xa_scan_release(struct xa_scan *s)

@@ -7,7 +7,7 @@
 
 #include "libtx/shared/protocol/protocol.h"
 #include "libtx/shared/protocol/txid.h"
-#include "libtx/xa/xa.h"
+#include "libtx/xa/wait.h"
 
 struct xa_listed {
     struct {
@@ -23,8 +23,12 @@ struct xa_listed {
 
 /* Starts as zeros. */
 struct xa_scan {
-    uint64_t group; /* 0: not known yet, so no branch is listed */
-    uint64_t number;
+    uint64_t group;  /* 0: not known yet, so no branch is listed */
+    uint64_t number; /* counts the scans that have begun */
+    struct xa_wait wait;
+    /* ◆ When `listed` was requested. It may lack any branch that was prepared later, however late it has come.
+     */
+    uint64_t as_of_ms;
     bool is_up; /* the last scan was complete; otherwise `listed` is from earlier ones */
     bool is_incomplete;
     char identity[NAME_LIMIT + 1]; /* valid while `is_up`; "": the server shows none */
@@ -32,12 +36,18 @@ struct xa_scan {
     struct xa_listed *listed;      /* the oldest comes first */
 };
 
-/* Lists the branches anew. Pointers to those that are gone become invalid. */
-void xa_scan_run(struct xa_scan *s, const struct xa_server *server);
+/* Lists the branches anew, or takes the pending list if it has come. No other call may be pending. Returns
+ * whether it has a new and complete list. Pointers to the branches that are gone become invalid. */
+bool xa_scan_run(struct xa_scan *s, const struct xa_server *server);
 /* Marks the broker as down until the next scan. */
 void xa_scan_fail(struct xa_scan *s, const char *error);
 /* Returns NULL if the branch is not listed. */
 struct xa_listed *xa_scan_find(const struct xa_scan *s, const struct txid *id, unsigned branch);
+/* Takes a finished branch off the list, if it is there. */
+void xa_scan_remove(struct xa_scan *s, const struct txid *id, unsigned branch);
+/* ◆ Returns whether the list says nothing about a branch, because another server has prepared it.
+ * `prepared_on` is that server's identity, or "" if it is unknown. */
+bool xa_scan_is_of_other_server(const struct xa_scan *s, const char *prepared_on);
 void xa_scan_release(struct xa_scan *s);
 
 #endif

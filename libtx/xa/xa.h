@@ -24,10 +24,10 @@ enum {
     XA_RBBASE = 100,
     XA_RBOTHER = 104,
     XA_RBTRANSIENT = 107, /* the last of the XA_RB codes; a retry can succeed */
-    /* For a prepared branch, return these two only if a list made afterwards lacks it, and else XA_RETRY. */
     XAER_RMERR = -3,
     XAER_NOTA = -4,
     XAER_RMFAIL = -7,
+    XA_LATE = -100, /* our own; see struct xa_server */
 };
 
 /* Leaves out XA_RBOTHER, with which ActiveMQ Classic reports that a failover has left a call in doubt. */
@@ -49,13 +49,20 @@ int xa_conn_new(tx_conn **out, struct tx_error *e);
 enum { XA_TEXT_SIZE = 200 };
 enum xa_call { XA_CALL_COMMIT, XA_CALL_ROLLBACK, XA_CALL_FORGET };
 
-/* The program's own connection for recovery. Both functions return XA's code, and must end within a few
- * seconds. After XA_OK and xa_is_missing(), `text` is the identity of the server that has answered: a name for
- * its store that survives restarts and failovers, or "" if it shows none. Otherwise `text` is the error. */
+typedef void (*xa_found_callback)(void *list, const char *gid);
+
+/* The program's own connection for recovery. Each function returns XA's code within a few seconds. After an
+ * error, `text` describes it. After a complete list, `text` is the identity of the server that has answered: a
+ * name for its store that survives restarts and failovers, or "" if it shows none.
+ *
+ * XA_LATE means that the broker has not answered yet. Recovery then calls only resume(), until that returns
+ * another code. resume() gives the result of the latest list() or call(), and waits for nothing. It uses
+ * `found` only for a list. */
 struct xa_server {
     void *arg;
-    int (*list)(void *arg, void (*found)(void *list, const char *gid), void *list, char text[XA_TEXT_SIZE]);
+    int (*list)(void *arg, xa_found_callback found, void *list, char text[XA_TEXT_SIZE]);
     int (*call)(void *arg, enum xa_call call, const char *gid, char text[XA_TEXT_SIZE]);
+    int (*resume)(void *arg, xa_found_callback found, void *list, char text[XA_TEXT_SIZE]);
 };
 
 struct xa_recovery;

@@ -1,8 +1,8 @@
 /* left_branches: the branches in brokers that this client could not finish. ◆ Their transactions stay
  * unacknowledged, so that the ledger keeps the decision for whichever instance discovers the branch.
  *
- * ◆ A branch stays here until scans have lacked it for a day. Artemis stops listing a branch before its end is on
- * the disk, so the branch can return when the broker restarts.
+ * ◆ A branch stays here until scans have lacked it for a day. Artemis stops listing a branch before its end is
+ * on the disk, so the branch can return when the broker restarts.
  *
  * Pure; the session's mutex protects it. */
 #ifndef ASSENT_LIBTX_CLIENT_LEFT_BRANCHES_H

@@ -10,7 +10,7 @@
 struct java_server {
     JNIEnv *env;
     jobject object;
-    jmethodID list, call;
+    jmethodID list, call, resume;
     jfieldID code, text, gids;
 };
 
@@ -26,6 +26,8 @@ static bool find_members(struct java_server *s)
     if (s->list != NULL)
         s->call = (*env)->GetMethodID(env, server, "call", "(I" JAVA_STRING ")" JAVA_ANSWER);
     if (s->call != NULL)
+        s->resume = (*env)->GetMethodID(env, server, "resume", "()" JAVA_ANSWER);
+    if (s->resume != NULL)
         s->code = (*env)->GetFieldID(env, answer, "code", "I");
     if (s->code != NULL)
         s->text = (*env)->GetFieldID(env, answer, "text", JAVA_STRING);
@@ -66,14 +68,14 @@ static int take_answer(const struct java_server *s, jobject answer, char text[XA
     return code;
 }
 
-static int server_list(void *arg, void (*found)(void *list, const char *gid), void *list,
-                       char text[XA_TEXT_SIZE])
+/* Calls a method whose answer may list branches. `found` may be NULL. */
+static int call_for_list(const struct java_server *s, jmethodID method, xa_found_callback found, void *list,
+                         char text[XA_TEXT_SIZE])
 {
-    const struct java_server *s = arg;
     JNIEnv *env = s->env;
-    jobject answer = (*env)->CallObjectMethod(env, s->object, s->list);
+    jobject answer = (*env)->CallObjectMethod(env, s->object, method);
 
-    if (!(*env)->ExceptionCheck(env)) {
+    if (!(*env)->ExceptionCheck(env) && found != NULL) {
         jobjectArray gids = (*env)->GetObjectField(env, answer, s->gids);
         char gid[XA_TEXT_SIZE];
 
@@ -84,6 +86,20 @@ static int server_list(void *arg, void (*found)(void *list, const char *gid), vo
         (*env)->DeleteLocalRef(env, gids);
     }
     return take_answer(s, answer, text);
+}
+
+static int server_list(void *arg, xa_found_callback found, void *list, char text[XA_TEXT_SIZE])
+{
+    const struct java_server *s = arg;
+
+    return call_for_list(s, s->list, found, list, text);
+}
+
+static int server_resume(void *arg, xa_found_callback found, void *list, char text[XA_TEXT_SIZE])
+{
+    const struct java_server *s = arg;
+
+    return call_for_list(s, s->resume, found, list, text);
 }
 
 static int server_call(void *arg, enum xa_call call, const char *gid, char text[XA_TEXT_SIZE])
@@ -118,7 +134,8 @@ static jboolean recovery_turn(JAVA_STATIC, jlong recovery, jobject object)
 
     if (!find_members(&s))
         return JNI_FALSE;
-    rc = xa_recovery_turn(to_pointer(recovery), &(struct xa_server){&s, server_list, server_call}, &e);
+    rc = xa_recovery_turn(to_pointer(recovery),
+                          &(struct xa_server){&s, server_list, server_call, server_resume}, &e);
     if (rc != TX_OK && rc != TX_EUNREACHABLE)
         throw_failure(env, &e, NULL);
     return rc == TX_OK;

@@ -116,6 +116,19 @@ TEST(test_doctor_reports_a_broker_that_is_down)
     ADMIN(3, "connection factory", "resource", "test", "broker");
 }
 
+TEST(test_a_slow_broker_is_up_but_its_old_list_answers_no_question)
+{
+    txn *t = begin_in_both();
+
+    broker.delay_ms = 1200;
+    leave_committed(t);
+    AWAIT_ADMIN(0, "too slow to list its prepared branches", "show", id);
+    ADMIN(0, " up ", "resources");
+    broker.delay_ms = 0;
+    broker.finish_code = XA_OK;
+    AWAIT(broker.n_commits == 1);
+}
+
 TEST(test_doctor_compares_the_brokers_of_instances)
 {
     xa_instance_stop(&own);

@@ -229,6 +229,41 @@ TEST(test_the_record_stays_for_a_branch_that_an_interrupt_has_left)
     assert_int_equal(look_up(), TX_OUTCOME_COMMITTED);
 }
 
+TEST(test_not_found_ends_no_branch_that_is_still_listed)
+{
+    txn *t = begin_in_both();
+
+    broker.finish_code = XAER_NOTA;
+    start_other(&broker);
+    assert_ok(txn_start_commit(t, TXN_COMPLETED, &e));
+    (void)run_until(t, "commit");
+    txn_free(t);
+    kit_await_admin(&kit, WORLD_ARGS("show", id), 0, "a scripted");
+    broker.finish_code = XA_OK;
+    AWAIT(broker.n_commits == 1);
+}
+
+/* One branch is still prepared, and the other one is not found. */
+TEST(test_a_broker_whose_answers_are_all_late_is_recovered)
+{
+    txn *t = begin_in_broker();
+    struct tx_request r;
+    tx_conn *second;
+
+    start_own();
+    assert_ok(xa_conn_new(&second, &e));
+    assert_ok(txn_enlist(t, "broker", second, 0, &e));
+    assert_ok(run(t));
+    assert_ok(txn_start_commit(t, TXN_COMPLETED, &e));
+    r = run_until(t, "commit");
+    broker.delay_ms = 1200;
+    assert_int_equal(xa_mock_execute(&broker, r.sql), XA_OK);
+    txn_free(t);
+    AWAIT(broker.n_commits == 2);
+    kit_await_admin(&kit, WORLD_ARGS("transactions"), 0, "No transaction");
+    tx_conn_free(second);
+}
+
 TEST(test_only_the_named_server_ends_a_branch)
 {
     txn *t = begin_in_both();

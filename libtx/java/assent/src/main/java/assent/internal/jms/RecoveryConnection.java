@@ -8,7 +8,6 @@ import assent.internal.xa.XaErrors;
 import jakarta.jms.JMSException;
 import jakarta.jms.XAConnection;
 import jakarta.jms.XAConnectionFactory;
-import java.util.List;
 import java.util.Queue;
 import java.util.concurrent.Callable;
 import java.util.concurrent.CompletableFuture;
@@ -32,6 +31,7 @@ final class RecoveryConnection implements XaServer {
     private static final long INTERRUPT_NS = TimeUnit.SECONDS.toNanos(20); // long enough for a slow connect
     private static final int ORPHAN_LIMIT = 1024; // the broker's timeout ends any others
     private static final Answer SILENT = new Answer(XAException.XAER_RMFAIL, "the broker does not answer");
+    private static final Answer NOT_YET = new Answer(LATE, "");
 
     private final XAConnectionFactory factory;
     private final ExecutorService worker;
@@ -75,6 +75,12 @@ final class RecoveryConnection implements XaServer {
     }
 
     @Override
+    public Answer resume() {
+        interruptIfDue();
+        return awaitLatest(0);
+    }
+
+    @Override
     public void close() {
         isClosed = true;
         if (!latest.isDone()) {
@@ -86,18 +92,26 @@ final class RecoveryConnection implements XaServer {
 
     private Answer ask(Callable<Answer> call) {
         if (!latest.isDone()) {
-            if (System.nanoTime() - interruptDueNs >= 0) {
-                interruptDueNs = System.nanoTime() + INTERRUPT_NS;
-                workerThread.interrupt();
-            }
-            return SILENT;
+            interruptIfDue();
+            return SILENT; // ◆ Not LATE, or resume() would pass the earlier call's answer off as this one's.
         }
         interruptDueNs = System.nanoTime() + INTERRUPT_NS;
         latest = worker.submit(() -> callConnected(call));
+        return awaitLatest(ANSWER_MS);
+    }
+
+    private void interruptIfDue() {
+        if (!latest.isDone() && System.nanoTime() - interruptDueNs >= 0) {
+            interruptDueNs = System.nanoTime() + INTERRUPT_NS;
+            workerThread.interrupt();
+        }
+    }
+
+    private Answer awaitLatest(long waitMs) {
         try {
-            return latest.get(ANSWER_MS, TimeUnit.MILLISECONDS);
+            return latest.get(waitMs, TimeUnit.MILLISECONDS);
         } catch (TimeoutException | InterruptedException e) {
-            return SILENT;
+            return NOT_YET;
         } catch (ExecutionException e) {
             return new Answer(XAException.XAER_RMFAIL, XaErrors.explain(e.getCause()));
         }
@@ -145,19 +159,13 @@ final class RecoveryConnection implements XaServer {
                 case FORGET -> xa.forget(BranchId.of(gid));
                 default -> throw new AssertionError("libtx has made the unknown call " + call);
             }
-            return new Answer(XAResource.XA_OK, Identity.of(xa));
+            return new Answer(XAResource.XA_OK, "");
         } catch (XAException e) {
             int code = XaErrors.codeOf(e);
             if (code == XAException.XAER_RMFAIL) {
                 throw e;
             }
-            if (code != XAException.XAER_NOTA && code != XAException.XAER_RMERR) {
-                return new Answer(code, XaErrors.explain(e));
-            }
-            // ◆ Check the list, because a broker may also say "not found" while another session holds the branch.
-            return List.of(listGids()).contains(gid)
-                    ? new Answer(XAException.XA_RETRY, XaErrors.explain(e))
-                    : new Answer(code, Identity.of(xa));
+            return new Answer(code, XaErrors.explain(e));
         }
     }
 
