@@ -111,7 +111,7 @@ void xa_answer(const struct xa_scan *s, bool is_current, const char *resource, c
     else if (asks(q, "identify")) /* without any identity, clients would keep asking */
         append(out, "\"identity\":\"%s\"", *s->identity != '\0' ? s->identity : "unnamed");
     else if (!is_current)
-        append(out, "\"error\":\"the broker is too slow to list its prepared branches now; try again later\"");
+        append(out, "\"error\":\"the broker is too slow to answer now; try again later\"");
     else if (asks_about_txn(q, "inspect", &id))
         append(out, "\"prepared\":%s",
                xa_scan_find(s, &id, read_number(q, "\"branch\":")) != NULL ? "true" : "false");

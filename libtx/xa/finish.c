@@ -29,11 +29,20 @@ static int call(struct xa_finisher *f, const struct xa_server *server, enum xa_c
     return server->call(server->arg, what, gid, text);
 }
 
+/* Notes the call's code. Returns whether the broker has answered. */
+static bool take_code(struct xa_finisher *f, int code, const char *text)
+{
+    if (code == XAER_RMFAIL)
+        xa_scan_fail(f->scan, text);
+    return xa_wait_take(&f->wait, code) && code != XAER_RMFAIL;
+}
+
 static void forget(struct xa_finisher *f, const struct xa_server *server)
 {
     char text[XA_TEXT_SIZE] = "";
+    int code = call(f, server, XA_CALL_FORGET, text);
 
-    (void)xa_wait_take(&f->wait, call(f, server, XA_CALL_FORGET, text));
+    (void)take_code(f, code, text);
 }
 
 /* The broker lists the branch until it is forgotten, so the leader repeats its task. Forgetting at once would
@@ -63,7 +72,7 @@ static void take_answer(struct xa_finisher *f, const struct xa_server *server, i
 {
     bool commits = f->order.commits;
 
-    if (!xa_wait_take(&f->wait, code) || f->call == XA_CALL_FORGET)
+    if (!take_code(f, code, text) || f->call == XA_CALL_FORGET)
         return;
     if (code == (commits ? XA_HEURCOM : XA_HEURRB)) {
         report_done(f, &f->order);
@@ -78,8 +87,6 @@ static void take_answer(struct xa_finisher *f, const struct xa_server *server, i
         report_heuristic(f, server, REPORT_HAZARD, text);
     } else if (xa_is_missing(code)) {
         keep_not_found(f, text);
-    } else if (code == XAER_RMFAIL) {
-        xa_scan_fail(f->scan, text);
     } else {
         report(f, &f->order, REPORT_STUCK, text);
     }

@@ -36,7 +36,7 @@ static inline bool xa_wait_take(struct xa_wait *w, int code)
  * is always slow stays up. */
 static inline bool xa_wait_is_overdue(const struct xa_wait *w)
 {
-    return w->is_pending && clock_now_ms() - w->requested_ms > 2 * w->took_ms;
+    return w->is_pending && clock_now_ms() - w->requested_ms >= 2 * w->took_ms;
 }
 
 #endif

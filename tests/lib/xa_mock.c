@@ -31,7 +31,9 @@ static int mock_call(struct xa_mock *m, enum xa_call call, const char *gid)
 {
     int code = m->is_down ? XAER_RMFAIL : m->finish_code;
 
-    if (call == XA_CALL_FORGET && !m->is_down)
+    if (strcmp(gid, m->stuck_gid) == 0)
+        code = XAER_RMFAIL;
+    else if (call == XA_CALL_FORGET && !m->is_down)
         code = end_branch(m, gid, &m->n_forgets);
     else if (code == XA_OK)
         code = end_branch(m, gid, call == XA_CALL_COMMIT ? &m->n_commits : &m->n_rollbacks);

@@ -14,9 +14,10 @@ enum { XA_MOCK_BRANCHES = 1024 };
 /* It starts zeroed, apart from the identity. */
 struct xa_mock {
     const char *identity;
-    atomic_bool is_down;    /* every call returns XAER_RMFAIL */
-    atomic_int finish_code; /* if not XA_OK, a commit or rollback returns it, and the branch stays */
-    atomic_uint delay_ms;   /* the broker acts at once, but an instance gets each answer this much later */
+    atomic_bool is_down;      /* every call returns XAER_RMFAIL */
+    atomic_int finish_code;   /* if not XA_OK, a commit or rollback returns it, and the branch stays */
+    char stuck_gid[GID_SIZE]; /* a commit or rollback of this branch returns XAER_RMFAIL */
+    atomic_uint delay_ms;     /* the broker acts at once, but an instance gets each answer this much later */
     atomic_uint n_prepared, n_commits, n_rollbacks, n_forgets, n_scans;
     char gids[XA_MOCK_BRANCHES][GID_SIZE];
 };

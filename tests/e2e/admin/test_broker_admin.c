@@ -116,13 +116,20 @@ TEST(test_doctor_reports_a_broker_that_is_down)
     ADMIN(3, "connection factory", "resource", "test", "broker");
 }
 
+TEST(test_a_broker_that_has_just_hung_fails_its_test)
+{
+    await_scans(&broker, 1);
+    broker.delay_ms = KIT_SETTLE_MS;
+    ADMIN(3, "the broker does not answer", "resource", "test", "broker");
+}
+
 TEST(test_a_slow_broker_is_up_but_its_old_list_answers_no_question)
 {
     txn *t = begin_in_both();
 
     broker.delay_ms = 1200;
     leave_committed(t);
-    AWAIT_ADMIN(0, "too slow to list its prepared branches", "show", id);
+    AWAIT_ADMIN(0, "too slow to answer now", "show", id);
     ADMIN(0, " up ", "resources");
     broker.delay_ms = 0;
     broker.finish_code = XA_OK;

@@ -264,6 +264,27 @@ TEST(test_a_broker_whose_answers_are_all_late_is_recovered)
     tx_conn_free(second);
 }
 
+TEST(test_a_branch_whose_calls_fail_holds_up_no_other)
+{
+    txn *t = begin_in_broker();
+    tx_conn *second;
+
+    strcpy(broker.stuck_gid, gid);
+    start_own();
+    assert_ok(xa_conn_new(&second, &e));
+    assert_ok(txn_enlist(t, "broker", second, 0, &e));
+    assert_ok(run(t));
+    assert_ok(txn_start_commit(t, TXN_COMPLETED, &e));
+    (void)run_until(t, "commit");
+    txn_free(t);
+    AWAIT(broker.n_commits == 1);
+    xa_instance_stop(&own);
+    *broker.stuck_gid = '\0';
+    start_own();
+    AWAIT(broker.n_commits == 2);
+    tx_conn_free(second);
+}
+
 TEST(test_only_the_named_server_ends_a_branch)
 {
     txn *t = begin_in_both();

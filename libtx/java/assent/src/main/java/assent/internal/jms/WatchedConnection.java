@@ -36,7 +36,9 @@ final class WatchedConnection {
             hasOpenedSession = true;
             return session;
         } catch (JMSException | RuntimeException e) {
-            refusal = e;
+            if (Invocation.findReason(e).isEmpty()) { // Assent's own refusal says nothing about the connection.
+                refusal = e;
+            }
             throw e;
         }
     }

@@ -40,7 +40,8 @@ public final class XaErrors {
             case XAException.XA_HEURRB -> "the broker has rolled back the branch by itself (XA_HEURRB)";
             case XAException.XA_RETRY -> "the broker cannot do that now (XA_RETRY)";
             case XAException.XAER_NOTA -> "the broker does not know the branch (XAER_NOTA)";
-            case XAException.XAER_RMFAIL -> "the call has failed (XAER_RMFAIL)"; // Artemis's code for refusals too
+            // Name no outage, because Artemis also uses this code for refusals.
+            case XAException.XAER_RMFAIL -> "the call has failed (XAER_RMFAIL)";
             default -> "XA error " + code;
         };
     }
