@@ -1,37 +1,18 @@
 package assent.spring;
 
 import assent.jms.AssentConnectionFactory;
-import java.util.Objects;
-import java.util.stream.Stream;
-import org.springframework.beans.factory.config.ConfigurableListableBeanFactory;
-import org.springframework.context.SmartLifecycle;
-import org.springframework.jms.config.JmsListenerEndpointRegistry;
 import org.springframework.jms.listener.AbstractMessageListenerContainer;
 import org.springframework.jms.listener.DefaultMessageListenerContainer;
 
-/** Stops the application before any listener starts, if a container cannot work on an AssentConnectionFactory. */
-record ListenerCheck(ConfigurableListableBeanFactory beans) implements SmartLifecycle {
-    @Override
-    public void start() {
-        Stream<?> registered = listCreated(JmsListenerEndpointRegistry.class)
-                .flatMap(registry -> registry.getListenerContainers().stream());
-        Stream.concat(registered, listCreated(AbstractMessageListenerContainer.class)).forEach(candidate -> {
-            if (candidate instanceof AbstractMessageListenerContainer container
-                    && container.getConnectionFactory() instanceof AssentConnectionFactory) {
-                check(container);
-            }
-        });
-    }
+/** Stops the application if a container cannot work on an AssentConnectionFactory. */
+final class ListenerCheck {
+    private ListenerCheck() {}
 
-    private <T> Stream<T> listCreated(Class<T> type) {
-        return Stream.of(beans.getBeanNamesForType(type, false, false))
-                .filter(beans::containsSingleton)
-                .map(name -> beans.getBean(name, type));
-    }
-
-    private static void check(AbstractMessageListenerContainer container) {
-        String listener = "The JMS listener of "
-                + Objects.toString(container.getDestination(), container.getDestinationName());
+    static void check(AbstractMessageListenerContainer container) {
+        if (!(container.getConnectionFactory() instanceof AssentConnectionFactory)) {
+            return;
+        }
+        String listener = ListenerScan.describe(container);
         // Judge by the cache, which Spring turns on if there is no transaction manager. JmsTemplate would reuse that
         // session in the listener's transaction, and be refused after the message was acknowledged.
         if (!(container instanceof DefaultMessageListenerContainer polling)
@@ -48,17 +29,4 @@ record ListenerCheck(ConfigurableListableBeanFactory beans) implements SmartLife
                     + "AssentConnectionFactory of its own");
         }
     }
-
-    @Override
-    public int getPhase() {
-        return Integer.MIN_VALUE;
-    }
-
-    @Override
-    public boolean isRunning() {
-        return false;
-    }
-
-    @Override
-    public void stop() {}
 }
