@@ -23,6 +23,7 @@ public final class BrokerPools {
     private final String resource;
     private final Manager manager;
     private final Recovery recovery;
+    private final SendWarnings warnings;
     private final JmsPoolXAConnectionFactory enlisting = new JmsPoolXAConnectionFactory();
     private final JmsPoolConnectionFactory local = new JmsPoolConnectionFactory();
 
@@ -47,9 +48,10 @@ public final class BrokerPools {
         this.manager = manager;
         RecoveryConnection server = new RecoveryConnection(resource, factory);
         this.recovery = manager.recover(resource, server);
+        this.warnings = new SendWarnings(resource, factory);
         enlisting.setTransactionManager(manager);
         enlisting.setConnectionFactory(WatchedConnection.wrapFactory(
-                new XaSessions(resource, recovery, server.orphans()).wrap(forBranches)));
+                new XaSessions(resource, recovery, server.orphans(), warnings).wrap(forBranches)));
     }
 
     /** Uses the factory's own credentials if both are null. */
@@ -96,6 +98,7 @@ public final class BrokerPools {
             local.stop();
         });
         closer.start();
+        warnings.close();
         recovery.close();
         try {
             closer.join(CLOSE_MS);

@@ -10,6 +10,7 @@ import assent.internal.xa.XaSession;
 import jakarta.jms.Connection;
 import jakarta.jms.ExceptionListener;
 import jakarta.jms.JMSException;
+import jakarta.jms.MessageProducer;
 import jakarta.jms.XAConnectionFactory;
 import jakarta.jms.XASession;
 import java.util.Optional;
@@ -17,7 +18,7 @@ import java.util.Queue;
 import javax.transaction.xa.XAResource;
 
 /** Stands between the XA pool and the broker's client. It names each XAResource, and keeps work inside its branch. */
-record XaSessions(String resource, Recovery recovery, Queue<BranchId> orphans) {
+record XaSessions(String resource, Recovery recovery, Queue<BranchId> orphans, SendWarnings warnings) {
     Object wrap(XAConnectionFactory factory) {
         return Invocation.intercept(factory, this::callFactory, XAConnectionFactory.class);
     }
@@ -60,7 +61,11 @@ record XaSessions(String resource, Recovery recovery, Queue<BranchId> orphans) {
         boolean setsListener = call.name().equals("setMessageListener");
         try {
             if (call.movesMessage()) {
-                return link.orElseThrow(this::explainEnded).work(call);
+                Object result = link.orElseThrow(this::explainEnded).work(call);
+                if (call.target() instanceof MessageProducer producer) {
+                    warnings.check(producer, call.arguments());
+                }
+                return result;
             }
             if (setsListener && call.arguments()[0] != null) {
                 throw Errors.on(resource, Code.REFUSED, resource + ": a MessageListener would run outside of this "
