@@ -35,7 +35,8 @@ record LocalSessions(String resource, Owners owners) {
             throw Invocation.toJms(owner.get().gate().reject(Errors.on(resource, Code.REFUSED, resource + ": this "
                     + "session was opened outside of the transaction, and would commit apart from it. Open the session "
                     + "or JMSContext inside. Give a listener container the transaction manager, and cache no "
-                    + "sessions or consumers")));
+                    + "sessions or consumers. A Camel route loses its messages unless you set "
+                    + "camel.component.jms.transaction-manager=#transactionManager")));
         }
     }
 
