@@ -43,7 +43,6 @@
     <dependency>
       <groupId>org.apache.artemis</groupId>
       <artifactId>artemis-jakarta-server</artifactId>
-      <scope>runtime</scope>
     </dependency>
   </dependencies>
 

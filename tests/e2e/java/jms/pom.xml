@@ -11,6 +11,7 @@
 
   <properties>
     <spring-boot.version>4.2.0</spring-boot.version>
+    <camel.version>4.22.3</camel.version>
   </properties>
 
   <dependencyManagement>
@@ -62,6 +63,11 @@
       <groupId>org.springframework.boot</groupId>
       <artifactId>spring-boot-starter-test</artifactId>
     </dependency>
+    <dependency>
+      <groupId>org.apache.camel.springboot</groupId>
+      <artifactId>camel-jms-starter</artifactId>
+      <version>${camel.version}</version>
+    </dependency>
   </dependencies>
 
   <profiles>
@@ -72,6 +78,7 @@
       <id>boot3</id>
       <properties>
         <spring-boot.version>3.5.16</spring-boot.version>
+        <camel.version>4.14.0</camel.version>
       </properties>
     </profile>
     <profile>
@@ -88,6 +95,10 @@
         <dependency>
           <groupId>org.apache.activemq</groupId>
           <artifactId>activemq-kahadb-store</artifactId>
+        </dependency>
+        <dependency>
+          <groupId>org.apache.activemq</groupId>
+          <artifactId>activemq-spring</artifactId>
         </dependency>
       </dependencies>
     </profile>

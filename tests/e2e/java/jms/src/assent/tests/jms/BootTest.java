@@ -3,14 +3,9 @@ package assent.tests.jms;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
-import assent.Assent;
-import assent.spring.AssentAutoConfiguration;
-import assent.spring.AssentJmsAutoConfiguration;
 import assent.spring.AssentTransactionManager;
 import assent.tests.Bank;
 import assent.tests.Stage;
-import assent.tests.spring.Boot;
-import com.zaxxer.hikari.HikariDataSource;
 import jakarta.jms.Connection;
 import jakarta.jms.ConnectionFactory;
 import java.io.IOException;
@@ -21,12 +16,11 @@ import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
 import org.junit.jupiter.params.provider.EnumSource;
 import org.springframework.beans.factory.BeanFactory;
-import org.springframework.boot.autoconfigure.AutoConfigurations;
 import org.springframework.boot.test.context.FilteredClassLoader;
 import org.springframework.boot.test.context.runner.ApplicationContextRunner;
 import org.springframework.context.annotation.Bean;
 import org.springframework.context.annotation.Configuration;
-import org.springframework.context.annotation.Primary;
+import org.springframework.context.annotation.Import;
 import org.springframework.core.env.Environment;
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.jms.annotation.JmsListener;
@@ -53,18 +47,8 @@ class BootTest {
     }
 
     @Configuration(proxyBeanMethods = false)
+    @Import(Applications.Database.class)
     static class Shop {
-        @Bean
-        HikariDataSource pool() {
-            return Stage.A.pool();
-        }
-
-        @Bean
-        @Primary
-        DataSource bank(Assent assent, HikariDataSource pool) {
-            return assent.dataSource("bank_a", pool);
-        }
-
         @Bean
         Listener listener(DataSource bank, JmsTemplate jms, Environment environment) {
             return new Listener(new JdbcTemplate(bank), jms, environment.getProperty("queue") + ".out");
@@ -81,21 +65,8 @@ class BootTest {
         }
     }
 
-    private static String prefix(Kind kind) {
-        return kind.choose("spring.artemis.", "spring.activemq.");
-    }
-
     private ApplicationContextRunner runner(Kind kind) throws IOException {
-        String name = kind.choose("artemis.%sArtemisAutoConfiguration", "activemq.%sActiveMQAutoConfiguration");
-        return new ApplicationContextRunner()
-                .withConfiguration(AutoConfigurations.of(
-                        AssentAutoConfiguration.class, AssentJmsAutoConfiguration.class,
-                        Boot.choose("autoconfigure.jms." + name.formatted(""), name.formatted("autoconfigure.")),
-                        Boot.choose("autoconfigure.jms.JmsAutoConfiguration",
-                                "jms.autoconfigure.JmsAutoConfiguration")))
-                .withPropertyValues("assent.jms=" + kind.broker().resource, "queue=" + queue,
-                        prefix(kind) + "broker-url=" + kind.broker().address(), prefix(kind) + "user=" + Kind.USER,
-                        prefix(kind) + "password=" + Kind.PASSWORD, "spring.jms.listener.receive-timeout=200ms");
+        return Applications.of(kind.broker(), kind.broker().address()).withPropertyValues("queue=" + queue);
     }
 
     @ParameterizedTest
@@ -152,7 +123,7 @@ class BootTest {
     @ParameterizedTest
     @EnumSource
     void honoursThePoolsSettingsAndClosesIt(Kind kind) throws Exception {
-        String pool = prefix(kind) + "pool.";
+        String pool = Applications.prefix(kind) + "pool.";
         runner(kind).withPropertyValues(
                 pool + "enabled=true", pool + "max-sessions-per-connection=1", pool + "block-if-full=false")
                 .run(beans -> {

@@ -28,17 +28,18 @@ import org.springframework.jdbc.core.JdbcTemplate;
 class ExampleTest {
     private static final String SOURCES = "examples/spring-jms/src/main/";
 
-    /** The example does not depend on Classic, and Spring Boot would prefer it. */
-    private static final Pattern UNUSED = Pattern.compile("/(spring-boot-activemq|activemq-(client|broker))-");
+    /** The example does not depend on Camel, or on Classic, which Spring Boot would prefer. */
+    private static final Pattern UNUSED = Pattern.compile("/(camel|spring-boot-activemq|activemq-(client|broker))-");
 
     @Test
     void theGuideShowsTestedCode() throws IOException {
-        String tested = Files.readString(Path.of(SOURCES, "java/orders/Listeners.java"))
-                + Files.readString(Path.of("tests/e2e/java/jms/src/assent/tests/jms/ExampleTest.java"));
-        String guide = Files.readString(Path.of("docs/guide/java-jms.md"));
-        assertThat(Pattern.compile("(?s)```java\n(.*?)```").matcher(guide).results())
+        StringBuilder tested = new StringBuilder(Files.readString(Path.of(SOURCES, "java/orders/Listeners.java")));
+        for (String test : List.of("ExampleTest", "RecipeTest", "CamelTest")) {
+            tested.append(Files.readString(Path.of("tests/e2e/java/jms/src/assent/tests/jms", test + ".java")));
+        }
+        assertThat(Guide.listBlocks("java"))
                 .isNotEmpty()
-                .allSatisfy(block -> assertThat(tested).containsIgnoringWhitespaces(block.group(1)));
+                .allSatisfy(block -> assertThat(tested).containsIgnoringWhitespaces(block));
     }
 
     @Test
@@ -78,14 +79,14 @@ class ExampleTest {
                 .filter(entry -> entry.endsWith(".jar") && !UNUSED.matcher(entry).find())
                 .collect(Collectors.joining(":"));
         assertThat(ToolProvider.getSystemJavaCompiler().run(null, null, null, "-parameters", "-proc:none",
-                "-classpath", libraries, "-d", "" + classes,
+                "-classpath", libraries, "-d", "" + classes, SOURCES + "java/orders/EmbeddedBroker.java",
                 SOURCES + "java/orders/Listeners.java", SOURCES + "java/orders/OrdersApplication.java")).isZero();
         try (Jvm example = new Jvm(classes + ":" + SOURCES + "resources:" + libraries,
                 Map.of("ORDERS_URL", Stage.A.url()), List.of("orders.OrdersApplication", "tea", "unicorn"))) {
             example.await("shipped: tea");
             example.await("dead letter: unicorn");
             example.stop();
-            assertThat(example.output()).doesNotContain("shipped: unicorn");
+            assertThat(example.output()).doesNotContain("shipped: unicorn", "auto-delete-queues");
         }
         assertThat(Stage.A.ask("SELECT count(*) FROM ordered_items")).isOne();
     }
