@@ -73,8 +73,10 @@ class CamelTest {
     void withoutTheManagerTheRefusalNamesTheSetting(CapturedOutput log) throws Exception {
         Broker broker = Guide.broker(Kind.ARTEMIS);
         broker.send("orders", "lost");
-        application(broker, "connection-factory").run(onceStarted(() -> Stage.eventually(
-                "the send is refused", () -> log.getAll().contains("opened outside of the transaction"))));
+        application(broker, "connection-factory")
+                .withPropertyValues("camel.component.jms.expose-listener-session=true") // Older versions turn it off.
+                .run(onceStarted(() -> Stage.eventually(
+                        "the send is refused", () -> log.getAll().contains("opened outside of the transaction"))));
         assertThat(log.getAll()).contains("camel.component.jms.transaction-manager=#transactionManager");
         broker.assertHolds("orders");
         broker.assertHolds("shipping");
