@@ -26,6 +26,10 @@ class AutoDeleteTest {
               <address-setting match="created">
                 <auto-delete-created-queues>true</auto-delete-created-queues>
               </address-setting>
+              <address-setting match="purged">
+                <auto-delete-queues>false</auto-delete-queues>
+                <default-purge-on-no-consumers>true</default-purge-on-no-consumers>
+              </address-setting>
             </address-settings>
             <addresses>
               <address name="configured"><anycast><queue name="configured"/></anycast></address>
@@ -40,7 +44,7 @@ class AutoDeleteTest {
 
     @Test
     void otherSettingsLoseIt() throws Exception {
-        assertThat(listSurvivors(BEFORE, BEFORE, "default", "kept", "late", "configured", "created"))
+        assertThat(listSurvivors(BEFORE, BEFORE, "default", "kept", "late", "configured", "created", "purged"))
                 .containsExactly("kept", "configured");
     }
 
