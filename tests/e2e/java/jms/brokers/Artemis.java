@@ -3,10 +3,10 @@ package assent.brokers;
 import java.nio.file.Path;
 import java.util.List;
 import java.util.Set;
-import java.util.concurrent.Callable;
 import org.apache.activemq.artemis.api.core.QueueConfiguration;
 import org.apache.activemq.artemis.api.core.RoutingType;
 import org.apache.activemq.artemis.api.core.SimpleString;
+import org.apache.activemq.artemis.api.core.management.ActiveMQServerControl;
 import org.apache.activemq.artemis.core.config.ClusterConnectionConfiguration;
 import org.apache.activemq.artemis.core.config.Configuration;
 import org.apache.activemq.artemis.core.config.ha.SharedStoreBackupPolicyConfiguration;
@@ -21,12 +21,11 @@ import org.apache.activemq.artemis.core.settings.impl.AddressSettings;
 import org.apache.activemq.artemis.spi.core.security.ActiveMQJAASSecurityManager;
 import org.apache.activemq.artemis.spi.core.security.jaas.InVMLoginModule;
 
-/** ActiveMQ Artemis. Only the queues "poison.*" give up on a message. */
+/** ActiveMQ Artemis. With the tests' settings, only the queues "poison.*" give up on a message. */
 final class Artemis {
     private Artemis() {}
 
-    /** Returns the operator's action that rolls back all prepared branches. */
-    static Callable<?> start(Path folder, int port) throws Exception {
+    static Launcher.Operator start(Path folder, int port) throws Exception {
         String tls = Launcher.KEY_STORE == null
                 ? ""
                 : "?sslEnabled=true;keyStorePath=" + Launcher.KEY_STORE + ";keyStorePassword=" + Launcher.PASSWORD;
@@ -37,12 +36,17 @@ final class Artemis {
                 .setMaxDiskUsage(-1)
                 .setJMXManagementEnabled(false)
                 .addQueueConfiguration(QueueConfiguration.of("ActiveMQ.DLQ").setRoutingType(RoutingType.ANYCAST))
-                .addAddressSetting("#", new AddressSettings().setMaxDeliveryAttempts(-1))
+                .addAddressSetting("#", chooseAddressSettings())
+                .addAddressSetting("paged.#", new AddressSettings().setMaxSizeBytes(64 << 10).setPageSizeBytes(32 << 10)
+                        .setMaxReadPageBytes(1 << 20))
                 .addAddressSetting("poison.#", new AddressSettings()
                         .setMaxDeliveryAttempts(3).setDeadLetterAddress(SimpleString.of("ActiveMQ.DLQ")))
                 .putSecurityRoles("#", Set.of(
                         new Role("all", true, true, true, true, true, true, true, true, true, true, true, true)));
         settings.setBrokerInstance(folder.toFile());
+        if (Boolean.getBoolean("sweepsOften")) {
+            settings.setAddressQueueScanPeriod(200);
+        }
         if (Launcher.PARTNER != null) {
             pair(settings, port);
         }
@@ -56,12 +60,42 @@ final class Artemis {
                 && (server.getBackupManager() == null || !server.getBackupManager().isBackupAnnounced())) {
             Thread.sleep(50);
         }
-        return () -> {
-            for (String line : server.getActiveMQServerControl().listPreparedTransactions()) {
-                server.getActiveMQServerControl().rollbackPreparedTransaction(line.split("base64: ")[1].split(" ")[0]);
-            }
-            return null;
+        return (verb, name) -> run(server, verb, name);
+    }
+
+    private static AddressSettings chooseAddressSettings() {
+        return switch (Launcher.SETTINGS) {
+            case "DEFAULTS" -> new AddressSettings();
+            case "CAREFUL" -> new AddressSettings().setAutoDeleteQueues(false).setAutoDeleteAddresses(false)
+                    .setDeadLetterAddress(SimpleString.of("ActiveMQ.DLQ"))
+                    .setExpiryAddress(SimpleString.of("ActiveMQ.DLQ"));
+            default -> new AddressSettings().setMaxDeliveryAttempts(-1);
         };
+    }
+
+    private static Object run(ActiveMQServerImpl server, String verb, String name) throws Exception {
+        QueueConfiguration queue = QueueConfiguration.of(name).setRoutingType(RoutingType.ANYCAST);
+        switch (verb) {
+            case "create" -> server.createQueue(queue);
+            case "create-auto-delete" -> server.createQueue(queue.setAutoDelete(true));
+            case "create-last-value" -> server.createQueue(queue.setLastValue(true));
+            case "deliver-scheduled" -> server.locateQueue(name).deliverScheduledMessages();
+            case "exists" -> {
+                return server.locateQueue(name) != null;
+            }
+            case "is-paging" -> {
+                return server.getPagingManager().getPageStore(SimpleString.of(name)).isPaging();
+            }
+            case "roll-back" -> {
+                ActiveMQServerControl control = server.getActiveMQServerControl();
+                for (String line : control.listPreparedTransactions()) {
+                    control.rollbackPreparedTransaction(line.split("base64: ")[1].split(" ")[0]);
+                }
+            }
+            case "stop" -> server.stop();
+            default -> throw new IllegalArgumentException("Artemis has no command " + verb);
+        }
+        return "done";
     }
 
     private static void pair(Configuration settings, int port) throws Exception {

@@ -4,13 +4,11 @@ import java.io.BufferedReader;
 import java.io.InputStreamReader;
 import java.nio.charset.StandardCharsets;
 import java.nio.file.Path;
-import java.util.Objects;
-import java.util.concurrent.Callable;
 
 /**
  * {@code Launcher artemis|classic FOLDER PORT} runs a broker on 127.0.0.1 for the user "app" with the password
- * "secret", and prints "broker ready". It dies when its input ends. A line of input makes Artemis roll back all
- * prepared branches.
+ * "secret", and prints "broker ready". It dies when its input ends. Each line of input is a command, which it answers
+ * with "answer NUMBER: VALUE;". An empty line makes Artemis roll back all prepared branches.
  */
 public final class Launcher {
     static final String USER = "app";
@@ -24,6 +22,15 @@ public final class Launcher {
 
     static final boolean IS_BACKUP = Boolean.getBoolean("backup");
 
+    /** DEFAULTS for the broker's built-in settings, CAREFUL for those that keep more messages, or TESTS. */
+    static final String SETTINGS = System.getProperty("settings", "TESTS");
+
+    /** A running broker. */
+    interface Operator {
+        /** Runs a command on the named destination, and returns its answer. */
+        Object run(String verb, String name) throws Exception;
+    }
+
     private Launcher() {}
 
     public static void main(String[] arguments) {
@@ -36,17 +43,19 @@ public final class Launcher {
     }
 
     private static void serve(String kind, Path folder, int port) throws Exception {
-        Callable<?> rollBack = null;
-        if (kind.equals("artemis")) {
-            rollBack = Artemis.start(folder, port);
-        } else {
-            Classic.start(folder, port);
-        }
+        Operator operator = kind.equals("artemis") ? Artemis.start(folder, port) : Classic.start(folder, port);
         System.out.println("broker ready");
         BufferedReader input = new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8));
-        while (input.readLine() != null) {
-            Objects.requireNonNull(rollBack, "only Artemis takes commands").call();
-            System.out.println("rolled back by hand");
+        int number = 0;
+        for (String line = input.readLine(); line != null; line = input.readLine()) {
+            if (line.isEmpty()) {
+                operator.run("roll-back", "");
+                System.out.println("rolled back by hand");
+            } else {
+                String[] words = line.split(" ");
+                Object answer = operator.run(words[0], words[words.length - 1]);
+                System.out.println("answer " + ++number + ": " + answer + ";");
+            }
         }
     }
 }

@@ -16,6 +16,7 @@ final class Jvm implements AutoCloseable {
 
     private final Path log = Files.createTempFile(TEMPORARY, "jvm", ".log");
     private final Process process;
+    private int commands;
 
     Jvm(String classPath, Map<String, String> environment, List<String> arguments) throws IOException {
         ProcessBuilder java = new ProcessBuilder(tool("java"), "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC",
@@ -44,6 +45,15 @@ final class Jvm implements AutoCloseable {
     void sendLine() throws IOException {
         process.getOutputStream().write('\n');
         process.getOutputStream().flush();
+    }
+
+    /** Gives a broker's launcher a command, and returns the answer. */
+    String ask(String command) throws IOException {
+        process.getOutputStream().write(command.getBytes(StandardCharsets.UTF_8));
+        sendLine();
+        String label = "answer " + ++commands + ": ";
+        await(label);
+        return output().split(label)[1].split(";")[0];
     }
 
     Stage.Pause pause() {
