@@ -18,8 +18,8 @@ final class TopicCheck {
             LOG.warn(ListenerScan.describe(container) + " will miss messages, because its subscription is not "
                     + "durable and Spring subscribes anew in each transaction. Use a shared durable subscription, or "
                     + "a virtual topic on ActiveMQ Classic. Or let the container keep its consumer: give it no "
-                    + "transaction manager, and a ConnectionFactory that takes no part, such as the bean "
-                    + "nonXaJmsConnectionFactory");
+                    + "transaction manager, and a ConnectionFactory that takes no part. With assent.jms, that is the "
+                    + "bean nonXaJmsConnectionFactory");
         }
     }
 

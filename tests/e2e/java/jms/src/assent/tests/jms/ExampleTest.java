@@ -82,7 +82,8 @@ class ExampleTest {
                 "-classpath", libraries, "-d", "" + classes, SOURCES + "java/orders/EmbeddedBroker.java",
                 SOURCES + "java/orders/Listeners.java", SOURCES + "java/orders/OrdersApplication.java")).isZero();
         try (Jvm example = new Jvm(classes + ":" + SOURCES + "resources:" + libraries,
-                Map.of("ORDERS_URL", Stage.A.url()), List.of("orders.OrdersApplication", "tea", "unicorn"))) {
+                Map.of("ORDERS_URL", Stage.A.url()),
+                List.of("orders.OrdersApplication", "--orders.deliveries=3", "tea", "unicorn"))) {
             example.await("shipped: tea");
             example.await("dead letter: unicorn");
             example.stop();

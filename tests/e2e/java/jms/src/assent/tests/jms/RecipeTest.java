@@ -15,6 +15,7 @@ import javax.sql.DataSource;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Tag;
+import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.extension.ExtendWith;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.EnumSource;
@@ -63,6 +64,7 @@ class RecipeTest {
             DefaultJmsListenerContainerFactory containers = new DefaultJmsListenerContainerFactory();
             containers.setConnectionFactory(broker);
             containers.setTransactionManager(manager);
+            containers.setSessionTransacted(true);
             containers.setPubSubDomain(true);
             containers.setSubscriptionDurable(true);
             containers.setSubscriptionShared(true);
@@ -169,6 +171,19 @@ class RecipeTest {
         }
     }
 
+    /** The broker takes no part then, so only the container's own transaction brings the message back. */
+    @Test
+    void theSharedSubscriptionAlsoWorksWithTheStarterAlone() throws Exception {
+        Broker broker = Guide.broker(Kind.ARTEMIS);
+        Applications.withoutAssentJms(broker.kind, broker.url).withPropertyValues("assent.outside=jmsConnectionFactory")
+                .withUserConfiguration(Applications.Database.class, SharedSubscription.class).run(onceStarted(() -> {
+                    awaitSubscription(broker, "prices");
+                    publish(broker, "prices", List.of("flaky"));
+                    Stage.eventually("flaky is delivered again",
+                            () -> Ledger.DELIVERIES.stream().filter("flaky"::equals).count() == 2);
+                }));
+    }
+
     @ParameterizedTest
     @EnumSource
     void aContainerThatTakesNoPartStaysSubscribed(Kind kind) throws IOException {
@@ -207,11 +222,12 @@ class RecipeTest {
     @ParameterizedTest
     @EnumSource
     void aWaitingRedeliverySurvivesAKill(Kind kind) throws Exception {
-        String settings = Guide.readSettings(kind).replace("1000", "10000");
+        String settings = Guide.readSettings(kind).replace("1000", "20000");
         try (Broker broker = Guide.start(new Broker(kind), settings)) {
             broker.send("orders", "flaky", "next");
             application(broker, Orders.class).run(onceStarted(() -> awaitSaved(1)));
             broker.jvm.kill();
+            assertThat(countSaved()).as("the redelivery still waits").isOne();
             Guide.start(broker, settings);
             application(broker, Orders.class).run(onceStarted(() -> awaitSaved(2)));
             broker.assertHolds("orders");

@@ -9,21 +9,16 @@ import assent.testing.TestingAssent;
 import assent.tests.Stage;
 import jakarta.jms.Connection;
 import jakarta.jms.JMSContext;
-import jakarta.jms.JMSException;
 import jakarta.jms.MessageProducer;
 import jakarta.jms.Session;
-import jakarta.jms.XAConnection;
 import jakarta.jms.XAConnectionFactory;
 import java.io.IOException;
-import java.net.InetAddress;
-import java.net.ServerSocket;
 import java.util.List;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CopyOnWriteArrayList;
-import java.util.concurrent.atomic.AtomicInteger;
 import java.util.function.Consumer;
 import java.util.logging.Logger;
 import java.util.stream.IntStream;
-import org.apache.activemq.artemis.jms.client.ActiveMQXAConnectionFactory;
 import org.junit.jupiter.api.AfterAll;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
@@ -31,7 +26,7 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
-import org.junit.jupiter.params.provider.ValueSource;
+import org.springframework.jms.core.JmsTemplate;
 
 /** The warnings of a send that its broker could lose after the commit. */
 class SendWarningTest {
@@ -50,7 +45,6 @@ class SendWarningTest {
     private final List<String> warnings = new CopyOnWriteArrayList<>();
     private final String resource = Broker.newName("warned");
     private final String queue = Broker.newName("fleeting");
-    private final AtomicInteger questions = new AtomicInteger();
     private Assent assent;
     private AssentConnectionFactory factory;
 
@@ -78,7 +72,6 @@ class SendWarningTest {
         LOG.setFilter(null);
         factory.close();
         assent.close();
-        awaitAnswers();
     }
 
     private void open(boolean isTesting, XAConnectionFactory xaFactory) {
@@ -98,28 +91,11 @@ class SendWarningTest {
         commit(jms -> List.of(queues).forEach(name -> jms.createProducer().send(jms.createQueue(name), "order")));
     }
 
-    private boolean isAsking(Thread thread) {
-        return thread.getName().equals("assent-queues-" + resource);
-    }
-
-    private void awaitAnswers() {
-        Stage.eventually("no thread asks about queues",
-                () -> Thread.getAllStackTraces().keySet().stream().noneMatch(this::isAsking));
-    }
-
-    /** Returns a factory that counts the questions about queues, and sends them through another factory. */
-    @SuppressWarnings("serial")
-    private XAConnectionFactory divertQuestions(String url, XAConnectionFactory other) {
-        return new ActiveMQXAConnectionFactory(url, Kind.USER, Kind.PASSWORD) {
-            @Override
-            public XAConnection createXAConnection() throws JMSException {
-                if (!isAsking(Thread.currentThread())) {
-                    return super.createXAConnection();
-                }
-                questions.incrementAndGet();
-                return other.createXAConnection();
-            }
-        };
+    /** Waits for the warning of one more queue, and removes that. Assent asks in the order of the sends. */
+    private void awaitAnswers() throws Exception {
+        String last = Broker.newName("last");
+        send(last + "?auto-delete=true");
+        Stage.eventually("all queues are checked", () -> warnings.removeIf(text -> text.contains(last)));
     }
 
     @ParameterizedTest
@@ -148,18 +124,16 @@ class SendWarningTest {
                 .hasMessageContaining("delivery delay"));
     }
 
-    @ParameterizedTest
-    @ValueSource(booleans = {false, true})
-    void warnsOnceOfEachQueueThatDeletesItself(boolean isTesting) throws Exception {
-        String url = artemis().url;
-        open(isTesting, divertQuestions(url, Kind.ARTEMIS.xaFactory(url)));
+    @Test
+    void warnsOnceOfEachQueueThatDeletesItself() throws Exception {
+        open(false, Kind.ARTEMIS.xaFactory(artemis().url));
         send(queue, "configured", "kept.orders", queue);
+        awaitAnswers();
         send(queue);
         commit(jms -> jms.createProducer().setProperty("AMQ_SCHEDULED_DELAY", 1)
                 .send(jms.createTopic("news"), "text").send(jms.createTemporaryQueue(), "reply"));
         awaitAnswers();
         assertThat(warnings).singleElement().asString().contains('"' + queue + '"', "auto-delete-queues");
-        assertThat(questions).hasValue(3);
     }
 
     @Test
@@ -186,31 +160,27 @@ class SendWarningTest {
         assertThat(warnings).isEmpty();
     }
 
+    /** Blocks the thread that asks, at its first warning. */
     @Test
-    void aRefusedQuestionFailsNoSendAndIsNotRepeated() throws Exception {
-        Broker broker = Kind.ARTEMIS.broker();
-        open(false, divertQuestions(broker.url, Kind.ARTEMIS.xaFactory(broker.url, "wrong")));
-        send(queue);
-        awaitAnswers();
-        send(queue);
-        awaitAnswers();
-        broker.assertHolds(queue, "order", "order");
-        assertThat(warnings).isEmpty();
-        assertThat(questions).hasValue(1);
-    }
-
-    @Test
-    void anUnansweredQuestionHoldsUpNoSendAndEndsWithTheClose() throws Exception {
-        try (ServerSocket silent = new ServerSocket(0, 1, InetAddress.getLoopbackAddress())) {
-            open(false, divertQuestions(artemis().url, Kind.ARTEMIS.xaFactory("tcp://127.0.0.1:" + silent.getLocalPort()
-                    + "?callTimeout=3600000&clientFailureCheckPeriod=-1&connectionTTL=-1")));
+    void aQuestionThatHangsHoldsUpNoSend() throws Exception {
+        CompletableFuture<Void> hanging = new CompletableFuture<>();
+        CompletableFuture<Void> end = new CompletableFuture<>();
+        LOG.setFilter(line -> {
+            if (line.getMessage().contains(queue)) {
+                hanging.complete(null);
+                end.join();
+            }
+            return false;
+        });
+        open(false, Kind.ARTEMIS.xaFactory(artemis().url));
+        try {
             send(queue);
-            Stage.eventually("the first question is asked", () -> questions.get() == 1);
+            hanging.join();
             send(queue + ".second");
-            artemis().assertHolds(queue + ".second", "order");
-            factory.close();
-            awaitAnswers();
-            assertThat(questions).hasValue(1);
+            new JmsTemplate(factory).convertAndSend(queue + ".second", "on a new connection");
+            artemis().assertHolds(queue + ".second", "order", "on a new connection");
+        } finally {
+            end.complete(null);
         }
     }
 
@@ -221,7 +191,8 @@ class SendWarningTest {
         for (String name : IntStream.range(0, 300).mapToObj(number -> queue + "." + number).toList()) {
             send(name);
         }
-        awaitAnswers();
+        Stage.eventually("256 queues are checked", () -> warnings.size() >= 256);
+        Thread.sleep(3000); // Let further scans pass.
         assertThat(warnings).hasSize(256);
     }
 }

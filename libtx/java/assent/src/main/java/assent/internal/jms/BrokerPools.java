@@ -23,7 +23,6 @@ public final class BrokerPools {
     private final String resource;
     private final Manager manager;
     private final Recovery recovery;
-    private final SendWarnings warnings;
     private final JmsPoolXAConnectionFactory enlisting = new JmsPoolXAConnectionFactory();
     private final JmsPoolConnectionFactory local = new JmsPoolConnectionFactory();
 
@@ -46,9 +45,10 @@ public final class BrokerPools {
                 new LocalSessions(resource, manager).wrap(ClassicFactories.allowLocalUse(ordinary))));
         this.resource = resource;
         this.manager = manager;
-        RecoveryConnection server = new RecoveryConnection(resource, factory);
+        ArtemisQueues queues = new ArtemisQueues(resource);
+        RecoveryConnection server = new RecoveryConnection(resource, factory, queues);
         this.recovery = manager.recover(resource, server);
-        this.warnings = new SendWarnings(resource, factory);
+        SendWarnings warnings = new SendWarnings(resource, queues);
         enlisting.setTransactionManager(manager);
         enlisting.setConnectionFactory(WatchedConnection.wrapFactory(
                 new XaSessions(resource, recovery, server.orphans(), warnings).wrap(forBranches)));
@@ -98,7 +98,6 @@ public final class BrokerPools {
             local.stop();
         });
         closer.start();
-        warnings.close();
         recovery.close();
         try {
             closer.join(CLOSE_MS);

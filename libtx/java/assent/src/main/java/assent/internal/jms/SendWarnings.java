@@ -4,7 +4,6 @@ import jakarta.jms.Destination;
 import jakarta.jms.JMSException;
 import jakarta.jms.Message;
 import jakarta.jms.MessageProducer;
-import jakarta.jms.XAConnectionFactory;
 import java.util.List;
 
 /** Warns of a send in a branch if its broker could lose the message after the vote. */
@@ -17,9 +16,9 @@ final class SendWarnings {
     private final ArtemisQueues queues;
     private volatile boolean hasWarnedOfSchedule;
 
-    SendWarnings(String resource, XAConnectionFactory factory) {
+    SendWarnings(String resource, ArtemisQueues queues) {
         this.resource = resource;
-        this.queues = new ArtemisQueues(resource, factory);
+        this.queues = queues;
     }
 
     /** Looks at a send that has succeeded. It neither throws nor waits for the broker. */
@@ -30,7 +29,7 @@ final class SendWarnings {
             if (client.equals("org.apache.activemq")) {
                 checkSchedule((Message) arguments[namesDestination ? 1 : 0]);
             } else if (client.equals("org.apache.activemq.artemis.jms.client")) {
-                queues.check(namesDestination ? (Destination) arguments[0] : producer.getDestination());
+                queues.note(namesDestination ? (Destination) arguments[0] : producer.getDestination());
             }
         } catch (JMSException | RuntimeException e) {
             System.getLogger("assent").log(System.Logger.Level.DEBUG, "cannot check a send to " + resource, e);
@@ -53,9 +52,5 @@ final class SendWarnings {
                     + "of the broker can lose it although the transaction commits. Store the due time in a database "
                     + "row and send the message when it is due, or schedule it outside of a transaction");
         }
-    }
-
-    void close() {
-        queues.close();
     }
 }
