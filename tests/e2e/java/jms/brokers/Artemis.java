@@ -66,7 +66,7 @@ final class Artemis {
     private static AddressSettings chooseAddressSettings() {
         return switch (Launcher.SETTINGS) {
             case "DEFAULTS" -> new AddressSettings();
-            case "CAREFUL" -> new AddressSettings().setAutoDeleteQueues(false).setAutoDeleteAddresses(false)
+            case "CAREFUL" -> new AddressSettings().setAutoDeleteQueues(false)
                     .setDeadLetterAddress(SimpleString.of("ActiveMQ.DLQ"))
                     .setExpiryAddress(SimpleString.of("ActiveMQ.DLQ"));
             default -> new AddressSettings().setMaxDeliveryAttempts(-1);

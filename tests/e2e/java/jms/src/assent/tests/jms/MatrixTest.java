@@ -59,7 +59,7 @@ class MatrixTest {
                     moment.restarts() ? LOST : KEPT;
             case "receive non-durable subscription, rollback" -> LOST;
             case "send expires before the outcome, commit",
-                    "send expires after the outcome, commit",
+                    "send expires before it is read, commit",
                     "receive expires before the outcome, rollback" ->
                     isBareArtemis ? LOST : DEAD_LETTER;
             default -> KEPT;

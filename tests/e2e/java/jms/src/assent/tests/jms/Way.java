@@ -34,7 +34,7 @@ record Way(String name, boolean sends, List<Step> steps) {
         List<Way> ways = new ArrayList<>();
         // These come first, so that the other cases shorten the wait for their expiry.
         both(ways, "expires before the outcome", Way::useQueue, c -> c.beforeOutcome = expire(c, SOON));
-        send(ways, "expires after the outcome", Way::useQueue, c -> c.beforeLastRead = expire(c, SOON.multipliedBy(2)));
+        send(ways, "expires before it is read", Way::useQueue, c -> c.beforeLastRead = expire(c, SOON.multipliedBy(2)));
         both(ways, "expires much later", Way::useQueue, c -> expire(c, NEVER));
 
         both(ways, "queue", Way::useQueue);
