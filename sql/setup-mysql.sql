@@ -12,6 +12,7 @@
 --                 through the agent, separated by commas                     [none]
 --   witness       on: creates the table assent.witness, with which the
 --                 coordinators notice that they started from an old image    [on if the server has no receipts yet]
+--                 If the server refuses the table, the script does everything else, and fails only if you have set this.
 --
 -- A new agent's user gets a random password that nobody knows. Set your own with ALTER USER … IDENTIFIED BY, or use
 -- auth_socket. An existing user keeps its password.
@@ -50,9 +51,11 @@ SET @assent_typed = @databases, @assent_utf8 = CONVERT(CAST(@databases AS BINARY
 SET @databases = IF(CHARSET(@assent_typed) = 'latin1' AND HEX(@assent_utf8) = HEX(@assent_typed),
                     @assent_utf8, CONVERT(@assent_typed USING utf8mb4));
 
--- A server that has no receipts yet is a new installation.
-SET @assent_witness = COALESCE(LOWER(@witness) = 'on', NOT EXISTS
+-- A server that has no receipts yet is a new installation. txadmin setup knows better, and sets @new_installation.
+SET @assent_witness = COALESCE(LOWER(@witness) = 'on', LOWER(@new_installation) = 'on', NOT EXISTS
     (SELECT 1 FROM information_schema.TABLES WHERE TABLE_SCHEMA = 'assent' AND TABLE_NAME = 'receipt'));
+SET @assent_witness_problem = NULL, @assent_had_witness = EXISTS
+    (SELECT 1 FROM information_schema.TABLES WHERE TABLE_SCHEMA = 'assent' AND TABLE_NAME = 'witness');
 
 CREATE DATABASE IF NOT EXISTS assent;
 CREATE TABLE IF NOT EXISTS assent.receipt (
@@ -126,16 +129,6 @@ BEGIN
                                      agent));
     CALL assent.setup_execute(CONCAT('GRANT SELECT, INSERT, UPDATE, DELETE ON assent.receipt TO ', agent));
     CALL assent.setup_execute(CONCAT('GRANT EXECUTE ON PROCEDURE assent.binlog_status TO ', agent));
-    IF @assent_witness THEN
-        CREATE TABLE IF NOT EXISTS assent.witness (
-            log BIGINT NOT NULL,
-            resource VARBINARY(64) NOT NULL,
-            count BIGINT NOT NULL,
-            seal BIGINT NOT NULL,
-            PRIMARY KEY (log, resource)
-        ) ENGINE = InnoDB;
-        CALL assent.setup_execute(CONCAT('GRANT SELECT, INSERT, UPDATE ON assent.witness TO ', agent));
-    END IF;
     IF applications <> '' THEN
         CALL assent.setup_execute(CONCAT('GRANT SELECT, INSERT ON assent.receipt TO ', applications));
     END IF;
@@ -149,12 +142,44 @@ BEGIN
         CALL assent.setup_execute(CONCAT('GRANT SELECT, INSERT, UPDATE, DELETE, EXECUTE ON `', name, '`.* TO ', agent));
         SET rest = IF(LOCATE(',', rest) = 0, '', SUBSTRING(rest, LOCATE(',', rest) + 1));
     END WHILE;
+    -- This comes last, so that a refusal stops nothing else. DDL cannot be rolled back, so the handler drops a new table.
+    IF @assent_witness THEN
+        BEGIN
+            DECLARE EXIT HANDLER FOR SQLEXCEPTION
+            BEGIN
+                GET DIAGNOSTICS CONDITION 1 @assent_witness_problem = MESSAGE_TEXT;
+                IF NOT @assent_had_witness THEN
+                    BEGIN
+                        DECLARE CONTINUE HANDLER FOR SQLEXCEPTION BEGIN END;
+                        DROP TABLE IF EXISTS assent.witness;
+                    END;
+                END IF;
+                IF @witness IS NOT NULL THEN
+                    RESIGNAL;
+                END IF;
+            END;
+            CREATE TABLE IF NOT EXISTS assent.witness (
+                log BIGINT NOT NULL,
+                resource VARBINARY(64) NOT NULL,
+                count BIGINT NOT NULL,
+                seal BIGINT NOT NULL,
+                PRIMARY KEY (log, resource)
+            ) ENGINE = InnoDB;
+            CALL assent.setup_execute(CONCAT('GRANT SELECT, INSERT, UPDATE ON assent.witness TO ', agent));
+        END;
+    END IF;
 END //
 DELIMITER ;
 
 CALL assent.setup(@agent, @applications, @databases);
 DROP PROCEDURE assent.setup;
 DROP PROCEDURE assent.setup_execute;
+
+SELECT IF(@assent_had_witness, CONCAT('Setup left the table assent.witness as it was: ', @assent_witness_problem),
+          CONCAT('Setup went on without the table assent.witness: ', @assent_witness_problem, '. So this server cannot ',
+                 'notice an old image of the coordinators; see operations/backup.md')) AS note
+FROM DUAL
+WHERE @assent_witness_problem IS NOT NULL;
 
 -- Without xa_detach_on_prepare, which came with 8.0.29, XA COMMIT can answer OK and commit nothing. Prepared branches
 -- survive a crash only if every commit is forced to disk, and with a binary log only from 8.0.30 on.

@@ -19,7 +19,9 @@
 --                 for nothing that reads slowly, such as a dump       [off, which changes nothing]
 --   witness       on: creates the table assent.witness, with which the coordinators notice that they have started
 --                 from an old image. It gets into dumps, logical decoding, and a publication FOR ALL TABLES, whose
---                 subscribers then need it too    [on if role and schema are new, and there is no such publication]
+--                 subscribers then need it too. If the server refuses the table, the script does everything else,
+--                 and fails only if you have set this variable
+--                                                 [on if role and schema are new, and there is no such publication]
 --
 -- Only the role that prepared a transaction, or a superuser, may finish it. A member of that role must first become it
 -- by SET ROLE (PostgreSQL manual, "COMMIT PREPARED"). So this script makes the agent's role a member of every
@@ -73,9 +75,17 @@ SELECT NOT EXISTS (SELECT FROM pg_roles WHERE rolname = :'agent') AS set_inherit
            AS new_installation
     \gset
 \endif
+\set witness_problem ''
 \if :{?witness}
+    \set needs_witness :witness
+    \set wants_witness :witness
 \else
-    SELECT :'new_installation'::boolean AND NOT EXISTS (SELECT FROM pg_publication WHERE puballtables) AS witness
+    \set needs_witness off
+    SELECT :'new_installation'::boolean AND NOT is_published AS wants_witness,
+           CASE WHEN :'new_installation'::boolean AND is_published
+                THEN 'a publication FOR ALL TABLES would include it, so its subscribers would need it too'
+                ELSE '' END AS witness_problem
+    FROM (SELECT EXISTS (SELECT FROM pg_publication WHERE puballtables) AS is_published) AS publications
     \gset
 \endif
 
@@ -233,40 +243,65 @@ RESET assent.needs_marker;
         \gexec
         \set ON_ERROR_STOP on
     \endif
+\endif
 
-    \if :witness
+-- Creates the table in one statement, so that a refusal of any step, as by an event trigger, changes nothing.
+\set witness_has_failed off
+SELECT :'wants_witness'::boolean AND :'owns_schema'::boolean AS creates_witness
+\gset
+\if :creates_witness
+    SET assent.agent = :'agent';
+    \set assent_on_error_rollback :ON_ERROR_ROLLBACK
+    \set ON_ERROR_ROLLBACK on
+    \set ON_ERROR_STOP off
+    DO $do$
+    DECLARE
+        role_name text;
+    BEGIN
         -- Replaces another role's table, whose triggers would run with the agent's rights.
-        SELECT 'DROP TABLE assent.witness'
-        FROM pg_class WHERE oid = to_regclass('assent.witness') AND pg_get_userbyid(relowner) <> current_user
-        \gexec
+        IF EXISTS (SELECT FROM pg_class
+                   WHERE oid = to_regclass('assent.witness') AND pg_get_userbyid(relowner) <> current_user) THEN
+            DROP TABLE assent.witness;
+        END IF;
         -- Dumps must load as before. So the table has no key, every role may read it and insert into it, and a trigger
         -- discards the rows of those who may not update it.
-        CREATE TABLE IF NOT EXISTS assent.witness (log bigint, resource text, count bigint NOT NULL, seal bigint);
+        IF to_regclass('assent.witness') IS NULL THEN
+            CREATE TABLE assent.witness (log bigint, resource text, count bigint NOT NULL, seal bigint);
+        END IF;
         -- Skips these steps if they are done, because their locks would wait for a running dump.
-        SELECT count(*) = 0 AS needs_trigger
-        FROM pg_trigger JOIN pg_proc p ON p.oid = tgfoid JOIN pg_class c ON c.oid = tgrelid
-        WHERE c.oid = 'assent.witness'::regclass AND relreplident = 'f' AND tgenabled = 'O'
-          AND p.oid = to_regprocedure('assent.discard_row()') AND proowner = relowner
-        \gset
-        \if :needs_trigger
+        IF NOT EXISTS (SELECT FROM pg_trigger JOIN pg_proc p ON p.oid = tgfoid JOIN pg_class c ON c.oid = tgrelid
+                       WHERE c.oid = to_regclass('assent.witness') AND relreplident = 'f' AND tgenabled = 'O'
+                         AND p.oid = to_regprocedure('assent.discard_row()') AND proowner = relowner) THEN
             ALTER TABLE assent.witness REPLICA IDENTITY FULL;
             DROP FUNCTION IF EXISTS assent.discard_row() CASCADE;
             CREATE FUNCTION assent.discard_row() RETURNS trigger LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp
                 AS $$BEGIN RETURN CASE WHEN has_table_privilege(TG_RELID, 'UPDATE') THEN NEW END; END$$;
             CREATE TRIGGER discard_row BEFORE INSERT ON assent.witness
                 FOR EACH ROW EXECUTE FUNCTION assent.discard_row();
-        \endif
+        END IF;
         -- Takes back what ALTER DEFAULT PRIVILEGES has granted to applications.
-        SELECT DISTINCT format('REVOKE UPDATE, DELETE, TRUNCATE, TRIGGER ON assent.witness FROM %s',
-                               CASE grantee WHEN 0 THEN 'PUBLIC' ELSE grantee::regrole::text END)
-        FROM pg_class, aclexplode(relacl)
-        WHERE oid = 'assent.witness'::regclass AND grantee <> relowner
-          AND (grantee = 0 OR grantee IN (SELECT (aclexplode(defaclacl)).grantee FROM pg_default_acl))
-        \gexec
+        FOR role_name IN
+            SELECT DISTINCT CASE grantee WHEN 0 THEN 'PUBLIC' ELSE grantee::regrole::text END
+            FROM pg_class, aclexplode(relacl)
+            WHERE oid = to_regclass('assent.witness') AND grantee <> relowner
+              AND (grantee = 0 OR grantee IN (SELECT (aclexplode(defaclacl)).grantee FROM pg_default_acl))
+        LOOP
+            EXECUTE format('REVOKE UPDATE, DELETE, TRUNCATE, TRIGGER ON assent.witness FROM %s', role_name);
+        END LOOP;
         GRANT USAGE ON SCHEMA assent TO PUBLIC;
         GRANT SELECT, INSERT ON assent.witness TO PUBLIC;
-        GRANT UPDATE ON assent.witness TO :"agent";
+        EXECUTE format('GRANT UPDATE ON assent.witness TO %I', current_setting('assent.agent'));
+    END
+    $do$;
+    \if :ERROR
+        \set witness_has_failed on
+        \set witness_problem :LAST_ERROR_MESSAGE
     \endif
+    \set ON_ERROR_STOP on
+    \set ON_ERROR_ROLLBACK :assent_on_error_rollback
+    RESET assent.agent;
+\elif :wants_witness
+    \set witness_problem 'only the owner of the schema assent may create it'
 \endif
 
 -- Transactions can be prepared only if there are enough slots: at least as many as connections that commit at the same
@@ -326,6 +361,14 @@ SELECT 'The agent cannot notice that a failover has lost commits. Run this again
 WHERE :'needs_marker'::boolean
   AND NOT EXISTS (SELECT FROM pg_class WHERE relnamespace = to_regnamespace('assent') AND relname = 'marker')
 UNION ALL
+SELECT CASE WHEN has_table THEN format('Setup left the table assent.witness as it was: %s', :'witness_problem')
+            ELSE format('Setup went on without the table assent.witness: %s. So this database cannot notice an old '
+                        'image of the coordinators; see "Dumps and publications" in operations/postgresql.md',
+                        :'witness_problem') END
+FROM (SELECT EXISTS (SELECT FROM pg_class WHERE relnamespace = to_regnamespace('assent') AND relname = 'witness')
+             AS has_table) AS witness
+WHERE :'witness_has_failed'::boolean OR (:'witness_problem' <> '' AND NOT has_table)
+UNION ALL
 SELECT 'Only a superuser can let the agent read where a failover cut the log. Without it the agent reports a branch as '
        'a hazard when a standby takes over between its commit and the answer: check the data then'
 WHERE NOT :'reads_files'::boolean
@@ -335,3 +378,9 @@ WHERE NOT :'reads_files'::boolean
 RESET client_min_messages;
 SELECT set_config('search_path', :'assent_search_path', false) AS assent_search_path
 \gset
+
+\if :needs_witness
+    \if :witness_has_failed
+        DO $$BEGIN RAISE 'witness=on has failed; all other steps are done. Correct the error above, or leave that out'; END$$;
+    \endif
+\endif

@@ -107,7 +107,7 @@ static void put_preamble(FILE *f, const struct preamble *p, const struct setup *
                      "), '@', QUOTE(@host));\n");
     setup_put_quoted(f, "SET @databases = ", setup_database_value(d, "dbname", "", value), ";\n");
     put_applications(f, s);
-    fprintf(f, "SET @witness = '%s';\n", s->has_witnesses ? "on" : "off");
+    fprintf(f, "SET @new_installation = '%s';\n", s->has_witnesses ? "on" : "off");
     setup_put_quoted(f, "SET @password = ", password, ";\n");
     fputs(p->create_user, f);
 }
