@@ -42,5 +42,9 @@ assent:
     # Files on your machine that the settings name, such as sslrootcert=/etc/assent/ca.crt. Optional.
     # assent_files: [~/certificates/ca.crt]
 
+    # Whether setup creates the table assent.witness in the databases that it prepares from now on. This drops no table,
+    # and adds none to an unchanged database. If it is unset, each machine keeps its choice, and a new group gets true.
+    # assent_witness: false
+
     # With a token, both daemons serve their metrics, on the ports 7480 and 7580. Make it with: openssl rand -hex 32
     # assent_metrics_token: "{{ vault_metrics_token }}"

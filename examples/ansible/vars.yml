@@ -23,6 +23,9 @@ assent_voting: >-
      | list }}
 assent_needs_replacing: "{{ inventory_hostname in assent_saved and not assent_is_voter }}"
 assent_needs_setup: "{{ assent_differences | reject('==', 'metrics') | list | length > 0 }}"
+# A blank machine will inherit the inviter's choice, which may not be the inventory's.
+assent_needs_witness: "{{ assent_witness is defined and (assent_witness != assent_has_witness or not assent_has_data) }}"
+assent_witness_option: "{{ [assent_witness | ternary('--witness=on', '--witness=off')] if assent_witness is defined else [] }}"
 assent_changed_databases: >-
   {{ assent_differences | select('match', 'resource[.]') | map('regex_replace', '^resource[.]', '') | list }}
 assent_to_unregister: >-
@@ -39,6 +42,7 @@ assent_to_remove: >-
 assent_plan: >-
   {{ (['packages'] if assent_needs_packages else [])
      + (['replace this machine'] if assent_needs_replacing else assent_differences)
+     + (['witness'] if assent_needs_witness else [])
      + assent_to_remove | map('regex_replace', '^', 'remove ') | list }}
 
 assent_failures: >-

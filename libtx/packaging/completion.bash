@@ -45,7 +45,9 @@ _assent() {
     local program=$1 current=$2 help placeholder='' operands=() words=''
     type -P "$program" >/dev/null || program=$(PATH=/usr/local/sbin:/usr/sbin type -P "$1") || return 0
     _assent_read_words
-    if [[ $placeholder ]]; then
+    if [[ $placeholder == *'|'* ]]; then
+        words=${placeholder//|/ } current=${current#=}
+    elif [[ $placeholder ]]; then
         :
     elif [[ $current == -* || $program != *txadmin ]]; then
         words=$(_assent_options "$help")

@@ -53,12 +53,13 @@ static const struct command commands[] = {
      "txadmin dev orders=postgresql://app:secret@localhost/orders jobs=redis://localhost\n"
      "eval \"$(txadmin dev --env)\"   # in another terminal"},
     {"setup", "", 0, 0,
-     "group join replace save database applications admin print-sql directory listen agent-listen ",
+     "group join replace save database applications admin print-sql witness directory listen agent-listen ",
      "set up a node or a group on this machine", cmd_setup,
      "Prepares your databases, creates keys and settings in /etc/assent, starts a coordinator and an agent,\n"
      "and runs doctor. On a terminal it asks for what is missing. Run it again to add a database.\n"
      "With --group it also writes a folder for each other machine. Copy that there, and give it to --join.\n"
      "Repeat both after an interruption, or to spread a new database.\n"
+     "--witness alone only records the choice on this machine. It restarts nothing, and drops no table.\n"
      "\n"
      "sudo txadmin setup --applications app --database 'bank_a postgresql host=localhost dbname=bank'\n"
      "sudo txadmin setup --database 'jobs redis host=localhost'\n"
@@ -287,6 +288,9 @@ static const struct conf_key options[] = {
      "database user that runs the SQL [postgres; root for MariaDB and MySQL; default for Redis]", 0, 0, NULL},
     {"print-sql", CONF_BOOL, &parsed.setup.print_sql, NULL, NULL,
      "print the SQL or Redis commands instead of running them, and start nothing", 0, 0, NULL},
+    {"witness", CONF_STRING, &parsed.setup.witness, NULL, "on|off",
+     "whether setup on this machine creates the table assent.witness [unchanged; on for a new node]", 0, 0,
+     NULL},
     {"directory", CONF_STRING, &parsed.setup.directory, NULL, "DIR",
      "keep the node here, without root and systemd", 0, 0, NULL},
     {"listen", CONF_STRING, &parsed.setup.listen, NULL, "URL",

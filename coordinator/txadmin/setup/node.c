@@ -18,7 +18,7 @@
 #define KEYS_FIRST_LINE "# Created by txadmin setup."
 /* Its second line since 0.9.0, so that later runs prepare their databases as the first one did. */
 #define KEYS_KEEPALIVE "# Setup prepares PostgreSQL with keepalive=on while this line is here."
-/* Its third line since 0.11.0, for the same reason. */
+/* Records the choice of --witness. examples/ansible looks for this line too. */
 #define KEYS_WITNESS "# Setup creates the table assent.witness while this line is here."
 #define BYTE_ORDER_MARK "\xEF\xBB\xBF"
 #define ANY_SERVER "*:*:*:*:" /* matches every connection in libpq's password file */
@@ -178,7 +178,10 @@ int setup_open_node(struct setup *s, struct tx_error *e)
         refuse_lost_key(s, "txcoordd.conf", "node1.key", e) != TX_OK)
         return e->code;
     s->has_keepalive = !s->is_temporary && (!setup_has_file(s, "keys") || has_keys_line(s, KEYS_KEEPALIVE));
-    s->has_witnesses = !s->is_temporary && (!setup_has_file(s, "keys") || has_keys_line(s, KEYS_WITNESS));
+    if (s->options->witness != NULL)
+        s->has_witnesses = strcmp(s->options->witness, "on") == 0;
+    else
+        s->has_witnesses = !s->is_temporary && (!setup_has_file(s, "keys") || has_keys_line(s, KEYS_WITNESS));
     return refuse_lost_key(s, "txagentd.conf", "agent.key", e);
 }
 
@@ -292,11 +295,51 @@ int setup_create_keys(const struct setup *s, struct tx_error *e)
         provide_key(s, "ops.key", s->person, ops, e) != TX_OK ||
         provide_key(s, "app.key", s->person, app, e) != TX_OK)
         return e->code;
-    snprintf(text, sizeof text, "%s\nnode1 coordinator %s\nagent1 agent %s %s\nops operator %s\napp %s %s%s\n",
-             s->is_temporary ? KEYS_FIRST_LINE : KEYS_FIRST_LINE "\n" KEYS_KEEPALIVE "\n" KEYS_WITNESS, node,
-             agent, s->resources, ops, s->is_temporary ? "client,agent,operator" : "client", app,
-             s->is_temporary ? " *" : "");
+    snprintf(text, sizeof text,
+             "%s\n%snode1 coordinator %s\nagent1 agent %s %s\nops operator %s\napp %s %s%s\n",
+             s->is_temporary ? KEYS_FIRST_LINE : KEYS_FIRST_LINE "\n" KEYS_KEEPALIVE,
+             s->has_witnesses ? KEYS_WITNESS "\n" : "", node, agent, s->resources, ops,
+             s->is_temporary ? "client,agent,operator" : "client", app, s->is_temporary ? " *" : "");
     return setup_write_file(s, "keys", text, 0644, SETUP_SAME_OWNER, e);
+}
+
+/* Keeps whatever precedes the comment on its line, because that may be a key. */
+static int copy_without_witness(void *copy, char *line, unsigned number, struct tx_error *e)
+{
+    const char *comment = strstr(line, KEYS_WITNESS);
+
+    (void)number;
+    (void)e;
+    if (comment == NULL)
+        fprintf(copy, "%s\n", line);
+    else if (comment > line)
+        fprintf(copy, "%.*s\n", (int)(comment - line), line);
+    return TX_OK;
+}
+
+int setup_record_witness(const struct setup *s, struct tx_error *e)
+{
+    char *text = NULL;
+    size_t size_bytes;
+    bool has_failed;
+    FILE *copy;
+    int rc;
+
+    if (s->has_witnesses == has_keys_line(s, KEYS_WITNESS))
+        return TX_OK;
+    copy = open_memstream(&text, &size_bytes);
+    if (copy == NULL)
+        return err_set(e, TX_ENOMEM, "out of memory");
+    rc = setup_each_line(s, "keys", copy_without_witness, copy, e);
+    if (s->has_witnesses)
+        fputs(KEYS_WITNESS "\n", copy);
+    has_failed = ferror(copy);
+    if (fclose(copy) != 0 || has_failed)
+        rc = err_set(e, TX_ENOMEM, "out of memory");
+    if (rc == TX_OK)
+        rc = setup_write_file(s, "keys", text, 0644, SETUP_SAME_OWNER, e);
+    free(text);
+    return rc;
 }
 
 /* Settings */
@@ -373,6 +416,8 @@ int setup_create_node(const struct setup *s, struct tx_error *e)
     setup_forget_logins();
     if (rc == TX_OK)
         rc = setup_create_keys(s, e);
+    if (rc == TX_OK)
+        rc = setup_record_witness(s, e);
     if (rc == TX_OK)
         rc = setup_configure_daemons(s, e);
     for (size_t i = 0; rc == TX_OK && i < s->n_databases; i++)

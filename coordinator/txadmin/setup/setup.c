@@ -7,12 +7,26 @@
 #include "coordinator/txadmin/doctor/doctor.h"
 #include "coordinator/txadmin/group_env.h"
 #include "coordinator/txadmin/output.h"
+#include "coordinator/txadmin/request.h"
 #include "coordinator/txadmin/setup/setup.h"
 #include "libtx/shared/util/memory.h"
 
 static void *require_memory(size_t size_bytes)
 {
     return memory_require(size_bytes, 1, "setup");
+}
+
+static int check_witness_option(const struct setup_options *o, struct tx_error *e)
+{
+    if (o->witness == NULL)
+        return TX_OK;
+    if (strcmp(o->witness, "on") != 0 && strcmp(o->witness, "off") != 0)
+        return err_set(e, TX_EINVAL, "--witness takes on or off");
+    if (o->join != NULL || o->replace || o->save)
+        return err_set(e, TX_EINVAL,
+                       "--join, --replace and --save prepare no database, so run setup --witness=%s separately",
+                       o->witness);
+    return TX_OK;
 }
 
 int setup_begin(struct setup *s, const struct arguments *a, struct tx_error *e)
@@ -29,6 +43,8 @@ int setup_begin(struct setup *s, const struct arguments *a, struct tx_error *e)
         return err_set(e, TX_EINVAL, "setup creates its own keys; leave out --insecure and --keys");
     if (a->json && a->setup.print_sql)
         return err_set(e, TX_EINVAL, "give either --json or --print-sql");
+    if (check_witness_option(&a->setup, e) != TX_OK)
+        return e->code;
     return sodium_init() < 0 ? err_set(e, TX_EIO, "libsodium cannot be used on this machine") : TX_OK;
 }
 
@@ -63,6 +79,36 @@ enum exit_status setup_report(const struct setup *s, const struct arguments *nod
     return status;
 }
 
+/* Whether --witness is the only change that the options make to an existing node. */
+static bool changes_only_witness(const struct setup *s)
+{
+    const struct setup_options *o = s->options;
+
+    return o->witness != NULL && setup_has_file(s, "keys") && o->n_databases == 0 && o->applications == NULL &&
+           o->listen == NULL && o->agent_listen == NULL && !o->print_sql;
+}
+
+static enum exit_status change_witness(const struct setup *s, const struct arguments *a)
+{
+    struct tx_error e;
+    cJSON *answer;
+
+    if (setup_record_witness(s, &e) != TX_OK)
+        return setup_failed(a, &e);
+    fputs(s->has_witnesses ? "Setup on this machine creates the table assent.witness in each database that it "
+                             "prepares.\nTo add it to an existing one, run setup with its --database and "
+                             "--applications.\n"
+                           : "Setup on this machine does not create the table assent.witness.\nExisting tables "
+                             "stay, and agents keep their counts until you drop them.\n",
+          s->progress);
+    if (!a->json)
+        return EXIT_DONE;
+    answer = cJSON_CreateObject();
+    cJSON_AddBoolToObject(answer, "ok", true);
+    cJSON_AddBoolToObject(answer, "witness", s->has_witnesses);
+    return request_print_answer(answer);
+}
+
 enum exit_status setup_single_node(const struct arguments *a)
 {
     struct setup s = {0};
@@ -70,8 +116,11 @@ enum exit_status setup_single_node(const struct arguments *a)
     enum exit_status status;
     struct tx_error e;
 
-    if (setup_begin(&s, a, &e) != TX_OK || setup_open_node(&s, &e) != TX_OK ||
-        setup_read_plan(&s, &e) != TX_OK || setup_create_node(&s, &e) != TX_OK)
+    if (setup_begin(&s, a, &e) != TX_OK || setup_open_node(&s, &e) != TX_OK)
+        return setup_failed(a, &e);
+    if (changes_only_witness(&s))
+        return change_witness(&s, a);
+    if (setup_read_plan(&s, &e) != TX_OK || setup_create_node(&s, &e) != TX_OK)
         return setup_failed(a, &e);
     if (a->setup.print_sql) {
         fprintf(stderr, "Run these commands. Then start the node: run setup again, with %s.\n",

@@ -59,7 +59,7 @@ struct setup {
     /* The node belongs to txadmin dev: its daemons end with this process, and app.key also suits txadmin. */
     bool is_temporary;
     bool has_keepalive; /* PostgreSQL's script gets keepalive=on */
-    bool has_witnesses; /* the installation is from 0.11.0 or later, so its databases get assent.witness */
+    bool has_witnesses; /* the databases get assent.witness, unless a publication or the server prevents it */
     bool keeps_agent;   /* a running agent has seen all its files, and need not restart */
     struct setup_owner coordinator, agent, person;
     struct setup_database databases[SETUP_DATABASE_LIMIT];
@@ -237,6 +237,8 @@ int setup_configure_daemons(const struct setup *s, struct tx_error *e);
  * `password_keyword`, unless they are NULL. */
 int setup_write_resource(const struct setup *s, const struct setup_database *d, const char *user,
                          const char *password_keyword, struct tx_error *e);
+/* Makes the existing keys file say s->has_witnesses to later runs. Leaves it untouched if it already does. */
+int setup_record_witness(const struct setup *s, struct tx_error *e);
 /* Prepares the databases, and writes the keys and all settings. */
 int setup_create_node(const struct setup *s, struct tx_error *e);
 

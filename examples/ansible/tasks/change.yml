@@ -30,6 +30,12 @@
   ansible.builtin.include_tasks: follow.yml
   when: not assent_is_inviter and assent_needs_setup
 
+- name: Record whether setup creates the witness table
+  ansible.builtin.include_tasks: setup.yml
+  vars:
+    assent_arguments: "{{ assent_witness_option }}"
+  when: assent_needs_witness
+
 - name: Take the absent databases from the agent
   ansible.builtin.include_tasks: remove.yml
   when: assent_to_remove | length > 0

@@ -4,7 +4,7 @@
     that: lookup('vars', item, default='') != ''
     fail_msg: "{{ item }} is empty, or names an undefined variable. Check its spelling, and your vault."
     quiet: true
-  loop: "{{ query('varnames', '^assent_(databases|applications|files|metrics_token|app_key_owner)$') }}"
+  loop: "{{ query('varnames', '^assent_(databases|applications|files|metrics_token|app_key_owner|witness)$') }}"
   any_errors_fatal: true
 
 # A failure of a task with run_once stops all machines.
@@ -56,6 +56,14 @@
     quiet: true
   when: assent_metrics_token is defined
   run_once: true
+
+- name: Check the choice of the witness
+  ansible.builtin.assert:
+    that: assent_witness is boolean
+    fail_msg: assent_witness must be true or false, without quotes.
+    quiet: true
+  when: assent_witness is defined
+  any_errors_fatal: true
 
 - name: List the packages
   ansible.builtin.set_fact:

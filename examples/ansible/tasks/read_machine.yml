@@ -1,9 +1,9 @@
 # Finds out whether the machine has a node's data, and where it differs from the inventory.
 
-- name: Read the settings and the record of the last run
+- name: Read the settings, the record of the last run, and the keys file
   ansible.builtin.slurp:
     src: "{{ item }}"
-  loop: [/etc/assent/txcoordd.conf, /etc/assent/txagentd.conf, "{{ assent_record }}"]
+  loop: [/etc/assent/txcoordd.conf, /etc/assent/txagentd.conf, "{{ assent_record }}", /etc/assent/keys]
   register: assent_texts
   failed_when: false # a blank machine has none of them
   no_log: true
@@ -23,6 +23,7 @@
     assent_coordinator_settings: "{{ dict(texts[0] | regex_findall(setting)) }}"
     assent_agent_settings: "{{ dict(texts[1] | regex_findall(setting)) }}"
     assent_recorded: "{{ texts[2].splitlines() }}"
+    assent_has_witness: "{{ '# Setup creates the table assent.witness while this line is here.' in texts[3] }}"
     assent_checksums: "{{ assent_secrets.files | items2dict(key_name='path', value_name='checksum') }}"
   vars:
     texts: "{{ assent_texts.results | map(attribute='content', default='') | map('b64decode') | list }}"

@@ -156,6 +156,10 @@ TEST(test_mistakes_change_nothing)
         {"setup --database \"a $K $B\"'`'", "a name with `"},
         {"setup --database=\"a postgresql $A\"{,}", "given twice"},
         {"setup --database={1..9}", "at most 8"},
+        {"setup --witness=yes", "--witness takes on or off"},
+        {"setup --witness=on", "name at least one database"},
+        {"setup --witness=on --join join", "run setup --witness=on separately"},
+        {"txadmin setup --witness=off --save", "run setup --witness=off separately"},
         {"setup --json --insecure", "\"ok\":\tfalse"},
         {"mkdir -m 777 open; setup --directory open", "only you can write"},
     };
@@ -246,6 +250,57 @@ TEST(test_the_application_commits)
                    0, "committed");
     assert_int_equal(world_sql_number(kit.bank[0], "SELECT balance FROM accounts"), 990);
     assert_int_equal(world_sql_number(kit.bank[1], "SELECT balance FROM accounts"), 1010);
+}
+
+#define WITNESS_TABLES \
+    "SELECT count(*) FROM information_schema.tables WHERE table_schema = 'assent' AND table_name = 'witness'"
+
+static void assert_witness_tables(int expected)
+{
+    for (size_t i = 0; i < 2; i++)
+        assert_int_equal(world_sql_number(kit.bank[i], WITNESS_TABLES), expected);
+}
+
+TEST(test_witness_alone_changes_only_its_line)
+{
+    assert_command("cp \"$node/keys\" before; sha256sum \"$node\"/*.{pid,conf} >sums;"
+                   "setup --witness=off; sha256sum -c sums; diff before \"$node/keys\"",
+                   1, "3d2\n< # Setup creates the table assent.witness while this line is here.\n");
+    assert_witness_tables(1);
+    assert_command("setup --witness on; diff <(sort before) <(sort \"$node/keys\"); sha256sum -c sums;"
+                   "was=$(stat -c %i%z \"$node/keys\"); setup --witness=on --json;"
+                   "[ \"$was\" = \"$(stat -c %i%z \"$node/keys\")\" ]",
+                   0, "\"witness\":\ttrue");
+}
+
+/* That happens if the operator appends the sentence to a file without a final newline. */
+TEST(test_witness_off_keeps_a_key_on_the_same_line)
+{
+    assert_command("setup --witness=off; cp \"$node/keys\" before; truncate -s -1 \"$node/keys\";"
+                   "echo '# Setup creates the table assent.witness while this line is here.' >>\"$node/keys\";"
+                   "setup --witness=off; cmp before \"$node/keys\"",
+                   0, "");
+}
+
+TEST(test_witness_applies_to_the_databases_of_this_and_later_runs)
+{
+    for (size_t i = 0; i < 2; i++)
+        world_sql(kit.bank[i], "DROP TABLE assent.witness");
+    assert_command("add 'bank_a postgresql' --database \"bank_b $K\"", 0, "0 errors");
+    assert_witness_tables(0);
+    world_sql(kit.bank[0], "CREATE PUBLICATION p FOR ALL TABLES");
+    assert_command("add 'bank_a postgresql' --witness=on", 0, "a publication FOR ALL TABLES");
+    assert_witness_tables(0);
+    world_sql(kit.bank[0], "DROP PUBLICATION p");
+    assert_command("add 'bank_a postgresql' --database \"bank_b $K\"", 0, "0 errors");
+    assert_witness_tables(1);
+}
+
+TEST(test_a_new_installation_can_do_without_the_witness)
+{
+    assert_command("node=$PWD/blind; add \"a postgresql $A\" --print-sql --witness=off >a.sql;"
+                   "grep -x '.set new_installation off' a.sql; grep -c witness blind/keys",
+                   1, "off\n0");
 }
 
 TEST(test_printed_sql_works_and_quotes_names)
