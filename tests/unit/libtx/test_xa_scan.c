@@ -56,3 +56,12 @@ TEST(test_a_late_list_dates_from_its_request)
     assert_null(xa_scan_find(&scan, &id, 1));
     assert_true(scan.as_of_ms <= prepared_ms);
 }
+
+TEST(test_another_groups_branch_is_not_listed)
+{
+    const struct txid own = prepare(GROUP), foreign = prepare(GROUP + 1);
+
+    assert_true(xa_scan_run(&scan, &server));
+    assert_non_null(xa_scan_find(&scan, &own, 1));
+    assert_null(xa_scan_find(&scan, &foreign, 1));
+}
