@@ -1,4 +1,4 @@
-/* doctor_witness: reports a restore in place, and notes the databases without a witness count. */
+/* doctor_witness: reports a restore in place, and the databases whose witness count is off or stalled. */
 #include "coordinator/admin/doctor_witness.h"
 
 #include <stdio.h>
@@ -7,35 +7,66 @@
 
 #define OLD_IMAGE_PAGE "\"Start from an image of a machine\" in operations/backup.md in the manual"
 
-struct unkept_search {
+/* The resources for which `explain` returns a text. */
+struct search {
     const struct leader *leader;
-    const char *first;
+    const char *(*explain)(const struct leader *ld, const char *resource);
     size_t n;
+    const char *first, *why; /* the first of them, and its text */
+    char more[48];           /* " and N more", or "" */
 };
 
-static bool count_unkept(void *arg, const struct ledger_resource *r)
+static bool search_resource(void *arg, const struct ledger_resource *r)
 {
-    struct unkept_search *s = arg;
+    struct search *s = arg;
+    const char *why = s->explain(s->leader, r->name);
 
-    if (leader_why_no_witness(s->leader, r->name) != NULL && s->n++ == 0)
+    if (why != NULL && s->n++ == 0) {
         s->first = r->name;
+        s->why = why;
+    }
     return true;
 }
 
-static void note_unkept(const struct leader *ld, cJSON *findings)
+/* Returns whether there is any such resource. */
+static bool search_run(struct search *s)
 {
-    struct unkept_search s = {.leader = ld};
-    char more[48] = "";
+    ledger_each_resource(leader_ledger(s->leader), search_resource, s);
+    if (s->n > 1)
+        snprintf(s->more, sizeof s->more, " and %zu more", s->n - 1);
+    return s->n > 0;
+}
 
-    ledger_each_resource(leader_ledger(ld), count_unkept, &s);
-    if (s.n > 1)
-        snprintf(more, sizeof more, " and %zu more", s.n - 1);
-    if (s.n == 0)
-        return;
-    finding_add(findings, "ok", "witness", "to turn it on, see " OLD_IMAGE_PAGE,
-                "off in %s (%s)%s, which would not notice an old image of the whole group", s.first,
-                leader_why_no_witness(ld, s.first), more);
-    finding_make_note(findings);
+static const char *explain_off(const struct leader *ld, const char *resource)
+{
+    return leader_why_witness_stalls(ld, resource) == NULL ? leader_why_no_witness(ld, resource) : NULL;
+}
+
+static void check_counts(const struct leader *ld, cJSON *findings)
+{
+    struct search stalled = {.leader = ld, .explain = leader_why_witness_stalls};
+    struct search off = {.leader = ld, .explain = explain_off};
+    struct tx_error e;
+
+    if (search_run(&stalled))
+        finding_add(
+            findings, "warning", "witness",
+            "let the agent read, insert and update assent.witness, without a lock, trigger or row-level "
+            "security in its way. The setup script with witness=on restores its owner and rights. To do "
+            "without the count, drop the table",
+            "stalled in %s (%s)%s, which would not notice an old image of the whole group", stalled.first,
+            stalled.why, stalled.more);
+    if (search_run(&off)) {
+        finding_add(findings, "ok", "witness", "to turn it on, see " OLD_IMAGE_PAGE,
+                    "off in %s (%s)%s, which would not notice an old image of the whole group", off.first,
+                    off.why, off.more);
+        finding_make_note(findings);
+    }
+    if (leader_check_old_image(ld, NULL) == TX_OK && leader_check_witness_nodes(ld, &e) != TX_OK) {
+        finding_add(findings, "ok", "witness", e.msg,
+                    "no count rises until every node has reported version 0.11.0 or later");
+        finding_make_note(findings);
+    }
 }
 
 void doctor_check_witnesses(const struct admin_request *rq, cJSON *findings)
@@ -55,5 +86,5 @@ void doctor_check_witnesses(const struct admin_request *rq, cJSON *findings)
             "make sure that no other copy runs. Then run txadmin confirm-restore and txadmin resolve --all; "
             "see " OLD_IMAGE_PAGE,
             "the group has started from an old image, so it lacks later decisions, keys and resources");
-    note_unkept(ld, findings);
+    check_counts(ld, findings);
 }

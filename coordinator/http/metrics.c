@@ -319,6 +319,8 @@ static bool scrape_listed_resource(void *arg, const struct leader_resource *r)
     const struct scrape_cell row[] = {
         {"assent_resource_up", unless_idle(r, r->up), "1 if a live agent reaches the resource."},
         {"assent_resource_lacks_commits", r->lacks != NULL, "1 if its server lacks commits, or may lack some."},
+        {"assent_resource_witness_stalled", r->is_witness_stalled,
+         "1 if a commit has had no witness count for a minute."},
         {"assent_resource_drained", r->drain == DRAIN_DONE, "1 if an operator has drained the resource."},
         {"assent_resource_agents", unless_idle(r, r->agents), "Live agents that serve the resource."},
         {"assent_in_doubt_branches", if_known(r, r->in_doubt), "Branches that are prepared and not finished."},

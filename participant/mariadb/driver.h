@@ -99,8 +99,9 @@ struct rm_mariadb {
     struct rm_mariadb_settings settings;
     bool pruning;
     uint64_t prune_at_ms;
-    bool is_raising;              /* a write of the witness count is under way */
-    struct rm_detached *detached; /* see detached.h; a hash table by gid, the oldest first */
+    bool is_raising;                  /* a write of the witness count is under way */
+    char raise_error[TEXT_LIMIT + 1]; /* why the latest such write has failed; "": it has not */
+    struct rm_detached *detached;     /* see detached.h; a hash table by gid, the oldest first */
     uint64_t detached_stamp;
     unsigned n_detached_probes;
     char user[RM_MARIADB_USER_SIZE]; /* the agent's user, as the process list shows it */

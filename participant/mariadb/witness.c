@@ -40,17 +40,35 @@ static void raise_end(struct witness *w)
 
 static void raise_dropped(struct rm_operation *op, int code, const char *text)
 {
+    struct witness *w = (struct witness *)op;
+
     (void)code;
-    (void)text;
+    snprintf(w->rm->raise_error, sizeof w->rm->raise_error, "%s", text);
+    raise_end(w);
+}
+
+static void restore_replied(struct rm_mariadb_operation *op, struct rm_mariadb_conn *c,
+                            const struct rm_mariadb_reply *reply)
+{
+    rm_mariadb_conn_release(c, rm_mariadb_failure(reply) == NULL);
     raise_end((struct witness *)op);
 }
 
+/* Undoes the two settings of raise_start() itself, because without dbname a reset of the session would close
+ * the connection. After a refused write, the isolation level would apply to the next transaction. */
 static void raise_replied(struct rm_mariadb_operation *op, struct rm_mariadb_conn *c,
                           const struct rm_mariadb_reply *reply)
 {
-    (void)reply;
-    rm_mariadb_conn_release(c, false);
-    raise_end((struct witness *)op);
+    static const char *const sql[] = {"SET innodb_lock_wait_timeout = DEFAULT",
+                                      "COMMIT AND NO CHAIN NO RELEASE"};
+    const struct rm_mariadb_result *failure = rm_mariadb_failure(reply);
+    struct rm_mariadb *rm = ((struct witness *)op)->rm;
+
+    *rm->raise_error = '\0';
+    if (failure != NULL)
+        rm_mariadb_error_text(failure, rm->raise_error, sizeof rm->raise_error);
+    op->replied = restore_replied;
+    rm_mariadb_send(c, sql, failure != NULL ? 2 : 1, false);
 }
 
 /* Sets the isolation level, because binlog_format=STATEMENT refuses writes at READ COMMITTED. */
@@ -77,6 +95,17 @@ static void raise_submit(struct rm_mariadb *rm, const struct witness_count *give
     rm_pool_submit(&rm->pool, &w->op.base);
 }
 
+/* Also adds the previous write's error to the answer. */
+static void raise_if_behind(const struct witness *w, struct witness_answer *answer)
+{
+    if (answer->stored.count >= w->given.count)
+        return;
+    if (*w->rm->raise_error != '\0')
+        answer->write_error = w->rm->raise_error;
+    if (!w->rm->is_raising)
+        raise_submit(w->rm, &w->given);
+}
+
 /* Reading */
 
 static void read_dropped(struct rm_operation *op, int code, const char *text)
@@ -93,20 +122,25 @@ static void read_replied(struct rm_mariadb_operation *op, struct rm_mariadb_conn
 {
     struct witness *w = (struct witness *)op;
     const struct rm_mariadb_result *failure = rm_mariadb_failure(reply);
-    const struct witness_answer answer = {{w->given.log, strtoull(rm_mariadb_text(reply, 0, 0), NULL, 10),
-                                           strtoull(rm_mariadb_text(reply, 0, 1), NULL, 10)},
-                                          failure == NULL ? "" : RM_NO_WITNESS_TEXT};
+    struct witness_answer answer = {.stored = {w->given.log, strtoull(rm_mariadb_text(reply, 0, 0), NULL, 10),
+                                               strtoull(rm_mariadb_text(reply, 0, 1), NULL, 10)},
+                                    .unkept = ""};
     char error[TEXT_LIMIT + 1];
 
-    rm_mariadb_conn_release(c, true);
-    if (failure != NULL && failure->error != ER_NO_SUCH_TABLE &&
-        failure->error != ER_TABLEACCESS_DENIED_ERROR) {
+    if (failure != NULL)
         rm_mariadb_error_text(failure, error, sizeof error);
+    rm_mariadb_conn_release(c, true);
+    if (failure == NULL) {
+        raise_if_behind(w, &answer);
+    } else if (failure->error == ER_NO_SUCH_TABLE) {
+        answer.unkept = RM_NO_WITNESS_TEXT;
+    } else if (failure->error == ER_TABLEACCESS_DENIED_ERROR) {
+        answer.unkept = error;
+        answer.is_table_unusable = true;
+    } else {
         read_dropped(&op->base, TX_EIO, error);
         return;
     }
-    if (failure == NULL && answer.stored.count < w->given.count && !w->rm->is_raising)
-        raise_submit(w->rm, &w->given);
     w->done(w->arg, &answer, NULL);
     free(w);
 }
@@ -119,7 +153,8 @@ static void table_replied(struct rm_mariadb_operation *op, struct rm_mariadb_con
 
     if (rm_mariadb_failure(reply) == NULL && *rm_mariadb_text(reply, 0, 0) == '\0') {
         rm_mariadb_conn_release(c, true);
-        w->done(w->arg, &(struct witness_answer){{.log = w->given.log}, RM_NO_WITNESS_TEXT}, NULL);
+        w->done(w->arg, &(struct witness_answer){.stored.log = w->given.log, .unkept = RM_NO_WITNESS_TEXT},
+                NULL);
         free(w);
         return;
     }

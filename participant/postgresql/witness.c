@@ -25,20 +25,28 @@
                     " WHERE nspname = 'assent' AND relname = 'witness'"
 enum table_column { TABLE_IS_TRUSTED, TABLE_IS_GRANTED, TABLE_IS_READ_ONLY };
 
-/* Waits for no lock, disk or standby. A lost write only makes the count older. */
-#define READ_SQL                                                                    \
-    PG_OWN_NAMES "SET LOCAL lock_timeout = 10; SET LOCAL synchronous_commit = off;" \
+/* Waits for no lock. */
+#define READ_SQL                                \
+    PG_OWN_NAMES "SET LOCAL lock_timeout = 10;" \
                  " SELECT count, seal FROM assent.witness WHERE %s ORDER BY count DESC LIMIT 1"
-enum { READ_RESULT = 3 };
+enum { READ_RESULT = 2 };
 
-#define WRITE_SQL                                                                                       \
-    "; UPDATE assent.witness SET count = %" PRIu64 ", seal = %" PRIu64 " WHERE %s AND count < %" PRIu64 \
-    "; INSERT INTO assent.witness (log, resource, count, seal) SELECT %" PRIu64 ", '%s', %" PRIu64      \
-    ", %" PRIu64 " WHERE NOT EXISTS (SELECT FROM assent.witness WHERE %s)"
+/* Waits for no lock, disk or standby. A lost write only makes the count older. */
+#define WRITE_START PG_OWN_NAMES "SET LOCAL lock_timeout = 10; SET LOCAL synchronous_commit = off; "
+#define UPDATE_SQL                                                               \
+    WRITE_START "UPDATE assent.witness SET count = %" PRIu64 ", seal = %" PRIu64 \
+                " WHERE %s AND count < %" PRIu64
+#define INSERT_SQL                                                                                           \
+    WRITE_START "INSERT INTO assent.witness (log, resource, count, seal) SELECT %" PRIu64 ", '%s', %" PRIu64 \
+                ", %" PRIu64 " WHERE NOT EXISTS (SELECT FROM assent.witness WHERE %s)"
+enum { ROW_SIZE = 64 + NAME_LIMIT };
 
 struct pg_witness {
     struct pg_operation op; /* must be first, because it is cast to this struct */
     struct witness_count given;
+    struct witness_answer answer;
+    char row[ROW_SIZE]; /* the condition that selects this count's rows */
+    bool is_read_only;
     rm_witness_cb done;
     void *arg;
 };
@@ -52,44 +60,72 @@ static void witness_dropped(struct rm_operation *op, int code, const char *text)
     free(w);
 }
 
-/* `r` is the result that the answer comes from. */
-static void witness_end(struct pg_witness *w, struct pg_conn *c, const struct pg_reply *reply,
-                        const PGresult *r, const struct witness_answer *answer)
+static void witness_answer(struct pg_witness *w, struct pg_conn *c)
 {
-    char error[TEXT_LIMIT + 1];
-    bool has_failed = PQresultStatus(r) != PGRES_TUPLES_OK;
-
-    if (has_failed)
-        rm_pg_error_text(rm_pg_result(reply, reply->n - 1), error, sizeof error);
     rm_pg_conn_release(c, true);
-    w->done(w->arg, has_failed ? NULL : answer, has_failed ? error : NULL);
+    w->done(w->arg, &w->answer, NULL);
     free(w);
 }
 
+static void witness_fail(struct pg_witness *w, struct pg_conn *c, const struct pg_reply *reply)
+{
+    char error[TEXT_LIMIT + 1];
+
+    rm_pg_error_text(rm_pg_result(reply, reply->n - 1), error, sizeof error);
+    rm_pg_conn_release(c, true);
+    witness_dropped(&w->op.base, TX_EIO, error);
+}
+
+static void witness_take_write(struct pg_operation *op, struct pg_conn *c, const struct pg_reply *reply)
+{
+    struct pg_witness *w = (struct pg_witness *)op;
+    const PGresult *last = rm_pg_result(reply, reply->n - 1);
+    char error[TEXT_LIMIT + 1];
+
+    if (PQresultStatus(last) != PGRES_COMMAND_OK) {
+        rm_pg_error_text(last, error, sizeof error);
+        w->answer.write_error = error;
+    }
+    witness_answer(w, c);
+}
+
+static void witness_write(struct pg_witness *w, struct pg_conn *c, bool has_row)
+{
+    const struct witness_count *given = &w->given;
+    char sql[sizeof INSERT_SQL + 3 * ROW_SIZE];
+
+    if (has_row)
+        snprintf(sql, sizeof sql, UPDATE_SQL, given->count, given->seal, w->row, given->count);
+    else
+        snprintf(sql, sizeof sql, INSERT_SQL, given->log, c->rm->pool.options.name, given->count, given->seal,
+                 w->row);
+    w->op.replied = witness_take_write;
+    rm_pg_send(c, sql);
+}
+
+/* Writes only if the count is behind, because an audit log records even a write that changes no row. */
 static void witness_take_count(struct pg_operation *op, struct pg_conn *c, const struct pg_reply *reply)
 {
     struct pg_witness *w = (struct pg_witness *)op;
     const PGresult *r = rm_pg_result(reply, READ_RESULT);
-    const struct witness_answer answer = {
-        {w->given.log, strtoull(rm_pg_text(r, 0), NULL, 10), strtoull(rm_pg_text(r, 1), NULL, 10)}, ""};
 
-    witness_end(w, c, reply, r, &answer);
+    if (PQresultStatus(r) != PGRES_TUPLES_OK) {
+        witness_fail(w, c, reply);
+        return;
+    }
+    w->answer.stored.count = strtoull(rm_pg_text(r, 0), NULL, 10);
+    w->answer.stored.seal = strtoull(rm_pg_text(r, 1), NULL, 10);
+    if (w->answer.stored.count >= w->given.count) {
+        witness_answer(w, c);
+    } else if (w->is_read_only) {
+        w->answer.write_error = "the agent's transactions are read-only";
+        witness_answer(w, c);
+    } else {
+        witness_write(w, c, PQntuples(r) > 0);
+    }
 }
 
-static void witness_send_count(const struct witness_count *given, struct pg_conn *c, bool may_write)
-{
-    const char *resource = c->rm->pool.options.name;
-    char row[64 + NAME_LIMIT], sql[sizeof READ_SQL + sizeof WRITE_SQL + 6 * sizeof row];
-    int n;
-
-    snprintf(row, sizeof row, "log = %" PRIu64 " AND resource = '%s'", given->log, resource);
-    n = snprintf(sql, sizeof sql, READ_SQL, row);
-    if (may_write && given->count != 0)
-        snprintf(sql + n, sizeof sql - (size_t)n, WRITE_SQL, given->count, given->seal, row, given->count,
-                 given->log, resource, given->count, given->seal, row);
-    rm_pg_send(c, sql);
-}
-
+/* Returns "" if the agent may use the table. */
 static const char *why_unkept(const struct pg_rm *rm, const PGresult *table)
 {
     if (rm->hides_catalog)
@@ -98,21 +134,31 @@ static const char *why_unkept(const struct pg_rm *rm, const PGresult *table)
         return RM_NO_WITNESS_TEXT;
     if (!rm_pg_is_true(table, TABLE_IS_TRUSTED))
         return "assent.witness or its schema belongs to a role that is no administrator";
-    return rm_pg_is_true(table, TABLE_IS_GRANTED) ? NULL : "the agent may not write assent.witness";
+    return rm_pg_is_true(table, TABLE_IS_GRANTED) ? "" : "the agent may not write assent.witness";
 }
 
 static void witness_take_table(struct pg_operation *op, struct pg_conn *c, const struct pg_reply *reply)
 {
     struct pg_witness *w = (struct pg_witness *)op;
     const PGresult *table = rm_pg_result(reply, 1);
-    const struct witness_answer answer = {.stored.log = w->given.log, .unkept = why_unkept(c->rm, table)};
+    char sql[sizeof READ_SQL + ROW_SIZE];
 
-    if (answer.unkept != NULL) {
-        witness_end(w, c, reply, table, &answer);
+    if (PQresultStatus(table) != PGRES_TUPLES_OK) {
+        witness_fail(w, c, reply);
         return;
     }
+    w->answer.unkept = why_unkept(c->rm, table);
+    if (*w->answer.unkept != '\0') {
+        w->answer.is_table_unusable = PQntuples(table) > 0;
+        witness_answer(w, c);
+        return;
+    }
+    w->is_read_only = rm_pg_is_true(table, TABLE_IS_READ_ONLY);
+    snprintf(w->row, sizeof w->row, "log = %" PRIu64 " AND resource = '%s'", w->given.log,
+             c->rm->pool.options.name);
+    snprintf(sql, sizeof sql, READ_SQL, w->row);
     op->replied = witness_take_count;
-    witness_send_count(&w->given, c, !rm_pg_is_true(table, TABLE_IS_READ_ONLY));
+    rm_pg_send(c, sql);
 }
 
 static void witness_start(struct pg_operation *op, struct pg_conn *c)
@@ -125,7 +171,11 @@ void rm_pg_witness(struct rm *rm, const struct witness_count *given, rm_witness_
 {
     struct pg_witness *w = memory_require(1, sizeof *w, "an inquiry");
 
-    *w = (struct pg_witness){{.start = witness_start, .replied = witness_take_table}, *given, done, arg};
+    *w = (struct pg_witness){.op = {.start = witness_start, .replied = witness_take_table},
+                             .given = *given,
+                             .answer.stored.log = given->log,
+                             .done = done,
+                             .arg = arg};
     w->op.base = (struct rm_operation){.first = true, .dropped = witness_dropped};
     rm_pool_submit(&pg_rm_of(rm)->pool, &w->op.base);
 }

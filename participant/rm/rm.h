@@ -298,9 +298,9 @@ struct rm_ops {
     /* Checks whether the server has the commits that were finished in this resource. It writes nothing. NULL:
      * this kind cannot find out. */
     void (*lineage)(struct rm *rm, const struct rm_lineage *question, rm_lineage_cb done, void *arg);
-    /* Reads the count that the database keeps for this resource and `given->log`, and raises it to `given`.
-     * The answer waits for no lock, disk or replica, and a failed write is not reported. NULL: this kind keeps
-     * no count. */
+    /* Reads the count that the database keeps for this resource and `given->log`, and raises it to `given` if
+     * it is lower. The answer waits for no lock, disk or replica, so the next answer may bring a write's error.
+     * NULL: this kind keeps no count. */
     void (*witness)(struct rm *rm, const struct witness_count *given, rm_witness_cb done, void *arg);
     /* Names the first few transactions that any program has prepared in the whole server; "": none. It may omit
      * those that end within a second. NULL: no other program prepares transactions in this kind. */

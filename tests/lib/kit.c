@@ -256,6 +256,20 @@ void kit_await_agents(struct kit *k)
         fail_msg("the agents have not told the coordinator that they are up");
 }
 
+struct world_process *kit_drop_dbname(struct kit *k)
+{
+    struct world_process *named = k->agent[1];
+    char resource[WORLD_PATH_SIZE];
+
+    snprintf(resource, sizeof resource, "--resource.bank_b=%s host=127.0.0.1 port=%u user=assent_agent",
+             world_server_kind(k->bank[1]), world_server_port(k->bank[1]));
+    assert_int_equal(world_process_stop(named), 0);
+    k->agent[1] = world_agent_new(k->world, "agent_unnamed", NULL, 0, WORLD_ARGS(resource));
+    world_process_start_ready(k->agent[1], NULL);
+    kit_await_agents(k);
+    return named;
+}
+
 static void settle_process(struct world_process *p)
 {
     if (p == NULL || (world_process_running(p) && !p->armed && !world_process_stopped(p)))

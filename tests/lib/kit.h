@@ -104,6 +104,9 @@ unsigned kit_await_group(struct kit *k);
  * receipts. In Redis it deletes every key but Assent's own. */
 void kit_settle(struct kit *k);
 
+/* Replaces the agent of bank_b, a MariaDB or MySQL server, by one whose settings have no dbname. Returns the
+ * former agent, which is stopped. */
+struct world_process *kit_drop_dbname(struct kit *k);
 /* Waits until the coordinator has heard of all agents, and each can reach its server. */
 void kit_await_agents(struct kit *k);
 

@@ -102,7 +102,7 @@ static void read_count(struct server_request *r)
     while (row->count != 0 && row->log != q->given.log)
         row++;
     assert(row < tables[r->server] + ROWS - 1);
-    q->answer = (struct witness_answer){{q->given.log, row->count, row->seal}, ""};
+    q->answer = (struct witness_answer){.stored = {q->given.log, row->count, row->seal}, .unkept = ""};
     if (q->given.count > row->count)
         *row = q->given;
 }

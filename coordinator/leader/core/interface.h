@@ -62,6 +62,8 @@ struct leader_ops {
     /* This leader has applied RECORD_OLD_IMAGE. `resource` has shown that the log is old; "": an operator has
      * said so. May be NULL. */
     void (*old_image)(void *ctx, const char *resource);
+    /* The resource's witness count has stopped following its commits. May be NULL. */
+    void (*witness_stall)(void *ctx, const char *resource, const char *cause);
     /* A transaction has ended (txn_events.h). May be NULL. */
     void (*transaction)(void *ctx, const struct txn_event *event);
 };

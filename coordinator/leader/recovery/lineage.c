@@ -384,7 +384,7 @@ static void check_answered(void *arg, const char *json)
 
     if (is_wanted && position_read_answer(g->leader, ar, answer, &a)) {
         position_append_count(g->leader, g->served->name, witness_next_count(g->leader, g->served->name),
-                              a.position);
+                              witness_least_count(g->served), a.position);
         check_judge(g, ar, &a);
     } else {
         check_end(g, true);
@@ -473,11 +473,13 @@ static bool is_recently_checked(const struct lineage *g, const struct agent_reso
 void lineage_note_commit(struct leader *ld, struct leader_txn *t, const struct commit_branch *b,
                          const struct known_agent *by)
 {
-    struct lineage *g = lineage_get(ld, resources_get(ld, b->resource));
+    struct served_resource *s = resources_get(ld, b->resource);
+    struct lineage *g = lineage_get(ld, s);
     struct agent_resource *ar = by != NULL ? resources_find_at_agent(by, b->resource) : NULL;
     struct reference_commit commit;
     const char *evidence;
 
+    witness_note_commit(ld, s);
     if (g == NULL || *position_of(g).problem != '\0')
         return;
     evidence = ledger_branch_evidence(ld->ledger, &t->id, b->number, b->resource);
@@ -634,6 +636,7 @@ void lineage_reset(struct leader *ld, const char *resource)
 {
     struct lineage *g = lineage_find(ld, resource);
 
+    witness_forget_commits(ld, resource);
     if (g == NULL)
         return;
     g->waiting.n = 0;

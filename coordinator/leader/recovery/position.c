@@ -7,6 +7,7 @@
 #include <string.h>
 
 #define POSITION_DATABASE " db="
+#define POSITION_NO_DATABASE POSITION_DATABASE "0000000000000000"
 #define POSITION_COUNT " witness="
 
 enum { DATABASE_TEXT_SIZE = 64 };
@@ -103,20 +104,21 @@ uint64_t position_get_count(const struct leader *ld, const char *resource)
     return part != NULL && *p.problem == '\0' ? strtoull(part + strlen(POSITION_COUNT), NULL, 10) : 0;
 }
 
-/* Appends a count only after the database's part, because older leaders hide only that from agents. */
+/* Appends a count only after the database's part, because older leaders hide only that from agents. It writes
+ * an unknown database as zeros, because an invented name would later refuse the real one. */
 void position_append_count(const struct leader *ld, const char *resource, uint64_t next_count,
-                           char position[TEXT_LIMIT + 1])
+                           uint64_t least_count, char position[TEXT_LIMIT + 1])
 {
     const char *logged = ledger_get_position(ld->ledger, resource).text;
+    const char *database = strstr(position, POSITION_DATABASE) == NULL ? POSITION_NO_DATABASE : "";
     uint64_t count = position_get_count(ld, resource);
-    size_t n = strlen(position), room = TEXT_LIMIT + 1 - n;
-    bool is_same =
-        strncmp(logged, position, n) == 0 && strncmp(logged + n, POSITION_COUNT, strlen(POSITION_COUNT)) == 0;
+    char counted[TEXT_LIMIT + 1];
+    size_t n = (size_t)snprintf(counted, sizeof counted, "%s%s" POSITION_COUNT, position, database);
 
-    if (next_count != 0 && !is_same)
-        count = next_count;
-    if (count == 0 || strstr(position, POSITION_DATABASE) == NULL)
+    if (n >= sizeof counted)
         return;
-    if ((size_t)snprintf(position + n, room, POSITION_COUNT "%" PRIu64, count) >= room)
-        position[n] = '\0';
+    if (next_count != 0 && (strncmp(logged, counted, n) != 0 || count < least_count))
+        count = next_count;
+    if (count != 0 && (size_t)snprintf(counted + n, sizeof counted - n, "%" PRIu64, count) < sizeof counted - n)
+        strcpy(position, counted);
 }

@@ -2,7 +2,8 @@
  *
  * The ledger's position is the text from rm_ops.lineage(). The leader appends " db=HASH", and for PostgreSQL
  * " oid=NUMBER schema=NUMBER", because all databases of one server would pass the driver's check. Agents never
- * see that part. It ends with " witness=COUNT" if the database keeps a count (witness.h). */
+ * see that part. It ends with " witness=COUNT" if the database keeps a count (witness.h). An unknown
+ * database then has a HASH of zeros. */
 #ifndef ASSENT_LEADER_RECOVERY_POSITION_H
 #define ASSENT_LEADER_RECOVERY_POSITION_H
 
@@ -28,8 +29,8 @@ bool position_read_answer(const struct leader *ld, const struct agent_resource *
 /* Returns the witness count in the resource's logged position; 0: it has none. */
 uint64_t position_get_count(const struct leader *ld, const char *resource);
 /* Appends the logged count to an answer's position. Appends `next_count` instead if that is not 0, and the
- * position has changed or has no count yet. */
+ * position has changed, or its count is missing or below `least_count`. */
 void position_append_count(const struct leader *ld, const char *resource, uint64_t next_count,
-                           char position[TEXT_LIMIT + 1]);
+                           uint64_t least_count, char position[TEXT_LIMIT + 1]);
 
 #endif

@@ -7,6 +7,7 @@
 
 #include "coordinator/leader/core/pending.h"
 #include "coordinator/leader/core/resources.h"
+#include "coordinator/leader/recovery/coverage.h"
 #include "coordinator/leader/recovery/position.h"
 #include "libtx/shared/db/kind.h"
 #include "libtx/shared/util/json.h"
@@ -22,13 +23,18 @@ enum {
 struct witness {
     struct leader *leader;
     struct served_resource *served;
-    uint64_t asked_ms;
-    uint64_t sent;   /* the highest count that this leader has handed out */
-    uint64_t stored; /* the count in the last answer; 0: none */
+    uint64_t asked_ms;  /* 0: never */
+    uint64_t sent;      /* the highest count that this leader has handed out */
+    uint64_t stored;    /* the count in the last answer; 0: none */
+    uint64_t last_read; /* like `stored`, but a failed question leaves it alone */
     bool is_busy;
     bool was_asked;              /* a question has ended, with or without an answer */
     bool is_compared;            /* the last question has shown a count that is not ahead, or room for one */
     char unkept[TEXT_LIMIT + 1]; /* why the database keeps no count; "": it does, or that is unknown */
+    char error[TEXT_LIMIT + 1]; /* why the last question, or the agent's last write, has failed; "": none has */
+    bool is_write_error;        /* `error` is from a write */
+    bool is_off;                /* the database has no table, or its agent is too old to say */
+    struct coverage coverage;
 };
 
 struct witnesses {
@@ -38,6 +44,32 @@ struct witnesses {
     uint64_t proposal_id; /* identifies the log entry with that record; 0: none is under way */
     char proof[NAME_LIMIT + 1];
 };
+
+static struct witness *witness_get(struct leader *ld, struct served_resource *s)
+{
+    if (s->witness == NULL) {
+        s->witness = resources_attach(s, sizeof *s->witness);
+        s->witness->leader = ld;
+        s->witness->served = s;
+    }
+    return s->witness;
+}
+
+/* Returns NULL if the leader knows nothing of the resource's count. */
+static struct witness *witness_find(const struct leader *ld, const char *resource)
+{
+    const struct served_resource *s = resources_find(ld, resource);
+
+    return s != NULL ? s->witness : NULL;
+}
+
+/* Returns the agent to ask, or NULL if the resource is down or can keep no count. */
+static const struct agent_resource *find_agent(const struct leader *ld, const struct served_resource *s)
+{
+    const struct agent_resource *ar = resources_first_agent_of(ld, s);
+
+    return ar != NULL && ar->is_reachable && kind_get(ar->kind)->can_witness ? ar : NULL;
+}
 
 /* Counts */
 
@@ -79,11 +111,55 @@ static bool may_write_counts(const struct leader *ld)
 /* ◆ Raises no count before the database's was compared, or an old log could overtake it. */
 uint64_t witness_next_count(const struct leader *ld, const char *resource)
 {
-    const struct served_resource *s = resources_find(ld, resource);
+    const struct witness *w = witness_find(ld, resource);
 
-    if (s == NULL || s->witness == NULL || !s->witness->is_compared || !may_write_counts(ld))
+    if (w == NULL || !w->is_compared || !may_write_counts(ld))
         return 0;
     return MAX(ld->witnesses->first_index, ld->applied_index);
+}
+
+/* Stalls */
+
+uint64_t witness_least_count(const struct served_resource *s)
+{
+    return s->witness != NULL ? s->witness->coverage.newest : 0;
+}
+
+void witness_note_commit(struct leader *ld, struct served_resource *s)
+{
+    coverage_note_commit(&witness_get(ld, s)->coverage, ld->applied_index, ld->now);
+}
+
+void witness_forget_commits(struct leader *ld, const char *resource)
+{
+    struct witness *w = witness_find(ld, resource);
+
+    if (w != NULL)
+        w->coverage = (struct coverage){0};
+}
+
+static const char *explain_stall(const struct witness *w)
+{
+    if (*w->unkept != '\0')
+        return w->unkept;
+    if (*w->error != '\0')
+        return w->error;
+    if (position_get_count(w->leader, w->served->name) < w->coverage.awaited)
+        return "its server has passed no check since the commit";
+    return "the agent's write reports no error, but changes no row that it can read";
+}
+
+/* Also expects the ledger's count, because that stands for the commits under earlier leaders. */
+static void check_coverage(struct witness *w)
+{
+    struct leader *ld = w->leader;
+    const char *resource = w->served->name;
+
+    coverage_note_commit(&w->coverage, position_get_count(ld, resource), ld->now);
+    if (w->is_off || !may_write_counts(ld) || ledger_drain_state(ld->ledger, resource) != DRAIN_NONE)
+        coverage_excuse(&w->coverage);
+    else if (coverage_take_count(&w->coverage, w->last_read, ld->now) && ld->ops.witness_stall != NULL)
+        ld->ops.witness_stall(ld->ops.ctx, resource, explain_stall(w));
 }
 
 /* Questions */
@@ -116,6 +192,28 @@ static void witness_compare(struct witness *w, const struct witness_count *store
     propose_if_old(ld);
 }
 
+static void take_answer(struct witness *w, const struct witness_answer *answer)
+{
+    utf8_format(w->unkept, sizeof w->unkept, "%s", answer->unkept);
+    w->is_compared = *answer->unkept == '\0';
+    w->is_off = !w->is_compared && !answer->is_table_unusable;
+    w->is_write_error = answer->write_error != NULL;
+    utf8_format(w->error, sizeof w->error, "%s", w->is_write_error ? answer->write_error : "");
+    witness_compare(w, &answer->stored);
+    w->last_read = w->stored;
+}
+
+static void take_failure(struct witness *w, const char *error)
+{
+    if (strcmp(error, TEXT_UNKNOWN_QUESTION) == 0) {
+        utf8_format(w->unkept, sizeof w->unkept, "its agent is older than 0.11.0");
+        w->is_off = true;
+        return;
+    }
+    utf8_format(w->error, sizeof w->error, "%s", *error != '\0' ? error : "its agent does not answer in time");
+    w->is_write_error = false;
+}
+
 /* Ignores an answer about another log, which an agent may resend to a new leader. */
 static void witness_answered(void *arg, const char *json)
 {
@@ -126,34 +224,25 @@ static void witness_answered(void *arg, const char *json)
     w->is_busy = w->is_compared = false;
     w->was_asked = true;
     w->stored = 0;
-    if (witness_answer_read(o, &answer) && answer.stored.log == make_seal(w->leader, "", 0)) {
-        utf8_format(w->unkept, sizeof w->unkept, "%s", answer.unkept);
-        w->is_compared = *answer.unkept == '\0';
-        witness_compare(w, &answer.stored);
-    } else if (strcmp(json_text(o, ANSWER_ERROR), TEXT_UNKNOWN_QUESTION) == 0) {
-        utf8_format(w->unkept, sizeof w->unkept, "its agent is older than 0.11.0");
-    }
+    if (witness_answer_read(o, &answer) && answer.stored.log == make_seal(w->leader, "", 0))
+        take_answer(w, &answer);
+    else
+        take_failure(w, json_text(o, ANSWER_ERROR));
     cJSON_Delete(o);
+    check_coverage(w);
 }
 
-/* Returns the agent to ask, or NULL if the resource is down or can keep no count. */
-static const struct agent_resource *find_agent(const struct leader *ld, const struct served_resource *s)
-{
-    const struct agent_resource *ar = resources_first_agent_of(ld, s);
-
-    return ar != NULL && ar->is_reachable && kind_get(ar->kind)->can_witness ? ar : NULL;
-}
-
+/* Slows down during a stall, because each failed write goes into the server's log. */
 static bool witness_is_due(const struct leader *ld, const struct served_resource *s)
 {
     const struct witness *w = s->witness;
 
-    if (w == NULL)
+    if (w == NULL || w->asked_ms == 0)
         return true;
     if (w->is_busy || ld->now - w->asked_ms < WITNESS_PACE_MS)
         return false;
     return ld->now - w->asked_ms >= WITNESS_IDLE_MS ||
-           (*w->unkept == '\0' && position_get_count(ld, s->name) > w->stored);
+           (*w->unkept == '\0' && !w->coverage.is_stalled && position_get_count(ld, s->name) > w->stored);
 }
 
 /* ◆ Hands out only a count that is applied, because a crash may still take a proposed one away. */
@@ -165,25 +254,26 @@ static void witness_ask(struct leader *ld, struct served_resource *s, const stru
         .agent = ar->agent->name,
         .timeout_ms = WITNESS_ANSWER_MS,
         .is_bulk = true};
+    struct witness *w = witness_get(ld, s);
 
-    if (s->witness == NULL) {
-        s->witness = resources_attach(s, sizeof *s->witness);
-        s->witness->leader = ld;
-        s->witness->served = s;
-    }
-    s->witness->sent = MAX(s->witness->sent, count);
-    s->witness->asked_ms = ld->now;
-    s->witness->is_busy = true;
-    pending_add_inspection(ld, &q, witness_answered, s->witness);
+    w->sent = MAX(w->sent, count);
+    w->asked_ms = ld->now;
+    w->is_busy = true;
+    pending_add_inspection(ld, &q, witness_answered, w);
 }
 
 static void witness_tick(struct leader *ld)
 {
     propose_if_old(ld);
     for (struct served_resource *s = ld->served; s != NULL && ld->witnesses->log_id != 0; s = s->hh.next) {
-        const struct agent_resource *ar = witness_is_due(ld, s) ? find_agent(ld, s) : NULL;
+        const struct agent_resource *ar;
 
-        if (ar != NULL && !pending_is_bulk_full(ld))
+        if (!witness_is_due(ld, s))
+            continue;
+        ar = find_agent(ld, s);
+        if (ar == NULL && s->witness != NULL)
+            coverage_excuse(&s->witness->coverage);
+        else if (ar != NULL && !pending_is_bulk_full(ld))
             witness_ask(ld, s, ar);
     }
 }
@@ -283,9 +373,29 @@ int leader_check_old_image(const struct leader *ld, struct tx_error *e)
 
 const char *leader_why_no_witness(const struct leader *ld, const char *resource)
 {
-    const struct served_resource *s = resources_find(ld, resource);
+    const struct witness *w = witness_find(ld, resource);
 
-    return s != NULL && s->witness != NULL && *s->witness->unkept != '\0' ? s->witness->unkept : NULL;
+    if (w == NULL)
+        return NULL;
+    if (*w->unkept != '\0')
+        return w->unkept;
+    return w->is_write_error ? w->error : NULL;
+}
+
+const char *leader_why_witness_stalls(const struct leader *ld, const char *resource)
+{
+    const struct witness *w = witness_find(ld, resource);
+
+    return w != NULL && w->coverage.is_stalled ? explain_stall(w) : NULL;
+}
+
+int leader_check_witness_nodes(const struct leader *ld, struct tx_error *e)
+{
+    for (const struct served_resource *s = ld->served; s != NULL; s = s->hh.next) {
+        if (s->witness != NULL && s->witness->was_asked && !s->witness->is_off)
+            return leader_check_record_version(ld, RECORD_IMAGES, e);
+    }
+    return TX_OK;
 }
 
 const struct leader_part witness_part = {

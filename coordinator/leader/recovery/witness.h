@@ -9,14 +9,22 @@
 
 #include "coordinator/leader/core/interface.h"
 
+struct served_resource;
+
 extern const struct leader_part witness_part;
 
 /* Returns the count for a new position of the resource, or 0 if it must keep the one that it has. */
 uint64_t witness_next_count(const struct leader *ld, const char *resource);
+/* Returns the lowest count that covers the commits that this leader has seen in the resource. */
+uint64_t witness_least_count(const struct served_resource *s);
+/* A branch was committed in the resource, so a count must follow. */
+void witness_note_commit(struct leader *ld, struct served_resource *s);
+/* Expects no count for the commits so far, because the resource's position is gone. */
+void witness_forget_commits(struct leader *ld, const char *resource);
 /* ◆ Returns whether an abort must not be presumed yet: the log is known to be old, or a database that is up has
  * not been asked. `resource` is where the branch is, or NULL. The leader waits for that database even if the
  * ledger has no count for it. A broker keeps no count, and its instances may connect before any agent, so its
- * branch waits for at least one database. */
+ * branch waits until a question to at least one database has ended, with or without an answer. */
 bool witness_is_awaited(const struct leader *ld, const char *resource);
 /* Returns the resource that has shown the log to be old; "" if none has. */
 const char *witness_get_proof(const struct leader *ld);
@@ -33,5 +41,10 @@ void leader_declare_old_image(struct leader *ld);
 int leader_check_old_image(const struct leader *ld, struct tx_error *e);
 /* Returns why the resource's database keeps no count; NULL if it does, or if that is unknown. */
 const char *leader_why_no_witness(const struct leader *ld, const char *resource);
+/* Returns why a commit in the resource has had no count for COVERAGE_MS, although one is expected; NULL if
+ * there is no such commit. */
+const char *leader_why_witness_stalls(const struct leader *ld, const char *resource);
+/* Returns TX_EREFUSED, with the reason, if some database could keep a count, but a node stops all counts. */
+int leader_check_witness_nodes(const struct leader *ld, struct tx_error *e);
 
 #endif

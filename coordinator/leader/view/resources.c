@@ -9,6 +9,7 @@
 #include "coordinator/leader/core/resources.h"
 #include "coordinator/leader/recovery/lineage.h"
 #include "coordinator/leader/recovery/recovery.h"
+#include "coordinator/leader/recovery/witness.h"
 #include "coordinator/leader/view/obstacle.h"
 #include "coordinator/leader/view/transactions.h"
 #include "libtx/shared/db/kind.h"
@@ -114,6 +115,7 @@ static bool view_emit_resource(const struct resource_walk *w, struct leader_reso
                  r->is_loss_unproven ? "may lack" : "lacks", r->lacks);
         r->error = lacks;
     }
+    r->is_witness_stalled = leader_why_witness_stalls(w->ld, r->name) != NULL;
     r->drain = ledger_drain_state(w->ld->ledger, r->name);
     s = resources_find(w->ld, r->name);
     r->is_idle = kind_get(r->kind)->is_broker && r->drain != DRAIN_DONE &&

@@ -31,8 +31,9 @@ struct leader_resource {
     size_t unfinished;
     /* Why an agent that offers this resource may not serve it; NULL if there is no such agent. */
     const char *denied;
-    const char *lacks;     /* why its server is not trusted to have all commits (lineage.h); may be NULL */
-    bool is_loss_unproven; /* see lineage_is_unproven() */
+    const char *lacks;       /* why its server is not trusted to have all commits (lineage.h); may be NULL */
+    bool is_loss_unproven;   /* see lineage_is_unproven() */
+    bool is_witness_stalled; /* see leader_why_witness_stalls() */
 };
 
 void leader_each_resource(struct leader *ld, uint64_t now,

@@ -109,6 +109,8 @@ bool lineage_answer_read(const cJSON *json, struct lineage_answer *a);
 struct witness_answer {
     struct witness_count stored; /* what the database had before the question */
     const char *unkept;          /* why the database keeps no count; "": it does */
+    bool is_table_unusable;      /* with `unkept`: the table exists. Always false from an agent of 0.11.0 */
+    const char *write_error;     /* why the latest write has failed; NULL: it has not */
 };
 
 /* Returns an object that the caller frees. If memory runs out, it is NULL or one that the reader rejects. */

@@ -14,6 +14,17 @@ tests:
         exp_samples: [{labels: '{alertname="AssentServerLacksCommits",severity="critical",job="assent",resource="db"}', value: 1}]
       - &quiet_after {expr: ALERTS, eval_time: 46m, exp_samples: []}
 
+  - name: AssentWitnessStalled
+    interval: 10s
+    input_series:
+      - {series: 'assent_resource_witness_stalled{job="assent",resource="db"}', values: 0x11 1x1 0x105 1x119 0x60}
+    promql_expr_test:
+      - *quiet_before
+      - expr: *firing
+        eval_time: 36m
+        exp_samples: [{labels: '{alertname="AssentWitnessStalled",severity="warning",job="assent",resource="db"}', value: 1}]
+      - *quiet_after
+
   - name: AssentLogStalled
     interval: 10s
     input_series:

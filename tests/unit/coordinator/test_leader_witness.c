@@ -1,5 +1,6 @@
 /* Tests the witness counts: what the leader hands out, what it takes for an old image, and what waits for
  * that. The kit's agent answers from a database that the test controls. */
+#include "coordinator/leader/recovery/coverage.h"
 #include "coordinator/leader/recovery/lineage.h"
 #include "coordinator/leader/recovery/position.h"
 #include "libtx/shared/util/json.h"
@@ -13,7 +14,17 @@ static struct leader_kit *k;
 /* bank_b. bank_a keeps no count. */
 static struct {
     struct witness_count stored;
-    enum { DB_ANSWERS, DB_SILENT, DB_LOCKED, DB_WITHOUT_TABLE, DB_DOWN } state;
+    enum {
+        DB_ANSWERS,
+        DB_SILENT,
+        DB_LOCKED,
+        DB_WITHOUT_TABLE,
+        DB_DOWN,
+        DB_REFUSES,
+        DB_DISCARDS,
+        DB_OLD_AGENT
+    } state;
+    bool is_unnamed;  /* the agent knows no database, as without dbname in MariaDB */
     unsigned commits; /* changes the position */
     unsigned n_tasks[TASK_INSPECT + 8];
 } db;
@@ -22,16 +33,22 @@ static uint64_t sequence;
 
 static cJSON *answer_witness(const struct agent_question *q)
 {
-    struct witness_answer a = {{.log = q->witness.log}, "no table"};
+    struct witness_answer a = {.stored.log = q->witness.log, .unkept = "no table"};
 
     if (strcmp(q->resource, "bank_b") != 0 || db.state == DB_WITHOUT_TABLE)
         return witness_answer_write(&a);
-    if (db.state != DB_ANSWERS)
-        return db.state == DB_LOCKED ? json_parse("{\"error\":\"locked\"}") : NULL;
+    if (db.state == DB_OLD_AGENT)
+        return json_parse("{\"error\":\"" TEXT_UNKNOWN_QUESTION "\"}");
+    if (db.state == DB_LOCKED)
+        return json_parse("{\"error\":\"locked\"}");
+    if (db.state == DB_SILENT || db.state == DB_DOWN)
+        return NULL;
     a.unkept = "";
     if (db.stored.log == q->witness.log)
         a.stored = db.stored;
-    if (q->witness.count > a.stored.count)
+    if (q->witness.count > a.stored.count && db.state == DB_REFUSES)
+        a.write_error = "denied";
+    if (q->witness.count > a.stored.count && db.state == DB_ANSWERS)
         db.stored = q->witness;
     return witness_answer_write(&a);
 }
@@ -47,7 +64,7 @@ static char *answer_question(const char *text)
     snprintf(position, sizeof position, "at %u", db.commits);
     if (q.kind == QUESTION_LINEAGE)
         o = lineage_answer_write(
-            &(struct lineage_answer){.position = position, .lacks = "", .database_oid = 5});
+            &(struct lineage_answer){.position = position, .lacks = "", .database_oid = db.is_unnamed ? 0 : 5});
     else if (q.kind == QUESTION_WITNESS)
         o = answer_witness(&q);
     json = o != NULL ? cJSON_PrintUnformatted(o) : NULL;
@@ -294,6 +311,114 @@ TEST(test_the_restore_waits_for_every_node_and_aborts_nothing)
     assert_true(is_restored());
 }
 
+TEST(test_an_unknown_database_gets_counts_and_may_be_named_later)
+{
+    (void)lineage_accept(k->d, "bank_b");
+    db.is_unnamed = true;
+    run(200);
+    commit();
+    assert_non_null(
+        strstr(ledger_get_position(leader_ledger(k->d), "bank_b").text, " db=0000000000000000 wit"));
+    assert_int_equal(db.stored.count, position_get_count(k->d, "bank_b"));
+    db.is_unnamed = false;
+    commit();
+    assert_null(lineage_problem(k->d, "bank_b"));
+    go_back();
+    run(200);
+    assert_true(is_restored());
+}
+
+TEST(test_a_commit_gets_its_count_after_a_failed_question)
+{
+    uint64_t count = db.stored.count;
+
+    db.state = DB_LOCKED;
+    run(IDLE_MS);
+    commit();
+    db.state = DB_ANSWERS;
+    run(3 * IDLE_MS);
+    assert_true(db.stored.count > count);
+}
+
+/* Stalls */
+
+static const struct stall {
+    const char *name;
+    unsigned state;
+    const char *cause; /* NULL: no stall */
+} stalls[] = {
+    {"a refused write stalls the count", DB_REFUSES, "denied"},
+    {"so does a write without effect", DB_DISCARDS, "changes no row"},
+    {"so does a failing read", DB_LOCKED, "locked"},
+    {"so does an agent that does not answer", DB_SILENT, "does not answer"},
+    {"a healthy database has no stall", DB_ANSWERS, NULL},
+    {"nor has one without the table", DB_WITHOUT_TABLE, NULL},
+    {"nor has one that is down", DB_DOWN, NULL},
+    {"nor has one with an older agent", DB_OLD_AGENT, NULL},
+};
+
+static void check_stall(void **state)
+{
+    const struct stall *row = *state;
+
+    db.state = row->state;
+    run(2 * COVERAGE_MS);
+    assert_null(leader_why_witness_stalls(k->d, "bank_b"));
+    k->session = kit_session(k, ++k->nonce);
+    commit();
+    run(COVERAGE_MS - IDLE_MS);
+    assert_null(leader_why_witness_stalls(k->d, "bank_b"));
+    run(3 * IDLE_MS);
+    if (row->cause != NULL)
+        assert_non_null(strstr(leader_why_witness_stalls(k->d, "bank_b"), row->cause));
+    else
+        assert_null(leader_why_witness_stalls(k->d, "bank_b"));
+    assert_null(leader_why_witness_stalls(k->d, "bank_a"));
+    db.state = DB_ANSWERS;
+    run(4 * IDLE_MS);
+    assert_null(leader_why_witness_stalls(k->d, "bank_b"));
+}
+
+TEST_ROWS(stalls, check_stall);
+
+TEST(test_a_new_leader_notices_the_stall_without_a_commit)
+{
+    db.state = DB_DISCARDS;
+    commit();
+    start_from(take_image(), LOG);
+    run(COVERAGE_MS + 2 * IDLE_MS);
+    assert_non_null(leader_why_witness_stalls(k->d, "bank_b"));
+    (void)lineage_accept(k->d, "bank_b");
+    run(COVERAGE_MS + 2 * IDLE_MS);
+    assert_null(leader_why_witness_stalls(k->d, "bank_b"));
+}
+
+TEST(test_an_older_node_is_no_stall)
+{
+    struct tx_error e;
+
+    add_node(RECORD_SWITCHES);
+    commit();
+    run(COVERAGE_MS + 2 * IDLE_MS);
+    assert_null(leader_why_witness_stalls(k->d, "bank_b"));
+    assert_int_equal(leader_check_witness_nodes(k->d, &e), TX_EREFUSED);
+    add_node(RECORD_IMAGES);
+    run(COVERAGE_MS + 2 * IDLE_MS);
+    assert_null(leader_why_witness_stalls(k->d, "bank_b"));
+}
+
+TEST(test_a_drain_ends_the_stall)
+{
+    db.state = DB_REFUSES;
+    commit();
+    run(COVERAGE_MS + 2 * IDLE_MS);
+    assert_non_null(leader_why_witness_stalls(k->d, "bank_b"));
+    (void)leader_log(k->d, &(struct record){.type = RECORD_DRAIN,
+                                            .resource = {.name = "bank_b", .drain = DRAIN_CHANGE_BEGIN}});
+    run(2 * IDLE_MS);
+    assert_null(leader_why_witness_stalls(k->d, "bank_b"));
+}
+
 /* Waiting */
 
 /* Reports a branch of a closed session in bank_a to a new leader, while bank_b is in this state. */
@@ -331,12 +456,28 @@ static bool play_instance(void)
     return kit_work(k, pull, TASK_ROLLBACK, 1) != NULL;
 }
 
-TEST(test_a_brokers_branch_waits_for_the_first_database)
+static void restart_with_broker(void)
 {
     (void)leader_log(
         k->d, &(struct record){.type = RECORD_ADD_RESOURCE, .resource = {.name = "broker", .kind = "jms"}});
     kit_turn(k);
     start_from(take_image(), LOG);
+}
+
+TEST(test_a_brokers_branch_waits_while_the_database_is_down_but_not_while_it_is_silent)
+{
+    restart_with_broker();
+    db.state = DB_DOWN;
+    run(IDLE_MS);
+    assert_false(play_instance());
+    db.state = DB_SILENT;
+    run(ANSWER_MS + 4 * ROUND_MS);
+    assert_true(play_instance());
+}
+
+TEST(test_a_brokers_branch_waits_for_the_first_database)
+{
+    restart_with_broker();
     for (int i = 0; i < 4; i++)
         assert_false(play_instance());
     run(4 * ROUND_MS);

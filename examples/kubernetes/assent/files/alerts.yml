@@ -311,6 +311,17 @@ groups:
           description: >-
             Prepared transactions keep their locks until you decide them. Run "txadmin doctor".
 
+      - alert: AssentWitnessStalled
+        expr: max by (job, resource) (assent_resource_witness_stalled) == 1
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: The witness count in {{ $labels.resource }} no longer follows its commits
+          description: >-
+            This database would not notice if the whole group started from an old image. "txadmin doctor" shows the
+            server's error and the remedy.
+
       - alert: AssentRestoreUnconfirmed
         expr: max by (job) (assent_restore_unconfirmed and (max_over_time(assent_ready[1m]) or assent_ready) == 1) == 1
         for: 15m
