@@ -10,6 +10,7 @@
 
 enum {
     CLOCK_STEP_MS = 100,
+    PROMPT_STEPS = 2, /* later steps in a row share their claims */
     SILENT_MS = HEARTBEAT_MOST_MS + HEARTBEAT_MS,
     UNCONNECTED_MS = 1000, /* without a live connection there is no sign, so the client skips this often */
     OUTAGE_DIVISOR = 8, /* but at most once in this share of the outage so far, because each skip is a range */
@@ -55,19 +56,53 @@ void copies_reset(struct app_session *s)
 
 /* Signs */
 
-void copies_skip(struct app_session *s)
+static uint64_t get_postponement_ms(const struct app_session *s)
+{
+    return s->session_timeout_ms / 3;
+}
+
+/* ◆ Starts a claim from the earliest number that has none, because all copies have that number in common. */
+static void start_claim(struct copies *c)
+{
+    if (c->unclaimed == 0)
+        c->unclaimed = c->merged;
+    c->merged = 0;
+}
+
+/* Skips like copies_skip(), but leaves the claim for later. */
+static void skip_merged(struct app_session *s)
 {
     struct copies *c = &s->copies;
     uint64_t first = s->sequence + 1;
 
     s->sequence += SKIP_LEAST + draw_below(SKIP_SPREAD);
     (void)ranges_add(&c->skipped, first, s->sequence); /* if memory runs out, the ledger keeps a gap */
-    if (c->unclaimed == 0)
-        c->unclaimed = first;
+    if (c->unclaimed == 0 && c->merged == 0) {
+        c->merged = first;
+        c->merged_ms = clock_now_ms() + get_postponement_ms(s);
+    }
     c->signs.skipped_ms = clock_now_ms();
     if (s->sequence >= SEQUENCE_LIMIT)
         session_leave(s);
     pthread_cond_broadcast(&s->changed);
+}
+
+void copies_skip(struct app_session *s)
+{
+    skip_merged(s);
+    start_claim(&s->copies);
+}
+
+/* Counts a step of the clock, and returns whether its claim must begin at once. */
+static bool count_step(struct app_session *s, uint64_t now)
+{
+    struct copy_signs *signs = &s->copies.signs;
+
+    if (now - signs->stepped_ms > get_postponement_ms(s))
+        signs->n_steps = 0;
+    signs->stepped_ms = now;
+    signs->n_steps += signs->n_steps <= PROMPT_STEPS;
+    return signs->n_steps <= PROMPT_STEPS;
 }
 
 /* At most one copy keeps the connection to the leader. But a virtual machine's socket looks alive until it
@@ -87,9 +122,11 @@ void copies_look_for_signs(struct app_session *s)
         signs->connection = rpcs_name_leader_connection(s->rpcs);
     signs->looked_ms = now;
     is_unconnected = signs->connection == 0 || now > s->leader_ms + SILENT_MS;
-    if (has_stepped || signs->connection != before.connection ||
+    if ((has_stepped && count_step(s, now)) || signs->connection != before.connection ||
         (is_unconnected && now - before.skipped_ms >= pause_ms))
         copies_skip(s);
+    else if (has_stepped)
+        skip_merged(s);
 }
 
 /* Look-ups. Each returns true if the leader has shown that nobody uses the number. If somebody does, or the
@@ -217,7 +254,7 @@ static void keep_watch(struct app_session *s)
 {
     struct copies *c = &s->copies;
     struct copy_watch *w = &c->watch;
-    uint64_t now = clock_now_ms(), end_ms = w->since_ms + s->session_timeout_ms;
+    uint64_t now = clock_now_ms(), end_ms = w->since_ms + s->session_timeout_ms, last;
 
     if (w->last != 0 && now >= w->due_ms && is_untouched(s, c->skipped.items[0].from)) {
         w->due_ms = MIN(end_ms, now + WATCH_GROWTH * (now - w->since_ms));
@@ -226,13 +263,17 @@ static void keep_watch(struct app_session *s)
             w->last = 0;
         }
     }
-    if (w->last == 0 && c->skipped.n > 0 && !copies_is_contested(c))
-        *w = (struct copy_watch){c->skipped.items[c->skipped.n - 1].to, now, now + FIRST_WATCH_MS};
+    if (w->last != 0 || c->skipped.n == 0 || copies_is_contested(c))
+        return;
+    /* Leave out the merged steps, because their claim would take an acknowledged number for another copy's. */
+    last = c->merged != 0 ? c->merged - 1 : c->skipped.items[c->skipped.n - 1].to;
+    if (last >= c->skipped.items[0].from)
+        *w = (struct copy_watch){last, now, now + FIRST_WATCH_MS};
 }
 
 void copies_postpone(struct app_session *s)
 {
-    s->copies.postponed_ms = clock_now_ms() + s->session_timeout_ms / 3;
+    s->copies.postponed_ms = clock_now_ms() + get_postponement_ms(s);
 }
 
 void copies_hurry(struct app_session *s)
@@ -249,15 +290,19 @@ bool copies_is_contested(const struct copies *c)
 
 uint64_t copies_due_ms(const struct copies *c)
 {
+    uint64_t watch_ms = c->watch.last != 0 ? c->watch.due_ms : UINT64_MAX;
+
     if (copies_is_contested(c))
         return MAX(c->retry_ms, c->postponed_ms);
-    return c->watch.last != 0 ? MAX(c->watch.due_ms, c->retry_ms) : UINT64_MAX;
+    return MAX(MIN(watch_ms, c->merged != 0 ? c->merged_ms : UINT64_MAX), c->retry_ms);
 }
 
 /* Looks for signs too, because an idle copy would otherwise keep the session alive for a dead one. */
 void copies_check(struct app_session *s)
 {
     copies_look_for_signs(s);
+    if (clock_now_ms() >= s->copies.merged_ms)
+        start_claim(&s->copies);
     s->copies.deadline_ms = clock_now_ms() + CHECK_MS;
     if (clock_now_ms() < MAX(s->copies.retry_ms, s->copies.postponed_ms))
         return;

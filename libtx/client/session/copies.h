@@ -14,6 +14,10 @@
  * closes the gap in the ledger. It also ends what other copies have left in the gap, no sooner than an expiry
  * would.
  *
+ * A wall clock that is frozen or runs fast steps at every look. Each step still skips, but from the third in a
+ * row on, the steps share one claim in each third of the session timeout. No caller waits for it before it
+ * begins.
+ *
  * The caller of these functions holds the session's mutex. */
 #ifndef ASSENT_LIBTX_CLIENT_COPIES_H
 #define ASSENT_LIBTX_CLIENT_COPIES_H
@@ -30,6 +34,8 @@ struct copy_signs {
     uint64_t looked_ms, skipped_ms;
     uint64_t connection; /* from rpcs_name_leader_connection() */
     int64_t offset_ms;   /* the wall clock minus the monotonic one */
+    uint64_t stepped_ms; /* when the offset last stepped */
+    unsigned n_steps;    /* the steps in a row, up to that one; it stops counting once they are merged */
 };
 
 /* The time between passing and acknowledging the skipped numbers. */
@@ -43,7 +49,9 @@ struct copies {
     struct copy_signs signs;
     struct ranges skipped; /* not acknowledged yet */
     uint64_t unclaimed;    /* the first number that was skipped after the latest claim; 0: none */
-    struct range claim;    /* awaits step 3; zeros: none */
+    uint64_t merged;       /* becomes `unclaimed` at `merged_ms`; 0: no merged step awaits a claim */
+    uint64_t merged_ms;
+    struct range claim; /* awaits step 3; zeros: none */
     struct copy_watch watch;
     bool is_suspected;     /* see session_suspect_copy() */
     uint64_t postponed_ms; /* no look-up starts before then, unless a caller waits for the result */

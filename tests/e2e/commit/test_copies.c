@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/random.h>
 #include <sys/syscall.h>
 #include <time.h>
@@ -41,6 +42,7 @@ static atomic_int shared_byte; /* fills the random numbers of an opening; 0: the
 static _Thread_local struct {
     time_t wall_s, monotonic_s;
 } clock_step;
+static atomic_bool is_clock_frozen; /* the wall clock of all threads, as under libfaketime */
 
 ssize_t getrandom(void *data, size_t len, unsigned flags)
 {
@@ -54,6 +56,8 @@ int clock_gettime(clockid_t clock, struct timespec *t)
 {
     int rc = (int)syscall(SYS_clock_gettime, clock, t);
 
+    if (clock == CLOCK_REALTIME && is_clock_frozen)
+        *t = (struct timespec){.tv_sec = 1700000000};
     t->tv_sec += clock == CLOCK_REALTIME ? clock_step.wall_s : clock_step.monotonic_s;
     return rc;
 }
@@ -183,6 +187,7 @@ FIXTURE(tear_down)
 {
     shared_byte = 0;
     clock_step.wall_s = clock_step.monotonic_s = 0;
+    is_clock_frozen = false;
     close_copies();
 }
 
@@ -384,6 +389,89 @@ TEST(test_a_slow_opening_postpones_the_claim_until_a_lock_needs_it)
 static bool is_contested(void)
 {
     return session_is_contested(&a->client->session, shared_session);
+}
+
+/* Steps the clock, and counts the skips and the claims that begin. The caller holds the mutex. */
+static void step_clock(struct app_session *s, unsigned *n_skips, unsigned *n_claims)
+{
+    uint64_t sequence = s->sequence;
+
+    clock_step.wall_s++;
+    copies_look_for_signs(s);
+    *n_skips += s->sequence - sequence > UINT32_MAX;
+    *n_claims += copies_is_contested(&s->copies);
+    s->copies.unclaimed = 0; /* stands for a claim that has passed */
+}
+
+TEST(test_each_step_skips_but_only_the_first_ones_in_a_row_start_a_claim)
+{
+    unsigned n_skips = 0, n_claims = 0, n_later_claims = 0;
+    struct app_session *s;
+
+    open_copies(1, LONG_SESSION_MS);
+    s = &a->client->session;
+    pthread_mutex_lock(&s->mutex);
+    for (int i = 0; i < 10; i++)
+        step_clock(s, &n_skips, &n_claims);
+    s->copies.signs.stepped_ms -= LONG_SESSION_MS / 2;
+    step_clock(s, &n_skips, &n_later_claims);
+    pthread_mutex_unlock(&s->mutex);
+    assert_int_equal(n_skips, 11);
+    assert_int_equal(n_claims, 2);
+    assert_int_equal(n_later_claims, 1);
+}
+
+/* The snapshot is from the middle of a row of steps. */
+TEST(test_copies_whose_steps_are_merged_still_part_ways)
+{
+    open_copies(2, 4 * SESSION_MS);
+    for (struct copy *c = copies; c < copies + 2; c++) {
+        pthread_mutex_lock(&c->client->session.mutex);
+        c->client->session.copies.signs.n_steps = 3;
+        c->client->session.copies.signs.stepped_ms = clock_now_ms();
+        pthread_mutex_unlock(&c->client->session.mutex);
+    }
+    clock_step.wall_s = 1;
+    assert_ids_differ();
+    UNTIL (session_of(a) != shared_session || session_of(b) != shared_session, KIT_SETTLE_MS)
+        world_sleep_ms(POLL_MS);
+}
+
+/* Each claim is a log entry, and locks wait for it. A busy machine only lowers their number. */
+TEST(test_a_frozen_clock_causes_few_claims)
+{
+    uint64_t latest = 0;
+    unsigned n_claims = 0;
+    struct app_session *s;
+
+    open_copies(1, 10 * LONG_SESSION_MS);
+    s = &a->client->session;
+    is_clock_frozen = true;
+    for (int i = 0; i < 20; i++) {
+        (void)next_id(a);
+        for (int ms = 0; ms < 150; ms++, world_sleep_ms(1)) {
+            pthread_mutex_lock(&s->mutex);
+            n_claims += s->copies.claim.from > latest;
+            latest = MAX(latest, s->copies.claim.from);
+            pthread_mutex_unlock(&s->mutex);
+        }
+    }
+    assert_in_range(n_claims, 0, 2);
+}
+
+/* The client acknowledges skipped numbers only after their claim has passed. */
+TEST(test_a_frozen_clock_keeps_the_session_and_closes_its_gaps)
+{
+    open_copies(1, SESSION_MS);
+    is_clock_frozen = true;
+    assert_int_equal(tx_lock_acquire(a->client, "job", TX_LOCK_EXCLUSIVE, 0, &a->lock, &e), TX_OK);
+    for (int i = 0; i < 3; i++) {
+        struct txid skipped = next_id(a);
+
+        skipped.sequence++;
+        await_forgotten(&skipped);
+    }
+    assert_int_equal(session_of(a), shared_session);
 }
 
 /* The keeper cannot clear a suspicion while the nodes are stopped. */
