@@ -389,6 +389,15 @@ static void check_key_supply(const struct admin_request *rq, cJSON *findings)
     finding_make_note(findings);
 }
 
+static void check_handover(const struct admin_request *rq, cJSON *findings)
+{
+    if (group_allows_handover(rq->with->group) || group_voters(rq->with->group) < 2)
+        return;
+    finding_add(findings, "ok", "handover", "if that happens, run txadmin node transfer",
+                "off in this node, so it keeps the lead even if programs cannot reach it");
+    finding_make_note(findings);
+}
+
 static void check_audit_log(struct admin_request *rq, cJSON *findings)
 {
     if (audit_is_stalled(rq->with->audit))
@@ -440,5 +449,6 @@ void doctor_check_coordinator(struct admin_request *rq, cJSON *findings)
     check_audit_log(rq, findings);
     check_keys(rq, findings);
     check_key_supply(rq, findings);
+    check_handover(rq, findings);
     check_lockouts(rq, findings);
 }

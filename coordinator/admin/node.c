@@ -348,6 +348,7 @@ int admin_node_transfer(struct admin_request *rq, struct tx_error *e)
     if (rc != TX_OK)
         return rc;
     change_begin(rq, "node_transfer", id);
+    group_note_relief(rq->with->group);
     replog_transfer(rq->with->replog, id, id == 0 ? on_transferred_to_any : on_changed, rq);
     return TX_OK;
 }

@@ -237,7 +237,7 @@ static void take_bid(struct group *g, const struct group_node *n, struct cur *c)
 
     replog_get_status(g->replog, &log);
     if (!handover_decode_bid(&bid, c) || term != log.term || !leader_is_active(g->leader) || !n->voter ||
-        group_is_stalled(n) || log.is_transferring)
+        group_is_stalled(n) || log.is_transferring || !g->options.allows_handover)
         return;
     /* Ignore bids while the senders merely wait for their handshakes here. */
     if (listener_find_swamped() >= 0)
@@ -423,7 +423,7 @@ static void send_bid(struct group *g, const struct replog_status *log)
     struct buf out;
 
     handover_set_role(&g->handover, now, log->role == REPLOG_LEADER);
-    if (leader == NULL || leader->id == g->options.node_id)
+    if (leader == NULL || leader->id == g->options.node_id || !g->options.allows_handover)
         return;
     handover_make_bid(&g->handover, now, reach_list_stranded(g->leader, now, &bid.stranded), &bid);
     if (bid.kind == BID_NONE)
@@ -560,6 +560,17 @@ bool group_is_restore_pending(const struct group *g)
 }
 
 /* For admin */
+
+void group_note_relief(struct group *g)
+{
+    handover_set_role(&g->handover, uv_now(g->loop), true);
+    handover_note_relief(&g->handover, uv_now(g->loop));
+}
+
+bool group_allows_handover(const struct group *g)
+{
+    return g->options.allows_handover;
+}
 
 bool group_is_listening(const struct group *g)
 {

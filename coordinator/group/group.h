@@ -30,6 +30,7 @@ struct group_options {
     const struct channel_security *security; /* NULL: clear text */
     /* Receives the keys that other nodes send. May be NULL in clear text. */
     struct authenticator *authenticator;
+    bool allows_handover; /* false: this node neither bids for the lead nor yields it (handover.h) */
 };
 
 struct group_node {
@@ -63,6 +64,10 @@ void group_members(void *group, const struct replog_member *members, size_t n);
 
 /* Returns true once a leader has told this process that a restore in place is waiting for a node. */
 bool group_is_restore_pending(const struct group *g);
+
+/* Call this when an operator moves the lead away from this node. */
+void group_note_relief(struct group *g);
+bool group_allows_handover(const struct group *g);
 
 /* Whether peer_listen is set. Without it, no other node can join. */
 bool group_is_listening(const struct group *g);

@@ -10,8 +10,11 @@ enum {
     WATCH_MS = REACH_HEARD_MS + 2000, /* how long it sends BID_WATCH */
     RECALL_MS = 3000,                 /* a lead that begins this soon after a recall is its result */
     PIN_MS = 30000,                   /* a pin ends if no follower has made a bid for this long */
-    FIRST_BACKOFF_MS = 5000,          /* doubles after each failed transfer, up to REST_MS */
-    HEAD_START_MS = 2000,             /* other bidders go before the target of a failed transfer */
+    /* A node that an operator has relieved makes no bid for this long. A balancer may go on sending it requests
+     * for several checks, which looks like a firewall. */
+    RELIEF_MS = 15000,
+    FIRST_BACKOFF_MS = 5000, /* doubles after each failed transfer, up to REST_MS */
+    HEAD_START_MS = 2000,    /* other bidders go before the target of a failed transfer */
 };
 
 void handover_set_role(struct handover *h, uint64_t now, bool is_leading)
@@ -21,6 +24,11 @@ void handover_set_role(struct handover *h, uint64_t now, bool is_leading)
     if (is_leading && !h->is_leading)
         *h = (struct handover){.pin = h->pin, .pin_until_ms = now + PIN_MS};
     h->is_leading = is_leading;
+}
+
+void handover_note_relief(struct handover *h, uint64_t now)
+{
+    h->relieved_until_ms = now + RELIEF_MS;
 }
 
 /* The follower */
@@ -47,6 +55,8 @@ static void make_recall(struct handover *h, uint64_t now, struct handover_bid *b
 void handover_make_bid(struct handover *h, uint64_t now, bool is_lasting, struct handover_bid *bid)
 {
     bid->kind = BID_NONE;
+    if (now < h->relieved_until_ms)
+        return;
     if (h->yield.at_ms != 0 && now - h->yield.at_ms < REST_MS)
         make_recall(h, now, bid);
     else if (is_lasting)

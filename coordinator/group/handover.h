@@ -43,13 +43,16 @@ struct handover {
     } yield;
     enum handover_pin pin;
     uint64_t pin_until_ms;
-    uint64_t retry_ms;    /* the leader begins no transfer before this time */
-    uint64_t backoff_ms;  /* the pause after the last transfer that it began; 0: it began none */
-    uint64_t last_target; /* the node of that transfer */
+    uint64_t relieved_until_ms; /* see handover_note_relief() */
+    uint64_t retry_ms;          /* the leader begins no transfer before this time */
+    uint64_t backoff_ms;        /* the pause after the last transfer that it began; 0: it began none */
+    uint64_t last_target;       /* the node of that transfer */
 };
 
 /* Call this before the other functions, whenever the role may have changed. */
 void handover_set_role(struct handover *h, uint64_t now, bool is_leading);
+/* An operator has asked this leader to transfer the lead. It then makes no bid for a while. */
+void handover_note_relief(struct handover *h, uint64_t now);
 /* On a follower: sets the kind of a bid whose list is filled in, and may shorten that list. `is_lasting` is the
  * result of reach_list_stranded(). */
 void handover_make_bid(struct handover *h, uint64_t now, bool is_lasting, struct handover_bid *bid);

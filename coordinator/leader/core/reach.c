@@ -46,11 +46,17 @@ struct reach {
 
 /* The follower */
 
+/* Without keys, any sender may have any role. */
+static bool may_be(const struct sender *sender, unsigned role)
+{
+    return sender->key == NULL || (sender->roles & role) != 0;
+}
+
 static enum asker_kind kind_of(const struct sender *sender, const struct wire_message *m)
 {
-    bool may_be_client = sender->key == NULL || (sender->roles & ROLE_CLIENT) != 0;
+    bool seeks_leader = m->type == WIRE_LOCATE && (m->locate.group != 0 || !may_be(sender, ROLE_CLIENT));
 
-    if (m->type == WIRE_PULL || (m->type == WIRE_LOCATE && (m->locate.group != 0 || !may_be_client)))
+    if ((m->type == WIRE_PULL || seeks_leader) && may_be(sender, ROLE_AGENT))
         return ASKER_AGENT;
     return m->type == WIRE_HEARTBEAT ? ASKER_HEARTBEATS : ASKER_PROGRAM;
 }

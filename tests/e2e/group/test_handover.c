@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "tests/lib/banks_kit.h"
+#include "tests/lib/world_internal.h"
 #include "tests/lib/world_net.h"
 
 enum { NODES = 3, FIRST = 1, SECOND = 2, WATCH_MS = 7000 /* longer than a leader needs to yield */ };
@@ -78,6 +79,43 @@ TEST(test_one_program_beside_a_working_one_moves_nothing)
     assert_int_equal(count_handovers(FIRST), 0);
     kit_load_end(&kit);
 }
+
+static void restart_with(unsigned node, const char *flag)
+{
+    char **last = kit.node[node]->argv;
+
+    while (*last != NULL && strncmp(*last, "--handover=", strlen("--handover=")) != 0)
+        last++;
+    free(*last);
+    *last = strdup(flag);
+    world_process_kill(kit.node[node]);
+    world_process_start_ready(kit.node[node], NULL);
+}
+
+static const struct switched_off {
+    const char *name;
+    unsigned node;
+} switched_off[] = {{"a leader with handover off keeps the lead", FIRST},
+                    {"a follower with handover off asks for none", SECOND}};
+
+static void check_switched_off(void **state)
+{
+    unsigned node = ((const struct switched_off *)*state)->node;
+    struct world_process *stranded;
+
+    restart_with(node, "--handover=off");
+    set_up(state);
+    if (node == FIRST)
+        kit_await_admin(&kit, WORLD_ARGS("doctor"), 0, "off in this node, so it keeps the lead");
+    confine(edge, SECOND);
+    stranded = kit_start_transfers(&kit, KIT_DIRECT, 1, "KIT_ANSWER_MS=600000");
+    world_sleep_ms(2 * WATCH_MS);
+    world_process_kill(stranded);
+    assert_int_equal(count_handovers(FIRST), 0);
+    restart_with(node, "--handover=on");
+}
+
+TEST_ROWS(switched_off, check_switched_off);
 
 TEST(test_the_lead_follows_programs_and_agents)
 {

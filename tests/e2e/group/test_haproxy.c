@@ -10,7 +10,7 @@
 
 #include "tests/lib/haproxy_kit.h"
 
-enum { NODES = 3 };
+enum { NODES = 3, SLOW_CHECKS_MS = 8000 };
 
 /* In front of PostgreSQL */
 
@@ -225,4 +225,51 @@ TEST(test_doctor_reports_a_lost_majority)
     world_process_kill(kit.node[leader]);
     world_process_kill(kit.node[leader % NODES + 1]);
     kit_await_admin(&kit, WORLD_ARGS("doctor"), 3, "no majority");
+}
+
+/* At HAProxy's default pace, the former leader gets requests for up to six seconds more. */
+FIXTURE(set_up_slow)
+{
+    replace("inter 100ms fall 2 rise 1", "inter 2s fall 3 rise 2");
+    set_up_hidden(state);
+}
+
+SUITE(.open = set_up_slow, .close = tear_down_hidden);
+
+/* Commits until the balancer has settled, and returns how many nodes have handed the lead over. */
+static unsigned count_handovers(void)
+{
+    unsigned n = 0;
+
+    await_progress();
+    for (uint64_t end_ms = world_now_ms() + SLOW_CHECKS_MS; world_now_ms() < end_ms;)
+        await_progress();
+    kit_load_end_mixed(&kit);
+    for (unsigned id = 1; id <= NODES; id++)
+        n += world_process_logged(kit.node[id], "event=unreachable");
+    return n;
+}
+
+TEST(test_a_slow_balancer_does_not_undo_a_transfer)
+{
+    unsigned leader = kit_await_group(&kit);
+
+    kit_load_begin(&kit, KIT_MIXED);
+    await_progress();
+    kit_assert_admin(&kit, WORLD_ARGS("node", "transfer"), 0, "");
+    assert_int_equal(count_handovers(), 0);
+    assert_int_not_equal(kit_await_group(&kit), leader);
+}
+
+/* The former leader may take the lead back. */
+TEST(test_a_slow_balancer_causes_at_most_one_handover_after_an_election)
+{
+    unsigned leader = kit_await_group(&kit);
+
+    kit_load_begin(&kit, KIT_MIXED);
+    await_progress();
+    world_process_signal(kit.node[leader], SIGSTOP);
+    world_sleep_ms(1500);
+    world_process_signal(kit.node[leader], SIGCONT);
+    assert_in_range(count_handovers(), 0, 1);
 }

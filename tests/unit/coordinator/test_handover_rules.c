@@ -57,6 +57,16 @@ TEST(test_a_node_that_has_yielded_rests_for_ten_minutes)
     assert_int_equal(bid_for(&h, now + 10 * MINUTE_MS, 0, 3), BID_ASK);
 }
 
+TEST(test_a_node_that_an_operator_has_relieved_waits_fifteen_seconds)
+{
+    struct handover h = {0};
+
+    handover_set_role(&h, START_MS, true);
+    handover_note_relief(&h, START_MS);
+    assert_int_equal(bid_for(&h, START_MS + 14999, 1, 1), BID_NONE);
+    assert_int_equal(bid_for(&h, START_MS + 15000, 1, 1), BID_ASK);
+}
+
 TEST(test_a_recalled_lead_stays_while_the_fault_lasts)
 {
     struct handover h = {0};
@@ -118,6 +128,8 @@ TEST(test_a_cut_or_oversized_bid_is_refused)
 
 /* Counting */
 
+static unsigned roles; /* of the sender's key; 0: the group has no keys */
+
 /* Asks a follower for ten seconds, on a new connection after each `connection_ms`. Returns the most programs
  * and agents that it lists in a lasting report. */
 static struct reach_stranded keep_asking(struct wire_message m, uint64_t pause_ms, uint64_t connection_ms)
@@ -125,6 +137,8 @@ static struct reach_stranded keep_asking(struct wire_message m, uint64_t pause_m
     struct leader_kit *k = kit_bare(NULL);
     struct reach_stranded list, most = {0};
 
+    if (roles != 0)
+        k->sender = (struct sender){.key = k->key, .name = "asker", .roles = roles};
     leader_set_role(k->d, k->now, KIT_WALL, false, 2);
     for (uint64_t ms = 0; ms < 10000; ms += pause_ms, k->now += pause_ms) {
         k->asked = (uint32_t)(ms / connection_ms);
@@ -144,6 +158,23 @@ TEST(test_a_sender_that_reconnects_counts_once)
     assert_int_equal(keep_asking((struct wire_message){.type = WIRE_OPEN_SESSION}, 40, 2000).n_programs, 1);
     assert_int_equal(
         keep_asking((struct wire_message){WIRE_HEARTBEAT, .heartbeat.session = 7}, 40, 2000).sessions[0], 7);
+}
+
+FIXTURE(drop_roles)
+{
+    roles = 0;
+}
+
+TEST(test_only_a_key_with_that_role_counts_as_an_agent, .tear_down = drop_roles)
+{
+    const struct wire_message search = {WIRE_LOCATE, .locate.group = KIT_GROUP};
+
+    roles = ROLE_CLIENT;
+    assert_int_equal(keep_asking(search, 500, 2000).n_agents, 0);
+    roles = ROLE_AGENT;
+    assert_int_equal(keep_asking(search, 500, 2000).n_agents, 1);
+    roles = ROLE_AGENT | ROLE_CLIENT;
+    assert_int_equal(keep_asking(search, 500, 2000).n_agents, 1);
 }
 
 TEST(test_short_idle_and_foreign_senders_do_not_count)
