@@ -9,8 +9,8 @@
  *
  * To change a message in a release: raise WIRE_VERSION, give the new version a name, and let the message's
  * function in wire.c check for it. Version 7 is that of release 0.1.0, 8 that of 0.2.0, 9 that of
- * 0.3.0, 10 that of 0.4.0, 11 that of 0.5.0 and 0.6.0, 12 that of 0.7.0 to 0.10.0, and 13 that since 0.11.0. All
- * stay supported.
+ * 0.3.0, 10 that of 0.4.0, 11 that of 0.5.0 and 0.6.0, 12 that of 0.7.0 to 0.10.0, and 13 that since 0.11.0.
+ * All stay supported.
  */
 #ifndef ASSENT_PROTOCOL_WIRE_VERSION_H
 #define ASSENT_PROTOCOL_WIRE_VERSION_H
