@@ -103,6 +103,7 @@ void world_process_start_ready(struct world_process *p, const char *env);
 /* Waits until the process has logged `text` since its last start. */
 void world_process_await(struct world_process *p, const char *text, unsigned timeout_ms);
 bool world_process_logged(const struct world_process *p, const char *text);
+unsigned world_process_count_logged(const struct world_process *p, const char *text);
 unsigned world_process_log_lines(const struct world_process *p); /* since its last start */
 long world_process_peak_kib(const struct world_process *p);      /* peak memory while running; 0 if unknown */
 bool world_process_running(struct world_process *p);

@@ -209,13 +209,20 @@ char *world_process_output(const struct world_process *p)
     return text;
 }
 
-bool world_process_logged(const struct world_process *p, const char *text)
+unsigned world_process_count_logged(const struct world_process *p, const char *text)
 {
     char *log = world_process_output(p);
-    bool found = strstr(log, text) != NULL;
+    unsigned n = 0;
 
+    for (const char *at = log; *at != '\0' && (at = strstr(at, text)) != NULL; at++)
+        n++;
     free(log);
-    return found;
+    return n;
+}
+
+bool world_process_logged(const struct world_process *p, const char *text)
+{
+    return world_process_count_logged(p, text) > 0;
 }
 
 unsigned world_process_log_lines(const struct world_process *p)

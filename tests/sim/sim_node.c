@@ -230,7 +230,8 @@ static void open_lines(struct node *n)
     const struct group_options group = {.node_id = places[n->proc->number].id,
                                         .peer_listen = n->peer,
                                         .peer_address = n->peer,
-                                        .clients = n->listen};
+                                        .clients = n->listen,
+                                        .allows_handover = true};
     struct tx_error e;
 
     int rc = audit_open(&n->audit, NULL, &e);

@@ -33,7 +33,7 @@ struct witness {
     char unkept[TEXT_LIMIT + 1]; /* why the database keeps no count; "": it does, or that is unknown */
     char error[TEXT_LIMIT + 1]; /* why the last question, or the agent's last write, has failed; "": none has */
     bool is_write_error;        /* `error` is from a write */
-    bool is_off;                /* the database has no table, or its agent is too old to say */
+    bool is_off;                /* the database has shown no table, or its agent is too old to say */
     struct coverage coverage;
 };
 
@@ -210,6 +210,12 @@ static void take_failure(struct witness *w, const char *error)
         w->is_off = true;
         return;
     }
+    if (*error != '\0') { /* a table may have appeared since the last answer */
+        *w->unkept = '\0';
+        w->is_off = false;
+    } else if (!w->was_asked) { /* silence is no sign of a table */
+        w->is_off = position_get_count(w->leader, w->served->name) == 0;
+    }
     utf8_format(w->error, sizeof w->error, "%s", *error != '\0' ? error : "its agent does not answer in time");
     w->is_write_error = false;
 }
@@ -222,13 +228,13 @@ static void witness_answered(void *arg, const char *json)
     struct witness_answer answer;
 
     w->is_busy = w->is_compared = false;
-    w->was_asked = true;
     w->stored = 0;
     if (witness_answer_read(o, &answer) && answer.stored.log == make_seal(w->leader, "", 0))
         take_answer(w, &answer);
     else
         take_failure(w, json_text(o, ANSWER_ERROR));
     cJSON_Delete(o);
+    w->was_asked = true;
     check_coverage(w);
 }
 

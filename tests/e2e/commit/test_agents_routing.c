@@ -11,17 +11,6 @@ enum { AT_ONCE = 4, ROUNDS = 10, DIRECT_TRANSFERS = 200 };
 #define HELD "phase two"
 #define NOT_HELD "a direct branch, or prepared before a restart"
 
-static size_t count_logged(int agent, const char *text)
-{
-    char *log = world_process_output(kit.agent[agent]);
-    size_t n = 0;
-
-    for (const char *at = strstr(log, text); at != NULL; at = strstr(at + 1, text))
-        n++;
-    free(log);
-    return n;
-}
-
 static bool all_serve(void *arg)
 {
     struct world_output o = world_admin(kit.world, WORLD_ARGS("resources"));
@@ -92,9 +81,11 @@ TEST(test_commits_go_to_the_holder_under_every_leader)
     }
     tx_client_close(client);
     kit_assert_sound(&kit);
-    assert_int_not_equal(count_logged(0, HELD), 0);
-    assert_int_not_equal(count_logged(1, HELD), 0);
-    assert_in_range(count_logged(0, NOT_HELD) + count_logged(1, NOT_HELD), 0, receipt / 5);
+    assert_int_not_equal(world_process_count_logged(kit.agent[0], HELD), 0);
+    assert_int_not_equal(world_process_count_logged(kit.agent[1], HELD), 0);
+    assert_in_range(world_process_count_logged(kit.agent[0], NOT_HELD) +
+                        world_process_count_logged(kit.agent[1], NOT_HELD),
+                    0, receipt / 5);
 }
 
 TEST(test_agents_finish_direct_branches_by_weight)
@@ -105,8 +96,8 @@ TEST(test_agents_finish_direct_branches_by_weight)
     open_kit(false, 0, "3");
     kit_hear(kit_start_transfers(&kit, KIT_LOGGED, DIRECT_TRANSFERS, NULL), &account, 4 * KIT_SETTLE_MS);
     kit_assert_results(&kit, &account);
-    first = count_logged(0, NOT_HELD);
-    second = count_logged(1, NOT_HELD);
+    first = world_process_count_logged(kit.agent[0], NOT_HELD);
+    second = world_process_count_logged(kit.agent[1], NOT_HELD);
     assert_true(first + second >= DIRECT_TRANSFERS);
     assert_in_range(100 * first / (first + second), 10, 42);
 }

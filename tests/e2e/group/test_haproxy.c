@@ -236,18 +236,23 @@ FIXTURE(set_up_slow)
 
 SUITE(.open = set_up_slow, .close = tear_down_hidden);
 
-/* Commits until the balancer has settled, and returns how many nodes have handed the lead over. */
-static unsigned count_handovers(void)
+static unsigned count_lines(const char *text)
 {
     unsigned n = 0;
 
+    for (unsigned id = 1; id <= NODES; id++)
+        n += world_process_count_logged(kit.node[id], text);
+    return n;
+}
+
+/* Commits until the balancer has settled, and returns how often the lead was handed over. */
+static unsigned count_handovers(void)
+{
     await_progress();
     for (uint64_t end_ms = world_now_ms() + SLOW_CHECKS_MS; world_now_ms() < end_ms;)
         await_progress();
     kit_load_end_mixed(&kit);
-    for (unsigned id = 1; id <= NODES; id++)
-        n += world_process_logged(kit.node[id], "event=unreachable");
-    return n;
+    return count_lines("event=unreachable");
 }
 
 TEST(test_a_slow_balancer_does_not_undo_a_transfer)
@@ -264,12 +269,13 @@ TEST(test_a_slow_balancer_does_not_undo_a_transfer)
 /* The former leader may take the lead back. */
 TEST(test_a_slow_balancer_causes_at_most_one_handover_after_an_election)
 {
-    unsigned leader = kit_await_group(&kit);
+    unsigned leader = kit_await_group(&kit), elections = count_lines("state=leader");
 
     kit_load_begin(&kit, KIT_MIXED);
     await_progress();
     world_process_signal(kit.node[leader], SIGSTOP);
-    world_sleep_ms(1500);
+    UNTIL (count_lines("state=leader") > elections, KIT_SETTLE_MS)
+        world_sleep_ms(20);
     world_process_signal(kit.node[leader], SIGCONT);
     assert_in_range(count_handovers(), 0, 1);
 }

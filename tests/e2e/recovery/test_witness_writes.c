@@ -103,17 +103,6 @@ static void commit_in_both(void)
     tx_client_close(client);
 }
 
-static unsigned count_logged(const char *text)
-{
-    char *log = world_process_output(kit.coordinator);
-    unsigned n = 0;
-
-    for (const char *at = log; (at = strstr(at, text)) != NULL; at++)
-        n++;
-    free(log);
-    return n;
-}
-
 TEST(test_refused_writes_are_reported_until_they_succeed_mariadb_too)
 {
     world_sql(kit.bank[0], "ALTER TABLE assent.witness ENABLE ROW LEVEL SECURITY");
@@ -121,7 +110,8 @@ TEST(test_refused_writes_are_reported_until_they_succeed_mariadb_too)
     commit_in_both();
     kit_await_admin(&kit, WORLD_ARGS("doctor"), DONE,
                     "off in bank_a (42501: new row violates row-level security");
-    UNTIL (count_logged("event=witness_stalled") == 2, COVERAGE_MS + KIT_SETTLE_MS)
+    UNTIL (world_process_count_logged(kit.coordinator, "event=witness_stalled") == 2,
+           COVERAGE_MS + KIT_SETTLE_MS)
         world_sleep_ms(200);
     assert_true(world_process_logged(kit.coordinator, "no_rows"));
     assert_true(monitored_value(&node, STALLED("bank_a")) == 1 &&
@@ -134,5 +124,5 @@ TEST(test_refused_writes_are_reported_until_they_succeed_mariadb_too)
     world_sql(kit.bank[1], "ALTER TABLE assent.witness DROP CONSTRAINT no_rows");
     monitored_await_value(&node, STALLED("bank_b"), 0, 0);
     assert_true(count_in(0) > 0 && count_in(1) > 0);
-    assert_int_equal(count_logged("event=witness_stalled"), 2);
+    assert_int_equal(world_process_count_logged(kit.coordinator, "event=witness_stalled"), 2);
 }

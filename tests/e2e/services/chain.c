@@ -24,22 +24,11 @@ struct sought {
     size_t count;
 };
 
-static size_t count_logged(struct world_process *p, const char *text)
-{
-    char *log = world_process_output(p);
-    size_t n = 0;
-
-    for (const char *at = log; (at = strstr(at, text)) != NULL; at++)
-        n++;
-    free(log);
-    return n;
-}
-
 static bool is_logged(void *arg)
 {
     const struct sought *s = arg;
 
-    return count_logged(s->process, s->text) >= s->count;
+    return world_process_count_logged(s->process, s->text) >= s->count;
 }
 
 static void await_logged(struct sought s)
@@ -55,14 +44,15 @@ static struct sought expect_retry(const struct shop_part *part, int status)
     static char text[64];
 
     snprintf(text, sizeof text, "service=%s status=%d retries=+", part->name, status);
-    return (struct sought){shop.proxy, text, count_logged(shop.proxy, text) + 1};
+    return (struct sought){shop.proxy, text, world_process_count_logged(shop.proxy, text) + 1};
 }
 
 /* The load */
 
 static void await_commits(void)
 {
-    await_logged((struct sought){caller, "committed ", count_logged(caller, "committed ") + PROGRESS});
+    await_logged(
+        (struct sought){caller, "committed ", world_process_count_logged(caller, "committed ") + PROGRESS});
 }
 
 static void start_load(int threads)
@@ -230,7 +220,7 @@ FIXTURE(close_shop)
 {
     print_message("%s: %zu orders committed and %zu rolled back; %zu repeated requests were refused\n",
                   world_server_kind(shop.part[STOCK].server), committed.n, aborted.n,
-                  count_logged(shop.proxy, "status=409 retries=+"));
+                  world_process_count_logged(shop.proxy, "status=409 retries=+"));
     keys_release(&committed);
     keys_release(&aborted);
 }
@@ -434,7 +424,7 @@ TEST(test_cache_keeps_calls_and_outsiders_apart)
     finish_load();
     assert_int_equal(aborted.n, 0);
     await_logged((struct sought){shop.nginx, "cache=HIT", SHOP_PARTS - CHECKOUT});
-    assert_int_equal(count_logged(shop.nginx, "status=200 cache=HIT"), 0);
+    assert_int_equal(world_process_count_logged(shop.nginx, "status=200 cache=HIT"), 0);
     assert_true(world_process_logged(shop.nginx, "status=200 cache=MISS gzip=gzip"));
 }
 
@@ -443,7 +433,8 @@ static void test_redirect_of_nginx_commits_nothing(void **state)
 {
     const struct shop_part *part = *state;
     long long order = first_order += ORDERS_PER_CALLER;
-    const struct sought redirect = {shop.nginx, "status=307", count_logged(shop.nginx, "status=307") + 1};
+    const struct sought redirect = {shop.nginx, "status=307",
+                                    world_process_count_logged(shop.nginx, "status=307") + 1};
     char flag[WORLD_PATH_SIZE];
 
     snprintf(flag, sizeof flag, "%s/moved-%s", world_dir(shop.world), part->name);

@@ -393,6 +393,29 @@ TEST(test_a_new_leader_notices_the_stall_without_a_commit)
     assert_null(leader_why_witness_stalls(k->d, "bank_b"));
 }
 
+TEST(test_a_new_table_that_cannot_be_read_stalls_the_count)
+{
+    db.state = DB_WITHOUT_TABLE;
+    run(2 * IDLE_MS);
+    db.state = DB_LOCKED;
+    commit();
+    run(COVERAGE_MS + 3 * IDLE_MS);
+    assert_non_null(leader_why_witness_stalls(k->d, "bank_b"));
+    assert_string_equal(leader_why_witness_stalls(k->d, "bank_b"), "locked");
+}
+
+TEST(test_a_slow_database_that_has_never_shown_a_table_has_no_stall)
+{
+    (void)lineage_accept(k->d, "bank_b");
+    db.state = DB_SILENT;
+    kit_turn(k);
+    start_from(take_image(), LOG);
+    k->session = kit_session(k, ++k->nonce);
+    commit();
+    run(COVERAGE_MS + 3 * IDLE_MS);
+    assert_null(leader_why_witness_stalls(k->d, "bank_b"));
+}
+
 TEST(test_an_older_node_is_no_stall)
 {
     struct tx_error e;
