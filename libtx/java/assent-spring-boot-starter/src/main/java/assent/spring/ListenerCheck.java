@@ -25,7 +25,8 @@ final class ListenerCheck {
         if (polling.isSubscriptionDurable() && !polling.isSubscriptionShared() && polling.getClientId() != null
                 && polling.getCacheLevel() == DefaultMessageListenerContainer.CACHE_NONE) {
             throw new IllegalStateException(listener + " needs its client id, which Spring sets only on a cached "
-                    + "connection. Use a shared subscription, or give the container CACHE_CONNECTION and an "
+                    + "connection. Use a shared subscription, with the container factory's "
+                    + "setSubscriptionShared(true), or give the container CACHE_CONNECTION and an "
                     + "AssentConnectionFactory of its own");
         }
     }

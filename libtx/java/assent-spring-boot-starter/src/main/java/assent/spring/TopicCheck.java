@@ -16,7 +16,8 @@ final class TopicCheck {
     static void check(AbstractMessageListenerContainer container) {
         if (isOnTopic(container) && !container.isSubscriptionDurable() && closesConsumers(container)) {
             LOG.warn(ListenerScan.describe(container) + " will miss messages, because its subscription is not "
-                    + "durable and Spring subscribes anew in each transaction. Use a shared durable subscription, or "
+                    + "durable and Spring subscribes anew in each transaction. Use a shared durable subscription, "
+                    + "with the container factory's setSubscriptionDurable(true) and setSubscriptionShared(true), or "
                     + "a virtual topic on ActiveMQ Classic. Or let the container keep its consumer: give it no "
                     + "transaction manager, and a ConnectionFactory that takes no part. With assent.jms, that is the "
                     + "bean nonXaJmsConnectionFactory");
