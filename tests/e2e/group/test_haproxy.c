@@ -245,37 +245,42 @@ static unsigned count_lines(const char *text)
     return n;
 }
 
-/* Commits until the balancer has settled, and returns how often the lead was handed over. */
-static unsigned count_handovers(void)
+/* Returns the leader once commits reach it. The election at the group's start may have caused a handover. */
+static unsigned begin_load(unsigned *handovers)
+{
+    kit_load_begin(&kit, KIT_MIXED);
+    await_progress();
+    *handovers = count_lines("event=unreachable");
+    return kit_await_group(&kit);
+}
+
+/* Commits until the balancer has settled, and returns how often the lead was handed over since begin_load(). */
+static unsigned count_handovers(unsigned before)
 {
     await_progress();
     for (uint64_t end_ms = world_now_ms() + SLOW_CHECKS_MS; world_now_ms() < end_ms;)
         await_progress();
     kit_load_end_mixed(&kit);
-    return count_lines("event=unreachable");
+    return count_lines("event=unreachable") - before;
 }
 
 TEST(test_a_slow_balancer_does_not_undo_a_transfer)
 {
-    unsigned leader = kit_await_group(&kit);
+    unsigned handovers, leader = begin_load(&handovers);
 
-    kit_load_begin(&kit, KIT_MIXED);
-    await_progress();
     kit_assert_admin(&kit, WORLD_ARGS("node", "transfer"), 0, "");
-    assert_int_equal(count_handovers(), 0);
+    assert_int_equal(count_handovers(handovers), 0);
     assert_int_not_equal(kit_await_group(&kit), leader);
 }
 
 /* The former leader may take the lead back. */
 TEST(test_a_slow_balancer_causes_at_most_one_handover_after_an_election)
 {
-    unsigned leader = kit_await_group(&kit), elections = count_lines("state=leader");
+    unsigned handovers, leader = begin_load(&handovers), elections = count_lines("state=leader");
 
-    kit_load_begin(&kit, KIT_MIXED);
-    await_progress();
     world_process_signal(kit.node[leader], SIGSTOP);
     UNTIL (count_lines("state=leader") > elections, KIT_SETTLE_MS)
         world_sleep_ms(20);
     world_process_signal(kit.node[leader], SIGCONT);
-    assert_in_range(count_handovers(), 0, 1);
+    assert_in_range(count_handovers(handovers), 0, 1);
 }
