@@ -3,6 +3,7 @@ package assent.tests.jms;
 import static assent.tests.jms.Case.Result.DEAD_LETTER;
 import static assent.tests.jms.Case.Result.KEPT;
 import static assent.tests.jms.Case.Result.LOST;
+import static assent.tests.jms.Case.Result.SURPLUS;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import assent.tests.jms.Round.Moment;
@@ -66,6 +67,14 @@ class MatrixTest {
         };
     }
 
+    /** Artemis may deliver its last page again if it is killed while it removes that page. The guide says so. */
+    private static boolean mayRepeat(Case c, Moment moment) {
+        boolean isKilledAfterCommit =
+                moment == Moment.ANSWERED || moment == Moment.ANSWER_LOST || moment == Moment.REPEATEDLY;
+        return c.broker.kind == Kind.ARTEMIS && c.commits && c.way.name().startsWith("receive paged")
+                && isKilledAfterCommit;
+    }
+
     @ParameterizedTest
     @MethodSource
     void artemis(Settings settings, Moment moment) throws Exception {
@@ -82,7 +91,7 @@ class MatrixTest {
         List<String> differences = new ArrayList<>();
         new Round(new Broker(kind), settings, moment).play().forEach((c, result) -> {
             Case.Result expected = expect(c, settings, moment);
-            if (result != expected) {
+            if (result != expected && !(result == SURPLUS && mayRepeat(c, moment))) {
                 differences.add(c + ": " + result + " instead of " + expected);
             }
         });
