@@ -116,6 +116,17 @@ WRAP(bool, group_is_listening, const struct group *g)
     return at.begun || __real_group_is_listening(g);
 }
 
+WRAP(void, group_note_relief, struct group *g)
+{
+    if (!at.begun)
+        __real_group_note_relief(g);
+}
+
+WRAP(bool, group_allows_handover, const struct group *g)
+{
+    return at.begun || __real_group_allows_handover(g);
+}
+
 WRAP(const char *, group_peer_address, const struct group *g)
 {
     return at.begun ? "tcp://h:2" : __real_group_peer_address(g);
