@@ -136,6 +136,14 @@ struct tx_client_options {
      * Default: $ASSENT_READ_ONLY_SELECTS, else off. */
     int read_only_selects;
     int reserved_13; /* must be zero */
+    /* TLS 1.3 to coordinators and agents: "off", "prefer" or "require". Default: $ASSENT_TLS, else off. */
+    const char *tls;
+    /* The PEM file with the authorities that must vouch for the servers. Default: $ASSENT_TLS_CA. */
+    const char *tls_ca;
+    /* The PEM file with this program's certificate from such an authority. Default: $ASSENT_TLS_CERT. */
+    const char *tls_cert;
+    /* The PEM file with the private key of that certificate. Default: $ASSENT_TLS_KEY. */
+    const char *tls_key;
 #endif
     /* end */
 };
@@ -145,7 +153,7 @@ struct tx_client_options {
  * symbol. Options after parallel_commit need GCC or Clang, and TX_INTERFACE 2. With dlsym(), look up
  * tx_client_create() instead. */
 /* make generate: suffix, from libtx/client/options.toml */
-#define TX_OPTIONS_SUFFIX "_options_13"
+#define TX_OPTIONS_SUFFIX "_options_17"
 /* end */
 
 /* Opens a session with the coordinator group. On success the caller owns *out and frees it with

@@ -7,6 +7,8 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "libtx/shared/net/tls/config.h"
+
 static struct security credentials;
 static bool is_open;
 
@@ -58,6 +60,8 @@ static int credentials_load(const struct arguments *a, struct tx_error *e)
     if (rc == TX_OK)
         rc = security_open(&credentials, &options, e);
     is_open = rc == TX_OK;
+    if (is_open)
+        tls_settings_warn(&options.tls);
     return rc;
 }
 

@@ -39,7 +39,8 @@ static int client_set_name(char out[NAME_LIMIT + 1], const char *wanted, struct 
 static int client_configure(struct tx_client *c, const struct tx_client_options *o, struct tx_error *e)
 {
     struct app_session *s = &c->session;
-    const struct client_settings settings = {o->coordinators, o->identity, o->keys, o->insecure};
+    const struct client_settings settings = {
+        o->coordinators, o->identity, o->keys, o->insecure, {o->tls, o->tls_ca, o->tls_cert, o->tls_key}};
     enum commit_delay delay = COMMIT_DELAY_OFF;
     int rc = client_set_name(s->name, o->application_name, e);
 

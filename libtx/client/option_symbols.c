@@ -23,4 +23,8 @@ DEFINE_LAYOUT(, parallel_commit)
 DEFINE_LAYOUT(_options_11, reconnect)
 DEFINE_LAYOUT(_options_12, outage)
 DEFINE_LAYOUT(_options_13, read_only_selects)
+DEFINE_LAYOUT(_options_14, tls)
+DEFINE_LAYOUT(_options_15, tls_ca)
+DEFINE_LAYOUT(_options_16, tls_cert)
+DEFINE_LAYOUT(_options_17, tls_key)
 /* end */

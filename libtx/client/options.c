@@ -32,6 +32,10 @@ static const struct client_option options[] = {
     {FIELD(outage), .type = OPTION_TEXT, .environment = "ASSENT_OUTAGE", .fallback = "wait"},
     {FIELD(read_only_selects), .type = OPTION_SWITCH, .environment = "ASSENT_READ_ONLY_SELECTS",
      .fallback = "off"},
+    {FIELD(tls)},
+    {FIELD(tls_ca)},
+    {FIELD(tls_cert)},
+    {FIELD(tls_key)},
     /* end */
 };
 /* clang-format on */

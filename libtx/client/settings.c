@@ -5,11 +5,15 @@
 #include <string.h>
 
 #include "libtx/client/options.h"
+#include "libtx/shared/net/tls/config.h"
 
 int settings_security(const struct client_settings *s, struct security *out, struct tx_error *e)
 {
-    struct security_options o = {
-        .identity = s->identity, .keys = s->keys, .insecure = s->insecure != 0, .purpose = "this program"};
+    struct security_options o = {.identity = s->identity,
+                                 .keys = s->keys,
+                                 .insecure = s->insecure != 0,
+                                 .tls = s->tls,
+                                 .purpose = "this program"};
     int rc = security_environment(&o, e);
 
     if (rc == TX_OK && o.identity == NULL && !o.insecure)
@@ -20,6 +24,8 @@ int settings_security(const struct client_settings *s, struct security *out, str
             "insecure daemons, set ASSENT_INSECURE=1");
     if (rc == TX_OK)
         rc = security_open(out, &o, e);
+    if (rc == TX_OK)
+        tls_settings_warn(&o.tls);
     if (rc == TX_OK)
         rc = security_check_address(out, "coordinators", options_coordinators(s->coordinators), e);
     return rc;

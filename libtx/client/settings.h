@@ -13,6 +13,7 @@
 struct client_settings {
     const char *coordinators, *identity, *keys;
     int insecure;
+    struct tls_settings tls; /* a participant has only the variables */
 };
 
 /* Loads the program's own key and the trusted ones. TX_EINVAL: neither an identity nor `insecure` is set; the

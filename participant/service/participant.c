@@ -270,8 +270,10 @@ int tx_participant_open(tx_participant **out, const struct tx_participant_option
 
     if (rc != TX_OK)
         return rc;
-    settings =
-        (struct client_settings){options->coordinators, options->identity, options->keys, options->insecure};
+    settings = (struct client_settings){.coordinators = options->coordinators,
+                                        .identity = options->identity,
+                                        .keys = options->keys,
+                                        .insecure = options->insecure};
     standard_fds_reserve();
     p = participant_new();
     if (p == NULL)

@@ -180,6 +180,10 @@ size_t world_keys_flags(const struct world *w, const char *who, const char **arg
     argv[n++] = world_identity(w, who, identity);
     argv[n++] = "--keys";
     argv[n++] = world_keys(w, keys);
+    if (getenv("ASSENT_TLS") != NULL) { /* so this variable runs a whole test with TLS */
+        argv[n++] = "--tls";
+        argv[n++] = getenv("ASSENT_TLS");
+    }
     return n;
 }
 
@@ -192,10 +196,14 @@ static bool trusts(void *ctx, const uint8_t key[KEY_SIZE])
 
 static int open_security(struct world_security *s, const char *identity, const char *keys, struct tx_error *e)
 {
-    const struct security_options options = {.identity = identity, .keys = keys, .purpose = "the test"};
+    struct security_options options = {.identity = identity, .keys = keys, .purpose = "the test"};
+    int rc = security_environment(&options, e);
 
-    s->channel = (struct channel_security){.self = &s->security.self, .accept = trusts, .ctx = s};
-    return security_open(&s->security, &options, e);
+    if (rc == TX_OK)
+        rc = security_open(&s->security, &options, e);
+    s->channel = (struct channel_security){
+        .self = &s->security.self, .accept = trusts, .ctx = s, .tls = s->security.tls};
+    return rc;
 }
 
 const struct channel_security *world_security(struct world *w, const char *who)

@@ -21,6 +21,10 @@ static jlong client_create(JAVA_STATIC, jobjectArray texts, jintArray numbers)
     options.parallel_commit = int_element(env, &arena, numbers, 9);
     options.outage = arena_copy_element(env, &arena, texts, 10, NULL);
     options.read_only_selects = int_element(env, &arena, numbers, 11);
+    options.tls = arena_copy_element(env, &arena, texts, 12, NULL);
+    options.tls_ca = arena_copy_element(env, &arena, texts, 13, NULL);
+    options.tls_cert = arena_copy_element(env, &arena, texts, 14, NULL);
+    options.tls_key = arena_copy_element(env, &arena, texts, 15, NULL);
     /* end */
     if (!arena.has_failed && tx_client_create(&client, &options, sizeof options, TX_INTERFACE, 0, &e) != TX_OK)
         throw_failure(env, &e, NULL);

@@ -44,6 +44,10 @@ static const struct {
     {"parallelCommit", offsetof(struct tx_client_options, parallel_commit), false},
     {"outage", offsetof(struct tx_client_options, outage), true},
     {"readOnlySelects", offsetof(struct tx_client_options, read_only_selects), false},
+    {"tls", offsetof(struct tx_client_options, tls), true},
+    {"tlsCa", offsetof(struct tx_client_options, tls_ca), true},
+    {"tlsCert", offsetof(struct tx_client_options, tls_cert), true},
+    {"tlsKey", offsetof(struct tx_client_options, tls_key), true},
     /* end */
 };
 /* clang-format on */

@@ -7,14 +7,15 @@
 #ifndef ASSENT_DAEMON_CONN_LIMIT_H
 #define ASSENT_DAEMON_CONN_LIMIT_H
 
+#include <stdbool.h>
 #include <uv.h>
 
 #include "libtx/shared/util/err.h"
 
 /* Raises the limit of open files as far as possible, and then accepts up to `max` connections, or fewer if that
- * limit leaves no room for them. When all are in use, it closes silent ones to make room. Call it once, before
- * the first listener. TX_EIO: the system allows too few files. */
-int connections_limit(unsigned max, struct tx_error *e);
+ * limit leaves no room for them. With TLS, each takes three descriptors. When all are in use, it closes silent
+ * ones to make room. Call it once, before the first listener. TX_EIO: the system allows too few files. */
+int connections_limit(unsigned max, bool has_tls, struct tx_error *e);
 /* Exempts a listening socket that has a limit of its own, so that monitoring still reaches a full daemon. */
 void connections_exempt(int listener);
 

@@ -222,6 +222,11 @@ void log_divert(void (*sink)(void *arg, const char *line), void *arg)
     log_sink = sink;
 }
 
+bool log_is_on(void)
+{
+    return log_sink != NULL || log_max >= 0;
+}
+
 int log_level_parse(const char *name)
 {
     for (int i = 0; i <= LOG_DEBUG; i++) {

@@ -17,6 +17,8 @@ void log_init(const char *program, enum log_level level);
 /* Sends this thread's lines to `sink` instead of standard error, without a newline: levels up to LOG_INFO, and
  * LOG_AUDIT. NULL: back to standard error. */
 void log_divert(void (*sink)(void *arg, const char *line), void *arg);
+/* Returns whether this thread's lines go anywhere. */
+bool log_is_on(void);
 /* Parses "error", "warn", "info" or "debug". Returns -1 for anything else, including "audit", which cannot be
  * switched off. */
 int log_level_parse(const char *name);

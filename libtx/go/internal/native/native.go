@@ -15,6 +15,10 @@ type Options = struct {
 	ParallelCommit     *bool
 	Outage             string
 	ReadOnlySelects    *bool
+	Tls                string
+	TlsCa              string
+	TlsCert            string
+	TlsKey             string
 	ConnectTimeout     time.Duration
 	SessionTimeout     time.Duration
 	TransactionTimeout time.Duration

@@ -21,6 +21,14 @@ export interface ClientOptions {
   /** After a connect timeout without an answer, calls that need a coordinator "wait", or "fail" at once.
    * Default: `$ASSENT_OUTAGE`, else wait. */
   outage?: string;
+  /** TLS 1.3 to coordinators and agents: "off", "prefer" or "require". Default: `$ASSENT_TLS`, else off. */
+  tls?: string;
+  /** The PEM file with the authorities that must vouch for the servers. Default: `$ASSENT_TLS_CA`. */
+  tlsCa?: string;
+  /** The PEM file with this program's certificate from such an authority. Default: `$ASSENT_TLS_CERT`. */
+  tlsCert?: string;
+  /** The PEM file with the private key of that certificate. Default: `$ASSENT_TLS_KEY`. */
+  tlsKey?: string;
   /** The wait for a coordinator, before `UnreachableError`. Default: 5000. */
   connectTimeoutMs?: number;
   /** How long a silent program keeps its session. The coordinators' silence_timeout may roll back its
@@ -46,6 +54,10 @@ const CONVERTERS = {
   identity: textOption,
   keys: textOption,
   outage: textOption,
+  tls: textOption,
+  tlsCa: textOption,
+  tlsCert: textOption,
+  tlsKey: textOption,
   connectTimeoutMs: timeoutOption,
   sessionTimeoutMs: timeoutOption,
   transactionTimeoutMs: timeoutOption,

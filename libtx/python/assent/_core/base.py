@@ -32,6 +32,10 @@ class BaseClient:
         identity: str | os.PathLike[str] | None = None,
         keys: str | os.PathLike[str] | None = None,
         outage: str | None = None,
+        tls: str | None = None,
+        tls_ca: str | os.PathLike[str] | None = None,
+        tls_cert: str | os.PathLike[str] | None = None,
+        tls_key: str | os.PathLike[str] | None = None,
         connect_timeout_ms: int | None = None,
         session_timeout_ms: int | None = None,
         transaction_timeout_ms: int | None = None,
@@ -56,6 +60,10 @@ class BaseClient:
             parallel_commit=switch_option("parallel_commit", parallel_commit),
             outage=text_option("outage", outage),
             read_only_selects=switch_option("read_only_selects", read_only_selects),
+            tls=text_option("tls", tls),
+            tls_ca=text_option("tls_ca", tls_ca),
+            tls_cert=text_option("tls_cert", tls_cert),
+            tls_key=text_option("tls_key", tls_key),
             # end
         ))
 

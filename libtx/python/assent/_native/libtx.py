@@ -73,6 +73,10 @@ class TxClientOptions(ctypes.Structure):
         ("outage", c_char_p),
         ("read_only_selects", c_int),
         ("reserved_13", c_int),
+        ("tls", c_char_p),
+        ("tls_ca", c_char_p),
+        ("tls_cert", c_char_p),
+        ("tls_key", c_char_p),
         # end
     ]
 

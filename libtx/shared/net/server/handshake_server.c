@@ -24,7 +24,6 @@ enum {
     PAUSE_MS = 750, /* after those, the pause before each HELLO; real initiators then wait a second or more */
     UNFINISHED_SHARE = 20, /* handshakes after such a pause share the total limit divided by this */
     FIRST_SESSIONS = 64,
-    DEFAULT_HANDSHAKES = 1000,
     DEFAULT_PER_CONNECTION = 20,
     DEFAULT_SESSIONS = 20000,
     DEFAULT_PER_KEY = 1000,
@@ -102,7 +101,7 @@ struct secure_server *secure_server_new(const struct identity *self, const struc
         return NULL;
     s->self = self;
     s->limits =
-        (struct secure_limits){.handshakes = limit_or(limits->handshakes, DEFAULT_HANDSHAKES),
+        (struct secure_limits){.handshakes = limit_or(limits->handshakes, SECURE_HANDSHAKE_RATE),
                                .per_connection = limit_or(limits->per_connection, DEFAULT_PER_CONNECTION),
                                .sessions = limit_or(limits->sessions, DEFAULT_SESSIONS),
                                .per_key = limit_or(limits->per_key, DEFAULT_PER_KEY)};

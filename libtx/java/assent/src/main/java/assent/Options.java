@@ -24,6 +24,10 @@ public final class Options {
     private final Boolean parallelCommit;
     private final String outage;
     private final Boolean readOnlySelects;
+    private final String tls;
+    private final Path tlsCa;
+    private final Path tlsCert;
+    private final Path tlsKey;
     // end
 
     private Options(Builder builder) {
@@ -40,6 +44,10 @@ public final class Options {
         parallelCommit = builder.parallelCommit;
         outage = builder.outage;
         readOnlySelects = builder.readOnlySelects;
+        tls = builder.tls;
+        tlsCa = builder.tlsCa;
+        tlsCert = builder.tlsCert;
+        tlsKey = builder.tlsKey;
         // end
     }
 
@@ -109,6 +117,26 @@ public final class Options {
     public Optional<Boolean> readOnlySelects() {
         return Optional.ofNullable(readOnlySelects);
     }
+
+    /** See {@link Builder#tls}. */
+    public Optional<String> tls() {
+        return Optional.ofNullable(tls);
+    }
+
+    /** See {@link Builder#tlsCa}. */
+    public Optional<Path> tlsCa() {
+        return Optional.ofNullable(tlsCa);
+    }
+
+    /** See {@link Builder#tlsCert}. */
+    public Optional<Path> tlsCert() {
+        return Optional.ofNullable(tlsCert);
+    }
+
+    /** See {@link Builder#tlsKey}. */
+    public Optional<Path> tlsKey() {
+        return Optional.ofNullable(tlsKey);
+    }
     // end
 
     /** Lists the options that are set. It shows the names of the key files, and never their contents. */
@@ -128,6 +156,10 @@ public final class Options {
         describe(text, "parallelCommit", parallelCommit);
         describe(text, "outage", outage);
         describe(text, "readOnlySelects", readOnlySelects);
+        describe(text, "tls", tls);
+        describe(text, "tlsCa", tlsCa);
+        describe(text, "tlsCert", tlsCert);
+        describe(text, "tlsKey", tlsKey);
         // end
         return text.toString();
     }
@@ -156,6 +188,10 @@ public final class Options {
         private Boolean parallelCommit;
         private String outage;
         private Boolean readOnlySelects;
+        private String tls;
+        private Path tlsCa;
+        private Path tlsCert;
+        private Path tlsKey;
         // end
 
         private Builder() {}
@@ -262,6 +298,40 @@ public final class Options {
          */
         public Builder readOnlySelects(Boolean value) {
             readOnlySelects = value;
+            return this;
+        }
+
+        /**
+         * TLS 1.3 to coordinators and agents: "off", "prefer" or "require". Default: {@code $ASSENT_TLS}, else
+         * off.
+         */
+        public Builder tls(String value) {
+            tls = value;
+            return this;
+        }
+
+        /**
+         * The PEM file with the authorities that must vouch for the servers. Default: {@code $ASSENT_TLS_CA}.
+         */
+        public Builder tlsCa(Path value) {
+            tlsCa = checkPath("tlsCa", value);
+            return this;
+        }
+
+        /**
+         * The PEM file with this program's certificate from such an authority. Default:
+         * {@code $ASSENT_TLS_CERT}.
+         */
+        public Builder tlsCert(Path value) {
+            tlsCert = checkPath("tlsCert", value);
+            return this;
+        }
+
+        /**
+         * The PEM file with the private key of that certificate. Default: {@code $ASSENT_TLS_KEY}.
+         */
+        public Builder tlsKey(Path value) {
+            tlsKey = checkPath("tlsKey", value);
             return this;
         }
         // end

@@ -12,8 +12,8 @@ final class NativeOptions {
 
     static long createClient(Options options) throws Failure {
         // make generate: java_arguments, from libtx/client/options.toml
-        byte[][] texts = new byte[12][];
-        int[] numbers = new int[12];
+        byte[][] texts = new byte[16][];
+        int[] numbers = new int[16];
         texts[0] = textOption("coordinators", options.coordinators());
         texts[1] = textOption("applicationName", options.applicationName().or(NativeOptions::findProgramName));
         numbers[2] = timeoutOption(Optional.of(options.connectTimeout()));
@@ -26,6 +26,10 @@ final class NativeOptions {
         numbers[9] = switchOption(options.parallelCommit());
         texts[10] = textOption("outage", options.outage());
         numbers[11] = switchOption(options.readOnlySelects());
+        texts[12] = textOption("tls", options.tls());
+        texts[13] = textOption("tlsCa", options.tlsCa());
+        texts[14] = textOption("tlsCert", options.tlsCert());
+        texts[15] = textOption("tlsKey", options.tlsKey());
         // end
         return Libtx.clientCreate(texts, numbers);
     }

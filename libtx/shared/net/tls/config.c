@@ -1,0 +1,247 @@
+/* config: checks the settings, and replaces the credentials when their files change. */
+#include "libtx/shared/net/tls/config.h"
+
+#include <sched.h>
+#include <sodium.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "libtx/shared/net/tls/credentials.h"
+#include "libtx/shared/util/log.h"
+
+enum { FILE_CA, FILE_CERT, FILE_KEY, N_FILES };
+
+struct tls_config {
+    enum tls_mode mode;
+    struct identity self;
+    char *paths[N_FILES];            /* absolute, because the program may change its directory; NULL: not set */
+    _Atomic uint64_t tried;          /* the files' fingerprint when they were last read, even in vain */
+    atomic_int lock;                 /* guards `current`; the id of the process that holds it, or 0 */
+    struct tls_credentials *current; /* this config is one of their users */
+};
+
+static const char *const mode_names[] = {[TLS_OFF] = "off", [TLS_PREFER] = "prefer", [TLS_REQUIRE] = "require"};
+
+/* Settings */
+
+bool tls_mode_parse(const char *text, enum tls_mode *out)
+{
+    for (*out = TLS_REQUIRE; *out > TLS_OFF; (*out)--) {
+        if (text != NULL && strcmp(text, mode_names[*out]) == 0)
+            return true;
+    }
+    return text == NULL || strcmp(text, mode_names[TLS_OFF]) == 0;
+}
+
+const char *tls_mode_name(enum tls_mode mode)
+{
+    return mode_names[mode];
+}
+
+bool tls_mode_is_on(const char *text)
+{
+    enum tls_mode mode;
+
+    return tls_mode_parse(text, &mode) && mode != TLS_OFF;
+}
+
+void tls_settings_warn(const struct tls_settings *s)
+{
+    static const char text[] =
+        "tls_ca, tls_cert and tls_key have no effect, because TLS is off; set tls to require";
+    static atomic_bool has_warned;
+
+    if (tls_mode_is_on(s->mode) || (s->ca == NULL && s->cert == NULL && s->key == NULL) ||
+        atomic_exchange(&has_warned, true))
+        return;
+    if (log_is_on())
+        log_line(LOG_WARN, "tls_off", "text=\"%s\"", text);
+    else
+        log_plain_text("Assent: warning: %s", text);
+}
+
+static int check_settings(const struct tls_settings *s, enum tls_mode mode, bool has_identity,
+                          struct tx_error *e)
+{
+    if (!has_identity)
+        return err_set(e, TX_EINVAL, "tls: needs an identity; turn off either insecure or tls");
+    if ((s->cert == NULL) != (s->key == NULL))
+        return err_set(e, TX_EINVAL, "tls_cert and tls_key: set both, or neither");
+    if (s->cert != NULL && s->ca == NULL)
+        return err_set(e, TX_EINVAL, "tls_cert: also set tls_ca, to check the other end's certificate");
+    if (s->cert == NULL && s->ca != NULL && mode == TLS_REQUIRE)
+        return err_set(e, TX_EINVAL,
+                       "tls_ca: with tls = require, both ends need a certificate of the authority; also set "
+                       "tls_cert and tls_key");
+    return TX_OK;
+}
+
+/* Keeps symbolic links, because a renewal may replace the link. */
+static bool copy_absolute(char **out, const char *path)
+{
+    char *directory;
+
+    if (path == NULL)
+        return true;
+    directory = *path != '/' ? getcwd(NULL, 0) : NULL;
+    if (asprintf(out, "%s%s%s", directory != NULL ? directory : "", directory != NULL ? "/" : "", path) < 0)
+        *out = NULL;
+    free(directory);
+    return *out != NULL;
+}
+
+/* Renewal */
+
+/* Not a mutex, because a forked child must be able to take the lock from its parent's thread. */
+static void config_lock(struct tls_config *c)
+{
+    const int pid = getpid();
+
+    while (atomic_exchange(&c->lock, pid) == pid)
+        sched_yield();
+}
+
+/* Returns a number that changes if a file is replaced or written, or gets another mode. */
+static uint64_t fingerprint_files(const struct tls_config *c)
+{
+    uint64_t facts[N_FILES][4] = {0}, hash[2];
+    struct stat st;
+
+    for (size_t i = 0; i < N_FILES; i++) {
+        if (c->paths[i] == NULL || stat(c->paths[i], &st) != 0)
+            continue;
+        facts[i][0] = st.st_ino;
+        facts[i][1] = (uint64_t)st.st_size;
+        facts[i][2] = (uint64_t)st.st_ctim.tv_sec;
+        facts[i][3] = (uint64_t)st.st_ctim.tv_nsec;
+    }
+    crypto_generichash((uint8_t *)hash, sizeof hash, (const uint8_t *)facts, sizeof facts, NULL, 0);
+    return hash[0];
+}
+
+static int config_load(struct tls_config *c, struct tx_error *e)
+{
+    const struct tls_settings files = {
+        .ca = c->paths[FILE_CA], .cert = c->paths[FILE_CERT], .key = c->paths[FILE_KEY]};
+    struct tls_credentials *loaded, *former;
+    int rc = tls_credentials_new(&loaded, &files, &c->self, e);
+
+    if (rc != TX_OK)
+        return rc;
+    config_lock(c);
+    former = c->current;
+    c->current = loaded;
+    c->lock = 0;
+    tls_credentials_release(former);
+    return TX_OK;
+}
+
+/* The fingerprint is taken first, so a write during the load leads to another load. A failure that is not the
+ * content's or the mode's fault may end without a change to the files, as when descriptors run out. */
+static void config_renew(struct tls_config *c)
+{
+    const uint64_t now = fingerprint_files(c), before = atomic_exchange(&c->tried, now);
+    const bool is_retry = before == ~now;
+    struct tx_error e;
+    int rc;
+
+    if (before == now)
+        return;
+    rc = config_load(c, &e);
+    if (rc == TX_EIO || rc == TX_ENOMEM)
+        c->tried = ~now;
+    if (rc == TX_OK)
+        log_line(LOG_INFO, "tls_renewed", "text=\"new connections use the changed files\"");
+    else if (!is_retry)
+        log_line(LOG_WARN, "tls_not_renewed", "error=\"%s\" text=\"the last good files stay in use\"", e.msg);
+}
+
+struct tls_credentials *tls_config_take_credentials(struct tls_config *c)
+{
+    struct tls_credentials *taken;
+
+    if (tls_config_has_authority(c))
+        config_renew(c);
+    config_lock(c);
+    taken = c->current;
+    taken->n_users++;
+    c->lock = 0;
+    return taken;
+}
+
+time_t tls_config_get_expiry(struct tls_config *c)
+{
+    struct tls_credentials *credentials;
+    time_t expiry;
+
+    if (c == NULL)
+        return 0;
+    credentials = tls_config_take_credentials(c);
+    expiry = credentials->expiry;
+    tls_credentials_release(credentials);
+    return expiry;
+}
+
+/* Opening and closing */
+
+static int config_fill(struct tls_config *c, const struct tls_settings *s, struct tx_error *e)
+{
+    if (!copy_absolute(&c->paths[FILE_CA], s->ca) || !copy_absolute(&c->paths[FILE_CERT], s->cert) ||
+        !copy_absolute(&c->paths[FILE_KEY], s->key))
+        return err_set(e, TX_ENOMEM, "out of memory");
+    c->tried = fingerprint_files(c);
+    return config_load(c, e);
+}
+
+int tls_config_open(struct tls_config **out, const struct tls_settings *s, const struct identity *self,
+                    struct tx_error *e)
+{
+    struct tls_config *c;
+    enum tls_mode mode;
+    int rc;
+
+    *out = NULL;
+    if (!tls_mode_parse(s->mode, &mode))
+        return err_set(e, TX_EINVAL, "tls or ASSENT_TLS \"%.40s\"; write off, prefer or require", s->mode);
+    if (mode == TLS_OFF)
+        return TX_OK;
+    rc = check_settings(s, mode, self != NULL, e);
+    if (rc == TX_OK)
+        rc = gtls_load(e);
+    if (rc != TX_OK)
+        return rc;
+    c = calloc(1, sizeof *c);
+    if (c == NULL)
+        return err_set(e, TX_ENOMEM, "out of memory");
+    c->mode = mode;
+    c->self = *self;
+    rc = config_fill(c, s, e);
+    if (rc == TX_OK)
+        *out = c;
+    else
+        tls_config_close(c);
+    return rc;
+}
+
+void tls_config_close(struct tls_config *c)
+{
+    if (c == NULL)
+        return;
+    tls_credentials_release(c->current);
+    identity_wipe(&c->self);
+    for (size_t i = 0; i < N_FILES; i++)
+        free(c->paths[i]);
+    free(c);
+}
+
+enum tls_mode tls_config_get_mode(const struct tls_config *c)
+{
+    return c != NULL ? c->mode : TLS_OFF;
+}
+
+bool tls_config_has_authority(const struct tls_config *c)
+{
+    return c->paths[FILE_CA] != NULL;
+}

@@ -1,0 +1,43 @@
+/* config: a program's settings for TLS, and its current credentials. All threads may use it at once.
+ *
+ * A program's certificate is made at its start, from its identity. With tls_ca, tls_cert and tls_key it comes
+ * from files, which are read again when they have changed. If they are unusable then, the last good ones stay.
+ */
+#ifndef ASSENT_NET_TLS_CONFIG_H
+#define ASSENT_NET_TLS_CONFIG_H
+
+#include <time.h>
+
+#include "libtx/shared/net/keys.h"
+
+/* Messages carry these numbers. */
+enum tls_mode { TLS_OFF, TLS_PREFER, TLS_REQUIRE };
+
+struct tls_config;
+struct tls_credentials;
+
+/* NULL means off. Returns false for a word other than off, prefer and require. */
+bool tls_mode_parse(const char *text, enum tls_mode *out);
+const char *tls_mode_name(enum tls_mode mode);
+/* Returns whether the text is prefer or require. Accepts NULL. */
+bool tls_mode_is_on(const char *text);
+/* Warns once in a process if the settings name a file although TLS is off. A daemon logs the warning, and any
+ * other program prints it to standard error. */
+void tls_settings_warn(const struct tls_settings *s);
+
+/* Sets *out to NULL if TLS is off, and after an error. `self` is NULL in an insecure program, and is copied.
+ * TX_EINVAL: a wrong setting or file; TX_EREFUSED: a file's mode; TX_EIO: no GnuTLS, or no file; TX_ENOMEM. */
+int tls_config_open(struct tls_config **out, const struct tls_settings *s, const struct identity *self,
+                    struct tx_error *e);
+/* Accepts NULL. Its sessions must have ended. */
+void tls_config_close(struct tls_config *c);
+
+/* Accepts NULL, which is off. */
+enum tls_mode tls_config_get_mode(const struct tls_config *c);
+bool tls_config_has_authority(const struct tls_config *c);
+/* Returns when the certificate from tls_cert expires; 0 if there is none. Accepts NULL. */
+time_t tls_config_get_expiry(struct tls_config *c);
+/* Returns the newest good credentials. The caller ends its use with tls_credentials_release(). */
+struct tls_credentials *tls_config_take_credentials(struct tls_config *c);
+
+#endif
