@@ -28,6 +28,7 @@
     X(vote, 10000)          \
     X(keys, 5000)           \
     X(audit, 10000)         \
+    X(reframe, 20000)       \
     X(secure, 500)
 
 #define FUZZ_TARGET_DECLARE(name, mutations)                 \

@@ -93,7 +93,8 @@ static bool parse_tcp(struct endpoint *out, const char *text)
     if (colon == NULL || colon < text || !parse_port(colon + 1, &out->port) ||
         !copy_substring(out->host, sizeof out->host, text, (size_t)(colon - text)))
         return false;
-    if (strcmp(out->host, "localhost") == 0)
+    out->is_localhost = strcmp(out->host, "localhost") == 0;
+    if (out->is_localhost)
         set_localhost(out);
     else if (parse_numeric_host(&out->found[0], out->host))
         out->n = 1;

@@ -43,6 +43,7 @@ struct endpoint {
     char host[256];     /* the host name to resolve; "" if parsing has already filled in `found` */
     char interface[64]; /* name or address of the local interface to connect from; "": any */
     uint16_t port;
+    bool is_localhost; /* the host is this name, which needs no look-up */
     size_t n;
     union socket_address found[ENDPOINT_LIMIT];
 };

@@ -97,7 +97,8 @@ class Option:
 
     @property
     def go_name(self) -> str:
-        return (self.name[0].upper() + self.camel_name[1:]).removesuffix("Ms")
+        name = (self.name[0].upper() + self.camel_name[1:]).removesuffix("Ms")
+        return re.sub("^Tls(Ca$)?", lambda match: match[0].upper(), name)
 
     @property
     def java_name(self) -> str:
