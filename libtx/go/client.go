@@ -47,13 +47,13 @@ type Options struct {
 	// $ASSENT_READ_ONLY_SELECTS, else off.
 	ReadOnlySelects *bool
 	// TLS 1.3 to coordinators and agents: "off", "prefer" or "require". Default: $ASSENT_TLS, else off.
-	Tls string
+	TLS string
 	// The PEM file with the authorities that must vouch for the servers. Default: $ASSENT_TLS_CA.
-	TlsCa string
+	TLSCA string
 	// The PEM file with this program's certificate from such an authority. Default: $ASSENT_TLS_CERT.
-	TlsCert string
+	TLSCert string
 	// The PEM file with the private key of that certificate. Default: $ASSENT_TLS_KEY.
-	TlsKey string
+	TLSKey string
 	// The wait for a coordinator, before ErrUnreachable. Default: 5s.
 	ConnectTimeout time.Duration
 	// How long a silent program keeps its session. The coordinators' silence_timeout may roll back its

@@ -77,9 +77,9 @@ bench-group: deps ## decisions per second of one and three coordinators, without
 	@$(call build,release,bench/decision_rate) && ROUNDS=$(ROUNDS) tests/bench/decisions
 bench-failover: deps ## how long each kind of crash makes a bystander wait
 	@$(call released,bench/failover) $(BENCH_ARGS)
-bench-tls: deps ## what TLS through stunnel costs, also in a failover; ROUNDS=5; needs root
-	@tests/tools/install-deps stunnel && $(MAKE) --no-print-directory -j$(JOBS) V=release all >&2
-	@ROUNDS=$(ROUNDS) PYTHON=$(PYTHON) tests/tools/in-temporary tests/e2e/hosts/run build/release tests/e2e/hosts/bench_tls.py
+bench-tls: deps ## what tls = require costs a transfer, on saturated cores and at a distance; ROUNDS=5
+	@$(call build,release,bench/servers build/release/tests/bench/distance/delay) && \
+	  ROUNDS=$(ROUNDS) tests/tools/in-temporary tests/bench/tls build/release
 bench-recovery: deps ## how fast an agent resolves branches in doubt
 	@$(call released,bench/recovery) $(BENCH_ARGS)
 bench-outage: deps ## how an agent catches up after a long outage

@@ -55,6 +55,15 @@ test-mysql: build-mysql
 	  $(abspath $(NEWEST))/bin/python "$(call mysql_part,python,$(MYSQL_PYTEST_ARGS))" \
 	  $(call mysql_part,c,$(MYSQL_TESTS:%='build/test/tests/e2e/test_%'))
 
+# TLS
+
+# Runs tests with tls = require in all programs. It needs root or user namespaces.
+WITH_TLS := commit participant service large crash group storm partition haproxy host_names fork_and_signals \
+            closed_descriptors copies
+test-with-tls:
+	@+ASSENT_TLS=require $(MAKE) --no-print-directory test T='$(WITH_TLS:%=/test_%.c)'
+.PHONY: test-with-tls
+
 # Valkey
 
 # Runs the programs in tests/e2e/redis with Valkey in Redis's place. The server comes from conda-forge, and is installed in

@@ -1,4 +1,4 @@
-"""The files of examples/stunnel, as "TLS between machines" in docs/reference/security.md uses them."""
+"""The files of examples/stunnel, as its README.md uses them."""
 import itertools
 import re
 import shutil

@@ -255,7 +255,7 @@ TEST(test_renewed_files_take_effect_and_half_written_ones_stop_nothing)
     assert_true(expiry > time(NULL));
     tls_kit_run("head -n 4 tls-expired.crt > tls-own.crt");
     assert_int_equal(tls_config_get_expiry(config), expiry);
-    assert_non_null(strstr(tls_kit.log, "event=tls_not_renewed"));
+    assert_non_null(strstr(tls_kit.log, "event=tls_certificate state=kept"));
     assert_new_connection_works();
     tls_kit_run("cat tls-expired.crt > tls-own.crt");
     assert_new_connection_works();

@@ -15,10 +15,10 @@ type Options = struct {
 	ParallelCommit     *bool
 	Outage             string
 	ReadOnlySelects    *bool
-	Tls                string
-	TlsCa              string
-	TlsCert            string
-	TlsKey             string
+	TLS                string
+	TLSCA              string
+	TLSCert            string
+	TLSKey             string
 	ConnectTimeout     time.Duration
 	SessionTimeout     time.Duration
 	TransactionTimeout time.Duration

@@ -27,10 +27,10 @@ func (a *arena) convertOptions(o Options) (c C.struct_tx_client_options) {
 	c.parallel_commit = a.switchOption(o.ParallelCommit)
 	c.outage = a.textOption(o.Outage)
 	c.read_only_selects = a.switchOption(o.ReadOnlySelects)
-	c.tls = a.textOption(o.Tls)
-	c.tls_ca = a.textOption(o.TlsCa)
-	c.tls_cert = a.textOption(o.TlsCert)
-	c.tls_key = a.textOption(o.TlsKey)
+	c.tls = a.textOption(o.TLS)
+	c.tls_ca = a.textOption(o.TLSCA)
+	c.tls_cert = a.textOption(o.TLSCert)
+	c.tls_key = a.textOption(o.TLSKey)
 	// end
 	return c
 }

@@ -153,9 +153,10 @@ static void config_renew(struct tls_config *c)
     if (rc == TX_EIO || rc == TX_ENOMEM)
         c->tried = ~now;
     if (rc == TX_OK)
-        log_line(LOG_INFO, "tls_renewed", "text=\"new connections use the changed files\"");
+        log_line(LOG_INFO, "tls_certificate", "state=renewed text=\"new connections use the changed files\"");
     else if (!is_retry)
-        log_line(LOG_WARN, "tls_not_renewed", "error=\"%s\" text=\"the last good files stay in use\"", e.msg);
+        log_line(LOG_WARN, "tls_certificate",
+                 "state=kept error=\"%s\" text=\"the last good files stay in use\"", e.msg);
 }
 
 struct tls_credentials *tls_config_take_credentials(struct tls_config *c)
