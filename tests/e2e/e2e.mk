@@ -62,7 +62,15 @@ WITH_TLS := commit participant service large crash group storm partition haproxy
             closed_descriptors copies
 test-with-tls:
 	@+ASSENT_TLS=require $(MAKE) --no-print-directory test T='$(WITH_TLS:%=/test_%.c)'
-.PHONY: test-with-tls
+
+# Each binding with TLS, beside its driver's own.
+test-with-tls-bindings: export ASSENT_TLS := require
+test-with-tls-bindings:
+	@$(MAKE) --no-print-directory test-python PARTS=tests PYTEST_ARGS='tests/e2e/python/test_tls.py tests/e2e/python/test_fork.py'
+	@$(MAKE) --no-print-directory test-node PARTS=tests ARGS=tls
+	@$(MAKE) --no-print-directory test-go PARTS=tests ARGS='-run TestTLS'
+	@$(MAKE) --no-print-directory test-java PARTS=tests ARGS=TlsTest
+.PHONY: test-with-tls test-with-tls-bindings
 
 # Valkey
 

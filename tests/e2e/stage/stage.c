@@ -3,7 +3,7 @@
  * servers of each kind instead, and `integrations` two of each and Redis. `calls` has one of each, whose agent
  * seldom scans. The variables STAGE_* say where they are. With STAGE_WITH_PGPOOL=1, `test` also has Pgpool-II
  * in front of bank_b and its standby. With STAGE_AS_UPGRADED=1, it has no silence_timeout, like an upgraded
- * installation.
+ * installation. With ASSENT_TLS, the daemons have that mode, and PostgreSQL offers TLS too.
  *
  * `jms` has three coordinators with setup's settings, bank_a with PgBouncer, and bank_m. It restarts a
  * coordinator that dies. The command can move a request to STAGE_KILL_FILE, which is removed when it is done:
@@ -41,10 +41,23 @@ static const char *export_number(const char *variable, long number)
     return getenv(variable);
 }
 
+static struct world_server *open_with_tls(struct world *w, const char *name)
+{
+    char path[WORLD_PATH_SIZE], certificate[WORLD_PATH_SIZE + 32], key[WORLD_PATH_SIZE + 32];
+
+    world_tls_authority(w, name); /* it signs itself, which is all that a server needs */
+    world_tls_give_to_servers(w, name);
+    snprintf(certificate, sizeof certificate, "ssl_cert_file=%s", world_tls_file(w, name, "crt", path));
+    snprintf(key, sizeof key, "ssl_key_file=%s", world_tls_file(w, name, "key", path));
+    return world_server_new(w, name,
+                            &(struct world_server_options){.settings = WORLD_ARGS("ssl=on", certificate, key)});
+}
+
 static struct world_server *open_bank(struct world *w, const char *name, const char *variable)
 {
     char conninfo[WORLD_PATH_SIZE];
-    struct world_server *s = world_server_new(w, name, NULL);
+    struct world_server *s =
+        getenv("ASSENT_TLS") != NULL ? open_with_tls(w, name) : world_server_new(w, name, NULL);
 
     world_accounts(s, ACCOUNTS, BALANCE);
     setenv(variable, world_server_conninfo(s, "app", conninfo), 1);

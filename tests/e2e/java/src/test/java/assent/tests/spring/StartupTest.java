@@ -77,7 +77,8 @@ class StartupTest {
                 "assent.coordinators[0]=tcp://one:1", "assent.coordinators[1]=tcp://two:2", "assent.application-name=a",
                 "assent.connect-timeout=1s", "assent.session-timeout=2s", "assent.transactionTimeout=3s",
                 "assent.commit-timeout=4s", "assent.keys=/k", "assent.insecure=true", "assent.parallel-commit=off",
-                "assent.read-only-selects=on")
+                "assent.read-only-selects=on", "assent.tls=false", "assent.tls-ca=/a", "assent.tls-cert=/b",
+                "assent.tls-key=/c")
                 .withInitializer(context -> context.getEnvironment().getPropertySources().addFirst(
                         new MapPropertySource("untrimmed",
                                 Map.of("assent.identity", "/i \t", "assent.outage", "fail "))))
@@ -87,7 +88,8 @@ class StartupTest {
                     assertThat(ReflectionTestUtils.<Options>invokeMethod(properties, "toOptions", "b")).hasToString(
                             "Options[coordinators=tcp://one:1,tcp://two:2, applicationName=a, connectTimeout=PT1S, "
                             + "sessionTimeout=PT2S, transactionTimeout=PT3S, commitTimeout=PT4S, identity=/i, keys=/k, "
-                            + "insecure=true, parallelCommit=false, outage=fail, readOnlySelects=true]");
+                            + "insecure=true, parallelCommit=false, outage=fail, readOnlySelects=true, tls=off, "
+                            + "tlsCa=/a, tlsCert=/b, tlsKey=/c]");
                 });
     }
 

@@ -1,0 +1,26 @@
+"""Assent's TLS beside the driver's own. The stage has both only with ASSENT_TLS=require."""
+
+import os
+
+import assent
+import pytest
+from banks import BANK_A, BANK_B, balances, move
+
+
+def test_require_commits_only_over_tls(connect):
+    if os.environ.get("ASSENT_TLS") != "require":
+        with pytest.raises(assent.Error, match="does not offer TLS"):
+            with assent.Client(tls="require", connect_timeout_ms=3000) as client, client.transaction() as t:
+                move(t, connect(BANK_A), connect(BANK_B))
+        return
+    before = balances()
+    a, b = (connect(bank + " sslmode=require") for bank in (BANK_A, BANK_B))
+    with assent.Client(tls="require") as client, client.transaction() as t:
+        move(t, a, b)
+    assert [now - then for now, then in zip(balances(), before)] == [-10, 10]
+
+
+def test_the_files_reach_libtx(tmp_path):
+    with pytest.raises(assent.Error, match=f"tls_ca: {tmp_path}/ca"):
+        with assent.Client(tls="require", tls_ca=tmp_path / "ca", tls_cert="cert", tls_key="key"):
+            pass
