@@ -58,10 +58,10 @@ test-mysql: build-mysql
 # TLS
 
 # Runs tests with tls = require in all programs. It needs root or user namespaces.
-WITH_TLS := commit participant service large crash group storm partition haproxy host_names fork_and_signals \
-            closed_descriptors copies
+WITH_TLS := $(addprefix e2e/commit/test_,commit participant service large copies fork_and_signals) \
+            $(addprefix e2e/group/test_,group storm partition haproxy) e2e/recovery/test_crash
 test-with-tls:
-	@+ASSENT_TLS=require $(MAKE) --no-print-directory test T='$(WITH_TLS:%=/test_%.c)'
+	@+ASSENT_TLS=require $(MAKE) --no-print-directory test T='$(WITH_TLS:%=%.c)'
 
 # Each binding with TLS, beside its driver's own.
 test-with-tls-bindings: export ASSENT_TLS := require

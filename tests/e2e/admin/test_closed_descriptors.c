@@ -1,5 +1,6 @@
 /* test_closed_descriptors: programs that start without standard input, output and error. */
 #include <stdio.h>
+#include <stdlib.h>
 
 #include "tests/lib/banks_kit.h"
 
@@ -28,5 +29,21 @@ TEST(test_the_daemons_serve_and_stop)
                                       "--resource.bank=postgresql host=/nonexistent dbname=bank"));
     kit_await_admin(&kit, WORLD_ARGS("--coordinators", address, "resources"), 0, "bank");
     assert_int_equal(world_process_stop(agent), 0);
+    assert_int_equal(world_process_stop(node), 0);
+}
+
+TEST(test_they_do_so_with_tls_too)
+{
+    char program[WORLD_PATH_SIZE], address[64], identity[WORLD_PATH_SIZE], keys[WORLD_PATH_SIZE];
+    struct world_process *node;
+
+    assert_true(world_free_all(false));
+    setenv("ASSENT_TLS", "require", 1);
+    kit.world = world_new(&(struct world_options){.name = "closed", .fail = kit_fail});
+    snprintf(address, sizeof address, "tcp://127.0.0.1:%u", world_port(kit.world));
+    node = start("node", WORLD_ARGS(CLOSED, world_program(kit.world, "txcoordd", program), "--tls=require",
+                                    "--identity", world_identity(kit.world, "node_0", identity), "--keys",
+                                    world_keys(kit.world, keys), "--data_dir=data", "--listen", address));
+    kit_await_admin(&kit, WORLD_ARGS("--coordinators", address, "status"), 0, "");
     assert_int_equal(world_process_stop(node), 0);
 }

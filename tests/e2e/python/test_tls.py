@@ -4,7 +4,7 @@ import os
 
 import assent
 import pytest
-from banks import BANK_A, BANK_B, balances, move
+from banks import BANK_A, BANK_B, balances, move, run
 
 
 def test_require_commits_only_over_tls(connect):
@@ -24,3 +24,13 @@ def test_the_files_reach_libtx(tmp_path):
     with pytest.raises(assent.Error, match=f"tls_ca: {tmp_path}/ca"):
         with assent.Client(tls="require", tls_ca=tmp_path / "ca", tls_cert="cert", tls_key="key"):
             pass
+
+
+def test_a_relative_path_survives_a_change_of_directory(tmp_path, monkeypatch):
+    run("openssl", "req", "-x509", "-newkey", "ed25519", "-nodes", "-subj", "/CN=authority", "-keyout", "key",
+        "-out", "ca", cwd=tmp_path)
+    monkeypatch.chdir(tmp_path)
+    client = assent.Client(tls="prefer", tls_ca="ca")
+    monkeypatch.chdir("/")
+    with client, client.lock("moved") as lock:
+        assert lock.token > 0

@@ -170,6 +170,16 @@ TEST(test_a_child_closes_its_copies_and_connects_anew)
     assert_int_equal(channel_get_state(&tls_kit.client.channel).connections, 1);
 }
 
+TEST(test_no_other_transport_of_nanomsg_opens_a_port_without_tls)
+{
+    char address[64];
+
+    snprintf(address, sizeof address, "ws://127.0.0.1:%u", tls_kit.port);
+    assert_int_equal(tls_kit_load(&tls_kit.server, "node_0", require, NULL), TX_OK);
+    assert_int_equal(channel_listen(&tls_kit.server.channel, address, 100, &tls_kit.server.trust, NULL),
+                     TX_EINVAL);
+}
+
 TEST(test_an_address_in_use_is_named)
 {
     struct channel second;

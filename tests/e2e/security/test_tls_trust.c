@@ -142,18 +142,35 @@ static void check_refused(void **state)
 
 TEST_ROWS(refused, check_refused);
 
+static void connect_to_server_with(const char *extensions)
+{
+    char script[512];
+
+    snprintf(script, sizeof script,
+             "cp -p tls-server.key tls-special.key; printf '%s' > tls-special.cnf;"
+             "openssl req -new -key tls-special.key -subj /CN=special -config tls-openssl.cnf |"
+             "openssl x509 -req -CA tls-right.crt -CAkey tls-right.key -extfile tls-special.cnf -out "
+             "tls-special.crt",
+             extensions);
+    tls_kit_run(script);
+    tls_kit_connect((struct tls_kit_settings){"require", "right", "special"},
+                    (struct tls_kit_settings){"require", "right", "client"});
+}
+
 TEST(test_a_certificate_must_name_the_address_that_is_called)
 {
-    tls_kit_run("cp -p tls-server.key tls-numbered.key; echo subjectAltName=IP:127.0.0.1 > tls-numbered.cnf;"
-                "openssl req -new -key tls-numbered.key -subj /CN=numbered -config tls-openssl.cnf |"
-                "openssl x509 -req -CA tls-right.crt -CAkey tls-right.key -extfile tls-numbered.cnf "
-                "-out tls-numbered.crt");
-    tls_kit_connect((struct tls_kit_settings){"require", "right", "numbered"},
-                    (struct tls_kit_settings){"require", "right", "client"});
+    connect_to_server_with("subjectAltName=IP:127.0.0.1\nextendedKeyUsage=serverAuth\n");
     tls_kit_await_refusal("is for another host");
     snprintf(tls_kit.address, sizeof tls_kit.address, "tcp://127.0.0.1:%u", tls_kit.port);
     tls_kit_dial();
     tls_kit_echo(100);
+}
+
+TEST(test_a_certificate_for_clients_only_passes_for_no_server)
+{
+    connect_to_server_with("subjectAltName=DNS:localhost\nextendedKeyUsage=clientAuth\n");
+    tls_kit_await_refusal("serverAuth");
+    tls_kit_await_log("serverAuth");
 }
 
 /* Keys */

@@ -6,11 +6,13 @@
 
 #define COMPARE(name, value) assert_int_equal(GTLS_##name, GNUTLS_##name);
 
-TEST(test_the_constants_and_the_datum_match)
+TEST(test_the_constants_and_the_structs_match)
 {
     GTLS_CONSTANTS(COMPARE)
     assert_int_equal(sizeof(struct gtls_datum), sizeof(gnutls_datum_t));
     assert_int_equal(offsetof(struct gtls_datum, size), offsetof(gnutls_datum_t, size));
+    assert_int_equal(sizeof(struct gtls_demand), sizeof(gnutls_typed_vdata_st));
+    assert_int_equal(offsetof(struct gtls_demand, size), offsetof(gnutls_typed_vdata_st, size));
 }
 
 TEST(test_the_library_has_every_function)

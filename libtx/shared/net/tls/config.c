@@ -138,8 +138,8 @@ static int config_load(struct tls_config *c, struct tx_error *e)
     return TX_OK;
 }
 
-/* The fingerprint is taken first, so a write during the load leads to another load. A failure that is not the
- * content's or the mode's fault may end without a change to the files, as when descriptors run out. */
+/* Loads again next time if the files have changed meanwhile, because another thread may have installed the
+ * newer ones first. It also does so after a failure that can end by itself, as when descriptors run out. */
 static void config_renew(struct tls_config *c)
 {
     const uint64_t now = fingerprint_files(c), before = atomic_exchange(&c->tried, now);
@@ -150,7 +150,7 @@ static void config_renew(struct tls_config *c)
     if (before == now)
         return;
     rc = config_load(c, &e);
-    if (rc == TX_EIO || rc == TX_ENOMEM)
+    if (rc == TX_EIO || rc == TX_ENOMEM || fingerprint_files(c) != now)
         c->tried = ~now;
     if (rc == TX_OK)
         log_line(LOG_INFO, "tls_certificate", "state=renewed text=\"new connections use the changed files\"");

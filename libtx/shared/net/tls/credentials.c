@@ -55,6 +55,7 @@ static int pem_read_all(struct gtls_datum *out, FILE *f, const char *path, struc
         return err_set(e, TX_EIO, "%s: %s", path, strerror(errno));
     if (out->size > PEM_LIMIT)
         return err_set(e, TX_EINVAL, "%s: is larger than %d bytes", path, PEM_LIMIT);
+    out->data[out->size] = '\0'; /* GnuTLS asks for that */
     if (!pem_has(out, "-----BEGIN "))
         return err_set(e, TX_EINVAL, "%s: has no line -----BEGIN; save it in PEM format, as plain ASCII", path);
     return TX_OK;

@@ -31,6 +31,8 @@
     C(CERT_NOT_ACTIVATED, 512)            \
     C(CERT_EXPIRED, 1024)                 \
     C(CERT_UNEXPECTED_OWNER, 16384)       \
+    C(DT_DNS_HOSTNAME, 1)                 \
+    C(DT_KEY_PURPOSE_OID, 2)              \
     C(AL_FATAL, 2)                        \
     C(A_BAD_CERTIFICATE, 42)              \
     C(A_UNSUPPORTED_CERTIFICATE, 43)      \
@@ -58,6 +60,13 @@ struct gtls_datum {
     unsigned size;
 };
 
+/* gnutls_typed_vdata_st */
+struct gtls_demand {
+    int type;
+    const char *text;
+    unsigned size; /* 0: `text` ends with a NUL */
+};
+
 /* Each is gnutls_NAME in the library. */
 /* clang-format off */
 #define GTLS_FUNCTIONS(F) \
@@ -77,7 +86,8 @@ struct gtls_datum {
     F(int, certificate_set_x509_key_mem, \
       (struct gtls_credentials *, const struct gtls_datum *chain, const struct gtls_datum *key, int format)) \
     F(int, certificate_set_x509_trust_mem, (struct gtls_credentials *, const struct gtls_datum *, int format)) \
-    F(int, certificate_verify_peers3, (struct gtls_session *, const char *host, unsigned *status)) \
+    F(int, certificate_verify_peers, \
+      (struct gtls_session *, const struct gtls_demand *, unsigned n, unsigned *status)) \
     F(const char *, check_version, (const char *)) \
     F(int, credentials_set, (struct gtls_session *, int type, void *)) \
     F(void, deinit, (struct gtls_session *)) \
@@ -121,8 +131,9 @@ struct gtls_datum {
     F(int, x509_privkey_init, (struct gtls_key **))
 /* clang-format on */
 
-#define GTLS_FIELD(result, name, parameters) result(*name) parameters; /* NOLINT(bugprone-macro-parentheses) \
-                                                                        */
+#define GTLS_FIELD(result, name, parameters)                        \
+    result(*name) parameters; /* NOLINT(bugprone-macro-parentheses) \
+                               */
 
 struct gtls_library {
     GTLS_FUNCTIONS(GTLS_FIELD)

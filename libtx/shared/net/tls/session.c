@@ -10,6 +10,7 @@
 #include "libtx/shared/net/tls/credentials.h"
 
 #define PRIORITIES "NORMAL:-VERS-ALL:+VERS-TLS1.3:-GROUP-ALL:+GROUP-X25519:+GROUP-SECP256R1:+GROUP-SECP384R1"
+#define SERVER_AUTHENTICATION "1.3.6.1.5.5.7.3.1" /* the extended key usage serverAuth */
 
 enum { HANDSHAKE_LIMIT = 1 << 16 /* bytes of all messages in a handshake, with both chains of certificates */ };
 
@@ -51,10 +52,11 @@ static const struct {
                       "tls_cert",
                       "it has called a host that this program's certificate does not name; add that name or "
                       "address to tls_cert"},
-    [REFUSAL_INVALID] = {GTLS_A_BAD_CERTIFICATE,
-                         "its certificate is invalid; check its tls_cert with openssl verify",
-                         "it says that this program's certificate is invalid; check tls_cert with openssl "
-                         "verify"},
+    [REFUSAL_INVALID] =
+        {GTLS_A_BAD_CERTIFICATE,
+         "its certificate is invalid, or lacks the usage serverAuth; check its tls_cert with openssl verify",
+         "it says that this program's certificate is invalid, or lacks the usage serverAuth; check tls_cert "
+         "with openssl verify"},
 };
 
 struct tls {
@@ -95,11 +97,13 @@ static bool take_peer_key(struct tls *t)
 
 static enum refusal judge_chain(struct tls *t)
 {
+    const struct gtls_demand of_server[] = {{GTLS_DT_DNS_HOSTNAME, t->host, 0},
+                                            {GTLS_DT_KEY_PURPOSE_OID, SERVER_AUTHENTICATION, 0}};
     unsigned status;
 
     if (!tls_config_has_authority(t->options.config))
         return REFUSAL_NO_AUTHORITY;
-    if (gtls.certificate_verify_peers3(t->session, *t->host != '\0' ? t->host : NULL, &status) < 0)
+    if (gtls.certificate_verify_peers(t->session, of_server, *t->host != '\0' ? 2 : 0, &status) < 0)
         return REFUSAL_INVALID;
     if ((status & GTLS_CERT_SIGNER_NOT_FOUND) != 0)
         return REFUSAL_ISSUER;

@@ -30,12 +30,15 @@ def _pin_key_paths(options: TxClientOptions) -> None:
     def pin(path: bytes | None) -> bytes | None:
         return os.path.join(os.getcwdb(), path) if path and not os.path.isabs(path) else path
 
-    if options.keys is None:
-        options.keys = os.fsencode(os.getenv("ASSENT_KEYS", "")) or None
+    for name in "keys", "tls_ca", "tls_cert", "tls_key":
+        path = getattr(options, name)
+        if path is None:
+            path = os.fsencode(os.getenv(f"ASSENT_{name.upper()}", "")) or None
+        setattr(options, name, pin(path))
     # Leave `identity` unset under ASSENT_INSECURE, because the option would override that variable.
     if options.identity is None and os.getenv("ASSENT_INSECURE", "") in ("", "0", "false", "no", "off"):
         options.identity = os.fsencode(os.getenv("ASSENT_IDENTITY", "")) or None
-    options.identity, options.keys = pin(options.identity), pin(options.keys)
+    options.identity = pin(options.identity)
 
 
 class Session(Backend):
