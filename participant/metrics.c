@@ -6,6 +6,7 @@
 #include <time.h>
 
 #include "libtx/shared/daemon/prometheus.h"
+#include "libtx/shared/net/tls/config.h"
 
 /* Returns why the agent is not ready, or NULL if it is. A resource that is down does not count, since the agent
  * still serves the others. */
@@ -110,6 +111,7 @@ static void agent_serve_metrics(void *arg, const struct http_request *request)
     struct scrape s;
 
     scrape_begin(&s, "txagentd", m->started_s);
+    scrape_certificate(&s, tls_config_get_expiry(agent_get_tls(a)));
     scrape_number(&s, "assent_agent_ready", agent_why_unready(a) == NULL, "1 if a leader serves this agent.");
     scrape_step(&s, "prepare", &a->stats.prepare);
     scrape_step(&s, "phase_two", &a->stats.phase_two);

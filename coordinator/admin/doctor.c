@@ -2,7 +2,7 @@
  * its own state; each resource's agent checks the resource and its settings.
  *
  * doctor: {paged} -> subjects: [{subject, findings: [{level: "ok" | "warning" | "error", check, text,
- * remedy}]}], errors, warnings, next. The first subject is the coordinator, the others are resources.
+ * remedy}]}], errors, warnings, next, tls. The first subject is the coordinator, the others are resources.
  *
  * If more resources follow, a paged answer has "next", the greatest name in the page. doctor_page: {after}
  * continues with the names after that one, in an answer of the same form. So resources may come and go between
@@ -19,6 +19,7 @@
 #include "coordinator/admin/commands.h"
 #include "coordinator/admin/doctor_broker.h"
 #include "coordinator/admin/doctor_coordinator.h"
+#include "coordinator/admin/doctor_tls.h"
 #include "coordinator/admin/doctor_witness.h"
 #include "coordinator/admin/finding.h"
 #include "coordinator/leader/operator/drains.h"
@@ -364,6 +365,8 @@ static bool examine_resource(void *arg, const struct leader_resource *r)
     check_recovery(r, findings);
     if (!needs_question(r))
         return true;
+    if (w->request->with->tls != NULL && w->n <= DOCTOR_PAGE)
+        cJSON_AddStringToObject(q.into, "tls_of", r->agent);
     w->rc = ask_agents(w, r, q);
     return w->rc == TX_OK;
 }
@@ -497,6 +500,23 @@ static void name_agent_in_login(const cJSON *agent)
     }
 }
 
+/* Checks each agent that was asked, if the subject has "tls_of". That member names the first of them. */
+static void check_agents_tls(const struct admin_request *rq, cJSON *subject)
+{
+    cJSON *findings = json_member(subject, "findings");
+    const char *first = json_string(subject, "tls_of");
+    const cJSON *agent;
+
+    if (first == NULL)
+        return;
+    doctor_check_agent_tls(rq, first, json_member(subject, "answer"), findings);
+    cJSON_ArrayForEach(agent, json_member(subject, "agents"))
+    {
+        doctor_check_agent_tls(rq, agent->string, json_member(agent, "answer"), findings);
+    }
+    cJSON_DeleteItemFromObjectCaseSensitive(subject, "tls_of");
+}
+
 /* Takes all findings of the first agent that has answered, so that one agent's death is no error. */
 static void take_answers(cJSON *subject)
 {
@@ -541,6 +561,7 @@ static void sum_up_findings(struct admin_request *rq)
 
     cJSON_ArrayForEach(subject, json_member(rq->answer, "subjects"))
     {
+        check_agents_tls(rq, subject);
         take_answers(subject);
         count_levels(subject, &errors, &warnings);
     }
@@ -558,6 +579,7 @@ int admin_doctor(struct admin_request *rq, struct tx_error *e)
     findings = add_subject(walk.subjects, "coordinator", NULL);
     doctor_check_coordinator(rq, findings);
     doctor_check_witnesses(rq, findings);
+    doctor_check_tls(rq, findings);
     /* Agents report only to the leader. */
     if (leader_is_active(rq->with->leader)) {
         check_names(rq, findings);

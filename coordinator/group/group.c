@@ -17,6 +17,7 @@
 enum {
     GROUP_GREETINGS = 4,     /* a node sends its key lists (enum group_note) with every fourth greeting */
     GROUP_SILENCE_MS = 2000, /* a node counts as down after this silence; Raft does not use this value */
+    GROUP_TLS_GREETINGS = 4, /* after this many greetings without NOTE_TLS, a node counts as having TLS off */
     GROUP_COMPLAIN_MS = 60000,
     /* A node with a new address warns after hearing no other node for this long. */
     GROUP_LOST_MS = 5000,
@@ -33,6 +34,7 @@ enum group_note {
     NOTE_COPY = 3,            /* the sender is an old copy, and stops; has its address */
     NOTE_PENDING_RESTORE = 4, /* the sender leads a group from an old image, and cannot log that yet */
     NOTE_BID = 5,             /* the term, and a follower's bid for the lead; see handover.h */
+    NOTE_TLS = 6, /* the sender's struct group_tls (u8, u64); precedes each greeting, unless TLS is off */
 };
 
 struct group {
@@ -144,6 +146,10 @@ static bool on_greeted(void *ctx, const struct peer_greeting *p)
     }
     n->heard_ms = uv_now(g->loop);
     n->greeted = true;
+    if (n->tls_greetings > 0)
+        n->tls_greetings--;
+    else
+        n->tls = (struct group_tls){.mode = TLS_OFF};
     node_set_stored(n, p->last_index);
     snprintf(n->address, sizeof n->address, "%s", p->address);
     leader_set_node_address(g->leader, n->heard_ms, p->id, p->clients);
@@ -208,6 +214,18 @@ static void take_copy_note(struct group *g, struct group_node *n, struct cur *c)
     n->copy_ms = uv_now(g->loop);
 }
 
+/* Ignores further bytes, so that a later release can add fields. */
+static void take_tls_note(struct group_node *n, struct cur *c)
+{
+    uint8_t mode = cur_u8(c);
+    uint64_t expiry_s = cur_u64(c);
+
+    if (c->bad || mode > TLS_REQUIRE)
+        return;
+    n->tls = (struct group_tls){.mode = (enum tls_mode)mode, .expiry_s = expiry_s};
+    n->tls_greetings = GROUP_TLS_GREETINGS;
+}
+
 static void log_handover(const struct group *g, uint64_t to, enum handover_bid_kind kind,
                          const struct reach_tally *t)
 {
@@ -264,6 +282,8 @@ static bool on_noted(void *ctx, uint64_t from, const uint8_t *key, const void *d
     note = cur_u8(&c);
     if (note == NOTE_COPY)
         take_copy_note(g, n, &c);
+    if (note == NOTE_TLS)
+        take_tls_note(n, &c);
     if (note == NOTE_BID)
         take_bid(g, n, &c);
     g->is_restore_pending = g->is_restore_pending || note == NOTE_PENDING_RESTORE;
@@ -283,6 +303,13 @@ static bool on_one_node(void *ctx, const uint8_t a[KEY_SIZE], const uint8_t b[KE
     const struct group *g = ctx;
 
     return authenticator_one_node(g->options.authenticator, a, b);
+}
+
+static void on_authenticated(void *ctx, const uint8_t key[KEY_SIZE], bool lacks_tls)
+{
+    struct group *g = ctx;
+
+    plain_keys_note(g->options.plain_keys, uv_now(g->loop), key, lacks_tls);
 }
 
 static void on_impersonated(void *ctx, uint64_t id, const uint8_t key[KEY_SIZE])
@@ -393,6 +420,26 @@ static void group_send_keys(struct group *g)
     note_end(g, &out);
 }
 
+struct group_tls group_get_own_tls(const struct group *g)
+{
+    struct tls_config *tls = g->options.security != NULL ? g->options.security->tls : NULL;
+
+    return (struct group_tls){.mode = tls_config_get_mode(tls), .expiry_s = (uint64_t)tls_config_get_expiry(tls)};
+}
+
+static void group_send_tls(struct group *g)
+{
+    const struct group_tls own = group_get_own_tls(g);
+    struct buf out;
+
+    if (own.mode == TLS_OFF)
+        return;
+    note_begin(g, &out, NOTE_TLS);
+    buf_put_u8(&out, (uint8_t)own.mode);
+    buf_put_u64(&out, own.expiry_s);
+    note_end(g, &out);
+}
+
 static void group_send_copy_note(struct group *g)
 {
     struct buf out;
@@ -484,6 +531,7 @@ static void group_on_timer(uv_timer_t *timer)
         group_send_copy_note(g);
     if (status.is_behind)
         return; /* a greeting would draw the others' messages away from the original node */
+    group_send_tls(g);
     for (size_t i = 0; i < g->n; i++) {
         if (g->nodes[i].id != g->options.node_id)
             greet(g, &status, g->nodes[i].id, g->nodes[i].address);
@@ -524,6 +572,8 @@ static struct group_node node_make(struct group *g, const struct replog_member *
         n.last_index = old->last_index;
         n.stalled_rounds = old->stalled_rounds;
         n.copy_ms = old->copy_ms;
+        n.tls = old->tls;
+        n.tls_greetings = old->tls_greetings;
         memcpy(n.copy_address, old->copy_address, sizeof n.copy_address);
     }
     return n;
@@ -687,6 +737,7 @@ int group_open(struct group **out, uv_loop_t *loop, const struct group_options *
                                      .noted = on_noted,
                                      .one_node = on_one_node,
                                      .impersonated = on_impersonated,
+                                     .authenticated = options->plain_keys != NULL ? on_authenticated : NULL,
                                      .down = on_down,
                                      .get_watermarks = on_get_watermarks,
                                      .take_watermarks = on_take_watermarks,

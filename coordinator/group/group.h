@@ -9,9 +9,11 @@
 #include <string.h>
 
 #include "coordinator/auth/authenticate.h"
+#include "coordinator/auth/plain_keys.h"
 #include "coordinator/leader/leader.h"
 #include "coordinator/raft/replog.h"
 #include "coordinator/raft/transport.h"
+#include "libtx/shared/net/tls/config.h"
 
 enum {
     GROUP_GREET_MS = 250,
@@ -30,7 +32,13 @@ struct group_options {
     const struct channel_security *security; /* NULL: clear text */
     /* Receives the keys that other nodes send. May be NULL in clear text. */
     struct authenticator *authenticator;
+    struct plain_keys *plain_keys; /* NULL if TLS is off */
     bool allows_handover; /* false: this node neither bids for the lead nor yields it (handover.h) */
+};
+
+struct group_tls {
+    enum tls_mode mode;
+    uint64_t expiry_s; /* Unix time at which the node's tls_cert expires; 0: it has none */
 };
 
 struct group_node {
@@ -46,6 +54,8 @@ struct group_node {
     /* Where an old copy of the node has started, and when it last reported that; "": nowhere. */
     char copy_address[ADDRESS_LIMIT + 1];
     uint64_t copy_ms;
+    struct group_tls tls;   /* as another node has reported it; off if it reports nothing */
+    unsigned tls_greetings; /* for how many more of the node's greetings that report stays valid */
 };
 
 /* Opens the socket for other nodes. Errors: TX_EINVAL, TX_EIO (peer_listen cannot be used), TX_ENOMEM. */
@@ -68,6 +78,8 @@ bool group_is_restore_pending(const struct group *g);
 /* Call this when an operator moves the lead away from this node. */
 void group_note_relief(struct group *g);
 bool group_allows_handover(const struct group *g);
+
+struct group_tls group_get_own_tls(const struct group *g);
 
 /* Whether peer_listen is set. Without it, no other node can join. */
 bool group_is_listening(const struct group *g);

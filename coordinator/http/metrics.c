@@ -413,6 +413,7 @@ static void node_serve_metrics(void *arg, const struct http_request *request)
     struct scrape s;
 
     scrape_begin(&s, "txcoordd", m->started_s);
+    scrape_certificate(&s, (int64_t)group_get_own_tls(m->with.group).expiry_s);
     replog_get_status(m->with.replog, &log);
     scrape_role(&s, m, &log);
     scrape_peers(&s, group_traffic(m->with.group));

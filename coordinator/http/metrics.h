@@ -1,5 +1,5 @@
 /* metrics: /metrics, /readyz and /leaderz of txcoordd. A scrape reads only counters and the lists of nodes and
- * resources. It must never walk through transactions or sessions, nor touch the disk. */
+ * resources. It must never walk through transactions or sessions, nor touch the data directory. */
 #ifndef ASSENT_HTTP_METRICS_H
 #define ASSENT_HTTP_METRICS_H
 

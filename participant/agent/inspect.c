@@ -11,6 +11,7 @@
 
 #include "libtx/shared/db/kind.h"
 #include "libtx/shared/db/postgresql.h"
+#include "libtx/shared/net/tls/config.h"
 #include "libtx/shared/protocol/question.h"
 #include "libtx/shared/util/json.h"
 #include "libtx/shared/util/log.h"
@@ -93,6 +94,16 @@ static void inspect_add_invalid_gids(struct agent *a, const char *name, cJSON *o
     rm_report_finding(o, "warning", "strange names", text, remedy);
 }
 
+static void inspect_add_tls(const struct agent *a, cJSON *o)
+{
+    struct tls_config *tls = agent_get_tls(a);
+
+    if (tls == NULL)
+        return;
+    cJSON_AddStringToObject(o, ANSWER_TLS, tls_mode_name(tls_config_get_mode(tls)));
+    json_add_number(o, ANSWER_TLS_EXPIRY, (uint64_t)tls_config_get_expiry(tls));
+}
+
 static bool executes_any_statement(const struct agent_options *o)
 {
     return o->listen != NULL && (o->allowlist == NULL || !o->allowlist->restricted);
@@ -107,8 +118,10 @@ static void inspect_done(void *arg, const char *json, const char *error)
     DL_DELETE(q->agent->inspections, q);
     if (q->target[0] != '\0')
         cJSON_AddStringToObject(o, ANSWER_TARGET, q->target);
-    if (q->diagnose)
+    if (q->diagnose) {
         inspect_add_invalid_gids(q->agent, q->resource, o);
+        inspect_add_tls(q->agent, o);
+    }
     if (q->diagnose && !executes_any_statement(&q->agent->options))
         rm_report_remove_findings(o, RM_CHECK_ANY_STATEMENT);
     if (r != NULL && r->gate != NULL && r->gate->standing == STANDING_OTHER && json_member(o, "checks") != NULL)

@@ -85,6 +85,17 @@ void scrape_step(struct scrape *s, const char *step, const struct histogram *h)
     scrape_print(s, "%s_count{step=\"%s\"} %" PRIu64 "\n", name, step, h->count);
 }
 
+void scrape_certificate(struct scrape *s, int64_t expiry_s)
+{
+    static const char name[] = "assent_tls_certificate_expiry_time_seconds";
+    static const char help[] = "Unix time at which the certificate in tls_cert expires.";
+
+    if (expiry_s > 0)
+        scrape_number(s, name, (uint64_t)expiry_s, help);
+    else
+        scrape_family(s, name, help);
+}
+
 void scrape_begin(struct scrape *s, const char *program, int64_t started_s)
 {
     const struct channel_traffic n = channel_count_traffic();
