@@ -57,7 +57,8 @@ static bool find_node_tls(const struct admin_request *rq, const struct group_nod
 
     replog_get_status(rq->with->replog, &log);
     if (n->id == log.node_id) {
-        *out = group_get_own_tls(rq->with->group);
+        out->mode = tls_config_get_mode(rq->with->tls);
+        out->expiry_s = (uint64_t)tls_config_get_expiry(rq->with->tls);
         return true;
     }
     *out = n->tls;

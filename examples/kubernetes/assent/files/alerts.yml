@@ -331,3 +331,22 @@ groups:
           summary: Group {{ $labels.job }} was restored, and nobody has confirmed that the original is gone
           description: >-
             If the original group is gone for good, run "txadmin confirm-restore".
+
+      - alert: AssentCertificateExpiring
+        expr: assent_tls_certificate_expiry_time_seconds - time() > 0 < 30 * 86400
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: The TLS certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}
+          description: >-
+            Replace the files that its settings tls_cert and tls_key name. The daemon needs no restart.
+
+      - alert: AssentCertificateExpired
+        expr: assent_tls_certificate_expiry_time_seconds - time() <= 0
+        labels:
+          severity: critical
+        annotations:
+          summary: The TLS certificate of {{ $labels.instance }} has expired, so its new connections fail
+          description: >-
+            Replace the files that its settings tls_cert and tls_key name. The daemon needs no restart.
