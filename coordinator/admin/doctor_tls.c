@@ -10,7 +10,7 @@
 
 enum { EXPIRY_WARNING_S = 30 * 86400 /* the alert AssentCertificateExpiring has the same period */ };
 
-#define RENEW_REMEDY                                                                                          \
+#define RENEW_REMEDY                                                                                         \
     "replace its files tls_cert and tls_key; it needs no restart. See \"Renew certificates\" in operations/" \
     "tls.md in the manual"
 
@@ -34,7 +34,8 @@ static void check_certificate(const struct admin_request *rq, const char *daemon
         finding_add(findings, "warning", "certificate", RENEW_REMEDY, "the certificate of %s expires on %s",
                     daemon, date);
     else
-        finding_add(findings, "ok", "certificate", NULL, "the certificate of %s is valid until %s", daemon, date);
+        finding_add(findings, "ok", "certificate", NULL, "the certificate of %s is valid until %s", daemon,
+                    date);
 }
 
 void doctor_check_agent_tls(const struct admin_request *rq, const char *agent, const cJSON *answer,
@@ -156,11 +157,12 @@ static void report_keys(const cJSON *keys, uint64_t watched_ms, bool is_full, cJ
                     json_is_true(k, "uses_tls_too") ? ", and with TLS since" : "");
         finding_make_note(findings);
     }
-    finding_add(findings, "warning", "without tls",
-                "upgrade their programs and set tls or ASSENT_TLS to prefer, because require would refuse them. "
-                "A key leaves the list a minute after its last use without TLS if it has used TLS since, and "
-                "otherwise after a day",
-                "keys seen without TLS: %d%s, %s", cJSON_GetArraySize(keys), is_full ? " or more" : "", watch);
+    finding_add(
+        findings, "warning", "without tls",
+        "upgrade their programs and set tls or ASSENT_TLS to prefer, because require would refuse them. "
+        "A key leaves the list a minute after its last use without TLS if it has used TLS since, and "
+        "otherwise after a day",
+        "keys seen without TLS: %d%s, %s", cJSON_GetArraySize(keys), is_full ? " or more" : "", watch);
 }
 
 static void check_keys(const struct admin_request *rq, cJSON *tls, cJSON *findings)

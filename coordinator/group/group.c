@@ -424,7 +424,8 @@ struct group_tls group_get_own_tls(const struct group *g)
 {
     struct tls_config *tls = g->options.security != NULL ? g->options.security->tls : NULL;
 
-    return (struct group_tls){.mode = tls_config_get_mode(tls), .expiry_s = (uint64_t)tls_config_get_expiry(tls)};
+    return (struct group_tls){.mode = tls_config_get_mode(tls),
+                              .expiry_s = (uint64_t)tls_config_get_expiry(tls)};
 }
 
 static void group_send_tls(struct group *g)

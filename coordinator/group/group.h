@@ -33,7 +33,7 @@ struct group_options {
     /* Receives the keys that other nodes send. May be NULL in clear text. */
     struct authenticator *authenticator;
     struct plain_keys *plain_keys; /* NULL if TLS is off */
-    bool allows_handover; /* false: this node neither bids for the lead nor yields it (handover.h) */
+    bool allows_handover;          /* false: this node neither bids for the lead nor yields it (handover.h) */
 };
 
 struct group_tls {

@@ -127,7 +127,8 @@ TEST(test_the_leader_lists_keys_without_tls)
     assert_string_equal(list_keys(at, "require"), " client ");
     tx_client_close(kit_open_client(world, (struct tx_client_options){.tls = "require"}));
     assert_string_equal(list_keys(at, "off"), " client+  operator ");
-    assert_admin(WORLD_ARGS("doctor"), DONE, "keys seen without TLS: 2|and with TLS since|require would refuse");
+    assert_admin(WORLD_ARGS("doctor"), DONE,
+                 "keys seen without TLS: 2|and with TLS since|require would refuse");
 
     add_key("shop", "shop", "observer", NULL);
     assert_status_as("shop", DONE, "leader");
@@ -211,8 +212,9 @@ static void renew(const struct certificate *c, const char *days)
         "openssl x509 -req -copy_extensions copy -CA \"$2\" -CAkey \"$3\" -days \"$4\" -out \"$5.new\" && "
         "mv \"$5.new\" \"$5\"";
     char ca_key[WORLD_PATH_SIZE];
-    struct world_output o = world_run(world, WORLD_ARGS("/bin/sh", "-c", script, "sh", c->key, c->ca,
-                                                        world_tls_file(world, "ca", "key", ca_key), days, c->cert));
+    struct world_output o =
+        world_run(world, WORLD_ARGS("/bin/sh", "-c", script, "sh", c->key, c->ca,
+                                    world_tls_file(world, "ca", "key", ca_key), days, c->cert));
 
     if (o.code != 0)
         fail_msg("openssl: %s", o.error);
@@ -256,8 +258,8 @@ TEST(test_doctor_and_metrics_follow_the_certificates)
     second = world_node_new(world, 2, false, WORLD_ARGS(CERTIFICATE_FLAGS(&of_second)));
     world_node_begin(world, first.process, 1);
     world_node_add(world, second, 2);
-    agent.process =
-        world_agent_new(world, "a", &bank, 1, WORLD_ARGS(MONITORED_FLAGS(&agent), CERTIFICATE_FLAGS(&of_agent)));
+    agent.process = world_agent_new(world, "a", &bank, 1,
+                                    WORLD_ARGS(MONITORED_FLAGS(&agent), CERTIFICATE_FLAGS(&of_agent)));
     world_process_start_ready(agent.process, NULL);
     at = world_node_address(world, 1);
 
