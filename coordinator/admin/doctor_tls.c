@@ -10,9 +10,9 @@
 
 enum { EXPIRY_WARNING_S = 30 * 86400 /* the alert AssentCertificateExpiring has the same period */ };
 
-#define RENEW_REMEDY                                                                                         \
-    "replace its files tls_cert and tls_key; it needs no restart. See \"Renew certificates\" in operations/" \
-    "tls.md in the manual"
+#define RENEW_REMEDY                                                                              \
+    "replace its files tls_cert and tls_key; it needs no restart. See \"Renew certificates\" in " \
+    "operations/tls.md in the manual"
 
 /* Modes and certificates */
 
