@@ -3,6 +3,7 @@
 
 #include <sched.h>
 #include <sodium.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -231,7 +232,7 @@ void tls_config_close(struct tls_config *c)
     if (c == NULL)
         return;
     tls_credentials_release(c->current);
-    identity_wipe(&c->self);
+    sodium_memzero(&c->self, sizeof c->self);
     for (size_t i = 0; i < N_FILES; i++)
         free(c->paths[i]);
     free(c);

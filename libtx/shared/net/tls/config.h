@@ -6,12 +6,20 @@
 #ifndef ASSENT_NET_TLS_CONFIG_H
 #define ASSENT_NET_TLS_CONFIG_H
 
+#include <stdbool.h>
 #include <time.h>
 
-#include "libtx/shared/net/keys.h"
+#include "libtx/shared/protocol/identity.h"
+#include "libtx/shared/util/err.h"
 
 /* Messages carry these numbers. */
 enum tls_mode { TLS_OFF, TLS_PREFER, TLS_REQUIRE };
+
+/* NULL: not set. */
+struct tls_settings {
+    const char *mode;            /* "off", which is the default, "prefer" or "require" */
+    const char *ca, *cert, *key; /* PEM files; without them, TLS uses the identity and the keys */
+};
 
 struct tls_config;
 struct tls_credentials;

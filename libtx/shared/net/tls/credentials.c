@@ -6,6 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "libtx/shared/util/key_file.h"
+
 enum { PEM_LIMIT = 1 << 20 /* bytes in a file; a system's whole list of authorities has a quarter of that */ };
 
 static bool add_identity(struct gtls_credentials *to, const struct identity *self)

@@ -5,7 +5,7 @@
 
 #include <stdatomic.h>
 
-#include "libtx/shared/net/keys.h"
+#include "libtx/shared/net/tls/config.h"
 #include "libtx/shared/net/tls/gnutls.h"
 
 struct tls_credentials {
