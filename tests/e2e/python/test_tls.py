@@ -32,5 +32,5 @@ def test_a_relative_path_survives_a_change_of_directory(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     client = assent.Client(tls="prefer", tls_ca="ca")
     monkeypatch.chdir("/")
-    with client, client.lock("moved") as lock:
+    with client, client.lock("moved", wait_ms=0) as lock:
         assert lock.token > 0
