@@ -22,6 +22,10 @@ int client_open_as_application(const struct arguments *a, struct tx_client_optio
     options.identity = found.identity;
     options.keys = a->keys;
     options.insecure = a->insecure;
+    options.tls = found.tls.mode;
+    options.tls_ca = found.tls.ca;
+    options.tls_cert = found.tls.cert;
+    options.tls_key = found.tls.key;
     return tx_client_open(out, &options, e);
 }
 

@@ -7,6 +7,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "coordinator/txadmin/local_tls.h"
 #include "libtx/shared/net/tls/config.h"
 
 static struct security credentials;
@@ -29,6 +30,8 @@ int credentials_find(const struct arguments *a, const char *name, struct securit
     *out = (struct security_options){
         .identity = a->identity, .keys = a->keys, .insecure = a->insecure, .purpose = "txadmin"};
     rc = security_environment(out, e);
+    if (rc == TX_OK && !out->insecure)
+        rc = local_tls_fill(out, e);
     if (rc != TX_OK || out->identity != NULL || out->insecure)
         return rc;
     if (access(credentials_path(out, name, path), R_OK) == 0) {

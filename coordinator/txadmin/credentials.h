@@ -8,7 +8,8 @@
 #include "libtx/shared/net/keys.h"
 
 /* Finds the key files in the options and the environment. The default identity is the file `name` beside the
- * keys file, where setup puts it. *out is valid until the next call. TX_EINVAL: there is no identity. */
+ * keys file, where setup puts it. *out is valid until the next call. It also finds the settings of TLS
+ * (local_tls.h). TX_EINVAL: there is no identity, or a setting is malformed. */
 int credentials_find(const struct arguments *a, const char *name, struct security_options *out,
                      struct tx_error *e);
 /* Reads this program's key and the keys of the coordinators that it trusts. *out is valid until

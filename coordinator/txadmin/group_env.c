@@ -39,3 +39,11 @@ int group_env_read(const struct arguments *a, char list[GROUP_ENV_LIST_SIZE], st
     fclose(f);
     return rc;
 }
+
+char *group_env_skip_export(char *line)
+{
+    line += strspn(line, " \t");
+    if (strncmp(line, "export ", strlen("export ")) == 0)
+        line += strlen("export ");
+    return line + strspn(line, " \t");
+}

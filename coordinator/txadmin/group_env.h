@@ -1,5 +1,5 @@
-/* group_env: the file beside the keys file in which setup lists a group's coordinators. Shells and systemd's
- * EnvironmentFile= can read it too. */
+/* group_env: the file beside the keys file in which setup lists a group's coordinators, and its mode of
+ * TLS. Shells and systemd's EnvironmentFile= can read it too. */
 #ifndef ASSENT_TXADMIN_GROUP_ENV_H
 #define ASSENT_TXADMIN_GROUP_ENV_H
 
@@ -8,10 +8,13 @@
 
 #define GROUP_ENV_FILE "group.env"
 #define GROUP_ENV_VARIABLE "ASSENT_COORDINATORS"
+#define GROUP_ENV_TLS "ASSENT_TLS"
 
 enum { GROUP_ENV_LIST_SIZE = 4096 };
 
 /* Leaves `list` unchanged if there is no such file, or with --insecure. */
 int group_env_read(const struct arguments *a, char list[GROUP_ENV_LIST_SIZE], struct tx_error *e);
+/* Returns the rest of the line after its indentation and a shell's "export". */
+char *group_env_skip_export(char *line);
 
 #endif

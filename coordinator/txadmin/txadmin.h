@@ -43,6 +43,7 @@ struct setup_options {
     size_t n_databases;
     char *applications, *admin, *directory, *listen, *agent_listen, *group, *join;
     char *witness; /* as typed; NULL leaves the keys file's line as it is */
+    char *tls;     /* as typed; NULL leaves the mode as it is */
     bool print_sql, replace, save;
 };
 

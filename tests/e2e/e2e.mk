@@ -156,7 +156,8 @@ test-setup-group: deps
 test-replace: deps
 	@tests/tools/install-deps setup-group
 	@+tests/tools/build-quietly -j$(JOBS) V=test binaries
-	@PYTHON=$(PYTHON) tests/tools/in-temporary tests/e2e/hosts/run build/test tests/e2e/hosts/test_replace.py $(PYTEST_ARGS)
+	@PYTHON=$(PYTHON) tests/tools/in-temporary tests/e2e/hosts/run build/test tests/e2e/hosts/test_replace.py \
+		tests/e2e/hosts/test_setup_tls.py $(PYTEST_ARGS)
 .PHONY: test-setup-group test-replace
 
 # Upgrades

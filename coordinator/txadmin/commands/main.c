@@ -53,13 +53,14 @@ static const struct command commands[] = {
      "txadmin dev orders=postgresql://app:secret@localhost/orders jobs=redis://localhost\n"
      "eval \"$(txadmin dev --env)\"   # in another terminal"},
     {"setup", "", 0, 0,
-     "group join replace save database applications admin print-sql witness directory listen agent-listen ",
+     "group join replace save database applications admin print-sql witness tls directory listen agent-listen ",
      "set up a node or a group on this machine", cmd_setup,
      "Prepares your databases, creates keys and settings in /etc/assent, starts a coordinator and an agent,\n"
      "and runs doctor. On a terminal it asks for what is missing. Run it again to add a database.\n"
      "With --group it also writes a folder for each other machine. Copy that there, and give it to --join.\n"
      "Repeat both after an interruption, or to spread a new database.\n"
      "--witness alone only records the choice on this machine. It restarts nothing, and drops no table.\n"
+     "--tls alone restarts both daemons in that mode. In a group, go through prefer on every machine.\n"
      "\n"
      "sudo txadmin setup --applications app --database 'bank_a postgresql host=localhost dbname=bank'\n"
      "sudo txadmin setup --database 'jobs redis host=localhost'\n"
@@ -291,6 +292,8 @@ static const struct conf_key options[] = {
     {"witness", CONF_STRING, &parsed.setup.witness, NULL, "on|off",
      "whether setup on this machine creates the table assent.witness [unchanged; on for a new node]", 0, 0,
      NULL},
+    {"tls", CONF_STRING, &parsed.setup.tls, NULL, "off|prefer|require",
+     "the mode of TLS on this machine [unchanged; off for a new node]", 0, 0, NULL},
     {"directory", CONF_STRING, &parsed.setup.directory, NULL, "DIR",
      "keep the node here, without root and systemd", 0, 0, NULL},
     {"listen", CONF_STRING, &parsed.setup.listen, NULL, "URL",
@@ -369,7 +372,8 @@ static void print_help(void)
     print_general_options();
     printf("\nASSENT_COORDINATORS, ASSENT_IDENTITY, ASSENT_KEYS and ASSENT_INSECURE in the environment supply\n"
            "missing options. The default coordinators are those in group.env beside the keys file, or else\n"
-           "tcp://127.0.0.1:7401. See txadmin(8).\n");
+           "tcp://127.0.0.1:7401. ASSENT_TLS defaults to its value in group.env, or else to the setting tls\n"
+           "of this machine's daemon. See txadmin(8).\n");
     printf("\n" CONF_REPORT_BUGS);
 }
 

@@ -152,6 +152,17 @@ static int await_ready(const struct dev *d, unsigned timeout_ms, struct tx_error
         d->directory);
 }
 
+/* The caller's shell may have settings for another group. */
+static void print_tls_reset(void)
+{
+    static const char *const variables[] = {DEV_TLS_VARIABLES};
+
+    for (size_t i = 0; i < sizeof variables / sizeof *variables; i++) {
+        if (getenv(variables[i]) != NULL)
+            printf("export %s=\n", variables[i]);
+    }
+}
+
 int dev_print_environment(struct dev *d, unsigned timeout_ms, struct tx_error *e)
 {
     char text[BUFSIZ];
@@ -160,6 +171,7 @@ int dev_print_environment(struct dev *d, unsigned timeout_ms, struct tx_error *e
     if (name_directory(d, e) != TX_OK || await_ready(d, timeout_ms, e) != TX_OK ||
         open_own_file(d, DEV_ENVIRONMENT, O_RDONLY, &fd, e) != TX_OK)
         return e->code;
+    print_tls_reset();
     for (ssize_t n; (n = read(fd, text, sizeof text)) > 0;)
         fwrite(text, 1, (size_t)n, stdout);
     close(fd);

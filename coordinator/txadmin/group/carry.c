@@ -19,8 +19,9 @@
  * longer matches its hash is the operator's own. */
 #define SHARED_FILE ".setup-shared"
 /* Patterns for fnmatch() */
-#define OWN_SETTINGS \
-    "@(node_id|name|weight|identity|keys|data_dir|audit_log|coordinators|*listen|*advertise|http_*|restore*)"
+#define OWN_SETTINGS                                                                                       \
+    "@(node_id|name|weight|identity|keys|data_dir|audit_log|coordinators|*listen|*advertise|http_*|tls_*|" \
+    "restore*)"
 #define OWN_FILES "@(|.*|*/*|keys|@(node*([0-9])|agent|ops|app).key|tx*d.*|group.env)"
 
 enum { FILE_LIMIT_BYTES = 1 << 20, HASH_SIZE = 2 * crypto_generichash_BYTES + 1 };
@@ -252,7 +253,15 @@ static int pack_all(const struct setup *s, const cJSON *resources, cJSON *conten
 
 int carry_pack(const struct setup *s, const cJSON *resources, cJSON *content, struct tx_error *e)
 {
+    char authority[SETUP_TEXT_SIZE] = "";
+
     json_add_number(content, "written_ms", MAX(clock_wall_ms(), last_written_ms(s) + 1));
+    if (setup_read_setting(s, "txcoordd.conf", "tls_ca", authority, e) != TX_OK)
+        return e->code;
+    if (*authority != '\0')
+        fputs("Each machine needs its own tls_ca, tls_cert and tls_key in both daemons' settings before it "
+              "joins\n",
+              s->progress);
     return pack_all(s, resources, content, e) == TX_OK ? store_hashes(s, content, e) : e->code;
 }
 

@@ -6,6 +6,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "coordinator/txadmin/group/own.h"
 #include "coordinator/txadmin/output.h"
 #include "libtx/shared/util/durable.h"
 #include "libtx/shared/util/memory.h"
@@ -15,7 +16,12 @@
 #define FOLDER_DRAFT FOLDER_PARENT "/.draft"
 #define COPY_AGAIN "Delete it, and copy the folder from txadmin setup --group or --save again"
 
-enum { FOLDER_VERSION = 1, SAVED_VERSION = 2, OPEN_FLAGS = O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC };
+enum {
+    FOLDER_VERSION = 1,
+    SAVED_VERSION = 2,
+    TLS_VERSION = 3,
+    OPEN_FLAGS = O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC
+};
 
 const char *const folder_key_names[FOLDER_KEYS] = {"node", "agent", "ops", "app"};
 
@@ -65,12 +71,20 @@ static int store_text(const struct setup *s, const char *host, const char *text,
     return rc;
 }
 
+static unsigned choose_version(const cJSON *content)
+{
+    if (json_member(json_member(content, "txcoordd.conf"), "tls") != NULL ||
+        json_member(json_member(content, "txagentd.conf"), "tls") != NULL || own_has_authority(content))
+        return TLS_VERSION;
+    return folder_is_saved(content) ? SAVED_VERSION : FOLDER_VERSION;
+}
+
 int folder_write(const struct setup *s, const char *host, cJSON *content, struct tx_error *e)
 {
     int rc = make_parent(s, e);
     char *text;
 
-    json_add_number(content, "version", folder_is_saved(content) ? SAVED_VERSION : FOLDER_VERSION);
+    json_add_number(content, "version", choose_version(content));
     cJSON_AddStringToObject(content, "host", host);
     text = cJSON_Print(content);
     if (rc == TX_OK)
@@ -119,7 +133,7 @@ static int read_content(int folder, const char *path, cJSON **content, struct tx
     *content = json_parse(text);
     free(text);
     host = json_text(*content, "host");
-    if (number_of(*content, "version") > SAVED_VERSION)
+    if (number_of(*content, "version") > TLS_VERSION)
         return err_set(e, TX_EINVAL, "%s is from a newer release. Install that on this machine too", path);
     if (*host == '\0' || *json_text(*content, "keys") == '\0')
         return err_set(e, TX_EINVAL, "%s is incomplete, or no longer in UTF-8. " COPY_AGAIN, path);

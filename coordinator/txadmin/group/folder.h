@@ -9,6 +9,8 @@
  * A folder from --save has version 2, so that 0.9.0 cannot join with it under the old number. It also has "own"
  * (own.h) and "shared" (carry.h), and may lack the secrets "ops" and "app".
  *
+ * Either kind has version 3 if it has a setting of TLS, which the daemons up to 0.11.0 would refuse.
+ *
  * The user of sudo owns the folder. Root therefore follows no link in it. */
 #ifndef ASSENT_TXADMIN_GROUP_FOLDER_H
 #define ASSENT_TXADMIN_GROUP_FOLDER_H

@@ -12,13 +12,13 @@
  *   clone.c      refuses a copy of a member's machine
  *   members.c    what the running group reports, and which of its ports are open
  *   restart.c    whether a daemon must restart to see its files
+ *   folder.c     writes and reads a folder, which another user owns
  *   own.c        the settings and files that return only to the same machine
  *   carry.c      the settings and files that travel to other machines
  *   passwords.c  tests a password before it replaces another
  *   reach.c      whether other machines could reach a database
  *   place.c      this machine's addresses
  *   keys_file.c  edits the keys file
- *   folder.c     writes and reads a folder, which another user owns
  *   machines.c   the list of machines
  *
  * Functions that return an int leave their error in `e`. Those that return an exit status have printed it. */

@@ -36,9 +36,10 @@ static int create_node(struct invitation *v, const struct arguments *a, struct t
     struct setup *s = &v->setup;
 
     if (setup_begin(s, a, e) != TX_OK || machines_parse(&v->machines, a->setup.group, e) != TX_OK ||
-        setup_open_node(s, e) != TX_OK || clone_check_self(s, &v->machines, e) != TX_OK ||
-        setup_read_plan(s, e) != TX_OK || reach_check_own(s, e) != TX_OK ||
-        place_plan(&v->place, s, v->machines.self, e) != TX_OK || refuse_second_group(v, e) != TX_OK)
+        setup_open_node(s, e) != TX_OK || setup_check_tls(s, e) != TX_OK ||
+        clone_check_self(s, &v->machines, e) != TX_OK || setup_read_plan(s, e) != TX_OK ||
+        reach_check_own(s, e) != TX_OK || place_plan(&v->place, s, v->machines.self, e) != TX_OK ||
+        refuse_second_group(v, e) != TX_OK)
         return e->code;
     strcpy(v->machines.self->address, v->place.address);
     /* Hide the addresses from the steps for a single node, which would not advertise them. */
@@ -59,7 +60,7 @@ static int start_coordinator(const struct invitation *v, struct tx_error *e)
         return e->code;
     if (place_write(&v->place, s, PLACE_PEERS, e) != TX_OK)
         return e->code;
-    return place_start_coordinator(s, false, e);
+    return setup_start_coordinator(s, false, e);
 }
 
 static int write_files(struct invitation *v, struct tx_error *e)

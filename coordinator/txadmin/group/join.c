@@ -135,7 +135,7 @@ static enum exit_status start_daemons(struct joining *j)
     if (check_is_no_stand_in(j, &e) != TX_OK || check_none_is_retired(j, &e) != TX_OK)
         return setup_failed(node, &e);
     members_identify(node, j->place.address, &is_empty);
-    if (place_start_coordinator(&j->setup, is_empty && restart_is_due(&j->setup, "txcoordd"), &e) != TX_OK) {
+    if (setup_start_coordinator(&j->setup, is_empty && restart_is_due(&j->setup, "txcoordd"), &e) != TX_OK) {
         status = setup_failed(node, &e);
         if (members_find_voter(&j->members, j->machines.self->number) == NULL)
             complain("if this node was removed from the group, first stop it and empty its data directory");
@@ -360,7 +360,7 @@ static enum exit_status start_successor(struct joining *j)
 {
     struct tx_error e;
 
-    if (place_start_coordinator(&j->setup, !place_has_data(&j->setup), &e) != TX_OK)
+    if (setup_start_coordinator(&j->setup, !place_has_data(&j->setup), &e) != TX_OK)
         return setup_failed(&j->access.arguments, &e);
     return start_agent(j);
 }
@@ -375,11 +375,12 @@ static enum exit_status join(struct joining *j, const struct arguments *a)
         setup_open_directory(&j->setup, &e) != TX_OK)
         return setup_failed(a, &e);
     setup_forget_logins();
-    j->replacement = (struct replacement){&j->setup, j->content, &j->machines, &j->members, 0};
+    j->replacement = (struct replacement){&j->setup, j->content, &j->machines, &j->members, 0, NULL};
     status = a->setup.replace ? replace_plan(&j->replacement, a) : EXIT_DONE;
     if (status != EXIT_DONE)
         return status;
     if (install_folder(&j->setup, j->content, &j->machines, j->replacement.node_id, &j->place, &e) != TX_OK ||
+        setup_write_tls(&j->setup, j->replacement.tls, &e) != TX_OK ||
         (!a->setup.replace && check_any_is_open(&j->machines, &e) != TX_OK))
         return setup_failed(a, &e);
     setup_init_access(&j->setup, a, machines_format_list(&j->machines, list), &j->access);

@@ -16,8 +16,9 @@
 
 /* Patterns for fnmatch(). A successor must not inherit node_id, name or restore. */
 #define ADDRESS_SETTINGS "?(peer_|http_)@(listen|advertise)"
-#define FILE_SETTINGS "http_@(token_file|tls_cert|tls_key)"
-#define SAVED_SETTINGS "@(weight|data_dir|audit_log|http_+([a-z_])|" ADDRESS_SETTINGS ")"
+#define AUTHORITY_SETTINGS "tls_@(ca|cert|key)"
+#define FILE_SETTINGS "@(http_@(token_file|tls_cert|tls_key)|" AUTHORITY_SETTINGS ")"
+#define SAVED_SETTINGS "@(weight|data_dir|audit_log|http_+([a-z_])|" AUTHORITY_SETTINGS "|" ADDRESS_SETTINGS ")"
 
 static bool matches(const char *pattern, const char *text)
 {
@@ -122,7 +123,7 @@ static int unpack_file(const struct setup *s, const char *path, const cJSON *sav
     return rc;
 }
 
-static int unpack_daemon(const struct setup *s, const cJSON *content, const char *file,
+static int unpack_daemon(const struct setup *s, const cJSON *content, const char *file, const char *wanted,
                          struct setup_owner daemon, struct tx_error *e)
 {
     const cJSON *saved;
@@ -136,6 +137,8 @@ static int unpack_daemon(const struct setup *s, const cJSON *content, const char
         if (key == NULL || !matches(SAVED_SETTINGS, key) || strchr(value, '\n') != NULL)
             return err_set(e, TX_EINVAL, "the folder's settings for %s are damaged. Copy the folder again",
                            file);
+        if (!matches(wanted, key))
+            continue;
         if (setup_read_setting(s, file, key, present, e) != TX_OK)
             return e->code;
         if (*present != '\0' && below == NULL && strcmp(present, value) != 0)
@@ -159,9 +162,34 @@ static int unpack_daemon(const struct setup *s, const cJSON *content, const char
     return TX_OK;
 }
 
+static int unpack_both(const struct setup *s, const cJSON *content, const char *wanted, struct tx_error *e)
+{
+    int rc = unpack_daemon(s, content, "txcoordd.conf", wanted, s->coordinator, e);
+
+    return rc == TX_OK ? unpack_daemon(s, content, "txagentd.conf", wanted, s->agent, e) : rc;
+}
+
 int own_unpack(const struct setup *s, const cJSON *content, struct tx_error *e)
 {
-    int rc = unpack_daemon(s, content, "txcoordd.conf", s->coordinator, e);
+    return unpack_both(s, content, SAVED_SETTINGS, e);
+}
 
-    return rc == TX_OK ? unpack_daemon(s, content, "txagentd.conf", s->agent, e) : rc;
+bool own_has_authority(const cJSON *content)
+{
+    const cJSON *daemon, *saved;
+
+    cJSON_ArrayForEach(daemon, json_member(content, "own"))
+    {
+        cJSON_ArrayForEach(saved, daemon)
+        {
+            if (saved->string != NULL && matches(AUTHORITY_SETTINGS, saved->string))
+                return true;
+        }
+    }
+    return false;
+}
+
+int own_unpack_authority(const struct setup *s, const cJSON *content, struct tx_error *e)
+{
+    return unpack_both(s, content, AUTHORITY_SETTINGS, e);
 }

@@ -15,5 +15,8 @@ int own_pack(const struct setup *s, cJSON *content, struct tx_error *e);
 /* Keeps the settings and files that this machine has. Leaves out IP addresses that it lacks, and prints them.
  */
 int own_unpack(const struct setup *s, const cJSON *content, struct tx_error *e);
+/* These two concern only tls_ca, tls_cert and tls_key. */
+bool own_has_authority(const cJSON *content);
+int own_unpack_authority(const struct setup *s, const cJSON *content, struct tx_error *e);
 
 #endif

@@ -11,8 +11,6 @@
 #include "coordinator/wal/meta.h"
 #include "libtx/shared/net/address.h"
 
-#define RESTART_FILE ".setup-restart"
-
 static const struct port {
     const char *file, *listen, *advertise, *callers;
     unsigned number;
@@ -112,7 +110,7 @@ static int change_setting(const struct setup *s, enum place_port i, const char *
     if (rc != TX_OK || strcmp(old, value) == 0)
         return rc;
     if (i != PLACE_AGENT)
-        rc = setup_write_file(s, RESTART_FILE, "", 0644, SETUP_SAME_OWNER, e);
+        rc = setup_demand_restart(s, e);
     return rc == TX_OK ? setup_write_setting(s, ports[i].file, key, value, e) : rc;
 }
 
@@ -173,16 +171,6 @@ bool place_has_data(const struct setup *s)
     return (s->is_system && has_data_in_unit_paths()) || is_running_in_group(s);
 }
 
-int place_start_coordinator(const struct setup *s, bool restart, struct tx_error *e)
-{
-    char path[PATH_MAX];
-    int rc = setup_start_daemon(s, "txcoordd", restart || setup_has_file(s, RESTART_FILE), e);
-
-    if (rc == TX_OK)
-        unlink(setup_path(s, RESTART_FILE, path));
-    return rc;
-}
-
 int place_write_list(const struct setup *s, const struct machines *m, struct tx_error *e)
 {
     char list[MACHINE_LIST_SIZE], text[2 * MACHINE_LIST_SIZE];
@@ -194,7 +182,7 @@ int place_write_list(const struct setup *s, const struct machines *m, struct tx_
              strpbrk(list, " \t#$&();<>\\`|~") != NULL ? GROUP_ENV_VARIABLE "='%s'\n"
                                                        : GROUP_ENV_VARIABLE "=%s\n",
              list);
-    if (setup_write_file(s, GROUP_ENV_FILE, text, 0644, SETUP_SAME_OWNER, e) != TX_OK)
+    if (setup_write_group_env(s, text, e) != TX_OK)
         return e->code;
     return setup_write_setting(s, "txagentd.conf", "coordinators", list, e);
 }

@@ -21,8 +21,6 @@ int place_plan(struct place *p, const struct setup *s, const struct machine *sel
 int place_write(const struct place *p, const struct setup *s, enum place_port port, struct tx_error *e);
 /* Whether the coordinator has ever stored a group's data here. True if that cannot be established. */
 bool place_has_data(const struct setup *s);
-/* Starts the coordinator. Restarts a running one if its addresses have changed, or if `restart` is set. */
-int place_start_coordinator(const struct setup *s, bool restart, struct tx_error *e);
 /* Gives the addresses of all coordinators to the agent, and to txadmin. */
 int place_write_list(const struct setup *s, const struct machines *m, struct tx_error *e);
 void place_print_ports(const struct place *p, const struct setup *s);

@@ -10,10 +10,14 @@
 #include "coordinator/txadmin/group/folder.h"
 #include "coordinator/txadmin/group/install.h"
 #include "coordinator/txadmin/group/keys_file.h"
+#include "coordinator/txadmin/group/own.h"
 #include "coordinator/txadmin/group/place.h"
 #include "coordinator/txadmin/group/roster.h"
+#include "coordinator/txadmin/local_tls.h"
 #include "coordinator/txadmin/output.h"
 #include "coordinator/txadmin/request.h"
+#include "libtx/shared/net/tls/config.h"
+#include "libtx/shared/net/tls/gnutls.h"
 #include "libtx/shared/util/clock.h"
 
 /* For the questions before the installation */
@@ -222,13 +226,61 @@ static int write_drafts(const struct replacement *r, cJSON *lines, struct tx_err
     return rc;
 }
 
+static enum tls_mode find_folder_mode(const struct replacement *r)
+{
+    enum tls_mode mode;
+
+    tls_mode_parse(json_string(json_member(r->content, "txcoordd.conf"), "tls"), &mode);
+    return mode;
+}
+
+/* Offers TLS even if the folder has none, because the group may have moved to TLS since. */
+static int prepare_tls(const struct replacement *r, struct tx_error *e)
+{
+    enum tls_mode mode = find_folder_mode(r);
+
+    if (mode == TLS_OFF && gtls_load(&(struct tx_error){0}) == TX_OK)
+        mode = TLS_PREFER;
+    local_tls_set_default(tls_mode_name(mode));
+    if (!own_has_authority(r->content))
+        return TX_OK;
+    if (install_check(r->setup, r->content, r->machines, e) != TX_OK)
+        return e->code;
+    return own_unpack_authority(r->setup, r->content, e);
+}
+
+/* Takes the leader's mode. Keeps the folder's if that is stricter and works with the leader, because the group
+ * may be in the middle of a move. */
+static void choose_tls(struct replacement *r, const struct arguments *node)
+{
+    enum tls_mode saved = find_folder_mode(r), chosen;
+    cJSON *answer = NULL;
+    struct tx_error e;
+
+    if (request_try(node, request_question("doctor"), &answer, &e) != EXIT_DONE) {
+        complain("warning: the leader has not reported its mode of TLS, so this machine gets the folder's, %s. "
+                 "Change it with setup --tls if doctor shows another",
+                 tls_mode_name(saved));
+        return;
+    }
+    tls_mode_parse(json_string(json_member(answer, "tls"), "mode"), &chosen);
+    cJSON_Delete(answer);
+    if (chosen == TLS_OFF && saved == TLS_REQUIRE)
+        chosen = TLS_PREFER;
+    else if (chosen <= saved)
+        return;
+    r->tls = tls_mode_name(chosen);
+    fprintf(r->setup->progress,
+            "Setting tls = %s, because the group has changed since this folder was written\n", r->tls);
+}
+
 static enum exit_status consult_group(struct replacement *r, const struct arguments *node, unsigned own,
                                       cJSON *lines)
 {
     enum exit_status status;
     struct tx_error e;
 
-    if (write_drafts(r, lines, &e) != TX_OK)
+    if (prepare_tls(r, &e) != TX_OK || write_drafts(r, lines, &e) != TX_OK)
         return setup_failed(node, &e);
     status = members_fetch(r->members, node);
     if (status != EXIT_DONE) {
@@ -246,7 +298,10 @@ static enum exit_status consult_group(struct replacement *r, const struct argume
     roster_pack_keys(r->machines, r->members, lines, r->content);
     if (stop_empty_node(r, &e) != TX_OK || number_node(r, own, &e) != TX_OK)
         return setup_failed(node, &e);
-    return await_silence(r, node);
+    status = await_silence(r, node);
+    if (status == EXIT_DONE)
+        choose_tls(r, node);
+    return status;
 }
 
 static int check_secrets(const struct replacement *r, const struct arguments *a, struct tx_error *e)

@@ -15,10 +15,11 @@ struct replacement {
     struct machines *machines;
     struct members *members;
     unsigned node_id; /* set by replace_plan() */
+    const char *tls;  /* set by replace_plan() if the group has another mode than the folder; or NULL */
 };
 
 /* Checks that this machine may take its predecessor's place, and chooses the node's number. Brings the machines
- * and the content's keys up to date. Leaves the node's directory and the group as they were.
+ * and the content's keys up to date. Leaves the group as it was, and installs only the folder's files for TLS.
  * An empty node with the setting `restore` needs no group, because it is about to rebuild that. */
 enum exit_status replace_plan(struct replacement *r, const struct arguments *a);
 /* Does nothing if there is no predecessor. The new node must be running. */

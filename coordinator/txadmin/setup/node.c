@@ -419,6 +419,8 @@ int setup_create_node(const struct setup *s, struct tx_error *e)
     if (rc == TX_OK)
         rc = setup_record_witness(s, e);
     if (rc == TX_OK)
+        rc = setup_write_tls(s, s->options->tls, e);
+    if (rc == TX_OK)
         rc = setup_configure_daemons(s, e);
     for (size_t i = 0; rc == TX_OK && i < s->n_databases; i++)
         rc = configure_database(s, &s->databases[i], e);

@@ -2,6 +2,7 @@
 #include <limits.h>
 #include <sodium.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "coordinator/txadmin/doctor/doctor.h"
@@ -9,6 +10,7 @@
 #include "coordinator/txadmin/output.h"
 #include "coordinator/txadmin/request.h"
 #include "coordinator/txadmin/setup/setup.h"
+#include "libtx/shared/net/tls/config.h"
 #include "libtx/shared/util/memory.h"
 
 static void *require_memory(size_t size_bytes)
@@ -29,6 +31,19 @@ static int check_witness_option(const struct setup_options *o, struct tx_error *
     return TX_OK;
 }
 
+static int check_tls_option(const struct setup_options *o, struct tx_error *e)
+{
+    if (o->tls == NULL)
+        return TX_OK;
+    if (!tls_mode_parse(o->tls, &(enum tls_mode){TLS_OFF}))
+        return err_set(e, TX_EINVAL, "--tls takes off, prefer or require");
+    if (o->join != NULL || o->replace || o->save)
+        return err_set(e, TX_EINVAL,
+                       "--join, --replace and --save keep the group's mode, so run setup --tls %s separately",
+                       o->tls);
+    return TX_OK;
+}
+
 int setup_begin(struct setup *s, const struct arguments *a, struct tx_error *e)
 {
     s->arguments = a;
@@ -43,8 +58,10 @@ int setup_begin(struct setup *s, const struct arguments *a, struct tx_error *e)
         return err_set(e, TX_EINVAL, "setup creates its own keys; leave out --insecure and --keys");
     if (a->json && a->setup.print_sql)
         return err_set(e, TX_EINVAL, "give either --json or --print-sql");
-    if (check_witness_option(&a->setup, e) != TX_OK)
+    if (check_witness_option(&a->setup, e) != TX_OK || check_tls_option(&a->setup, e) != TX_OK)
         return e->code;
+    if (a->setup.tls != NULL)
+        unsetenv(GROUP_ENV_TLS); /* the shell may still have the former mode */
     return sodium_init() < 0 ? err_set(e, TX_EIO, "libsodium cannot be used on this machine") : TX_OK;
 }
 
@@ -60,6 +77,8 @@ static void print_next_steps(const struct setup *s, const struct arguments *a)
         output_put_shell_line(stdout, "  export ASSENT_COORDINATORS=", a->coordinators, "");
     printf("txadmin exec and lock need this key instead. So does your application, whose user must own it:\n");
     output_put_shell_line(stdout, "  ASSENT_IDENTITY=", setup_path(s, "app.key", path), "");
+    if (tls_mode_is_on(s->options->tls))
+        printf("Also give your application " GROUP_ENV_TLS "=%s.\n", s->options->tls);
     if (s->is_system)
         return;
     printf("To stop the node:\n");
@@ -79,13 +98,13 @@ enum exit_status setup_report(const struct setup *s, const struct arguments *nod
     return status;
 }
 
-/* Whether --witness is the only change that the options make to an existing node. */
-static bool changes_only_witness(const struct setup *s)
+/* Whether --witness and --tls are the only changes that the options make to an existing node. */
+static bool changes_only_choices(const struct setup *s)
 {
     const struct setup_options *o = s->options;
 
-    return o->witness != NULL && setup_has_file(s, "keys") && o->n_databases == 0 && o->applications == NULL &&
-           o->listen == NULL && o->agent_listen == NULL && !o->print_sql;
+    return (o->witness != NULL || o->tls != NULL) && setup_has_file(s, "keys") && o->n_databases == 0 &&
+           o->applications == NULL && o->listen == NULL && o->agent_listen == NULL && !o->print_sql;
 }
 
 static enum exit_status change_witness(const struct setup *s, const struct arguments *a)
@@ -109,6 +128,34 @@ static enum exit_status change_witness(const struct setup *s, const struct argum
     return request_print_answer(answer);
 }
 
+/* Restarts the coordinator even if its mode stays, because the operator may have changed tls_ca. */
+static enum exit_status change_tls(struct setup *s, const struct arguments *a)
+{
+    struct setup_access node;
+    enum exit_status status;
+    struct tx_error e;
+    cJSON *answer;
+
+    if (setup_record_witness(s, &e) != TX_OK || setup_demand_restart(s, &e) != TX_OK ||
+        setup_write_tls(s, a->setup.tls, &e) != TX_OK)
+        return setup_failed(a, &e);
+    setup_forget_logins();
+    status = setup_start_node(s, a, &node);
+    if (status != EXIT_DONE)
+        return status;
+    fprintf(s->progress, "Both daemons now run with tls = %s. Applications need " GROUP_ENV_TLS "=%s.\n",
+            a->setup.tls, a->setup.tls);
+    if (setup_has_file(s, GROUP_ENV_FILE))
+        fputs("Run txadmin node list --wait before the next machine, and setup --save after the last.\n",
+              s->progress);
+    if (!a->json)
+        return EXIT_DONE;
+    answer = cJSON_CreateObject();
+    cJSON_AddBoolToObject(answer, "ok", true);
+    cJSON_AddStringToObject(answer, "tls", a->setup.tls);
+    return request_print_answer(answer);
+}
+
 enum exit_status setup_single_node(const struct arguments *a)
 {
     struct setup s = {0};
@@ -116,10 +163,10 @@ enum exit_status setup_single_node(const struct arguments *a)
     enum exit_status status;
     struct tx_error e;
 
-    if (setup_begin(&s, a, &e) != TX_OK || setup_open_node(&s, &e) != TX_OK)
+    if (setup_begin(&s, a, &e) != TX_OK || setup_open_node(&s, &e) != TX_OK || setup_check_tls(&s, &e) != TX_OK)
         return setup_failed(a, &e);
-    if (changes_only_witness(&s))
-        return change_witness(&s, a);
+    if (changes_only_choices(&s))
+        return a->setup.tls != NULL ? change_tls(&s, a) : change_witness(&s, a);
     if (setup_read_plan(&s, &e) != TX_OK || setup_create_node(&s, &e) != TX_OK)
         return setup_failed(a, &e);
     if (a->setup.print_sql) {

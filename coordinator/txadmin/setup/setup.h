@@ -242,8 +242,21 @@ int setup_record_witness(const struct setup *s, struct tx_error *e);
 /* Prepares the databases, and writes the keys and all settings. */
 int setup_create_node(const struct setup *s, struct tx_error *e);
 
+/* tls.c */
+
+/* Fails if the mode in --tls would stop a daemon, or cut this machine off from its group. Writes nothing. */
+int setup_check_tls(const struct setup *s, struct tx_error *e);
+/* Gives both daemons and an existing group.env the mode. Does nothing if `mode` is NULL or names no mode. */
+int setup_write_tls(const struct setup *s, const char *mode, struct tx_error *e);
+/* Writes group.env with the coordinator's mode. `list_line` names the coordinators; NULL keeps that line. */
+int setup_write_group_env(const struct setup *s, const char *list_line, struct tx_error *e);
+
 /* start.c */
 
+/* Makes the next setup_start_coordinator() restart a running coordinator, even in a later run. */
+int setup_demand_restart(const struct setup *s, struct tx_error *e);
+/* Starts the coordinator. Restarts a running one if that was demanded, or if `restart` is set. */
+int setup_start_coordinator(const struct setup *s, bool restart, struct tx_error *e);
 /* Prints the error, and returns its exit status. */
 enum exit_status setup_failed(const struct arguments *a, const struct tx_error *e);
 /* Returns the key's item in the group's list of keys, or NULL. */

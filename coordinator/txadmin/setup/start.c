@@ -1,12 +1,15 @@
 /* start: starts a node's daemons, and waits until the agent has tried its databases. */
 #include <poll.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "coordinator/txadmin/key_delivery.h"
 #include "coordinator/txadmin/list.h"
 #include "coordinator/txadmin/output.h"
 #include "coordinator/txadmin/request.h"
 #include "coordinator/txadmin/setup/setup.h"
+
+#define RESTART_FILE ".setup-restart"
 
 enum { LIST_POLL_MS = 100 };
 
@@ -143,6 +146,21 @@ enum exit_status setup_start_agent(const struct setup *s, const struct arguments
     return EXIT_DONE;
 }
 
+int setup_demand_restart(const struct setup *s, struct tx_error *e)
+{
+    return setup_write_file(s, RESTART_FILE, "", 0644, SETUP_SAME_OWNER, e);
+}
+
+int setup_start_coordinator(const struct setup *s, bool restart, struct tx_error *e)
+{
+    char path[PATH_MAX];
+    int rc = setup_start_daemon(s, "txcoordd", restart || setup_has_file(s, RESTART_FILE), e);
+
+    if (rc == TX_OK)
+        unlink(setup_path(s, RESTART_FILE, path));
+    return rc;
+}
+
 void setup_init_access(const struct setup *s, const struct arguments *a, const char *coordinators,
                        struct setup_access *out)
 {
@@ -163,7 +181,7 @@ enum exit_status setup_start_node(struct setup *s, const struct arguments *a, st
     setup_init_access(s, a, TXADMIN_DEFAULT_COORDINATOR, out);
     if (setup_read_setting(s, "txagentd.conf", "coordinators", out->address, &e) != TX_OK ||
         setup_read_resources(s, &e) != TX_OK ||
-        setup_start_daemon(s, "txcoordd", s->options->listen != NULL, &e) != TX_OK)
+        setup_start_coordinator(s, s->options->listen != NULL, &e) != TX_OK)
         return setup_failed(a, &e);
     return setup_start_agent(s, &out->arguments);
 }

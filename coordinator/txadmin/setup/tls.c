@@ -1,0 +1,124 @@
+/* tls: sets the mode of TLS in both daemons' settings and in group.env. The mode off leaves no line, because
+ * releases up to 0.11.0 refuse the setting. */
+#include <stdlib.h>
+
+#include "coordinator/txadmin/group_env.h"
+#include "coordinator/txadmin/output.h"
+#include "coordinator/txadmin/setup/setup.h"
+#include "libtx/shared/net/tls/config.h"
+
+static const char *const daemon_files[] = {"txcoordd.conf", "txagentd.conf"};
+
+enum { N_DAEMONS = sizeof daemon_files / sizeof *daemon_files };
+
+static int read_mode(const struct setup *s, const char *file, enum tls_mode *out, struct tx_error *e)
+{
+    char text[SETUP_TEXT_SIZE] = "";
+
+    if (setup_read_setting(s, file, "tls", text, e) != TX_OK)
+        return e->code;
+    if (!tls_mode_parse(*text != '\0' ? text : NULL, out))
+        return err_set(e, TX_EINVAL, "%s/%s: tls must be off, prefer or require", s->directory, file);
+    return TX_OK;
+}
+
+/* Fails unless the daemon could start in this mode with its files. */
+static int check_daemon(const struct setup *s, const char *file, enum tls_mode mode, struct tx_error *e)
+{
+    cJSON *settings = cJSON_CreateObject();
+    struct tls_config *config = NULL;
+    struct identity stand_in;
+    int rc = setup_read_settings(s, file, settings, e);
+    const struct tls_settings tls = {tls_mode_name(mode), json_string(settings, "tls_ca"),
+                                     json_string(settings, "tls_cert"), json_string(settings, "tls_key")};
+
+    identity_generate(&stand_in);
+    if (rc == TX_OK && tls_config_open(&config, &tls, &stand_in, e) != TX_OK)
+        rc = err_wrap(e, e->code, "%s", file);
+    tls_config_close(config);
+    cJSON_Delete(settings);
+    return rc;
+}
+
+int setup_check_tls(const struct setup *s, struct tx_error *e)
+{
+    char peers[SETUP_TEXT_SIZE] = "";
+    enum tls_mode present = TLS_OFF, wanted;
+
+    if (s->options->tls == NULL)
+        return TX_OK;
+    tls_mode_parse(s->options->tls, &wanted);
+    if (setup_read_setting(s, "txcoordd.conf", "peer_listen", peers, e) != TX_OK ||
+        read_mode(s, "txcoordd.conf", &present, e) != TX_OK)
+        return e->code;
+    if (*peers != '\0' && present != wanted && present != TLS_PREFER && wanted != TLS_PREFER)
+        return err_set(e, TX_EREFUSED,
+                       "going from %s straight to %s would cut this machine off from its group. First run "
+                       "setup --tls prefer on every machine",
+                       tls_mode_name(present), tls_mode_name(wanted));
+    for (size_t i = 0; i < N_DAEMONS; i++) {
+        if (check_daemon(s, daemon_files[i], wanted, e) != TX_OK)
+            return e->code;
+    }
+    return TX_OK;
+}
+
+struct env_copy {
+    FILE *f;
+    bool has_new_list;
+};
+
+/* With a new list, only the operator's lines for an authority stay. */
+static int copy_env_line(void *arg, char *line, unsigned number, struct tx_error *e)
+{
+    const struct env_copy *copy = arg;
+    const char *start = group_env_skip_export(line);
+    bool is_tls = strncmp(start, GROUP_ENV_TLS, strlen(GROUP_ENV_TLS)) == 0;
+
+    (void)number;
+    (void)e;
+    if (is_tls ? start[strlen(GROUP_ENV_TLS)] == '_' : !copy->has_new_list)
+        fprintf(copy->f, "%s\n", line);
+    return TX_OK;
+}
+
+int setup_write_group_env(const struct setup *s, const char *list_line, struct tx_error *e)
+{
+    char *text = NULL;
+    size_t size_bytes;
+    struct env_copy copy = {open_memstream(&text, &size_bytes), list_line != NULL};
+    enum tls_mode mode = TLS_OFF;
+    int rc;
+
+    if (copy.f == NULL)
+        return err_set(e, TX_ENOMEM, "out of memory");
+    if (list_line != NULL)
+        fputs(list_line, copy.f);
+    rc = read_mode(s, "txcoordd.conf", &mode, e);
+    if (rc == TX_OK)
+        rc = setup_each_line(s, GROUP_ENV_FILE, copy_env_line, &copy, e);
+    if (mode != TLS_OFF)
+        fprintf(copy.f, GROUP_ENV_TLS "=%s\n", tls_mode_name(mode));
+    if (fclose(copy.f) != 0)
+        rc = err_set(e, TX_ENOMEM, "out of memory");
+    if (rc == TX_OK)
+        rc = setup_write_file(s, GROUP_ENV_FILE, text, 0644, SETUP_SAME_OWNER, e);
+    free(text);
+    return rc;
+}
+
+int setup_write_tls(const struct setup *s, const char *mode, struct tx_error *e)
+{
+    enum tls_mode present = TLS_OFF, wanted;
+
+    if (mode == NULL || !tls_mode_parse(mode, &wanted))
+        return TX_OK;
+    if (read_mode(s, "txcoordd.conf", &present, e) != TX_OK ||
+        (present != wanted && setup_demand_restart(s, e) != TX_OK))
+        return e->code;
+    for (size_t i = 0; i < N_DAEMONS; i++) {
+        if (setup_write_setting(s, daemon_files[i], "tls", wanted != TLS_OFF ? mode : NULL, e) != TX_OK)
+            return e->code;
+    }
+    return setup_has_file(s, GROUP_ENV_FILE) ? setup_write_group_env(s, NULL, e) : TX_OK;
+}
