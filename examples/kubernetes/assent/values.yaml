@@ -22,6 +22,10 @@ group:
   # If your tool applies the output of "helm template", as Argo CD does, set this to false after the first installation.
   create: true
 
+# TLS between Assent's parts: "off", prefer or require. It also reaches the applications' ConfigMap.
+# Move a running group one step at a time, through prefer; see docs/operations/tls.md.
+tls: "off"
+
 keys:
   # The NAME that you gave to "txadmin keygen --kubernetes". Default: the release's full name.
   secretPrefix: ""

@@ -32,7 +32,7 @@ FULL = {
     "coordinators": {"replicas": 5, "spread": {"nodes": "required", "zones": "required"},
                      "settings": {"max_transactions": 2000000, "restore_partial": False}},
     "agents": {"settings": {"stop_timeout": "1min"}, "files": [{"configMap": {"name": "ca"}}]},
-    "http": {"tlsSecret": "tls"},
+    "http": {"tlsSecret": "tls"}, "tls": "require",
     "monitoring": {"labels": {"release": "prometheus"}, "rules": {"enabled": True},
                    "serviceMonitor": {"enabled": True, "tlsConfig": {"serverName": "assent"}}},
     "networkPolicy": {"enabled": True, "monitoring": [{"namespaceSelector": {}}]},
@@ -374,6 +374,26 @@ def test_growing_restarts_no_coordinator(replicas):
     assert container(rendered, "Job")["args"][-1].split(",") == [
         f"tcp://assent-coordinator-{n + 1}.assent-coordinator.shop.svc.cluster.local:7401"
         for n in range(replicas)]
+
+
+@pytest.mark.parametrize("mode", ["prefer", "require"])
+def test_tls_reaches_the_daemons_txadmin_and_the_applications(mode):
+    rendered = render({**BASIC, "tls": mode})
+    for kind in "StatefulSet", "Deployment":
+        assert f"--tls={mode}" in container(rendered, kind)["args"]
+    for kind in "StatefulSet", "Job", "Pod":
+        assert {"name": "ASSENT_TLS", "value": mode} in container(rendered, kind)["env"]
+    assert one(rendered, "ConfigMap")["data"]["ASSENT_TLS"] == mode
+
+
+@pytest.mark.parametrize("mode", ["off", False, None])
+def test_tls_off_leaves_no_trace_that_an_older_image_would_refuse(mode):
+    assert not re.search("--tls|ASSENT_TLS", str(render({**BASIC, "tls": mode})))
+
+
+def test_tls_has_one_value_with_three_modes():
+    assert "tls" in refusal(template({**BASIC, "tls": True}))
+    assert "set the value tls" in refusal(template({**BASIC, "agents": {"settings": {"tls": "require"}}}))
 
 
 def test_a_restore_runs_one_coordinator_and_restarts_no_agent():

@@ -59,6 +59,11 @@ securityContext:
   capabilities: {drop: [ALL]}
 {{- end }}
 
+{{/* The mode of TLS, or nothing if it is off. YAML reads an unquoted off as false. */}}
+{{- define "assent.tls" -}}
+{{- if has .Values.tls (list "prefer" "require") }}{{ .Values.tls }}{{ end -}}
+{{- end }}
+
 {{- define "assent.httpScheme" -}}
 {{- empty .Values.http.tlsSecret | ternary "http" "https" -}}
 {{- end }}
@@ -145,6 +150,9 @@ containers:
       {{- toYaml (last .) | nindent 6 }}
     env:
       - {name: ASSENT_IDENTITY, value: /etc/assent/operator.key}
+      {{- with include "assent.tls" $root }}
+      - {name: ASSENT_TLS, value: {{ . }}}
+      {{- end }}
     resources:
       requests: {cpu: 10m, memory: 64Mi}
       limits: {cpu: 500m, memory: 64Mi}

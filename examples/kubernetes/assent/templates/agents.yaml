@@ -32,6 +32,9 @@ spec:
             - --coordinators={{ include "assent.addresses" (list . .Values.coordinators.replicas) }}
             - --listen=tcp://*:7501
             - --advertise=tcp://$(POD_IP):7501
+            {{- with include "assent.tls" . }}
+            - --tls={{ . }}
+            {{- end }}
             {{- include "assent.httpFlags" (list . 7580) | nindent 12 }}
             {{- range $name, $database := .Values.databases }}
             {{- $password := empty .passwordSecret | ternary "" (print "password_file=/etc/assent/" $name ".password ") }}

@@ -32,6 +32,8 @@
   {{- range $name, $value := (get $.Values $part).settings -}}
     {{- if has $name $reserved -}}
       {{- fail (printf "%s.settings.%s: the chart controls this setting. Remove it." $part $name) -}}
+    {{- else if has $name (list "tls" "tls_ca" "tls_cert" "tls_key") -}}
+      {{- fail (printf "%s.settings.%s: the chart's own txadmin would lack this setting. Remove it, and set the value tls, which needs no certificates." $part $name) -}}
     {{- else if contains "password" $name -}}
       {{- fail (printf "%s.settings.%s: every reader of the pod could see a password here. Put it into a Secret, and name that in databases.NAME.passwordSecret." $part $name) -}}
     {{- end -}}

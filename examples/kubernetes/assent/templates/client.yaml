@@ -7,3 +7,6 @@ data:
   ASSENT_COORDINATORS: {{ include "assent.addresses" (list . .Values.coordinators.replicas) }}
   ASSENT_IDENTITY: /etc/assent/client.key
   ASSENT_KEYS: /etc/assent/keys
+  {{- with include "assent.tls" . }}
+  ASSENT_TLS: {{ . }}
+  {{- end }}

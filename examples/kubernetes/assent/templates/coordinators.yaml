@@ -35,6 +35,9 @@ spec:
             - --advertise=tcp://{{ $host }}:7401
             - --peer_listen=tcp://*:7402
             - --peer_advertise=tcp://{{ $host }}:7402
+            {{- with include "assent.tls" . }}
+            - --tls={{ . }}
+            {{- end }}
             {{- include "assent.httpFlags" (list . 7480) | nindent 12 }}
             {{- if include "assent.isRestoring" . }}
             - {{ include "assent.argument" (print "--restore=/restore/" .Values.restore.file) }}
@@ -47,6 +50,9 @@ spec:
                   fieldPath: metadata.labels['apps.kubernetes.io/pod-index']
             # For "kubectl exec POD -- txadmin". A coordinator is fully trusted even without this key.
             - {name: ASSENT_IDENTITY, value: /etc/assent/operator.key}
+            {{- with include "assent.tls" . }}
+            - {name: ASSENT_TLS, value: {{ . }}}
+            {{- end }}
             {{- with .Values.coordinators.env }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
