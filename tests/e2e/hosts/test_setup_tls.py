@@ -26,8 +26,9 @@ def certify(host: Host, issuer: Host) -> None:
     """Gives both daemons a certificate of the issuer's authority."""
     request = "openssl req -x509 -newkey ed25519 -nodes"
     issuer.run(f"test -e ca.crt || {request} -subj /CN=authority -keyout ca.key -out ca.crt")
+    settings = "".join(f'tls_{kind} = "{host.node}/{kind}.pem"\n' for kind in ("ca", "cert", "key"))
     for daemon in "txcoordd", "txagentd":
-        host.append(f"{daemon}.conf", "".join(f'tls_{kind} = "{host.node}/{kind}.pem"\n' for kind in ("ca", "cert", "key")))
+        host.append(f"{daemon}.conf", settings)
     host.run(f"""cp {issuer.home}/ca.crt "$node/ca.pem"
                  {request} -subj /CN={host.name} -CA {issuer.home}/ca.crt -CAkey {issuer.home}/ca.key \\
                      -addext basicConstraints=CA:FALSE -addext subjectAltName=DNS:{host.name},IP:127.0.0.1 \\
