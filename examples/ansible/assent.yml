@@ -57,6 +57,45 @@
         assent_step: change.yml
       when: assent_may_change
 
+# The modes off and require cannot talk to each other, so all machines have prefer in between.
+- name: Move one machine at a time to prefer
+  hosts: assent
+  serial: 1
+  become: true
+  diff: false
+  gather_facts: false
+  vars_files: vars.yml
+  tasks:
+    - name: Set the mode prefer
+      ansible.builtin.include_tasks: tasks/step.yml
+      vars:
+        assent_step: tls.yml
+        assent_next_tls: prefer
+      when:
+        - assent_may_change and assent_needs_tls
+        - assent_tls_modes != ['prefer']
+        - assent_wanted_tls == 'prefer' or assent_wanted_tls not in assent_tls_modes
+
+- name: Move one machine at a time to the final mode of TLS
+  hosts: assent
+  serial: 1
+  become: true
+  diff: false
+  gather_facts: false
+  vars_files: vars.yml
+  tasks:
+    - name: Check that all programs use TLS
+      ansible.builtin.include_tasks: tasks/step.yml
+      vars:
+        assent_step: check_tls.yml
+      when: assent_may_change and assent_needs_tls and assent_wanted_tls == 'require'
+    - name: Set the final mode
+      ansible.builtin.include_tasks: tasks/step.yml
+      vars:
+        assent_step: tls.yml
+        assent_next_tls: "{{ assent_wanted_tls }}"
+      when: assent_may_change and assent_needs_tls
+
 - name: Save the folders, and examine the group
   hosts: assent
   become: true

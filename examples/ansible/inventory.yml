@@ -46,5 +46,9 @@ assent:
     # and adds none to an unchanged database. If it is unset, each machine keeps its choice, and a new group gets true.
     # assent_witness: false
 
+    # TLS between Assent's parts: "off", prefer or require. If it is unset, each machine keeps its mode. For a running
+    # group, first set prefer, then give the applications ASSENT_TLS=prefer, and then set require.
+    # assent_tls: require
+
     # With a token, both daemons serve their metrics, on the ports 7480 and 7580. Make it with: openssl rand -hex 32
     # assent_metrics_token: "{{ vault_metrics_token }}"

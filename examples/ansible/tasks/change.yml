@@ -52,4 +52,4 @@
 
 - name: Check the agent, and record the changes
   ansible.builtin.include_tasks: confirm.yml
-  when: assent_plan | length > 0 or assent_setup is defined
+  when: assent_plan | reject('==', 'tls') | list | length > 0 or assent_setup is defined

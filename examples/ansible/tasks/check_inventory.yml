@@ -4,7 +4,7 @@
     that: lookup('vars', item, default='') != ''
     fail_msg: "{{ item }} is empty, or names an undefined variable. Check its spelling, and your vault."
     quiet: true
-  loop: "{{ query('varnames', '^assent_(databases|applications|files|metrics_token|app_key_owner|witness)$') }}"
+  loop: "{{ query('varnames', '^assent_(databases|applications|files|metrics_token|app_key_owner|witness|tls)$') }}"
   any_errors_fatal: true
 
 # A failure of a task with run_once stops all machines.
@@ -63,6 +63,13 @@
     fail_msg: assent_witness must be true or false, without quotes.
     quiet: true
   when: assent_witness is defined
+  any_errors_fatal: true
+
+- name: Check the mode of TLS
+  ansible.builtin.assert:
+    that: assent_wanted_tls in ['off', 'prefer', 'require']
+    fail_msg: assent_tls must be off, prefer or require.
+    quiet: true
   any_errors_fatal: true
 
 - name: List the packages

@@ -9,7 +9,7 @@
       {{ ['--group', assent_machines | join(','),
           '--database', assent_name ~ ' ' ~ database.kind ~ ' ' ~ database.settings | trim ~ password_setting]
          + (['--applications', assent_applications | join(',')] if assent_applications | default([]) else [])
-         + (['--admin', database.admin] if 'admin' in database else []) + assent_witness_option }}
+         + (['--admin', database.admin] if 'admin' in database else []) + assent_witness_option + assent_tls_option }}
     assent_admin_password: "{{ database.admin_password | default('') | string }}"
     assent_renewed: ["{{ assent_name }}"]
   loop: "{{ assent_changed_databases }}"

@@ -38,10 +38,21 @@
     path: '/[^"#]*'
   register: assent_meta
 
+- name: Look for an interrupted restart
+  ansible.builtin.stat:
+    path: /etc/assent/.setup-restart
+  register: assent_restart
+  when: assent_tls is defined
+
 - name: Compare the machine with the inventory
   ansible.builtin.set_fact:
     assent_has_data: "{{ assent_meta.stat.exists }}"
     assent_node: "{{ assent_coordinator_settings.node_id | default('1') | regex_search('[0-9]+') }}"
+    # The daemons' modes, and a mark if an interrupted setup has not restarted them
+    assent_tls_modes: >-
+      {{ ([assent_coordinator_settings, assent_agent_settings] | map(attribute='tls', default='off')
+          | map('regex_search', 'off|prefer|require') | map('default', 'off', true) | list
+          + (['unfinished'] if assent_restart.stat.exists | default(false) else [])) | unique | list }}
     assent_differences: >-
       {{ lookup('template', 'record.j2').splitlines() | reject('in', assent_recorded if assent_meta.stat.exists else [])
          | map('split') | map('first') | list }}
