@@ -268,6 +268,18 @@ void transport_keep(struct transport *p, const uint64_t *ids, size_t n)
     }
 }
 
+/* Returns whether the connection has had `ms` to prove itself. With TLS, one that the other node has accepted
+ * gets twice as long, because a first answer needs a handshake of TLS in each direction. Otherwise distant
+ * nodes would keep replacing their connections. */
+static bool peer_node_has_had(const struct transport *p, const struct peer_node *n, uint64_t ms)
+{
+    const struct channel_security *security = p->options.security;
+
+    if (security != NULL && security->tls != NULL && channel_connected(&n->channel))
+        ms *= 2;
+    return uv_now(p->loop) - n->dialled_ms >= ms;
+}
+
 /* Handles a node's report that it receives nothing from this one. The report arrived, so only the outgoing
  * connection is broken. Replaces that connection, unless it is still sending a large message. */
 static void peer_node_reconnect(struct transport *p, uint64_t id)
@@ -275,7 +287,7 @@ static void peer_node_reconnect(struct transport *p, uint64_t id)
     struct peer_node *n = peer_node_find(p, id);
 
     if (n != NULL && n->poll != NULL && !channel_get_state(&n->channel).moving &&
-        uv_now(p->loop) - n->dialled_ms >= PEER_RECONNECT_GAP_MS)
+        peer_node_has_had(p, n, PEER_RECONNECT_GAP_MS))
         peer_node_close(n);
 }
 
@@ -399,7 +411,7 @@ static void peer_node_send(struct transport *p, uint64_t to, const char *address
         n = peer_node_at(p, to, address);
     if (channel_get_state(&n->channel).looking_up || channel_get_state(&n->channel).moving)
         n->dialled_ms = now;
-    if (n->poll != NULL && now - n->heard_ms >= PEER_SILENCE_MS && now - n->dialled_ms >= PEER_SILENCE_MS)
+    if (n->poll != NULL && now - n->heard_ms >= PEER_SILENCE_MS && peer_node_has_had(p, n, PEER_SILENCE_MS))
         peer_node_close(n);
     if (n->poll == NULL)
         node_dial(p, n, now);

@@ -18,6 +18,12 @@
       ansible.builtin.import_tasks: tasks/read_machine.yml
     - name: Check the group
       ansible.builtin.import_tasks: tasks/check_group.yml
+    # A restart of the leader empties doctor's list, so this comes before any change too.
+    - name: Check that all programs use TLS
+      ansible.builtin.include_tasks: tasks/check_tls.yml
+      when:
+        - assent_wanted_tls == 'require' and assent_is_inviter and not ansible_check_mode
+        - assent_group_tls_modes == ['prefer']
     - name: Bring the packages
       ansible.builtin.import_tasks: tasks/bring_packages.yml
     - name: Check the changes

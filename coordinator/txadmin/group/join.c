@@ -379,6 +379,8 @@ static enum exit_status join(struct joining *j, const struct arguments *a)
     status = a->setup.replace ? replace_plan(&j->replacement, a) : EXIT_DONE;
     if (status != EXIT_DONE)
         return status;
+    if (!a->setup.replace && !place_has_data(&j->setup)) /* an earlier attempt may have had an older folder */
+        j->replacement.tls = json_string(json_member(j->content, "txcoordd.conf"), "tls");
     if (install_folder(&j->setup, j->content, &j->machines, j->replacement.node_id, &j->place, &e) != TX_OK ||
         setup_write_tls(&j->setup, j->replacement.tls, &e) != TX_OK ||
         (!a->setup.replace && check_any_is_open(&j->machines, &e) != TX_OK))

@@ -249,15 +249,33 @@ static int prepare_tls(const struct replacement *r, struct tx_error *e)
     return own_unpack_authority(r->setup, r->content, e);
 }
 
+/* Returns the leader's answer to doctor, or NULL. Any node answers, and a follower names the leader. */
+static cJSON *ask_leader(const struct arguments *node)
+{
+    struct arguments leader = *node;
+    cJSON *first = NULL, *answer = NULL;
+    struct tx_error e;
+
+    if (request_try(node, request_question("doctor"), &first, &e) != EXIT_DONE)
+        return NULL;
+    leader.coordinators = cJSON_GetStringValue(json_member(first, "follows"));
+    if (leader.coordinators == NULL || *leader.coordinators == '\0')
+        return first;
+    if (request_try(&leader, request_question("doctor"), &answer, &e) != EXIT_DONE)
+        answer = NULL;
+    cJSON_Delete(first);
+    return answer;
+}
+
 /* Takes the leader's mode. Keeps the folder's if that is stricter and works with the leader, because the group
  * may be in the middle of a move. */
 static void choose_tls(struct replacement *r, const struct arguments *node)
 {
     enum tls_mode saved = find_folder_mode(r), chosen;
-    cJSON *answer = NULL;
-    struct tx_error e;
+    cJSON *answer = ask_leader(node);
 
-    if (request_try(node, request_question("doctor"), &answer, &e) != EXIT_DONE) {
+    if (!cJSON_IsTrue(json_member(answer, "ok"))) {
+        cJSON_Delete(answer);
         complain("warning: the leader has not reported its mode of TLS, so this machine gets the folder's, %s. "
                  "Change it with setup --tls if doctor shows another",
                  tls_mode_name(saved));

@@ -1,6 +1,7 @@
 /* tls: sets the mode of TLS in both daemons' settings and in group.env. The mode off leaves no line, because
  * releases up to 0.11.0 refuse the setting. */
 #include <stdlib.h>
+#include <sys/stat.h>
 
 #include "coordinator/txadmin/group_env.h"
 #include "coordinator/txadmin/output.h"
@@ -22,8 +23,21 @@ static int read_mode(const struct setup *s, const char *file, enum tls_mode *out
     return TX_OK;
 }
 
+/* Setup runs as root, which can read any key. A private file is its owner's, or else its group's. */
+static int check_key_owner(const char *path, struct setup_owner daemon, struct tx_error *e)
+{
+    struct stat st;
+
+    if (stat(path, &st) != 0 || st.st_uid == daemon.uid || (st.st_mode & S_IRGRP) != 0)
+        return TX_OK;
+    return err_set(e, TX_EINVAL,
+                   "tls_key: %s belongs to another user than the daemon's. Give each daemon a copy of its own",
+                   path);
+}
+
 /* Fails unless the daemon could start in this mode with its files. */
-static int check_daemon(const struct setup *s, const char *file, enum tls_mode mode, struct tx_error *e)
+static int check_daemon(const struct setup *s, const char *file, struct setup_owner daemon, enum tls_mode mode,
+                        struct tx_error *e)
 {
     cJSON *settings = cJSON_CreateObject();
     struct tls_config *config = NULL;
@@ -34,6 +48,8 @@ static int check_daemon(const struct setup *s, const char *file, enum tls_mode m
 
     identity_generate(&stand_in);
     if (rc == TX_OK && tls_config_open(&config, &tls, &stand_in, e) != TX_OK)
+        rc = err_wrap(e, e->code, "%s", file);
+    if (config != NULL && s->is_system && tls.key != NULL && check_key_owner(tls.key, daemon, e) != TX_OK)
         rc = err_wrap(e, e->code, "%s", file);
     tls_config_close(config);
     cJSON_Delete(settings);
@@ -56,11 +72,9 @@ int setup_check_tls(const struct setup *s, struct tx_error *e)
                        "going from %s straight to %s would cut this machine off from its group. First run "
                        "setup --tls prefer on every machine",
                        tls_mode_name(present), tls_mode_name(wanted));
-    for (size_t i = 0; i < N_DAEMONS; i++) {
-        if (check_daemon(s, daemon_files[i], wanted, e) != TX_OK)
-            return e->code;
-    }
-    return TX_OK;
+    if (check_daemon(s, "txcoordd.conf", s->coordinator, wanted, e) != TX_OK)
+        return e->code;
+    return check_daemon(s, "txagentd.conf", s->agent, wanted, e);
 }
 
 struct env_copy {

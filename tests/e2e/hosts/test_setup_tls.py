@@ -91,3 +91,15 @@ def test_joined_machines_inherit_the_mode_and_save_their_own_certificates(three:
     m2.setup(REPLACE)
     assert m2.read("key.pem") == key
     assert_requires_tls(m2)
+
+
+def test_a_repeated_join_takes_the_mode_of_a_newer_folder(three: list[Host]) -> None:
+    m1, m2, _ = three
+    m1.setup(f"{GROUP} {BANKS}")
+    m2.fetch(m1)
+    move([m1], "prefer")
+    move([m1], "require")
+    assert "it requires TLS" in m2.setup("--join join --timeout 3s", None)
+    m1.setup(GROUP)
+    m2.join(m1)
+    assert_requires_tls(m2)

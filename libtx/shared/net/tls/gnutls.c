@@ -5,7 +5,6 @@
 #include <pthread.h>
 #include <stdbool.h>
 #include <stdio.h>
-#include <string.h>
 
 #define LIBRARY "libgnutls.so.30"
 #define OLDEST_VERSION "3.6.14"
@@ -23,11 +22,11 @@ static char failure[96]; /* empty: the library is loaded */
 static bool find_symbols(void *library)
 {
     for (size_t i = 0; i < sizeof symbols / sizeof *symbols; i++) {
-        void *address = dlsym(library, symbols[i].name);
+        void **field = (void **)(void *)((char *)&gtls + symbols[i].offset);
 
-        if (address == NULL)
+        *field = dlsym(library, symbols[i].name);
+        if (*field == NULL)
             return false;
-        memcpy((char *)&gtls + symbols[i].offset, &address, sizeof address);
     }
     return true;
 }
