@@ -60,7 +60,9 @@ test-mysql: build-mysql
 # Runs tests with tls = require in all programs. It needs root or user namespaces.
 WITH_TLS := $(addprefix e2e/commit/test_,commit participant service large copies fork_and_signals) \
             $(addprefix e2e/group/test_,group storm partition haproxy) e2e/recovery/test_crash
-test-with-tls:
+test-with-tls: deps
+	@+$(call build,test,bench/servers build/test/tests/bench/distance/delay)
+	@ASSENT_TLS=require tests/tools/in-temporary tests/e2e/group/distant build/test
 	@+ASSENT_TLS=require $(MAKE) --no-print-directory test T='$(WITH_TLS:%=%.c)'
 
 # Each binding with TLS, beside its driver's own.
