@@ -32,6 +32,7 @@ static int take_line(void *arg, char *line, unsigned number, struct tx_error *e)
     struct reading *r = arg;
     const char *prefix = r->source->names[SETTING_MODE];
     char *start = group_env_skip_export(line), *key, *value;
+    enum tls_mode mode;
 
     (void)number;
     if (strncmp(start, prefix, strlen(prefix)) != 0)
@@ -39,6 +40,9 @@ static int take_line(void *arg, char *line, unsigned number, struct tx_error *e)
     r->is_malformed = conf_line_split(start, &key, &value, e) != TX_OK;
     if (r->is_malformed)
         return TX_EINVAL;
+    r->is_malformed = strcmp(key, prefix) == 0 && *value != '\0' && !tls_mode_parse(value, &mode);
+    if (r->is_malformed)
+        return err_set(e, TX_EINVAL, "%s \"%.40s\"; write off, prefer or require", prefix, value);
     for (size_t i = 0; i < N_SETTINGS; i++) {
         if (strcmp(key, r->source->names[i]) == 0)
             snprintf(r->values[i], sizeof r->values[i], "%s", value);

@@ -58,6 +58,8 @@ def test_a_mode_that_would_stop_a_daemon_changes_nothing(new_hosts: NewHosts) ->
     m1.append("txagentd.conf", "tls_ca = /nowhere\n")
     assert "also set tls_cert and tls_key" in m1.setup("--tls require", 2)
     assert "require" not in m1.read("txcoordd.conf")
+    m1.append("txcoordd.conf", "tls = requir\n")
+    assert "txcoordd.conf" in m1.run("txadmin status", 2)
 
 
 def test_a_group_moves_under_load_and_an_older_folder_replaces_a_machine(three: list[Host],

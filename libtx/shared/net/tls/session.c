@@ -36,12 +36,12 @@ static const struct {
                               "its certificate is not made from a key of Assent; set tls_ca to trust its "
                               "authority",
                               "it trusts no authority, and so refuses this program's certificate; set its "
-                              "tls_ca"},
+                              "tls_ca, and restart it"},
     [REFUSAL_ISSUER] = {GTLS_A_UNKNOWN_CA,
-                        "its certificate is not from an authority in tls_ca; set its tls_cert and tls_key, or "
-                        "add its authority here",
-                        "it does not know the authority of this program's certificate; set tls_ca, tls_cert "
-                        "and tls_key here, or add the authority to its tls_ca"},
+                        "its certificate is not from an authority in tls_ca; set its tls_cert, with any "
+                        "intermediate certificates, or add its authority here",
+                        "it does not know the authority of this program's certificate; set tls_cert here, "
+                        "with any intermediate certificates, or add the authority to its tls_ca"},
     [REFUSAL_DATES] = {GTLS_A_CERTIFICATE_EXPIRED,
                        "its certificate has expired, or is not valid yet; renew its tls_cert, or correct the "
                        "clock here",
