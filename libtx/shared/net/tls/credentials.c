@@ -46,6 +46,16 @@ static bool pem_has(const struct gtls_datum *pem, const char *text)
     return memmem(pem->data, pem->size, text, strlen(text)) != NULL;
 }
 
+/* GnuTLS notices a block without an end too, but leaks memory then. */
+static bool pem_is_complete(const struct gtls_datum *pem)
+{
+    const char *last = (const char *)pem->data;
+
+    for (const char *next = last; (next = strstr(next, "-----BEGIN ")) != NULL; next++)
+        last = next;
+    return strstr(last, "-----END ") != NULL;
+}
+
 static int pem_read_all(struct gtls_datum *out, FILE *f, const char *path, struct tx_error *e)
 {
     out->data = malloc(PEM_LIMIT + 1);
@@ -60,6 +70,8 @@ static int pem_read_all(struct gtls_datum *out, FILE *f, const char *path, struc
     out->data[out->size] = '\0'; /* GnuTLS asks for that */
     if (!pem_has(out, "-----BEGIN "))
         return err_set(e, TX_EINVAL, "%s: has no line -----BEGIN; save it in PEM format, as plain ASCII", path);
+    if (!pem_is_complete(out))
+        return err_set(e, TX_EINVAL, "%s: is incomplete, because it lacks its last line, -----END", path);
     return TX_OK;
 }
 
