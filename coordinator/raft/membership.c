@@ -366,11 +366,28 @@ static void advance_moves(struct replog *r)
 {
     uint64_t now = uv_now(r->loop);
 
-    for (size_t i = 0; i < REPLOG_MESSAGE_NODES && may_change(r); i++) {
-        struct replog_address *p = &r->addresses[i];
+    for (size_t i = 0; i <= REPLOG_MESSAGE_NODES && may_change(r); i++) {
+        struct replog_address *p = i < REPLOG_MESSAGE_NODES ? &r->addresses[i] : &r->own_address;
 
         if (p->moved && (p->written_ms == 0 || now - p->written_ms >= MOVE_MS))
             update_address(r, p);
+    }
+}
+
+/* Notices when the configuration stops listing this node's own address, because a copy of the node has been
+ * heard elsewhere. The other nodes correct that when they lead, and this lets the node do so too. */
+static void note_own_address(struct replog *r)
+{
+    const struct raft_server *own = replog_find_server(r, r->raft.id);
+    struct replog_address *p = &r->own_address;
+
+    if (own == NULL)
+        return;
+    if (strcmp(own->address, r->raft.address) != 0) {
+        p->moved = p->id != 0;
+    } else if (p->id == 0) {
+        p->id = r->raft.id;
+        snprintf(p->address, sizeof p->address, "%s", r->raft.address);
     }
 }
 
@@ -378,6 +395,7 @@ void membership_advance(struct replog *r)
 {
     if (r->fatal)
         return;
+    note_own_address(r);
     if (r->change.stage == MEMBERSHIP_NONE && r->role == REPLOG_LEADER && !r->closing)
         advance_moves(r);
     if (r->change.stage == MEMBERSHIP_NONE)

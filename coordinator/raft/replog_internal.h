@@ -124,6 +124,7 @@ struct replog {
 
     struct replog_sent sent[REPLOG_MESSAGE_NODES];
     struct replog_address addresses[REPLOG_MESSAGE_NODES]; /* indexed by node id modulo the size */
+    struct replog_address own_address; /* its id is 0 until the configuration has listed this address */
     struct snapshot_senders senders;
     struct replog_membership change;
     uint64_t warned_ms[REPLOG_MESSAGE_NODES]; /* when a refused message was last logged, per sender */

@@ -1,4 +1,5 @@
 /* Tests of changes of a group, step by step: what the leader refuses, and exactly how long it waits. */
+#include "coordinator/raft/membership.h"
 #include "tests/lib/test.h"
 #include "tests/unit/coordinator/replog_play_kit.h"
 
@@ -237,6 +238,22 @@ TEST(address_changes_once_in_five_seconds)
     assert_true(was_logged("group_change"));
     result_after(5000);
     assert_false(was_logged("group_change")); /* a refused address is not tried again */
+    net_close(&net);
+}
+
+/* The leader writes the copy's address itself here, in place of its predecessor. */
+TEST(leader_takes_its_address_back_from_a_copy)
+{
+    lead();
+    membership_heard(node(), 1, net.nodes[1].address);
+    membership_heard(node(), 1, "the copy's");
+    step_advance(node());
+    assert_string_equal(replog_find_server(node(), 1)->address, "the copy's");
+    net.any_address = true;
+    store_all(3);
+    store_all(2);
+    result_after(1);
+    assert_string_equal(replog_find_server(node(), 1)->address, net.nodes[1].address);
     net_close(&net);
 }
 
