@@ -226,14 +226,18 @@ static void do_abandon(struct server_request *r)
 {
     struct work_item *w = r->work;
     bool service = w->server == SIM_SERVICE;
+    const struct work_item *original;
 
     r->outcome = r->from->loop == NULL && w->state != WORK_ACTIVE ? RM_REFUSED : RM_DONE;
     if (w->state == WORK_ACTIVE)
         move(w, WORK_ROLLED_BACK, "ROLLBACK");
-    if (service && find_prepared(w->server, w->gid) != NULL)
+    original = service ? find_prepared(w->server, w->gid) : NULL;
+    if (original != NULL) {
         r->outcome = RM_UNKNOWN;
-    else if (service && server_find_committed(w->server, w->gid) != NULL)
+        put_proof(r, original); /* a real service finds a branch by its name, and this one by its xid */
+    } else if (service && server_find_committed(w->server, w->gid) != NULL) {
         r->outcome = RM_HEURISTIC_COMMIT;
+    }
 }
 
 /* Checks whether a branch is prepared. If not, ends its connection so that no PREPARE can still arrive. */
