@@ -20,7 +20,8 @@ func TestEachOptionReachesLibtx(t *testing.T) {
 	}{{"text", "", "t"}, {1500 * time.Microsecond, "_ms", "2"}, {true, "", "1"}, {&on, "", "1"}, {&off, "", "-1"}}
 
 	for _, option := range reflect.VisibleFields(reflect.TypeOf(Options{})) {
-		name := strings.ToLower(regexp.MustCompile(`\B[A-Z]`).ReplaceAllString(option.Name, "_$0"))
+		words := strings.NewReplacer("TLS", "Tls", "CA", "Ca").Replace(option.Name)
+		name := strings.ToLower(regexp.MustCompile(`\B[A-Z]`).ReplaceAllString(words, "_$0"))
 		isTried := false
 		for _, sample := range samples {
 			if reflect.TypeOf(sample.value) != option.Type {
