@@ -1,10 +1,12 @@
 """Assent's TLS beside the driver's own. The stage has both only with ASSENT_TLS=require."""
 
 import os
+import subprocess
+import sys
 
 import assent
 import pytest
-from banks import BANK_A, BANK_B, balances, move, run
+from banks import BANK_A, BANK_B, BUILD, balances, move, run
 
 
 def test_require_commits_only_over_tls(connect):
@@ -34,3 +36,19 @@ def test_a_relative_path_survives_a_change_of_directory(tmp_path, monkeypatch):
     monkeypatch.chdir("/")
     with client, client.lock("moved", wait_ms=0) as lock:
         assert lock.token > 0
+
+
+def test_gnutls_is_loaded_only_for_tls_and_named_if_it_is_missing(tmp_path):
+    """Uses libtx-core, as the wheel does, because the full library gets GnuTLS through libpq."""
+    def open_client(mode):
+        program = (f"import assent\ntry:\n    assent.Client(tls='{mode}')\n"
+                   "except assent.Error as e:\n    print(e)\n"
+                   "print('libgnutls' in open('/proc/self/maps').read())")
+        environment = {**os.environ, "LD_LIBRARY_PATH": str(tmp_path)}
+        return subprocess.check_output([sys.executable, "-c", program], text=True, env=environment)
+
+    (tmp_path / "libtx.so.0").symlink_to(BUILD.resolve() / "libtx-core.so.0")
+    assert open_client("off") == "False\n"
+    assert open_client("require") == "True\n"
+    (tmp_path / "libgnutls.so.30").touch()
+    assert "Install the package libgnutls30" in open_client("require")
