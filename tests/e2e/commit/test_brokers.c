@@ -95,10 +95,9 @@ TEST(test_each_session_has_a_branch)
     tx_conn_free(second);
 }
 
-TEST(test_sessions_commit_one_after_the_other)
+/* Starts an instance, adds a second branch in the broker, and begins to commit. Returns that branch. */
+static tx_conn *start_commit_with_second_branch(txn *t)
 {
-    txn *t = begin_in_broker();
-    struct tx_request first, next;
     tx_conn *second;
 
     start_own();
@@ -106,6 +105,15 @@ TEST(test_sessions_commit_one_after_the_other)
     assert_ok(txn_enlist(t, "broker", second, 0, &e));
     assert_ok(run(t));
     assert_ok(txn_start_commit(t, TXN_COMPLETED, &e));
+    return second;
+}
+
+TEST(test_sessions_commit_one_after_the_other)
+{
+    txn *t = begin_in_broker();
+    struct tx_request first, next;
+    tx_conn *second = start_commit_with_second_branch(t);
+
     first = run_until(t, "commit");
     assert_ptr_equal(first.conn, session);
     assert_int_equal(txn_step(t, &next), TX_WAIT);
@@ -193,13 +201,8 @@ static void check_lost_end(void **state)
     const struct lost_end *row = *state;
     txn *t = begin_in_broker();
     struct tx_request r;
-    tx_conn *second;
+    tx_conn *second = start_commit_with_second_branch(t);
 
-    start_own();
-    assert_ok(xa_conn_new(&second, &e));
-    assert_ok(txn_enlist(t, "broker", second, 0, &e));
-    assert_ok(run(t));
-    assert_ok(txn_start_commit(t, TXN_COMPLETED, &e));
     r = run_until(t, "prepare");
     xa_mock_reply(&broker, t, &r, row->other_vote != XA_OK ? row->other_vote : xa_mock_execute(&broker, r.sql));
     r = run_until(t, row->verb);
@@ -248,13 +251,8 @@ TEST(test_a_broker_whose_answers_are_all_late_is_recovered)
 {
     txn *t = begin_in_broker();
     struct tx_request r;
-    tx_conn *second;
+    tx_conn *second = start_commit_with_second_branch(t);
 
-    start_own();
-    assert_ok(xa_conn_new(&second, &e));
-    assert_ok(txn_enlist(t, "broker", second, 0, &e));
-    assert_ok(run(t));
-    assert_ok(txn_start_commit(t, TXN_COMPLETED, &e));
     r = run_until(t, "commit");
     broker.delay_ms = 1200;
     assert_int_equal(xa_mock_execute(&broker, r.sql), XA_OK);
