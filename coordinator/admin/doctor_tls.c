@@ -1,4 +1,4 @@
-/* doctor_tls: reports what the nodes and agents say about their TLS, and what the leader has seen. */
+/* doctor_tls: reports each daemon's TLS mode and certificate, and the keys that connect without TLS. */
 #include "coordinator/admin/doctor_tls.h"
 
 #include <inttypes.h>

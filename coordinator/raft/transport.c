@@ -268,10 +268,10 @@ void transport_keep(struct transport *p, const uint64_t *ids, size_t n)
     }
 }
 
-/* Returns whether the connection has had `ms` to prove itself. With TLS, one that the other node has accepted
- * gets twice as long, because a first answer needs a handshake of TLS in each direction. Otherwise distant
- * nodes would keep replacing their connections. */
-static bool peer_node_has_had(const struct transport *p, const struct peer_node *n, uint64_t ms)
+/* Returns whether `ms` have passed since this node dialled. An established connection with TLS gets twice as
+ * long, because the first answer has to wait for one TLS handshake in each direction. Otherwise distant nodes
+ * would redial before that answer arrives. */
+static bool peer_node_is_overdue(const struct transport *p, const struct peer_node *n, uint64_t ms)
 {
     const struct channel_security *security = p->options.security;
 
@@ -287,7 +287,7 @@ static void peer_node_reconnect(struct transport *p, uint64_t id)
     struct peer_node *n = peer_node_find(p, id);
 
     if (n != NULL && n->poll != NULL && !channel_get_state(&n->channel).moving &&
-        peer_node_has_had(p, n, PEER_RECONNECT_GAP_MS))
+        peer_node_is_overdue(p, n, PEER_RECONNECT_GAP_MS))
         peer_node_close(n);
 }
 
@@ -411,7 +411,7 @@ static void peer_node_send(struct transport *p, uint64_t to, const char *address
         n = peer_node_at(p, to, address);
     if (channel_get_state(&n->channel).looking_up || channel_get_state(&n->channel).moving)
         n->dialled_ms = now;
-    if (n->poll != NULL && now - n->heard_ms >= PEER_SILENCE_MS && peer_node_has_had(p, n, PEER_SILENCE_MS))
+    if (n->poll != NULL && now - n->heard_ms >= PEER_SILENCE_MS && peer_node_is_overdue(p, n, PEER_SILENCE_MS))
         peer_node_close(n);
     if (n->poll == NULL)
         node_dial(p, n, now);

@@ -38,7 +38,8 @@ struct xa_finisher {
 void xa_finisher_start(struct xa_finisher *f, const struct xa_server *server, const struct wire_task *t);
 /* Takes the pending call's answer if it has come. There must be room for a report. */
 void xa_finisher_resume(struct xa_finisher *f, const struct xa_server *server);
-/* Reports the orders in `not_found` that the latest scan can judge, as far as there is room. */
+/* Checks each order in `not_found` against a scan that came after it, and reports the outcome. Stops when there
+ * is no room for another report. */
 void xa_finisher_check_not_found(struct xa_finisher *f);
 
 #endif

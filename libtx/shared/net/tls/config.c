@@ -139,8 +139,9 @@ static int config_load(struct tls_config *c, struct tx_error *e)
     return TX_OK;
 }
 
-/* Loads again next time if the files have changed meanwhile, because another thread may have installed the
- * newer ones first. It also does so after a failure that can end by itself, as when descriptors run out. */
+/* Reloads the files if they have changed. In two cases it stores the inverted fingerprint, so that the next
+ * call loads again: after an error that may pass, such as a lack of descriptors; and if the files changed
+ * during the load, because this thread may then have replaced newer credentials with older ones. */
 static void config_renew(struct tls_config *c)
 {
     const uint64_t now = fingerprint_files(c), before = atomic_exchange(&c->tried, now);

@@ -31,8 +31,8 @@ static bool find_symbols(void *library)
     return true;
 }
 
-/* The library has initialized itself. A second initialization keeps its destructor from freeing what our
- * threads still use while the program exits. */
+/* Initializes GnuTLS a second time, after its own constructor. Otherwise its destructor would free its state at
+ * exit, while our threads may still use it. */
 static void load_once(void)
 {
     void *library = dlopen(LIBRARY, RTLD_NOW | RTLD_LOCAL);

@@ -8,7 +8,7 @@ import java.util.List;
 
 /** Warns of a send in a branch if its broker could lose the message after the vote. */
 final class SendWarnings {
-    /** Each of these makes Classic schedule a message. It refuses setDeliveryDelay(). */
+    /** The properties that schedule a message on Classic, which does not support setDeliveryDelay(). */
     private static final List<String> SCHEDULE_PROPERTIES =
             List.of("AMQ_SCHEDULED_DELAY", "AMQ_SCHEDULED_PERIOD", "AMQ_SCHEDULED_CRON");
 
