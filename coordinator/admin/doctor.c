@@ -17,6 +17,7 @@
 #include <string.h>
 
 #include "coordinator/admin/commands.h"
+#include "coordinator/admin/doctor_backups.h"
 #include "coordinator/admin/doctor_broker.h"
 #include "coordinator/admin/doctor_coordinator.h"
 #include "coordinator/admin/doctor_tls.h"
@@ -578,6 +579,7 @@ int admin_doctor(struct admin_request *rq, struct tx_error *e)
     walk.subjects = cJSON_AddArrayToObject(rq->answer, "subjects");
     findings = add_subject(walk.subjects, "coordinator", NULL);
     doctor_check_coordinator(rq, findings);
+    doctor_check_backups(rq, findings);
     doctor_check_witnesses(rq, findings);
     doctor_check_tls(rq, findings);
     /* Agents report only to the leader. */

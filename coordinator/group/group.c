@@ -9,6 +9,7 @@
 #include <sys/param.h>
 
 #include "coordinator/auth/authenticate.h"
+#include "coordinator/group/backup_watch.h"
 #include "coordinator/group/handover.h"
 #include "coordinator/ledger/record.h"
 #include "libtx/shared/net/server/listener.h"
@@ -18,6 +19,7 @@ enum {
     GROUP_GREETINGS = 4,     /* a node sends its key lists (enum group_note) with every fourth greeting */
     GROUP_SILENCE_MS = 2000, /* a node counts as down after this silence; Raft does not use this value */
     GROUP_TLS_GREETINGS = 4, /* after this many greetings without NOTE_TLS, a node counts as having TLS off */
+    GROUP_BACKUP_GREETINGS = 4, /* after this many greetings without NOTE_BACKUP, a node has no backup */
     GROUP_COMPLAIN_MS = 60000,
     /* A node with a new address warns after hearing no other node for this long. */
     GROUP_LOST_MS = 5000,
@@ -34,7 +36,8 @@ enum group_note {
     NOTE_COPY = 3,            /* the sender is an old copy, and stops; has its address */
     NOTE_PENDING_RESTORE = 4, /* the sender leads a group from an old image, and cannot log that yet */
     NOTE_BID = 5,             /* the term, and a follower's bid for the lead; see handover.h */
-    NOTE_TLS = 6, /* the sender's struct group_tls (u8, u64); precedes each greeting, unless TLS is off */
+    NOTE_TLS = 6,    /* the sender's struct group_tls (u8, u64); precedes each greeting, unless TLS is off */
+    NOTE_BACKUP = 7, /* Unix time of the sender's newest backup (u64); precedes each greeting, if it has one */
 };
 
 struct group {
@@ -150,6 +153,10 @@ static bool on_greeted(void *ctx, const struct peer_greeting *p)
         n->tls_greetings--;
     else
         n->tls = (struct group_tls){.mode = TLS_OFF};
+    if (n->backup_greetings > 0)
+        n->backup_greetings--;
+    else
+        n->backup_s = 0;
     node_set_stored(n, p->last_index);
     snprintf(n->address, sizeof n->address, "%s", p->address);
     leader_set_node_address(g->leader, n->heard_ms, p->id, p->clients);
@@ -226,6 +233,17 @@ static void take_tls_note(struct group_node *n, struct cur *c)
     n->tls_greetings = GROUP_TLS_GREETINGS;
 }
 
+/* Ignores further bytes, so that a later release can add fields. */
+static void take_backup_note(struct group_node *n, struct cur *c)
+{
+    uint64_t backup_s = cur_u64(c);
+
+    if (c->bad)
+        return;
+    n->backup_s = backup_s;
+    n->backup_greetings = GROUP_BACKUP_GREETINGS;
+}
+
 static void log_handover(const struct group *g, uint64_t to, enum handover_bid_kind kind,
                          const struct reach_tally *t)
 {
@@ -284,6 +302,8 @@ static bool on_noted(void *ctx, uint64_t from, const uint8_t *key, const void *d
         take_copy_note(g, n, &c);
     if (note == NOTE_TLS)
         take_tls_note(n, &c);
+    if (note == NOTE_BACKUP)
+        take_backup_note(n, &c);
     if (note == NOTE_BID)
         take_bid(g, n, &c);
     g->is_restore_pending = g->is_restore_pending || note == NOTE_PENDING_RESTORE;
@@ -441,6 +461,23 @@ static void group_send_tls(struct group *g)
     note_end(g, &out);
 }
 
+uint64_t group_get_backup_s(const struct group *g, const struct group_node *n)
+{
+    return n->id == g->options.node_id ? backup_watch_get_newest_s() : n->backup_s;
+}
+
+static void group_send_backup_time(struct group *g)
+{
+    uint64_t backup_s = backup_watch_get_newest_s();
+    struct buf out;
+
+    if (backup_s == 0)
+        return;
+    note_begin(g, &out, NOTE_BACKUP);
+    buf_put_u64(&out, backup_s);
+    note_end(g, &out);
+}
+
 static void group_send_copy_note(struct group *g)
 {
     struct buf out;
@@ -533,6 +570,7 @@ static void group_on_timer(uv_timer_t *timer)
     if (status.is_behind)
         return; /* a greeting would draw the others' messages away from the original node */
     group_send_tls(g);
+    group_send_backup_time(g);
     for (size_t i = 0; i < g->n; i++) {
         if (g->nodes[i].id != g->options.node_id)
             greet(g, &status, g->nodes[i].id, g->nodes[i].address);

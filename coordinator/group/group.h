@@ -54,8 +54,10 @@ struct group_node {
     /* Where an old copy of the node has started, and when it last reported that; "": nowhere. */
     char copy_address[ADDRESS_LIMIT + 1];
     uint64_t copy_ms;
-    struct group_tls tls;   /* as another node has reported it; off if it reports nothing */
-    unsigned tls_greetings; /* for how many more of the node's greetings that report stays valid */
+    struct group_tls tls;      /* as another node has reported it; off if it reports nothing */
+    unsigned tls_greetings;    /* for how many more of the node's greetings that report stays valid */
+    uint64_t backup_s;         /* Unix time of the newest backup that another node has reported; 0: none */
+    unsigned backup_greetings; /* for how many more of the node's greetings `backup_s` stays valid */
 };
 
 /* Opens the socket for other nodes. Errors: TX_EINVAL, TX_EIO (peer_listen cannot be used), TX_ENOMEM. */
@@ -80,6 +82,8 @@ void group_note_relief(struct group *g);
 bool group_allows_handover(const struct group *g);
 
 struct group_tls group_get_own_tls(const struct group *g);
+/* Returns the Unix time of the newest backup on the node's machine, or 0 if the node reports none. */
+uint64_t group_get_backup_s(const struct group *g, const struct group_node *n);
 
 /* Whether peer_listen is set. Without it, no other node can join. */
 bool group_is_listening(const struct group *g);

@@ -11,6 +11,7 @@
 #include <time.h>
 
 #include "coordinator/admin/request.h"
+#include "coordinator/group/backup_watch.h"
 #include "coordinator/leader/txn/suspects.h"
 #include "coordinator/leader/view/agents.h"
 #include "coordinator/wal/snapshot.h"
@@ -211,6 +212,12 @@ static void scrape_log(struct scrape *s, const struct replog_status *log, const 
         return;
     scrape_number(s, "assent_disk_free_bytes", disk->free_bytes, "Free space in the file system of data_dir.");
     scrape_number(s, "assent_disk_size_bytes", disk->size_bytes, "Size of the file system of data_dir.");
+}
+
+static void scrape_backup(struct scrape *s)
+{
+    scrape_time(s, "assent_backup_time_seconds", (int64_t)backup_watch_get_newest_s(),
+                "Unix time of the newest backup that assent-backup.timer has left on this machine.");
 }
 
 /* Transactions */
@@ -418,6 +425,7 @@ static void node_serve_metrics(void *arg, const struct http_request *request)
     scrape_role(&s, m, &log);
     scrape_peers(&s, group_traffic(m->with.group));
     scrape_log(&s, &log, &m->disk.usage);
+    scrape_backup(&s);
     scrape_step(&s, "log_append", &m->log_append);
     scrape_decisions(&s, m->with.leader);
     scrape_ledger(&s, leader_ledger(m->with.leader));

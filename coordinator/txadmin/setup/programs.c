@@ -116,16 +116,22 @@ void setup_print_log_end(const struct setup *s, const char *path)
         fputs(lines[(n + i) % LOG_END_LINES], s->progress);
 }
 
-/* Starts a daemon under systemd. The units have no start timeout, so systemctl runs under timeout(1). */
-static int start_unit(const struct setup *s, const char *daemon, bool restart, struct tx_error *e)
+/* The daemons' units have no start timeout, so systemctl runs under timeout(1). */
+int setup_run_systemctl(const struct setup *s, const char *verb, const char *unit, struct tx_error *e)
 {
     char seconds[16];
-    const char *const enable[] = {"systemctl", "--quiet", "enable", daemon, NULL};
-    const char *const start[] = {
-        "timeout", "--foreground", seconds, "systemctl", restart ? "restart" : "start", daemon, NULL};
+    const char *const argv[] = {"timeout", "--foreground", seconds, "systemctl", verb, unit, NULL};
 
     snprintf(seconds, sizeof seconds, "%u", (s->start_timeout_ms + 999) / 1000);
-    if (setup_run_program(s, enable, NULL, e) != TX_OK || setup_run_program(s, start, NULL, e) != TX_OK)
+    return setup_run_program(s, argv, NULL, e);
+}
+
+static int start_unit(const struct setup *s, const char *daemon, bool restart, struct tx_error *e)
+{
+    const char *const enable[] = {"systemctl", "--quiet", "enable", daemon, NULL};
+
+    if (setup_run_program(s, enable, NULL, e) != TX_OK ||
+        setup_run_systemctl(s, restart ? "restart" : "start", daemon, e) != TX_OK)
         return err_set(e, TX_EREFUSED,
                        "%s did not start. Find the cause with \"sudo journalctl -u %s\", then run setup again",
                        daemon, daemon);

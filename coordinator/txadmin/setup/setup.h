@@ -111,7 +111,7 @@ KIND_DATABASES(SETUP_DECLARE_KIND, , )
 enum exit_status setup_single_node(const struct arguments *a);
 /* Checks the general options, and fills in a zeroed `s`. From then on, cJSON's allocations cannot fail. */
 int setup_begin(struct setup *s, const struct arguments *a, struct tx_error *e);
-/* Runs doctor on the running node, and says how to use the node. */
+/* Starts planned backups, runs doctor on the running node, and says how to use the node. */
 enum exit_status setup_report(const struct setup *s, const struct arguments *node);
 
 /* kinds.c */
@@ -251,6 +251,15 @@ int setup_write_tls(const struct setup *s, const char *mode, struct tx_error *e)
 /* Writes group.env with the coordinator's mode. `list_line` names the coordinators; NULL keeps that line. */
 int setup_write_group_env(const struct setup *s, const char *list_line, struct tx_error *e);
 
+/* backups.c: assent-backup.timer, which only a node with systemd has */
+
+/* Makes the next setup_start_backups() act, even in a later run. Call it only for a new machine. */
+int setup_plan_backups(const struct setup *s, struct tx_error *e);
+/* Returns whether the timer is enabled on this machine, or planned. */
+bool setup_has_backups(const struct setup *s);
+/* If the timer is planned, turns it on and takes a backup. Only warns of a failure, because the node works. */
+void setup_start_backups(const struct setup *s);
+
 /* start.c */
 
 /* Makes the next setup_start_coordinator() restart a running coordinator, even in a later run. */
@@ -308,6 +317,8 @@ bool setup_is_installed(const char *program);
 bool setup_detach(const char *log_path);
 bool setup_end_with_parent(pid_t parent, int number);
 void setup_print_log_end(const struct setup *s, const char *path);
+/* Runs "systemctl VERB UNIT", for at most s->start_timeout_ms. */
+int setup_run_systemctl(const struct setup *s, const char *verb, const char *unit, struct tx_error *e);
 /* Starts the daemon and waits until it is ready. A daemon that already runs is left alone, unless `restart` is
  * set. */
 int setup_start_daemon(const struct setup *s, const char *daemon, bool restart, struct tx_error *e);

@@ -68,6 +68,14 @@ void scrape_seconds(struct scrape *s, const char *name, uint64_t value_us, const
     scrape_print(s, "%s %.6f\n", name, (double)value_us / 1e6);
 }
 
+void scrape_time(struct scrape *s, const char *name, int64_t time_s, const char *help)
+{
+    if (time_s > 0)
+        scrape_number(s, name, (uint64_t)time_s, help);
+    else
+        scrape_family(s, name, help);
+}
+
 void scrape_step(struct scrape *s, const char *step, const struct histogram *h)
 {
     static const char name[] = "assent_commit_step_seconds";
@@ -87,13 +95,8 @@ void scrape_step(struct scrape *s, const char *step, const struct histogram *h)
 
 void scrape_certificate(struct scrape *s, int64_t expiry_s)
 {
-    static const char name[] = "assent_tls_certificate_expiry_time_seconds";
-    static const char help[] = "Unix time at which the certificate in tls_cert expires.";
-
-    if (expiry_s > 0)
-        scrape_number(s, name, (uint64_t)expiry_s, help);
-    else
-        scrape_family(s, name, help);
+    scrape_time(s, "assent_tls_certificate_expiry_time_seconds", expiry_s,
+                "Unix time at which the certificate in tls_cert expires.");
 }
 
 void scrape_begin(struct scrape *s, const char *program, int64_t started_s)

@@ -34,6 +34,8 @@ void scrape_resource(struct scrape *s, const char *resource, const struct scrape
 /* Writes a whole metric without labels. */
 void scrape_number(struct scrape *s, const char *name, uint64_t value, const char *help);
 void scrape_seconds(struct scrape *s, const char *name, uint64_t value_us, const char *help);
+/* Writes a Unix time. For 0, it describes the metric without a sample. */
+void scrape_time(struct scrape *s, const char *name, int64_t time_s, const char *help);
 /* Writes when the daemon's tls_cert expires, as a Unix time. 0 means that it has none, and adds no sample. */
 void scrape_certificate(struct scrape *s, int64_t expiry_s);
 /* Writes the latency histogram of one commit step. All steps share a metric, so write them consecutively. */

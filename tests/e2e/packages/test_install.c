@@ -90,6 +90,9 @@ TEST(test_files)
         "usr/share/man/man8/txcoordd.8",
         "usr/lib/systemd/system/txcoordd.service",
         "usr/lib/systemd/system/txagentd.service",
+        "usr/lib/systemd/system/assent-backup.service",
+        "usr/lib/systemd/system/assent-backup.timer",
+        "usr/libexec/assent/daily-backup",
         "usr/share/doc/assent/operations/tutorial.md",
         "usr/share/assent/examples/txcoordd.conf",
         "usr/share/assent/examples/txagentd.conf",
@@ -329,11 +332,11 @@ TEST(test_headers_alone)
 TEST(test_systemd_units)
 {
     enum { SCORE = 15 };
-    static const char *const units[] = {"txcoordd.service", "txagentd.service"};
+    static const char *const units[] = {"txcoordd.service", "txagentd.service", "assent-backup.service"};
 
     for (size_t i = 0; i < sizeof units / sizeof *units; i++) {
         free(shell("! grep @ %s/own/lib/systemd/system/%s | grep -v '=[~]*@'", root, units[i]));
-        free(shell("grep '^ExecStart=/usr/sbin/' %s/usr/lib/systemd/system/%s", root, units[i]));
+        free(shell("grep -E '^ExecStart=/usr/(sbin|libexec)/' %s/usr/lib/systemd/system/%s", root, units[i]));
         free(shell("said=$(systemd-analyze verify --man=no %s/own/lib/systemd/system/%s 2>&1) && "
                    "test -z \"$said\" || { echo \"$said\"; false; }",
                    root, units[i]));
@@ -346,7 +349,7 @@ TEST(test_systemd_units)
 /* sysusers.d creates exactly the users that the units run as. */
 TEST(test_systemd_users)
 {
-    free(shell("cd %s/usr/lib && sed -n 's/^User=//p' systemd/system/*.service | sort >%s/named && "
+    free(shell("cd %s/usr/lib && sed -n 's/^User=//p' systemd/system/*.service | sort -u >%s/named && "
                "awk '$1 == \"u\" { print $2 }' sysusers.d/assent.conf | sort | diff %s/named -",
                root, root, root));
 }

@@ -350,3 +350,15 @@ groups:
           summary: The TLS certificate of {{ $labels.instance }} has expired, so its new connections fail
           description: >-
             Replace the files that its settings tls_cert and tls_key name. The daemon needs no restart.
+
+      - alert: AssentBackupOld
+        # The wait lets the timers catch up after all machines were off.
+        expr: time() - max by (job) (assent_backup_time_seconds) > 2 * 86400
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: The newest backup of {{ $labels.job }} is {{ $value | humanizeDuration }} old
+          description: >-
+            Read "journalctl -u assent-backup" on the coordinators' machines, and check that assent-backup.timer runs.
+            If you have turned it off for good, move the files out of /var/backups/assent.
