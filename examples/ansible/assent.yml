@@ -24,15 +24,22 @@
       when:
         - assent_wanted_tls == 'require' and assent_is_inviter and not ansible_check_mode
         - assent_group_tls_modes == ['prefer']
+    - name: Fetch a backup before any change
+      ansible.builtin.include_tasks: tasks/fetch_backup.yml
+      when: assent_is_inviter and assent_has_leader and not ansible_check_mode
     - name: Bring the packages
       ansible.builtin.import_tasks: tasks/bring_packages.yml
+    - name: Compare the files
+      ansible.builtin.import_tasks: tasks/compare_files.yml
     - name: Check the changes
       ansible.builtin.import_tasks: tasks/check_changes.yml
     - name: Show what differs
       ansible.builtin.debug:
-        msg: "{{ assent_plan }}"
+        msg: "{{ plan }}"
+      vars:
+        plan: "{{ assent_plan + (['SQL scripts'] if assent_is_inviter and assent_scripts_are_due else []) }}"
       changed_when: ansible_check_mode
-      when: assent_plan | length > 0
+      when: plan | length > 0
 
 # This comes first, because a whole group can then restart one machine at a time.
 - name: Replace blank machines
@@ -102,7 +109,7 @@
         assent_next_tls: "{{ assent_wanted_tls }}"
       when: assent_may_change and assent_needs_tls
 
-- name: Save the folders, and examine the group
+- name: Save the folders and a backup, and examine the group
   hosts: assent
   become: true
   diff: false
@@ -114,11 +121,22 @@
       vars:
         assent_step: unregister.yml
       when: assent_may_change and assent_is_inviter and assent_to_unregister | length > 0
+    - name: Run the SQL scripts of a new release
+      ansible.builtin.include_tasks: tasks/step.yml
+      vars:
+        assent_step: scripts.yml
+      when: assent_may_change and assent_is_inviter and assent_scripts_are_due
     - name: Save the machine's folder
       ansible.builtin.include_tasks: tasks/step.yml
       vars:
         assent_step: save.yml
       when: not ansible_check_mode
+    # A saved machine is a live voter, whereas the inviter may have failed.
+    - name: Fetch a backup with the changes
+      ansible.builtin.include_tasks: tasks/step.yml
+      vars:
+        assent_step: fetch_backup.yml
+      when: inventory_hostname in assent_saved_now[:1]
     - name: Examine the group
       ansible.builtin.include_tasks: tasks/doctor.yml
       when: assent_is_inviter

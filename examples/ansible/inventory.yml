@@ -1,5 +1,7 @@
 # One group. Edit this file, and run: ansible-playbook assent.yml
 # Keep the secrets in Ansible Vault, as in: ansible-vault create group_vars/assent.yml
+# Mark each password there as plain text, or Ansible takes braces in it for a template:
+#   vault_postgres_password: !unsafe 'PASSWORD'
 assent:
   # Three or five machines with Debian, systemd and sudo. They and the applications must reach each other by these names.
   hosts:
@@ -14,8 +16,8 @@ assent:
     # For Debian 12, add the file from: apt-get download libraft0/bookworm-backports
     assent_packages: ~/assent-packages
 
-    # The directory on your machine for this group's saved folders. They control the group and its databases, so keep
-    # them secret, and back them up.
+    # The directory on your machine for this group's saved folders, and for the backup that each run fetches. The
+    # folders control the group and its databases, so keep them secret, and back them up.
     assent_folders: ~/assent-folders
 
     # The database users of your applications. The playbook grants them rights, and never revokes any.
@@ -40,6 +42,7 @@ assent:
       #   drain: false # only if it is gone for good
 
     # Files on your machine that the settings name, such as sslrootcert=/etc/assent/ca.crt. Optional.
+    # A changed file restarts one agent at a time.
     # assent_files: [~/certificates/ca.crt]
 
     # Whether setup creates the table assent.witness in the databases that it prepares from now on. This drops no table,
@@ -51,4 +54,6 @@ assent:
     # assent_tls: require
 
     # With a token, both daemons serve their metrics, on the ports 7480 and 7580. Make it with: openssl rand -hex 32
+    # They listen on all addresses, unless you have set http_listen on the machine. The token crosses the network in
+    # clear text until you set http_tls_cert and http_tls_key there. Removing this line turns nothing off.
     # assent_metrics_token: "{{ vault_metrics_token }}"

@@ -3,6 +3,10 @@
 # Sends each task through the connection, so that no secret passes through a module's temporary file.
 ansible_pipelining: true
 
+# The variables that you may set. The last two are for restore.yml.
+assent_settings: [assent_packages, assent_folders, assent_applications, assent_databases, assent_files, assent_witness,
+                  assent_tls, assent_metrics_token, assent_app_key_owner, assent_lost, assent_backup]
+
 assent_machines: "{{ groups['assent'] }}"
 assent_absent: >-
   {{ assent_databases | dict2items | selectattr('value.state', 'defined') | selectattr('value.state', '==', 'absent')
@@ -15,12 +19,22 @@ assent_own_folder: /etc/assent/join/{{ inventory_hostname }}
 # Hashes of what the last complete run has applied. The dot hides the file from setup, which restarts an agent after a
 # change of any other file.
 assent_record: /etc/assent/.ansible-record
+# These exist from the start of a change until its end, so that the next run finishes it.
+assent_files_mark: /etc/assent/.ansible-files-untested
+assent_scripts_mark: /etc/assent/.ansible-scripts-due
+assent_data_directory: >-
+  {{ assent_coordinator_settings.data_dir | default('/var/lib/assent') | regex_search('/[^"#]*') | trim }}
+assent_backup_file: "{{ assent_folders | expanduser }}/assent.backup"
 
 # The member that runs "setup --group", and writes the others' folders
 assent_is_inviter: "{{ inventory_hostname == assent_inviter }}"
+assent_voters: "{{ assent_nodes | rejectattr('role', '==', 'catching up') | map(attribute='node') | list }}"
 assent_voting: >-
   {{ assent_members | map('extract', hostvars) | selectattr('assent_is_voter') | map(attribute='inventory_hostname')
      | list }}
+assent_saved_now: >-
+  {{ ansible_play_hosts | map('extract', hostvars) | selectattr('assent_is_saved', 'defined')
+     | map(attribute='inventory_hostname') | list }}
 assent_needs_replacing: "{{ inventory_hostname in assent_saved and not assent_is_voter }}"
 assent_needs_setup: "{{ assent_differences | reject('==', 'metrics') | list | length > 0 }}"
 # A blank machine will inherit the inviter's choice, which may not be the inventory's.
@@ -50,14 +64,32 @@ assent_to_remove: >-
 assent_plan: >-
   {{ (['packages'] if assent_needs_packages else [])
      + (['replace this machine'] if assent_needs_replacing else assent_differences)
+     + (['files'] if assent_needs_files else [])
+     + (['owner of app.key'] if assent_needs_owner else [])
      + (['witness'] if assent_needs_witness else [])
      + (['tls'] if assent_needs_tls else [])
      + assent_to_remove | map('regex_replace', '^', 'remove ') | list }}
+assent_scripts_are_due: "{{ ansible_play_hosts | map('extract', hostvars, 'assent_needs_scripts') is any }}"
+assent_scripts_advice: Run the new setup script there yourself, as in the steps of the manual's page "Upgrade".
 
 assent_failures: >-
   {{ assent_machines | map('extract', hostvars) | selectattr('assent_failure', 'defined')
      | map(attribute='assent_failure') | list }}
 assent_may_change: "{{ not ansible_check_mode and assent_failures | length == 0 }}"
+
+# Setup's options for the database assent_name
+assent_database: "{{ assent_databases[assent_name] }}"
+assent_database_arguments: >-
+  {{ ['--database', assent_name ~ ' ' ~ assent_database.kind ~ ' ' ~ assent_database.settings | trim
+                    ~ (' password_file=/etc/assent/db-' ~ assent_name ~ '.password' if 'password' in assent_database else '')]
+     + (['--applications', assent_applications | join(',')] if assent_applications | default([]) else [])
+     + (['--admin', assent_database.admin] if 'admin' in assent_database else []) }}
+# Status 3 means that doctor has findings. They are normal while the other machines lack the change.
+assent_setup_has_failed: "{{ assent_setup.rc | default(1) not in [0, 3] }}"
+assent_setup_output: "{{ assent_setup.stdout | default('Ansible could not run the command.') }}"
+
+# The numbers of the old copies among `nodes`, a list from "txadmin node list". Before 0.11.0 it lacks that field.
+assent_old_copies: "{{ nodes | selectattr('old_copy', 'defined') | selectattr('old_copy') | map(attribute='node') | list }}"
 
 # Matches the line of the database `item` in txagentd.conf
 assent_database_line: '^[^#\w]*resource\.{{ item | regex_escape }}[ \t]*='
@@ -65,6 +97,10 @@ assent_database_line: '^[^#\w]*resource\.{{ item | regex_escape }}[ \t]*='
 assent_daemons:
   - { name: txcoordd, user: assent, http_port: 7480, token_file: /etc/assent/http.token }
   - { name: txagentd, user: assent-agent, http_port: 7580, token_file: /etc/assent/agent-http.token }
+assent_daemon_settings: { txcoordd: "{{ assent_coordinator_settings }}", txagentd: "{{ assent_agent_settings }}" }
+# Matches an empty value in those settings
+assent_unset: '("")?[ \t]*(#|$)'
+assent_sql_kinds: [postgresql, mariadb, mysql]
 # For each kind of database: the programs of which setup needs one, and a package that has it
 assent_clients:
   postgresql: { programs: psql, package: postgresql-client }

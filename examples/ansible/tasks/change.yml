@@ -1,16 +1,19 @@
 # Makes one machine match the inventory. The next machine begins only when this one serves again.
 
+- name: Note that the SQL scripts are due
+  ansible.builtin.copy:
+    content: ""
+    dest: "{{ assent_scripts_mark }}"
+    mode: "0600"
+  when: assent_needs_scripts
+
 - name: Install the packages
   ansible.builtin.include_tasks: install.yml
   when: assent_needs_packages
 
 - name: Copy the files that the settings name
-  ansible.builtin.copy:
-    src: "{{ item | expanduser }}"
-    dest: /etc/assent/
-    owner: assent-agent
-    mode: "0600"
-  loop: "{{ assent_files | default([]) }}"
+  ansible.builtin.include_tasks: files.yml
+  when: assent_needs_files
 
 - name: Write the agent's passwords
   ansible.builtin.copy:
@@ -53,3 +56,9 @@
 - name: Check the agent, and record the changes
   ansible.builtin.include_tasks: confirm.yml
   when: assent_plan | reject('==', 'tls') | list | length > 0 or assent_setup is defined
+
+- name: Note that the files work
+  ansible.builtin.file:
+    path: "{{ assent_files_mark }}"
+    state: absent
+  when: assent_needs_files

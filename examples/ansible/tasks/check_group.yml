@@ -60,16 +60,27 @@
     quiet: true
   run_once: true
 
-- name: Note the voters and the resources
+- name: Note the nodes and the resources
   ansible.builtin.set_fact:
     assent_resources: "{{ (answers[0].stdout | from_json).resources if answers else [] }}"
-    assent_voters: >-
-      {{ (answers[1].stdout | from_json).nodes | rejectattr('role', '==', 'catching up') | map(attribute='node') | list
-         if answers else [] }}
+    assent_nodes: "{{ (answers[1].stdout | from_json).nodes if answers else [] }}"
   vars:
     answers: >-
       {{ assent_members | map('extract', hostvars) | selectattr('assent_has_leader')
          | map(attribute='assent_answers.results') | first | default([]) }}
+
+# Its settings are as old as its data, so the saved folder must take their place.
+- name: Stop if a machine is an old copy
+  ansible.builtin.assert:
+    that: not assent_has_data or assent_node | int not in assent_old_copies
+    fail_msg: >-
+      The node on {{ inventory_hostname }} is an old copy, as after a start from an image. Nothing was changed, and the
+      saved folder stays. Run this on {{ inventory_hostname }}, and then the playbook again, which replaces the node:
+      sudo systemctl stop txcoordd && sudo mv -T {{ assent_data_directory | quote }} {{ (assent_data_directory ~ '.old') | quote }}
+    quiet: true
+  vars:
+    nodes: "{{ assent_nodes }}"
+  any_errors_fatal: true
 
 - name: Note whether the machine has a vote
   ansible.builtin.set_fact:

@@ -1,11 +1,18 @@
-# Ansible would take a setting with a mistyped variable for a missing one.
+# hostvars has your variables but not those of vars.yml. It also has facts, so this runs only before the first one.
+- name: Warn of unknown variables
+  ansible.builtin.include_tasks: warn.yml
+  vars:
+    unknown: >-
+      {{ hostvars[inventory_hostname].keys() | select('match', 'assent_') | reject('in', assent_settings) | sort }}
+    assent_warning: >-
+      The playbook does not know {{ unknown | join(', ') }}. Compare the spelling with the example's inventory.yml.
+  when: assent_package_files is not defined and unknown != []
+
 - name: Check that the settings have values
-  ansible.builtin.assert:
-    that: lookup('vars', item, default='') != ''
-    fail_msg: "{{ item }} is empty, or names an undefined variable. Check its spelling, and your vault."
-    quiet: true
-  loop: "{{ query('varnames', '^assent_(databases|applications|files|metrics_token|app_key_owner|witness|tls)$') }}"
-  any_errors_fatal: true
+  ansible.builtin.include_tasks: check_setting.yml
+  loop: "{{ query('varnames', '^assent_') | select('in', assent_settings) | list }}"
+  loop_control:
+    loop_var: assent_setting
 
 # A failure of a task with run_once stops all machines.
 - name: Check the machines and the directories
@@ -47,6 +54,14 @@
     that: assent_present | length > 0
     fail_msg: An agent cannot run without a database. List at least one that is not absent.
     quiet: true
+  run_once: true
+
+- name: Check that the applications are named
+  ansible.builtin.assert:
+    that: assent_applications | default([], true) != []
+    fail_msg: Name the database users of your applications in assent_applications, as in [app, billing].
+    quiet: true
+  when: assent_present | map('extract', assent_databases, 'kind') | select('in', assent_sql_kinds) | list != []
   run_once: true
 
 - name: Check the token

@@ -33,8 +33,11 @@
       ansible.builtin.fail:
         msg: >-
           The agent on {{ inventory_hostname }} does not serve {{ unserved | join(', ') }}, so the remaining machines
-          stay as they are. A new password must be set on the server first. The agent reports:
-          {{ own_entries | map(attribute='1.error') | select | unique | join('; ') or assent_now.stderr }}
+          stay as they are. The agent reports: {{ errors or assent_now.stderr }}.
+          {{ 'A new password must be set on the server first.' if 'password' in errors
+             else 'Check the server, and the settings and files in the inventory.' }}
+      vars:
+        errors: "{{ own_entries | map(attribute='1.error') | select | unique | join('; ') }}"
 
 - name: Read the machine again
   ansible.builtin.import_tasks: read_machine.yml

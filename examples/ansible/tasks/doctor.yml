@@ -11,6 +11,14 @@
     msg: "{{ assent_doctor.stdout }}\n{{ assent_doctor.stderr }}"
   when: assent_has_data
 
+- name: Repeat the warnings
+  ansible.builtin.debug:
+    msg: "{{ warnings | map('regex_replace', '^', 'Warning: ') | list }}"
+  vars:
+    warnings: >-
+      {{ assent_machines | map('extract', hostvars) | map(attribute='assent_warnings', default=[]) | flatten | unique | list }}
+  when: warnings != []
+
 - name: Report the result
   ansible.builtin.fail:
     msg: |-

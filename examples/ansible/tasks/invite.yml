@@ -3,14 +3,9 @@
 - name: Set up the database
   ansible.builtin.include_tasks: setup.yml
   vars:
-    database: "{{ assent_databases[assent_name] }}"
-    password_setting: "{{ ' password_file=/etc/assent/db-' ~ assent_name ~ '.password' if 'password' in database else '' }}"
     assent_arguments: >-
-      {{ ['--group', assent_machines | join(','),
-          '--database', assent_name ~ ' ' ~ database.kind ~ ' ' ~ database.settings | trim ~ password_setting]
-         + (['--applications', assent_applications | join(',')] if assent_applications | default([]) else [])
-         + (['--admin', database.admin] if 'admin' in database else []) + assent_witness_option + assent_tls_option }}
-    assent_admin_password: "{{ database.admin_password | default('') | string }}"
+      {{ ['--group', assent_machines | join(',')] + assent_database_arguments + assent_witness_option + assent_tls_option }}
+    assent_admin_password: "{{ assent_database.admin_password | default('') | string }}"
     assent_renewed: ["{{ assent_name }}"]
   loop: "{{ assent_changed_databases }}"
   loop_control:
@@ -23,3 +18,9 @@
   when:
     - assent_changed_databases == []
     - ansible_play_hosts | map('extract', hostvars, 'assent_differences') | flatten | reject('==', 'metrics') | list != []
+
+# Ansible ends the run at once if it loses a machine, and save.yml cannot say this then.
+- name: Say where the folders are
+  ansible.builtin.debug:
+    msg: The others' secret folders stay in /etc/assent/join on {{ inventory_hostname }} until a run succeeds.
+  when: assent_setup is defined

@@ -32,10 +32,8 @@
 
 - name: Look for the node's data
   ansible.builtin.stat:
-    path: "{{ assent_coordinator_settings.data_dir | default('/var/lib/assent') | regex_search(path) | trim }}/meta"
+    path: "{{ assent_data_directory }}/meta"
     get_checksum: false
-  vars:
-    path: '/[^"#]*'
   register: assent_meta
 
 - name: Look for an interrupted restart

@@ -35,3 +35,36 @@
     path: /etc/assent/db-{{ item }}.password
     state: absent
   loop: "{{ assent_to_remove }}"
+
+# Setup makes one password for all databases of a kind.
+- name: Delete the passwords of the kinds that are gone
+  ansible.builtin.file:
+    path: /etc/assent/{{ item }}.pass
+    state: absent
+  vars:
+    # Each line begins with the kind. An unlisted database may be only in the agent's file, or only in the registry.
+    lines: >-
+      {{ assent_agent_settings | dict2items | selectattr('key', 'match', 'resource[.]') | list }}
+    gone: "{{ assent_absent | map('regex_replace', '^', 'resource.') | list }}"
+    removed: >-
+      {{ lines | selectattr('key', 'in', gone) | map(attribute='value') | list
+         + assent_resources | selectattr('resource', 'in', assent_absent) | map(attribute='kind') | list }}
+    others: "{{ assent_resources | rejectattr('resource', 'in', assent_absent) | list }}"
+    remaining: >-
+      {{ lines | rejectattr('key', 'in', gone) | map(attribute='value') | list
+         + others | map(attribute='kind') | list + others | map(attribute='settings', default='') | list
+         + assent_present | map('extract', assent_databases, 'kind') | list }}
+  loop: "{{ assent_clients | list }}"
+  when:
+    - removed | map('string') | select('match', '"?' ~ item) | list != []
+    - remaining | map('string') | select('search', '^"?' ~ item ~ '|/' ~ item ~ '[.]pass') | list == []
+  register: assent_deleted
+
+- name: Warn that the servers keep those passwords
+  ansible.builtin.include_tasks: warn.yml
+  vars:
+    kinds: "{{ assent_deleted.results | selectattr('changed') | map(attribute='item') | list }}"
+    assent_warning: >-
+      No database of the kind {{ kinds | join(' or ') }} remains, so the agent's password for it is deleted. Drop the
+      user assent_agent on those servers, because it would keep the old password if you add one of them again.
+  when: kinds != []

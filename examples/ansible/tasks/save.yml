@@ -1,49 +1,29 @@
-# Moves the machine's own folder to your side, and leaves no folder on the machine.
+# Moves the machine's own folder to your side, and leaves no folder on the machine. The earlier saved folder stays if
+# the machine may be half changed, or may be an old copy.
 
 - name: Save and fetch the folder
   block:
     - name: Read the machine again
       ansible.builtin.import_tasks: read_machine.yml
 
-    - name: Count the members
-      ansible.builtin.set_fact:
-        assent_has_majority: >-
-          {{ 2 * ansible_play_hosts | map('extract', hostvars, 'assent_has_data') | select | list | length
-             > assent_machines | length }}
-
-    # The first folders of an unfinished group would keep the next run from finishing it.
+    # A machine that still differs may have failed in an earlier run.
     - name: Save a member's folder
-      when: assent_has_data and (assent_has_majority or assent_saved | length > 0)
+      when:
+        - assent_has_data and assent_failure is not defined
+        - assent_failures == [] or assent_differences == [] or (assent_saved_folder ~ '/join.json') is not exists
       block:
-        - name: Run txadmin setup --save
-          ansible.builtin.command: txadmin setup --save
+        - name: Ask the leader about the node
+          ansible.builtin.command: txadmin --json --timeout 30s node list
+          register: assent_nodes_now
           changed_when: false
 
-        - name: Fetch the folder
-          ansible.builtin.slurp:
-            src: "{{ assent_own_folder }}/join.json"
-          register: assent_own
-          no_log: true
-
-        - name: Make a place for it on your side
-          ansible.builtin.file:
-            path: "{{ assent_saved_folder }}"
-            state: directory
-            mode: "0700"
-          delegate_to: localhost
-          become: false
-
-        - name: Store it on your side
-          ansible.builtin.copy:
-            content: "{{ (assent_own.content | b64decode if item == 'join.json' else assent_recorded | join(newline)) | string }}"
-            dest: "{{ assent_saved_folder }}/{{ item }}"
-            mode: "0600"
+        - name: Save the folder of a live voter
+          ansible.builtin.include_tasks: fetch_folder.yml
           vars:
-            newline: "\n"
-          loop: [join.json, record]
-          delegate_to: localhost
-          become: false
-          no_log: true
+            nodes: "{{ (assent_nodes_now.stdout | from_json).nodes }}"
+          when: >-
+            assent_node | int in nodes | selectattr('alive') | rejectattr('role', '==', 'catching up')
+                                       | map(attribute='node') | reject('in', assent_old_copies) | list
   always:
     # After an unfinished run, the inviter may have the only copy of a new machine's keys.
     - name: Delete the folders on the machine
@@ -51,3 +31,26 @@
         path: "{{ assent_own_folder | dirname if assent_failures + assent_missing == [] else assent_own_folder }}"
         state: absent
       changed_when: false
+
+    - name: Look for the folders that remain
+      ansible.builtin.shell: ls -d {{ assent_own_folder | dirname }}/*/ 2>/dev/null || true
+      register: assent_remaining
+      changed_when: false
+      when: assent_failures + assent_missing != []
+
+    - name: Name the folders that remain
+      ansible.builtin.include_tasks: warn.yml
+      vars:
+        assent_warning: >-
+          These secret folders remain on {{ inventory_hostname }}: {{ assent_remaining.stdout_lines | join(', ') }}. They
+          control the group and its databases. The next run that succeeds deletes them.
+      when: assent_remaining.stdout_lines | default([]) != []
+
+    - name: Say that the folder was not saved
+      ansible.builtin.include_tasks: warn.yml
+      vars:
+        assent_warning: >-
+          This run has not saved the folder of {{ inventory_hostname }}, because
+          {{ 'the machine is unfinished' if assent_failures else 'its node is not a live voter' }}. An earlier saved folder
+          stays as it is.
+      when: assent_has_data and not assent_is_saved | default(false)

@@ -1,5 +1,9 @@
-# Runs "txadmin setup" with assent_arguments. Optional: assent_admin_password, and assent_renewed, which lists the
-# databases whose lines setup must write anew. It would otherwise keep settings that the inventory no longer has.
+# Runs "txadmin setup" with assent_arguments. Optional:
+#   assent_admin_password
+#   assent_renewed          the databases whose lines setup must write anew. It would otherwise keep settings that the
+#                           inventory no longer has.
+#   assent_final_arguments  for a second setup, which runs even if the first fails or Ansible is interrupted
+#   assent_may_fail         true: the caller checks assent_setup_has_failed
 
 - name: Delete the databases' old lines
   ansible.builtin.lineinfile:
@@ -14,16 +18,19 @@
     cmd: |
       IFS= read -r password
       [ -z "$password" ] || export PGPASSWORD="$password" MYSQL_PWD="$password" REDISCLI_AUTH="$password"
-      exec txadmin setup {{ assent_arguments | map('quote') | join(' ') }} </dev/null 2>&1
+      exec </dev/null 2>&1
+      {% if assent_final_arguments | default([]) %}
+      trap 'txadmin setup {{ assent_final_arguments | join(' ') }} >/dev/null || exit 1' EXIT
+      {% endif %}
+      txadmin setup {{ assent_arguments | map('quote') | join(' ') }}
     stdin: "{{ assent_admin_password | default('') | string }}"
   register: assent_setup
   changed_when: true
   failed_when: false
   no_log: true
 
-# Status 3 means that doctor has findings. They are normal while the other machines lack the change.
 - name: Stop if setup has failed
-  when: assent_setup.rc | default(1) not in [0, 3]
+  when: assent_setup_has_failed
   block:
     - name: Put the old lines back
       ansible.builtin.lineinfile:
@@ -35,4 +42,5 @@
       no_log: true
     - name: Report the failure of txadmin setup
       ansible.builtin.fail:
-        msg: "{{ assent_setup.stdout | default('Ansible could not run the command.') }}"
+        msg: "{{ assent_setup_output }}"
+      when: not assent_may_fail | default(false)
