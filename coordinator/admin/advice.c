@@ -17,6 +17,7 @@ enum sign {
     VACANT = 1 << 8,   /* a resource reports no branch */
     JOINED = 1 << 9,   /* a service's branch is prepared; the lost decision may have left it out */
     BROKER = 1 << 10,  /* a branch is prepared in a broker, where a transaction often has several */
+    PROOFS = COMMITTED | RECEIVED_COMMIT | RECEIVED_ABORT,
 };
 
 #define CHECK_FOR_DUPLICATES                                                                                 \
@@ -155,6 +156,7 @@ void advise(const struct advice_case *c, struct advice *out)
         rule++;
     out->action = rule->action;
     out->risk = rule->risk;
+    out->is_proven = rule->action != ADVICE_LOOK && (rule->signs & PROOFS) != 0;
     write_reason(out, rule, recollection_with(c, rule->by));
 }
 

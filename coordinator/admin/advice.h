@@ -53,6 +53,7 @@ struct advice {
     enum advice_action action;
     char reason[ADVICE_TEXT];
     const char *risk; /* the harm that the opposite decision could do; NULL: none */
+    bool is_proven;   /* a committed branch or an agent's remembered order shows that this was the decision */
 };
 
 void advise(const struct advice_case *c, struct advice *out);

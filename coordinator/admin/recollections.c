@@ -109,7 +109,9 @@ static void conclude(struct admin_request *rq)
         cJSON_AddTrueToObject(add_advice(transaction, "none", "no branch of it is prepared any more", NULL),
                               "over");
     else
-        add_advice(transaction, advice_action_name(advice.action), advice.reason, advice.risk);
+        cJSON_AddBoolToObject(
+            add_advice(transaction, advice_action_name(advice.action), advice.reason, advice.risk), "proven",
+            advice.is_proven);
 }
 
 /* Asking the agents */
@@ -200,7 +202,8 @@ static int ask_recollections(struct admin_request *rq, cJSON *into, const struct
 }
 
 /* Adds to the transaction: witnesses: [{resource, trace | unanswered}], and advice: {action, reason, risk}.
- * The advice also has over: true if the transaction has ended since a scan saw it. */
+ * The advice also has over: true if the transaction has ended since a scan saw it, and proven: true if the
+ * action is no guess. */
 int admin_advise(struct admin_request *rq, const struct txid *id, cJSON *transaction, struct tx_error *e)
 {
     const struct ledger *l = leader_ledger(rq->with->leader);

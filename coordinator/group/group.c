@@ -741,7 +741,8 @@ const char *group_remedy(const struct group *g)
     return is_lost(g)
                ? "this node has a new address. If the others have one, too, they can't find each other: start "
                  "them at their old addresses again, and move one at a time"
-               : "bring a majority of the group's nodes up, and look at their logs";
+               : "bring a majority of the group's nodes up, and look at their logs. If their data is lost for "
+                 "good, see operations/lost-majority.md in the manual";
 }
 
 void group_describe(const struct group *g, char *text, size_t size)

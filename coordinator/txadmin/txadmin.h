@@ -62,7 +62,7 @@ struct arguments {
     char *identity, *keys; /* NULL: the defaults in net/keys.h */
     bool insecure;
     /* Options of individual commands. */
-    bool all, in_doubt, yes, force, wait, create;
+    bool all, proven, in_doubt, yes, force, wait, create;
     unsigned older_ms, limit, nodes;
     char *resource, *resources, *name, *role, *kubernetes;
     struct setup_options setup;

@@ -118,12 +118,13 @@ static const struct command commands[] = {
     {"sessions", "", 0, 0, "limit ", "list the sessions of applications", cmd_sessions,
      "SILENT is the time since the application's last message. When it reaches the session's timeout,\n"
      "the session expires and its undecided transactions are rolled back."},
-    {"resolve", "ID [commit|abort|rollback]", 0, 2, "all yes ", "decide a transaction in doubt by hand",
+    {"resolve", "ID [commit|abort|rollback]", 0, 2, "all proven yes ", "decide a transaction in doubt by hand",
      cmd_resolve,
      "resolve ID commit|abort   decide it yourself; rollback means abort\n"
      "resolve ID                follow the advice of txadmin show\n"
      "resolve --all             follow the advice for every transaction that is left to an operator;\n"
      "                          exit status 3 if some remain\n"
+     "resolve --all --proven    follow it only if a committed branch or an agent proves the decision\n"
      "resolve --all --json      only print the plan; add --yes to carry it out\n"
      "\n"
      "Use it if an application will not come back in time, or after a restore. It asks before it acts.\n"
@@ -238,6 +239,8 @@ static const struct conf_key options[] = {
     {"resource", CONF_STRING, &parsed.resource, NULL, "NAME",
      "only transactions with a branch in this resource", 0, 0, NULL},
     {"all", CONF_BOOL, &parsed.all, NULL, NULL, "all transactions, as described above", 0, 0, NULL},
+    {"proven", CONF_BOOL, &parsed.proven, NULL, NULL, "with --all, leave transactions whose advice is a guess",
+     0, 0, NULL},
     {"limit", CONF_UINT, &parsed.limit, NULL, "N", "print at most N rows [all]", 1, 1000000, NULL},
     {"yes", CONF_BOOL, &parsed.yes, NULL, NULL, "act without asking", 0, 0, NULL},
     {"force", CONF_BOOL, &parsed.force, NULL, NULL,

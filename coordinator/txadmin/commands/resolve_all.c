@@ -51,14 +51,16 @@ static enum exit_status batch_end(const struct arguments *a, enum exit_status st
 struct batch {
     struct arguments a; /* a copy without --json, for the individual requests */
     cJSON *fetched;     /* the answer of scan_transactions() */
-    cJSON *items;       /* the plan: [{id, age_ms, application, action, reason, risk, done}] */
+    cJSON *items;       /* the plan: [{id, age_ms, application, action, reason, risk, proven, done}] */
     size_t n, n_resolvable, n_done;
 };
 
-static bool is_resolvable(const cJSON *item)
+static bool is_resolvable(const struct batch *b, const cJSON *item)
 {
     const char *action = json_text(item, "action");
 
+    if (b->a.proven && !json_is_true(item, "proven"))
+        return false;
     return strcmp(action, "commit") == 0 || strcmp(action, "abort") == 0 || strcmp(action, "forget") == 0;
 }
 
@@ -81,12 +83,14 @@ static enum exit_status take_advice(const struct arguments *a, cJSON *item)
     cJSON_AddStringToObject(question, "id", json_text(item, "id"));
     cJSON_AddTrueToObject(question, "brief");
     status = request_ask(a, question, &answer);
+    advice = status == EXIT_DONE ? json_member(json_member(answer, "transaction"), "advice") : NULL;
+    cJSON_DeleteItemFromObjectCaseSensitive(item, "proven");
+    cJSON_AddBoolToObject(item, "proven", json_is_true(advice, "proven"));
     if (status != EXIT_DONE) {
         replace_text(item, "action", "none");
         replace_text(item, "reason", complaint());
         return status;
     }
-    advice = json_member(json_member(answer, "transaction"), "advice");
     for (size_t i = 0; i < sizeof names / sizeof *names; i++)
         replace_text(item, names[i], json_text(advice, names[i]));
     if (json_is_true(advice, "over"))
@@ -113,7 +117,7 @@ static enum exit_status make_plan(struct batch *b)
         status = take_advice(&b->a, item);
         if (status != EXIT_DONE && status != EXIT_REFUSED)
             break;
-        b->n_resolvable += is_resolvable(item);
+        b->n_resolvable += is_resolvable(b, item);
         if (json_is_true(item, "over")) {
             cJSON_Delete(cJSON_DetachItemViaPointer(b->items, item));
             b->n--;
@@ -132,6 +136,8 @@ static void print_plan(const struct batch *b)
     table_init(&table, "TRANSACTION|>AGE|APPLICATION|TO DO|WHY");
     cJSON_ArrayForEach(item, b->items)
     {
+        if (b->a.proven && !is_resolvable(b, item))
+            continue; /* print_left() lists it */
         table_add(&table, json_text(item, "id"));
         table_add(&table, age_text(number_of(item, "age_ms")));
         table_add(&table, or_dash(json_text(item, "application")));
@@ -164,7 +170,7 @@ static bool resolve_item(struct batch *b, cJSON *item)
     status = take_advice(&b->a, item);
     if (status != EXIT_DONE)
         return status == EXIT_REFUSED;
-    if (strcmp(planned, json_text(item, "action")) != 0)
+    if (strcmp(planned, json_text(item, "action")) != 0 || !is_resolvable(b, item))
         return true; /* the advice has changed; its new reason is printed at the end */
     status = follow_advice(&b->a, item);
     if (status == EXIT_DONE) {
@@ -185,7 +191,7 @@ static void run_plan(struct batch *b)
     cJSON_ArrayForEach(item, b->items)
     {
         cJSON_AddFalseToObject(item, "done");
-        if (!answers || !is_resolvable(item))
+        if (!answers || !is_resolvable(b, item))
             continue;
         progress_show("Resolving", ++n, b->n_resolvable);
         answers = resolve_item(b, item);

@@ -324,7 +324,12 @@ static enum exit_status report_successor(const struct joining *j, enum exit_stat
             j->machines.self->host, j->replacement.node_id);
     print_key_owner(&j->setup);
     stale_warn_of_missing(&j->setup, &j->members);
-    return serves_all(j) ? status : EXIT_FINDINGS;
+    if (!serves_all(j))
+        return EXIT_FINDINGS;
+    if (status == EXIT_FINDINGS)
+        complain("this machine works, but doctor has found the errors above in the group. After a restore, "
+                 "\"left by a restore\" and \"heuristic\" are normal");
+    return status;
 }
 
 static enum exit_status report(const struct joining *j)

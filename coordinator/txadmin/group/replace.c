@@ -304,7 +304,7 @@ static enum exit_status consult_group(struct replacement *r, const struct argume
     if (status != EXIT_DONE) {
         if (status != EXIT_DENIED)
             complain("the other machines must have a majority. Start them, and run setup again. If they are "
-                     "lost too, see operations/replace.md in the manual");
+                     "lost too, see operations/lost-majority.md in the manual");
         complain("if this folder is outdated, use a newer one. If it only lacks the leader's key, copy a "
                  "member's keys file to %s/keys",
                  r->setup->directory);

@@ -80,13 +80,15 @@ def test_restore_onto_blank_machines(three: list[Host], new_hosts: NewHosts, los
     (m2.home / "assent.backup").write_bytes(retire_survivor(m3, backup) if lost == 2 else backup)
     sql("GRANT app TO assent_agent")
     m2.node.mkdir(mode=0o700)
-    assert "is a voter again" in m2.run("set +e\n" + read_block(BLANK))
+    said = m2.run("set +e\n" + read_block(BLANK))
+    assert "is a voter again" in said and "cannot work yet" not in said
     m2.run(read_block("4. Check keys and resources"))
     until(lambda: m2.agents("bank_a") == 4 - lost)
     resolve = read_block("Resolve the remaining transactions")
     until(lambda: "Nothing is left to an operator" in m2.run(resolve, None) and count_prepared() == 0)
     for host in m1, m3:
-        assert "is a voter again" in host.run(read_block(BLANK, 1), None)
+        said = host.run(read_block(BLANK, 1), None)
+        assert "is a voter again" in said and "cannot work yet" not in said
 
     assert len(m2.voters()) == 3
     m2.run('txadmin forget --all --yes; txadmin doctor; txcoordd --check --config "$node/txcoordd.conf"')

@@ -172,6 +172,9 @@ TEST(test_committed_while_both_agents_were_away)
     lose_and_restore();
     start_agents();
     kit_await_admin(&kit, WORLD_ARGS("doctor"), 3, "wait for an operator: 50");
+    kit_await_admin(&kit, WORLD_ARGS("show", reported[TRANSFERS - 1]), 0, "Advice: commit");
+    kit_assert_admin(&kit, WORLD_ARGS("resolve", "--all", "--proven", "--yes"), 3, "may have been told");
+    assert_int_equal(world_prepared_count(kit.bank[0]), TRANSFERS); /* that advice is a guess */
     resolve_all();
     assert_nothing_undone();
     assert_outcome(reported[0], TX_OUTCOME_COMMITTED);
@@ -191,7 +194,9 @@ TEST(test_committed_while_one_agent_was_away)
     start_agents();
     kit_await_admin(&kit, WORLD_ARGS("show", reported[0]), 0,
                     "Advice: commit: the agent of bank_a was told to commit it");
-    resolve_all();
+    kit_assert_admin(&kit, WORLD_ARGS("resolve", reported[0], "--proven", "--yes"), 2,
+                     "only with resolve --all");
+    kit_await_admin(&kit, WORLD_ARGS("resolve", "--all", "--proven", "--yes"), 0, "Nothing is left");
     assert_nothing_undone();
 }
 

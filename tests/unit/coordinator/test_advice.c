@@ -269,6 +269,9 @@ TEST(test_rows)
             (r->risk == NULL) != (out.risk == NULL) || (r->risk != NULL && strstr(out.risk, r->risk) == NULL))
             fail_msg("%s: %s, %s; %s", r->name, advice_action_name(out.action), out.reason,
                      out.risk != NULL ? out.risk : "no risk");
+        if (out.is_proven !=
+            (r->action == ADVICE_ABORT || (r->action == ADVICE_COMMIT && strcmp(r->risk, "undo a part") == 0)))
+            fail_msg("%s: is_proven is %d", r->name, out.is_proven);
     }
 }
 
@@ -294,5 +297,6 @@ TEST(test_a_service_may_have_prepared_a_duplicate)
         advise(&(struct advice_case){seen, 2, 0, LONG_AGO}, &out);
         assert_int_equal(out.action, cases[i].action);
         assert_non_null(strstr(out.reason, cases[i].reason));
+        assert_int_equal(out.is_proven, cases[i].action == ADVICE_ABORT);
     }
 }
