@@ -20,9 +20,13 @@ LOGS = Path("build/ci")
 GRACE_SECONDS = 10  # between SIGTERM and SIGKILL
 NEED_SECONDS = 20
 SHOWN_LINES = 300
+REPEATED_LINES = 20  # of each gate's failed tests, in the summary
 PR_SET_CHILD_SUBREAPER = 36
 
 COUNT = re.compile(r"^(\d+) passed, (\d+) failed(?:, (\d+) skipped)?$", re.MULTILINE)
+# A failed test, as cmocka, Node, pytest, Go and Maven print it. cmocka's reason follows in comments.
+FAILED_TEST = re.compile(r"^ *(?:not ok \d+.*(?:\n# .*){0,4}|FAILED .*|--- FAIL: .*|.* <<< (?:FAILURE|ERROR)!.*"
+                         r"|run-tests: .*)$", re.MULTILINE)
 
 
 @dataclass
@@ -32,6 +36,7 @@ class Result:
     failed: int = 0
     seconds: float = 0
     cpu_seconds: float = 0
+    failed_tests: str = ""
 
 
 def find_obstacle(gate: Gate) -> str:
@@ -127,5 +132,6 @@ def run_gate(gate: Gate, limit_seconds: float, environment: dict[str, str]) -> R
         failure = "it has run no test"
     if failure:
         print(*output.splitlines()[-SHOWN_LINES:], f"The whole output is in {path}.", sep="\n")
+    lines = "\n".join(FAILED_TEST.findall(output)).splitlines() if failure else []
     return Result(failure, passed, max(failed + skipped, int(bool(failure))), time.monotonic() - began,
-                  measure_cpu_seconds() - cpu_before)
+                  measure_cpu_seconds() - cpu_before, "\n".join(line[:300] for line in lines[:REPEATED_LINES]))

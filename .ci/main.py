@@ -151,6 +151,9 @@ class Run:
         print(f"\nSummary after {(time.monotonic() - self.began) / 60:.1f} minutes")
         for name, result in self.results.items():
             print(describe(name, result))
+        for name, result in self.results.items():
+            if result.failed_tests:  # a CI service may keep only the end of the output
+                print(f"failed in {name}:", result.failed_tests, sep="\n")
         if self.kept:
             print("kept from an earlier run:", *self.kept)
         for name, count in self.progress.failures.items() if self.progress else ():

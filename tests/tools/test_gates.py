@@ -116,6 +116,11 @@ def test_failures_are_counted(repo, command, count):
     assert repo.run(status=1)[-1] == count
 
 
+def test_the_summary_names_the_failed_tests(repo):
+    repo.set_gates(a={"run": "echo not ok 2 - test_b; echo '# 1 != 2'; seq 400; echo 1 passed, 1 failed"}, b={})
+    assert repo.run(status=1)[-4:] == ["failed in a:", "not ok 2 - test_b", "# 1 != 2", "2 passed, 1 failed"]
+
+
 def test_a_missing_tool_is_named_and_fails_every_list(repo):
     repo.set_gates(a={"needs": ["tool"]}, b={})
     assert repo.run(status=1)[-3].endswith("FAILED: the tool is missing")
