@@ -10,7 +10,7 @@ from test_setup_group import AS_APP, balance, form
 
 from hosts import TRANSFER, Host, sql, until
 
-PAGES = [Path(__file__).parents[3] / "docs/operations" / name for name in ("backup.md", "replace.md")]
+PAGES = [Path(__file__).parents[3] / "docs/operations" / name for name in ("backup.md", "lost-majority.md")]
 BLANK = "Restore onto blank machines"
 ADAPTATIONS = {
     "sudo ": "",

@@ -1,0 +1,36 @@
+# Runs "setup --join --replace" with the machine's saved folder.
+
+- name: Record that the machine begins to join
+  ansible.builtin.include_tasks: mark.yml
+  vars:
+    assent_mark: joining-{{ inventory_hostname }}
+
+- name: Take the machine's old place
+  block:
+    - name: Run setup with the saved folder
+      ansible.builtin.include_tasks: ../replace.yml
+  always:
+    - name: Delete the copy of the folder
+      ansible.builtin.file:
+        path: "{{ assent_own_folder }}"
+        state: absent
+      changed_when: false
+
+- name: Check that the node is a voter
+  ansible.builtin.command: txadmin --json node list --wait
+  register: assent_nodes
+  changed_when: false
+  failed_when: >-
+    assent_nodes.rc != 0 or assent_node | int not in
+    (assent_nodes.stdout | from_json).nodes | rejectattr('role', '==', 'catching up') | map(attribute='node') | list
+
+- name: Give the application its key
+  ansible.builtin.file:
+    path: /etc/assent/app.key
+    owner: "{{ assent_app_key_owner }}"
+  when: assent_app_key_owner is defined
+
+- name: Record that it has joined
+  ansible.builtin.include_tasks: mark.yml
+  vars:
+    assent_mark: joined-{{ inventory_hostname }}

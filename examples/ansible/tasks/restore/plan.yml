@@ -1,0 +1,58 @@
+# Checks that a majority is lost, and that the operator has confirmed it. Chooses the machine for the first node.
+
+- name: Check the loss
+  run_once: true
+  vars:
+    lost: "{{ assent_machines | reject('in', assent_members) | list }}"
+    confirmed: "{{ assent_lost | default('') | string | regex_findall('[-._:A-Za-z0-9]+') }}"
+    candidates: "{{ lost | reject('in', assent_missing) | map('extract', hostvars) | list }}"
+  block:
+    - name: Stop if a majority has its data
+      ansible.builtin.assert:
+        that: ansible_limit is not defined and 2 * assent_members | length < assent_machines | length
+        fail_msg: >-
+          {% if ansible_limit is defined %}A restore must see all machines. Leave out --limit.
+          {% else %}{{ assent_members | join(', ') }} still have their data, which is a majority, so nothing was changed.
+          Start their coordinators, and run "txadmin doctor" there. If a node's data is damaged or an old copy, stop it
+          and move its data directory away. It then counts as lost.{% endif %}
+        quiet: true
+
+    - name: Stop until the operator confirms the loss
+      ansible.builtin.assert:
+        that: confirmed | sort == lost | sort
+        fail_msg: >-
+          These machines have no data, or do not answer: {{ lost | join(', ') }}. Nothing was changed. If one of them
+          can be started with its data, do that instead. Otherwise make sure that the lost machines stay off for good,
+          because two groups would split each other's transactions. To confirm that, add:
+          -e assent_lost={{ lost | join(',') }}
+        quiet: true
+
+    - name: Stop if a folder or a blank machine is missing
+      ansible.builtin.assert:
+        that: unsaved == [] and candidates != []
+        fail_msg: >-
+          {% if unsaved %}{{ assent_folders }} has no saved folder for {{ unsaved | join(', ') }}. Copy it there from your
+          file backup. On a machine that has survived, "txadmin setup --save" can still write it.
+          {% else %}The restore needs a blank machine. Start one with the name {{ lost | join(' or ') }}, and accept its
+          ssh key.{% endif %} Nothing was changed.
+        quiet: true
+      vars:
+        unsaved: "{{ assent_machines | reject('in', assent_saved) | list }}"
+
+    # Prefers a machine without a running agent, because setup restarts it.
+    - name: Choose the machine for the first node
+      ansible.builtin.set_fact:
+        assent_restore_plan:
+          name: "{{ now(utc=true, fmt='%Y%m%dT%H%M%SZ') }}"
+          survivors: "{{ assent_members }}"
+          first: "{{ first }}"
+        assent_inviter: "{{ first }}"
+      vars:
+        first: "{{ (candidates | rejectattr('assent_has_old_agent') | list + candidates)[0].inventory_hostname }}"
+
+    - name: Show the plan
+      ansible.builtin.debug:
+        msg: >-
+          Lost: {{ lost | join(', ') }}. Survivors: {{ assent_members | join(', ') or 'none' }}.
+          The restored group starts on {{ assent_inviter }}.
+      changed_when: ansible_check_mode

@@ -1,0 +1,43 @@
+# Only a blank machine gets the packages, because an upgrade would restart a surviving agent.
+
+- name: Install the packages
+  when: assent_is_blank
+  block:
+    - name: Bring the packages
+      ansible.builtin.include_tasks: ../bring_packages.yml
+    - name: Install them
+      ansible.builtin.include_tasks: ../install.yml
+      when: assent_needs_packages
+
+- name: Note that the machine has its packages
+  ansible.builtin.set_fact:
+    assent_needs_packages: false
+
+# With this setting from an interrupted run, the node would refuse to start.
+- name: Delete the setting restore
+  ansible.builtin.lineinfile:
+    path: /etc/assent/txcoordd.conf
+    regexp: '^[^#\w]*restore[ \t]*='
+    state: absent
+
+- name: Start a survivor's node for the salvage, or a node of the restored group
+  when: assent_has_data and assent_status == {} and (not assent_resumes or assent_has_new_data)
+  block:
+    - name: Start txcoordd
+      ansible.builtin.systemd:
+        name: txcoordd
+        state: started
+        no_block: true # it is ready only when its group has a leader
+
+    - name: Wait for its answer
+      ansible.builtin.include_tasks: ask_node.yml
+      vars:
+        assent_tries: 10
+
+    - name: Stop if a survivor does not answer
+      ansible.builtin.fail:
+        msg: >-
+          This machine has a node's data, but the node does not answer. Find the cause with "journalctl -u txcoordd". If
+          the data is damaged or an old copy, stop the node, move {{ assent_data_directory }} away, and add the machine to
+          assent_lost. txadmin reports: {{ assent_status_answer.stderr }}
+      when: assent_status == {} and not assent_resumes
