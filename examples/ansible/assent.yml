@@ -12,6 +12,13 @@
   tasks:
     - name: Check the inventory
       ansible.builtin.import_tasks: tasks/check_inventory.yml
+    # This playbook would restart a surviving agent, which then forgets the lost group's orders.
+    - name: Stop during a restore
+      ansible.builtin.assert:
+        that: (assent_folders | expanduser ~ '/restore/unfinished') is not exists
+        fail_msg: A restore is unfinished, so nothing was changed. Repeat your command with restore.yml until it succeeds.
+        quiet: true
+      run_once: true
     - name: Reach the machine
       ansible.builtin.ping:
     - name: Read the machine
