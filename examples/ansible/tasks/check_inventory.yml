@@ -66,7 +66,7 @@
 
 - name: Check the token
   ansible.builtin.assert:
-    that: assent_metrics_token is string and assent_metrics_token is match('[-._~+/=A-Za-z0-9]{16,1024}$')
+    that: assent_metrics_token is not number and assent_metrics_token | string is match('[-._~+/=A-Za-z0-9]{16,1024}$')
     fail_msg: "assent_metrics_token needs at least 16 letters and digits, in quotes. Make one with: openssl rand -hex 32"
     quiet: true
   when: assent_metrics_token is defined
