@@ -144,6 +144,8 @@
       vars:
         assent_step: fetch_backup.yml
       when: inventory_hostname in assent_saved_now[:1]
+    - name: Examine the daily backup
+      ansible.builtin.import_tasks: tasks/check_timer.yml
     - name: Examine the group
       ansible.builtin.include_tasks: tasks/doctor.yml
       when: assent_is_inviter

@@ -14,10 +14,6 @@ assent_restore_dir: "{{ assent_restores }}/{{ assent_restore_plan.name | default
 assent_steps: >-
   {{ query('fileglob', assent_restore_dir ~ '/steps/*') | map('basename') | list if assent_restore_dir is directory else [] }}
 assent_restored_log: "{{ lookup('file', assent_restore_dir ~ '/steps/log') if 'log' in assent_steps else '' }}"
-# The backups on your side, by the names of their copies in that directory
-assent_own_backups: >-
-  {{ {'fetched.backup': assent_backup_file}
-     | combine({'named.backup': assent_backup | expanduser} if assent_backup is defined else {}) }}
 
 assent_aside: "{{ assent_data_directory }}.before-restore-{{ assent_restore_plan.name }}"
 assent_is_first: "{{ inventory_hostname == assent_restore_plan.first | default('') }}"

@@ -29,8 +29,8 @@
       Only {{ assent_members | length }} of {{ expected | length }} machines answer and have their data, so nothing was
       changed. {{ 'Leave out --limit, or start' if ansible_limit is defined else 'Start' }} the others:
       {{ expected | reject('in', assent_members) | join(', ') }}.
-      {% if assent_saved %}If they are lost, restore a backup with the folders in {{ assent_folders }}: see "Replace a
-      machine" in the manual. A new group needs another directory in assent_folders.{% endif %}
+      {% if assent_saved %}If they are lost, run restore.yml: see "Recover from a lost majority" in the manual.
+      A new group needs another directory in assent_folders.{% endif %}
     quiet: true
   vars:
     expected: >-
@@ -56,7 +56,7 @@
     that: assent_members == [] or assent_members | map('extract', hostvars, 'assent_has_leader') is any
     fail_msg: >-
       No leader answers on {{ assent_members | join(', ') }}, so nothing was changed. Start the coordinators, and run
-      "txadmin doctor" there. If a majority is lost, see "Replace a machine" in the manual.
+      "txadmin doctor" there. If a majority is lost, see "Recover from a lost majority" in the manual.
     quiet: true
   run_once: true
 

@@ -11,8 +11,11 @@
     that: led == []
     fail_msg: >-
       The group has a leader, so it needs no restore; see "txadmin status" on {{ led | first | default('') }}. This run has changed nothing.
-      {% if assent_resumes %}An earlier run has begun one: shut the old machines down to go on, or delete
-      {{ assent_restores }}/unfinished to give it up.{% else %}To replace a lost machine, run assent.yml.{% endif %}
+      {% if assent_resumes and 'log' in assent_steps %}An earlier run has restored the group, so this is the old one
+      beside it. Shut the old machines down at once.
+      {% elif (assent_restores ~ '/unfinished') is file %}An earlier run has begun a restore. Delete
+      {{ assent_restores }}/unfinished to give it up, and run assent.yml.
+      {% else %}To replace a lost machine, run assent.yml.{% endif %}
     quiet: true
   vars:
     led: >-

@@ -30,8 +30,7 @@
         that: needed | select('in', assent_missing) | list == []
         fail_msg: >-
           The restore needs {{ needed | select('in', assent_missing) | join(', ') }} to go on. Start it, and run the same
-          command again. If it is lost too, delete {{ assent_restores }}/unfinished, and begin a new restore with
-          -e assent_backup={{ assent_restore_dir }}/ledger.backup
+          command again. If it is lost too, delete {{ assent_restores }}/unfinished, and begin a new restore.
         quiet: true
 
     # The copy of the ledger stays until the step `log`. Without it, the machine was wiped, perhaps after it had served.

@@ -18,11 +18,10 @@
   loop_control:
     loop_var: assent_survivor
 
-# txadmin compares a file only with a node, so the log index decides between the files that no survivor has beaten.
+# txadmin compares a file only with a node, so the headers decide between the files that no survivor has beaten.
 - name: Take the newest ledger
   vars:
-    newest: "{{ assent_ledgers | sort(attribute='log_index') | last }}"
-    named: "{{ assent_ledgers | selectattr('file', '==', 'named.backup') | list }}"
+    newest: "{{ assent_ledgers | sort(attribute='order') | last }}"
   block:
     - name: Stop if there is no ledger
       ansible.builtin.fail:
@@ -30,14 +29,6 @@
           No machine has a node's data or a backup, and {{ assent_folders }} has no assent.backup. Name a backup with
           -e assent_backup=FILE, such as a copy of a machine's /var/backups/assent/assent.backup.
       when: assent_ledgers == []
-
-    - name: Stop if the named backup seems to be older than another
-      ansible.builtin.fail:
-        msg: >-
-          {{ assent_backup }} has the log index {{ named[0].log_index }}, but {{ newest.origin }} has
-          {{ newest.log_index }}. Leave out assent_backup to restore that one. If the group was restored between the two,
-          their indexes say nothing: then move the earlier file away.
-      when: named != [] and named[0].log_index < newest.log_index
 
     - name: Keep it as ledger.backup
       ansible.builtin.copy:
@@ -54,7 +45,7 @@
 
     - name: Show the choice
       ansible.builtin.debug:
-        msg: Restoring {{ newest.origin }}, as of log index {{ newest.log_index }}.
+        msg: Restoring {{ newest.origin }}, which is the newest ledger.
 
 - name: Check that this machine's coordinator can read it
   ansible.builtin.import_tasks: copy_ledger.yml

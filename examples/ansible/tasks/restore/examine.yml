@@ -30,7 +30,6 @@
 
 - name: Read the record
   ansible.builtin.set_fact:
-    assent_resumes: "{{ (assent_restores ~ '/unfinished') is file }}"
     assent_restore_plan: "{{ lookup('file', records[0]) | from_json if records else {} }}"
   vars:
     records: "{{ [assent_restores ~ '/unfinished', assent_restores ~ '/finished'] | select('file') | list }}"
@@ -47,6 +46,14 @@
     assent_has_partial_restore: "{{ assent_leftovers.results[0].stat.exists }}"
     assent_has_ledger_copy: "{{ assent_leftovers.results[1].stat.exists }}"
     assent_agent_name: "{{ assent_checked.stdout | default('') | regex_findall('(?m)^name = (.*)$') | first | default('') }}"
-    assent_has_old_agent: >-
-      {{ assent_agent_state.rc == 0 and not (assent_resumes and 'joining-' ~ inventory_hostname in assent_steps) }}
     assent_is_blank: "{{ 'identity' not in assent_coordinator_settings and 'identity' not in assent_agent_settings }}"
+
+# While all survivors still have their data, the old group may have worked again. The restore then begins anew.
+- name: Note whether an earlier run must go on
+  ansible.builtin.set_fact:
+    assent_resumes: "{{ resumes }}"
+    assent_has_old_agent: "{{ assent_agent_state.rc == 0 and not (resumes and 'joining-' ~ inventory_hostname in assent_steps) }}"
+  vars:
+    resumes: >-
+      {{ (assent_restores ~ '/unfinished') is file
+         and ('stopped' in assent_steps or assent_restore_plan.survivors | reject('in', assent_members) | list != []) }}

@@ -5,7 +5,8 @@
   vars:
     lost: "{{ assent_machines | reject('in', assent_members) | list }}"
     confirmed: "{{ assent_lost | default('') | string | regex_findall('[-._:A-Za-z0-9]+') }}"
-    candidates: "{{ lost | reject('in', assent_missing) | map('extract', hostvars) | list }}"
+    # Setup restarts the agent, so a machine with a surviving one cannot be the first.
+    candidates: "{{ lost | reject('in', assent_missing) | map('extract', hostvars) | rejectattr('assent_has_old_agent') | list }}"
   block:
     - name: Stop if a majority has its data
       ansible.builtin.assert:
@@ -34,12 +35,12 @@
           {% if unsaved %}{{ assent_folders }} has no saved folder for {{ unsaved | join(', ') }}. Copy it there from your
           file backup. On a machine that has survived, "txadmin setup --save" can still write it.
           {% else %}The restore needs a blank machine. Start one with the name {{ lost | join(' or ') }}, and accept its
-          ssh key.{% endif %} Nothing was changed.
+          ssh key. A machine that has lost only its data can serve too, once you stop txagentd there. That agent then
+          forgets the lost group's orders, which may leave more transactions to you.{% endif %} Nothing was changed.
         quiet: true
       vars:
         unsaved: "{{ assent_machines | reject('in', assent_saved) | list }}"
 
-    # Prefers a machine without a running agent, because setup restarts it.
     - name: Choose the machine for the first node
       ansible.builtin.set_fact:
         assent_restore_plan:
@@ -48,7 +49,7 @@
           first: "{{ first }}"
         assent_inviter: "{{ first }}"
       vars:
-        first: "{{ (candidates | rejectattr('assent_has_old_agent') | list + candidates)[0].inventory_hostname }}"
+        first: "{{ (candidates | selectattr('assent_is_blank') | list + candidates)[0].inventory_hostname }}"
 
     - name: Show the plan
       ansible.builtin.debug:

@@ -20,6 +20,12 @@
     regexp: '^[^#\w]*restore[ \t]*='
     state: absent
 
+- name: Delete a copy of the ledger that an interrupted run has left
+  ansible.builtin.file:
+    path: /etc/assent/restore
+    state: absent
+  when: assent_is_first and 'log' in assent_steps
+
 - name: Start a survivor's node for the salvage, or a node of the restored group
   when: assent_has_data and assent_status == {} and (not assent_resumes or assent_has_new_data)
   block:

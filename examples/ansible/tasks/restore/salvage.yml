@@ -6,6 +6,8 @@
   vars:
     txadmin: [txadmin, --json, --timeout, 2min, --coordinators, "{{ hostvars[assent_survivor].assent_node_address }}"]
     file: "{{ assent_survivor }}-salvaged.backup"
+    # txadmin refuses with the code -18 if the file is newer. Status 1 alone could also be a full disk.
+    newer: "{{ assent_compared.results | selectattr('stdout', 'search', '\"code\":\\s*-18\\b') | list }}"
   block:
     - name: Make a temporary directory
       ansible.builtin.tempfile:
@@ -54,13 +56,13 @@
       ansible.builtin.fail:
         msg: "txadmin cannot compare {{ failed[0].item.origin }}. If it is damaged, move it away. {{ failed[0].stderr }}"
       vars:
-        failed: "{{ assent_compared.results | rejectattr('rc', 'in', [0, 1]) | list }}"
+        failed: "{{ assent_compared.results | rejectattr('rc', '==', 0) | reject('in', newer) | list }}"
       when: failed != []
 
     - name: Show why a file is better than the log
       ansible.builtin.debug:
         msg: "{{ item.stderr }}"
-      loop: "{{ assent_compared.results | selectattr('rc', '==', 1) | list }}"
+      loop: "{{ newer }}"
       loop_control:
         label: "{{ item.item.origin }}"
 
@@ -73,8 +75,8 @@
     - name: Keep the newer ledgers, and the unconfirmed decisions
       ansible.builtin.set_fact:
         assent_ledgers: >-
-          {{ assent_compared.results | selectattr('rc', '==', 1) | map(attribute='item') | list
-             or [{'file': file, 'origin': 'the log of ' ~ assent_survivor, 'log_index': answer['index']}] }}
+          {{ newer | map(attribute='item') | list
+             or [{'file': file, 'origin': 'the log of ' ~ assent_survivor, 'order': ''}] }}
         assent_unconfirmed: "{{ assent_unconfirmed | default([]) + [answer.salvage | combine({'machine': assent_survivor})] }}"
       vars:
         answer: "{{ assent_salvage.stdout | from_json }}"

@@ -1,5 +1,5 @@
 # Stops the machine's old or empty node, and leaves its agent running. Moves the content of the data directory, because
-# the directory itself may be a mount point.
+# the directory itself may be a mount point. `meta` goes first, so that half a directory counts as no data.
 
 - name: Stop txcoordd
   ansible.builtin.systemd:
@@ -9,7 +9,7 @@
 - name: Move its data into {{ assent_aside }}
   ansible.builtin.shell: |
     set -e
-    for file in {{ assent_data_directory | quote }}/* {{ assent_data_directory | quote }}/.[!.]*; do
+    for file in {{ assent_data_directory | quote }}/meta {{ assent_data_directory | quote }}/* {{ assent_data_directory | quote }}/.[!.]*; do
         [ -e "$file" ] && [ "${file##*/}" != lost+found ] || continue
         install -d -m 700 {{ assent_aside | quote }}
         mv -v --backup=numbered -t {{ assent_aside | quote }} "$file"
