@@ -44,10 +44,10 @@ void doctor_check_backups(const struct admin_request *rq, cJSON *findings)
                     "no node reports a backup from assent-backup.timer");
         finding_make_note(findings);
     } else if (rq->wall / 1000 > newest_s + BACKUP_OLD_S) {
-        finding_add(
-            findings, "warning", "backups",
-            "find the cause with \"sudo journalctl -u assent-backup\" on those machines, and see " MANUAL,
-            "all are older than two days; %s", list);
+        finding_add(findings, "warning", "backups",
+                    "on those machines, check that assent-backup.timer runs, and read \"sudo journalctl -u "
+                    "assent-backup\". See " MANUAL,
+                    "all are older than two days; %s", list);
     } else {
         finding_add(findings, "ok", "backups", NULL, "%s", list);
     }

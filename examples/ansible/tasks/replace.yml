@@ -11,7 +11,7 @@
 - name: Tell the operator about the application's key
   ansible.builtin.debug:
     msg: If an application runs on {{ inventory_hostname }}, set assent_app_key_owner to let it read app.key again.
-  when: assent_app_key_owner is not defined
+  when: assent_app_key_owner is not defined and 'identity' not in assent_agent_settings
 
 # If the folder is older than the inventory, this record differs from it, and the next play catches up.
 - name: Restore the record of the last run

@@ -30,6 +30,12 @@
     owner: "{{ assent_app_key_owner }}"
   when: assent_app_key_owner is defined
 
+# A survivor's file would otherwise have the old group's ledger until the next night.
+- name: Take a daily backup, if the timer is on # noqa: command-instead-of-module (the module fails without the unit)
+  ansible.builtin.shell: "! systemctl -q is-enabled assent-backup.timer || systemctl start assent-backup"
+  changed_when: true
+  failed_when: false # assent.yml warns of a failed backup
+
 - name: Record that it has joined
   ansible.builtin.include_tasks: mark.yml
   vars:

@@ -47,6 +47,14 @@
       ansible.builtin.debug:
         msg: Restoring {{ newest.origin }}, which is the newest ledger.
 
+- name: Make the fetched files private
+  ansible.builtin.file:
+    path: "{{ assent_restore_dir }}"
+    mode: go=
+    recurse: true
+  delegate_to: localhost
+  become: false
+
 - name: Check that this machine's coordinator can read it
   ansible.builtin.import_tasks: copy_ledger.yml
 

@@ -24,7 +24,8 @@
         fail_msg: >-
           These machines have no data, or do not answer: {{ lost | join(', ') }}. Nothing was changed. If one of them
           can be started with its data, do that instead. Otherwise make sure that the lost machines stay off for good,
-          because two groups would split each other's transactions. To confirm that, add:
+          because two groups would split each other's transactions. A machine that has lost only its data may keep
+          running. To confirm that, add:
           -e assent_lost={{ lost | join(',') }}
         quiet: true
 

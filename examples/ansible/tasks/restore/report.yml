@@ -2,6 +2,11 @@
 
 - name: Finish the restore
   when: assent_may_restore and assent_is_complete
+  vars:
+    answer: "{{ assent_doctor.results[1] }}"
+    errors: >-
+      {{ (answer.stdout | from_json).subjects | map(attribute='findings') | flatten | selectattr('level', '==', 'error')
+         | map(attribute='check') | unique | list if answer.rc in [0, 3] else ['no answer'] }}
   block:
     - name: Run txadmin doctor
       ansible.builtin.command: txadmin {{ item }} doctor
@@ -27,14 +32,10 @@
 
     - name: Report errors that no restore explains
       ansible.builtin.fail:
-        msg: "The restore is finished, but doctor has found errors above: {{ errors | join(', ') }}. Go on with assent.yml."
+        msg: "The restore is finished, but doctor has found errors above: {{ others | join(', ') }}. Go on with assent.yml."
       vars:
-        answer: "{{ assent_doctor.results[1] }}"
-        errors: >-
-          {{ (answer.stdout | from_json).subjects | map(attribute='findings') | flatten | selectattr('level', '==', 'error')
-             | map(attribute='check') | reject('in', ['heuristic', 'left by a restore']) | unique | list
-             if answer.rc in [0, 3] else ['no answer'] }}
-      when: errors != []
+        others: "{{ errors | reject('in', ['heuristic', 'left by a restore']) | list }}"
+      when: others != []
 
 - name: Report why the restore is not finished
   ansible.builtin.fail:
