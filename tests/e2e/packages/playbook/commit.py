@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""commit.py ID RESOURCE RESOURCE inserts the row ID into the table `books` of two databases, in one transaction.
+"""commit.py ID RESOURCE RESOURCE inserts the row ID into the table `books` of both, in one transaction.
 
 It prints the transaction's id once the commit is decided, and leaves PostgreSQL's branches to the agents.
 """
