@@ -47,7 +47,8 @@ static enum bench_process classify(pid_t pid, const char *name, pid_t root)
 {
     bool is_ours = is_below(pid, root);
 
-    if (is_ours && (strcmp(name, "postgres") == 0 || strcmp(name, "mysqld") == 0))
+    if (is_ours &&
+        (strcmp(name, "postgres") == 0 || strcmp(name, "mysqld") == 0 || strcmp(name, "mariadbd") == 0))
         return BENCH_SERVERS;
     if (is_ours && strcmp(name, "txcoordd") == 0)
         return BENCH_COORDINATORS;

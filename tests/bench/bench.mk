@@ -19,11 +19,11 @@ endif
 # The programs
 
 BENCH_PROGRAMS := $(addprefix $(B)/tests/bench/,run_txbench decision_rate footprint failover lost_machine recovery outage pause \
-                    bench_embed round_trips kept_outcomes fleet_cost bench_redis servers distance/delay)
+                    bench_embed round_trips kept_outcomes fleet_cost fleet_agents bench_redis servers distance/delay)
 $(BENCH_PROGRAMS): %: %.o $(B)/libtx/txbench/bench_stats.o $(B)/tests/all.a ; $(link_harness)
 $(B)/tests/bench/failover: $(call obj,$(wildcard tests/bench/failover_*.c))
 $(B)/tests/bench/outage: $(call obj,tests/bench/floor.c libtx/txbench/bench_cpu.c)
-$(B)/tests/bench/fleet_cost: $(B)/libtx/txbench/bench_cpu.o
+$(addprefix $(B)/tests/bench/,fleet_cost fleet_agents): $(call obj,tests/bench/fleet_load.c libtx/txbench/bench_cpu.c)
 $(B)/tests/bench/bench_embed: $(B)/tests/bench/preparing_stock.o
 $(B)/tests/bench/bench_embed: private AGENT_LIBS += $(SQLITE_LIBS)
 
@@ -96,6 +96,11 @@ bench-outcomes: deps ## what operators' requests cost the leader beside 500,000 
 	@$(call build,release,bench/kept_outcomes) && tests/bench/outcomes build/release
 bench-fleet: deps ## the idle cost and a commit's cost with 10, 100 and 300 databases
 	@$(call released,bench/fleet_cost) $(BENCH_ARGS)
+other_checkout = $(or $(filter-out --%,$(BENCH_ARGS)),.)
+bench-agents: deps bench-for-mysql ## what the agents cost 60 databases, beside another version's; BENCH_ARGS is that checkout's folder
+	@MAKEFLAGS= $(MAKE) --no-print-directory -C $(other_checkout) -j$(JOBS) V=release build/release/txagentd >&2
+	@export ASSENT_MYSQL_PREFIX=$(abspath $(MYSQL_PREFIX)) && $(call released,bench/fleet_agents) \
+	  $(abspath $(other_checkout))/build/release/txagentd $(filter --%,$(BENCH_ARGS))
 bench-footprint: deps ## the memory, disk and connections of each program
 	@$(call released,bench/footprint)
 

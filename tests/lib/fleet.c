@@ -30,7 +30,21 @@ static const char *format_agent_file(const struct fleet *f, unsigned agent, char
     return out;
 }
 
-static void create_databases(const struct fleet *f, unsigned server)
+static void create_mariadb_databases(const struct fleet *f, unsigned server)
+{
+    struct world_server *s = f->servers[server];
+    char name[FLEET_NAME_SIZE];
+
+    for (unsigned i = server; i < f->n_databases; i += f->n_servers) {
+        fleet_name(i, name);
+        world_sql(s,
+                  "CREATE DATABASE %s; GRANT ALL ON %s.* TO app@'127.0.0.1', assent_agent@'127.0.0.1'; USE %s;"
+                  "CREATE TABLE accounts LIKE bank.accounts; INSERT INTO accounts VALUES (1, 0)",
+                  name, name, name);
+    }
+}
+
+static void create_postgresql_databases(const struct fleet *f, unsigned server)
 {
     struct world_server *s = f->servers[server];
     /* Copy the files, which is faster than the default of PostgreSQL 15 and later. */
@@ -45,7 +59,8 @@ static void create_databases(const struct fleet *f, unsigned server)
 void fleet_open(struct fleet *f)
 {
     char name[FLEET_NAME_SIZE], limit[32], path[WORLD_LINE_SIZE];
-    const struct world_server_options options = {.settings = WORLD_ARGS(limit, "autovacuum=off")};
+    const struct world_server_options options = {
+        .dialect = f->dialect, .settings = WORLD_ARGS(limit, f->dialect == NULL ? "autovacuum=off" : NULL)};
 
     f->n_agents = (f->n_databases + RESOURCE_LIMIT - 1) / RESOURCE_LIMIT;
     if (f->n_servers == 0 || f->n_servers > FLEET_SERVER_LIMIT || f->n_agents > FLEET_AGENT_LIMIT)
@@ -54,7 +69,10 @@ void fleet_open(struct fleet *f)
     for (unsigned s = 0; s < f->n_servers; s++) {
         snprintf(name, sizeof name, "server_%u", s);
         f->servers[s] = world_server_new(f->world, name, &options);
-        create_databases(f, s);
+        if (f->dialect != NULL)
+            create_mariadb_databases(f, s);
+        else
+            create_postgresql_databases(f, s);
     }
     for (unsigned a = 0; a < f->n_agents; a++) {
         snprintf(name, sizeof name, "agent_%u", a);
@@ -72,7 +90,7 @@ static void write_agent_file(const struct fleet *f, unsigned agent, const char *
         world_fail(f->world, "cannot write %s", path);
     fprintf(file, "%s\n", settings);
     for (unsigned i = agent * RESOURCE_LIMIT; i < f->n_databases && i / RESOURCE_LIMIT == agent; i++)
-        fprintf(file, "resource.%s = postgresql %s\n", fleet_name(i, name),
+        fprintf(file, "resource.%s = %s %s\n", fleet_name(i, name), world_server_kind(f->servers[0]),
                 format_conninfo(f, i, "assent_agent", conninfo));
     fclose(file);
 }
@@ -113,6 +131,18 @@ PGconn *fleet_connect(const struct fleet *f, unsigned database)
     return connect_as(f, database, "app");
 }
 
+MYSQL *fleet_connect_mariadb(const struct fleet *f, unsigned database)
+{
+    const struct world_server *s = f->servers[database % f->n_servers];
+    MYSQL *conn = mysql_init(NULL);
+    char name[FLEET_NAME_SIZE];
+
+    if (mysql_real_connect(conn, world_server_address(s), "app", "", fleet_name(database, name),
+                           world_server_port(s), NULL, 0) == NULL)
+        world_fail(f->world, "%s: %s", name, mysql_error(conn));
+    return conn;
+}
+
 void fleet_drop_witnesses(const struct fleet *f)
 {
     for (unsigned i = 0; i < f->n_databases; i++) {
@@ -128,10 +158,11 @@ void fleet_drop_witnesses(const struct fleet *f)
 
 long long fleet_count_agent_connections(const struct fleet *f)
 {
+    const char *sessions =
+        f->dialect != NULL ? "information_schema.PROCESSLIST WHERE USER" : "pg_stat_activity WHERE usename";
     long long n = 0;
 
     for (unsigned s = 0; s < f->n_servers; s++)
-        n += world_sql_number(f->servers[s],
-                              "SELECT count(*) FROM pg_stat_activity WHERE usename = 'assent_agent'");
+        n += world_sql_number(f->servers[s], "SELECT count(*) FROM %s = 'assent_agent'", sessions);
     return n;
 }

@@ -1,7 +1,8 @@
-/* fleet: many PostgreSQL databases in a world, each a resource of the same name, and their agents. */
+/* fleet: many databases in a world, each a resource of the same name, and their agents. */
 #ifndef ASSENT_TESTS_FLEET_H
 #define ASSENT_TESTS_FLEET_H
 
+#include "libtx/libtx_mariadb.h"
 #include "tests/lib/world.h"
 
 enum { FLEET_SERVER_LIMIT = 3, FLEET_AGENT_LIMIT = 16, FLEET_NAME_SIZE = 24 };
@@ -9,7 +10,8 @@ enum { FLEET_SERVER_LIMIT = 3, FLEET_AGENT_LIMIT = 16, FLEET_NAME_SIZE = 24 };
 struct fleet {
     struct world *world;
     unsigned n_databases, n_servers;
-    unsigned max_connections; /* of each server */
+    unsigned max_connections;              /* of each server */
+    const struct mariadb_dialect *dialect; /* NULL means PostgreSQL */
     /* The caller sets only the fields above. */
     struct world_server *servers[FLEET_SERVER_LIMIT];
     struct world_process *agents[FLEET_AGENT_LIMIT];
@@ -26,7 +28,9 @@ void fleet_start_agents(struct fleet *f, const char *settings);
 const char *fleet_name(unsigned database, char out[FLEET_NAME_SIZE]);
 /* Connects as the role app. Close with PQfinish(). */
 PGconn *fleet_connect(const struct fleet *f, unsigned database);
-/* Turns the witness count off in every database. */
+/* The same in a fleet with a dialect. Close with mysql_close(). */
+MYSQL *fleet_connect_mariadb(const struct fleet *f, unsigned database);
+/* Turns the witness count off in every PostgreSQL database. */
 void fleet_drop_witnesses(const struct fleet *f);
 long long fleet_count_agent_connections(const struct fleet *f);
 

@@ -96,6 +96,8 @@ const struct channel_security *world_client_security(void);
  * With ASSENT_UNDER="valgrind -q …", daemons and clients run under that checker. Any report from it makes
  * world_free() fail. */
 struct world_process *world_process_new(struct world *w, const char *name, const char *const *argv);
+/* Makes the process run this program from its next start on. */
+void world_process_set_program(struct world_process *p, const char *path);
 /* `env` is an extra environment variable, such as "ASSENT_CRASH=agent.prepared=kill", or NULL. */
 void world_process_start(struct world_process *p, const char *env);
 /* Starts the process and waits until it has logged event=ready. */

@@ -67,6 +67,13 @@ struct world_process *world_process_new(struct world *w, const char *name, const
     return world_process_make(w, name, argv, NULL);
 }
 
+void world_process_set_program(struct world_process *p, const char *path)
+{
+    free(p->argv[0]);
+    p->argv[0] = strdup(path);
+    assert(p->argv[0] != NULL);
+}
+
 void world_process_release(struct world_process *p)
 {
     world_process_kill(p);
