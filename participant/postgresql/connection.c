@@ -156,6 +156,17 @@ static bool conn_result_is_joined(const struct pg_conn *c)
     return c->reply.n > 0 && p->answered > 0 && (p->joined >> (p->answered - 1) & 1) != 0;
 }
 
+/* Notes what the result means for the session's prepared statements. */
+static void conn_track_statements(struct pg_conn *c, const PGresult *r)
+{
+    if (PQresultStatus(r) == PGRES_FATAL_ERROR) {
+        c->cache.is_stale = true;
+        c->routines.is_untrusted |= c->pipeline.is_routine;
+    } else if (rm_pg_is_tag(r, "DISCARD ALL")) {
+        c->routines = (struct pg_routines){0};
+    }
+}
+
 /* Adds a result to the reply. Commands that share one result (pg_pipeline.joined) keep their first error, or
  * else their last result. */
 static void conn_keep(struct pg_conn *c, PGresult *r)
@@ -163,8 +174,7 @@ static void conn_keep(struct pg_conn *c, PGresult *r)
     struct pg_reply *reply = &c->reply;
     bool is_joined = conn_result_is_joined(c);
 
-    if (PQresultStatus(r) == PGRES_FATAL_ERROR)
-        c->cache.is_stale = true;
+    conn_track_statements(c, r);
     if (is_joined && PQresultStatus(reply->results[reply->n - 1]) == PGRES_FATAL_ERROR) {
         PQclear(r);
         return;
@@ -400,11 +410,15 @@ static void probe_replied(struct pg_operation *op, struct pg_conn *c, const stru
 
 void rm_pg_conn_probe(struct rm_conn *conn)
 {
+    static const struct rm_statement probe = {.text = "SELECT 1 WHERE " PG_IS_MADE_READ_ONLY};
     struct pg_conn *c = (struct pg_conn *)conn;
 
     c->own.replied = probe_replied;
     c->op = &c->own;
-    rm_pg_send(c, c->rm->hides_settings ? "SELECT NULL" : PG_OWN_NAMES "SELECT 1 WHERE " PG_IS_MADE_READ_ONLY);
+    if (c->rm->hides_settings)
+        rm_pg_send(c, "SELECT NULL");
+    else
+        rm_pg_send_routine(c, PG_ROUTINE_PROBE, &probe);
 }
 
 /* Questions: operations that send one request and report its result */

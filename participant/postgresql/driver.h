@@ -69,16 +69,22 @@ enum pg_pooler {
     "name the primary in the resource's settings, or all servers and target_session_attrs=read-write; " \
     "read from a standby on a connection that is not enlisted"
 
-/* SQL that needs PG_OWN_NAMES: whether a setting in the server makes the agent's sessions read-only, as in a
- * switchover. ALTER DATABASE and ALTER ROLE do not reach an open session, so it also reads their most specific
- * value. The resource's own settings may ask for read-only sessions. */
-#define PG_IS_MADE_READ_ONLY                                                                               \
-    "(SELECT source <> 'client' AND (setting = 'on' OR coalesce((SELECT split_part(c, '=', 2)::bool"       \
-    " FROM pg_db_role_setting, unnest(setconfig) c WHERE starts_with(c, 'default_transaction_read_only=')" \
-    " AND setdatabase IN (0, (SELECT oid FROM pg_database WHERE datname = current_database()))"            \
-    " AND setrole IN (0, (SELECT oid FROM pg_roles WHERE rolname = session_user))"                         \
-    " ORDER BY setrole DESC, setdatabase DESC LIMIT 1), false))"                                           \
-    " FROM pg_settings WHERE name = 'default_transaction_read_only')"
+/* SQL: whether a setting in the server makes the agent's sessions read-only, as in a switchover. ALTER DATABASE
+ * and ALTER ROLE do not reach an open session, so it also reads their most specific value. The resource's own
+ * settings may ask for read-only sessions, and only pg_settings shows that. The query reads that view last,
+ * because it formats every setting of the server. */
+#define PG_IS_MADE_READ_ONLY                                                              \
+    "(CASE WHEN pg_catalog.current_setting('default_transaction_read_only')::boolean"     \
+    " OR (SELECT pg_catalog.split_part(c, '=', 2)::boolean"                               \
+    "  FROM pg_catalog.pg_db_role_setting, pg_catalog.unnest(setconfig) c"                \
+    "  WHERE pg_catalog.starts_with(c, 'default_transaction_read_only=')"                 \
+    "  AND setdatabase" PG_EQUALS "ANY (ARRAY[0, (SELECT oid FROM pg_catalog.pg_database" \
+    "   WHERE datname" PG_EQUALS "pg_catalog.current_database())])"                       \
+    "  AND setrole" PG_EQUALS "ANY (ARRAY[0, (SELECT oid FROM pg_catalog.pg_roles"        \
+    "   WHERE rolname" PG_EQUALS "session_user)])"                                        \
+    "  ORDER BY setrole DESC, setdatabase DESC LIMIT 1)"                                  \
+    " THEN (SELECT source OPERATOR(pg_catalog.<>) 'client' FROM pg_catalog.pg_settings"   \
+    "  WHERE name" PG_EQUALS "'default_transaction_read_only') ELSE false END)"
 /* SQL that needs PG_OWN_NAMES: whether the agent lacks a right that PG_IS_MADE_READ_ONLY needs. */
 #define PG_HIDES_SETTINGS                                                                              \
     "NOT (has_table_privilege('pg_db_role_setting', 'SELECT') AND has_table_privilege('pg_settings', " \
@@ -142,6 +148,18 @@ struct pg_pipeline {
     unsigned before_rows;    /* commands before the application's statement */
     uint32_t joined;         /* bit i: commands i and i + 1 share one result in the reply */
     bool is_batch;           /* the commands from `before_rows` on are a batch, and share one result */
+    bool is_routine;         /* the request executes a prepared routine */
+};
+
+/* The queries that an agent repeats even while it is idle. Planning them costs more than running them. */
+enum pg_routine { PG_ROUTINE_SCAN, PG_ROUTINE_PROBE, PG_ROUTINE_WITNESS, PG_ROUTINES };
+
+/* The routines that a session has prepared. All zero in a new session, and after DISCARD ALL. */
+struct pg_routines {
+    bool is_prepared[PG_ROUTINES];
+    /* A routine has failed, or an application's SQL has run, which can drop or replace any prepared statement.
+     * The agent must then neither execute nor prepare a routine by its name. */
+    bool is_untrusted;
 };
 
 /* The results of the last request, one for each statement, in order. They are cleared after replied(). */
@@ -226,6 +244,7 @@ struct pg_conn {
     bool had_no_standby;     /* at the last vote, the server had no synchronous standby */
     struct pg_pipeline pipeline;
     struct pg_cache cache;
+    struct pg_routines routines;
     struct pg_reply reply;
     /* Totals of the bytes received on the connection, for measuring the size of a row: when the statement
      * began, and at its last result. */
@@ -302,6 +321,9 @@ void rm_pg_send_batch(struct pg_conn *c, const char *const *sql, unsigned n);
 /* Sends what a running branch needs, in one round trip. There is a result for each command, and the statement's
  * rows come one at a time. */
 void rm_pg_send_request(struct pg_conn *c, const struct pg_request *r);
+/* Sends a routine query, as a prepared statement if the session allows that. The text must be the same in each
+ * call, and must qualify all its names. The reply has one result. */
+void rm_pg_send_routine(struct pg_conn *c, enum pg_routine routine, const struct rm_statement *s);
 /* Returns which statement of the batch the server is answering, from 0. Returns 0 if there is no batch. */
 unsigned rm_pg_batch_position(const struct pg_conn *c);
 

@@ -60,7 +60,7 @@ static void list_start(struct pg_operation *op, struct pg_conn *c)
     snprintf(young, sizeof young, "%d", RM_YOUNG_MS);
     snprintf(limit, sizeof limit, "%u", l->limit);
     snprintf(wait, sizeof wait, "%s" PG_WAIT_NAME, l->prefix, TXID_TRIAL);
-    rm_pg_send_statement(c, &s);
+    rm_pg_send_routine(c, PG_ROUTINE_SCAN, &s);
 }
 
 static void list_replied(struct pg_operation *op, struct pg_conn *c, const struct pg_reply *reply)

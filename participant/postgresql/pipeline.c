@@ -75,6 +75,33 @@ void rm_pg_send_batch(struct pg_conn *c, const char *const *sql, unsigned n)
     rm_pg_conn_sent(c, ok);
 }
 
+/* Prepares nothing behind a known pooler, whose mode may change. Pgpool-II goes unnoticed if it passes the
+ * primary's pid on, but it always keeps the session. A name that its previous client has left fails once. */
+void rm_pg_send_routine(struct pg_conn *c, enum pg_routine routine, const struct rm_statement *s)
+{
+    static const char *const names[PG_ROUTINES] = {
+        [PG_ROUTINE_SCAN] = "assent.scan",
+        [PG_ROUTINE_PROBE] = "assent.probe",
+        [PG_ROUTINE_WITNESS] = "assent.witness",
+    };
+    const char *name = names[routine];
+    bool ok;
+
+    if (c->routines.is_untrusted || c->rm->pooler != PG_POOLER_UNKNOWN) {
+        rm_pg_send_statement(c, s);
+        return;
+    }
+    ok = pipeline_begin(c);
+    c->pipeline.is_routine = true;
+    if (ok && !c->routines.is_prepared[routine]) {
+        ok = pipeline_count(c, PQsendPrepare(c->pg, name, s->text, s->n_values, NULL));
+        pipeline_join(c);
+        c->routines.is_prepared[routine] = true;
+    }
+    ok = ok && pipeline_count(c, PQsendQueryPrepared(c->pg, name, s->n_values, s->values, NULL, NULL, 0));
+    rm_pg_conn_sent(c, ok && pipeline_put_sync(c));
+}
+
 /* Queues the application's statement. One without parameters is not cached, because its values are probably in
  * its text. libpq accepts single-row mode only for the command whose result comes next, so if other commands
  * come first, conn_take() sets that mode later. */
@@ -179,6 +206,7 @@ void rm_pg_send_request(struct pg_conn *c, const struct pg_request *r)
 {
     bool ok = pipeline_begin(c);
 
+    c->routines.is_untrusted = true;
     rm_pg_result_limit_reset(c);
     c->statement_at = c->result_at;
     if (ok && r->begin)

@@ -9,6 +9,7 @@
  * or starts with this macro, in the same string for rm_pg_send(). The setting lasts for that string, and adds a
  * first result to the reply. Applications' statements run without it, as they would without an agent. */
 #define PG_OWN_NAMES "SET LOCAL search_path = pg_catalog, pg_temp; "
+#define PG_EQUALS " OPERATOR(pg_catalog.=) "
 
 /* SQL: the privilege that pg_has_role() must confirm before the agent can take on a role. From PostgreSQL 16
  * on, not every member may do that. */

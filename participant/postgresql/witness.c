@@ -9,20 +9,22 @@
 #include "participant/postgresql/driver.h"
 
 /* Whether the role has the agent's rights, or can take them. Before PostgreSQL 16, CREATEROLE is enough. */
-#define IS_TRUSTED(role)                                                             \
-    "(SELECT rolsuper OR pg_has_role(oid, current_user, 'MEMBER') OR (rolcreaterole" \
-    " AND current_setting('server_version_num')::int < 160000) FROM pg_roles WHERE oid = " role ")"
+#define IS_TRUSTED(role)                                                                        \
+    "(SELECT rolsuper OR pg_catalog.pg_has_role(oid, current_user, 'MEMBER') OR (rolcreaterole" \
+    " AND pg_catalog.current_setting('server_version_num')::int OPERATOR(pg_catalog.<) 160000)" \
+    " FROM pg_catalog.pg_roles WHERE oid" PG_EQUALS role ")"
+#define ARE_OWNERS_TRUSTED IS_TRUSTED("relowner") " AND " IS_TRUSTED("nspowner")
 
 /* Looks at the catalog first, because an error would go into the server's log at each question. The owners must
  * be trusted, because their view or trigger would run with the agent's rights. */
-#define TABLE_SQL                                                                                         \
-    PG_OWN_NAMES "SELECT relkind = 'r' AND " IS_TRUSTED("relowner") " AND " IS_TRUSTED(                   \
-        "nspowner") ","                                                                                   \
-                    " has_schema_privilege(n.oid, 'USAGE') AND has_table_privilege(c.oid, 'SELECT')"      \
-                    " AND has_table_privilege(c.oid, 'INSERT') AND has_table_privilege(c.oid, 'UPDATE')," \
-                    " current_setting('transaction_read_only')::bool"                                     \
-                    " FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace"                        \
-                    " WHERE nspname = 'assent' AND relname = 'witness'"
+#define TABLE_SQL                                                                                          \
+    "SELECT relkind" PG_EQUALS "'r' AND " ARE_OWNERS_TRUSTED ","                                           \
+    " pg_catalog.has_schema_privilege(n.oid, 'USAGE') AND pg_catalog.has_table_privilege(c.oid, 'SELECT')" \
+    " AND pg_catalog.has_table_privilege(c.oid, 'INSERT') AND pg_catalog.has_table_privilege(c.oid, "      \
+    "'UPDATE'),"                                                                                           \
+    " pg_catalog.current_setting('transaction_read_only')::boolean"                                        \
+    " FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid" PG_EQUALS "relnamespace"         \
+    " WHERE nspname" PG_EQUALS "'assent' AND relname" PG_EQUALS "'witness'"
 enum table_column { TABLE_IS_TRUSTED, TABLE_IS_GRANTED, TABLE_IS_READ_ONLY };
 
 /* Waits for no lock. */
@@ -140,7 +142,7 @@ static const char *why_unkept(const struct pg_rm *rm, const PGresult *table)
 static void witness_take_table(struct pg_operation *op, struct pg_conn *c, const struct pg_reply *reply)
 {
     struct pg_witness *w = (struct pg_witness *)op;
-    const PGresult *table = rm_pg_result(reply, 1);
+    const PGresult *table = rm_pg_result(reply, 0);
     char sql[sizeof READ_SQL + ROW_SIZE];
 
     if (PQresultStatus(table) != PGRES_TUPLES_OK) {
@@ -164,7 +166,10 @@ static void witness_take_table(struct pg_operation *op, struct pg_conn *c, const
 static void witness_start(struct pg_operation *op, struct pg_conn *c)
 {
     (void)op;
-    rm_pg_send(c, c->rm->hides_catalog ? PG_OWN_NAMES "SELECT WHERE false" : TABLE_SQL);
+    if (c->rm->hides_catalog)
+        rm_pg_send(c, "SELECT WHERE false");
+    else
+        rm_pg_send_routine(c, PG_ROUTINE_WITNESS, &(struct rm_statement){.text = TABLE_SQL});
 }
 
 void rm_pg_witness(struct rm *rm, const struct witness_count *given, rm_witness_cb done, void *arg)

@@ -9,7 +9,7 @@ tests_in = $(filter-out $(2),$(patsubst tests/e2e/$(1)/test_%.c,%,$(wildcard tes
 # branches, the agent's driver and its cache, the set-up without a superuser, and lost answers. TESTS=all runs every program
 # in tests/e2e/postgresql, and the others in which the version may matter.
 POSTGRESQL ?= 13 16 17 18
-TESTS ?= commit one_phase_direct rm_pg managed hidden_wal statement_cache access
+TESTS ?= commit one_phase_direct rm_pg managed hidden_wal statement_cache routines access
 TESTS_all := $(call tests_in,postgresql) deadlock standby point_in_time one_phase one_phase_direct parallel_commit \
              connection_reuse search_path commit statements exec_all resource refusals crash outages recovery roles tls bench \
              heuristic access marker

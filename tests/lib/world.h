@@ -263,6 +263,7 @@ PGconn *world_server_connect(const struct world_server *s, const char *user);
  * scram-sha-256". Other users are not affected. */
 void world_server_let_in(struct world_server *s, const char *line);
 bool world_server_logged(const struct world_server *s, const char *text); /* since its last start */
+unsigned world_server_count_logged(const struct world_server *s, const char *text);
 /* Terminates the PostgreSQL sessions whose row in pg_stat_activity meets `condition`, and waits until they are
  * gone. */
 void world_server_end_sessions(struct world_server *s, const char *condition);
@@ -322,8 +323,8 @@ void world_pooler_open(struct world_pooler *p, struct world_server *server, cons
                        int processes);
 /* Changes the pool mode of a running pooler. */
 void world_pooler_configure(struct world_pooler *p, const char *mode);
-/* Starts Pgpool-II. With `balances`, it sends every query that it can to the standby. Close it before the world
- * is freed, because it leaves its shared memory behind if it is killed. */
+/* Starts Pgpool-II. `standby` may be NULL. With `balances`, it sends every query that it can to the standby.
+ * Close it before the world is freed, because it leaves its shared memory behind if it is killed. */
 void world_pgpool_open(struct world_pooler *p, struct world_server *primary, const struct world_server *standby,
                        bool balances);
 void world_pooler_close(struct world_pooler *p);

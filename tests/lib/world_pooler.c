@@ -63,8 +63,11 @@ void world_pgpool_open(struct world_pooler *p, struct world_server *primary, con
 {
     struct world *w = primary->world;
     char name[WORLD_NAME_SIZE], dir[WORLD_PATH_SIZE + WORLD_NAME_SIZE], file[sizeof dir + 16],
-        text[8 * sizeof dir];
+        text[8 * sizeof dir], second[WORLD_LINE_SIZE] = "";
 
+    if (standby != NULL)
+        snprintf(second, sizeof second, "backend_hostname1 = '%s'\nbackend_port1 = %u\nbackend_weight1 = 1\n",
+                 w->address, standby->port);
     *p = (struct world_pooler){.server = primary, .name = "pgpool", .port = world_port(w)};
     snprintf(name, sizeof name, "pgpool_%u", p->port);
     snprintf(dir, sizeof dir, "%s/%s", w->dir, name);
@@ -77,10 +80,9 @@ void world_pgpool_open(struct world_pooler *p, struct world_server *primary, con
              "pid_file_name = '%s/pid'\nfailover_on_backend_error = off\nenable_shared_relcache = off\n"
              "backend_flag0 = 'DISALLOW_TO_FAILOVER'\n"
              "load_balance_mode = %s\nwrite_function_list = 'nextval,setval'\n"
-             "backend_hostname0 = '%s'\nbackend_port0 = %u\nbackend_weight0 = 0\n"
-             "backend_hostname1 = '%s'\nbackend_port1 = %u\nbackend_weight1 = 1\n",
+             "backend_hostname0 = '%s'\nbackend_port0 = %u\nbackend_weight0 = %d\n%s",
              w->address, p->port, dir, dir, dir, dir, dir, balances ? "on" : "off", w->address, primary->port,
-             w->address, standby->port);
+             standby == NULL, second);
     write_file(w, file, text);
     p->process[0] =
         world_process_new(w, name, WORLD_ARGS("/usr/sbin/pgpool", "-n", "-f", file, "-F", "/dev/null"));

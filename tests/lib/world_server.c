@@ -239,6 +239,11 @@ bool world_server_logged(const struct world_server *s, const char *text)
     return world_process_logged(s->process, text);
 }
 
+unsigned world_server_count_logged(const struct world_server *s, const char *text)
+{
+    return world_process_count_logged(s->process, text);
+}
+
 PGconn *world_server_connect(const struct world_server *s, const char *user)
 {
     char conninfo[WORLD_PATH_SIZE];

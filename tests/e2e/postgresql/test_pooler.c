@@ -9,6 +9,8 @@
 #include "tests/lib/manual.h"
 #include "tests/lib/until.h"
 
+#define PLAIN_SCAN "execute <unnamed>: SELECT gid, age"
+
 enum { DONE, REFUSED, USAGE, FINDINGS };
 
 static struct world_server *bank, *other, *standby;
@@ -151,6 +153,29 @@ TEST(test_session_pooling_serves_all)
     assert_pays(world_pooler_conninfo(&pooler, "app", settings));
     world_pooler_configure(&pooler, "transaction"); /* while the agent has connections */
     kit_await_admin(&kit, WORLD_ARGS("resources"), DONE, "assigns sessions per transaction");
+    serve(world_server_conninfo(bank, "assent_agent", settings));
+    world_pooler_close(&pooler);
+}
+
+/* Waits until the server has logged `text` three more times. */
+static void await_logged(const char *text)
+{
+    unsigned goal = world_server_count_logged(bank, text) + 3;
+
+    UNTIL (world_server_count_logged(bank, text) >= goal, KIT_SETTLE_MS)
+        world_sleep_ms(20);
+}
+
+TEST(test_the_agent_prepares_no_statements_behind_pgbouncer)
+{
+    char settings[WORLD_PATH_SIZE];
+    struct world_pooler pooler;
+
+    world_sql(bank, "ALTER ROLE assent_agent SET log_statement = 'all'");
+    world_pooler_open(&pooler, bank, "routines", "session", 1);
+    serve(world_pooler_conninfo(&pooler, "assent_agent", settings));
+    await_logged(PLAIN_SCAN);
+    world_sql(bank, "ALTER ROLE assent_agent RESET log_statement");
     serve(world_server_conninfo(bank, "assent_agent", settings));
     world_pooler_close(&pooler);
 }
@@ -377,15 +402,30 @@ TEST(test_agents_refuse_pgpools_standby)
     kit_assert_admin(&kit, WORLD_ARGS("resource", "test", "bank"), FINDINGS, "load_balance_mode = off");
 }
 
-TEST(test_pgpool_without_balancing_serves_all)
+static void check_agent_behind_pgpool(const struct world_server *second, const char *scan)
 {
     char settings[WORLD_PATH_SIZE];
 
-    open_standby();
-    world_pgpool_open(&pgpool, bank, standby, false);
+    world_sql(bank, "ALTER ROLE assent_agent SET log_statement = 'all'");
+    world_pgpool_open(&pgpool, bank, second, false);
     serve(world_pooler_conninfo(&pgpool, "assent_agent", settings));
     kit_await_admin(&kit, WORLD_ARGS("resource", "test", "bank"), DONE, "ok");
     UNTIL (world_resources_up(kit.world, WORLD_ARGS("bank")) == 1, KIT_SETTLE_MS)
         ;
     assert_pays(world_pooler_conninfo(&pgpool, "app", settings));
+    await_logged(scan);
+    assert_false(world_server_logged(bank, "ERROR:  prepared statement"));
+    world_sql(bank, "ALTER ROLE assent_agent RESET log_statement");
+}
+
+TEST(test_pgpool_without_balancing_serves_all)
+{
+    open_standby();
+    check_agent_behind_pgpool(standby, PLAIN_SCAN);
+}
+
+/* It passes that server's pid on, so the agent cannot tell it from a direct connection. */
+TEST(test_pgpool_with_one_server_keeps_the_agents_routines)
+{
+    check_agent_behind_pgpool(NULL, "execute assent.scan");
 }
