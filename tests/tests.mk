@@ -1,6 +1,6 @@
 # The test programs, `make unit`, `make test` and `make test-long`. The Makefile includes this file and provides its variables and rules.
 
-TLIB := $(call obj,$(wildcard tests/lib/*.c))
+TLIB := $(call tree,tests/lib)
 FUZZ := $(call obj,$(filter-out tests/fuzz/libfuzzer.c,$(wildcard tests/fuzz/*.c)))
 INVARIANTS := $(call obj,$(wildcard tests/invariants/*.c))
 

@@ -8,7 +8,7 @@
 
 #include "libtx/txbench/bench.h"
 #include "tests/bench/preparing_stock.h"
-#include "tests/lib/sqlite_stock.h"
+#include "tests/lib/world/sqlite_stock.h"
 
 enum { MANY = 16, ROUND_LIMIT = 99, READY_MS = 30000 };
 enum { JOURNAL_ONE, PREPARING_ONE, JOURNAL_MANY, PREPARING_MANY, CELLS };

@@ -15,7 +15,7 @@
 
 #include "libtx/libtx_pg.h"
 #include "libtx/txbench/bench.h"
-#include "tests/lib/world_redis.h"
+#include "tests/lib/world/world_redis.h"
 
 enum { CLIENTS_MAX = 32, POLL_MS = 100 };
 

@@ -3,7 +3,7 @@
  * under full load. `make bench NAME=group`.
  *
  * It runs groups of one and three nodes on this machine. No database is involved: the clients only claim to
- * have prepared two branches (tests/lib/decisions.h).
+ * have prepared two branches (tests/lib/load/decisions.h).
  */
 #include <cjson/cJSON.h>
 #include <pthread.h>
@@ -13,8 +13,8 @@
 #include <time.h>
 
 #include "libtx/txbench/bench.h"
-#include "tests/lib/decisions.h"
-#include "tests/lib/world.h"
+#include "tests/lib/load/decisions.h"
+#include "tests/lib/world/world.h"
 
 enum { NODES = 3, SECONDS = 5, STEPS = 3, IN_FLIGHT = 100000 };
 

@@ -6,7 +6,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "tests/lib/deployment.h"
+#include "tests/lib/world/deployment.h"
 
 enum { FAILOVER_THREADS = 4, FAILOVER_NODES = 3, FAILOVER_ROUNDS_MAX = 200, FAILOVER_FAULTS = 14 };
 

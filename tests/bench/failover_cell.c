@@ -9,8 +9,8 @@
 
 #include "libtx/libtx.h"
 #include "tests/bench/failover.h"
-#include "tests/lib/keys.h"
-#include "tests/lib/transfer.h"
+#include "tests/lib/load/keys.h"
+#include "tests/lib/load/transfer.h"
 
 enum {
     SETTLE_MS = 60000, /* longer than any recovery takes */

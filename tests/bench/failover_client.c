@@ -16,7 +16,7 @@
 
 #include "libtx/libtx_lock.h"
 #include "tests/bench/failover.h"
-#include "tests/lib/transfer.h"
+#include "tests/lib/load/transfer.h"
 
 enum { PAUSE_US = 2000, SLOW_US = 50000, RETRY_US = 20000 };
 

@@ -8,7 +8,7 @@
 #include "libtx/libtx_call.h"
 #include "libtx/libtx_lock.h"
 #include "tests/bench/failover.h"
-#include "tests/lib/transfer.h"
+#include "tests/lib/load/transfer.h"
 
 struct trap {
     const char *text;

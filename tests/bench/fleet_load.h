@@ -4,7 +4,7 @@
 
 #include "libtx/libtx_mariadb.h"
 #include "libtx/txbench/bench.h"
-#include "tests/lib/fleet.h"
+#include "tests/lib/world/fleet.h"
 
 enum { LOAD_DATABASE_LIMIT = 300 };
 

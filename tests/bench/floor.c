@@ -4,7 +4,7 @@
 #include <pthread.h>
 #include <stdio.h>
 
-#include "tests/lib/doubts.h"
+#include "tests/lib/load/doubts.h"
 
 enum {
     CONNECTIONS = 4, /* per database; both more and fewer are slower */

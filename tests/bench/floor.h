@@ -5,7 +5,7 @@
 #ifndef ASSENT_OUTAGE_FLOOR_H
 #define ASSENT_OUTAGE_FLOOR_H
 
-#include "tests/lib/world.h"
+#include "tests/lib/world/world.h"
 
 enum { BANKS_MAX = 16 };
 

@@ -5,7 +5,7 @@
 
 #include "libtx/libtx.h"
 #include "tests/demo/demo.h"
-#include "tests/lib/decisions.h"
+#include "tests/lib/load/decisions.h"
 
 enum { FOOTPRINT_CLIENTS = 50, FOOTPRINT_SLOTS = 10000, FOOTPRINT_DECISIONS = 500000, FOOTPRINT_ROUNDS = 3 };
 

@@ -1,10 +1,10 @@
-/* lost_machine: runs one trial of tests/lib/vanish.h for `make bench NAME=machines`. It prints the bystander's
- * wait in milliseconds, or "null" if that exceeds the bound. */
+/* lost_machine: runs one trial of tests/lib/world/vanish.h for `make bench NAME=machines`. It prints the
+ * bystander's wait in milliseconds, or "null" if that exceeds the bound. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "tests/lib/vanish.h"
+#include "tests/lib/world/vanish.h"
 
 int main(int argc, char **argv)
 {

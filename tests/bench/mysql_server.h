@@ -2,7 +2,7 @@
 #ifndef ASSENT_TESTS_BENCH_MYSQL_SERVER_H
 #define ASSENT_TESTS_BENCH_MYSQL_SERVER_H
 
-#include "tests/lib/world.h"
+#include "tests/lib/world/world.h"
 
 static const struct world_server_options bench_mysql_server = {
     .dialect = &dialect_mysql,

@@ -16,7 +16,7 @@
 #include "libtx/shared/util/conf.h"
 #include "libtx/txbench/bench_cpu.h"
 #include "tests/bench/floor.h"
-#include "tests/lib/transfer.h"
+#include "tests/lib/load/transfer.h"
 
 enum {
     PROBED_BANKS = 2,

@@ -11,7 +11,7 @@
 
 #include "libtx/shared/util/conf.h"
 #include "libtx/txbench/bench.h"
-#include "tests/lib/transfer.h"
+#include "tests/lib/load/transfer.h"
 
 enum { CLIENTS_MAX = 64, COMMANDS = 3, REST_MS = 50, WAIT_MS = 30000 };
 

@@ -13,8 +13,8 @@
 
 #include "libtx/shared/util/conf.h"
 #include "libtx/txbench/bench.h"
-#include "tests/lib/deployment.h"
-#include "tests/lib/doubts.h"
+#include "tests/lib/load/doubts.h"
+#include "tests/lib/world/deployment.h"
 
 enum { ROUNDS_MAX = 99, CONNECTIONS_MAX = 128, RESOLVE_MS = 600000, LOOK_MS = 20 };
 

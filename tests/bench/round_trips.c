@@ -12,7 +12,7 @@
 #include "libtx/libtx_pg.h"
 #include "libtx/libtx_step.h"
 #include "tests/demo/demo.h"
-#include "tests/lib/tcp_proxy.h"
+#include "tests/lib/proxies/tcp_proxy.h"
 
 enum { DISTANCE_NODES = 3, DISTANCE_BANKS = 2, DISTANCE_TRIES = 7, DISTANCE_ROUND_TRIP_MS = 60 };
 

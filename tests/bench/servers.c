@@ -12,8 +12,8 @@
 #include <unistd.h>
 
 #include "tests/bench/mysql_server.h"
-#include "tests/lib/deployment.h"
-#include "tests/lib/world_redis.h"
+#include "tests/lib/world/deployment.h"
+#include "tests/lib/world/world_redis.h"
 
 enum { ACCOUNTS = 128, UP_MS = 60000 };
 

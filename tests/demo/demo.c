@@ -16,7 +16,7 @@
 #include <unistd.h>
 
 #include "tests/demo/demo.h"
-#include "tests/lib/transfer.h"
+#include "tests/lib/load/transfer.h"
 
 enum { NODES = 3, SETTLE_MS = 60000 };
 

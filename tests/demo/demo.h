@@ -6,8 +6,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "tests/lib/deployment.h"
-#include "tests/lib/keys.h"
+#include "tests/lib/load/keys.h"
+#include "tests/lib/world/deployment.h"
 
 enum { DEMO_ACCOUNTS = 10000, DEMO_BALANCE = 1000, DEMO_APPLICATIONS = 4 };
 

@@ -1,8 +1,8 @@
 # `make demo` and `make run`. Included by tests/tests.mk.
 
 # Name the objects instead of taking all.a, so that a new user does not wait for the rest of the test library.
-DEMO_LIB := deployment keys message_proxy sp transfer world \
-            $(addprefix world_,assent client disk fault identity keys mariadb net postgresql process redis server template under)
+DEMO_LIB := load/keys load/transfer proxies/message_proxy proxies/sp world/deployment world/world \
+            $(addprefix world/world_,assent client disk fault identity keys mariadb net postgresql process redis server template under)
 $(B)/tests/demo/demo: $(call obj,$(wildcard tests/demo/*.c) $(DEMO_LIB:%=tests/lib/%.c)) $(CLIENT)
 	$(say) LINK $@
 	$(Q)$(CC) $(ALL_LDFLAGS) -o $@ $^ $(AGENT_LIBS)

@@ -12,7 +12,7 @@
 
 #include "libtx/libtx_pg.h"
 #include "tests/demo/demo.h"
-#include "tests/lib/transfer.h"
+#include "tests/lib/load/transfer.h"
 
 static volatile sig_atomic_t stopping;
 

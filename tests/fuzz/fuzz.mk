@@ -2,7 +2,7 @@
 
 # The targets replace the network, the clock and the group by defining __wrap_NAME: see fuzz_net.h and fuzz_admin_group.h.
 $(B)/fuzz $(B)/tests/unit/test_fuzz_corpus: ALL_LDFLAGS += $(call wraps,$(FUZZ))
-$(B)/fuzz: $(B)/tests/fuzz/libfuzzer.o $(FUZZ) $(B)/tests/lib/memory_disk.o $(B)/tests/product.a
+$(B)/fuzz: $(B)/tests/fuzz/libfuzzer.o $(FUZZ) $(B)/tests/lib/mocks/memory_disk.o $(B)/tests/product.a
 	$(say) LINK $@
 	$(Q)$(CC) $(ALL_LDFLAGS) -fsanitize=fuzzer -o $@ $^ $(RAFT_LIBS) $(AGENT_LIBS)
 

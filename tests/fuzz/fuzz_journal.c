@@ -12,7 +12,7 @@
 #include "participant/journal/requests.h"
 #include "participant/journal/writer.h"
 #include "tests/fuzz/targets.h"
-#include "tests/lib/memory_disk.h"
+#include "tests/lib/mocks/memory_disk.h"
 
 enum { LOG_SIZE = 16384, RECORDS = 24, ID = 5, SALT = 6 };
 

@@ -9,7 +9,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "tests/lib/world_internal.h"
+#include "tests/lib/world/world_internal.h"
 
 enum { STEP_MS = 120000, END_MS = 20000 };
 

@@ -7,7 +7,7 @@
 #ifndef TESTS_MANUAL_H
 #define TESTS_MANUAL_H
 
-#include "tests/lib/world.h"
+#include "tests/lib/world/world.h"
 
 struct manual {
     struct world *world;

@@ -1,6 +1,6 @@
 /* test_e2e: what every end-to-end program does around its suites. Nothing calls this file, so the Makefile
  * links it by name. */
-#include "tests/lib/kit.h"
+#include "tests/lib/kits/kit.h"
 #include "tests/lib/test.h"
 
 static void start(int argc, char **argv)

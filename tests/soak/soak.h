@@ -9,7 +9,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "tests/lib/world.h"
+#include "tests/lib/world/world.h"
 #include "tests/soak/soak_book.h"
 
 struct cJSON;

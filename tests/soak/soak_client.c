@@ -11,7 +11,7 @@
 #include <string.h>
 
 #include "libtx/libtx.h"
-#include "tests/lib/sqlite_stock.h"
+#include "tests/lib/world/sqlite_stock.h"
 #include "tests/soak/soak.h"
 #include "tests/soak/soak_bank.h"
 

@@ -8,7 +8,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "tests/lib/world_internal.h"
+#include "tests/lib/world/world_internal.h"
 #include "tests/soak/soak.h"
 
 enum {

@@ -11,8 +11,8 @@
 #include <string.h>
 
 #include "libtx/shared/util/crash_point.h"
-#include "tests/lib/sqlite_stock.h"
-#include "tests/lib/world_internal.h"
+#include "tests/lib/world/sqlite_stock.h"
+#include "tests/lib/world/world_internal.h"
 #include "tests/soak/soak.h"
 #include "tests/soak/soak_bank.h"
 

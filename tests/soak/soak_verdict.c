@@ -10,8 +10,8 @@
 
 #include "libtx/libtx.h"
 #include "libtx/shared/protocol/txid.h"
-#include "tests/lib/sqlite_stock.h"
-#include "tests/lib/world_internal.h"
+#include "tests/lib/world/sqlite_stock.h"
+#include "tests/lib/world/world_internal.h"
 #include "tests/soak/soak.h"
 
 enum {

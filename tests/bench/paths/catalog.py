@@ -198,7 +198,7 @@ PATHS_BY_NAME = {path.name: path for path in PATHS}
 ON_THE_PAGE = {(setting.name, path.name, str(load))
                for path in PATHS for setting in path.settings for load in path.list_loads(setting.loads)}
 
-# The rows about lost machines. Each key is a kind of server and a fault of tests/lib/vanish_faults.c.
+# The rows about lost machines. Each key is a kind of server and a fault of tests/lib/world/vanish_faults.c.
 LOST_MACHINES = {
     "postgresql.database": "the first database of `host=db1,db2`, after the decision",
     "postgresql.agent": "an agent with open branches",

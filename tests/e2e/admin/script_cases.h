@@ -3,7 +3,7 @@
 #ifndef ASSENT_TESTS_SCRIPT_CASES_H
 #define ASSENT_TESTS_SCRIPT_CASES_H
 
-#include "tests/lib/exec_kit.h"
+#include "tests/lib/kits/exec_kit.h"
 
 /* `s` runs its first argument as a script on both banks. `both` runs SQL there as the superuser. */
 #define SCRIPT_TOOLS                                                                               \

@@ -9,7 +9,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "tests/lib/banks_kit.h"
+#include "tests/lib/kits/banks_kit.h"
 
 /* The exit codes from txadmin's manual page. */
 enum { DONE, REFUSED, USAGE, FINDINGS, SILENCE };

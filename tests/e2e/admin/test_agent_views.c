@@ -6,8 +6,8 @@
 #include <string.h>
 
 #include "libtx/shared/util/json.h"
-#include "tests/lib/banks_kit.h"
-#include "tests/lib/monitored.h"
+#include "tests/lib/kits/banks_kit.h"
+#include "tests/lib/world/monitored.h"
 
 #define AGENT(metric, name) "assent_resource_agent_" metric "{resource=\"bank_a\",agent=\"" name "\""
 

@@ -8,7 +8,7 @@
 
 #include "libtx/libtx_lock.h"
 #include "libtx/shared/util/json.h"
-#include "tests/lib/banks_kit.h"
+#include "tests/lib/kits/banks_kit.h"
 
 enum { NODES = 3 };
 

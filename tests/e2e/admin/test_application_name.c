@@ -1,7 +1,7 @@
 /* test_application_name: an application's name is any line of UTF-8, and an operator sees it as text. */
 #include <string.h>
 
-#include "tests/lib/banks_kit.h"
+#include "tests/lib/kits/banks_kit.h"
 
 #define TWO_BYTES_31_TIMES "ééééééééééééééééééééééééééééééé"
 

@@ -6,9 +6,9 @@
 #include <unistd.h>
 
 #include "libtx/shared/util/json.h"
-#include "tests/lib/brokers_kit.h"
-#include "tests/lib/monitored.h"
-#include "tests/lib/world_internal.h"
+#include "tests/lib/kits/brokers_kit.h"
+#include "tests/lib/world/monitored.h"
+#include "tests/lib/world/world_internal.h"
 
 #define ADMIN(code, part, ...) kit_assert_admin(&kit, WORLD_ARGS(__VA_ARGS__), code, part)
 #define AWAIT_ADMIN(code, part, ...) kit_await_admin(&kit, WORLD_ARGS(__VA_ARGS__), code, part)

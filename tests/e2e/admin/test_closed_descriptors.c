@@ -2,7 +2,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "tests/lib/banks_kit.h"
+#include "tests/lib/kits/banks_kit.h"
 
 #define CLOSED "/bin/sh", "-c", "exec \"$0\" \"$@\" <&- >&- 2>&-"
 

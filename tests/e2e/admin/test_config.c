@@ -10,7 +10,7 @@
 #include <unistd.h>
 
 #include "libtx/libtx.h"
-#include "tests/lib/banks_kit.h"
+#include "tests/lib/kits/banks_kit.h"
 
 static unsigned refused_port;
 

@@ -5,8 +5,8 @@
 #include <string.h>
 #include <time.h>
 
-#include "tests/lib/banks_kit.h"
-#include "tests/lib/monitored.h"
+#include "tests/lib/kits/banks_kit.h"
+#include "tests/lib/world/monitored.h"
 
 #define METRIC "assent_backup_time_seconds"
 #define DOCTOR WORLD_ARGS("doctor")

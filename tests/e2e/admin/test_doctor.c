@@ -1,5 +1,5 @@
 /* test_doctor: the figures and long lists of `txadmin doctor`. The test sends the agents' reports itself. */
-#include "tests/lib/keys_kit.h"
+#include "tests/lib/kits/keys_kit.h"
 
 static struct line line; /* too large for the stack */
 

@@ -1,8 +1,8 @@
 /* test_doctor_fleet: `txadmin doctor` with many databases, on a server that has no room for a second login to
  * each. */
 #include "libtx/shared/util/json.h"
-#include "tests/lib/fleet.h"
-#include "tests/lib/keys_kit.h"
+#include "tests/lib/kits/keys_kit.h"
+#include "tests/lib/world/fleet.h"
 
 enum { DATABASES = 24, FREE_SLOTS = 20 };
 

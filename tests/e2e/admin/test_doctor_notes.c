@@ -2,7 +2,7 @@
  * other. */
 #include <string.h>
 
-#include "tests/lib/banks_kit.h"
+#include "tests/lib/kits/banks_kit.h"
 
 enum { DONE };
 

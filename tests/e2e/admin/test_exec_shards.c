@@ -2,7 +2,7 @@
 #include <signal.h>
 
 #include "libtx/shared/util/crash_point.h"
-#include "tests/lib/exec_kit.h"
+#include "tests/lib/kits/exec_kit.h"
 
 enum { SHARDS = 32 };
 

@@ -2,7 +2,7 @@
 #include <signal.h>
 
 #include "libtx/txn/core/txn.h"
-#include "tests/lib/exec_kit.h"
+#include "tests/lib/kits/exec_kit.h"
 
 KIT(.mariadb = true, .redis = true);
 

@@ -1,5 +1,5 @@
 /* test_exec_wraparound: txadmin exec finds its own catalog rows although xids wrap around in its branch. */
-#include "tests/lib/exec_kit.h"
+#include "tests/lib/kits/exec_kit.h"
 
 KIT();
 

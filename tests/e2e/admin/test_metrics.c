@@ -4,11 +4,11 @@
 #include <time.h>
 
 #include "libtx/libtx_lock.h"
-#include "tests/lib/decisions.h"
-#include "tests/lib/doubts.h"
-#include "tests/lib/kit.h"
-#include "tests/lib/message_proxy.h"
-#include "tests/lib/monitored.h"
+#include "tests/lib/kits/kit.h"
+#include "tests/lib/load/decisions.h"
+#include "tests/lib/load/doubts.h"
+#include "tests/lib/proxies/message_proxy.h"
+#include "tests/lib/world/monitored.h"
 
 #define BANK "{resource=\"bank_a\"}"
 

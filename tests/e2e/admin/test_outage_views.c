@@ -4,8 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "tests/lib/banks_kit.h"
-#include "tests/lib/monitored.h"
+#include "tests/lib/kits/banks_kit.h"
+#include "tests/lib/world/monitored.h"
 
 #define ASSERT_ADMIN(code, part, ...) kit_assert_admin(&kit, WORLD_ARGS(__VA_ARGS__), code, part)
 #define AWAIT_ADMIN(code, part, ...) kit_await_admin(&kit, WORLD_ARGS(__VA_ARGS__), code, part)

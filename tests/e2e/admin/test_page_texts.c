@@ -4,8 +4,8 @@
 #include <locale.h>
 #include <poll.h>
 
-#include "tests/lib/keys_kit.h"
-#include "tests/lib/monitored.h"
+#include "tests/lib/kits/keys_kit.h"
+#include "tests/lib/world/monitored.h"
 
 /* On the wire, INVALID replaces each GAP: a stray byte, an overlong slash, a surrogate and half a character. */
 #define GAP "~~~~~~~"

@@ -11,7 +11,7 @@
 #include <string.h>
 
 #include "libtx/shared/net/keys.h"
-#include "tests/lib/banks_kit.h"
+#include "tests/lib/kits/banks_kit.h"
 #include "tests/lib/manual.h"
 
 enum { NODES = 3 };

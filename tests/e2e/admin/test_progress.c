@@ -2,8 +2,8 @@
  * figures do not depend on the machine. */
 #include <string.h>
 
-#include "tests/lib/decisions.h"
-#include "tests/lib/kit.h"
+#include "tests/lib/kits/kit.h"
+#include "tests/lib/load/decisions.h"
 
 static struct world *world;
 static struct wire_resource banks[2] = {

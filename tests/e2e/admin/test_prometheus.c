@@ -7,9 +7,9 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "tests/lib/kit.h"
-#include "tests/lib/monitored.h"
+#include "tests/lib/kits/kit.h"
 #include "tests/lib/until.h"
+#include "tests/lib/world/monitored.h"
 
 /* Leaves out the disk, which may really be full on this machine. */
 #define FIRING "/api/v1/query?query=ALERTS{alertstate='firing',alertname!='AssentDiskNearlyFull'}"

@@ -1,7 +1,7 @@
 /* test_removal: the manual's commands remove Assent from each kind of database, and keep the user's data. */
 #include <stdio.h>
 
-#include "tests/lib/banks_kit.h"
+#include "tests/lib/kits/banks_kit.h"
 #include "tests/lib/manual.h"
 
 /* Commits in every resource, so that each has traces of Assent, and then stops the agents. */

@@ -7,7 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "tests/lib/banks_kit.h"
+#include "tests/lib/kits/banks_kit.h"
 
 /* txadmin's exit codes, from its manual page. */
 enum { DONE, REFUSED, USAGE, FINDINGS, SILENCE };

@@ -1,5 +1,5 @@
 /* test_show_services: what operators see of calls: the service of each branch, and denied joins. */
-#include "tests/lib/calls_kit.h"
+#include "tests/lib/kits/calls_kit.h"
 
 KIT(.no_reset = true);
 

@@ -2,8 +2,8 @@
 #include <signal.h>
 #include <sys/stat.h>
 
-#include "tests/lib/banks_kit.h"
-#include "tests/lib/log_pipe.h"
+#include "tests/lib/kits/banks_kit.h"
+#include "tests/lib/mocks/log_pipe.h"
 
 static struct log_pipe output;
 

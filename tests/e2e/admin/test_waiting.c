@@ -1,6 +1,6 @@
 /* test_waiting: txadmin waits for whatever passes by itself: another change, an election, and agents that are
  * on their way to a new leader. It does not wait if the refusal is final. */
-#include "tests/lib/points_kit.h"
+#include "tests/lib/kits/points_kit.h"
 #include "tests/lib/test.h"
 
 enum {

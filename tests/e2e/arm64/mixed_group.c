@@ -1,7 +1,7 @@
 /* mixed_group: a group with nodes on x86-64 and on arm64 commits, and each processor's nodes take the lead from
- * a killed leader on the other. To tests/lib/versions.h, the build for arm64 is the release. */
-#include "tests/lib/banks_kit.h"
-#include "tests/lib/versions.h"
+ * a killed leader on the other. To tests/lib/world/versions.h, the build for arm64 is the release. */
+#include "tests/lib/kits/banks_kit.h"
+#include "tests/lib/world/versions.h"
 
 #define ARM64 RELEASED
 #define X86_64 CURRENT

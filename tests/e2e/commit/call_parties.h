@@ -8,8 +8,8 @@
 
 #include "libtx/libtx_call.h"
 #include "libtx/shared/protocol/call_context.h"
-#include "tests/lib/banks_kit.h"
-#include "tests/lib/step_kit.h"
+#include "tests/lib/kits/banks_kit.h"
+#include "tests/lib/kits/step_kit.h"
 
 enum { CONN_COUNT = 8, VOTE_SIZE = 1024 };
 

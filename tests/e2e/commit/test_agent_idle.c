@@ -1,6 +1,6 @@
 /* test_agent_idle: with idle_timeout, agents give back the connections of a burst. bank_a is PostgreSQL, and
  * bank_b is MariaDB. */
-#include "tests/lib/banks_kit.h"
+#include "tests/lib/kits/banks_kit.h"
 
 enum { BURST = 10, PATIENT_MS = 3600000 };
 

@@ -9,7 +9,7 @@
 #include "libtx/shared/db/identity.h"
 #include "libtx/shared/db/mariadb.h"
 #include "libtx/txn/requests/delegation.h"
-#include "tests/lib/banks_kit.h"
+#include "tests/lib/kits/banks_kit.h"
 
 enum { PG, MARIA, HOUR_MS = 3600000 /* the deadline of a delegation that must end by itself */ };
 

@@ -7,8 +7,8 @@
 #include <unistd.h>
 
 #include "libtx/shared/net/keys.h"
-#include "tests/lib/banks_kit.h"
-#include "tests/lib/monitored.h"
+#include "tests/lib/kits/banks_kit.h"
+#include "tests/lib/world/monitored.h"
 
 enum { PATIENT_MS = 3600000 };
 

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <time.h>
 
-#include "tests/lib/banks_kit.h"
+#include "tests/lib/kits/banks_kit.h"
 
 enum { PATIENT_MS = 3600000 };
 

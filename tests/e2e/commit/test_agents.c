@@ -10,7 +10,7 @@
 
 #include "libtx/client/requests/servers_internal.h"
 #include "libtx/txn/remote/remote.h"
-#include "tests/lib/banks_kit.h"
+#include "tests/lib/kits/banks_kit.h"
 
 enum { AGENTS = 4, SERVING = 3, TOTAL_WEIGHT = 6, THREADS = 24, TRANSACTIONS = 600, WRITERS = 6 };
 

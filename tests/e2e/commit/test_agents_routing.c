@@ -3,7 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "tests/lib/banks_kit.h"
+#include "tests/lib/kits/banks_kit.h"
 
 enum { AT_ONCE = 4, ROUNDS = 10, DIRECT_TRANSFERS = 200 };
 

@@ -1,5 +1,5 @@
 /* test_brokers: the order of a broker's commit, its recovery by instances, and the rules on "not found". */
-#include "tests/lib/brokers_kit.h"
+#include "tests/lib/kits/brokers_kit.h"
 
 KIT(.mariadb = true);
 SUITE(.set_up = open_broker, .tear_down = close_broker);

@@ -5,8 +5,8 @@
 #include <string.h>
 
 #include "libtx/libtx_call.h"
-#include "tests/lib/banks_kit.h"
-#include "tests/lib/step_kit.h"
+#include "tests/lib/kits/banks_kit.h"
+#include "tests/lib/kits/step_kit.h"
 
 enum { PG, MARIA, BANKS };
 enum { PART_LIMIT = 24 };

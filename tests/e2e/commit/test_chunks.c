@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "libtx/client/client.h"
-#include "tests/lib/banks_kit.h"
+#include "tests/lib/kits/banks_kit.h"
 
 enum { LARGE = 8 * CHUNK_BYTES, THREADS = 4 };
 

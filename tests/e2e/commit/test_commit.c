@@ -3,7 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "tests/lib/client_kit.h"
+#include "tests/lib/kits/client_kit.h"
 
 FIXTURE(open_group)
 {

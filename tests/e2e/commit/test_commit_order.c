@@ -2,8 +2,8 @@
  * PostgreSQL, and bank_b MariaDB or MySQL. */
 #include <string.h>
 
-#include "tests/lib/banks_kit.h"
-#include "tests/lib/step_kit.h"
+#include "tests/lib/kits/banks_kit.h"
+#include "tests/lib/kits/step_kit.h"
 
 #define LOCK "SELECT id FROM accounts WHERE id = 1 FOR UPDATE"
 #define WRITE "UPDATE accounts SET balance = balance + 1 WHERE id = 1"

@@ -15,8 +15,8 @@
 #include "libtx/client/session/session_internal.h"
 #include "libtx/libtx_lock.h"
 #include "libtx/txn/core/txn.h"
-#include "tests/lib/banks_kit.h"
-#include "tests/lib/tcp_proxy.h"
+#include "tests/lib/kits/banks_kit.h"
+#include "tests/lib/proxies/tcp_proxy.h"
 
 KIT(.nodes = 3, .mariadb = true, .redis = true, .stock = true);
 

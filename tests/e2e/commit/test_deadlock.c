@@ -3,7 +3,7 @@
 #include <signal.h>
 
 #include "libtx/shared/util/json.h"
-#include "tests/lib/deadlock_kit.h"
+#include "tests/lib/kits/deadlock_kit.h"
 #include "tests/lib/test.h"
 
 enum { PLAYERS = 8, REMOTE = 7 };

@@ -2,7 +2,7 @@
  */
 #include "libtx/client/client.h"
 #include "libtx/libtx_lock.h"
-#include "tests/lib/deadlock_kit.h"
+#include "tests/lib/kits/deadlock_kit.h"
 #include "tests/lib/test.h"
 
 enum { PLAYERS = 3, REMOTE = 3, WAIT_MS = 15000 };

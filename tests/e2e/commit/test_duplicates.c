@@ -11,7 +11,7 @@
 #include "libtx/libtx_participant.h"
 #include "libtx/shared/protocol/txid.h"
 #include "libtx/shared/protocol/wire.h"
-#include "tests/lib/kit.h"
+#include "tests/lib/kits/kit.h"
 
 enum { SCAN_MS = 300, TRANSACTION_MS = 3000, COMMIT_MS = 15000, DUPLICATE_MS = 5000 };
 

@@ -3,7 +3,7 @@
 #include <pthread.h>
 #include <signal.h>
 
-#include "tests/lib/client_kit.h"
+#include "tests/lib/kits/client_kit.h"
 
 struct attempt {
     const char *receipt;

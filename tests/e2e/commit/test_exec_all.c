@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "tests/lib/client_kit.h"
+#include "tests/lib/kits/client_kit.h"
 
 FIXTURE(open_group)
 {

@@ -8,7 +8,7 @@
 #include "libtx/libtx_lock.h"
 #include "libtx/libtx_mariadb.h"
 #include "libtx/shared/protocol/wire.h"
-#include "tests/lib/client_kit.h"
+#include "tests/lib/kits/client_kit.h"
 
 static MYSQL *maria;
 static struct tx_error e;

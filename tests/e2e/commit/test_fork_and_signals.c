@@ -11,7 +11,7 @@
 #include <unistd.h>
 
 #include "libtx/libtx_participant.h"
-#include "tests/lib/banks_kit.h"
+#include "tests/lib/kits/banks_kit.h"
 
 enum { HANG_S = 20, CHILDREN = 2, PATIENCE_MS = 5000 };
 

@@ -9,8 +9,8 @@
 #include <unistd.h>
 
 #include "participant/postgresql/input.h"
-#include "tests/lib/banks_kit.h"
-#include "tests/lib/tcp_proxy.h"
+#include "tests/lib/kits/banks_kit.h"
+#include "tests/lib/proxies/tcp_proxy.h"
 
 #ifdef __SANITIZE_ADDRESS__ /* AddressSanitizer holds on to 256 MiB of freed memory */
 enum { PEAK_MIB = 512, RESTING_MIB = 512 };

@@ -14,8 +14,8 @@
 #include <unistd.h>
 
 #include "libtx/libtx_lock.h"
-#include "tests/lib/banks_kit.h"
-#include "tests/lib/etcd.h"
+#include "tests/lib/kits/banks_kit.h"
+#include "tests/lib/world/etcd.h"
 
 enum { LEASE_MS = 400, LANES_FEW = 4, LANES_MANY = 20 };
 

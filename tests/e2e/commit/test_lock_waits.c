@@ -3,7 +3,7 @@
 #include <dlfcn.h>
 #include <stdatomic.h>
 
-#include "tests/lib/deadlock_kit.h"
+#include "tests/lib/kits/deadlock_kit.h"
 #include "tests/lib/test.h"
 
 enum {

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "libtx/libtx_lock.h"
-#include "tests/lib/banks_kit.h"
+#include "tests/lib/kits/banks_kit.h"
 
 static tx_client *client;
 static PGconn *conn[2];

@@ -10,8 +10,8 @@
 
 #include "libtx/libtx_call.h"
 #include "libtx/txn/core/txn.h"
-#include "tests/lib/banks_kit.h"
-#include "tests/lib/step_kit.h"
+#include "tests/lib/kits/banks_kit.h"
+#include "tests/lib/kits/step_kit.h"
 
 KIT(.mariadb = true, .settings = WORLD_ARGS("log-bin=binlog", "sync-binlog=1"));
 

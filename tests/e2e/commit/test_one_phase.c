@@ -3,7 +3,7 @@
  * is at worst "in doubt". */
 #include <signal.h>
 
-#include "tests/lib/one_phase_kit.h"
+#include "tests/lib/kits/one_phase_kit.h"
 
 /* Helpers */
 

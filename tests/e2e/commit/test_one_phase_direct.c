@@ -2,8 +2,8 @@
  * application gets must be true. */
 #include <signal.h>
 
-#include "tests/lib/one_phase_kit.h"
-#include "tests/lib/tcp_proxy.h"
+#include "tests/lib/kits/one_phase_kit.h"
+#include "tests/lib/proxies/tcp_proxy.h"
 
 /* COMMIT and its answer in PostgreSQL's wire protocol. The terminating zero bytes are part of both. */
 static const char request[] = "COMMIT", answer[] = "C\0\0\0\x0b"

@@ -1,6 +1,6 @@
 /* test_orderly: runs the whole system from its start to a clean shutdown, and checks each program's exit code.
  * `make memcheck` runs this under valgrind, which reports its findings through the exit code. */
-#include "tests/lib/banks_kit.h"
+#include "tests/lib/kits/banks_kit.h"
 
 static struct kit_account account;
 

@@ -4,7 +4,7 @@
 
 #include "libtx/client/client.h"
 #include "libtx/libtx_step.h"
-#include "tests/lib/banks_kit.h"
+#include "tests/lib/kits/banks_kit.h"
 
 /* What a transaction does after its first statement. */
 enum next { NEXT_STATEMENT, NEXT_ONE_PHASE, NEXT_TWO_PHASES, NEXTS };

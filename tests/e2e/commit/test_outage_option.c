@@ -6,7 +6,7 @@
 
 #include "libtx/libtx_call.h"
 #include "libtx/txn/core/txn.h"
-#include "tests/lib/banks_kit.h"
+#include "tests/lib/kits/banks_kit.h"
 
 KIT(.mariadb = true);
 

@@ -4,7 +4,7 @@
 
 #include "libtx/libtx_call.h"
 #include "libtx/libtx_lock.h"
-#include "tests/lib/banks_kit.h"
+#include "tests/lib/kits/banks_kit.h"
 
 enum { SHORT_MS = 100, CLIENT_MS = 4000, HOUR_MS = 3600000 };
 

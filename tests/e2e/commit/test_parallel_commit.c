@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "tests/lib/banks_kit.h"
+#include "tests/lib/kits/banks_kit.h"
 
 enum { A_FEW = 12, NODES = 3, ANY = -1, NONE = 0, BOTH = 2 };
 

@@ -8,7 +8,7 @@
 
 #include "libtx/client/client.h"
 #include "libtx/libtx_participant.h"
-#include "tests/lib/banks_kit.h"
+#include "tests/lib/kits/banks_kit.h"
 #include "tests/lib/until.h"
 
 enum {

@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "libtx/libtx_participant.h"
-#include "tests/lib/kit.h"
+#include "tests/lib/kits/kit.h"
 #include "tests/lib/until.h"
 
 enum { BRANCHES = 256, PATIENCE_MS = 60000 };

@@ -3,7 +3,7 @@
 #include <stdio.h>
 
 #include "libtx/txn/core/txn.h"
-#include "tests/lib/step_banks_kit.h"
+#include "tests/lib/kits/step_banks_kit.h"
 
 FIXTURE(delete_receipts)
 {

@@ -14,8 +14,8 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "tests/lib/banks_kit.h"
-#include "tests/lib/step_kit.h"
+#include "tests/lib/kits/banks_kit.h"
+#include "tests/lib/kits/step_kit.h"
 
 /* bank_a is PostgreSQL, bank_b is MariaDB, and bank_c is PostgreSQL with a synchronous standby. */
 enum { BANK_A, BANK_B, BANK_C, BANKS };

@@ -3,7 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "tests/lib/client_kit.h"
+#include "tests/lib/kits/client_kit.h"
 
 static struct world_server *bank_0; /* max_prepared_transactions = 0 */
 static struct world_server *bank_1; /* max_prepared_transactions = 1 */

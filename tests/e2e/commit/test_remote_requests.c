@@ -3,7 +3,7 @@
 #include <stdio.h>
 
 #include "tests/e2e/drivers/requests.h"
-#include "tests/lib/banks_kit.h"
+#include "tests/lib/kits/banks_kit.h"
 
 enum { POSTGRESQL, MARIADB, REDIS, SERVERS };
 

@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "libtx/shared/db/mariadb.h"
-#include "tests/lib/banks_kit.h"
+#include "tests/lib/kits/banks_kit.h"
 
 enum { PG, MARIADB, TIMEOUT_MS = 3000, LONG_MS = 9000 };
 

@@ -12,7 +12,7 @@
 #include <unistd.h>
 
 #include "libtx/shared/protocol/txid.h"
-#include "tests/lib/banks_kit.h"
+#include "tests/lib/kits/banks_kit.h"
 
 enum { PIECES = STOCK_PIECES, ORDERS = 40, LINE = STOCK_LINE };
 

@@ -8,7 +8,7 @@
 #include <sys/resource.h>
 
 #include "libtx/shared/util/err.h"
-#include "tests/lib/banks_kit.h"
+#include "tests/lib/kits/banks_kit.h"
 
 #define LARGE_ROW "16000000"
 

@@ -6,7 +6,7 @@
 #include <unistd.h>
 
 #include "libtx/libtx_call.h"
-#include "tests/lib/banks_kit.h"
+#include "tests/lib/kits/banks_kit.h"
 #include "tests/lib/until.h"
 
 KIT(.nodes = 3);

@@ -1,7 +1,7 @@
 /* test_sick_direct: the server of a direct branch stops in the middle of an answer, or no longer accepts the
  * application's password. */
-#include "tests/lib/mariadb_direct_kit.h"
-#include "tests/lib/tcp_proxy.h"
+#include "tests/lib/kits/mariadb_direct_kit.h"
+#include "tests/lib/proxies/tcp_proxy.h"
 #include "tests/lib/until.h"
 
 enum { POSTGRESQL, MARIADB, SHORT_MS = 1500, LONG_MS = 60000 };

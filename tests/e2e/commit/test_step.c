@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "libtx/txn/core/txn.h"
-#include "tests/lib/step_banks_kit.h"
+#include "tests/lib/kits/step_banks_kit.h"
 
 /* Thaws the coordinator, and asserts that its answer makes the transaction's descriptor readable. */
 static void thaw_coordinator(txn *t)

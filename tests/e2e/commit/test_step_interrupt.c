@@ -5,7 +5,7 @@
 #include <stdatomic.h>
 
 #include "libtx/client/session/open_txns.h"
-#include "tests/lib/step_banks_kit.h"
+#include "tests/lib/kits/step_banks_kit.h"
 
 enum { TASK = 7, OTHER_TASK = 8 };
 

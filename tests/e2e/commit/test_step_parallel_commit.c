@@ -5,8 +5,8 @@
 #include <string.h>
 
 #include "libtx/txn/commit/commit.h"
-#include "tests/lib/banks_kit.h"
-#include "tests/lib/step_kit.h"
+#include "tests/lib/kits/banks_kit.h"
+#include "tests/lib/kits/step_kit.h"
 
 enum { ANY = -1, NONE = 0, BOTH = 2, ALL_ABILITIES = TX_SCRIPT_VALUE | TX_WARNINGS };
 

@@ -3,8 +3,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "tests/lib/banks_kit.h"
-#include "tests/lib/step_kit.h"
+#include "tests/lib/kits/banks_kit.h"
+#include "tests/lib/kits/step_kit.h"
 
 enum { ALL_MONEY = 2 * KIT_ACCOUNTS * KIT_BALANCE, READS = 60, PG = 0, MARIADB = 1, CONNS = 3 };
 #define SUM "SELECT sum(balance) FROM accounts"

@@ -3,7 +3,7 @@
 #include <poll.h>
 #include <sys/param.h>
 
-#include "tests/lib/step_banks_kit.h"
+#include "tests/lib/kits/step_banks_kit.h"
 
 enum { CROWD = 200 };
 

@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "tests/lib/banks_kit.h"
+#include "tests/lib/kits/banks_kit.h"
 
 #define SENTENCE "Перевод отклонён: недостаточно средств на счёте. "
 #define LONG SENTENCE SENTENCE SENTENCE SENTENCE SENTENCE SENTENCE

@@ -2,7 +2,7 @@
 #include <stddef.h>
 #include <string.h>
 
-#include "tests/lib/banks_kit.h"
+#include "tests/lib/kits/banks_kit.h"
 
 static tx_client *client;
 static PGconn *conn;

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "tests/lib/banks_kit.h"
+#include "tests/lib/kits/banks_kit.h"
 
 enum { ALL_MONEY = 2 * KIT_ACCOUNTS * KIT_BALANCE, WRITERS = 5, DEFAULT_READS = 150 };
 #define SUM "SELECT sum(balance) FROM accounts"

@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "libtx/libtx_step.h"
-#include "tests/lib/banks_kit.h"
+#include "tests/lib/kits/banks_kit.h"
 
 #define UNKNOWN TXN_WROTE_UNKNOWN
 #define NOTHING TXN_WROTE_NOTHING

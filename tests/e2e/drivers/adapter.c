@@ -6,8 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "tests/lib/kit.h"
-#include "tests/lib/step_kit.h"
+#include "tests/lib/kits/kit.h"
+#include "tests/lib/kits/step_kit.h"
 
 enum { CONNECTIONS = 2, NAME_SIZE = 64 };
 

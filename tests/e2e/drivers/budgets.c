@@ -5,7 +5,7 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "tests/lib/kit.h"
+#include "tests/lib/kits/kit.h"
 
 /* What a transaction costs on a known connection, including the application's one statement in each database.
  *

@@ -6,9 +6,9 @@
 #define ASSENT_TESTS_DRIVERS_HARNESS_H
 
 #include "tests/e2e/drivers/requests.h"
-#include "tests/lib/kit.h"
-#include "tests/lib/step_kit.h"
-#include "tests/lib/tcp_proxy.h"
+#include "tests/lib/kits/kit.h"
+#include "tests/lib/kits/step_kit.h"
+#include "tests/lib/proxies/tcp_proxy.h"
 
 enum { HARNESS_WAIT_MS = 90000 /* longer than the client's own timeouts */, MARK_SIZE = 16 };
 

@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "libtx/postgresql/guard.h"
-#include "tests/lib/kit.h"
+#include "tests/lib/kits/kit.h"
 
 /* What one database gets for one transfer on a known connection, including the application's one statement.
  * A path is an adapter's name, or one of test_remote_requests. A higher number makes every commit slower.

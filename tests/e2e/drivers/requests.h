@@ -3,8 +3,8 @@
 #ifndef ASSENT_TESTS_DRIVERS_REQUESTS_H
 #define ASSENT_TESTS_DRIVERS_REQUESTS_H
 
-#include "tests/lib/tcp_proxy.h"
-#include "tests/lib/world.h"
+#include "tests/lib/proxies/tcp_proxy.h"
+#include "tests/lib/world/world.h"
 
 enum request_column { SENT_REQUESTS, SENT_COUNTERS, SENT_EVIDENCE, SENT_CHAIN, SENT_EARLIER, SENT_COLUMNS };
 

@@ -7,7 +7,7 @@
 #include "tests/e2e/drivers/adapter.h"
 #include "tests/e2e/drivers/scenarios.h"
 #include "tests/lib/test.h"
-#include "tests/lib/world_internal.h"
+#include "tests/lib/world/world_internal.h"
 
 enum { ADAPTER_LIMIT = 16, TEST_LIMIT = 2048, TEST_NAME_SIZE = 128 };
 

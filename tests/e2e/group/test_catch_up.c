@@ -8,8 +8,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "tests/lib/banks_kit.h"
-#include "tests/lib/decisions.h"
+#include "tests/lib/kits/banks_kit.h"
+#include "tests/lib/load/decisions.h"
 
 enum {
     NODES = 3,

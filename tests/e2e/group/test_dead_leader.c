@@ -2,8 +2,8 @@
  * connections. The election timeout is longer than any wait here, so every election is an early one. */
 #include <signal.h>
 
-#include "tests/lib/banks_kit.h"
-#include "tests/lib/message_proxy.h"
+#include "tests/lib/kits/banks_kit.h"
+#include "tests/lib/proxies/message_proxy.h"
 
 enum {
     OLD_CONNECTION_MS = 300, /* after this time, a lost connection is redialled without a pause */

@@ -5,7 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "tests/lib/banks_kit.h"
+#include "tests/lib/kits/banks_kit.h"
 
 enum { NODES = 3, DONE = 0, REFUSED = 1, USAGE = 2, FINDINGS = 3, SILENCE = 4, DENIED = 5 };
 

@@ -1,5 +1,5 @@
 /* test_form_restart: a node that has restarted since txadmin node form checked it creates no group. */
-#include "tests/lib/keys_kit.h"
+#include "tests/lib/kits/keys_kit.h"
 
 static struct line line; /* too large for the stack */
 

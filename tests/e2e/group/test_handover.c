@@ -3,9 +3,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "tests/lib/banks_kit.h"
-#include "tests/lib/world_internal.h"
-#include "tests/lib/world_net.h"
+#include "tests/lib/kits/banks_kit.h"
+#include "tests/lib/world/world_internal.h"
+#include "tests/lib/world/world_net.h"
 
 enum { NODES = 3, FIRST = 1, SECOND = 2, WATCH_MS = 7000 /* longer than a leader needs to yield */ };
 

@@ -8,7 +8,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "tests/lib/haproxy_kit.h"
+#include "tests/lib/kits/haproxy_kit.h"
 
 enum { NODES = 3, SLOW_CHECKS_MS = 8000 };
 

@@ -16,9 +16,9 @@
 #include <unistd.h>
 
 #include "libtx/shared/net/stream.h"
-#include "tests/lib/banks_kit.h"
-#include "tests/lib/monitored.h"
-#include "tests/lib/names.h"
+#include "tests/lib/kits/banks_kit.h"
+#include "tests/lib/world/monitored.h"
+#include "tests/lib/world/names.h"
 
 enum { NODES = 3, CLIENTS = 5, CONNECT_MS = 300 };
 

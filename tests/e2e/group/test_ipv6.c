@@ -5,7 +5,7 @@
 #include <unistd.h>
 
 #include "libtx/libtx_participant.h"
-#include "tests/lib/banks_kit.h"
+#include "tests/lib/kits/banks_kit.h"
 
 enum { TRANSFERS = 5, ENDED_MS = 60000 };
 

@@ -8,9 +8,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "tests/lib/banks_kit.h"
-#include "tests/lib/names.h"
-#include "tests/lib/world_net.h"
+#include "tests/lib/kits/banks_kit.h"
+#include "tests/lib/world/names.h"
+#include "tests/lib/world/world_net.h"
 
 enum { NODES = 3, HOSTS = NODES + 2, STALE_MS = 2500, PATIENCE_MS = 60000 };
 

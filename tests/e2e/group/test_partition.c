@@ -10,8 +10,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "tests/lib/banks_kit.h"
-#include "tests/lib/world_net.h"
+#include "tests/lib/kits/banks_kit.h"
+#include "tests/lib/world/world_net.h"
 
 static struct world_host *edge; /* the host for clients that will be cut off */
 

@@ -5,8 +5,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "tests/lib/etcd.h"
-#include "tests/lib/haproxy_kit.h"
+#include "tests/lib/kits/haproxy_kit.h"
+#include "tests/lib/world/etcd.h"
 
 enum { MEMBERS = 2, ELECTION_MS = 120000 };
 

@@ -3,8 +3,8 @@
 #include <signal.h>
 #include <stdio.h>
 
-#include "tests/lib/banks_kit.h"
-#include "tests/lib/message_proxy.h"
+#include "tests/lib/kits/banks_kit.h"
+#include "tests/lib/proxies/message_proxy.h"
 
 enum {
     NODES = 3,

@@ -3,7 +3,7 @@
 #include <stdio.h>
 
 #include "coordinator/group/group.h"
-#include "tests/lib/banks_kit.h"
+#include "tests/lib/kits/banks_kit.h"
 
 enum {
     NODES = 3,

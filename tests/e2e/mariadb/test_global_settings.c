@@ -1,6 +1,6 @@
 /* test_global_settings: a server's global settings apply to the application's statements, but they stop neither
  * the agent nor the scripts in sql/. */
-#include "tests/lib/rm_mariadb_kit.h"
+#include "tests/lib/kits/rm_mariadb_kit.h"
 
 static const struct setting {
     const char *name, *mariadb, *mysql, *value; /* each server's variable; NULL if it lacks the setting */

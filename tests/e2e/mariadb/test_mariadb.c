@@ -9,9 +9,9 @@
 
 #include "libtx/client/client.h"
 #include "libtx/shared/db/mariadb.h"
-#include "tests/lib/client_kit.h"
-#include "tests/lib/commit_kit.h"
-#include "tests/lib/directory_kit.h"
+#include "tests/lib/kits/client_kit.h"
+#include "tests/lib/kits/commit_kit.h"
+#include "tests/lib/kits/directory_kit.h"
 
 /* Helpers */
 

@@ -2,7 +2,7 @@
  * then skips the flush of some commits and relies on binary log recovery, which ignores XA. */
 #include <stdio.h>
 
-#include "tests/lib/client_kit.h"
+#include "tests/lib/kits/client_kit.h"
 
 #include <mariadb_rpl.h> /* needs mysql.h before it */
 

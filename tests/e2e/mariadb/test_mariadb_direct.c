@@ -2,8 +2,8 @@
  * test_mariadb_direct_lost for lost connections and servers, test_mariadb_direct_ended for branches that the
  * application ends, and test_crash for the client's crash points. */
 #include "libtx/shared/db/mariadb.h"
-#include "tests/lib/mariadb_direct_kit.h"
-#include "tests/lib/step_kit.h"
+#include "tests/lib/kits/mariadb_direct_kit.h"
+#include "tests/lib/kits/step_kit.h"
 
 KIT(.mariadb = true);
 SUITE(.set_up = set_up, .tear_down = tear_down);

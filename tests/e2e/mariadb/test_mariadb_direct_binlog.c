@@ -1,6 +1,6 @@
 /* test_mariadb_direct_binlog: direct branches in a MariaDB server with a binary log. The server dies during a
  * commit or right after it. test_mariadb_direct_lost covers servers without a binary log. */
-#include "tests/lib/mariadb_direct_kit.h"
+#include "tests/lib/kits/mariadb_direct_kit.h"
 
 enum { ROUNDS = 4 };
 

@@ -2,7 +2,7 @@
  * connection, and may keep working on it. libtx must report any work that this commits. ROLLBACK TO a savepoint
  * is allowed. */
 #include "libtx/shared/db/mariadb.h"
-#include "tests/lib/mariadb_direct_kit.h"
+#include "tests/lib/kits/mariadb_direct_kit.h"
 
 #define WORK "INSERT INTO receipts VALUES ('afterwards')"
 

@@ -2,7 +2,7 @@
  * commits. The tests block the commit in the server to hit that moment. */
 #include <signal.h>
 
-#include "tests/lib/mariadb_direct_kit.h"
+#include "tests/lib/kits/mariadb_direct_kit.h"
 
 /* Blocks all commits and prepares in the server until the returned connection is closed. MySQL has only a lock
  * that blocks the receipt before them. */

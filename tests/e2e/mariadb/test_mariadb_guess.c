@@ -1,6 +1,6 @@
 /* test_mariadb_guess: what libtx remembers of a MariaDB or MySQL connection saves work, and loses no write.
  * Each test begins with a connection on which libtx expects a writer. */
-#include "tests/lib/mariadb_direct_kit.h"
+#include "tests/lib/kits/mariadb_direct_kit.h"
 
 #define WRITE "INSERT INTO receipts VALUES ('kept')"
 #define READ "SELECT balance FROM accounts WHERE id = 1"

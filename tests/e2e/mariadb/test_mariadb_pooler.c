@@ -1,7 +1,7 @@
 /* test_mariadb_pooler: a transaction has a branch behind PgBouncer, and one in MariaDB that only its own
  * connection can end. All of the pool's sessions are taken, as if their programs waited for the MariaDB row. */
-#include "tests/lib/mariadb_direct_kit.h"
-#include "tests/lib/step_kit.h"
+#include "tests/lib/kits/mariadb_direct_kit.h"
+#include "tests/lib/kits/step_kit.h"
 
 /* A client tries its pooler if the agent is slow, so one good round is enough. */
 enum { POOL_SIZE = 20, ROUNDS = 5 };

@@ -4,8 +4,8 @@
 #include <signal.h>
 
 #include "libtx/txn/core/txn.h"
-#include "tests/lib/mariadb_direct_kit.h"
-#include "tests/lib/step_kit.h"
+#include "tests/lib/kits/mariadb_direct_kit.h"
+#include "tests/lib/kits/step_kit.h"
 
 #define WRITE "INSERT INTO receipts VALUES ('kept')"
 #define READ "SELECT * FROM accounts WHERE id = 2 FOR UPDATE"

@@ -1,6 +1,6 @@
 /* test_mariadb_selects: what the option read_only_selects saves on MariaDB and MySQL, and what it must keep. */
 #include "libtx/mariadb/plain_select.h"
-#include "tests/lib/mariadb_price_kit.h"
+#include "tests/lib/kits/mariadb_price_kit.h"
 
 #define THROUGH_VIEW "SELECT * FROM writing_view"
 #define SERIALIZABLE "SET SESSION TRANSACTION ISOLATION LEVEL SERIALIZABLE"

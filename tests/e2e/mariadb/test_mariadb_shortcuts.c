@@ -2,7 +2,7 @@
  * cases that those requests covered. Each test begins with a connection on which libtx expects a writer. */
 #include "libtx/shared/db/mariadb.h"
 #include "libtx/txn/core/txn.h"
-#include "tests/lib/mariadb_price_kit.h"
+#include "tests/lib/kits/mariadb_price_kit.h"
 
 FIXTURE(create_function)
 {

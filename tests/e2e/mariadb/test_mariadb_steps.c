@@ -2,8 +2,8 @@
  * server writes a binary log. */
 #include "libtx/shared/db/mariadb.h"
 #include "libtx/txn/core/txn.h"
-#include "tests/lib/mariadb_direct_kit.h"
-#include "tests/lib/step_kit.h"
+#include "tests/lib/kits/mariadb_direct_kit.h"
+#include "tests/lib/kits/step_kit.h"
 
 static struct step_conn conn;
 static bool is_fast;      /* writers begin without the counters */

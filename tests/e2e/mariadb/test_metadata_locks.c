@@ -1,6 +1,6 @@
 /* test_metadata_locks: an ALTER TABLE waits for a transaction, and other statements wait behind it. The views
  * show these waits, and a cycle through them ends. */
-#include "tests/lib/deadlock_kit.h"
+#include "tests/lib/kits/deadlock_kit.h"
 #include "tests/lib/test.h"
 
 enum { PLAYERS = 4 };

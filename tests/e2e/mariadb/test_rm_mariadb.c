@@ -1,6 +1,6 @@
 /* test_rm_mariadb: the agent's MariaDB resource manager by itself, against a real server: statements, votes and
  * commits in one phase. */
-#include "tests/lib/rm_mariadb_kit.h"
+#include "tests/lib/kits/rm_mariadb_kit.h"
 
 /* statements */
 

@@ -3,7 +3,7 @@
  * we notice a fix and can review our workarounds. */
 #include <time.h>
 
-#include "tests/lib/rm_mariadb_kit.h"
+#include "tests/lib/kits/rm_mariadb_kit.h"
 
 SUITE(.open = open_group, .set_up = set_up, .tear_down = tear_down);
 

@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "libtx/shared/db/mariadb.h"
-#include "tests/lib/banks_kit.h"
+#include "tests/lib/kits/banks_kit.h"
 
 enum { DATABASE_DENIED = 1044, LOGIN_DENIED = 1045 };
 

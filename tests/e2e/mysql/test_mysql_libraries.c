@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "tests/lib/banks_kit.h"
+#include "tests/lib/kits/banks_kit.h"
 
 #define REMEDY "libmariadb alone, which also talks to MySQL, or use libtx_step.h with TX_MYSQL"
 

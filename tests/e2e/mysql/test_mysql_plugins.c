@@ -1,7 +1,7 @@
 /* test_mysql_plugins: a process's first logins run in parallel, and all need the same authentication plugin. */
 #include <dlfcn.h>
 
-#include "tests/lib/rm_mariadb_kit.h"
+#include "tests/lib/kits/rm_mariadb_kit.h"
 
 enum { RESOURCES = 4 };
 

@@ -14,8 +14,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "tests/lib/banks_kit.h"
-#include "tests/lib/world_internal.h"
+#include "tests/lib/kits/banks_kit.h"
+#include "tests/lib/world/world_internal.h"
 
 /* From the kernel's fs/ext4/ext4.h; older kernels do not export them. */
 #define SHUT_DOWN _IOR('X', 125, uint32_t)

@@ -8,9 +8,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "tests/lib/banks_kit.h"
-#include "tests/lib/commit_kit.h"
-#include "tests/lib/step_kit.h"
+#include "tests/lib/kits/banks_kit.h"
+#include "tests/lib/kits/commit_kit.h"
+#include "tests/lib/kits/step_kit.h"
 
 #define REPLICA "the server is a replica"
 #define LACKS "its server lacks commits"

@@ -1,7 +1,7 @@
 /* test_mysql_views: what the agent reads from MySQL about locks, and what it says if it cannot. */
-#include "tests/lib/deadlock_kit.h"
+#include "tests/lib/kits/deadlock_kit.h"
 #include "tests/lib/test.h"
-#include "tests/lib/world_internal.h"
+#include "tests/lib/world/world_internal.h"
 
 enum { PLAYERS = 4 };
 

@@ -1,7 +1,7 @@
 /* test_rm_mysql: the agent's resource manager against a real MySQL server: what differs from MariaDB. The tests
  * in ../mariadb cover the rest. */
-#include "tests/lib/rm_mariadb_kit.h"
-#include "tests/lib/tcp_proxy.h"
+#include "tests/lib/kits/rm_mariadb_kit.h"
+#include "tests/lib/proxies/tcp_proxy.h"
 
 #define WRITE "UPDATE accounts SET balance = balance + 1 WHERE id = 1"
 

@@ -4,7 +4,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "tests/lib/banks_kit.h"
+#include "tests/lib/kits/banks_kit.h"
 
 static char root[2 * WORLD_PATH_SIZE], source[WORLD_PATH_SIZE], variant[64];
 

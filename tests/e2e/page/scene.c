@@ -10,7 +10,7 @@
 #include "libtx/libtx_lock.h"
 #include "libtx/shared/db/mariadb.h"
 #include "libtx/shared/util/utf8.h"
-#include "tests/lib/kit.h"
+#include "tests/lib/kits/kit.h"
 
 enum { NODES = 3, STUCK_LIMIT = 128, HOUR_MS = 3600000 };
 

@@ -1,7 +1,7 @@
 /* test_hidden_wal: each kind of driver finds out that a server refuses the WAL functions, and commits. */
 #include <stdlib.h>
 
-#include "tests/lib/step_banks_kit.h"
+#include "tests/lib/kits/step_banks_kit.h"
 
 ON_START(hide_wal)
 {

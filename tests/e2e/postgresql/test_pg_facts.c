@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "tests/lib/kit.h"
+#include "tests/lib/kits/kit.h"
 
 #define WRITE "BEGIN; UPDATE accounts SET balance = balance + 1 WHERE id = 1"
 

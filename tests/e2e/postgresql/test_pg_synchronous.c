@@ -9,7 +9,7 @@
 #include <string.h>
 
 #include "participant/postgresql/driver.h"
-#include "tests/lib/banks_kit.h"
+#include "tests/lib/kits/banks_kit.h"
 
 enum { COMMIT_MS = 3000 };
 

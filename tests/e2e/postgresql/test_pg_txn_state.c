@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "tests/lib/client_kit.h"
+#include "tests/lib/kits/client_kit.h"
 
 #define WRITES "INSERT INTO held VALUES ('holds')"
 #define COUNT "SELECT count(*) FROM held WHERE name = 'holds'"

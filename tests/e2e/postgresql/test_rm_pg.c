@@ -4,7 +4,7 @@
  * off. */
 #include "participant/postgresql/driver.h"
 #include "participant/postgresql/exec.h"
-#include "tests/lib/kit.h"
+#include "tests/lib/kits/kit.h"
 
 enum { TURNS_MS = 30000, CONNECTIONS = 4, SLOTS = 4 };
 #define GID "assent-test"

@@ -11,7 +11,7 @@
 
 #include "libtx/shared/db/postgresql.h"
 #include "participant/postgresql/driver.h"
-#include "tests/lib/kit.h"
+#include "tests/lib/kits/kit.h"
 
 enum { TURNS_MS = 30000, ASKED = 3, ACCOUNTS = 100 };
 

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "participant/postgresql/driver.h"
-#include "tests/lib/client_kit.h"
+#include "tests/lib/kits/client_kit.h"
 
 #define PLAIN_SCAN "execute <unnamed>: SELECT gid, age"
 #define QUICK_SCANS "--scan_interval=100ms"

@@ -3,7 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "tests/lib/client_kit.h"
+#include "tests/lib/kits/client_kit.h"
 
 #define WRITE "UPDATE accounts SET balance = balance WHERE id = $1"
 #define CACHED "SELECT count(*) FROM pg_prepared_statements WHERE statement = '" WRITE "'"

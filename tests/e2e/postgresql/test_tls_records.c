@@ -9,7 +9,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "tests/lib/exec_kit.h"
+#include "tests/lib/kits/exec_kit.h"
 
 enum { MAX_PIECES = 8, REPLY_BYTES = 1 << 17, SILENCE_MS = 200 };
 

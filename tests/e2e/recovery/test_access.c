@@ -9,7 +9,7 @@
 #include <unistd.h>
 
 #include "libtx/shared/db/mariadb.h"
-#include "tests/lib/banks_kit.h"
+#include "tests/lib/kits/banks_kit.h"
 
 enum kind { POSTGRESQL, MARIADB, REDIS, KINDS };
 enum { DONE = 0, FINDINGS = 3 };

@@ -11,9 +11,9 @@
 #include <unistd.h>
 
 #include "libtx/mariadb/libmariadb/cancel.h"
-#include "tests/lib/banks_kit.h"
-#include "tests/lib/names.h"
-#include "tests/lib/tcp_proxy.h"
+#include "tests/lib/kits/banks_kit.h"
+#include "tests/lib/proxies/tcp_proxy.h"
+#include "tests/lib/world/names.h"
 
 enum { SOCKET_LIMIT = 32, SETTINGS_SIZE = 4 * WORLD_PATH_SIZE };
 

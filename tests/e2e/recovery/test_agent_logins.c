@@ -7,8 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "tests/lib/exec_kit.h"
-#include "tests/lib/secured.h"
+#include "tests/lib/kits/exec_kit.h"
+#include "tests/lib/world/secured.h"
 
 enum { KINDS = SECURED_REDIS + 1 };
 

@@ -10,7 +10,7 @@
 
 #include "libtx/shared/net/channel.h"
 #include "libtx/shared/protocol/wire.h"
-#include "tests/lib/banks_kit.h"
+#include "tests/lib/kits/banks_kit.h"
 
 enum { NODES = 3 };
 

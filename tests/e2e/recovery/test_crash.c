@@ -9,7 +9,7 @@
 #include <string.h>
 
 #include "libtx/shared/util/crash_point.h"
-#include "tests/lib/banks_kit.h"
+#include "tests/lib/kits/banks_kit.h"
 
 static bool mariadb; /* bank_b is MariaDB, and its agent is the one to crash */
 

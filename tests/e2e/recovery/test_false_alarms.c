@@ -4,7 +4,7 @@
 #include "coordinator/leader/recovery/stale_reports.h"
 #include "libtx/shared/protocol/txid.h"
 #include "participant/rm/rm.h"
-#include "tests/lib/client_kit.h"
+#include "tests/lib/kits/client_kit.h"
 
 KIT(.mariadb = true);
 SUITE(.set_up = set_up_client, .tear_down = tear_down_client);

@@ -5,8 +5,8 @@
 #include <unistd.h>
 
 #include "libtx/shared/protocol/txid.h"
-#include "tests/lib/banks_kit.h"
-#include "tests/lib/sqlite_stock.h"
+#include "tests/lib/kits/banks_kit.h"
+#include "tests/lib/world/sqlite_stock.h"
 
 enum { NUTS = 10, HELD = 7 };
 

@@ -7,8 +7,8 @@
 
 #include <cjson/cJSON.h>
 
-#include "tests/lib/banks_kit.h"
-#include "tests/lib/tcp_proxy.h"
+#include "tests/lib/kits/banks_kit.h"
+#include "tests/lib/proxies/tcp_proxy.h"
 
 #define HAS_MARKER "SELECT is_called::int FROM assent.marker"
 

@@ -5,8 +5,8 @@
 #include <unistd.h>
 
 #include "libtx/txn/commit/commit.h"
-#include "tests/lib/client_kit.h"
-#include "tests/lib/stopped_clock.h"
+#include "tests/lib/kits/client_kit.h"
+#include "tests/lib/mocks/stopped_clock.h"
 
 enum { VOTE_S = 2 };
 

@@ -3,8 +3,8 @@
  * root. */
 #include <limits.h>
 
-#include "tests/lib/exec_kit.h"
-#include "tests/lib/secured.h"
+#include "tests/lib/kits/exec_kit.h"
+#include "tests/lib/world/secured.h"
 
 enum { LOOK_UP_MS = 5000, BRANCHES = 12, POLL_MS = 20 };
 

@@ -10,9 +10,9 @@
 #include <unistd.h>
 
 #include "libtx/libtx_journal.h"
-#include "tests/lib/banks_kit.h"
+#include "tests/lib/kits/banks_kit.h"
 #include "tests/lib/manual.h"
-#include "tests/lib/sqlite_stock.h"
+#include "tests/lib/world/sqlite_stock.h"
 
 static struct world_process *stock;
 static tx_client *client;

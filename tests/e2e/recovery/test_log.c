@@ -9,8 +9,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "tests/lib/banks_kit.h"
-#include "tests/lib/decisions.h"
+#include "tests/lib/kits/banks_kit.h"
+#include "tests/lib/load/decisions.h"
 
 enum {
     SESSIONS = 20,

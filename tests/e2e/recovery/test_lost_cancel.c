@@ -8,8 +8,8 @@
 #include "participant/postgresql/driver.h"
 #include "participant/rm/cancel.h"
 #include "participant/rm/pool_internal.h"
-#include "tests/lib/rm_mariadb_kit.h"
-#include "tests/lib/secured.h"
+#include "tests/lib/kits/rm_mariadb_kit.h"
+#include "tests/lib/world/secured.h"
 
 #define RUN_UNTIL(condition)           \
     UNTIL (condition, KIT_SETTLE_MS) { \

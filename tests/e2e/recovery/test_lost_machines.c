@@ -5,9 +5,9 @@
 #include <signal.h>
 #include <stdlib.h>
 
-#include "tests/lib/kit.h"
+#include "tests/lib/kits/kit.h"
 #include "tests/lib/test.h"
-#include "tests/lib/vanish.h"
+#include "tests/lib/world/vanish.h"
 
 enum { BEYOND_RECIPE_MS = 18000 /* longer than any of its timers */, SHORT_CUT_MS = 2000 };
 

@@ -1,6 +1,6 @@
 /* test_many_databases: a snapshot and a restore point of 300 databases under load, and a restore from that
  * point. The databases take 5 GB, so only `make test-many-databases` runs it. */
-#include "tests/lib/points_kit.h"
+#include "tests/lib/kits/points_kit.h"
 
 enum {
     TENANTS = 300,

@@ -7,7 +7,7 @@
 #include <unistd.h>
 
 #include "libtx/shared/protocol/txid.h"
-#include "tests/lib/banks_kit.h"
+#include "tests/lib/kits/banks_kit.h"
 
 enum { DONE, FINDINGS = 3 };
 

@@ -3,7 +3,7 @@
  * while. */
 #include <unistd.h>
 
-#include "tests/lib/banks_kit.h"
+#include "tests/lib/kits/banks_kit.h"
 
 KIT(.mariadb = true, .redis = true);
 

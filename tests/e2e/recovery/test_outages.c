@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "libtx/client/client.h"
-#include "tests/lib/banks_kit.h"
+#include "tests/lib/kits/banks_kit.h"
 
 static PGconn *conn[2];
 

@@ -3,8 +3,8 @@
  * MySQL from its binary log, with the commands that the page prints. */
 #include <unistd.h>
 
+#include "tests/lib/kits/points_kit.h"
 #include "tests/lib/manual.h"
-#include "tests/lib/points_kit.h"
 #include "tests/lib/test.h"
 
 #define GRANT_APP "SET client_min_messages = warning; GRANT app TO assent_agent"

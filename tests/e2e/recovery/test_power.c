@@ -6,7 +6,7 @@
 
 #include "libtx/libtx.h"
 #include "libtx/shared/net/keys.h"
-#include "tests/lib/kit.h"
+#include "tests/lib/kits/kit.h"
 
 enum { NODES = 3, SPARE = 4, COME_BACK_MS = 20000, APART_MS = 1500 };
 

@@ -5,8 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "tests/lib/doubts.h"
-#include "tests/lib/kit.h"
+#include "tests/lib/kits/kit.h"
+#include "tests/lib/load/doubts.h"
 
 enum {
     COMMITS = 5000,

@@ -3,7 +3,7 @@
 
 #include "coordinator/ledger/backup.h"
 #include "libtx/shared/db/mariadb.h"
-#include "tests/lib/banks_kit.h"
+#include "tests/lib/kits/banks_kit.h"
 
 KIT(.mariadb = true);
 

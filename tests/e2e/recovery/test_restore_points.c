@@ -3,8 +3,8 @@
 #include <unistd.h>
 
 #include "coordinator/ledger/backup.h"
+#include "tests/lib/kits/points_kit.h"
 #include "tests/lib/manual.h"
-#include "tests/lib/points_kit.h"
 #include "tests/lib/test.h"
 
 #define SNAPSHOT_SESSION "usename = 'assent_agent' AND state = 'idle in transaction'"

@@ -2,10 +2,10 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "tests/lib/kit.h"
-#include "tests/lib/sqlite_stock.h"
+#include "tests/lib/kits/kit.h"
 #include "tests/lib/test.h"
 #include "tests/lib/until.h"
+#include "tests/lib/world/sqlite_stock.h"
 
 static struct kit group;
 static struct world_process *coordinator, *stock;

@@ -4,9 +4,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "tests/lib/banks_kit.h"
-#include "tests/lib/names.h"
-#include "tests/lib/tcp_proxy.h"
+#include "tests/lib/kits/banks_kit.h"
+#include "tests/lib/proxies/tcp_proxy.h"
+#include "tests/lib/world/names.h"
 
 enum kind { POSTGRESQL, MARIADB, REDIS, KINDS };
 enum server { RIGHT, OTHER };

@@ -8,7 +8,7 @@
 #include <unistd.h>
 
 #include "tests/lib/test.h"
-#include "tests/lib/world.h"
+#include "tests/lib/world/world.h"
 
 #define SEED "1"
 

@@ -8,7 +8,7 @@
 #include <cjson/cJSON.h>
 
 #include "libtx/shared/db/postgresql.h"
-#include "tests/lib/banks_kit.h"
+#include "tests/lib/kits/banks_kit.h"
 
 enum { XIDS_TO_BURN = 200 };
 

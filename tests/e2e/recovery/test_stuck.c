@@ -4,8 +4,8 @@
 #include <cjson/cJSON.h>
 #include <string.h>
 
-#include "tests/lib/doubts.h"
-#include "tests/lib/kit.h"
+#include "tests/lib/kits/kit.h"
+#include "tests/lib/load/doubts.h"
 
 enum { STUCK = 3000, HEALTHY = 300, TRANSFERS = 5 };
 

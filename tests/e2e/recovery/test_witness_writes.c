@@ -4,8 +4,8 @@
 #include <string.h>
 
 #include "coordinator/leader/recovery/coverage.h"
-#include "tests/lib/banks_kit.h"
-#include "tests/lib/monitored.h"
+#include "tests/lib/kits/banks_kit.h"
+#include "tests/lib/world/monitored.h"
 
 enum { DONE, IDLE_QUESTION_MS = 5000 };
 

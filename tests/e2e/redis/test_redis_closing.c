@@ -4,8 +4,8 @@
 #include <string.h>
 
 #include "libtx/txn/core/txn.h"
-#include "tests/lib/banks_kit.h"
-#include "tests/lib/step_kit.h"
+#include "tests/lib/kits/banks_kit.h"
+#include "tests/lib/kits/step_kit.h"
 
 static const struct txn_value job[] = {{.type = TXN_TEXT, .data = "queue"}, {.type = TXN_TEXT, .data = "job"}};
 static const struct txn_typed_statement push = {"jobs", "LPUSH", 2, job, NULL};

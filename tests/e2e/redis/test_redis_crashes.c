@@ -6,8 +6,8 @@
 #include <limits.h>
 #include <stdio.h>
 
-#include "tests/lib/banks_kit.h"
-#include "tests/lib/job_load.h"
+#include "tests/lib/kits/banks_kit.h"
+#include "tests/lib/load/job_load.h"
 
 enum { NODES = 3, TRIES = 100 };
 

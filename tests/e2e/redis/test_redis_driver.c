@@ -1,6 +1,6 @@
 /* test_redis_driver: the commands of a branch in Redis, its vote, and its receipt. */
 #include "libtx/shared/db/values.h"
-#include "tests/lib/rm_redis_kit.h"
+#include "tests/lib/kits/rm_redis_kit.h"
 
 SUITE(.open = open_world, .close = close_world, .set_up = set_up, .tear_down = tear_down);
 

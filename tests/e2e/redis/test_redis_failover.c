@@ -2,7 +2,7 @@
  * must learn of it. A planned failover with Sentinel must lose nothing. Each test has its own world. */
 #include <stdio.h>
 
-#include "tests/lib/banks_kit.h"
+#include "tests/lib/kits/banks_kit.h"
 
 static char id[KIT_ID_SIZE];
 

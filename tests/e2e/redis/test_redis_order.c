@@ -6,8 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "tests/lib/banks_kit.h"
-#include "tests/lib/step_kit.h"
+#include "tests/lib/kits/banks_kit.h"
+#include "tests/lib/kits/step_kit.h"
 
 enum { POSTGRESQL, MARIADB, PATIENT_MS = 600000, SHORT_MS = 6000, ORDERS = 40 };
 

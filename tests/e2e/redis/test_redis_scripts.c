@@ -1,5 +1,5 @@
 /* test_redis_scripts: Lua scripts in a branch, and the operator's list of them. */
-#include "tests/lib/rm_redis_kit.h"
+#include "tests/lib/kits/rm_redis_kit.h"
 
 #define PUSH "if redis.call('SADD', KEYS[1], ARGV[1]) == 1 then redis.call('RPUSH', KEYS[2], ARGV[1]) end"
 #define ONE_DIGEST "486d9affb60dbb0063b03d8e23a6ccf6364ce203dc3a9f56f20e750eb41ecade" /* of "return 1" */

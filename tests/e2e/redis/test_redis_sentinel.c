@@ -2,7 +2,7 @@
 #include <sys/stat.h>
 
 #include "participant/redis/sentinel.h"
-#include "tests/lib/rm_redis_kit.h"
+#include "tests/lib/kits/rm_redis_kit.h"
 
 FIXTURE(open_own_world)
 {

@@ -3,8 +3,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "tests/lib/rm_redis_kit.h"
-#include "tests/lib/tcp_proxy.h"
+#include "tests/lib/kits/rm_redis_kit.h"
+#include "tests/lib/proxies/tcp_proxy.h"
 
 /* The rules that the manual gives */
 #define ACL_RULES "~* &* +@read +@write -@dangerous +eval +publish +time +select +wait +info +config|get"

@@ -3,7 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "tests/lib/banks_kit.h"
+#include "tests/lib/kits/banks_kit.h"
 
 /* Runs a command in the world's directory. `add SETTINGS [OPTION…]` sets up the resource jobs. */
 static void assert_shell(const char *command, int code, const char *part)

@@ -3,7 +3,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "tests/lib/rm_redis_kit.h"
+#include "tests/lib/kits/rm_redis_kit.h"
 
 #define CLIENT " ssl-cert=tls-agent.crt ssl-key=tls-agent.key"
 

@@ -1,12 +1,12 @@
-/* test_attack: a man in the middle (tests/lib/proxied_kit.h) records all traffic between the real programs, and
- * replays it to the same and to other receivers. The replay must have no effect. */
+/* test_attack: a man in the middle (tests/lib/kits/proxied_kit.h) records all traffic between the real
+ * programs, and replays it to the same and to other receivers. The replay must have no effect. */
 #include <cjson/cJSON.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "libtx/shared/net/handshake_internal.h"
-#include "tests/lib/proxied_kit.h"
-#include "tests/lib/sp.h"
+#include "tests/lib/kits/proxied_kit.h"
+#include "tests/lib/proxies/sp.h"
 #include "tests/lib/test.h"
 
 static struct proxied_kit proxied;

@@ -3,8 +3,8 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "tests/lib/kits/unauthenticated_kit.h"
 #include "tests/lib/test.h"
-#include "tests/lib/unauthenticated_kit.h"
 
 enum {
     CROWD = 10000,

@@ -1,7 +1,7 @@
-/* test_corrupted_messages: under load, a man in the middle (tests/lib/proxied_kit.h) corrupts, drops,
+/* test_corrupted_messages: under load, a man in the middle (tests/lib/kits/proxied_kit.h) corrupts, drops,
  * duplicates, delays and misroutes messages, and silences connections without closing them. Transactions must
  * stay atomic, and every reported outcome must be true. */
-#include "tests/lib/proxied_kit.h"
+#include "tests/lib/kits/proxied_kit.h"
 #include "tests/lib/test.h"
 
 static struct proxied_kit proxied;

@@ -10,7 +10,7 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-#include "tests/lib/banks_kit.h"
+#include "tests/lib/kits/banks_kit.h"
 
 static int manager;              /* the service manager's socket */
 static char notifications[4096]; /* the notifications received so far */

@@ -3,7 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "tests/lib/banks_kit.h"
+#include "tests/lib/kits/banks_kit.h"
 
 static const char *add_key(const char *name, const char *resources, char path[WORLD_PATH_SIZE])
 {

@@ -6,8 +6,8 @@
 #include <unistd.h>
 
 #include "libtx/shared/daemon/http.h"
-#include "tests/lib/kit.h"
-#include "tests/lib/monitored.h"
+#include "tests/lib/kits/kit.h"
+#include "tests/lib/world/monitored.h"
 
 #define BEARER "Authorization: Bearer " MONITORED_TOKEN "\r\n"
 #define LOCAL " HTTP/1.1\r\nHost: localhost\r\n"

@@ -4,8 +4,8 @@
 #include <unistd.h>
 
 #include "libtx/shared/daemon/http.h"
-#include "tests/lib/kit.h"
-#include "tests/lib/monitored.h"
+#include "tests/lib/kits/kit.h"
+#include "tests/lib/world/monitored.h"
 
 /* `issue NAME ISSUER EXTENSION` makes a key and a certificate. `mount NAME` switches a link, as Kubernetes
  * does. `get PATH TOKEN OPTION…` trusts only the root, so the server must send its chain. */

@@ -11,9 +11,9 @@
 
 #include "libtx/shared/net/handshake_internal.h"
 #include "libtx/shared/protocol/wire.h"
-#include "tests/lib/banks_kit.h"
-#include "tests/lib/message_proxy.h"
-#include "tests/lib/sp.h"
+#include "tests/lib/kits/banks_kit.h"
+#include "tests/lib/proxies/message_proxy.h"
+#include "tests/lib/proxies/sp.h"
 
 enum {
     NODES = 3,

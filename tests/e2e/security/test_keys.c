@@ -3,7 +3,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "tests/lib/keys_kit.h"
+#include "tests/lib/kits/keys_kit.h"
 
 static struct line line; /* too large for the stack */
 

@@ -5,8 +5,8 @@
 #include <signal.h>
 #include <sodium.h>
 
-#include "tests/lib/keys_kit.h"
-#include "tests/lib/unauthenticated_kit.h"
+#include "tests/lib/kits/keys_kit.h"
+#include "tests/lib/kits/unauthenticated_kit.h"
 
 #define SESSIONS_PER_KEY "300"
 #define SESSIONS "1000"

@@ -2,7 +2,7 @@
  * it, and keeps answering. */
 #include <stdio.h>
 
-#include "tests/lib/banks_kit.h"
+#include "tests/lib/kits/banks_kit.h"
 
 static const char *path_of(const char *name, char out[WORLD_PATH_SIZE])
 {

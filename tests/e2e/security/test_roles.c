@@ -2,7 +2,7 @@
  * and cannot touch the sessions or resources of others. */
 #include "coordinator/admin/request.h"
 #include "coordinator/auth/audit.h"
-#include "tests/lib/keys_kit.h"
+#include "tests/lib/kits/keys_kit.h"
 #include "tests/lib/senders.h"
 
 enum { PARKED_MS = 300 /* a denial would arrive within this time */ };

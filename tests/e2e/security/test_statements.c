@@ -1,7 +1,7 @@
 /* test_statements: who may execute what through an agent. It covers named statements, agents that allow none,
  * access to another client's branch, and added and revoked keys. */
-#include "tests/lib/directory_kit.h"
-#include "tests/lib/keys_kit.h"
+#include "tests/lib/kits/directory_kit.h"
+#include "tests/lib/kits/keys_kit.h"
 
 #include "libtx/client/client.h"
 #include "libtx/libtx_pg.h"

@@ -8,7 +8,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "tests/lib/exec_kit.h"
+#include "tests/lib/kits/exec_kit.h"
 
 enum { DONE, REFUSED, USAGE, FINDINGS };
 

@@ -7,9 +7,9 @@
 #include <unistd.h>
 
 #include "libtx/shared/util/json.h"
-#include "tests/lib/keys_kit.h"
-#include "tests/lib/monitored.h"
+#include "tests/lib/kits/keys_kit.h"
 #include "tests/lib/until.h"
+#include "tests/lib/world/monitored.h"
 
 #define EXPIRY_METRIC "assent_tls_certificate_expiry_time_seconds"
 #define PREFER "--tls", "prefer"

@@ -10,7 +10,7 @@
 
 #include "libtx/shared/net/stream.h"
 #include "libtx/shared/net/tls/session.h"
-#include "tests/lib/tls_kit.h"
+#include "tests/lib/kits/tls_kit.h"
 
 TLS_KIT();
 

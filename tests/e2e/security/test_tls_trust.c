@@ -4,7 +4,7 @@
 #include <sys/stat.h>
 
 #include "libtx/shared/net/tls/config.h"
-#include "tests/lib/tls_kit.h"
+#include "tests/lib/kits/tls_kit.h"
 
 TLS_KIT();
 

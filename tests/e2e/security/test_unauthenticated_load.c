@@ -11,8 +11,8 @@
 #include <unistd.h>
 
 #include "libtx/shared/net/handshake_internal.h"
+#include "tests/lib/kits/unauthenticated_kit.h"
 #include "tests/lib/test.h"
-#include "tests/lib/unauthenticated_kit.h"
 
 enum {
     MAX_CONNECTIONS = 1500,

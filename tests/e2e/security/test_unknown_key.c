@@ -4,7 +4,7 @@
 #include <poll.h>
 
 #include "libtx/libtx_participant.h"
-#include "tests/lib/keys_kit.h"
+#include "tests/lib/kits/keys_kit.h"
 #include "tests/lib/until.h"
 
 TEST(test_an_unknown_key)

@@ -1,7 +1,7 @@
 /* test_volume: a coordinator runs on a volume as Kubernetes mounts it with fsGroup. */
 #include <stdio.h>
 
-#include "tests/lib/kit.h"
+#include "tests/lib/kits/kit.h"
 
 static struct world *world;
 

@@ -7,7 +7,7 @@
 #include <unistd.h>
 
 #include "tests/e2e/services/shop.h"
-#include "tests/lib/kit.h"
+#include "tests/lib/kits/kit.h"
 
 enum { NODES = 3, THREADS = 4, PROGRESS = 12, ORDERS_PER_CALLER = 100000 };
 

@@ -4,8 +4,8 @@
 #ifndef ASSENT_TESTS_SHOP_H
 #define ASSENT_TESTS_SHOP_H
 
-#include "tests/lib/deployment.h"
-#include "tests/lib/keys.h"
+#include "tests/lib/load/keys.h"
+#include "tests/lib/world/deployment.h"
 
 /* ORDERS is the caller, and the others are services. */
 enum shop_part_id { ORDERS, CHECKOUT, STOCK, BILLING, SHOP_PARTS };

@@ -7,7 +7,7 @@
 export ASSENT_BUILD=$PWD/build/test
 stage=("$ASSENT_BUILD/tests/e2e/stage/stage" test timeout 1800)
 test_drivers=$ASSENT_BUILD/tests/e2e/test_drivers
-# The data directories that all database servers begin with are made once (tests/lib/world_template.c).
+# The data directories that all database servers begin with are made once (tests/lib/world/world_template.c).
 export ASSENT_TEMPLATES=$TMPDIR/templates
 mkdir -m 711 "$ASSENT_TEMPLATES"
 

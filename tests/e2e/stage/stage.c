@@ -19,7 +19,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "tests/lib/world_redis.h"
+#include "tests/lib/world/world_redis.h"
 
 enum { ACCOUNTS = 100, BALANCE = 1000, NODES = 3, POLL_MS = 20 };
 

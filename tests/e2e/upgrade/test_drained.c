@@ -1,6 +1,6 @@
 /* test_drained: a drain and its end survive an upgrade and a downgrade. They are log records of version 10. */
-#include "tests/lib/banks_kit.h"
-#include "tests/lib/versions.h"
+#include "tests/lib/kits/banks_kit.h"
+#include "tests/lib/world/versions.h"
 
 FIXTURE(open_group)
 {

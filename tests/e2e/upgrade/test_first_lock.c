@@ -3,8 +3,8 @@
 #include <string.h>
 
 #include "libtx/libtx_lock.h"
-#include "tests/lib/banks_kit.h"
-#include "tests/lib/versions.h"
+#include "tests/lib/kits/banks_kit.h"
+#include "tests/lib/world/versions.h"
 
 enum { NODES = 3, PAIRS = 500 /* more than a snapshot's worth of log */ };
 

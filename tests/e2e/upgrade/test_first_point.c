@@ -1,7 +1,7 @@
 /* test_first_point: restore points and snapshots work while programs of the released version are running. */
-#include "tests/lib/points_kit.h"
+#include "tests/lib/kits/points_kit.h"
 #include "tests/lib/test.h"
-#include "tests/lib/versions.h"
+#include "tests/lib/world/versions.h"
 
 enum { READS = 10 };
 

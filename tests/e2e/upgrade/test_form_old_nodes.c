@@ -1,7 +1,7 @@
 /* test_form_old_nodes: txadmin node form works with a released group, and explains why it cannot add a released
  * node. */
-#include "tests/lib/banks_kit.h"
-#include "tests/lib/versions.h"
+#include "tests/lib/kits/banks_kit.h"
+#include "tests/lib/world/versions.h"
 
 TEST(test_old_members_and_an_old_newcomer)
 {

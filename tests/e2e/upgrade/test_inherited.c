@@ -5,9 +5,9 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "tests/lib/banks_kit.h"
-#include "tests/lib/versions.h"
-#include "tests/lib/world_internal.h"
+#include "tests/lib/kits/banks_kit.h"
+#include "tests/lib/world/versions.h"
+#include "tests/lib/world/world_internal.h"
 
 enum { A_FEW = 4 /* transfers; a client uses parallel commit from the second one on */ };
 

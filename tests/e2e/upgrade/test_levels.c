@@ -2,8 +2,8 @@
  * committed already, so the agent has only the evidence to go by. */
 #include <pthread.h>
 
-#include "tests/lib/banks_kit.h"
-#include "tests/lib/versions.h"
+#include "tests/lib/kits/banks_kit.h"
+#include "tests/lib/world/versions.h"
 
 static bool is_synchronous(void *bank)
 {

@@ -3,8 +3,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "tests/lib/calls_kit.h"
-#include "tests/lib/versions.h"
+#include "tests/lib/kits/calls_kit.h"
+#include "tests/lib/world/versions.h"
 
 enum { NODES = 3 };
 

@@ -1,7 +1,7 @@
 /* test_mixed_election: a group replaces a killed leader if one follower starts its pre-vote early, and the
  * other is of a release that may wait for its timeout. */
-#include "tests/lib/banks_kit.h"
-#include "tests/lib/versions.h"
+#include "tests/lib/kits/banks_kit.h"
+#include "tests/lib/world/versions.h"
 
 static void kill_leader(unsigned id)
 {

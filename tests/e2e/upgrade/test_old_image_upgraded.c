@@ -2,8 +2,8 @@
  * of its daemons starts, as backup.md says, a half-committed transaction waits for the operator. */
 #include <stdio.h>
 
-#include "tests/lib/banks_kit.h"
-#include "tests/lib/versions.h"
+#include "tests/lib/kits/banks_kit.h"
+#include "tests/lib/world/versions.h"
 
 static char id[KIT_ID_SIZE];
 

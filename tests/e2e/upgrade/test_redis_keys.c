@@ -1,6 +1,6 @@
 /* test_redis_keys: branches in Redis pass between a released agent and the current one. */
-#include "tests/lib/banks_kit.h"
-#include "tests/lib/versions.h"
+#include "tests/lib/kits/banks_kit.h"
+#include "tests/lib/world/versions.h"
 
 #define PUSH "redis.call('RPUSH', KEYS[1], ARGV[1])"
 

@@ -4,8 +4,8 @@
  */
 #include <stdio.h>
 
-#include "tests/lib/banks_kit.h"
-#include "tests/lib/versions.h"
+#include "tests/lib/kits/banks_kit.h"
+#include "tests/lib/world/versions.h"
 
 FIXTURE(open_group)
 {

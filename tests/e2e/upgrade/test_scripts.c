@@ -1,7 +1,7 @@
 /* test_scripts: txadmin exec runs scripts with a released agent beside a current one, and the released txadmin
  * runs them with both. */
 #include "tests/e2e/admin/script_cases.h"
-#include "tests/lib/versions.h"
+#include "tests/lib/world/versions.h"
 
 FIXTURE(open_group)
 {

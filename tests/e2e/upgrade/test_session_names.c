@@ -1,7 +1,7 @@
 /* test_session_names: released coordinators accept only plain application names in a message, but read any name
  * from their log and snapshots. */
-#include "tests/lib/banks_kit.h"
-#include "tests/lib/versions.h"
+#include "tests/lib/kits/banks_kit.h"
+#include "tests/lib/world/versions.h"
 
 static tx_client *open_named(const char *name)
 {

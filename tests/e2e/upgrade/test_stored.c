@@ -4,10 +4,10 @@
  */
 #include "libtx/libtx_lock.h"
 #include "libtx/shared/protocol/call_context.h"
-#include "tests/lib/calls_kit.h"
-#include "tests/lib/points_kit.h"
+#include "tests/lib/kits/calls_kit.h"
+#include "tests/lib/kits/points_kit.h"
 #include "tests/lib/test.h"
-#include "tests/lib/versions.h"
+#include "tests/lib/world/versions.h"
 
 enum { TRANSFERS = 600 /* more than a snapshot's worth of log */ };
 

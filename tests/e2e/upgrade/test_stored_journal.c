@@ -1,8 +1,8 @@
 /* test_stored_journal: this version opens the journal that a release's participant wrote, and the release opens
  * it again. The participant is the SQLite example. */
-#include "tests/lib/banks_kit.h"
-#include "tests/lib/sqlite_stock.h"
-#include "tests/lib/versions.h"
+#include "tests/lib/kits/banks_kit.h"
+#include "tests/lib/world/sqlite_stock.h"
+#include "tests/lib/world/versions.h"
 
 static struct world_process *stock;
 static tx_client *client;

@@ -5,8 +5,8 @@
 #include <string.h>
 
 #include "tests/lib/test.h"
-#include "tests/lib/versions.h"
-#include "tests/lib/world_internal.h"
+#include "tests/lib/world/versions.h"
+#include "tests/lib/world/world_internal.h"
 
 static void assert_symbols_stay(const char *soname)
 {

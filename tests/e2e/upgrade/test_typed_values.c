@@ -2,8 +2,8 @@
  * otherwise not at all. */
 #include <string.h>
 
-#include "tests/lib/banks_kit.h"
-#include "tests/lib/versions.h"
+#include "tests/lib/kits/banks_kit.h"
+#include "tests/lib/world/versions.h"
 
 static tx_client *client;
 

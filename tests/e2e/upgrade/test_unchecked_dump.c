@@ -1,7 +1,7 @@
 /* test_unchecked_dump: txadmin snapshot goes on working with daemons that cannot check for rewritten tables,
  * and says so. */
-#include "tests/lib/banks_kit.h"
-#include "tests/lib/versions.h"
+#include "tests/lib/kits/banks_kit.h"
+#include "tests/lib/world/versions.h"
 
 #define DUMP WORLD_ARGS("snapshot", "--max-pause=5s", "--", "true")
 

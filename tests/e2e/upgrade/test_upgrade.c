@@ -9,7 +9,7 @@
 
 #include "libtx/shared/protocol/wire_version.h"
 #include "tests/lib/test.h"
-#include "tests/lib/versions.h"
+#include "tests/lib/world/versions.h"
 
 enum {
     NODES = 3,

@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "libtx/shared/protocol/wire_version.h"
-#include "tests/lib/banks_kit.h"
+#include "tests/lib/kits/banks_kit.h"
 
 enum { A_FEW = 5 };
 

@@ -1,7 +1,7 @@
 /* test_witness_counts: a group that has turned witness counts on can go back to the release and return, and
  * never takes that for an old image. */
-#include "tests/lib/banks_kit.h"
-#include "tests/lib/versions.h"
+#include "tests/lib/kits/banks_kit.h"
+#include "tests/lib/world/versions.h"
 
 #define COUNT "SELECT COALESCE(SUM(count), 0) FROM assent.witness"
 

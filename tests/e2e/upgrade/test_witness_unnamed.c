@@ -1,7 +1,7 @@
 /* test_witness_unnamed: a leader of 0.11.0 accepts a position whose database is zeros. It stops that resource's
  * count, but takes the stored one for no old image. */
-#include "tests/lib/banks_kit.h"
-#include "tests/lib/versions.h"
+#include "tests/lib/kits/banks_kit.h"
+#include "tests/lib/world/versions.h"
 
 #define COUNT "SELECT COALESCE(SUM(count), 0) FROM assent.witness"
 

@@ -10,7 +10,7 @@
 
 #include "coordinator/auth/audit.h"
 #include "libtx/shared/util/log.h"
-#include "tests/lib/log_pipe.h"
+#include "tests/lib/mocks/log_pipe.h"
 #include "tests/lib/test.h"
 
 static const uint8_t key_one[KEY_SIZE] = {1};

@@ -2,7 +2,7 @@
 #include <poll.h>
 
 #include "coordinator/server.h"
-#include "tests/lib/stopped_clock.h"
+#include "tests/lib/mocks/stopped_clock.h"
 #include "tests/lib/until.h"
 #include "tests/unit/coordinator/leader_kit.h"
 #include "tests/unit/countdown.h"

@@ -8,7 +8,7 @@
 #include "libtx/client/requests/rpc.h"
 #include "libtx/client/requests/servers_internal.h"
 #include "tests/lib/assertions.h"
-#include "tests/lib/stopped_clock.h"
+#include "tests/lib/mocks/stopped_clock.h"
 #include "tests/unit/countdown.h"
 
 enum { STEPPED_PATIENCE_MS = 20000 };

@@ -3,7 +3,7 @@
 
 #include "libtx/client/client.h"
 #include "libtx/client/requests/rpc.h"
-#include "tests/lib/stopped_clock.h"
+#include "tests/lib/mocks/stopped_clock.h"
 #include "tests/lib/test.h"
 #include "tests/unit/countdown.h"
 #include "tests/unit/fake_coordinator.h"

@@ -2,7 +2,7 @@
  */
 #include "libtx/libtx_step.h"
 #include "libtx/txn/remote/remote.h"
-#include "tests/lib/stopped_clock.h"
+#include "tests/lib/mocks/stopped_clock.h"
 #include "tests/lib/until.h"
 #include "tests/unit/fake_coordinator.h"
 

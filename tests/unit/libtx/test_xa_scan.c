@@ -3,9 +3,9 @@
 #include <stdio.h>
 
 #include "libtx/xa/scan.h"
+#include "tests/lib/mocks/xa_mock.h"
 #include "tests/lib/test.h"
 #include "tests/lib/until.h"
-#include "tests/lib/xa_mock.h"
 
 enum { GROUP = 7, DELAY_MS = 50, PATIENCE_MS = 30000 };
 

@@ -1,5 +1,5 @@
 /*
- * rm_kit: runs one of the agent's database drivers against a mock server (tests/lib/db_mock.h). The test
+ * rm_kit: runs one of the agent's database drivers against a mock server (tests/lib/mocks/db_mock.h). The test
  * chooses each answer, sees each statement and moves the clock, so a pause of seconds takes no time.
  */
 #ifndef ASSENT_TESTS_RM_KIT_H
@@ -15,7 +15,7 @@
 #include "participant/rm/pool.h"
 #include "participant/rm/worker.h"
 #include "tests/lib/assertions.h"
-#include "tests/lib/db_mock.h"
+#include "tests/lib/mocks/db_mock.h"
 #include "tests/unit/participant/rm_clock_kit.h"
 #include "tests/unit/participant/rm_sql_kit.h"
 

@@ -14,8 +14,8 @@
 #include "libtx/shared/util/log.h"
 #include "participant/agent/coordinator_client.h"
 #include "participant/agent/outbox.h"
-#include "tests/lib/stopped_clock.h"
-#include "tests/lib/tcp_proxy.h"
+#include "tests/lib/mocks/stopped_clock.h"
+#include "tests/lib/proxies/tcp_proxy.h"
 #include "tests/lib/test.h"
 #include "tests/unit/countdown.h"
 

@@ -9,7 +9,7 @@
 #include "participant/journal/replay.h"
 #include "participant/journal/requests.h"
 #include "participant/journal/writer.h"
-#include "tests/lib/memory_disk.h"
+#include "tests/lib/mocks/memory_disk.h"
 #include "tests/lib/test.h"
 #include "tests/unit/broken_kit.h"
 

@@ -2,7 +2,7 @@
 #include <stdio.h>
 
 #include "participant/postgresql/driver.h"
-#include "tests/lib/dial_kit.h"
+#include "tests/lib/kits/dial_kit.h"
 
 TEST(test_a_skipped_address_stays_silent_if_no_time_is_left_to_try_it)
 {

@@ -4,7 +4,7 @@
 #include <fcntl.h>
 
 #include "participant/rm/pool.h"
-#include "tests/lib/dial_kit.h"
+#include "tests/lib/kits/dial_kit.h"
 #include "tests/lib/test.h"
 #include "tests/unit/broken_kit.h"
 #include "tests/unit/participant/rm_kit.h"

@@ -8,7 +8,7 @@
 
 #include "libtx/libtx_journal.h"
 #include "participant/journal/disk.h"
-#include "tests/lib/log_pipe.h"
+#include "tests/lib/mocks/log_pipe.h"
 #include "tests/lib/test.h"
 
 #define NOBODY "ipc:///nonexistent/coordinator"

@@ -15,8 +15,8 @@
 #include "libtx/shared/net/channel.h"
 #include "libtx/shared/net/handshake_internal.h"
 #include "libtx/shared/net/stream.h"
-#include "tests/lib/sp.h"
-#include "tests/lib/stopped_clock.h"
+#include "tests/lib/mocks/stopped_clock.h"
+#include "tests/lib/proxies/sp.h"
 #include "tests/lib/test.h"
 #include "tests/unit/countdown.h"
 

@@ -6,7 +6,7 @@
 #include <unistd.h>
 
 #include "libtx/shared/net/dial.h"
-#include "tests/lib/dial_kit.h"
+#include "tests/lib/kits/dial_kit.h"
 
 enum { STEP_MS = 500, QUICK_MS = 0, SLOW_MS = 7000, NEVER_MS = 1000000 };
 

@@ -11,7 +11,7 @@
 #include "libtx/shared/util/invariant.h"
 #include "libtx/shared/util/log.h"
 #include "libtx/shared/util/spool.h"
-#include "tests/lib/log_pipe.h"
+#include "tests/lib/mocks/log_pipe.h"
 #include "tests/lib/test.h"
 
 enum { PATIENCE_MS = 30000, LINE_BYTES = 1024 };

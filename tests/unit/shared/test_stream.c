@@ -13,7 +13,7 @@
 #include <unistd.h>
 
 #include "libtx/shared/net/stream.h"
-#include "tests/lib/sp.h"
+#include "tests/lib/proxies/sp.h"
 #include "tests/lib/test.h"
 #include "tests/unit/countdown.h"
 

@@ -137,7 +137,7 @@ def main(arguments: list[str]) -> int:
     if not arguments or arguments[0] in READERS:
         seen = {test.source for language in arguments or READERS for test in find_tests(Path(), language)}
     os.environ["STAGE_AS_UPGRADED"] = "1"
-    # The data directories that all database servers begin with are made once (tests/lib/world_template.c).
+    # The first data directories of all database servers are made once (tests/lib/world/world_template.c).
     with TemporaryDirectory() as templates, ThreadPoolExecutor(JOBS) as pool:
         os.chmod(templates, 0o711)
         os.environ["ASSENT_TEMPLATES"] = templates
