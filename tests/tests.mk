@@ -19,7 +19,7 @@ wraps = $(shell nm --defined-only $(1) | sed -n 's/.* T __wrap_/-Wl,--wrap=/p')
 # A test program is built as $(B)/tests/unit/test_NAME or $(B)/tests/e2e/test_NAME, whichever subfolder has its source.
 UNIT_SOURCES    := $(wildcard tests/unit/*/test_*.c)
 UPGRADE_SOURCES := $(filter-out %/test_versions.c,$(wildcard tests/e2e/upgrade/test_*.c))
-E2E_SOURCES     := $(filter-out $(UPGRADE_SOURCES) %/test_prometheus.c,$(wildcard tests/e2e/*/test_*.c))
+E2E_SOURCES     := $(filter-out $(UPGRADE_SOURCES) %/test_prometheus.c,$(wildcard tests/e2e/*/test_*.c tests/e2e/*/*/test_*.c))
 TEST_SOURCES    := $(UNIT_SOURCES) $(E2E_SOURCES) $(UPGRADE_SOURCES)
 program = $(foreach c,$(1),$(B)/tests/$(word 2,$(subst /, ,$(c)))/$(basename $(notdir $(c))))
 $(foreach c,$(TEST_SOURCES),$(eval $(call program,$(c)): $(call obj,$(c))))
@@ -93,12 +93,13 @@ endef
 
 # The programs with real servers in `make test`. They must pass on a busy machine, without root or namespaces, and with
 # only what `install-deps test` installs. Every other program is in `make test-long`.
-QUICK_wrap      := commit/test_commit commit/test_run commit/test_exec_all commit/test_locks commit/test_orderly
-QUICK_embed     := commit/test_participant commit/test_service
+QUICK_wrap      := commit/protocol/test_commit commit/client/test_run commit/remote/test_exec_all commit/locks/test_locks \
+                   commit/protocol/test_orderly
+QUICK_embed     := commit/services/test_participant commit/services/test_service
 QUICK_recover   := recovery/test_outages recovery/test_heuristic recovery/test_open_branches admin/test_admin
 QUICK_failover  := group/test_group
 QUICK_resources := postgresql/test_rm_pg mariadb/test_mariadb mariadb/test_mariadb_direct redis/test_redis_driver \
-                   commit/test_mixed_resources
+                   commit/protocol/test_mixed_resources
 QUICK := $(foreach use,wrap embed recover failover resources,$(QUICK_$(use):%=tests/e2e/%.c))
 
 # The programs in tests/e2e/mysql need MySQL, so only `make test-mysql` runs them. The simulator has a short run in the

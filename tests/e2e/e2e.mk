@@ -21,7 +21,8 @@ run-postgresql:
 	@tests/tools/run-postgresql $(B)/log-postgresql '$(POSTGRESQL)' $(VERSIONED)
 
 # Runs the main tests of commits, crashes and failover on an imitation of a managed server that hides its WAL.
-TESTS_managed := admin/test_removal commit/test_commit.c commit/test_run.c commit/test_one_phase commit/test_agent_jobs commit/test_parallel_commit \
+TESTS_managed := admin/test_removal commit/protocol/test_commit.c commit/client/test_run.c commit/protocol/test_one_phase \
+                 commit/agents/test_agent_jobs commit/protocol/test_parallel_commit \
                  recovery/test_crash recovery/test_heuristic recovery/test_standby recovery/test_lineage
 .PHONY: test-managed
 test-managed:
@@ -58,7 +59,8 @@ test-mysql: build-mysql
 # TLS
 
 # Runs tests with tls = require in all programs. It needs root or user namespaces.
-WITH_TLS := $(addprefix e2e/commit/test_,commit participant service large copies fork_and_signals) \
+WITH_TLS := e2e/commit/protocol/test_commit e2e/commit/remote/test_large $(addprefix e2e/commit/services/test_,participant service) \
+            $(addprefix e2e/commit/client/test_,copies fork_and_signals) \
             $(addprefix e2e/group/test_,group storm partition haproxy) e2e/recovery/test_crash
 test-with-tls: deps
 	@+$(call build,test,bench/servers build/test/tests/bench/distance/delay)

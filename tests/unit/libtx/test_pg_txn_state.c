@@ -1,5 +1,5 @@
 /* test_pg_txn_state: what a connection's results say about the transaction that was enlisted: track.c,
- * without a server. What servers really answer is in tests/e2e/commit/test_connection_reuse.c.
+ * without a server. What servers really answer is in tests/e2e/commit/errors/test_connection_reuse.c.
  */
 #include <string.h>
 

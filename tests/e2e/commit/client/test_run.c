@@ -9,7 +9,7 @@
 #include <unistd.h>
 
 #include "libtx/libtx_lock.h"
-#include "tests/e2e/commit/run_kit.h"
+#include "tests/e2e/commit/client/run_kit.h"
 
 TEST(commits_and_gives_the_id)
 {

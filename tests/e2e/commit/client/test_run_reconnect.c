@@ -6,7 +6,7 @@
 
 #include "libtx/libtx_step.h"
 #include "libtx/postgresql/libpq/txn_state.h"
-#include "tests/e2e/commit/run_kit.h"
+#include "tests/e2e/commit/client/run_kit.h"
 
 #define SETTINGS(isolation) "SELECT CONCAT_WS(' ', @@autocommit + 0, @@time_zone, @@sql_mode, @@" isolation ")"
 

@@ -3,7 +3,7 @@
 #include <signal.h>
 
 #include "libtx/txn/join.h"
-#include "tests/e2e/commit/call_parties.h"
+#include "tests/e2e/commit/services/call_parties.h"
 
 static void assert_join_fails(const char *context, const char *callers, int code, const char *part)
 {

@@ -4,7 +4,7 @@
 
 #include "libtx/client/client.h"
 #include "libtx/shared/protocol/call_vote.h"
-#include "tests/e2e/commit/call_parties.h"
+#include "tests/e2e/commit/services/call_parties.h"
 
 KIT(.mariadb = true, .agent_flags = WORLD_ARGS("--scan_interval", "10s"));
 SUITE(.set_up = set_up, .tear_down = tear_down);
