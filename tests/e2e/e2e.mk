@@ -356,7 +356,7 @@ chart-tools: ; @tests/tools/install-deps chart $(abspath $(HELM_DIR))
 test-chart: deps chart-tools
 	@$(MAKE) --no-print-directory -j$(JOBS) V=test all >&2
 	@ASSENT_BUILD=$(CURDIR)/build/test HELM=$(abspath $(HELM_DIR))/bin/helm \
-	  tests/tools/in-temporary timeout 900 tests/tools/run-pytest tests/e2e/chart $(PYTEST_ARGS)
+	  tests/tools/in-temporary timeout 900 tests/tools/run-pytest tests/e2e/packaging/chart $(PYTEST_ARGS)
 
 # A lock's owner that sleeps beyond its lease, with etcd as the control
 
@@ -370,14 +370,14 @@ test-paused-owner: deps
 test-platforms: build-small-stage
 	@tests/tools/install-deps node && tests/tools/install-deps java
 	@tests/tools/install-deps platforms $(CURDIR)/build/platforms/libsodium-arm64
-	@JOBS=$(JOBS) PYTHON=$(PYTHON) tests/tools/in-temporary tests/e2e/platforms/run $(PYTEST_ARGS)
+	@JOBS=$(JOBS) PYTHON=$(PYTHON) tests/tools/in-temporary tests/e2e/packaging/platforms/run $(PYTEST_ARGS)
 
 # The build with a newer compiler, without the system's libraft, and on other distributions
 
 test-toolchain: deps
 	@tests/tools/install-deps test-toolchain
 	@+tests/tools/build-quietly -j$(JOBS) V=test build/test/txcoordd
-	@PYTHON=$(PYTHON) tests/tools/in-temporary tests/tools/run-pytest tests/e2e/toolchain $(PYTEST_ARGS)
+	@PYTHON=$(PYTHON) tests/tools/in-temporary tests/tools/run-pytest tests/e2e/packaging/toolchain $(PYTEST_ARGS)
 .PHONY: test-toolchain
 
 # The quick start, word for word. LANGUAGES='go java' selects pages.
@@ -385,7 +385,7 @@ test-toolchain: deps
 test-quickstart: deps ; @tests/e2e/quickstart/run $(LANGUAGES)
 .PHONY: test-quickstart
 
-# The Debian packages: see packages/README.md
+# The Debian packages: see packaging/packages/README.md
 
 # It builds them again only if the commit or a file has changed, so that several runs with STEPS share one build.
 test-deb: deps
@@ -393,25 +393,25 @@ test-deb: deps
 	  if [ "$$state" != "$$(cat build/deb/source/built-from 2>/dev/null)" ]; then \
 	    $(MAKE) --no-print-directory deb && echo "$$state" >build/deb/source/built-from; fi
 	@tests/tools/install-deps test-deb
-	@tests/e2e/packages/run $(STEPS)
+	@tests/e2e/packaging/packages/run $(STEPS)
 
 # The release files. `make -o dist test-dist` checks those that are there. It needs root.
 
 test-dist: dist build-small-stage node-tools
 	@tests/tools/install-deps python
 	@PYTHON=$(PYTHON) HELM_DIR=$(abspath $(HELM_DIR)) MYSQL=$(MYSQL) MYSQL_PREFIX=$(abspath $(MYSQL_PREFIX)) \
-	  tests/tools/in-temporary tests/e2e/dist/run
+	  tests/tools/in-temporary tests/e2e/packaging/dist/run
 
 # The container image. Without BASE, the base image is made from Debian's packages, so nothing is pulled.
 
 test-image: deps
 	@tests/tools/install-deps image && tests/tools/install-deps test-image
 	@base=$(or $(BASE),$$(libtx/packaging/image/base)) && $(MAKE) --no-print-directory image BASE="$$base"
-	@tests/e2e/image/run build/image/assent.tar
+	@tests/e2e/packaging/image/run build/image/assent.tar
 
-# The chart on a real Kubernetes: see kubernetes/README.md
+# The chart on a real Kubernetes: see packaging/kubernetes/README.md
 
-test-kubernetes: ; @tests/e2e/kubernetes/run $(STEPS)
+test-kubernetes: ; @tests/e2e/packaging/kubernetes/run $(STEPS)
 
 .PHONY: test-kubernetes build-valkey test-valkey build-stage node-tools go-tools build-node build-go test-node test-go
 .PHONY: lint-node lint-page lint-java build-small-stage test-platforms test-dist

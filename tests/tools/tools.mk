@@ -13,8 +13,8 @@ run-lint:
 lint-ansible:
 	@tests/tools/install-deps lint-ansible
 	@ansible-lint --offline --strict --profile production examples/ansible </dev/null 2>&1
-	@tests/e2e/packages/playbook/inventories
-	@tests/e2e/packages/playbook/inventories 2.19
+	@tests/e2e/packaging/packages/playbook/inventories
+	@tests/e2e/packaging/packages/playbook/inventories 2.19
 .PHONY: lint-ansible
 
 # The tests of .ci/run and its table.

@@ -1,5 +1,6 @@
-/* test_setup: txadmin setup leaves a node that commits, on servers that ask for passwords. tests/e2e/packages
- * runs it under systemd. The tests build on each other, as repeated runs of setup do. */
+/* test_setup: txadmin setup leaves a node that commits, on servers that ask for passwords.
+ * tests/e2e/packaging/packages runs it under systemd. The tests build on each other, as repeated runs of setup
+ * do. */
 #include <fcntl.h>
 #include <signal.h>
 #include <stdio.h>

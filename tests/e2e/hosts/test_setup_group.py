@@ -1,4 +1,4 @@
-"""txadmin setup --group and --join. tests/e2e/packages runs them under systemd."""
+"""txadmin setup --group and --join. tests/e2e/packaging/packages runs them under systemd."""
 import itertools
 import json
 import re
