@@ -30,7 +30,6 @@ STEPS = {"work": "`BEGIN` and `UPDATE` in each database, ms", "prepare": "`PREPA
 COUNTS = {"client_messages": "messages to and from the coordinator",
           "forced_writes": "forced writes at the coordinator",
           "database_syncs": "forced writes in the databases"}
-MAIN_FAULTS = ["kill", "prepared"]  # the README's rows
 MOST_SPREAD = 1.2  # Delays set one client's rate at a distance, so its quartiles differ by a smaller factor.
 
 
@@ -191,15 +190,6 @@ class Report:
                          *(f"{cell.compare(ours, other or cell.base):.2f}" for cell in (one, many))])
         return make_table(["transaction", "alternative", "Assent", "the alternative", "ratio, one client",
                            "ratio, saturated"], rows, 2)
-
-    def tabulate_pause(self) -> str:
-        faults = self.list_records("failover")
-        rows = [[faults[name]["text"], format_wait(faults[name]["wait_ms"]["median"])] for name in MAIN_FAULTS]
-        busy = self.list_records("machines")["postgresql.busy"]
-        rows.append([f"a machine with {LOST_MACHINES[busy['path']]} loses its power, with the "
-                     "[recipe for the database servers](docs/operations/lost-machines.md)",
-                     format_bounded_wait(busy, "recipe")])
-        return make_table(["crash", "a bystander waits"], rows)
 
     def tabulate_settings(self) -> str:
         rows = []
