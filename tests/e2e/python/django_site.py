@@ -74,7 +74,7 @@ def add_everywhere(amount, account=1):
 
 
 def gains(account=1):
-    """Waits for branches that still lock the account."""
+    """Return what the account has gained in each bank of ALL. Wait for branches that still lock it."""
     return [sql(admin(bank), "SELECT balance - 1000 FROM accounts WHERE id = %s FOR UPDATE", account)
             for bank in BANKS.values()]
 

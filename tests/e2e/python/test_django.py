@@ -13,6 +13,7 @@ import django_site
 import pytest
 from assent.django import atomic, get_client
 from banks import BANK_A, ISOLATION, admin, before_next, kill_session, python, sql
+from blocks import failing
 from django.core.exceptions import SynchronousOnlyOperation
 from django.db import (DatabaseError, IntegrityError, InterfaceError, close_old_connections, connections,
                        transaction)
@@ -25,13 +26,6 @@ site, labels = django_site.site, django_site.labels
 pytestmark = pytest.mark.usefixtures("site")
 each_server = pytest.mark.parametrize("alias", ["bank_b", "bank_m"])
 ADD = "UPDATE accounts SET balance = balance + 1 WHERE id = 1"
-
-
-@contextlib.contextmanager
-def failing(block):
-    with pytest.raises(LookupError), block as t:
-        yield t
-        raise LookupError
 
 
 def find_session(alias):

@@ -1,4 +1,12 @@
-"""Assent's atomic() inside Django's own, as in a signal's handler."""
+"""Assent's atomic() inside Django's own transaction.atomic(), as in a signal's handler.
+
+The tests use these helpers from other files:
+- The fixture `site` runs a test once for each way in which Django keeps its connections. A test that is marked
+  `@once` runs only with new connections.
+- `gains()` returns how much account 1 has gained in each of the banks "default", "bank_b" and "bank_m".
+- `failing(block)` ends the block with an exception, and catches that exception.
+- The fixture `r` is a client of Redis.
+"""
 
 import contextlib
 import pathlib
@@ -10,12 +18,13 @@ import django_site
 import pytest
 from assent.django import atomic
 from banks import BANK_A, python, sql, wait_until
+from blocks import failing
 from django.db import IntegrityError, connections, transaction
 from django.db.models import signals
 from django.test import TestCase, override_settings
 from django_site import ALL, Account, add, add_everywhere, denied, gains, once
 from joining import FAIL_TEMPORARILY, FAIL_TO_PREPARE, call
-from test_redis import enlisted, failing
+from redis_jobs import enlisted
 
 site = django_site.site
 HERE = pathlib.Path(__file__).parent
@@ -23,13 +32,16 @@ on_both_servers = pytest.mark.parametrize("alias", ["default", "bank_m"])
 
 
 @pytest.fixture(autouse=True)
-def setting(site, monkeypatch):
+def set_assent_atomic(site, monkeypatch):
     monkeypatch.setitem(connections["bank_m"].settings_dict, "ASSENT_ATOMIC", True)
 
 
 @pytest.fixture
 def jobs(r):
-    """Handlers queue a job for each account that is saved or deleted. It returns the jobs so far."""
+    """Connect handlers that queue an account's id in Redis whenever the account is saved or deleted.
+
+    The fixture is a function, which returns the ids that have been committed to the queue.
+    """
     def queue(instance, using, **_):
         with atomic(using) as t:
             enlisted(t, r).rpush("mail", instance.id)
@@ -46,6 +58,7 @@ def create(alias, number):
 
 
 def list_new(alias):
+    """Return the ids of the accounts that the test has created."""
     return sorted(Account.objects.using(alias).filter(id__gt=100).values_list("id", flat=True))
 
 
@@ -54,19 +67,35 @@ def test_a_handlers_job_commits_with_the_row(jobs, alias):
     create(alias, 101).delete()
     Account.objects.using(alias).update_or_create(id=102, defaults={"balance": 0})
     assert (list_new(alias), jobs()) == ([102], [101, 101, 102])
+
+
+@on_both_servers
+def test_an_exception_discards_the_job_with_the_row(jobs, alias):
     with failing(transaction.atomic(alias)):
-        Account.objects.using(alias).create(id=103, balance=0)
+        Account.objects.using(alias).create(id=101, balance=0)
+    create(alias, 102)
+    assert (list_new(alias), jobs()) == ([102], [102])
+
+
+@on_both_servers
+def test_set_rollback_discards_the_job_with_the_row(jobs, alias):
     with transaction.atomic(alias):
-        create(alias, 104)
+        create(alias, 101)
         transaction.set_rollback(True, alias)
+    create(alias, 102)
+    assert (list_new(alias), jobs()) == ([102], [102])
+
+
+@on_both_servers
+def test_on_commit_sees_the_jobs_that_no_savepoint_has_undone(jobs, alias):
     seen = []
     with transaction.atomic(alias):
         transaction.on_commit(lambda: seen.append(jobs()), alias)
         with failing(transaction.atomic(alias)):  # This savepoint is older than the first job.
-            create(alias, 105)
-        create(alias, 106)
-        assert len(jobs()) == 3
-    assert (list_new(alias), seen) == ([102, 106], [[101, 101, 102, 106]])
+            create(alias, 101)
+        create(alias, 102)
+        assert jobs() == []
+    assert (list_new(alias), seen) == ([102], [[102]])
 
 
 @once

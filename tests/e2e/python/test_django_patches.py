@@ -11,12 +11,13 @@ import django_site
 import pytest
 from assent.django import atomic
 from banks import BANK_A, before_next, python, sql
+from blocks import failing
 from django.db import DatabaseError, connections, transaction
 from django.test import override_settings
 from django_site import ALL, add, add_everywhere, connected, denied, gains, once
 from joining import FAIL_TO_PREPARE, assert_refused, call
 from meddler import Meddler
-from test_django import failing, find_session, kill
+from test_django import find_session, kill
 
 site = django_site.site
 pytestmark = [once, pytest.mark.usefixtures("site")]

@@ -7,11 +7,12 @@ import django_site
 import pytest
 from assent.django import atomic
 from banks import sql
+from blocks import failing
 from django.db import IntegrityError, connections, transaction
 from django.test import override_settings
 from django_site import ALL, Account, add, add_everywhere, gains, once
-from test_django import ADD, each_server, failing
-from test_redis import enlisted, mails
+from redis_jobs import enlisted, mails
+from test_django import ADD, each_server
 
 site = django_site.site
 pytestmark = once

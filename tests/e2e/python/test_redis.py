@@ -16,11 +16,13 @@ import redis.asyncio
 from assent._native.libtx import libtx
 from assent.django import atomic
 from banks import BANK_A, balances, before_next, python, sql
+from blocks import failing
 from django.db import transaction
 from django.test import TestCase, override_settings
 from django_site import add, gains, once
 from drivers import done, entered
 from jobs_site import URL, connect_redis, list_keys
+from redis_jobs import enlisted, mails
 from sqlalchemy.orm import Session
 
 site = django_site.site
@@ -47,22 +49,6 @@ def any_client(request):
 def debit(t, conn):
     t.enlist("bank_a", conn)
     sql(conn, "UPDATE accounts SET balance = balance - 10 WHERE id = 1")
-
-
-def enlisted(t, r):
-    t.enlist("jobs", pipe := r.pipeline())
-    return pipe
-
-
-def mails(r):
-    return [each.decode() for each in r.lrange("mail", 0, -1)]
-
-
-@contextlib.contextmanager
-def failing(block):
-    with pytest.raises(LookupError), block as value:
-        yield value
-        raise LookupError
 
 
 @pytest.mark.parametrize("make", [assent.Client, assent.AsyncClient])

@@ -22,6 +22,7 @@ import rq
 import rq.decorators
 from assent.django import atomic
 from banks import BANK_A, balances, python, sql, wait_until
+from blocks import failing
 from django.db import connections, transaction
 from django.test import override_settings
 from django_site import Account, add, once
@@ -29,7 +30,7 @@ from jobs_celery import app
 from jobs_site import URL, connect_redis, list_keys, send_mail
 from joining import FAIL_TEMPORARILY, FAIL_TO_PREPARE, call
 from pages import BLOCKS, HELPERS, JOB_BLOCKS
-from test_redis import enlisted, failing
+from redis_jobs import enlisted
 from web import running
 
 site = django_site.site

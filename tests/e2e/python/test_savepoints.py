@@ -15,11 +15,12 @@ from assent._rules.savepoints import Savepoints, Wrote
 from assent._rules.sql import Hidden, ends_transaction, find_hidden, find_savepoint_commands, only_reads
 from assent.django import atomic
 from banks import MOVED, ROOT, UNCHANGED
+from blocks import failing
 from django.db import connections, transaction
 from drivers import done, entered
+from redis_jobs import enlisted, mails
 from scene import CREDIT, DEBIT, READ, with_drivers
 from test_gate import both_clients
-from test_redis import enlisted, failing, mails
 
 site = django_site.site
 

@@ -6,9 +6,10 @@ import assent
 import assent.testing
 import pytest
 from banks import MOVED, UNCHANGED
+from blocks import failing
 from engines import DRIVERS, Payee, Payer, open_banks, transfer
+from redis_jobs import mails
 from sqlalchemy import util
-from test_redis import failing, mails
 
 ADD = "UPDATE accounts SET balance = balance + 1 WHERE id = 1"
 
