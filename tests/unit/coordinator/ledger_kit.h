@@ -84,6 +84,7 @@ static inline void kit_do(struct ledger_kit *k, enum record_type type, uint64_t 
     kit_apply(k, (struct record){.type = type, .session = session, .sequence = sequence});
 }
 
+/* Applies DECIDE for a transaction with up to two branches, in bank_a and bank_b. */
 static inline void kit_decide(struct ledger_kit *k, uint64_t session, uint64_t sequence, enum verdict verdict,
                               enum origin origin, size_t n_branches)
 {
@@ -162,8 +163,9 @@ static inline void kit_assert_same(const struct ledger *a, const struct ledger *
     buf_release(&two);
 }
 
-/* Replaces the ledger by one restored from its snapshot, and checks that the two are equal. */
-static inline void kit_restore(struct ledger_kit *k)
+/* Replaces the ledger by one that is loaded from its snapshot, as at a restart, and checks that the two are
+ * equal. */
+static inline void kit_reload(struct ledger_kit *k)
 {
     struct ledger *fresh = ledger_new(GROUP);
     struct buf snapshot;

@@ -156,7 +156,7 @@ static inline void assert_event(const struct row *row, char letter, bool restore
         snprintf(answer, sizeof answer, "%s", strchr(entry, '>') + 1);
     situation(&k, row->script);
     if (restore)
-        kit_restore(&k);
+        kit_reload(&k);
     event(&k, letter);
     describe(&k, got);
     describe_result(&k, got_answer);

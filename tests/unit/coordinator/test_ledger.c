@@ -145,7 +145,7 @@ TEST(test_gone_session_takes_any_nonce)
     event(&k, 'r');
     assert_int_equal(ledger_branch_status(k.l, &other), STATUS_ABORT);
     assert_int_equal(ledger_outcome(k.l, &other), STATUS_FORGOTTEN);
-    kit_restore(&k);
+    kit_reload(&k);
     assert_int_equal(ledger_branch_status(k.l, &other), STATUS_ABORT);
     assert_int_equal(ledger_decision(k.l, 1, 1)->id.nonce, 0);
     /* Like any dropped session, the placeholder accepts no decisions or acknowledgements. */
@@ -206,7 +206,7 @@ TEST(test_decision_content)
     struct ledger_kit k;
 
     situation(&k, "oC");
-    kit_restore(&k);
+    kit_reload(&k);
     d = ledger_decision(k.l, 1, 1);
     assert_true(txid_equal(&d->id, &expected));
     assert_int_equal(d->verdict, VERDICT_COMMIT);
@@ -265,7 +265,7 @@ TEST(test_heuristic_texts)
                                   .session = 1,
                                   .sequence = 1,
                                   .heuristic = {9, HEURISTIC_HAZARD, "bank_a", "again"}});
-    kit_restore(&k);
+    kit_reload(&k);
     d = ledger_decision(k.l, 1, 1);
     assert_int_equal(d->heuristic, HEURISTIC_COMMIT);
     assert_int_equal(d->n_branches, 3);
@@ -326,7 +326,7 @@ TEST(test_resources)
     assert_int_equal(kit_counts(&k).resources, 2);
     assert_string_equal(ledger_get_resource(k.l, "bank_a")->kind, "mariadb");
     assert_int_equal(ledger_get_resource(k.l, "bank_a")->added_ms, 1001);
-    kit_restore(&k);
+    kit_reload(&k);
     assert_string_equal(ledger_get_resource(k.l, "bank_a")->kind, "mariadb");
     kit_resource(&k, RECORD_REMOVE_RESOURCE, "bank_a", NULL);
     kit_resource(&k, RECORD_REMOVE_RESOURCE, "bank_c", NULL);
@@ -382,7 +382,7 @@ TEST(test_walks)
     for (size_t stop_at = 0; stop_at < 2; stop_at++) {
         struct walk sessions = {.stop_at = stop_at}, decisions = sessions, resources = sessions;
 
-        kit_restore(&k);
+        kit_reload(&k);
         ledger_each_session(k.l, walk_session, &sessions);
         ledger_each_decision(k.l, walk_decision, &decisions);
         ledger_each_resource(k.l, walk_resource, &resources);

@@ -171,7 +171,7 @@ TEST(test_all_fields)
     register_parties(&k);
     decide_and_end(&k);
     assert_content(&k, all_fields);
-    kit_restore(&k);
+    kit_reload(&k);
     assert_content(&k, all_fields);
     kit_release(&k);
 }

@@ -17,7 +17,7 @@ TEST(test_added)
     kit_key(&k, 1, "other", ROLE_OPERATOR, ""); /* adding the key again changes nothing */
     assert_string_equal(kit_known(&k, 1)->name, "bank_a");
     assert_int_equal(kit_counts(&k).keys, 1);
-    kit_restore(&k);
+    kit_reload(&k);
     assert_string_equal(kit_known(&k, 1)->grant, "bank_a,bank_b");
     kit_release(&k);
 }
@@ -60,7 +60,7 @@ TEST(test_revoked_for_good)
     assert_true(kit_known(&k, 1)->revoked);
     kit_key(&k, 1, "shop", 0, NULL);
     assert_int_equal(kit_known(&k, 1)->revoked_ms, 1002);
-    kit_restore(&k);
+    kit_reload(&k);
     assert_true(kit_known(&k, 1)->revoked);
     kit_release(&k);
 }
@@ -75,7 +75,7 @@ TEST(test_revoked_unheard)
     assert_true(kit_known(&k, 1)->revoked);
     assert_string_equal(kit_known(&k, 1)->name, "shop");
     assert_int_equal(kit_known(&k, 1)->roles, 0);
-    kit_restore(&k);
+    kit_reload(&k);
     kit_key(&k, 1, "shop", ROLE_CLIENT, "");
     assert_int_equal(kit_known(&k, 1)->roles, 0);
     assert_true(kit_known(&k, 1)->revoked);
@@ -147,7 +147,7 @@ TEST(test_nonce_of_another)
     assert_int_equal(kit_open(&k, 102), 2);
     assert_int_equal(kit_open_as(&k, 102, 1), 2);
     assert_int_equal(kit_counts(&k).open_sessions, 2);
-    kit_restore(&k);
+    kit_reload(&k);
     assert_int_equal(kit_open_as(&k, 101, 2), 0);
     assert_int_equal(kit_open_as(&k, 101, 1), 1);
     kit_release(&k);
@@ -174,7 +174,7 @@ TEST(test_version)
     kit_key(&k, 3, "bank", ROLE_AGENT, "*");
     assert_int_not_equal(ledger_keys_version(k.l), last);
     last = ledger_keys_version(k.l);
-    kit_restore(&k);
+    kit_reload(&k);
     assert_int_equal(ledger_keys_version(k.l), last);
     kit_key(&k, 1, "shop", 0, NULL);
     assert_int_not_equal(ledger_keys_version(k.l), last);
@@ -203,7 +203,7 @@ TEST(test_granted)
     version = ledger_keys_version(k.l);
     grant(&k, 1, "bank", "c,b,d");
     assert_int_not_equal(ledger_keys_version(k.l), version);
-    kit_restore(&k);
+    kit_reload(&k);
     assert_string_equal(kit_known(&k, 1)->grant, "a,b,c,d");
     assert_string_equal(kit_known(&k, 2)->grant, "a,b,c,d");
     assert_string_equal(kit_known(&k, 3)->grant, "a");
@@ -260,7 +260,7 @@ TEST(test_bound)
     kit_key(&k, 1, "shop", 0, NULL);
     assert_true(kit_known(&k, 1)->revoked);
     assert_int_equal(kit_counts(&k).keys, KEY_LIMIT);
-    kit_restore(&k);
+    kit_reload(&k);
     kit_release(&k);
 }
 
@@ -303,7 +303,7 @@ TEST(test_walk)
     kit_key(&k, 3, "a", ROLE_CLIENT, "");
     kit_key(&k, 5, "b", 0, NULL);
     kit_key(&k, 1, "d", ROLE_CLIENT, "");
-    kit_restore(&k);
+    kit_reload(&k);
     ledger_each_key(k.l, take_name, names);
     assert_string_equal(names, "cab"); /* in insertion order, until the callback stops */
     kit_release(&k);

@@ -29,7 +29,7 @@ FIXTURE(tear_down)
 /* Reloads the ledger from a snapshot before the look-up, so that each check also covers snapshots. */
 static const struct locker *locker(uint64_t session, uint64_t sequence)
 {
-    kit_restore(&k);
+    kit_reload(&k);
     return locker_find(ledger_locks(k.l), session, sequence);
 }
 

@@ -50,7 +50,7 @@ static void assert_apply_survives(void (*before)(struct ledger_kit *k), struct r
         rc = ledger_apply(k.l, 99, &r, &k.result);
         countdown_set(0);
         assert_true(rc == 0 || rc == TX_ENOMEM);
-        kit_restore(&k);
+        kit_reload(&k);
         kit_release(&k);
     }
     assert_true(n > 2); /* at least one allocation failed */

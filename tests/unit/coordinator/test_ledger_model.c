@@ -396,7 +396,7 @@ static void run_history(struct model *m, struct ledger_kit *k, struct ledger_kit
         assert_int_equal(ledger_keys_version(k->l) != version, m->key_changes != changes);
         compare(m, k);
         if (random_below(20) == 0) {
-            kit_restore(k);
+            kit_reload(k);
             kit_assert_same(k->l, other->l);
         }
     }

@@ -28,7 +28,7 @@ TEST(test_declared_resources)
     assert_resource(&k, "postgresql", "host=a", 1002, 0);
     kit_declare(&k, "bank_a", NULL, "host=c");
     assert_resource(&k, "postgresql", "host=c", 1002, 1005);
-    kit_restore(&k);
+    kit_reload(&k);
     assert_resource(&k, "postgresql", "host=c", 1002, 1005);
     assert_true(ledger_get_resource(k.l, "bank_a")->declared);
     kit_resource(&k, RECORD_REMOVE_RESOURCE, "bank_a", NULL);

@@ -85,7 +85,7 @@ static void assert_survives(const void *data, size_t len)
     if (rc != 0)
         kit_assert_same(k.l, empty.l);
     else
-        kit_restore(&k);
+        kit_reload(&k);
     for (uint64_t session = 0; session < 4; session++) {
         kit_do(&k, RECORD_EXPIRE_SESSION, session, 0);
         kit_acknowledge(&k, session, 1, UINT64_MAX);

@@ -49,7 +49,7 @@ TEST(test_content)
     struct ledger_kit k;
 
     situation(&k, "oS");
-    kit_restore(&k);
+    kit_reload(&k);
     d = ledger_decision(k.l, 1, 1);
     assert_int_equal(d->verdict, VERDICT_STAGED);
     assert_int_equal(d->origin, ORIGIN_CLIENT);
@@ -74,7 +74,7 @@ TEST(test_the_decision_replaces_all)
                                   .at_ms = 77,
                                   .decide = {VERDICT_COMMIT, ORIGIN_INSPECTION, 1, NULL, 1, &branch}});
     assert_true(k.result.first);
-    kit_restore(&k);
+    kit_reload(&k);
     d = ledger_decision(k.l, 1, 1);
     assert_int_equal(d->origin, ORIGIN_INSPECTION);
     assert_true(d->agents_finish);
