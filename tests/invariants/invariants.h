@@ -12,7 +12,8 @@ struct agent;
 struct journal;
 struct leader;
 
-/* Returns how many items it has visited, because the leader has no count of its queued tasks. */
+/* Returns how many items it has visited. The caller needs that size for invariants_are_due(), and the leader
+ * has no count of its queued tasks. */
 size_t invariants_check_leader(const struct leader *ld);
 void invariants_check_agent(const struct agent *a);
 void invariants_check_journal(const struct journal *j);

@@ -5,6 +5,7 @@
 #include "coordinator/ledger/ledger.h"
 #include "tests/invariants/invariants.h"
 
+/* Returns how many tasks the lists have. */
 static size_t check_tasks(const struct task_lists *lists)
 {
     size_t n = 0, n_under_way = 0, n_silent = 0;
@@ -21,6 +22,7 @@ static size_t check_tasks(const struct task_lists *lists)
     return n;
 }
 
+/* Returns how many tasks, resources, agents and pairs of an agent and a resource it has visited. */
 static size_t check_resources(const struct leader *ld)
 {
     size_t n_tasks = 0, n_by_resource = 0, n_by_agent = 0;
@@ -40,6 +42,7 @@ static size_t check_resources(const struct leader *ld)
     return n_tasks + n_by_agent + HASH_COUNT(ld->served) + HASH_COUNT(ld->agents);
 }
 
+/* Returns how many transactions the list has. */
 static size_t check_schedule(const struct leader_txn *list, bool is_seldom)
 {
     size_t n = 0;

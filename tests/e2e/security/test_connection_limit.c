@@ -128,5 +128,3 @@ TEST(test_more_than_there_is_room_for)
     tx_client_close(old);
     kit_assert_sound(&kit);
 }
-
-/* The group */

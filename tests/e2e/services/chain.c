@@ -218,7 +218,7 @@ FIXTURE(open_shop)
 
 FIXTURE(close_shop)
 {
-    print_message("%s: %zu orders committed and %zu rolled back; %zu repeated requests were refused\n",
+    print_message("%s: %zu orders committed and %zu rolled back; %u repeated requests were refused\n",
                   world_server_kind(shop.part[STOCK].server), committed.n, aborted.n,
                   world_process_count_logged(shop.proxy, "status=409 retries=+"));
     keys_release(&committed);

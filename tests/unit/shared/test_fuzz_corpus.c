@@ -17,6 +17,7 @@
 
 enum { INPUTS = 2048, LIMIT = 1 << 16 };
 
+/* The target that is running, its inputs, and how far it has come. */
 static struct {
     struct fuzz_sink sink; /* must be the first member */
     const struct fuzz_target *target;
@@ -25,16 +26,16 @@ static struct {
     char names[INPUTS][64];
     uint64_t number; /* the current mutation, or 0 for the unchanged input */
     size_t input;
-} at;
+} current;
 
 /* Prints the current input and mutation, so that a crash can be reproduced. */
 static void print_where(void)
 {
-    if (at.target == NULL)
+    if (current.target == NULL)
         return;
     fprintf(stderr, "fuzz target %s: input %s, mutation %llu; again: ASSENT_FUZZ=\"%s %llu\"\n",
-            at.target->name, at.names[at.input], (unsigned long long)at.number, at.target->name,
-            (unsigned long long)at.number);
+            current.target->name, current.names[current.input], (unsigned long long)current.number,
+            current.target->name, (unsigned long long)current.number);
 }
 
 static void on_abort(int signal_number)
@@ -48,14 +49,14 @@ void __sanitizer_set_death_callback(void (*callback)(void)) __attribute__((weak)
 
 static void add_input(struct fuzz_sink *sink, const void *data, size_t len)
 {
-    struct buf *b = &at.inputs[at.n];
+    struct buf *b = &current.inputs[current.n];
 
     (void)sink;
-    assert_true(at.n < INPUTS);
+    assert_true(current.n < INPUTS);
     buf_init(b);
     buf_put_bytes(b, data, len);
-    snprintf(at.names[at.n], sizeof at.names[0], "seed %zu", at.n);
-    at.n++;
+    snprintf(current.names[current.n], sizeof current.names[0], "seed %zu", current.n);
+    current.n++;
 }
 
 static void add_file(const char *directory, const char *name)
@@ -68,7 +69,7 @@ static void add_file(const char *directory, const char *name)
     f = fopen(path, "rb");
     assert_non_null(f);
     add_input(NULL, data, fread(data, 1, sizeof data, f));
-    snprintf(at.names[at.n - 1], sizeof at.names[0], "%.60s", name);
+    snprintf(current.names[current.n - 1], sizeof current.names[0], "%.60s", name);
     fclose(f);
 }
 
@@ -94,7 +95,7 @@ static void add_packed(const char *corpus, const char *target)
                               sodium_base64_VARIANT_ORIGINAL) != 0)
             fail_msg("%s:%u is not base64", path, number);
         add_input(NULL, data, len);
-        snprintf(at.names[at.n - 1], sizeof at.names[0], "%s.base64:%u", target, number);
+        snprintf(current.names[current.n - 1], sizeof current.names[0], "%s.base64:%u", target, number);
     }
     free(line);
     fclose(f);
@@ -140,7 +141,7 @@ static void run_exact(const struct buf *b)
     assert_non_null(exact);
     if (b->len > 0)
         memcpy(exact, b->data, b->len);
-    at.target->run(exact, b->len);
+    current.target->run(exact, b->len);
     free(exact);
 }
 
@@ -149,19 +150,20 @@ static void run_mutation(uint64_t number)
     struct buf b;
 
     buf_init(&b);
-    at.number = number;
-    at.input = (size_t)(number % at.n);
-    mutate(&b, &at.inputs[at.input], &at.inputs[(size_t)(number * 7 / 3 % at.n)], number, LIMIT);
+    current.number = number;
+    current.input = (size_t)(number % current.n);
+    mutate(&b, &current.inputs[current.input], &current.inputs[(size_t)(number * 7 / 3 % current.n)], number,
+           LIMIT);
     run_exact(&b);
     buf_release(&b);
 }
 
 static void run_all(void)
 {
-    at.number = 0;
-    for (at.input = 0; at.input < at.n; at.input++)
-        run_exact(&at.inputs[at.input]);
-    for (uint64_t number = 1; number <= at.target->mutations; number++)
+    current.number = 0;
+    for (current.input = 0; current.input < current.n; current.input++)
+        run_exact(&current.inputs[current.input]);
+    for (uint64_t number = 1; number <= current.target->mutations; number++)
         run_mutation(number);
 }
 
@@ -170,20 +172,20 @@ static void test_target(void **state)
     const char *wanted = getenv("ASSENT_FUZZ");
     size_t len;
 
-    at.target = *state;
-    at.n = 0;
-    at.sink.put = add_input;
-    at.target->seed(&at.sink);
-    add_corpus(at.target->name);
-    assert_true(at.n > 0);
-    len = strlen(at.target->name);
+    current.target = *state;
+    current.n = 0;
+    current.sink.put = add_input;
+    current.target->seed(&current.sink);
+    add_corpus(current.target->name);
+    assert_true(current.n > 0);
+    len = strlen(current.target->name);
     if (wanted == NULL)
         run_all();
-    else if (strncmp(wanted, at.target->name, len) == 0 && wanted[len] == ' ')
+    else if (strncmp(wanted, current.target->name, len) == 0 && wanted[len] == ' ')
         run_mutation(strtoull(wanted + len, NULL, 10));
-    for (size_t i = 0; i < at.n; i++)
-        buf_release(&at.inputs[i]);
-    at.target = NULL;
+    for (size_t i = 0; i < current.n; i++)
+        buf_release(&current.inputs[i]);
+    current.target = NULL;
 }
 
 ON_START(report_crashes)

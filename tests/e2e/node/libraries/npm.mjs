@@ -7,6 +7,7 @@ import test from 'node:test';
 import { commitCopy, newFolder, run } from '../checkout.mjs';
 
 const clone = commitCopy(fs.mkdtempSync(path.join(os.tmpdir(), 'clone'))); // npm cannot clone from a path with a space
+// These are the page's first two shell blocks, in this order.
 const [fromFile, fromGit] = [...fs.readFileSync('docs/guide/node.md', 'utf8').matchAll(/^```sh\n(.*?)^```$/gms)]
   .map(([, commands]) => commands.replace(/^sudo apt .*/m, '').replaceAll('/path/to/assent', clone));
 
