@@ -80,6 +80,9 @@ bench-failover: deps ## how long each kind of crash makes a bystander wait
 bench-tls: deps ## what tls = require costs a transfer, on saturated cores and at a distance; ROUNDS=5
 	@$(call build,release,bench/servers build/release/tests/bench/distance/delay) && \
 	  ROUNDS=$(ROUNDS) tests/tools/in-temporary tests/bench/tls build/release
+bench-sites: deps ## a transfer and a failover with round trips of 2, 20 and 100 ms
+	@$(call build,release,bench/servers build/release/tests/bench/distance/delay) && \
+	  tests/tools/in-temporary tests/bench/sites build/release
 bench-recovery: deps ## how fast an agent resolves branches in doubt
 	@$(call released,bench/recovery) $(BENCH_ARGS)
 bench-outage: deps ## how an agent catches up after a long outage
