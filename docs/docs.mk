@@ -23,7 +23,8 @@ site:
 
 # These keep their paths below share/assent, so that the links between them work there.
 MANUAL = README.md CHANGELOG.md SECURITY.md LICENSE $(filter-out docs/tools/%,$(wildcard docs/*.md docs/*/*.*)) \
-         $(wildcard tests/README.md tests/*/README.md tests/*/*/README.md) tests/bench/bench.json \
+         $(wildcard tests/README.md tests/*/README.md tests/*/*/README.md tests/e2e/packaging/*/README.md) \
+         tests/bench/bench.json \
          $(shell find examples \( -name __pycache__ -o -name target -o -name node_modules \) -prune -o -type f -print)
 
 # Earlier releases installed these files directly in docs/. Each path stays, as a link.
@@ -41,7 +42,9 @@ RENAMED_PAGES := consistency:guide/consistent-reads databases:operations/resourc
 GONE_PAGES := $(patsubst %,guide/quickstart-%:guide/quickstart,c python node go java)
 GONE_PAGES += $(patsubst %,guide/%-services:guide/services,python node go java)
 # FOLDER:OLD. The README of tests/FOLDER is also installed in tests/OLD, where release 0.2.0 has it.
-MOVED_READMES := e2e/packages:deb tools/lint:lint tools/manual:manual tools/mutants:mutants
+MOVED_READMES := e2e/packaging/packages:deb tools/lint:lint tools/manual:manual tools/mutants:mutants
+# The READMEs of these folders of tests/e2e/packaging are also installed in tests/e2e, where earlier releases have them.
+PACKAGING_READMES := arm64 kubernetes packages
 
 # Earlier releases also have the man pages in docs/man. Links would dangle there, because Debian compresses the pages and
 # divides them among its packages.
@@ -56,6 +59,8 @@ install-manual: man
 	for page in $(GONE_PAGES); do ln -sf ../$${page#*:}.md "$(ROOT)/share/assent/docs/$${page%:*}.md" || exit; done
 	for move in $(MOVED_READMES); do old="$(ROOT)/share/assent/tests/$${move#*:}"; \
 	  install -d "$$old" && ln -sf ../$${move%:*}/README.md "$$old" || exit; done
+	for folder in $(PACKAGING_READMES); do old="$(ROOT)/share/assent/tests/e2e/$$folder"; \
+	  install -d "$$old" && ln -sf ../packaging/$$folder/README.md "$$old" || exit; done
 	ln -sf ../../docs/internals/rules.md "$(ROOT)/share/assent/tests/model"
 	install -d "$(ROOT)/share/doc" && ln -sfnT ../assent/docs "$(ROOT)/share/doc/assent"
 
