@@ -63,7 +63,7 @@ struct group {
 };
 
 /* Like group_find(), for a caller that changes the node. */
-static struct group_node *node_of(struct group *g, uint64_t id)
+static struct group_node *group_find_mutable(struct group *g, uint64_t id)
 {
     const struct group_node *n = group_find(g, id);
 
@@ -106,7 +106,7 @@ static bool on_receive(void *ctx, uint64_t from, const void *data, size_t len, b
 
     if (g->replog == NULL || !(is_bare ? replog_receive_bare : replog_receive)(g->replog, data, len))
         return false;
-    n = node_of(g, from);
+    n = group_find_mutable(g, from);
     if (n != NULL)
         n->heard_ms = uv_now(g->loop);
     return true;
@@ -139,7 +139,7 @@ static void note_stranger(struct group *g, const struct peer_greeting *p)
 static bool on_greeted(void *ctx, const struct peer_greeting *p)
 {
     struct group *g = ctx;
-    struct group_node *n = node_of(g, p->id);
+    struct group_node *n = group_find_mutable(g, p->id);
 
     if (g->replog == NULL || p->group != replog_group(g->replog) || p->log != replog_log_id(g->replog))
         return false;
@@ -286,10 +286,10 @@ static void take_bid(struct group *g, const struct group_node *n, struct cur *c)
     replog_transfer(g->replog, n->id, on_handed_over, NULL);
 }
 
-static bool on_noted(void *ctx, uint64_t from, const uint8_t *key, const void *data, size_t len)
+static bool notes_take(void *ctx, uint64_t from, const uint8_t *key, const void *data, size_t len)
 {
     struct group *g = ctx;
-    struct group_node *n = node_of(g, from);
+    struct group_node *n = group_find_mutable(g, from);
     struct cur c;
     uint8_t note;
 
@@ -419,7 +419,7 @@ static void note_end(struct group *g, struct buf *out)
     buf_release(out);
 }
 
-static void group_send_keys(struct group *g)
+static void notes_send_keys(struct group *g)
 {
     const struct ledger *l = leader_ledger(g->leader);
     struct buf out;
@@ -448,7 +448,7 @@ struct group_tls group_get_own_tls(const struct group *g)
                               .expiry_s = (uint64_t)tls_config_get_expiry(tls)};
 }
 
-static void group_send_tls(struct group *g)
+static void notes_send_tls(struct group *g)
 {
     const struct group_tls own = group_get_own_tls(g);
     struct buf out;
@@ -466,7 +466,7 @@ uint64_t group_get_backup_s(const struct group *g, const struct group_node *n)
     return n->id == g->options.node_id ? backup_watch_get_newest_s() : n->backup_s;
 }
 
-static void group_send_backup_time(struct group *g)
+static void notes_send_backup_time(struct group *g)
 {
     uint64_t backup_s = backup_watch_get_newest_s();
     struct buf out;
@@ -478,7 +478,7 @@ static void group_send_backup_time(struct group *g)
     note_end(g, &out);
 }
 
-static void group_send_copy_note(struct group *g)
+static void notes_send_copy(struct group *g)
 {
     struct buf out;
 
@@ -490,7 +490,7 @@ static void group_send_copy_note(struct group *g)
 }
 
 /* Keeps the followers from refusing their files "old-image" while the restore waits for another node. */
-static void report_pending_restore(struct group *g)
+static void notes_send_pending_restore(struct group *g)
 {
     struct buf out;
 
@@ -500,7 +500,7 @@ static void report_pending_restore(struct group *g)
     note_end(g, &out);
 }
 
-static void send_bid(struct group *g, const struct replog_status *log)
+static void notes_send_bid(struct group *g, const struct replog_status *log)
 {
     const struct group_node *leader = group_find(g, log->leader_id);
     uint64_t now = uv_now(g->loop);
@@ -558,6 +558,15 @@ static void warn_of_move(struct group *g)
              g->options.peer_address, group_remedy(g));
 }
 
+/* Logs the warnings that are due. Call it in each round of greetings. */
+static void warnings_log(struct group *g)
+{
+    warn_of_other_group(g);
+    warn_of_earlier_group(g);
+    warn_of_name_clashes(g);
+    warn_of_move(g);
+}
+
 static void group_on_timer(uv_timer_t *timer)
 {
     struct group *g = timer->data;
@@ -566,11 +575,11 @@ static void group_on_timer(uv_timer_t *timer)
     replog_get_status(g->replog, &status);
     replog_save_watermarks(g->replog);
     if (status.is_old_copy && group_is_listening(g))
-        group_send_copy_note(g);
+        notes_send_copy(g);
     if (status.is_behind)
         return; /* a greeting would draw the others' messages away from the original node */
-    group_send_tls(g);
-    group_send_backup_time(g);
+    notes_send_tls(g);
+    notes_send_backup_time(g);
     for (size_t i = 0; i < g->n; i++) {
         if (g->nodes[i].id != g->options.node_id)
             greet(g, &status, g->nodes[i].id, g->nodes[i].address);
@@ -579,13 +588,10 @@ static void group_on_timer(uv_timer_t *timer)
     }
     count_stalled_rounds(g, &status);
     forget_old_copies(g);
-    report_pending_restore(g);
-    send_bid(g, &status);
-    group_send_keys(g);
-    warn_of_other_group(g);
-    warn_of_earlier_group(g);
-    warn_of_name_clashes(g);
-    warn_of_move(g);
+    notes_send_pending_restore(g);
+    notes_send_bid(g, &status);
+    notes_send_keys(g);
+    warnings_log(g);
 }
 
 /* replog's callbacks */
@@ -599,7 +605,7 @@ void group_send(void *group, uint64_t to, const char *address, const void *data,
 
 static struct group_node node_make(struct group *g, const struct replog_member *m)
 {
-    const struct group_node *old = node_of(g, m->id);
+    const struct group_node *old = group_find_mutable(g, m->id);
     struct group_node n = {.id = m->id, .voter = m->voter};
     bool self = m->id == g->options.node_id && g->options.peer_address != NULL;
 
@@ -774,7 +780,7 @@ int group_open(struct group **out, uv_loop_t *loop, const struct group_options *
                                      .address = options->peer_address,
                                      .receive = on_receive,
                                      .greeted = on_greeted,
-                                     .noted = on_noted,
+                                     .noted = notes_take,
                                      .one_node = on_one_node,
                                      .impersonated = on_impersonated,
                                      .authenticated = options->plain_keys != NULL ? on_authenticated : NULL,

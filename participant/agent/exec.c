@@ -48,7 +48,7 @@ static bool exec_encode_reply(struct agent_server *s, const struct reply_to *to,
     return wire_encode_in(to->version, &failed, &s->out) == TX_OK;
 }
 
-static void exec_reply(struct agent_server *s, const struct reply_to *to, const struct wire_message *m)
+static void agent_exec_reply(struct agent_server *s, const struct reply_to *to, const struct wire_message *m)
 {
     if (exec_encode_reply(s, to, m))
         channel_reply(&s->channel, to, s->out.data, s->out.len);
@@ -78,7 +78,7 @@ void agent_exec_send_error(struct agent_server *s, const struct reply_to *to, in
 {
     struct wire_message m = {.type = WIRE_ERROR, .error = {.code = code, .text = text}};
 
-    exec_reply(s, to, &m);
+    agent_exec_reply(s, to, &m);
 }
 
 static void exec_send_failure(struct agent_server *s, const struct reply_to *to, int code,
@@ -86,7 +86,7 @@ static void exec_send_failure(struct agent_server *s, const struct reply_to *to,
 {
     struct wire_message m = {.type = WIRE_ROWS, .rows = {.code = code, .text = text, .cause = cause}};
 
-    exec_reply(s, to, &m);
+    agent_exec_reply(s, to, &m);
 }
 
 void agent_exec_send_rows_error(struct agent_server *s, const struct reply_to *to, int code, const char *text)
@@ -98,7 +98,7 @@ void agent_exec_send_rows_error(struct agent_server *s, const struct reply_to *t
 
 /* Checks that this agent works for the transaction's group. TX_EUNREACHABLE: it doesn't know its group yet;
  * TX_EREFUSED: it works for another one. */
-static int exec_admit(const struct agent_server *s, const struct txid *id, struct tx_error *e)
+static int agent_exec_admit(const struct agent_server *s, const struct txid *id, struct tx_error *e)
 {
     if (s->agent->group == 0) {
         const char *why = coordinator_client_why_locked_out(&s->agent->coordinator);
@@ -122,7 +122,7 @@ int agent_exec_check_owner(const struct agent_server *s, const struct agent_bran
 
 /* Makes the sender of the current message the branch's owner, unless the branch has one. A branch that no
  * application has used gets no owner. */
-static void exec_take_ownership(const struct agent_server *s, struct agent_branch *branch)
+static void agent_exec_take_ownership(const struct agent_server *s, struct agent_branch *branch)
 {
     if (s->who != NULL && branch->statements != NULL && *branch->statements->owner == '\0')
         strcpy(branch->statements->owner, s->who);
@@ -171,7 +171,7 @@ static void exec_send_cut(struct agent_server *s, const struct reply_to *to, str
     if (cells.failed)
         agent_exec_send_error(s, to, TX_ENOMEM, "out of memory");
     else
-        exec_reply(s, to, m);
+        agent_exec_reply(s, to, m);
     buf_release(&cells);
 }
 
@@ -423,13 +423,13 @@ static struct agent_branch *exec_find(struct agent_server *s, const struct wire_
 {
     struct agent_branch *branch = branch_table_find(&s->agent->branches, &x->id, x->branch);
 
-    if (exec_admit(s, &x->id, e) != TX_OK || agent_exec_check_owner(s, branch, e) != TX_OK)
+    if (agent_exec_admit(s, &x->id, e) != TX_OK || agent_exec_check_owner(s, branch, e) != TX_OK)
         return NULL;
     if (branch == NULL)
         branch = exec_begin_branch(s, x, e);
     if (branch == NULL || exec_check(branch, x, e) != TX_OK)
         return NULL;
-    exec_take_ownership(s, branch);
+    agent_exec_take_ownership(s, branch);
     return branch;
 }
 
@@ -459,7 +459,8 @@ static bool exec_should_decline(const struct agent_server *s, const struct wire_
         return false;
     r = agent_resource(a, x->resource);
     return r != NULL && (exec_is_draining(a, x) || (exec_is_down(r) && !x->insists)) &&
-           exec_admit(s, &x->id, NULL) == TX_OK && branch_table_find(&a->branches, &x->id, x->branch) == NULL &&
+           agent_exec_admit(s, &x->id, NULL) == TX_OK &&
+           branch_table_find(&a->branches, &x->id, x->branch) == NULL &&
            (x->epoch == 0 || branch_table_issued_epoch(&a->branches, x->epoch));
 }
 
@@ -478,7 +479,7 @@ static void exec_decline(struct agent_server *s, const struct reply_to *to)
                                             .cause = WIRE_CAUSE_UNAVAILABLE}};
 
     branch_table_outdate_epochs(&s->agent->branches);
-    exec_reply(s, to, &m);
+    agent_exec_reply(s, to, &m);
 }
 
 /* Returns the text to execute, or NULL. Lets a kind's empty statement bypass the allowlist, because libtx
@@ -597,7 +598,7 @@ static void exec_send_finished(struct agent_server *s, const struct reply_to *to
 {
     struct wire_message m = {.type = WIRE_FINISHED, .finished = {code, text, evidence, cause}};
 
-    exec_reply(s, to, &m);
+    agent_exec_reply(s, to, &m);
 }
 
 /* Returns the answer to FINISH_ROLLBACK.
@@ -801,7 +802,7 @@ static struct agent_branch *exec_find_to_end(struct agent_server *s, const struc
     if (branch == NULL || branch->statements == NULL)
         return NULL;
     branch_table_resume(branch); /* the application waits for the branch, so the table must keep it */
-    exec_take_ownership(s, branch);
+    agent_exec_take_ownership(s, branch);
     return branch;
 }
 
@@ -837,7 +838,7 @@ void agent_exec_finish(struct agent_server *s, const struct wire_finish *f, cons
 {
     struct agent_branch *branch = branch_table_find(&s->agent->branches, &f->id, f->branch);
     struct tx_error e = {0};
-    int rc = exec_admit(s, &f->id, &e);
+    int rc = agent_exec_admit(s, &f->id, &e);
 
     if (rc == TX_OK)
         rc = agent_exec_check_owner(s, branch, &e);
