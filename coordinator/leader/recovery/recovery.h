@@ -1,5 +1,11 @@
 /* recovery: decides what happens to the prepared branches that agents' scans discover
- * (docs/internals/architecture.md, "Recovery"). */
+ * (docs/internals/architecture.md, "Recovery").
+ *
+ *   discovered.c       keeps the branches, looks them up and forgets them
+ *   recovery_rules.c   the table that says what to do with a branch
+ *   recovery.c         collects the facts for that table, acts on its answer, and takes operators' choices
+ *   recovery_view.c    describes the branches for operators
+ */
 #ifndef ASSENT_LEADER_RECOVERY_RECOVERY_H
 #define ASSENT_LEADER_RECOVERY_RECOVERY_H
 
