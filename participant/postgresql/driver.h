@@ -6,6 +6,8 @@
  *   transcript.c        the tags, notices and error that txadmin exec shows
  *   watch.c             whether a statement has written
  *   commit_prepared.c   a prepared branch: find it, commit it, roll it back, or establish its outcome
+ *   prepared_owner.c    the role that may finish a prepared branch
+ *   prepared_outcome.c  what became of a branch, and whether the standby has that result
  *   parallel_commit.c   a staged branch: find it, or end the session that may still prepare it
  *   cancel.c            the statement of a deadlock's victim
  *   list.c              the prepared branches, for recovery
