@@ -2,7 +2,8 @@
  * rolls back branches as the coordinator says, and scans for branches in doubt.
  *
  *   coordinator_client   the connection to the leader; outbox: the reports that wait for it
- *   server               the socket for applications; exec: their requests; chunks: their large messages
+ *   server               the socket for applications; chunks: their large messages
+ *   exec                 executes their statements; exec_finish: ends a branch as they ask
  *   auth                 which applications may use the agent; allowlist: which statements they may execute
  *   branch_table         the branches that the agent knows; branch_fsm: their state machine
  *   recovery             scans the resources for prepared branches

@@ -1,5 +1,5 @@
-/* exec: handles applications' requests. It executes their statements (WIRE_EXEC), and ends branches as they ask
- * (WIRE_FINISH).
+/* exec: handles applications' requests. exec.c executes their statements (WIRE_EXEC), and exec_finish.c ends
+ * branches as they ask (WIRE_FINISH).
  *
  * The statements of a branch are numbered. If a number comes again, the agent does not execute the statement
  * again, but repeats its reply.
@@ -53,5 +53,16 @@ bool agent_exec_is_repeated(const struct agent_branch *branch, uint32_t number);
 /* These handle WIRE_EXEC and WIRE_FINISH. The reply goes to `from`, now or later. */
 void agent_exec_statement(struct agent_server *s, const struct wire_exec *x, const struct reply_to *from);
 void agent_exec_finish(struct agent_server *s, const struct wire_finish *f, const struct reply_to *from);
+
+/* For exec_finish.c */
+
+/* Sends the message, or an error if it cannot be encoded. */
+void agent_exec_reply(struct agent_server *s, const struct reply_to *to, const struct wire_message *m);
+/* Checks that this agent works for the transaction's group. TX_EUNREACHABLE: it doesn't know its group yet;
+ * TX_EREFUSED: it works for another one. */
+int agent_exec_admit(const struct agent_server *s, const struct txid *id, struct tx_error *e);
+/* Makes the sender of the current message the branch's owner, unless the branch has one. A branch that no
+ * application has used gets no owner. */
+void agent_exec_take_ownership(const struct agent_server *s, struct agent_branch *branch);
 
 #endif
