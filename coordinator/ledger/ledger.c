@@ -1,27 +1,17 @@
-/* ledger: applies log records to the state. ledger_decide.c makes decisions, ledger_keys.c handles keys,
- * ledger_locks.c handles locks, ledger_table.c has the tables and answers questions, ledger_adopt.c restores a
- * backup, and ledger_snapshot.c writes and reads the whole state.
+/* ledger: applies log records to the state. The other files of the ledger are:
+ *
+ *   ledger_decide.c     makes decisions
+ *   ledger_status.c     gives a transaction's status, and says what a missing record means
+ *   ledger_keys.c       handles keys
+ *   ledger_locks.c      handles locks
+ *   ledger_table.c      stores and removes the entries; ledger_read.c looks them up for other folders
+ *   ledger_adopt.c      restores a backup
+ *   ledger_snapshot.c   writes and reads the whole state
  *
  * The life of a session:
  *
  *   (never opened) --open--> OPEN --close--> CLOSED --+-- drop, or no record left --> gone
  *                                \--expire-> EXPIRED -+-- drop, and no record left --> gone
- *
- * What it means if a transaction has no record:
- *
- *                      for a branch   for a question about the outcome
- *   OPEN               open           open
- *   CLOSED, EXPIRED    abort          abort
- *   retention over     abort          forgotten
- *   gone               abort          forgotten
- *   acknowledged       abort          forgotten      (in every state above)
- *   never opened       foreign        foreign
- *
- * A staged record is no decision. It stays in all these states until a decision replaces it.
- *
- * For a branch, a missing record can mean ABORT, because the record of a COMMIT stays until every branch is
- * finished. For a question about the outcome it means ABORT only as long as no record of a COMMIT in that
- * session can have been removed.
  */
 #include "coordinator/ledger/ledger.h"
 

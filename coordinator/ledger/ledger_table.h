@@ -1,5 +1,5 @@
-/* ledger_table: stores the ledger's sessions, decisions, resources, nodes and keys. It also implements the
- * look-ups in ledger.h, and the rules for removing a decision or a session. Only this folder uses this header.
+/* ledger_table: stores the ledger's sessions, decisions, resources, nodes and keys. It also has the rules
+ * for removing a decision or a session. Only this folder uses this header.
  *
  * Every table is walked in the order in which its items were added. That order depends only on the records,
  * not on hashes or addresses, and a snapshot keeps it, so it is the same on every node.
@@ -150,7 +150,7 @@ struct node_entry *ledger_find_node(const struct ledger *l, uint64_t id);
 struct node_entry *ledger_put_node(struct ledger *l, const struct ledger_node *n);
 void ledger_remove_node(struct ledger *l, struct node_entry *n);
 
-/* What a missing record means */
+/* What a missing record means (ledger_status.c) */
 
 bool ledger_never_opened(const struct ledger *l, uint64_t session);
 /* Returns the session; NULL if its outcomes are no longer known because it is gone or its retention time is
@@ -162,6 +162,8 @@ bool ledger_is_lost(const struct ledger *l, uint64_t session, uint64_t sequence)
 /* Returns whether the transaction was staged when the backup was made. Then its decision, if there was one,
  * is in the lost log. */
 bool ledger_staged_lost(const struct ledger *l, const struct decision_entry *e);
+
+/* Removing records and sessions */
 
 /* These say whether a record or a session can be removed without changing any answer
  * (docs/internals/architecture.md, "A decision is a write-once register in the log"). */
