@@ -2,7 +2,8 @@
  *
  * It carries replog's messages (group_send()) and learns from replog who is a member (group_members()). It
  * sends every member a greeting several times a second. Greetings show which nodes are up, how far their logs
- * reach, and where they listen for clients. */
+ * reach, and where they listen for clients. notes.h has the other messages between nodes, and warnings.h the
+ * warnings in the log. */
 #ifndef ASSENT_GROUP_H
 #define ASSENT_GROUP_H
 
