@@ -14,6 +14,13 @@ struct discovered_key {
     char resource[NAME_LIMIT + 1]; /* padded with zeros */
 };
 
+/* Why a branch of this group was left to an operator. Only the operator's `choice` finishes such a branch. */
+enum left_reason {
+    LEFT_NONE,
+    LEFT_GIVEN_UP,   /* see ledger_was_given_up() */
+    LEFT_UNPROVABLE, /* the branch is in a broker, and its outcome is forgotten */
+};
+
 /* A branch that an agent's scan saw prepared. */
 struct discovered_branch {
     struct discovered_key key;
@@ -26,10 +33,9 @@ struct discovered_branch {
     uint8_t began;         /* enum began; only for a session from before a restore */
     uint8_t kind;          /* enum task_kind */
     uint8_t original;      /* enum original_verdict, at its latest report */
-    bool is_given_up;      /* see ledger_was_given_up(); only `choice` finishes the branch */
+    uint8_t left;          /* enum left_reason */
     bool is_foreign;       /* its status was STATUS_FOREIGN at its latest report; only `choice` finishes it */
     bool is_in_broker;     /* an instance has reported it */
-    bool is_unprovable;    /* see struct discovered_view; only `choice` finishes it */
     bool awaits_witnesses; /* see RECOVERY_AWAIT_WITNESSES */
     /* These three are for a branch whose outcome the ledger has forgotten (lineage.h). */
     uint64_t check;      /* the check of its server that it waits for; 0: none */

@@ -24,8 +24,8 @@ struct discovered_view recovery_view_branch(const struct leader *ld, const struc
                                     .problem = b->problem,
                                     .age_ms = b->age_ms,
                                     .heard_ms = b->heard_ms,
-                                    .is_given_up = b->is_given_up,
-                                    .is_unprovable = b->is_unprovable,
+                                    .is_given_up = b->left == LEFT_GIVEN_UP,
+                                    .is_unprovable = b->left == LEFT_UNPROVABLE,
                                     .awaits_check = b->check != 0,
                                     .awaits_witnesses = b->awaits_witnesses,
                                     .needs_choice = discovered_needs_choice(ld, b),
@@ -56,7 +56,7 @@ const char *recovery_label(const struct leader *ld, const struct txid *id)
 const char *recovery_find_returned(const struct leader *ld, const struct txid *id)
 {
     for (const struct discovered_branch *b = discovered_branches_of(ld, id); b != NULL; b = b->next) {
-        if (b->is_given_up && b->choice == VERDICT_NONE)
+        if (b->left == LEFT_GIVEN_UP && b->choice == VERDICT_NONE)
             return b->key.resource;
     }
     return NULL;
@@ -65,7 +65,7 @@ const char *recovery_find_returned(const struct leader *ld, const struct txid *i
 const char *recovery_find_unprovable(const struct leader *ld, const struct txid *id)
 {
     for (const struct discovered_branch *b = discovered_branches_of(ld, id); b != NULL; b = b->next) {
-        if (b->is_unprovable && b->choice == VERDICT_NONE)
+        if (b->left == LEFT_UNPROVABLE && b->choice == VERDICT_NONE)
             return b->key.resource;
     }
     return NULL;
