@@ -15,7 +15,8 @@
  *   detached.c          which of MariaDB's lock holders is which prepared branch
  *   diagnose.c, check.c the resource's problems, and a test of the set-up
  *   dialect_views.c     how the two databases differ for the last six
- *   connection.c        one connection on the loop: connect, check, park, clean, close
+ *   login.c             connects and logs in; session.c: checks the new session
+ *   connection.c        one connection on the loop: park, clean, close
  *   query.c             requests and their answers; the calls of the client library
  *   result.c            helpers that read results
  *
@@ -233,11 +234,13 @@ bool rm_mariadb_io_in_transaction(const struct rm_mariadb_conn *c);
 /* Frees what a request in flight holds, and closes the library's connection. */
 void rm_mariadb_io_release(struct rm_mariadb_conn *c);
 
-/* The session: login.c */
+/* A new session: login.c opens it, and session.c checks it */
 
 /* Loads the client library's authentication plugins. Call it before any login: if two threads need a new plugin
  * at once, one login fails, and the server counts that. */
 void rm_mariadb_load_plugins(void);
+/* Checks the settings and privileges of a new session. Ends with rm_conn_ready() or rm_conn_lost(). */
+void rm_mariadb_session_begin(struct rm_mariadb_conn *c);
 /* Trusts the answer to role_sql from now on, unless it is late: it may then predate a switchover. */
 void rm_mariadb_note_role_answer(struct rm_mariadb_conn *c);
 /* Returns why the answer to role_sql, the reply's i-th statement, rules the server out, or NULL. */

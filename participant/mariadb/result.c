@@ -103,3 +103,22 @@ bool rm_mariadb_listed(const struct rm_mariadb_reply *reply, unsigned i, const c
     }
     return false;
 }
+
+bool rm_mariadb_counters_read(const struct rm_mariadb_reply *reply, unsigned i, struct rm_mariadb_counters *n)
+{
+    MYSQL_RES *rows = i < reply->n ? reply->results[i].rows : NULL;
+    MYSQL_ROW row;
+    unsigned counters = 0;
+
+    *n = (struct rm_mariadb_counters){0};
+    while (rows != NULL && (row = mysql_fetch_row(rows)) != NULL) {
+        uint64_t *counter = strcmp(row[0], "Com_xa_end") == 0     ? &n->xa_ends
+                            : strcmp(row[0], "Com_xa_start") == 0 ? &n->xa_starts
+                            : strncmp(row[0], "Com_", 4) == 0     ? &n->ends
+                                                                  : &n->writes;
+
+        *counter += strtoull(row[1], NULL, 10);
+        counters++;
+    }
+    return counters == RM_MARIADB_COUNTERS;
+}
