@@ -1,4 +1,7 @@
-/* join: the steps of setup --join, in their order. */
+/* join: the steps of setup --join, with and without --replace.
+ *
+ * Both install the folder, start the daemons, change the group's voters, and report. add_machine() has the
+ * steps for a new machine, and replace_machine() those for a machine that takes a lost one's place. */
 #include <poll.h>
 #include <pwd.h>
 #include <stdlib.h>
@@ -24,10 +27,12 @@ struct joining {
     struct machines machines;
     struct place place;
     struct members members;
-    struct replacement replacement;
+    struct replacement replacement; /* only with --replace */
     struct setup_access access;
     char missing[MACHINE_LIST_SIZE]; /* the hosts that have not joined yet */
 };
+
+/* Steps that both ways share */
 
 static int read_folder(struct joining *j, const struct setup_options *o, struct tx_error *e)
 {
@@ -51,56 +56,12 @@ static int read_folder(struct joining *j, const struct setup_options *o, struct 
     return TX_OK;
 }
 
-static int check_any_is_open(const struct machines *m, struct tx_error *e)
+/* Writes this machine's files. `node_id` and `tls` are 0 and NULL unless they replace the usual values. */
+static int install_files(struct joining *j, unsigned node_id, const char *tls, struct tx_error *e)
 {
-    char list[MACHINE_LIST_SIZE];
+    int rc = install_folder(&j->setup, j->content, &j->machines, node_id, &j->place, e);
 
-    if (m->n == 1 || members_find_running(m) != NULL)
-        return TX_OK;
-    return err_set(e, TX_EUNREACHABLE,
-                   "no other coordinator accepts a connection. Check that one runs, open these ports for this "
-                   "machine, and run setup again: %s",
-                   strchr(machines_format_list(m, list), ',') + 1);
-}
-
-/* Keeps a node from starting in the place of a voter whose data it lacks. */
-static int check_is_no_stand_in(const struct joining *j, struct tx_error *e)
-{
-    const cJSON *voter = members_find_voter(&j->members, j->machines.self->number);
-    unsigned number = (unsigned)number_of(voter, "node");
-    char id[SETUP_TEXT_SIZE] = "1";
-
-    if (voter == NULL)
-        return TX_OK;
-    if (!place_has_data(&j->setup))
-        return err_set(e, TX_EREFUSED,
-                       "%s is a member as node %u, but this machine lacks its data. Add --replace, with this "
-                       "machine's first or saved folder",
-                       j->machines.self->host, number);
-    if (setup_read_setting(&j->setup, "txcoordd.conf", "node_id", id, e) != TX_OK)
-        return e->code;
-    if (strtoul(id, NULL, 10) != number)
-        return err_set(e, TX_EREFUSED,
-                       "node %u has replaced this machine's node %s. Shut this machine down for good", number,
-                       id);
-    return TX_OK;
-}
-
-/* A node would wait for a retired machine for ever, and never join. */
-static int check_none_is_retired(const struct joining *j, struct tx_error *e)
-{
-    const struct machines *m = &j->machines;
-
-    if (members_find_voter(&j->members, m->self->number) != NULL)
-        return TX_OK;
-    for (const struct machine *one = m->all; one < m->all + m->n; one++) {
-        if (members_is_retired(&j->members, one->number) && !members_is_open(one->address))
-            return err_set(e, TX_EREFUSED,
-                           "this folder is outdated: %s has left the group. Run setup --group on a member, and "
-                           "--join here with its folder",
-                           one->host);
-    }
-    return TX_OK;
+    return rc == TX_OK ? setup_write_tls(&j->setup, tls, e) : rc;
 }
 
 static enum exit_status start_agent(struct joining *j)
@@ -118,61 +79,20 @@ static enum exit_status start_agent(struct joining *j)
     return setup_start_agent(&j->setup, &j->access.arguments);
 }
 
-/* Restarts a node that still waits for its group, because it trusts only the keys file that it has read. */
-static enum exit_status start_daemons(struct joining *j)
-{
-    const struct arguments *node = &j->access.arguments;
-    enum exit_status status = members_fetch(&j->members, node);
-    struct tx_error e;
-    bool is_empty;
-
-    if (status != EXIT_DONE) {
-        complain(
-            "open port %d of the other machines, check that this folder is the newest, and run setup again",
-            MACHINE_CLIENT_PORT);
-        return status;
-    }
-    if (check_is_no_stand_in(j, &e) != TX_OK || check_none_is_retired(j, &e) != TX_OK)
-        return setup_failed(node, &e);
-    members_identify(node, j->place.address, &is_empty);
-    if (setup_start_coordinator(&j->setup, is_empty && restart_is_due(&j->setup, "txcoordd"), &e) != TX_OK) {
-        status = setup_failed(node, &e);
-        if (members_find_voter(&j->members, j->machines.self->number) == NULL)
-            complain("if this node was removed from the group, first stop it and empty its data directory");
-        return status;
-    }
-    return start_agent(j);
-}
-
-/* Lists this machine and the live voters, because another lost machine must not hold up this one. */
-static const char *list_successor(const struct joining *j, char out[MACHINE_LIST_SIZE])
-{
-    const struct machines *m = &j->machines;
-    char *end = stpcpy(out, m->self->address);
-
-    for (const struct machine *one = m->all; one < m->all + m->n; one++) {
-        if (one != m->self && json_is_true(members_find_voter(&j->members, one->number), "alive"))
-            end = stpcpy(stpcpy(end, ","), one->address);
-    }
-    return out;
-}
-
-/* Adds this machine first, after the others' ports have passed. So a closed port here ends the run before the
- * group has two voters. */
-static enum exit_status complete_group(struct joining *j, const struct arguments *a)
+/* Makes voters of the machines in `list`. This machine must be its first, because enter_group() has tested only
+ * the other machines' ports. If a port of this machine is closed, the first step fails, and so the run does not
+ * leave a group of two voters behind. */
+static enum exit_status complete_group(struct joining *j, const struct arguments *a, const char *list)
 {
     struct arguments form = j->access.arguments;
     enum exit_status status;
-    char list[MACHINE_LIST_SIZE];
     cJSON *result = NULL;
 
     form.timeout_given = a->timeout_given;
     if (cJSON_GetArraySize(j->members.nodes) == 1)
         fprintf(j->setup.progress, "Forming the group. If this is interrupted, run it again: two voters may "
                                    "remain, which survive no loss\n");
-    status =
-        form_group(&form, (const char *const[]){a->setup.replace ? list_successor(j, list) : j->access.address},
-                   1, &result);
+    status = form_group(&form, &list, 1, &result);
     cJSON_Delete(result);
     if (status != EXIT_DONE)
         complain("the group is not complete. If no other cause is named above, check that port %d is open "
@@ -182,22 +102,11 @@ static enum exit_status complete_group(struct joining *j, const struct arguments
     return status;
 }
 
-static enum members_task task_of(const struct arguments *a)
-{
-    return a->setup.replace ? MEMBERS_REPLACING : MEMBERS_JOINING;
-}
-
-/* Uses the long timeout, because the leader may still be busy adding the node of an abandoned run. */
-static enum exit_status remove_predecessor(const struct joining *j, const struct arguments *a)
-{
-    struct arguments patient = j->access.arguments;
-
-    if (!a->timeout_given)
-        patient.timeout_ms = REQUEST_NODE_CHANGE_MS;
-    return replace_remove_predecessor(&j->replacement, &patient);
-}
-
-static enum exit_status enter_group(struct joining *j, const struct arguments *a)
+/* Tests the other machines' ports, and calls `change_voters` if they are open. Then fetches the members again,
+ * for the report. */
+static enum exit_status enter_group(struct joining *j, const struct arguments *a, enum members_task task,
+                                    enum exit_status (*change_voters)(struct joining *,
+                                                                      const struct arguments *))
 {
     struct arguments quiet = j->access.arguments;
     enum exit_status status = members_fetch(&j->members, &j->access.arguments);
@@ -205,12 +114,10 @@ static enum exit_status enter_group(struct joining *j, const struct arguments *a
 
     if (status != EXIT_DONE)
         return status;
-    if (members_check_ports(&j->members, &j->machines, &quiet, task_of(a), j->missing, &e) != TX_OK)
+    if (members_check_ports(&j->members, &j->machines, &quiet, task, j->missing, &e) != TX_OK)
         status = setup_failed(a, &e);
-    else if (a->setup.replace)
-        status = remove_predecessor(j, a);
-    if (status == EXIT_DONE && (a->setup.replace || *j->missing == '\0'))
-        status = complete_group(j, a);
+    else
+        status = change_voters(j, a);
     quiet.json = false;
     if (members_fetch(&j->members, &quiet) != EXIT_DONE)
         complain("the group may have two voters, which survive no loss. Keep all machines running, and run "
@@ -297,6 +204,192 @@ static bool serves_all(const struct joining *j)
     return failed == 0 && !has_unknown;
 }
 
+/* Prints doctor's findings and this machine's ports. Returns doctor's status. */
+static enum exit_status report_machine(const struct joining *j)
+{
+    const struct setup *s = &j->setup;
+    enum exit_status status = setup_report(s, &j->access.arguments);
+
+    place_print_ports(&j->place, s);
+    output_put_shell_line(s->progress, "Only another machine can test that: txadmin --coordinators ",
+                          j->place.address, " status");
+    return status;
+}
+
+/* --join: a new machine */
+
+static int check_any_is_open(const struct machines *m, struct tx_error *e)
+{
+    char list[MACHINE_LIST_SIZE];
+
+    if (m->n == 1 || members_find_running(m) != NULL)
+        return TX_OK;
+    return err_set(e, TX_EUNREACHABLE,
+                   "no other coordinator accepts a connection. Check that one runs, open these ports for this "
+                   "machine, and run setup again: %s",
+                   strchr(machines_format_list(m, list), ',') + 1);
+}
+
+/* Keeps a node from starting in the place of a voter whose data it lacks. */
+static int check_is_no_stand_in(const struct joining *j, struct tx_error *e)
+{
+    const cJSON *voter = members_find_voter(&j->members, j->machines.self->number);
+    unsigned number = (unsigned)number_of(voter, "node");
+    char id[SETUP_TEXT_SIZE] = "1";
+
+    if (voter == NULL)
+        return TX_OK;
+    if (!place_has_data(&j->setup))
+        return err_set(e, TX_EREFUSED,
+                       "%s is a member as node %u, but this machine lacks its data. Add --replace, with this "
+                       "machine's first or saved folder",
+                       j->machines.self->host, number);
+    if (setup_read_setting(&j->setup, "txcoordd.conf", "node_id", id, e) != TX_OK)
+        return e->code;
+    if (strtoul(id, NULL, 10) != number)
+        return err_set(e, TX_EREFUSED,
+                       "node %u has replaced this machine's node %s. Shut this machine down for good", number,
+                       id);
+    return TX_OK;
+}
+
+/* A node would wait for a retired machine for ever, and never join. */
+static int check_none_is_retired(const struct joining *j, struct tx_error *e)
+{
+    const struct machines *m = &j->machines;
+
+    if (members_find_voter(&j->members, m->self->number) != NULL)
+        return TX_OK;
+    for (const struct machine *one = m->all; one < m->all + m->n; one++) {
+        if (members_is_retired(&j->members, one->number) && !members_is_open(one->address))
+            return err_set(e, TX_EREFUSED,
+                           "this folder is outdated: %s has left the group. Run setup --group on a member, and "
+                           "--join here with its folder",
+                           one->host);
+    }
+    return TX_OK;
+}
+
+/* Restarts a node that still waits for its group, because it trusts only the keys file that it has read. */
+static enum exit_status start_daemons(struct joining *j)
+{
+    const struct arguments *node = &j->access.arguments;
+    enum exit_status status = members_fetch(&j->members, node);
+    struct tx_error e;
+    bool is_empty;
+
+    if (status != EXIT_DONE) {
+        complain(
+            "open port %d of the other machines, check that this folder is the newest, and run setup again",
+            MACHINE_CLIENT_PORT);
+        return status;
+    }
+    if (check_is_no_stand_in(j, &e) != TX_OK || check_none_is_retired(j, &e) != TX_OK)
+        return setup_failed(node, &e);
+    members_identify(node, j->place.address, &is_empty);
+    if (setup_start_coordinator(&j->setup, is_empty && restart_is_due(&j->setup, "txcoordd"), &e) != TX_OK) {
+        status = setup_failed(node, &e);
+        if (members_find_voter(&j->members, j->machines.self->number) == NULL)
+            complain("if this node was removed from the group, first stop it and empty its data directory");
+        return status;
+    }
+    return start_agent(j);
+}
+
+/* Changes nothing until the last machine joins, because a group of two voters survives no loss. */
+static enum exit_status add_voters(struct joining *j, const struct arguments *a)
+{
+    return *j->missing == '\0' ? complete_group(j, a, j->access.address) : EXIT_DONE;
+}
+
+static enum exit_status report_newcomer(const struct joining *j)
+{
+    const struct setup *s = &j->setup;
+    const cJSON *voter = members_find_voter(&j->members, j->machines.self->number);
+    enum exit_status status = report_machine(j);
+
+    if (*j->missing != '\0')
+        fprintf(s->progress, "\nThis machine is ready. The group grows when setup --join has also run on: %s\n",
+                j->missing);
+    else
+        fprintf(s->progress, "\nAll %zu machines are members of the group.\n", j->machines.n);
+    fprintf(s->progress,
+            "The folder controls the group and its databases. Delete its original, and this copy:\n");
+    output_put_shell_line(s->progress, "  rm -r -- ", s->options->join, "");
+    fprintf(s->progress, "Then run setup --save on each member, so that one command can replace it.\n");
+    if (voter != NULL && !json_is_true(voter, "alive")) {
+        complain("the leader does not hear this node. Check port %d, and the log of txcoordd",
+                 MACHINE_PEER_PORT);
+        return EXIT_FINDINGS;
+    }
+    return status == EXIT_DONE && !serves_all(j) ? EXIT_FINDINGS : status;
+}
+
+static enum exit_status add_machine(struct joining *j, const struct arguments *a)
+{
+    char list[MACHINE_LIST_SIZE];
+    const char *tls = NULL;
+    enum exit_status status;
+    struct tx_error e;
+
+    /* Give an empty node the folder's TLS mode, because an earlier attempt may have had an older folder. */
+    if (!place_has_data(&j->setup))
+        tls = json_string(json_member(j->content, "txcoordd.conf"), "tls");
+    if (install_files(j, 0, tls, &e) != TX_OK || check_any_is_open(&j->machines, &e) != TX_OK)
+        return setup_failed(a, &e);
+    setup_init_access(&j->setup, a, machines_format_list(&j->machines, list), &j->access);
+    status = start_daemons(j);
+    if (status == EXIT_DONE)
+        status = enter_group(j, a, MEMBERS_JOINING, add_voters);
+    if (status == EXIT_DONE)
+        status = report_newcomer(j);
+    members_warn(&j->members, &j->machines, MEMBERS_JOINING);
+    return status;
+}
+
+/* --join --replace: the successor of a lost machine */
+
+/* Restarts an empty node, which before a restore may still run under its old number. */
+static enum exit_status start_successor(struct joining *j)
+{
+    struct tx_error e;
+
+    if (setup_start_coordinator(&j->setup, !place_has_data(&j->setup), &e) != TX_OK)
+        return setup_failed(&j->access.arguments, &e);
+    return start_agent(j);
+}
+
+/* Lists this machine and the live voters, because another lost machine must not hold up this one. */
+static const char *list_successor(const struct joining *j, char out[MACHINE_LIST_SIZE])
+{
+    const struct machines *m = &j->machines;
+    char *end = stpcpy(out, m->self->address);
+
+    for (const struct machine *one = m->all; one < m->all + m->n; one++) {
+        if (one != m->self && json_is_true(members_find_voter(&j->members, one->number), "alive"))
+            end = stpcpy(stpcpy(end, ","), one->address);
+    }
+    return out;
+}
+
+/* Uses the long timeout, because the leader may still be busy adding the node of an abandoned run. */
+static enum exit_status remove_predecessor(const struct joining *j, const struct arguments *a)
+{
+    struct arguments patient = j->access.arguments;
+
+    if (!a->timeout_given)
+        patient.timeout_ms = REQUEST_NODE_CHANGE_MS;
+    return replace_remove_predecessor(&j->replacement, &patient);
+}
+
+static enum exit_status replace_voter(struct joining *j, const struct arguments *a)
+{
+    char list[MACHINE_LIST_SIZE];
+    enum exit_status status = remove_predecessor(j, a);
+
+    return status == EXIT_DONE ? complete_group(j, a, list_successor(j, list)) : status;
+}
+
 /* A folder does not record the key's owner, and a blank machine may not have that user yet. */
 static void print_key_owner(const struct setup *s)
 {
@@ -311,9 +404,10 @@ static void print_key_owner(const struct setup *s)
     output_put_shell_line(s->progress, "  sudo chown USER ", path, "");
 }
 
-/* `status` is that of doctor. */
-static enum exit_status report_successor(const struct joining *j, enum exit_status status)
+static enum exit_status report_successor(const struct joining *j)
 {
+    enum exit_status status = report_machine(j);
+
     if (!json_is_true(members_find_voter(&j->members, j->replacement.node_id), "alive")) {
         complain("the leader does not list this node as a live voter. Check the log of txcoordd, and run setup "
                  "again");
@@ -332,72 +426,39 @@ static enum exit_status report_successor(const struct joining *j, enum exit_stat
     return status;
 }
 
-static enum exit_status report(const struct joining *j)
-{
-    const struct setup *s = &j->setup;
-    const cJSON *voter = members_find_voter(&j->members, j->machines.self->number);
-    enum exit_status status = setup_report(s, &j->access.arguments);
-
-    place_print_ports(&j->place, s);
-    output_put_shell_line(s->progress, "Only another machine can test that: txadmin --coordinators ",
-                          j->place.address, " status");
-    if (s->options->replace)
-        return report_successor(j, status);
-    if (*j->missing != '\0')
-        fprintf(s->progress, "\nThis machine is ready. The group grows when setup --join has also run on: %s\n",
-                j->missing);
-    else
-        fprintf(s->progress, "\nAll %zu machines are members of the group.\n", j->machines.n);
-    fprintf(s->progress,
-            "The folder controls the group and its databases. Delete its original, and this copy:\n");
-    output_put_shell_line(s->progress, "  rm -r -- ", s->options->join, "");
-    fprintf(s->progress, "Then run setup --save on each member, so that one command can replace it.\n");
-    if (voter != NULL && !json_is_true(voter, "alive")) {
-        complain("the leader does not hear this node. Check port %d, and the log of txcoordd",
-                 MACHINE_PEER_PORT);
-        return EXIT_FINDINGS;
-    }
-    return status == EXIT_DONE && !serves_all(j) ? EXIT_FINDINGS : status;
-}
-
-/* Restarts an empty node, which before a restore may still run under its old number. */
-static enum exit_status start_successor(struct joining *j)
-{
-    struct tx_error e;
-
-    if (setup_start_coordinator(&j->setup, !place_has_data(&j->setup), &e) != TX_OK)
-        return setup_failed(&j->access.arguments, &e);
-    return start_agent(j);
-}
-
-static enum exit_status join(struct joining *j, const struct arguments *a)
+static enum exit_status replace_machine(struct joining *j, const struct arguments *a)
 {
     char list[MACHINE_LIST_SIZE];
     enum exit_status status;
+    struct tx_error e;
+
+    j->replacement = (struct replacement){&j->setup, j->content, &j->machines, &j->members, 0, NULL};
+    status = replace_plan(&j->replacement, a);
+    if (status != EXIT_DONE)
+        return status;
+    if (install_files(j, j->replacement.node_id, j->replacement.tls, &e) != TX_OK)
+        return setup_failed(a, &e);
+    setup_init_access(&j->setup, a, machines_format_list(&j->machines, list), &j->access);
+    status = start_successor(j);
+    if (status == EXIT_DONE)
+        status = enter_group(j, a, MEMBERS_REPLACING, replace_voter);
+    if (status == EXIT_DONE)
+        status = report_successor(j);
+    members_warn(&j->members, &j->machines, MEMBERS_REPLACING);
+    return status;
+}
+
+/* The command */
+
+static enum exit_status join(struct joining *j, const struct arguments *a)
+{
     struct tx_error e;
 
     if (setup_begin(&j->setup, a, &e) != TX_OK || read_folder(j, &a->setup, &e) != TX_OK ||
         setup_open_directory(&j->setup, &e) != TX_OK)
         return setup_failed(a, &e);
     setup_forget_logins();
-    j->replacement = (struct replacement){&j->setup, j->content, &j->machines, &j->members, 0, NULL};
-    status = a->setup.replace ? replace_plan(&j->replacement, a) : EXIT_DONE;
-    if (status != EXIT_DONE)
-        return status;
-    if (!a->setup.replace && !place_has_data(&j->setup)) /* an earlier attempt may have had an older folder */
-        j->replacement.tls = json_string(json_member(j->content, "txcoordd.conf"), "tls");
-    if (install_folder(&j->setup, j->content, &j->machines, j->replacement.node_id, &j->place, &e) != TX_OK ||
-        setup_write_tls(&j->setup, j->replacement.tls, &e) != TX_OK ||
-        (!a->setup.replace && check_any_is_open(&j->machines, &e) != TX_OK))
-        return setup_failed(a, &e);
-    setup_init_access(&j->setup, a, machines_format_list(&j->machines, list), &j->access);
-    status = a->setup.replace ? start_successor(j) : start_daemons(j);
-    if (status == EXIT_DONE)
-        status = enter_group(j, a);
-    if (status == EXIT_DONE)
-        status = report(j);
-    members_warn(&j->members, &j->machines, task_of(a));
-    return status;
+    return a->setup.replace ? replace_machine(j, a) : add_machine(j, a);
 }
 
 enum exit_status group_join(const struct arguments *a)
