@@ -8,6 +8,9 @@
  * if the server stops waiting. COMMIT PREPARED cannot change the session's settings, and SET LOCAL has
  * ended by then. If they are not sufficient, libtx leaves the commit to the agent.
  *
+ * The answers are read by position. The enums in sql.h name the positions, and a comment beside each column
+ * here gives its name.
+ *
  * The examples show the finished SQL for PostgreSQL 15, but without `pg_catalog.` and OPERATOR(). Angle
  * brackets stand for the text of a macro or function.
  */
@@ -21,8 +24,10 @@
 
 /* True if the session would not hear that the server stopped waiting for its synchronous standby. */
 #define PG_HIDES_WARNINGS "pg_catalog.current_setting('client_min_messages') OPERATOR(pg_catalog.=) 'error'"
+/* Lets the session hear that warning until its transaction ends. */
 #define PG_ENABLE_WARNINGS \
     "CASE WHEN " PG_HIDES_WARNINGS " THEN pg_catalog.set_config('client_min_messages', 'warning', true) END"
+/* Makes the transaction wait for the synchronous standby. */
 #define PG_WAIT "pg_catalog.set_config('synchronous_commit', 'on', true)"
 
 /* Whether the transaction has run a statement that can change rows. An xid does not show that, because a row
@@ -31,6 +36,7 @@
     "(pg_catalog.pg_current_xact_id_if_assigned() IS NOT NULL AND EXISTS (" PG_OWN_LOCKS \
     " AND l.mode OPERATOR(pg_catalog.=) 'RowExclusiveLock'))"
 
+/* The backend's pid, or null unless every role may call the function that the short question needs. */
 #define PG_PID_IF_ALLOWED                                                                 \
     "CASE WHEN pg_catalog.has_function_privilege('public', 'pg_catalog." PG_SIZE_FUNCTION \
     "(pg_catalog.regclass, pg_catalog.text)', 'EXECUTE') THEN pg_catalog.pg_backend_pid() END"
@@ -39,48 +45,64 @@
 /* One column for what a pooler can change between two transactions: "WAL_FILE START". */
 #define PG_RUN_WITHOUT_WAL "' ' OPERATOR(pg_catalog.||) " PG_SERVER_START
 #define PG_RUN_COLUMN PG_XID_INFO_TIMELINE " OPERATOR(pg_catalog.||) " PG_RUN_WITHOUT_WAL
-#define PG_SYSTEM_COLUMNS ", " PG_XID_INFO_SYSTEM ", " PG_BACKEND_COLUMN ", " PG_DATABASE_COLUMNS
+#define PG_SYSTEM_COLUMNS PG_XID_INFO_SYSTEM ", " PG_BACKEND_COLUMN ", " PG_DATABASE_COLUMNS
 
-/* Returns SQL columns for the facts about the server that libtx does not know yet; "" if it knows all. For a
- * new connection:
+/* Appends one or several columns to the command's SELECT. */
+static void pg_add_columns(struct pg_command *out, const char *sql)
+{
+    size_t n = strlen(out->columns);
+
+    snprintf(out->columns + n, sizeof out->columns - n, "%s%s", n > 0 ? ", " : "", sql);
+}
+
+/* Appends columns for the facts about the server that libtx does not know yet. For a new connection:
  *
  *     , pg_walfile_name(pg_current_wal_insert_lsn()) || ' ' || <PG_SERVER_START>
  *     , (pg_control_system()).system_identifier, <PG_BACKEND_COLUMN>
  *     , (SELECT oid FROM pg_database WHERE datname = current_database()), current_database()
  *
- * If only the timeline is unknown, it returns the first line. */
-static const char *pg_missing_columns(const struct pg_system *system, bool hides_wal)
+ * If only the timeline is unknown, it appends the first line. */
+static void pg_add_missing_columns(const struct pg_system *system, bool hides_wal, struct pg_command *out)
 {
-    if (*system->system == '\0')
-        return hides_wal ? ", " PG_RUN_WITHOUT_WAL PG_SYSTEM_COLUMNS : ", " PG_RUN_COLUMN PG_SYSTEM_COLUMNS;
-    if (system->timeline != 0)
-        return "";
-    return hides_wal ? ", " PG_RUN_WITHOUT_WAL : ", " PG_RUN_COLUMN;
+    bool is_new = *system->system == '\0';
+
+    if (is_new || system->timeline == 0)
+        pg_add_columns(out, hides_wal ? PG_RUN_WITHOUT_WAL : PG_RUN_COLUMN);
+    if (is_new)
+        pg_add_columns(out, PG_SYSTEM_COLUMNS);
 }
 
 /* Fetches the evidence. The query assigns an xid if there is none, as PREPARE would anyway. SHOW returns the
- * level with which COMMIT PREPARED would run. A trial includes the incarnation, so that it calls the same
- * functions as the agent's. For a known writer on a known server:
+ * level with which COMMIT PREPARED would run. For a known writer on a known server:
  *
  *     SELECT 1, pg_current_xact_id(), pg_current_wal_insert_lsn(),
  *            current_setting('synchronous_standby_names'), current_setting('synchronous_commit')
  *
- * If the server may have a standby, these follow, and then pg_missing_columns():
+ * If the server may have a standby, these follow, and then pg_add_missing_columns():
  *
  *            current_setting('client_min_messages') = 'error', set_config('synchronous_commit', 'on', true),
  *            <PG_ENABLE_WARNINGS>, NULL -- or the incarnation
  */
 static void pg_prepare_columns(const struct pg_hints *h, const struct pg_system *system, struct pg_command *out)
 {
-    bool careful = pg_system_may_have_standby(system);
-    const char *incarnation = h->uses_agent || h->tries_wal ? pg_incarnation(h->version, h->hides_wal) : "NULL";
+    bool may_have_standby = pg_system_may_have_standby(system);
+    /* An agent needs the incarnation. A connection's first PREPARE fetches it too, because that one is a trial
+     * of whether the server hides its WAL (pg_history.hides_wal), and must call every function that a later one
+     * may. */
+    bool needs_incarnation = h->uses_agent || h->tries_wal;
 
-    snprintf(out->columns, sizeof out->columns, PG_XID_INFO_SQL(h->hides_wal, "%s, ", "%s%s%s"),
-             h->wrote ? "1" : "pg_catalog.pg_current_xact_id_if_assigned()",
-             careful ? ", " PG_HIDES_WARNINGS ", " PG_WAIT ", " PG_ENABLE_WARNINGS ", " : "",
-             careful ? incarnation : "", pg_missing_columns(system, h->hides_wal));
-    out->shows_level = careful;
-    if (h->wrote && !careful && !h->tries_wal && system->timeline != 0)
+    pg_add_columns(out, h->wrote ? "1" : "pg_catalog.pg_current_xact_id_if_assigned()"); /* PREPARE_WROTE */
+    /* PREPARE_XID, PREPARE_LSN, PREPARE_STANDBY_NAMES, PREPARE_LEVEL */
+    pg_add_columns(out, h->hides_wal ? PG_XID_INFO_COLUMNS_WITHOUT_WAL : PG_XID_INFO_COLUMNS);
+    if (may_have_standby) {
+        pg_add_columns(out, PG_HIDES_WARNINGS);               /* PREPARE_HIDES_WARNINGS */
+        pg_add_columns(out, PG_WAIT ", " PG_ENABLE_WARNINGS); /* only their effects matter */
+        /* PREPARE_INCARNATION */
+        pg_add_columns(out, needs_incarnation ? pg_incarnation(h->version, h->hides_wal) : "NULL");
+    }
+    pg_add_missing_columns(system, h->hides_wal, out);
+    out->shows_level = may_have_standby;
+    if (h->wrote && !may_have_standby && !h->tries_wal && system->timeline != 0)
         out->shortcut = SHORTCUT_VOTE;
 }
 
@@ -100,14 +122,21 @@ static void pg_prepare_columns(const struct pg_hints *h, const struct pg_system 
  * A known writer has `true` in place of <PG_HOLDS> and <PG_CHANGES_ROWS>. */
 static void pg_ask_columns(const struct pg_hints *h, bool is_only_branch, struct pg_command *out)
 {
-    snprintf(out->columns, sizeof out->columns,
-             "CASE WHEN %s%s THEN pg_catalog.pg_current_xact_id() END, %s, " PG_LEVEL_COLUMNS
-             ", %s, " PG_PID_IF_ALLOWED "%s, " PG_ENABLE_WARNINGS,
-             h->wrote || h->notified ? "true" : PG_HOLDS,
-             is_only_branch ? " AND NOT pg_catalog.pg_is_in_recovery()" : "",
-             h->is_recovering ? "NULL" : pg_incarnation(h->version, h->hides_wal),
-             h->wrote || h->notified || is_only_branch ? "true" : PG_CHANGES_ROWS,
-             h->uses_agent ? ", " PG_XID_INFO_SYSTEM ", " PG_DATABASE_COLUMNS : "");
+    bool is_writer = h->wrote || h->notified;
+
+    /* ASK_XID */
+    snprintf(out->columns, sizeof out->columns, "CASE WHEN %s%s THEN pg_catalog.pg_current_xact_id() END",
+             is_writer ? "true" : PG_HOLDS, is_only_branch ? " AND NOT pg_catalog.pg_is_in_recovery()" : "");
+    /* ASK_INCARNATION */
+    pg_add_columns(out, h->is_recovering ? "NULL" : pg_incarnation(h->version, h->hides_wal));
+    pg_add_columns(out, PG_LEVEL_COLUMNS); /* ASK_STANDBY_NAMES, ASK_LEVEL */
+    pg_add_columns(out, is_writer || is_only_branch ? "true" : PG_CHANGES_ROWS); /* ASK_CHANGES_ROWS */
+    pg_add_columns(out, PG_PID_IF_ALLOWED);                                      /* ASK_PID */
+    if (h->uses_agent) {
+        pg_add_columns(out, PG_XID_INFO_SYSTEM);  /* ASK_SYSTEM */
+        pg_add_columns(out, PG_DATABASE_COLUMNS); /* ASK_DATABASE_NUMBER, ASK_DATABASE_NAME */
+    }
+    pg_add_columns(out, PG_ENABLE_WARNINGS); /* only its effect matters */
 }
 
 static void pg_clear_command(struct pg_command *c)
@@ -117,7 +146,10 @@ static void pg_clear_command(struct pg_command *c)
     c->shortcut = SHORTCUT_NONE;
 }
 
-/*     SELECT pg_current_xact_id_if_assigned(),
+/* 3118 is the oid of the catalog pg_foreign_table. If that is empty, a transaction without an xid cannot have
+ * written through a foreign table.
+ *
+ *     SELECT pg_current_xact_id_if_assigned(),
  *            CASE WHEN pg_current_xact_id_if_assigned() IS NULL THEN pg_relation_size(3118, 'main') END,
  *            current_setting('synchronous_standby_names'), current_setting('synchronous_commit'),
  *            CASE WHEN current_setting('client_min_messages') = 'error'
@@ -126,8 +158,10 @@ static void pg_clear_command(struct pg_command *c)
 void pg_sql_short_question(struct pg_command *out)
 {
     pg_clear_command(out);
-    strcpy(out->columns, "pg_catalog.pg_current_xact_id_if_assigned(), CASE WHEN " PG_WROTE_NOTHING
-                         " THEN " PG_FOREIGN_SIZE " END, " PG_LEVEL_COLUMNS ", " PG_ENABLE_WARNINGS);
+    pg_add_columns(out, "pg_catalog.pg_current_xact_id_if_assigned()");                 /* ASK_XID */
+    pg_add_columns(out, "CASE WHEN " PG_WROTE_NOTHING " THEN " PG_FOREIGN_SIZE " END"); /* ASK_FOREIGN_SIZE */
+    pg_add_columns(out, PG_LEVEL_COLUMNS);   /* ASK_STANDBY_NAMES, ASK_LEVEL */
+    pg_add_columns(out, PG_ENABLE_WARNINGS); /* only its effect matters */
     out->shortcut = SHORTCUT_QUESTION;
 }
 
@@ -140,8 +174,11 @@ void pg_sql_short_question(struct pg_command *out)
 void pg_sql_holds_question(struct pg_command *out)
 {
     pg_clear_command(out);
-    strcpy(out->columns, "CASE WHEN " PG_HOLDS " THEN pg_catalog.pg_current_xact_id() END, 0, " PG_LEVEL_COLUMNS
-                         ", " PG_CHANGES_ROWS ", " PG_ENABLE_WARNINGS);
+    pg_add_columns(out, "CASE WHEN " PG_HOLDS " THEN pg_catalog.pg_current_xact_id() END"); /* ASK_XID */
+    pg_add_columns(out, "0");                /* fills the place of ASK_INCARNATION */
+    pg_add_columns(out, PG_LEVEL_COLUMNS);   /* ASK_STANDBY_NAMES, ASK_LEVEL */
+    pg_add_columns(out, PG_CHANGES_ROWS);    /* ASK_CHANGES_ROWS */
+    pg_add_columns(out, PG_ENABLE_WARNINGS); /* only its effect matters */
     out->shortcut = SHORTCUT_HOLDS;
 }
 
