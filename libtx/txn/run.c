@@ -17,7 +17,7 @@ _Static_assert(TXN_ID_SIZE >= TXID_TEXT_SIZE, "an id fits the caller's buffer");
 struct run_resource {
     char name[NAME_LIMIT + 1];
     unsigned call;     /* the last call that enlisted it */
-    bool was_in_block; /* some call found a transaction open on the connection */
+    bool was_in_block; /* some call has found a block on the connection; see below */
 };
 
 struct run {
@@ -33,7 +33,11 @@ struct run {
     struct run_resource resources[BRANCH_LIMIT];
 };
 
-/* Enlisted connections */
+/* Enlisted connections
+ *
+ * A block is a transaction that the application has begun itself, on a connection that it enlists afterwards.
+ * The statements in the block become part of the branch, although libtx has not seen them. The functions here
+ * make sure that a repeated call neither loses such statements nor commits them twice. */
 
 bool run_is_working(const struct txn *t)
 {
@@ -87,32 +91,36 @@ static int run_restart(struct run *r, const char *why, struct tx_error *e)
     return err_set(e, TX_EUNREACHABLE, "%s; run the transaction again", why);
 }
 
-/* Keeps each call's work whole, although libtx does not see what precedes the enlisting:
- * - After a reconnect the function starts again, because what it has sent to the old session is missing.
- * - It also starts again if an earlier call may have left work in the connection's open transaction.
- *   Otherwise that work would commit twice.
- * - If a connection was in a block once and is idle now, that block was older than the function. */
 int run_note_branch(struct txn *t, const char *resource, enum run_connection found, struct tx_error *e)
 {
     struct run *r = t->run;
     struct run_resource *known = run_find_resource(r, resource);
-    bool has_no_leftovers;
+    bool may_have_leftovers;
 
     if (known == NULL)
         return err_set(e, TX_EREFUSED, BRANCH_LIMIT_TEXT, BRANCH_LIMIT);
-    has_no_leftovers = known->call == r->call - 1; /* the first call, or the last one has rolled back */
+    /* The previous call's rollback has cleaned the connection only if that call enlisted it. The first call has
+     * no leftovers, and passes because `known->call` starts at 0. */
+    may_have_leftovers = known->call != r->call - 1;
     known->call = r->call;
     known->was_in_block |= found == RUN_IN_BLOCK;
+    /* Start again after a reconnect, because the new session lacks what this call has sent to the old one. */
     if (found == RUN_RECONNECTED)
         return run_restart(r, "the connection was lost, and is open again", e);
-    if (found == RUN_IN_BLOCK && !has_no_leftovers)
+    /* Start again if the block may hold an earlier call's statements, because they would commit twice. */
+    if (found == RUN_IN_BLOCK && may_have_leftovers)
         return run_restart(r, "the connection was still in the transaction of an earlier attempt", e);
-    if (found == RUN_IN_BLOCK || !known->was_in_block)
-        return TX_OK;
-    r->has_lost_work = true;
-    return err_set(e, TX_EREFUSED,
-                   "the first attempt has failed, and its rollback has also undone the statements from before "
-                   "txn_run(); move them into the function");
+    /* Give up if an earlier call found a block and this call finds none. The function does not begin that
+     * block, so the program began it before txn_run(). A rollback has undone its statements, and no call
+     * repeats them. */
+    if (found == RUN_IDLE && known->was_in_block) {
+        r->has_lost_work = true;
+        return err_set(
+            e, TX_EREFUSED,
+            "the first attempt has failed, and its rollback has also undone the statements from before "
+            "txn_run(); move them into the function");
+    }
+    return TX_OK;
 }
 
 /* One call of the function */
@@ -147,12 +155,36 @@ static bool run_find_statement_error(struct txn *t, bool has_failed, struct tx_e
     return is_found;
 }
 
-/* Returns whether the transaction must roll back, and then says why. `rc` and `own` are the function's. */
+/* Looks for a failure in the function's work, and takes the first of these: a failure that libtx has noted in
+ * the transaction, a failed statement of the application, a failed call of a service, and the function's
+ * result. A failed call counts here only if the function has failed too. Returns false if there is no failure.
+ */
+static bool run_find_cause(struct txn *t, int rc, const struct tx_error *own, struct tx_error *e,
+                           struct tx_cause *cause)
+{
+    if (t->failure.code != TX_OK) {
+        *e = t->failure;
+        *cause = t->failure_cause;
+        return true;
+    }
+    if (run_find_statement_error(t, rc != 0, e, cause))
+        return true;
+    if (rc == 0)
+        return false;
+    if (calls_find_failure(t, e, cause))
+        return true;
+    /* Trust a code only if libtx has produced it: -EINVAL, for example, equals TX_ELOCKED. */
+    if (rc == own->code || (rc == TX_ELOCKED && t->lock_requests > 0))
+        *cause = cause_of_code(rc);
+    err_set(e, TX_EROLLBACK, "the function has returned %d", rc);
+    return true;
+}
+
+/* Returns whether the transaction must roll back, and then sets `e` and `cause`. The function has returned
+ * `rc`, and has left its error in `own`. */
 static bool run_find_failure(struct txn *t, int rc, const struct tx_error *own, struct tx_error *e,
                              struct tx_cause *cause)
 {
-    bool has_own = rc != 0 && *own->msg != '\0';
-
     *cause = (struct tx_cause){0};
     if (clock_now_ms() >= t->begun_ms + t->timeout_ms) {
         err_set(e, TX_EROLLBACK, EXPIRY_TEXT, (unsigned)t->timeout_ms);
@@ -162,19 +194,10 @@ static bool run_find_failure(struct txn *t, int rc, const struct tx_error *own, 
         *cause = txn_cause_of_code(t, TX_EROLLBACK);
         return true;
     }
-    if (t->failure.code != TX_OK) {
-        *e = t->failure;
-        *cause = t->failure_cause;
-    } else if (!run_find_statement_error(t, rc != 0, e, cause) &&
-               (rc == 0 || !calls_find_failure(t, e, cause))) {
-        if (rc == 0)
-            return false;
-        /* Trust a code only if libtx has produced it: -EINVAL, for example, equals TX_ELOCKED. */
-        if (rc == own->code || (rc == TX_ELOCKED && t->lock_requests > 0))
-            *cause = cause_of_code(rc);
-        err_set(e, TX_EROLLBACK, "the function has returned %d", rc);
-    }
-    if (has_own)
+    if (!run_find_cause(t, rc, own, e, cause))
+        return false;
+    /* Prefer the function's own message, but keep the cause, which decides whether to repeat. */
+    if (rc != 0 && *own->msg != '\0')
         err_set(e, TX_EROLLBACK, "%.*s", (int)sizeof own->msg - 1, own->msg);
     err_wrap(e, TX_EROLLBACK, "rolled back");
     return true;
