@@ -14,15 +14,17 @@
  *   recovery/    branches that scans discover, and whether a server and the log have all commits
  *   txn/         the transactions that are being decided or finished
  *   core/        the shared state, the next log entry, and the queues of tasks for agents
+ *   core/reach.c runs on followers too: they list the senders that cannot reach the leader, and the leader
+ *                compares that list with those it hears. Only the group's handover uses the result.
  *
  * The leader owns the ledger, and one struct commit_fsm for each transaction under way, whose steps it turns
  * into messages and log records. All records that it proposes in one turn of the event loop go into one log
  * entry (leader_flush()). The server passes it decoded requests and sends its answers; the replicated log calls
  * it with committed entries.
  *
- * Every node has a struct leader, but on a follower it only applies entries and answers look-ups. Apart from
- * the ledger, everything here is lost when this node stops leading. Clients and agents resend their requests to
- * the next leader.
+ * Every node has a struct leader, but on a follower it only applies entries, answers look-ups and runs reach.c.
+ * Apart from the ledger, everything here is lost when this node stops leading. Clients and agents resend their
+ * requests to the next leader.
  *
  * The leader does no I/O, reads no clock and writes no log lines, so the daemon and the simulator run the
  * same code. Time is an argument, in milliseconds: `now` is monotonic, `wall` counts since 1970.

@@ -174,12 +174,13 @@ struct wire_list open_branches_abandoned(struct leader *ld, struct known_agent *
     buf_reset(list);
     for (const struct unprepared_branch *b = a->unprepared->branches; b != NULL; b = b->next_of_agent) {
         const struct txid *id = &b->parent->id;
-        /* ◆ Log no ABORT for a silent client's open branch, because a one-phase commit would ignore it. */
         uint64_t silence_ms = silence_judge(
             ld, &(struct silence_branch){id, b->number, b->resource, b->age_ms, .is_prepared = false});
 
         if (silence_ms != 0)
             silence_count(ld, id);
+        /* ◆ Have the agent roll back a silent client's open branch, and propose no ABORT. The client may still
+         * commit that branch in one phase, which does not consult the log, so a logged ABORT could be false. */
         if (silence_ms != 0 || is_abandoned(ld, id))
             (void)wire_unprepared_put(list, &(struct wire_unprepared){*id, b->number, silence_ms, "", ""});
     }

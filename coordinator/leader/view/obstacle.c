@@ -1,4 +1,5 @@
-/* view/obstacle: judges a resource by its best agent, and words what its branches wait for. */
+/* view/obstacle: explains to an operator why a branch is not finished: no agent can work in its resource, or an
+ * application still holds the branch open. */
 #include "coordinator/leader/view/obstacle.h"
 
 #include <string.h>

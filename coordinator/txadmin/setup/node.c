@@ -16,7 +16,7 @@
 
 /* The first line of a keys file that setup has created. Purging the Debian packages looks for it too. */
 #define KEYS_FIRST_LINE "# Created by txadmin setup."
-/* Its second line since 0.9.0, so that later runs prepare their databases as the first one did. */
+/* Records that setup uses keepalive=on, so that later runs prepare their databases as the first one did. */
 #define KEYS_KEEPALIVE "# Setup prepares PostgreSQL with keepalive=on while this line is here."
 /* Records the choice of --witness. examples/ansible looks for this line too. */
 #define KEYS_WITNESS "# Setup creates the table assent.witness while this line is here."

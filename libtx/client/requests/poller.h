@@ -1,6 +1,6 @@
 /* poller: serves callers that sleep in their own event loop instead of rpcs_wait(). One thread of the library
  * polls the connections for them, and makes a caller's descriptor readable when one of its RPCs has changed.
- * A caller that is alone reads its answers itself (reader.h).
+ * While the client has only one such caller, that caller reads its answers without the thread (reader.h).
  *
  * The caller repeats: poller_resume(), do what is due, poller_park(), sleep on poller_fd().
  */

@@ -58,7 +58,10 @@ struct agent_question {
 };
 
 /* Returns the question's JSON, which the caller frees. Ends the program if memory runs out, because a missing
- * member would change the question. */
+ * member would change the question.
+ *
+ * libtx/xa/answers.c reads this text without a JSON library. So the member that names the kind must come first
+ * and have a string as its value, and the text must have no white space between its tokens. */
 char *question_write(const struct agent_question *q);
 /* Reads a question, which borrows from `json`; that may be NULL. Always sets `kind`, and `resource` (NULL if it
  * is missing). Returns NULL, or the error to answer with if the question is unknown or malformed. */

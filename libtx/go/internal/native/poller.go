@@ -33,7 +33,8 @@ func newPoller() (*poller, error) {
 		p.close()
 		return nil, err
 	}
-	go func() { _ = raw.Read(p.dispatch) }() // until the file is closed
+	// Read calls dispatch whenever the epoll instance is readable. It returns only when close has closed the file.
+	go func() { _ = raw.Read(p.dispatch) }()
 	return p, nil
 }
 

@@ -13,7 +13,10 @@ import java.util.Optional;
 import java.util.stream.Stream;
 import javax.sql.DataSource;
 
-/** A connection that a transaction has taken from a pool. The rules learn of the wait, and may refuse it. */
+/**
+ * A connection that a transaction has taken from a pool. {@link #await} reports the wait for it to {@link Pools} first,
+ * which refuses a wait that would deadlock.
+ */
 record Borrowing(Connection pooled, Pools.Claim claim) {
     /** Finds a pool's getter for its limit, which JDBC lacks. These are those of HikariCP, DBCP 2 and Tomcat's pool. */
     private static final ClassValue<Optional<Method>> LIMITS = new ClassValue<>() {

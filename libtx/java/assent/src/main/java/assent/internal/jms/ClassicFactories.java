@@ -17,8 +17,9 @@ final class ClassicFactories {
     private ClassicFactories() {}
 
     /**
-     * Replaces Classic's XA factory, which makes only XA sessions, with an ordinary one. A program's own subclass must
-     * stay, so it gets a setting with which its sessions work outside of a branch, although only in one mode.
+     * Replaces Classic's XA factory, which makes only XA sessions, with an ordinary one. If the factory is the
+     * program's own subclass, a replacement would lose its behaviour. This method then copies it and sets xaAckMode,
+     * which lets its sessions work outside of a branch, but only with AUTO_ACKNOWLEDGE.
      */
     static ConnectionFactory allowLocalUse(ConnectionFactory factory) {
         if (!isClassic(factory)) {
