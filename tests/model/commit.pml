@@ -635,7 +635,7 @@ end:
     :: d_step { seen[i] && MAY_RECOVER(i) && ledger_status(stale) == COMMIT && !do_commit[i] -> do_commit[i] = true }
     :: d_step { seen[i] && ledger_status(stale) == ABORT && !do_rollback[i] -> do_rollback[i] = true }
 #endif
-    /* COMMIT PREPARED. If the branch is not found, pg_xact_status() gives its outcome (commit_prepared.c). */
+    /* COMMIT PREPARED. If the branch is not found, pg_xact_status() gives its outcome (prepared_outcome.c). */
     :: d_step { do_commit[i] && db[i] == PREPARED -> commit_prepared(i); reported[i] = true; FORGET(i) }
     :: d_step { do_commit[i] && db[i] == COMMITTED && (!reported[i] || seen[i]) -> reported[i] = true; FORGET(i) }
     :: d_step { do_commit[i] && db[i] == ROLLED_BACK && !reported[i] ->
