@@ -228,21 +228,12 @@ void group_send(void *group, uint64_t to, const char *address, const void *data,
 static struct group_node node_make(struct group *g, const struct replog_member *m)
 {
     const struct group_node *old = group_find_mutable(g, m->id);
-    struct group_node n = {.id = m->id, .voter = m->voter};
+    struct group_node n = old != NULL ? *old : (struct group_node){.id = m->id};
     bool self = m->id == g->options.node_id && g->options.peer_address != NULL;
 
+    n.voter = m->voter;
     snprintf(n.address, sizeof n.address, "%s", self ? g->options.peer_address : m->address);
     n.moved = strcmp(n.address, m->address) != 0;
-    if (old != NULL) {
-        n.heard_ms = old->heard_ms;
-        n.greeted = old->greeted;
-        n.last_index = old->last_index;
-        n.stalled_rounds = old->stalled_rounds;
-        n.copy_ms = old->copy_ms;
-        n.tls = old->tls;
-        n.tls_greetings = old->tls_greetings;
-        memcpy(n.copy_address, old->copy_address, sizeof n.copy_address);
-    }
     return n;
 }
 
