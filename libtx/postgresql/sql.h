@@ -81,7 +81,7 @@ enum pg_prepare_column {
     PREPARE_STANDBY_NAMES,
     PREPARE_LEVEL,
     PREPARE_HIDES_WARNINGS,
-    PREPARE_INCARNATION = PREPARE_HIDES_WARNINGS + 3, /* null without pg_hints.uses_agent */
+    PREPARE_INCARNATION = PREPARE_HIDES_WARNINGS + 3, /* null without pg_hints.uses_agent or tries_wal */
     PREPARE_CAREFUL_END,
 };
 

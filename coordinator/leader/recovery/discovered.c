@@ -106,8 +106,8 @@ struct discovered_branch *discovered_note(struct leader *ld, const struct wire_r
         DL_DELETE2(ld->recovery->by_age, discovered, heard_prev, heard_next);
     }
     DL_APPEND2(ld->recovery->by_age, discovered, heard_prev, heard_next);
-    set_counted(&discovered->is_foreign, &ld->recovery->n_foreign,
-                ledger_branch_status(ld->ledger, &r->id) == STATUS_FOREIGN);
+    discovered_set_counted(&discovered->is_foreign, &ld->recovery->n_foreign,
+                           ledger_branch_status(ld->ledger, &r->id) == STATUS_FOREIGN);
     if (!discovered->is_foreign)
         txn_name_keep(ld, &r->id, &discovered->parent->label);
     discovered->original = (uint8_t)original_judge(original_get_watch(ld, r->resource), ld->ledger, r, ld->now,
@@ -126,9 +126,9 @@ void discovered_set_check(struct leader *ld, struct discovered_branch *discovere
 
 void discovered_free(struct leader *ld, struct discovered_branch *discovered)
 {
-    set_counted(&discovered->is_foreign, &ld->recovery->n_foreign, false);
-    set_counted(&discovered->is_in_broker, &ld->recovery->n_in_brokers, false);
-    set_counted(&discovered->awaits_witnesses, &ld->recovery->n_awaiting, false);
+    discovered_set_counted(&discovered->is_foreign, &ld->recovery->n_foreign, false);
+    discovered_set_counted(&discovered->is_in_broker, &ld->recovery->n_in_brokers, false);
+    discovered_set_counted(&discovered->awaits_witnesses, &ld->recovery->n_awaiting, false);
     discovered_set_check(ld, discovered, 0);
     tasks_cancel(&discovered->task);
     resource_recovery_get(ld, discovered->key.resource)->n_discovered--;

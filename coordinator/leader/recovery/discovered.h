@@ -70,7 +70,7 @@ struct recovery {
 };
 
 /* Sets one of a branch's flags, and updates the number of branches that have it. */
-static inline void set_counted(bool *flag, size_t *n, bool value)
+static inline void discovered_set_counted(bool *flag, size_t *n, bool value)
 {
     *n -= *flag;
     *flag = value;
