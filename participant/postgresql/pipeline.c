@@ -51,6 +51,15 @@ static bool pipeline_put(struct pg_conn *c, const char *sql)
     return pipeline_put_unnamed(c, &(struct rm_statement){.text = sql});
 }
 
+/* Queues a command that shares its result with the next one. */
+static bool pipeline_put_joined(struct pg_conn *c, const char *sql)
+{
+    bool ok = pipeline_put(c, sql);
+
+    pipeline_join(c);
+    return ok;
+}
+
 /* Queues one of the agent's own statements through the cache, because every branch sends it. */
 static bool pipeline_put_frequent(struct pg_conn *c, const char *sql)
 {
@@ -76,7 +85,8 @@ void rm_pg_send_batch(struct pg_conn *c, const char *const *sql, unsigned n)
 }
 
 /* Prepares nothing behind a known pooler, whose mode may change. Pgpool-II goes unnoticed if it passes the
- * primary's pid on, but it always keeps the session. A name that its previous client has left fails once. */
+ * primary's pid on, but it always keeps the session. That session may have an earlier client's routines, so the
+ * first one drops them. The statement cache is still empty then. */
 void rm_pg_send_routine(struct pg_conn *c, enum pg_routine routine, const struct rm_statement *s)
 {
     static const char *const names[PG_ROUTINES] = {
@@ -93,6 +103,10 @@ void rm_pg_send_routine(struct pg_conn *c, enum pg_routine routine, const struct
     }
     ok = pipeline_begin(c);
     c->pipeline.is_routine = true;
+    if (ok && !c->routines.is_swept) {
+        ok = pipeline_put_joined(c, "DEALLOCATE ALL");
+        c->routines.is_swept = true;
+    }
     if (ok && !c->routines.is_prepared[routine]) {
         ok = pipeline_count(c, PQsendPrepare(c->pg, name, s->text, s->n_values, NULL));
         pipeline_join(c);
@@ -144,15 +158,6 @@ unsigned rm_pg_batch_position(const struct pg_conn *c)
     const struct pg_pipeline *p = &c->pipeline;
 
     return p->is_batch && p->answered > p->before_rows ? (p->answered - p->before_rows + 1) / 2 : 0;
-}
-
-/* Queues a command that shares its result with the next one. */
-static bool pipeline_put_joined(struct pg_conn *c, const char *sql)
-{
-    bool ok = pipeline_put(c, sql);
-
-    pipeline_join(c);
-    return ok;
 }
 
 /* Reads PG_WATCH_SQL in a savepoint, so that a missing privilege does not cost the branch. In a failed

@@ -143,7 +143,7 @@ long long harness_count_standby_transactions(void)
 static void open_pgpool(struct world_server *server)
 {
     world_sql(server, "SET ROLE app; CREATE TABLE checked (id int UNIQUE DEFERRABLE INITIALLY DEFERRED)");
-    world_pgpool_open(&pgpool, server, standby, true);
+    world_pgpool_open(&pgpool, server, standby, true, "");
     open_bank(BANK_PGPOOL, server, pgpool.port);
 }
 

@@ -314,7 +314,7 @@ TEST(test_other_routes_do_not_hide_pgpool)
 
     open_standby();
     world_pooler_open(&pooler, bank, "beside", "transaction", 1);
-    world_pgpool_open(&pgpool, bank, standby, true);
+    world_pgpool_open(&pgpool, bank, standby, true, "");
     world_server_conninfo(bank, "app", settings[0]);
     world_pooler_conninfo(&pooler, "app", settings[1]);
     world_pooler_conninfo(&pgpool, "app", settings[2]);
@@ -372,7 +372,7 @@ TEST(test_a_session_lost_behind_pgpool_is_temporary)
     open_standby();
     world_server_conninfo(bank, "assent_agent", settings);
     serve(settings);
-    world_pgpool_open(&pgpool, bank, standby, true);
+    world_pgpool_open(&pgpool, bank, standby, true, "");
     for (int i = 0; i < 2; i++) {
         if (txn_run(client, lose_first_session, &losses[i], 0, NULL, &e) != TX_OK)
             fail_msg("%s", e.msg);
@@ -386,7 +386,7 @@ TEST(test_pgpool_serves_applications)
     tx_client *client = kit_client(&kit);
 
     open_standby();
-    world_pgpool_open(&pgpool, bank, standby, true);
+    world_pgpool_open(&pgpool, bank, standby, true, "");
     assert_own_blocks_see_new_rows(client, world_pooler_conninfo(&pgpool, "app", settings));
     tx_client_close(client);
 }
@@ -396,7 +396,7 @@ TEST(test_agents_refuse_pgpools_standby)
     char settings[WORLD_PATH_SIZE];
 
     open_standby();
-    world_pgpool_open(&pgpool, bank, standby, true);
+    world_pgpool_open(&pgpool, bank, standby, true, "");
     serve(world_pooler_conninfo(&pgpool, "assent_agent", settings));
     kit_await_admin(&kit, WORLD_ARGS("resources"), DONE, "Pgpool-II");
     kit_assert_admin(&kit, WORLD_ARGS("resource", "test", "bank"), FINDINGS, "load_balance_mode = off");
@@ -407,7 +407,7 @@ static void check_agent_behind_pgpool(const struct world_server *second, const c
     char settings[WORLD_PATH_SIZE];
 
     world_sql(bank, "ALTER ROLE assent_agent SET log_statement = 'all'");
-    world_pgpool_open(&pgpool, bank, second, false);
+    world_pgpool_open(&pgpool, bank, second, false, "");
     serve(world_pooler_conninfo(&pgpool, "assent_agent", settings));
     kit_await_admin(&kit, WORLD_ARGS("resource", "test", "bank"), DONE, "ok");
     UNTIL (world_resources_up(kit.world, WORLD_ARGS("bank")) == 1, KIT_SETTLE_MS)
@@ -428,4 +428,24 @@ TEST(test_pgpool_without_balancing_serves_all)
 TEST(test_pgpool_with_one_server_keeps_the_agents_routines)
 {
     check_agent_behind_pgpool(NULL, "execute assent.scan");
+}
+
+/* The agent restarts more often than Pgpool has children, so it must get a session that it has used before. */
+TEST(test_routines_survive_a_pgpool_that_resets_no_session)
+{
+    char settings[WORLD_PATH_SIZE];
+
+    world_sql(bank, "ALTER ROLE assent_agent SET log_statement = 'all'");
+    world_pgpool_open(&pgpool, bank, NULL, false, "reset_query_list = 'ABORT'\nnum_init_children = 4\n");
+    serve(world_pooler_conninfo(&pgpool, "assent_agent", settings));
+    for (int i = 0; i < 5; i++) {
+        unsigned scans;
+
+        world_process_stop(kit.agent[0]);
+        scans = world_server_count_logged(bank, "execute assent.scan");
+        world_process_start_ready(kit.agent[0], NULL);
+        UNTIL (world_server_count_logged(bank, "execute assent.scan") > scans, KIT_SETTLE_MS)
+            assert_false(world_server_logged(bank, "ERROR:  prepared statement"));
+    }
+    world_sql(bank, "ALTER ROLE assent_agent RESET log_statement");
 }

@@ -113,7 +113,7 @@ static void open_stage(struct world *w)
     standby = world_standby_new(w, "standby", banks[1], false);
     setenv("STAGE_STANDBY", world_server_conninfo(standby, "app", conninfo), 1);
     if (getenv("STAGE_WITH_PGPOOL") != NULL) {
-        world_pgpool_open(&pgpool, banks[1], standby, true);
+        world_pgpool_open(&pgpool, banks[1], standby, true, "");
         setenv("STAGE_PGPOOL", world_pooler_conninfo(&pgpool, "app", conninfo), 1);
     }
     start_stock(w);

@@ -59,7 +59,7 @@ void world_pooler_open(struct world_pooler *p, struct world_server *server, cons
 /* With a list of writing functions, Pgpool also sends queries with other volatile functions to the standby. It
  * ignores the names of settings that belong to its other versions. */
 void world_pgpool_open(struct world_pooler *p, struct world_server *primary, const struct world_server *standby,
-                       bool balances)
+                       bool balances, const char *settings)
 {
     struct world *w = primary->world;
     char name[WORLD_NAME_SIZE], dir[WORLD_PATH_SIZE + WORLD_NAME_SIZE], file[sizeof dir + 16],
@@ -80,9 +80,9 @@ void world_pgpool_open(struct world_pooler *p, struct world_server *primary, con
              "pid_file_name = '%s/pid'\nfailover_on_backend_error = off\nenable_shared_relcache = off\n"
              "backend_flag0 = 'DISALLOW_TO_FAILOVER'\n"
              "load_balance_mode = %s\nwrite_function_list = 'nextval,setval'\n"
-             "backend_hostname0 = '%s'\nbackend_port0 = %u\nbackend_weight0 = %d\n%s",
+             "backend_hostname0 = '%s'\nbackend_port0 = %u\nbackend_weight0 = %d\n%s%s",
              w->address, p->port, dir, dir, dir, dir, dir, balances ? "on" : "off", w->address, primary->port,
-             standby == NULL, second);
+             standby == NULL, second, settings);
     write_file(w, file, text);
     p->process[0] =
         world_process_new(w, name, WORLD_ARGS("/usr/sbin/pgpool", "-n", "-f", file, "-F", "/dev/null"));
