@@ -16,8 +16,8 @@
 #include "coordinator/txadmin/local_tls.h"
 #include "coordinator/txadmin/output.h"
 #include "coordinator/txadmin/request.h"
-#include "libtx/shared/net/tls/config.h"
-#include "libtx/shared/net/tls/gnutls.h"
+#include "libtx/shared/net/keys.h"
+#include "libtx/shared/net/tls/session.h"
 #include "libtx/shared/util/clock.h"
 
 /* For the questions before the installation */
@@ -234,12 +234,32 @@ static enum tls_mode find_folder_mode(const struct replacement *r)
     return mode;
 }
 
+/* GnuTLS may be missing, or the machine's policy may forbid TLS 1.3 or Ed25519. */
+static bool can_offer_tls(void)
+{
+    const struct tls_settings settings = {.mode = tls_mode_name(TLS_PREFER)};
+    struct tls_options options = {0};
+    struct tls *session = NULL;
+    struct identity anybody;
+    struct buf unused;
+    struct tx_error e;
+    bool works;
+
+    identity_generate(&anybody);
+    buf_init(&unused);
+    works = tls_config_open(&options.config, &settings, &anybody, &e) == TX_OK &&
+            tls_new(&session, &options, -1, &unused, "localhost", &e) == TX_OK;
+    tls_free(session);
+    tls_config_close(options.config);
+    return works;
+}
+
 /* Offers TLS even if the folder has none, because the group may have moved to TLS since. */
 static int prepare_tls(const struct replacement *r, struct tx_error *e)
 {
     enum tls_mode mode = find_folder_mode(r);
 
-    if (mode == TLS_OFF && gtls_load(&(struct tx_error){0}) == TX_OK)
+    if (mode == TLS_OFF && can_offer_tls())
         mode = TLS_PREFER;
     local_tls_set_default(tls_mode_name(mode));
     if (!own_has_authority(r->content))

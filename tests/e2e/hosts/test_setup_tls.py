@@ -105,3 +105,12 @@ def test_a_repeated_join_takes_the_mode_of_a_newer_folder(three: list[Host]) -> 
     m1.setup(GROUP)
     m2.join(m1)
     assert_requires_tls(m2)
+
+
+def test_a_group_without_tls_replaces_a_machine_whose_policy_forbids_tls_1_3(three: list[Host],
+                                                                             new_hosts: NewHosts) -> None:
+    form(*three)
+    m2 = reinstall(three[1], save(three[1]), new_hosts)
+    (m2.home / "policy").write_text("[overrides]\ndisabled-version = tls1.3\n")
+    m2.setup(REPLACE, under=f"GNUTLS_SYSTEM_PRIORITY_FILE={m2.home}/policy")
+    m2.run(EXEC)
