@@ -155,10 +155,10 @@ TEST(test_coordinators)
 
 /* Two addresses */
 
-static int listen_silently(unsigned port)
+static int listen_silently(in_addr_t host, unsigned port)
 {
     const struct sockaddr_in a = {
-        .sin_family = AF_INET, .sin_port = htons((uint16_t)port), .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
+        .sin_family = AF_INET, .sin_port = htons((uint16_t)port), .sin_addr.s_addr = htonl(host)};
     int s = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
 
     assert_int_equal(setsockopt(s, SOL_SOCKET, SO_REUSEADDR, &(int){1}, sizeof(int)), 0);
@@ -188,10 +188,39 @@ TEST(test_two_addresses)
             fail_msg("%s", e.msg);
         tx_client_close(client);
         if (silent < 0)
-            silent = listen_silently((unsigned)strtoul(port, NULL, 10));
+            silent = listen_silently(INADDR_LOOPBACK, (unsigned)strtoul(port, NULL, 10));
     }
     close(silent);
     kit_assert_admin(&kit, WORLD_ARGS("--coordinators", address, "status"), 0, "leader");
+}
+
+/* A client gives up at a refusal, so a stream reports none while another address may still accept it. */
+TEST(test_a_refusal_waits_for_the_other_addresses)
+{
+    char listen[64], address[64];
+    struct world_process *refusing;
+    struct pollfd slow;
+    struct stream *stream;
+    unsigned port;
+
+    if (why_not != NULL)
+        skip();
+    port = world_port(kit.world);
+    names_set("127.0.0.1 two.test\n127.0.0.2 two.test assent.test\n");
+    snprintf(listen, sizeof listen, "--listen=tcp://127.0.0.1:%u", port);
+    snprintf(address, sizeof address, "tcp://two.test:%u", port);
+    refusing = world_coordinator_new(kit.world, "refusing", WORLD_ARGS(listen, "--tls=require"));
+    world_process_start_ready(refusing, NULL);
+    slow = (struct pollfd){.fd = listen_silently(INADDR_LOOPBACK + 1, port), .events = POLLIN};
+    assert_int_equal(stream_open(&stream, address, 1024, NULL), TX_OK);
+    UNTIL (poll(&slow, 1, 0) == 1, KIT_SETTLE_MS)
+        stream_keep(stream);
+    assert_string_equal(stream_why_refused(stream), "");
+    close(slow.fd);
+    UNTIL (strstr(stream_why_refused(stream), "it requires TLS") != NULL, KIT_SETTLE_MS)
+        stream_keep(stream);
+    stream_close(stream);
+    world_process_stop(refusing);
 }
 
 TEST(test_form_waits_for_a_name)
