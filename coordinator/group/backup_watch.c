@@ -8,11 +8,14 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <time.h>
 
 #include "libtx/shared/util/thread.h"
 
-/* Leaves out unfinished files, and the copies from before a restore, which are newer than their content. */
-#define BACKUP_NAMES "assent*.backup"
+/* The timer's dated copies. Any other file there may be the operator's own. */
+#define BACKUP_NAMES "daily-*.backup"
+
+enum { FUTURE_S = 86400 /* a later file comes from a wrong clock, and would hide that backups have stopped */ };
 
 static _Atomic uint64_t newest_s;
 
@@ -29,7 +32,7 @@ static uint64_t find_newest_s(const char *path)
 
         if (fnmatch(BACKUP_NAMES, entry->d_name, 0) == 0 &&
             fstatat(dirfd(directory), entry->d_name, &st, 0) == 0 && S_ISREG(st.st_mode) &&
-            st.st_mtime > newest)
+            st.st_mtime > newest && st.st_mtime < time(NULL) + FUTURE_S)
             newest = st.st_mtime;
     }
     closedir(directory);

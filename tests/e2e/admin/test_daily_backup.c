@@ -11,7 +11,7 @@
 #define METRIC "assent_backup_time_seconds"
 #define DOCTOR WORLD_ARGS("doctor")
 #define NO_BACKUP "  note     backups                   no node reports a backup"
-#define OLD_COPIES "for day in 1 2 3 4 5 6 7 8; do echo old >backups1/assent-2020-01-0$day.backup; done;"
+#define OLD_COPIES "for day in 1 2 3 4 5 6 7 8; do echo old >backups1/daily-2020-01-0$day.backup; done;"
 
 enum { DONE };
 
@@ -67,18 +67,20 @@ TEST(test_a_group_without_backups_gets_only_a_note)
     assert_true(isnan(monitored_value(&node[1], METRIC)));
 }
 
+/* The last files stand for the operator's own job, and for a run under a wrong clock. */
 TEST(test_doctor_warns_only_if_all_backups_are_old)
 {
-    run("mkdir backups1 backups2; touch -d @1577836800 backups1/assent-2020-01-01.backup;"
-        "touch -d @1577923200 backups2/assent.backup; touch -d @1000 backups2/assent-1970-01-01.backup;"
-        "touch backups2/assent.backup.part backups2/copy.part backups2/assent.backup.before-restore-1",
+    run("mkdir backups1 backups2; touch -d @1577836800 backups1/daily-2020-01-01.backup; cd backups2;"
+        "touch -d @1577923200 daily-2020-01-02.backup; touch -d @1000 daily-1970-01-01.backup;"
+        "touch assent.backup.part copy.part assent.backup.before-restore-1;"
+        "touch assent.backup assent-2020-01-03.backup; touch -d '1 year' daily-2999-01-01.backup",
         "");
     kit_await_admin(&kit, DOCTOR, DONE,
                     "  warning  backups                   all are older than two days; "
                     "node 1: 2020-01-01 00:00 UTC, node 2: 2020-01-02 00:00 UTC, node 3: none\n");
     monitored_await_value(&node[2], METRIC, 1577923200, 1577923200);
     assert_true(isnan(monitored_value(&node[3], METRIC)));
-    run("touch -d '47 hours ago' backups2/assent.backup", "");
+    run("touch -d '47 hours ago' backups2/daily-2020-01-02.backup", "");
     kit_await_admin(&kit, DOCTOR, DONE, "  ok       backups                   node 1: 2020-01-01 00:00 UTC, ");
 }
 
@@ -92,13 +94,12 @@ TEST(test_a_backup_keeps_the_last_seven_copies)
 {
     const double began_s = (double)time(NULL) - 1;
 
-    run(OLD_COPIES "touch backups1/assent.backup.before-restore-1 backups1/assent-mine.backup;"
-                   "daily || { cat said; false; }; cd backups1; newest=$(ls assent-2* | tail -n 1);"
-                   "cmp assent.backup $newest; stat -c %a $newest; ls | grep -vx $newest | xargs;"
-                   "rm assent-mine.backup",
-        "600\nassent-2020-01-03.backup assent-2020-01-04.backup assent-2020-01-05.backup "
-        "assent-2020-01-06.backup assent-2020-01-07.backup assent-2020-01-08.backup assent-mine.backup "
-        "assent.backup assent.backup.before-restore-1\n");
+    run(OLD_COPIES "touch backups1/assent.backup.before-restore-1 backups1/assent-2019-12-31.backup;"
+                   "daily || { cat said; false; }; cd backups1; newest=$(ls daily-* | tail -n 1);"
+                   "cmp assent.backup $newest; stat -c %a $newest; ls | grep -vx $newest | xargs",
+        "600\nassent-2019-12-31.backup assent.backup assent.backup.before-restore-1 daily-2020-01-03.backup "
+        "daily-2020-01-04.backup daily-2020-01-05.backup daily-2020-01-06.backup daily-2020-01-07.backup "
+        "daily-2020-01-08.backup\n");
     monitored_await_value(&node[1], METRIC, began_s, INFINITY);
 }
 
