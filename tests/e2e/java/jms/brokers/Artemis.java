@@ -18,6 +18,7 @@ import org.apache.activemq.artemis.core.server.ActiveMQServers;
 import org.apache.activemq.artemis.core.server.JournalType;
 import org.apache.activemq.artemis.core.server.impl.ActiveMQServerImpl;
 import org.apache.activemq.artemis.core.settings.impl.AddressSettings;
+import org.apache.activemq.artemis.core.settings.impl.ResourceLimitSettings;
 import org.apache.activemq.artemis.spi.core.security.ActiveMQJAASSecurityManager;
 import org.apache.activemq.artemis.spi.core.security.jaas.InVMLoginModule;
 
@@ -46,6 +47,12 @@ final class Artemis {
         settings.setBrokerInstance(folder.toFile());
         if (Boolean.getBoolean("sweepsOften")) {
             settings.setAddressQueueScanPeriod(200);
+        }
+        if (Integer.getInteger("maxSessions") != null) {
+            ResourceLimitSettings limit = new ResourceLimitSettings();
+            limit.setName(Launcher.USER);
+            limit.setMaxSessions(Integer.getInteger("maxSessions"));
+            settings.addResourceLimitSettings(limit);
         }
         if (Launcher.PARTNER != null) {
             pair(settings, port);

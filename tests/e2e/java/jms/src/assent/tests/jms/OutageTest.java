@@ -1,21 +1,25 @@
 package assent.tests.jms;
 
 import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import static org.assertj.core.api.Assertions.catchThrowable;
 
 import assent.Assent;
 import assent.jms.AssentConnectionFactory;
 import assent.spring.AssentTransactionManager;
 import assent.tests.Stage;
+import jakarta.jms.Connection;
 import jakarta.jms.XAConnectionFactory;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.concurrent.atomic.AtomicBoolean;
 import javax.transaction.xa.XAException;
 import org.junit.jupiter.api.Tag;
+import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
 import org.junit.jupiter.params.provider.EnumSource;
+import org.springframework.jms.connection.SingleConnectionFactory;
 import org.springframework.jms.core.JmsTemplate;
 import org.springframework.transaction.support.TransactionTemplate;
 import org.springframework.util.FileSystemUtils;
@@ -84,6 +88,28 @@ class OutageTest {
                 work.run();
             }
             assertThat(isFirst).isFalse();
+            broker.assertHolds(queue, "sent");
+        }
+    }
+
+    @Test
+    void aHeldConnectionOutlastsTheLimitOnSessions() throws Exception {
+        try (Broker broker = new Broker(Kind.ARTEMIS).start("-DmaxSessions=10"); Assent assent = Assent.open()) {
+            AssentConnectionFactory factory = broker.register(assent);
+            try (Connection held = factory.createConnection()) {
+                JmsTemplate jms = new JmsTemplate(new SingleConnectionFactory(held));
+                Runnable send = () -> transact(assent, () -> jms.convertAndSend(queue, "sent"));
+                try (Connection other = broker.kind.plainFactory(broker.url).createConnection()) {
+                    assertThatThrownBy(() -> {
+                        while (true) {
+                            other.createSession();
+                        }
+                    }).hasMessageContaining("Too many sessions");
+                    assertThatThrownBy(send::run).hasStackTraceContaining("Too many sessions");
+                }
+                factory.createConnection().close(); // The pool checks the connection now.
+                send.run();
+            }
             broker.assertHolds(queue, "sent");
         }
     }

@@ -1,5 +1,6 @@
 package assent.internal.jms;
 
+import assent.internal.rules.Causes;
 import jakarta.jms.Connection;
 import jakarta.jms.JMSException;
 import jakarta.jms.Session;
@@ -10,6 +11,8 @@ import jakarta.jms.Session;
  * only after an IllegalStateException.
  */
 final class WatchedConnection {
+    private static final String SESSION_LIMIT = "org.apache.activemq.artemis.api.core.ActiveMQSessionCreationException";
+
     private volatile boolean hasOpenedSession;
     private volatile Exception refusal; // why no session could be opened, or null
 
@@ -36,11 +39,17 @@ final class WatchedConnection {
             hasOpenedSession = true;
             return session;
         } catch (JMSException | RuntimeException e) {
-            if (Invocation.findReason(e).isEmpty()) { // Assent's own refusal says nothing about the connection.
+            if (mayHaveFailed(e)) {
                 refusal = e;
             }
             throw e;
         }
+    }
+
+    /** Assent's own refusal says nothing about the connection, and Artemis's limit on sessions shows that it works. */
+    private static boolean mayHaveFailed(Exception e) {
+        return Invocation.findReason(e).isEmpty()
+                && Causes.of(e).stream().noneMatch(cause -> cause.getClass().getName().equals(SESSION_LIMIT));
     }
 
     /**
