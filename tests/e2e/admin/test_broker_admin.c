@@ -234,6 +234,20 @@ TEST(test_the_remedy_for_a_key_works)
     assert_ok(try_key("new", "broker"));
 }
 
+TEST(test_doctor_names_a_key_that_cannot_recover)
+{
+    char old[KEY_TEXT_SIZE], key[KEY_TEXT_SIZE];
+
+    world_identity_make(kit.world, "old", old);
+    world_identity_make(kit.world, "new", key);
+    ADMIN(0, "", "key", "add", "shop", "client", old);
+    ADMIN(0, "", "key", "add", "shop2", "client,agent", key, "second");
+    assert_int_equal(try_key("old", "broker"), TX_EDENIED);
+    AWAIT_ADMIN(0, "warning  locked out", "doctor");
+    assert_int_equal(try_key("new", "broker"), TX_EDENIED);
+    AWAIT_ADMIN(0, "warning  key", "doctor");
+}
+
 /* Backups */
 
 static void assert_backups_work(void)

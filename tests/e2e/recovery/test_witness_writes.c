@@ -126,3 +126,24 @@ TEST(test_refused_writes_are_reported_until_they_succeed_mariadb_too)
     assert_true(count_in(0) > 0 && count_in(1) > 0);
     assert_int_equal(world_process_count_logged(kit.coordinator, "event=witness_stalled"), 2);
 }
+
+TEST(test_a_revoked_right_is_named_mariadb_too)
+{
+    world_sql(kit.bank[1], "REVOKE INSERT ON assent.witness FROM assent_agent@'127.0.0.1'");
+    commit_in_both();
+    kit_await_admin(&kit, WORLD_ARGS("doctor"), DONE, "INSERT command denied");
+    world_sql(kit.bank[0], "REVOKE UPDATE ON assent.witness FROM assent_agent");
+    kit_await_admin(&kit, WORLD_ARGS("doctor"), DONE, "may not write");
+}
+
+TEST(test_a_changed_row_is_named_and_a_deleted_one_returns)
+{
+    commit_in_both();
+    UNTIL (count_in(0) > 0, KIT_SETTLE_MS)
+        world_sleep_ms(50);
+    world_sql(kit.bank[0], "UPDATE assent.witness SET count = count + 1000000");
+    kit_await_admin(&kit, WORLD_ARGS("doctor"), DONE, "somebody has changed its row");
+    world_sql(kit.bank[0], "TRUNCATE assent.witness");
+    UNTIL (count_in(0) > 0, KIT_SETTLE_MS)
+        world_sleep_ms(50);
+}
