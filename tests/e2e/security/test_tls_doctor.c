@@ -173,26 +173,43 @@ TEST(test_each_daemon_shows_its_mode)
     assert_true(world_free(world, false));
 }
 
-TEST(test_a_node_that_returns_to_off_shows_so)
+/* Starts two nodes with this mode, and then restarts the second without TLS. */
+static void return_to_off(const char *mode)
 {
-    char conf[WORLD_PATH_SIZE + 16];
+    char conf[WORLD_PATH_SIZE + 16], shown[32];
     struct world_process *second;
     FILE *f;
 
     begin_world();
     snprintf(conf, sizeof conf, "%s/second.conf", world_dir(world));
     assert_non_null(f = fopen(conf, "w"));
-    fputs("tls = prefer\n", f);
+    fprintf(f, "tls = %s\n", mode);
     assert_int_equal(fclose(f), 0);
-    coordinator = world_node_new(world, 1, true, WORLD_ARGS(PREFER));
+    coordinator = world_node_new(world, 1, true, WORLD_ARGS("--tls", mode));
     second = world_node_new(world, 2, false, WORLD_ARGS("--config", conf));
+    setenv("ASSENT_TLS", mode, 1);
     world_node_begin(world, coordinator, 1);
     world_node_add(world, second, 2);
-    await_doctor(world_node_address(world, 1), "off", "node 2: prefer");
+    snprintf(shown, sizeof shown, "node 2: %s", mode);
+    await_doctor(world_node_address(world, 1), mode, shown);
     world_process_kill(second);
     assert_int_equal(truncate(conf, 0), 0);
     world_process_start(second, NULL);
+}
+
+TEST(test_a_node_that_returns_to_off_shows_so)
+{
+    return_to_off("prefer");
     await_doctor(world_node_address(world, 1), "off", "node 2: off");
+    assert_true(world_free(world, false));
+}
+
+TEST(test_a_node_that_lacks_required_tls_shows_as_down)
+{
+    return_to_off("require");
+    world_process_await(coordinator, "event=tls_refused", KIT_SETTLE_MS);
+    await_doctor(world_node_address(world, 1), "require", "node 2: unknown");
+    await_doctor(world_node_address(world, 1), "require", "is unreachable");
     assert_true(world_free(world, false));
 }
 
