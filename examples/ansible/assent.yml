@@ -32,7 +32,7 @@
         - assent_wanted_tls == 'require' and assent_is_inviter and not ansible_check_mode
         - assent_group_tls_modes == ['prefer']
     - name: Fetch a backup before any change
-      ansible.builtin.include_tasks: tasks/fetch_backup.yml
+      ansible.builtin.include_tasks: tasks/try_backup.yml
       when: assent_is_inviter and assent_has_leader and not ansible_check_mode
     - name: Bring the packages
       ansible.builtin.import_tasks: tasks/bring_packages.yml
@@ -42,11 +42,11 @@
       ansible.builtin.import_tasks: tasks/check_changes.yml
     - name: Show what differs
       ansible.builtin.debug:
-        msg: "{{ plan }}"
+        msg: "{{ assent_shown_plan }}"
       vars:
-        plan: "{{ assent_plan + (['SQL scripts'] if assent_is_inviter and assent_scripts_are_due else []) }}"
+        assent_shown_plan: "{{ assent_plan + (['SQL scripts'] if assent_is_inviter and assent_scripts_are_due else []) }}"
       changed_when: ansible_check_mode
-      when: plan | length > 0
+      when: assent_shown_plan | length > 0
 
 # This comes first, because a whole group can then restart one machine at a time.
 - name: Replace blank machines
@@ -140,9 +140,7 @@
       when: not ansible_check_mode
     # A saved machine is a live voter, whereas the inviter may have failed.
     - name: Fetch a backup with the changes
-      ansible.builtin.include_tasks: tasks/step.yml
-      vars:
-        assent_step: fetch_backup.yml
+      ansible.builtin.include_tasks: tasks/try_backup.yml
       when: inventory_hostname in assent_saved_now[:1]
     - name: Examine the daily backup
       ansible.builtin.import_tasks: tasks/check_timer.yml

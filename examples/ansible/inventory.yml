@@ -42,7 +42,7 @@ assent:
       #   drain: false # only if it is gone for good
 
     # Files on your machine that the settings name, such as sslrootcert=/etc/assent/ca.crt. Optional.
-    # A changed file restarts one agent at a time.
+    # A changed file goes to one machine at a time, whose agent must then be able to log in.
     # assent_files: [~/certificates/ca.crt]
 
     # Whether setup creates the table assent.witness in the databases that it prepares from now on. This drops no table,

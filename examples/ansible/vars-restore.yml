@@ -15,7 +15,7 @@ assent_steps: >-
   {{ query('fileglob', assent_restore_dir ~ '/steps/*') | map('basename') | list if assent_restore_dir is directory else [] }}
 assent_restored_log: "{{ lookup('file', assent_restore_dir ~ '/steps/log') if 'log' in assent_steps else '' }}"
 
-assent_aside: "{{ assent_data_directory }}.before-restore-{{ assent_restore_plan.name }}"
+assent_aside: "{{ assent_found_data_dir }}.before-restore-{{ assent_restore_plan.name }}"
 assent_is_first: "{{ inventory_hostname == assent_restore_plan.first | default('') }}"
 assent_has_new_data: "{{ assent_has_data and not assent_has_partial_restore and 'joining-' ~ inventory_hostname in assent_steps }}"
 assent_dropped_out: "{{ assent_machines | reject('in', ansible_play_hosts + assent_missing) | list }}"

@@ -57,8 +57,6 @@
   ansible.builtin.include_tasks: confirm.yml
   when: assent_plan | reject('==', 'tls') | list | length > 0 or assent_setup is defined
 
-- name: Note that the files work
-  ansible.builtin.file:
-    path: "{{ assent_files_mark }}"
-    state: absent
+- name: Test the files
+  ansible.builtin.include_tasks: check_files.yml
   when: assent_needs_files

@@ -63,7 +63,7 @@
 - name: Note the nodes and the resources
   ansible.builtin.set_fact:
     assent_resources: "{{ (answers[0].stdout | from_json).resources if answers else [] }}"
-    assent_nodes: "{{ (answers[1].stdout | from_json).nodes if answers else [] }}"
+    assent_listed_nodes: "{{ (answers[1].stdout | from_json).nodes if answers else [] }}"
   vars:
     answers: >-
       {{ assent_members | map('extract', hostvars) | selectattr('assent_has_leader')
@@ -76,10 +76,10 @@
     fail_msg: >-
       The node on {{ inventory_hostname }} is an old copy, as after a start from an image. Nothing was changed, and the
       saved folder stays. Run this on {{ inventory_hostname }}, and then the playbook again, which replaces the node:
-      sudo systemctl stop txcoordd && sudo mv -T {{ assent_data_directory | quote }} {{ (assent_data_directory ~ '.old') | quote }}
+      sudo systemctl stop txcoordd && sudo mv -T {{ assent_found_data_dir | quote }} {{ (assent_found_data_dir ~ '.old') | quote }}
     quiet: true
   vars:
-    nodes: "{{ assent_nodes }}"
+    assent_examined_nodes: "{{ assent_listed_nodes }}"
   any_errors_fatal: true
 
 - name: Note whether the machine has a vote

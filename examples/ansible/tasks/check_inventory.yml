@@ -3,16 +3,16 @@
   ansible.builtin.include_tasks: warn.yml
   vars:
     unknown: >-
-      {{ hostvars[inventory_hostname].keys() | select('match', 'assent_') | reject('in', assent_settings) | sort }}
+      {{ hostvars[inventory_hostname].keys() | select('match', 'assent_') | reject('in', assent_known_variables) | sort }}
     assent_warning: >-
       The playbook does not know {{ unknown | join(', ') }}. Compare the spelling with the example's inventory.yml.
   when: assent_package_files is not defined and unknown != []
 
 - name: Check that the settings have values
   ansible.builtin.include_tasks: check_setting.yml
-  loop: "{{ query('varnames', '^assent_') | select('in', assent_settings) | list }}"
+  loop: "{{ query('varnames', '^assent_') | select('in', assent_known_variables) | list }}"
   loop_control:
-    loop_var: assent_setting
+    loop_var: assent_checked_variable
 
 # A failure of a task with run_once stops all machines.
 - name: Check the machines and the directories
@@ -61,7 +61,7 @@
     that: assent_applications | default([], true) != []
     fail_msg: Name the database users of your applications in assent_applications, as in [app, billing].
     quiet: true
-  when: assent_present | map('extract', assent_databases, 'kind') | select('in', assent_sql_kinds) | list != []
+  when: assent_present_sql != []
   run_once: true
 
 - name: Check the token

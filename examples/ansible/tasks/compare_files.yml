@@ -19,7 +19,6 @@
 
 - name: Note what differs
   ansible.builtin.set_fact:
-    assent_has_untested_files: "{{ found[0].exists }}"
     assent_needs_files: >-
       {{ assent_compared.changed or found[0].exists or (assent_files | default([]) != [] and not assent_has_data) }}
     # If apt has no plan, it may bring a new release too.

@@ -16,7 +16,7 @@
     msg: "{{ warnings | map('regex_replace', '^', 'Warning: ') | list }}"
   vars:
     warnings: >-
-      {{ assent_machines | map('extract', hostvars) | map(attribute='assent_warnings', default=[]) | flatten | unique | list }}
+      {{ assent_machines | map('extract', hostvars) | map(attribute='assent_kept_warnings', default=[]) | flatten | unique | list }}
   when: warnings != []
 
 - name: Report the result

@@ -1,4 +1,4 @@
-# Runs on one member, and fetches a backup to assent_backup_file. The previous one goes to the machine first, because
+# Runs on one member, and fetches a backup to assent_fetched_backup. The previous one goes to the machine first, because
 # txadmin refuses to replace a newer backup or another group's, and reports one from before a restore.
 
 - name: Make a place for the backup
@@ -12,10 +12,10 @@
   block:
     - name: Copy the previous backup to the machine
       ansible.builtin.copy:
-        src: "{{ assent_backup_file }}"
+        src: "{{ assent_fetched_backup }}"
         dest: "{{ assent_backup_place.path }}/assent.backup"
         mode: "0600"
-      when: assent_backup_file is exists
+      when: assent_fetched_backup is exists
       changed_when: false
 
     - name: Run txadmin backup
@@ -30,8 +30,8 @@
       ansible.builtin.fail:
         msg: >-
           txadmin has taken no backup: {{ assent_backup_answer.stderr | default(assent_backup_answer.msg, true) }}
-          {% if assent_backup_file is exists %}
-          {{ assent_backup_file }} stays as it is. If txadmin refuses to replace it, check that assent_folders belongs
+          {% if assent_fetched_backup is exists %}
+          {{ assent_fetched_backup }} stays as it is. If txadmin refuses to replace it, check that assent_folders belongs
           to this group, and that the machines have not started from old images. Only then move that file away.
           {% endif %}
       when: assent_backup_answer.rc != 0
@@ -45,7 +45,7 @@
     # An interrupted run may have kept it already.
     - name: Keep the backup from before the restore
       ansible.builtin.shell: |
-        file={{ assent_backup_file | quote }} n=1
+        file={{ assent_fetched_backup | quote }} n=1
         while [ -e "$file.before-restore-$n" ]; do
             cmp -s "$file" "$file.before-restore-$n" && exit
             n=$((n + 1))
@@ -59,8 +59,8 @@
     - name: Store the backup on your side
       ansible.builtin.import_tasks: store.yml
       vars:
-        assent_store_directory: "{{ assent_backup_file | dirname }}"
-        assent_store_files:
+        assent_storing_into: "{{ assent_fetched_backup | dirname }}"
+        assent_storing_files:
           assent.backup: "{{ assent_backup_read.content }}"
   always:
     - name: Delete the backup on the machine

@@ -22,8 +22,8 @@
   ansible.builtin.import_tasks: store.yml
   vars:
     newline: "\n"
-    assent_store_directory: "{{ assent_saved_folder }}"
-    assent_store_files:
+    assent_storing_into: "{{ assent_saved_folder }}"
+    assent_storing_files:
       join.json: "{{ assent_own.content }}"
       record: "{{ assent_recorded | join(newline) | b64encode }}"
 

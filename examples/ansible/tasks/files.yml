@@ -14,12 +14,3 @@
     owner: assent-agent
     mode: "0600"
   loop: "{{ assent_files | default([]) }}"
-  register: assent_copied
-
-# Its open connections would hide a wrong file. If setup follows, that restarts the agent.
-- name: Restart the agent
-  ansible.builtin.systemd:
-    name: txagentd
-    state: restarted
-  timeout: 180
-  when: (assent_copied is changed or assent_has_untested_files) and not assent_needs_setup

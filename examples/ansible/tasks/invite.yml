@@ -4,8 +4,8 @@
   ansible.builtin.include_tasks: setup.yml
   vars:
     assent_arguments: >-
-      {{ ['--group', assent_machines | join(',')] + assent_database_arguments + assent_witness_option + assent_tls_option }}
-    assent_admin_password: "{{ assent_database.admin_password | default('') | string }}"
+      {{ ['--group', assent_machines | join(',')] + assent_entry_arguments + assent_witness_option + assent_first_tls_arguments }}
+    assent_admin_password: "{{ assent_named_entry.admin_password | default('') | string }}"
     assent_renewed: ["{{ assent_name }}"]
   loop: "{{ assent_changed_databases }}"
   loop_control:

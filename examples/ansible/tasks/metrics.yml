@@ -28,7 +28,7 @@
   loop: "{{ assent_daemons | product(['http_token_file', 'http_hosts', 'http_listen']) | list }}"
   loop_control:
     label: "{{ daemon.name }} {{ setting }}"
-  when: setting == 'http_token_file' or assent_daemon_settings[daemon.name][setting] | default('') is match(assent_unset)
+  when: setting == 'http_token_file' or assent_settings_by_daemon[daemon.name][setting] | default('') is match(assent_unset)
 
 - name: Warn of a token in clear text
   ansible.builtin.include_tasks: warn.yml
@@ -37,7 +37,7 @@
       The metrics use HTTP, so their token crosses the network in clear text. Set http_tls_cert and http_tls_key on each
       machine: see "HTTPS" on the manual's page "Monitoring".
   when: >-
-    assent_daemon_settings.values() | rejectattr('http_tls_cert', 'defined') | map(attribute='http_listen', default='')
+    assent_settings_by_daemon.values() | rejectattr('http_tls_cert', 'defined') | map(attribute='http_listen', default='')
     | reject('match', '"?(127[.]|localhost:|.::1.:)') | list != []
 
 - name: Restart the daemons

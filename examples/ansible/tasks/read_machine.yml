@@ -32,14 +32,14 @@
 
 - name: Look for the node's data
   ansible.builtin.stat:
-    path: "{{ assent_data_directory }}/meta"
+    path: "{{ assent_found_data_dir }}/meta"
     get_checksum: false
   register: assent_meta
 
 - name: Look for an interrupted restart
   ansible.builtin.stat:
     path: /etc/assent/.setup-restart
-  register: assent_restart
+  register: assent_restart_mark
   when: assent_tls is defined
 
 - name: Compare the machine with the inventory
@@ -50,7 +50,7 @@
     assent_tls_modes: >-
       {{ ([assent_coordinator_settings, assent_agent_settings] | map(attribute='tls', default='off')
           | map('regex_search', 'off|prefer|require') | map('default', 'off', true) | list
-          + (['unfinished'] if assent_restart.stat.exists | default(false) else [])) | unique | list }}
+          + (['unfinished'] if assent_restart_mark.stat.exists | default(false) else [])) | unique | list }}
     assent_differences: >-
       {{ lookup('template', 'record.j2').splitlines() | reject('in', assent_recorded if assent_meta.stat.exists else [])
          | map('split') | map('first') | list }}

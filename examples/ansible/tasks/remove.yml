@@ -36,10 +36,11 @@
     state: absent
   loop: "{{ assent_to_remove }}"
 
-# Setup makes one password for all databases of a kind.
-- name: Delete the passwords of the kinds that are gone
+# Setup makes one password for all databases of a kind. The SQL kinds keep theirs, because the agent's account still has
+# that password when a database is added again.
+- name: Delete the password for Redis with its last database
   ansible.builtin.file:
-    path: /etc/assent/{{ item }}.pass
+    path: /etc/assent/redis.pass
     state: absent
   vars:
     # Each line begins with the kind. An unlisted database may be only in the agent's file, or only in the registry.
@@ -54,17 +55,15 @@
       {{ lines | rejectattr('key', 'in', gone) | map(attribute='value') | list
          + others | map(attribute='kind') | list + others | map(attribute='settings', default='') | list
          + assent_present | map('extract', assent_databases, 'kind') | list }}
-  loop: "{{ assent_clients | list }}"
   when:
-    - removed | map('string') | select('match', '"?' ~ item) | list != []
-    - remaining | map('string') | select('search', '^"?' ~ item ~ '|/' ~ item ~ '[.]pass') | list == []
+    - removed | map('string') | select('match', '"?redis') | list != []
+    - remaining | map('string') | select('search', '^"?redis|/redis[.]pass') | list == []
   register: assent_deleted
 
-- name: Warn that the servers keep those passwords
+- name: Warn that the servers keep that password # noqa: no-handler (a handler cannot be part of a step)
   ansible.builtin.include_tasks: warn.yml
   vars:
-    kinds: "{{ assent_deleted.results | selectattr('changed') | map(attribute='item') | list }}"
     assent_warning: >-
-      No database of the kind {{ kinds | join(' or ') }} remains, so the agent's password for it is deleted. Drop the
-      user assent_agent on those servers, because it would keep the old password if you add one of them again.
-  when: kinds != []
+      No Redis database remains, so the agent's password for Redis is deleted. Drop the user assent_agent on those
+      servers, because it would keep the old password if you add one of them again.
+  when: assent_deleted is changed

@@ -9,7 +9,7 @@
     # A machine that still differs may have failed in an earlier run.
     - name: Save a member's folder
       when:
-        - assent_has_data and assent_failure is not defined
+        - assent_has_data and assent_failure is not defined and not assent_is_older_than_backup
         - assent_failures == [] or assent_differences == [] or (assent_saved_folder ~ '/join.json') is not exists
       block:
         - name: Ask the leader about the node
@@ -20,10 +20,10 @@
         - name: Save the folder of a live voter
           ansible.builtin.include_tasks: fetch_folder.yml
           vars:
-            nodes: "{{ (assent_nodes_now.stdout | from_json).nodes }}"
+            assent_examined_nodes: "{{ (assent_nodes_now.stdout | from_json).nodes }}"
           when: >-
-            assent_node | int in nodes | selectattr('alive') | rejectattr('role', '==', 'catching up')
-                                       | map(attribute='node') | reject('in', assent_old_copies) | list
+            assent_node | int in assent_examined_nodes | selectattr('alive') | rejectattr('role', '==', 'catching up')
+                                 | map(attribute='node') | reject('in', assent_old_copies) | list
   always:
     # After an unfinished run, the inviter may have the only copy of a new machine's keys.
     - name: Delete the folders on the machine
@@ -51,6 +51,7 @@
       vars:
         assent_warning: >-
           This run has not saved the folder of {{ inventory_hostname }}, because
-          {{ 'the machine is unfinished' if assent_failures else 'its node is not a live voter' }}. An earlier saved folder
-          stays as it is.
+          {{ 'the group is older than its backup' if assent_is_older_than_backup
+             else 'the machine is unfinished' if assent_failures else 'its node is not a live voter' }}. An earlier saved
+          folder stays as it is.
       when: assent_has_data and not assent_is_saved | default(false)

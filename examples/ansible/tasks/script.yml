@@ -4,9 +4,9 @@
 - name: Prepare the database again
   ansible.builtin.import_tasks: setup.yml
   vars:
-    assent_arguments: "{{ assent_database_arguments + ['--witness=off'] }}"
+    assent_arguments: "{{ assent_entry_arguments + ['--witness=off'] }}"
     assent_final_arguments: "{{ ['--witness=on'] if assent_has_witness else [] }}"
-    assent_admin_password: "{{ assent_database.admin_password | default('') | string }}"
+    assent_admin_password: "{{ assent_named_entry.admin_password | default('') | string }}"
     assent_renewed: ["{{ assent_name }}"]
     assent_may_fail: true
 

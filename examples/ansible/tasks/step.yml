@@ -7,8 +7,4 @@
   rescue:
     - name: Note the failure
       ansible.builtin.set_fact:
-        assent_failure: "{{ assent_failure | default(inventory_hostname ~ ': ' ~ cause) }}"
-      vars: # the result of any other task could have a secret
-        cause: >-
-          {{ ansible_failed_result.msg if ansible_failed_task.action == 'ansible.builtin.fail'
-             else 'The task "' ~ ansible_failed_task.name ~ '" has failed; see above.' }}
+        assent_failure: "{{ assent_failure | default(inventory_hostname ~ ': ' ~ assent_failure_cause) }}"

@@ -6,4 +6,4 @@
 
 - name: Keep the warning for the end
   ansible.builtin.set_fact:
-    assent_warnings: "{{ assent_warnings | default([]) + [assent_warning] }}"
+    assent_kept_warnings: "{{ assent_kept_warnings | default([]) + [assent_warning] }}"

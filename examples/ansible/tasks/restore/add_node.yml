@@ -18,11 +18,11 @@
 
 - name: Check that the node is a voter
   ansible.builtin.command: txadmin --json node list --wait
-  register: assent_nodes
+  register: assent_listed_nodes
   changed_when: false
   failed_when: >-
-    assent_nodes.rc != 0 or assent_node | int not in
-    (assent_nodes.stdout | from_json).nodes | rejectattr('role', '==', 'catching up') | map(attribute='node') | list
+    assent_listed_nodes.rc != 0 or assent_node | int not in
+    (assent_listed_nodes.stdout | from_json).nodes | rejectattr('role', '==', 'catching up') | map(attribute='node') | list
 
 - name: Give the application its key
   ansible.builtin.file:

@@ -2,12 +2,12 @@
 
 - name: Note the node's address
   ansible.builtin.set_fact:
-    assent_node_address: >-
+    assent_asked_address: >-
       {{ assent_coordinator_settings.advertise | default('tcp://127.0.0.1:7401') | regex_search('tcp://[^\s"#]+') }}
 
 - name: Run txadmin status
   ansible.builtin.command:
-    argv: [txadmin, --json, --timeout, 5s, --coordinators, "{{ assent_node_address }}", status]
+    argv: [txadmin, --json, --timeout, 5s, --coordinators, "{{ assent_asked_address }}", status]
   register: assent_status_answer
   until: assent_status_answer.rc == 0 or assent_tries is not defined
   retries: "{{ assent_tries | default(1) }}"

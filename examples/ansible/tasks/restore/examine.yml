@@ -10,7 +10,7 @@
   ansible.builtin.stat:
     path: "{{ item }}"
     get_checksum: false
-  loop: ["{{ assent_data_directory }}/restoring", /etc/assent/restore]
+  loop: ["{{ assent_found_data_dir }}/restoring", /etc/assent/restore]
   register: assent_leftovers
 
 - name: Ask whether the agent runs # noqa: command-instead-of-module (the module fails without the unit)
@@ -45,7 +45,7 @@
          | select('file') | map('dirname') | map('basename') | list }}
     assent_has_partial_restore: "{{ assent_leftovers.results[0].stat.exists }}"
     assent_has_ledger_copy: "{{ assent_leftovers.results[1].stat.exists }}"
-    assent_agent_name: "{{ assent_checked.stdout | default('') | regex_findall('(?m)^name = (.*)$') | first | default('') }}"
+    assent_found_agent_name: "{{ assent_checked.stdout | default('') | regex_findall('(?m)^name = (.*)$') | first | default('') }}"
     assent_is_blank: "{{ 'identity' not in assent_coordinator_settings and 'identity' not in assent_agent_settings }}"
 
 # While all survivors still have their data, the old group may have worked again. The restore then begins anew.

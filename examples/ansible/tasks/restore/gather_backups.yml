@@ -28,7 +28,7 @@
   ansible.builtin.set_fact:
     assent_own_backups: >-
       {{ dict(earlier | map('basename') | map('regex_replace', '$', '.backup') | zip(earlier | map('regex_replace', '$', '/ledger.backup')))
-         | combine({'fetched.backup': assent_backup_file})
+         | combine({'fetched.backup': assent_fetched_backup})
          | combine({'named.backup': assent_backup | expanduser} if assent_backup is defined else {}) }}
   vars:
     earlier: "{{ assent_earlier.files | map(attribute='path') | map('dirname') | map('dirname') | list }}"

@@ -44,6 +44,6 @@
       ansible.builtin.fail:
         msg: >-
           This machine has a node's data, but the node does not answer. Find the cause with "journalctl -u txcoordd". If
-          the data is damaged or an old copy, stop the node, move {{ assent_data_directory }} away, and add the machine to
+          the data is damaged or an old copy, stop the node, move {{ assent_found_data_dir }} away, and add the machine to
           assent_lost. txadmin reports: {{ assent_status_answer.stderr }}
       when: assent_status == {} and not assent_resumes

@@ -31,7 +31,7 @@
   vars:
     surviving: >-
       {{ ansible_play_hosts | map('extract', hostvars) | selectattr('assent_has_old_agent')
-         | map(attribute='assent_agent_name') | select | list }}
+         | map(attribute='assent_found_agent_name') | select | list }}
     connected: >-
       {{ (assent_now.stdout | from_json).resources | map(attribute='served_by') | flatten
          | selectattr('state', 'in', ['serving', 'spare']) | map(attribute='agent') | list }}

@@ -4,7 +4,7 @@
 - name: Salvage the log of {{ assent_survivor }}
   delegate_to: "{{ assent_survivor }}"
   vars:
-    txadmin: [txadmin, --json, --timeout, 2min, --coordinators, "{{ hostvars[assent_survivor].assent_node_address }}"]
+    txadmin: [txadmin, --json, --timeout, 2min, --coordinators, "{{ hostvars[assent_survivor].assent_asked_address }}"]
     file: "{{ assent_survivor }}-salvaged.backup"
     # txadmin refuses with the code -18 if the file is newer. Status 1 alone could also be a full disk.
     newer: "{{ assent_compared.results | selectattr('stdout', 'search', '\"code\":\\s*-18\\b') | list }}"

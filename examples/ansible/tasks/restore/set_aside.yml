@@ -9,7 +9,7 @@
 - name: Move its data into {{ assent_aside }}
   ansible.builtin.shell: |
     set -e
-    for file in {{ assent_data_directory | quote }}/meta {{ assent_data_directory | quote }}/* {{ assent_data_directory | quote }}/.[!.]*; do
+    for file in {{ assent_found_data_dir | quote }}/meta {{ assent_found_data_dir | quote }}/* {{ assent_found_data_dir | quote }}/.[!.]*; do
         [ -e "$file" ] && [ "${file##*/}" != lost+found ] || continue
         install -d -m 700 {{ assent_aside | quote }}
         mv -v --backup=numbered -t {{ assent_aside | quote }} "$file"

@@ -1,0 +1,18 @@
+# Lets the machine's agent try a new login to its databases, because its open connections hide a wrong file. The agent
+# reads the files for each login, so it needs no restart. This follows confirm.yml, and uses its answers.
+
+- name: Test a new login
+  ansible.builtin.include_tasks: check_login.yml
+  vars:
+    name_here: "{{ assent_checked.stdout | regex_findall('(?m)^name = (.*)$') | first }}"
+    served_here: >-
+      {{ (assent_now.stdout | from_json).resources | subelements('served_by') | selectattr('1.agent', '==', name_here)
+         | selectattr('1.state', 'in', ['serving', 'spare']) | map(attribute='0.resource') | unique | list }}
+  loop: "{{ served_here | reject('in', assent_absent) | list }}"
+  loop_control:
+    loop_var: assent_name
+
+- name: Note that the files work
+  ansible.builtin.file:
+    path: "{{ assent_files_mark }}"
+    state: absent
