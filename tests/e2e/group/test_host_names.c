@@ -197,7 +197,7 @@ TEST(test_two_addresses)
 /* A client gives up at a refusal, so a stream reports none while another address may still accept it. */
 TEST(test_a_refusal_waits_for_the_other_addresses)
 {
-    char listen[64], address[64];
+    char flag[64], address[64];
     struct world_process *refusing;
     struct pollfd slow;
     struct stream *stream;
@@ -207,19 +207,24 @@ TEST(test_a_refusal_waits_for_the_other_addresses)
         skip();
     port = world_port(kit.world);
     names_set("127.0.0.1 two.test\n127.0.0.2 two.test assent.test\n");
-    snprintf(listen, sizeof listen, "--listen=tcp://127.0.0.1:%u", port);
+    snprintf(flag, sizeof flag, "--listen=tcp://127.0.0.1:%u", port);
     snprintf(address, sizeof address, "tcp://two.test:%u", port);
-    refusing = world_coordinator_new(kit.world, "refusing", WORLD_ARGS(listen, "--tls=require"));
+    refusing = world_coordinator_new(kit.world, "refusing", WORLD_ARGS(flag, "--tls=require"));
     world_process_start_ready(refusing, NULL);
     slow = (struct pollfd){.fd = listen_silently(INADDR_LOOPBACK + 1, port), .events = POLLIN};
     assert_int_equal(stream_open(&stream, address, 1024, NULL), TX_OK);
     UNTIL (poll(&slow, 1, 0) == 1, KIT_SETTLE_MS)
         stream_keep(stream);
     assert_string_equal(stream_why_refused(stream), "");
-    close(slow.fd);
+    stream_close(stream);
+
+    /* With a full backlog, the second address lets connect() hang. */
+    assert_int_equal(listen(slow.fd, 0), 0);
+    assert_int_equal(stream_open(&stream, address, 1024, NULL), TX_OK);
     UNTIL (strstr(stream_why_refused(stream), "it requires TLS") != NULL, KIT_SETTLE_MS)
         stream_keep(stream);
     stream_close(stream);
+    close(slow.fd);
     world_process_stop(refusing);
 }
 
