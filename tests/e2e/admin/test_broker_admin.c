@@ -245,7 +245,7 @@ TEST(test_doctor_names_a_key_that_cannot_recover)
     assert_int_equal(try_key("old", "broker"), TX_EDENIED);
     AWAIT_ADMIN(0, "warning  locked out", "doctor");
     assert_int_equal(try_key("new", "broker"), TX_EDENIED);
-    AWAIT_ADMIN(0, "warning  key", "doctor");
+    AWAIT_ADMIN(0, "add it to the application's key", "doctor");
 }
 
 /* Backups */

@@ -445,7 +445,8 @@ TEST(test_routines_survive_a_pgpool_that_resets_no_session)
         scans = world_server_count_logged(bank, "execute assent.scan");
         world_process_start_ready(kit.agent[0], NULL);
         UNTIL (world_server_count_logged(bank, "execute assent.scan") > scans, KIT_SETTLE_MS)
-            assert_false(world_server_logged(bank, "ERROR:  prepared statement"));
+            world_sleep_ms(20);
+        assert_false(world_server_logged(bank, "ERROR:  prepared statement"));
     }
     world_sql(bank, "ALTER ROLE assent_agent RESET log_statement");
 }
