@@ -35,8 +35,9 @@ import org.springframework.transaction.support.TransactionTemplate;
  */
 final class Shop {
     private static final List<String> OUTCOMES = List.of("committed", "rolled_back", "unknown"); // by Spring's status
+    // Limit Artemis's network threads. It starts one for each reconnect, up to three a core, which looks like a leak.
     private static final ActiveMQXAConnectionFactory ARTEMIS =
-            new ActiveMQXAConnectionFactory("tcp://127.0.0.1:61616", "app", "secret");
+            new ActiveMQXAConnectionFactory("tcp://127.0.0.1:61616?remotingThreads=2", "app", "secret");
 
     private final Assent assent;
     private final JdbcTemplate jdbc;
