@@ -67,6 +67,8 @@ static inline const char *kit_begin_pg(unsigned connection, const char *sql)
 {
     static char facts[128];
 
+    if (strcmp(sql, "DEALLOCATE ALL") == 0)
+        return "=DEALLOCATE ALL";
     if (strstr(sql, "SET synchronous_commit TO ") == sql && !kit_pg_scripts_levels)
         return "=SET";
     if (strstr(sql, "pg_control_system") == NULL)
