@@ -12,10 +12,11 @@
 
 #include "libtx/shared/util/thread.h"
 
-/* The timer's dated copies. Any other file there may be the operator's own. */
+/* Matches only the timer's dated copies, because the operator may keep other backups in the directory. */
 #define BACKUP_NAMES "daily-*.backup"
 
-enum { FUTURE_S = 86400 /* a later file comes from a wrong clock, and would hide that backups have stopped */ };
+/* Ignore a file that is dated this far ahead, because it would hide that the backups have stopped. */
+enum { FUTURE_S = 86400 };
 
 static _Atomic uint64_t newest_s;
 

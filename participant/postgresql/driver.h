@@ -159,7 +159,7 @@ enum pg_routine { PG_ROUTINE_SCAN, PG_ROUTINE_PROBE, PG_ROUTINE_WITNESS, PG_ROUT
 /* The routines that a session has prepared. All zero in a new session, and after DISCARD ALL. */
 struct pg_routines {
     bool is_prepared[PG_ROUTINES];
-    bool is_swept; /* no statement of an earlier client is left */
+    bool is_swept; /* DEALLOCATE ALL has been sent */
     /* A routine has failed, or an application's SQL has run, which can drop or replace any prepared statement.
      * The agent must then neither execute nor prepare a routine by its name. */
     bool is_untrusted;

@@ -85,8 +85,10 @@ void rm_pg_send_batch(struct pg_conn *c, const char *const *sql, unsigned n)
 }
 
 /* Prepares nothing behind a known pooler, whose mode may change. Pgpool-II goes unnoticed if it passes the
- * primary's pid on, but it always keeps the session. That session may have an earlier client's routines, so the
- * first one drops them. The statement cache is still empty then. */
+ * primary's pid on, but it always keeps the session.
+ *
+ * Sends DEALLOCATE ALL before a session's first routine, because Pgpool-II may hand over a session in which an
+ * earlier client has prepared the same names. The statement cache loses nothing, because it is still empty. */
 void rm_pg_send_routine(struct pg_conn *c, enum pg_routine routine, const struct rm_statement *s)
 {
     static const char *const names[PG_ROUTINES] = {

@@ -234,7 +234,8 @@ static enum tls_mode find_folder_mode(const struct replacement *r)
     return mode;
 }
 
-/* GnuTLS may be missing, or the machine's policy may forbid TLS 1.3 or Ed25519. */
+/* Sets up a trial session without a socket. That fails if GnuTLS is missing, or if the machine's policy forbids
+ * TLS 1.3 or Ed25519. */
 static bool can_offer_tls(void)
 {
     const struct tls_settings settings = {.mode = tls_mode_name(TLS_PREFER)};

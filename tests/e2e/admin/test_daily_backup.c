@@ -67,7 +67,7 @@ TEST(test_a_group_without_backups_gets_only_a_note)
     assert_true(isnan(monitored_value(&node[1], METRIC)));
 }
 
-/* The last files stand for the operator's own job, and for a run under a wrong clock. */
+/* A node must ignore unfinished files, the operator's own backups, and a backup with a future date. */
 TEST(test_doctor_warns_only_if_all_backups_are_old)
 {
     run("mkdir backups1 backups2; touch -d @1577836800 backups1/daily-2020-01-01.backup; cd backups2;"

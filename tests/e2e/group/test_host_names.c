@@ -194,7 +194,7 @@ TEST(test_two_addresses)
     kit_assert_admin(&kit, WORLD_ARGS("--coordinators", address, "status"), 0, "leader");
 }
 
-/* A client gives up at a refusal, so a stream reports none while another address may still accept it. */
+/* A stream tries all addresses before it reports a refusal, because the client then gives up. */
 TEST(test_a_refusal_waits_for_the_other_addresses)
 {
     char flag[64], address[64];
@@ -218,7 +218,7 @@ TEST(test_a_refusal_waits_for_the_other_addresses)
     assert_string_equal(stream_why_refused(stream), "");
     stream_close(stream);
 
-    /* With a full backlog, the second address lets connect() hang. */
+    /* Fill the second address's backlog, so that connect() hangs. The refusal must still be reported. */
     assert_int_equal(listen(slow.fd, 0), 0);
     assert_int_equal(stream_open(&stream, address, 1024, NULL), TX_OK);
     UNTIL (strstr(stream_why_refused(stream), "it requires TLS") != NULL, KIT_SETTLE_MS)

@@ -324,7 +324,7 @@ void world_pooler_open(struct world_pooler *p, struct world_server *server, cons
 /* Changes the pool mode of a running pooler. */
 void world_pooler_configure(struct world_pooler *p, const char *mode);
 /* Starts Pgpool-II. `standby` may be NULL. With `balances`, it sends every query that it can to the standby.
- * `settings` are more lines for its configuration.
+ * Appends `settings` to pgpool.conf.
  * Close it before the world is freed, because it leaves its shared memory behind if it is killed. */
 void world_pgpool_open(struct world_pooler *p, struct world_server *primary, const struct world_server *standby,
                        bool balances, const char *settings);

@@ -27,15 +27,15 @@ import org.springframework.transaction.support.TransactionTemplate;
 
 /**
  * {@code Shop serve} places orders until the file "stop" exists, and its listener accepts them. Each of these
- * transactions writes a row and sends a message, and appends its outcome to the file "outcomes". A message has the row,
- * and the id of each transaction that it has passed through.
+ * transactions writes a row and sends a message, and appends its outcome to the file "outcomes". A message contains
+ * the row's number, and the ids of the transactions that have handled the row.
  *
  * <p>{@code Shop browse} copies the queues into the folder "books", without Assent, and prints the number of the
  * broker's prepared branches.
  */
 final class Shop {
     private static final List<String> OUTCOMES = List.of("committed", "rolled_back", "unknown"); // by Spring's status
-    // Limit Artemis's network threads. It starts one for each reconnect, up to three a core, which looks like a leak.
+    // Limit Artemis's network threads. Otherwise each reconnect adds one, and the audit reports that as a leak.
     private static final ActiveMQXAConnectionFactory ARTEMIS =
             new ActiveMQXAConnectionFactory("tcp://127.0.0.1:61616?remotingThreads=2", "app", "secret");
 

@@ -9,7 +9,7 @@ from collections import Counter, defaultdict
 from collections.abc import Iterator
 from pathlib import Path
 
-# An alert is written as its name and these labels.
+# The lists below identify an alert by its name, followed by these labels.
 ALERT_LABELS = ["agent", "instance", "node", "resource"]
 
 # These must fire in their phase.
