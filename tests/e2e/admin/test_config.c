@@ -1,11 +1,8 @@
 /* test_config: how the daemons read their settings. For a wrong setting they print one line that names it, and
  * exit with a nonzero code. */
-#include <arpa/inet.h>
-#include <netinet/in.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/socket.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -282,15 +279,10 @@ TEST(test_keys_and_insecure)
 
 TEST(test_taken_port)
 {
-    struct sockaddr_in a = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
     char listen_at[64], data[2 * WORLD_PATH_SIZE], port_text[8];
     unsigned port = world_port(kit.world);
-    int s = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    int s = world_listen(kit.world, port, 1);
 
-    a.sin_port = htons((uint16_t)port);
-    assert_int_equal(setsockopt(s, SOL_SOCKET, SO_REUSEADDR, &(int){1}, sizeof(int)), 0);
-    assert_int_equal(bind(s, (struct sockaddr *)&a, sizeof a), 0);
-    assert_int_equal(listen(s, 1), 0);
     snprintf(listen_at, sizeof listen_at, "tcp://127.0.0.1:%u", port);
     snprintf(port_text, sizeof port_text, "%u", port);
     in_world("taken.data", data);

@@ -1,11 +1,9 @@
 /* test_haproxy: programs reach PostgreSQL, or the coordinators, only through a real HAProxy. It runs the
  * configurations of examples/haproxy, with this world's addresses. */
-#include <netinet/in.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/socket.h>
 #include <unistd.h>
 
 #include "tests/lib/kits/haproxy_kit.h"
@@ -94,14 +92,9 @@ static void set_flag(struct world_process *p, const char *flag, const char *valu
 static void hide_node(unsigned id)
 {
     unsigned port = world_port(kit.world);
-    struct sockaddr_in at = {
-        .sin_family = AF_INET, .sin_port = htons((uint16_t)port), .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
     char address[WORLD_NAME_SIZE];
 
-    walls[id] = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
-    assert_int_equal(setsockopt(walls[id], SOL_SOCKET, SO_REUSEADDR, &(int){1}, sizeof(int)), 0);
-    assert_int_equal(bind(walls[id], (struct sockaddr *)&at, sizeof at), 0);
-    assert_int_equal(listen(walls[id], 0), 0);
+    walls[id] = world_listen(kit.world, port, 0);
     snprintf(address, sizeof address, "tcp://127.0.0.1:%u", port);
     set_flag(kit.node[id], "--advertise", address);
 }

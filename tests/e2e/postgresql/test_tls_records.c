@@ -93,7 +93,6 @@ static void *accept_clients(void *arg)
 static void start_proxy(unsigned port)
 {
     char certificate[WORLD_PATH_SIZE], key[WORLD_PATH_SIZE];
-    struct sockaddr_in address = loopback(port);
 
     world_tls_authority(kit.world, "proxy");
     assert_int_equal(gnutls_certificate_allocate_credentials(&credentials), 0);
@@ -101,10 +100,7 @@ static void start_proxy(unsigned port)
                          credentials, world_tls_file(kit.world, "proxy", "crt", certificate),
                          world_tls_file(kit.world, "proxy", "key", key), GNUTLS_X509_FMT_PEM),
                      0);
-    listener = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
-    assert_int_equal(setsockopt(listener, SOL_SOCKET, SO_REUSEADDR, &(int){1}, sizeof(int)), 0);
-    assert_int_equal(bind(listener, (struct sockaddr *)&address, sizeof address), 0);
-    assert_int_equal(listen(listener, SOMAXCONN), 0);
+    listener = world_listen(kit.world, port, SOMAXCONN);
     assert_int_equal(pthread_create(&acceptor, NULL, accept_clients, NULL), 0);
 }
 

@@ -515,27 +515,25 @@ TEST(test_mysql_first_login_on_the_socket, .only_if = world_is_mysql)
     assert_first_login((struct login){maria_plain, "nearby", "Socket"}, place);
 }
 
-/* Opens a socket on loopback with bind() or connect(). */
-static int open_socket(unsigned port, bool listens)
+static int connect_to(unsigned port)
 {
     const struct sockaddr_in a = {
         .sin_family = AF_INET, .sin_port = htons((uint16_t)port), .sin_addr = {htonl(INADDR_LOOPBACK)}};
     int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
 
-    assert_int_equal((listens ? bind : connect)(fd, (const struct sockaddr *)&a, sizeof a), 0);
+    assert_int_equal(connect(fd, (const struct sockaddr *)&a, sizeof a), 0);
     return fd;
 }
 
 TEST(test_mariadb_falls_silent_in_the_handshake)
 {
     unsigned port = world_port(kit.world);
-    int listener = open_socket(port, true), server = open_socket(world_server_port(maria), false), agent;
+    int listener = world_listen(kit.world, port, 1), server = connect_to(world_server_port(maria)), agent;
     char flag[WORLD_LINE_SIZE], greeting[512];
     ssize_t len = read(server, greeting, sizeof greeting);
     struct world_process *p;
 
     close(server);
-    assert_int_equal(listen(listener, 1), 0);
     snprintf(flag, sizeof flag, "--resource.maria=mariadb host=127.0.0.1 port=%u user=a ssl=on", port);
     p = world_agent_new(kit.world, "greeted", NULL, 0, WORLD_ARGS(flag));
     world_process_start(p, NULL);

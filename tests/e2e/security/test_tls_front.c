@@ -1,6 +1,7 @@
 /* test_tls_front: a listener with TLS keeps its limits, speaks standard TLS, and serves others beside callers
  * that are silent or slow. */
 #include <errno.h>
+#include <fcntl.h>
 #include <netinet/in.h>
 #include <stdio.h>
 #include <string.h>
@@ -18,15 +19,10 @@ enum { CALLERS = 200 };
 
 static const struct tls_kit_settings require = {"require", NULL, NULL}, prefer = {"prefer", NULL, NULL};
 
-static struct sockaddr_in loopback(void)
-{
-    return (struct sockaddr_in){
-        .sin_family = AF_INET, .sin_port = htons((uint16_t)tls_kit.port), .sin_addr = {htonl(INADDR_LOOPBACK)}};
-}
-
 static int call(const void *bytes, size_t n)
 {
-    const struct sockaddr_in a = loopback();
+    const struct sockaddr_in a = {
+        .sin_family = AF_INET, .sin_port = htons((uint16_t)tls_kit.port), .sin_addr = {htonl(INADDR_LOOPBACK)}};
     int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
 
     assert_int_equal(connect(fd, (const struct sockaddr *)&a, sizeof a), 0);
@@ -125,12 +121,10 @@ TEST(test_a_burst_of_connections_loses_none)
 
 TEST(test_require_sends_only_tls_even_if_the_server_has_none)
 {
-    const struct sockaddr_in a = loopback();
-    int listener = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0), fd;
+    int listener = world_listen(tls_kit.world, tls_kit.port, 1), fd;
     uint8_t first;
 
-    assert_int_equal(bind(listener, (const struct sockaddr *)&a, sizeof a), 0);
-    assert_int_equal(listen(listener, 1), 0);
+    assert_int_equal(fcntl(listener, F_SETFL, O_NONBLOCK), 0);
     assert_int_equal(tls_kit_load(&tls_kit.client, "client", require, NULL), TX_OK);
     tls_kit_dial();
     for (int attempt = 0; attempt < 2; attempt++) {

@@ -254,6 +254,15 @@ unsigned world_port(struct world *w)
     world_fail(w, "no free port below %u", w->ports_end);
 }
 
+int world_listen(struct world *w, unsigned port, int backlog)
+{
+    int s = port_take(port, 1);
+
+    if (s < 0 || listen(s, backlog) != 0)
+        world_fail(w, "cannot listen on port %u: %s", port, strerror(errno));
+    return s;
+}
+
 uint64_t world_now_ms(void)
 {
     struct timespec t;

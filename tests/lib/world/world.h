@@ -58,8 +58,11 @@ const char *world_dir(const struct world *w);
 /* Writes the path of a built program, such as "txcoordd", to `out` and returns it. The build tree is
  * $ASSENT_BUILD, or else the one that contains the running program. */
 const char *world_program(const struct world *w, const char *name, char out[WORLD_PATH_SIZE]);
-/* Returns a free TCP port on the loopback address, a different one each time. */
+/* Returns a free TCP port on the loopback address, a different one each time. Connections of an earlier test
+ * may linger on it, so binding it takes SO_REUSEADDR. */
 unsigned world_port(struct world *w);
+/* Returns a socket that listens on a port from world_port(). */
+int world_listen(struct world *w, unsigned port, int backlog);
 _Noreturn void world_fail(struct world *w, const char *format, ...) __attribute__((format(printf, 2, 3)));
 
 uint64_t world_now_ms(void); /* monotonic */

@@ -1,11 +1,9 @@
 /* test_large: statements and rows near the message size limit arrive over a slow connection, and the agent
  * releases their memory afterwards. */
-#include <netinet/in.h>
 #include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/socket.h>
 #include <unistd.h>
 
 #include "participant/postgresql/input.h"
@@ -25,18 +23,6 @@ enum {
 };
 
 static struct tcp_proxy *proxies[2]; /* a throttled connection to each agent */
-
-static unsigned free_port(void)
-{
-    struct sockaddr_in a = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
-    int s = socket(AF_INET, SOCK_STREAM, 0);
-    socklen_t size = sizeof a;
-
-    assert_int_equal(bind(s, (struct sockaddr *)&a, size), 0);
-    assert_int_equal(getsockname(s, (struct sockaddr *)&a, &size), 0);
-    close(s);
-    return ntohs(a.sin_port);
-}
 
 FIXTURE(close_group)
 {
@@ -189,7 +175,7 @@ TEST(test_answers_meet)
 
 static void open_agent(int i, const char *name, unsigned bytes_per_second)
 {
-    unsigned port = free_port();
+    unsigned port = world_port(kit.world);
     char listen[64], advertise[96];
 
     proxies[i] =
