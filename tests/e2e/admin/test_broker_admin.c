@@ -130,7 +130,7 @@ TEST(test_a_slow_broker_is_up_but_its_old_list_answers_no_question)
     broker.delay_ms = 1200;
     leave_committed(t);
     AWAIT_ADMIN(0, "too slow to answer now", "show", id);
-    ADMIN(0, " up ", "resources");
+    monitored_await_value(&node, "assent_resource_up{resource=\"broker\"}", 1, 1);
     broker.delay_ms = 0;
     broker.finish_code = XA_OK;
     AWAIT(broker.n_commits == 1);

@@ -266,14 +266,16 @@ TEST(test_a_slow_balancer_does_not_undo_a_transfer)
     assert_int_not_equal(kit_await_group(&kit), leader);
 }
 
-/* The former leader may take the lead back. */
+/* The former leader may get the lead back, and then may have to return it. */
 TEST(test_a_slow_balancer_causes_at_most_one_handover_after_an_election)
 {
     unsigned handovers, leader = begin_load(&handovers), elections = count_lines("state=leader");
+    unsigned asked = count_lines("it hands the lead");
 
     world_process_signal(kit.node[leader], SIGSTOP);
     UNTIL (count_lines("state=leader") > elections, KIT_SETTLE_MS)
         world_sleep_ms(20);
     world_process_signal(kit.node[leader], SIGCONT);
-    assert_in_range(count_handovers(handovers), 0, 1);
+    assert_in_range(count_handovers(handovers), 0, 2);
+    assert_in_range(count_lines("it hands the lead") - asked, 0, 1);
 }

@@ -206,9 +206,10 @@ static void check_outsider(void **state)
     tls_kit_connect((struct tls_kit_settings){"require", "right", "server"},
                     (struct tls_kit_settings){"require", "right", "client"});
     snprintf(script, sizeof script,
-             "cd \"$0\"; { printf '\\0SP\\0\\0000\\0\\0'; sleep 1; head -c 8 /dev/zero; } |"
-             "openssl s_client -quiet -connect 127.0.0.1:%u -CAfile tls-right.crt -verify_hostname localhost "
-             "-verify_return_error %s | tr -d '\\0'",
+             "cd \"$0\"; rm -f heard; { printf '\\0SP\\0\\0000\\0\\0';"
+             "until [ -s heard ]; do sleep 0.05; done; head -c 8 /dev/zero; } |"
+             "{ openssl s_client -quiet -connect 127.0.0.1:%u -CAfile tls-right.crt -verify_hostname localhost "
+             "-verify_return_error %s; printf '\\0'; } >heard; tr -d '\\0' <heard",
              tls_kit.port, row->flags);
     o = world_run(tls_kit.world, WORLD_ARGS("/bin/sh", "-c", script, world_dir(tls_kit.world)));
     assert_string_equal(o.text, row->is_greeted ? "SP1" : "");

@@ -1,13 +1,15 @@
 /* xa_mock: keeps a list of prepared branches, and runs the product's recovery on it. */
 #include "tests/lib/mocks/xa_mock.h"
 
+#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "libtx/shared/util/clock.h"
 
-enum { FIRST_TURNS = 60 };
+enum { FIRST_TURNS = 60, LATE_MS = 200 };
 
 static pthread_mutex_t mutex = PTHREAD_MUTEX_INITIALIZER;
 
@@ -106,6 +108,8 @@ static int server_list(void *instance, xa_found_callback found, void *list, char
     memcpy(i->answer.gids, m->gids, i->answer.n_gids * sizeof *m->gids);
     pthread_mutex_unlock(&mutex);
     m->n_scans++;
+    /* Like a binding, wait a while before saying XA_LATE. Recovery compares that time with the last list's. */
+    poll(NULL, 0, (int)MIN(m->delay_ms, LATE_MS));
     return server_resume(i, found, list, text);
 }
 

@@ -437,7 +437,8 @@ TEST(test_copies_whose_steps_are_merged_still_part_ways)
         world_sleep_ms(POLL_MS);
 }
 
-/* Each claim is a log entry, and locks wait for it. A busy machine only lowers their number. */
+/* Each claim is a log entry, and locks wait for it. Of the twenty steps, two are claimed at once. A new
+ * connection to the leader adds a claim. */
 TEST(test_a_frozen_clock_causes_few_claims)
 {
     uint64_t latest = 0;
@@ -456,7 +457,7 @@ TEST(test_a_frozen_clock_causes_few_claims)
             pthread_mutex_unlock(&s->mutex);
         }
     }
-    assert_in_range(n_claims, 0, 2);
+    assert_in_range(n_claims, 0, 4);
 }
 
 /* The client acknowledges skipped numbers only after their claim has passed. */
