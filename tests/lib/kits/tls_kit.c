@@ -191,9 +191,11 @@ void tls_kit_await_log(const char *text)
         tls_kit_turn();
 }
 
+/* The reason can be there first, while the initiator still tries localhost's other address. */
 void tls_kit_await_refusal(const char *text)
 {
-    UNTIL (strstr(channel_why(&tls_kit.client.channel), text) != NULL, TLS_KIT_PATIENCE_MS)
+    const struct channel *c = &tls_kit.client.channel;
+
+    UNTIL (strstr(channel_why(c), text) != NULL && channel_get_state(c).refused, TLS_KIT_PATIENCE_MS)
         tls_kit_turn();
-    assert_true(channel_get_state(&tls_kit.client.channel).refused);
 }

@@ -56,7 +56,7 @@ void tls_kit_turn(void);
 /* Sends a request of this size, and waits for the same bytes as the answer. */
 void tls_kit_echo(size_t len);
 void tls_kit_await_log(const char *text);
-/* Waits until the initiator names this reason. */
+/* Waits until the initiator counts as refused, for this reason. */
 void tls_kit_await_refusal(const char *text);
 
 #endif
