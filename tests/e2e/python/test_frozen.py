@@ -3,6 +3,7 @@
 import asyncio
 import concurrent.futures
 import contextlib
+import ctypes
 import os
 import pathlib
 import signal
@@ -12,6 +13,7 @@ from unittest.mock import Mock
 import assent
 import asyncpg
 import psycopg
+import psycopg2
 import pytest
 from aio import POOLS, backend_pid, count_sessions, in_loop, open_pools, stopped_backend, until
 from aio import move as move_async
@@ -75,6 +77,20 @@ def test_another_threads_statement(client, driver, a, b, part, monkeypatch):
             raise KeyError
         assert_free()
         assert isinstance(statement.exception(120), driver.Error)
+
+
+@pytest.mark.parametrize("driver", [psycopg2], ids=["psycopg2"])
+def test_a_loss_that_only_libpq_has_seen(client, a, b):
+    """Another thread's statement leaves this state, until that thread gets the interpreter's lock back."""
+    libpq = ctypes.CDLL(psycopg2._psycopg.__file__)
+    with concurrent.futures.ThreadPoolExecutor() as threads, pytest.raises(KeyError), client.transaction() as t:
+        move(t, a, b)
+        threads.submit(libpq.PQexec, ctypes.c_void_p(b.pgconn_ptr),
+                       b"SELECT pg_terminate_backend(pg_backend_pid())").result()
+        assert (b.closed, b.fileno()) == (0, -1)
+        raise KeyError
+    assert_free()
+    assert b.closed and not a.closed
 
 
 @pytest.mark.parametrize(("function", "error"), [("start_thread", RuntimeError), ("open_socket_pair", OSError)])

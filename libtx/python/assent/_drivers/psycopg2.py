@@ -174,7 +174,7 @@ class Psycopg2Link(LibpqLink):
         Count every notice as a warning, because its text is in the server's language.
         """
         conn, cursor = self.connection, self._cursor
-        if conn.closed:
+        if conn.closed or conn.fileno() < 0:  # If another thread has lost the socket, `closed` follows later.
             return lost("the connection is closed")
         notices: list[str] = []
         kept = conn.notices
