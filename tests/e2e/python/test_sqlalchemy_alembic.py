@@ -11,7 +11,9 @@ from engines import make_url
 from pages import find_block
 
 
-def find_dropped(connection, target_metadata, **options):
+def find_dropped(connection, target_metadata, include_name=lambda *_: True, **options):
+    """MySQL lists performance_schema to every user, but Alembic may not read it, with or without Assent."""
+    options["include_name"] = lambda name, *rest: name != "performance_schema" and include_name(name, *rest)
     changes = compare_metadata(MigrationContext.configure(connection, opts=options), target_metadata)
     return {change[1].fullname for change in changes if change[0] == "remove_table"}
 
