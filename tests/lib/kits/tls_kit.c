@@ -191,7 +191,7 @@ void tls_kit_await_log(const char *text)
         tls_kit_turn();
 }
 
-/* The reason can be there first, while the initiator still tries localhost's other address. */
+/* Waits for the state too, because the reason is set before the client has tried localhost's other address. */
 void tls_kit_await_refusal(const char *text)
 {
     const struct channel *c = &tls_kit.client.channel;

@@ -1,13 +1,13 @@
 /* xa_mock: keeps a list of prepared branches, and runs the product's recovery on it. */
 #include "tests/lib/mocks/xa_mock.h"
 
-#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 
 #include "libtx/shared/util/clock.h"
+#include "tests/lib/world/world.h"
 
 enum { FIRST_TURNS = 60, LATE_MS = 200 };
 
@@ -109,7 +109,7 @@ static int server_list(void *instance, xa_found_callback found, void *list, char
     pthread_mutex_unlock(&mutex);
     m->n_scans++;
     /* Like a binding, wait a while before saying XA_LATE. Recovery compares that time with the last list's. */
-    poll(NULL, 0, (int)MIN(m->delay_ms, LATE_MS));
+    world_sleep_ms(MIN(m->delay_ms, LATE_MS));
     return server_resume(i, found, list, text);
 }
 
