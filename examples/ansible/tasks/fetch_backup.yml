@@ -43,7 +43,7 @@
       no_log: true
 
     # An interrupted run may have kept it already.
-    - name: Keep the backup from before the restore
+    - name: Set aside the backup from before the restore
       ansible.builtin.shell: |
         file={{ assent_fetched_backup | quote }} n=1
         while [ -e "$file.before-restore-$n" ]; do
