@@ -49,6 +49,10 @@ assent:
     # and adds none to an unchanged database. If it is unset, each machine keeps its choice, and a new group gets true.
     # assent_witness: false
 
+    # Whether an upgrade runs the new release's SQL scripts. They grant the agent all of its usual rights again, so set
+    # this to false if you have revoked any. If it is false or unset, the playbook reminds you to run them yourself.
+    assent_run_scripts: true
+
     # TLS between Assent's parts: "off", prefer or require. If it is unset, each machine keeps its mode. For a running
     # group, first set prefer, then give the applications ASSENT_TLS=prefer, and then set require.
     # assent_tls: require

@@ -6,7 +6,8 @@ ansible_pipelining: true
 
 # The variables that you may set. The last two are for restore.yml.
 assent_known_variables: [assent_packages, assent_folders, assent_applications, assent_databases, assent_files,
-                         assent_witness, assent_tls, assent_metrics_token, assent_app_key_owner, assent_lost, assent_backup]
+                         assent_witness, assent_run_scripts, assent_tls, assent_metrics_token, assent_app_key_owner,
+                         assent_lost, assent_backup]
 
 assent_machines: "{{ groups['assent'] }}"
 assent_absent: >-

@@ -72,12 +72,12 @@
   when: assent_metrics_token is defined
   run_once: true
 
-- name: Check the choice of the witness
+- name: Check the switches
   ansible.builtin.assert:
-    that: assent_witness is boolean
-    fail_msg: assent_witness must be true or false, without quotes.
+    that: lookup('vars', item, default=false) is boolean
+    fail_msg: "{{ item }} must be true or false, without quotes."
     quiet: true
-  when: assent_witness is defined
+  loop: [assent_witness, assent_run_scripts]
   any_errors_fatal: true
 
 - name: Check the mode of TLS
