@@ -43,6 +43,8 @@ DAEMONS = [f"{machine}/{daemon}" for machine in ("m1", "m2", "m3") for daemon in
 
 # The figures of a sample, and by how much each may rise.
 ALLOWED_GROWTH = {"memory_kb": 2048, "descriptors": 4, "threads": 2, "heap_kb": 1024}
+# The same for a node's ledger, which holds only the transactions that are under way.
+ALLOWED_LEDGER_GROWTH = {"assent_recorded_decisions": 20, "assent_snapshot_size_bytes": 8192}
 
 
 def read_lines(name: str) -> list[list[str]]:
@@ -90,9 +92,10 @@ def check_books() -> Iterator[str]:
     yield from compare_books("accepted and shipping", accepted, shipping)
 
 
-def compare_samples(title: str, early: list[list[int]], late: list[list[int]]) -> Iterator[str]:
+def compare_samples(title: str, early: list[list[int]], late: list[list[int]],
+                    limits: dict[str, int] = ALLOWED_GROWTH) -> Iterator[str]:
     figures = []
-    for (figure, allowed), *columns in zip(ALLOWED_GROWTH.items(), zip(*early), zip(*late)):
+    for (figure, allowed), *columns in zip(limits.items(), zip(*early), zip(*late)):
         before, after = map(statistics.median_low, columns)
         figures.append(f"{figure} {before} -> {after}")
         if after - before > allowed:
@@ -121,6 +124,25 @@ def check_growth() -> Iterator[str]:
         yield from compare_samples(f"{name} over all phases", late["upgraded", name], late["restored", name])
 
 
+def read_phases() -> list[tuple[str, int]]:
+    return [(phase, int(start)) for phase, start in read_lines("phases")]
+
+
+def check_ledgers() -> Iterator[str]:
+    """Compares the halves of the last steady phase, which is the longest."""
+    starts = dict(read_phases())
+    all_series = json.loads(Path("ledger.json").read_text())["data"]["result"]
+    if len(all_series) != 3 * len(ALLOWED_LEDGER_GROWTH):
+        yield f"Prometheus has {len(all_series)} series about the three ledgers"
+    for series in all_series:
+        figure, node = series["metric"]["__name__"], series["metric"]["instance"]
+        rows = [[int(value)] for at, value in series["values"] if starts["restored"] <= at < starts["end"]]
+        if half := len(rows) // 2:
+            yield from compare_samples(f"{node} in restored", rows[:half], rows[half:], {figure: ALLOWED_LEDGER_GROWTH[figure]})
+        else:
+            yield f"{node} has too few samples of {figure}"
+
+
 def read_alerts() -> dict[str, list[float]]:
     """Returns the times at which each alert was firing."""
     times = defaultdict(list)
@@ -132,7 +154,7 @@ def read_alerts() -> dict[str, list[float]]:
 
 
 def check_alerts() -> Iterator[str]:
-    phases = [(phase, int(start)) for phase, start in read_lines("phases")]
+    phases = read_phases()
     alerts = read_alerts()
     for (phase, start), (_, end) in itertools.pairwise(phases):
         print(f"{phase}: {end - start} s")
@@ -151,7 +173,7 @@ def check_alerts() -> Iterator[str]:
 
 def main() -> None:
     os.chdir(sys.argv[1])
-    faults = [*check_books(), *check_growth(), *check_alerts()]
+    faults = [*check_books(), *check_growth(), *check_ledgers(), *check_alerts()]
     for fault in faults:
         print("FAULT:", fault)
     sys.exit(1 if faults else 0)
