@@ -2,6 +2,7 @@
  * watches the directory backupsN. The tests build on each other. Run it from the root of the source. */
 #include <limits.h>
 #include <math.h>
+#include <stdlib.h>
 #include <string.h>
 #include <time.h>
 
