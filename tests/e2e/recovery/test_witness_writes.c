@@ -28,19 +28,21 @@ static void await_higher_count(int bank)
 SUITE();
 KIT(.mariadb = true);
 
+static long long count_sessions_up_to(long long last_id)
+{
+    return world_sql_number(kit.bank[1], "SELECT COUNT(*) " SESSIONS " AND ID <= %lld", last_id);
+}
+
 TEST(test_mariadb_without_dbname_gets_counts_on_the_same_connections)
 {
     struct world_process *named = kit_drop_dbname(&kit);
-    char sql[WORLD_LINE_SIZE];
-    long long n_sessions;
+    const long long last_id = world_sql_number(kit.bank[1], "SELECT MAX(ID) " SESSIONS);
+    const long long n_sessions = count_sessions_up_to(last_id);
 
-    snprintf(sql, sizeof sql, "SELECT COUNT(*) " SESSIONS " AND ID <= %lld",
-             world_sql_number(kit.bank[1], "SELECT MAX(ID) " SESSIONS));
-    n_sessions = world_sql_number(kit.bank[1], sql);
     kit_load_begin(&kit, KIT_DIRECT);
     for (int i = 0; i < 4; i++)
         await_higher_count(1);
-    assert_int_equal(world_sql_number(kit.bank[1], sql), n_sessions);
+    assert_int_equal(count_sessions_up_to(last_id), n_sessions);
 
     assert_int_equal(world_process_stop(kit.agent[1]), 0);
     kit.agent[1] = named;

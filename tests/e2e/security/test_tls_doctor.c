@@ -250,8 +250,9 @@ static void issue(struct certificate *c, const char *name, const char *days)
 static void await_days_left(const struct monitored *m, int days)
 {
     const double expected_s = (double)time(NULL) + days * DAY_S;
+    const double margin_s = (double)DAY_S / 2;
 
-    monitored_await_value(m, EXPIRY_METRIC, expected_s - DAY_S / 2.0, expected_s + DAY_S / 2.0);
+    monitored_await_value(m, EXPIRY_METRIC, expected_s - margin_s, expected_s + margin_s);
 }
 
 TEST(test_doctor_and_metrics_follow_the_certificates)
