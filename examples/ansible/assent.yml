@@ -44,7 +44,9 @@
       ansible.builtin.debug:
         msg: "{{ assent_shown_plan }}"
       vars:
-        assent_shown_plan: "{{ assent_plan + (['SQL scripts'] if assent_is_inviter and assent_scripts_are_due else []) }}"
+        assent_shown_plan: >-
+          {{ assent_plan + (['SQL scripts'] if assent_is_inviter and assent_scripts_are_due
+                                               and assent_run_scripts | default(false) else []) }}
       changed_when: ansible_check_mode
       when: assent_shown_plan | length > 0
 

@@ -9,7 +9,7 @@
   vars:
     assent_warning: >-
       The playbook has not run the SQL script in any database, because assent_run_scripts is not true.
-      {{ assent_scripts_advice }}
+      {{ assent_scripts_advice }} Afterwards revoke again what the agent must not have.
   when: not assent_run_scripts | default(false) and assent_resources | selectattr('kind', 'in', assent_sql_kinds) | list != []
 
 - name: Note that the scripts are done
