@@ -138,7 +138,8 @@ def check_ledgers() -> Iterator[str]:
         figure, node = series["metric"]["__name__"], series["metric"]["instance"]
         rows = [[int(value)] for at, value in series["values"] if starts["restored"] <= at < starts["end"]]
         if half := len(rows) // 2:
-            yield from compare_samples(f"{node} in restored", rows[:half], rows[half:], {figure: ALLOWED_LEDGER_GROWTH[figure]})
+            limits = {figure: ALLOWED_LEDGER_GROWTH[figure]}
+            yield from compare_samples(f"{node} in restored", rows[:half], rows[half:], limits)
         else:
             yield f"{node} has too few samples of {figure}"
 
