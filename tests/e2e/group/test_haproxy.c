@@ -266,8 +266,8 @@ TEST(test_a_slow_balancer_does_not_undo_a_transfer)
     assert_int_not_equal(kit_await_group(&kit), leader);
 }
 
-/* The new leader may hand the lead to the former one. If that cuts the program off, the lead moves back, which
- * is logged as the same event. */
+/* The new leader may hand over to the old leader. If the program cannot reach that node, the node gives the
+ * lead back. The log shows both moves as handovers. */
 TEST(test_a_slow_balancer_causes_at_most_one_handover_after_an_election)
 {
     unsigned handovers, leader = begin_load(&handovers), elections = count_lines("state=leader");

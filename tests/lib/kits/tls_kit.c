@@ -191,7 +191,8 @@ void tls_kit_await_log(const char *text)
         tls_kit_turn();
 }
 
-/* Waits for the state too, because the reason is set before the client has tried localhost's other address. */
+/* localhost has two addresses, and the client may set the reason while it still tries the second one. So this
+ * also waits for the channel's state. */
 void tls_kit_await_refusal(const char *text)
 {
     const struct channel *c = &tls_kit.client.channel;

@@ -437,8 +437,8 @@ TEST(test_copies_whose_steps_are_merged_still_part_ways)
         world_sleep_ms(POLL_MS);
 }
 
-/* Each claim is a log entry, and locks wait for it. The clock seems to jump twenty times, but only the first
- * two jumps may each cause a claim. The bound allows two more, because a reconnect also causes one. */
+/* Claims must be rare, because each one is a log entry and delays locks. The client sees twenty clock jumps,
+ * and may claim after the first two. A reconnect causes a claim too, so the test allows four in all. */
 TEST(test_a_frozen_clock_causes_few_claims)
 {
     uint64_t latest = 0;

@@ -43,7 +43,7 @@ DAEMONS = [f"{machine}/{daemon}" for machine in ("m1", "m2", "m3") for daemon in
 
 # The figures of a sample, and by how much each may rise.
 ALLOWED_GROWTH = {"memory_kb": 2048, "descriptors": 4, "threads": 2, "heap_kb": 1024}
-# The same for a node's ledger, which holds only the transactions that are under way.
+# By how much each metric of a node's ledger may rise. The ledger must not grow with the number of commits.
 ALLOWED_LEDGER_GROWTH = {"assent_recorded_decisions": 20, "assent_snapshot_size_bytes": 8192}
 
 
