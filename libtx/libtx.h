@@ -47,7 +47,7 @@ extern "C" {
 #define TX_MUST_USE
 #endif
 
-#define TX_VERSION "0.12.0"
+#define TX_VERSION "0.13.0"
 
 /* Every error that this library returns: X(name, code, text). Codes are stable. */
 #define TX_ERROR_LIST(X)                                                                          \

@@ -14,7 +14,7 @@
   <version>1</version>
 
   <properties>
-    <assent.version>0.12.0</assent.version>
+    <assent.version>0.13.0</assent.version>
   </properties>
 
   <dependencies>

@@ -33,7 +33,7 @@ from .errors import (Busy, CommittedWithError, Deadlock, Denied, Error, Hazard, 
                      LibraryError, Locked, LockLost, NotFound, Refused, RolledBack, StatementError, Timeout,
                      TooBig, Unreachable, UsageError)
 
-__version__ = "0.12.0"
+__version__ = "0.13.0"
 __all__ = [
     "AsyncClient", "AsyncLock", "AsyncTransaction",
     "Call", "Client", "Lock", "Outcome", "Parameter", "Rows", "Stats", "Transaction", "retry",
