@@ -1,16 +1,16 @@
-"""Reads gates.toml, and asks git what has changed."""
+"""Reads gates.toml, and asks git for commits and files."""
 
 import fnmatch
 import os
 import subprocess
-import tempfile
 import tomllib
 from collections.abc import Iterable
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Any
 
 TABLE = Path(".ci/gates.toml")
-RELEASES = Path("tests/e2e/upgrade/releases")
+RELEASES = Path("tests/stored/releases")
 
 
 @dataclass(frozen=True)
@@ -19,16 +19,20 @@ class Gate:
     command: str
     limit_minutes: float
     needs: tuple[str, ...]  # commands that fail, and say why, if the machine cannot run the gate
-    lints: tuple[str, ...]  # git's pathspecs; empty if the gate runs whatever has changed
+    reads: tuple[str, ...] | None  # names of groups of files; None if the gate may read anything
+
+
+def read_table() -> dict[str, Any]:
+    return tomllib.loads(TABLE.read_text(encoding="utf-8"))
 
 
 def read_gates() -> list[Gate]:
-    table = tomllib.loads(TABLE.read_text(encoding="utf-8"))
+    table = read_table()
     return [Gate(name=name.replace("{}", value),
                  command=row["run"].replace("{}", value),
                  limit_minutes=row["limit"],
                  needs=tuple(table["needs"][need] for need in row.get("needs", [])),
-                 lints=tuple(row.get("lints", [])))
+                 reads=tuple(row["reads"]) if "reads" in row else None)
             for name, row in table["gates"].items() for value in row.get("each", [""])]
 
 
@@ -45,11 +49,11 @@ def select_gates(patterns: Iterable[str]) -> list[Gate]:
 
 
 def read_list(name: str) -> list[Gate]:
-    return select_gates(tomllib.loads(TABLE.read_text(encoding="utf-8"))["lists"][name])
+    return select_gates(read_table()["lists"][name])
 
 
-def git(*arguments: str, **variables: str) -> str:
-    done = subprocess.run(["git", *arguments], capture_output=True, env={**os.environ, **variables})
+def git(*arguments: str) -> str:
+    done = subprocess.run(["git", *arguments], capture_output=True)
     if done.returncode != 0:
         raise SystemExit(f"{os.fsdecode(done.stderr)}.ci/run needs a git clone, unless you name the gates.")
     return os.fsdecode(done.stdout)
@@ -65,14 +69,16 @@ def find_last_release() -> str | None:
     return find_commit(RELEASES.read_text(encoding="utf-8").split()[-1])
 
 
-def has_changed(pathspecs: tuple[str, ...], since: str | None) -> bool:
-    """Includes uncommitted changes and new files. Without a commit, every file counts as changed."""
-    return since is None or bool(git("diff", "--name-only", since, "--", *pathspecs)
-                                 or git("ls-files", "--others", "--exclude-standard", "--", *pathspecs))
+def list_files(*pathspecs: str) -> set[str]:
+    """Includes new files. Only .gitignore hides one, because make also builds what a user ignores."""
+    names = git("ls-files", "-z", "--cached", "--others", "--exclude-per-directory=.gitignore", *pathspecs)
+    return set(names.split("\0")[:-1])
 
 
-def identify_files() -> str:
-    """Returns the id that git would give the working tree, with its uncommitted changes and new files."""
-    with tempfile.TemporaryDirectory() as folder:
-        git("add", "--all", GIT_INDEX_FILE=f"{folder}/index")
-        return git("write-tree", GIT_INDEX_FILE=f"{folder}/index").strip()
+def list_inputs(gate: Gate) -> list[str]:
+    """Returns all files, except those that are only in groups which the gate does not read."""
+    files = list_files()
+    if gate.reads is not None:
+        groups = {name: list_files(*pathspecs) for name, pathspecs in read_table()["files"].items()}
+        files = files.difference(*groups.values()).union(*(groups[name] for name in gate.reads))
+    return sorted(files)

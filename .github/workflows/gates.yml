@@ -1,4 +1,4 @@
-# Runs each gate in a job of its own, on Debian 12: those of `.ci/run` for a push, and those of `.ci/run --all` once a week
+# Runs each gate in a job of its own, on Debian 12: those of `.ci/run` for a push, and those of every list once a week
 # or on request. The README's two commands run on Ubuntu.
 name: gates
 on:
@@ -49,14 +49,14 @@ jobs:
       # Leave out the cluster, because it needs cgroup v1, which GitHub's machines lack.
       - id: list
         run: |
-          case $GITHUB_EVENT_NAME in schedule | workflow_dispatch) set -- --all ;; esac
+          case $GITHUB_EVENT_NAME in schedule | workflow_dispatch) set -- '*' ;; esac
           gates=$(.ci/run --list "$@" | grep -v ^kubernetes | jq -cRn '[inputs]')
           echo "gates=$gates" >>"$GITHUB_OUTPUT"
 
   gate:
     needs: list
     runs-on: ubuntu-24.04
-    timeout-minutes: 70
+    timeout-minutes: 100
     container:
       image: buildpack-deps:bookworm-scm
       options: --privileged --init --shm-size 6g

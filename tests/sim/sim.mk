@@ -21,4 +21,12 @@ sim-nightly: deps
 	@build/test/tests/sim/sim --sabotage all
 	@build/test/tests/sim/sim --hours $(HOURS) --from $(or $(SEED),$(shell date +%Y%m%d000000)) $(SIM_ARGS)
 
-.PHONY: sim sim-nightly
+# Runs the soak test and the simulator side by side, because the first mostly waits and the second uses one core. The seed
+# comes from the last commit, so that each release tries new faults, and a second run repeats the first.
+soak-and-sim: SEED ?= $(shell git log -1 --format=%ct 2>/dev/null || date +%s)00000
+soak-and-sim: deps
+	@$(call build,test,soak/soak) build/test/tests/sim/sim
+	@seed=$(SEED) && echo "soak-and-sim: SEED=$$seed" && \
+	  $(MAKE) --no-print-directory --keep-going -j2 soak sim SEED=$$seed MINUTES=$(or $(MINUTES),1)
+
+.PHONY: sim sim-nightly soak-and-sim

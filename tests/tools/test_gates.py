@@ -1,5 +1,6 @@
 """Tests .ci/run in small repositories with tables of their own, and checks the real table for holes."""
 
+import os
 import re
 import runpy
 import shutil
@@ -7,6 +8,7 @@ import signal
 import subprocess
 import sys
 import time
+from collections.abc import Callable
 from pathlib import Path
 
 import pytest
@@ -14,6 +16,9 @@ import pytest
 ROOT = Path(__file__).parents[2]
 sys.path.insert(0, str(ROOT / ".ci"))
 import table  # noqa: E402
+from main import SELECTORS  # noqa: E402
+
+HANG = "if rm build/hang; then while kill -0 $PPID; do sleep 0.1; done; fi"
 
 
 class Repository:
@@ -41,9 +46,11 @@ class Repository:
         self.git("add", "--all")
         self.git("commit", "-qm", "Change")
 
-    def set_gates(self, commit=("*",), push=("*",), **gates):
+    def set_gates(self, commit=("*",), push=("*",), release=("*",), weekly=("*",), **gates):
         """Unless its row says otherwise, a gate passes."""
         text = f"[lists]\ncommit = {list(commit)}\npush = {list(push)}\n"
+        text += f"release = {list(release)}\nweekly = {list(weekly)}\n"
+        text += '[files]\nfirst = ["a", "c"]\nsecond = ["b", "c"]\n'
         text += '[needs]\ntool = "echo the tool is missing; false"\n'
         for name, row in gates.items():
             row = {"run": f"echo {name} >>build/ran", "limit": 5, **row}
@@ -64,34 +71,42 @@ class Repository:
 
     @property
     def ran(self):
-        return (self.path / "build/ran").read_text().split()
+        path = self.path / "build/ran"
+        return path.read_text().split() if path.exists() else []
+
+    def list_executed(self, *arguments: str, status: int = 0) -> list[str]:
+        self.run(*arguments, status=status)
+        return self.ran
+
+    def stop_at_mark(self, *arguments: str, number: int = signal.SIGTERM) -> str:
+        """Stops a run in the gate that has the command HANG."""
+        self.write("build/hang", "")
+        process = self.start(*arguments)
+        while (self.path / "build/hang").exists():
+            assert process.poll() is None
+            time.sleep(0.01)
+        process.send_signal(number)
+        output = process.communicate()[0]
+        assert process.returncode != 0
+        return output
 
 
 @pytest.fixture
-def repo(tmp_path):
+def repo(tmp_path, monkeypatch):
+    for name in "CI", *SELECTORS:
+        monkeypatch.delenv(name, raising=False)
     return Repository(tmp_path)
 
 
 def test_each_list_runs_whole_and_in_its_order(repo):
-    repo.set_gates(commit=["b"], push=["c", "x*", "a"], a={"limit": 99}, b={}, c={}, x={"each": ["1", "2"]})
+    repo.set_gates(commit=["b"], push=["c", "x*", "a"], release=["e", "d"], weekly=["f"],
+                   a={}, b={}, c={}, d={}, e={}, f={}, x={"each": ["1", "2"]})
     assert repo.run("--list") == ["c", "x1", "x2", "a"]
     assert repo.run()[-1] == "4 passed, 0 failed"
     assert repo.ran == ["c", "x", "x", "a"]
-    repo.run("--changed")
-    assert repo.ran == ["b"]
-    repo.run("--all")
-    assert repo.ran == ["a", "b", "c", "x", "x"]
-
-
-def test_a_linter_runs_if_its_files_have_changed(repo):
-    repo.set_gates(a={"lints": ["a"]}, b={"lints": ["b"], "limit": 99}, new={"lints": ["new"]}, whole={})
-    assert repo.run("--list") == ["whole"] and len(repo.run("--list", "--all")) == 4
-    repo.commit("a")
-    repo.commit("b")
-    repo.write("new", "not added yet")
-    assert repo.run("--list", "--changed") == ["b", "new", "whole"]
-    assert repo.run("--list", "--changed", "HEAD") == ["new", "whole"]
-    assert repo.run("--list") == ["a", "b", "new", "whole"]
+    assert repo.list_executed("--changed") == ["b"]
+    assert repo.list_executed("--release") == ["e", "d"]
+    assert repo.list_executed("--weekly") == ["f"]
     assert repo.run("--changed", "nothing", status=2)[-1].endswith('"nothing" is not a commit')
 
 
@@ -125,8 +140,8 @@ def test_a_missing_tool_is_named_and_fails_every_list(repo):
     repo.set_gates(a={"needs": ["tool"]}, b={})
     assert repo.run(status=1)[-3].endswith("FAILED: the tool is missing")
     assert repo.run("--changed", status=1)[-1] == "1 passed, 1 failed"
-    assert repo.run("--all", status=1)[-1] == "1 passed, 1 failed"
-    assert repo.run("a", status=1)[-2].endswith("FAILED: the tool is missing")
+    assert repo.run("--release", status=1)[-1] == "1 passed, 1 failed"
+    assert repo.run("a", status=1)[0].endswith("FAILED: the tool is missing")
 
 
 def test_warnings_are_errors(repo):
@@ -135,65 +150,154 @@ def test_warnings_are_errors(repo):
     assert repo.ran == ["-Werror"]
 
 
-def test_linters_start_from_the_release_except_in_a_whole_run(repo):
+def test_the_linter_starts_from_the_release_except_in_the_weekly_list(repo):
     repo.set_gates(a={"run": "echo since=$SINCE >build/ran"})
     release = repo.git("rev-parse", "HEAD").strip()
     repo.commit("a")
-    repo.run()
-    assert repo.ran == [f"since={release}"]
-    repo.run("--all")
-    assert repo.ran == ["since="]
-
-
-def stop_a_whole_run(repo, **gates):
-    repo.set_gates(**gates, c={"run": "[ -e build/began ] || { touch build/began; sleep 999; }"}, d={})
-    process = repo.start("--all")
-    while not (repo.path / "build/began").exists():
-        assert process.poll() is None
-        time.sleep(0.01)
-    process.send_signal(signal.SIGTERM)
-    assert "not run (the run was stopped): c d" in process.communicate()[0] and process.returncode != 0
-
-
-def test_a_whole_run_keeps_its_passes_and_names_what_it_ran_again(repo):
-    stop_a_whole_run(repo, a={}, b={"run": "echo b >>build/ran; [ -e build/mended ]"})
-    assert repo.run("--all", status=1)[-1] == "3 passed, 1 failed"
-    assert repo.ran == ["b", "d"]
-    repo.write("build/mended", "")
-    assert repo.run("--all")[-3:] == [
-        "kept from an earlier run: a c d", "run again: b, after 2 failures", "4 passed, 0 failed"]
-    assert repo.ran == ["b"]
-    assert not any("again" in line for line in repo.run("--all"))
-    assert repo.ran == ["a", "b", "d"]
-
-
-def test_a_pass_on_other_files_is_not_kept(repo):
-    repo.set_gates(a={}, b={"run": "echo b >>build/ran; touch edit"}, c={"run": "rm edit; false"})
-    repo.run("--all", status=1)
-    repo.run("--all", status=1)
-    assert repo.ran == ["b"]
-
-
-@pytest.mark.parametrize("file", ["core", "build/ci/all.json"])
-def test_a_whole_run_starts_anew_after_a_change_or_damage(repo, file):
-    stop_a_whole_run(repo, a={})
-    repo.write(file, "")
-    repo.run("--all")
-    assert repo.ran == ["a", "d"]
+    assert repo.list_executed() == [f"since={release}"]
+    assert repo.list_executed("--weekly") == ["since="]
+    assert repo.list_executed("--release") == [f"since={release}"]
 
 
 def test_only_named_gates_run_a_selection_of_their_tests(repo, monkeypatch):
     monkeypatch.setenv("ASSENT_TEST", "one")
     repo.set_gates(a={"run": "echo ${ASSENT_TEST:-all} >build/ran"})
-    repo.run("--all")
-    assert repo.ran == ["all"]
-    repo.run("a")
-    assert repo.ran == ["one"]
+    assert repo.list_executed("a") == ["one"]
+    assert repo.list_executed("--release") == ["all"]
+
+
+def test_named_gates_run_without_git(repo: Repository) -> None:
+    repo.set_gates(a={})
+    shutil.rmtree(repo.path / ".git")
+    assert repo.list_executed("a") == ["a"]
 
 
 def test_an_unknown_name_is_refused_with_the_known_ones(repo):
     repo.set_gates(a={}, b={})
     assert repo.run("z", status=2)[-1].endswith('no gate has the name "z". The gates are: a b')
+
+
+# Kept passes
+
+
+def test_a_pass_is_kept_with_its_count_and_time(repo: Repository) -> None:
+    repo.set_gates(a={"run": "echo a >>build/ran; sleep 6; echo 7 passed, 0 failed"}, b={})
+    assert repo.run("--release", "--times")[-1] == "0.0 minutes for 0 of 2 gates"
+    repo.run("a")
+    times = repo.run("--release", "--times")
+    assert times[0].endswith("its pass holds") and re.fullmatch(r"0.[1-9] minutes for 1 of 2 gates", times[-1])
+    output = repo.run("--release")
+    assert repo.ran == ["b"] and output[-1] == "8 passed, 0 failed"
+    assert re.search(r"\(0.[1-9] with the kept passes", output[-4])
+    assert re.fullmatch(r"a +7 tests .* passed, kept from \d{4}-\d\d-\d\d \d\d:\d\d UTC", output[-3])
+    assert repo.list_executed("--changed", "HEAD") == [] and repo.list_executed() == []
+
+
+@pytest.mark.parametrize("arguments", [["--release", "--fresh"], ["--weekly"], ["a"]])
+def test_some_runs_use_no_pass(repo: Repository, arguments: list[str]) -> None:
+    repo.set_gates(a={})
+    assert repo.list_executed(*arguments) == repo.list_executed(*arguments) == ["a"]
+
+
+def test_a_ci_service_runs_the_whole_list_for_a_push(repo: Repository, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("CI", "true")
+    repo.set_gates(a={})
+    repo.run()
+    assert repo.run()[-1] == "1 passed, 0 failed" and repo.ran == ["a"]
+
+
+def hide_new_file(repo: Repository) -> None:
+    repo.write(".git/info/exclude", "hidden\n")
+    repo.write("hidden", "")
+
+
+def redirect_link(repo: Repository) -> None:
+    (repo.path / "link").unlink()
+    (repo.path / "link").symlink_to("elsewhere")
+
+
+CHANGES: dict[str, Callable[[Repository], object]] = {
+    "edit": lambda repo: repo.write("core", "edited"),
+    "new file": lambda repo: repo.write("new", ""),
+    "file that only this user ignores": hide_new_file,
+    "deletion": lambda repo: (repo.path / "core").unlink(),
+    "rename": lambda repo: repo.git("mv", "core", "core2"),
+    "mode": lambda repo: (repo.path / "core").chmod(0o755),
+    "link": redirect_link,
+    "damaged record": lambda repo: repo.write("build/ci/a.json", "{"),
+}
+
+
+@pytest.mark.parametrize("change", CHANGES)
+def test_a_change_ends_a_pass(repo: Repository, change: str) -> None:
+    repo.set_gates(a={"reads": []})
+    (repo.path / "link").symlink_to("nowhere")
+    repo.run()
+    CHANGES[change](repo)
+    assert repo.list_executed() == ["a"]
+
+
+def test_a_pass_depends_on_the_groups_that_the_gate_reads(repo: Repository) -> None:
+    repo.set_gates(one={"reads": ["first"]}, two={"reads": ["second"]}, none={"reads": []}, whole={})
+    repo.run()
+    repo.write("a", "edited")
+    assert repo.list_executed() == ["one", "whole"]
+    repo.write("c", "edited")
+    assert repo.list_executed() == ["one", "two", "whole"]
+    repo.commit()
+    assert repo.list_executed() == ["whole"]
+
+
+def test_a_pass_depends_on_the_gates_own_row(repo: Repository) -> None:
+    repo.write(".gitignore", f"/build/\n{table.TABLE}\n")
+    repo.git("rm", "-q", "--cached", str(table.TABLE))
+    repo.set_gates(a={}, b={})
+    repo.run()
+    repo.set_gates(a={}, b={"run": "echo other >>build/ran"})
+    assert repo.list_executed() == ["other"]
+
+
+@pytest.mark.parametrize("name", ["T", "SWEEPS", "ASSENT_TEST", "MAKEFLAGS", "ANY_OTHER"])
+def test_a_pass_depends_on_variables(repo: Repository, monkeypatch: pytest.MonkeyPatch, name: str) -> None:
+    repo.set_gates(a={})
+    monkeypatch.setenv(name, "a secret")
+    repo.run("a")
+    assert "a secret" not in (repo.path / "build/ci/a.json").read_text()
+    monkeypatch.delenv(name)
+    assert repo.run()[0].endswith(f"changed since its last run: ${name}") and repo.ran == ["a"]
+    monkeypatch.setenv("SSH_TTY", f"/dev/pts/{os.getpid()}")
+    assert repo.list_executed() == []
+
+
+@pytest.mark.parametrize("edit", ["echo >>core", "cp -p core build; echo >>core; cp -p build/core ."])
+def test_a_pass_is_not_kept_if_its_inputs_changed_while_it_ran(repo: Repository, edit: str) -> None:
+    repo.set_gates(a={"run": f"echo a >>build/ran; {edit}"})
+    assert "not kept: a, because its inputs changed while it ran" in repo.run()
+    repo.git("checkout", "core")
+    assert repo.list_executed() == ["a"]
+
+
+@pytest.mark.parametrize("failure", ["false", "sleep 999", "echo 1 passed, 0 failed, 1 skipped"])
+def test_a_failure_ends_a_pass_and_is_named_later(repo: Repository, failure: str) -> None:
+    repo.set_gates(a={"run": f"echo a >>build/ran; [ ! -e build/broken ] || {failure}", "limit": 0.05}, b={})
+    repo.run()
+    repo.write("build/broken", "")
+    repo.run("a", status=1)
+    assert repo.list_executed(status=1) == ["a"]
+    (repo.path / "build/broken").unlink()
+    assert repo.run()[-2:] == ["run again: a, after 2 failures", "2 passed, 0 failed"] and repo.ran == ["a"]
+
+
+@pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGKILL])
+def test_a_stopped_run_goes_on_where_it_stopped(repo: Repository, number: int) -> None:
+    repo.set_gates(a={}, b={"run": f"echo b >>build/ran; {HANG}"}, c={})
+    repo.run("--release")
+    output = repo.stop_at_mark("--release", "--fresh", number=number)
+    assert number == signal.SIGKILL or "not run (the run was stopped): b c" in output
+    assert repo.list_executed("--release") == ["b", "c"]
+
+
+# The linters' choice of files
 
 
 def test_only_changed_sources_and_readers_of_changed_headers_are_analyzed(repo):
@@ -251,13 +355,16 @@ def gates(monkeypatch):
     return table.read_gates()
 
 
-def list_files(pathspecs):
-    return set(table.git("ls-files", "-co", "--exclude-standard", "--", *pathspecs).splitlines())
-
-
 def test_every_path_names_a_file(gates):
-    pathspecs = {spec for gate in gates for spec in gate.lints}
-    assert [spec for spec in pathspecs if not list_files([spec])] == []
+    groups = table.read_table()["files"]
+    paths = {spec.removeprefix(":!") for specs in groups.values() for spec in specs}
+    assert [path for path in paths if not table.list_files(path)] == []
+    assert {name for gate in gates for name in gate.reads or ()} <= set(groups)
+
+
+def test_every_gate_is_in_a_list(gates: list[table.Gate]) -> None:
+    listed = {gate for name in ("commit", "push", "release", "weekly") for gate in table.read_list(name)}
+    assert [gate.name for gate in gates if gate not in listed] == []
 
 
 def list_parts(gates, target):
@@ -292,7 +399,9 @@ def test_every_program_is_in_a_suite_that_always_runs(gates):
 
 
 def test_every_program_runs_under_the_sanitizers(gates):
-    others = [gate.command.removeprefix("make asan") for gate in gates if gate.command.startswith("make asan ")]
+    commands = [gate.command for gate in table.read_list("release")]
+    others = [command.removeprefix("make asan") for command in commands if command.startswith("make asan ")]
+    assert "make asan-unit" in commands
     assert list_programs("SUITE=unit").union(*map(list_programs, others)) == list_programs("SUITE=all")
     assert {"make asan-unit", "make memcheck"} <= {gate.command for gate in table.read_list("push")}
 
@@ -302,7 +411,7 @@ def test_each_binding_is_linted_before_a_commit_and_tested_at_each_push(gates):
     assert {"lint", "lint-manual", "test"} <= commit <= push
     for language in "python", "node", "go", "java":
         assert f"lint-{language}" in commit and language in push
-        assert f"make test-released-programs ARGS={language}" in {gate.command for gate in gates}
+        assert {language, f"{language}-scenarios"} <= {gate.name for gate in table.read_list("release")}
 
 
 def test_a_warning_of_an_earlier_build_fails_the_checks(tmp_path):
