@@ -61,8 +61,8 @@ static const struct rm_pool_ops rm_pg_pool_ops = {
 
 /* Opening and closing */
 
-/* Refuses a password file that is in UTF-16 or begins with a byte-order mark, because libpq would misread it
- * without an error. */
+/* Refuses a password file that begins with a byte-order mark, because libpq would misread it without an error.
+ */
 static int rm_pg_check_passfile(const PQconninfoOption *options, struct tx_error *e)
 {
     const char *path = getenv("PGPASSFILE"), *home = getenv("HOME");

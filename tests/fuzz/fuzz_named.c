@@ -20,7 +20,7 @@ static bool stands_in(const uint8_t *data, size_t len, const char *sql)
     while ((at = memmem(at, (size_t)(end - at), sql, n)) != NULL) {
         const uint8_t *behind = at + n;
 
-        while (behind < end && *behind != '\0' && strchr(" \t\r\v\f\xC2\xA0", *behind) != NULL)
+        while (behind < end && *behind != '\0' && strchr(" \t\r\v\f", *behind) != NULL)
             behind++;
         if (behind == end || *behind == '\n')
             return true;

@@ -20,23 +20,11 @@
 #define KEYS_KEEPALIVE "# Setup prepares PostgreSQL with keepalive=on while this line is here."
 /* Records the choice of --witness. examples/ansible looks for this line too. */
 #define KEYS_WITNESS "# Setup creates the table assent.witness while this line is here."
-#define BYTE_ORDER_MARK "\xEF\xBB\xBF"
 #define ANY_SERVER "*:*:*:*:" /* matches every connection in libpq's password file */
 /* Servers that validate passwords demand several kinds of characters. The secret is what follows this. */
 #define PASSWORD_PREFIX "Az1-By2_Cx3+"
 
-/* Leaves `out` empty if the file cannot be read. */
-static void read_first_line(const struct setup *s, const char *name, char *out, int size)
-{
-    char path[PATH_MAX];
-    FILE *f = fopen(setup_path(s, name, path), "re");
-
-    if (f == NULL || fgets(out, size, f) == NULL)
-        *out = '\0';
-    out[strcspn(out, "\r\n")] = '\0';
-    if (f != NULL)
-        fclose(f);
-}
+enum { PASSWORD_LINE_SIZE = sizeof ANY_SERVER + PASSWORD_SIZE };
 
 /* Directory and users */
 
@@ -190,7 +178,7 @@ int setup_open_node(struct setup *s, struct tx_error *e)
 static int create_password(const struct setup *s, const struct setup_database *d, char out[PASSWORD_SIZE],
                            struct tx_error *e)
 {
-    char line[sizeof ANY_SERVER + PASSWORD_SIZE];
+    char line[PASSWORD_LINE_SIZE];
     uint8_t bytes[16];
 
     randombytes_buf(bytes, sizeof bytes);
@@ -200,18 +188,27 @@ static int create_password(const struct setup *s, const struct setup_database *d
     return setup_write_file(s, d->password_file, line, 0600, s->agent, e);
 }
 
+static int keep_first_line(void *out, char *line, unsigned number, struct tx_error *e)
+{
+    (void)e;
+    if (number == 1)
+        snprintf(out, PASSWORD_LINE_SIZE, "%s", line);
+    return TX_OK;
+}
+
 int setup_load_password(const struct setup *s, const struct setup_database *d, char out[PASSWORD_SIZE],
                         struct tx_error *e)
 {
-    char line[sizeof ANY_SERVER + PASSWORD_SIZE], *text = line, excess;
+    char line[PASSWORD_LINE_SIZE] = "", path[PATH_MAX], excess;
     _Static_assert(PASSWORD_SIZE == 8192 + 1, "the formats below must match");
 
     if (!setup_has_file(s, d->password_file))
         return create_password(s, d, out, e);
-    read_first_line(s, d->password_file, line, sizeof line);
-    if (!d->steps->has_libpq_passfile && strncmp(line, BYTE_ORDER_MARK, strlen(BYTE_ORDER_MARK)) == 0)
-        text += strlen(BYTE_ORDER_MARK); /* as the agent does, but not libpq */
-    if (sscanf(text, d->steps->has_libpq_passfile ? ANY_SERVER "%8192[^:\\]%c" : "%8192[ -~]%c", out,
+    if (d->steps->has_libpq_passfile && textfile_check_plain(setup_path(s, d->password_file, path), e) != TX_OK)
+        return e->code;
+    if (setup_each_line(s, d->password_file, keep_first_line, line, e) != TX_OK)
+        return e->code;
+    if (sscanf(line, d->steps->has_libpq_passfile ? ANY_SERVER "%8192[^:\\]%c" : "%8192[ -~]%c", out,
                &excess) != 1)
         return err_set(e, TX_EINVAL,
                        "%s/%s: the first line must be %sPASSWORD, with up to 8192 letters and digits",

@@ -8,7 +8,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "libtx/shared/util/conf_line.h"
 #include "libtx/shared/util/conninfo.h"
@@ -16,7 +15,6 @@
 #include "libtx/shared/util/invariant.h"
 #include "libtx/shared/util/secret_file.h"
 #include "libtx/shared/util/textfile.h"
-#include "libtx/shared/util/utf8.h"
 
 /* Converts the text of one setting and stores it in the program's variable. */
 
@@ -71,21 +69,17 @@ static void conf_value_clear(const struct conf_key *k)
  * ULONG_MAX. */
 static bool parse_number(const char *text, const struct conf_unit *units, unsigned long *v)
 {
-    unsigned long n = 0;
-    bool over = false;
+    unsigned long n;
+    char *unit;
 
-    if (!isdigit((unsigned char)*text))
+    if (!isdigit((unsigned char)*text)) /* strtoul() would accept blanks and a sign */
         return false;
-    for (; isdigit((unsigned char)*text); text++) {
-        over |= __builtin_mul_overflow(n, 10UL, &n);
-        over |= __builtin_add_overflow(n, (unsigned long)(*text - '0'), &n);
-    }
-    while (units->name != NULL && strcmp(units->name, text) != 0)
+    n = strtoul(text, &unit, 10);
+    while (units->name != NULL && strcmp(units->name, unit) != 0)
         units++;
     if (units->name == NULL)
         return false;
-    over |= __builtin_mul_overflow(n, units->factor, v);
-    if (over)
+    if (__builtin_mul_overflow(n, units->factor, v))
         *v = ULONG_MAX;
     return true;
 }
@@ -656,23 +650,6 @@ static int apply_flags(const struct conf_run *c)
 
 /* Reading the settings file */
 
-static bool is_utf8(const char *text)
-{
-    size_t n;
-
-    while (*text != '\0' && (n = utf8_length(text)) > 0)
-        text += n;
-    return *text == '\0';
-}
-
-/* Stores a file's value. A value that is not UTF-8 is valid only if it is the name of an existing file. */
-static int set_from_file(const struct conf_entry *entry, struct tx_error *e)
-{
-    if (entry->key->type == CONF_STRING && !is_utf8(entry->value) && access(entry->value, F_OK) != 0)
-        return err_set(e, TX_EINVAL, "the value isn't in UTF-8; save the file in UTF-8");
-    return conf_value_set(entry->key, entry->rest, entry->value, e);
-}
-
 /* Checks the key, refuses duplicates, and stores the value unless there is a flag for the same key. */
 static int apply_entry(struct conf_run *c, const char *name, const char *value, unsigned line)
 {
@@ -690,7 +667,7 @@ static int apply_entry(struct conf_run *c, const char *name, const char *value, 
     if (secret_within(value) && secret_file_check(c->fd, c->e) != TX_OK)
         rc = TX_EINVAL;
     else if (entries_find(&c->flags, 0, &entry) == NULL)
-        rc = set_from_file(&entry, c->e);
+        rc = conf_value_set(entry.key, entry.rest, value, c->e);
     if (rc != 0) {
         free(entry.rest);
         return err_wrap(c->e, rc, "%.60s", name);

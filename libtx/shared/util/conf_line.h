@@ -1,8 +1,10 @@
 /* conf_line: splits a line of a settings file, "key = value  # comment".
  *
  * A # begins a comment at the start of the line and after a blank, but not inside quotes. A value may be in
- * single or double quotes, which do not belong to it. Everything inside them is literal. In a "resource." line,
- * a # is text if it continues a setting, as in "password = #abcd" and "password=ab\ #cd".
+ * single or double quotes, which do not belong to it. Everything inside them is literal.
+ *
+ * A line is ambiguous if its # could continue the value: "password= #ab", "password=ab #cd", "user=a\ #b" and
+ * "/srv/disk #1".
  */
 #ifndef ASSENT_UTIL_CONF_LINE_H
 #define ASSENT_UTIL_CONF_LINE_H

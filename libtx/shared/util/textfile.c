@@ -1,8 +1,7 @@
-/* textfile: reads a text file, checks its encoding, and splits it into lines. */
+/* textfile: reads a text file, and splits it into lines. */
 #include "libtx/shared/util/textfile.h"
 
 #include <errno.h>
-#include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -10,7 +9,7 @@
 /* Holds the longest password, because realloc() would leave a copy that nobody wipes. */
 enum { FIRST_SIZE = 16384 };
 
-static const char byte_order_mark[] = "\xEF\xBB\xBF", no_break_space[] = "\xC2\xA0", blanks[] = " \t\r\n\v\f";
+static const char byte_order_mark[] = "\xEF\xBB\xBF", blanks[] = " \t\r\n\v\f";
 
 struct content {
     char *text; /* owned; a NUL follows the last byte */
@@ -42,11 +41,6 @@ static int textfile_read(struct content *c, FILE *f, const char *path, struct tx
     return rc;
 }
 
-static bool is_utf16(const char *text, size_t len)
-{
-    return len >= 2 && (memcmp(text, "\xFF\xFE", 2) == 0 || memcmp(text, "\xFE\xFF", 2) == 0);
-}
-
 static int each_line(const struct content *c, const char *path, textfile_line_cb take, void *arg,
                      struct tx_error *e)
 {
@@ -63,7 +57,7 @@ static int each_line(const struct content *c, const char *path, textfile_line_cb
         following = *next;
         *next = '\0';
         if (strlen(line) != (size_t)(next - line))
-            rc = err_set(e, TX_EINVAL, "a NUL byte; save the file as text in UTF-8");
+            rc = err_set(e, TX_EINVAL, "a NUL byte, as in UTF-16; save the file as text in UTF-8");
         else
             rc = take(arg, line, number, e);
         *next = following;
@@ -78,8 +72,6 @@ int textfile_each_raw_line(FILE *f, const char *path, textfile_line_cb take, voi
     struct content c = {0};
     int rc = textfile_read(&c, f, path, e);
 
-    if (rc == TX_OK && is_utf16(c.text, c.len))
-        rc = err_set(e, TX_EINVAL, "%s: the text is in UTF-16; save it in UTF-8", path);
     if (rc == TX_OK && c.text != NULL)
         rc = each_line(&c, path, take, arg, e);
     if (c.text != NULL)
@@ -125,19 +117,17 @@ int textfile_check_rereadable(const char *path, struct tx_error *e)
 
 int textfile_check_plain(const char *path, struct tx_error *e)
 {
-    const size_t n = strlen(byte_order_mark);
-    char first[sizeof byte_order_mark] = "";
     FILE *f;
-    size_t got;
+    int first;
 
     if (textfile_check_rereadable(path, e) != TX_OK)
         return TX_EINVAL;
     f = fopen(path, "re");
     if (f == NULL)
         return TX_OK;
-    got = fread(first, 1, n, f);
+    first = getc(f);
     fclose(f);
-    if (is_utf16(first, got) || (got == n && memcmp(first, byte_order_mark, n) == 0))
+    if (first == 0xEF || first >= 0xFE) /* the first byte of the mark in UTF-8 and in UTF-16 */
         return err_set(e, TX_EINVAL,
                        "%s: save it in UTF-8 without a byte-order mark, or its first line is ignored", path);
     return TX_OK;
@@ -145,15 +135,12 @@ int textfile_check_plain(const char *path, struct tx_error *e)
 
 char *textfile_trim(char *s)
 {
-    const size_t wide = strlen(no_break_space);
     size_t n;
 
-    while (*s != '\0' && (strchr(blanks, *s) != NULL || strncmp(s, no_break_space, wide) == 0))
-        s += strchr(blanks, *s) != NULL ? 1 : wide;
+    s += strspn(s, blanks);
     n = strlen(s);
-    while (n > 0 &&
-           (strchr(blanks, s[n - 1]) != NULL || (n >= wide && memcmp(s + n - wide, no_break_space, wide) == 0)))
-        n -= strchr(blanks, s[n - 1]) != NULL ? 1 : wide;
+    while (n > 0 && strchr(blanks, s[n - 1]) != NULL)
+        n--;
     s[n] = '\0';
     return s;
 }

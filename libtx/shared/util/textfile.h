@@ -15,8 +15,8 @@ enum { TEXTFILE_LIMIT = 16 << 20 /* maximum file size in bytes */ };
 typedef int (*textfile_line_cb)(void *arg, char *line, unsigned number, struct tx_error *e);
 
 /* Calls `take` for each line. Accepts the line ends of Unix and Windows, and skips a byte-order mark at the
- * beginning. If `take` returns an error, puts "path:number: " in front of its message. TX_EINVAL: not UTF-8
- * text, or larger than TEXTFILE_LIMIT; TX_EIO: cannot be read; TX_ENOMEM. */
+ * beginning. If `take` returns an error, puts "path:number: " in front of its message. TX_EINVAL: has a NUL
+ * byte or a stray carriage return, or is larger than TEXTFILE_LIMIT; TX_EIO: cannot be read; TX_ENOMEM. */
 int textfile_each_line(FILE *f, const char *path, textfile_line_cb take, void *arg, struct tx_error *e);
 /* Like textfile_each_line(), but leaves each line its carriage returns, and its newline if it has one. */
 int textfile_each_raw_line(FILE *f, const char *path, textfile_line_cb take, void *arg, struct tx_error *e);
@@ -25,12 +25,12 @@ int textfile_each_raw_line(FILE *f, const char *path, textfile_line_cb take, voi
  * than /dev/null, so reading it could wait forever. A NULL path and a missing file pass. */
 int textfile_check_rereadable(const char *path, struct tx_error *e);
 
-/* Checks the encoding of a file before another library reads it. TX_EINVAL: it is in UTF-16 or begins with a
+/* Checks the encoding of a file before another library reads it. TX_EINVAL: it begins with a
  * byte-order mark, or is not rereadable. Returns TX_OK if it cannot open the file, because that library reports
  * this itself. */
 int textfile_check_plain(const char *path, struct tx_error *e);
 
-/* Removes blanks, tabs and no-break spaces from both ends, in place. */
+/* Removes ASCII's white space from both ends, in place. */
 char *textfile_trim(char *s);
 
 #endif

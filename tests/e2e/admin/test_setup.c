@@ -489,6 +489,18 @@ TEST(test_an_existing_role_keeps_its_password)
     assert_command("echo '*:*:*:*:theirs' >\"$node/postgresql.pass\"; setup", 0, "The node is running");
 }
 
+/* libpq reads its password file itself, and does not skip a byte-order mark. */
+TEST(test_password_files_as_windows_saves_them)
+{
+    assert_command(
+        "sql() { txadmin setup --directory saved --print-sql --applications app --database \"$1\"; };"
+        "mkdir -m 700 saved; printf '\\xEF\\xBB\\xBFsesame\\r\\n' >saved/$K.pass;"
+        "printf '\\xEF\\xBB\\xBF*:*:*:*:sesame\\r\\n' >saved/postgresql.pass;"
+        "sql \"b $K $B\" >saved.sql; grep \"'sesame'\" saved.sql;"
+        "sql \"a postgresql $A\"",
+        2, "without a byte-order mark");
+}
+
 TEST(test_a_service_with_its_own_login)
 {
     world_server_let_in(kit.bank[0], "host all assent_agent,boss,served all scram-sha-256");

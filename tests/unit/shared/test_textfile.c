@@ -50,9 +50,8 @@ TEST(test_the_cause_is_named)
         size_t n;
         const char *says;
     } cases[] = {
-        {"\xFF\xFEo\0n\0e\0", 8, "file: the text is in UTF-16; save it in UTF-8"},
-        {"\xFE\xFF\0o\0n\0e", 8, "file: the text is in UTF-16; save it in UTF-8"},
-        {"one\nt\0w\0o", 9, "file:2: a NUL byte; save the file as text in UTF-8"},
+        {"\xFF\xFEo\0n\0e\0", 8, "file:1: a NUL byte, as in UTF-16; save the file as text in UTF-8"},
+        {"one\nt\0w\0o", 9, "file:2: a NUL byte, as in UTF-16; save the file as text in UTF-8"},
         {"one\ntwo\rthree\r", 14,
          "file:2: a carriage return within the line; save the file with the line ends of Unix or Windows"},
         {"one\nbad\ntwo\n", 12, "file:2: refused"},
@@ -88,8 +87,10 @@ TEST(test_what_another_library_would_misread)
     assert_int_equal(write(fd, "*:*:*:*:x\n", 10), 10);
     assert_int_equal(textfile_check_plain(path, &e), TX_OK);
     assert_int_equal(pwrite(fd, "\xEF\xBB\xBF*:*:*:*:x\n", 13, 0), 13);
-    close(fd);
     assert_int_equal(textfile_check_plain(path, &e), TX_EINVAL);
+    assert_int_equal(pwrite(fd, "\xFF\xFE*\0", 4, 0), 4);
+    assert_int_equal(textfile_check_plain(path, &e), TX_EINVAL);
+    close(fd);
     unlink(path);
     assert_int_equal(textfile_check_plain(path, &e), TX_OK);
 }
@@ -109,8 +110,9 @@ TEST(test_values_and_comments)
         {"key = '/x/data'   # on the fast disk", "/x/data"},
         {"key = \"/x/disk # 1\"  # the first", "/x/disk # 1"},
         {"key = /x/disk#1", "/x/disk#1"},
-        {"key\xC2\xA0=\xC2\xA0/x/data\xC2\xA0", "/x/data"},
-        {"key = /x/data\xC2\xA0#\xC2\xA0on the fast disk", "/x/data"},
+        {"key = /x/my disk - old", "/x/my disk - old"},
+        {"key = \"/x/a ; b# c\"", "/x/a ; b# c"},
+        {"key = tcp://m1:7401 #the first", "tcp://m1:7401"},
         {"key = 30s #half a minute", "30s"},
         {"key =", ""},
         {"key = # nothing", ""},
@@ -130,32 +132,32 @@ TEST(test_values_and_comments)
     }
 }
 
-/* Release 0.1.0 had no comments after a value, and 0.2.0 took every # after a blank for one. */
 TEST(test_a_hash_in_a_resources_settings)
 {
     static const struct {
         const char *given, *value; /* a NULL value means that the line is refused */
     } cases[] = {
-        {"password = #abcd", "password = #abcd"},
-        {"password\t=\t#abcd user=u # mine", "password\t=\t#abcd user=u"},
-        {"password= #abcd user=u", "password= #abcd user=u"},
-        {"dbname = #1 sslpassword = #2", "dbname = #1 sslpassword = #2"},
-        {"password=ab\\ #cd", "password=ab\\ #cd"},
-        {"password=a\\ #b\\ #c user='u v' # mine", "password=a\\ #b\\ #c user='u v'"},
-        {"application_name = #1 port=5433", "application_name = #1 port=5433"},
+        {"password = #abcd", NULL},
+        {"password\t=\t#abcd user=u # mine", NULL},
         {"password= #abcd", NULL},
         {"password = # port=5433", NULL},
-        {"passfile=/p password = #old", NULL},
+        {"dbname = #1", NULL},
+        {"password=ab #cd", NULL},
+        {"password = ab #cd user=u", NULL},
+        {"password=ab' #cd", NULL},
+        {"password=ab\\ #cd", NULL},
         {"password=ab\\ # user=u", NULL},
-        {"password = # none", "password ="},
-        {"password = #not needed here", "password ="},
-        {"port = #5433", "port ="},
-        {"password=YQ== #base64", "password=YQ=="},
-        {"password=a #user=u", "password=a"},
+        {"mysql://db/bank password= #abcd", NULL},
+        {"mysql://db/bank?user=u&password=ab #cd", NULL},
+        {"password=#abcd", "password=#abcd"},
+        {"password=ab#cd", "password=ab#cd"},
+        {"password = '#abcd' #mine", "password = '#abcd'"},
         {"password='' #none", "password=''"},
-        {"password=a\\\\ #b", "password=a\\\\"},
-        {"password=a\\ # ends in a backslash", "password=a\\"},
-        {"application_name=password = #x", "application_name=password ="},
+        {"password=ab # mine", "password=ab"},
+        {"password=YQ== # base64", "password=YQ=="},
+        {"password=ab user=u #mine", "password=ab user=u"},
+        {"password_file=/p #password=old", "password_file=/p"},
+        {"mysql://u:ab@db/bank #mine", "mysql://u:ab@db/bank"},
     };
     static const char start[] = "mariadb host=h ";
     char line[128], *key, *value;
@@ -178,14 +180,15 @@ TEST(test_what_is_not_certain_is_refused)
         const char *line, *says;
     } cases[] = {
         {"key = /x/disk #1", "key: the # may be a part of the value, or begin a comment"},
-        {"key = /x/data# on the fast disk", "key: the # may be a part of the value, or begin a comment"},
-        {"key = password='o brien # the agent", "key: the # may be a part of the value, or begin a comment"},
-        {"key = /x/data ; on the fast disk", "key: a comment begins with #"},
-        {"key = /x/data\t// on the fast disk", "key: a comment begins with #"},
-        {"key = /x/data -- on the fast disk", "key: a comment begins with #"},
+        {"key = /x/data# on the fast disk", "key: the path seems to contain a comment"},
+        {"key = /x/data ; on the fast disk", "key: the path seems to contain a comment"},
+        {"key = /x/data\t// on the fast disk", "key: the path seems to contain a comment"},
+        {"key = /x/data -- on the fast disk", "key: the path seems to contain a comment"},
+        {"key = /x/data\xC2\xA0", "key: the value contains a no-break space"},
+        {"key =\xC2\xA0tcp://m1:7401", "key: the value contains a no-break space"},
         {"key = \"/x/data", "key: the value has no closing quote"},
         {"key = '/x' /y", "key: unexpected text after the quoted value"},
-        {"key = “/x/data”", "key: the value begins with a typographic quote"},
+        {"key = 'mariadb password='#abcd''", "key: the value seems to contain its own quote"},
         {"key", "the line is not \"key = value\""},
     };
     char line[128], *key, *value;
@@ -199,43 +202,15 @@ TEST(test_what_is_not_certain_is_refused)
     }
 }
 
-/*
- * Older releases took " # …" as part of a value. If a file with that full name exists, the line is ambiguous.
- */
-TEST(test_a_file_of_that_name_is_not_passed_over)
+TEST(test_a_line_means_the_same_whichever_files_exist)
 {
     char path[] = "/tmp/test_textfile # XXXXXX", line[64], *key, *value;
-    int fd = mkstemp(path);
+    int rc;
 
-    assert_true(fd >= 0);
-    close(fd);
+    assert_non_null(mkdtemp(path));
     snprintf(line, sizeof line, "key = %s", path);
-    assert_int_equal(conf_line_split(line, &key, &value, NULL), TX_EINVAL);
-    snprintf(line, sizeof line, "key = \"%s\"", path);
-    assert_int_equal(conf_line_split(line, &key, &value, NULL), TX_OK);
-    assert_string_equal(value, path);
-    unlink(path);
-    snprintf(line, sizeof line, "key = %s", path);
-    assert_int_equal(conf_line_split(line, &key, &value, NULL), TX_OK);
+    rc = conf_line_split(line, &key, &value, NULL);
+    rmdir(path);
+    assert_int_equal(rc, TX_OK);
     assert_string_equal(value, "/tmp/test_textfile");
-}
-
-TEST(test_existing_names_are_not_cut)
-{
-    char relative[] = "test_textfile # XXXXXX", joined[] = "/tmp/test_textfile# XXXXXX";
-    char line[64], *key, *value;
-    int relative_rc, joined_rc;
-
-    assert_int_equal(chdir("/tmp"), 0);
-    assert_non_null(mkdtemp(relative));
-    snprintf(line, sizeof line, "key = %s", relative);
-    relative_rc = conf_line_split(line, &key, &value, NULL);
-    rmdir(relative);
-    assert_int_equal(relative_rc, TX_EINVAL);
-    assert_non_null(mkdtemp(joined));
-    snprintf(line, sizeof line, "key = %s", joined);
-    joined_rc = conf_line_split(line, &key, &value, NULL);
-    rmdir(joined);
-    assert_int_equal(joined_rc, TX_OK);
-    assert_string_equal(value, joined);
 }
