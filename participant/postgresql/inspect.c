@@ -388,10 +388,14 @@ static void inspect_replied(struct pg_operation *op, struct pg_conn *c, const st
     const PGresult *r = rm_pg_result(reply, reply->n - 1);
     char error[TEXT_LIMIT + 1] = "", *json = NULL;
 
-    if (rm_pg_value(r, 0) == NULL)
+    if (rm_pg_value(r, 0) == NULL) {
         rm_pg_error_text(r, error, sizeof error);
-    else if (i->what == INSPECT_BRANCH)
-        json = rm_pg_decode(c->pg, rm_pg_value(r, 0));
+    } else if (i->what == INSPECT_BRANCH) {
+        const size_t size = strlen(rm_pg_value(r, 0)) + 1;
+
+        json = memcpy(memory_require(size, 1, "an inquiry"), rm_pg_value(r, 0), size);
+        utf8_repair(json);
+    }
     rm_pg_conn_release(c, true);
     if (*error == '\0' && i->what == INSPECT_RESOURCE)
         rm_report_send(findings_of(r, c), "out of memory", i->done, i->arg);
@@ -608,20 +612,16 @@ static void pg_waits_add_branches(cJSON *answer, const struct rm_pool *pool)
     }
 }
 
-static void pg_waits_add_row(cJSON *answer, const struct pg_conn *c, const PGresult *r, int i)
+static void pg_waits_add_row(cJSON *answer, const PGresult *r, int i)
 {
     const char *row[RM_WAIT_COLUMNS];
-    char *query;
 
     for (int k = 0; k < RM_WAIT_COLUMNS; k++)
         row[k] = PQgetvalue(r, i, k);
-    if (PQgetisnull(r, i, RM_WAIT_HOLDERS)) {
+    if (PQgetisnull(r, i, RM_WAIT_HOLDERS))
         rm_waits_add_stamp(answer, strtoull(row[0], NULL, 10), strtoull(row[1], NULL, 10));
-        return;
-    }
-    row[RM_WAIT_QUERY] = query = rm_pg_decode(c->pg, row[RM_WAIT_QUERY]);
-    rm_waits_add(answer, row);
-    free(query);
+    else
+        rm_waits_add(answer, row);
 }
 
 /* Builds the JSON report of lock waits. Copies of a server share its system identifier, so the report names the
@@ -635,7 +635,7 @@ static cJSON *pg_waits_read(const struct pg_conn *c, const char *started, const 
     answer = rm_waits_new(server);
     pg_waits_add_branches(answer, c->base.pool);
     for (int i = 0; i < PQntuples(r); i++)
-        pg_waits_add_row(answer, c, r, i);
+        pg_waits_add_row(answer, r, i);
     return answer;
 }
 

@@ -19,9 +19,9 @@ static const struct encoding {
     const char *name, *stored, *shown;
 } encodings[] = {
     {"sql_ascii", "caf\xc3\xa9 \xff", "caf\xc3\xa9 ?"},
-    {"latin1", "caf\xe9", "caf\xc3\xa9"},
-    {"win1252", "\x80 \x81", "\xe2\x82\xac ?"},
-    {"euc_jp", "\xc6\xfc \xa9\xa1 x", "\xe6\x97\xa5 ?? x"},
+    {"latin1", "caf\xe9 x", "caf? x"},
+    {"win1252", "\x80 \x81 x", "? ? x"},
+    {"euc_jp", "\xc6\xfc \xa9\xa1 x", "?? ?? x"},
 };
 
 enum { ENCODINGS = sizeof encodings / sizeof *encodings };
