@@ -11,18 +11,19 @@
 #include <string.h>
 
 #include "coordinator/txadmin/output.h"
+#include "libtx/shared/net/address.h"
 
 #define SEPARATORS ", \t\r\n"
 
 bool machines_is_loopback(const char *host)
 {
-    struct in6_addr six;
-    struct in_addr four;
+    union socket_address a = {.any.sa_family = AF_INET};
 
-    if (inet_aton(host, &four) != 0)
-        return ntohl(four.s_addr) >> IN_CLASSA_NSHIFT == IN_LOOPBACKNET || four.s_addr == INADDR_ANY;
-    if (inet_pton(AF_INET6, host, &six) == 1)
-        return IN6_IS_ADDR_LOOPBACK(&six) || IN6_IS_ADDR_UNSPECIFIED(&six);
+    if (inet_aton(host, &a.in.sin_addr) != 0)
+        return socket_address_is_loopback(&a) || a.in.sin_addr.s_addr == INADDR_ANY;
+    a.any.sa_family = AF_INET6;
+    if (inet_pton(AF_INET6, host, &a.in6.sin6_addr) == 1)
+        return socket_address_is_loopback(&a) || IN6_IS_ADDR_UNSPECIFIED(&a.in6.sin6_addr);
     return fnmatch("?(*.|ip6-)localhost?(.localdomain)?(.)", host, FNM_EXTMATCH | FNM_CASEFOLD) == 0;
 }
 

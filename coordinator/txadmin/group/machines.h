@@ -55,7 +55,8 @@ bool machines_is_own(struct machine *one);
 char *machines_host_of(const char *address, char out[MACHINE_HOST_LIMIT + 1]);
 /* Whether the address has an IP address as its host, which this machine lacks. */
 bool machines_is_foreign_ip(const char *address);
-/* Whether this host means the caller's own machine, wherever it is used. Looks no name up. */
+/* Whether this host means the caller's own machine, wherever it is used. Looks no name up. It also
+ * accepts spellings such as 0.0.0.0 and db.localhost, so use it to refuse a host, and never to trust one. */
 bool machines_is_loopback(const char *host);
 
 #endif

@@ -121,7 +121,7 @@ int setup_parse_settings(struct pairs *p, const char *kind, const char *text, st
     return pairs_parse(p, steps->syntax, text, e);
 }
 
-bool setup_is_loopback(const char *host)
+bool setup_is_localhost(const char *host)
 {
     return strcmp(host, "localhost") == 0 || strcmp(host, "127.0.0.1") == 0 || strcmp(host, "::1") == 0;
 }

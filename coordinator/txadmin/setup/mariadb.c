@@ -98,7 +98,7 @@ static void put_preamble(FILE *f, const struct preamble *p, const struct setup *
             p->only_other, p->other->name, p->other->kind);
     fprintf(f, "SET NAMES utf8mb4, sql_select_limit = 1000000, sql_big_selects = 1, sql_mode = '%s';\n",
             p->sql_mode);
-    if (host != NULL && setup_is_loopback(host))
+    if (host != NULL && setup_is_localhost(host))
         setup_put_quoted(f, "SET @host = IF(@@skip_name_resolve, ",
                          strcmp(host, "::1") == 0 ? host : "127.0.0.1", ", 'localhost');\n");
     else
@@ -250,7 +250,7 @@ static int run_client(const struct setup *s, const char *kind, const struct rm_m
 {
     struct client_options c = {.argv = {NULL, "--no-defaults", "-N", "--comments", "--connect-timeout=30"},
                                .n = 5};
-    bool by_socket = m->host != NULL && setup_is_loopback(m->host) && m->port == USUAL_PORT &&
+    bool by_socket = m->host != NULL && setup_is_localhost(m->host) && m->port == USUAL_PORT &&
                      setup_may_use_socket(s, MARIADB_SOCKET);
     bool needs_no_password = by_socket || (m->host == NULL && s->is_system && s->options->admin == NULL);
     bool has_password = getenv("MYSQL_PWD") != NULL;

@@ -284,7 +284,7 @@ static int run_psql(const struct setup *s, const struct setup_database *d, FILE 
         return err_set(e, TX_ENOMEM, "out of memory");
     snprintf(path, sizeof path, POSTGRESQL_SOCKETS "/.s.PGSQL.%s",
              setup_database_value(d, "port", "5432", port));
-    by_socket = (!is_tcp || setup_is_loopback(place)) && setup_may_use_socket(s, path);
+    by_socket = (!is_tcp || setup_is_localhost(place)) && setup_may_use_socket(s, path);
     /* psql waits this long for each host of a list. */
     fputs(strchr(place, ',') != NULL ? "connect_timeout=10" : "connect_timeout=30", f);
     if (by_socket) {

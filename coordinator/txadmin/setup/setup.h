@@ -164,7 +164,9 @@ bool setup_names_file(const char *keyword, const char *value);
 const char *setup_split_kind(const char *line, char kind[SETUP_KIND_SIZE]);
 /* `p` must be zeroed. Release it also after an error. */
 int setup_parse_settings(struct pairs *p, const char *kind, const char *text, struct tx_error *e);
-bool setup_is_loopback(const char *host);
+/* Whether the host is localhost or one of its two addresses. Another loopback address does not count, because
+ * it may lead to another server than the local socket does. */
+bool setup_is_localhost(const char *host);
 /* Whether to log in through the socket of a local server. In a default installation the superuser has no other
  * way in. */
 bool setup_may_use_socket(const struct setup *s, const char *path);

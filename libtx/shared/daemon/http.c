@@ -64,13 +64,6 @@ static bool parse_listen(union socket_address *out, const char *text)
     return parse_literal(out, text, strlen(text), "");
 }
 
-static bool is_loopback_address(const union socket_address *a)
-{
-    if (a->any.sa_family == AF_INET)
-        return ntohl(a->in.sin_addr.s_addr) >> IN_CLASSA_NSHIFT == IN_LOOPBACKNET;
-    return memcmp(&a->in6.sin6_addr, &in6addr_loopback, sizeof in6addr_loopback) == 0;
-}
-
 /* Reads a line of the token file. RFC 6750, 2.1 defines the valid characters. Errors never quote the line,
  * because it is secret. */
 static int take_token(void *arg, char *line, unsigned number, struct tx_error *e)
@@ -121,7 +114,7 @@ int http_guard_load(struct http_guard *g, const struct http_settings *settings, 
     g->has_public_metrics = settings->public_metrics;
     if (settings->token_file != NULL && read_token(g, settings->token_file, e) != TX_OK)
         return err_wrap(e, e->code, "http_token_file");
-    if (!g->has_token && !is_loopback_address(&g->address))
+    if (!g->has_token && !socket_address_is_loopback(&g->address))
         return err_set(
             e, TX_EREFUSED,
             "http_listen: %s is not a loopback address, so it requires http_token_file; " TOKEN_REMEDY,

@@ -23,6 +23,13 @@ socklen_t socket_address_size(const union socket_address *a)
                                           : sizeof a->un;
 }
 
+bool socket_address_is_loopback(const union socket_address *a)
+{
+    if (a->any.sa_family == AF_INET)
+        return ntohl(a->in.sin_addr.s_addr) >> IN_CLASSA_NSHIFT == IN_LOOPBACKNET;
+    return a->any.sa_family == AF_INET6 && IN6_IS_ADDR_LOOPBACK(&a->in6.sin6_addr);
+}
+
 /* Copies n bytes as a string. Returns false if they do not fit, or if there are none. */
 static bool copy_substring(char *out, size_t size, const char *text, size_t n)
 {
@@ -57,6 +64,13 @@ static bool parse_numeric_host(union socket_address *out, const char *host)
         return copy_substring(inner, sizeof inner, host + 1, n - 2) &&
                inet_pton(AF_INET6, inner, &out->in6.sin6_addr) == 1;
     return inet_pton(AF_INET6, host, &out->in6.sin6_addr) == 1;
+}
+
+bool address_host_is_loopback(const char *host)
+{
+    union socket_address a;
+
+    return strcmp(host, "localhost") == 0 || (parse_numeric_host(&a, host) && socket_address_is_loopback(&a));
 }
 
 static bool is_host_name(const char *host)

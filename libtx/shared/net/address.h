@@ -38,6 +38,11 @@ union socket_address {
 };
 
 socklen_t socket_address_size(const union socket_address *a);
+/* Returns whether the address is in 127.0.0.0/8, or is ::1. */
+bool socket_address_is_loopback(const union socket_address *a);
+/* Returns whether the host is `localhost` or a numeric loopback address. Any other name depends on a name
+ * server, so it is not certain to stay on this machine. */
+bool address_host_is_loopback(const char *host);
 
 struct endpoint {
     char host[256];     /* the host name to resolve; "" if parsing has already filled in `found` */

@@ -338,13 +338,29 @@ TEST(test_a_line_comes_back)
 
 TEST(test_addresses_of_this_machine)
 {
-    static const char *const local[] = {"tcp://127.0.0.1:7401", "tcp://127.1.2.3:1", "tcp://localhost:1",
-                                        "tcp://[::1]:1", "ipc:///run/a.sock"};
-    static const char *const other[] = {
-        "tcp://10.0.0.1:1",         "tcp://*:7401",        "tcp://127.0.0.1.evil.org:1",
-        "tcp://127.evil.org:1",     "tcp://localhost.x:1", "tcp://127.0.0.1;10.0.0.1:1",
-        "tcp://0.0.0.0:1",          "ws://127.0.0.1:1",    "tcp://127.999.0.1:1",
-        "tcp://[::ffff:10.0.0.1]:1"};
+    static const char *const local[] = {"tcp://127.0.0.1:7401",      "tcp://127.1.2.3:1",
+                                        "tcp://localhost:1",         "tcp://[::1]:1",
+                                        "tcp://[0:0:0:0:0:0:0:1]:1", "tcp://127.0.0.1:1,tcp://m2:1",
+                                        "ipc:///run/a.sock"};
+    static const char *const other[] = {"tcp://10.0.0.1:1",
+                                        "tcp://*:7401",
+                                        "tcp://127.0.0.1.evil.org:1",
+                                        "tcp://127.evil.org:1",
+                                        "tcp://localhost.x:1",
+                                        "tcp://127.0.0.1;10.0.0.1:1",
+                                        "tcp://0.0.0.0:1",
+                                        "ws://127.0.0.1:1",
+                                        "tcp://127.999.0.1:1",
+                                        "tcp://[::ffff:10.0.0.1]:1",
+                                        "tcp://[::ffff:127.0.0.1]:1",
+                                        "tcp://[::]:1",
+                                        "tcp://127.1:1",
+                                        "tcp://a.localhost:1",
+                                        "tcp://127.0.0.1",
+                                        "tcp://:1",
+                                        "tcp://lo;127.0.0.1:1",
+                                        "tcp://localhost:1;10.0.0.1:1",
+                                        "tcp://m2:1,tcp://127.0.0.1:1"};
 
     for (size_t i = 0; i < sizeof local / sizeof *local; i++)
         assert_true(security_is_local(local[i]));
