@@ -2,11 +2,13 @@
 #include "coordinator/txadmin/table.h"
 
 #include <inttypes.h>
+#include <locale.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/ioctl.h>
 #include <unistd.h>
+#include <wchar.h>
 
 #include "libtx/shared/util/memory.h"
 #include "libtx/shared/util/utf8.h"
@@ -16,26 +18,30 @@ enum {
     UNCUT_WIDTH_LIMIT = 200, /* a longer cell does not widen its column in an uncut table */
 };
 
-/* Returns the number of UTF-8 characters. Each counts as one column. */
-static size_t width_of(const char *s)
+/* Returns how many bytes of `s` fit into `room` columns, and sets *width to their columns. A character that the
+ * C library does not know takes one column. */
+static size_t fit(const char *s, size_t room, size_t *width)
 {
     size_t n = 0;
 
-    for (; *s != '\0'; s++)
-        n += ((unsigned char)*s & 0xc0) != 0x80;
+    for (*width = 0; s[n] != '\0'; n += utf8_length(s + n)) {
+        wchar_t c;
+        int known = mbtowc(&c, s + n, utf8_length(s + n)) > 0 ? wcwidth(c) : -1;
+        size_t columns = known >= 0 ? (size_t)known : 1;
+
+        if (*width + columns > room)
+            break;
+        *width += columns;
+    }
     return n;
 }
 
-/* Returns the size in bytes of the first n characters. */
-static size_t bytes_of(const char *s, size_t n)
+static size_t width_of(const char *s)
 {
-    size_t i = 0;
+    size_t width;
 
-    for (; s[i] != '\0'; i++) {
-        if (((unsigned char)s[i] & 0xc0) != 0x80 && n-- == 0)
-            break;
-    }
-    return i;
+    (void)fit(s, SIZE_MAX, &width);
+    return width;
 }
 
 /* Returns 0 if the output is not a terminal: then lines may have any length. */
@@ -98,7 +104,7 @@ static size_t print_cell(const char *cell, size_t width, bool right, bool last, 
     size_t n = width_of(cell), pad = width > n ? width - n : 0;
 
     if (room > 0 && n > room) {
-        printf("%.*s…", (int)bytes_of(cell, room - 1), cell);
+        printf("%.*s…", (int)fit(cell, room - 1, &n), cell);
         return room;
     }
     printf("%*s%s%*s", right ? (int)pad : 0, "", cell, right || last ? 0 : (int)pad, "");
@@ -124,6 +130,8 @@ void table_print(struct table *t)
 {
     size_t *widths = memory_require(t->columns + 1, sizeof *widths, "a table");
     size_t terminal = t->is_uncut ? 0 : terminal_width();
+    /* The cells are UTF-8, whatever the user's locale is. uselocale() ignores a locale that is missing. */
+    locale_t utf8 = newlocale(LC_CTYPE_MASK, "C.UTF-8", NULL), before = uselocale(utf8);
 
     for (size_t i = 0; i < t->cells; i++) {
         size_t n = width_of(t->text[i]);
@@ -133,6 +141,9 @@ void table_print(struct table *t)
     }
     for (size_t i = 0; !table_empty(t) && i + t->columns <= t->cells; i += t->columns)
         print_row(t, t->text + i, widths, terminal);
+    uselocale(before);
+    if (utf8 != NULL)
+        freelocale(utf8);
     for (size_t i = 0; i < t->cells; i++)
         free(t->text[i]);
     free(t->text);
