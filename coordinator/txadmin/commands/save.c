@@ -18,6 +18,7 @@
 #include "libtx/client/requests/servers.h"
 #include "libtx/shared/util/durable.h"
 #include "libtx/shared/util/json.h"
+#include "libtx/shared/util/memory.h"
 
 enum {
     PIECE_COUNT_LIMIT = 1 << 16, /* most pieces that one backup may have */
@@ -31,13 +32,11 @@ enum {
 static size_t write_hex(FILE *f, const char *text)
 {
     size_t n = strlen(text) / 2;
+    unsigned char *bytes = memory_require(n + 1, 1, "a piece of the ledger");
 
-    for (size_t i = 0; i < n; i++) {
-        unsigned char byte;
-
-        if (sodium_hex2bin(&byte, 1, text + 2 * i, 2, NULL, NULL, NULL) != 0 || putc(byte, f) == EOF)
-            return 0;
-    }
+    if (sodium_hex2bin(bytes, n, text, strlen(text), NULL, NULL, NULL) != 0 || fwrite(bytes, 1, n, f) != n)
+        n = 0;
+    free(bytes);
     return n;
 }
 

@@ -63,16 +63,6 @@ bool setup_has_file(const struct setup *s, const char *name)
     return access(setup_path(s, name, path), F_OK) == 0;
 }
 
-static bool write_all(int fd, const char *bytes, size_t n)
-{
-    for (ssize_t written; n > 0; bytes += written, n -= (size_t)written) {
-        written = write(fd, bytes, n);
-        if (written <= 0)
-            return false;
-    }
-    return true;
-}
-
 static bool has_content(const char *path, const unsigned char *bytes, size_t n)
 {
     struct stat st;
@@ -93,6 +83,7 @@ int setup_write_bytes(const struct setup *s, const char *name, const void *bytes
 {
     char path[PATH_MAX], draft[PATH_MAX];
     struct stat st;
+    FILE *f;
     int fd, rc = TX_OK;
 
     if (has_content(setup_path(s, name, path), bytes, n) && durable_sync_name(path) == 0)
@@ -103,7 +94,8 @@ int setup_write_bytes(const struct setup *s, const char *name, const void *bytes
     fd = mkostemp(draft, O_CLOEXEC);
     if (fd < 0)
         return err_set(e, TX_EIO, "cannot write in %s: %s", s->directory, strerror(errno));
-    if (!write_all(fd, bytes, n) || fchown(fd, st.st_uid, st.st_gid) != 0 ||
+    f = fdopen(fd, "w");
+    if (f == NULL || fwrite(bytes, 1, n, f) != n || fflush(f) != 0 || fchown(fd, st.st_uid, st.st_gid) != 0 ||
         fchmod(fd, st.st_mode & 0777) != 0 || fsync(fd) != 0 || rename(draft, path) != 0) {
         rc = err_set(e, TX_EIO, "cannot write %s: %s", path, strerror(errno));
         unlink(draft);
@@ -111,7 +103,10 @@ int setup_write_bytes(const struct setup *s, const char *name, const void *bytes
         rc = err_set(e, TX_EIO, "%s is written, but a crash may lose it: cannot sync its directory: %s", path,
                      strerror(errno));
     }
-    close(fd);
+    if (f != NULL)
+        fclose(f);
+    else
+        close(fd);
     return rc;
 }
 

@@ -1,5 +1,6 @@
 /* postgresql: reads a PostgreSQL database's settings as the agent will, and runs psql on exactly that
  * database. */
+#include <gnutls/crypto.h>
 #include <libpq-fe.h>
 #include <pwd.h>
 #include <sodium.h>
@@ -181,33 +182,21 @@ static void put_base64(FILE *f, const uint8_t *bytes, size_t n, const char *afte
     fprintf(f, "%s%s", sodium_bin2base64(text, sizeof text, bytes, n, sodium_base64_VARIANT_ORIGINAL), after);
 }
 
-/* Computes SCRAM's salted password: the function Hi() of RFC 5802, section 2.2. */
-static void salt_password(const char *password, const uint8_t salt[SCRAM_SALT_SIZE],
-                          uint8_t out[SCRAM_KEY_SIZE])
-{
-    uint8_t block[SCRAM_KEY_SIZE] = {[SCRAM_SALT_SIZE + 3] = 1};
-    crypto_auth_hmacsha256_state hmac;
-
-    memcpy(block, salt, SCRAM_SALT_SIZE);
-    memset(out, 0, SCRAM_KEY_SIZE);
-    for (int round = 0; round < SCRAM_ROUNDS; round++) {
-        crypto_auth_hmacsha256_init(&hmac, (const uint8_t *)password, strlen(password));
-        crypto_auth_hmacsha256_update(&hmac, block, round == 0 ? SCRAM_SALT_SIZE + 4 : sizeof block);
-        crypto_auth_hmacsha256_final(&hmac, block);
-        for (size_t i = 0; i < sizeof block; i++)
-            out[i] ^= block[i];
-    }
-}
-
 /* Writes the password as the server stores it, which keeps it out of the server's log and of printed SQL. libpq
  * can compute this form only with a connection, and --print-sql has none. */
 static void put_scram_secret(FILE *f, const char *password)
 {
     uint8_t salt[SCRAM_SALT_SIZE], salted[SCRAM_KEY_SIZE], client[SCRAM_KEY_SIZE], stored[SCRAM_KEY_SIZE],
         server[SCRAM_KEY_SIZE];
+    const gnutls_datum_t key = {(uint8_t *)(uintptr_t)password, (unsigned)strlen(password)};
 
     randombytes_buf(salt, sizeof salt);
-    salt_password(password, salt, salted);
+    if (gnutls_pbkdf2(GNUTLS_MAC_SHA256, &key, &(gnutls_datum_t){salt, sizeof salt}, SCRAM_ROUNDS, salted,
+                      sizeof salted) != 0) {
+        /* Stop the script before it creates a role with a wrong password. */
+        fputs("DO $$ BEGIN RAISE 'txadmin cannot hash the password with GnuTLS'; END $$;\n", f);
+        return;
+    }
     crypto_auth_hmacsha256(client, (const uint8_t *)"Client Key", strlen("Client Key"), salted);
     crypto_auth_hmacsha256(server, (const uint8_t *)"Server Key", strlen("Server Key"), salted);
     crypto_hash_sha256(stored, client, sizeof client);

@@ -13,12 +13,8 @@ final class Utf8 {
         if (text == null) {
             throw Errors.of(Code.INVALID, what + " is null");
         }
-        for (int i = 0; i < text.length(); i += Character.charCount(text.codePointAt(i))) {
-            int point = text.codePointAt(i);
-            if (point == 0 || point >= Character.MIN_SURROGATE && point <= Character.MAX_SURROGATE) {
-                throw Errors.of(Code.INVALID, "%s has %s at index %d; remove it"
-                        .formatted(what, point == 0 ? "a zero character" : "half of a surrogate pair", i));
-            }
+        if (text.indexOf('\0') >= 0 || !StandardCharsets.UTF_8.newEncoder().canEncode(text)) {
+            throw Errors.of(Code.INVALID, what + " has a zero character or half of a surrogate pair; remove it");
         }
         return text.getBytes(StandardCharsets.UTF_8);
     }
