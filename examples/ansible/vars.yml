@@ -98,7 +98,8 @@ assent_entry_arguments: >-
 assent_setup_has_failed: "{{ assent_setup.rc | default(1) not in [0, 3] }}"
 assent_setup_output: "{{ assent_setup.stdout | default('Ansible could not run the command.') }}"
 
-# The numbers of the old copies in assent_examined_nodes, a list from "txadmin node list". Before 0.11.0 it lacks that field.
+# The numbers of the old copies in assent_examined_nodes, a list from "txadmin node list". An upgrade also asks
+# the installed txadmin for that list, and before 0.11.0 it lacks the field.
 assent_old_copies: >-
   {{ assent_examined_nodes | selectattr('old_copy', 'defined') | selectattr('old_copy') | map(attribute='node') | list }}
 

@@ -46,9 +46,7 @@ groups:
             Find it with "txadmin transactions". "txadmin show ID" says whom it blocks and what it waits for.
 
       - alert: AssentHeuristicOutcome
-        # Coordinators before 0.3.0 have only the second metric, which also counts harmless outcomes.
-        expr: >-
-          max by (job) ((assent_suspect_transactions or assent_heuristic_transactions) and assent_ready == 1) > 0
+        expr: max by (job) (assent_suspect_transactions and assent_ready == 1) > 0
         labels:
           severity: critical
         annotations:

@@ -54,9 +54,9 @@ tests:
   - name: a heuristic outcome is forgotten while a node is cut off
     interval: 10s
     input_series:
-      - {series: 'assent_heuristic_transactions{job="assent",instance="a"}', values: 0x5 1x17 0x5}
+      - {series: 'assent_suspect_transactions{job="assent",instance="a"}', values: 0x5 1x17 0x5}
       - {series: 'assent_ready{job="assent",instance="a"}', values: 1x29}
-      - {series: 'assent_heuristic_transactions{job="assent",instance="b"}', values: 0x5 1x23}
+      - {series: 'assent_suspect_transactions{job="assent",instance="b"}', values: 0x5 1x23}
       - {series: 'assent_ready{job="assent",instance="b"}', values: 1x9 0x19}
     promql_expr_test:
       - *quiet_before

@@ -123,8 +123,7 @@ test('import and require get the same classes', () => {
 test('the package has the licences and the version of the library, and no sources or dependencies', () => {
   const files = run(ROOT, ['tar', '-tf', archive()]).trim().split('\n').map(name => name.replace('package/', ''));
   assert.deepEqual(files.filter(name => !/^build\/node\/.*\.(js|d\.ts)$/.test(name)).sort(),
-    ['LICENSE', 'README.md', 'build/node/LICENSE.libsodium', ADDON, 'build/node/platform.txt', 'docs/guide/node.md', 'docs/node.md',
-      'package.json']);
+    ['LICENSE', 'README.md', 'build/node/LICENSE.libsodium', ADDON, 'build/node/platform.txt', 'docs/guide/node.md', 'package.json']);
   const { version } = JSON.parse(fs.readFileSync(inPackage(packed(), 'package.json')));
   assert.equal(version, /TX_VERSION "(.*)"/.exec(fs.readFileSync(path.join(ROOT, 'libtx/libtx.h'), 'utf8'))[1]);
   assert.deepEqual(fs.readdirSync(path.join(packed(), 'node_modules')).filter(name => name[0] !== '.'), ['assent']);

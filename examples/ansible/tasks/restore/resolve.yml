@@ -48,12 +48,11 @@
     listed: "{{ assent_listed.stdout | from_json }}"
     must_wait: "{{ listed.unanswered != [] or 'wait' in listed.transactions | map(attribute='action') | list }}"
 
-# Before 0.12.0, txadmin cannot tell proofs from guesses, and refuses the option with status 2.
 - name: Run txadmin resolve --all --proven
   ansible.builtin.command: txadmin resolve --all --proven --yes
   register: assent_resolved
   changed_when: true
-  failed_when: assent_resolved.rc not in [0, 2, 3]
+  failed_when: assent_resolved.rc not in [0, 3]
   when: assent_listed.rc != 0
 
 - name: Show what it has resolved

@@ -115,13 +115,6 @@ TEST(test_man_pages_name_installed_files)
                root));
 }
 
-TEST(test_paths_of_earlier_releases_stay_readable)
-{
-    free(shell("cd %s/usr/share && paths=$(grep -v '^#' %s/tests/e2e/packaging/packages/released-paths) && "
-               "ls -L $paths",
-               root, source));
-}
-
 /* No file may be left, even if the path contains a space. */
 TEST(test_uninstall)
 {
@@ -323,10 +316,6 @@ TEST(test_headers_alone)
     free(shell("! command -v c++ || c++ -Wall -Werror -fsyntax-only $(pkg-config --cflags libpq libmariadb) "
                "-I%s/usr/include %s/h.cc",
                root, root));
-    free(shell("cxx=$(command -v c++); for compiler in cc 'cc -std=c99 -pedantic -DTX_INTERFACE=1'"
-               " ${cxx:+'c++ -x c++'}; do $compiler -Wall -Wextra -Werror -fsyntax-only -I%s/usr/include"
-               " %s/tests/e2e/packaging/packages/old_source.c || exit; done",
-               root, source));
 }
 
 /* systemd must accept the units without a warning, and rate their exposure at SCORE tenths or less. A unit
