@@ -97,12 +97,16 @@ static void change_log(struct world *w, const char *data, uint64_t old, uint64_t
         closedir(d);
 }
 
+void world_identity_set(struct world *w, const char *data, uint64_t system)
+{
+    change_log(w, data, change_control(w, data, system), system);
+}
+
 void world_identity_renew(struct world *w, const char *data)
 {
     uint64_t system;
 
     if (getrandom(&system, sizeof system, 0) != (ssize_t)sizeof system)
         world_fail(w, "no random number");
-    system >>= 1; /* PostgreSQL shows it as a signed number */
-    change_log(w, data, change_control(w, data, system), system);
+    world_identity_set(w, data, system >> 1); /* PostgreSQL shows it as a signed number */
 }

@@ -74,6 +74,8 @@ extern const struct world_engine world_postgresql, world_mariadb, world_mysql, w
 
 /* Gives a PostgreSQL data directory a new system identifier. The server must be shut down. */
 void world_identity_renew(struct world *w, const char *data);
+/* Like world_identity_renew(), with this identifier. */
+void world_identity_set(struct world *w, const char *data, uint64_t system);
 
 struct world_server {
     struct world *world;
