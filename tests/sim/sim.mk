@@ -27,6 +27,7 @@ soak-and-sim: SEED ?= $(shell git log -1 --format=%ct 2>/dev/null || date +%s)00
 soak-and-sim: deps
 	@$(call build,test,soak/soak) build/test/tests/sim/sim
 	@seed=$(SEED) && echo "soak-and-sim: SEED=$$seed" && \
-	  $(MAKE) --no-print-directory --keep-going -j2 soak sim SEED=$$seed MINUTES=$(or $(MINUTES),1)
+	  $(MAKE) --no-print-directory --keep-going -j2 soak sim SEED=$$seed MINUTES=$(or $(MINUTES),1) || \
+	  { echo "soak-and-sim: FAILED with SEED=$$seed"; false; }
 
 .PHONY: sim sim-nightly soak-and-sim
