@@ -1,7 +1,7 @@
 # Makes a group of three or five machines match inventory.yml. See docs/operations/install.md.
 #
 # A failed step stops the changes on all machines, but not the playbook, so that the last play still saves the folders
-# and runs doctor. Differences are hidden, because the files hold secrets.
+# and runs doctor. Only a failed upgrade ends it at once. Differences are hidden, because the files hold secrets.
 
 - name: Compare the machines with the inventory
   hosts: assent
@@ -23,6 +23,8 @@
       ansible.builtin.ping:
     - name: Read the machine
       ansible.builtin.import_tasks: tasks/read_machine.yml
+    - name: Finish an interrupted upgrade
+      ansible.builtin.import_tasks: tasks/upgrade/resume.yml
     - name: Check the group
       ansible.builtin.import_tasks: tasks/check_group.yml
     # A restart of the leader empties doctor's list, so this comes before any change too.
@@ -49,8 +51,12 @@
                                                and assent_run_scripts | default(false) else []) }}
       changed_when: ansible_check_mode
       when: assent_shown_plan | length > 0
+    # A blank machine gets the new release, so it can join only after this.
+    - name: Upgrade all machines together
+      ansible.builtin.include_tasks: tasks/upgrade.yml
+      when: ansible_play_hosts | map('extract', hostvars, 'assent_needs_upgrade') is any
 
-# This comes first, because a whole group can then restart one machine at a time.
+# This comes before other changes, because a whole group can then restart one machine at a time.
 - name: Replace blank machines
   hosts: assent
   serial: 1

@@ -27,6 +27,7 @@ assent_record: /etc/assent/.ansible-record
 # These exist from the start of a change until its end, so that the next run finishes it.
 assent_files_mark: /etc/assent/.ansible-files-untested
 assent_scripts_mark: /etc/assent/.ansible-scripts-due
+assent_upgrade_mark: /etc/assent/.ansible-upgrading
 assent_found_data_dir: >-
   {{ assent_coordinator_settings.data_dir | default('/var/lib/assent') | regex_search('/[^"#]*') | trim }}
 assent_fetched_backup: "{{ assent_folders | expanduser }}/assent.backup"
@@ -69,6 +70,7 @@ assent_to_remove: >-
      | select('in', assent_absent) | unique | list }}
 assent_plan: >-
   {{ (['packages'] if assent_needs_packages else [])
+     + (['stop the daemons for an upgrade'] if assent_needs_upgrade else [])
      + (['replace this machine'] if assent_needs_replacing else assent_differences)
      + (['files'] if assent_needs_files else [])
      + (['owner of app.key'] if assent_needs_owner else [])

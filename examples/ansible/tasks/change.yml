@@ -1,12 +1,5 @@
 # Makes one machine match the inventory. The next machine begins only when this one serves again.
 
-- name: Note that the SQL scripts are due
-  ansible.builtin.copy:
-    content: ""
-    dest: "{{ assent_scripts_mark }}"
-    mode: "0600"
-  when: assent_needs_scripts
-
 - name: Install the packages
   ansible.builtin.include_tasks: install.yml
   when: assent_needs_packages

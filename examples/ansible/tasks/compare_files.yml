@@ -21,10 +21,7 @@
   ansible.builtin.set_fact:
     assent_needs_files: >-
       {{ assent_compared.changed or found[0].exists or (assent_files | default([]) != [] and not assent_has_data) }}
-    # If apt has no plan, it may bring a new release too.
-    assent_needs_scripts: >-
-      {{ found[1].exists or (assent_is_voter and (assent_apt_plan.rc != 0
-                                                  or assent_apt_plan.stdout is search('(?m)^(Inst|Conf) assent-tools '))) }}
+    assent_needs_scripts: "{{ found[1].exists or assent_needs_upgrade }}"
     assent_needs_owner: >-
       {{ assent_app_key_owner is defined
          and assent_app_key_owner | string not in [found[2].pw_name | default(''), found[2].uid | default('') | string] }}

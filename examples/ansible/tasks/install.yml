@@ -1,5 +1,3 @@
-# An upgrade restarts both daemons.
-
 - name: Update apt's lists # noqa: command-instead-of-module (the module needs python3-apt)
   ansible.builtin.command: apt-get update
   changed_when: false
@@ -11,10 +9,6 @@
     [ ! -e /usr/sbin/mysqld ] || [ "$target" = /etc/mysql/mariadb.cnf ] || update-alternatives --set my.cnf "$target"
   changed_when: false
 
-- name: Wait until the group can spare this node
-  ansible.builtin.include_tasks: await_nodes.yml
-  when: assent_has_data and not assent_needs_replacing
-
 - name: Install the packages
   ansible.builtin.command:
     argv: "{{ assent_apt_command }}"
@@ -22,7 +16,3 @@
     DEBIAN_FRONTEND: noninteractive
     NEEDRESTART_SUSPEND: "1"
   changed_when: true
-
-- name: Wait until the node is back
-  ansible.builtin.include_tasks: await_nodes.yml
-  when: assent_has_data and not assent_needs_replacing

@@ -26,6 +26,7 @@ REQUIRED_ALERTS = {
 
 # These are true as well, but do not fire in every run. Any other alert is false.
 POSSIBLE_ALERTS = {
+    "upgrade": ["AssentNoLeader"],  # All daemons stop while apt installs.
     # If m1 was the leader, the next leader has never heard of its agent.
     "one_lost": [f"AssentAgentFailed agent=agent1 resource={resource}" for resource in ("bank_a", "bank_b")],
     "restore": [

@@ -1,0 +1,24 @@
+- name: Start the daemons
+  ansible.builtin.systemd:
+    name: "{{ item }}"
+    state: started
+    no_block: true # they are ready only when the group has a leader
+  loop: [txcoordd, txagentd]
+
+- name: Wait for a leader
+  ansible.builtin.command: txadmin --timeout 2min node list
+  register: assent_after_upgrade
+  changed_when: false
+  failed_when: false
+
+# A machine that the group has removed may reach no leader.
+- name: Stop if the group has no leader
+  ansible.builtin.fail:
+    msg: >-
+      No leader answers. Find the cause with "journalctl -u txcoordd". {{ assent_after_upgrade.stderr }}
+  when: 0 not in ansible_play_hosts | map('extract', hostvars) | map(attribute='assent_after_upgrade.rc', default=1) | list
+
+- name: Note that the daemons run again
+  ansible.builtin.file:
+    path: "{{ assent_upgrade_mark }}"
+    state: absent
