@@ -396,7 +396,6 @@ static void write_early_state(void)
     start_agent(BANK_A, "postgresql");
     start_agent(BANK_B, "postgresql");
     add_keys("in_snapshot");
-    add_lock("in_snapshot");
     add_join_term();
     commit(1 << BANK_A | 1 << BANK_B);
     if (since("0.2.0")) {
@@ -411,6 +410,7 @@ static void write_early_state(void)
         begin_section(early[0], false);
         cJSON_Delete(point);
     }
+    add_lock("in_snapshot"); /* after the point, which a lock would give another version */
     keep_data("early");
     memcpy(early, facts, sizeof early);
     world_process_start_ready(kit.node[1], NULL);

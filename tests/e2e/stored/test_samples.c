@@ -20,34 +20,21 @@ static enum sample_resource find_resource(const char *name)
     return r;
 }
 
-/* Returns the row of a listing of txadmin that has this value, or NULL. It is valid until the next call. */
-static const cJSON *find_row(const char *const *args, const char *rows, const char *field, const char *value)
-{
-    static cJSON *answer;
-    const cJSON *row;
-
-    cJSON_Delete(answer);
-    answer = world_admin_json(kit.world, args, NULL);
-    assert_true(json_is_true(answer, "ok"));
-    cJSON_ArrayForEach(row, json_member(answer, rows))
-    {
-        if (strcmp(json_text(row, field), value) == 0)
-            break;
-    }
-    return row;
-}
-
 static const cJSON *find_key(const struct fact *f)
 {
-    const cJSON *key = find_row(WORLD_ARGS("key", "list"), "keys", "key", f->word[2]);
+    const cJSON *key = sample_find_row(json_member(sample_ask("key", "list"), "keys"), "key", f->word[2]);
 
     assert_string_equal(json_text(key, "name"), f->word[1]);
     return key;
 }
 
-static const cJSON *find_registered(const char *name)
+static bool doctor_says(const char *part)
 {
-    return find_row(WORLD_ARGS("resources"), "resources", "resource", name);
+    char *text = cJSON_PrintUnformatted(sample_ask("doctor", NULL));
+    bool says = strstr(text, part) != NULL;
+
+    cJSON_free(text);
+    return says;
 }
 
 /* What the servers must have before the daemons start */
@@ -106,7 +93,7 @@ static void check_revoked(const struct fact *f)
 
 static void check_resource(const struct fact *f)
 {
-    const cJSON *resource = find_registered(f->word[1]);
+    const cJSON *resource = sample_find_resource(f->word[1]);
 
     assert_string_equal(json_text(resource, "kind"), f->word[2]);
     assert_string_equal(json_text(resource, "settings"), f->rest[3]);
@@ -114,17 +101,17 @@ static void check_resource(const struct fact *f)
 
 static void check_removed(const struct fact *f)
 {
-    assert_null(find_registered(f->word[1]));
+    assert_null(sample_find_resource(f->word[1]));
 }
 
 static void check_drained(const struct fact *f)
 {
-    assert_string_equal(json_text(find_registered(f->word[1]), "drain"), "drained");
+    assert_string_equal(json_text(sample_find_resource(f->word[1]), "drain"), "drained");
 }
 
 static void check_lock(const struct fact *f)
 {
-    const cJSON *lock = find_row(WORLD_ARGS("locks"), "locks", "name", f->word[1]);
+    const cJSON *lock = sample_find_row(json_member(sample_ask("locks", NULL), "locks"), "name", f->word[1]);
 
     assert_string_equal(json_text(lock, "state"), "held");
     assert_string_equal(json_text(lock, "application"), "sample");
@@ -133,7 +120,7 @@ static void check_lock(const struct fact *f)
 
 static void check_decided(const struct fact *f)
 {
-    const cJSON *t = find_row(WORLD_ARGS("transactions"), "transactions", "id", f->word[1]);
+    const cJSON *t = sample_find_transaction(f->word[1]);
 
     assert_string_equal(json_text(t, "verdict"), "commit");
     assert_string_equal(json_text(t, "name"), f->word[2]);
@@ -141,22 +128,12 @@ static void check_decided(const struct fact *f)
 
 static void check_given_up(const struct fact *f)
 {
-    const cJSON *t = find_row(WORLD_ARGS("transactions"), "transactions", "id", f->word[1]);
+    const cJSON *t = sample_find_transaction(f->word[1]);
     const cJSON *branch = cJSON_GetArrayItem(json_member(t, "branches"), 1);
 
     assert_string_equal(json_text(branch, "resource"), f->word[2]);
     assert_string_equal(json_text(branch, "heuristic"), "heuristic hazard");
-    kit_assert_admin(&kit, WORLD_ARGS("show", f->word[1]), 0, "gave it up");
-}
-
-static void check_confirmed(const struct fact *f)
-{
-    struct world_output o = world_admin(kit.world, WORLD_ARGS("doctor"));
-
-    (void)f;
-    assert_non_null(strstr(o.text, "this node leads"));
-    assert_null(strstr(o.text, "nobody has confirmed"));
-    world_output_release(&o);
+    assert_non_null(strstr(json_text(branch, "problem"), "gave it up"));
 }
 
 /* What must follow once the agents run */
@@ -171,6 +148,13 @@ static void finish_old_image(const struct fact *f)
     (void)f;
     kit_await_admin(&kit, WORLD_ARGS("doctor"), 3, "the group has started from an old image");
     kit_await_admin(&kit, WORLD_ARGS("confirm-restore", "--yes"), 0, "the original group is gone");
+}
+
+static void finish_confirmed(const struct fact *f)
+{
+    (void)f;
+    assert_true(doctor_says("this node leads"));
+    assert_false(doctor_says("nobody has confirmed"));
 }
 
 static bool is_prepared(enum sample_resource r, const char *name)
@@ -227,8 +211,8 @@ static void refuse_position(const struct fact *f)
         snprintf(expected, sizeof expected, "it lacks the commit of xid %s", f->word[4] + 4);
     else
         snprintf(expected, sizeof expected, "it lacks the receipt of %s", f->word[4]);
-    world_process_start(agents[find_resource(f->word[1])], NULL);
-    kit_await_admin(&kit, WORLD_ARGS("doctor"), 3, expected);
+    UNTIL (doctor_says(expected), KIT_SETTLE_MS)
+        world_sleep_ms(250);
 }
 
 enum step { LOAD, CHECK, FINISH, REFUSE, STEPS };
@@ -245,7 +229,7 @@ static const struct {
     {"drained", {[CHECK] = check_drained}},
     {"lock", {[CHECK] = check_lock}},
     {"given-up", {[CHECK] = check_given_up}},
-    {"confirmed", {[CHECK] = check_confirmed}},
+    {"confirmed", {[FINISH] = finish_confirmed}},
     {"decided", {[CHECK] = check_decided, [FINISH] = finish_decided}},
     {"old-image", {[FINISH] = finish_old_image}},
     {"join-term", {[FINISH] = finish_join_term}},
@@ -268,6 +252,12 @@ static void take_step(const struct section *s, enum step step)
     }
 }
 
+static void start_restored(const char *const *flags)
+{
+    kit.coordinator = world_process_make(kit.world, "restored", (const char *const *)node->argv, flags);
+    world_process_start_ready(kit.coordinator, NULL);
+}
+
 /* Starts the coordinator on the section's data directory, backup or restore point. */
 static void start_coordinator(const struct section *s)
 {
@@ -277,18 +267,15 @@ static void start_coordinator(const struct section *s)
     shell("rm -rf node_1.data stock.*; tar -xmf '%s' --no-same-owner", s->archive);
     if (strcmp(h->word[0], "data") == 0) {
         shell("mv %s node_1.data", h->word[1]);
-        world_process_start_ready(kit.coordinator, NULL);
+        world_process_start_ready(node, NULL);
     } else if (strcmp(h->word[0], "backup") == 0) {
-        world_node_restore(kit.world, kit.coordinator, 1, h->word[1]);
+        start_restored(WORLD_ARGS("--restore", h->word[1]));
     } else {
-        snprintf(ledger, sizeof ledger, "point/%s", h->word[2]);
-        kit.coordinator = world_process_make(kit.world, "restored", (const char *const *)node->argv,
-                                             WORLD_ARGS("--restore", ledger, "--restore_point", h->word[3]));
-        world_process_start_ready(kit.coordinator, NULL);
         kit_assert_admin(&kit, WORLD_ARGS("restore-point", "show", h->word[1], "--dir", "point"), 0,
                          h->word[3]);
+        snprintf(ledger, sizeof ledger, "point/%s", h->word[2]);
+        start_restored(WORLD_ARGS("--restore", ledger, "--restore_point", h->word[3]));
     }
-    kit_await_admin(&kit, WORLD_ARGS("key", "list"), 0, "");
 }
 
 static void test_section(void **state)
@@ -319,6 +306,8 @@ static void test_section(void **state)
 static void test_positions(void **state)
 {
     start_coordinator(*state);
+    for (int r = BANK_A; r <= JOBS; r++)
+        world_process_start(agents[r], NULL);
     take_step(*state, REFUSE);
 }
 

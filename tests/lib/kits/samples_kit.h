@@ -3,6 +3,7 @@
 #ifndef ASSENT_TESTS_SAMPLES_KIT_H
 #define ASSENT_TESTS_SAMPLES_KIT_H
 
+#include <cjson/cJSON.h>
 #include <signal.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -10,11 +11,13 @@
 #include <string.h>
 
 #include "libtx/shared/protocol/call_context.h"
+#include "libtx/shared/util/json.h"
 #include "tests/lib/kits/banks_kit.h"
 #include "tests/lib/world/world_internal.h"
 
 /* Positions and evidence name a PostgreSQL server by these numbers. A sample is too small for a data directory,
- * so each new server gets the same ones. Changing them would make the committed samples fail. */
+ * so each new server gets the same ones. Changing them would make the committed samples fail. So
+ * would another oid of the database bank, which is the second object that the world creates. */
 enum {
     SAMPLE_SYSTEM = 7000001, /* the system identifier of bank_a; bank_b has the next one */
     SAMPLE_SCHEMA_OID = 17000,
@@ -117,9 +120,53 @@ static inline void samples_add_servers(void)
     strcpy(branches[STOCK], "stock");
 }
 
+/* Returns the answer of txadmin, valid until the next call. `operand` may be NULL. It begins with a short
+ * timeout, because txadmin otherwise waits seconds for the agents of a new leader, and some never come. */
+static inline const cJSON *sample_ask(const char *verb, const char *operand)
+{
+    static cJSON *answer;
+    char timeout[32];
+
+    for (unsigned ms = 50; ms < 2 * KIT_SETTLE_MS; ms *= 2) {
+        snprintf(timeout, sizeof timeout, "--timeout=%ums", ms);
+        cJSON_Delete(answer);
+        answer = world_admin_json(kit.world, WORLD_ARGS(timeout, verb, operand), NULL);
+        if (json_is_true(answer, "ok"))
+            return answer;
+    }
+    fail_msg("txadmin %s: %s", verb, cJSON_Print(answer));
+    return NULL;
+}
+
+/* Returns the row of a list that has this value, or NULL. */
+static inline const cJSON *sample_find_row(const cJSON *rows, const char *field, const char *value)
+{
+    const cJSON *row;
+
+    cJSON_ArrayForEach(row, rows)
+    {
+        if (strcmp(json_text(row, field), value) == 0)
+            break;
+    }
+    return row;
+}
+
+/* These two return a row of a new answer of sample_ask(), or NULL. */
+static inline const cJSON *sample_find_resource(const char *name)
+{
+    return sample_find_row(json_member(sample_ask("resources", NULL), "resources"), "resource", name);
+}
+
+static inline const cJSON *sample_find_transaction(const char *id)
+{
+    return sample_find_row(json_member(sample_ask("transactions", NULL), "transactions"), "id", id);
+}
+
 static inline void sample_await_up(const char *resource)
 {
-    UNTIL (world_resources_up(kit.world, WORLD_ARGS(resource)) == 1, KIT_SETTLE_MS)
+    const cJSON *r;
+
+    UNTIL (json_is_true(r = sample_find_resource(resource), "alive") && json_is_true(r, "up"), KIT_SETTLE_MS)
         world_sleep_ms(20);
 }
 
@@ -160,16 +207,8 @@ static inline unsigned long long sample_join(void)
 /* Waits until the transaction is neither unfinished nor heuristic. */
 static inline void sample_await_end(const char *id)
 {
-    char quoted[KIT_ID_SIZE + 2];
-    struct world_output o = {0};
-
-    snprintf(quoted, sizeof quoted, "\"%.95s\"", id);
-    UNTIL (o.text != NULL && o.code == 0 && strstr(o.text, quoted) == NULL, KIT_SETTLE_MS) {
-        world_sleep_ms(o.text != NULL ? 50 : 0);
-        world_output_release(&o);
-        o = world_admin(kit.world, WORLD_ARGS("--json", "transactions"));
-    }
-    world_output_release(&o);
+    UNTIL (sample_find_transaction(id) == NULL, KIT_SETTLE_MS)
+        world_sleep_ms(20);
 }
 
 #endif
