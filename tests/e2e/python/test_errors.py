@@ -127,3 +127,12 @@ def test_no_coordinator():
         with assent.Client(connect_timeout_ms=50).transaction() as t:
             t.lock("a name")
     assert cause(caught.value) == (None, None, None, True)
+
+
+@pytest.mark.parametrize("module", [b"_client", b"_backend"], ids=["0.2.0", "0.3.0 to 0.12.0"])
+def test_the_pickles_of_releases_load(module):
+    stored = (b"(cassent.%b\nOutcome\np0\n(I2\ntp1\nRp2\ncassent.errors\nInDoubt\np3\n(Vno answer\np4\n"
+              b"tp5\nRp6\n(dp7\nVtext\np8\ng4\nsVtransaction_id\np9\nV1.2\np10\nsbtp11\n.")
+    outcome, error = pickle.loads(stored % module)
+    assert outcome is assent.Outcome.PENDING
+    assert (type(error), error.transaction_id, error.retryable) == (assent.InDoubt, "1.2", False)

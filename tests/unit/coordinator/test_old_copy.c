@@ -1,4 +1,7 @@
 /* test_old_copy: what a node does with the watermarks that others send it, and what it remembers of them. */
+#include <sodium.h>
+
+#include "coordinator/raft/watermarks.h"
 #include "tests/lib/test.h"
 #include "tests/unit/coordinator/replog_play_kit.h"
 
@@ -191,6 +194,27 @@ TEST(a_damaged_file_refuses_nobody)
     net_start(&net, 1);
     uv_run(&net.loop, UV_RUN_NOWAIT);
     assert_false(status().is_behind);
+}
+
+/* A node ignores a file that it cannot read, so the samples of stored data would not show that. */
+TEST(the_file_of_release_0_11_0_is_read)
+{
+    static const char hex[] = "0101fbc3fe6391d5d34902020000000000000006000000000000000100000000000000010000"
+                              "00000000000600000000000000010000000000000001007bc79664a82c26e8";
+    uint8_t bytes[sizeof hex / 2];
+    char path[KIT_PATH + 16];
+    FILE *file;
+
+    begin_voting();
+    assert_int_equal(sodium_hex2bin(bytes, sizeof bytes, hex, strlen(hex), NULL, NULL, NULL), 0);
+    snprintf(path, sizeof path, "%s/watermarks", net.nodes[1].dir);
+    file = fopen(path, "w");
+    assert_true(file != NULL && fwrite(bytes, sizeof bytes, 1, file) == 1 && fclose(file) == 0);
+    node()->identity.log = 0x49d3d59163fec3fb;
+    watermarks_load(node());
+    assert_int_equal(watermarks_find(node(), 2).index, 6);
+    assert_int_equal(watermarks_find(node(), 2).term, 1);
+    assert_true(node()->watermarks.has_had_vote && node()->watermarks.was_member[0]);
 }
 
 TEST(watermarks_of_another_log_are_ignored)

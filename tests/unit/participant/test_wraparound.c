@@ -331,3 +331,22 @@ static void check_each_pair(void **state)
 }
 
 TEST_ROWS(comparisons, check_each_pair);
+
+/* Release 0.6.0 has logged this position for a managed server. The samples of stored data have no such server.
+ */
+TEST(test_a_released_position_keeps_its_marker)
+{
+    static const char position[] =
+        "3838285291857679530 1 xid=742 sys=3838285291857679530 tli=1 lsn=0/1954608 marker=1/743";
+    struct rm_lineage_answer answer = {.position = ""};
+    struct rm_kit k;
+
+    kit_pg_facts = "(1|2024-01-01|agent|f|f|3838285291857679530|000000010000000000000001|f|f)";
+    kit_begin(&k, &kit_pg, 4,
+              (const char *const[]){"(committed)", "(NULL)", "(0/2000000|5|6)", markers_row(1, 742), NULL});
+    kit_ops->lineage(k.rm, &(struct rm_lineage){position, "", ""}, keep_lineage, &answer);
+    kit_settle(&k);
+    kit_assert_has(answer.lacks, "it lacks the marker");
+    assert_string_equal(answer.position, position);
+    kit_end(&k);
+}
