@@ -164,34 +164,6 @@ test-replace: deps
 		tests/e2e/hosts/test_setup_tls.py $(PYTEST_ARGS)
 .PHONY: test-setup-group test-replace
 
-# Upgrades
-
-# Tests this version against each release: a rolling upgrade and downgrade, the state that each leaves for the other, and
-# the two targets below. RELEASES=0.4.0 runs only the C programs, with that release. RELEASED is built from the history.
-RELEASED := build/released
-RELEASES :=
-build-upgrade: deps
-	@JOBS=$(JOBS) tests/e2e/upgrade/build-released $(RELEASED) $(RELEASES)
-	@$(MAKE) --no-print-directory -j$(JOBS) V=test all $(UPGRADES:$(B)/%=build/test/%)
-test-upgrade: build-upgrade
-	@RELEASES='$(RELEASES)' tests/e2e/upgrade/run $(RELEASED) build/test/log-upgrade $(UPGRADES:$(B)/%=build/test/%)
-
-# Runs the releases' own tests: see upgrade/programs/README.md.
-released_language = $(filter $(1),$(or $(notdir $(firstword $(ARGS))),$(1)))
-build-released-programs: deps $(addsuffix -tools,$(call released_language,node go))
-	@$(if $(call released_language,python),tests/tools/install-deps python)
-	@$(if $(call released_language,java),tests/tools/install-deps java && tests/tools/install-deps java-21 $(abspath $(JAVA_21)))
-	@$(MAKE) --no-print-directory -j$(JOBS) V=test all build/test/tests/e2e/stage/stage $(if $(call released_language,node),node-files)
-test-released-programs: build-released-programs
-	@PYTHON=$(PYTHON) JAVA_21=$(abspath $(JAVA_21)) PART='$(PART)' \
-	  tests/tools/in-temporary $(PYTHON) -B tests/e2e/upgrade/programs/run.py $(ARGS)
-
-# Runs the releases' Python packages with today's library, and tests the runner of test-released-programs.
-test-released-packages: deps
-	@$(call python_run,test) tests/e2e/python/released.py tests/e2e/upgrade/programs
-
-.PHONY: test-released-packages
-
 # What the tests of every language need
 
 $(B)/tests/e2e/stage/stage: %: %.o $(B)/tests/all.a ; $(link_harness)
@@ -416,6 +388,6 @@ test-kubernetes: ; @tests/e2e/packaging/kubernetes/run $(STEPS)
 .PHONY: test-kubernetes build-valkey test-valkey build-stage node-tools go-tools build-node build-go test-node test-go
 .PHONY: lint-node lint-page lint-java build-small-stage test-platforms test-dist
 .PHONY: build-node-libraries test-node-libraries build-services test-services demo-services
-.PHONY: build-java test-java go-newest test-go-newest test-go-libraries build-released-programs test-released-programs
-.PHONY: test-postgresql run-postgresql build-mysql test-mysql build-upgrade test-upgrade build-python test-python \
+.PHONY: build-java test-java go-newest test-go-newest test-go-libraries
+.PHONY: test-postgresql run-postgresql build-mysql test-mysql build-python test-python \
         python-newest test-python-newest test-page run-page test-monitoring chart-tools test-chart test-paused-owner test-deb test-image

@@ -12,16 +12,10 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "libtx/libtx_call.h"
+#include "libtx/libtx_lock.h"
 #include "libtx/libtx_mariadb.h"
 #include "libtx/libtx_pg.h"
-#if __has_include("libtx/libtx_lock.h")
-#include "libtx/libtx_lock.h"
-#define HAS_LOCKS
-#endif
-#if __has_include("libtx/libtx_call.h")
-#include "libtx/libtx_call.h"
-#define HAS_CALLS
-#endif
 
 #define VALUES(...) ((const char *const[]){__VA_ARGS__})
 
@@ -94,9 +88,7 @@ static txn *begin(char **branches)
 
     check(txn_begin(client, &t, &e));
     printf("%s\n", txn_id(t));
-#ifdef HAS_LOCKS
     check(txn_set_name(t, "checkout"));
-#endif
     while (*branches != NULL)
         write_branch(t, *branches++);
     return t;
@@ -117,7 +109,6 @@ static void refuse(txn *t)
     txn_free(t);
 }
 
-#ifdef HAS_CALLS
 /* Plays the service too, which makes a new leader log its join term. Prints the context of the next call, which
  * has that term. */
 static void call(char *own, const char *service)
@@ -138,9 +129,7 @@ static void call(char *own, const char *service)
     printf("%s\n", tx_call_context(c));
     txn_free(t);
 }
-#endif
 
-#ifdef HAS_LOCKS
 /* Prints the token, and ends without releasing the lock. */
 static void lock(const char *name)
 {
@@ -150,7 +139,6 @@ static void lock(const char *name)
     printf("%" PRIu64 "\n", tx_lock_token(l));
     _Exit(0);
 }
-#endif
 
 int main(int argc, char **argv)
 {
@@ -170,14 +158,10 @@ int main(int argc, char **argv)
         commit(begin(argv + 3), TXN_DECISION_LOGGED);
     } else if (strcmp(action, "refuse") == 0) {
         refuse(begin(argv + 3));
-#ifdef HAS_CALLS
     } else if (strcmp(action, "call") == 0) {
         call(argv[3], argv[4]);
-#endif
-#ifdef HAS_LOCKS
     } else if (strcmp(action, "lock") == 0) {
         lock(argv[3]);
-#endif
     } else {
         commit(begin(argv + 3), TXN_COMPLETED);
     }

@@ -1,4 +1,4 @@
-/* write_group: lets a build store one of everything, and lists what it has stored. README.md describes the
+/* write_group: lets this version store one of everything, and lists what it has stored. README.md describes the
  * result, which goes into the directory $ASSENT_SAMPLE. */
 #include <cjson/cJSON.h>
 
@@ -17,14 +17,9 @@ enum facts {
 };
 
 static char facts[WHOLE + 1][32768];
-static const char *out, *release;
+static const char *out;
 static char mail[WORLD_LINE_SIZE]; /* the ids that Redis must have in the end */
 static int nuts = 100;             /* the stock that must be left in the end */
-
-static bool since(const char *number)
-{
-    return strverscmp(release, number) >= 0;
-}
 
 __attribute__((format(printf, 2, 3))) static void note(enum facts to, const char *format, ...)
 {
@@ -75,9 +70,8 @@ static void add_keys(const char *suffix)
     snprintf(name, sizeof name, "agent_%s", suffix);
     world_identity_make(kit.world, name, key);
     admin(WORLD_ARGS("key", "add", name, "agent", key, "bank_a"));
-    if (since("0.2.0"))
-        admin(WORLD_ARGS("key", "add", name, "agent", key, "bank_b"));
-    note(SAVED, "key %s %s agent %s", name, key, since("0.2.0") ? "bank_a,bank_b" : "bank_a");
+    admin(WORLD_ARGS("key", "add", name, "agent", key, "bank_b"));
+    note(SAVED, "key %s %s agent bank_a,bank_b", name, key);
 
     snprintf(name, sizeof name, "revoked_%s", suffix);
     world_identity_make(kit.world, name, key);
@@ -88,14 +82,12 @@ static void add_keys(const char *suffix)
 
 static void add_lock(const char *name)
 {
-    if (since("0.2.0"))
-        note(UNSAVED, "lock %s %s", name, sample_apply(NULL, WORLD_ARGS(SAMPLE_HOUR, "lock", name)));
+    note(UNSAVED, "lock %s %s", name, sample_apply(NULL, WORLD_ARGS(SAMPLE_HOUR, "lock", name)));
 }
 
 static void add_join_term(void)
 {
-    if (since("0.4.0"))
-        note(UNSAVED, "join-term %llu", sample_join());
+    note(UNSAVED, "join-term %llu", sample_join());
 }
 
 static void add_declared(const char *name)
@@ -123,8 +115,6 @@ static void add_drained(const char *resource)
 {
     struct world_process *agent;
 
-    if (!since("0.5.0"))
-        return;
     add_server(resource, &agent);
     admin(WORLD_ARGS("resource", "drain", resource));
     world_process_kill(agent);
@@ -143,7 +133,7 @@ static void force_snapshot(void)
         snprintf(settings, sizeof settings, "dbname=%0400d", i % 2);
         admin(WORLD_ARGS("resource", "alter", "filler", settings));
     }
-    admin(WORLD_ARGS("resource", "remove", "filler", since("0.3.0") ? "--yes" : NULL));
+    admin(WORLD_ARGS("resource", "remove", "filler", "--yes"));
     note(SAVED, "removed filler");
 }
 
@@ -156,14 +146,13 @@ static void start_agent(enum sample_resource r, const char *kind)
     note(SAVED, "resource %s %s", sample_names[r], kind);
 }
 
-/* Runs the application on each resource in `mask` that the release has. Returns the id in `id`. */
+/* Runs the application on each resource in `mask`. Returns the id in `id`. */
 static void transact(const char *session_ms, const char *action, unsigned mask, const char *crash, char *id)
 {
     const char *args[SAMPLE_RESOURCES + 3] = {session_ms, action};
     bool commits = strcmp(action, "refuse") != 0;
     size_t n = 2;
 
-    mask &= ~(since("0.3.0") ? 0 : 1u << JOBS) & ~(since("0.6.0") ? 0 : 1u << STOCK);
     for (int r = 0; r < SAMPLE_RESOURCES; r++) {
         if (mask & 1u << r)
             args[n++] = branches[r];
@@ -218,7 +207,7 @@ static void note_prepared_in_mariadb(const char *id)
 
 static void note_decided(const char *id)
 {
-    note(SAVED, "decided %s%s", id, since("0.2.0") ? " checkout" : "");
+    note(SAVED, "decided %s checkout", id);
 }
 
 /* Leaves a transaction that is committed in bank_a, where only its evidence shows that. */
@@ -240,8 +229,6 @@ static void give_up_branch(const char *resource)
     struct world_process *agent;
     struct world_server *lost;
 
-    if (!since("0.5.0"))
-        return;
     lost = add_server(resource, &agent);
     world_process_kill(agent);
     snprintf(branch, sizeof branch, "%s=%s", resource, world_server_conninfo(lost, "app", conninfo));
@@ -272,17 +259,14 @@ static void leave_decided(char *id)
 {
     world_process_kill(agents[BANK_A]);
     world_process_kill(agents[BANK_B]);
-    if (since("0.6.0")) {
-        world_process_kill(agents[STOCK]);
-        world_process_start_ready(agents[STOCK], "ASSENT_CRASH=agent.before_commit=kill");
-        sample_await_up("stock");
-    }
-    if (since("0.4.0"))
-        strcpy(branches[JOBS], "script");
+    world_process_kill(agents[STOCK]);
+    world_process_start_ready(agents[STOCK], "ASSENT_CRASH=agent.before_commit=kill");
+    sample_await_up("stock");
+    strcpy(branches[JOBS], "script");
     transact(SAMPLE_HOUR, "commit", 1 << BANK_A | 1 << BANK_B | 1 << JOBS | 1 << STOCK, "client.decided", id);
     world_process_kill(agents[JOBS]);
     world_process_kill(agents[STOCK]);
-    assert_int_equal(world_prepared_count(servers[JOBS]), since("0.3.0"));
+    assert_int_equal(world_prepared_count(servers[JOBS]), 1);
     note_decided(id);
     for (int r = BANK_A; r <= BANK_B; r++)
         note_prepared_in_postgresql(SAVED, r, id, "commit");
@@ -306,21 +290,17 @@ static void keep_servers(void)
 
     note(SAVED, "rows bank_m assent.receipt %s",
          query_mariadb("SELECT GROUP_CONCAT(" RECEIPT_VALUES " SEPARATOR ', ') FROM assent.receipt"));
-    if (since("0.3.0")) {
-        keys = world_redis_text(servers[JOBS], "EVAL %s 0",
-                                "local all = {} for _, key in ipairs(redis.call('KEYS', '*')) do"
-                                " all[key] = redis.call('TYPE', key).ok == 'hash'"
-                                " and {'HSET', key, unpack(redis.call('HGETALL', key))}"
-                                " or {'RPUSH', key, unpack(redis.call('LRANGE', key, 0, -1))} end"
-                                " return cjson.encode(all)");
-        write_file("jobs.json", keys);
-        free(keys);
-        note(SAVED, "mail%s", mail);
-    }
-    if (since("0.6.0")) {
-        shell("cp -a stock.journal '%s'; cp older.db '%s/stock.db'", out, out);
-        note(SAVED, "nuts %d", nuts);
-    }
+    keys = world_redis_text(servers[JOBS], "EVAL %s 0",
+                            "local all = {} for _, key in ipairs(redis.call('KEYS', '*')) do"
+                            " all[key] = redis.call('TYPE', key).ok == 'hash'"
+                            " and {'HSET', key, unpack(redis.call('HGETALL', key))}"
+                            " or {'RPUSH', key, unpack(redis.call('LRANGE', key, 0, -1))} end"
+                            " return cjson.encode(all)");
+    write_file("jobs.json", keys);
+    free(keys);
+    note(SAVED, "mail%s", mail);
+    shell("cp -a stock.journal '%s'; cp older.db '%s/stock.db'", out, out);
+    note(SAVED, "nuts %d", nuts);
     for (int r = BANK_A; r <= BANK_B; r++) {
         assert_true(world_sql_number(servers[r], "SELECT pg_current_xact_id()") < SAMPLE_LAST_XID);
         assert_true(world_sql_number(servers[r], "SELECT '" SAMPLE_LAST_LSN "' - pg_current_wal_insert_lsn()") >
@@ -369,16 +349,13 @@ FIXTURE(open_group)
     char path[WORLD_PATH_SIZE], key[KEY_TEXT_SIZE];
 
     out = getenv("ASSENT_SAMPLE");
-    release = getenv("ASSENT_RELEASE");
-    assert_true(out != NULL && release != NULL);
+    assert_non_null(out);
     kit_open(&kit, "sample", &(struct kit_options){.nodes = 2, .no_agents = true, .coordinator_flags = flags});
     setenv("HOME", world_dir(kit.world), 1);
     samples_add_servers();
-    if (since("0.4.0")) {
-        world_redis_scripts_file(servers[JOBS], path);
-        world_redis_allow(servers[JOBS], "redis.call('RPUSH', KEYS[1], ARGV[1])");
-        agents[JOBS] = world_agent_new(kit.world, "agent_jobs", &servers[JOBS], 1, NULL);
-    }
+    world_redis_scripts_file(servers[JOBS], path);
+    world_redis_allow(servers[JOBS], "redis.call('RPUSH', KEYS[1], ARGV[1])");
+    agents[JOBS] = world_agent_new(kit.world, "agent_jobs", &servers[JOBS], 1, NULL);
     for (int r = BANK_A; r <= BANK_B; r++)
         sample_advance_xid(servers[r], SAMPLE_FIRST_XID);
     kit_make_leader(&kit, 1);
@@ -389,7 +366,21 @@ FIXTURE(open_group)
 
 SUITE(.open = open_group);
 
-static char early[2][sizeof *facts], point_target[128];
+static char early[WHOLE][sizeof *facts]; /* the facts at the time of the early copy */
+static char point_target[128];
+
+static void keep_point(void)
+{
+    cJSON *point = world_admin_json(kit.world, WORLD_ARGS("restore-point", "sample", "--max-pause=5s"), NULL);
+    char heading[WORLD_LINE_SIZE];
+
+    assert_true(json_is_true(point, "ok"));
+    snprintf(point_target, sizeof point_target, "%s", json_text(point, "target"));
+    shell("cp -a \"$(dirname '%s')\" '%s/point'", json_text(point, "ledger"), out);
+    snprintf(heading, sizeof heading, "point sample %s %s", basename(json_text(point, "ledger")), point_target);
+    begin_section(heading, false);
+    cJSON_Delete(point);
+}
 
 static void write_early_state(void)
 {
@@ -398,18 +389,7 @@ static void write_early_state(void)
     add_keys("in_snapshot");
     add_join_term();
     commit(1 << BANK_A | 1 << BANK_B);
-    if (since("0.2.0")) {
-        cJSON *point =
-            world_admin_json(kit.world, WORLD_ARGS("restore-point", "sample", "--max-pause=5s"), NULL);
-
-        assert_true(json_is_true(point, "ok"));
-        snprintf(point_target, sizeof point_target, "%s", json_text(point, "target"));
-        shell("cp -a \"$(dirname '%s')\" '%s/point'", json_text(point, "ledger"), out);
-        snprintf(early[0], sizeof *early, "point sample %s %s", basename(json_text(point, "ledger")),
-                 point_target);
-        begin_section(early[0], false);
-        cJSON_Delete(point);
-    }
+    keep_point();
     add_lock("in_snapshot"); /* after the point, which a lock would give another version */
     keep_data("early");
     memcpy(early, facts, sizeof early);
@@ -420,12 +400,9 @@ static void write_early_state(void)
 static void write_snapshot(void)
 {
     start_agent(BANK_M, "mariadb");
-    if (since("0.3.0"))
-        start_agent(JOBS, "redis");
-    if (since("0.6.0"))
-        fill_journal();
-    if (since("0.12.0"))
-        raise_witness(BANK_M);
+    start_agent(JOBS, "redis");
+    fill_journal();
+    raise_witness(BANK_M);
     commit(~0u);
     add_declared("declared_in_snapshot");
     add_drained("drained_in_snapshot");
@@ -445,8 +422,7 @@ static void write_later_entries(char *decided)
     add_declared("declared_in_log");
     add_drained("drained_in_log");
     give_up_branch("lost_in_log");
-    if (since("0.11.0"))
-        raise_witness(BANK_A);
+    raise_witness(BANK_A);
     commit(~(1u << BANK_M));
     leave_decided(decided);
     keep_servers();
@@ -459,15 +435,11 @@ static void write_later_entries(char *decided)
     keep_data("latest");
     assert_int_equal(world_process_count_logged(kit.node[1], "event=snapshot"), snapshots);
     begin_section("data latest", true);
-    if (since("0.11.0"))
-        note_witness(BANK_A);
-    if (since("0.12.0"))
-        note_witness(BANK_M);
-    if (since("0.3.0")) {
-        note_position("bank_a", "7000001 1 xid=");
-        note_position("bank_m", "1 [0-9]{10}\\.[0-9]+ assent-");
-        note_position("jobs", "[0-9a-f]{10} [0-9]{13} assent-");
-    }
+    note_witness(BANK_A);
+    note_witness(BANK_M);
+    note_position("bank_a", "7000001 1 xid=");
+    note_position("bank_m", "1 [0-9]{10}\\.[0-9]+ assent-");
+    note_position("jobs", "[0-9a-f]{10} [0-9]{13} assent-");
 }
 
 /* The early copy lacks a decision, so it is an old image. */
@@ -475,10 +447,7 @@ static void write_old_image(const char *decided)
 {
     memcpy(facts, early, sizeof early);
     begin_section("data early", false);
-    if (since("0.11.0"))
-        note_witness(BANK_A);
-    else
-        shell("touch '%s/early/old-image'", out);
+    note_witness(BANK_A);
     note(WHOLE, "old-image");
     note_prepared_in_postgresql(WHOLE, BANK_A, decided, "operator");
 }
@@ -494,13 +463,11 @@ static void write_restored_point(void)
                                   WORLD_ARGS("--restore", ledger, "--restore_point", point_target));
     world_process_start_ready(restored, NULL);
     admin(WORLD_ARGS("key", "list"));
-    if (since("0.5.0"))
-        admin(WORLD_ARGS("confirm-restore", "--yes"));
+    admin(WORLD_ARGS("confirm-restore", "--yes"));
     world_process_kill(restored);
     keep_data("restored");
     begin_section("data restored", false);
-    if (since("0.5.0"))
-        note(WHOLE, "confirmed");
+    note(WHOLE, "confirmed");
 }
 
 /* Keeps a restore in place as a log entry, and then inside a snapshot. */
@@ -525,15 +492,14 @@ TEST(write_sample)
 {
     char decided[KIT_ID_SIZE];
 
-    note(WHOLE, "# What release %s has stored in %s.tar.xz. README.md explains the lines.", release, release);
+    note(WHOLE, "# What release %s has stored in %s.tar.xz. README.md explains the lines.", TX_VERSION,
+         TX_VERSION);
     write_early_state();
     write_snapshot();
     write_later_entries(decided);
     write_old_image(decided);
-    if (since("0.2.0"))
-        write_restored_point();
-    if (since("0.11.0"))
-        write_restore_in_place();
+    write_restored_point();
+    write_restore_in_place();
     shell("mkdir '%s/sql'; cd '%s/../../sql'; cp setup-postgresql.sql setup-mariadb.sql '%s/sql'", out,
           kit.world->build, out);
     note(WHOLE, "\nscripts sql\nscript setup-postgresql.sql\nscript setup-mariadb.sql");

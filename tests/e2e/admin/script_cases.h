@@ -1,5 +1,4 @@
-/* script_cases: scripts that txadmin exec runs alike with an agent of any release since 0.6.0. Both banks are
- * on PostgreSQL. */
+/* script_cases: scripts for txadmin exec. Both banks are on PostgreSQL. */
 #ifndef ASSENT_TESTS_SCRIPT_CASES_H
 #define ASSENT_TESTS_SCRIPT_CASES_H
 
