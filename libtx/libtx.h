@@ -27,17 +27,15 @@
 extern "C" {
 #endif
 
-/* The version of the interface that the program is written for. Version 1 does not know TX_EDEADLOCK, so its
- * clients return TX_EROLLBACK instead. */
+/* The version of the interface that the program is written for. */
 #ifndef TX_INTERFACE
 #define TX_INTERFACE 2
+#elif TX_INTERFACE < 2
+#error \
+    "TX_INTERFACE 1 is gone. Remove its definition, and handle TX_EDEADLOCK wherever you handle TX_EROLLBACK."
 #endif
 
-#if defined(__GNUC__) && TX_INTERFACE >= 2
 #define TX_LINK_AS(symbol) __asm__(symbol)
-#else
-#define TX_LINK_AS(symbol)
-#endif
 
 #if defined(__GNUC__)
 #define TX_API __attribute__((visibility("default")))
@@ -124,7 +122,6 @@ struct tx_client_options {
     /* With TXN_DECISION_LOGGED, a commit returns one round trip earlier; libtx(3) has the risks. 1 means on,
      * and -1 off. Default: $ASSENT_PARALLEL_COMMIT, else off. */
     int parallel_commit;
-#if defined(__GNUC__) && TX_INTERFACE >= 2 /* the library could not see these otherwise */
     /* When txn_run() reopens a lost connection: "always", or if its session is "restorable". Default:
      * $ASSENT_RECONNECT, else restorable. */
     const char *reconnect;
@@ -144,14 +141,12 @@ struct tx_client_options {
     const char *tls_cert;
     /* The PEM file with the private key of that certificate. Default: $ASSENT_TLS_KEY. */
     const char *tls_key;
-#endif
     /* end */
 };
 
 /* The symbols of the next three functions end in this suffix, which stands for the struct's layout. So the
  * library reads only the fields that a program was built with, and an older library fails with an undefined
- * symbol. Options after parallel_commit need GCC or Clang, and TX_INTERFACE 2. With dlsym(), look up
- * tx_client_create() instead. */
+ * symbol. With dlsym(), look up tx_client_create() instead. */
 /* make generate: suffix, from libtx/client/options.toml */
 #define TX_OPTIONS_SUFFIX "_options_17"
 /* end */
@@ -164,12 +159,12 @@ struct tx_client_options {
 TX_API TX_MUST_USE int tx_client_open(tx_client **out, const struct tx_client_options *options,
                                       struct tx_error *error) TX_LINK_AS("tx_client_open_2" TX_OPTIONS_SUFFIX);
 
-/* Like tx_client_open(), but for version 2 whatever TX_INTERFACE is. */
+/* Another name for tx_client_open(). */
 TX_API TX_MUST_USE int tx_client_open_2(tx_client **out, const struct tx_client_options *options,
                                         struct tx_error *error)
     TX_LINK_AS("tx_client_open_2" TX_OPTIONS_SUFFIX);
 
-/* Like tx_client_open_2(), but needs no coordinator yet: the client opens its session when it is first used. So
+/* Like tx_client_open(), but needs no coordinator yet: the client opens its session when it is first used. So
  * an outage does not keep the program from starting. Errors: TX_EINVAL, TX_EIO, TX_EREFUSED, TX_ENOMEM. */
 TX_API TX_MUST_USE int tx_client_new(tx_client **out, const struct tx_client_options *options,
                                      struct tx_error *error) TX_LINK_AS("tx_client_new" TX_OPTIONS_SUFFIX);
@@ -454,9 +449,7 @@ struct txn_value {
 
 /* Like txn_exec(), with typed values. Further errors:
  * TX_EINVAL      a value has an unknown type, or is text with a zero byte
- * TX_ESTATEMENT  the database cannot take a value unchanged
- * TX_EREFUSED    the agent is older than 0.3.0, and a value could change without its type. The agent did not
- *                execute the statement */
+ * TX_ESTATEMENT  the database cannot take a value unchanged */
 TX_API TX_MUST_USE int txn_exec_typed(txn *t, const char *resource, const char *statement, int n_values,
                                       const struct txn_value *values, txn_rows **rows, struct tx_error *error);
 
@@ -486,9 +479,8 @@ TX_API const char *txn_rows_name(const txn_rows *rows, int column);
  * `rows`. */
 TX_API const char *txn_rows_value(const txn_rows *rows, int row, int column);
 /* Returns the value's length in bytes; 0 for an SQL null and if an index is out of range. A BINARY, VARBINARY,
- * BLOB or BIT value of MariaDB can contain zero bytes; txn_rows_value() then points to the whole value. (An
- * agent older than this function sends only the part before the first zero byte. PostgreSQL's bytea arrives as
- * text: \x and hexadecimal digits.) */
+ * BLOB or BIT value of MariaDB can contain zero bytes; txn_rows_value() then points to the whole value.
+ * PostgreSQL's bytea arrives as text: \x and hexadecimal digits. */
 TX_API size_t txn_rows_length(const txn_rows *rows, int row, int column);
 /* Returns the number of rows that an INSERT, UPDATE, DELETE or MERGE affected; 0 for other statements. */
 TX_API long long txn_rows_affected(const txn_rows *rows);

@@ -32,7 +32,7 @@ typedef struct tx_call tx_call;
  * service's own name.
  *
  * TX_EINVAL leaves the transaction as it was: the name is invalid, or its commit or rollback has begun. After
- * TX_EREFUSED (more than 256 calls, or the coordinator is older than 0.4.0) or TX_ENOMEM it can only be rolled
+ * TX_EREFUSED (more than 256 calls) or TX_ENOMEM it can only be rolled
  * back, and likewise after the temporary TX_EUNREACHABLE or TX_ETIMEOUT, if it began without a session.
  * TX_EROLLBACK: it has failed earlier. Do not send the request after any error. */
 TX_API TX_MUST_USE int txn_call(txn *t, const char *service, tx_call **out, struct tx_error *error);
@@ -71,7 +71,7 @@ TX_API void tx_call_cause(const tx_call *call, struct tx_cause *cause, size_t si
 
 /* Reports work that the transaction's rollback cannot undo, such as another transaction that a service has
  * committed for the same request. The transaction can still commit, but none of its errors counts as temporary.
- * A vote passes this on to a caller of 0.5.0 or later. */
+ * A vote passes this on to the caller. */
 TX_API void txn_forbid_retry(txn *t);
 
 /* Returns 1 after txn_forbid_retry() for this transaction, or for that of a service whose vote it has taken.
@@ -91,8 +91,7 @@ TX_API int txn_is_retry_forbidden(const txn *t);
  * TX_ETIMEOUT  no coordinator has answered; also TX_EUNREACHABLE
  * TX_EPROTO    the text is no context
  * TX_EDENIED   the context is forged or belongs to another group, or its caller is not in `callers`
- * TX_EREFUSED  the request is a duplicate, the transaction is over or has timed out, or a coordinator is older
- *              than 0.4.0 */
+ * TX_EREFUSED  the request is a duplicate, or the transaction is over or has timed out */
 TX_API TX_MUST_USE int txn_join(tx_client *client, const char *context, const char *callers, txn **out,
                                 struct tx_error *error);
 

@@ -10,7 +10,6 @@
  * TX_EDEADLOCK  the wait could never end
  * TX_EINVAL     wrong name or mode, or the transaction is over
  * TX_EBUSY      a limit is reached
- * TX_EREFUSED   a coordinator must be upgraded first
  * TX_EUNREACHABLE, TX_ETIMEOUT (no leader answered within commit_timeout_ms), TX_EDENIED, TX_ENOMEM
  */
 #ifndef LIBTX_LOCK_H

@@ -322,9 +322,9 @@ TX_API void tx_conn_note_warning(tx_conn *conn);
  * write while a connection has a savepoint. */
 
 /* A statement that wrote nothing may still have taken locks, advanced a sequence or changed a setting. A
- * notification counts as a write. The answer is unknown for agents before 0.5.0, Redis, services, and commands
- * such as SET and SAVEPOINT. It can also be unknown after a branch has used a foreign table, with track_counts
- * off, and after a warning of MariaDB or MySQL. */
+ * notification counts as a write. The answer is unknown for Redis, services, and commands such as SET and
+ * SAVEPOINT. It can also be unknown after a branch has used a foreign table, with track_counts off, and after a
+ * warning of MariaDB or MySQL. */
 enum txn_wrote {
     TXN_WROTE_UNKNOWN,   /* nobody has asked, or the agent cannot tell */
     TXN_WROTE_NOTHING,   /* it is certain that the statement has changed nothing that a commit would keep */

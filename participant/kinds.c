@@ -1,4 +1,4 @@
-/* kinds: checks a resource's settings by the rules of its kind, and rewrites them for older agents. */
+/* kinds: checks a resource's settings by the rules of its kind. */
 #include "participant/kinds.h"
 
 #include <string.h>
@@ -44,7 +44,7 @@ int kind_normalize_settings(const char *kind, const char *text, char **out, stru
 
     *out = NULL;
     if (rc == TX_OK)
-        *out = p.is_rewritten ? pairs_format(&p, "") : strdup(text);
+        *out = p.n > 0 ? pairs_format(&p, "") : strdup(text);
     pairs_release(&p);
     return rc == TX_OK && *out == NULL ? err_set(e, TX_ENOMEM, "out of memory") : rc;
 }

@@ -9,9 +9,8 @@ struct pairs;
 /* Reads and checks the settings as the agent will, except for its files. An unknown kind gets no pairs. Release
  * `out` also after an error. TX_EINVAL, TX_ENOMEM. */
 int kind_parse_settings(const char *kind, const char *text, struct pairs *out, struct tx_error *e);
-/* Checks the settings in the same way, and sets *out to a text that older agents read
- * too. That is the same text if possible, and for an unknown kind. The caller frees it. TX_EINVAL, TX_ENOMEM:
- * *out is NULL. */
+/* Checks the settings in the same way, and sets *out to one line of keyword=value pairs. For an unknown kind it
+ * copies the text. The caller frees it. TX_EINVAL, TX_ENOMEM: *out is NULL. */
 int kind_normalize_settings(const char *kind, const char *text, char **out, struct tx_error *e);
 
 #endif

@@ -89,7 +89,7 @@ void admin_free(struct admin *a)
 static int run_unknown(struct admin_request *rq, struct tx_error *e)
 {
     (void)rq;
-    return err_set(e, TX_EINVAL, "the request has no " TEXT_UNKNOWN_COMMAND);
+    return err_set(e, TX_EINVAL, "the request has no verb that this coordinator knows");
 }
 
 /* Never returns NULL: for an unknown name it returns a command that answers with an error. */

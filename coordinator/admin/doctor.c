@@ -33,7 +33,7 @@ enum {
        and stall the agent. A resource with more agents gets a page of its own. */
     DOCTOR_QUESTIONS = 4,
     DOCTOR_PAGE = 100,     /* resources in a page */
-    DOCTOR_UNPAGED = 1000, /* most resources to examine for an old txadmin that fetches no pages */
+    DOCTOR_UNPAGED = 1000, /* most resources to examine for a command that fetches no pages */
 };
 
 /* Begins the remedy for a service that lacks commits, unless it reports that it uses libtx's journal. */
@@ -415,8 +415,8 @@ static void examine_unpaged(struct doctor_walk *w, cJSON *findings)
 {
     leader_each_resource(w->request->with->leader, w->request->now, examine_resource, w);
     if (w->n > DOCTOR_UNPAGED)
-        finding_add(findings, "warning", "resources", "upgrade txadmin", "only %d of %" PRIu64 " were examined",
-                    DOCTOR_UNPAGED, w->n);
+        finding_add(findings, "warning", "resources", "run txadmin doctor, which examines all",
+                    "only %d of %" PRIu64 " were examined", DOCTOR_UNPAGED, w->n);
 }
 
 static void check_names(struct admin_request *rq, cJSON *findings)

@@ -288,7 +288,7 @@ static void check_sessions(struct admin_request *rq, cJSON *findings)
         finding_add(findings, "ok", "sessions", NULL, "none is about to expire");
 }
 
-/* Uses the level "ok", because an upgrade must add no warning, and an operator may prefer the longer wait. */
+/* Uses the level "ok", because an operator may prefer the longer wait. */
 static void check_silence_timeout(const struct admin_request *rq, cJSON *findings)
 {
     if (!rq->with->has_silence_timeout)

@@ -59,12 +59,12 @@ static void count_stalled_rounds(struct group *g, const struct replog_status *lo
 
 /* Messages from other nodes */
 
-static bool on_receive(void *ctx, uint64_t from, const void *data, size_t len, bool is_bare)
+static bool on_receive(void *ctx, uint64_t from, const void *data, size_t len)
 {
     struct group *g = ctx;
     struct group_node *n;
 
-    if (g->replog == NULL || !(is_bare ? replog_receive_bare : replog_receive)(g->replog, data, len))
+    if (g->replog == NULL || !replog_receive(g->replog, data, len))
         return false;
     n = group_find_mutable(g, from);
     if (n != NULL)
@@ -77,23 +77,16 @@ static void greet(struct group *g, const struct replog_status *log, uint64_t to,
     const struct peer_greeting p = {.group = replog_group(g->replog),
                                     .log = replog_log_id(g->replog),
                                     .last_index = log->stored_index,
-                                    .reads = RECORD_VERSION,
                                     .clients = g->options.clients};
 
     transport_greet(g->peers, to, address, &p);
 }
 
-/* Remembers a node that counts this one as a member, but is missing from this node's configuration. A lone
- * voter answers before it leads, because the node sends no watermarks until it knows this one's version. */
+/* Remembers a node that counts this one as a member, but is missing from this node's configuration. */
 static void note_stranger(struct group *g, const struct peer_greeting *p)
 {
-    struct replog_status log;
-
     g->stranger.id = p->id;
     snprintf(g->stranger.address, sizeof g->stranger.address, "%s", p->address);
-    replog_get_status(g->replog, &log);
-    if (group_voters(g) == 1 && log.leader_id == 0 && !log.is_behind)
-        greet(g, &log, p->id, p->address);
 }
 
 static bool on_greeted(void *ctx, const struct peer_greeting *p)
@@ -120,8 +113,6 @@ static bool on_greeted(void *ctx, const struct peer_greeting *p)
     node_set_stored(n, p->last_index);
     snprintf(n->address, sizeof n->address, "%s", p->address);
     leader_set_node_address(g->leader, n->heard_ms, p->id, p->clients);
-    if (p->reads != 0)
-        leader_set_node_version(g->leader, p->id, p->reads);
     return true;
 }
 

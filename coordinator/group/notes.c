@@ -62,24 +62,22 @@ static void take_copy_note(struct group *g, struct group_node *n, struct cur *c)
     n->copy_ms = uv_now(g->loop);
 }
 
-/* Ignores further bytes, so that a later release can add fields. */
 static void take_tls_note(struct group_node *n, struct cur *c)
 {
     uint8_t mode = cur_u8(c);
     uint64_t expiry_s = cur_u64(c);
 
-    if (c->bad || mode > TLS_REQUIRE)
+    if (!cur_done(c) || mode > TLS_REQUIRE)
         return;
     n->tls = (struct group_tls){.mode = (enum tls_mode)mode, .expiry_s = expiry_s};
     n->tls_greetings = GROUP_TLS_GREETINGS;
 }
 
-/* Ignores further bytes, so that a later release can add fields. */
 static void take_backup_note(struct group_node *n, struct cur *c)
 {
     uint64_t backup_s = cur_u64(c);
 
-    if (c->bad)
+    if (!cur_done(c))
         return;
     n->backup_s = backup_s;
     n->backup_greetings = GROUP_BACKUP_GREETINGS;

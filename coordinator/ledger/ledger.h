@@ -230,7 +230,7 @@ size_t ledger_heuristic_in(const struct ledger *l, const char *resource);
 
 /* Writes the state as bytes, with a version, and reads it back. ledger_restore() replaces the state. After
  * TX_ECORRUPT, TX_EPROTO or TX_ENOMEM it is unchanged. This form is for backups, and lacks the positions: the
- * databases may be restored too, and older versions can read it. It needs no join term either, because a
+ * databases may be restored too. It needs no join term either, because a
  * restore ends all sessions. It has the branches that were given up. */
 void ledger_snapshot(const struct ledger *l, struct buf *out);
 /* Like ledger_snapshot(), with the positions, the join term, the drains and a restore's state. */

@@ -6,9 +6,8 @@
  * worst heuristic outcome, counts), so that a snapshot cannot contradict itself. Everything is checked when
  * it is read, because a snapshot comes from the disk or from another node.
  *
- * Version 4 is the first that was released. If a new version of the records (record.h) needs a new version
- * here, it must be written only if the ledger has something that the old one cannot express, because nodes of
- * the previous release must read all other snapshots.
+ * Version 4 is the first that was released. The writer leaves out each later part that the ledger does not
+ * need, and the readers refuse an empty one.
  */
 #include <stdio.h>
 #include <stdlib.h>
@@ -22,8 +21,8 @@
 #define LEDGER_NUMBER_LIMIT (1ULL << 63)
 
 enum { LEDGER_SNAPSHOT_MAGIC = 0x4c415841 /* "AXAL" */, LEDGER_SNAPSHOT_VERSION = 4 };
-/* A rewound snapshot (ledger_snapshot_rewind()) has the layout of version 4. Its higher version number stops
- * older nodes, which would restore it differently. */
+/* A rewound snapshot (ledger_snapshot_rewind()) has the layout of version 4. Only its version number marks it.
+ */
 enum { LEDGER_SNAPSHOT_REWOUND = 6, SNAPSHOT_VERSION_AT = 4, SNAPSHOT_NEXT_SESSION_AT = 16 };
 /* Version 7 is written once the group has used a lock. A flag after the next session says whether the snapshot
  * is rewound, and the locks follow the keys. There is no version 5. */

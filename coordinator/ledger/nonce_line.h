@@ -1,8 +1,7 @@
 /* nonce_line: keeps a transaction's id whole if the ledger lacks its session, as after a restore.
  *
  * A record names only the session and the sequence number. So its free text then begins with a line that has
- * the nonce. That needs no new version of the log: an older node stores the same bytes, and shows the line as
- * text. */
+ * the nonce. */
 #ifndef ASSENT_LEDGER_NONCE_LINE_H
 #define ASSENT_LEDGER_NONCE_LINE_H
 

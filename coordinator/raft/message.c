@@ -110,7 +110,6 @@ void replog_message_encode(struct buf *out, const struct replog_message *m)
         buf_put_u64(out, m->removed_index);
         break;
     case REPLOG_MESSAGE_OTHER_LOG:
-    case REPLOG_MESSAGE_PRESENT:
         break;
     default:
         put_raft(out, m);
@@ -287,7 +286,6 @@ static void get_message_body(struct cur *c, struct replog_message *m)
         m->removed_index = get_positive(c);
         break;
     case REPLOG_MESSAGE_OTHER_LOG:
-    case REPLOG_MESSAGE_PRESENT:
         break;
     default:
         get_raft(c, m);

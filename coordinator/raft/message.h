@@ -27,8 +27,6 @@ enum {
     REPLOG_MESSAGE_PIECE_ACK,
     REPLOG_MESSAGE_REMOVED,   /* the receiver is no longer a member */
     REPLOG_MESSAGE_OTHER_LOG, /* rejects a message that belongs to another log; has no body */
-    /* Shows that the sender reads watermarks. It has no body, and goes only to nodes that read them too. */
-    REPLOG_MESSAGE_PRESENT,
 };
 
 /* Bytes [offset, offset + len) of a snapshot's file of `total` bytes. */

@@ -167,22 +167,10 @@ static bool admit_while_behind(struct replog *r, const struct replog_message *m)
     return false;
 }
 
-/* Returns whether the answer could count for a commit or an election. A pre-vote does not. */
-static bool asks_for_voice(const struct replog_message *m)
-{
-    return is_from_leader(m) || (m->type == RAFT_REQUEST_VOTE && !m->raft.request_vote.pre_vote);
-}
-
-bool old_copy_admit(struct replog *r, const struct replog_message *m, bool is_bare)
+bool old_copy_admit(struct replog *r, const struct replog_message *m)
 {
     if (old_copy_is_behind(r))
         return admit_while_behind(r, m);
-    /* A new connection starts with an older message version, which has no watermarks. Drop the message and
-     * answer, so that the sender learns this node's version and sends it again with watermarks. */
-    if (is_bare && asks_for_voice(m)) {
-        replog_send(r, &(struct replog_message){.type = REPLOG_MESSAGE_PRESENT, .to = m->from}, m->address);
-        return false;
-    }
     if (m->to_voter && is_from_present_leader(r, m))
         watermarks_note_vote(r);
     return true;

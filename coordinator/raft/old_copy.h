@@ -26,8 +26,7 @@ bool old_copy_is_behind(const struct replog *r);
 void old_copy_stop(struct replog *r);
 /* Calls old_copy_stop() if this node is behind, and its directory has been a voter. */
 void old_copy_check(struct replog *r);
-/* ◆ Returns whether this node may act on the message. `is_bare` means that the sender knows watermarks, but
- * has left them out. May answer the message, or stop the node. */
-bool old_copy_admit(struct replog *r, const struct replog_message *m, bool is_bare);
+/* ◆ Returns whether this node may act on the message. May answer the message, or stop the node. */
+bool old_copy_admit(struct replog *r, const struct replog_message *m);
 
 #endif

@@ -110,13 +110,13 @@ static bool is_same_log(const struct replog *r, const struct replog_message *m)
 
 /* Returns whether this node may act on a message of its own log. A node without data may join the sender's
  * group here, or stop with a fatal error. */
-static bool admit(struct replog *r, const struct replog_message *m, bool is_bare)
+static bool admit(struct replog *r, const struct replog_message *m)
 {
     bool empty = r->guest && raft_last_index(&r->raft) == 0 && !r->installing;
 
     if ((r->identity.group == 0 || empty) && !admit_to_empty(r, m))
         return false;
-    return old_copy_admit(r, m, is_bare);
+    return old_copy_admit(r, m);
 }
 
 /* Messages that libraft cannot handle */
@@ -323,15 +323,13 @@ static void dispatch(struct replog *r, struct replog_message *m)
     case REPLOG_MESSAGE_REMOVED:
         receive_removed(r, m);
         break;
-    case REPLOG_MESSAGE_PRESENT:
-        break;
     default:
         receive_raft(r, m);
         break;
     }
 }
 
-static bool receive_decoded(struct replog *r, struct replog_message *m, bool is_bare)
+static bool receive_decoded(struct replog *r, struct replog_message *m)
 {
     if (!is_same_log(r, m)) {
         refuse_foreign(r, m);
@@ -343,7 +341,7 @@ static bool receive_decoded(struct replog *r, struct replog_message *m, bool is_
                      m->address, m->to);
         return false;
     }
-    if (m->type != REPLOG_MESSAGE_OTHER_LOG && is_possible(r, m) && admit(r, m, is_bare)) {
+    if (m->type != REPLOG_MESSAGE_OTHER_LOG && is_possible(r, m) && admit(r, m)) {
         /* Ignore the address in a pre-vote, because an old copy sends one before it learns what it is. */
         if (m->type != RAFT_REQUEST_VOTE || !m->raft.request_vote.pre_vote)
             membership_heard(r, m->from, m->address);
@@ -354,7 +352,7 @@ static bool receive_decoded(struct replog *r, struct replog_message *m, bool is_
     return true;
 }
 
-static bool receive_bytes(struct replog *r, const void *data, size_t len, bool is_bare)
+bool replog_receive(struct replog *r, const void *data, size_t len)
 {
     struct replog_message m;
     bool taken;
@@ -366,17 +364,7 @@ static bool receive_bytes(struct replog *r, const void *data, size_t len, bool i
             log_line(LOG_WARN, "message_malformed", "bytes=%zu", len);
         return false;
     }
-    taken = receive_decoded(r, &m, is_bare);
+    taken = receive_decoded(r, &m);
     replog_message_release(&m);
     return taken;
-}
-
-bool replog_receive(struct replog *r, const void *data, size_t len)
-{
-    return receive_bytes(r, data, len, false);
-}
-
-bool replog_receive_bare(struct replog *r, const void *data, size_t len)
-{
-    return receive_bytes(r, data, len, true);
 }

@@ -133,8 +133,6 @@ void replog_propose(struct replog *r, uint8_t *data, size_t len, replog_propose_
 /* Processes a message from another node's `send` callback. Drops it and returns false if it is malformed, is
  * addressed to another node, or belongs to another log. Must not be called from a callback of replog. */
 bool replog_receive(struct replog *r, const void *data, size_t len);
-/* Like replog_receive(), for a message without watermarks from a node that knows them. */
-bool replog_receive_bare(struct replog *r, const void *data, size_t len);
 
 /* Watermarks expose a node that runs on an old copy of its data directory; see watermarks.h. */
 

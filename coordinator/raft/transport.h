@@ -35,8 +35,7 @@ struct transport;
  * `address`. */
 struct peer_greeting {
     uint64_t id, group, log;
-    uint64_t last_index; /* the last entry on the sender's disk; before 0.9.0, in its memory */
-    uint8_t reads;       /* newest version of log records that the sender can read; 0: unknown */
+    uint64_t last_index; /* the last entry on the sender's disk */
     const char *address; /* where the sender listens for other nodes */
     const char *clients; /* where the sender listens for clients */
 };
@@ -45,9 +44,8 @@ struct transport_options {
     uint64_t node_id;
     const char *listen;  /* NULL: no connections to other nodes; nothing is sent or received */
     const char *address; /* where other nodes reach this one; borrowed */
-    /* Callbacks for messages of other nodes. They return false if the sender is not part of this group.
-     * `is_bare` means that the message has no watermarks, although its sender knows them. */
-    bool (*receive)(void *ctx, uint64_t from, const void *data, size_t len, bool is_bare);
+    /* Callbacks for messages of other nodes. They return false if the sender is not part of this group. */
+    bool (*receive)(void *ctx, uint64_t from, const void *data, size_t len);
     bool (*greeted)(void *ctx, const struct peer_greeting *greeting);
     /* Receives a message that was sent with transport_note(). `key` is the sender's key, or NULL without
      * encryption. Returns false if the sender is not part of this group. */

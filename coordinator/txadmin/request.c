@@ -231,10 +231,7 @@ static void complain_of_answer(const cJSON *answer)
     {
         complain("%s: %s", json_text(p, "resource"), json_text(p, "problem"));
     }
-    if (strstr(json_text(answer, "error"), TEXT_UNKNOWN_COMMAND) != NULL)
-        complain("the coordinator is too old for this command; upgrade it");
-    else
-        complain("%s", json_text(answer, "error"));
+    complain("%s", json_text(answer, "error"));
 }
 
 enum exit_status request_check(const struct arguments *a, cJSON **answer)

@@ -102,13 +102,17 @@ int tx_client_create(tx_client **out, const struct tx_client_options *options, s
 
     if (rc != TX_OK)
         return rc;
+    if (version < TX_INTERFACE)
+        return err_set(
+            error, TX_EINVAL,
+            "version: %d; pass TX_INTERFACE, and handle TX_EDEADLOCK wherever you handle TX_EROLLBACK",
+            version);
     standard_fds_reserve();
     c = calloc(1, sizeof *c);
     if (c == NULL)
         return err_set(error, TX_ENOMEM, "out of memory");
     c->library = &this_library;
     c->process = own_pid();
-    c->knows_deadlock = version >= 2;
     pthread_mutex_init(&c->mutex, NULL);
     expiry_timer_init(&c->expiry_timer);
     rc = client_configure(c, &filled, error);

@@ -1,4 +1,4 @@
-/* options: takes a program's struct tx_client_options, of whichever release, and fills in what it leaves open.
+/* options: takes a program's struct tx_client_options, of whichever size, and fills in what it leaves open.
  * options.toml declares the options. */
 #ifndef ASSENT_LIBTX_CLIENT_OPTIONS_H
 #define ASSENT_LIBTX_CLIENT_OPTIONS_H
@@ -10,7 +10,7 @@
 #define OPTIONS_SIZE_UP_TO(option) \
     (offsetof(struct tx_client_options, option) + sizeof((struct tx_client_options *)NULL)->option)
 
-/* The size of the struct in 0.1.0 to 0.3.0. It never changes. */
+/* The smallest copy of the struct that a binding may pass. */
 enum { OPTIONS_FIRST_SIZE = OPTIONS_SIZE_UP_TO(parallel_commit) };
 
 enum option_type {

@@ -518,7 +518,7 @@ static void inspect_restore_point(struct agent *a, const struct txid *id, struct
     while (step < POINT_STEP_COUNT && strcmp(point_step_name(step), question->step) != 0)
         step++;
     if (step == POINT_STEP_COUNT || !wire_name_valid(target)) {
-        inspect_reply(a, id, r->name, NULL, POINT_UNKNOWN_STEP_TEXT);
+        inspect_reply(a, id, r->name, NULL, "not a step and a target");
     } else if (r->ops->restore_point == NULL) {
         char why[TEXT_LIMIT + 1];
 

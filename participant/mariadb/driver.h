@@ -334,9 +334,8 @@ enum {
  * receipts apart. The reply's last result has the receipt's time, and whether the server forces a one-phase
  * commit. */
 void rm_mariadb_receipt_send_one_phase(struct rm_mariadb_conn *c, char key[RM_MARIADB_RECEIPT_SIZE]);
-/* The evidence of a one-phase commit ends with this and rm_mariadb_conn.server. Older agents omit that part,
- * and ignore it.
- */
+/* The evidence of a one-phase commit ends with this and rm_mariadb_conn.server. Evidence from before 0.3.0
+ * lacks that part. */
 #define RM_MARIADB_EVIDENCE_SERVER " on="
 /* Reads the key (as SQL) and the time of the receipt that this evidence names. If it names none, the key is the
  * SQL value NULL, which matches no receipt, and the time is 0. */

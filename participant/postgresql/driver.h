@@ -435,7 +435,7 @@ void rm_pg_evidence_of_vote(const struct pg_conn *c, const PGresult *r, char out
 /* Makes the evidence for a commit in one phase, "xid=<n> epoch=<when>". The epoch (pg_incarnation()) reveals a
  * crash, after which the xid may be reused; a prepared branch's xid is on disk and needs none. A NULL `epoch`
  * is left out. If `xid` is NULL, the evidence is empty. A second blank before "epoch" stands for
- * PG_LEVEL_APPLY, because older agents skip blanks but reject a further field. */
+ * PG_LEVEL_APPLY. */
 void rm_pg_evidence_format_one_phase(const char *xid, const char *epoch, enum pg_level level,
                                      char out[EVIDENCE_LIMIT + 1]);
 /* Returns the level in evidence from rm_pg_evidence_format_one_phase(). */

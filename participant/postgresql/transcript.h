@@ -6,7 +6,7 @@
  *                  have `detail`, `hint`, `context` and `position` (from 1)
  *   omitted        the number of further notices
  *   error          like a notice, if a statement has failed
- *   is_new_login   the session has logged in for this branch. Since 0.8.0; MariaDB's driver sends only this
+ *   is_new_login   the session has logged in for this branch. MariaDB's driver sends only this
  *   counts_bytes   the database has no encoding, so `position` counts bytes instead of characters */
 #ifndef ASSENT_PARTICIPANT_POSTGRESQL_TRANSCRIPT_H
 #define ASSENT_PARTICIPANT_POSTGRESQL_TRANSCRIPT_H

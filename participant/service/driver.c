@@ -26,18 +26,18 @@ static void operation_ask(struct service_rm *rm, enum service_action action, con
     service_queue(rm, action, branch, arg, done)->answer_cb = cb;
 }
 
-/* A program states a cause with its callback's result, or with a database's code at the start of its reason.
- * Otherwise the client reads the reason, because a service written for 0.3.0 may rely on that for retries. */
+/* A program states a cause with its callback's result, or with a database's code at the start of its reason. */
 static struct wire_cause operation_cause(const struct service_operation *op)
 {
-    struct wire_cause cause = {0};
+    struct wire_cause cause = WIRE_CAUSE_REFUSED;
 
+    if (op->answer == TX_OK)
+        return WIRE_CAUSE_UNSTATED;
     if (op->answer == TX_EUNREACHABLE || op->answer == TX_ETIMEOUT || op->answer == TX_EBUSY)
         cause = WIRE_CAUSE_UNAVAILABLE;
     else if (op->answer == TX_EDEADLOCK || op->answer == TX_ELOCKED)
         cause = WIRE_CAUSE_CONFLICT;
-    if (op->answer != TX_OK && wire_cause_read_code(&cause, op->text) && cause.reason == WIRE_REASON_UNSTATED)
-        cause.reason = WIRE_REASON_REFUSED;
+    wire_cause_read_code(&cause, op->text);
     return cause;
 }
 
@@ -468,7 +468,7 @@ static void one_phase_prepared(struct service_operation *op)
     }
 }
 
-/* Only clients older than 0.6.0, or those whose leader names no kind, ask for this. */
+/* Only a client that does not know the resource's kind asks for this. */
 static void service_branch_one_phase(struct rm_branch *handle, rm_answer_cb done, void *arg)
 {
     struct service_branch *b = (struct service_branch *)handle;

@@ -278,9 +278,8 @@ static bool is_prismas_authority(const struct pairs *p, const char *keyword)
            pairs_has(p, "connection_limit", NULL) || pairs_has(p, "pgbouncer", NULL);
 }
 
-static void rename_pair(struct pairs *p, struct pair *pair, const char *keyword)
+static void rename_pair(struct pair *pair, const char *keyword)
 {
-    p->is_rewritten = p->is_rewritten || strcmp(pair->keyword, keyword) != 0;
     snprintf(pair->keyword, sizeof pair->keyword, "%s", keyword);
 }
 
@@ -311,7 +310,7 @@ static int translate_each(struct pairs *p, FILE *options, struct tx_error *e)
         if (known == NULL) {
             i++;
         } else if (known->action == RENAME) {
-            rename_pair(p, &p->items[i++], known->text);
+            rename_pair(&p->items[i++], known->text);
         } else if (known->action == REFUSE) {
             return err_set(e, TX_EINVAL, "the agent cannot obey %s; %s", pair->keyword, known->text);
         } else {
@@ -371,7 +370,7 @@ int foreign_translate(struct pairs *p, struct tx_error *e)
 
     for (struct pair *pair = p->items; pair < p->items + p->n; pair++) {
         if (is_prismas_authority(p, pair->keyword))
-            rename_pair(p, pair, p->syntax == PAIRS_POSTGRESQL ? "sslrootcert" : "ssl-ca");
+            rename_pair(pair, p->syntax == PAIRS_POSTGRESQL ? "sslrootcert" : "ssl-ca");
     }
     rc = translate_socket_file(p, e);
     if (rc == TX_OK)

@@ -45,7 +45,6 @@ void pairs_remove_at(struct pairs *p, size_t i)
     explicit_bzero(p->items[i].value, strlen(p->items[i].value));
     free(p->items[i].value);
     memmove(&p->items[i], &p->items[i + 1], (--p->n - i) * sizeof *p->items);
-    p->is_rewritten = true;
 }
 
 void pairs_remove(struct pairs *p, const char *keyword)
@@ -95,7 +94,6 @@ static int pairs_add_host(struct pairs *p, const char *value, struct tx_error *e
         h = stpcpy(stpcpy(h, host), comma);
         q = stpcpy(stpcpy(q, port), comma);
     }
-    p->is_rewritten = p->is_rewritten || strcmp(hosts, value) != 0;
     rc = pairs_append(p, "host", hosts, e);
     if (rc != TX_OK || ports[strspn(ports, ",")] == '\0')
         return rc;
@@ -114,11 +112,8 @@ static int pairs_add_switch(struct pairs *p, const char *keyword, const char *va
                    : err_set(e, TX_EINVAL, "%s: write on or off, and a blank before the next setting", keyword);
     if (!is_on && p->has_tls_url && strcmp(keyword, "ssl") == 0)
         return err_set(e, TX_EINVAL, "the URL's scheme needs TLS; write redis://, or remove ssl=off");
-    for (; *value != '\0'; value++)
-        p->is_rewritten = p->is_rewritten || !islower((unsigned char)*value);
     if (p->syntax != PAIRS_POSTGRESQL || strcmp(keyword, "ssl") != 0)
         return pairs_append(p, keyword, is_on ? "on" : "off", e);
-    p->is_rewritten = true;
     if (mode != NULL && (strcmp(mode, "require") == 0 || strncmp(mode, "verify", strlen("verify")) == 0))
         return is_on ? TX_OK : err_set(e, TX_EINVAL, "this sslmode needs TLS; remove it, or ssl=off");
     return pairs_append(p, "sslmode", is_on ? "require" : "disable", e);
@@ -167,16 +162,13 @@ int pairs_parse(struct pairs *p, enum pairs_syntax syntax, const char *text, str
     char keyword[PAIR_KEYWORD_SIZE], *word = malloc(size);
     int rc = TX_OK;
 
-    *p = (struct pairs){.syntax = syntax,
-                        .has_secret = secret_suspected(text),
-                        .is_rewritten = strpbrk(text, "\t\r\n") != NULL};
+    *p = (struct pairs){.syntax = syntax, .has_secret = secret_suspected(text)};
     if (word == NULL)
         return err_set(e, TX_ENOMEM, "out of memory");
     while (rc == TX_OK && *(text += strspn(text, PAIR_BLANKS)) != '\0') {
         size_t n = url_length(syntax, text);
 
         if (n > 0) {
-            p->is_rewritten = p->is_rewritten || syntax != PAIRS_POSTGRESQL || n < length;
             snprintf(word, size, "%.*s", (int)n, text);
             text += n;
             rc = url_add_pairs(p, word, e);

@@ -28,7 +28,6 @@ struct pairs {
     bool ssl_means_verified; /* the URL is for a JDBC driver that verifies the server by default */
     bool has_driver_url;     /* the URL's scheme is NAME+DRIVER */
     bool has_tls_url;        /* the scheme is rediss or valkeys */
-    bool is_rewritten;       /* agents before 0.4.0 cannot read the text, but can read that of pairs_format() */
 };
 
 /* How a kind of database reads its settings. Each kind defines one as settings_KIND (db/kind.h). */

@@ -173,14 +173,12 @@ size_t url_length(enum pairs_syntax syntax, const char *text)
 
 /* Its parts */
 
-static bool cut_trailing_slash(char *text)
+static void cut_trailing_slash(char *text)
 {
     char *slash = strrchr(text, '/');
 
-    if (slash == NULL || slash == text || slash[1] != '\0')
-        return false;
-    *slash = '\0';
-    return true;
+    if (slash != NULL && slash != text && slash[1] == '\0')
+        *slash = '\0';
 }
 
 /* A zone may follow the address. */
@@ -195,7 +193,7 @@ bool url_split_host(char **host, const char **port)
 {
     char *end;
 
-    (void)cut_trailing_slash(*host);
+    cut_trailing_slash(*host);
     *port = "";
     end = strchrnul(*host, **host == '[' ? ']' : ':');
     if (strpbrk(*host, "@/;,=&?") != NULL)
@@ -335,8 +333,6 @@ static int url_add_parameters(struct pairs *p, char *rest, struct tx_error *e)
         follows_secret = follows_secret || secret_suspected(value);
         keyword = strsep(&value, "=");
         snprintf(part, sizeof part, "parameter %d", number);
-        if (value != NULL && strchr(value, '=') != NULL) /* libpq refuses that */
-            p->is_rewritten = true;
         if (value == NULL || !url_decode(keyword) || !url_decode(value))
             return url_refuse(p, part, e);
         if (p->syntax == PAIRS_POSTGRESQL && strcmp(keyword, "host") == 0)
@@ -405,9 +401,7 @@ int url_add_pairs(struct pairs *p, char *url, struct tx_error *e)
     authority = url + url_scheme_length(url) + 3;
     parameters = authority + (p->syntax == PAIRS_POSTGRESQL ? url_login_length(authority) : 0);
     path = strchrnul(strsep(&parameters, "?"), '/');
-    if (cut_trailing_slash(path) ||
-        (strncmp(url, "postgresql://", 13) != 0 && strncmp(url, "postgres://", 11) != 0))
-        p->is_rewritten = true;
+    cut_trailing_slash(path);
     /* A slash in the password moves its rest and the host into the path. */
     if (strpbrk(strchrnul(path, '@'), ":/") != NULL)
         return url_refuse(p, "login or path", e);

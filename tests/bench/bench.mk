@@ -99,11 +99,8 @@ bench-outcomes: deps ## what operators' requests cost the leader beside 500,000 
 	@$(call build,release,bench/kept_outcomes) && tests/bench/outcomes build/release
 bench-fleet: deps ## the idle cost and a commit's cost with 10, 100 and 300 databases
 	@$(call released,bench/fleet_cost) $(BENCH_ARGS)
-other_checkout = $(or $(filter-out --%,$(BENCH_ARGS)),.)
-bench-agents: deps bench-for-mysql ## what the agents cost 60 databases, beside another version's; BENCH_ARGS is that checkout's folder
-	@MAKEFLAGS= $(MAKE) --no-print-directory -C $(other_checkout) -j$(JOBS) V=release build/release/txagentd >&2
-	@export ASSENT_MYSQL_PREFIX=$(abspath $(MYSQL_PREFIX)) && $(call released,bench/fleet_agents) \
-	  $(abspath $(other_checkout))/build/release/txagentd $(filter --%,$(BENCH_ARGS))
+bench-agents: deps bench-for-mysql ## what the agents cost 60 databases
+	@export ASSENT_MYSQL_PREFIX=$(abspath $(MYSQL_PREFIX)) && $(call released,bench/fleet_agents) $(BENCH_ARGS)
 bench-footprint: deps ## the memory, disk and connections of each program
 	@$(call released,bench/footprint)
 

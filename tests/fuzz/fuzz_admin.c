@@ -154,8 +154,8 @@ static void pull(size_t n_reports, const struct wire_report *reports)
     static const struct wire_resource resources[] = {{.name = "a", .kind = "postgresql", .up = 1},
                                                      {.name = "b", .by_registry = 1, .kind = "mariadb"}};
     const struct sender nobody = {.key = NULL};
-    const struct wire_message m = {
-        WIRE_PULL, .pull = {1, ++world.pulled, "bank", "tcp://h:1", 2, resources, n_reports, reports, 0}};
+    const struct wire_message m = {WIRE_PULL, .pull = {1, ++world.pulled, "bank", "tcp://h:1", 2, resources,
+                                                       n_reports, reports, .availability = {1000, 1, 0}}};
 
     request(AGENT + (uint32_t)world.pulled, &nobody, &m);
 }

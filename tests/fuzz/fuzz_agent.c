@@ -99,7 +99,8 @@ static void check_report(const struct wire_report *r)
 
 static void located(unsigned line, uint32_t id)
 {
-    const struct wire_message m = {WIRE_LOCATED, .located = {here, NULL, NULL}};
+    const struct wire_message m = {
+        WIRE_LOCATED, .located = {.n_agents = 1, .agents = &(struct wire_located_agent){here, NULL, 1}}};
     struct buf b;
 
     buf_init(&b);
@@ -338,9 +339,9 @@ static void step_application(struct cur *c)
         near_finish(&m.finish, flags, &world.asked[number]);
     if (good && m.type == WIRE_FINISH && m.finish.op == FINISH_ROLLBACK && who < KEYS)
         undo(fuzz_branch_of(&m.finish.id, m.finish.branch), speakers[who]);
-    if (good && (m.type == WIRE_EXEC || m.type == WIRE_EXEC_BINARY))
+    if (good && m.type == WIRE_EXEC)
         near_exec(&m.exec, flags);
-    known = good && (m.type == WIRE_FINISH || m.type == WIRE_EXEC || m.type == WIRE_EXEC_BINARY);
+    known = good && (m.type == WIRE_FINISH || m.type == WIRE_EXEC);
     fuzz_agent_speaker = who < KEYS ? speakers[who] : 0;
     deliver(fuzz_net_find(here), number, who < KEYS ? keys[who] : (const uint8_t[KEY_SIZE]){9},
             known ? &m : NULL, message, n);
@@ -528,7 +529,8 @@ static void put_verdict(struct buf *to, uint8_t standing, const struct wire_task
 static void put_begin(struct buf *to)
 {
     static const struct wire_definition definition = {"b", 7, "fuzz", "good"};
-    const struct wire_message said = {WIRE_LOCATED, .located = {"tcp://h:1", NULL, NULL}};
+    const struct wire_message said = {
+        WIRE_LOCATED, .located = {.n_agents = 1, .agents = &(struct wire_located_agent){"tcp://h:1", NULL, 1}}};
     const struct wire_message work = {WIRE_WORK, .work = {.group = FUZZ_AGENT_GROUP,
                                                           .introduce = 1,
                                                           .n_definitions = 1,

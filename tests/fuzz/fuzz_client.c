@@ -24,6 +24,7 @@ enum { STEPS = 24, TRANSACTIONS = 64, BRANCHES = 3, LATE = 8 };
 
 static const char *const addresses[] = {"tcp://127.0.0.1:7401", "tcp://127.0.0.1:7402"};
 static const char agent[] = "tcp://127.0.0.1:7501";
+static const struct wire_located_agent located = {.address = agent, .weight = 1};
 
 enum fate { FATE_OPEN, FATE_PREPARED, FATE_COMMITTED, FATE_READ_ONLY, FATE_ROLLED_BACK };
 
@@ -82,7 +83,7 @@ static void well(const struct wire_message *in, struct wire_message *out)
     else if (out->type == WIRE_DECIDED)
         out->decided = (struct wire_decided){.verdict = in->decide.verdict, .completed = 1};
     else if (out->type == WIRE_LOCATED)
-        out->located.address = agent;
+        out->located = (struct wire_located){.n_agents = 1, .agents = &located};
     else if (out->type == WIRE_FINISHED && in->finish.op == FINISH_EVIDENCE)
         out->finished.evidence = "x7";
 }

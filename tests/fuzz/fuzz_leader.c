@@ -477,11 +477,11 @@ static void put_begin(struct buf *to)
         {.name = "a", .kind = "postgresql", .up = 1},
         {.name = "b", .by_registry = 1, .kind = "postgresql", .up = 1}};
     const struct wire_message open = {WIRE_OPEN_SESSION, .open_session = {5, 3000, 6000, "shop", 0}};
-    struct wire_message pull = {WIRE_PULL, .pull = {1, 1, "bank", "tcp://h:1", 2, resources, 0, NULL, 0}};
+    struct wire_message pull = {
+        WIRE_PULL, .pull = {1, 1, "bank", "tcp://h:1", 2, resources, 0, NULL, .availability = {1000, 1, 0}}};
     struct buf list = {0};
 
     (void)wire_unprepared_put(&list, &(struct wire_unprepared){{FUZZ_GROUP, 1, 1, 5}, 2, 1500, "b", "order 1"});
-    pull.pull.listing = LISTING_WHOLE;
     pull.pull.unprepared = (struct wire_list){list.data, list.len};
     put_request(to, BANK, &pull);
     buf_release(&list);
@@ -508,7 +508,8 @@ static void put_report(struct buf *to, uint64_t number, uint64_t sequence, uint8
     const struct wire_report reports[] = {
         {kind, {FUZZ_GROUP, 1, sequence, 5}, 1, "a", 60000, "xid=7", "text", {0}},
         {kind, {FUZZ_GROUP, 1, sequence, 5}, 2, "b", 60000, NULL, "text", {0}}};
-    const struct wire_message m = {WIRE_PULL, .pull = {1, number, "bank", "tcp://h:1", 0, NULL, 2, reports, 0}};
+    const struct wire_message m = {
+        WIRE_PULL, .pull = {1, number, "bank", "tcp://h:1", 0, NULL, 2, reports, .availability = {1000, 1, 0}}};
 
     put_request(to, BANK, &m);
 }
@@ -640,8 +641,8 @@ static void put_server(struct buf *to, const char *agent, uint64_t run, enum sta
                                     .generation = run,
                                     .standing = (uint8_t)standing};
     const struct wire_report report = {.kind = REPORT_ANSWER, .resource = "a", .text = answer};
-    const struct wire_message m = {WIRE_PULL,
-                                   .pull = {1, 2, agent, "tcp://h:1", 1, &a, answer != NULL, &report, 0}};
+    const struct wire_message m = {WIRE_PULL, .pull = {1, 2, agent, "tcp://h:1", 1, &a, answer != NULL, &report,
+                                                       .availability = {1000, 1, 0}}};
 
     put_request(to, BANK, &m);
 }
@@ -697,7 +698,8 @@ static void seed_joins(struct buf *b)
         put_join(b, 5, 1, NULL);
     put_request(b, SHOP, &decide);
     put_request(b, BANK,
-                &(struct wire_message){WIRE_PULL, .pull = {1, 2, "bank", "tcp://h:1", 0, NULL, 1, &found, 0}});
+                &(struct wire_message){WIRE_PULL, .pull = {1, 2, "bank", "tcp://h:1", 0, NULL, 1, &found,
+                                                           .availability = {1000, 1, 0}}});
     put_join(b, 6, 3, NULL);
 }
 

@@ -16,7 +16,7 @@
 #include "tests/fuzz/targets.h"
 
 enum { HERE = 1, THERE = 2, SENTINEL = 99, LIMIT = 1 << 16, MESSAGES = 16, PATIENCE_MS = 10000 };
-enum { VERSION_SIZE = 2, AT_SENDER = 4, WITH_WATERMARKS = 5 }; /* the layout of a message's header */
+enum { VERSION_SIZE = 2, AT_SENDER = 4 }; /* the layout of a message's header */
 #define SAMPLE_INDEX 0x1122334455667788ULL
 
 static struct {
@@ -31,10 +31,9 @@ static struct {
     uint8_t *index;            /* points to last_index in `greeting` */
 } world;
 
-static bool on_raft(void *ctx, uint64_t from, const void *data, size_t len, bool is_bare)
+static bool on_raft(void *ctx, uint64_t from, const void *data, size_t len)
 {
     (void)ctx;
-    (void)is_bare;
     fuzz_check(from != 0 && from != HERE && (len == 0 || data != NULL));
     return from % 2 == 0;
 }
@@ -152,9 +151,8 @@ void fuzz_peer_run(const uint8_t *data, size_t len)
     for (int i = 0; i < MESSAGES && c.p < c.end; i++) {
         size_t n = cur_u8(&c);
         uint8_t *message = fuzz_bytes(&c, &n);
-        bool has_watermarks = n >= VERSION_SIZE && message[1] == WITH_WATERMARKS;
 
-        memcpy(message, world.head, has_watermarks ? 1 : n < VERSION_SIZE ? n : VERSION_SIZE);
+        memcpy(message, world.head, n < VERSION_SIZE ? n : VERSION_SIZE);
         send_one(message, n);
         free(message);
     }

@@ -156,7 +156,7 @@ void fuzz_wire_seed(struct fuzz_sink *to)
         {WIRE_OUTCOME, .outcome = {id}},
         {WIRE_OUTCOME_IS, .outcome_is = {TX_OUTCOME_COMMITTED}},
         {WIRE_LOCATE, .locate = {.resource = "a"}},
-        {WIRE_LOCATED, .located = {"tcp://h:1", key, NULL}},
+        {WIRE_LOCATED, .located = {.n_agents = 1, .agents = &(struct wire_located_agent){"tcp://h:1", key, 1}}},
         {WIRE_PULL, .pull = {1, 2, "agent", "tcp://h:1", 2, resources, 2, reports, 3}},
         {WIRE_WORK, .work = {7, 2, 1, 2, items, 1, &definition, nodes, 4, 1, &client, .n_standings = 1,
                              .standings = &standing}},

@@ -15,7 +15,6 @@ bool is_acknowledged, is_ended;
 bool is_message_done; /* the leader has a report that the broker's branch is finished */
 bool was_listed;      /* a scan has reported that branch as prepared */
 bool must_commit, must_roll_back; /* the tasks for the instances */
-bool is_old_leader;
 bool was_hidden; /* the branch has returned from HIDDEN */
 bool is_left;    /* the client could not finish the broker's branch */
 
@@ -38,13 +37,7 @@ bool is_left;    /* the client could not finish the broker's branch */
 #ifdef BREAK_BROKER_PRESUMED
 #define MAY_PRESUME true
 #else
-#define MAY_PRESUME ((!IS_FORGOTTEN && HAS_ASKED_WITNESS) || is_old_leader)
-#endif
-
-#ifdef BREAK_BROKER_OLD_LEADER
-#define HEARS_INSTANCES true
-#else
-#define HEARS_INSTANCES !is_old_leader
+#define MAY_PRESUME (!IS_FORGOTTEN && HAS_ASKED_WITNESS)
 #endif
 
 /* The model assumes that a broker restarts within a day if its disk hangs, and that the client's list has room. */
@@ -134,9 +127,9 @@ end:
     :: atomic { ledger == OLD -> ledger = RESTORED; session = EXPIRED }
     :: atomic { session == OPEN -> session = EXPIRED }
     :: atomic { session == EXPIRED -> session = DROPPED }
-    :: atomic { is_old_leader = !is_old_leader; is_message_done = false }
-    :: atomic { record == COMMIT && HEARS_INSTANCES && IS_LEADERS_TURN -> must_commit = true }
-    :: atomic { IS_ABORTED && was_listed && HEARS_INSTANCES && MAY_PRESUME -> must_roll_back = true }
+    :: is_message_done = false /* a new leader */
+    :: atomic { record == COMMIT && IS_LEADERS_TURN -> must_commit = true }
+    :: atomic { IS_ABORTED && was_listed && MAY_PRESUME -> must_roll_back = true }
     :: atomic { record != NONE && is_message_done && IS_FINISHED(row) -> is_ended = true }
     :: atomic {
            is_ended && (is_acknowledged || session == DROPPED || (record == ABORT && session != OPEN)) ->

@@ -190,6 +190,16 @@ void check_meddled(const struct txid *id)
     truth_of(id->session, id->sequence)->meddled = true;
 }
 
+void check_given_up(const struct ledger *l, unsigned server)
+{
+    for (struct truth *t = truths; t != NULL; t = t->hh.next) {
+        const struct decision *d = ledger_decision(l, t->key.session, t->key.sequence);
+
+        for (struct branch_truth *b = t->branches; d != NULL && !d->ended && b != NULL; b = b->next)
+            b->named = b->named && (b->work == NULL || b->work->server != server);
+    }
+}
+
 void check_unproven(const struct txid *id)
 {
     struct truth *t = truth_of(id->session, id->sequence);

@@ -17,6 +17,8 @@ struct work_item;
 void check_meddled(const struct txid *id);
 /* Notes that an agent could not prove a commit of the transaction. That may end as a hazard. */
 void check_unproven(const struct txid *id);
+/* Notes that an operator has given up this server's unfinished branches, so that nobody will look at them. */
+void check_given_up(const struct ledger *l, unsigned server);
 /* Returns whether the transaction's session has ended. */
 bool check_has_expired(const struct txid *id);
 bool check_is_meddled(const struct txid *id);

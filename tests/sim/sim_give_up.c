@@ -103,9 +103,9 @@ static void act_as_operator(void *arg)
         }
     }
     for (unsigned s = 0; s < SIM_SERVERS && !world_calm(); s++) {
-        if (!server_up(s))
-            (void)leader_give_up(ld, leader_now(ld), leader_wall(ld), server_name(s), &n, ignore_done, NULL,
-                                 &e);
+        if (!server_up(s) && leader_give_up(ld, leader_now(ld), leader_wall(ld), server_name(s), &n,
+                                            ignore_done, NULL, &e) == TX_OK)
+            check_given_up(leader_ledger(ld), s);
     }
 }
 

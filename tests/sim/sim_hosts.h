@@ -21,7 +21,7 @@ struct host {
 };
 
 /* Returns whether the resource's agents wait for the leader's verdict on their server (participant/rm/gate.h).
- * Agents without that gate behave like those of release 0.3.0. */
+ * Without that gate, only the leader's own check protects the resource. */
 bool hosts_has_gate(unsigned server);
 
 /* Returns the right server's timeline, which counts its promotions. */

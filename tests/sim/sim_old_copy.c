@@ -36,7 +36,6 @@ static bool is_sabotaged(enum sabotage s)
 /* The check, and the switches */
 
 __typeof__(replog_send) __real_replog_send, __wrap_replog_send;
-__typeof__(replog_receive_bare) __real_replog_receive_bare, __wrap_replog_receive_bare;
 __typeof__(replog_listen_first) __real_replog_listen_first, __wrap_replog_listen_first;
 __typeof__(replog_get_watermarks) __real_replog_get_watermarks, __wrap_replog_get_watermarks;
 __typeof__(watermarks_log_lacks) __real_watermarks_log_lacks, __wrap_watermarks_log_lacks;
@@ -57,12 +56,6 @@ void __wrap_replog_send(struct replog *r, struct replog_message *m, const char *
     __real_replog_send(r, m, address);
 }
 
-bool __wrap_replog_receive_bare(struct replog *r, const void *data, size_t len)
-{
-    return (is_sabotaged(SABOTAGE_VOTE_BEFORE_WATERMARK) ? replog_receive : __real_replog_receive_bare)(r, data,
-                                                                                                        len);
-}
-
 /* Shortens the wait of healthy nodes, because a group of one would otherwise be down for most of the faults. */
 void __wrap_replog_listen_first(struct replog *r, unsigned duration_ms)
 {
@@ -73,7 +66,9 @@ void __wrap_replog_listen_first(struct replog *r, unsigned duration_ms)
 /* Lets the removed node know a longer history, which the group has given up. */
 void __wrap_replog_get_watermarks(struct replog *r, uint64_t to, bool wants_all, struct watermark_list *out)
 {
-    __real_replog_get_watermarks(r, to, wants_all, out);
+    /* The sabotage leaves the watermarks out of all messages but greetings. */
+    if (wants_all || !is_sabotaged(SABOTAGE_VOTE_BEFORE_WATERMARK))
+        __real_replog_get_watermarks(r, to, wants_all, out);
     for (size_t i = 0; sim_self() == copy.removed && i < out->n; i++)
         out->items[i].index += 1000;
 }

@@ -173,7 +173,8 @@ uint64_t __wrap_position_get_count(const struct leader *ld, const char *resource
 {
     uint64_t count = __real_position_get_count(ld, resource);
 
-    if (is_sabotaged(SABOTAGE_COUNT_UNLOGGED) && count != 0 && witness_next_count(ld, resource) != 0)
+    /* Raise the count only after a leader's first second, so that the next leader compares the true one. */
+    if (is_sabotaged(SABOTAGE_COUNT_UNLOGGED) && count != 0 && ld->now - ld->leading_since > 1000)
         return count + 1;
     return is_sabotaged(SABOTAGE_COUNT_FALLS) && count == 0 ? 1 : count;
 }

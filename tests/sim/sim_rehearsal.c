@@ -169,7 +169,8 @@ static void send_pull(struct rehearsal *r, const struct wire_report *reports, si
                                 .n_resources = SIM_SERVERS,
                                 .resources = resources,
                                 .n_reports = n,
-                                .reports = reports};
+                                .reports = reports,
+                                .availability = {.renew_ms = 1000, .weight = 1}};
     leader_request(r->leader, sim_now_us / 1000, sim_now_us / 1000, &(struct sender){0},
                    &(struct reply_to){.len = 1}, &m);
 }

@@ -25,6 +25,7 @@ struct fake_coordinator {
     /* Fills in the answer and says how often to send it. Runs in the fake's thread with the mutex held. */
     int (*answer)(struct fake_coordinator *k, const struct wire_message *in, struct wire_message *out);
     void *arg;
+    uint8_t version;                         /* the version that its answers name; 0: WIRE_VERSION */
     const struct channel_security *security; /* NULL: clear text */
     char dir[64], address[100];
     struct channel channel;
@@ -66,6 +67,15 @@ static inline int fake_error(struct wire_message *out, int code, const char *lea
     return 1;
 }
 
+/* Returns the answer that names one agent. It is valid until this thread's next call. */
+static inline struct wire_message fake_locate(const char *address, const uint8_t *key, const char *kind)
+{
+    static _Thread_local struct wire_located_agent agent;
+
+    agent = (struct wire_located_agent){.address = address, .key = key, .weight = 1};
+    return (struct wire_message){WIRE_LOCATED, .located = {.kind = kind, .n_agents = 1, .agents = &agent}};
+}
+
 static inline void fake_note_acks(struct fake_coordinator *k, const struct wire_acks *n)
 {
     for (size_t i = 0; i < n->n_acknowledged; i++)
@@ -100,6 +110,8 @@ static inline void fake_serve_one(struct fake_coordinator *k, struct channel_mes
     buf_init(&many);
     if (times > 0 && wire_encode(&out, &b) != TX_OK)
         abort();
+    if (times > 0 && k->version != 0)
+        b.data[1] = k->version;
     wire_batch_begin(&many);
     wire_batch_add(&many, part->number, b.data, b.len);
     while (times-- > 0)

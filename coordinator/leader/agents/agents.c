@@ -354,7 +354,7 @@ void agents_wait(struct leader *ld, struct known_agent *a, const struct reply_to
         a->due_ms = ld->now;
     else if (a->is_instance) /* its first commit waits for the first answer */
         a->due_ms = a->due_ms == 0 ? ld->now : ld->now + INSTANCE_PULL_MS;
-    else if (!a->parked || m->availability.renew_ms == 0) /* frequent PULLs must not postpone the keepalive */
+    else if (!a->parked) /* frequent PULLs must not postpone the keepalive */
         a->due_ms = ld->now + KEEPALIVE_MS;
     a->parked = true;
     ld->tasks_dirty = true;

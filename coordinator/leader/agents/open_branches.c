@@ -34,8 +34,8 @@ struct unprepared_txn {
 /* One agent's newest list. */
 struct unprepared_list {
     struct unprepared_branch *branches;
-    enum wire_listing listing; /* whether `branches` has them all */
-    uint64_t checked_ms;       /* when the leader last checked for abandoned ones */
+    bool is_cut;         /* `branches` lacks some */
+    uint64_t checked_ms; /* when the leader last checked for abandoned ones */
 };
 
 struct open_branches {
@@ -139,14 +139,14 @@ void open_branches_take(struct leader *ld, struct known_agent *a, const struct w
     if (a->unprepared == NULL)
         a->unprepared = leader_alloc(1, sizeof *a->unprepared);
     drop_branches(ld, a);
-    a->unprepared->listing = (enum wire_listing)m->listing;
+    a->unprepared->is_cut = m->is_cut;
     if (m->unprepared.len == 0)
         return;
     cur_init(&entries, m->unprepared.data, m->unprepared.len);
     while (wire_unprepared_next(&entries, &u)) {
         if (ld->open_branches->n_branches == UNPREPARED_LIMIT ||
             (size_t)(entries.p - m->unprepared.data) > UNPREPARED_BYTES) {
-            a->unprepared->listing = LISTING_CUT;
+            a->unprepared->is_cut = true;
             return;
         }
         if (u.id.group == ld->group && resources_find_at_agent(a, u.resource) != NULL)
@@ -192,9 +192,7 @@ static const char *why_unreported(const struct agent_resource *ar)
 {
     const struct unprepared_list *list = ar->agent->unprepared;
 
-    if (list == NULL || list->listing == LISTING_NONE)
-        return "is older than 0.3.0, and reports no open branches";
-    if (list->listing == LISTING_CUT)
+    if (list != NULL && list->is_cut)
         return "has too many open branches to report them all";
     if (ar->up)
         return NULL;

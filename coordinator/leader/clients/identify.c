@@ -35,7 +35,7 @@ static void identity_reply(struct leader *ld, const struct reply_to *to, const c
     leader_reply(ld, to, &m);
 }
 
-/* Takes the agent's answer about which database it serves. An agent of an older release sends no identity. */
+/* Takes the agent's answer about which database it serves. */
 static void identity_answered(void *arg, const char *json)
 {
     struct served_identity *i = arg;

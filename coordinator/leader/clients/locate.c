@@ -112,15 +112,11 @@ static void reply_listeners(struct leader *ld, const struct reply_to *from,
         agents[i].address = a->address;
         agents[i].key = a->has_key ? a->key : NULL;
         if (balance_state(ld, listeners[i]) == AGENT_SERVING)
-            agents[i].weight = (uint16_t)balance_weight(a);
+            agents[i].weight = a->availability.weight;
     }
     if (agents[0].weight == 0)
         agents[0].weight = 1;
-    answer.located = (struct wire_located){.address = agents[0].address,
-                                           .key = agents[0].key,
-                                           .kind = listeners[0]->kind,
-                                           .n_agents = n,
-                                           .agents = agents};
+    answer.located = (struct wire_located){.kind = listeners[0]->kind, .n_agents = n, .agents = agents};
     leader_reply(ld, from, &answer);
 }
 

@@ -5,11 +5,6 @@
 
 enum { MISSED_PULLS = 3 /* an agent is silent once it has missed this many */ };
 
-unsigned balance_weight(const struct known_agent *a)
-{
-    return a->availability.renew_ms != 0 ? a->availability.weight : 1;
-}
-
 uint64_t balance_silence_ms(const struct leader *ld, const struct known_agent *a)
 {
     return ld->awake_ms - a->heard_awake_ms;
@@ -17,9 +12,7 @@ uint64_t balance_silence_ms(const struct leader *ld, const struct known_agent *a
 
 static bool is_silent(const struct leader *ld, const struct known_agent *a)
 {
-    uint64_t renew_ms = a->availability.renew_ms;
-
-    return balance_silence_ms(ld, a) > (renew_ms != 0 ? MISSED_PULLS * renew_ms : PULL_OPEN_MS);
+    return balance_silence_ms(ld, a) > (uint64_t)MISSED_PULLS * a->availability.renew_ms;
 }
 
 enum agent_state balance_state(const struct leader *ld, const struct agent_resource *ar)
@@ -34,7 +27,7 @@ enum agent_state balance_state(const struct leader *ld, const struct agent_resou
         return AGENT_SILENT;
     if (a->availability.stopping)
         return AGENT_STOPPING;
-    return balance_weight(a) == 0 ? AGENT_SPARE : AGENT_SERVING;
+    return a->availability.weight == 0 ? AGENT_SPARE : AGENT_SERVING;
 }
 
 bool balance_is_responsive(const struct leader *ld, const struct agent_resource *ar)
@@ -52,7 +45,7 @@ double balance_share(const struct leader *ld, const struct agent_resource *ar)
     DL_FOREACH2(ar->served->agents, other, resource_next)
     {
         if (balance_state(ld, other) == AGENT_SERVING)
-            total += balance_weight(other->agent);
+            total += other->agent->availability.weight;
     }
-    return (double)balance_weight(ar->agent) / total;
+    return (double)ar->agent->availability.weight / total;
 }

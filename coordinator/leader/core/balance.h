@@ -23,7 +23,6 @@ enum agent_state balance_state(const struct leader *ld, const struct agent_resou
 bool balance_is_responsive(const struct leader *ld, const struct agent_resource *ar);
 /* Returns the time since the agent's newest PULL, without the time in which the leader itself stalled. */
 uint64_t balance_silence_ms(const struct leader *ld, const struct known_agent *a);
-unsigned balance_weight(const struct known_agent *a);
 /* Returns the part of the resource's new tasks that this agent is meant to get, from 0 to 1. */
 double balance_share(const struct leader *ld, const struct agent_resource *ar);
 

@@ -136,7 +136,5 @@ const char *leader_server_of(const char *kind);
 bool leader_has_broker(const struct leader *ld, const char *resource);
 /* Returns advice for a silent agent of this kind of resource. */
 const char *leader_silence_remedy(const char *kind);
-/* Node `id` has reported the newest version of log records that it can read (record.h). */
-void leader_set_node_version(struct leader *ld, uint64_t id, unsigned version);
 
 #endif

@@ -70,6 +70,8 @@ void leader_set_node_address(struct leader *ld, uint64_t now, uint64_t id, const
     struct record r = {.type = RECORD_ADD_NODE, .node = {.id = id, .address = address}};
 
     ld->now = now;
+    for (size_t i = 0; i < ld->n_members; i++)
+        ld->members[i].has_greeted |= ld->members[i].id == id;
     if (!ld->leading || !is_member(ld, id) || (n != NULL && strcmp(n->address, address) == 0))
         return;
     (void)leader_log(ld, &r);

@@ -18,8 +18,8 @@ struct wire_nodes nodes_list(struct leader *ld);
 
 /* Sets the group's members. The leader removes the addresses of other nodes from the ledger. */
 void leader_set_members(struct leader *ld, uint64_t now, const uint64_t *ids, size_t n);
-/* Node `id` has reported where it listens for clients. If it is a member, the leader writes the address into
- * the ledger. */
+/* Node `id` has greeted this one, and reported where it listens for clients. If it is a member, the leader
+ * writes the address into the ledger. */
 void leader_set_node_address(struct leader *ld, uint64_t now, uint64_t id, const char *address);
 
 #endif

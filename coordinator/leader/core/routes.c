@@ -63,8 +63,8 @@ static struct agent_resource *choose_by_hash(const struct leader *ld, const stru
         if (state == AGENT_GONE || state > best_state)
             continue;
         if (best == NULL || state < best_state ||
-            rendezvous_prefers(task->id, &(struct contender){ar->agent->name, balance_weight(ar->agent)},
-                               &(struct contender){best->agent->name, balance_weight(best->agent)})) {
+            rendezvous_prefers(task->id, &(struct contender){ar->agent->name, ar->agent->availability.weight},
+                               &(struct contender){best->agent->name, best->agent->availability.weight})) {
             best = ar;
             best_state = state;
         }
@@ -208,7 +208,7 @@ bool routes_refresh(const struct leader *ld, struct served_resource *s)
     s->routed.changes = s->changes;
     s->routed.is_new_leader = is_new_leader(ld);
     for (struct agent_resource *ar = s->agents; ar != NULL; ar = ar->resource_next) {
-        unsigned state = balance_state(ld, ar), weight = balance_weight(ar->agent);
+        unsigned state = balance_state(ld, ar), weight = ar->agent->availability.weight;
 
         has_changed =
             has_changed || !ar->routed.is_known || ar->routed.state != state || ar->routed.weight != weight;

@@ -43,11 +43,11 @@ int leader_remove_resource(struct leader *ld, uint64_t now, uint64_t wall, const
                            leader_done_cb done, void *arg, struct tx_error *e);
 
 /* Records that the group from before the restore is gone (original.h). TX_EREFUSED: this group was never
- * restored, or a node is too old. */
+ * restored. */
 int leader_confirm_restore(struct leader *ld, uint64_t now, uint64_t wall, leader_done_cb done, void *arg,
                            struct tx_error *e);
 
-/* Begins a drain (drains.h), or ends it. TX_EREFUSED: a node is too old to read the record. TX_ENOTFOUND. */
+/* Begins a drain (drains.h), or ends it. TX_ENOTFOUND. */
 int leader_drain_resource(struct leader *ld, uint64_t now, uint64_t wall, const char *name, bool is_draining,
                           leader_done_cb done, void *arg, struct tx_error *e);
 
@@ -56,7 +56,7 @@ struct leader_given_up {
     size_t n_undecided;            /* branches that must get a decision first */
 };
 /* Gives up the unfinished branches of all decided transactions in a resource that is lost. Those of a COMMIT
- * become hazards. TX_EREFUSED: an agent reaches the resource, or a node is too old to read the record. */
+ * become hazards. TX_EREFUSED: an agent reaches the resource. */
 int leader_give_up(struct leader *ld, uint64_t now, uint64_t wall, const char *resource,
                    struct leader_given_up *out, leader_done_cb done, void *arg, struct tx_error *e);
 
@@ -69,7 +69,7 @@ int leader_accept_resource(struct leader *ld, uint64_t now, uint64_t wall, const
  * checked its strings. If an agent's key exists, this adds the missing resources to it and to all keys of the
  * same name.
  * TX_EREFUSED: the key exists and lacks nothing, or was revoked, or another key of this name has other roles
- * or resources, or a node is too old to read the record. TX_EBUSY: another change of the keys is under way,
+ * or resources. TX_EBUSY: another change of the keys is under way,
  * or KEY_LIMIT is reached. */
 int leader_add_key(struct leader *ld, uint64_t now, uint64_t wall, const struct key_entry *entry,
                    leader_done_cb done, void *arg, struct tx_error *e);

@@ -6,8 +6,7 @@
  * each resource, which names a server and a recently committed branch, the reference commit. An agent checks
  * its server against the position, and returns the next one (rm_ops.lineage()).
  *
- * Nothing is checked while only agents of older versions serve a resource, or a node cannot read
- * RECORD_POSITION. */
+ * A broker is not checked, nor is a resource that no agent has opened. */
 #ifndef ASSENT_LEADER_RECOVERY_LINEAGE_H
 #define ASSENT_LEADER_RECOVERY_LINEAGE_H
 

@@ -104,8 +104,8 @@ uint64_t position_get_count(const struct leader *ld, const char *resource)
     return part != NULL && *p.problem == '\0' ? strtoull(part + strlen(POSITION_COUNT), NULL, 10) : 0;
 }
 
-/* Appends a count only after the database's part, because older leaders hide only that from agents. It writes
- * an unknown database as zeros, because an invented name would later refuse the real one. */
+/* Appends a count only after the database's part, because agents get only the text before that. It writes an
+ * unknown database as zeros, because an invented name would later refuse the real one. */
 void position_append_count(const struct leader *ld, const char *resource, uint64_t next_count,
                            uint64_t least_count, char position[TEXT_LIMIT + 1])
 {

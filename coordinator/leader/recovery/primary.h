@@ -1,8 +1,8 @@
 /* primary: which server is a resource's primary, and so which agents get its work
  * (docs/internals/architecture.md, "The right server").
  *
- * An agent reports the server that it reaches, and waits for a verdict (standing.h). Agents older than 0.4.0,
- * and services older than 0.6.0, report none, and need no verdict. */
+ * An agent reports the server that it reaches, and waits for a verdict (standing.h). A broker's instance
+ * reports none, and needs no verdict. */
 #ifndef ASSENT_LEADER_RECOVERY_PRIMARY_H
 #define ASSENT_LEADER_RECOVERY_PRIMARY_H
 

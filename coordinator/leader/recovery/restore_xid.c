@@ -26,8 +26,8 @@ struct restore_xids {
     size_t n; /* number of transactions noted so far; may exceed LATER_LIMIT */
 };
 
-/* Takes the agent's answer, whose ANSWER_MOMENT has the current xid. It is missing if the agent is of
- * an older release, or if this kind of resource does not number its transactions. */
+/* Takes the agent's answer, whose ANSWER_MOMENT has the current xid. It is missing if this kind of resource
+ * does not number its transactions. */
 static void restore_xid_answered(void *arg, const char *json)
 {
     struct restore_xid *m = arg;

@@ -9,7 +9,7 @@
 #include "coordinator/ledger/ledger_locks.h"
 
 enum {
-    /* These two hold for the clients of every release. */
+    /* These two repeat libtx's values. */
     IDLE_HEARTBEAT_MS = 5000,
     DEFAULT_SESSION_TIMEOUT_MS = 30000,
 

@@ -1,8 +1,7 @@
 /* decision_notes: what a decision's record keeps in its free text. Only this module knows that text's lines.
  * Pure.
  *
- * Fields of their own would need a new version of the log, and would rule out a downgrade. An older node shows
- * the lines as part of the reason. Each line is optional, and they come in this order:
+ * Each line is optional, and they come in this order:
  *
  *     nonce: 9f3c…               see nonce_line.h
  *     name: checkout 4711        the label, from txn_set_name()

@@ -137,6 +137,8 @@ void transactions_blame(struct leader_txn *t, const char *resource, struct wire_
         return;
     leader_txn_set_text(&t->blamed, resource);
     t->failure = failure;
+    if (failure.reason == WIRE_REASON_UNSTATED) /* the log keeps the resource only together with a cause */
+        t->failure.reason = WIRE_REASON_REFUSED;
 }
 
 /* Proposals */

@@ -25,7 +25,7 @@ static struct agent_view describe_agent(const struct leader *ld, const struct ag
                            .has_wrong_server =
                                ar->server.standing == STANDING_OTHER && leader_agent_is_alive(ld, a),
                            .state = balance_state(ld, ar),
-                           .weight = balance_weight(a),
+                           .weight = a->availability.weight,
                            .share = balance_share(ld, ar),
                            .heard_ms = ld->now - a->heard_ms};
 

@@ -106,7 +106,7 @@ static void add_agent_row(struct table *table, const cJSON *r, const cJSON *agen
     table_add(table, or_dash(json_text(agent, "error")));
 }
 
-/* Prints the agents of each resource that has several. Coordinators before 0.3.0 list none. */
+/* Prints the agents of each resource that has several. */
 static void print_agents(const cJSON *answer)
 {
     const cJSON *r, *agent;

@@ -227,8 +227,7 @@ static int compare_positions(const cJSON *a, const cJSON *b)
     return (x > y) - (x < y);
 }
 
-/* Sorts the subjects by their positions, and removes those. The coordinator has none, and so stays first. The
- * sort is stable, because a leader before 0.9.0 sends no positions. */
+/* Sorts the subjects by their positions, and removes those. The coordinator has none, and so stays first. */
 static void restore_order(cJSON *subjects)
 {
     cJSON *subject;

@@ -167,10 +167,9 @@ void findings_check_login(struct plan_step *s, size_t i, const cJSON *transcript
         return;
     r->is_login_checked = true;
     if (!json_is_true(transcript, "is_new_login"))
-        findings_add_note(
-            s, i, "WARNING", 0,
-            "the agent has reused a session, which may miss recent changes to default settings "
-            "such as the time zone. Upgrade an agent before 0.8.0, or look for a failed login in its log");
+        findings_add_note(s, i, "WARNING", 0,
+                          "the agent has reused a session, which may miss recent changes to default settings "
+                          "such as the time zone. Look for a failed login in its log");
 }
 
 void findings_describe(const cJSON *message, char *out, size_t size)

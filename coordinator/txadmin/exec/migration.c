@@ -63,8 +63,6 @@ static void describe(const struct migration *m, struct migration_statement *s)
     s->resets_path = resets_path(&s->piece);
     s->changes_session =
         s->resets_path || changes_session(&s->piece) || (m->may_undo_session && token_is(head, "ROLLBACK"));
-    s->controls_transaction = TOKEN_IS_ANY(head, "SAVEPOINT", "RELEASE", "ROLLBACK", "BEGIN", "START") ||
-                              (token_is(head, "SET") && token_is(head + 1, "TRANSACTION"));
     s->may_return_rows = s->piece.has_returning || TOKEN_IS_ANY(head, "SELECT", "WITH", "VALUES", "TABLE", "(",
                                                                 "FETCH", "EXECUTE", "EXPLAIN");
 }

@@ -23,8 +23,7 @@ struct migration_statement {
     const char *prefix; /* precedes the piece's text */
     /* It may change a setting that txadmin depends on, so no later statement may be sent with it. */
     bool changes_session;
-    bool resets_path;          /* it sets search_path to the default of the agent's role */
-    bool controls_transaction; /* it sets modes or uses a savepoint */
+    bool resets_path; /* it sets search_path to the default of the agent's role */
     bool may_return_rows;
 };
 

@@ -1,15 +1,14 @@
 /* folder: what the operator carries to another machine. It holds one file, so no copy is half complete:
  *
- *   {"version": 1, "host": "m2",
+ *   {"version": 3, "host": "m2",
  *    "machines": […],                                   machines.h
  *    "keys": "…", "revoked": ["…"],                     the keys file's text, and public keys to delete from it
  *    "secrets": {"node": "…", "agent", "ops", "app"},   the key files' texts; a member gets none
  *    "directory", "txcoordd.conf", "txagentd.conf", "files"}    carry.h
  *
- * A folder from --save has version 2, so that 0.9.0 cannot join with it under the old number. It also has "own"
- * (own.h) and "shared" (carry.h), and may lack the secrets "ops" and "app".
+ * A folder from --save also has "own" (own.h) and "shared" (carry.h), and may lack the secrets "ops" and "app".
  *
- * Either kind has version 3 if it has a setting of TLS, which the daemons up to 0.11.0 would refuse.
+ * Versions 1 and 2 have the same members, but no setting of TLS.
  *
  * The user of sudo owns the folder. Root therefore follows no link in it. */
 #ifndef ASSENT_TXADMIN_GROUP_FOLDER_H
@@ -20,8 +19,7 @@
 /* The parent of the folders, in the node's directory. Purging the Debian packages removes it. */
 #define FOLDER_PARENT "join"
 
-/* This member is true if the folder's writer has assent-backup.timer on. A new machine then turns it on too.
- * Releases up to 0.11.0 ignore it, so it needs no version. */
+/* This member is true if the folder's writer has assent-backup.timer on. A new machine then turns it on too. */
 #define FOLDER_BACKUP_TIMER "backup_timer"
 
 /* The keys of a machine. The name of each key but the last ends with the machine's number. */

@@ -1,5 +1,4 @@
-/* tls: sets the mode of TLS in both daemons' settings and in group.env. The mode off leaves no line, because
- * releases up to 0.11.0 refuse the setting. */
+/* tls: sets the mode of TLS in both daemons' settings and in group.env. The mode off leaves no line. */
 #include <stdlib.h>
 #include <sys/stat.h>
 

@@ -146,7 +146,7 @@ bool session_count_first_commit(struct app_session *s, const struct txid *id);
 bool session_acknowledge_now(struct app_session *s, const struct txid *id, bool resolved);
 
 /* Returns the leader's term, and what its wall clock shows at `at_ms` of this process's clock. So this
- * machine's own wall clock does not matter. The term is 0 if the leader is older than 0.4.0. */
+ * machine's own wall clock does not matter. */
 struct wire_leader session_get_leader(struct app_session *s, uint64_t at_ms);
 
 /* Returns whether session_over() was called for this transaction, in the present session. */

@@ -5,7 +5,7 @@
  * The part before the first blank is an identifier, to compare. The rest is the name, for people.
  *
  * A copy of a PostgreSQL server has the original's identifier. So the agent appends when its server started.
- * Older programs take that for a part of the name. Pure.
+ * Pure.
  */
 #ifndef ASSENT_DB_IDENTITY_H
 #define ASSENT_DB_IDENTITY_H

@@ -19,9 +19,9 @@
  * of the branch. (One case remains undetected: deferred triggers write to other tables during PREPARE, and the
  * fork lies between the position and these writes.)
  *
- * The evidence also says how long the branch's commit must wait for the synchronous standby. Older agents
- * reject evidence with a further field, and would report a hazard. So the level is added to the position, whose
- * two lowest bits are otherwise zero. The sum still lies before the end of PREPARE's record.
+ * The evidence also says how long the branch's commit must wait for the synchronous standby. The level is added
+ * to the position, whose two lowest bits are otherwise zero. The sum still lies before the end of PREPARE's
+ * record.
  *
  * Some managed servers hide their WAL: they refuse the functions that return a position or a timeline. There
  * the position is the lowest one, and each start of the server counts as a new, *derived* timeline.
@@ -40,7 +40,7 @@ enum { PG_XID_SIZE = 24, PG_SYSTEM_SIZE = 24 };
 /* What a branch's commit must wait for. PREPARE and ROLLBACK PREPARED never wait for more than the flush,
  * whatever synchronous_commit says. The numbers are stored in evidence. */
 enum pg_level {
-    PG_LEVEL_UNSTATED, /* the server had no synchronous standby, or an older program made the evidence */
+    PG_LEVEL_UNSTATED, /* the server had no synchronous standby, or the evidence is from before 0.3.0 */
     PG_LEVEL_APPLY,    /* the standby shows the commit: remote_apply */
     PG_LEVEL_FLUSH,    /* the standby has it on disk: on */
 };

@@ -21,8 +21,6 @@ enum {
     POINT_LEASE_MS = 60000, /* an agent closes a snapshot this long after the last step */
 };
 
-#define POINT_UNKNOWN_STEP_TEXT "not a step and a target" /* an agent before 0.3.0 answers POINT_VERIFY so */
-
 static inline const char *point_step_name(enum point_step step)
 {
     static const char *const names[POINT_STEP_COUNT] = {"check", "mark",   "reserve", "export",

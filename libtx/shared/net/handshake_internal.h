@@ -23,7 +23,6 @@ enum secure_kind {
     SECURE_KIND_MISMATCH, /* one end uses encryption and the other does not; only channel.c sends this */
 };
 
-/* Initiators of older releases treat everything except READY_OPEN as a refusal, and ignore the group. */
 enum secure_ready { READY_REFUSED = 0, READY_OPEN = 1, READY_REFUSED_YOUNG = 2 };
 
 /* Sizes in bytes. */

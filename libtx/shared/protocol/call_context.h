@@ -10,14 +10,10 @@
 
 enum { CALL_CONTEXT_SIZE = 336, SIGNATURE_SIZE = 64 };
 
-/* The bit of `call` with which a caller says that it reads votes of version 2. Releases that do not know it
- * take it for a part of the number. */
-#define CALL_READS_VOTE_2 (UINT64_C(1) << 63)
-
 /* Returns the number of a transaction's call. `sequence` is that of the signer's own id. */
 static inline uint64_t call_context_number(uint64_t sequence, size_t index)
 {
-    return CALL_READS_VOTE_2 | (sequence * CALL_LIMIT + index);
+    return sequence * CALL_LIMIT + index;
 }
 
 struct call_context {

@@ -39,11 +39,9 @@ enum {
     ROWS_LIMIT = 16 << 20,     /* bytes of a message between application and agent */
 };
 
-/* Other programs recognize these errors by their text, because earlier releases have no distinct codes for
- * them. So the texts must not change. */
-#define TEXT_NOT_CONNECTED "not connected yet"
+#define TEXT_NOT_CONNECTED \
+    "not connected yet" /* a resource's error before the agent's first attempt has ended */
 #define TEXT_UNKNOWN_QUESTION "the agent does not understand the question"
-#define TEXT_UNKNOWN_COMMAND "verb that this coordinator knows" /* the end of a longer text */
 
 /* VERDICT_STAGED is not a decision yet. It is used in parallel commit, where a transaction is committed as soon
  * as it is staged and all its branches are prepared (docs/internals/architecture.md, "Parallel commit"). */
@@ -106,8 +104,8 @@ struct branch_ref {
     const char *agent;
     /* In a request about a remote branch, the early vote from its agent (struct wire_rows). May be NULL. */
     const char *early_vote;
-    uint8_t rank; /* enum branch_rank; only in a request, since version 10 */
-    /* These two are only in a request about a joined branch, since version 10. They may be NULL. */
+    uint8_t rank; /* enum branch_rank; only in a request */
+    /* These two are only in a request about a joined branch. They may be NULL. */
     const char *service; /* the name of the call that made the branch */
     const char *owner;   /* for a remote branch, the name of the key that sent its statements */
 };

@@ -1,6 +1,5 @@
 /* question: the questions that the leader asks an agent about a resource, and their answers. Both are JSON
- * objects: a question travels in a TASK_INSPECT, its answer in a REPORT_ANSWER. Agents of every release read
- * them, so no member may be renamed. */
+ * objects: a question travels in a TASK_INSPECT, its answer in a REPORT_ANSWER. */
 #ifndef ASSENT_PROTOCOL_QUESTION_H
 #define ASSENT_PROTOCOL_QUESTION_H
 
@@ -116,7 +115,7 @@ bool lineage_answer_read(const cJSON *json, struct lineage_answer *a);
 struct witness_answer {
     struct witness_count stored; /* what the database had before the question */
     const char *unkept;          /* why the database keeps no count; "": it does */
-    bool is_table_unusable;      /* with `unkept`: the table exists. Always false from an agent of 0.11.0 */
+    bool is_table_unusable;      /* with `unkept`: the table exists */
     const char *write_error;     /* why the latest write has failed; NULL: it has not */
 };
 

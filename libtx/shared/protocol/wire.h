@@ -23,6 +23,8 @@
 #include "libtx/shared/util/buf.h"
 #include "libtx/shared/util/err.h"
 
+enum { WIRE_HEADER_SIZE = 4 };
+
 /* The numbers go over the wire, so a new type comes last. Each type has a row in wire_table.h. */
 enum wire_type {
     /* application -> coordinator, and the answer */
@@ -51,28 +53,24 @@ enum wire_type {
     WIRE_FINISHED,
     /* the answer to any request that the receiver cannot serve */
     WIRE_ERROR,
-    /* application -> coordinator, and the answer. Older coordinators answer with an error. */
+    /* application -> coordinator, and the answer */
     WIRE_IDENTIFY,
     WIRE_IDENTITY,
-    /* application -> agent: like WIRE_EXEC, from a program that accepts values with zero bytes, and a reply in
-     * chunks (wire_chunk.h). For WIRE_EXEC the agent sends only the part before the first zero byte. An agent
-     * that does not know this type answers with an error, and has done nothing. */
-    WIRE_EXEC_BINARY,
-    /* application -> coordinator, and the answer; since version 8 */
+    /* application -> coordinator, and the answer */
     WIRE_PAUSE,
     WIRE_PAUSED,
     /* application -> coordinator: the client has finished the transaction's direct branches. The leader does
      * not answer, because the client's next acknowledgements repeat this. */
     WIRE_RESOLVED,
-    /* application -> coordinator, and the answer; since version 8 */
+    /* application -> coordinator, and the answer */
     WIRE_LOCK,
     WIRE_LOCKED,
-    /* application -> coordinator, which asks an agent and answers with WIRE_FINISHED; since version 9 */
+    /* application -> coordinator, which asks an agent and answers with WIRE_FINISHED */
     WIRE_DELEGATION,
-    /* service -> coordinator, and the answer; since version 10 */
+    /* service -> coordinator, and the answer */
     WIRE_JOIN,
     WIRE_JOINED,
-    /* service -> coordinator; since version 11 */
+    /* service -> coordinator */
     WIRE_VOTING,
     WIRE_LAST = WIRE_VOTING,
 };
@@ -83,13 +81,13 @@ enum wire_type {
 struct wire_acks {
     size_t n_acknowledged, n_resolved; /* at most RANGE_LIMIT each */
     const struct range *acknowledged, *resolved;
-    /* Single branches of transactions that are not in `resolved` yet. Since version 12. */
+    /* Single branches of transactions that are not in `resolved` yet. */
     size_t n_finished; /* at most BRANCH_LIMIT */
     const struct finished_branch *finished;
 };
 
 /* A label is a transaction's business name (txn_set_name()): up to NAME_LIMIT bytes of UTF-8 without control
- * characters. Messages before version 8 have none. NULL and "" both mean no label, and are decoded as NULL. */
+ * characters. NULL and "" both mean no label, and are decoded as NULL. */
 struct wire_label {
     uint64_t sequence;
     char text[NAME_LIMIT + 1];
@@ -101,8 +99,8 @@ struct wire_open_session {
     /* Random. A duplicate request with the same nonce gets the same session, as long as that is open. */
     uint64_t nonce;
     uint32_t session_timeout_ms, transaction_timeout_ms;
-    const char *name; /* see wire_application_name_valid(); made plain before version 9 */
-    uint64_t group;   /* the group of the client's earlier sessions; 0: none, or before version 9 */
+    const char *name; /* see wire_application_name_valid() */
+    uint64_t group;   /* the group of the client's earlier sessions; 0: none */
 };
 
 /* The addresses where the group's coordinators listen for clients, so that a client that knows one learns all
@@ -120,16 +118,16 @@ struct wire_list {
     size_t len;
 };
 
-/* What the leader asks of a client to detect deadlocks. All zero before version 8. */
+/* What the leader asks of a client to detect deadlocks. */
 struct wire_detection {
     uint32_t timeout_ms; /* the client reports transactions older than this; 0: detection is off */
     uint32_t pace_ms;    /* time between two reports */
     struct wire_list victims;
-    /* Further victims, which wait for another part of their own transaction. Empty before version 10. */
+    /* Further victims, which wait for another part of their own transaction. */
     struct wire_list self_blocked;
 };
 
-/* What a client needs to call services (call_context.h). All zero before version 10. */
+/* What a client needs to call services (call_context.h). */
 struct wire_leader {
     uint64_t term;    /* the leader's join term; never 0 */
     uint64_t wall_ms; /* its wall clock */
@@ -152,11 +150,9 @@ struct wire_heartbeat_ok {
 enum wire_wait {
     WAIT_DECIDED,   /* answer as soon as the decision is in the log */
     WAIT_COMPLETED, /* answer when the decision is logged and every remote branch is finished */
-    /* Like WAIT_COMPLETED, but waits only for the branches of RANK_WRITER that are not in Redis. Versions
-     * before 10 send WAIT_DECIDED instead. */
+    /* Like WAIT_COMPLETED, but waits only for the branches of RANK_WRITER that are not in Redis. */
     WAIT_WRITERS,
-    /* Like WAIT_COMPLETED, but waits for no branch in Redis or a broker. Versions before 13 send WAIT_COMPLETED
-       instead. */
+    /* Like WAIT_COMPLETED, but waits for no branch in Redis or a broker. */
     WAIT_DATABASES,
 };
 
@@ -176,16 +172,16 @@ struct wire_decide {
 };
 
 enum wire_reason {
-    WIRE_REASON_UNSTATED,    /* only the text says why, as before version 10 */
+    WIRE_REASON_UNSTATED,    /* nothing has failed, or only the error's code is known */
     WIRE_REASON_REFUSED,     /* nothing is known beyond the error's code or the database's */
     WIRE_REASON_UNAVAILABLE, /* a connection, server, agent or session was lost, or takes no work for now */
     WIRE_REASON_CONFLICT,    /* the database has rolled the branch back in favour of another transaction */
     /* The server shows a missing branch's xid as committed, but may have issued that xid again. Only
-     * REPORT_HAZARD carries it, since version 12. Other messages send WIRE_REASON_UNSTATED instead. */
+       REPORT_HAZARD carries it. Other messages send WIRE_REASON_UNSTATED instead. */
     WIRE_REASON_UNPROVEN,
 };
 
-/* Why a statement, branch or transaction has failed. All zero before version 10. */
+/* Why a statement, branch or transaction has failed. */
 struct wire_cause {
     uint8_t reason;   /* enum wire_reason */
     char sqlstate[6]; /* PostgreSQL's code; "": none */
@@ -198,12 +194,12 @@ struct wire_decided {
     uint8_t heuristic;  /* enum heuristic: the worst of all branches so far */
     const char *reason; /* why the verdict is ABORT; for COMMIT, what explains `heuristic`; may be NULL */
     /* 1 asks the client to report its finished direct branches at once, because a snapshot or a Redis branch
-     * may be waiting for them. Since version 8. */
+     * may be waiting for them. */
     uint8_t report_at_once;
     struct wire_cause cause; /* why the verdict is ABORT, as codes */
-    const char *resource;    /* the resource to blame for an ABORT; may be NULL. Since version 10 */
-    /* For an ABORT, since version 11: a bit for each of the client's calls that a service has joined. It has
-     * CALL_LIMIT / 8 bytes, and may be NULL. */
+    const char *resource;    /* the resource to blame for an ABORT; may be NULL */
+    /* For an ABORT: a bit for each of the client's calls that a service has joined. It has CALL_LIMIT / 8
+     * bytes, and may be NULL. */
     const uint8_t *joined_calls;
 };
 
@@ -214,11 +210,11 @@ struct wire_heartbeat {
     struct wire_acks acks;
     size_t n_labels; /* number of labels of open transactions; at most LABEL_LIMIT */
     const struct wire_label *labels;
-    /* The client's long-running transactions. Each list replaces the previous one; empty before version 8. */
+    /* The client's long-running transactions. Each list replaces the previous one. */
     struct wire_list open;
-    struct wire_list details; /* adds to `open`, and replaces entries of it; empty before version 9 */
-    struct wire_list stamps;  /* of the direct branches in `open`; empty before version 9 */
-    struct wire_list parts;   /* the transactions that span services; empty before version 10 */
+    struct wire_list details; /* adds to `open`, and replaces entries of it */
+    struct wire_list stamps;  /* of the direct branches in `open` */
+    struct wire_list parts;   /* the transactions that span services */
 };
 
 struct wire_outcome {
@@ -233,7 +229,7 @@ struct wire_outcome_is {
  * serves. */
 struct wire_locate {
     const char *resource;
-    uint64_t group; /* the group that an agent works for; 0: none yet, a client, or before version 9 */
+    uint64_t group; /* the group that an agent works for; 0: none yet, or a client */
 };
 
 struct wire_located_agent {
@@ -243,12 +239,8 @@ struct wire_located_agent {
 };
 
 struct wire_located {
-    /* The one agent for a client that ignores `agents`, as in struct wire_located_agent. */
-    const char *address;
-    const uint8_t *key;
-    /* Since version 9; zero before. */
     const char *kind; /* the resource's kind, as in struct wire_resource */
-    size_t n_agents;  /* at most LOCATED_LIMIT */
+    size_t n_agents;  /* 1 to LOCATED_LIMIT; the first is the leader's choice */
     const struct wire_located_agent *agents;
 };
 
@@ -389,21 +381,18 @@ struct wire_resource {
     uint32_t resolved;      /* overdue branches finished since the recovery began */
     uint32_t rate;          /* recent rate, in branches finished per second */
     const char *error;      /* why the resource is down, or what is wrong with its definition; may be NULL */
-    uint8_t checks_lineage; /* 1: the agent answers the question "lineage". Since version 9 */
-    /* Since version 10: the server that the agent reaches. The generation is a new number each time the
-     * resource comes up; 0: it is down, or its kind has no servers. */
+    uint8_t checks_lineage; /* 1: the agent answers the question "lineage" */
+    /* The server that the agent reaches. The generation is a new number each time the resource comes up; 0: it
+     * is down, or its kind has no servers. */
     struct server_id server;
     uint64_t generation;
     uint8_t standing; /* enum standing: the newest verdict on this generation, from any leader */
 };
 
-/* Says whether a PULL lists the agent's open branches. */
-enum wire_listing { LISTING_NONE, LISTING_WHOLE, LISTING_CUT };
-
-/* How much new work an agent wants. All zero before version 9; such an agent has weight 1. */
+/* How much new work an agent wants. */
 struct wire_availability {
     uint16_t renew_ms; /* the agent sends its next PULL within this time */
-    uint16_t weight;   /* at most WEIGHT_LIMIT; valid only if renew_ms is not 0 */
+    uint16_t weight;   /* at most WEIGHT_LIMIT */
     uint8_t stopping;  /* 1: the agent only finishes the branches that it holds, and then exits */
 };
 
@@ -419,12 +408,12 @@ struct wire_pull {
     size_t n_reports;
     const struct wire_report *reports; /* resent until wire_work.received acknowledges them */
     uint64_t keys_version;             /* version of the agent's list of client keys; 0: it has none */
-    /* Since version 9, `resources` comes with the open branches that are older than a second, oldest first. */
-    uint8_t listing; /* enum wire_listing */
+    /* `resources` comes with the open branches that are older than a second, oldest first. */
     struct wire_list unprepared;
+    uint8_t is_cut; /* 1: `unprepared` has no room for all of them */
     struct wire_availability availability;
     /* 1: the sender is an application that recovers one broker. Its PULL gets exactly one answer, within
-     * INSTANCE_PULL_MS. Versions before 13 cannot express that. */
+     * INSTANCE_PULL_MS. */
     uint8_t is_instance;
 };
 
@@ -451,7 +440,7 @@ struct wire_task {
     const char *owner;    /* TASK_PREPARE: name of the client's key; NULL: insecure, any client */
     const char *label;    /* the name from txn_set_name(); may be NULL */
     /* If not 0, the agent carries out the task only while its resource has this generation (struct
-     * wire_resource). Since version 10. */
+     * wire_resource). */
     uint64_t generation;
 };
 
@@ -489,8 +478,8 @@ struct wire_work {
     uint64_t keys_version; /* version of `clients`, which is the complete list; 0: unchanged */
     size_t n_clients;      /* at most KEY_LIMIT; 0 without keys_version */
     const struct wire_client_key *clients;
-    struct wire_list abandoned; /* the entries of wire_pull.unprepared to roll back; since version 9 */
-    size_t n_standings;         /* at most RESOURCE_LIMIT; since version 10 */
+    struct wire_list abandoned; /* the entries of wire_pull.unprepared to roll back */
+    size_t n_standings;         /* at most RESOURCE_LIMIT */
     const struct wire_standing *standings;
 };
 
@@ -519,17 +508,14 @@ struct wire_exec {
     const uint8_t *values; /* n_values strings as buf_put_str() writes them; NULL for an SQL null */
     size_t values_len;
     const char *label; /* the name from txn_set_name(); may be NULL */
-    /* One enum txn_type for each value; NULL: all are TXN_TEXT. Since version 9. A message with types cannot be
-     * encoded in an older version, because the agent would take the values as text. */
+    /* One enum txn_type for each value; NULL: all are TXN_TEXT. */
     const uint8_t *types;
-    /* The client knows no better agent, so this one should try even if its resource is down. Since version 9.
-     */
+    /* The client knows no better agent, so this one should try even if its resource is down. */
     bool insists;
-    bool watches;     /* asks for wire_rows.wrote. Since version 11 */
-    bool awaits_vote; /* the answer to a last statement may wait for its early vote. Since version 11 */
-    bool transcribes; /* asks for wire_rows.transcript. Since version 12 */
-    /* The values are further statements, which run until one fails. The rows of all are dropped. Since version
-     * 12, so send such values only to a branch that has returned a transcript. */
+    bool watches;     /* asks for wire_rows.wrote */
+    bool awaits_vote; /* the answer to a last statement may wait for its early vote */
+    bool transcribes; /* asks for wire_rows.transcript */
+    /* The values are further statements, which run until one fails. The rows of all are dropped. */
     bool is_batch;
 };
 
@@ -544,14 +530,14 @@ struct wire_rows {
     /* The agent's current epoch: it counts the branches that the agent has begun, from a random start. */
     uint64_t epoch;
     /* The branch's evidence if this statement has also prepared the branch, otherwise NULL. It is a yes vote,
-     * which the client passes on to the leader. Since version 8. */
+     * which the client passes on to the leader. */
     const char *early_vote;
     /* The agent does not begin the branch, because it is stopping or its resource is down. It will never
-     * prepare a copy of this statement. The code is TX_EUNREACHABLE. Since version 9. */
+     * prepare a copy of this statement. The code is TX_EUNREACHABLE. */
     bool is_declined;
     struct wire_cause cause;
-    uint8_t wrote;          /* enum txn_wrote; since version 11 */
-    const char *transcript; /* see transcript.h; may be NULL. Since version 12 */
+    uint8_t wrote;          /* enum txn_wrote */
+    const char *transcript; /* see transcript.h; may be NULL */
 };
 
 enum wire_finish_op {
@@ -567,7 +553,7 @@ enum wire_finish_op {
 #define EVIDENCE_STATEMENTS "statements="
 #define EVIDENCE_EPOCH " mark="
 /* Begins the evidence in an answer to FINISH_ROLLBACK: no statement that this process executed has ended the
- * branch. The process's age in milliseconds follows. Since version 9. */
+ * branch. The process's age in milliseconds follows. */
 #define EVIDENCE_INTACT "intact="
 
 /* WIRE_FINISH goes to the agent that executed the statements; FINISH_STATUS may go to any agent of the
@@ -598,7 +584,7 @@ struct wire_error {
     int32_t code; /* enum tx_err */
     const char *text;
     const char *leader; /* the leader's address, with TX_ENOTLEADER; may be NULL */
-    /* Why WIRE_LOCATE finds no agent. It is encoded only if stated, so other errors are the same in every
+    /* Why WIRE_LOCATE finds no agent. It is encoded only if stated, so that a refusal is the same in every
      * version. */
     struct wire_cause cause;
 };
@@ -619,7 +605,7 @@ struct wire_message {
         struct wire_pull pull;
         struct wire_work work;
         struct wire_admin admin; /* also for WIRE_ADMIN_REPLY */
-        struct wire_exec exec;   /* also for WIRE_EXEC_BINARY */
+        struct wire_exec exec;
         struct wire_rows rows;
         struct wire_finish finish;
         struct wire_finished finished;
@@ -653,12 +639,8 @@ struct wire_scratch {
     struct wire_label labels[LABEL_LIMIT];
 };
 
-/* Appends the message to `out`, in the newest version. Returns TX_ENOMEM, or TX_ETOOBIG if it exceeds a limit
- * of protocol.h. */
+/* Appends the message to `out`. Returns TX_ENOMEM, or TX_ETOOBIG if it exceeds a limit of protocol.h. */
 int wire_encode(const struct wire_message *m, struct buf *out);
-/* Like wire_encode(), in any version that this program supports (wire_version.h). 0 means the newest.
- * TX_EPROTO: the message would lose its meaning in that version. */
-int wire_encode_in(uint8_t version, const struct wire_message *m, struct buf *out);
 
 /* Decodes one whole message. TX_EPROTO: malformed; the error's text names the field. It never reads outside of
  * `data`, never trusts a length or count in it, and checks all enumerated fields. */

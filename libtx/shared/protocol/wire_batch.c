@@ -1,15 +1,16 @@
 /* wire_batch: packs messages into a batch, and unpacks them. */
 #include "libtx/shared/protocol/wire_batch.h"
 
-#include "libtx/shared/util/err.h"
+#include <string.h>
 
-/* The envelope has its own version, independent of the messages in it. */
-enum { WIRE_BATCH_VERSION = 7, WIRE_BATCH_TYPE = 255, WIRE_BATCH_HEADER = 4 };
+#include "libtx/shared/protocol/wire.h"
+
+enum { WIRE_BATCH_TYPE = 255 };
+
+static const uint8_t header[WIRE_HEADER_SIZE] = {'A', WIRE_VERSION, WIRE_BATCH_TYPE, 0};
 
 void wire_batch_begin(struct buf *out)
 {
-    const uint8_t header[WIRE_BATCH_HEADER] = {'A', WIRE_BATCH_VERSION, WIRE_BATCH_TYPE, 0};
-
     buf_put_bytes(out, header, sizeof header);
 }
 
@@ -22,16 +23,13 @@ void wire_batch_add(struct buf *out, uint32_t number, const void *message, size_
 
 bool wire_batch_is(const void *data, size_t len)
 {
-    const uint8_t *p = data;
-
-    return len >= WIRE_BATCH_HEADER && p[0] == 'A' && p[1] == WIRE_BATCH_VERSION && p[2] == WIRE_BATCH_TYPE &&
-           p[3] == 0;
+    return len >= sizeof header && memcmp(data, header, sizeof header) == 0;
 }
 
 void wire_batch_open(struct wire_batch_reader *m, const void *data, size_t len)
 {
     cur_init(&m->cur, data, len);
-    (void)cur_bytes(&m->cur, WIRE_BATCH_HEADER);
+    (void)cur_bytes(&m->cur, sizeof header);
     m->n = 0;
 }
 

@@ -6,7 +6,7 @@
 
 #define DIGITS "0123456789"
 
-bool wire_cause_read_code(struct wire_cause *cause, const char *text)
+void wire_cause_read_code(struct wire_cause *cause, const char *text)
 {
     size_t n = strspn(text, SQLSTATE_CHARACTERS);
 
@@ -14,7 +14,4 @@ bool wire_cause_read_code(struct wire_cause *cause, const char *text)
         cause->number = (uint32_t)strtoul(text, NULL, 10);
     else if (n == 5 && text[n] == ':' && strcspn(text, DIGITS) < n)
         memcpy(cause->sqlstate, text, n);
-    else
-        return false;
-    return true;
 }

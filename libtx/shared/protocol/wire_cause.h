@@ -11,8 +11,7 @@
 
 #define SQLSTATE_CHARACTERS "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZ"
 
-/* Adds a database's code to `cause`, if the text begins like "40001: …" or "1213: …". Otherwise returns false.
- */
-bool wire_cause_read_code(struct wire_cause *cause, const char *text);
+/* Adds a database's code to `cause`, if the text begins like "40001: …" or "1213: …". */
+void wire_cause_read_code(struct wire_cause *cause, const char *text);
 
 #endif

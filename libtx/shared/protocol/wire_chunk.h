@@ -6,7 +6,7 @@
  *                                       ◀──  HAVE 0
  *     PUT offset, bytes                 ──▶                   until the agent has all
  *                                       ◀──  HAVE offset
- *     RUN, or a small WIRE_EXEC_BINARY  ──▶                   executes the statement
+ *     RUN, or a small WIRE_EXEC         ──▶                   executes the statement
  *                                       ◀──  OFFER, or a small reply
  *     GET offset                        ──▶                   until the client has all
  *                                       ◀──  DATA offset, bytes
@@ -15,9 +15,8 @@
  * The client asks for every step, because nanomsg drops replies that do not fit into its buffer. Any of these
  * messages may be lost, duplicated or late.
  *
- * Only WIRE_EXEC_BINARY and its reply are sent in chunks. An older agent refuses RUN as it refuses that type,
- * and an older client sends neither. A chunk begins with the same four bytes as other messages (wire.h), in the
- * version of its statement. */
+ * Only WIRE_EXEC and its reply are sent in chunks. A chunk begins with the same four bytes as other messages
+ * (wire.h). */
 #ifndef ASSENT_PROTOCOL_WIRE_CHUNK_H
 #define ASSENT_PROTOCOL_WIRE_CHUNK_H
 
@@ -63,8 +62,8 @@ bool chunk_key_equal(const struct chunk_key *a, const struct chunk_key *b);
 /* Returns the payload size. PUT and DATA carry up to CHUNK_BYTES, and other kinds nothing. */
 uint32_t chunk_len(const struct wire_chunk *p);
 /* Appends the chunk to `out`. TX_ENOMEM. */
-int chunk_encode(uint8_t version, const struct wire_chunk *p, struct buf *out);
-/* Returns false unless the message is a well-formed chunk, in a version that this program speaks. */
+int chunk_encode(const struct wire_chunk *p, struct buf *out);
+/* Returns false unless the message is a well-formed chunk. */
 bool chunk_decode(struct wire_chunk *p, const void *data, size_t len);
 
 #endif

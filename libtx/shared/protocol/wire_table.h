@@ -84,8 +84,6 @@ struct wire_request {
 #define WIRE_AGENT_REQUESTS(ROW)                                                                             \
     ROW(WIRE_EXEC, "exec", exec, ROWS_LIMIT,                                                                 \
         .answer = WIRE_ROWS, .frees = m->exec.number > 1, .extra_ms = 0)                                     \
-    ROW(WIRE_EXEC_BINARY, "exec_binary", exec, ROWS_LIMIT,                                                   \
-        .answer = WIRE_ROWS, .frees = m->exec.number > 1, .extra_ms = 0)                                     \
     ROW(WIRE_FINISH, "finish", finish, MESSAGE_LIMIT,                                                        \
         .answer = WIRE_FINISHED, .frees = true, .extra_ms = 0)
 

@@ -83,7 +83,7 @@ void commit_follow_decision(struct commit *c, int rc, const char *reason, const 
     }
     if (c->decision == DECISION_ABORT) {
         if (c->code == TX_OK)
-            c->cause = txn_fit_cause(c->txn, c->abort_cause);
+            c->cause = c->abort_cause;
         snprintf(why, sizeof why, "rolled back: %s", reason);
         commit_fail(c, TX_EROLLBACK, why);
     }

@@ -281,8 +281,7 @@ int txn_check(const txn *t, struct tx_error *error)
         return TX_OK;
     if (open_txns_is_final_victim(&t->listed))
         return err_set(error, txn_note_code(t, TX_EROLLBACK), "%s", reason);
-    (void)txn_note_code(t, TX_EDEADLOCK);
-    return err_set(error, t->client->knows_deadlock ? TX_EDEADLOCK : TX_EROLLBACK, "%s", reason);
+    return err_set(error, txn_note_code(t, TX_EDEADLOCK), "%s", reason);
 }
 
 static int txn_severity(int code)
@@ -341,16 +340,6 @@ int txn_note_code(const struct txn *t, int code)
 void txn_note_failed_call(struct txn *t, int code)
 {
     txn_note_cause(t, code == t->failure.code ? t->failure_cause : txn_cause_of_code(t, code));
-}
-
-struct tx_cause txn_fit_cause(const struct txn *t, struct tx_cause cause)
-{
-    const struct resource_kind *kind;
-
-    if (*cause.sqlstate == '\0')
-        return cause;
-    kind = directory_kind(&t->client->directory, cause.resource);
-    return kind != NULL && kind->errors == KIND_ERRORS_MARIADB ? cause_for_mariadb(cause) : cause;
 }
 
 /* Returns whether a retry is wrong whatever the latest error was. */

@@ -126,8 +126,6 @@ void txn_note_cause(struct txn *t, struct tx_cause cause);
 void txn_note_failed_call(struct txn *t, int code);
 /* The same if only the code is known; does nothing for TX_OK. Any thread may call it. Returns `code`. */
 int txn_note_code(const struct txn *t, int code);
-/* Returns the cause as it is for the kind of its resource; see cause_for_mariadb(). */
-struct tx_cause txn_fit_cause(const struct txn *t, struct tx_cause cause);
 /* Returns the error that marks the transaction rollback-only, or TX_OK. */
 int txn_check_failure(const struct txn *t, struct tx_error *e);
 /* Returns whether that error is TX_EHEURISTIC or TX_EHAZARD, which no rollback undoes. */

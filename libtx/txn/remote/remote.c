@@ -216,7 +216,7 @@ static void remote_take_finished(struct txn_branch *b, const struct wire_finishe
     if (w->cause.reason != WIRE_REASON_REFUSED) /* at the end of a branch, that is an ordinary refusal */
         remote_suspect_copy(b, w->code, &w->cause);
     remote_explain(b, w->code, w->text != NULL ? w->text : tx_strerror(w->code));
-    b->detail = txn_fit_cause(b->txn, cause_blame(cause_of_answer(w->code, &w->cause, w->text), b->resource));
+    b->detail = cause_blame(cause_of_answer(w->code, &w->cause), b->resource);
 }
 
 /* The evidence has arrived, so the client can ask for the commit. If that request cannot be sent, nothing is
@@ -386,50 +386,25 @@ static bool abort_is_intact(const struct txn_branch *b, const char *evidence)
            strtoull(evidence + sizeof EVIDENCE_INTACT - 1, NULL, 10) > clock_now_ms() - l->sent_ms;
 }
 
-/* Reports the damage, unless the branch is PostgreSQL's. An older coordinator does not report a resource's
- * kind, but the identity of its database shows it: only PostgreSQL's identifier has a slash (identity.h).
- * Returns false while it waits for that. */
-static bool abort_judge_unconfirmed(struct txn_branch *b, struct waiter *w)
-{
-    const struct wire_message m = {.type = WIRE_IDENTIFY, .locate = {.resource = b->resource}};
-    struct tx_client *client = b->txn->client;
-    struct rpc *rpc = &((struct remote_link *)b->link)->question.rpc;
-    const struct wire_message *reply;
-    const char *identity = NULL;
-    struct tx_error e;
-
-    if (rpc_is_open(rpc) || directory_kind(&client->directory, b->resource) == NULL) {
-        int rc = rpc_try(rpc, client->rpcs, w, &m, NULL, clock_now_ms() + REMOTE_ROLLBACK_MS, &reply, NULL);
-
-        if (rc == RPC_PENDING)
-            return false;
-        identity = rc == TX_OK ? reply->identity.identity : NULL;
-    }
-    if (identity == NULL || identity[strcspn(identity, "/ ")] != '/') {
-        err_set(&e, TX_EHAZARD,
-                "%s: the statement may have ended the transaction by itself; its agent has not confirmed the "
-                "rollback. Check the data before you run the transaction again",
-                b->resource);
-        txn_fail_with(b->txn, &e, cause_blame(cause_of_code(e.code), b->resource));
-    }
-    rpc_end(rpc);
-    return true;
-}
-
-/* Returns false if the answer leaves open whether the branch has committed. */
-static bool abort_judge(struct txn_branch *b, const struct wire_finished *w)
+/* Fails the transaction if the branch has or may have committed. */
+static void abort_judge(struct txn_branch *b, const struct wire_finished *w)
 {
     const struct remote_link *l = b->link;
     struct tx_error e;
 
-    if (w->code != TX_EHEURISTIC && w->code != TX_EHAZARD)
-        return !l->is_suspect || abort_is_intact(b, w->evidence);
-    err_set(&e, w->code, "%s: %s", b->resource, w->text != NULL ? w->text : tx_strerror(w->code));
+    if (w->code == TX_EHEURISTIC || w->code == TX_EHAZARD)
+        err_set(&e, w->code, "%s: %s", b->resource, w->text != NULL ? w->text : tx_strerror(w->code));
+    else if (l->is_suspect && !abort_is_intact(b, w->evidence))
+        err_set(&e, TX_EHAZARD,
+                "%s: the statement may have ended the transaction by itself; its agent has not confirmed the "
+                "rollback. Check the data before you run the transaction again",
+                b->resource);
+    else
+        return;
     txn_fail_with(b->txn, &e, cause_blame(cause_of_code(e.code), b->resource));
-    return true;
 }
 
-/* Returns false while it waits for l->rpc, and then perhaps for l->question. */
+/* Returns false while it waits for l->rpc. */
 static bool abort_step(struct txn_branch *b, struct waiter *w)
 {
     static const struct wire_finished silence = {.code = TX_ETIMEOUT};
@@ -437,18 +412,15 @@ static bool abort_step(struct txn_branch *b, struct waiter *w)
         .type = WIRE_FINISH, .finish = {FINISH_ROLLBACK, b->txn->id, b->number, b->resource, b->evidence}};
     struct remote_link *l = b->link;
     const struct wire_message *reply;
-    bool is_judged;
-    int rc;
+    int rc =
+        rpc_try(&l->rpc, b->txn->client->rpcs, w, &m, l->agent, remote_rollback_deadline_ms(l), &reply, NULL);
 
-    if (rpc_is_open(&l->question.rpc))
-        return abort_judge_unconfirmed(b, w);
-    rc = rpc_try(&l->rpc, b->txn->client->rpcs, w, &m, l->agent, remote_rollback_deadline_ms(l), &reply, NULL);
     if (rc == RPC_PENDING)
         return false;
     b->early_vote = NULL;
-    is_judged = abort_judge(b, rc == TX_OK ? &reply->finished : &silence);
+    abort_judge(b, rc == TX_OK ? &reply->finished : &silence);
     rpc_end(&l->rpc);
-    return is_judged || abort_judge_unconfirmed(b, w);
+    return true;
 }
 
 bool remote_abort(struct txn_branch *b, struct waiter *w, uint64_t *due_ms)
@@ -462,7 +434,7 @@ bool remote_abort(struct txn_branch *b, struct waiter *w, uint64_t *due_ms)
         l->is_suspect = false;
         return true;
     }
-    next_ms = rpc_next_ms(rpc_is_open(&l->rpc) ? &l->rpc : &l->question.rpc);
+    next_ms = rpc_next_ms(&l->rpc);
     *due_ms = next_ms < *due_ms ? next_ms : *due_ms;
     return false;
 }

@@ -21,6 +21,7 @@ static void introduce_for(unsigned agent, unsigned set, const char *error, const
     char name[32], names[RESOURCE_LIMIT][32];
     const struct wire_message m = {.type = WIRE_PULL,
                                    .pull = {.instance = agent + 1,
+                                            .availability = {.renew_ms = 1000, .weight = 1},
                                             .number = 1,
                                             .name = name,
                                             .n_resources = RESOURCE_LIMIT,

@@ -44,6 +44,7 @@ static struct wire_message pull_of(const struct wire_resource *resource, const s
 {
     return (struct wire_message){.type = WIRE_PULL,
                                  .pull = {.instance = 77,
+                                          .availability = {.renew_ms = 1000, .weight = 1},
                                           .number = ++pulls,
                                           .name = "agent",
                                           .address = "tcp://127.0.0.1:1" GAP,

@@ -11,7 +11,6 @@
 #include "libtx/shared/db/mariadb.h"
 #include "tests/lib/kits/client_kit.h"
 #include "tests/lib/kits/commit_kit.h"
-#include "tests/lib/kits/directory_kit.h"
 
 /* Helpers */
 
@@ -199,37 +198,6 @@ TEST(test_binary_values)
         txn_rows_free(rows);
         txn_free(t);
     }
-}
-
-/* A program that predates binary values gets the bytes before the first zero byte. */
-TEST(test_binary_value_for_an_old_program)
-{
-    uint64_t until_ms = clock_now_ms() + KIT_SETTLE_MS;
-    struct wire_message m = {.type = WIRE_EXEC,
-                             .exec = {.branch = 1,
-                                      .number = 1,
-                                      .timeout_ms = 2000,
-                                      .resource = "bank_b",
-                                      .statement = "SELECT X'610062' AS n"}};
-    const struct wire_message *reply;
-    txn *t = kit_begin(client);
-    struct placement p = {.resource = "bank_b", .id = &m.exec.id};
-    struct tx_error e;
-    struct rpc rpc;
-    struct cur c;
-    size_t n;
-
-    assert_true(txid_parse(txn_id(t), &m.exec.id));
-    assert_int_equal(directory_kit_join(client, &p, until_ms), TX_OK);
-    if (rpc_sync(&rpc, client->rpcs, &m, p.connection, until_ms, &reply, &e) != TX_OK)
-        fail_msg("%s", e.msg);
-    cur_init(&c, reply->rows.cells, reply->rows.cells_len);
-    assert_string_equal(cur_value(&c, ROWS_LIMIT, &n), "n");
-    assert_string_equal(cur_value(&c, ROWS_LIMIT, &n), "a");
-    assert_int_equal(n, 1);
-    assert_true(cur_done(&c));
-    rpc_end(&rpc);
-    txn_free(t);
 }
 
 /* The agent reuses its sessions many times, and must never report a commit that did not happen. */

@@ -6,7 +6,6 @@
 #include <string.h>
 
 #include "tests/lib/kits/banks_kit.h"
-#include "tests/lib/manual.h"
 #include "tests/lib/until.h"
 
 #define PLAIN_SCAN "execute <unnamed>: SELECT gid, age"
@@ -47,29 +46,13 @@ static void serve(const char *settings)
     kit_assert_admin(&kit, WORLD_ARGS("resource", "alter", "bank", settings), DONE, "");
 }
 
-/* Runs the check that the manual recommends before an upgrade. */
-static void assert_upgrade_check(const char *settings, const char *verdict)
-{
-    const char *const words[] = {"host=db1 dbname=bank user=assent_agent passfile=/etc/assent/bank_a.pass",
-                                 settings, "<<'EOF'", "<<'EOF' >verdict", NULL};
-    struct world_output o;
-
-    manual_follow(
-        &(struct manual){.world = kit.world, .page = "docs/operations/old-releases.md", .words = words},
-        "### Check for a pooler");
-    o = world_run(kit.world, WORLD_ARGS("/bin/cat", "verdict"));
-    assert_string_equal(o.text, verdict);
-    world_output_release(&o);
-}
-
 static void assert_refused(const char *mode, int processes)
 {
     char settings[WORLD_PATH_SIZE];
     struct world_pooler pooler;
 
     world_pooler_open(&pooler, bank, mode, mode, processes);
-    assert_upgrade_check(world_pooler_conninfo(&pooler, "assent_agent", settings), "shared sessions\n");
-    serve(settings);
+    serve(world_pooler_conninfo(&pooler, "assent_agent", settings));
     kit_await_admin(&kit, WORLD_ARGS("resources"), DONE, "assigns sessions per transaction");
     kit_assert_admin(&kit, WORLD_ARGS("resource", "test", "bank"), FINDINGS, "pool_mode = session");
     kit_assert_admin(&kit, WORLD_ARGS("doctor"), FINDINGS, "pool_mode = session");
@@ -145,9 +128,7 @@ TEST(test_session_pooling_serves_all)
     struct world_pooler pooler;
 
     world_pooler_open(&pooler, bank, "session", "session", 1);
-    assert_upgrade_check(world_server_conninfo(bank, "assent_agent", settings), "ok\n");
-    assert_upgrade_check(world_pooler_conninfo(&pooler, "assent_agent", settings), "ok\n");
-    serve(settings);
+    serve(world_pooler_conninfo(&pooler, "assent_agent", settings));
     kit_await_admin(&kit, WORLD_ARGS("resource", "test", "bank"), DONE, "keeps each session for the agent");
     kit_await_admin(&kit, WORLD_ARGS("resources"), DONE, "up");
     assert_pays(world_pooler_conninfo(&pooler, "app", settings));

@@ -190,8 +190,7 @@ TEST(test_lists_name_the_resource_that_they_cannot_see)
     await_branches(id, "bank_a=prepared stock=open");
     kit_assert_admin(&kit, WORLD_ARGS("show", id), 0, "no agent of resource bank_b");
     kit_assert_admin(&kit, WORLD_ARGS("transactions"), 0, "no agent of resource bank_b");
-    world_process_start_ready(kit.agent[1], "ASSENT_WIRE=7-8");
-    kit_await_admin(&kit, WORLD_ARGS("transactions"), 0, "agent_b of resource bank_b is older than 0.3.0");
+    world_process_start_ready(kit.agent[1], NULL);
     abort_and_forget(id);
     assert_int_equal(world_process_stop(kit.agent[1]), 0);
 }

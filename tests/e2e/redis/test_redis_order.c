@@ -254,15 +254,6 @@ TEST(test_the_commit_returns_with_the_job_applied)
     }
 }
 
-TEST(test_a_client_that_does_not_report_is_taken_over)
-{
-    struct order o = {.how = "direct", .env = "ASSENT_WIRE=7-7"};
-
-    begin(&o);
-    work(&o);
-    expect_result(&o, TX_OK, "");
-}
-
 /* The database's commit is late */
 
 TEST(test_the_client_dies_after_the_decision)
@@ -355,30 +346,4 @@ TEST(test_the_client_gets_the_agents_text)
         fail_msg("%s", o.result);
     assert_int_equal(count_rows(o.bank, o.id), 1);
     kit_await_admin(&kit, WORLD_ARGS("forget", "--yes", o.id), 0, "");
-}
-
-/* An older leader */
-
-TEST(test_an_older_leader_gets_no_redis_branch)
-{
-    struct order waiting = {.how = "direct"}, late = {.how = "direct", .bank = MARIADB};
-    struct order begun = {.how = "direct", .bank = MARIADB, .env = "ASSENT_CRASH=client.before_prepare=stop"};
-    unsigned newer = kit_await_group(&kit), older = newer % 3 + 1;
-
-    strand(&waiting);
-    begin(&begun);
-    kit_await_stop(begun.client);
-    world_process_kill(kit.node[older]);
-    world_process_start_ready(kit.node[older], "ASSENT_WIRE=7-8");
-    kit_make_leader(&kit, older);
-    world_process_start_ready(kit.agent[waiting.bank], NULL);
-    kit_await_admin(&kit, LIST, 0, "upgrade all coordinators");
-    begin(&late);
-    expect_result(&late, TX_EREFUSED, "upgrade all coordinators");
-    world_process_signal(begun.client, SIGCONT);
-    expect_result(&begun, TX_EROLLBACK, "voted no: the leading coordinator is older");
-    assert_int_equal(count_rows(begun.bank, begun.id), 0);
-    assert_int_equal(count_jobs(), 0);
-    kit_make_leader(&kit, newer);
-    work(&waiting);
 }

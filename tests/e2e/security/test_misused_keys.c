@@ -52,8 +52,8 @@ static void take_answer(struct many *q, const struct channel_message *in)
 
 static bool spoiled; /* if set, requests are sent malformed */
 
-/* Truncates the message or replaces it with random bytes. These never begin like a message of an older version,
- * because the answer would then come in that version. */
+/* Truncates the message or replaces it with random bytes. These never begin like a message, so that they count
+ * as malformed. */
 static void spoil(unsigned i, struct buf *out)
 {
     uint8_t bytes[2000];

@@ -205,6 +205,7 @@ static struct wire_message pull(uint64_t number, const struct wire_resource *res
 {
     return (struct wire_message){.type = WIRE_PULL,
                                  .pull = {.instance = 77,
+                                          .availability = {.renew_ms = 1000, .weight = 1},
                                           .number = number,
                                           .name = "branch_office",
                                           .n_resources = resource != NULL,

@@ -9,8 +9,6 @@
 
 #include "tests/lib/kits/banks_kit.h"
 
-__typeof__(tx_client_open) open_as_released __asm__("tx_client_open");
-
 enum { PG_A, MARIA_B, PG_C, BANKS };
 
 static const char *const bank_names[BANKS] = {"bank_a", "bank_b", "bank_c"};
@@ -18,9 +16,8 @@ static struct world_server *banks[BANKS];
 
 struct player {
     /* Set by the test. */
-    unsigned remote;     /* bit mask of the banks whose branches are remote */
-    bool is_old_program; /* compiled before TX_EDEADLOCK existed */
-    bool is_last;        /* each remote statement is its branch's last */
+    unsigned remote; /* bit mask of the banks whose branches are remote */
+    bool is_last;    /* each remote statement is its branch's last */
     enum txn_return when;
 
     tx_client *client;
@@ -43,9 +40,7 @@ static inline void player_begin(struct player *p)
     static _Thread_local uint64_t last_ms;
     const struct tx_client_options o = {.coordinators = world_coordinators(kit.world), .parallel_commit = 1};
 
-    if (p->client == NULL && p->is_old_program)
-        assert_int_equal(open_as_released(&p->client, &o, NULL), TX_OK);
-    else if (p->client == NULL)
+    if (p->client == NULL)
         assert_int_equal(tx_client_open(&p->client, &o, NULL), TX_OK);
     while (world_now_ms() < last_ms + GAP_MS)
         world_sleep_ms(10);
@@ -140,7 +135,7 @@ static inline struct player *players_await(struct player *all, int n)
         if (p->rc == TX_OK)
             continue;
         print_message("# after %u ms: %s\n", (unsigned)(world_now_ms() - began_ms), p->error.msg);
-        assert_int_equal(p->rc, p->is_old_program ? TX_EROLLBACK : TX_EDEADLOCK);
+        assert_int_equal(p->rc, TX_EDEADLOCK);
         victim = p;
         failed++;
     }

@@ -187,8 +187,10 @@ static inline void line_forget(struct line *l)
     l->answered = false;
 }
 
-/* Sends a request. Returns the answer, which is valid until the next request, or NULL on a timeout. */
-static inline const struct wire_message *line_ask(struct line *l, const struct wire_message *m, unsigned ms)
+/* Sends a request whose header names this version. Returns the answer, which is valid until the next request,
+ * or NULL on a timeout. */
+static inline const struct wire_message *line_ask_in(struct line *l, uint8_t version,
+                                                     const struct wire_message *m, unsigned ms)
 {
     struct buf out;
     struct tx_error e;
@@ -196,6 +198,7 @@ static inline const struct wire_message *line_ask(struct line *l, const struct w
     line_forget(l);
     buf_init(&out);
     assert_int_equal(wire_encode(m, &out), TX_OK);
+    out.data[1] = version;
     if (channel_send(&l->channel, ++l->id, out.data, out.len) == TX_OK)
         l->answered = world_wait(ms, line_answered, l);
     buf_release(&out);
@@ -204,6 +207,11 @@ static inline const struct wire_message *line_ask(struct line *l, const struct w
     if (wire_decode(&l->answer, l->in.data, l->in.len, &l->scratch, &e) != TX_OK)
         fail_msg("%s", e.msg);
     return &l->answer;
+}
+
+static inline const struct wire_message *line_ask(struct line *l, const struct wire_message *m, unsigned ms)
+{
+    return line_ask_in(l, WIRE_VERSION, m, ms);
 }
 
 static inline void line_close(struct line *l)

@@ -184,10 +184,13 @@ int decisions_report(const struct world *w, const struct wire_resource resources
 {
     static uint64_t sent;
     const uint64_t number = ++sent;
-    struct wire_message m = {
-        .type = WIRE_PULL,
-        .pull = {
-            .instance = 1, .number = number, .name = "decisions", .n_resources = 2, .resources = resources}};
+    struct wire_message m = {.type = WIRE_PULL,
+                             .pull = {.instance = 1,
+                                      .number = number,
+                                      .name = "decisions",
+                                      .n_resources = 2,
+                                      .resources = resources,
+                                      .availability = {.renew_ms = 1000, .weight = 1}}};
     char identity[WORLD_PATH_SIZE];
     const struct client_settings settings = {.identity = world_identity(w, "agent", identity)};
     const struct wire_message *reply;

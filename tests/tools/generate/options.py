@@ -18,7 +18,7 @@ from pathlib import Path
 TABLE = "libtx/client/options.toml"
 WIDTH = 112
 JAVA = "libtx/java/assent/src/main/java/assent"
-FIRST_LAYOUT = 10  # the number of options in 0.1.0 to 0.3.0
+FIRST_LAYOUT = 17  # the number of options in 0.12.0, whose programs must still link
 
 
 @dataclasses.dataclass(frozen=True)
@@ -174,31 +174,23 @@ def lay_out() -> Iterator[Option | str]:
 
 @region("libtx/libtx.h")
 def fields() -> Iterator[str]:
-    for number, field in enumerate(lay_out()):
-        if number == FIRST_LAYOUT:
-            yield "#if defined(__GNUC__) && TX_INTERFACE >= 2 /* the library could not see these otherwise */"
+    for field in lay_out():
         if isinstance(field, str):
             yield f"    int {field}; /* must be zero */"
         else:
             yield from comment(field.describe("c"), "    /* ", "     * ")
             yield f"    {TYPES[field.type].c}{field.name};"
-    if len(C_OPTIONS) > FIRST_LAYOUT:
-        yield "#endif"
-
-
-def layout_suffix(count: int) -> str:
-    return f"_options_{count}" if count > FIRST_LAYOUT else ""
 
 
 @region("libtx/libtx.h")
 def suffix() -> Iterator[str]:
-    yield f'#define TX_OPTIONS_SUFFIX "{layout_suffix(len(C_OPTIONS))}"'
+    yield f'#define TX_OPTIONS_SUFFIX "_options_{len(C_OPTIONS)}"'
 
 
 @region("libtx/client/option_symbols.c")
 def layouts() -> Iterator[str]:
     for count in range(FIRST_LAYOUT, len(C_OPTIONS) + 1):
-        yield f"DEFINE_LAYOUT({layout_suffix(count)}, {C_OPTIONS[count - 1].name})"
+        yield f"DEFINE_LAYOUT(_options_{count}, {C_OPTIONS[count - 1].name})"
 
 
 @region("libtx/client/options.c")

@@ -131,13 +131,18 @@ static inline void kit_pass(struct leader_kit *k, uint64_t ms)
 
 /* Requests and answers */
 
+enum { KIT_RENEW_MS = 833 /* an agent is then silent after 2.5 s */ };
+
 static inline uint32_t kit_ask(struct leader_kit *k, const struct wire_message *m)
 {
     struct reply_to from = {.len = sizeof k->asked};
+    struct wire_message request = *m;
     uint32_t number = ++k->asked;
 
+    if (m->type == WIRE_PULL && m->pull.availability.renew_ms == 0) /* the test does not care */
+        request.pull.availability = (struct wire_availability){.renew_ms = KIT_RENEW_MS, .weight = 1};
     memcpy(from.header, &number, sizeof number);
-    leader_request(k->d, k->now, KIT_WALL + k->now, &k->sender, &from, m);
+    leader_request(k->d, k->now, KIT_WALL + k->now, &k->sender, &from, &request);
     return number;
 }
 

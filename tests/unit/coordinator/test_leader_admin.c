@@ -139,7 +139,7 @@ TEST(test_locate)
     struct wire_message m = {.type = WIRE_LOCATE, .locate = {.resource = "bank_a"}}, answer;
 
     assert_true(kit_answer(k, kit_ask(k, &m), &answer));
-    assert_string_equal(answer.located.address, "tcp://127.0.0.1:7500");
+    assert_string_equal(answer.located.agents->address, "tcp://127.0.0.1:7500");
     m.locate.resource = "bnak";
     assert_string_equal(
         kit_expect_error(k, kit_ask(k, &m), TX_ENOTFOUND).text,

@@ -19,12 +19,12 @@ static void expect_cause_from_new_leader(struct wire_cause cause, const char *sq
     kit_turn(k);
     kit_fail_over(k);
     decided = kit_expect_decided(k, kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, kit_remote), VERDICT_ABORT);
-    assert_int_equal(decided.cause.reason, cause.reason);
+    assert_int_equal(decided.cause.reason,
+                     cause.reason != WIRE_REASON_UNSTATED ? cause.reason : WIRE_REASON_REFUSED);
     assert_int_equal(decided.cause.number, cause.number);
     assert_string_equal(decided.cause.sqlstate, sqlstate);
-    if (cause.reason != WIRE_REASON_UNSTATED)
-        assert_string_equal(decided.resource, vote.resource);
-    assert_memory_equal(decided.reason, "branch ", 7); /* older clients match this */
+    assert_string_equal(decided.resource, vote.resource);
+    assert_memory_equal(decided.reason, "branch ", 7);
     kit_free(k);
 }
 

@@ -197,7 +197,6 @@ static void expect_located(const char *expected)
         listed[2 * i + 1] = (char)('0' + a->weight);
     }
     assert_string_equal(listed, expected);
-    assert_string_equal(m.located.address, m.located.agents[0].address);
 }
 
 SUITE(.set_up = set_up, .tear_down = tear_down);

@@ -157,7 +157,7 @@ static uint8_t located_key(struct leader_kit *k)
 
     assert_true(kit_answer(k, kit_ask(k, &m), &m));
     assert_int_equal(m.type, WIRE_LOCATED);
-    return m.located.key != NULL ? m.located.key[0] : 0;
+    return m.located.agents->key != NULL ? m.located.agents->key[0] : 0;
 }
 
 TEST(test_located)

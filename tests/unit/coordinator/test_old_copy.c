@@ -253,37 +253,6 @@ TEST(a_full_table_keeps_the_members)
     assert_int_equal(known(99 + 2 * WATERMARK_LIMIT).index, 99 + 2 * WATERMARK_LIMIT);
 }
 
-static void say_bare(const struct replog_message *m)
-{
-    struct buf b;
-
-    buf_init(&b);
-    replog_message_encode(&b, m);
-    assert_false(b.failed);
-    assert_true(replog_receive_bare(node(), b.data, b.len));
-    buf_release(&b);
-}
-
-TEST(no_vote_or_acknowledgement_precedes_the_watermarks)
-{
-    struct replog_message vote, entries;
-
-    begin_voting();
-    vote = make(3, RAFT_REQUEST_VOTE);
-    vote.raft.request_vote = (struct raft_request_vote){
-        .term = 3, .candidate_id = 3, .last_log_index = 3, .last_log_term = 2, .disrupt_leader = true};
-    entries = make(2, RAFT_APPEND_ENTRIES);
-    entries.raft.append_entries =
-        (struct raft_append_entries){.term = 2, .prev_log_index = 3, .prev_log_term = 2};
-    say_bare(&vote);
-    say_bare(&entries);
-    assert_int_equal(said[3][RAFT_REQUEST_VOTE_RESULT].n + said[2][RAFT_APPEND_ENTRIES_RESULT].n, 0);
-    assert_int_equal(said[3][REPLOG_MESSAGE_PRESENT].n + said[2][REPLOG_MESSAGE_PRESENT].n, 2);
-    vote.raft.request_vote.pre_vote = true;
-    say_bare(&vote);
-    assert_true(granted(3));
-}
-
 static void append_to_newcomer(uint64_t prev, uint64_t prev_term)
 {
     struct replog_message m = make(2, RAFT_APPEND_ENTRIES);

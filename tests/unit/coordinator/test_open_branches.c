@@ -20,7 +20,7 @@ static uint32_t report_open(struct leader_kit *k, const char *resource, uint64_t
                                 .name = "agent-a",
                                 .n_resources = 2,
                                 .resources = kit_resources,
-                                .listing = fits ? LISTING_WHOLE : LISTING_CUT,
+                                .is_cut = !fits,
                                 .unprepared = {list.data, list.len}};
     number = kit_ask(k, &m);
     buf_release(&list);
@@ -129,8 +129,7 @@ TEST(test_unseen_resources_are_named)
     struct leader_kit *k = kit_new(NULL);
     char why[TEXT_LIMIT + 1];
 
-    assert_true(open_branches_find_unseen(k->d, why));
-    assert_non_null(strstr(why, "older than 0.3.0"));
+    assert_false(open_branches_find_unseen(k->d, why));
     (void)report_open(k, "bank_b", 5000);
     assert_true(open_branches_find_unseen(k->d, why));
     assert_non_null(strstr(why, "too many open branches"));

@@ -76,8 +76,6 @@ static const struct request_case {
     {{WIRE_VOTING, .voting = {ID, ID}}, "report a service's part", OWNED | FREES | ORPHAN, 0},
     {{WIRE_EXEC, .exec = EXEC(1)}, NULL, 0, 0},
     {{WIRE_EXEC, .exec = EXEC(2)}, NULL, FREES, 0},
-    {{WIRE_EXEC_BINARY, .exec = EXEC(1)}, NULL, 0, 0},
-    {{WIRE_EXEC_BINARY, .exec = EXEC(2)}, NULL, FREES, 0},
     {{WIRE_FINISH, .finish = {FINISH_ROLLBACK, ID, 1, "a", NULL}}, NULL, FREES, 0},
 };
 

@@ -182,7 +182,7 @@ TEST(test_no_moment_is_taken_before_the_confirmation)
     kit_free(k);
 }
 
-TEST(test_an_older_agent)
+TEST(test_an_agent_that_names_no_xid)
 {
     struct leader_kit *k = restored("{\"error\":\"the agent does not understand the question\"}");
     static const char *const later[2] = {"xid=1001 sys=7 tli=1", NULL};

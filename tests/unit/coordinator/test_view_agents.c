@@ -58,7 +58,7 @@ TEST(test_states_weights_and_shares)
     report("d", &reached, 2, true);
     report("c", &reached, 0, false);
     report("b", &reached, 3, false);
-    kit_pull_as(k, "a", 1, true, NULL, 0); /* an agent of an earlier release reports no weight */
+    kit_pull_as(k, "a", 1, true, NULL, 0);
     assert_string_equal(listed(), "a serving 1 25;b serving 3 75;c spare 0 0;d stopping 2 0;e down 5 0;");
     assert_null(agents[0].error);
     assert_string_equal(agents[4].error, "refused");

@@ -9,16 +9,19 @@
 #include "tests/lib/test.h"
 
 typedef int create_function(tx_client **out, const void *options, struct tx_error *error);
-/* The symbols that programs of 0.1.0 to 0.3.0 call. */
-create_function released_open __asm__("tx_client_open"), released_open_2 __asm__("tx_client_open_2"),
-    released_new __asm__("tx_client_new");
+/* The symbols that programs of 0.12.0 call. */
+create_function released_open __asm__("tx_client_open_2_options_17"), released_new
+    __asm__("tx_client_new_options_17");
 
-/* The struct of 0.1.0 to 0.3.0. */
+/* The struct of 0.12.0. */
 struct released_options {
     const char *coordinators, *application_name;
     unsigned connect_timeout_ms, session_timeout_ms, transaction_timeout_ms, commit_timeout_ms;
     const char *identity, *keys;
     int insecure, parallel_commit;
+    const char *reconnect, *outage;
+    int read_only_selects, reserved;
+    const char *tls, *tls_ca, *tls_cert, *tls_key;
 };
 
 struct later_options {
@@ -27,7 +30,8 @@ struct later_options {
 };
 
 /* No test needs a coordinator. */
-static const struct released_options released = {"ipc:///nonexistent", "old", 1, 2, 3, 4, NULL, NULL, 1, 1};
+static const struct released_options released = {"ipc:///nonexistent", "old", 1, 2, 3, 4, .insecure = 1,
+                                                 .parallel_commit = 1};
 
 static struct released_options *place_before_unreadable_page(void)
 {
@@ -52,16 +56,15 @@ static void assert_has_released_options(const tx_client *client)
 
 TEST(test_a_released_struct_is_read_to_its_end_and_no_further)
 {
-    create_function *const symbols[] = {released_open, released_open_2, released_new};
+    create_function *const symbols[] = {released_open, released_new};
     struct released_options *options = place_before_unreadable_page();
     tx_client *client;
     struct tx_error e;
 
-    assert_int_equal(sizeof released, OPTIONS_FIRST_SIZE);
     assert_int_equal(released_new(&client, options, &e), TX_OK);
     assert_has_released_options(client);
     tx_client_close(client);
-    assert_int_equal(tx_client_create(&client, (void *)options, sizeof *options, 2, 0, &e), TX_OK);
+    assert_int_equal(tx_client_create(&client, (void *)options, OPTIONS_FIRST_SIZE, 2, 0, &e), TX_OK);
     assert_has_released_options(client);
     tx_client_close(client);
 
@@ -91,12 +94,21 @@ TEST(test_a_later_struct_must_leave_its_own_options_unset)
     }
 }
 
+TEST(test_interface_1_is_refused_with_its_step)
+{
+    tx_client *client;
+    struct tx_error e;
+
+    assert_int_equal(tx_client_create(&client, (const void *)&released, sizeof released, 1, 0, &e), TX_EINVAL);
+    assert_non_null(strstr(e.msg, "handle TX_EDEADLOCK"));
+}
+
 TEST(test_no_struct_was_ever_smaller)
 {
     struct tx_client_options filled;
     struct tx_error e;
 
-    assert_int_equal(options_read(&filled, &released, sizeof released - 1, &e), TX_EINVAL);
+    assert_int_equal(options_read(&filled, &released, OPTIONS_FIRST_SIZE - 1, &e), TX_EINVAL);
     assert_non_null(strstr(e.msg, "pass the size of struct tx_client_options"));
 }
 

@@ -10,12 +10,12 @@ static atomic_int rollback_code;
 /* Acts as both the coordinator and the agent. It never answers a statement. */
 static int answer(struct fake_coordinator *k, const struct wire_message *in, struct wire_message *out)
 {
-    if (in->type == WIRE_EXEC_BINARY) {
+    if (in->type == WIRE_EXEC) {
         victim->listed.victim = VICTIM_OF_DEADLOCK;
         return 0;
     }
     if (in->type == WIRE_LOCATE)
-        *out = (struct wire_message){.type = WIRE_LOCATED, .located = {.address = k->address}};
+        *out = fake_locate(k->address, NULL, NULL);
     else if (in->type == WIRE_FINISH)
         *out = (struct wire_message){.type = WIRE_FINISHED,
                                      .finished = {rollback_code, "ended", NULL, .cause = {0}}};

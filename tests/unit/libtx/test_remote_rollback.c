@@ -14,8 +14,8 @@ static int answer(struct fake_coordinator *k, const struct wire_message *in, str
 {
     (void)k;
     if (in->type == WIRE_LOCATE)
-        *out = (struct wire_message){WIRE_LOCATED, .located = {agent->address, NULL, "postgresql"}};
-    else if (in->type == WIRE_EXEC_BINARY)
+        *out = fake_locate(agent->address, NULL, "postgresql");
+    else if (in->type == WIRE_EXEC)
         *out = (struct wire_message){WIRE_ROWS, .rows = {.affected = 1, .epoch = 5}};
     else
         return in->type == WIRE_FINISH ? 0 : fake_answer_well(in, out);

@@ -15,7 +15,7 @@
 #include <nanomsg/nn.h>
 #include <nanomsg/reqrep.h>
 
-#include "libtx/client/requests/rpc.h"
+#include "libtx/client/requests/rpc_internal.h"
 #include "tests/lib/test.h"
 #include "tests/unit/fake_coordinator.h"
 #include "tests/unit/libtx/stepped_call_kit.h"
@@ -276,6 +276,7 @@ TEST(lets_a_large_message_take_its_time)
     struct cut_off c = {.slow = true};
     char *text = malloc(LARGE + 1);
     struct rpc_server *agent;
+    struct waiter *w;
     struct rpcs *cs;
     struct rpc rpc;
     struct tx_error e;
@@ -287,9 +288,17 @@ TEST(lets_a_large_message_take_its_time)
     cut_off_start(&c);
     assert_int_equal(rpcs_new(&cs, nowhere, NULL, &e), TX_OK);
     assert_int_equal(rpcs_agent(cs, c.address, NULL, &agent, &e), TX_OK);
-    assert_int_equal(rpc_sync(&rpc, cs, &m, agent, clock_now_ms() + 6500, &reply, &e), TX_ETIMEOUT);
+    w = rpcs_waiter_take(cs);
+    assert_int_equal(rpc_start(&rpc, cs, w, &m, agent, clock_now_ms() + 6500, &e), TX_OK);
+    rpcs_lock(cs);
+    rpc.chunk.kind = CHUNK_NONE; /* as after CHUNK_FULL, which makes the client send the statement whole */
+    rpcs_unlock(cs);
+    while (!rpc_step(&rpc))
+        rpcs_wait(cs, w, NULL, 0, rpc_due_ms(&rpc));
+    assert_int_equal(rpc_result(&rpc, &reply, &e), TX_ETIMEOUT);
     assert_int_equal(c.connections, 1);
     rpc_end(&rpc);
+    rpcs_waiter_give(cs, w);
     rpcs_free(cs);
     cut_off_stop(&c);
     free(text);

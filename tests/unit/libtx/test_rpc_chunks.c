@@ -59,7 +59,7 @@ static void reply_part(const struct reply_to *to, struct wire_chunk chunk)
 {
     struct buf out = {0};
 
-    assert_int_equal(chunk_encode(WIRE_VERSION, &chunk, &out), TX_OK);
+    assert_int_equal(chunk_encode(&chunk, &out), TX_OK);
     reply(to, &out);
 }
 
@@ -130,7 +130,7 @@ static void expect(const char *requests)
 static void start(int i, size_t size)
 {
     const struct wire_message m = {
-        .type = WIRE_EXEC_BINARY,
+        .type = WIRE_EXEC,
         .exec = {.branch = (uint16_t)(i + 1), .number = 1, .resource = "r", .statement = text + LARGE - size}};
 
     assert_int_equal(rpc_start(&client.rpc[i], client.rpcs, client.waiter, &m, client.server, UINT64_MAX, NULL),
@@ -296,7 +296,8 @@ static bool decodes(uint8_t version, enum chunk_kind kind, uint32_t total, uint3
     struct buf out = {0};
     bool ok;
 
-    assert_int_equal(chunk_encode(version, &p, &out), TX_OK);
+    assert_int_equal(chunk_encode(&p, &out), TX_OK);
+    out.data[1] = version;
     ok = chunk_decode(&p, out.data, out.len);
     for (size_t len = 0; len < out.len; len++)
         assert_false(chunk_decode(&p, out.data, len));

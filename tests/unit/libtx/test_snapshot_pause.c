@@ -22,33 +22,21 @@ static int lead(struct fake_coordinator *k, const struct wire_message *in, struc
     return 0;
 }
 
-/* A follower of the previous release, which does not know pauses. */
-static int follow(struct fake_coordinator *k, const struct wire_message *in, struct wire_message *out)
-{
-    (void)k;
-    return in->type == WIRE_PAUSE ? fake_error(out, TX_EPROTO, NULL)
-                                  : fake_error(out, TX_ENOTLEADER, leader->address);
-}
-
-TEST(test_an_old_follower_refuses_the_resend)
+TEST(test_a_timeout_cancels_the_pause)
 {
     static const char *const bank = "bank";
-    struct fake_coordinator *follower;
     struct snapshot_pause commit_pause;
     struct tx_client *client;
     struct tx_error e;
-    char list[2 * sizeof leader->address];
-    const struct tx_client_options o = {.coordinators = list, .application_name = "test", .insecure = 1};
+    struct tx_client_options o = {.application_name = "test", .insecure = 1, .commit_timeout_ms = 1000};
 
     leader = fake_start(lead);
-    follower = fake_start(follow);
-    snprintf(list, sizeof list, "%s,%s", leader->address, follower->address);
+    o.coordinators = leader->address;
     assert_int_equal(tx_client_open(&client, &o, &e), TX_OK);
-    assert_int_equal(snapshot_pause_begin(&commit_pause, client, &bank, 1, &e), TX_EPROTO);
+    assert_int_equal(snapshot_pause_begin(&commit_pause, client, &bank, 1, &e), TX_ETIMEOUT);
     for (int ms = 0; !was_cancelled && ms < countdown_patience(PATIENCE_MS); ms++)
         usleep(1000);
     assert_true(is_paused && was_cancelled);
     tx_client_close(client);
-    fake_stop(follower);
     fake_stop(leader);
 }

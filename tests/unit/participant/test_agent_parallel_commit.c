@@ -163,7 +163,7 @@ static int coordinate(struct fake_coordinator *k, const struct wire_message *in,
 {
     (void)k;
     if (in->type == WIRE_LOCATE) {
-        *out = (struct wire_message){.type = WIRE_LOCATED, .located = {x.fake->address, NULL, NULL}};
+        *out = fake_locate(x.fake->address, NULL, NULL);
         return 1;
     }
     note_reports(&in->pull);

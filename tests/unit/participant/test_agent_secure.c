@@ -50,7 +50,7 @@ static int coordinate(struct fake_coordinator *k, const struct wire_message *in,
 
     (void)k;
     if (in->type == WIRE_LOCATE) {
-        *out = (struct wire_message){.type = WIRE_LOCATED, .located = {x.listen, x.agent.public_key, NULL}};
+        *out = fake_locate(x.listen, x.agent.public_key, NULL);
         return 1;
     }
     is_unchecked = in->pull.n_resources > 0 && in->pull.resources[0].generation != 0 &&

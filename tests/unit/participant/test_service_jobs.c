@@ -218,7 +218,7 @@ static struct wire_cause cause_of_vote(int answer, const char *text)
 
 TEST(a_no_vote_states_its_cause)
 {
-    assert_int_equal(cause_of_vote(TX_EROLLBACK, "connection lost").reason, WIRE_REASON_UNSTATED);
+    assert_int_equal(cause_of_vote(TX_EROLLBACK, "connection lost").reason, WIRE_REASON_REFUSED);
     assert_int_equal(cause_of_vote(TX_EROLLBACK, "23505: why").reason, WIRE_REASON_REFUSED);
     assert_int_equal(cause_of_vote(TX_EUNREACHABLE, "why").reason, WIRE_REASON_UNAVAILABLE);
     assert_int_equal(cause_of_vote(TX_EDEADLOCK, "why").reason, WIRE_REASON_CONFLICT);

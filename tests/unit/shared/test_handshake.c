@@ -155,7 +155,7 @@ static void ask_drawing(struct both *b, void (*fill)(void *const out, const size
     randombytes_set_implementation(&randombytes_sysrandom_implementation);
 }
 
-/* Numbers the message as releases before 0.11.0 do. */
+/* Gives the message the smallest possible number. */
 static void ask_with_next_number(struct both *b, struct message *m)
 {
     ask_drawing(b, fill_zeros, m);

@@ -1,5 +1,5 @@
-/* test_question: the JSON of each question and answer is what earlier releases write, and the reader gets back
- * what the writer was given. */
+/* test_question: the JSON of each question and answer is pinned, and the reader gets back what the writer was
+ * given. */
 #include <stdlib.h>
 
 #include "libtx/shared/protocol/question.h"

@@ -507,7 +507,7 @@ TEST(both_jobs_wait_for_the_synchronous_standby)
     world_server_kill(standby);
 }
 
-TEST(the_job_gets_past_old_and_dead_agents)
+TEST(the_job_gets_past_dead_agents)
 {
     struct world_process *second =
         world_agent_new(kit.world, "agent_2", &kit.bank[PG], 1, WORLD_ARGS("--listen", "none"));
@@ -519,22 +519,7 @@ TEST(the_job_gets_past_old_and_dead_agents)
     expect(a, DELEGATION_LOOK_UP, ANSWER_YES, "");
     world_process_signal(kit.agent[PG], SIGCONT);
     assert_int_equal(world_process_stop(second), 0);
-    world_process_start_ready(second, "ASSENT_WIRE=7-8");
-    expect(a, DELEGATION_LOOK_UP, ANSWER_YES, "");
-    expect(a, DELEGATION_LOOK_UP, ANSWER_YES, "");
     assert_int_equal(world_process_stop(kit.agent[PG]), 0);
-    expect(a, DELEGATION_LOOK_UP, ANSWER_LOST, "upgrade them");
-    world_process_kill(second);
     strcpy(a->branch.resource, "nobodys");
     expect(a, DELEGATION_LOOK_UP, ANSWER_LOST, "start txagentd");
-}
-
-TEST(an_old_coordinator_ends_the_job)
-{
-    struct app *a = commit_branch(0, PG);
-
-    assert_int_equal(world_process_stop(kit.coordinator), 0);
-    world_process_start_ready(kit.coordinator, "ASSENT_WIRE=7-8");
-    expect(a, DELEGATION_LOOK_UP, ANSWER_LOST, "upgrade the coordinators");
-    delegation_cancel(&a->branch, &a->target, 1);
 }

@@ -284,7 +284,7 @@ TEST(an_agent_without_its_database_declines_and_prepares_no_late_copy)
 {
     txn *held = begin_at(2), *t = kit_begin(client);
     struct rpc_server *agent = remote_link_of(held->branches[0])->agent;
-    struct wire_message m = {.type = WIRE_EXEC_BINARY,
+    struct wire_message m = {.type = WIRE_EXEC,
                              .exec = {.id = t->id,
                                       .branch = 1,
                                       .number = 1,

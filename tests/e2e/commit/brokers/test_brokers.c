@@ -388,10 +388,3 @@ TEST(test_an_instance_needs_its_rights_and_a_free_name)
     assert_refused(client, "a broker", TX_EINVAL, "a-z");
     tx_client_close(plain);
 }
-
-TEST(test_an_older_leader_gets_no_report)
-{
-    world_process_kill(kit.coordinator);
-    world_process_start_ready(kit.coordinator, "ASSENT_WIRE=7-12");
-    assert_refused(client, "broker", TX_EPROTO, "upgrade all of them");
-}

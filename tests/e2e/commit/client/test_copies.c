@@ -157,17 +157,22 @@ static void await_forgotten(const struct txid *id)
     tx_client_close(observer);
 }
 
-/* Resumes b, and waits until it has acknowledged the next numbers of a, which has seen no sign. */
+/* Resumes b, and waits until it has acknowledged the next numbers of a, which has seen no sign. Begins again if
+ * a busy machine has delayed a, because that is a sign too. */
 static void let_b_take_over(void)
 {
-    struct txid skipped;
+    bool is_unaware = false;
 
-    open_copies(2, SESSION_MS);
-    resume(b);
-    skipped = next_id(b);
-    skipped.sequence = 2;
-    await_forgotten(&skipped);
-    assert_int_equal(session_of(a), shared_session);
+    UNTIL (is_unaware, KIT_SETTLE_MS) {
+        struct txid skipped;
+
+        open_copies(2, SESSION_MS);
+        resume(b);
+        skipped = next_id(b);
+        skipped.sequence = 2;
+        await_forgotten(&skipped);
+        is_unaware = session_of(a) == shared_session;
+    }
 }
 
 static void run_in_all(void *(*run)(void *copy))

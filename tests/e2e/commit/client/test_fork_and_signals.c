@@ -365,7 +365,7 @@ static int unload_in_child(int number)
 
     (void)number;
     CHECK(own != NULL && library != NULL);
-    CHECK(FROM(library, tx_client_open)(&c, &options, NULL) == TX_OK);
+    CHECK(FROM(library, tx_client_create)(&c, &options, sizeof options, TX_INTERFACE, 1, NULL) == TX_OK);
     CHECK(FROM(library, txn_begin)(c, &t, NULL) == TX_OK);
     CHECK(FROM(library, txn_enlist_pg)(t, "bank_a", own, NULL) == TX_OK);
     CHECK(FROM(library, txn_commit)(t, TXN_COMPLETED, NULL) == TX_OK);

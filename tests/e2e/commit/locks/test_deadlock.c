@@ -118,12 +118,6 @@ TEST(test_without_the_right_to_read_statements)
     kit_assert_admin(&kit, WORLD_ARGS("deadlocks", "--limit", "1"), 0, "insufficient privilege");
 }
 
-TEST(test_an_old_program_gets_the_code_that_it_knows)
-{
-    players[0].is_old_program = players[1].is_old_program = true;
-    play_ring("ac", 0, REMOTE);
-}
-
 static bool has_prepared(void *bank)
 {
     return world_prepared_count(bank) > 0;

@@ -126,7 +126,8 @@ static void fetch_connect(struct fetch *f, uint64_t deadline_ms)
 
     assert_int_equal(rpcs_new(&f->calls, world_coordinators(kit.world), &client->security, NULL), TX_OK);
     assert_int_equal(rpc_sync(&f->call, f->calls, &locate, NULL, deadline_ms, &m, NULL), TX_OK);
-    assert_int_equal(rpcs_agent(f->calls, m->located.address, m->located.key, &f->agent, NULL), TX_OK);
+    assert_int_equal(rpcs_agent(f->calls, m->located.agents->address, m->located.agents->key, &f->agent, NULL),
+                     TX_OK);
     rpc_end(&f->call);
     f->waiter = rpcs_waiter_take(f->calls);
 }
@@ -138,7 +139,7 @@ static void fetch_begin(struct fetch *f)
 
     fetch_connect(f, deadline_ms);
     f->t = kit_begin(client);
-    f->request = (struct wire_message){.type = WIRE_EXEC_BINARY,
+    f->request = (struct wire_message){.type = WIRE_EXEC,
                                        .exec = {.branch = 1,
                                                 .number = 1,
                                                 .timeout_ms = KIT_SETTLE_MS,

@@ -242,19 +242,6 @@ TEST(test_off_again)
     roll_back(t);
 }
 
-TEST(test_older_agent)
-{
-    txn *t = begin_watched();
-
-    assert_int_equal(world_process_stop(kit.agent[0]), 0);
-    world_process_start_ready(kit.agent[0], "ASSENT_WIRE=7-10");
-    kit_await_agents(&kit);
-    expect(t, "bank_a", WRITE, UNKNOWN);
-    kit_commit(t, TXN_COMPLETED);
-    assert_int_equal(kit_receipts(&kit, "first"), 1);
-    assert_int_equal(world_process_stop(kit.agent[0]), 0);
-}
-
 #define DEBIT "UPDATE accounts SET balance = balance - 1 WHERE id = 1"
 
 FIXTURE(create_objects)

@@ -98,23 +98,6 @@ TEST(test_lasting_work_forbids_a_retry_but_not_the_commit)
     assert_receipts("a", "");
 }
 
-TEST(test_caller_of_an_older_release_gets_a_vote_of_version_1)
-{
-    txn *t = kit_begin(caller), *joined;
-    char text[CALL_CONTEXT_SIZE], vote[VOTE_SIZE];
-    struct call_context context;
-
-    assert_true(call_context_parse(tx_call_context(call(t)), &context));
-    context.call &= ~CALL_READS_VOTE_2;
-    call_context_sign(&context, caller->security.self.secret_key);
-    call_context_format(&context, text);
-    assert_ok(txn_join(service, text, NULL, &joined, &e));
-    txn_forbid_retry(joined);
-    assert_non_null(strstr(vote_yes(joined, vote), "assent-vote1:"));
-    roll_back(t);
-    txn_free(t);
-}
-
 static bool fail_and_commit(txn *t, tx_call *c, int was_sent)
 {
     tx_call_fail(c, "timed out", was_sent);
@@ -332,40 +315,6 @@ TEST(test_only_half_of_a_pool_is_kept)
         txn_free(t);
         assert_receipts("", "");
     }
-}
-
-static void restart_coordinator(const char *env)
-{
-    assert_int_equal(world_process_stop(kit.coordinator), 0);
-    world_process_start_ready(kit.coordinator, env);
-    kit_await_agents(&kit);
-}
-
-/* A leader of 0.4.0 gives no verdict. In the first round it takes over between the join and the vote. */
-TEST(test_agents_finish_the_branch_under_an_older_leader)
-{
-    txn *t = kit_begin(caller);
-    tx_call *c = call(t);
-    txn *joined = start_join(c);
-
-    tx_conn_keep(write_receipt(joined, 1, "a")->conn, 0);
-    restart_coordinator("ASSENT_WIRE=7-10");
-    assert_ok(txn_start_vote(joined, &e));
-    assert_ok(step_run(joined, &e));
-    assert_ok(txn_accept(c, txn_vote_text(joined), &e));
-    finish_kept(joined);
-    assert_int_equal(conns[0].mariadb != NULL, world_is_mysql());
-    (void)assert_commit(t, TX_OK, "");
-    assert_receipts("", "a");
-
-    t = kit_begin(caller);
-    joined = vote_and_keep(t, "b", 0, false);
-    assert_false(tx_conn_is_kept(conns[1].conn));
-    assert_int_equal(conns[1].mariadb != NULL, world_is_mysql());
-    txn_free(joined);
-    (void)assert_commit(t, TX_OK, "");
-    assert_int_equal(kit_receipts(&kit, "b"), 1);
-    restart_coordinator(NULL);
 }
 
 TEST(test_interrupt_leaves_a_kept_branch_to_agents)

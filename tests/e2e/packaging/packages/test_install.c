@@ -318,6 +318,13 @@ TEST(test_headers_alone)
                root, root));
 }
 
+TEST(test_interface_1_fails_to_compile_and_names_the_step)
+{
+    free(shell("echo '#include <libtx.h>' | cc -DTX_INTERFACE=1 -fsyntax-only -I%s/usr/include -x c - 2>&1 | "
+               "grep 'error.*Remove its definition, and handle TX_EDEADLOCK'",
+               root));
+}
+
 /* systemd must accept the units without a warning, and rate their exposure at SCORE tenths or less. A unit
  * without hardening scores 92. */
 TEST(test_systemd_units)
