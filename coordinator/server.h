@@ -12,7 +12,6 @@
 
 #include "coordinator/admin/admin.h"
 #include "coordinator/auth/audit.h"
-#include "coordinator/auth/plain_keys.h"
 #include "coordinator/leader/leader.h"
 #include "libtx/shared/net/channel.h"
 #include "libtx/shared/protocol/wire.h"
@@ -26,7 +25,6 @@ struct server_options {
     const struct channel_security *security; /* NULL: no encryption and no access control */
     const struct keyring *file; /* this node's keys file; it applies to keys that the ledger does not know */
     struct audit *audit;
-    struct plain_keys *plain_keys; /* NULL if TLS is off */
 };
 
 /* Binds the address, but reads nothing before server_start(). The caller ends it with server_close(). Errors:

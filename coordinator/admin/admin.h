@@ -21,7 +21,6 @@
 
 #include "coordinator/auth/audit.h"
 #include "coordinator/auth/authorize.h"
-#include "coordinator/auth/plain_keys.h"
 #include "coordinator/group/group.h"
 #include "coordinator/leader/leader.h"
 #include "coordinator/raft/replog.h"
@@ -40,9 +39,8 @@ struct admin_options {
     bool has_silence_timeout;      /* for the command doctor */
     struct audit *audit;
     const char *keys; /* this node's keys file, for the command doctor; NULL: the node runs with `insecure` */
-    const struct keyring *file;    /* the keys of that file, as loaded at the start */
-    struct tls_config *tls;        /* NULL: off */
-    struct plain_keys *plain_keys; /* NULL if TLS is off */
+    const struct keyring *file; /* the keys of that file, as loaded at the start */
+    struct tls_config *tls;     /* NULL: off */
     /* Returns when this node last refused a connection because too many were open, or 0 if it never has. The
      * pointer may be NULL. */
     uint64_t (*refused_ms)(void);

@@ -114,75 +114,6 @@ static void check_node_certificates(const struct admin_request *rq, const cJSON 
     }
 }
 
-/* Keys without TLS */
-
-/* Leaves out revoked keys, because their programs are refused in any mode. */
-static void add_keys(const struct admin_request *rq, cJSON *list)
-{
-    const struct plain_keys *plain = rq->with->plain_keys;
-
-    for (const struct plain_key *k = plain->items; k < plain->items + plain->n; k++) {
-        char text[KEY_TEXT_SIZE];
-        struct sender sender;
-        cJSON *o;
-
-        if (!authorize_sender(leader_ledger(rq->with->leader), rq->with->file, k->key, &sender))
-            continue;
-        key_format(k->key, text);
-        o = cJSON_CreateObject();
-        cJSON_AddStringToObject(o, "name", sender.name);
-        cJSON_AddStringToObject(o, "key", text);
-        json_add_number(o, "seen_ms", rq->now - k->seen_ms);
-        cJSON_AddBoolToObject(o, "uses_tls_too", k->has_moved);
-        cJSON_AddItemToArray(list, o);
-    }
-}
-
-static void report_keys(const cJSON *keys, uint64_t watched_ms, bool is_full, cJSON *findings)
-{
-    const cJSON *k;
-    char watch[128];
-
-    snprintf(watch, sizeof watch,
-             "since this node became the leader %" PRIu64 " s ago; programs that were idle are missing",
-             watched_ms / 1000);
-    if (cJSON_GetArraySize(keys) == 0) {
-        finding_add(findings, "ok", "without tls", NULL, "no key is listed %s", watch);
-        return;
-    }
-    cJSON_ArrayForEach(k, keys)
-    {
-        finding_add(findings, "ok", "without tls", NULL, "%s (%s), last seen %" PRIu64 " s ago%s",
-                    json_text(k, "name"), json_text(k, "key"), json_number(json_member(k, "seen_ms"), 0) / 1000,
-                    json_is_true(k, "uses_tls_too") ? ", and with TLS since" : "");
-        finding_make_note(findings);
-    }
-    finding_add(
-        findings, "warning", "without tls",
-        "upgrade their programs and set tls or ASSENT_TLS to prefer, because require would refuse them. "
-        "A key leaves the list a minute after its last use without TLS if it has used TLS since, and "
-        "otherwise after a day",
-        "keys seen without TLS: %d%s, %s", cJSON_GetArraySize(keys), is_full ? " or more" : "", watch);
-}
-
-static void check_keys(const struct admin_request *rq, cJSON *tls, cJSON *findings)
-{
-    struct plain_keys *plain = rq->with->plain_keys;
-    cJSON *keys = cJSON_AddArrayToObject(tls, "keys_without_tls");
-    bool is_watching = plain != NULL && plain->is_watching, is_full = false;
-    uint64_t watched_ms = is_watching ? rq->now - plain->since_ms : 0;
-
-    if (is_watching) {
-        plain_keys_expire(plain, rq->now);
-        is_full = plain->n == PLAIN_KEY_LIMIT;
-        add_keys(rq, keys);
-    }
-    json_add_number(tls, "watched_ms", watched_ms);
-    cJSON_AddBoolToObject(tls, "truncated", is_full);
-    if (is_watching && tls_config_get_mode(rq->with->tls) == TLS_PREFER)
-        report_keys(keys, watched_ms, is_full, findings);
-}
-
 void doctor_check_tls(struct admin_request *rq, cJSON *findings)
 {
     cJSON *tls = cJSON_AddObjectToObject(rq->answer, "tls"), *nodes;
@@ -193,5 +124,4 @@ void doctor_check_tls(struct admin_request *rq, cJSON *findings)
     report_modes(rq, nodes, findings);
     if (rq->with->tls != NULL)
         check_node_certificates(rq, nodes, findings);
-    check_keys(rq, tls, findings);
 }

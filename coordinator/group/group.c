@@ -147,13 +147,6 @@ static bool on_one_node(void *ctx, const uint8_t a[KEY_SIZE], const uint8_t b[KE
     return authenticator_one_node(g->options.authenticator, a, b);
 }
 
-static void on_authenticated(void *ctx, const uint8_t key[KEY_SIZE], bool lacks_tls)
-{
-    struct group *g = ctx;
-
-    plain_keys_note(g->options.plain_keys, uv_now(g->loop), key, lacks_tls);
-}
-
 static void on_impersonated(void *ctx, uint64_t id, const uint8_t key[KEY_SIZE])
 {
     struct group *g = ctx;
@@ -391,7 +384,6 @@ int group_open(struct group **out, uv_loop_t *loop, const struct group_options *
                                      .noted = notes_take,
                                      .one_node = on_one_node,
                                      .impersonated = on_impersonated,
-                                     .authenticated = options->plain_keys != NULL ? on_authenticated : NULL,
                                      .down = on_down,
                                      .get_watermarks = on_get_watermarks,
                                      .take_watermarks = on_take_watermarks,

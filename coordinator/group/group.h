@@ -10,7 +10,6 @@
 #include <string.h>
 
 #include "coordinator/auth/authenticate.h"
-#include "coordinator/auth/plain_keys.h"
 #include "coordinator/leader/leader.h"
 #include "coordinator/raft/replog.h"
 #include "coordinator/raft/transport.h"
@@ -33,8 +32,7 @@ struct group_options {
     const struct channel_security *security; /* NULL: clear text */
     /* Receives the keys that other nodes send. May be NULL in clear text. */
     struct authenticator *authenticator;
-    struct plain_keys *plain_keys; /* NULL if TLS is off */
-    bool allows_handover;          /* false: this node neither bids for the lead nor yields it (handover.h) */
+    bool allows_handover; /* false: this node neither bids for the lead nor yields it (handover.h) */
 };
 
 struct group_tls {

@@ -55,8 +55,6 @@ struct transport_options {
     bool (*one_node)(void *ctx, const uint8_t a[KEY_SIZE], const uint8_t b[KEY_SIZE]);
     /* Reports a message that uses a node's number with the key of another node. May be NULL. */
     void (*impersonated)(void *ctx, uint64_t id, const uint8_t key[KEY_SIZE]);
-    /* Reports the key of each message, and whether the message came without TLS. NULL without encryption. */
-    void (*authenticated)(void *ctx, const uint8_t key[KEY_SIZE], bool lacks_tls);
     /* Reports that a node is down, or connected again after that. A node is down if the connection to it has
      * closed and a redial has failed, as after the end of its process. Silence does not count. May be NULL. */
     void (*down)(void *ctx, uint64_t id, bool is_down);
