@@ -231,11 +231,12 @@ static bool pass_small_messages(void *ctx, struct message_proxy *p, struct proxi
     return m->len < 4096;
 }
 
-/* Node 3 knows its leader and gets the others' greetings, but not the entries that it has missed. */
+/* Node 3 knows its leader and gets the others' greetings, but not the entries that it has missed. The
+ * world is insecure, so that the proxy can drop single messages. */
 TEST(test_a_node_is_ready_only_after_catching_up)
 {
-    struct world *w = world_new(
-        &(struct world_options){.name = "catch_up", .no_fsync = true, .proxies = true, .fail = kit_fail});
+    struct world *w = world_new(&(struct world_options){
+        .name = "catch_up", .no_fsync = true, .insecure = true, .proxies = true, .fail = kit_fail});
     struct decisions_options load = {.outstanding = 1, .count = 1100}; /* one at a time: an entry each */
     struct monitored node[4];
     struct tx_error e;

@@ -1,5 +1,6 @@
-/* test_reordered_messages: proxies delay the messages between three coordinators by up to
- * 100 ms, and duplicate, reorder and drop them. Meanwhile leaders are killed and frozen under load. */
+/* test_reordered_messages: proxies delay the messages between three coordinators by up to 100 ms, and
+ * duplicate, reorder and drop them. Meanwhile leaders are killed and frozen under load. The group is insecure,
+ * because TLS would hide this disorder from Raft by ending the connection. */
 #include <signal.h>
 #include <stdio.h>
 
@@ -12,7 +13,7 @@ enum {
     FREEZES = 2,
 };
 
-KIT(.nodes = NODES, .disorder = true,
+KIT(.nodes = NODES, .insecure = true, .disorder = true,
     .coordinator_flags = WORLD_ARGS("--segment_size", "2M", "--snapshot_size", "256k"));
 
 TEST(test_no_node_fails)
@@ -53,5 +54,3 @@ TEST(test_leader_frozen)
     }
     kit_load_end(&kit);
 }
-
-/* The group */

@@ -1,6 +1,7 @@
 /* test_corrupted_messages: under load, a man in the middle (tests/lib/kits/proxied_kit.h) corrupts, drops,
- * duplicates, delays and misroutes messages, and silences connections without closing them. Transactions must
- * stay atomic, and every reported outcome must be true. */
+ * duplicates, delays and misroutes the records of TLS, and silences connections without closing them. In an
+ * insecure group, the same disorder reaches the protocol itself. Transactions must stay atomic, and every
+ * reported outcome must be true. */
 #include "tests/lib/kits/proxied_kit.h"
 #include "tests/lib/test.h"
 
@@ -9,7 +10,7 @@ static struct kit *const kit = &proxied.kit;
 
 enum {
     DISTURBED_MS = 1000,
-    MIN_DISTURBED = 2, /* at least this many messages must be disturbed in that time */
+    MIN_DISTURBED = 2, /* a disturbance lasts longer until it has hit this many messages */
 };
 
 FIXTURE(set_up)
@@ -17,7 +18,7 @@ FIXTURE(set_up)
     proxied_settle(&proxied);
 }
 
-/* Diverts every fifth message into another connection of the same proxy. */
+/* Diverts every fifth record into another connection of the same proxy. */
 static bool cross(void *ctx, struct message_proxy *r, struct proxied_message *m)
 {
     unsigned *count = ctx;
@@ -41,20 +42,18 @@ static void disturb(const struct message_faults *plan, int first, int last, enum
     for (int i = first; i <= last; i += first < PROXIED_FIRST_AGENT ? 2 : 1)
         message_proxy_set_faults(proxied.proxies[i], plan);
     kit_hear(kit->load.client, &kit->load.account, DISTURBED_MS);
-    if (proxied_disturbed(&proxied) - before < MIN_DISTURBED)
-        fail_msg("%zu messages alone were disturbed", proxied_disturbed(&proxied) - before);
+    UNTIL (proxied_disturbed(&proxied) - before >= MIN_DISTURBED, KIT_SETTLE_MS)
+        kit_hear(kit->load.client, &kit->load.account, 10);
     proxied_set_faults(&proxied, NULL);
     kit_load_end_mixed(kit);
 }
 
-/* `flips` corrupts messages and nanomsg's length prefixes. `flips_alone` spares the prefixes, for Unix sockets:
- * nanomsg 1.1.5 aborts on a bad prefix there, so anyone who can write to the socket can end the program. */
 static const struct message_faults flips = {.flip = 150, .break_frame = 30};
-static const struct message_faults flips_alone = {.flip = 150};
+static const struct message_faults rough = {.lose = 50, .twice = 200, .late = 300};
 
 FIXTURE(open_group)
 {
-    proxied_open(&proxied, "disturbed");
+    proxied_open(&proxied, "disturbed", false);
 }
 
 FIXTURE(close_group)
@@ -63,19 +62,6 @@ FIXTURE(close_group)
 }
 
 SUITE(.open = open_group, .close = close_group, .set_up = set_up);
-
-/* Four requests are open at once, and answers arrive under the id of the wrong request. */
-TEST(test_answers_misplaced)
-{
-    static const struct message_faults plan = {.misplace = 500};
-
-    kit_load_begin(kit, KIT_CROWD);
-    proxied_set_faults(&proxied, &plan);
-    kit_load_progress(kit, 10 * KIT_LOAD_PROGRESS);
-    proxied_set_faults(&proxied, NULL);
-    assert_true(proxied_disturbed(&proxied) > 0);
-    kit_load_end(kit);
-}
 
 TEST(test_connections_crossed)
 {
@@ -97,7 +83,17 @@ TEST(test_bits_between_peers)
 
 TEST(test_bits_to_agents)
 {
-    disturb(&flips_alone, PROXIED_FIRST_AGENT, PROXIED_ADDRESSES - 1, KIT_REMOTE);
+    disturb(&flips, PROXIED_FIRST_AGENT, PROXIED_ADDRESSES - 1, KIT_REMOTE);
+}
+
+TEST(test_rough)
+{
+    disturb(&rough, 0, PROXIED_FIRST_AGENT - 2, KIT_CROWD);
+}
+
+TEST(test_rough_to_agents)
+{
+    disturb(&rough, PROXIED_FIRST_AGENT, PROXIED_ADDRESSES - 1, KIT_REMOTE);
 }
 
 /* Existing connections stay open but drop all requests, while new connections work */
@@ -118,20 +114,6 @@ static void swallow_all(int first, int step, int limit)
         last[i] = message_proxy_connection(proxied.proxies[i]);
         message_proxy_set_faults(proxied.proxies[i], &plan);
     }
-}
-
-TEST(test_rough)
-{
-    static const struct message_faults plan = {.lose = 50, .twice = 200, .late = 300};
-
-    disturb(&plan, 0, PROXIED_FIRST_AGENT - 2, KIT_CROWD);
-}
-
-TEST(test_rough_to_agents)
-{
-    static const struct message_faults plan = {.lose = 50, .twice = 200, .late = 300};
-
-    disturb(&plan, PROXIED_FIRST_AGENT, PROXIED_ADDRESSES - 1, KIT_REMOTE);
 }
 
 TEST(test_dead_connections_between_peers)
@@ -161,4 +143,14 @@ TEST(test_dead_connections_to_agents)
     kit_load_end_mixed(kit);
 }
 
-/* The group */
+/* Without TLS, a connection outlives a lost, duplicated or late message */
+
+FIXTURE(open_insecure_group)
+{
+    proxied_open(&proxied, "disturbed", true);
+}
+
+SUITE(.open = open_insecure_group, .close = close_group, .set_up = set_up);
+
+TEST_AS("test_rough_messages", test_rough);
+TEST_AS("test_rough_messages_to_agents", test_rough_to_agents);

@@ -78,14 +78,7 @@ static inline void add_key(const char *file, const char *name, const char *role,
 
 static inline const char *key_of(const char *who, char text[KEY_TEXT_SIZE])
 {
-    char path[WORLD_PATH_SIZE];
-    struct identity identity;
-    struct tx_error e;
-
-    if (identity_load(&identity, world_identity(world, who, path), &e) != TX_OK)
-        fail_msg("%s", e.msg);
-    key_format(identity.public_key, text);
-    return text;
+    return world_public_key(world, who, text);
 }
 
 /* The audit */
@@ -163,7 +156,7 @@ static inline bool line_open_at(struct line *l, const char *who, const char *add
     memset(l, 0, sizeof *l);
     if (security_open(&l->security, &options, &e) != TX_OK)
         fail_msg("%s", e.msg);
-    l->speaks = (struct channel_security){.self = &l->security.self, .accept = trusts_all};
+    l->speaks = (struct channel_security){.accept = trusts_all, .tls = l->security.tls};
     assert_int_equal(channel_dial(&l->channel, address, MESSAGE_LIMIT, &l->speaks, &e), TX_OK);
     if (!world_wait(LINE_MS, line_settled, l))
         fail_msg("nobody answers %s", who);

@@ -203,6 +203,7 @@ void kit_open(struct kit *k, const char *name, const struct kit_options *options
     memset(k, 0, sizeof *k);
     world.network = options->network;
     world.named = options->named;
+    world.insecure = options->insecure;
     world.disorder = options->disorder;
     world.proxies = options->proxies;
     world.host = options->host;

@@ -69,6 +69,7 @@ struct kit_options {
     bool stock;                            /* adds the service "stock" as a third participant */
     bool network;                          /* see world_net.h */
     bool named;                            /* see world.h */
+    bool insecure;                         /* see world.h */
     bool disorder;                         /* see world.h */
     bool proxies;                          /* see world.h */
     size_t disk_bytes;                     /* size of each node's disk; 0 for an ordinary directory */

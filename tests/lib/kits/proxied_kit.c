@@ -21,9 +21,10 @@ static void open_agent(struct proxied_kit *m, int i)
     m->proxies[PROXIED_FIRST_AGENT + i] = message_proxy_new(advertised, moved);
 }
 
-void proxied_open(struct proxied_kit *m, const char *name)
+void proxied_open(struct proxied_kit *m, const char *name, bool insecure)
 {
-    const struct kit_options options = {.nodes = PROXIED_NODES, .proxies = true, .no_agents = true};
+    const struct kit_options options = {
+        .nodes = PROXIED_NODES, .insecure = insecure, .proxies = true, .no_agents = true};
 
     kit_open(&m->kit, name, &options);
     for (unsigned id = 1; id <= PROXIED_NODES; id++) {

@@ -19,7 +19,7 @@ struct proxied_kit {
     struct message_proxy *proxies[PROXIED_ADDRESSES];
 };
 
-void proxied_open(struct proxied_kit *m, const char *name);
+void proxied_open(struct proxied_kit *m, const char *name, bool insecure);
 void proxied_close(struct proxied_kit *m);
 /* Resets all proxies to pass messages unchanged, then calls kit_settle(). Call it before each test. */
 void proxied_settle(struct proxied_kit *m);

@@ -192,7 +192,8 @@ int decisions_report(const struct world *w, const struct wire_resource resources
                                       .resources = resources,
                                       .availability = {.renew_ms = 1000, .weight = 1}}};
     char identity[WORLD_PATH_SIZE];
-    const struct client_settings settings = {.identity = world_identity(w, "agent", identity)};
+    const struct client_settings settings = {.identity = world_identity(w, "agent", identity),
+                                             .insecure = world_is_insecure(w)};
     const struct wire_message *reply;
     struct security security = {0};
     struct rpcs *rpcs = NULL;

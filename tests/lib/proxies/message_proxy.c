@@ -25,18 +25,19 @@ enum {
     IDLE_MS = 200,
 };
 
+enum flow_kind { FLOW_UNKNOWN, FLOW_PLAIN, FLOW_TLS };
+
 /* One direction of a connection, with the bytes that are not forwarded yet. */
 struct flow {
     int from, to;
-    bool opened; /* the opening bytes have been forwarded */
+    enum flow_kind kind;
     uint8_t *data;
     size_t len, cap;
 };
 
 struct connection {
-    unsigned connection;                          /* 0 if this slot is free */
-    struct flow flow[2];                          /* by enum proxy_direction */
-    uint8_t number[SP_HEADER], before[SP_HEADER]; /* the last two distinct request numbers */
+    unsigned connection; /* 0 if this slot is free */
+    struct flow flow[2]; /* by enum proxy_direction */
 };
 
 struct late {
@@ -118,29 +119,22 @@ static bool write_all(int fd, const uint8_t *data, size_t len)
     return sp_write(&s, data, len);
 }
 
-static bool connection_write(struct message_proxy *p, struct connection *c, const struct proxied_message *m)
+static bool connection_write(struct connection *c, const struct proxied_message *m)
 {
-    uint8_t frame[9];
+    return write_all(c->flow[m->way].to, m->body, m->len);
+}
 
-    sp_frame(p->listen, m->len, frame);
-    if (chance(p, p->faults.break_frame)) {
-        size_t at = sp_frame_size(p->listen) - 1 - (unsigned)rand_r(&p->seed) % 3;
-
-        frame[at] ^= (uint8_t)(1U << (rand_r(&p->seed) % 8));
-        p->disturbed++;
-    }
-    return write_all(c->flow[m->way].to, frame, sp_frame_size(p->listen)) &&
-           write_all(c->flow[m->way].to, m->body, m->len);
+static size_t header_size(const struct message_proxy *p, const struct flow *f)
+{
+    return f->kind == FLOW_TLS ? PROXY_RECORD_HEADER : sp_frame_size(p->listen);
 }
 
 bool message_proxy_send_in_hook(struct message_proxy *p, unsigned connection, enum proxy_direction way,
                                 const void *body, size_t len)
 {
-    const struct proxied_message m = {
-        .way = way, .connection = connection, .len = len, .body = (uint8_t *)body};
     struct connection *c = connection_find(p, connection);
 
-    return c != NULL && connection_write(p, c, &m);
+    return c != NULL && write_all(c->flow[way].to, body, len);
 }
 
 /* Messages */
@@ -169,32 +163,9 @@ static void delay(struct message_proxy *p, const struct proxied_message *m)
     p->n_late++;
 }
 
-static void note_number(struct connection *c, const struct proxied_message *m)
+static void flip_one_bit(struct message_proxy *p, uint8_t *bytes, size_t n)
 {
-    if (m->way != PROXY_TO_SERVER || m->len < SP_HEADER || memcmp(c->number, m->body, SP_HEADER) == 0)
-        return;
-    memcpy(c->before, c->number, SP_HEADER);
-    memcpy(c->number, m->body, SP_HEADER);
-}
-
-/* Sends a copy of an answer under another request's number. */
-static bool misplace(struct message_proxy *p, struct connection *c, const struct proxied_message *m)
-{
-    const uint8_t *other = memcmp(c->number, m->body, SP_HEADER) != 0 ? c->number : c->before;
-    struct proxied_message wrong = *m;
-    bool written;
-
-    wrong.body = copy(m->body, m->len);
-    memcpy(wrong.body, other, SP_HEADER);
-    written = connection_write(p, c, &wrong);
-    free(wrong.body);
-    p->disturbed++;
-    return written;
-}
-
-static void flip(struct message_proxy *p, struct proxied_message *m)
-{
-    m->body[(size_t)rand_r(&p->seed) % m->len] ^= (uint8_t)(1U << (rand_r(&p->seed) % 8));
+    bytes[(size_t)rand_r(&p->seed) % n] ^= (uint8_t)(1U << (rand_r(&p->seed) % 8));
     p->disturbed++;
 }
 
@@ -202,29 +173,27 @@ static void flip(struct message_proxy *p, struct proxied_message *m)
 static bool pass(struct message_proxy *p, struct connection *c, struct proxied_message *m)
 {
     const struct message_faults *faults = &p->faults;
-    bool written = true;
 
     keep(p, m);
-    note_number(c, m);
     if (faults->hook != NULL && !faults->hook(faults->ctx, p, m)) {
         p->disturbed++;
         return true;
     }
-    if (m->len >= SP_HEADER && m->way == PROXY_TO_INITIATOR && chance(p, faults->misplace))
-        written = misplace(p, c, m);
-    if (m->len > 0 && chance(p, faults->flip))
-        flip(p, m);
+    if (chance(p, faults->flip))
+        flip_one_bit(p, m->body, m->len);
+    if (chance(p, faults->break_frame)) /* both kinds of header end with the length's two lowest bytes */
+        flip_one_bit(p, m->body + header_size(p, &c->flow[m->way]) - 2, 2);
     if (chance(p, faults->lose)) {
         p->disturbed++;
-        return written;
+        return true;
     }
     if (chance(p, faults->twice))
         delay(p, m);
     if (chance(p, faults->late)) {
         delay(p, m);
-        return written;
+        return true;
     }
-    return written && connection_write(p, c, m);
+    return connection_write(c, m);
 }
 
 static void send_late(struct message_proxy *p)
@@ -238,7 +207,7 @@ static void send_late(struct message_proxy *p)
         if (late->due_ms > now)
             continue;
         c = connection_find(p, late->message.connection);
-        if (c != NULL && !connection_write(p, c, &late->message))
+        if (c != NULL && !connection_write(c, &late->message))
             connection_end(c);
         free(late->message.body);
         *late = p->late[--p->n_late];
@@ -263,12 +232,18 @@ static bool flow_read(struct flow *f)
     return n > 0 && f->len < MESSAGE_MAX;
 }
 
-/* Forwards a connection's opening bytes. Returns how many it forwarded, which is 0 until all have arrived. */
-static size_t flow_opening(struct flow *f)
+/* Finds out what the flow carries, and forwards nanomsg's greeting. Returns how many bytes it forwarded. */
+static size_t flow_begin(struct flow *f)
 {
-    if (f->opened || f->len < SP_HEAD)
+    if (f->kind != FLOW_UNKNOWN || f->len == 0)
         return 0;
-    f->opened = true;
+    if (f->data[0] != 0) { /* the greeting begins with 0, which is no type of record */
+        f->kind = FLOW_TLS;
+        return 0;
+    }
+    if (f->len < SP_HEAD)
+        return 0;
+    f->kind = FLOW_PLAIN;
     return write_all(f->to, f->data, SP_HEAD) ? SP_HEAD : 0;
 }
 
@@ -276,18 +251,20 @@ static size_t flow_opening(struct flow *f)
 static bool flow_pass(struct message_proxy *p, struct connection *c, enum proxy_direction way)
 {
     struct flow *f = &c->flow[way];
-    size_t at = flow_opening(f), frame = sp_frame_size(p->listen);
+    size_t at = flow_begin(f), header = header_size(p, f);
     bool goes = true;
 
-    while (goes && f->opened && f->len - at >= frame) {
-        uint64_t len = sp_frame_length(p->listen, f->data + at);
-        struct proxied_message m = {.way = way, .connection = c->connection, .len = len};
+    while (goes && f->kind != FLOW_UNKNOWN && f->len - at >= header) {
+        uint8_t *start = f->data + at;
+        uint64_t len =
+            f->kind == FLOW_TLS ? (uint64_t)start[3] << 8 | start[4] : sp_frame_length(p->listen, start);
+        struct proxied_message m = {
+            .way = way, .connection = c->connection, .len = header + len, .body = start};
 
-        if (f->len - at - frame < len)
+        if (f->len - at - header < len)
             break;
-        m.body = f->data + at + frame;
         goes = pass(p, c, &m);
-        at += frame + len;
+        at += header + len;
     }
     memmove(f->data, f->data + at, f->len - at);
     f->len -= at;
@@ -455,6 +432,16 @@ bool message_proxy_send(struct message_proxy *p, unsigned connection, enum proxy
     sent = message_proxy_send_in_hook(p, connection, way, body, len);
     pthread_mutex_unlock(&p->mutex);
     return sent;
+}
+
+bool message_proxy_is_open(struct message_proxy *p, unsigned connection)
+{
+    bool is_open;
+
+    pthread_mutex_lock(&p->mutex);
+    is_open = connection_find(p, connection) != NULL;
+    pthread_mutex_unlock(&p->mutex);
+    return is_open;
 }
 
 unsigned message_proxy_connection(struct message_proxy *p)

@@ -1,7 +1,8 @@
 /* message_proxy: a man in the middle between a daemon and the programs that connect to it, on a thread of the
- * test. It can record, corrupt, drop, duplicate, delay, misdirect and inject whole messages. It treats them as
- * bytes, and knows only that each starts with a request number. For delays, limited rates and broken
- * connections, use tcp_proxy.h. */
+ * test. It can record, corrupt, drop, duplicate, delay and inject whole messages. It has no keys, so a message
+ * is a record of TLS, or in an insecure world one of nanomsg's frames. TLS ends a connection at the first
+ * disturbed record, so only an insecure world shows how the protocol bears lost or reordered messages. For
+ * delays, limited rates and broken connections, use tcp_proxy.h. */
 #ifndef ASSENT_TESTS_MESSAGE_PROXY_H
 #define ASSENT_TESTS_MESSAGE_PROXY_H
 
@@ -13,7 +14,10 @@ struct message_proxy;
 
 enum proxy_direction { PROXY_TO_SERVER, PROXY_TO_INITIATOR };
 
-/* A message as received. The body is the request number, with its top bit set, followed by the content. */
+/* The header of a record: its type, the version, and in two bytes the length of the rest. */
+enum { PROXY_RECORD_HEADER = 5 };
+
+/* A message as received, with the header of its record or frame. */
 struct proxied_message {
     enum proxy_direction way;
     unsigned connection; /* counted from 1 */
@@ -23,11 +27,10 @@ struct proxied_message {
 
 /* How often each fault happens, per thousand messages. */
 struct message_faults {
-    unsigned flip;        /* flips a bit of the body, which includes the request number */
-    unsigned break_frame; /* flips a bit of nanomsg's frame header */
+    unsigned flip;        /* flips any bit */
+    unsigned break_frame; /* flips a bit of the length in the header */
     unsigned lose, twice;
-    unsigned late;     /* delays by up to 100 ms, so that other messages overtake */
-    unsigned misplace; /* sends an answer under another request's number first, then under its own */
+    unsigned late; /* delays by up to 100 ms, so that other messages overtake */
     /* Optional. Sees each message first, on the proxy's thread. It may change the message in place, send others
      * with message_proxy_send_in_hook(), or return false to drop it. */
     bool (*hook)(void *ctx, struct message_proxy *p, struct proxied_message *m);
@@ -51,12 +54,13 @@ void message_proxy_record(struct message_proxy *p);
  * message_proxy_free(). */
 const struct proxied_message *message_proxy_recorded(struct message_proxy *p, size_t *n);
 
-/* Injects a message into a connection. Returns false if the connection is closed. */
+/* Injects these bytes between two messages of a connection. Returns false if the connection is closed. */
 bool message_proxy_send(struct message_proxy *p, unsigned connection, enum proxy_direction way,
                         const void *body, size_t len);
 /* Like message_proxy_send(), for use inside a hook. */
 bool message_proxy_send_in_hook(struct message_proxy *p, unsigned connection, enum proxy_direction way,
                                 const void *body, size_t len);
+bool message_proxy_is_open(struct message_proxy *p, unsigned connection);
 /* Returns the number of the newest open connection, or 0 if there is none. */
 unsigned message_proxy_connection(struct message_proxy *p);
 /* Closes all connections, so that their initiators must reconnect. */

@@ -24,6 +24,7 @@ struct world_process; /* a program that can be started, killed and started again
 struct world_server;  /* a database server; owned by its world */
 struct world_host;    /* a machine; see world_net.h */
 struct channel_security;
+struct identity;
 struct message_proxy;
 
 /* The world (world.c) */
@@ -33,7 +34,7 @@ struct world_options {
     bool no_fsync;    /* servers run with fsync = off: faster, and a test may still kill -9 them */
     bool network;     /* gives the world a private network; see world_net.h */
     bool insecure;    /* turns encryption off; otherwise every program has a key */
-    bool disorder;    /* proxies delay, duplicate, drop and reorder the messages between coordinators */
+    bool disorder;    /* with `insecure`: proxies delay, duplicate, drop and reorder the nodes' messages */
     bool proxies;     /* puts a proxy at both addresses of each node; see message_proxy.h */
     /* The handler for world_fail(), which must not return. The default prints the message and the end of each
      * log to standard error, and exits with 1. */
@@ -72,10 +73,12 @@ bool world_wait(unsigned timeout_ms, bool (*holds)(void *arg), void *arg);
 
 /* Keys (world_keys.c) */
 
+bool world_is_insecure(const struct world *w);
 /* Returns the path of an identity's key file. `who` is "client", "agent" (for all resources), "service" (agent
  * and client), "operator", "observer" or "node_0" to "node_9"; node_0 is a single coordinator. The test and its
  * children get "client" through their environment, except txadmin ("operator") and the example service. */
 const char *world_identity(const struct world *w, const char *who, char out[WORLD_PATH_SIZE]);
+void world_identity_load(struct world *w, const char *who, struct identity *out);
 const char *world_keys(const struct world *w, char out[WORLD_PATH_SIZE]);
 /* Writes a keys file as node `id` would get it at installation: without the later nodes, which have higher ids.
  * Returns its path in `out`. */

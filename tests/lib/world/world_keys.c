@@ -37,6 +37,11 @@ static const struct {
     {"node_9", ROLE_COORDINATOR, ""},
 };
 
+bool world_is_insecure(const struct world *w)
+{
+    return w->options.insecure;
+}
+
 const char *world_identity(const struct world *w, const char *who, char out[WORLD_PATH_SIZE])
 {
     snprintf(out, WORLD_PATH_SIZE, "%.*s/%s.key", WORLD_PATH_SIZE - WORLD_NAME_SIZE, w->dir, who);
@@ -107,14 +112,20 @@ const char *world_node_keys(struct world *w, unsigned id, char out[WORLD_PATH_SI
     return out;
 }
 
-const char *world_public_key(struct world *w, const char *who, char *text)
+void world_identity_load(struct world *w, const char *who, struct identity *out)
 {
     char path[WORLD_PATH_SIZE];
-    struct identity i;
     struct tx_error e;
 
-    if (identity_load(&i, world_identity(w, who, path), &e) != TX_OK)
+    if (identity_load(out, world_identity(w, who, path), &e) != TX_OK)
         world_fail(w, "%s", e.msg);
+}
+
+const char *world_public_key(struct world *w, const char *who, char *text)
+{
+    struct identity i;
+
+    world_identity_load(w, who, &i);
     key_format(i.public_key, text);
     return text;
 }
@@ -201,8 +212,7 @@ static int open_security(struct world_security *s, const char *identity, const c
 
     if (rc == TX_OK)
         rc = security_open(&s->security, &options, e);
-    s->channel = (struct channel_security){
-        .self = &s->security.self, .accept = trusts, .ctx = s, .tls = s->security.tls};
+    s->channel = (struct channel_security){.accept = trusts, .ctx = s, .tls = s->security.tls};
     return rc;
 }
 
