@@ -1,12 +1,15 @@
 /* test_attack: a man in the middle (tests/lib/kits/proxied_kit.h) records all traffic between the real
- * programs, and replays it to the same and to other receivers. The replay must have no effect. */
+ * programs, and can read none of it. He replays it to the same and to other receivers, and changes and injects
+ * records. Nothing of that may have an effect. */
 #include <cjson/cJSON.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "libtx/shared/net/handshake_internal.h"
+#include "libtx/shared/net/admission.h"
+#include "libtx/shared/net/keys.h"
+#include "libtx/shared/protocol/wire.h"
 #include "tests/lib/kits/proxied_kit.h"
-#include "tests/lib/proxies/sp.h"
+#include "tests/lib/proxies/raw_tls.h"
 #include "tests/lib/test.h"
 
 static struct proxied_kit proxied;
@@ -14,11 +17,13 @@ static struct kit *const kit = &proxied.kit;
 
 enum {
     RECORDED = 24,        /* transfers */
-    EXTRA_LINES = 12,     /* allowed growth of a log; refusals are logged once a second */
+    EXTRA_LINES = 12,     /* allowed growth of a log */
+    LINES_A_SECOND = 10,  /* further allowance for the refusals at a daemon's two ports */
     EXTRA_KIB = 32 << 10, /* allowed growth of a daemon's memory */
-    ANSWER_MS = 30,       /* how long to wait for another answer */
-    ANSWERS_MAX = 20000,  /* the most answers to check */
-    BODY_MAX = 1 << 20,
+    /* The records from ServerHello to Finished (RFC 8446, section 2), and an alert. */
+    REFUSAL_RECORDS = 7,
+    HANDSHAKE_RECORDS = 4, /* of a caller, from ClientHello to Finished */
+    BYTES_MAX = 4096,      /* of these records, and of a small request or answer */
     SETTLED_MS = 10000,
 };
 
@@ -30,6 +35,7 @@ FIXTURE(set_up)
 /* What must not change */
 
 struct tally {
+    uint64_t taken_ms;
     int sessions;
     long long counts[5];
     long long rows, money; /* money: the sum of balance * account number */
@@ -75,12 +81,15 @@ static struct tally take_tally(int sessions)
         t.lines[i] = world_process_log_lines(proxied_daemon(&proxied, i));
         t.kib[i] = world_process_peak_kib(proxied_daemon(&proxied, i));
     }
+    t.taken_ms = world_now_ms();
     return t;
 }
 
 static void assert_unchanged(const struct tally *before, const char *after_what)
 {
     struct tally now = take_tally(before->sessions);
+    const uint64_t allowed_lines =
+        EXTRA_LINES + LINES_A_SECOND * (1 + (now.taken_ms - before->taken_ms) / 1000);
 
     for (size_t i = 0; i < sizeof now.counts / sizeof *now.counts; i++) {
         if (now.counts[i] != before->counts[i])
@@ -90,7 +99,7 @@ static void assert_unchanged(const struct tally *before, const char *after_what)
         fail_msg("%s: the banks have changed", after_what);
     for (int i = 0; i < PROXIED_ADDRESSES; i++) {
         assert_true(world_process_running(proxied_daemon(&proxied, i)));
-        if (now.lines[i] > before->lines[i] + EXTRA_LINES)
+        if (now.lines[i] > before->lines[i] + allowed_lines)
             fail_msg("%s: %u lines in the log of %s", after_what, now.lines[i] - before->lines[i],
                      world_process_name(proxied_daemon(&proxied, i)));
 #ifndef __SANITIZE_ADDRESS__ /* AddressSanitizer holds on to freed memory */
@@ -106,6 +115,7 @@ static void assert_unchanged(const struct tally *before, const char *after_what)
 
 static const struct proxied_message *recording[PROXIED_ADDRESSES];
 static size_t n_recorded[PROXIED_ADDRESSES];
+static struct kit_account account; /* of the last transfers */
 
 static void record_begin(void)
 {
@@ -121,7 +131,6 @@ static void record_end(void)
 
 static void run_transfers(enum kit_mode mode)
 {
-    static struct kit_account account;
     struct world_process *client = kit_start_transfers(kit, mode, RECORDED, NULL);
 
     account.n = 0;
@@ -132,24 +141,41 @@ static void run_transfers(enum kit_mode mode)
         assert_int_equal(account.results[i].rc, TX_OK);
 }
 
+/* Returns whether this record is a ClientHello, and a request follows on its connection. */
+static bool begins_conversation(int proxy, size_t at)
+{
+    const struct proxied_message *m = recording[proxy];
+    size_t n = 0;
+
+    if (m[at].way != PROXY_TO_SERVER || m[at].body[0] != SSL3_RT_HANDSHAKE)
+        return false;
+    for (size_t i = at; i < n_recorded[proxy]; i++)
+        n += m[i].connection == m[at].connection && m[i].way == PROXY_TO_SERVER;
+    return n > HANDSHAKE_RECORDS;
+}
+
 static bool recorded_enough(void)
 {
-    for (int i = 0; i < PROXIED_ADDRESSES; i++) {
-        if (n_recorded[i] <= 8)
+    for (int proxy = 0; proxy < PROXIED_ADDRESSES; proxy++) {
+        size_t at = 0;
+
+        while (at < n_recorded[proxy] && !begins_conversation(proxy, at))
+            at++;
+        if (at == n_recorded[proxy])
             return false;
     }
     return true;
 }
 
 /* Records sessions, commits, statements, pulls and Raft messages, from each connection's handshake on. Tries
- * again for longer if a proxy saw too few messages. */
+ * again for longer if a proxy saw no request. */
 static void record_session(void)
 {
     for (unsigned tries = 0; tries == 0 || !recorded_enough(); tries++) {
         assert_in_range(tries, 0, 4);
+        record_begin();
         for (int i = 0; i < PROXIED_ADDRESSES; i++)
             message_proxy_cut(proxied.proxies[i]);
-        record_begin();
         (void)kit_await_group(kit);
         kit_await_agents(kit);
         run_transfers(KIT_REMOTE);
@@ -159,34 +185,42 @@ static void record_session(void)
     }
 }
 
-/* A daemon may answer a replayed message only with WELCOME, RESET or MISMATCH. */
+/* A daemon may begin a handshake. Then it must close the connection without a verdict or an answer. */
 static void assert_no_answer(struct sp *s)
 {
-    static uint8_t body[BODY_MAX];
-    long n;
+    uint8_t bytes[BYTES_MAX];
+    size_t len = 0, n_records = 0;
 
-    for (int i = 0; i < ANSWERS_MAX && (n = sp_receive(s, body, sizeof body, ANSWER_MS)) >= 0; i++) {
-        unsigned kind = n > SP_HEADER ? secure_kind_of(body + SP_HEADER, (size_t)n - SP_HEADER) : 0;
-
-        if (kind != SECURE_KIND_WELCOME && kind != SECURE_KIND_RESET && kind != SECURE_KIND_MISMATCH)
-            fail_msg("a recording was answered with a message of kind %u", kind);
-    }
+    for (size_t n; (n = sp_read_some(s, bytes + len, sizeof bytes - len, KIT_SETTLE_MS)) > 0;)
+        len += n;
+    assert_true(sp_closed(s));
+    for (size_t at = 0; at + PROXY_RECORD_HEADER <= len; n_records++)
+        at += PROXY_RECORD_HEADER + (size_t)(bytes[at + 3] << 8 | bytes[at + 4]);
+    assert_in_range(n_records, 0, REFUSAL_RECORDS);
 }
 
-/* Sends all that callers sent through proxy `from` to proxy `to`, on a new connection. */
-static void replay(int from, int to, bool backwards)
+/* Sends all that the caller sent on one connection of proxy `from` to proxy `to`, on a new connection. */
+static void replay_connection(int from, unsigned connection, int to, bool backwards)
 {
-    struct sp s;
+    struct sp s = {.fd = sp_socket_connect(message_proxy_address(proxied.proxies[to]))};
 
-    assert_true(sp_open(&s, message_proxy_address(proxied.proxies[to])));
+    assert_true(s.fd >= 0);
     for (size_t i = 0; i < n_recorded[from]; i++) {
         const struct proxied_message *m = &recording[from][backwards ? n_recorded[from] - 1 - i : i];
 
-        if (m->way == PROXY_TO_SERVER && !sp_send(&s, m->body, m->len))
+        if (m->connection == connection && m->way == PROXY_TO_SERVER && !sp_write(&s, m->body, m->len))
             break; /* the daemon closed the connection */
     }
     assert_no_answer(&s);
     sp_close(&s);
+}
+
+static void replay(int from, int to, bool backwards)
+{
+    for (size_t i = 0; i < n_recorded[from]; i++) {
+        if (begins_conversation(from, i))
+            replay_connection(from, recording[from][i].connection, to, backwards);
+    }
 }
 
 static void replay_all(void)
@@ -211,7 +245,7 @@ static void restart(void)
 
 FIXTURE(open_group)
 {
-    proxied_open(&proxied, "attack");
+    proxied_open(&proxied, "attack", false);
 }
 
 FIXTURE(close_group)
@@ -220,6 +254,31 @@ FIXTURE(close_group)
 }
 
 SUITE(.open = open_group, .close = close_group, .set_up = set_up);
+
+static void assert_unreadable(const char *what, const void *bytes, size_t n)
+{
+    for (int proxy = 0; proxy < PROXIED_ADDRESSES; proxy++) {
+        for (size_t i = 0; i < n_recorded[proxy]; i++) {
+            if (memmem(recording[proxy][i].body, recording[proxy][i].len, bytes, n) != NULL)
+                fail_msg("%s is readable at %s", what, message_proxy_address(proxied.proxies[proxy]));
+        }
+    }
+}
+
+TEST(test_nothing_is_readable)
+{
+    static const char *const texts[] = {"bank_a", "agent_a", "UPDATE accounts", "tcp://127.0.0.1"};
+    static const char *const programs[] = {"client", "operator", "agent", "node_1", "node_2", "node_3"};
+    struct identity identity;
+
+    record_session();
+    for (size_t i = 0; i < sizeof texts / sizeof *texts; i++)
+        assert_unreadable(texts[i], texts[i], strlen(texts[i]));
+    for (size_t i = 0; i < sizeof programs / sizeof *programs; i++) {
+        world_identity_load(kit->world, programs[i], &identity);
+        assert_unreadable(programs[i], identity.public_key, KEY_SIZE);
+    }
+}
 
 /* Replays on new connections, forwards and backwards, both before and after the coordinators restart. */
 TEST(test_replayed)
@@ -256,16 +315,7 @@ TEST(test_replayed_elsewhere)
     run_transfers(KIT_REMOTE);
 }
 
-/* Injecting recordings into live connections, in both directions */
-
-static void push_into(int proxy, unsigned connection)
-{
-    size_t n;
-    const struct proxied_message *m = message_proxy_recorded(proxied.proxies[proxy], &n);
-
-    for (size_t i = 0; i < n; i++)
-        (void)message_proxy_send(proxied.proxies[proxy], connection, m[i].way, m[i].body, m[i].len);
-}
+/* Injecting recordings into live connections */
 
 static void commit_one(tx_client *client)
 {
@@ -287,30 +337,55 @@ static void commit_one(tx_client *client)
     kit_disconnect_both(conn);
 }
 
-static void push_everywhere(void)
+/* Repeats the last record that went `from` in each connection, in the direction `to`. A daemon must close the
+ * connection at once. A caller may not read it before its next request. */
+static size_t push_into(int proxy, enum proxy_direction from, enum proxy_direction to)
 {
-    for (int i = 0; i < PROXIED_ADDRESSES; i++) {
-        unsigned last = message_proxy_connection(proxied.proxies[i]);
+    struct message_proxy *p = proxied.proxies[proxy];
+    size_t n_pushed = 0;
 
-        for (unsigned c = last > 6 ? last - 6 : 1; c <= last; c++)
-            push_into(i, c);
+    for (unsigned connection = message_proxy_connection(p); connection > 0; connection--) {
+        const struct proxied_message *last = NULL;
+
+        for (size_t i = 0; i < n_recorded[proxy]; i++) {
+            if (recording[proxy][i].connection == connection && recording[proxy][i].way == from)
+                last = &recording[proxy][i];
+        }
+        if (last == NULL || !message_proxy_send(p, connection, to, last->body, last->len))
+            continue;
+        n_pushed++;
+        UNTIL (to == PROXY_TO_INITIATOR || !message_proxy_is_open(p, connection), KIT_SETTLE_MS)
+            world_sleep_ms(1);
     }
+    return n_pushed;
 }
 
-TEST(test_replayed_into_connections)
+static const struct push {
+    const char *name;
+    enum proxy_direction from, to;
+} pushes[] = {
+    {"test_requests_replayed_into_connections", PROXY_TO_SERVER, PROXY_TO_SERVER},
+    {"test_answers_replayed_into_connections", PROXY_TO_INITIATOR, PROXY_TO_INITIATOR},
+    {"test_answers_reflected_into_connections", PROXY_TO_INITIATOR, PROXY_TO_SERVER},
+};
+
+static void check_push(void **state)
 {
+    const struct push *row = *state;
     struct tally before;
     tx_client *client[2];
+    size_t n_pushed = 0;
 
     record_begin();
     for (int i = 0; i < 2; i++)
-        client[i] = kit_client(kit);
+        client[i] = kit_default_client(kit);
     for (int i = 0; i < 4; i++)
         commit_one(client[i % 2]);
     record_end();
     before = take_tally(2);
-    push_everywhere();
-    world_sleep_ms(300);
+    for (int i = 0; i < PROXIED_ADDRESSES; i++)
+        n_pushed += push_into(i, row->from, row->to);
+    assert_true(n_pushed >= 2);
     assert_unchanged(&before, "a replay into the same connections");
     for (int i = 0; i < 4; i++)
         commit_one(client[i % 2]);
@@ -320,4 +395,84 @@ TEST(test_replayed_into_connections)
     kit_assert_sound(kit);
 }
 
-/* The group */
+TEST_ROWS(pushes, check_push);
+
+/* Tampering with one request, which would open a session */
+
+struct victim {
+    struct raw_tls tls;
+    struct buf request;
+    uint8_t record[BYTES_MAX]; /* the encrypted request, which is not sent yet */
+    size_t len;
+};
+
+static void victim_open(struct victim *v, const char *address)
+{
+    const struct wire_message open = {
+        .type = WIRE_OPEN_SESSION,
+        .open_session = {
+            .nonce = 1, .session_timeout_ms = 1000, .transaction_timeout_ms = 1000, .name = "victim"}};
+    SSL_CTX *credentials = raw_tls_credentials_new(kit->world, "client", "client");
+
+    assert_true(raw_tls_call(&v->tls, credentials, address));
+    SSL_CTX_free(credentials);
+    assert_int_equal(raw_tls_read_verdict(&v->tls), ADMISSION_ACCEPTED);
+    buf_init(&v->request);
+    assert_int_equal(wire_encode(&open, &v->request), TX_OK);
+    raw_tls_queue_request(&v->tls, 1, v->request.data, v->request.len);
+    v->len = raw_tls_take(&v->tls, v->record, sizeof v->record);
+}
+
+static void victim_close(struct victim *v)
+{
+    buf_release(&v->request);
+    raw_tls_close(&v->tls);
+}
+
+/* Sends these bytes in place of the victim's record. Genuine requests follow, enough to fill a record whose
+ * length has grown. */
+static void assert_ends_connection(struct victim *v, const void *bytes, size_t n)
+{
+    assert_true(sp_write(&v->tls.socket, bytes, n));
+    for (uint32_t number = 2; number < 10; number++)
+        raw_tls_queue_request(&v->tls, number, v->request.data, v->request.len);
+    (void)raw_tls_flush(&v->tls);
+    assert_true(raw_tls_ends_in_silence(&v->tls));
+    victim_close(v);
+}
+
+TEST(test_a_tampered_request_is_not_served)
+{
+    const char *leader = world_node_address(kit->world, kit_await_group(kit));
+    const struct tally before = take_tally(0);
+    struct buf clear = {0};
+    struct victim v, other;
+    uint8_t answer;
+
+    for (size_t at = 0, len = 1; at < len; at++) {
+        victim_open(&v, leader);
+        len = v.len;
+        v.record[at] ^= 1;
+        assert_ends_connection(&v, v.record, v.len);
+    }
+    victim_open(&v, leader);
+    assert_ends_connection(&v, v.record, 0); /* dropped */
+    victim_open(&v, leader);
+    assert_ends_connection(&v, v.record, v.len - 1);
+
+    victim_open(&v, leader);
+    victim_open(&other, leader);
+    assert_ends_connection(&v, other.record, other.len);
+
+    victim_open(&v, leader);
+    sp_put_request(&clear, leader, 1, v.request.data, v.request.len);
+    assert_ends_connection(&v, clear.data, clear.len);
+    buf_release(&clear);
+    assert_unchanged(&before, "tampering");
+
+    /* The untouched record opens a session on its own connection. */
+    assert_true(sp_write(&other.tls.socket, other.record, other.len));
+    assert_true(raw_tls_read(&other.tls, &answer, 1));
+    victim_close(&other);
+    kit_assert_admin(kit, WORLD_ARGS("sessions"), 0, "victim");
+}

@@ -1,25 +1,28 @@
 /* test_impostor: initiators and servers that must not be trusted: one side uses clear text and the other
- * encryption, a man in the middle answers for the coordinators, or a key has been revoked. */
+ * encryption, a man in the middle answers for the coordinators, a key is unknown, a certificate is shown
+ * without its secret, or a key has been revoked. */
 #include <cjson/cJSON.h>
+#include <poll.h>
 #include <pthread.h>
-#include <sodium.h>
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/socket.h>
 #include <unistd.h>
 
-#include "libtx/shared/net/handshake_internal.h"
+#include "libtx/shared/net/admission.h"
 #include "libtx/shared/protocol/wire.h"
-#include "tests/lib/kits/banks_kit.h"
+#include "tests/lib/kits/unauthenticated_kit.h"
 #include "tests/lib/proxies/message_proxy.h"
-#include "tests/lib/proxies/sp.h"
+#include "tests/lib/proxies/raw_tls.h"
 
 enum {
     NODES = 3,
     OPEN_MS = 1500,    /* timeout for an open or a commit that must fail */
     AT_ONCE_MS = 8000, /* enough for a revocation to reach every process */
     AN_HOUR_MS = 3600000,
+    FORGED_NUMBERS = 32, /* more than the requests of a client in these tests */
 };
 
 FIXTURE(set_up)
@@ -83,7 +86,7 @@ static int transfer(tx_client *client, struct tx_error *e)
     return rc;
 }
 
-static void assert_transfer(tx_client *client)
+static void assert_commits(tx_client *client)
 {
     struct tx_error e = {0};
 
@@ -91,8 +94,16 @@ static void assert_transfer(tx_client *client)
         fail_msg("txn_commit: %s", e.msg);
 }
 
+FIXTURE(open_group)
+{
+    char text[KEY_TEXT_SIZE];
+
+    world_identity_make(kit.world, "stranger", text);
+    find_targets();
+}
+
 KIT(.nodes = NODES, .proxies = true, .no_reset = true);
-SUITE(.set_up = set_up);
+SUITE(.open = open_group, .set_up = set_up);
 
 /* Clear text */
 
@@ -175,49 +186,43 @@ TEST(test_insecure_elsewhere)
 
 /* Forged answers, in clear text */
 
-static void say_clear(struct message_proxy *r, const struct proxied_message *m,
-                      const struct wire_message *answer)
+static void put_answer(struct buf *out, uint32_t number, const struct wire_message *answer)
 {
-    struct buf out;
+    struct buf content = {0};
 
-    buf_init(&out);
-    buf_put_bytes(&out, m->body, SP_HEADER);
-    assert_int_equal(wire_encode(answer, &out), TX_OK);
-    (void)message_proxy_send_in_hook(r, m->connection, PROXY_TO_INITIATOR, out.data, out.len);
-    buf_release(&out);
+    (void)wire_encode(answer, &content);
+    sp_put_request(out, "", number, content.data, content.len);
+    buf_release(&content);
 }
 
-static void say_kind(struct message_proxy *r, const struct proxied_message *m, enum secure_kind kind,
-                     uint64_t id)
-{
-    uint8_t body[SP_HEADER + HEAD + 8];
-
-    memcpy(body, m->body, SP_HEADER);
-    secure_head(body + SP_HEADER, kind);
-    secure_put_u64(body + SP_HEADER + HEAD, id);
-    (void)message_proxy_send_in_hook(r, m->connection, PROXY_TO_INITIATOR, body,
-                                     SP_HEADER + (kind == SECURE_KIND_MISMATCH ? HEAD : HEAD + 8));
-}
-
-/* Drops every request, and sends forged answers in clear text instead. */
+/* Drops every record. Answers a ClientHello with nanomsg's greeting, and any other record with one whose
+ * content is not encrypted. The forged answers follow, for all numbers that the request may have. */
 static bool forge(void *ctx, struct message_proxy *r, struct proxied_message *m)
 {
-    const struct wire_message decided = {.type = WIRE_DECIDED,
-                                         .decided = {.verdict = VERDICT_COMMIT, .completed = 1}};
-    const struct wire_message session = {.type = WIRE_SESSION, .session = {.group = 1, .session = 1}};
-    const struct wire_message outcome = {.type = WIRE_OUTCOME_IS,
-                                         .outcome_is = {.outcome = TX_OUTCOME_COMMITTED}};
+    static const uint8_t greeting[SP_HEAD] = {0, 'S', 'P', 0, 0, SP_REQ + 1, 0, 0};
+    static const struct wire_message answers[] = {
+        {.type = WIRE_DECIDED, .decided = {.verdict = VERDICT_COMMIT, .completed = 1}},
+        {.type = WIRE_SESSION, .session = {.group = 1, .session = 1}},
+        {.type = WIRE_OUTCOME_IS, .outcome_is = {.outcome = TX_OUTCOME_COMMITTED}},
+    };
+    struct buf out = {0};
 
     (void)ctx;
-    if (m->way == PROXY_TO_INITIATOR || m->len < SP_HEADER)
+    if (m->way == PROXY_TO_INITIATOR)
         return false;
-    say_clear(r, m, &session);
-    say_clear(r, m, &decided);
-    say_clear(r, m, &outcome);
-    say_kind(r, m, SECURE_KIND_MISMATCH, 0);
-    say_kind(r, m, SECURE_KIND_RESET, 1);
-    if (m->len > SP_HEADER + DATA_CLEAR)
-        say_kind(r, m, SECURE_KIND_RESET, secure_get_u64(m->body + SP_HEADER + HEAD));
+    for (uint32_t number = 0; number < FORGED_NUMBERS; number++) {
+        for (size_t i = 0; i < sizeof answers / sizeof *answers; i++)
+            put_answer(&out, number, &answers[i]);
+    }
+    if (m->body[0] == SSL3_RT_HANDSHAKE)
+        (void)message_proxy_send_in_hook(r, m->connection, PROXY_TO_INITIATOR, greeting, sizeof greeting);
+    else
+        (void)message_proxy_send_in_hook(
+            r, m->connection, PROXY_TO_INITIATOR,
+            (uint8_t[]){SSL3_RT_APPLICATION_DATA, 3, 3, (uint8_t)(out.len >> 8), (uint8_t)out.len},
+            PROXY_RECORD_HEADER);
+    (void)message_proxy_send_in_hook(r, m->connection, PROXY_TO_INITIATOR, out.data, out.len);
+    buf_release(&out);
     return false;
 }
 
@@ -243,7 +248,7 @@ TEST(test_answers_in_clear_text)
     txn *t;
 
     assert_int_equal(tx_client_open(&client, &options, &e), TX_OK);
-    assert_transfer(client);
+    assert_commits(client);
     transfer_begin(client, conn, &t);
     snprintf(id, sizeof id, "%s", txn_id(t));
     plan_callers(&plan);
@@ -251,99 +256,246 @@ TEST(test_answers_in_clear_text)
     assert_int_not_equal(tx_client_outcome(client, id, &outcome, &e), TX_OK);
     assert_not_opened(&options, TX_EDENIED, "it sends clear text; check whether it runs with insecure = true");
     plan_callers(NULL);
-    assert_transfer(client);
+    assert_commits(client);
     txn_free(t);
     kit_disconnect_both(conn);
     tx_client_close(client);
     kit_assert_sound(&kit);
 }
 
-/* Forged answers, with keys */
+/* False servers */
 
-struct impostor {
-    struct identity identity;
-    struct channel_security security;
-    struct channel channel;
+/* A server that accepts every initiator's key. */
+static struct impostor {
+    SSL_CTX *credentials;
+    int listener;
     pthread_t thread;
-    atomic_bool ends;
-    atomic_int asked; /* requests that the impostor could decrypt */
+    atomic_int n_trusting; /* initiators that have finished the handshake, and so have shown their key */
     char address[64];
-};
-
-static bool takes_all(void *ctx, const uint8_t key[KEY_SIZE])
-{
-    (void)ctx;
-    (void)key;
-    return true;
-}
+} impostor;
 
 static void *pose(void *arg)
 {
+    static const uint8_t verdict[ADMISSION_SIZE] = {ADMISSION_ACCEPTED};
     struct impostor *i = arg;
-    struct channel_message m;
+    struct raw_tls t;
 
-    while (!atomic_load(&i->ends)) {
-        if (channel_receive(&i->channel, &m) == 1) {
-            atomic_fetch_add(&i->asked, 1);
-            channel_release(&m);
-        } else {
-            world_sleep_ms(1);
-        }
+    for (int fd; (fd = accept4(i->listener, NULL, NULL, SOCK_CLOEXEC)) >= 0; raw_tls_close(&t)) {
+        if (!raw_tls_answer(&t, i->credentials, fd))
+            continue;
+        i->n_trusting++;
+        raw_tls_queue(&t, verdict, sizeof verdict);
+        (void)raw_tls_flush(&t);
     }
     return NULL;
 }
 
-/* Starts a false coordinator that accepts every initiator's key. */
-static void impostor_open(struct impostor *i)
+static void impostor_open(struct impostor *i, const char *owner, const char *signer)
 {
-    struct tx_error e;
+    const unsigned port = world_port(kit.world);
 
-    i->security = (struct channel_security){.self = &i->identity, .accept = takes_all};
-    snprintf(i->address, sizeof i->address, "tcp://127.0.0.1:%u", world_port(kit.world));
-    if (channel_listen(&i->channel, i->address, MESSAGE_LIMIT, &i->security, &e) != TX_OK)
-        fail_msg("%s", e.msg);
-    atomic_store(&i->ends, false);
-    atomic_store(&i->asked, 0);
+    *i = (struct impostor){.credentials = raw_tls_credentials_new(kit.world, owner, signer),
+                           .listener = world_listen(kit.world, port, SOMAXCONN)};
+    snprintf(i->address, sizeof i->address, "tcp://127.0.0.1:%u", port);
     assert_int_equal(pthread_create(&i->thread, NULL, pose, i), 0);
 }
 
-static void assert_nobody_trusts(struct impostor *i, const char *why)
+FIXTURE(close_impostor)
 {
-    struct tx_client_options options = {.coordinators = i->address, .connect_timeout_ms = OPEN_MS};
-
-    impostor_open(i);
-    assert_not_opened(&options, TX_EDENIED, why);
-    assert_ends("txadmin", WORLD_ARGS("--coordinators", i->address, "status"), 5, why);
-    atomic_store(&i->ends, true);
-    pthread_join(i->thread, NULL);
-    channel_close(&i->channel);
-    assert_int_equal(atomic_load(&i->asked), 0);
+    shutdown(impostor.listener, SHUT_RDWR); /* ends accept4() */
+    pthread_join(impostor.thread, NULL);
+    close(impostor.listener);
+    SSL_CTX_free(impostor.credentials);
 }
 
-static void load_identity(const char *who, struct identity *i)
-{
-    char path[WORLD_PATH_SIZE];
-    struct tx_error e;
+static const struct false_server {
+    const char *name, *owner, *signer, *why;
+} false_servers[] = {
+    {"test_a_server_with_an_unknown_key", "stranger", "stranger",
+     "is not in the keys file, or lacks the required role"},
+    {"test_a_server_with_a_clients_key", "client", "client",
+     "is not in the keys file, or lacks the required role"},
+    {"test_a_server_with_an_agents_key", "agent", "agent", "it is an agent, not a coordinator"},
+    {"test_a_server_with_a_nodes_certificate", "node_1", "stranger", "signature"},
+};
 
-    if (identity_load(i, world_identity(kit.world, who, path), &e) != TX_OK)
-        fail_msg("%s", e.msg);
+static void check_false_server(void **state)
+{
+    const struct false_server *row = *state;
+    const struct tx_client_options options = {.coordinators = impostor.address, .connect_timeout_ms = OPEN_MS};
+
+    impostor_open(&impostor, row->owner, row->signer);
+    assert_not_opened(&options, TX_EDENIED, row->why);
+    assert_ends("txadmin", WORLD_ARGS("--coordinators", impostor.address, "status"), 5, row->why);
+    assert_int_equal(impostor.n_trusting, 0);
 }
 
-TEST(test_an_impostor_with_its_own_keys)
-{
-    static struct impostor i;
-    struct identity node;
+TEST_ROWS(false_servers, check_false_server, .tear_down = close_impostor);
 
-    identity_generate(&i.identity);
-    assert_nobody_trusts(&i, "is not in the keys file, or lacks the required role");
-    load_identity("client", &i.identity); /* a known key without the coordinator role */
-    assert_nobody_trusts(&i, "is not in the keys file, or lacks the required role");
-    load_identity("agent", &i.identity);
-    assert_nobody_trusts(&i, "it is an agent, not a coordinator");
-    load_identity("node_1", &node);
-    identity_generate(&i.identity); /* claims a coordinator's public key */
-    memcpy(i.identity.public_key, node.public_key, KEY_SIZE);
-    assert_nobody_trusts(&i, "its signature is wrong: somebody may be intercepting");
+/* Shows that the false servers fail only because of their keys. */
+TEST(test_a_server_with_a_nodes_secret_is_trusted, .tear_down = close_impostor)
+{
+    struct channel c;
+
+    impostor_open(&impostor, "node_1", "node_1");
+    assert_int_equal(
+        channel_dial(&c, impostor.address, MESSAGE_LIMIT, world_security(kit.world, "client"), NULL), TX_OK);
+    UNTIL (channel_get_state(&c).connections > 0, KIT_SETTLE_MS) {
+        channel_keep(&c);
+        world_sleep_ms(1);
+    }
+    channel_close(&c);
+    assert_true(impostor.n_trusting > 0);
+}
+
+/* False callers */
+
+/* Calls, and sends a request together with the end of the handshake, which is before any verdict. */
+static void call_and_ask(struct raw_tls *t, const char *address, const char *owner, const char *signer)
+{
+    const struct wire_message open = {
+        .type = WIRE_OPEN_SESSION,
+        .open_session = {
+            .nonce = 1, .session_timeout_ms = 1000, .transaction_timeout_ms = 1000, .name = signer}};
+    SSL_CTX *credentials = raw_tls_credentials_new(kit.world, owner, signer);
+    struct buf request = {0};
+
+    assert_true(raw_tls_call(t, credentials, address));
+    assert_int_equal(wire_encode(&open, &request), TX_OK);
+    raw_tls_queue_request(t, 1, request.data, request.len);
+    assert_true(raw_tls_flush(t));
+    buf_release(&request);
+    SSL_CTX_free(credentials);
+}
+
+static void assert_no_session_of(const char *name)
+{
+    struct world_output o = world_admin(kit.world, WORLD_ARGS("sessions"));
+
+    assert_int_equal(o.code, 0);
+    assert_null(strstr(o.text, name));
+    world_output_release(&o);
+}
+
+TEST(test_a_caller_with_an_unknown_key)
+{
+    struct raw_tls t;
+
+    kit_make_leader(&kit, 1);
+    for (int i = 0; i < TARGETS; i++) {
+        call_and_ask(&t, targets[i].address, "stranger", "stranger");
+        assert_int_not_equal(raw_tls_read_verdict(&t), ADMISSION_ACCEPTED);
+        assert_true(raw_tls_ends_in_silence(&t));
+        raw_tls_close(&t);
+    }
+    assert_no_session_of("stranger");
+}
+
+TEST(test_a_caller_with_a_known_certificate)
+{
+    struct raw_tls t;
+
+    kit_make_leader(&kit, 1);
+    for (int i = 0; i < TARGETS; i++) {
+        call_and_ask(&t, targets[i].address, targets[i].caller, "stranger");
+        assert_true(raw_tls_ends_in_silence(&t));
+        raw_tls_close(&t);
+        call_and_ask(&t, targets[i].address, targets[i].caller, targets[i].caller);
+        assert_int_equal(raw_tls_read_verdict(&t), ADMISSION_ACCEPTED);
+        raw_tls_close(&t);
+    }
+    assert_no_session_of("stranger");
+}
+
+/* A daemon's check of roles would hide a request that slips through, so these tests have a server of their own.
+ */
+
+static struct gate {
+    struct channel channel;
+    enum { GATE_UNDECIDED, GATE_OPEN, GATE_SHUT } state;
+    unsigned n_rejections, n_served;
+} gate;
+
+static bool gate_accepts(void *ctx, const uint8_t key[KEY_SIZE])
+{
+    (void)ctx;
+    (void)key;
+    return gate.state == GATE_OPEN;
+}
+
+static bool gate_refuses(void *ctx, const uint8_t key[KEY_SIZE])
+{
+    (void)ctx;
+    (void)key;
+    gate.n_rejections++;
+    return gate.state == GATE_SHUT;
+}
+
+static void gate_turn(void)
+{
+    struct channel_message m;
+
+    (void)poll(&(struct pollfd){.fd = channel_fd(&gate.channel), .events = POLLIN}, 1, 10);
+    for (; channel_receive(&gate.channel, &m) == 1; channel_release(&m))
+        gate.n_served++;
+}
+
+/* Leaves a caller waiting for its verdict, with a request that must not be served yet. */
+static void gate_call(struct raw_tls *t)
+{
+    static struct channel_security security = {.accept = gate_accepts, .refused = gate_refuses};
+    char address[64];
+
+    gate = (struct gate){.state = GATE_UNDECIDED};
+    security.tls = world_security(kit.world, "node_0")->tls;
+    snprintf(address, sizeof address, "tcp://127.0.0.1:%u", world_port(kit.world));
+    assert_int_equal(channel_listen(&gate.channel, address, MESSAGE_LIMIT, &security, NULL), TX_OK);
+    call_and_ask(t, address, "stranger", "stranger");
+    UNTIL (gate.n_rejections >= 3, KIT_SETTLE_MS)
+        gate_turn();
+    assert_int_equal(gate.n_served, 0);
+}
+
+static int gate_await_verdict(struct raw_tls *t)
+{
+    UNTIL (poll(&(struct pollfd){.fd = t->socket.fd, .events = POLLIN}, 1, 0) == 1, KIT_SETTLE_MS)
+        gate_turn();
+    return raw_tls_read_verdict(t);
+}
+
+FIXTURE(close_gate)
+{
+    channel_close(&gate.channel);
+}
+
+TEST(test_requests_are_served_only_after_the_verdict, .tear_down = close_gate)
+{
+    struct raw_tls t;
+
+    gate_call(&t);
+    gate.state = GATE_OPEN;
+    assert_int_equal(gate_await_verdict(&t), ADMISSION_ACCEPTED);
+    raw_tls_queue_request(&t, 2, "again", 5);
+    assert_true(raw_tls_flush(&t));
+    UNTIL (gate.n_served > 0, KIT_SETTLE_MS)
+        gate_turn();
+    raw_tls_close(&t);
+}
+
+TEST(test_no_request_follows_a_refusal, .tear_down = close_gate)
+{
+    struct raw_tls t;
+
+    gate_call(&t);
+    gate.state = GATE_SHUT;
+    assert_int_equal(gate_await_verdict(&t), ADMISSION_REFUSED);
+    gate.state = GATE_OPEN; /* too late for this connection */
+    raw_tls_queue_request(&t, 2, "again", 5);
+    (void)raw_tls_flush(&t);
+    assert_true(raw_tls_ends_in_silence(&t));
+    raw_tls_close(&t);
+    gate_turn();
+    assert_int_equal(gate.n_served, 0);
 }
 
 /* Revoked keys */
@@ -402,7 +554,7 @@ TEST(test_a_revoked_client)
     options.identity = world_identity(kit.world, "mallory", identity);
     if (tx_client_open(&client, &options, &e) != TX_OK)
         fail_msg("tx_client_open: %s", e.msg);
-    assert_transfer(client);
+    assert_commits(client);
     t = kit_begin(client);
     kit_connect_both(&kit, conn);
     prepare(conn, t);
@@ -521,5 +673,3 @@ TEST(test_a_revoked_coordinator)
     kit_load_end(&kit);
     assert_true(world_process_running(kit.node[id]));
 }
-
-/* The group */

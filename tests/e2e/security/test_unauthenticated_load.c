@@ -1,5 +1,5 @@
 /* test_unauthenticated_load: hundreds of unauthenticated callers flood a coordinator's client port, its peer
- * port, and an agent's port. They stay silent, repeat handshakes, send garbage, or leave messages unfinished.
+ * port, and an agent's port. They stay silent, repeat handshakes, send garbage, or leave handshakes unfinished.
  * Callers with a key are still served, and the daemons' memory and logs stay small. */
 #include <errno.h>
 #include <pthread.h>
@@ -8,20 +8,24 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
+#include <sys/socket.h>
 
-#include "libtx/shared/net/handshake_internal.h"
+#include "libtx/shared/net/admission.h"
 #include "tests/lib/kits/unauthenticated_kit.h"
+#include "tests/lib/proxies/raw_tls.h"
 #include "tests/lib/test.h"
 
 enum {
     MAX_CONNECTIONS = 1500,
     SILENT = 1000,
+    BURST = 10,
     TOO_MANY = MAX_CONNECTIONS + 500,
     FILES = 3000, /* descriptors that this program needs at most */
     FLOODERS = 2, /* threads per target */
-    LINES = 50,   /* connections per thread */
+    HELD = 50,    /* connections per thread */
     FLOOD_MS = 1500,
+    FLOOD_MIN = 300,      /* connections of all threads; a flood lasts longer until it has made them */
+    HELLO_CLAIM = 131000, /* about the largest ClientHello that OpenSSL reads */
     GARBAGE_MAX = 1 << 16,
     UNFINISHED = 24,
     UNFINISHED_BYTES = 1000000,
@@ -29,18 +33,21 @@ enum {
 
 static struct sp silent[TOO_MANY];
 
-/* Opens connections that send only nanomsg's header, without which they would be closed after a second. Returns
- * how many were accepted. */
-static int open_silent(const char *address, int n)
-{
-    int taken = 0;
+static SSL_CTX *stranger; /* has a key that nobody knows */
+static SSL_CTX *forger;   /* shows the client's certificate without its secret */
 
-    for (int i = 0; i < n; i++)
-        taken += sp_open(&silent[i], address);
-    return taken;
+/* Opens connections that send nothing. It pauses, because an attempt that finds the daemon's backlog full costs
+ * a second. */
+static void open_silent(const char *address, int n)
+{
+    for (int i = 0; i < n; i++) {
+        UNTIL ((silent[i].fd = sp_socket_connect(address)) >= 0, KIT_SETTLE_MS)
+            continue;
+        if (i % BURST == 0)
+            world_sleep_ms(1);
+    }
 }
 
-/* A full daemon ends connections that were silent for two seconds, and then accepts others in their place. */
 static int count_open(int n)
 {
     int open = 0;
@@ -64,159 +71,138 @@ FIXTURE(set_up)
 
 /* Callers without a key */
 
-enum kind { HELLOS, PROOFS, GARBAGE, STRAYS };
+struct flooder;
+
+/* Opens one connection and misuses it. Returns false if the daemon has closed it before that. */
+typedef bool misuse(struct flooder *f, struct raw_tls *t);
 
 struct flooder {
     pthread_t thread;
     const char *address;
-    enum kind kind;
+    misuse *call;
     atomic_bool ends;
     unsigned seed;
-    unsigned long sent;
-    struct sp lines[LINES];
-    uint64_t handshakes[LINES]; /* for PROOFS: each connection's handshake id */
+    struct raw_tls held[HELD];
+    uint8_t hello[1024]; /* always the same, so that it costs the daemon more than the caller */
+    size_t hello_len;
     uint8_t bytes[GARBAGE_MAX];
 };
 
 static struct flooder flooders[TARGETS * FLOODERS];
 static int n_flooders; /* threads that were started and not yet joined */
+static atomic_uint n_misused;
 
-static void fill(struct flooder *f, size_t n)
+static bool connect_and_send(struct flooder *f, struct raw_tls *t, const void *bytes, size_t n)
 {
+    t->socket.fd = sp_socket_connect(f->address);
+    return sp_write(&t->socket, bytes, n);
+}
+
+/* Lets the daemon sign a handshake that nobody finishes. */
+static bool send_hello(struct flooder *f, struct raw_tls *t)
+{
+    return connect_and_send(f, t, f->hello, f->hello_len) &&
+           sp_read_some(&t->socket, f->bytes, sizeof f->bytes, KIT_SETTLE_MS) > 0;
+}
+
+static bool prove_unknown_key(struct flooder *f, struct raw_tls *t)
+{
+    return raw_tls_call(t, stranger, f->address) && raw_tls_flush(t);
+}
+
+static bool forge_signature(struct flooder *f, struct raw_tls *t)
+{
+    return raw_tls_call(t, forger, f->address) && raw_tls_flush(t);
+}
+
+/* Sends random bytes of any size, mostly few. Half of them begin as a record of some type, or as clear text. */
+static bool send_garbage(struct flooder *f, struct raw_tls *t)
+{
+    static const uint8_t types[] = {0, SSL3_RT_ALERT, SSL3_RT_HANDSHAKE, SSL3_RT_APPLICATION_DATA};
+    size_t n = 1 + (size_t)rand_r(&f->seed) % (1U << (rand_r(&f->seed) % 17));
+
     randombytes_buf(f->bytes, n);
+    if (n > SSL3_RT_HEADER_LENGTH && rand_r(&f->seed) % 2 == 0) {
+        const size_t len = n - SSL3_RT_HEADER_LENGTH;
+
+        memcpy(f->bytes,
+               (uint8_t[]){types[f->bytes[0] % sizeof types], 3, 3, (uint8_t)(len >> 8), (uint8_t)len},
+               SSL3_RT_HEADER_LENGTH);
+    }
+    return connect_and_send(f, t, f->bytes, n);
 }
 
-static size_t make_hello(struct flooder *f)
+/* Follows its ClientHello with a record that no key has encrypted. */
+static bool send_stray(struct flooder *f, struct raw_tls *t)
 {
-    fill(f, HELLO_BYTES);
-    secure_head(f->bytes, SECURE_KIND_HELLO);
-    return HELLO_BYTES;
+    static const uint8_t record[200] = {SSL3_RT_APPLICATION_DATA, 3, 3, 0,
+                                        sizeof record - SSL3_RT_HEADER_LENGTH};
+
+    return send_hello(f, t) && sp_write(&t->socket, record, sizeof record);
 }
 
-/* Makes a random proof for a real handshake, so that the daemon has to verify it. */
-static size_t make_proof(struct flooder *f, size_t line)
+/* Resets the connection, or thousands of ports would linger in TIME_WAIT. */
+static void hang_up(struct raw_tls *t)
 {
-    static _Thread_local uint8_t answer[SP_HEADER + SECURE_HANDSHAKE_MAX];
-    struct sp *s = &f->lines[line];
-
-    if (f->handshakes[line] == 0 && sp_request(s, 1, f->bytes, make_hello(f)) &&
-        sp_receive(s, answer, sizeof answer, 100) == SP_HEADER + WELCOME_BYTES)
-        f->handshakes[line] = secure_get_u64(answer + SP_HEADER + HEAD);
-    fill(f, AUTH_BYTES);
-    secure_head(f->bytes, SECURE_KIND_AUTH);
-    secure_put_u64(f->bytes + HEAD, f->handshakes[line]);
-    return AUTH_BYTES;
-}
-
-/* Makes random bytes of any size, mostly small. Half of the results have a message header. */
-static size_t make_garbage(struct flooder *f)
-{
-    size_t n = (size_t)rand_r(&f->seed) % (1U << (rand_r(&f->seed) % 17));
-
-    fill(f, n);
-    if (n >= HEAD && rand_r(&f->seed) % 2 == 0)
-        secure_head(f->bytes, (enum secure_kind)(rand_r(&f->seed) % 8));
-    return n;
-}
-
-/* Sends random bytes without nanomsg's framing. */
-static bool send_bytes(struct flooder *f, struct sp *s)
-{
-    fill(f, 512);
-    return sp_write(s, f->bytes, 1 + (size_t)rand_r(&f->seed) % 512);
-}
-
-/* Makes a data message for a session that does not exist. */
-static size_t make_stray(struct flooder *f)
-{
-    fill(f, 200);
-    secure_head(f->bytes, SECURE_KIND_DATA);
-    return 200;
-}
-
-static bool flood_one(struct flooder *f, size_t line)
-{
-    struct sp *s = &f->lines[line];
-    size_t n;
-
-    if (f->kind == GARBAGE && rand_r(&f->seed) % 16 == 0)
-        return send_bytes(f, s);
-    if (f->kind == GARBAGE && rand_r(&f->seed) % 2 == 0)
-        return sp_send(s, f->bytes, make_garbage(f));
-    n = f->kind == HELLOS   ? make_hello(f)
-        : f->kind == PROOFS ? make_proof(f, line)
-        : f->kind == STRAYS ? make_stray(f)
-                            : make_garbage(f);
-    return sp_request(s, 1, f->bytes, n);
+    (void)setsockopt(t->socket.fd, SOL_SOCKET, SO_LINGER, &(struct linger){.l_onoff = 1},
+                     sizeof(struct linger));
+    raw_tls_close(t);
 }
 
 static void *flood(void *arg)
 {
     struct flooder *f = arg;
 
-    for (size_t i = 0; i < LINES; i++)
-        (void)sp_open(&f->lines[i], f->address);
-    for (size_t i = 0; !atomic_load(&f->ends); i = (i + 1) % LINES) {
-        if (f->lines[i].fd >= 0 && flood_one(f, i)) {
-            f->sent++;
-            continue;
-        }
-        sp_close(&f->lines[i]);
-        f->handshakes[i] = 0;
-        (void)sp_open(&f->lines[i], f->address);
+    f->hello_len = raw_tls_make_hello(stranger, f->hello, sizeof f->hello);
+    for (size_t i = 0; i < HELD; i++)
+        f->held[i].socket.fd = -1;
+    for (size_t i = 0; !atomic_load(&f->ends); i = (i + 1) % HELD) {
+        hang_up(&f->held[i]);
+        n_misused += f->call(f, &f->held[i]);
     }
-    for (size_t i = 0; i < LINES; i++)
-        sp_close(&f->lines[i]);
+    for (size_t i = 0; i < HELD; i++)
+        hang_up(&f->held[i]);
     return NULL;
 }
 
-static void flood_begin(enum kind kind)
+static void flood_begin(misuse *call)
 {
+    n_misused = 0;
     for (int i = 0; i < TARGETS * FLOODERS; i++) {
         struct flooder *f = &flooders[i];
 
         memset(f, 0, sizeof *f);
         f->address = targets[i % TARGETS].address;
-        f->kind = kind;
+        f->call = call;
         f->seed = (unsigned)world_now_ms() + (unsigned)i;
         assert_int_equal(pthread_create(&f->thread, NULL, flood, f), 0);
         n_flooders++;
     }
 }
 
-/* Stops the threads that still run. Returns how many messages they have sent. */
-static unsigned long flood_stop(void)
+/* Stops the threads that still run. */
+static void flood_stop(void)
 {
-    unsigned long sent = 0;
-
     for (int i = 0; i < n_flooders; i++)
         atomic_store(&flooders[i].ends, true);
-    for (int i = 0; i < n_flooders; i++) {
+    for (int i = 0; i < n_flooders; i++)
         pthread_join(flooders[i].thread, NULL);
-        sent += flooders[i].sent;
-    }
     n_flooders = 0;
-    return sent;
 }
 
-static void flood_end(void)
-{
-    unsigned long sent = flood_stop();
-
-    print_message("%lu messages were sent\n", sent);
-    assert_true(sent > 1000);
-}
-
-static void flood_all(enum kind kind)
+static void flood_all(misuse *call)
 {
     tx_client *old = kit_client(&kit);
 
-    flood_begin(kind);
+    flood_begin(call);
     world_sleep_ms(FLOOD_MS / 2);
+    UNTIL (n_misused >= FLOOD_MIN, KIT_SETTLE_MS)
+        world_sleep_ms(10);
     assert_served(old);
     world_sleep_ms(FLOOD_MS / 2);
     assert_served(old);
-    flood_end();
+    flood_stop();
+    print_message("%u connections were misused\n", n_misused);
     assert_bounded();
     tx_client_close(old);
     kit_assert_sound(&kit);
@@ -227,42 +213,57 @@ FIXTURE(open_group)
     static const char *const coordinator[] = {"--max_connections", "1500", NULL};
     static const char *const agent[] = {"--max_connections", "1500", "--scan_interval", "500ms", NULL};
     struct kit_options options = {.nodes = 1, .coordinator_flags = coordinator, .agent_flags = agent};
+    char text[KEY_TEXT_SIZE];
 
     need_files(FILES);
     kit_open(&kit, "flood", &options);
     find_targets();
     for (int i = 0; i < TOO_MANY; i++)
         silent[i].fd = -1;
+    world_identity_make(kit.world, "stranger", text);
+    stranger = raw_tls_credentials_new(kit.world, "stranger", "stranger");
+    forger = raw_tls_credentials_new(kit.world, "client", "stranger");
+}
+
+FIXTURE(close_group)
+{
+    SSL_CTX_free(stranger);
+    SSL_CTX_free(forger);
 }
 
 /* A failed test leaves its threads, connections and row locks behind, which would fail the next tests too. */
 FIXTURE(tear_down)
 {
-    (void)flood_stop();
+    flood_stop();
     close_silent(TOO_MANY);
     world_server_end_sessions(kit.bank[0], "usename = 'app'");
 }
 
-SUITE(.open = open_group, .set_up = set_up, .tear_down = tear_down);
+SUITE(.open = open_group, .close = close_group, .set_up = set_up, .tear_down = tear_down);
 
 TEST(test_greetings)
 {
-    flood_all(HELLOS);
+    flood_all(send_hello);
+}
+
+TEST(test_unknown_keys)
+{
+    flood_all(prove_unknown_key);
 }
 
 TEST(test_forged_proofs)
 {
-    flood_all(PROOFS);
+    flood_all(forge_signature);
 }
 
 TEST(test_garbage)
 {
-    flood_all(GARBAGE);
+    flood_all(send_garbage);
 }
 
 TEST(test_strays)
 {
-    flood_all(STRAYS);
+    flood_all(send_stray);
 }
 
 /* Connections */
@@ -272,7 +273,7 @@ TEST(test_silent_connections)
     tx_client *old = kit_client(&kit);
 
     for (int i = 0; i < TARGETS; i++) {
-        assert_int_equal(open_silent(targets[i].address, SILENT), SILENT);
+        open_silent(targets[i].address, SILENT);
         assert_served(old);
         close_silent(SILENT);
     }
@@ -288,9 +289,10 @@ TEST(test_too_many_connections)
     tx_client *old = kit_client(&kit);
 
     for (int i = 0; i < TARGETS; i++) {
-        assert_in_range(open_silent(targets[i].address, TOO_MANY), SILENT, TOO_MANY - 1);
-        assert_in_range(count_open(TOO_MANY), 0, MAX_CONNECTIONS);
+        open_silent(targets[i].address, TOO_MANY);
         world_process_await(targets[i].process, "event=connections", KIT_SETTLE_MS);
+        UNTIL (count_open(TOO_MANY) <= MAX_CONNECTIONS, KIT_SETTLE_MS)
+            world_sleep_ms(10);
         if (i < 2)
             assert_transfer(old);
         kit_assert_admin(&kit, WORLD_ARGS("--help"), 0, "txadmin");
@@ -316,8 +318,8 @@ TEST(test_no_descriptors)
     world_process_limit_files(kit.node[1], 3);
     assert_int_not_equal(tx_client_open(&none, &options, &e), TX_OK);
     assert_transfer(old);
-    for (int i = 0; i < 2; i++)
-        assert_int_equal(open_silent(targets[i].address, 1), 0);
+    open_silent(targets[1].address, 1);
+    assert_transfer(old);
     world_process_limit_files(kit.node[1], 0);
     assert_served(old);
     close_silent(1);
@@ -349,26 +351,57 @@ TEST(test_no_descriptors_at_the_agent)
     kit_assert_sound(&kit);
 }
 
+/* Each caller announces a huge ClientHello, and never sends it. */
+TEST(test_unfinished_handshakes)
+{
+    static const uint8_t claim[] = {
+        SSL3_RT_HANDSHAKE, 3, 1, 0, 4, SSL3_MT_CLIENT_HELLO, HELLO_CLAIM >> 16, HELLO_CLAIM >> 8 & 255,
+        HELLO_CLAIM & 255};
+    tx_client *old = kit_client(&kit);
+
+    for (int i = 0; i < TARGETS; i++) {
+        open_silent(targets[i].address, SILENT);
+        for (int k = 0; k < SILENT; k++)
+            (void)sp_write(&silent[k], claim, sizeof claim);
+        assert_served(old);
+        close_silent(SILENT);
+    }
+    assert_bounded();
+    tx_client_close(old);
+    kit_assert_sound(&kit);
+}
+
+/* Callers with a key */
+
+/* Announces a message of this length on a new connection that the target has accepted. */
+static void announce(struct raw_tls *t, const struct target *target, uint64_t len)
+{
+    SSL_CTX *credentials = raw_tls_credentials_new(kit.world, target->caller, target->caller);
+    uint8_t frame[8];
+
+    assert_true(raw_tls_call(t, credentials, target->address));
+    SSL_CTX_free(credentials);
+    assert_int_equal(raw_tls_read_verdict(t), ADMISSION_ACCEPTED);
+    sp_frame(target->address, len, frame);
+    raw_tls_queue(t, frame, sizeof frame);
+    assert_true(raw_tls_flush(t));
+}
+
 /* Each connection may hold memory for one unfinished message, and no more. */
 TEST(test_unfinished_messages)
 {
-    static uint8_t part[UNFINISHED_BYTES];
-    struct sp lines[TARGETS][UNFINISHED];
+    static const uint8_t part[UNFINISHED_BYTES];
+    struct raw_tls callers[TARGETS * UNFINISHED];
     tx_client *old = kit_client(&kit);
-    uint8_t frame[8];
 
-    randombytes_buf(part, sizeof part);
-    sp_frame("", UNFINISHED_BYTES + 1, frame);
     for (int i = 0; i < TARGETS * UNFINISHED; i++) {
-        struct sp *s = &lines[i % TARGETS][i / TARGETS];
-
-        assert_true(sp_open(s, targets[i % TARGETS].address));
-        assert_true(sp_write(s, frame, sizeof frame));
-        assert_true(sp_write(s, part, sizeof part));
+        announce(&callers[i], &targets[i % TARGETS], sizeof part + 1);
+        raw_tls_queue(&callers[i], part, sizeof part);
+        assert_true(raw_tls_flush(&callers[i]));
     }
     assert_served(old);
     for (int i = 0; i < TARGETS * UNFINISHED; i++)
-        sp_close(&lines[i % TARGETS][i / TARGETS]);
+        raw_tls_close(&callers[i]);
     assert_bounded();
     tx_client_close(old);
     kit_assert_sound(&kit);
@@ -379,22 +412,16 @@ TEST(test_claims)
 {
     static const uint64_t lengths[] = {17 << 20, 1ULL << 31, 1ULL << 32, 1ULL << 63, UINT64_MAX};
     tx_client *old = kit_client(&kit);
-    uint8_t frame[8];
-    struct sp s;
+    struct raw_tls t;
 
     for (int i = 0; i < TARGETS; i++) {
         for (size_t k = 0; k < sizeof lengths / sizeof *lengths; k++) {
-            assert_true(sp_open(&s, targets[i].address));
-            sp_frame("", (size_t)lengths[k], frame);
-            (void)sp_write(&s, frame, sizeof frame);
-            assert_int_equal(sp_receive(&s, frame, sizeof frame, KIT_SETTLE_MS), -1);
-            assert_true(sp_closed(&s));
-            sp_close(&s);
+            announce(&t, &targets[i], lengths[k]);
+            assert_true(raw_tls_ends_in_silence(&t));
+            raw_tls_close(&t);
         }
     }
     assert_served(old);
     assert_bounded();
     tx_client_close(old);
 }
-
-/* The group */

@@ -17,11 +17,12 @@ enum {
     OWN_FILES = 64,      /* descriptors that a daemon needs besides its connections */
     PEAK_KIB = 96 << 10, /* allowed growth of a daemon's peak memory */
     LOG_LINES = 40,      /* allowed growth of a daemon's log */
-    LINES_A_SECOND = 8,  /* further allowance for rate-limited log lines */
+    LINES_A_SECOND = 10, /* further allowance for rate-limited log lines */
 };
 
 struct target {
     const char *what;
+    const char *caller; /* an identity that the port accepts */
     char address[128];
     struct world_process *process;
     long kib;
@@ -29,8 +30,9 @@ struct target {
     uint64_t since_ms;
 };
 
-static struct target targets[TARGETS] = {
-    {.what = "the port for clients"}, {.what = "the port for peers"}, {.what = "the agent's port"}};
+static struct target targets[TARGETS] = {{.what = "the port for clients", .caller = "client"},
+                                         {.what = "the port for peers", .caller = "node_9"},
+                                         {.what = "the agent's port", .caller = "client"}};
 
 /* Records each daemon's memory and log size as the baseline for assert_bounded(). */
 static inline void look_at_targets(void)

@@ -14,6 +14,7 @@
 #include <sys/un.h>
 #include <unistd.h>
 
+#include "libtx/shared/util/buf.h"
 #include "tests/lib/world/world.h"
 
 enum { BACKLOG = 128, WRITE_MS = 1000, OPEN_MS = 2000 };
@@ -100,6 +101,17 @@ void sp_frame(const char *address, size_t len, uint8_t *out)
         out[i] = (uint8_t)((uint64_t)len >> (56 - 8 * i));
 }
 
+void sp_put_request(struct buf *out, const char *address, uint32_t number, const void *content, size_t len)
+{
+    const uint32_t header = htonl(number | 0x80000000U);
+    uint8_t frame[9];
+
+    sp_frame(address, sizeof header + len, frame);
+    buf_put_bytes(out, frame, sp_frame_size(address));
+    buf_put_bytes(out, &header, sizeof header);
+    buf_put_bytes(out, content, len);
+}
+
 uint64_t sp_frame_length(const char *address, const uint8_t *frame)
 {
     uint64_t len = 0;
@@ -129,20 +141,24 @@ bool sp_write(struct sp *s, const void *bytes, size_t n)
     return true;
 }
 
+size_t sp_read_some(struct sp *s, uint8_t *out, size_t size, unsigned timeout_ms)
+{
+    struct pollfd p = {.fd = s->fd, .events = POLLIN};
+    ssize_t n = s->fd >= 0 && poll(&p, 1, (int)timeout_ms) > 0 ? recv(s->fd, out, size, 0) : 0;
+
+    return n > 0 ? (size_t)n : 0;
+}
+
 static bool read_all(struct sp *s, uint8_t *out, size_t n, uint64_t end)
 {
     while (n > 0) {
         uint64_t now = world_now_ms();
-        struct pollfd p = {.fd = s->fd, .events = POLLIN};
-        ssize_t got;
+        size_t got = sp_read_some(s, out, n, now < end ? (unsigned)(end - now) : 0);
 
-        if (poll(&p, 1, now < end ? (int)(end - now) : 0) <= 0)
-            return false;
-        got = recv(s->fd, out, n, 0);
-        if (got <= 0)
+        if (got == 0)
             return false;
         out += got;
-        n -= (size_t)got;
+        n -= got;
     }
     return true;
 }

@@ -8,6 +8,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+struct buf;
+
 enum {
     SP_REQ = 48,   /* the protocol id of a REQ socket */
     SP_HEAD = 8,   /* bytes that open a connection, in each direction */
@@ -19,6 +21,8 @@ bool sp_is_ipc(const char *address);
 size_t sp_frame_size(const char *address);
 /* Writes the frame header for a body of `len` bytes. `out` must hold sp_frame_size() bytes. */
 void sp_frame(const char *address, size_t len, uint8_t *out);
+/* Appends a whole frame with this request, or with the answer to it. */
+void sp_put_request(struct buf *out, const char *address, uint32_t number, const void *content, size_t len);
 /* Reads the body's length from a frame header. */
 uint64_t sp_frame_length(const char *address, const uint8_t *frame);
 
@@ -41,6 +45,8 @@ bool sp_send(struct sp *s, const void *body, size_t len);
 bool sp_request(struct sp *s, uint32_t number, const void *content, size_t len);
 /* Reads the next body, up to `size` bytes. Returns its length, or -1 on a timeout or a closed connection. */
 long sp_receive(struct sp *s, uint8_t *body, size_t size, unsigned timeout_ms);
+/* Waits for raw bytes. Returns their number, or 0 on a timeout or a closed connection. */
+size_t sp_read_some(struct sp *s, uint8_t *out, size_t size, unsigned timeout_ms);
 /* Returns true if the peer has closed the connection. */
 bool sp_closed(const struct sp *s);
 
