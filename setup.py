@@ -25,11 +25,13 @@ except ImportError:  # setuptools before 70.1
 
 BUILD = Path("build/wheel")
 LIBRARY = BUILD / "libtx-core.so.0"
-NOTICE = "libtx/packaging/LICENSE.libsodium"
-REMEDY = ("On Debian or Ubuntu, run: sudo apt install gcc libc6-dev make libsodium-dev uthash-dev\n"
-          "On Alpine, run: apk add build-base bsd-compat-headers libsodium-dev libsodium-static uthash-dev")
-PROBE = ("#include <sodium.h>\n#include <sys/queue.h>\n#include <utlist.h>\n"
-         "int probe(void) { return sodium_init(); }\n")
+NOTICES = list(Path("libtx/packaging").glob("LICENSE.*"))
+REMEDY = ("On Debian or Ubuntu, run: sudo apt install gcc libc6-dev make libsodium-dev libssl-dev libzstd-dev "
+          "uthash-dev zlib1g-dev\n"
+          "On Alpine, run: apk add build-base bsd-compat-headers libsodium-dev libsodium-static openssl-dev "
+          "openssl-libs-static uthash-dev")
+# A make that runs pip must not pass its own variables on. A newer compiler's warnings must not stop a user.
+MAKE = ["env", "MAKEFLAGS=", "make", "V=wheel", "WERROR="]
 GLIBC_FILES = re.compile(r"lib(c|m|dl|rt|pthread)\.so\.\d|ld-linux[\w-]*\.so\.\d")
 MUSL_FILE = re.compile(r"libc\.so|libc\.musl-\w+\.so\.1")  # the second is Alpine's name
 OLDEST_GLIBC_MINOR = 17  # pip knows no older manylinux tag for most processors
@@ -41,11 +43,7 @@ def find_obstacle() -> str | None:
     for program in compiler[0], "make", "readelf":
         if not shutil.which(program):
             return f"{program} is not installed"
-    flags = shlex.split(" ".join(os.environ.get(name, "") for name in ("CPPFLAGS", "CFLAGS", "LDFLAGS")))
-    with tempfile.TemporaryDirectory() as directory:
-        probe = subprocess.run([*compiler, *flags, "-shared", "-fPIC", "-o", f"{directory}/probe.so",
-                                "-x", "c", "-", "-l:libsodium.a", "-Wl,--exclude-libs,ALL"],
-                               input=PROBE, text=True, capture_output=True)
+    probe = subprocess.run([*MAKE, "check-bundled"], text=True, capture_output=True)
     return f"the compiler says:\n{probe.stderr.strip()}" if probe.returncode else None
 
 
@@ -89,9 +87,8 @@ def should_bundle() -> bool:
 
 
 def build_library() -> None:
-    # A make that runs pip must not pass its own variables on. A newer compiler's warnings must not stop a user.
-    command = ["make", f"-j{len(os.sched_getaffinity(0))}", "V=wheel", "WERROR=", str(BUILD / "libtx-core.so")]
-    if subprocess.run(command, env=os.environ | {"MAKEFLAGS": ""}).returncode:
+    command = [*MAKE, f"-j{len(os.sched_getaffinity(0))}", str(BUILD / "libtx-core.so")]
+    if subprocess.run(command).returncode:
         sys.exit(f"error: {shlex.join(command)} failed; its messages are above.")
     try:
         ctypes.CDLL(str(LIBRARY.resolve()))
@@ -136,8 +133,8 @@ class BuildWheel(bdist_wheel):
             self.distribution.has_library, self.root_is_pure = True, False
             package = Path(self.get_finalized_command("build").build_lib, "assent")
             package.mkdir(parents=True)
-            shutil.copy(LIBRARY, package)
-            shutil.copy(NOTICE, package)
+            for file in LIBRARY, *NOTICES:
+                shutil.copy(file, package)
         super().run()
 
     def get_tag(self) -> tuple[str, str, str]:

@@ -6,10 +6,9 @@ const fs = require('node:fs');
 const os = require('node:os');
 const path = require('node:path');
 
-const REMEDY = `On Debian or Ubuntu, run: sudo apt install gcc libc6-dev make libsodium-dev uthash-dev
-On Alpine, run: apk add build-base bsd-compat-headers libsodium-dev libsodium-static uthash-dev
+const REMEDY = `On Debian or Ubuntu, run: sudo apt install gcc libc6-dev make libsodium-dev libssl-dev libzstd-dev uthash-dev zlib1g-dev
+On Alpine, run: apk add build-base bsd-compat-headers libsodium-dev libsodium-static openssl-dev openssl-libs-static uthash-dev
 Or run "npm pack" on another machine, and install that file, which needs no compiler.`;
-const PROBE = '#include <sodium.h>\n#include <sys/queue.h>\n#include <utlist.h>\nint probe(void) { return sodium_init(); }\n';
 const TSC = 'node_modules/typescript/bin/tsc';
 // Standard output belongs to `npm pack`, which prints the file's name there.
 const TO_STDERR = ['ignore', 2, 2];
@@ -20,13 +19,17 @@ function fail(message) {
   process.exit(1);
 }
 
-/** Returns why this machine cannot compile the addon, or undefined if it can. The shell splits the flags, as make does. */
+/** A make that runs npm must not pass its own variables on. A newer compiler's warnings must not stop a user. */
+function make(words, options) {
+  return spawnSync('make', ['V=wheel', 'WERROR=', ...words], { env: { ...process.env, MAKEFLAGS: '', NODE_INCLUDE: include }, ...options });
+}
+
+/** Returns why this machine cannot compile the addon, or undefined if it can. */
 function findObstacle() {
   for (const program of [(process.env.CC || 'cc').trim().split(/\s/)[0], 'make', 'readelf']) {
     if (spawnSync(program, ['--version']).error) return `${program} is not installed`;
   }
-  const probe = spawnSync('${CC:-cc} $CPPFLAGS $CFLAGS $LDFLAGS -shared -fPIC -o /dev/null -x c - -l:libsodium.a -Wl,--exclude-libs,ALL',
-    { shell: true, input: PROBE, encoding: 'utf8' });
+  const probe = make(['check-bundled'], { encoding: 'utf8' });
   return probe.status === 0 ? undefined : `the compiler says:\n${probe.stderr.trim()}`;
 }
 
@@ -39,11 +42,8 @@ Or set NODE_INCLUDE to its folder.`);
   const obstacle = findObstacle();
   if (obstacle) fail(`cannot compile the client library: ${obstacle}\n${REMEDY}`);
 
-  // A make that runs npm must not pass its own variables on. A newer compiler's warnings must not stop a user.
   const jobs = os.availableParallelism?.() ?? 2;
-  const make = spawnSync('make', [`-j${jobs}`, 'V=wheel', 'WERROR=', 'node-files'],
-    { env: { ...process.env, MAKEFLAGS: '', NODE_INCLUDE: include }, stdio: TO_STDERR });
-  if (make.status !== 0) fail('make failed; its messages are above.');
+  if (make([`-j${jobs}`, 'node-files'], { stdio: TO_STDERR }).status !== 0) fail('make failed; its messages are above.');
 }
 
 /** Needs no program but Node. */

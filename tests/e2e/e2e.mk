@@ -341,7 +341,7 @@ test-paused-owner: deps
 
 test-platforms: build-small-stage
 	@tests/tools/install-deps node && tests/tools/install-deps java
-	@tests/tools/install-deps platforms $(CURDIR)/build/platforms/libsodium-arm64
+	@tests/tools/install-deps platforms $(CURDIR)/build/platforms/libraries-arm64
 	@JOBS=$(JOBS) PYTHON=$(PYTHON) tests/tools/in-temporary tests/e2e/packaging/platforms/run $(PYTEST_ARGS)
 
 # The build with a newer compiler, without the system's libraft, and on other distributions

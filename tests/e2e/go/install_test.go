@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-const staticBuild = `go build -tags netgo,osusergo -ldflags '-extldflags "-static -lsodium"' -o app`
+const staticBuild = `go build -tags netgo,osusergo -ldflags "-extldflags '-static $(pkg-config --static --libs libssl libsodium)'" -o app`
 
 func run(t *testing.T, folder string, command ...string) string {
 	t.Helper()

@@ -17,7 +17,7 @@ static struct world_output build_and_run(const char *commands)
         "ORACLE_H=-I$oracle/include/mysql ORACLE=\"$oracle/lib/libmysqlclient.so -Wl,-rpath,$oracle/lib\";"
         "MARIADB_H=$(pkg-config --cflags libmariadb) MARIADB=$(pkg-config --libs libmariadb);"
         "PG=$(pkg-config --cflags --libs libpq) CORE=$build/libtx-core.so;"
-        "SHARED=$build/libtx.so STATIC=\"$build/libtx.a $PG -lnanomsg -lsodium\";"
+        "SHARED=$build/libtx.so STATIC=\"$build/libtx.a $PG -lnanomsg -lssl -lcrypto -lsodium\";"
         "eval \"$6\"";
     char program[WORLD_PATH_SIZE], server[WORLD_PATH_SIZE], conninfo[WORLD_PATH_SIZE], port[16];
 

@@ -7,7 +7,7 @@ import test from 'node:test';
 import { pathToFileURL } from 'node:url';
 import { commitCopy, newFolder, ROOT, run } from './checkout.mjs';
 
-const REMEDY = /sudo apt install gcc libc6-dev make libsodium-dev uthash-dev/;
+const REMEDY = /sudo apt install gcc libc6-dev make libsodium-dev libssl-dev libzstd-dev uthash-dev zlib1g-dev/;
 // The headers that only the daemons and the full libtx may need. Node has its own uv.h.
 const OTHER_HEADERS = ['raft.h', 'libpq-fe.h', 'mysql.h', 'nanomsg/nn.h', 'cjson/cJSON.h', 'xxhash.h', 'microhttpd.h'];
 
@@ -123,7 +123,8 @@ test('import and require get the same classes', () => {
 test('the package has the licences and the version of the library, and no sources or dependencies', () => {
   const files = run(ROOT, ['tar', '-tf', archive()]).trim().split('\n').map(name => name.replace('package/', ''));
   assert.deepEqual(files.filter(name => !/^build\/node\/.*\.(js|d\.ts)$/.test(name)).sort(),
-    ['LICENSE', 'README.md', 'build/node/LICENSE.libsodium', ADDON, 'build/node/platform.txt', 'docs/guide/node.md', 'package.json']);
+    ['LICENSE', 'README.md', 'build/node/LICENSE.libsodium', 'build/node/LICENSE.openssl', ADDON,
+      'build/node/platform.txt', 'docs/guide/node.md', 'package.json']);
   const { version } = JSON.parse(fs.readFileSync(inPackage(packed(), 'package.json')));
   assert.equal(version, /TX_VERSION "(.*)"/.exec(fs.readFileSync(path.join(ROOT, 'libtx/libtx.h'), 'utf8'))[1]);
   assert.deepEqual(fs.readdirSync(path.join(packed(), 'node_modules')).filter(name => name[0] !== '.'), ['assent']);
@@ -221,6 +222,7 @@ test('a transfer runs with the package from a git clone', () => {
 for (const [missing, env, cause, remedy] of [
   ['a compiler', () => ({ CC: 'absent-cc' }), /absent-cc is not installed/, REMEDY],
   ["libsodium's header", () => hideHeaders('sodium.h'), /sodium.h is not installed/, REMEDY],
+  ["OpenSSL's header", () => hideHeaders('openssl/ssl.h'), /ssl.h is not installed/, REMEDY],
   ["Node's header", () => ({ NODE_INCLUDE: newFolder() }), /lacks node_api.h/, /libnode-dev/],
 ]) {
   test(`without ${missing}, the build names the packages`, () => {

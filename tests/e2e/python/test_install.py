@@ -15,12 +15,12 @@ pytestmark = pytest.mark.debian_only
 
 PACKAGE = ROOT / "libtx/python/assent"
 SOURCES = {str(path.relative_to(PACKAGE)) for path in PACKAGE.rglob("*.py")} | {"py.typed"}
-BUNDLED = {"libtx-core.so.0", "LICENSE.libsodium"}
+BUNDLED = {"libtx-core.so.0", "LICENSE.libsodium", "LICENSE.openssl"}
 PURE_WHEEL = f"assent-{assent.__version__}-py3-none-any.whl"
 PIP = "-m", "pip", "--isolated", "--no-cache-dir", "--disable-pip-version-check"
 OFFLINE = "--no-index", "--no-build-isolation"
 NO_COMPILER = {"CC": "absent-cc"}
-REMEDY = "sudo apt install gcc libc6-dev make libsodium-dev uthash-dev"
+REMEDY = "sudo apt install gcc libc6-dev make libsodium-dev libssl-dev libzstd-dev uthash-dev zlib1g-dev"
 # The headers that only the daemons and the full libtx may need.
 OTHER_HEADERS = "raft.h libpq-fe.h mysql.h nanomsg/nn.h uv.h cjson/cJSON.h xxhash.h microhttpd.h".split()
 TRANSFER = """
@@ -123,7 +123,7 @@ def library(wheel, tmp_path):
         return archive.extract("assent/libtx-core.so.0", tmp_path)
 
 
-def test_the_wheel_has_the_sources_the_library_and_its_notice(wheel):
+def test_the_wheel_has_the_sources_the_library_and_its_notices(wheel):
     assert package_files(wheel) == SOURCES | BUNDLED
 
 
@@ -150,6 +150,13 @@ def test_the_tag_names_the_glibc_that_the_library_needs(wheel, library):
 def test_a_transfer_from_the_wheel(wheel, venv):
     venv.install(wheel, **NO_COMPILER)
     assert venv.transfer() == str(venv.package / "libtx-core.so.0")
+
+
+def test_the_wheel_ignores_the_machines_settings_for_openssl(wheel, venv, tmp_path):
+    (tmp_path / "openssl.cnf").write_text("config_diagnostics = 1\nopenssl_conf = absent\n")
+    venv.install(wheel, **NO_COMPILER)
+    program = "import assent\nwith assent.Client() as client, client.lock('wheel', wait_ms=0): print('locked')"
+    assert venv.python("-c", program, OPENSSL_CONF=str(tmp_path / "openssl.cnf")) == "locked\n"
 
 
 def test_a_transfer_from_a_git_url_with_only_the_source_archive(checkout, small_machine, venv, tmp_path):
@@ -187,11 +194,12 @@ def fail_to_build(checkout, directory, **environment):
     return python(*PIP, "wheel", *OFFLINE, checkout, cwd=directory, status=1, **environment)
 
 
-def test_without_a_header_and_libtx_the_build_names_the_packages(checkout, tmp_path):
+@pytest.mark.parametrize("header", ["sodium.h", "openssl/ssl.h"])
+def test_without_a_header_and_libtx_the_build_names_the_packages(checkout, tmp_path, header):
     (tmp_path / "libtx.so.0").touch()  # The loader stops at this file, even if the machine has libtx.
     output = fail_to_build(checkout, tmp_path, LD_LIBRARY_PATH=str(tmp_path),
-                           **hide_headers(tmp_path, "sodium.h"))
-    assert "sodium.h is not installed" in output and REMEDY in output and "libtx0" in output
+                           **hide_headers(tmp_path, header))
+    assert f"{header} is not installed" in output and REMEDY in output and "libtx0" in output
 
 
 def test_a_required_library_is_never_left_out(checkout, tmp_path):
