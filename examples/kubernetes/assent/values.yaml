@@ -22,9 +22,12 @@ group:
   # If your tool applies the output of "helm template", as Argo CD does, set this to false after the first installation.
   create: true
 
-# TLS between Assent's parts: "off", prefer or require. It also reaches the applications' ConfigMap.
-# Move a running group one step at a time, through prefer; see docs/operations/tls.md.
-tls: "off"
+# Stops all daemons, and keeps their volumes. An upgrade to another release must go through this.
+stopped: false
+
+# TLS is always on. This mode, require or prefer, also reaches the applications' ConfigMap. The two differ only for a
+# program with your own certificate authority; see docs/operations/tls.md.
+tls: require
 
 keys:
   # The NAME that you gave to "txadmin keygen --kubernetes". Default: the release's full name.

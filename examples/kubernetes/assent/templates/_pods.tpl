@@ -59,9 +59,9 @@ securityContext:
   capabilities: {drop: [ALL]}
 {{- end }}
 
-{{/* The mode of TLS, or nothing if it is off. YAML reads an unquoted off as false. */}}
+{{/* The mode of TLS. With "helm upgrade --reuse-values", the value can be missing. */}}
 {{- define "assent.tls" -}}
-{{- if has .Values.tls (list "prefer" "require") }}{{ .Values.tls }}{{ end -}}
+{{- .Values.tls | default "require" -}}
 {{- end }}
 
 {{- define "assent.httpScheme" -}}
@@ -150,9 +150,7 @@ containers:
       {{- toYaml (last .) | nindent 6 }}
     env:
       - {name: ASSENT_IDENTITY, value: /etc/assent/operator.key}
-      {{- with include "assent.tls" $root }}
-      - {name: ASSENT_TLS, value: {{ . }}}
-      {{- end }}
+      - {name: ASSENT_TLS, value: {{ include "assent.tls" $root }}}
     resources:
       requests: {cpu: 10m, memory: 64Mi}
       limits: {cpu: 500m, memory: 64Mi}

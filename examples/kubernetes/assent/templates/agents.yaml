@@ -5,7 +5,7 @@ kind: Deployment
 metadata:
   {{- include "assent.metadata" $component | nindent 2 }}
 spec:
-  replicas: {{ .Values.agents.replicas }}
+  replicas: {{ if .Values.stopped }}0{{ else }}{{ .Values.agents.replicas }}{{ end }}
   # An old agent stops only after a new one has worked for a while.
   strategy:
     rollingUpdate: {maxUnavailable: 0, maxSurge: 1}
@@ -32,9 +32,7 @@ spec:
             - --coordinators={{ include "assent.addresses" (list . .Values.coordinators.replicas) }}
             - --listen=tcp://*:7501
             - --advertise=tcp://$(POD_IP):7501
-            {{- with include "assent.tls" . }}
-            - --tls={{ . }}
-            {{- end }}
+            - --tls={{ include "assent.tls" . }}
             {{- include "assent.httpFlags" (list . 7580) | nindent 12 }}
             {{- range $name, $database := .Values.databases }}
             {{- $password := empty .passwordSecret | ternary "" (print "password_file=/etc/assent/" $name ".password ") }}

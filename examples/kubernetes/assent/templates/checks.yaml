@@ -6,6 +6,11 @@
   {{- fail (printf "enabled: false works only in a dependency. Add \"condition: %s.enabled\" to it in the parent's Chart.yaml." .Chart.Name) -}}
 {{- end -}}
 
+{{- /* YAML reads an unquoted off as false. */ -}}
+{{- if has (toString .Values.tls) (list "off" "false") -}}
+  {{- fail "tls cannot be off, because TLS is always on. Set tls=require, which needs no certificates. If your values do not say off, --reuse-values has kept the old chart's default." -}}
+{{- end -}}
+
 {{- /* An agent's name is its pod's, which is 23 characters longer and may have 63. */ -}}
 {{- if not (regexMatch "^[a-z][-a-z0-9]{0,39}$" $fullname) -}}
   {{- fail (printf "The name %q must begin with a letter, and have at most 40 characters and no dot. Choose another release name, or set fullnameOverride." $fullname) -}}
@@ -33,7 +38,7 @@
     {{- if has $name $reserved -}}
       {{- fail (printf "%s.settings.%s: the chart controls this setting. Remove it." $part $name) -}}
     {{- else if has $name (list "tls" "tls_ca" "tls_cert" "tls_key") -}}
-      {{- fail (printf "%s.settings.%s: the chart's own txadmin would lack this setting. Remove it, and set the value tls, which needs no certificates." $part $name) -}}
+      {{- fail (printf "%s.settings.%s: the chart's own txadmin would lack this setting. Remove it. The pods make their certificates from their keys, and the value tls sets the mode." $part $name) -}}
     {{- else if contains "password" $name -}}
       {{- fail (printf "%s.settings.%s: every reader of the pod could see a password here. Put it into a Secret, and name that in databases.NAME.passwordSecret." $part $name) -}}
     {{- end -}}
@@ -70,6 +75,19 @@
     {{- with $secret := index $entry 1 -}}
       {{- if not (hasKey ((lookup "v1" "Secret" $namespace $secret).data | default dict) (last $entry)) -}}
         {{- fail (printf "%s: the namespace %s has no Secret %s with the key %q. Create it first." (first $entry) $namespace $secret (last $entry)) -}}
+      {{- end -}}
+    {{- end -}}
+  {{- end -}}
+
+  {{- /* Releases refuse each other, so a rolling update would never finish. A pod that is terminating counts too. */ -}}
+  {{- if not .Values.stopped -}}
+    {{- range (lookup "v1" "Pod" $namespace "").items -}}
+      {{- $labels := .metadata.labels | default dict -}}
+      {{- $version := get $labels "app.kubernetes.io/version" -}}
+      {{- $isOwn := and (eq (get $labels "app.kubernetes.io/name") (include "assent.name" $)) (eq (get $labels "app.kubernetes.io/instance") $.Release.Name) -}}
+      {{- $isDaemon := has (get $labels "app.kubernetes.io/component") (list "coordinator" "agent") -}}
+      {{- if and $isOwn $isDaemon (ne $version $.Chart.AppVersion) (not (has (.status).phase (list "Succeeded" "Failed"))) -}}
+        {{- fail (printf "The pod %s runs Assent %s, and must stop before %s starts. Stop the applications, and upgrade with stopped=true. When the pods are gone, upgrade with stopped=false. See \"Upgrade\" in docs/operations/kubernetes.md." .metadata.name $version $.Chart.AppVersion) -}}
       {{- end -}}
     {{- end -}}
   {{- end -}}

@@ -7,6 +7,4 @@ data:
   ASSENT_COORDINATORS: {{ include "assent.addresses" (list . .Values.coordinators.replicas) }}
   ASSENT_IDENTITY: /etc/assent/client.key
   ASSENT_KEYS: /etc/assent/keys
-  {{- with include "assent.tls" . }}
-  ASSENT_TLS: {{ . }}
-  {{- end }}
+  ASSENT_TLS: {{ include "assent.tls" . }}

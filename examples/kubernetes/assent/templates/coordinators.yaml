@@ -6,7 +6,7 @@ metadata:
   {{- include "assent.metadata" $component | nindent 2 }}
 spec:
   serviceName: {{ include "assent.fullname" . }}-coordinator
-  replicas: {{ include "assent.nodeCount" . }}
+  replicas: {{ if .Values.stopped }}0{{ else }}{{ include "assent.nodeCount" . }}{{ end }}
   ordinals: {start: 1}
   # No pod is ready without a majority, so none may wait for another. This also lets an upgrade replace a broken pod.
   podManagementPolicy: Parallel
@@ -35,9 +35,7 @@ spec:
             - --advertise=tcp://{{ $host }}:7401
             - --peer_listen=tcp://*:7402
             - --peer_advertise=tcp://{{ $host }}:7402
-            {{- with include "assent.tls" . }}
-            - --tls={{ . }}
-            {{- end }}
+            - --tls={{ include "assent.tls" . }}
             {{- include "assent.httpFlags" (list . 7480) | nindent 12 }}
             {{- if include "assent.isRestoring" . }}
             - {{ include "assent.argument" (print "--restore=/restore/" .Values.restore.file) }}
@@ -50,9 +48,7 @@ spec:
                   fieldPath: metadata.labels['apps.kubernetes.io/pod-index']
             # For "kubectl exec POD -- txadmin". A coordinator is fully trusted even without this key.
             - {name: ASSENT_IDENTITY, value: /etc/assent/operator.key}
-            {{- with include "assent.tls" . }}
-            - {name: ASSENT_TLS, value: {{ . }}}
-            {{- end }}
+            - {name: ASSENT_TLS, value: {{ include "assent.tls" . }}}
             {{- with .Values.coordinators.env }}
             {{- toYaml . | nindent 12 }}
             {{- end }}

@@ -31,11 +31,15 @@ An installation from a backup leaves that Job too, but runs it without --create.
     {{- end -}}
   {{- end -}}
 {{- end -}}
+{{- if and $isFirst .Values.stopped -}}
+  {{- fail "stopped: a first installation must start its group. Set stopped=false, or for an existing group set group.create=false." -}}
+{{- end -}}
 {{- $creates := and $isFirst (not $isRestoring) -}}
 {{- $addresses := include "assent.addresses" (list . (include "assent.nodeCount" .)) -}}
 {{- $arguments := concat (list "node" "form" "--timeout=10min") ($creates | ternary (list "--create") list) (list $addresses) -}}
 {{- $metadata := include "assent.podMetadata" (list . "form") -}}
 {{- $pod := include "assent.txadminPod" (list . $arguments) -}}
+{{- if not .Values.stopped -}}
 apiVersion: batch/v1
 kind: Job
 metadata:
@@ -57,3 +61,4 @@ spec:
       {{- $metadata | nindent 6 }}
     spec:
       {{- $pod | nindent 6 }}
+{{- end }}

@@ -28,6 +28,9 @@ def answer(path, content):
         resources = [{"name": name, "kind": kind, "namespaced": True} for name, kind in KINDS[path].items()]
         return {"kind": "APIResourceList", "groupVersion": path.split("/", 2)[2], "resources": resources}
     api, _, rest = path.partition("/namespaces/shop/")
+    if rest in KINDS.get(api, {}):
+        items = [answer(f"{path}/{name.split('/')[1]}", content) for name in content if name.startswith(f"{rest}/")]
+        return {"apiVersion": api.split("/", 2)[2], "kind": KINDS[api][rest] + "List", "items": items}
     if content.get(rest) is None:
         return None
     return {"apiVersion": api.split("/", 2)[2], "kind": KINDS[api][rest.split("/")[0]], **content[rest]}

@@ -20,6 +20,7 @@ ROOT = Path(__file__).parents[4]
 CHART = ROOT / "examples/kubernetes/assent"
 BUILD = Path(os.environ["ASSENT_BUILD"])
 HELM = os.environ["HELM"]
+VERSION = yaml.safe_load((CHART / "Chart.yaml").read_text())["appVersion"]
 
 BANK = {"kind": "postgresql", "settings": "host=/nowhere dbname=bank",
         "passwordSecret": {"name": "bank", "key": "password"}}
@@ -32,7 +33,7 @@ FULL = {
     "coordinators": {"replicas": 5, "spread": {"nodes": "required", "zones": "required"},
                      "settings": {"max_transactions": 2000000, "restore_partial": False}},
     "agents": {"settings": {"stop_timeout": "1min"}, "files": [{"configMap": {"name": "ca"}}]},
-    "http": {"tlsSecret": "tls"}, "tls": "require",
+    "http": {"tlsSecret": "tls"}, "tls": "prefer",
     "monitoring": {"labels": {"release": "prometheus"}, "rules": {"enabled": True},
                    "serviceMonitor": {"enabled": True, "tlsConfig": {"serverName": "assent"}}},
     "networkPolicy": {"enabled": True, "monitoring": [{"namespaceSelector": {}}]},
@@ -290,6 +291,7 @@ def test_https_reaches_probes_and_prometheus():
     ({"coordinators": {"env": [{"name": "NODE_ID", "value": "1"}]}}, "the chart controls"),
     ({"agents": {"env": [{"name": "PGPORT", "value": 5432}]}}, "want string"),
     ({"affinity": {"nodeAfinity": {}}}, "nodeAfinity"),
+    ({"stopped": True}, "a first installation must start"),
     ({"enabled": False}, "condition: assent.enabled"),
     ({"coordinators": {"settings": {"peer-listen": ""}}}, "peer-listen"),
     ({"restore": {"existingSecret": "a", "existingClaim": "b"}}, "not both"),
@@ -376,9 +378,9 @@ def test_growing_restarts_no_coordinator(replicas):
         for n in range(replicas)]
 
 
-@pytest.mark.parametrize("mode", ["prefer", "require"])
-def test_tls_reaches_the_daemons_txadmin_and_the_applications(mode):
-    rendered = render({**BASIC, "tls": mode})
+@pytest.mark.parametrize("values, mode", [({"tls": "prefer"}, "prefer"), ({}, "require")])
+def test_tls_reaches_the_daemons_txadmin_and_the_applications(values, mode):
+    rendered = render({**BASIC, **values})
     for kind in "StatefulSet", "Deployment":
         assert f"--tls={mode}" in container(rendered, kind)["args"]
     for kind in "StatefulSet", "Job", "Pod":
@@ -386,14 +388,16 @@ def test_tls_reaches_the_daemons_txadmin_and_the_applications(mode):
     assert one(rendered, "ConfigMap")["data"]["ASSENT_TLS"] == mode
 
 
-@pytest.mark.parametrize("mode", ["off", False, None])
-def test_tls_off_leaves_no_trace_that_an_older_image_would_refuse(mode):
-    assert not re.search("--tls|ASSENT_TLS", str(render({**BASIC, "tls": mode})))
+@pytest.mark.parametrize("mode", ["off", False])
+def test_tls_off_is_refused_before_any_daemon_stops(mode):
+    """The chart of 0.12.0 has this default, which `helm upgrade --reuse-values` keeps."""
+    output = refusal(template({**BASIC, "tls": mode, "stopped": True}, "--is-upgrade"))
+    assert "Set tls=require" in output and "--reuse-values" in output
 
 
-def test_tls_has_one_value_with_three_modes():
+def test_tls_has_one_value_with_two_modes():
     assert "tls" in refusal(template({**BASIC, "tls": True}))
-    assert "set the value tls" in refusal(template({**BASIC, "agents": {"settings": {"tls": "require"}}}))
+    assert "the value tls sets" in refusal(template({**BASIC, "agents": {"settings": {"tls": "require"}}}))
 
 
 def test_a_restore_runs_one_coordinator_and_restarts_no_agent():
@@ -451,6 +455,31 @@ def test_only_the_first_installation_in_a_cluster_creates_a_group(changes, creat
     result = template_in_cluster(BASIC, changes)
     assert creates_group(objects(result)) == creates
     assert "aHVudGVyMg" not in result.stdout and "hunter2" not in result.stdout
+
+
+def old_pod(component, instance="assent", name="assent", version="0.12.0", phase="Running"):
+    labels = {"name": name, "instance": instance, "component": component, "version": version}
+    metadata = {"name": "old", "labels": {f"app.kubernetes.io/{key}": value for key, value in labels.items()}}
+    return {"pods/old": {"metadata": metadata, "status": {"phase": phase}}}
+
+
+@pytest.mark.parametrize("component", ["coordinator", "agent"])
+def test_all_daemons_of_another_release_stop_before_any_starts(component):
+    output = refusal(template_in_cluster(BASIC, old_pod(component), "--is-upgrade"))
+    assert "The pod old runs Assent 0.12.0" in output and "stopped=true" in output
+    stopped = objects(template_in_cluster({**BASIC, "stopped": True}, old_pod(component), "--is-upgrade"))
+    assert [one(stopped, kind)["spec"]["replicas"] for kind in ("StatefulSet", "Deployment")] == [0, 0]
+    assert "Job" not in {o["kind"] for o in stopped}
+    assert one(stopped, "ConfigMap") == one(render(BASIC), "ConfigMap")
+
+
+@pytest.mark.parametrize("pod", [
+    old_pod("agent", version=VERSION), old_pod("agent", phase="Failed"), old_pod("form"),
+    old_pod("agent", instance="second"), old_pod("agent", name="shop"), {"pods/bare": {"metadata": {}}},
+], ids=["this release", "evicted", "no daemon", "another group", "another chart", "no labels"])
+def test_other_pods_do_not_hold_up_an_upgrade(pod):
+    rendered = objects(template_in_cluster(BASIC, pod, "--is-upgrade"))
+    assert one(rendered, "StatefulSet")["spec"]["replicas"] == 3
 
 
 def test_removed_nodes_can_be_dropped():

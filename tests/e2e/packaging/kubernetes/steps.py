@@ -9,7 +9,7 @@ import time
 
 from commands import eventually, get, kubectl, run
 from diary import KINDS
-from stage import AGENTS, COORDINATORS, DAEMONS, FORM, IMAGE, Stage, is_ready, txadmin, uids, upgrade
+from stage import AGENTS, CHART, COORDINATORS, DAEMONS, FORM, IMAGE, Stage, is_ready, txadmin, uids, upgrade
 
 NO_GROUP = "0" * 16
 
@@ -86,15 +86,26 @@ def test_key_for_an_application(stage):
     assert secrets()["billing-assent", "keys"] == secrets()["assent-client", "keys"]
 
 
-def test_rolling_upgrade(stage):
-    run("ctr", "-n", "k8s.io", "images", "tag", f"{IMAGE}:test", f"{IMAGE}:next")
-    stage.page.variables["TAG"] = "next"
+def test_upgrade(stage):
+    """A label makes the pods look like those of an older release."""
+    kubectl("label", "pods", "--selector", DAEMONS, "--overwrite", "app.kubernetes.io/version=0.12.0")
+    run("helm", "upgrade", "assent", CHART, "--reset-then-reuse-values", status=1)
+    change_image(stage, "next", block=1, may_fail=True)
+
+
+def test_rolling_restart(stage):
+    change_image(stage, "rebuilt", block=2, may_fail=False)
+
+
+def change_image(stage, tag, block, may_fail):
+    run("ctr", "-n", "k8s.io", "images", "tag", f"{IMAGE}:test", f"{IMAGE}:{tag}")
+    stage.page.variables["TAG"] = tag
     keys, old = secrets(), uids(get("pods", DAEMONS))
-    with under_load(stage, may_fail=False):
-        stage.page.follow("Upgrade")
+    with under_load(stage, may_fail):
+        stage.page.follow("Upgrade", block)
     pods = get("pods", DAEMONS)
     assert not old & uids(pods)
-    assert {pod["spec"]["containers"][0]["image"] for pod in pods.values()} == {f"{IMAGE}:next"}
+    assert {pod["spec"]["containers"][0]["image"] for pod in pods.values()} == {f"{IMAGE}:{tag}"}
     assert secrets() == keys
 
 
