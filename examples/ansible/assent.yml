@@ -27,12 +27,6 @@
       ansible.builtin.import_tasks: tasks/upgrade/resume.yml
     - name: Check the group
       ansible.builtin.import_tasks: tasks/check_group.yml
-    # A restart of the leader empties doctor's list, so this comes before any change too.
-    - name: Check that all programs use TLS
-      ansible.builtin.include_tasks: tasks/check_tls.yml
-      when:
-        - assent_wanted_tls == 'require' and assent_is_inviter and not ansible_check_mode
-        - assent_group_tls_modes == ['prefer']
     - name: Fetch a backup before any change
       ansible.builtin.include_tasks: tasks/try_backup.yml
       when: assent_is_inviter and assent_has_leader and not ansible_check_mode
@@ -85,8 +79,8 @@
         assent_step: change.yml
       when: assent_may_change
 
-# The modes off and require cannot talk to each other, so all machines have prefer in between.
-- name: Move one machine at a time to prefer
+# A machine that joins inherits the group's mode, so this comes after all have joined.
+- name: Change the mode of TLS on one machine at a time
   hosts: assent
   serial: 1
   become: true
@@ -94,34 +88,10 @@
   gather_facts: false
   vars_files: vars.yml
   tasks:
-    - name: Set the mode prefer
+    - name: Change the mode
       ansible.builtin.include_tasks: tasks/step.yml
       vars:
         assent_step: tls.yml
-        assent_next_tls: prefer
-      when:
-        - assent_may_change and assent_needs_tls
-        - assent_tls_modes != ['prefer']
-        - assent_wanted_tls == 'prefer' or assent_wanted_tls not in assent_tls_modes
-
-- name: Move one machine at a time to the final mode of TLS
-  hosts: assent
-  serial: 1
-  become: true
-  diff: false
-  gather_facts: false
-  vars_files: vars.yml
-  tasks:
-    - name: Check that all programs use TLS
-      ansible.builtin.include_tasks: tasks/step.yml
-      vars:
-        assent_step: check_tls.yml
-      when: assent_may_change and assent_needs_tls and assent_wanted_tls == 'require'
-    - name: Set the final mode
-      ansible.builtin.include_tasks: tasks/step.yml
-      vars:
-        assent_step: tls.yml
-        assent_next_tls: "{{ assent_wanted_tls }}"
       when: assent_may_change and assent_needs_tls
 
 - name: Save the folders and a backup, and examine the group

@@ -53,8 +53,8 @@ assent:
     # this to false if you have revoked any. If it is false or unset, the playbook reminds you to run them yourself.
     assent_run_scripts: true
 
-    # TLS between Assent's parts: "off", prefer or require. If it is unset, each machine keeps its mode. For a running
-    # group, first set prefer, then give the applications ASSENT_TLS=prefer, and then set require.
+    # TLS is always on. With prefer, daemons that have your own authority also accept certificates made from keys. If
+    # this is unset, each machine keeps its mode, and a new group gets require.
     # assent_tls: require
 
     # With a token, both daemons serve their metrics, on the ports 7480 and 7580. Make it with: openssl rand -hex 32

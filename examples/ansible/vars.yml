@@ -47,11 +47,9 @@ assent_needs_setup: "{{ assent_differences | reject('==', 'metrics') | list | le
 # A blank machine will inherit the inviter's choice, which may not be the inventory's.
 assent_needs_witness: "{{ assent_witness is defined and (assent_witness != assent_has_witness or not assent_has_data) }}"
 assent_witness_option: "{{ [assent_witness | ternary('--witness=on', '--witness=off')] if assent_witness is defined else [] }}"
-# YAML reads an unquoted off as false.
-assent_wanted_tls: "{{ assent_tls | default(false) or 'off' }}"
-assent_needs_tls: "{{ assent_tls is defined and assent_tls_modes != [assent_wanted_tls] }}"
-# A new group starts in its mode. Any other machine inherits the group's, and moves with it.
-assent_first_tls_arguments: "{{ ['--tls', assent_wanted_tls] if assent_needs_tls and assent_members == [] else [] }}"
+assent_needs_tls: "{{ assent_tls is defined and assent_tls_modes != [assent_tls] }}"
+# A new group starts in its mode. Any other machine inherits the group's.
+assent_first_tls_arguments: "{{ ['--tls', assent_tls] if assent_needs_tls and assent_members == [] else [] }}"
 assent_group_tls_modes: >-
   {{ assent_machines | reject('in', assent_missing) | map('extract', hostvars) | selectattr('assent_has_data')
      | map(attribute='assent_tls_modes') | flatten | unique | list }}

@@ -19,7 +19,7 @@
     changes: >-
       {{ assent_to_unregister | map('regex_replace', '^', 'remove ') | list
          + (['packages'] if assent_voting | map('extract', hostvars, 'assent_needs_packages') is any else [])
-         + (['tls'] if assent_tls is defined and assent_group_tls_modes != [assent_wanted_tls] else [])
+         + (['tls'] if assent_tls is defined and assent_group_tls_modes != [assent_tls] else [])
          + (['metrics'] if 'metrics' in assent_voting | map('extract', hostvars, 'assent_differences') | flatten else []) }}
   run_once: true
 

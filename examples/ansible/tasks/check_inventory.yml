@@ -80,10 +80,13 @@
   loop: [assent_witness, assent_run_scripts]
   any_errors_fatal: true
 
+# YAML reads an unquoted off as false.
 - name: Check the mode of TLS
   ansible.builtin.assert:
-    that: assent_wanted_tls in ['off', 'prefer', 'require']
-    fail_msg: assent_tls must be off, prefer or require.
+    that: assent_tls | default('require') in ['require', 'prefer']
+    fail_msg: >-
+      {{ 'assent_tls cannot be off, because TLS is always on. Remove the variable; TLS needs no certificates.'
+         if assent_tls | default('') in ['off', false] else 'assent_tls must be require or prefer.' }}
     quiet: true
   any_errors_fatal: true
 

@@ -48,8 +48,8 @@
     assent_node: "{{ assent_coordinator_settings.node_id | default('1') | regex_search('[0-9]+') }}"
     # The daemons' modes, and a mark if an interrupted setup has not restarted them
     assent_tls_modes: >-
-      {{ ([assent_coordinator_settings, assent_agent_settings] | map(attribute='tls', default='off')
-          | map('regex_search', 'off|prefer|require') | map('default', 'off', true) | list
+      {{ ([assent_coordinator_settings, assent_agent_settings] | map(attribute='tls', default='')
+          | map('regex_search', '^.?prefer') | map('ternary', 'prefer', 'require') | list
           + (['unfinished'] if assent_restart_mark.stat.exists | default(false) else [])) | unique | list }}
     assent_differences: >-
       {{ lookup('template', 'record.j2').splitlines() | reject('in', assent_recorded if assent_meta.stat.exists else [])

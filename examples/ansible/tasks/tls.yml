@@ -1,4 +1,4 @@
-# Restarts the machine's daemons in the mode assent_next_tls.
+# Restarts the machine's daemons in the mode assent_tls.
 
 - name: Wait until the group can spare this node
   ansible.builtin.import_tasks: await_nodes.yml
@@ -6,7 +6,7 @@
 - name: Change the mode of TLS
   ansible.builtin.import_tasks: setup.yml
   vars:
-    assent_arguments: [--tls, "{{ assent_next_tls }}"]
+    assent_arguments: [--tls, "{{ assent_tls }}"]
 
 - name: Wait until the node is back
   ansible.builtin.import_tasks: await_nodes.yml

@@ -1,3 +1,11 @@
+# Release 0.12.0 could write these lines, which the daemons and txadmin refuse.
+- name: Remove the mode off of TLS from the settings
+  ansible.builtin.lineinfile:
+    path: /etc/assent/{{ item }}
+    regexp: '^[ \t]*(tls|(export[ \t]+)?ASSENT_TLS)[ \t]*=[ \t]*["'']?off\b'
+    state: absent
+  loop: [txcoordd.conf, txagentd.conf, group.env]
+
 - name: Start the daemons
   ansible.builtin.systemd:
     name: "{{ item }}"
