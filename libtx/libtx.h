@@ -133,7 +133,7 @@ struct tx_client_options {
      * Default: $ASSENT_READ_ONLY_SELECTS, else off. */
     int read_only_selects;
     int reserved_13; /* must be zero */
-    /* TLS 1.3 to coordinators and agents: "off", "prefer" or "require". Default: $ASSENT_TLS, else off. */
+    /* With an authority: "require" its certificates, or "prefer" them. Default: $ASSENT_TLS, else require. */
     const char *tls;
     /* The PEM file with the authorities that must vouch for the servers. Default: $ASSENT_TLS_CA. */
     const char *tls_ca;

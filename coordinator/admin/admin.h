@@ -40,7 +40,7 @@ struct admin_options {
     struct audit *audit;
     const char *keys; /* this node's keys file, for the command doctor; NULL: the node runs with `insecure` */
     const struct keyring *file; /* the keys of that file, as loaded at the start */
-    struct tls_config *tls;     /* NULL: off */
+    struct tls_config *tls;     /* NULL in an insecure node */
     /* Returns when this node last refused a connection because too many were open, or 0 if it never has. The
      * pointer may be NULL. */
     uint64_t (*refused_ms)(void);

@@ -1,4 +1,4 @@
-/* doctor_tls: reports each daemon's TLS mode and certificate, and the keys that connect without TLS. */
+/* doctor_tls: reports each daemon's mode of TLS, and whether callers accept its certificate. */
 #include "coordinator/admin/doctor_tls.h"
 
 #include <inttypes.h>
@@ -7,6 +7,7 @@
 #include <time.h>
 
 #include "coordinator/admin/finding.h"
+#include "libtx/shared/net/address.h"
 
 enum { EXPIRY_WARNING_S = 30 * 86400 /* the alert AssentCertificateExpiring has the same period */ };
 
@@ -14,114 +15,104 @@ enum { EXPIRY_WARNING_S = 30 * 86400 /* the alert AssentCertificateExpiring has 
     "replace its files tls_cert and tls_key; it needs no restart. See \"Renew certificates\" in " \
     "operations/tls.md in the manual"
 
-/* Modes and certificates */
-
-static void check_certificate(const struct admin_request *rq, const char *daemon, uint64_t expiry_s,
+static void check_certificate(const struct admin_request *rq, const char *daemon, const struct group_tls *tls,
                               cJSON *findings)
 {
-    const uint64_t now_s = rq->wall / 1000;
-    const time_t expiry = (time_t)expiry_s;
+    const time_t expiry = (time_t)tls->expiry_s;
     char date[64];
     struct tm tm;
 
-    if (expiry_s == 0 || gmtime_r(&expiry, &tm) == NULL)
+    if (tls->expiry_s == 0 || gmtime_r(&expiry, &tm) == NULL)
         return;
     strftime(date, sizeof date, "%Y-%m-%d %H:%M UTC", &tm);
-    if (expiry_s <= now_s)
+    if (*tls->error != '\0')
+        finding_add(findings, "error", "certificate", RENEW_REMEDY, "%s: %s", daemon, tls->error);
+    else if (tls->expiry_s <= rq->wall / 1000) /* the daemon's own clock may be behind */
         finding_add(findings, "error", "certificate", RENEW_REMEDY,
-                    "the certificate of %s expired on %s, so its new TLS connections fail", daemon, date);
-    else if (expiry_s - now_s < EXPIRY_WARNING_S)
+                    "the certificate of %s expired on %s, so its new connections fail", daemon, date);
+    else if (tls->expiry_s - rq->wall / 1000 < EXPIRY_WARNING_S)
         finding_add(findings, "warning", "certificate", RENEW_REMEDY, "the certificate of %s expires on %s",
                     daemon, date);
     else
         finding_add(findings, "ok", "certificate", NULL, "the certificate of %s is valid until %s", daemon,
                     date);
+    if (tls->mode == TLS_PREFER)
+        finding_add(findings, "warning", "tls",
+                    "when all programs have a certificate from the authority, set tls to require",
+                    "%s has tls = prefer, so it also accepts programs without such a certificate", daemon);
 }
 
 void doctor_check_agent_tls(const struct admin_request *rq, const char *agent, const cJSON *answer,
                             cJSON *findings)
 {
+    struct group_tls tls = {.expiry_s = json_number(json_member(answer, ANSWER_TLS_EXPIRY), 0)};
     char daemon[sizeof "agent " + NAME_LIMIT];
-    enum tls_mode mode;
 
-    if (json_member(answer, "findings") == NULL || !tls_mode_parse(json_string(answer, ANSWER_TLS), &mode))
+    if (tls_mode_parse(ANSWER_TLS, json_text(answer, ANSWER_TLS), &tls.mode, NULL) != TX_OK)
         return;
+    snprintf(tls.error, sizeof tls.error, "%s", json_text(answer, ANSWER_TLS_ERROR));
     snprintf(daemon, sizeof daemon, "agent %s", agent);
-    finding_add(findings, "ok", "tls", NULL, "%s: %s", daemon, tls_mode_name(mode));
-    check_certificate(rq, daemon, json_number(json_member(answer, ANSWER_TLS_EXPIRY), 0), findings);
+    finding_add(findings, "ok", "tls", NULL, "%s: %s", daemon, tls_mode_name(tls.mode));
+    check_certificate(rq, daemon, &tls, findings);
 }
 
-/* Returns false if the node's mode is unknown, because it is down or has not greeted this node yet. */
-static bool find_node_tls(const struct admin_request *rq, const struct group_node *n, struct group_tls *out)
+/* A node whose certificate is refused cannot report that once its connections have closed. It would look as if
+ * it were merely down. */
+static void check_silent_node(const struct admin_request *rq, uint64_t id, cJSON *node, cJSON *findings)
 {
-    struct replog_status log;
+    const char *refusal = group_refusal(rq->with->group, id);
 
-    replog_get_status(rq->with->replog, &log);
-    if (n->id == log.node_id) {
-        out->mode = tls_config_get_mode(rq->with->tls);
-        out->expiry_s = (uint64_t)tls_config_get_expiry(rq->with->tls);
-        return true;
-    }
-    *out = n->tls;
-    return n->greeted && group_alive(rq->with->group, n);
+    if (tls_config_get_expiry(rq->with->tls) == 0 || *refusal == '\0' ||
+        strncmp(refusal, UNRESOLVED, strlen(UNRESOLVED)) == 0)
+        return;
+    cJSON_AddStringToObject(node, "error", refusal);
+    finding_add(findings, "error", "certificate", "check tls_ca and tls_cert of both nodes, and their logs",
+                "this node cannot connect to node %" PRIu64 ": %s", id, refusal);
 }
 
-static void add_nodes(const struct admin_request *rq, cJSON *list)
+/* Returns the name of the node's mode, and adds the other members to `node`. */
+static const char *check_node(const struct admin_request *rq, const struct group_node *n, cJSON *node,
+                              cJSON *findings)
 {
-    size_t n;
-    const struct group_node *nodes = group_nodes(rq->with->group, &n);
-
-    for (size_t i = 0; i < n; i++) {
-        struct group_tls tls;
-        bool is_known = find_node_tls(rq, &nodes[i], &tls);
-        cJSON *o = cJSON_CreateObject();
-
-        json_add_number(o, "node", nodes[i].id);
-        cJSON_AddStringToObject(o, "mode", is_known ? tls_mode_name(tls.mode) : "unknown");
-        if (is_known && tls.expiry_s != 0)
-            json_add_number(o, "expiry_s", tls.expiry_s);
-        cJSON_AddItemToArray(list, o);
-    }
-}
-
-static void report_modes(const struct admin_request *rq, const cJSON *nodes, cJSON *findings)
-{
-    char text[PEER_NODES * sizeof ", node 65535: require"];
-    bool is_on_anywhere = false;
-    const cJSON *node;
-    size_t at = 0;
-
-    cJSON_ArrayForEach(node, nodes)
-    {
-        is_on_anywhere = is_on_anywhere || tls_mode_is_on(json_text(node, "mode"));
-        if (at < sizeof text)
-            at += (size_t)snprintf(text + at, sizeof text - at, "%snode %" PRIu64 ": %s", at > 0 ? ", " : "",
-                                   json_number(json_member(node, "node"), 0), json_text(node, "mode"));
-    }
-    finding_add(findings, "ok", "tls", NULL, "%s",
-                is_on_anywhere ? text : tls_mode_name(tls_config_get_mode(rq->with->tls)));
-}
-
-static void check_node_certificates(const struct admin_request *rq, const cJSON *nodes, cJSON *findings)
-{
-    const cJSON *node;
+    struct group_tls tls;
     char daemon[32];
 
-    cJSON_ArrayForEach(node, nodes)
-    {
-        snprintf(daemon, sizeof daemon, "node %" PRIu64, json_number(json_member(node, "node"), 0));
-        check_certificate(rq, daemon, json_number(json_member(node, "expiry_s"), 0), findings);
+    if (rq->with->tls == NULL)
+        return "off";
+    if (!group_find_tls(rq->with->group, n, &tls)) {
+        check_silent_node(rq, n->id, node, findings);
+        return "unknown";
     }
+    if (tls.expiry_s != 0)
+        json_add_number(node, "expiry_s", tls.expiry_s);
+    if (*tls.error != '\0')
+        cJSON_AddStringToObject(node, "error", tls.error);
+    snprintf(daemon, sizeof daemon, "node %" PRIu64, n->id);
+    check_certificate(rq, daemon, &tls, findings);
+    return tls_mode_name(tls.mode);
 }
 
 void doctor_check_tls(struct admin_request *rq, cJSON *findings)
 {
-    cJSON *tls = cJSON_AddObjectToObject(rq->answer, "tls"), *nodes;
+    const char *own = rq->with->tls != NULL ? tls_mode_name(tls_config_get_mode(rq->with->tls)) : "off";
+    cJSON *tls = cJSON_AddObjectToObject(rq->answer, "tls"), *list;
+    char modes[PEER_NODES * sizeof ", node 65535: require"];
+    size_t n, at = 0;
+    const struct group_node *nodes = group_nodes(rq->with->group, &n);
 
-    cJSON_AddStringToObject(tls, "mode", tls_mode_name(tls_config_get_mode(rq->with->tls)));
-    nodes = cJSON_AddArrayToObject(tls, "nodes");
-    add_nodes(rq, nodes);
-    report_modes(rq, nodes, findings);
-    if (rq->with->tls != NULL)
-        check_node_certificates(rq, nodes, findings);
+    cJSON_AddStringToObject(tls, "mode", own);
+    list = cJSON_AddArrayToObject(tls, "nodes");
+    for (size_t i = 0; i < n; i++) {
+        cJSON *node = cJSON_CreateObject();
+        const char *mode;
+
+        json_add_number(node, "node", nodes[i].id);
+        mode = check_node(rq, &nodes[i], node, findings);
+        cJSON_AddStringToObject(node, "mode", mode);
+        cJSON_AddItemToArray(list, node);
+        if (at < sizeof modes)
+            at += (size_t)snprintf(modes + at, sizeof modes - at, "%snode %" PRIu64 ": %s", i > 0 ? ", " : "",
+                                   nodes[i].id, mode);
+    }
+    finding_add(findings, "ok", "tls", NULL, "%s", rq->with->tls != NULL && n > 0 ? modes : own);
 }

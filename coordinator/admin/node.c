@@ -326,6 +326,8 @@ static int check_node_transfer(const struct admin_request *rq, uint64_t id, stru
         return err_set(e, TX_EREFUSED, "node %" PRIu64 " leads the group already", id);
     if (!n->voter || !group_alive(g, n))
         return err_set(e, TX_EREFUSED, "node %" PRIu64 " is %s", id, n->voter ? "down" : "still catching up");
+    if (group_is_less_fit(g, n))
+        return err_set(e, TX_EREFUSED, "node %" PRIu64 " cannot lead: %s", id, n->tls.error);
     return TX_OK;
 }
 
@@ -349,6 +351,9 @@ int admin_node_transfer(struct admin_request *rq, struct tx_error *e)
         return rc;
     change_begin(rq, "node_transfer", id);
     group_note_relief(rq->with->group);
-    replog_transfer(rq->with->replog, id, id == 0 ? on_transferred_to_any : on_changed, rq);
+    if (id == 0)
+        replog_transfer(rq->with->replog, group_find_successor(rq->with->group), on_transferred_to_any, rq);
+    else
+        replog_transfer(rq->with->replog, id, on_changed, rq);
     return TX_OK;
 }

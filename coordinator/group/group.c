@@ -102,10 +102,6 @@ static bool on_greeted(void *ctx, const struct peer_greeting *p)
     }
     n->heard_ms = uv_now(g->loop);
     n->greeted = true;
-    if (n->tls_greetings > 0)
-        n->tls_greetings--;
-    else
-        n->tls = (struct group_tls){.mode = TLS_OFF};
     if (n->backup_greetings > 0)
         n->backup_greetings--;
     else
@@ -173,9 +169,65 @@ static void forget_old_copies(struct group *g)
     }
 }
 
+static void on_handed_over(void *arg, int rc, const char *why)
+{
+    (void)arg;
+    if (rc != TX_OK)
+        log_line(LOG_WARN, "transfer", "error=\"%s\"", why != NULL ? why : tx_strerror(rc));
+}
+
+void group_hand_over(struct group *g, uint64_t to)
+{
+    replog_transfer(g->replog, to, on_handed_over, NULL);
+}
+
+/* Lists the other voters that are up, and have reported that callers accept their certificates. */
+static size_t list_fit_nodes(const struct group *g, uint64_t out[PEER_NODES])
+{
+    size_t n_fit = 0;
+
+    for (const struct group_node *n = g->nodes; n < g->nodes + g->n; n++) {
+        if (n->voter && n->has_reported_tls && *n->tls.error == '\0' && group_alive(g, n) &&
+            !group_is_stalled(n))
+            out[n_fit++] = n->id;
+    }
+    return n_fit;
+}
+
+uint64_t group_find_successor(const struct group *g)
+{
+    uint64_t fit[PEER_NODES];
+
+    for (const struct group_node *n = g->nodes; n < g->nodes + g->n; n++) {
+        if (*n->tls.error != '\0')
+            return list_fit_nodes(g, fit) > 0 ? fit[0] : 0;
+    }
+    return 0;
+}
+
+/* New programs cannot connect to a leader whose certificate they refuse. So it yields to a voter whose
+ * certificate is good, over the connections that are still open. */
+static void yield_if_refused(struct group *g, const struct replog_status *log, const struct group_tls *own)
+{
+    uint64_t fit[PEER_NODES], to;
+
+    if (*own->error == '\0' || !leader_is_active(g->leader) || log->is_transferring)
+        return;
+    handover_set_role(&g->handover, uv_now(g->loop), true);
+    to = handover_choose_successor(&g->handover, uv_now(g->loop), fit, list_fit_nodes(g, fit));
+    if (to == 0)
+        return;
+    log_line(LOG_WARN, "tls_handover",
+             "to=%" PRIu64 " error=\"%s\" text=\"this node hands the lead to one whose certificate is good; "
+             "replace its tls_cert\"",
+             to, own->error);
+    group_hand_over(g, to);
+}
+
 static void group_on_timer(uv_timer_t *timer)
 {
     struct group *g = timer->data;
+    const struct group_tls tls = group_get_own_tls(g);
     struct replog_status status;
 
     replog_get_status(g->replog, &status);
@@ -184,7 +236,7 @@ static void group_on_timer(uv_timer_t *timer)
         notes_send_copy(g);
     if (status.is_behind)
         return; /* a greeting would draw the others' messages away from the original node */
-    notes_send_tls(g);
+    notes_send_tls(g, &tls);
     notes_send_backup_time(g);
     for (size_t i = 0; i < g->n; i++) {
         if (g->nodes[i].id != g->options.node_id)
@@ -198,6 +250,7 @@ static void group_on_timer(uv_timer_t *timer)
     notes_send_bid(g, &status);
     notes_send_keys(g);
     warnings_log(g);
+    yield_if_refused(g, &status, &tls);
 }
 
 /* replog's callbacks */
@@ -267,9 +320,29 @@ bool group_allows_handover(const struct group *g)
 struct group_tls group_get_own_tls(const struct group *g)
 {
     struct tls_config *tls = g->options.security != NULL ? g->options.security->tls : NULL;
+    struct group_tls own = {0};
+    struct tx_error e;
 
-    return (struct group_tls){.mode = tls_config_get_mode(tls),
-                              .expiry_s = (uint64_t)tls_config_get_expiry(tls)};
+    if (tls == NULL)
+        return own;
+    own.mode = tls_config_get_mode(tls);
+    own.expiry_s = (uint64_t)tls_config_get_expiry(tls);
+    if (tls_config_check(tls, &e) != TX_OK)
+        snprintf(own.error, sizeof own.error, "%s", e.msg);
+    return own;
+}
+
+bool group_find_tls(const struct group *g, const struct group_node *n, struct group_tls *out)
+{
+    bool is_self = n->id == g->options.node_id;
+
+    *out = is_self ? group_get_own_tls(g) : n->tls;
+    return is_self || (n->has_reported_tls && group_alive(g, n));
+}
+
+bool group_is_less_fit(const struct group *g, const struct group_node *n)
+{
+    return *n->tls.error != '\0' && *group_get_own_tls(g).error == '\0';
 }
 
 uint64_t group_get_backup_s(const struct group *g, const struct group_node *n)

@@ -18,6 +18,7 @@
 enum {
     GROUP_GREET_MS = 250,
     GROUP_STALL_MS = 5000, /* see group_is_stalled() */
+    GROUP_TLS_ERROR_SIZE = sizeof(struct tx_error){0}.msg,
 };
 
 struct group;
@@ -32,12 +33,13 @@ struct group_options {
     const struct channel_security *security; /* NULL: clear text */
     /* Receives the keys that other nodes send. May be NULL in clear text. */
     struct authenticator *authenticator;
-    bool allows_handover; /* false: this node neither bids for the lead nor yields it (handover.h) */
+    bool allows_handover; /* false: this node neither bids for the lead nor yields it to a bid (handover.h) */
 };
 
 struct group_tls {
     enum tls_mode mode;
-    uint64_t expiry_s; /* Unix time at which the node's tls_cert expires; 0: it has none */
+    uint64_t expiry_s;                /* Unix time at which the node's tls_cert expires; 0: it has none */
+    char error[GROUP_TLS_ERROR_SIZE]; /* why callers refuse that certificate; "": they accept it */
 };
 
 struct group_node {
@@ -53,8 +55,8 @@ struct group_node {
     /* Where an old copy of the node has started, and when it last reported that; "": nowhere. */
     char copy_address[ADDRESS_LIMIT + 1];
     uint64_t copy_ms;
-    struct group_tls tls;      /* as another node has reported it; off if it reports nothing */
-    unsigned tls_greetings;    /* for how many more of the node's greetings that report stays valid */
+    bool has_reported_tls;     /* `tls` is valid */
+    struct group_tls tls;      /* from the node's latest report */
     uint64_t backup_s;         /* Unix time of the newest backup that another node has reported; 0: none */
     unsigned backup_greetings; /* for how many more of the node's greetings `backup_s` stays valid */
 };
@@ -81,6 +83,14 @@ void group_note_relief(struct group *g);
 bool group_allows_handover(const struct group *g);
 
 struct group_tls group_get_own_tls(const struct group *g);
+/* Returns false if the node is another one that is down or has reported nothing, as in an insecure group. */
+bool group_find_tls(const struct group *g, const struct group_node *n, struct group_tls *out);
+/* Whether callers refuse the node's certificate, but accept that of this node. It must not get the lead then.
+ */
+bool group_is_less_fit(const struct group *g, const struct group_node *n);
+/* If callers refuse the certificate of some other node, returns a voter with a good one. Otherwise, or if there
+ * is none, returns 0, which lets replog_transfer() choose. */
+uint64_t group_find_successor(const struct group *g);
 /* Returns the Unix time of the newest backup on the node's machine, or 0 if the node reports none. */
 uint64_t group_get_backup_s(const struct group *g, const struct group_node *n);
 

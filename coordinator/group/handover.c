@@ -89,15 +89,20 @@ static bool wins(const struct handover *h, enum handover_bid_kind kind, const st
     return t->is_certain && (has_stopped(t) || is_outnumbered(t));
 }
 
+static void begin_transfer(struct handover *h, uint64_t now, uint64_t to)
+{
+    h->backoff_ms = h->backoff_ms == 0 ? FIRST_BACKOFF_MS : MIN(2 * h->backoff_ms, REST_MS);
+    h->retry_ms = now + h->backoff_ms;
+    h->last_target = to;
+}
+
 bool handover_take_bid(struct handover *h, uint64_t now, uint64_t bidder, enum handover_bid_kind kind,
                        const struct reach_tally *t)
 {
     h->pin_until_ms = now + PIN_MS;
     if (now < h->retry_ms + (bidder == h->last_target ? HEAD_START_MS : 0) || !wins(h, kind, t))
         return false;
-    h->backoff_ms = h->backoff_ms == 0 ? FIRST_BACKOFF_MS : MIN(2 * h->backoff_ms, REST_MS);
-    h->retry_ms = now + h->backoff_ms;
-    h->last_target = bidder;
+    begin_transfer(h, now, bidder);
     if (kind == BID_ASK) {
         h->yield.at_ms = now;
         h->yield.had_session = t->has_active_session;
@@ -105,6 +110,20 @@ bool handover_take_bid(struct handover *h, uint64_t now, uint64_t bidder, enum h
         h->yield.had_stopped = has_stopped(t);
     }
     return true;
+}
+
+uint64_t handover_choose_successor(struct handover *h, uint64_t now, const uint64_t *fit, size_t n)
+{
+    size_t next = 0;
+
+    if (n == 0 || now < h->retry_ms)
+        return 0;
+    for (size_t i = 0; i < n; i++) {
+        if (fit[i] == h->last_target)
+            next = (i + 1) % n;
+    }
+    begin_transfer(h, now, fit[next]);
+    return fit[next];
 }
 
 /* The message */

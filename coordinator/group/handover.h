@@ -60,6 +60,9 @@ void handover_make_bid(struct handover *h, uint64_t now, bool is_lasting, struct
  * afterwards, the transfer has failed, and the next one waits. */
 bool handover_take_bid(struct handover *h, uint64_t now, uint64_t bidder, enum handover_bid_kind kind,
                        const struct reach_tally *t);
+/* On a leader whose certificate callers refuse: returns the one of the `n` nodes in `fit` to which the caller
+ * must transfer the lead now, or 0. After a failed transfer it waits, and then chooses the next of them. */
+uint64_t handover_choose_successor(struct handover *h, uint64_t now, const uint64_t *fit, size_t n);
 
 void handover_encode_bid(const struct handover_bid *bid, struct buf *out);
 /* Returns false if the bid is malformed, or of an unknown kind. */

@@ -11,8 +11,7 @@
 #include "libtx/shared/util/log.h"
 
 enum {
-    GROUP_GREETINGS = 4,     /* a node sends its key lists (enum group_note) with every fourth greeting */
-    GROUP_TLS_GREETINGS = 4, /* after this many greetings without NOTE_TLS, a node counts as having TLS off */
+    GROUP_GREETINGS = 4,        /* a node sends its key lists (enum group_note) with every fourth greeting */
     GROUP_BACKUP_GREETINGS = 4, /* after this many greetings without NOTE_BACKUP, a node has no backup */
 };
 
@@ -24,7 +23,7 @@ enum group_note {
     NOTE_COPY = 3,            /* the sender is an old copy, and stops; has its address */
     NOTE_PENDING_RESTORE = 4, /* the sender leads a group from an old image, and cannot log that yet */
     NOTE_BID = 5,             /* the term, and a follower's bid for the lead; see handover.h */
-    NOTE_TLS = 6,    /* the sender's struct group_tls (u8, u64); precedes each greeting, unless TLS is off */
+    NOTE_TLS = 6, /* the sender's struct group_tls (u8, u64, string); precedes each greeting, if it has a key */
     NOTE_BACKUP = 7, /* Unix time of the sender's newest backup (u64); precedes each greeting, if it has one */
 };
 
@@ -66,11 +65,13 @@ static void take_tls_note(struct group_node *n, struct cur *c)
 {
     uint8_t mode = cur_u8(c);
     uint64_t expiry_s = cur_u64(c);
+    const char *error = cur_str_required(c, sizeof n->tls.error - 1);
 
-    if (!cur_done(c) || mode > TLS_REQUIRE)
+    if (!cur_done(c) || mode > TLS_PREFER)
         return;
     n->tls = (struct group_tls){.mode = (enum tls_mode)mode, .expiry_s = expiry_s};
-    n->tls_greetings = GROUP_TLS_GREETINGS;
+    snprintf(n->tls.error, sizeof n->tls.error, "%s", error);
+    n->has_reported_tls = true;
 }
 
 static void take_backup_note(struct group_node *n, struct cur *c)
@@ -96,13 +97,6 @@ static void log_handover(const struct group *g, uint64_t to, enum handover_bid_k
                              : "it returns the lead to the node that served them");
 }
 
-static void on_handed_over(void *arg, int rc, const char *why)
-{
-    (void)arg;
-    if (rc != TX_OK)
-        log_line(LOG_WARN, "transfer", "error=\"%s\"", why != NULL ? why : tx_strerror(rc));
-}
-
 static void take_bid(struct group *g, const struct group_node *n, struct cur *c)
 {
     uint64_t term = cur_u64(c), now = uv_now(g->loop);
@@ -112,7 +106,7 @@ static void take_bid(struct group *g, const struct group_node *n, struct cur *c)
 
     replog_get_status(g->replog, &log);
     if (!handover_decode_bid(&bid, c) || term != log.term || !leader_is_active(g->leader) || !n->voter ||
-        group_is_stalled(n) || log.is_transferring || !g->options.allows_handover)
+        group_is_stalled(n) || group_is_less_fit(g, n) || log.is_transferring || !g->options.allows_handover)
         return;
     /* Ignore bids while the senders merely wait for their handshakes here. */
     if (listener_find_swamped() >= 0)
@@ -122,7 +116,7 @@ static void take_bid(struct group *g, const struct group_node *n, struct cur *c)
     if (!handover_take_bid(&g->handover, now, n->id, bid.kind, &tally))
         return;
     log_handover(g, n->id, bid.kind, &tally);
-    replog_transfer(g->replog, n->id, on_handed_over, NULL);
+    group_hand_over(g, n->id);
 }
 
 bool notes_take(void *ctx, uint64_t from, const uint8_t *key, const void *data, size_t len)
@@ -197,16 +191,16 @@ void notes_send_keys(struct group *g)
     note_end(g, &out);
 }
 
-void notes_send_tls(struct group *g)
+void notes_send_tls(struct group *g, const struct group_tls *own)
 {
-    const struct group_tls own = group_get_own_tls(g);
     struct buf out;
 
-    if (own.mode == TLS_OFF)
+    if (g->options.security == NULL)
         return;
     note_begin(g, &out, NOTE_TLS);
-    buf_put_u8(&out, (uint8_t)own.mode);
-    buf_put_u64(&out, own.expiry_s);
+    buf_put_u8(&out, (uint8_t)own->mode);
+    buf_put_u64(&out, own->expiry_s);
+    buf_put_str(&out, own->error);
     note_end(g, &out);
 }
 

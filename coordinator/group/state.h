@@ -29,5 +29,7 @@ struct group {
 
 /* Like group_find(), for a caller that changes the node. */
 struct group_node *group_find_mutable(struct group *g, uint64_t id);
+/* Begins to transfer the lead, and logs it if that fails. */
+void group_hand_over(struct group *g, uint64_t to);
 
 #endif

@@ -13,10 +13,11 @@ enum { SETTING_MODE, SETTING_CA, SETTING_CERT, SETTING_KEY, N_SETTINGS, N_SOURCE
 
 static const struct source {
     const char *file, *names[N_SETTINGS]; /* the first name is a prefix of the others */
+    bool is_daemons;
 } sources[N_SOURCES] = {
-    {GROUP_ENV_FILE, {GROUP_ENV_TLS, GROUP_ENV_TLS "_CA", GROUP_ENV_TLS "_CERT", GROUP_ENV_TLS "_KEY"}},
-    {"txcoordd.conf", {"tls", "tls_ca", "tls_cert", "tls_key"}},
-    {"txagentd.conf", {"tls", "tls_ca", "tls_cert", "tls_key"}},
+    {GROUP_ENV_FILE, {GROUP_ENV_TLS, GROUP_ENV_TLS "_CA", GROUP_ENV_TLS "_CERT", GROUP_ENV_TLS "_KEY"}, false},
+    {"txcoordd.conf", {"tls", "tls_ca", "tls_cert", "tls_key"}, true},
+    {"txagentd.conf", {"tls", "tls_ca", "tls_cert", "tls_key"}, true},
 };
 
 struct reading {
@@ -24,8 +25,6 @@ struct reading {
     char values[N_SETTINGS][PATH_MAX];
     bool is_malformed;
 };
-
-static const char *default_mode;
 
 static int take_line(void *arg, char *line, unsigned number, struct tx_error *e)
 {
@@ -40,9 +39,11 @@ static int take_line(void *arg, char *line, unsigned number, struct tx_error *e)
     r->is_malformed = conf_line_split(start, &key, &value, e) != TX_OK;
     if (r->is_malformed)
         return TX_EINVAL;
-    r->is_malformed = strcmp(key, prefix) == 0 && *value != '\0' && !tls_mode_parse(value, &mode);
+    r->is_malformed = strcmp(key, prefix) == 0 && *value != '\0' &&
+                      !(r->source->is_daemons && tls_mode_is_off(value)) &&
+                      tls_mode_parse(prefix, value, &mode, e) != TX_OK;
     if (r->is_malformed)
-        return err_set(e, TX_EINVAL, "%s \"%.40s\"; write off, prefer or require", prefix, value);
+        return TX_EINVAL;
     for (size_t i = 0; i < N_SETTINGS; i++) {
         if (strcmp(key, r->source->names[i]) == 0)
             snprintf(r->values[i], sizeof r->values[i], "%s", value);
@@ -89,17 +90,11 @@ int local_tls_fill(struct security_options *o, struct tx_error *e)
         readings[i] = (struct reading){.source = &sources[i]};
         if (read_source(o, &readings[i], e) != TX_OK)
             return TX_EINVAL;
+        if (tls_mode_is_off(readings[i].values[SETTING_MODE]))
+            continue; /* that daemon is insecure, or does not start */
         if (o->tls.mode == NULL)
             o->tls.mode = value_of(&readings[i], SETTING_MODE);
-    }
-    if (o->tls.mode == NULL)
-        o->tls.mode = default_mode;
-    for (size_t i = 0; i < N_SOURCES && tls_mode_is_on(o->tls.mode); i++)
         fill_files(&o->tls, &readings[i]);
+    }
     return TX_OK;
-}
-
-void local_tls_set_default(const char *mode)
-{
-    default_mode = mode;
 }

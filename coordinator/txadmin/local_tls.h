@@ -1,5 +1,5 @@
-/* local_tls: the TLS settings that txadmin finds beside its keys file. With them, `require` does not lock out
- * an operator whose environment lacks the variables, as under sudo. */
+/* local_tls: the TLS settings that txadmin finds beside its keys file. With them, an authority does not lock
+ * out an operator whose environment lacks the variables, as under sudo. */
 #ifndef ASSENT_TXADMIN_LOCAL_TLS_H
 #define ASSENT_TXADMIN_LOCAL_TLS_H
 
@@ -9,7 +9,5 @@
  * Skips a file that it may not read. The strings are valid until the next call. TX_EINVAL: such a line is
  * malformed. */
 int local_tls_fill(struct security_options *o, struct tx_error *e);
-/* Sets the mode that applies if no variable and no file names one. The text must stay valid. */
-void local_tls_set_default(const char *mode);
 
 #endif

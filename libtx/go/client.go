@@ -46,7 +46,7 @@ type Options struct {
 	// Declares that plain SELECTs write nothing in MariaDB or MySQL, not even through a view. Default:
 	// $ASSENT_READ_ONLY_SELECTS, else off.
 	ReadOnlySelects *bool
-	// TLS 1.3 to coordinators and agents: "off", "prefer" or "require". Default: $ASSENT_TLS, else off.
+	// With an authority: "require" its certificates, or "prefer" them. Default: $ASSENT_TLS, else require.
 	TLS string
 	// The PEM file with the authorities that must vouch for the servers. Default: $ASSENT_TLS_CA.
 	TLSCA string

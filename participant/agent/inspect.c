@@ -97,11 +97,14 @@ static void inspect_add_invalid_gids(struct agent *a, const char *name, cJSON *o
 static void inspect_add_tls(const struct agent *a, cJSON *o)
 {
     struct tls_config *tls = agent_get_tls(a);
+    struct tx_error e;
 
     if (tls == NULL)
         return;
     cJSON_AddStringToObject(o, ANSWER_TLS, tls_mode_name(tls_config_get_mode(tls)));
     json_add_number(o, ANSWER_TLS_EXPIRY, (uint64_t)tls_config_get_expiry(tls));
+    if (tls_config_check(tls, &e) != TX_OK)
+        cJSON_AddStringToObject(o, ANSWER_TLS_ERROR, e.msg);
 }
 
 static bool executes_any_statement(const struct agent_options *o)

@@ -60,7 +60,7 @@ static const struct command commands[] = {
      "With --group it also writes a folder for each other machine. Copy that there, and give it to --join.\n"
      "Repeat both after an interruption, or to spread a new database.\n"
      "--witness alone only records the choice on this machine. It restarts nothing, and drops no table.\n"
-     "--tls alone restarts both daemons in that mode. In a group, go through prefer on every machine.\n"
+     "--tls alone restarts both daemons in that mode, which matters only with tls_ca.\n"
      "\n"
      "sudo txadmin setup --applications app --database 'bank_a postgresql host=localhost dbname=bank'\n"
      "sudo txadmin setup --database 'jobs redis host=localhost'\n"
@@ -295,8 +295,8 @@ static const struct conf_key options[] = {
     {"witness", CONF_STRING, &parsed.setup.witness, NULL, "on|off",
      "whether setup on this machine creates the table assent.witness [unchanged; on for a new node]", 0, 0,
      NULL},
-    {"tls", CONF_STRING, &parsed.setup.tls, NULL, "off|prefer|require",
-     "the mode of TLS on this machine [unchanged; off for a new node]", 0, 0, NULL},
+    {"tls", CONF_STRING, &parsed.setup.tls, NULL, "require|prefer",
+     "prefer: with tls_ca, also accept certificates made from keys [unchanged]", 0, 0, NULL},
     {"directory", CONF_STRING, &parsed.setup.directory, NULL, "DIR",
      "keep the node here, without root and systemd", 0, 0, NULL},
     {"listen", CONF_STRING, &parsed.setup.listen, NULL, "URL",
@@ -373,10 +373,11 @@ static void print_help(void)
     }
     printf("  %-25s%s\n", "help VERB", "explain a verb");
     print_general_options();
-    printf("\nASSENT_COORDINATORS, ASSENT_IDENTITY, ASSENT_KEYS and ASSENT_INSECURE in the environment supply\n"
-           "missing options. The default coordinators are those in group.env beside the keys file, or else\n"
-           "tcp://127.0.0.1:7401. ASSENT_TLS defaults to its value in group.env, or else to the setting tls\n"
-           "of this machine's daemon. See txadmin(8).\n");
+    printf(
+        "\nASSENT_COORDINATORS, ASSENT_IDENTITY, ASSENT_KEYS and ASSENT_INSECURE in the environment supply\n"
+        "missing options. The default coordinators are those in group.env beside the keys file, or else\n"
+        "tcp://127.0.0.1:7401. ASSENT_TLS and its _CA, _CERT and _KEY default to their values in group.env,\n"
+        "or else to the settings of this machine's daemon. See txadmin(8).\n");
     printf("\n" CONF_REPORT_BUGS);
 }
 

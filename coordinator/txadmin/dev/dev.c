@@ -86,7 +86,6 @@ static int configure_for_development(const struct dev *d, struct tx_error *e)
     };
 
     if (setup_configure_daemons(&d->setup, e) != TX_OK ||
-        setup_write_tls(&d->setup, tls_mode_name(d->tls), e) != TX_OK ||
         setup_write_file(&d->setup, "http.token", d->token, 0600, SETUP_SAME_OWNER, e) != TX_OK)
         return e->code;
     return setup_write_settings(&d->setup, settings, sizeof settings / sizeof *settings, e);
@@ -257,17 +256,13 @@ static enum exit_status run_in_directory(struct dev *d, const struct arguments *
     return EXIT_REFUSED;
 }
 
-/* Takes only the mode, because no authority has certified the keys of this run. */
-static int take_tls_variables(struct dev *d, struct tx_error *e)
+/* No authority has certified the keys of this run. */
+static void unset_tls_variables(void)
 {
     static const char *const variables[] = {DEV_TLS_VARIABLES};
-    const char *mode = getenv("ASSENT_TLS");
 
-    if (!tls_mode_parse(mode != NULL && *mode != '\0' ? mode : NULL, &d->tls))
-        return err_set(e, TX_EINVAL, "ASSENT_TLS \"%.40s\"; write off, prefer or require", mode);
     for (size_t i = 0; i < sizeof variables / sizeof *variables; i++)
         unsetenv(variables[i]);
-    return TX_OK;
 }
 
 enum exit_status cmd_dev(const struct arguments *a)
@@ -287,9 +282,9 @@ enum exit_status cmd_dev(const struct arguments *a)
     if (a->env)
         return dev_print_environment(&d, a->timeout_ms, &e) == TX_OK ? output_finish() : setup_failed(a, &e);
     unsetenv("ASSENT_INSECURE");
+    unset_tls_variables();
     catch_stop_signals();
-    if (take_tls_variables(&d, &e) != TX_OK || read_plan(&d, a, &e) != TX_OK ||
-        dev_lock_directory(&d, &e) != TX_OK)
+    if (read_plan(&d, a, &e) != TX_OK || dev_lock_directory(&d, &e) != TX_OK)
         return setup_failed(a, &e);
     return run_in_directory(&d, a);
 }

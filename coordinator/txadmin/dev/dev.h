@@ -6,7 +6,6 @@
 #define ASSENT_TXADMIN_DEV_H
 
 #include "coordinator/txadmin/setup/setup.h"
-#include "libtx/shared/net/tls/config.h"
 
 enum { DEV_POLL_MS = 100, DEV_SCRATCH_SERVERS = 2, DEV_ADDRESS_SIZE = 64, DEV_SECRET_SIZE = 33 };
 
@@ -47,7 +46,6 @@ struct dev {
     char listen[DEV_ADDRESS_SIZE], agent_listen[DEV_ADDRESS_SIZE], http_listen[DEV_ADDRESS_SIZE];
     char secret[DEV_SECRET_SIZE]; /* the scratch servers' password */
     char token[DEV_SECRET_SIZE];  /* the status page's password */
-    enum tls_mode tls;            /* from ASSENT_TLS */
     bool is_scratch;
     enum dev_remainder remainder;
     struct dev_server servers[DEV_SCRATCH_SERVERS];

@@ -18,8 +18,6 @@ int dev_write_environment(const struct dev *d, struct tx_error *e)
     output_put_shell_line(f, "export ASSENT_COORDINATORS=", d->access.address, "");
     output_put_shell_line(f, "export ASSENT_IDENTITY=", setup_path(&d->setup, "app.key", path), "");
     output_put_shell_line(f, "export ASSENT_KEYS=", d->access.keys, "");
-    if (d->tls != TLS_OFF)
-        fprintf(f, "export ASSENT_TLS=%s\n", tls_mode_name(d->tls));
     output_put_shell_line(f, "export PARTICIPANT_KEY=", setup_path(&d->setup, DEV_PARTICIPANT_KEY, path), "");
     for (const struct dev_server *s = d->servers; d->is_scratch && s < d->servers + DEV_SCRATCH_SERVERS; s++) {
         fprintf(f, "export %s_URL='postgresql://app:%s@127.0.0.1:%u/bank'\n", s->variable, d->secret, s->port);

@@ -405,6 +405,21 @@ static int unpack_settings(const struct setup *s, const cJSON *settings, const c
     return rc;
 }
 
+int carry_unpack_tls(const struct setup *s, const cJSON *content, struct tx_error *e)
+{
+    for (size_t i = 0; i < sizeof settings_files / sizeof *settings_files; i++) {
+        const char *mode = json_string(json_member(content, settings_files[i]), "tls");
+        char present[SETUP_TEXT_SIZE] = "";
+
+        if (setup_read_setting(s, settings_files[i], "tls", present, e) != TX_OK)
+            return e->code;
+        if (mode != NULL && *present == '\0' &&
+            setup_write_setting(s, settings_files[i], "tls", mode, e) != TX_OK)
+            return e->code;
+    }
+    return TX_OK;
+}
+
 int carry_unpack(const struct setup *s, const cJSON *content, bool has_joined, struct tx_error *e)
 {
     cJSON *hashes = load_hashes(s);

@@ -29,5 +29,7 @@ int carry_adapt(const struct setup *s, cJSON *content, struct tx_error *e);
 int carry_unpack(const struct setup *s, const cJSON *content, bool has_joined, struct tx_error *e);
 /* Returns a file of the node's directory in hex, or NULL with errno set. The caller frees it. */
 char *carry_read_hex(const struct setup *s, const char *name);
+/* Writes only the setting tls, for each daemon that lacks it. */
+int carry_unpack_tls(const struct setup *s, const cJSON *content, struct tx_error *e);
 
 #endif

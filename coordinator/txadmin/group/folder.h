@@ -8,7 +8,7 @@
  *
  * A folder from --save also has "own" (own.h) and "shared" (carry.h), and may lack the secrets "ops" and "app".
  *
- * Versions 1 and 2 have the same members, but no setting of TLS.
+ * Versions 1 and 2 have the same members. A stored folder may have `tls = off`, which folder_read() drops.
  *
  * The user of sudo owns the folder. Root therefore follows no link in it. */
 #ifndef ASSENT_TXADMIN_GROUP_FOLDER_H

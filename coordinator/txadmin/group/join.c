@@ -56,14 +56,6 @@ static int read_folder(struct joining *j, const struct setup_options *o, struct 
     return TX_OK;
 }
 
-/* Writes this machine's files. `node_id` and `tls` are 0 and NULL unless they replace the usual values. */
-static int install_files(struct joining *j, unsigned node_id, const char *tls, struct tx_error *e)
-{
-    int rc = install_folder(&j->setup, j->content, &j->machines, node_id, &j->place, e);
-
-    return rc == TX_OK ? setup_write_tls(&j->setup, tls, e) : rc;
-}
-
 static enum exit_status start_agent(struct joining *j)
 {
     struct tx_error e;
@@ -328,14 +320,11 @@ static enum exit_status report_newcomer(const struct joining *j)
 static enum exit_status add_machine(struct joining *j, const struct arguments *a)
 {
     char list[MACHINE_LIST_SIZE];
-    const char *tls = NULL;
     enum exit_status status;
     struct tx_error e;
 
-    /* Give an empty node the folder's TLS mode, because an earlier attempt may have had an older folder. */
-    if (!place_has_data(&j->setup))
-        tls = json_string(json_member(j->content, "txcoordd.conf"), "tls");
-    if (install_files(j, 0, tls, &e) != TX_OK || check_any_is_open(&j->machines, &e) != TX_OK)
+    if (install_folder(&j->setup, j->content, &j->machines, 0, &j->place, &e) != TX_OK ||
+        check_any_is_open(&j->machines, &e) != TX_OK)
         return setup_failed(a, &e);
     setup_init_access(&j->setup, a, machines_format_list(&j->machines, list), &j->access);
     status = start_daemons(j);
@@ -432,11 +421,11 @@ static enum exit_status replace_machine(struct joining *j, const struct argument
     enum exit_status status;
     struct tx_error e;
 
-    j->replacement = (struct replacement){&j->setup, j->content, &j->machines, &j->members, 0, NULL};
+    j->replacement = (struct replacement){&j->setup, j->content, &j->machines, &j->members, 0};
     status = replace_plan(&j->replacement, a);
     if (status != EXIT_DONE)
         return status;
-    if (install_files(j, j->replacement.node_id, j->replacement.tls, &e) != TX_OK)
+    if (install_folder(&j->setup, j->content, &j->machines, j->replacement.node_id, &j->place, &e) != TX_OK)
         return setup_failed(a, &e);
     setup_init_access(&j->setup, a, machines_format_list(&j->machines, list), &j->access);
     status = start_successor(j);

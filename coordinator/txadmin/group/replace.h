@@ -15,7 +15,6 @@ struct replacement {
     struct machines *machines;
     struct members *members;
     unsigned node_id; /* set by replace_plan() */
-    const char *tls;  /* set by replace_plan() if the group has another mode than the folder; or NULL */
 };
 
 /* Checks that this machine may take its predecessor's place, and chooses the node's number. Brings the machines

@@ -35,8 +35,8 @@ static int check_tls_option(const struct setup_options *o, struct tx_error *e)
 {
     if (o->tls == NULL)
         return TX_OK;
-    if (!tls_mode_parse(o->tls, &(enum tls_mode){TLS_OFF}))
-        return err_set(e, TX_EINVAL, "--tls takes off, prefer or require");
+    if (tls_mode_parse("--tls", o->tls, &(enum tls_mode){TLS_REQUIRE}, e) != TX_OK)
+        return e->code;
     if (o->join != NULL || o->replace || o->save)
         return err_set(e, TX_EINVAL,
                        "--join, --replace and --save keep the group's mode, so run setup --tls %s separately",
@@ -77,8 +77,6 @@ static void print_next_steps(const struct setup *s, const struct arguments *a)
         output_put_shell_line(stdout, "  export ASSENT_COORDINATORS=", a->coordinators, "");
     printf("txadmin exec and lock need this key instead. So does your application, whose user must own it:\n");
     output_put_shell_line(stdout, "  ASSENT_IDENTITY=", setup_path(s, "app.key", path), "");
-    if (tls_mode_is_on(s->options->tls))
-        printf("Also give your application " GROUP_ENV_TLS "=%s.\n", s->options->tls);
     if (s->is_system)
         return;
     printf("To stop the node:\n");
@@ -144,8 +142,7 @@ static enum exit_status change_tls(struct setup *s, const struct arguments *a)
     status = setup_start_node(s, a, &node);
     if (status != EXIT_DONE)
         return status;
-    fprintf(s->progress, "Both daemons now run with tls = %s. Applications need " GROUP_ENV_TLS "=%s.\n",
-            a->setup.tls, a->setup.tls);
+    fprintf(s->progress, "Both daemons now run with tls = %s.\n", a->setup.tls);
     if (setup_has_file(s, GROUP_ENV_FILE))
         fputs("Run txadmin node list --wait before the next machine, and setup --save after the last.\n",
               s->progress);

@@ -246,9 +246,10 @@ int setup_create_node(const struct setup *s, struct tx_error *e);
 
 /* tls.c */
 
-/* Fails if the mode in --tls would stop a daemon, or cut this machine off from its group. Writes nothing. */
+/* Fails if a daemon would not start with the mode in --tls. Without that option, checks only that the present
+ * modes are valid. Writes nothing. */
 int setup_check_tls(const struct setup *s, struct tx_error *e);
-/* Gives both daemons and an existing group.env the mode. Does nothing if `mode` is NULL or names no mode. */
+/* Gives both daemons and an existing group.env the mode. Does nothing if `mode` is NULL. */
 int setup_write_tls(const struct setup *s, const char *mode, struct tx_error *e);
 /* Writes group.env with the coordinator's mode. `list_line` names the coordinators; NULL keeps that line. */
 int setup_write_group_env(const struct setup *s, const char *list_line, struct tx_error *e);

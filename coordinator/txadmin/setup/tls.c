@@ -1,4 +1,4 @@
-/* tls: sets the mode of TLS in both daemons' settings and in group.env. The mode off leaves no line. */
+/* tls: sets the mode of TLS in both daemons' settings and in group.env. */
 #include <stdlib.h>
 #include <sys/stat.h>
 
@@ -11,14 +11,14 @@ static const char *const daemon_files[] = {"txcoordd.conf", "txagentd.conf"};
 
 enum { N_DAEMONS = sizeof daemon_files / sizeof *daemon_files };
 
-static int read_mode(const struct setup *s, const char *file, enum tls_mode *out, struct tx_error *e)
+/* `mode` is "" if the file sets none. */
+static int read_mode(const struct setup *s, const char *file, char mode[SETUP_TEXT_SIZE], struct tx_error *e)
 {
-    char text[SETUP_TEXT_SIZE] = "";
-
-    if (setup_read_setting(s, file, "tls", text, e) != TX_OK)
+    *mode = '\0';
+    if (setup_read_setting(s, file, "tls", mode, e) != TX_OK)
         return e->code;
-    if (!tls_mode_parse(*text != '\0' ? text : NULL, out))
-        return err_set(e, TX_EINVAL, "%s/%s: tls must be off, prefer or require", s->directory, file);
+    if (*mode != '\0' && tls_mode_parse("tls", mode, &(enum tls_mode){TLS_REQUIRE}, e) != TX_OK)
+        return err_wrap(e, e->code, "%s/%s", s->directory, file);
     return TX_OK;
 }
 
@@ -34,15 +34,14 @@ static int check_key_owner(const char *path, struct setup_owner daemon, struct t
                    path);
 }
 
-/* Fails unless the daemon could start in this mode with its files. */
-static int check_daemon(const struct setup *s, const char *file, struct setup_owner daemon, enum tls_mode mode,
-                        struct tx_error *e)
+/* Fails unless the daemon could start with its files and the mode in --tls. */
+static int check_daemon(const struct setup *s, const char *file, struct setup_owner daemon, struct tx_error *e)
 {
     cJSON *settings = cJSON_CreateObject();
     struct tls_config *config = NULL;
     struct identity stand_in;
     int rc = setup_read_settings(s, file, settings, e);
-    const struct tls_settings tls = {tls_mode_name(mode), json_string(settings, "tls_ca"),
+    const struct tls_settings tls = {s->options->tls, json_string(settings, "tls_ca"),
                                      json_string(settings, "tls_cert"), json_string(settings, "tls_key")};
 
     identity_generate(&stand_in);
@@ -57,23 +56,17 @@ static int check_daemon(const struct setup *s, const char *file, struct setup_ow
 
 int setup_check_tls(const struct setup *s, struct tx_error *e)
 {
-    char peers[SETUP_TEXT_SIZE] = "";
-    enum tls_mode present = TLS_OFF, wanted;
+    const struct setup_owner owners[N_DAEMONS] = {s->coordinator, s->agent};
+    char present[SETUP_TEXT_SIZE];
+    int rc = TX_OK;
 
-    if (s->options->tls == NULL)
-        return TX_OK;
-    tls_mode_parse(s->options->tls, &wanted);
-    if (setup_read_setting(s, "txcoordd.conf", "peer_listen", peers, e) != TX_OK ||
-        read_mode(s, "txcoordd.conf", &present, e) != TX_OK)
-        return e->code;
-    if (*peers != '\0' && present != wanted && present != TLS_PREFER && wanted != TLS_PREFER)
-        return err_set(e, TX_EREFUSED,
-                       "going from %s straight to %s would cut this machine off from its group. First run "
-                       "setup --tls prefer on every machine",
-                       tls_mode_name(present), tls_mode_name(wanted));
-    if (check_daemon(s, "txcoordd.conf", s->coordinator, wanted, e) != TX_OK)
-        return e->code;
-    return check_daemon(s, "txagentd.conf", s->agent, wanted, e);
+    for (size_t i = 0; rc == TX_OK && i < N_DAEMONS; i++) {
+        if (s->options->tls != NULL)
+            rc = check_daemon(s, daemon_files[i], owners[i], e);
+        else
+            rc = read_mode(s, daemon_files[i], present, e);
+    }
+    return rc;
 }
 
 struct env_copy {
@@ -100,18 +93,18 @@ int setup_write_group_env(const struct setup *s, const char *list_line, struct t
     char *text = NULL;
     size_t size_bytes;
     struct env_copy copy = {open_memstream(&text, &size_bytes), list_line != NULL};
-    enum tls_mode mode = TLS_OFF;
+    char mode[SETUP_TEXT_SIZE];
     int rc;
 
     if (copy.f == NULL)
         return err_set(e, TX_ENOMEM, "out of memory");
     if (list_line != NULL)
         fputs(list_line, copy.f);
-    rc = read_mode(s, "txcoordd.conf", &mode, e);
+    rc = read_mode(s, "txcoordd.conf", mode, e);
     if (rc == TX_OK)
         rc = setup_each_line(s, GROUP_ENV_FILE, copy_env_line, &copy, e);
-    if (mode != TLS_OFF)
-        fprintf(copy.f, GROUP_ENV_TLS "=%s\n", tls_mode_name(mode));
+    if (*mode != '\0')
+        fprintf(copy.f, GROUP_ENV_TLS "=%s\n", mode);
     if (fclose(copy.f) != 0)
         rc = err_set(e, TX_ENOMEM, "out of memory");
     if (rc == TX_OK)
@@ -122,15 +115,15 @@ int setup_write_group_env(const struct setup *s, const char *list_line, struct t
 
 int setup_write_tls(const struct setup *s, const char *mode, struct tx_error *e)
 {
-    enum tls_mode present = TLS_OFF, wanted;
+    char present[SETUP_TEXT_SIZE] = "";
 
-    if (mode == NULL || !tls_mode_parse(mode, &wanted))
+    if (mode == NULL)
         return TX_OK;
-    if (read_mode(s, "txcoordd.conf", &present, e) != TX_OK ||
-        (present != wanted && setup_demand_restart(s, e) != TX_OK))
+    if (setup_read_setting(s, "txcoordd.conf", "tls", present, e) != TX_OK ||
+        (strcmp(present, mode) != 0 && setup_demand_restart(s, e) != TX_OK))
         return e->code;
     for (size_t i = 0; i < N_DAEMONS; i++) {
-        if (setup_write_setting(s, daemon_files[i], "tls", wanted != TLS_OFF ? mode : NULL, e) != TX_OK)
+        if (setup_write_setting(s, daemon_files[i], "tls", mode, e) != TX_OK)
             return e->code;
     }
     return setup_has_file(s, GROUP_ENV_FILE) ? setup_write_group_env(s, NULL, e) : TX_OK;

@@ -74,9 +74,10 @@ const char *question_read(const cJSON *json, struct agent_question *q);
 #define ANSWER_IDENTITY "identity" /* from rm_ops.identify() */
 #define ANSWER_MOMENT "moment"     /* from rm_ops.moment() */
 
-/* The answer to DIAGNOSE has these if the agent uses TLS. */
+/* The answer to DIAGNOSE has these unless the agent is insecure. */
 #define ANSWER_TLS "tls"                 /* tls_mode_name() of its mode */
 #define ANSWER_TLS_EXPIRY "tls_expiry_s" /* Unix time at which its tls_cert expires; 0: it has none */
+#define ANSWER_TLS_ERROR "tls_error" /* why others would refuse that certificate; absent if they would not */
 
 /* The answer to RECALL has three arrays of branch numbers, and may have a verdict. */
 #define ANSWER_PREPARED "prepared"

@@ -56,7 +56,7 @@ FIXTURE(open_world)
     follower = world_group_leader(kit.world, 3) % 3 + 1;
     run("mkdir credentials; cp -p \"$operator\" credentials/ops.key;"
         "printf '%s\\n' '#keys = /wrong' \"keys = \\\"$keys\\\" # quoted\" 'listen = tcp://*:1' "
-        "\"  advertise=$address  # bare\" \"tls = '${ASSENT_TLS:-off}'\" 'tls_ca = # empty' >settings",
+        "\"  advertise=$address  # bare\" \"tls = 'require'\" 'tls_ca = # empty' >settings",
         "");
 }
 

@@ -21,7 +21,7 @@ export interface ClientOptions {
   /** After a connect timeout without an answer, calls that need a coordinator "wait", or "fail" at once.
    * Default: `$ASSENT_OUTAGE`, else wait. */
   outage?: string;
-  /** TLS 1.3 to coordinators and agents: "off", "prefer" or "require". Default: `$ASSENT_TLS`, else off. */
+  /** With an authority: "require" its certificates, or "prefer" them. Default: `$ASSENT_TLS`, else require. */
   tls?: string;
   /** The PEM file with the authorities that must vouch for the servers. Default: `$ASSENT_TLS_CA`. */
   tlsCa?: string;

@@ -302,8 +302,8 @@ public final class Options {
         }
 
         /**
-         * TLS 1.3 to coordinators and agents: "off", "prefer" or "require". Default: {@code $ASSENT_TLS}, else
-         * off.
+         * With an authority: "require" its certificates, or "prefer" them. Default: {@code $ASSENT_TLS}, else
+         * require.
          */
         public Builder tls(String value) {
             tls = value;
