@@ -37,7 +37,7 @@ struct authenticator {
 
 struct authenticator_options {
     struct security_options security;
-    struct secure_limits limits;
+    struct channel_limits limits;
     struct audit *audit; /* borrowed, as is the loop */
     uv_loop_t *loop;
 };

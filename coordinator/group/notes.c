@@ -109,7 +109,7 @@ static void take_bid(struct group *g, const struct group_node *n, struct cur *c)
         group_is_stalled(n) || group_is_less_fit(g, n) || log.is_transferring || !g->options.allows_handover)
         return;
     /* Ignore bids while the senders merely wait for their handshakes here. */
-    if (listener_find_swamped() >= 0)
+    if (listeners_get_totals().is_swamped)
         return;
     tally = reach_compare(g->leader, &bid.stranded);
     handover_set_role(&g->handover, now, true);

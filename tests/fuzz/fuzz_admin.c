@@ -86,7 +86,7 @@ static void on_reply(void *ctx, const struct reply_to *to, const struct wire_mes
     buf_init(&b);
     fuzz_check(wire_encode(m, &b) == TX_OK);
     fuzz_check(wire_decode(&again, b.data, b.len, &scratch, NULL) == TX_OK);
-    memcpy(&number, to->header, sizeof number);
+    number = to->request;
     if (number >= AGENT && again.type == WIRE_WORK)
         note_work(&again.work);
     if (number < AGENT) {
@@ -143,9 +143,8 @@ static void pass(uint64_t ms, uint64_t tick_ms)
 
 static void request(uint32_t number, const struct sender *sender, const struct wire_message *m)
 {
-    struct reply_to from = {.len = sizeof number};
+    struct reply_to from = {.connection = number, .request = number};
 
-    memcpy(from.header, &number, sizeof number);
     leader_request(world.d, world.now, WALL + world.now, sender, &from, m);
 }
 
@@ -197,12 +196,11 @@ static void step_question(struct cur *c)
     uint8_t who = cur_u8(c) % SENDERS;
     struct sender sender = {.key = NULL};
     uint32_t number = world.asked++;
-    struct reply_to from = {.len = sizeof number};
+    struct reply_to from = {.connection = number, .request = number};
     struct wire_admin m;
     char *json = text_of(c);
 
     m.json = json;
-    memcpy(from.header, &number, sizeof number);
     world.questions[number] = (struct question){.who = who, .reads = is_reading(json)};
     if (who != NOBODY && !authorize_sender(leader_ledger(world.d), &no_file, key[who], &sender))
         world.questions[number].answers = 1; /* the server ignores a revoked key */

@@ -163,7 +163,7 @@ static void on_replied(void *ctx, const struct reply_to *to, const void *data, s
         return;
     fuzz_check(wire_decode(&m, data, len, &sent_scratch, NULL) == TX_OK);
     fuzz_check(m.type == WIRE_ROWS || m.type == WIRE_FINISHED || m.type == WIRE_ERROR);
-    memcpy(&number, to->header, sizeof number);
+    number = to->request;
     fuzz_check(number < world.n_asked);
     if (m.type == WIRE_FINISHED && world.asked[number].branch != NULL)
         check_finished(&world.asked[number], &m.finished);

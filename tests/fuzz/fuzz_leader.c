@@ -97,7 +97,7 @@ static void on_reply(void *ctx, const struct reply_to *to, const struct wire_mes
     buf_init(&b);
     fuzz_check(wire_encode(m, &b) == TX_OK);
     fuzz_check(wire_decode(&again, b.data, b.len, &reply_scratch, NULL) == TX_OK);
-    memcpy(&number, to->header, sizeof number);
+    number = to->request;
     fuzz_check(number < w->asked);
     if (m->type == WIRE_PAUSED)
         w->held_index = m->paused.index;
@@ -331,13 +331,12 @@ static void serve(struct world *w, uint8_t who, const struct wire_message *m)
     static const struct keyring no_file;
     const uint8_t *key = fuzz_identity(who % SENDERS)->public_key;
     struct sender sender = {.key = NULL};
-    struct reply_to from = {.len = sizeof w->asked};
     uint32_t number = w->asked++;
+    struct reply_to from = {.connection = number, .request = number};
 
     w->about[number] = about(m);
     if (m->type == WIRE_JOIN)
         note_join(w, &w->joins[number], m->join.context, who % SENDERS != 0);
-    memcpy(from.header, &number, sizeof number);
     if (who % SENDERS != 0 && !authorize_sender(leader_ledger(w->d), &no_file, key, &sender))
         return;
     if (authorize_request(leader_ledger(w->d), &sender, m, NULL) != TX_OK)

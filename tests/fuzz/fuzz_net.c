@@ -141,8 +141,7 @@ bool fuzz_net_deliver(unsigned line, uint32_t id, const uint8_t *key, const void
         memcpy(letter->data, data, len);
     if (key != NULL)
         memcpy(letter->key, key, KEY_SIZE);
-    letter->origin.len = sizeof id;
-    memcpy(letter->origin.header, &id, sizeof id);
+    letter->origin.request = id;
     return true;
 }
 

@@ -11,7 +11,7 @@
 #include "libtx/shared/net/channel.h"
 #include "tests/sim/sim.h"
 
-enum { CONNECT_US = 3000, HEADER = 12, ADDRESS_SIZE = 32, ECHOES = 16 };
+enum { CONNECT_US = 3000, ADDRESS_SIZE = 32, ECHOES = 16 };
 
 struct packet {
     struct packet *next;
@@ -410,19 +410,15 @@ int channel_send(struct channel *c, uint32_t id, const void *data, size_t len)
 
 int channel_reply(struct channel *c, const struct reply_to *to, const void *data, size_t len)
 {
-    uint64_t self = (uint64_t)(c->socket - SIM_FD), dest;
+    uint64_t self = (uint64_t)(c->socket - SIM_FD), dest = to->connection;
     struct socket_end *s = end_of(c->socket), *d;
     struct packet *p;
-    uint32_t id;
 
-    assert(to->len == HEADER);
-    memcpy(&dest, to->header, sizeof dest);
-    memcpy(&id, to->header + sizeof dest, sizeof id);
     d = end_at(dest);
     if (s == NULL || d == NULL)
         return TX_OK;
     sim_point("an answer");
-    p = packet_new(self, dest, id, data, len);
+    p = packet_new(self, dest, to->request, data, len);
     transmit(s->proc, d->proc, p);
     free(p);
     sim_point("an answer sent");
@@ -446,10 +442,7 @@ int channel_receive(struct channel *c, struct channel_message *m)
     m->len = p->len;
     m->id = p->id;
     m->chunk = p;
-    m->origin.len = HEADER;
-    m->origin.item = 0;
-    memcpy(m->origin.header, &p->from, sizeof p->from);
-    memcpy(m->origin.header + sizeof p->from, &p->id, sizeof p->id);
+    m->origin = (struct reply_to){.connection = p->from, .request = p->id};
     sim_point("a message received");
     return 1;
 }

@@ -27,7 +27,7 @@ enum asker_kind { ASKER_AGENT, ASKER_HEARTBEATS, ASKER_PROGRAM };
 
 /* One connection to a follower. An agent's search for the leader does not name its sender. */
 struct asker {
-    uint32_t connection;
+    uint64_t connection;
     enum asker_kind kind;
     uint64_t session;           /* the last one that a request has named; 0: none */
     uint64_t first_ms, last_ms; /* last_ms 0: the slot is free */
@@ -88,7 +88,7 @@ static bool is_stranded(const struct asker *a, uint64_t now)
            a->last_ms - a->first_ms >= (a->kind == ASKER_HEARTBEATS ? BEATING_MS : ASKING_MS);
 }
 
-static void note_redirect(struct leader *ld, uint32_t connection, enum asker_kind kind, uint64_t session)
+static void note_redirect(struct leader *ld, uint64_t connection, enum asker_kind kind, uint64_t session)
 {
     struct reach *r = ld->reach;
     struct asker *a = &r->askers[connection % ASKER_SLOTS];
@@ -218,7 +218,7 @@ void reach_note_request(struct leader *ld, const struct sender *sender, const st
     if (ld->leading)
         note_heard(ld, m);
     else if (ld->leader_id != 0)
-        note_redirect(ld, channel_connection_of(from), kind_of(sender, m), wire_describe_request(m).session);
+        note_redirect(ld, from->connection, kind_of(sender, m), wire_describe_request(m).session);
 }
 
 void reach_restart(struct leader *ld)

@@ -1,23 +1,16 @@
 /* conn_limit: limits the number of connections that a daemon accepts, so that it keeps enough descriptors for
- * its own files.
- *
- * nanomsg accepts every connection and has no limit. So this file replaces accept4() in the whole process. Only
- * txcoordd and txagentd link it.
- */
+ * its own files, and logs what that limit refuses. */
 #ifndef ASSENT_DAEMON_CONN_LIMIT_H
 #define ASSENT_DAEMON_CONN_LIMIT_H
 
-#include <stdbool.h>
 #include <uv.h>
 
 #include "libtx/shared/util/err.h"
 
 /* Raises the limit of open files as far as possible, and then accepts up to `max` connections, or fewer if that
- * limit leaves no room for them. With TLS, each takes three descriptors. When all are in use, it closes silent
- * ones to make room. Call it once, before the first listener. TX_EIO: the system allows too few files. */
-int connections_limit(unsigned max, bool has_tls, struct tx_error *e);
-/* Exempts a listening socket that has a limit of its own, so that monitoring still reaches a full daemon. */
-void connections_exempt(int listener);
+ * limit leaves no room for them. The HTTP endpoint has a limit of its own. Call it once, before the first
+ * listener. TX_EIO: the system allows too few files. */
+int connections_limit(unsigned max, struct tx_error *e);
 
 /* Logs refused connections and a swamped listener, at most once a second. It does not keep the loop running. */
 void connections_watch(uv_loop_t *loop);

@@ -626,11 +626,6 @@ int http_open(struct http **out, uv_loop_t *loop, const struct http_settings *se
     return TX_OK;
 }
 
-int http_socket(const struct http *h)
-{
-    return h != NULL ? h->fd : -1;
-}
-
 static void on_http_closed(uv_handle_t *handle)
 {
     struct http *h = handle->data;

@@ -84,8 +84,6 @@ void http_route(struct http *h, const char *path, http_route_cb serve, void *arg
 /* Copies the answer and sends it. Does nothing if the request has been answered or has timed out. */
 void http_answer(struct http *h, uint64_t request_id, const struct http_response *answer);
 void http_answer_text(const struct http_request *request, unsigned status, const char *text);
-/* Returns the listening socket, or -1 if `h` is NULL. */
-int http_socket(const struct http *h);
 /* Ends all connections, and frees `h` in a later turn of the loop. Accepts NULL. */
 void http_close(struct http *h);
 

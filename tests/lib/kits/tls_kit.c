@@ -1,4 +1,5 @@
 /* tls_kit: see tls_kit.h. */
+#include "libtx/shared/util/log.h"
 #include "tests/lib/kits/tls_kit.h"
 
 #include <poll.h>

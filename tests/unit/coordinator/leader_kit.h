@@ -54,7 +54,7 @@ static inline void kit_on_reply(void *ctx, const struct reply_to *to, const stru
     struct kit_reply *r = &k->replies[k->n_replies++];
 
     assert_true(k->n_replies < KIT_REPLIES);
-    memcpy(&r->to, to->header, sizeof r->to);
+    r->to = to->request;
     buf_init(&r->bytes);
     assert_int_equal(wire_encode(m, &r->bytes), 0);
 }
@@ -135,13 +135,12 @@ enum { KIT_RENEW_MS = 833 /* an agent is then silent after 2.5 s */ };
 
 static inline uint32_t kit_ask(struct leader_kit *k, const struct wire_message *m)
 {
-    struct reply_to from = {.len = sizeof k->asked};
     struct wire_message request = *m;
     uint32_t number = ++k->asked;
+    struct reply_to from = {.connection = number, .request = number};
 
     if (m->type == WIRE_PULL && m->pull.availability.renew_ms == 0) /* the test does not care */
         request.pull.availability = (struct wire_availability){.renew_ms = KIT_RENEW_MS, .weight = 1};
-    memcpy(from.header, &number, sizeof number);
     leader_request(k->d, k->now, KIT_WALL + k->now, &k->sender, &from, &request);
     return number;
 }

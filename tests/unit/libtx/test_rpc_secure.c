@@ -6,6 +6,7 @@
 #include "tests/lib/test.h"
 #include "tests/unit/fake_coordinator.h"
 #include "tests/unit/libtx/stepped_call_kit.h"
+#include "tests/unit/identity_tls.h"
 
 /* Two trusted coordinators, one that no keys file lists, and an agent before and after a change of its key. */
 enum { FIRST, SECOND, FOREIGN, AGENT, AGENT_LATER, PARTIES };
@@ -31,12 +32,13 @@ FIXTURE(set_up)
 
     assert_true(sodium_init() >= 0);
     identity_generate(&client.self);
+    assert_int_equal(tls_config_open(&client.tls, &(struct tls_settings){0}, &client.self, &e), TX_OK);
     for (int i = 0; i < PARTIES; i++) {
         struct key_entry entry = {.roles = i <= SECOND ? ROLE_COORDINATOR : ROLE_CLIENT, .name = "somebody"};
 
         identity_generate(&parties[i].self);
         parties[i].security =
-            (struct channel_security){.self = &parties[i].self, .accept = accept_client, .ctx = &parties[i]};
+            (struct channel_security){.tls = identity_tls(&parties[i].self), .accept = accept_client, .ctx = &parties[i]};
         atomic_store(&parties[i].refuses, false);
         memcpy(entry.key, parties[i].self.public_key, KEY_SIZE);
         if (i != FOREIGN)

@@ -6,6 +6,7 @@
 #include "libtx/libtx_participant.h"
 #include "tests/lib/test.h"
 #include "tests/unit/fake_coordinator.h"
+#include "tests/unit/identity_tls.h"
 
 /* shop has two keys. */
 enum { SHOP, SHOP_LATER, BANK, STRANGER, CLIENTS };
@@ -189,10 +190,11 @@ FIXTURE(set_up)
     identity_generate(&x.coordinator);
     identity_generate(&x.agent);
     write_files();
-    x.security = (struct channel_security){.self = &x.coordinator, .accept = accept_agent};
+    x.security = (struct channel_security){.tls = identity_tls(&x.coordinator), .accept = accept_agent};
     x.fake = fake_start_secure(&x.security, coordinate);
     for (int i = 0; i < CLIENTS; i++) {
         identity_generate(&x.clients[i].self);
+        x.clients[i].tls = identity_tls(&x.clients[i].self);
         assert_int_equal(rpcs_new(&x.rpcs[i], nowhere, &x.clients[i], &e), TX_OK);
         assert_int_equal(rpcs_agent(x.rpcs[i], x.listen, x.agent.public_key, &x.peers[i], &e), TX_OK);
     }

@@ -13,8 +13,6 @@
 #include "libtx/shared/net/server/listener.h"
 #include "tests/lib/test.h"
 
-enum { LIMIT = 1 << 20 };
-
 /* A fake name server */
 
 static const struct {
@@ -153,7 +151,7 @@ TEST(test_who_reaches_it)
     bool ipv6 = has_ipv6();
     char address[64];
     struct tx_error e;
-    int l;
+    struct listener l;
 
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
         uint16_t port = free_port();
@@ -161,11 +159,11 @@ TEST(test_who_reaches_it)
         if (!ipv6 && !cases[i].ipv4)
             continue;
         snprintf(address, sizeof address, "tcp://%s:%u", cases[i].host, port);
-        if (listener_open(&l, address, LIMIT, &e) != TX_OK)
+        if (listener_open(&l, address, &e) != TX_OK)
             fail_msg("%s", e.msg);
         if (reaches(AF_INET, port) != cases[i].ipv4 || reaches(AF_INET6, port) != (cases[i].ipv6 && ipv6))
             fail_msg("%s is not reached as it should be", address);
-        listener_close(l);
+        listener_close(&l, false);
     }
 }
 
@@ -184,10 +182,10 @@ TEST(test_what_is_refused)
         {"tcp://nobody.example:7000", TX_EIO, "no address was found for this name"},
     };
     struct tx_error e;
-    int l;
+    struct listener l;
 
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
-        assert_int_equal(listener_open(&l, cases[i].address, LIMIT, &e), cases[i].code);
+        assert_int_equal(listener_open(&l, cases[i].address, &e), cases[i].code);
         if (strstr(e.msg, cases[i].address) == NULL || strstr(e.msg, cases[i].words) == NULL)
             fail_msg("%s: %s", cases[i].address, e.msg);
     }
@@ -197,16 +195,17 @@ TEST(test_what_is_refused)
 TEST(test_a_name_that_is_taken_in_part)
 {
     uint16_t port = free_port();
-    int other = take_port(AF_INET6, &port), l;
+    int other = take_port(AF_INET6, &port);
+    struct listener l;
     char address[64];
     struct tx_error e;
 
     if (other < 0)
         skip();
     snprintf(address, sizeof address, "tcp://localhost:%u", port);
-    assert_int_equal(listener_open(&l, address, LIMIT, &e), TX_EIO);
+    assert_int_equal(listener_open(&l, address, &e), TX_EIO);
     assert_non_null(strstr(e.msg, "in use; stop the other process"));
     close(other);
-    assert_int_equal(listener_open(&l, address, LIMIT, &e), TX_OK);
-    listener_close(l);
+    assert_int_equal(listener_open(&l, address, &e), TX_OK);
+    listener_close(&l, false);
 }

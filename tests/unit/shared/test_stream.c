@@ -19,7 +19,7 @@
 
 enum { LIMIT = 8 << 20, WAIT_MS = 5000, REP = SP_REQ + 1 };
 
-static const uint8_t header[STREAM_HEADER] = {0x80, 0, 0, 7};
+static const uint8_t header[SP_HEADER] = {0x80, 0, 0, 7};
 static const uint8_t greeting[SP_HEAD] = {0, 'S', 'P', 0, 0, REP, 0, 0};
 
 struct line {
@@ -33,16 +33,14 @@ struct line {
 static void await(struct line *l, bool (*holds)(struct line *l))
 {
     int patience = countdown_patience(WAIT_MS);
-    uint8_t number[STREAM_HEADER];
-    void *data;
-    size_t len;
+    struct frame frame;
 
     while (!holds(l)) {
         struct pollfd p = {.fd = stream_fd(l->stream), .events = POLLIN};
 
         if (poll(&p, 1, patience) != 1)
             fail_msg("the descriptor was not readable, and nothing happened");
-        assert_false(stream_receive(l->stream, number, &data, &len));
+        assert_false(stream_receive(l->stream, &frame));
     }
 }
 
@@ -104,19 +102,17 @@ static void close_line(struct line *l)
 
 static void assert_receives(struct line *l, const char *text)
 {
-    uint8_t number[STREAM_HEADER];
-    void *data;
-    size_t len;
+    struct frame frame;
 
-    while (!stream_receive(l->stream, number, &data, &len)) {
+    while (!stream_receive(l->stream, &frame)) {
         struct pollfd p = {.fd = stream_fd(l->stream), .events = POLLIN};
 
         assert_int_equal(poll(&p, 1, countdown_patience(WAIT_MS)), 1);
     }
-    assert_memory_equal(number, header, STREAM_HEADER);
-    assert_int_equal(len, strlen(text));
-    assert_memory_equal(data, text, len);
-    free(data);
+    assert_int_equal(frame.id, 7);
+    assert_int_equal(frame.len, strlen(text));
+    assert_memory_equal(frame.data, text, frame.len);
+    free(frame.data);
 }
 
 /* Writes an answer to request 7 in wire format. Returns its length. */
@@ -124,10 +120,10 @@ static size_t put_answer(const struct line *l, uint8_t *out, const char *text)
 {
     size_t frame = sp_frame_size(l->address), len = strlen(text);
 
-    sp_frame(l->address, STREAM_HEADER + len, out);
-    memcpy(out + frame, header, STREAM_HEADER);
-    memcpy(out + frame + STREAM_HEADER, text, len);
-    return frame + STREAM_HEADER + len;
+    sp_frame(l->address, SP_HEADER + len, out);
+    memcpy(out + frame, header, SP_HEADER);
+    memcpy(out + frame + SP_HEADER, text, len);
+    return frame + SP_HEADER + len;
 }
 
 TEST(test_answers_come_in_pieces)
@@ -175,12 +171,12 @@ TEST(test_a_large_request_leaves_in_parts)
     struct line l;
 
     connect_line(&l, "127.0.0.1");
-    assert_int_equal(stream_send(l.stream, header, large, LIMIT), TX_OK);
+    assert_int_equal(stream_send(l.stream, 7, large, LIMIT), TX_OK);
     free(large);
     assert_false(stream_has_room(l.stream));
-    assert_int_equal(stream_send(l.stream, header, "x", 1), TX_EBUSY);
-    read_all(&l, sp_frame_size(l.address) + STREAM_HEADER + LIMIT);
-    assert_int_equal(stream_send(l.stream, header, "x", 1), TX_OK);
+    assert_int_equal(stream_send(l.stream, 7, "x", 1), TX_EBUSY);
+    read_all(&l, sp_frame_size(l.address) + SP_HEADER + LIMIT);
+    assert_int_equal(stream_send(l.stream, 7, "x", 1), TX_OK);
     close_line(&l);
 }
 
@@ -188,15 +184,13 @@ TEST(test_a_large_request_leaves_in_parts)
 static void read_until_moving(struct line *l, bool moving)
 {
     uint64_t end_ms = clock_now_ms() + (uint64_t)countdown_patience(2 * WAIT_MS);
-    uint8_t number[STREAM_HEADER];
-    void *data;
-    size_t len;
+    struct frame frame;
 
     while (stream_is_moving(l->stream) != moving) {
         if (clock_now_ms() > end_ms)
             fail_msg("it goes on for ever");
-        assert_true(sp_write(&l->server, header, STREAM_HEADER));
-        assert_false(stream_receive(l->stream, number, &data, &len));
+        assert_true(sp_write(&l->server, header, SP_HEADER));
+        assert_false(stream_receive(l->stream, &frame));
         poll(NULL, 0, 10);
     }
 }
@@ -209,7 +203,7 @@ TEST(test_a_message_that_never_ends)
 
     connect_line(&l, "127.0.0.1");
     sp_frame(l.address, LIMIT, frame);
-    assert_true(sp_write(&l.server, frame, sp_frame_size(l.address) + STREAM_HEADER));
+    assert_true(sp_write(&l.server, frame, sp_frame_size(l.address) + SP_HEADER));
     read_until_moving(&l, true);
     read_until_moving(&l, false);
     close_line(&l);
@@ -224,12 +218,12 @@ TEST(test_the_last_answer_counts)
     connect_line(&l, "127.0.0.1");
     assert_true(sp_write(&l.server, bytes, put_answer(&l, bytes, "farewell")));
     sp_close(&l.server);
-    assert_int_equal(stream_send(l.stream, header, "x", 1), TX_EBUSY);
+    assert_int_equal(stream_send(l.stream, 7, "x", 1), TX_EBUSY);
     assert_receives(&l, "farewell");
     await(&l, is_not_connected);
     take_call(&l, greeting);
     await(&l, is_connected);
-    assert_int_equal(stream_send(l.stream, header, "x", 1), TX_OK);
+    assert_int_equal(stream_send(l.stream, 7, "x", 1), TX_OK);
     close_line(&l);
 }
 
@@ -245,7 +239,7 @@ TEST(test_who_speaks_otherwise_is_left)
     sp_close(&l.server);
     take_call(&l, greeting);
     await(&l, is_connected);
-    sp_frame(l.address, LIMIT + STREAM_HEADER + 1, frame);
+    sp_frame(l.address, LIMIT + SP_HEADER + 1, frame);
     assert_true(sp_write(&l.server, frame, sizeof frame));
     await(&l, is_not_connected);
     close_line(&l);
