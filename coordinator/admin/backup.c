@@ -267,7 +267,7 @@ int admin_snapshot_open(struct admin_request *rq, struct tx_error *e)
 }
 
 /* snapshot_keep and snapshot_close: {target, resources}, as snapshot_open returned them. With
- * {verify: true}, snapshot_keep also returns "changed" for each resource whose agent can check that. */
+ * {verify: true}, snapshot_keep also returns "changed" for each resource whose kind can check that. */
 int admin_snapshot_keep(struct admin_request *rq, struct tx_error *e)
 {
     rq->quiet = true;

@@ -406,9 +406,10 @@ size_t group_live_nodes(const struct group *g, struct leader_live_node out[PEER_
 
     for (size_t i = 0; i < g->n && g->options.security != NULL; i++) {
         const struct group_node *node = &g->nodes[i];
-        const uint8_t *key = node->id == g->options.node_id ? tls_config_get_identity(g->options.security->tls)->public_key
-                             : group_alive(g, node)         ? transport_key(g->peers, node->id)
-                                                            : NULL;
+        const uint8_t *key = node->id == g->options.node_id
+                                 ? tls_config_get_identity(g->options.security->tls)->public_key
+                             : group_alive(g, node) ? transport_key(g->peers, node->id)
+                                                    : NULL;
 
         if (key == NULL)
             continue;

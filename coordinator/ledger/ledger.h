@@ -164,8 +164,7 @@ bool ledger_was_restored(const struct ledger *l);
 uint64_t ledger_generation(const struct ledger *l);
 /* Returns whether this ledger was restored, and no operator has said since that the original group is gone. */
 bool ledger_awaits_confirmation(const struct ledger *l);
-/* Returns whether the restore that awaits confirmation was one in place (RECORD_OLD_IMAGE). Then snapshots have
- * version RECORD_IMAGES. */
+/* Returns whether the restore that awaits confirmation was one in place (RECORD_OLD_IMAGE). */
 bool ledger_is_old_image(const struct ledger *l);
 /* Returns true if the session is known to have been open at the backup or restore point. */
 bool ledger_was_ended_by_restore(const struct ledger *l, uint64_t session);
@@ -182,14 +181,12 @@ const struct ledger_node *ledger_get_node(const struct ledger *l, uint64_t id);
 const struct ledger_resource *ledger_get_resource(const struct ledger *l, const char *name);
 /* Both strings are "" if the resource is unknown. */
 struct ledger_position ledger_get_position(const struct ledger *l, const char *resource);
-/* Returns whether a resource has a position. Then the log and its snapshots have version RECORD_POSITIONS. */
+/* Returns whether a resource has a position. */
 bool ledger_has_positions(const struct ledger *l);
 enum drain_state ledger_drain_state(const struct ledger *l, const char *resource);
-/* Returns whether a restore is confirmed, a resource is draining, or a branch was given up. Then snapshots have
- * version RECORD_SWITCHES. */
+/* Returns whether a restore is confirmed, a resource is draining, or a branch was given up. */
 bool ledger_has_switches(const struct ledger *l);
-/* Counts the leaders that have admitted joins (leader/calls/joins.h). If it is not 0, the log and its snapshots
- * have version RECORD_JOINS. */
+/* Counts the leaders that have admitted joins (leader/calls/joins.h). */
 uint64_t ledger_join_term(const struct ledger *l);
 /* NULL if the ledger does not know the key. */
 const struct ledger_key *ledger_get_key(const struct ledger *l, const uint8_t key[KEY_SIZE]);
@@ -201,7 +198,7 @@ bool ledger_session_owned(const struct session *s);
 
 /* Returns the table of named locks, valid until the next ledger_apply(). */
 const struct lock_table *ledger_locks(const struct ledger *l);
-/* Returns whether the group has ever used a lock. Then its log and snapshots have version RECORD_LOCKS. */
+/* Returns whether the group has ever used a lock. */
 bool ledger_uses_locks(const struct ledger *l);
 
 /* These functions walk in a fixed order and stop when the callback returns false. */

@@ -143,7 +143,7 @@ static void pass(uint64_t ms, uint64_t tick_ms)
 
 static void request(uint32_t number, const struct sender *sender, const struct wire_message *m)
 {
-    struct reply_to from = {.connection = number, .request = number};
+    struct reply_to from = {.connection = number + 1ULL, .request = number};
 
     leader_request(world.d, world.now, WALL + world.now, sender, &from, m);
 }
@@ -196,7 +196,7 @@ static void step_question(struct cur *c)
     uint8_t who = cur_u8(c) % SENDERS;
     struct sender sender = {.key = NULL};
     uint32_t number = world.asked++;
-    struct reply_to from = {.connection = number, .request = number};
+    struct reply_to from = {.connection = number + 1ULL, .request = number};
     struct wire_admin m;
     char *json = text_of(c);
 

@@ -1,9 +1,9 @@
 /*
  * fuzz_frame: fuzzes the reader of frames (frame.h), which both ends of a connection use.
  *
- * Input: one byte for the size of each read and for the presence of type bytes, and then the connection's bytes.
- * Checks: every frame is within the limit. Writing the frames again gives the bytes that were read. The reader
- * fails only at a head that is malformed, and the result does not depend on the size of the reads.
+ * Input: one byte for the size of each read and for the presence of type bytes, and then the connection's
+ * bytes. Checks: every frame is within the limit. Writing the frames again gives the bytes that were read. The
+ * reader fails only at a head that is malformed, and the result does not depend on the size of the reads.
  */
 #include <stdlib.h>
 #include <sys/param.h>

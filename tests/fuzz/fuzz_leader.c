@@ -332,7 +332,7 @@ static void serve(struct world *w, uint8_t who, const struct wire_message *m)
     const uint8_t *key = fuzz_identity(who % SENDERS)->public_key;
     struct sender sender = {.key = NULL};
     uint32_t number = w->asked++;
-    struct reply_to from = {.connection = number, .request = number};
+    struct reply_to from = {.connection = number + 1ULL, .request = number};
 
     w->about[number] = about(m);
     if (m->type == WIRE_JOIN)

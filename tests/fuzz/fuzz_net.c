@@ -141,7 +141,7 @@ bool fuzz_net_deliver(unsigned line, uint32_t id, const uint8_t *key, const void
         memcpy(letter->data, data, len);
     if (key != NULL)
         memcpy(letter->key, key, KEY_SIZE);
-    letter->origin.request = id;
+    letter->origin = (struct reply_to){.connection = 1, .request = id};
     return true;
 }
 

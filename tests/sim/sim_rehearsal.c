@@ -172,7 +172,7 @@ static void send_pull(struct rehearsal *r, const struct wire_report *reports, si
                                 .reports = reports,
                                 .availability = {.renew_ms = 1000, .weight = 1}};
     leader_request(r->leader, sim_now_us / 1000, sim_now_us / 1000, &(struct sender){0},
-                   &(struct reply_to){0}, &m);
+                   &(struct reply_to){.connection = 1}, &m);
 }
 
 /* Reports the prepared branches, and then answers the last turn's questions. */

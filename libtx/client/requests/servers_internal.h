@@ -53,6 +53,7 @@ struct rpc_server {
     bool is_unlisted;          /* the leader does not list this address; it may be a load balancer's */
     bool garbled;              /* has sent an answer that cannot be decoded */
     bool leaderless;           /* the server last answered that it knows of no leader */
+    bool cannot_read;          /* the server last answered with TX_EPROTO */
     uint64_t named_ms;         /* when a coordinator last named this server as its leader; 0: never */
     uint64_t heard_ms;         /* when the server's last message arrived */
     uint64_t silent_ms;        /* when a request first timed out; 0: the server has answered since */

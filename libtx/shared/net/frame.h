@@ -1,7 +1,7 @@
 /* frame: how messages follow each other on a connection, in both directions. Pure.
  *
- * A frame is a size in 8 bytes, a request's id in 4 bytes, and the content. Both numbers are big-endian, and the
- * size includes the id. A plain connection has the wire format of nanomsg's REQ and REP sockets (RFCs
+ * A frame is a size in 8 bytes, a request's id in 4 bytes, and the content. Both numbers are big-endian, and
+ * the size includes the id. A plain connection has the wire format of nanomsg's REQ and REP sockets (RFCs
  * sp-tcp-mapping-01, sp-ipc-mapping-01): each end first sends a greeting, and on a Unix socket a type byte
  * precedes each frame. Inside TLS there is neither. */
 #ifndef ASSENT_NET_FRAME_H

@@ -9,6 +9,8 @@
 #include "libtx/shared/util/conninfo.h"
 #include "libtx/shared/util/textfile.h"
 
+#define NO_BREAK_SPACE "\xC2\xA0"
+
 /* Returns the first # that begins a word of an unquoted value, or NULL. Skips the quoted parts of a resource's
  * settings. */
 static char *find_comment(char *value)
@@ -85,8 +87,11 @@ static int cut_comment(const char *key, char *value, struct tx_error *e)
             "%.60s: the path seems to contain a comment; begin a comment with \" # \", or put the path "
             "in double quotes",
             key);
-    /* Name this character, because no other message could show it. The value of a pair may contain one. */
-    if (memmem(value, strcspn(value, "="), "\xC2\xA0", 2) != NULL)
+    /* Name this character, because no other message could show it. The value of a pair may contain one,
+     * unless it may be meant as a blank, at the end or before a comment. */
+    if (memmem(value, strcspn(value, "="), NO_BREAK_SPACE, 2) != NULL ||
+        strstr(value, NO_BREAK_SPACE "#") != NULL ||
+        (strlen(value) >= 2 && strcmp(strchr(value, '\0') - 2, NO_BREAK_SPACE) == 0))
         return err_set(
             e, TX_EINVAL,
             "%.60s: the value contains a no-break space; remove it, or put the value in double quotes", key);

@@ -187,7 +187,7 @@ TEST(test_a_broker_takes_no_settings_or_statements)
     ADMIN(1, "is a message broker", "--identity", key, "exec", "--on", "second", "-c", "SELECT 1");
 }
 
-TEST(test_the_steps_before_a_downgrade)
+TEST(test_a_broker_is_drained_and_then_removed)
 {
     leave_committed(begin_in_both());
     ADMIN(1, "stop the broker's applications", "resource", "remove", "broker");

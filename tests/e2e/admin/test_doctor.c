@@ -86,7 +86,7 @@ TEST(test_every_resource_is_examined)
     cJSON_Delete(answer);
     assert_admin(WORLD_ARGS("doctor"), FINDINGS, "r0_0|r1_35|r1_36|r15_63|1024 errors");
     assert_admin(WORLD_ARGS("doctor"), FINDINGS, "txadmin resource test NAME says");
-    /* The previous release's txadmin asks for no further pages. */
+    /* A caller that asks for no further pages learns what was left out. */
     assert_true(line_open(&line, "operator"));
     assert_non_null(line_ask(&line, &unpaged, LINE_MS));
     assert_non_null(strstr(line.answer.admin.json, "only 1000 of 1024 were examined"));

@@ -62,7 +62,7 @@ static int refuse_as_older(struct fake_coordinator *k, const struct wire_message
 
 TEST(test_callers_show_the_refusal_of_an_older_coordinator)
 {
-    const struct channel_security security = {.self = world_security(kit.world, "node_1")->self,
+    const struct channel_security security = {.tls = world_security(kit.world, "node_1")->tls,
                                               .accept = trusts_all};
     struct fake_coordinator *k = fake_start_secure(&security, refuse_as_older);
     const struct tx_client_options options = {.coordinators = k->address};

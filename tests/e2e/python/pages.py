@@ -6,7 +6,7 @@ from banks import ROOT
 
 # The quick start and the page on traces have tests of their own.
 PAGES = [page for page in (ROOT / "README.md", *sorted(ROOT.glob("docs/*/*.md")))
-         if not page.name.startswith(("quickstart", "traces"))]
+         if not page.name.startswith(("quickstart", "traces")) and page.parent.name != "internals"]
 BLOCKS = {f"{page.name}-{number}": block for page in PAGES for number, block
           in enumerate(re.findall(r"^```python run\n(.*?)^```", page.read_text(), re.M | re.S), 1)}
 

@@ -115,7 +115,7 @@ TEST(test_a_commit_in_one_phase_keeps_the_old_format)
     expect_reply(server, "HGET assent:jobs:meta format", "1");
 }
 
-TEST(test_a_script_raises_the_format_again_after_a_downgrade)
+TEST(test_a_script_raises_an_older_format_each_time)
 {
     for (unsigned i = 1; i <= 2; i++) {
         world_redis_do(server, "HSET assent:jobs:meta format 1");

@@ -114,8 +114,7 @@ int tls_kit_load(struct tls_kit_end *end, const char *who, struct tls_kit_settin
 
     security_release(&end->security);
     rc = security_open(&end->security, &options, e);
-    end->trust = (struct channel_security){
-        .self = &end->security.self, .accept = accepts, .ctx = end, .tls = end->security.tls};
+    end->trust = (struct channel_security){.accept = accepts, .ctx = end, .tls = end->security.tls};
     return rc;
 }
 
@@ -157,7 +156,6 @@ void tls_kit_turn(void)
     (void)poll(ends, 2, 10);
     while (channel_receive(server, &m) == 1) {
         tls_kit.n_requests++;
-        tls_kit.lacks_tls = m.lacks_tls;
         assert_int_equal(channel_reply(server, &m.origin, m.data, m.len), TX_OK);
         channel_release(&m);
     }

@@ -695,3 +695,28 @@ TEST(forgets_who_is_gone)
     rpcs_free(cs);
     fake_stop(first);
 }
+
+static int refuse_version(struct fake_coordinator *k, const struct wire_message *in, struct wire_message *out)
+{
+    (void)k;
+    (void)in;
+    *out = (struct wire_message){WIRE_ERROR, .error = {.code = TX_EPROTO, .text = "upgrade the server"}};
+    return 1;
+}
+
+TEST(test_only_a_majority_of_another_version_ends_a_request)
+{
+    struct fake_coordinator *missed = fake_start(refuse_version), *also_missed = fake_start(refuse_version);
+    struct fake_coordinator *leader = fake_start(elected_at_last);
+    struct tx_error e;
+    char list[400];
+
+    snprintf(list, sizeof list, "%s,%s,%s", missed->address, nowhere, leader->address);
+    assert_int_equal(ask(list, PATIENCE_MS, &e), TX_OK);
+    snprintf(list, sizeof list, "%s,%s,%s", missed->address, nowhere, also_missed->address);
+    assert_int_equal(ask(list, PATIENCE_MS, &e), TX_EPROTO);
+    assert_non_null(strstr(e.msg, "upgrade the server"));
+    fake_stop(missed);
+    fake_stop(also_missed);
+    fake_stop(leader);
+}

@@ -5,8 +5,8 @@
 #include "libtx/client/requests/rpc.h"
 #include "tests/lib/test.h"
 #include "tests/unit/fake_coordinator.h"
-#include "tests/unit/libtx/stepped_call_kit.h"
 #include "tests/unit/identity_tls.h"
+#include "tests/unit/libtx/stepped_call_kit.h"
 
 /* Two trusted coordinators, one that no keys file lists, and an agent before and after a change of its key. */
 enum { FIRST, SECOND, FOREIGN, AGENT, AGENT_LATER, PARTIES };
@@ -37,8 +37,8 @@ FIXTURE(set_up)
         struct key_entry entry = {.roles = i <= SECOND ? ROLE_COORDINATOR : ROLE_CLIENT, .name = "somebody"};
 
         identity_generate(&parties[i].self);
-        parties[i].security =
-            (struct channel_security){.tls = identity_tls(&parties[i].self), .accept = accept_client, .ctx = &parties[i]};
+        parties[i].security = (struct channel_security){
+            .tls = identity_tls(&parties[i].self), .accept = accept_client, .ctx = &parties[i]};
         atomic_store(&parties[i].refuses, false);
         memcpy(entry.key, parties[i].self.public_key, KEY_SIZE);
         if (i != FOREIGN)

@@ -24,10 +24,10 @@ static struct {
 } x;
 
 /* Repeats the statement that follows until the condition holds. */
-#define AWAIT(condition)                                                  \
-    for (int left = countdown_patience(WAIT_MS); !(condition); left--)    \
-        if (poll(NULL, 0, 1) < 0 || left == 0)                            \
-            fail_msg("waited in vain for " #condition);                   \
+#define AWAIT(condition)                                               \
+    for (int left = countdown_patience(WAIT_MS); !(condition); left--) \
+        if (poll(NULL, 0, 1) < 0 || left == 0)                         \
+            fail_msg("waited in vain for " #condition);                \
         else
 
 static bool is_known(void *ctx, const uint8_t key[KEY_SIZE])
@@ -79,8 +79,8 @@ static struct channel *connect_caller(size_t i, size_t key)
 {
     struct channel *c = dial(i, key);
 
-    AWAIT (channel_ready(c))
-        judge();
+    AWAIT(channel_ready(c))
+    judge();
     return c;
 }
 
@@ -89,8 +89,8 @@ static struct reply_to take_request(void)
 {
     struct channel_message m;
 
-    AWAIT (channel_receive(&x.server, &m) == 1)
-        continue;
+    AWAIT(channel_receive(&x.server, &m) == 1)
+    continue;
     channel_release(&m);
     return m.origin;
 }
@@ -121,7 +121,8 @@ FIXTURE(set_up)
     for (size_t i = 0; i < CALLERS; i++)
         x.callers[i].socket = -1;
     identity_generate(&own);
-    x.security = (struct channel_security){.tls = identity_tls(&own), .accept = is_known, .refused = on_refused};
+    x.security =
+        (struct channel_security){.tls = identity_tls(&own), .accept = is_known, .refused = on_refused};
     for (size_t i = 0; i < KEYS; i++) {
         identity_generate(&x.keys[i]);
         x.of_callers[i] = (struct channel_security){.tls = identity_tls(&x.keys[i]), .accept = trusts_all};
@@ -149,8 +150,8 @@ TEST(test_a_further_connection_replaces_the_one_silent_longest)
     second = connect_caller(1, 1);
     speak(first);
     third = connect_caller(2, 2);
-    AWAIT (is_cut(second))
-        continue;
+    AWAIT(is_cut(second))
+    continue;
     assert_true(channel_ready(first) && channel_ready(third));
 }
 
@@ -164,8 +165,8 @@ TEST(test_a_key_replaces_only_its_own_connections)
     second = connect_caller(2, 0);
     speak(first);
     third = connect_caller(3, 0);
-    AWAIT (is_cut(second))
-        continue;
+    AWAIT(is_cut(second))
+    continue;
     assert_true(channel_ready(other) && channel_ready(first) && channel_ready(third));
 }
 
@@ -176,14 +177,15 @@ TEST(test_a_key_that_may_become_known_waits_without_a_refusal)
     listen_with((struct channel_limits){0});
     x.is_revoked[0] = x.may_become_known = true;
     c = dial(0, 0);
-    AWAIT (x.n_refusals >= 3) {
+    AWAIT(x.n_refusals >= 3)
+    {
         assert_false(channel_ready(c));
         assert_string_equal(channel_why(c), "");
         judge();
     }
     x.is_revoked[0] = false;
-    AWAIT (channel_ready(c))
-        judge();
+    AWAIT(channel_ready(c))
+    judge();
     speak(c);
 }
 
@@ -195,8 +197,8 @@ TEST(test_queued_requests_of_a_dropped_key_are_not_received)
     dropped = connect_caller(0, 0);
     other = connect_caller(1, 1);
     assert_int_equal(channel_send(dropped, 1, "x", 1), TX_OK);
-    AWAIT (has_request())
-        continue;
+    AWAIT(has_request())
+    continue;
     x.is_revoked[0] = true;
     channel_drop(&x.server, x.keys[0].public_key);
     assert_int_equal(channel_send(other, 2, "x", 1), TX_OK);
@@ -280,13 +282,14 @@ static void check_flood(size_t size, uint32_t most_ahead)
     assert_int_equal(channel_send(other, 0, "x", 1), TX_OK);
     n_open = count_descriptors();
     channel_close(other);
-    AWAIT (count_descriptors() == n_open - STREAM_DESCRIPTORS - 1)
-        continue;
+    AWAIT(count_descriptors() == n_open - STREAM_DESCRIPTORS - 1)
+    continue;
     while (take_request().request != 0)
         n_taken++;
     assert_in_range(n_taken, 0, most_ahead);
 
-    AWAIT (n_taken == n) {
+    AWAIT(n_taken == n)
+    {
         channel_keep(flooder);
         for (; channel_receive(&x.server, &m) == 1; channel_release(&m))
             assert_int_equal(m.id, ++n_taken);
@@ -328,7 +331,8 @@ TEST(test_unread_replies_are_bounded_and_then_arrive_whole)
     for (to = take_request(); channel_reply(&x.server, &to, content, LIMIT) == TX_OK; to.request++)
         assert_true(to.request < 32);
     speak(c); /* a heartbeat still passes */
-    AWAIT (n_taken == to.request) {
+    AWAIT(n_taken == to.request)
+    {
         for (; channel_receive(c, &m) == 1; channel_release(&m))
             assert_true(m.id == n_taken++ && m.len == LIMIT);
     }
@@ -350,8 +354,8 @@ TEST(test_a_reply_never_reaches_a_later_connection)
     to = take_request();
     (void)channel_reply(&x.server, &gone, "x", 1);
     assert_int_equal(channel_reply(&x.server, &to, "x", 1), TX_OK);
-    AWAIT (channel_receive(c, &m) == 1)
-        continue;
+    AWAIT(channel_receive(c, &m) == 1)
+    continue;
     channel_release(&m);
     assert_int_equal(m.id, 2);
 }
@@ -371,8 +375,8 @@ TEST(test_a_malformed_frame_ends_only_its_connection)
     assert_true(sp_open(&good, x.address));
     for (uint32_t i = 0; i < sizeof heads / sizeof *heads; i++) {
         assert_true(sp_open(&bad, x.address) && sp_write(&bad, heads[i], sizeof heads[i]));
-        AWAIT (sp_closed(&bad))
-            continue;
+        AWAIT(sp_closed(&bad))
+        continue;
         sp_close(&bad);
         assert_true(sp_request(&good, i, "x", 1));
         assert_int_equal(take_request().request, i);

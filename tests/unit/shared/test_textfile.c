@@ -185,6 +185,8 @@ TEST(test_what_is_not_certain_is_refused)
         {"key = /x/data\t// on the fast disk", "key: the path seems to contain a comment"},
         {"key = /x/data -- on the fast disk", "key: the path seems to contain a comment"},
         {"key = /x/data\xC2\xA0", "key: the value contains a no-break space"},
+        {"key = mariadb password=ab\xC2\xA0", "key: the value contains a no-break space"},
+        {"key = mariadb password=ab\xC2\xA0#note", "key: the value contains a no-break space"},
         {"key =\xC2\xA0tcp://m1:7401", "key: the value contains a no-break space"},
         {"key = \"/x/data", "key: the value has no closing quote"},
         {"key = '/x' /y", "key: unexpected text after the quoted value"},

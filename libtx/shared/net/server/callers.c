@@ -110,7 +110,8 @@ void callers_free_closed(struct callers *t)
 {
     struct caller *c, *next;
 
-    DL_FOREACH_SAFE(t->in[CALLER_CLOSED], c, next) {
+    DL_FOREACH_SAFE(t->in[CALLER_CLOSED], c, next)
+    {
         if (c->number != 0)
             withdraw(t, c);
         link_release(&c->link);

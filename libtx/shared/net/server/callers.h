@@ -56,7 +56,8 @@ struct callers {
 void callers_add(struct callers *t, struct caller *c);
 /* Sets the caller's state, which may be its present one, and its since_ms. */
 void callers_move(struct callers *t, struct caller *c, enum caller_state state);
-/* Gives the caller a number by which the loop finds it. Do not hold its lock. Returns false if memory runs out. */
+/* Gives the caller a number by which the loop finds it. Do not hold its lock. Returns false if memory runs out.
+ */
 bool callers_publish(struct callers *t, struct caller *c);
 /* Counts the caller for its key. If that key then has more than `limit`, closes its caller that was silent
  * longest. Returns false if memory runs out. */
