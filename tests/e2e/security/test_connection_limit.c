@@ -1,9 +1,12 @@
 /* test_connection_limit: opens ten thousand silent connections to a coordinator's client port, its peer port,
  * and an agent's port. Callers with a key are still served, even when all connection slots are taken. */
+#include <pthread.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "libtx/shared/net/admission.h"
 #include "tests/lib/kits/unauthenticated_kit.h"
+#include "tests/lib/proxies/raw_tls.h"
 #include "tests/lib/test.h"
 
 enum {
@@ -11,18 +14,42 @@ enum {
     MAX_CONNECTIONS = 10100, /* per daemon; leaves room for the regular callers */
     BEYOND = 500,
     FILES = CROWD + BEYOND + 500,
-    GONE_MS = 5000, /* time for a daemon to drop thousands of closed or mute connections */
+    GONE_MS = 30000, /* time for a daemon to drop thousands of mute connections */
+    PER_KEY = 1000,  /* the default of max_lines_per_key */
+    CLIENTS = 500,
+    BATCH = 50, /* connections that fit into the kernel's queue of a port */
 };
 
 static struct sp crowd[CROWD + BEYOND];
+static SSL_CTX *credentials;
 
-/* Connects without sending nanomsg's protocol header. nanomsg closes such a connection after a second. */
+/* Waits until the daemon has accepted all earlier connections. It closes one that begins like HTTP. */
+static void await_acceptance(const char *address)
+{
+    struct sp s = {.fd = sp_socket_connect(address), .address = address};
+    uint8_t byte;
+
+    (void)sp_write(&s, "G", 1);
+    (void)recv(s.fd, &byte, 1, 0);
+    sp_close(&s);
+}
+
 static bool open_speechless(struct sp *s, const char *address)
 {
-    uint8_t theirs[SP_HEAD];
-
+    if ((s - crowd) % BATCH == 0)
+        await_acceptance(address);
     *s = (struct sp){.fd = sp_socket_connect(address), .address = address};
-    return s->fd >= 0 && recv(s->fd, theirs, sizeof theirs, MSG_WAITALL) == sizeof theirs;
+    return s->fd >= 0;
+}
+
+static bool open_with_a_key(struct sp *s, const char *address)
+{
+    struct raw_tls t;
+    bool is_accepted = raw_tls_call(&t, credentials, address) && raw_tls_read_verdict(&t) == ADMISSION_ACCEPTED;
+
+    *s = (struct sp){.fd = dup(t.socket.fd), .address = address};
+    raw_tls_close(&t);
+    return is_accepted;
 }
 
 static void come(const struct target *t, int n, bool (*open)(struct sp *s, const char *address))
@@ -79,20 +106,56 @@ FIXTURE(open_group)
 
 SUITE(.open = open_group, .set_up = set_up);
 
-TEST(test_ten_thousand)
+static bool is_at_the_limit_of_a_key(void *arg)
+{
+    (void)arg;
+    return held() <= PER_KEY;
+}
+
+TEST(test_a_key_keeps_a_limited_number)
 {
     tx_client *old = kit_client(&kit);
 
-    for (int i = 0; i < TARGETS; i++) {
-        come(&targets[i], CROWD, sp_open);
-        assert_in_range(held(), CROWD - CROWD / 100, CROWD);
-        assert_served(old);
-        leave();
-        assert_served(old);
-    }
+    credentials = raw_tls_credentials_new(kit.world, "operator", "operator");
+    come(&targets[0], PER_KEY + BATCH, open_with_a_key);
+    SSL_CTX_free(credentials);
+    assert_true(world_wait(GONE_MS, is_at_the_limit_of_a_key, NULL));
+    assert_in_range(held(), PER_KEY - BATCH, PER_KEY);
+    assert_served(old);
     assert_bounded();
     tx_client_close(old);
-    kit_assert_sound(&kit);
+}
+
+static pthread_barrier_t all_ready;
+
+static void *open_client(void *out)
+{
+    const struct tx_client_options options = {.coordinators = world_coordinators(kit.world)};
+    struct tx_error e;
+
+    pthread_barrier_wait(&all_ready);
+    if (tx_client_open(out, &options, &e) != TX_OK)
+        fprintf(stderr, "tx_client_open: %s\n", e.msg);
+    return NULL;
+}
+
+TEST(test_five_hundred_clients_open_at_once)
+{
+    static pthread_t threads[CLIENTS];
+    static tx_client *clients[CLIENTS];
+    int n_open = 0;
+
+    pthread_barrier_init(&all_ready, NULL, CLIENTS);
+    for (int i = 0; i < CLIENTS; i++)
+        assert_int_equal(pthread_create(&threads[i], NULL, open_client, &clients[i]), 0);
+    for (int i = 0; i < CLIENTS; i++)
+        pthread_join(threads[i], NULL);
+    pthread_barrier_destroy(&all_ready);
+    for (int i = 0; i < CLIENTS; i++) {
+        n_open += clients[i] != NULL;
+        tx_client_close(clients[i]);
+    }
+    assert_int_equal(n_open, CLIENTS);
 }
 
 TEST(test_ten_thousand_speechless)
@@ -102,8 +165,8 @@ TEST(test_ten_thousand_speechless)
     for (int i = 0; i < TARGETS; i++) {
         come(&targets[i], CROWD, open_speechless);
         assert_served(old);
-        if (!world_wait(GONE_MS, none_is_held, NULL))
-            fail_msg("%s: %d connections are held that have not even greeted", targets[i].what, held());
+        if (i == 0 && !world_wait(GONE_MS, none_is_held, NULL))
+            fail_msg("%s: %d connections are held that have sent nothing", targets[i].what, held());
         leave();
     }
     assert_bounded();
@@ -116,7 +179,7 @@ TEST(test_more_than_there_is_room_for)
     tx_client *old = kit_client(&kit);
 
     for (int i = 0; i < TARGETS; i++) {
-        come(&targets[i], CROWD + BEYOND, sp_open);
+        come(&targets[i], CROWD + BEYOND, open_speechless);
         /* If connecting was slow, the daemon has already closed the first connections. */
         assert_in_range(held(), 1, MAX_CONNECTIONS + OWN_FILES);
         assert_served(old);

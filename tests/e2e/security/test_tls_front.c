@@ -9,7 +9,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "libtx/shared/net/stream.h"
+#include "libtx/shared/net/frame.h"
 #include "libtx/shared/net/tls/session.h"
 #include "tests/lib/kits/tls_kit.h"
 
@@ -17,7 +17,7 @@ TLS_KIT();
 
 enum { CALLERS = 200 };
 
-static const struct tls_kit_settings require = {"require", NULL, NULL}, prefer = {"prefer", NULL, NULL};
+static const struct tls_kit_settings require = {"require", NULL, NULL};
 
 static int call(const void *bytes, size_t n)
 {
@@ -54,16 +54,26 @@ TEST(test_messages_of_every_size_pass)
     tls_kit_echo(TLS_KIT_LIMIT);
 }
 
-TEST(test_a_request_beyond_the_limit_ends_its_connection_before_it_is_read)
+TEST(test_a_request_beyond_the_limit_ends_its_connection)
 {
-    static const uint8_t terabyte[] = {0, 0, 1, 0, 0, 0, 0, 0};
-    int fd;
+    static const uint8_t large[2 * TLS_KIT_LIMIT];
 
-    tls_kit_connect(prefer, require);
-    fd = call(stream_request_greeting, STREAM_GREETING_SIZE);
-    assert_int_equal(send(fd, terabyte, sizeof terabyte, MSG_NOSIGNAL), sizeof terabyte);
-    await_end(fd);
+    tls_kit_connect(require, require);
     tls_kit_echo(100);
+    tls_kit.n_requests = 0;
+    (void)channel_send(&tls_kit.client.channel, 1, large, sizeof large);
+    UNTIL (channel_get_state(&tls_kit.client.channel).connections == 2, TLS_KIT_PATIENCE_MS)
+        tls_kit_turn();
+    assert_int_equal(tls_kit.n_requests, 0);
+    tls_kit_echo(100);
+}
+
+TEST(test_a_caller_of_an_older_release_is_logged_with_its_address)
+{
+    tls_kit_connect(require, require);
+    await_end(call(frame_request_greeting, FRAME_GREETING_SIZE));
+    tls_kit_await_log("event=tls_refused from=127.0.0.1");
+    tls_kit_await_log("If it runs 0.12.0 or older, upgrade it");
 }
 
 TEST(test_silent_and_slow_callers_delay_nobody_and_are_not_logged)
@@ -104,22 +114,7 @@ TEST(test_handshakes_beyond_the_rate_are_closed_unread)
     assert_in_range(n_answered, 3, 3 * ((world_now_ms() - begun_ms) / 1000 + 2));
 }
 
-/* nanomsg's queue of new connections is shorter than this burst. */
-TEST(test_a_burst_of_connections_loses_none)
-{
-    uint8_t greeting[STREAM_GREETING_SIZE];
-    int fds[CALLERS];
-
-    tls_kit_connect(prefer, require);
-    for (size_t i = 0; i < CALLERS; i++)
-        fds[i] = call(stream_request_greeting, STREAM_GREETING_SIZE);
-    for (size_t i = 0; i < CALLERS; i++) {
-        assert_int_equal(recv(fds[i], greeting, sizeof greeting, MSG_WAITALL), sizeof greeting);
-        close(fds[i]);
-    }
-}
-
-TEST(test_require_sends_only_tls_even_if_the_server_has_none)
+TEST(test_a_caller_sends_only_tls_even_if_the_server_has_none)
 {
     int listener = world_listen(tls_kit.world, tls_kit.port, 1), fd;
     uint8_t first;
@@ -133,8 +128,8 @@ TEST(test_require_sends_only_tls_even_if_the_server_has_none)
         UNTIL (recv(fd, &first, 1, MSG_DONTWAIT) == 1, TLS_KIT_PATIENCE_MS)
             tls_kit_turn();
         assert_int_equal(first, TLS_FIRST_HANDSHAKE);
-        assert_int_equal(send(fd, "\0SP\0\0\x31\0\0", STREAM_GREETING_SIZE, 0), STREAM_GREETING_SIZE);
-        tls_kit_await_refusal("does not offer TLS");
+        assert_int_equal(send(fd, "\0SP\0\0\x31\0\0", FRAME_GREETING_SIZE, 0), FRAME_GREETING_SIZE);
+        tls_kit_await_refusal("sends clear text");
         close(fd);
     }
     close(listener);
@@ -164,7 +159,7 @@ TEST(test_a_child_closes_its_copies_and_connects_anew)
     assert_int_equal(channel_get_state(&tls_kit.client.channel).connections, 1);
 }
 
-TEST(test_no_other_transport_of_nanomsg_opens_a_port_without_tls)
+TEST(test_no_other_transport_opens_a_port_without_tls)
 {
     char address[64];
 
@@ -185,16 +180,20 @@ TEST(test_an_address_in_use_is_named)
     tls_kit_echo(100);
 }
 
-/* OpenSSL as the client. It sends nanomsg's greeting, and waits until the server ends the connection. */
+/* OpenSSL as the client. If it gets the server's proof of its key, it answers with a wrong one, so that the
+ * server ends the connection. */
+
+#define CERTIFICATE " -cert tls-client.crt -key tls-client.key"
 
 static const struct outsider {
     const char *name, *flags;
-    bool is_greeted;
+    bool is_answered;
     const char *logged;
 } outsiders[] = {
-    {"OpenSSL connects with TLS 1.3", "-tls1_3 -cert tls-client.crt -key tls-client.key", true, ""},
-    {"OpenSSL is refused with TLS 1.2", "-tls1_2 -cert tls-client.crt -key tls-client.key", false, "TLS 1.3"},
-    {"OpenSSL is refused without a certificate", "-tls1_3", false, "and a certificate"},
+    {"OpenSSL connects with TLS 1.3", "-alpn assent/1 -tls1_3" CERTIFICATE, true, ""},
+    {"OpenSSL is refused with TLS 1.2", "-alpn assent/1 -tls1_2" CERTIFICATE, false, "TLS 1.3"},
+    {"OpenSSL is refused without a certificate", "-alpn assent/1 -tls1_3", false, "a certificate"},
+    {"TLS without ALPN is from an older release", "-tls1_3" CERTIFICATE, false, "upgrade it"},
 };
 
 static void check_outsider(void **state)
@@ -206,13 +205,12 @@ static void check_outsider(void **state)
     tls_kit_connect((struct tls_kit_settings){"require", "right", "server"},
                     (struct tls_kit_settings){"require", "right", "client"});
     snprintf(script, sizeof script,
-             "cd \"$0\"; rm -f heard; { printf '\\0SP\\0\\0000\\0\\0';"
-             "until [ -s heard ]; do sleep 0.05; done; head -c 8 /dev/zero; } |"
+             "cd \"$0\"; rm -f heard; { until [ -s heard ]; do sleep 0.05; done; head -c 96 /dev/zero; } |"
              "{ openssl s_client -quiet -connect 127.0.0.1:%u -CAfile tls-right.crt -verify_hostname localhost "
-             "-verify_return_error %s; printf '\\0'; } >heard; tr -d '\\0' <heard",
+             "-verify_return_error %s 2>/dev/null; echo; } >heard; wc -c <heard",
              tls_kit.port, row->flags);
     o = world_run(tls_kit.world, WORLD_ARGS("/bin/sh", "-c", script, world_dir(tls_kit.world)));
-    assert_string_equal(o.text, row->is_greeted ? "SP1" : "");
+    assert_int_equal(strcmp(o.text, "1\n") != 0, row->is_answered);
     world_output_release(&o);
     tls_kit_await_log(row->logged);
 }

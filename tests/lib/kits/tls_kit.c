@@ -1,6 +1,6 @@
 /* tls_kit: see tls_kit.h. */
-#include "libtx/shared/util/log.h"
 #include "tests/lib/kits/tls_kit.h"
+#include "libtx/shared/util/log.h"
 
 #include <poll.h>
 #include <sodium.h>
