@@ -137,6 +137,19 @@ bool endpoint_parse(struct endpoint *out, const char *address)
     return strncmp(address, "ipc://", 6) == 0 && parse_ipc(out, address + 6);
 }
 
+const char *endpoint_get_host(const struct endpoint *p, char digits[INET6_ADDRSTRLEN])
+{
+    const union socket_address *a = &p->found[0];
+
+    if (p->is_localhost)
+        return "localhost";
+    if (p->host[0] != '\0' || a->any.sa_family == AF_UNIX)
+        return p->host;
+    if (a->any.sa_family == AF_INET)
+        return inet_ntop(AF_INET, &a->in.sin_addr, digits, INET6_ADDRSTRLEN);
+    return inet_ntop(AF_INET6, &a->in6.sin6_addr, digits, INET6_ADDRSTRLEN);
+}
+
 /* Resolving host names */
 
 struct look_up {

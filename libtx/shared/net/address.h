@@ -55,6 +55,8 @@ struct endpoint {
 
 /* Parses "tcp://[interface;]host:port" or "ipc:///path". Returns false if it is neither. */
 bool endpoint_parse(struct endpoint *out, const char *address);
+/* Returns the host as the address has it, which an authority's certificate must name; "" for a Unix socket. */
+const char *endpoint_get_host(const struct endpoint *p, char digits[INET6_ADDRSTRLEN]);
 
 /* Begins to look up the name. Returns a descriptor that becomes readable when this is done; -1: out of memory
  * or descriptors. The caller may close it at any time. */

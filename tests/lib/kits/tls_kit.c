@@ -6,33 +6,37 @@
 #include <sodium.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 
 struct tls_kit tls_kit;
 
 static struct channel_message answer; /* its data is NULL until one has arrived */
 
+/* Uses `openssl ca`, because only that command takes dates. */
+static const char prelude[] =
+    "cd \"$0\"; umask 077\n"
+    "AUTHORITY='basicConstraints=critical,CA:TRUE' SERVER='subjectAltName=DNS:localhost'\n"
+    "day() { date -u -d \"$1 days\" +%Y%m%d%H%M%SZ; }\n"
+    "issue() {\n"
+    "  [ -f tls-$1.key ] || openssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256 -out tls-$1.key\n"
+    "  by=\"-cert tls-$2.crt\"; [ $1 != $2 ] || by=-selfsign\n"
+    "  : > tls-index\n"
+    "  printf '%b\\n' '[ca]\\nserial=tls-serial\\ndatabase=tls-index\\nnew_certs_dir=.\\npolicy=names' \\\n"
+    "    \"[names]\\nCN=supplied\\n[extensions]\\n$3\" > tls-ca.cnf\n"
+    "  openssl req -new -key tls-$1.key -subj \"/CN=${CN:-$1}\" -config tls-openssl.cnf -out tls-request\n"
+    "  openssl ca -batch -notext -config tls-ca.cnf -name ca -extensions extensions -create_serial $by \\\n"
+    "    -keyfile tls-$2.key -md ${MD:-sha256} -startdate $(day ${FROM:--2}) -enddate $(day ${UNTIL:-30}) \\\n"
+    "    -in tls-request -out tls-$1.crt\n"
+    "}\n"
+    "eval \"$1\"";
+
 void tls_kit_run(const char *script)
 {
-    struct world_output o = world_run(tls_kit.world, WORLD_ARGS("/bin/sh", "-ec", "cd \"$0\"; eval \"$1\"",
-                                                                world_dir(tls_kit.world), script));
+    struct world_output o =
+        world_run(tls_kit.world, WORLD_ARGS("/bin/sh", "-ec", prelude, world_dir(tls_kit.world), script));
 
     if (o.code != 0)
         fail_msg("%s", o.error);
     world_output_release(&o);
-}
-
-/* OpenSSL issues no certificate that has expired already, so this one lasts for a second. */
-static void make_expired(struct world *w)
-{
-    time_t signed_at;
-
-    world_tls_certificate(w, "right", "expired", "localhost");
-    tls_kit_run("openssl req -new -key tls-expired.key -subj /CN=localhost -config tls-openssl.cnf |"
-                "openssl x509 -req -days 0 -CA tls-right.crt -CAkey tls-right.key -out tls-expired.crt");
-    signed_at = time(NULL);
-    UNTIL (time(NULL) > signed_at + 1, TLS_KIT_PATIENCE_MS)
-        world_sleep_ms(50);
 }
 
 int tls_kit_open(void **state)
@@ -46,7 +50,7 @@ int tls_kit_open(void **state)
     world_tls_certificate(w, "right", "elsewhere", "elsewhere.test");
     world_tls_certificate(w, "right", "client", "shop");
     world_tls_certificate(w, "wrong", "foreign", "localhost");
-    make_expired(w);
+    tls_kit_run("UNTIL=-1 issue expired right $SERVER");
     return 0;
 }
 

@@ -23,9 +23,8 @@ struct tls_kit {
     struct world *world;
     struct tls_kit_end server, client;
     unsigned port;
-    char address[64];
+    char address[WORLD_PATH_SIZE];
     unsigned n_requests; /* that the server has received */
-    bool lacks_tls;      /* the last of them did */
     char log[16384];     /* of this thread */
 };
 
@@ -42,7 +41,10 @@ int tls_kit_tear_down(void **state);
     SUITE(.open = tls_kit_open, .close = tls_kit_close, .set_up = tls_kit_set_up, \
           .tear_down = tls_kit_tear_down)
 
-/* Runs a shell's script in the directory that has the certificates, and fails the test if the script fails. */
+/* Runs a shell's script in the directory that has the certificates, and fails the test if the script fails. It
+ * may call `issue NAME ISSUER [EXTENSIONS]`, which writes tls-NAME.crt, and tls-NAME.key unless that exists.
+ * The variables CN and MD set the subject and the digest, and FROM and UNTIL the dates, in days from now.
+ * $AUTHORITY and $SERVER are the extensions of an authority and of localhost. */
 void tls_kit_run(const char *script);
 /* Returns the result of security_open() for the identity `who`. */
 int tls_kit_load(struct tls_kit_end *end, const char *who, struct tls_kit_settings s, struct tx_error *e);
