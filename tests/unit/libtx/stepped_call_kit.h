@@ -49,7 +49,8 @@ static inline void stepped_start(struct rpc *c, struct rpcs *cs, const struct wi
     struct waiter *w = rpcs_waiter_take(cs);
 
     assert_non_null(w);
-    while (stopped_clock_stands() && !channel_connected(&cs->leader->channel))
+    while (stopped_clock_stands() && !channel_connected(&cs->leader->channel) &&
+           *channel_why(&cs->leader->channel) == '\0')
         stepped_receive(cs, w);
     assert_int_equal(rpc_start(c, cs, w, m, agent, clock_now_ms() + STEPPED_PATIENCE_MS, NULL), TX_OK);
 }

@@ -112,8 +112,7 @@ static int ask_once(const char *coordinators, struct tx_error *e)
     return rc;
 }
 
-/* Moves the clock first, because the client does not replace a connection that has just opened. 200 ms is below
- * the handshake's timeout, so that timeout cannot trigger the next handshake. */
+/* Moves the clock first, because the client does not replace a connection that has just opened. */
 static void restart_with_key(struct fake_coordinator *k, int party)
 {
     stopped_clock_move(200);
