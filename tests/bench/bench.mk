@@ -26,6 +26,9 @@ $(B)/tests/bench/outage: $(call obj,tests/bench/floor.c libtx/txbench/bench_cpu.
 $(addprefix $(B)/tests/bench/,fleet_cost fleet_agents): $(call obj,tests/bench/fleet_load.c libtx/txbench/bench_cpu.c)
 $(B)/tests/bench/bench_embed: $(B)/tests/bench/preparing_stock.o
 $(B)/tests/bench/bench_embed: private AGENT_LIBS += $(SQLITE_LIBS)
+$(B)/tests/bench/opening: $(B)/tests/bench/opening.o $(B)/libtx-core.so
+	$(say) LINK $@
+	$(Q)$(CC) $(ALL_LDFLAGS) -o $@ $< -L$(B) -ltx-core
 
 # The page about speed; see README.md
 
@@ -77,9 +80,11 @@ bench-group: deps ## decisions per second of one and three coordinators, without
 	@$(call build,release,bench/decision_rate) && ROUNDS=$(ROUNDS) tests/bench/decisions
 bench-failover: deps ## how long each kind of crash makes a bystander wait
 	@$(call released,bench/failover) $(BENCH_ARGS)
-bench-tls: deps ## what tls = require costs a transfer, on saturated cores and at a distance; ROUNDS=5
-	@$(call build,release,bench/servers build/release/tests/bench/distance/delay) && \
-	  ROUNDS=$(ROUNDS) tests/tools/in-temporary tests/bench/tls build/release
+bench-tls: deps ## a transfer in C and a client's opening beside another version, whose checkout is BENCH_ARGS; ROUNDS=5
+	@test -f '$(BENCH_ARGS)/Makefile' || { echo 'Set BENCH_ARGS to another checkout; make one with git worktree add.' >&2; false; }
+	@$(MAKE) -s -C '$(BENCH_ARGS)' binaries build/release/tests/bench/servers
+	@$(call build,release,bench/servers build/release/tests/bench/opening) && \
+	  ROUNDS=$(ROUNDS) tests/tools/in-temporary tests/bench/tls '$(BENCH_ARGS)'
 bench-sites: deps ## a transfer and a failover with round trips of 2, 20 and 100 ms
 	@$(call build,release,bench/servers build/release/tests/bench/distance/delay) && \
 	  tests/tools/in-temporary tests/bench/sites build/release

@@ -7,29 +7,30 @@
 
 /* All limits of the protocol. */
 enum {
-    NAME_LIMIT = 63,           /* bytes of a resource's, agent's or application's name */
-    ADDRESS_LIMIT = 127,       /* bytes of a nanomsg address */
-    TEXT_LIMIT = 255,          /* bytes of a reason or an error in a message or record */
-    SETTINGS_LIMIT = 1023,     /* bytes of a resource's settings in the registry */
-    EVIDENCE_LIMIT = 127,      /* bytes of a resource manager's evidence */
-    IDENTITY_LIMIT = 255,      /* bytes that identify a database */
-    KEY_SIZE = 32,             /* bytes of a public key */
-    KEY_LIMIT = 4096,          /* keys of a group, including revoked ones */
-    BRANCH_LIMIT = 64,         /* branches of a transaction */
-    CALL_LIMIT = 256,          /* calls to services in a transaction */
-    JOIN_BRANCH_LIMIT = 16,    /* branches that a service adds in one call, without those of nested calls */
-    KEEP_MS = 1000,            /* how long a service keeps a connection for the verdict */
-    KEEP_IDLE_S = 2,           /* how long its server lets that session be idle */
-    JOIN_TERMS = 15,           /* join terms for which a transaction's contexts are valid */
-    KEY_GRANT_LIMIT = 511,     /* bytes of a list of names: an agent's resources, or a service's callers */
-    RANGE_LIMIT = 64,          /* ranges of sequence numbers in a message */
-    REPORT_LIMIT = 256,        /* reports or tasks in a message */
-    RESOURCE_LIMIT = 64,       /* resources of an agent */
-    LOCATED_LIMIT = 16,        /* agents of a resource that a client learns of */
-    WEIGHT_LIMIT = 1000,       /* an agent's weight */
-    NODE_LIMIT = 16,           /* coordinators in a message or ledger; a group has at most five */
-    NODE_KEY_LIMIT = 64,       /* coordinators' keys in a message */
-    OUTSTANDING_LIMIT = 64,    /* unanswered requests on a connection (nanomsg drops replies beyond that) */
+    NAME_LIMIT = 63,        /* bytes of a resource's, agent's or application's name */
+    ADDRESS_LIMIT = 127,    /* bytes of an address */
+    TEXT_LIMIT = 255,       /* bytes of a reason or an error in a message or record */
+    SETTINGS_LIMIT = 1023,  /* bytes of a resource's settings in the registry */
+    EVIDENCE_LIMIT = 127,   /* bytes of a resource manager's evidence */
+    IDENTITY_LIMIT = 255,   /* bytes that identify a database */
+    KEY_SIZE = 32,          /* bytes of a public key */
+    KEY_LIMIT = 4096,       /* keys of a group, including revoked ones */
+    BRANCH_LIMIT = 64,      /* branches of a transaction */
+    CALL_LIMIT = 256,       /* calls to services in a transaction */
+    JOIN_BRANCH_LIMIT = 16, /* branches that a service adds in one call, without those of nested calls */
+    KEEP_MS = 1000,         /* how long a service keeps a connection for the verdict */
+    KEEP_IDLE_S = 2,        /* how long its server lets that session be idle */
+    JOIN_TERMS = 15,        /* join terms for which a transaction's contexts are valid */
+    KEY_GRANT_LIMIT = 511,  /* bytes of a list of names: an agent's resources, or a service's callers */
+    RANGE_LIMIT = 64,       /* ranges of sequence numbers in a message */
+    REPORT_LIMIT = 256,     /* reports or tasks in a message */
+    RESOURCE_LIMIT = 64,    /* resources of an agent */
+    LOCATED_LIMIT = 16,     /* agents of a resource that a client learns of */
+    WEIGHT_LIMIT = 1000,    /* an agent's weight */
+    NODE_LIMIT = 16,        /* coordinators in a message or ledger; a group has at most five */
+    NODE_KEY_LIMIT = 64,    /* coordinators' keys in a message */
+    OUTSTANDING_LIMIT =
+        64, /* unanswered requests on a connection, so that their replies fit into the server's buffer */
     LOCK_NAME_LIMIT = 127,     /* bytes of a lock's name */
     LOCK_QUEUE_LIMIT = 1024,   /* owners and waiters of a lock */
     LOCK_SESSION_LIMIT = 1024, /* locks that a session holds or waits for */

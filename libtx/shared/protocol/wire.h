@@ -1,7 +1,7 @@
 /* wire: every message between application, agent, operator and coordinator: its struct, and functions to encode
  * and decode it.
  *
- * Requests and replies use nanomsg's REQ/REP protocol in raw mode. Its header says which reply belongs to which
+ * Requests and replies travel in frames (frame.h). A frame's head says which reply belongs to which
  * request, so a message does not repeat this. Every request is idempotent: it may be lost, duplicated or late.
  * The first bytes of a message are 'A', version, type, 0.
  *

@@ -12,7 +12,7 @@
  *                                       ◀──  DATA offset, bytes
  *     DROP                              ──▶
  *
- * The client asks for every step, because nanomsg drops replies that do not fit into its buffer. Any of these
+ * The client asks for every step, because a server drops replies that do not fit into its buffer. Any of these
  * messages may be lost, duplicated or late.
  *
  * Only WIRE_EXEC and its reply are sent in chunks. A chunk begins with the same four bytes as other messages

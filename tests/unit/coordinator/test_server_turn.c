@@ -11,7 +11,7 @@ enum { CLIENTS = 20, REQUEST_MS = 3, PATIENCE_MS = 60000 };
 
 static unsigned served;
 
-/* Also pauses for real, so that nanomsg's thread has the next request ready. */
+/* Also pauses for real, so that the front's thread has the next request ready. */
 static void reply_slowly(void *ctx, const struct reply_to *to, const struct wire_message *m)
 {
     (void)ctx;
