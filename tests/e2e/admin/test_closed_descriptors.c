@@ -38,11 +38,10 @@ TEST(test_they_do_so_with_tls_too)
     struct world_process *node;
 
     assert_true(world_free_all(false));
-    setenv("ASSENT_TLS", "require", 1);
     kit.world = world_new(&(struct world_options){.name = "closed", .fail = kit_fail});
     snprintf(address, sizeof address, "tcp://127.0.0.1:%u", world_port(kit.world));
-    node = start("node", WORLD_ARGS(CLOSED, world_program(kit.world, "txcoordd", program), "--tls=require",
-                                    "--identity", world_identity(kit.world, "node_0", identity), "--keys",
+    node = start("node", WORLD_ARGS(CLOSED, world_program(kit.world, "txcoordd", program), "--identity",
+                                    world_identity(kit.world, "node_0", identity), "--keys",
                                     world_keys(kit.world, keys), "--data_dir=data", "--listen", address));
     kit_await_admin(&kit, WORLD_ARGS("--coordinators", address, "status"), 0, "");
     assert_int_equal(world_process_stop(node), 0);

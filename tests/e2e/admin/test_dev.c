@@ -101,13 +101,11 @@ TEST(test_a_killed_run_takes_its_servers_along_and_the_next_cleans_up)
                   0, WORLD_ARGS("txadmin dev does not run"));
 }
 
-TEST(test_it_follows_the_mode_of_tls_in_its_shell)
+TEST(test_it_overrides_the_settings_of_tls_in_its_shell)
 {
-    assert_script("export ASSENT_TLS=require ASSENT_TLS_CA=/nowhere; start bank_a=$A bank_b=$B; transfer;"
-                  "test $ASSENT_TLS = require; ASSENT_TLS=off txadmin status || stop;"
-                  "ASSENT_TLS= start $R; export ASSENT_TLS=require; eval \"$(txadmin dev --env)\";"
-                  "txadmin status; stop; is_clean",
-                  0, WORLD_ARGS("committed", "it requires TLS"));
+    assert_script("export ASSENT_TLS=off ASSENT_TLS_CA=/nowhere; start bank_a=$A bank_b=$B; transfer;"
+                  "ASSENT_TLS=off txadmin status || stop; is_clean",
+                  0, WORLD_ARGS("committed", "always uses TLS"));
     assert_moved(10);
 }
 

@@ -1,7 +1,7 @@
 """txadmin setup --tls, and the settings of TLS that txadmin finds by itself."""
 import json
 
-from test_replace import REPLACE, NewHosts, load, reinstall, save
+from test_replace import REPLACE, NewHosts, reinstall, save
 from test_setup_group import GROUP, folder_of, form
 
 from hosts import BANKS, Host
@@ -10,16 +10,12 @@ EXEC = "txadmin exec --role app --on bank_a -c 'SELECT 1'"
 LOCAL = "--coordinators tcp://127.0.0.1:7401"
 
 
-def assert_requires_tls(host: Host) -> None:
-    assert 'tls = "require"' in host.read("txagentd.conf")
+def assert_needs_certificate(host: Host) -> None:
+    """Without the daemons' settings beside its keys file, txadmin has no certificate to borrow."""
     host.run(f"txadmin {LOCAL} status; {EXEC}")
-    assert "it requires TLS" in host.run(f"ASSENT_TLS=off txadmin {LOCAL} status", None)
-
-
-def move(hosts: list[Host], mode: str) -> None:
-    for host in hosts:
-        host.setup(f"--tls {mode}")
-        host.run("txadmin node list --wait")
+    host.run('cp "$node/keys" keys')
+    assert "tls_cert" in host.run(f"""ASSENT_TLS=prefer ASSENT_TLS_CA="$node/ca.pem" txadmin {LOCAL} --keys keys \
+                                      --identity "$node/ops.key" --timeout 2s status""", None)
 
 
 def certify(host: Host, issuer: Host) -> None:
@@ -35,21 +31,32 @@ def certify(host: Host, issuer: Host) -> None:
                      -keyout "$node/key.pem" -out "$node/cert.pem" """)
 
 
-def test_a_single_node_changes_its_mode_and_txadmin_follows(new_hosts: NewHosts) -> None:
+def test_a_single_node_adopts_an_authority_and_txadmin_follows(new_hosts: NewHosts) -> None:
     m1, = new_hosts("m1")
-    assert "--tls takes off, prefer or require" in m1.setup(f"{BANKS} --tls on", 2)
-    m1.setup(f"{BANKS} --tls require")
-    assert_requires_tls(m1)
-    m1.run('ASSENT_TLS=require txadmin setup --directory "$node" --tls off; ASSENT_TLS=off txadmin status')
+    assert "write require or prefer" in m1.setup(f"{BANKS} --tls on", 2)
+    assert "always uses TLS" in m1.setup(f"{BANKS} --tls off", 2)
+    m1.setup(BANKS)
     assert "tls" not in m1.read("txcoordd.conf") + m1.read("txagentd.conf")
+    certify(m1, m1)
+    m1.setup("--tls prefer")
+    assert "node 1 has tls = prefer" in m1.run("txadmin doctor")
     assert m1.ask('setup --directory "$node" --tls require') == {"ok": True, "tls": "require"}
-    assert_requires_tls(m1)
+    assert_needs_certificate(m1)
 
     m1.append("group.env", "export ASSENT_TLS=off\n")
-    assert "it requires TLS" in m1.run("txadmin status", None)
-    m1.run("ASSENT_TLS=require txadmin status")
-    m1.append("group.env", 'ASSENT_TLS="require\n')
+    assert "group.env:1: ASSENT_TLS is off" in m1.run("txadmin status", 2)
+    m1.run("""echo 'ASSENT_TLS="require' >"$node/group.env" """)
     assert "group.env" in m1.run("txadmin status", 2)
+
+
+def test_setup_refuses_tls_off_in_a_file_and_replaces_it(new_hosts: NewHosts) -> None:
+    m1, = new_hosts("m1")
+    m1.setup(BANKS)
+    m1.append("txagentd.conf", "tls = off\n")
+    m1.run("txadmin status")
+    assert "txagentd.conf: tls is off" in m1.setup("", 2)
+    m1.run(f'ASSENT_TLS=off txadmin setup --directory "$node" --tls require; {EXEC}')
+    assert "off" not in m1.read("txagentd.conf")
 
 
 def test_a_mode_that_would_stop_a_daemon_changes_nothing(new_hosts: NewHosts) -> None:
@@ -62,55 +69,40 @@ def test_a_mode_that_would_stop_a_daemon_changes_nothing(new_hosts: NewHosts) ->
     assert "txcoordd.conf" in m1.run("txadmin status", 2)
 
 
-def test_a_group_moves_under_load_and_an_older_folder_replaces_a_machine(three: list[Host],
-                                                                         new_hosts: NewHosts) -> None:
-    m1, m2, _ = three
+def test_a_folder_from_a_machine_without_tls_replaces_it(three: list[Host], new_hosts: NewHosts) -> None:
+    """The folder gets what 0.12.0 saved for such a machine, whose tls_ca had no effect."""
     form(*three)
-    folder = save(m2)
-    assert json.loads(folder)["version"] == 2
-    assert "First run setup --tls prefer on every machine" in m1.setup("--tls require", 1)
-    move(three, "prefer")
-    app, = new_hosts("app")
-    with load(app, m1):
-        move(three, "require")
-    m2 = reinstall(m2, folder, new_hosts)
-    assert "Setting tls = require" in m2.setup(REPLACE)
-    assert m2.read("group.env").endswith("\nASSENT_TLS=require\n")
-    assert_requires_tls(m2)
+    folder = json.loads(save(three[1]))
+    for file in "txcoordd.conf", "txagentd.conf":
+        folder[file]["tls"] = "off"
+        folder["own"][file]["tls_ca"] = {"value": "/nowhere"}
+    m2 = reinstall(three[1], json.dumps(folder), new_hosts)
+    assert "leaves out the folder's tls_ca" in m2.setup(REPLACE)
+    assert "tls" not in m2.read("txcoordd.conf") + m2.read("txagentd.conf")
+    m2.run(EXEC)
 
 
-def test_joined_machines_inherit_the_mode_and_save_their_own_certificates(three: list[Host],
-                                                                          new_hosts: NewHosts) -> None:
+def test_a_machine_is_replaced_while_the_group_adopts_an_authority(three: list[Host], new_hosts: NewHosts) -> None:
+    m1, m2, _ = three
+    form(*three, arguments=f"{GROUP} {BANKS} --tls prefer")
+    certify(m2, m1)
+    m2.run("""sed -i '/^tls_cert/d; /^tls_key/d' "$node"/tx*d.conf""")
+    m2 = reinstall(m2, save(m2), new_hosts)
+    m2.setup(REPLACE)
+    assert "tls_ca" in m2.read("txcoordd.conf")
+    assert m2.read("group.env").endswith("\nASSENT_TLS=prefer\n")
+    m2.run(EXEC)
+
+
+def test_machines_save_their_own_certificates(three: list[Host], new_hosts: NewHosts) -> None:
     m1, m2, m3 = three
     for host in three:
         certify(host, m1)
-    form(*three, arguments=f"{GROUP} {BANKS} --tls require")
-    invitation = folder_of(m1, "m2")
-    assert invitation["version"] == 3 and ".pem" not in str(invitation)
-    assert_requires_tls(m3)
+    form(*three)
+    assert ".pem" not in str(folder_of(m1, "m2"))
+    assert_needs_certificate(m3)
     key = m2.read("key.pem")
     m2 = reinstall(m2, save(m2), new_hosts)
     m2.setup(REPLACE)
     assert m2.read("key.pem") == key
-    assert_requires_tls(m2)
-
-
-def test_a_repeated_join_takes_the_mode_of_a_newer_folder(three: list[Host]) -> None:
-    m1, m2, _ = three
-    m1.setup(f"{GROUP} {BANKS}")
-    m2.fetch(m1)
-    move([m1], "prefer")
-    move([m1], "require")
-    assert "it requires TLS" in m2.setup("--join join --timeout 3s", None)
-    m1.setup(GROUP)
-    m2.join(m1)
-    assert_requires_tls(m2)
-
-
-def test_a_group_without_tls_replaces_a_machine_whose_policy_forbids_tls_1_3(three: list[Host],
-                                                                             new_hosts: NewHosts) -> None:
-    form(*three)
-    m2 = reinstall(three[1], save(three[1]), new_hosts)
-    (m2.home / "policy").write_text("[overrides]\ndisabled-version = tls1.3\n")
-    m2.setup(REPLACE, under=f"GNUTLS_SYSTEM_PRIORITY_FILE={m2.home}/policy")
-    m2.run(EXEC)
+    assert_needs_certificate(m2)

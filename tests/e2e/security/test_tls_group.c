@@ -1,22 +1,26 @@
-/* test_tls_group: a running group moves to TLS and back under load, and keeps its rules for keys under TLS. */
+/* test_tls_group: a running group adopts an authority under load, and keeps its rules for keys afterwards. */
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
+#include "tests/lib/kits/authority_kit.h"
 #include "tests/lib/kits/banks_kit.h"
 
 enum { NODES = 3 };
 
 static char settings[WORLD_PATH_SIZE];
 static const char *const flags[] = {"--config", settings, NULL};
+static struct certificate certificate; /* all programs share it */
 
-static void write_mode(const char *mode)
+static void write_settings(const char *mode, bool has_certificate)
 {
     FILE *f = fopen(settings, "w");
 
     assert_non_null(f);
-    fprintf(f, "tls = %s\n", mode);
+    if (mode != NULL)
+        fprintf(f, "tls = %s\ntls_ca = %s\n", mode, certificate.ca);
+    if (has_certificate)
+        fprintf(f, "tls_cert = %s\ntls_key = %s\n", certificate.cert, certificate.key);
     assert_int_equal(fclose(f), 0);
 }
 
@@ -26,10 +30,11 @@ FIXTURE(open_group)
 
     snprintf(settings, sizeof settings, "%s/assent-tls-group-%d.conf", folder != NULL ? folder : "/tmp",
              (int)getpid());
-    unsetenv("ASSENT_TLS");
-    write_mode("off");
+    write_settings(NULL, false);
     kit_open(&kit, "tls_group",
              &(struct kit_options){.nodes = NODES, .coordinator_flags = flags, .agent_flags = flags});
+    world_tls_authority(kit.world, "ca");
+    certificate_issue(kit.world, &certificate, "all", LONG_LIFE_S);
 }
 
 static int close_group(void **state)
@@ -47,9 +52,11 @@ static void restart(struct world_process *p)
     world_process_start_ready(p, NULL);
 }
 
-static void move_daemons(const char *mode)
+/* kit_load_end() asserts that every transfer has committed. */
+static void move_daemons(const char *mode, bool has_certificate)
 {
-    write_mode(mode);
+    kit_load_begin(&kit, KIT_DIRECT);
+    write_settings(mode, has_certificate);
     for (unsigned id = 1; id <= NODES; id++) {
         restart(kit.node[id]);
         kit_await_group(&kit);
@@ -60,40 +67,49 @@ static void move_daemons(const char *mode)
         kit_load_progress(&kit, KIT_LOAD_PROGRESS);
     }
     kit_await_agents(&kit);
-}
-
-/* kit_load_end() asserts that every transfer has committed. */
-TEST(test_a_group_moves_to_require_without_a_failed_commit)
-{
-    kit_load_begin(&kit, KIT_DIRECT);
-    move_daemons("prefer");
     kit_load_end(&kit);
-    assert_true(world_process_logged(kit.node[kit_await_group(&kit)], "event=no_tls"));
     kit_settle(&kit);
-    setenv("ASSENT_TLS", "prefer", 1);
-    kit_load_begin(&kit, KIT_DIRECT);
-    move_daemons("require");
-    kit_load_end(&kit);
 }
 
-TEST(test_a_client_without_tls_learns_the_remedy)
+TEST(test_a_group_adopts_an_authority_without_a_failed_commit)
 {
-    struct tx_client_options options = {
-        .coordinators = world_coordinators(kit.world), .connect_timeout_ms = 1500, .tls = "off"};
+    move_daemons("prefer", false);
+    setenv("ASSENT_TLS", "prefer", 1);
+    setenv("ASSENT_TLS_CA", certificate.ca, 1);
+    move_daemons("prefer", true);
+    certificate_export(&certificate);
+    move_daemons("require", true);
+}
+
+TEST(test_a_client_without_a_certificate_is_refused_then)
+{
+    const struct tx_client_options options = {.coordinators = world_coordinators(kit.world),
+                                              .connect_timeout_ms = 1500,
+                                              .tls = "prefer",
+                                              .tls_ca = certificate.ca};
     tx_client *client = NULL;
     struct tx_error e;
+    int rc;
 
-    assert_int_not_equal(tx_client_open(&client, &options, &e), TX_OK);
-    if (strstr(e.msg, "it requires TLS") == NULL)
+    certificate_export(NULL);
+    rc = tx_client_open(&client, &options, &e);
+    certificate_export(&certificate);
+    assert_int_not_equal(rc, TX_OK);
+    if (strstr(e.msg, "tls_cert") == NULL)
         fail_msg("%s", e.msg);
-    options.tls = "require";
-    options.connect_timeout_ms = KIT_SETTLE_MS;
-    client = kit_open_client(kit.world, options);
-    kit_transfer(&kit, client);
-    tx_client_close(client);
 }
 
-TEST(test_a_revoked_key_is_refused_inside)
+TEST(test_a_client_with_tls_off_learns_the_remedy)
+{
+    const struct tx_client_options options = {.coordinators = world_coordinators(kit.world), .tls = "off"};
+    tx_client *client;
+    struct tx_error e;
+
+    assert_int_equal(tx_client_open(&client, &options, &e), TX_EINVAL);
+    assert_non_null(strstr(e.msg, "Remove the setting"));
+}
+
+TEST(test_a_revoked_key_is_refused_despite_its_certificate)
 {
     char key[KEY_TEXT_SIZE], identity[WORLD_PATH_SIZE];
     struct tx_client_options options = {.coordinators = world_coordinators(kit.world), .identity = identity};
@@ -106,13 +122,4 @@ TEST(test_a_revoked_key_is_refused_inside)
     tx_client_close(kit_open_client(kit.world, options));
     kit_assert_admin(&kit, WORLD_ARGS("key", "revoke", "guest", "--yes"), 0, "");
     assert_int_equal(tx_client_open(&client, &options, &e), TX_EDENIED);
-}
-
-TEST(test_the_group_moves_back_to_off)
-{
-    kit_settle(&kit);
-    kit_load_begin(&kit, KIT_DIRECT);
-    move_daemons("prefer");
-    move_daemons("off");
-    kit_load_end(&kit);
 }

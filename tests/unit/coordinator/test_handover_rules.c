@@ -46,6 +46,20 @@ TEST(test_failed_transfers_back_off_and_prefer_another_node)
     assert_int_equal(bid_until_won(&h, &now, 2, &stopped, MINUTE_MS), 0);
 }
 
+TEST(test_a_refused_leader_tries_each_fit_node_in_turn)
+{
+    static const uint64_t fit[] = {2, 4};
+    struct handover h = {0};
+
+    handover_set_role(&h, START_MS, true);
+    assert_int_equal(handover_choose_successor(&h, START_MS, fit, 0), 0);
+    assert_int_equal(handover_choose_successor(&h, START_MS, fit, 2), 2);
+    assert_int_equal(handover_choose_successor(&h, START_MS + 4999, fit, 2), 0);
+    assert_int_equal(handover_choose_successor(&h, START_MS + 5000, fit, 2), 4);
+    assert_int_equal(handover_choose_successor(&h, START_MS + 14999, fit, 2), 0);
+    assert_int_equal(handover_choose_successor(&h, START_MS + 15000, fit, 2), 2);
+}
+
 TEST(test_a_node_that_has_yielded_rests_for_ten_minutes)
 {
     struct handover h = {0};

@@ -190,3 +190,27 @@ TEST(test_outage_is_wait_or_fail)
     assert_int_equal(tx_client_new(&client, &options, &e), TX_EINVAL);
     assert_string_equal(e.msg, "outage or ASSENT_OUTAGE \"never\"; write wait or fail");
 }
+
+static void assert_tls_refused(struct tx_client_options options, const char *remedy)
+{
+    tx_client *client;
+    struct tx_error e;
+
+    options.coordinators = released.coordinators;
+    assert_int_equal(tx_client_new(&client, &options, &e), TX_EINVAL);
+    if (strstr(e.msg, remedy) == NULL)
+        fail_msg("%s", e.msg);
+}
+
+TEST(test_an_insecure_client_ignores_tls_off_and_refuses_a_mode)
+{
+    const struct tx_client_options off = {
+        .coordinators = released.coordinators, .insecure = 1, .tls = "off", .tls_ca = "/nowhere"};
+    tx_client *client;
+
+    assert_int_equal(tx_client_new(&client, &off, NULL), TX_OK);
+    assert_null(client->security.tls);
+    tx_client_close(client);
+    assert_tls_refused((struct tx_client_options){.insecure = 1, .tls = "require"}, "turn insecure off");
+    assert_tls_refused((struct tx_client_options){.insecure = 1, .tls = "prefer"}, "turn insecure off");
+}
