@@ -56,25 +56,20 @@ test-mysql: build-mysql
 	  $(abspath $(NEWEST))/bin/python "$(call mysql_part,python,$(MYSQL_PYTEST_ARGS))" \
 	  $(call mysql_part,c,$(MYSQL_TESTS:%='build/test/tests/e2e/test_%'))
 
-# TLS
-
-# Runs tests with tls = require in all programs. It needs root or user namespaces.
-WITH_TLS := e2e/commit/protocol/test_commit e2e/commit/remote/test_large $(addprefix e2e/commit/services/test_,participant service) \
-            $(addprefix e2e/commit/client/test_,copies fork_and_signals) \
-            $(addprefix e2e/group/test_,group storm partition haproxy) e2e/recovery/test_crash
-test-with-tls: deps
+# A group with a round trip of 220 ms. It needs root or user namespaces.
+test-distant: deps
 	@+$(call build,test,bench/servers build/test/tests/bench/distance/delay)
-	@ASSENT_TLS=require tests/tools/in-temporary tests/e2e/group/distant build/test
-	@+ASSENT_TLS=require $(MAKE) --no-print-directory test T='$(WITH_TLS:%=%.c)'
+	@tests/tools/in-temporary tests/e2e/group/distant build/test
 
-# Each binding with TLS, beside its driver's own.
-test-with-tls-bindings: export ASSENT_TLS := require
-test-with-tls-bindings:
-	@$(MAKE) --no-print-directory test-python PARTS=tests PYTEST_ARGS='tests/e2e/python/test_tls.py tests/e2e/python/test_fork.py'
+# Each binding with an authority's certificates, beside its driver's own TLS.
+test-with-authority: export STAGE_WITH_AUTHORITY := 1
+test-with-authority:
+	@$(MAKE) --no-print-directory test-python PARTS=tests \
+	  PYTEST_ARGS='$(addprefix tests/e2e/python/test_,tls.py fork.py install.py::test_a_transfer_from_the_wheel)'
 	@$(MAKE) --no-print-directory test-node PARTS=tests ARGS=tls
 	@$(MAKE) --no-print-directory test-go PARTS=tests ARGS='-run TestTLS'
 	@$(MAKE) --no-print-directory test-java PARTS=tests ARGS=TlsTest
-.PHONY: test-with-tls test-with-tls-bindings
+.PHONY: test-distant test-with-authority
 
 # Valkey
 

@@ -3,7 +3,8 @@
  * servers of each kind instead, and `integrations` two of each and Redis. `calls` has one of each, whose agent
  * seldom scans. The variables STAGE_* say where they are. With STAGE_WITH_PGPOOL=1, `test` also has Pgpool-II
  * in front of bank_b and its standby. With STAGE_AS_UPGRADED=1, it has no silence_timeout, like an upgraded
- * installation. With ASSENT_TLS, the daemons have that mode, and PostgreSQL offers TLS too.
+ * installation. With STAGE_WITH_AUTHORITY=1, the daemons of `test` and the command have certificates of an
+ * authority, and PostgreSQL offers TLS too. STAGE_SSLMODE says whether it does.
  *
  * `jms` has three coordinators with setup's settings, bank_a with PgBouncer, and bank_m. It restarts a
  * coordinator that dies. The command can move a request to STAGE_KILL_FILE, which is removed when it is done:
@@ -21,7 +22,7 @@
 
 #include "tests/lib/world/world_redis.h"
 
-enum { ACCOUNTS = 100, BALANCE = 1000, NODES = 3, POLL_MS = 20 };
+enum { ACCOUNTS = 100, BALANCE = 1000, NODES = 3, POLL_MS = 20, FLAG_LIMIT = 16 };
 
 /* Many tests wait for the deadlock detector, for the rollback of a killed example, or for an agent's scan. */
 static const char *const test_flags[] = {"--silence_timeout=2s", "--snapshot_clients=client",
@@ -41,6 +42,11 @@ static const char *export_number(const char *variable, long number)
     return getenv(variable);
 }
 
+static bool has_authority(void)
+{
+    return getenv("STAGE_WITH_AUTHORITY") != NULL;
+}
+
 static struct world_server *open_with_tls(struct world *w, const char *name)
 {
     char path[WORLD_PATH_SIZE], certificate[WORLD_PATH_SIZE + 32], key[WORLD_PATH_SIZE + 32];
@@ -56,8 +62,7 @@ static struct world_server *open_with_tls(struct world *w, const char *name)
 static struct world_server *open_bank(struct world *w, const char *name, const char *variable)
 {
     char conninfo[WORLD_PATH_SIZE];
-    struct world_server *s =
-        getenv("ASSENT_TLS") != NULL ? open_with_tls(w, name) : world_server_new(w, name, NULL);
+    struct world_server *s = has_authority() ? open_with_tls(w, name) : world_server_new(w, name, NULL);
 
     world_accounts(s, ACCOUNTS, BALANCE);
     setenv(variable, world_server_conninfo(s, "app", conninfo), 1);
@@ -100,6 +105,35 @@ static void start_jobs(struct world *w, const char *const *agent_flags)
     world_process_start_ready(world_agent_new(w, "agent_jobs", &redis, 1, agent_flags), NULL);
 }
 
+/* Appends the flags for a certificate, if the stage has an authority. The mode prefer admits the harness, which
+ * has no certificate. The result is valid until the next call. */
+static const char *const *add_certificate(struct world *w, const char *const *flags)
+{
+    static char ca[WORLD_PATH_SIZE], certificate[WORLD_PATH_SIZE], key[WORLD_PATH_SIZE];
+    static const char *all[FLAG_LIMIT] = {"--tls=prefer", "--tls_ca",  ca, "--tls_cert",
+                                          certificate,    "--tls_key", key};
+    size_t n = 7;
+
+    if (!has_authority())
+        return flags;
+    world_tls_file(w, "authority", "crt", ca);
+    world_tls_file(w, "stage", "crt", certificate);
+    world_tls_file(w, "stage", "key", key);
+    while (*flags != NULL)
+        all[n++] = *flags++;
+    all[n] = NULL;
+    return all;
+}
+
+static void export_certificate(struct world *w)
+{
+    char path[WORLD_PATH_SIZE];
+
+    setenv("ASSENT_TLS_CA", world_tls_file(w, "authority", "crt", path), 1);
+    setenv("ASSENT_TLS_CERT", world_tls_file(w, "stage", "crt", path), 1);
+    setenv("ASSENT_TLS_KEY", world_tls_file(w, "stage", "key", path), 1);
+}
+
 static void open_stage(struct world *w)
 {
     struct world_server *banks[] = {open_bank(w, "bank_a", "STAGE_BANK_A"),
@@ -109,7 +143,11 @@ static void open_stage(struct world *w)
     struct world_server *standby;
     const char *const *flags = getenv("STAGE_AS_UPGRADED") != NULL ? upgraded_test_flags : test_flags;
 
-    start_daemon(world_coordinator_new(w, "coordinator", flags), "STAGE_COORDINATOR_PID");
+    if (has_authority()) {
+        world_tls_authority(w, "authority");
+        world_tls_certificate(w, "authority", "stage", "127.0.0.1");
+    }
+    start_daemon(world_coordinator_new(w, "coordinator", add_certificate(w, flags)), "STAGE_COORDINATOR_PID");
     standby = world_standby_new(w, "standby", banks[1], false);
     setenv("STAGE_STANDBY", world_server_conninfo(standby, "app", conninfo), 1);
     if (getenv("STAGE_WITH_PGPOOL") != NULL) {
@@ -117,11 +155,15 @@ static void open_stage(struct world *w)
         setenv("STAGE_PGPOOL", world_pooler_conninfo(&pgpool, "app", conninfo), 1);
     }
     start_stock(w);
-    start_jobs(w, agent_test_flags);
-    start_daemon(world_agent_new(w, "agent", banks, sizeof banks / sizeof *banks, agent_test_flags),
-                 "STAGE_AGENT_PID");
+    start_jobs(w, add_certificate(w, agent_test_flags));
+    start_daemon(
+        world_agent_new(w, "agent", banks, sizeof banks / sizeof *banks, add_certificate(w, agent_test_flags)),
+        "STAGE_AGENT_PID");
     export_number("STAGE_RESOURCES", 5);
     setenv("ASSENT_COORDINATORS", world_coordinators(w), 1);
+    setenv("STAGE_SSLMODE", has_authority() ? "require" : "disable", 1);
+    if (has_authority())
+        export_certificate(w);
 }
 
 static void open_rules_stage(struct world *w, size_t n_banks, const char *const *agent_flags)

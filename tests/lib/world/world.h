@@ -281,7 +281,7 @@ void world_server_take_over(struct world_server *heir, struct world_server *dead
 
 /* Creates a certificate authority. */
 void world_tls_authority(struct world *w, const char *name);
-/* Creates a certificate signed by `authority`. `subject` is a host name or a user name. */
+/* Creates a certificate signed by `authority`. `subject` is a host name, an IPv4 address or a user name. */
 void world_tls_certificate(struct world *w, const char *authority, const char *name, const char *subject);
 /* Makes this private key readable only by the user that runs the database servers. */
 void world_tls_give_to_servers(struct world *w, const char *name);

@@ -1,4 +1,5 @@
 /* world_tls: creates authorities and certificates with the openssl command. */
+#include <ctype.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -71,7 +72,8 @@ void world_tls_certificate(struct world *w, const char *authority, const char *n
 {
     char ca[WORLD_PATH_SIZE], ca_key[WORLD_PATH_SIZE], alternative[WORLD_NAME_SIZE + 32];
 
-    snprintf(alternative, sizeof alternative, "subjectAltName=DNS:%s", subject);
+    snprintf(alternative, sizeof alternative, "subjectAltName=%s:%s", isdigit(subject[0]) ? "IP" : "DNS",
+             subject);
     make(w, name, subject,
          WORLD_ARGS("-CA", world_tls_file(w, authority, "crt", ca), "-CAkey",
                     world_tls_file(w, authority, "key", ca_key), "-addext", "basicConstraints=CA:FALSE",

@@ -6,21 +6,16 @@ import (
 	"os"
 	"strings"
 	"testing"
-	"time"
 
 	"assent"
 
 	"github.com/lib/pq"
 )
 
-// The stage has TLS, in Assent and in PostgreSQL, only with ASSENT_TLS=require.
-func TestTLSRequireCommitsOnlyOverTLS(t *testing.T) {
-	hasTLS := os.Getenv("ASSENT_TLS") == "require"
-	options, sslmode := assent.Options{TLS: "require", ConnectTimeout: 3 * time.Second}, "disable"
-	if hasTLS {
-		options.ConnectTimeout, sslmode = patience, "require"
-	}
-	client := must(assent.NewClient(options))
+// With STAGE_WITH_AUTHORITY=1, Assent uses certificates, and the driver has its own TLS too.
+func TestTLSBesideTheDriversOwn(t *testing.T) {
+	sslmode := os.Getenv("STAGE_SSLMODE")
+	client := must(assent.NewClient(assent.Options{ConnectTimeout: patience}))
 	defer client.Close()
 	a, b := openBank(t, "pq", "bank_a"), openBank(t, "pq", "bank_b")
 
@@ -36,15 +31,17 @@ func TestTLSRequireCommitsOnlyOverTLS(t *testing.T) {
 		}
 		return nil
 	})
-	if hasTLS {
-		is(t, err, nil)
-		equal(t, b.ask("SELECT balance FROM accounts WHERE id = 1"), 1010)
-	} else if !strings.Contains(fmt.Sprint(err), "does not offer TLS") {
-		t.Errorf("got the error %v", err)
-	}
+	is(t, err, nil)
+	equal(t, b.ask("SELECT balance FROM accounts WHERE id = 1"), 1010)
+}
+
+func TestTLSOffIsRefusedUnlessInsecure(t *testing.T) {
+	_, err := assent.NewClient(assent.Options{TLS: "off"})
+	equal(t, strings.Contains(fmt.Sprint(err), "always uses TLS. Remove the setting"), true)
+	must(assent.NewClient(assent.Options{TLS: "off", Insecure: true})).Close()
 }
 
 func TestTLSFilesReachLibtx(t *testing.T) {
-	_, err := assent.NewClient(assent.Options{TLS: "require", TLSCA: "/nonexistent/ca", TLSCert: "cert", TLSKey: "key"})
+	_, err := assent.NewClient(assent.Options{TLSCA: "/nonexistent/ca", TLSCert: "cert", TLSKey: "key"})
 	equal(t, strings.Contains(fmt.Sprint(err), "/nonexistent/ca"), true)
 }

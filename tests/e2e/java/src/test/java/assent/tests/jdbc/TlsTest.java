@@ -9,34 +9,34 @@ import assent.tests.Stage;
 import com.zaxxer.hikari.HikariDataSource;
 import java.nio.file.Path;
 import java.sql.Connection;
-import java.time.Duration;
 import org.junit.jupiter.api.Test;
 
-/** Assent's TLS beside Java's own. The stage has both only with ASSENT_TLS=require. */
+/** Assent's TLS. With STAGE_WITH_AUTHORITY=1, it uses certificates, and the driver has Java's own TLS too. */
 class TlsTest {
     @Test
-    void requireCommitsOnlyOverTls() throws Exception {
-        if (!"require".equals(System.getenv("ASSENT_TLS"))) {
-            assertThatThrownBy(() -> transfer("disable", Duration.ofSeconds(3)))
-                    .hasStackTraceContaining("does not offer TLS");
-            return;
-        }
+    void aTransferRunsBesideTheDriversTls() throws Exception {
         long before = Stage.B.settledBalance(1);
-        transfer("require", Stage.PATIENCE);
+        transfer(System.getenv("STAGE_SSLMODE"));
         assertThat(Stage.B.settledBalance(1)).isGreaterThan(before);
     }
 
     @Test
+    void offIsRefusedUnlessTheClientIsInsecure() {
+        assertThatThrownBy(() -> Assent.open(Options.builder().tls("off").build())).hasMessageContaining("always uses TLS. Remove the setting");
+        Assent.open(Options.builder().tls("off").insecure(true).build()).close();
+    }
+
+    @Test
     void theFilesReachLibtx() {
-        Options options = Options.builder().tls("require").tlsCa(Path.of("/nonexistent/ca")).tlsCert(Path.of("cert"))
+        Options options = Options.builder().tlsCa(Path.of("/nonexistent/ca")).tlsCert(Path.of("cert"))
                 .tlsKey(Path.of("key")).build();
         assertThatThrownBy(() -> Assent.open(options)).hasMessageContaining("/nonexistent/ca");
     }
 
-    private static void transfer(String sslmode, Duration patience) throws Exception {
+    private static void transfer(String sslmode) throws Exception {
         try (HikariDataSource a = Stage.A.pool();
                 HikariDataSource b = Stage.B.pool();
-                Assent assent = Assent.open(Options.builder().tls("require").connectTimeout(patience).build())) {
+                Assent assent = Assent.open(Options.builder().connectTimeout(Stage.PATIENCE).build())) {
             a.setJdbcUrl(a.getJdbcUrl().replace("sslmode=disable", "sslmode=" + sslmode));
             b.setJdbcUrl(b.getJdbcUrl().replace("sslmode=disable", "sslmode=" + sslmode));
             assent.userTransaction().begin();
