@@ -18,34 +18,59 @@
 enum {
     MAX_CONNECTIONS = 1500,
     SILENT = 1000,
-    BURST = 10,
+    BURST = 80, /* fewer connections than a daemon's backlog holds */
     TOO_MANY = MAX_CONNECTIONS + 500,
-    FILES = 3000, /* descriptors that this program needs at most */
-    FLOODERS = 2, /* threads per target */
-    HELD = 50,    /* connections per thread */
+    MAX_HANDSHAKES = 1024, /* unfinished ones at a port */
+    HANDSHAKE_KIB = 200,   /* the most memory that one of them holds */
+    CROWD = 3 * MAX_HANDSHAKES,
+    FILES = CROWD + 1000, /* descriptors that this program needs at most */
+    FLOODERS = 2,         /* threads per target */
+    HELD = 50,            /* connections per thread */
     FLOOD_MS = 1500,
-    FLOOD_MIN = 300,      /* connections of all threads; a flood lasts longer until it has made them */
-    HELLO_CLAIM = 131000, /* about the largest ClientHello that OpenSSL reads */
+    FLOOD_MIN = 300, /* connections of all threads; a flood lasts longer until it has made them */
     GARBAGE_MAX = 1 << 16,
     UNFINISHED = 24,
     UNFINISHED_BYTES = 1000000,
 };
 
-static struct sp silent[TOO_MANY];
+static struct sp silent[CROWD];
 
 static SSL_CTX *stranger; /* has a key that nobody knows */
 static SSL_CTX *forger;   /* shows the client's certificate without its secret */
 
-/* Opens connections that send nothing. It pauses, because an attempt that finds the daemon's backlog full costs
- * a second. */
-static void open_silent(const char *address, int n)
+static void connect_patiently(struct sp *s, const char *address)
+{
+    UNTIL ((s->fd = sp_socket_connect(address)) >= 0, KIT_SETTLE_MS)
+        world_sleep_ms(1);
+}
+
+/* Waits until the daemon has accepted all earlier connections, because it has closed a later one. */
+static void await_accepted(const char *address)
+{
+    uint8_t nonsense = 0xff;
+    struct sp probe;
+
+    connect_patiently(&probe, address);
+    (void)sp_write(&probe, &nonsense, 1);
+    (void)sp_read_some(&probe, &nonsense, 1, KIT_SETTLE_MS);
+    sp_close(&probe);
+}
+
+/* Opens connections that send these bytes and no more. It keeps pace with the daemon, because an attempt that
+ * finds the backlog full costs a second. */
+static void open_stalled(const char *address, int n, const void *bytes, size_t len)
 {
     for (int i = 0; i < n; i++) {
-        UNTIL ((silent[i].fd = sp_socket_connect(address)) >= 0, KIT_SETTLE_MS)
-            continue;
-        if (i % BURST == 0)
-            world_sleep_ms(1);
+        connect_patiently(&silent[i], address);
+        (void)sp_write(&silent[i], bytes, len);
+        if ((i + 1) % BURST == 0)
+            await_accepted(address);
     }
+}
+
+static void open_silent(const char *address, int n)
+{
+    open_stalled(address, n, NULL, 0);
 }
 
 static int count_open(int n)
@@ -218,7 +243,7 @@ FIXTURE(open_group)
     need_files(FILES);
     kit_open(&kit, "flood", &options);
     find_targets();
-    for (int i = 0; i < TOO_MANY; i++)
+    for (int i = 0; i < CROWD; i++)
         silent[i].fd = -1;
     world_identity_make(kit.world, "stranger", text);
     stranger = raw_tls_credentials_new(kit.world, "stranger", "stranger");
@@ -235,7 +260,7 @@ FIXTURE(close_group)
 FIXTURE(tear_down)
 {
     flood_stop();
-    close_silent(TOO_MANY);
+    close_silent(CROWD);
     world_server_end_sessions(kit.bank[0], "usename = 'app'");
 }
 
@@ -351,24 +376,30 @@ TEST(test_no_descriptors_at_the_agent)
     kit_assert_sound(&kit);
 }
 
-/* Each caller announces a huge ClientHello, and never sends it. */
+/* Each caller announces a huge ClientHello, for which OpenSSL allocates memory at once. This coordinator's
+ * other limits are too high to interfere. */
 TEST(test_unfinished_handshakes)
 {
-    static const uint8_t claim[] = {
-        SSL3_RT_HANDSHAKE, 3, 1, 0, 4, SSL3_MT_CLIENT_HELLO, HELLO_CLAIM >> 16, HELLO_CLAIM >> 8 & 255,
-        HELLO_CLAIM & 255};
-    tx_client *old = kit_client(&kit);
+    static const uint8_t claim[] = "\x16\x03\x01\x00\x04" /* a record of the handshake, with 4 bytes */
+                                   "\x01\x01\xff\xb8";    /* a ClientHello of 131,000 bytes */
+    struct world_process *roomy;
+    char address[64];
+    long kib;
 
-    for (int i = 0; i < TARGETS; i++) {
-        open_silent(targets[i].address, SILENT);
-        for (int k = 0; k < SILENT; k++)
-            (void)sp_write(&silent[k], claim, sizeof claim);
-        assert_served(old);
-        close_silent(SILENT);
-    }
-    assert_bounded();
-    tx_client_close(old);
-    kit_assert_sound(&kit);
+    snprintf(address, sizeof address, "tcp://127.0.0.1:%u", world_port(kit.world));
+    roomy = world_coordinator_new(kit.world, "roomy",
+                                  WORLD_ARGS("--listen", address, "--handshake_rate", "100000"));
+    world_process_start_ready(roomy, NULL);
+    kib = world_process_peak_kib(roomy);
+    open_stalled(address, CROWD, claim, sizeof claim - 1);
+    tx_client_close(kit_open_client(kit.world, (struct tx_client_options){.coordinators = address}));
+    assert_in_range(count_open(CROWD), 0, MAX_HANDSHAKES);
+    kib = world_process_peak_kib(roomy) - kib;
+    print_message("%ld KiB more than before\n", kib);
+#ifndef __SANITIZE_ADDRESS__ /* the sanitizer holds on to freed memory */
+    assert_true(kib <= MAX_HANDSHAKES * HANDSHAKE_KIB);
+#endif
+    assert_int_equal(world_process_stop(roomy), 0);
 }
 
 /* Callers with a key */
@@ -377,7 +408,7 @@ TEST(test_unfinished_handshakes)
 static void announce(struct raw_tls *t, const struct target *target, uint64_t len)
 {
     SSL_CTX *credentials = raw_tls_credentials_new(kit.world, target->caller, target->caller);
-    uint8_t frame[8];
+    uint8_t frame[8 + SP_HEADER] = {[8] = 0x80};
 
     assert_true(raw_tls_call(t, credentials, target->address));
     SSL_CTX_free(credentials);
@@ -395,7 +426,7 @@ TEST(test_unfinished_messages)
     tx_client *old = kit_client(&kit);
 
     for (int i = 0; i < TARGETS * UNFINISHED; i++) {
-        announce(&callers[i], &targets[i % TARGETS], sizeof part + 1);
+        announce(&callers[i], &targets[i % TARGETS], SP_HEADER + sizeof part + 1);
         raw_tls_queue(&callers[i], part, sizeof part);
         assert_true(raw_tls_flush(&callers[i]));
     }

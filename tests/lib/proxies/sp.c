@@ -184,34 +184,15 @@ void sp_close(struct sp *s)
     s->fd = -1;
 }
 
-bool sp_send(struct sp *s, const void *body, size_t len)
-{
-    uint8_t frame[9];
-
-    sp_frame(s->address, len, frame);
-    return sp_write(s, frame, sp_frame_size(s->address)) && sp_write(s, body, len);
-}
-
 bool sp_request(struct sp *s, uint32_t number, const void *content, size_t len)
 {
-    uint8_t frame[9 + SP_HEADER];
-    size_t n = sp_frame_size(s->address);
+    struct buf frame = {0};
+    bool is_sent;
 
-    sp_frame(s->address, len + SP_HEADER, frame);
-    for (int i = 0; i < SP_HEADER; i++)
-        frame[n + (size_t)i] = (uint8_t)((number | 0x80000000U) >> (24 - 8 * i));
-    return sp_write(s, frame, n + SP_HEADER) && sp_write(s, content, len);
-}
-
-long sp_receive(struct sp *s, uint8_t *body, size_t size, unsigned timeout_ms)
-{
-    uint64_t end = world_now_ms() + timeout_ms, len;
-    uint8_t frame[9];
-
-    if (!read_all(s, frame, sp_frame_size(s->address), end))
-        return -1;
-    len = sp_frame_length(s->address, frame);
-    return len <= size && read_all(s, body, (size_t)len, end) ? (long)len : -1;
+    sp_put_request(&frame, s->address, number, content, len);
+    is_sent = !frame.failed && sp_write(s, frame.data, frame.len);
+    buf_release(&frame);
+    return is_sent;
 }
 
 bool sp_closed(const struct sp *s)

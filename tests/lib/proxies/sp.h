@@ -40,11 +40,8 @@ bool sp_open(struct sp *s, const char *address);
 void sp_close(struct sp *s);
 /* Writes raw bytes. Returns false if the peer has closed, or reads nothing for a second. */
 bool sp_write(struct sp *s, const void *bytes, size_t n);
-bool sp_send(struct sp *s, const void *body, size_t len);
 /* Sends `content` as a request with this number. */
 bool sp_request(struct sp *s, uint32_t number, const void *content, size_t len);
-/* Reads the next body, up to `size` bytes. Returns its length, or -1 on a timeout or a closed connection. */
-long sp_receive(struct sp *s, uint8_t *body, size_t size, unsigned timeout_ms);
 /* Waits for raw bytes. Returns their number, or 0 on a timeout or a closed connection. */
 size_t sp_read_some(struct sp *s, uint8_t *out, size_t size, unsigned timeout_ms);
 /* Returns true if the peer has closed the connection. */

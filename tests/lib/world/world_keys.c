@@ -191,10 +191,6 @@ size_t world_keys_flags(const struct world *w, const char *who, const char **arg
     argv[n++] = world_identity(w, who, identity);
     argv[n++] = "--keys";
     argv[n++] = world_keys(w, keys);
-    if (getenv("ASSENT_TLS") != NULL) { /* so this variable runs a whole test with TLS */
-        argv[n++] = "--tls";
-        argv[n++] = getenv("ASSENT_TLS");
-    }
     return n;
 }
 
