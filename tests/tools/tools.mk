@@ -46,7 +46,7 @@ check-api: site
 # the log's writers and the drivers' name lookups. The e2e tests also run both daemons under TSan. The
 # simulator is left out because TSan does not understand its fibers.
 THREADED := $(patsubst %,$(B)/tests/e2e/test_%,deadlock service exec_all locks http mariadb participant business_names chunks threads) \
-            $(patsubst %,$(B)/tests/e2e/test_%,sick_database agent_logins lost_cancel tls_front tls_trust) \
+            $(patsubst %,$(B)/tests/e2e/test_%,sick_database agent_logins lost_cancel tls_front tls_trust tls_library) \
             $(patsubst %,$(B)/tests/e2e/test_step_%,interrupt snapshot) \
             $(patsubst %,$(B)/tests/unit/test_%,rpc rpc_batch rpc_reader rpc_secure commit agent_secure service_open service_jobs wal replog replog_raft) \
             $(patsubst %,$(B)/tests/unit/test_%,spool audit) \
@@ -75,7 +75,7 @@ run-mallocs:
 
 # Runs the parsers of external input, both daemons and their clients under valgrind. It detects reads of
 # uninitialized memory, which the sanitizers miss.
-MEMCHECKED := $(patsubst %,$(B)/tests/unit/test_%,handshake wire record ledger commit_fsm leader process)
+MEMCHECKED := $(patsubst %,$(B)/tests/unit/test_%,tls_session wire record ledger commit_fsm leader process)
 VALGRIND := valgrind -q --error-exitcode=9 --leak-check=full --show-leak-kinds=definite --errors-for-leak-kinds=definite \
             --child-silent-after-fork=yes
 memcheck:
@@ -124,9 +124,6 @@ model:
 	@tests/tools/install-deps model && tests/model/check
 model-full:
 	@tests/tools/install-deps model && MODEL_SECONDS=3600 MODEL_MEMORY_MB=12000 tests/model/check --full
-# Needs proverif in PATH. Debian has no package of it, so CI does not run this.
-model-handshake:
-	@tests/model/check-handshake
 
 # Runs the main correctness checks and prints one result per line: see docs/reference/guarantees.md.
 proof: deps
@@ -134,4 +131,4 @@ proof: deps
 	@tests/tools/prove
 
 .PHONY: lint run-lint test-gates generate manual check-manual lint-manual build-tsan tsan run-thread-tests mallocs run-mallocs memcheck run-memcheck \
-        coverage run-coverage mutants build-mutants prepare-mutants run-mutants model model-full model-handshake proof
+        coverage run-coverage mutants build-mutants prepare-mutants run-mutants model model-full proof
