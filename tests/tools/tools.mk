@@ -91,8 +91,7 @@ run-memcheck: $(addsuffix .memcheck,$(B)/tests/e2e/test_orderly $(MEMCHECKED))
 PURE := coordinator/leader/core/commit_fsm.c participant/agent/branch_fsm.c libtx/txn/core/branch.c libtx/txn/commit/commit_phase.c \
         libtx/txn/commit/vote_rules.c coordinator/leader/recovery/recovery_rules.c \
         $(filter-out %/backup.c,$(wildcard coordinator/ledger/*.c)) \
-        $(wildcard libtx/shared/protocol/*.c libtx/shared/db/postgresql.c) \
-        libtx/shared/net/handshake.c libtx/shared/net/server/handshake_server.c
+        $(wildcard libtx/shared/protocol/*.c libtx/shared/db/postgresql.c)
 coverage:
 	@tests/tools/install-deps && tests/tools/install-deps coverage
 	@$(MAKE) --no-print-directory -j$(JOBS) V=cov run-coverage
