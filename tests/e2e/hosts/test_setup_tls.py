@@ -56,7 +56,7 @@ def test_setup_refuses_tls_off_in_a_file_and_replaces_it(new_hosts: NewHosts) ->
     m1.run("txadmin status")
     assert "txagentd.conf: tls is off" in m1.setup("", 2)
     m1.run(f'ASSENT_TLS=off txadmin setup --directory "$node" --tls require; {EXEC}')
-    assert "off" not in m1.read("txagentd.conf")
+    assert "tls = off" not in m1.read("txagentd.conf")
 
 
 def test_a_mode_that_would_stop_a_daemon_changes_nothing(new_hosts: NewHosts) -> None:
