@@ -105,33 +105,36 @@ static void start_jobs(struct world *w, const char *const *agent_flags)
     world_process_start_ready(world_agent_new(w, "agent_jobs", &redis, 1, agent_flags), NULL);
 }
 
-/* Appends the flags for a certificate, if the stage has an authority. The mode prefer admits the harness, which
- * has no certificate. The result is valid until the next call. */
-static const char *const *add_certificate(struct world *w, const char *const *flags)
-{
-    static char ca[WORLD_PATH_SIZE], certificate[WORLD_PATH_SIZE], key[WORLD_PATH_SIZE];
-    static const char *all[FLAG_LIMIT] = {"--tls=prefer", "--tls_ca",  ca, "--tls_cert",
-                                          certificate,    "--tls_key", key};
-    size_t n = 7;
-
-    if (!has_authority())
-        return flags;
-    world_tls_file(w, "authority", "crt", ca);
-    world_tls_file(w, "stage", "crt", certificate);
-    world_tls_file(w, "stage", "key", key);
-    while (*flags != NULL)
-        all[n++] = *flags++;
-    all[n] = NULL;
-    return all;
-}
-
+/* All programs get one certificate. The daemons take it from add_certificate(), and the others from here. */
 static void export_certificate(struct world *w)
 {
     char path[WORLD_PATH_SIZE];
 
+    world_tls_authority(w, "authority");
+    world_tls_certificate(w, "authority", "stage", "127.0.0.1");
     setenv("ASSENT_TLS_CA", world_tls_file(w, "authority", "crt", path), 1);
     setenv("ASSENT_TLS_CERT", world_tls_file(w, "stage", "crt", path), 1);
     setenv("ASSENT_TLS_KEY", world_tls_file(w, "stage", "key", path), 1);
+}
+
+/* The result is valid until the next call. */
+static const char *const *add_certificate(const char *const *flags)
+{
+    static const char *const names[][2] = {
+        {"--tls_ca", "ASSENT_TLS_CA"}, {"--tls_cert", "ASSENT_TLS_CERT"}, {"--tls_key", "ASSENT_TLS_KEY"}};
+    static const char *all[FLAG_LIMIT];
+    size_t n = 0;
+
+    if (!has_authority())
+        return flags;
+    for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
+        all[n++] = names[i][0];
+        all[n++] = getenv(names[i][1]);
+    }
+    while (*flags != NULL)
+        all[n++] = *flags++;
+    all[n] = NULL;
+    return all;
 }
 
 static void open_stage(struct world *w)
@@ -143,11 +146,9 @@ static void open_stage(struct world *w)
     struct world_server *standby;
     const char *const *flags = getenv("STAGE_AS_UPGRADED") != NULL ? upgraded_test_flags : test_flags;
 
-    if (has_authority()) {
-        world_tls_authority(w, "authority");
-        world_tls_certificate(w, "authority", "stage", "127.0.0.1");
-    }
-    start_daemon(world_coordinator_new(w, "coordinator", add_certificate(w, flags)), "STAGE_COORDINATOR_PID");
+    if (has_authority())
+        export_certificate(w);
+    start_daemon(world_coordinator_new(w, "coordinator", add_certificate(flags)), "STAGE_COORDINATOR_PID");
     standby = world_standby_new(w, "standby", banks[1], false);
     setenv("STAGE_STANDBY", world_server_conninfo(standby, "app", conninfo), 1);
     if (getenv("STAGE_WITH_PGPOOL") != NULL) {
@@ -155,15 +156,13 @@ static void open_stage(struct world *w)
         setenv("STAGE_PGPOOL", world_pooler_conninfo(&pgpool, "app", conninfo), 1);
     }
     start_stock(w);
-    start_jobs(w, add_certificate(w, agent_test_flags));
+    start_jobs(w, add_certificate(agent_test_flags));
     start_daemon(
-        world_agent_new(w, "agent", banks, sizeof banks / sizeof *banks, add_certificate(w, agent_test_flags)),
+        world_agent_new(w, "agent", banks, sizeof banks / sizeof *banks, add_certificate(agent_test_flags)),
         "STAGE_AGENT_PID");
     export_number("STAGE_RESOURCES", 5);
     setenv("ASSENT_COORDINATORS", world_coordinators(w), 1);
     setenv("STAGE_SSLMODE", has_authority() ? "require" : "disable", 1);
-    if (has_authority())
-        export_certificate(w);
 }
 
 static void open_rules_stage(struct world *w, size_t n_banks, const char *const *agent_flags)
