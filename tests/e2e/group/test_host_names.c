@@ -209,7 +209,7 @@ TEST(test_a_refusal_waits_for_the_other_addresses)
     names_set("127.0.0.1 two.test\n127.0.0.2 two.test assent.test\n");
     snprintf(flag, sizeof flag, "--listen=tcp://127.0.0.1:%u", port);
     snprintf(address, sizeof address, "tcp://two.test:%u", port);
-    refusing = world_coordinator_new(kit.world, "refusing", WORLD_ARGS(flag, "--tls=require"));
+    refusing = world_coordinator_new(kit.world, "refusing", WORLD_ARGS(flag));
     world_process_start_ready(refusing, NULL);
     slow = (struct pollfd){.fd = listen_silently(INADDR_LOOPBACK + 1, port), .events = POLLIN};
     assert_int_equal(stream_open(&stream, address, 1024, NULL), TX_OK);
@@ -221,7 +221,7 @@ TEST(test_a_refusal_waits_for_the_other_addresses)
     /* Fill the second address's backlog, so that connect() hangs. The refusal must still be reported. */
     assert_int_equal(listen(slow.fd, 0), 0);
     assert_int_equal(stream_open(&stream, address, 1024, NULL), TX_OK);
-    UNTIL (strstr(stream_why_refused(stream), "it requires TLS") != NULL, KIT_SETTLE_MS)
+    UNTIL (strstr(stream_why_refused(stream), "it requires encryption") != NULL, KIT_SETTLE_MS)
         stream_keep(stream);
     stream_close(stream);
     close(slow.fd);

@@ -179,8 +179,8 @@ TEST(signals_are_the_programs)
     assert_mask_is(&before);
     kit_commit(begin_transfer("signals"), TXN_COMPLETED);
     assert_mask_is(&before);
-    /* One per client, and the participant's. With TLS it has a second one. */
-    assert_int_equal(check_threads(), getenv("ASSENT_TLS") != NULL ? 4 : 3);
+    /* One per client, and two of the participant. */
+    assert_int_equal(check_threads(), 4);
     sigemptyset(&term);
     sigaddset(&term, SIGTERM);
     pthread_sigmask(SIG_BLOCK, &term, NULL);
