@@ -15,7 +15,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "libtx/shared/net/channel.h"
 #include "libtx/shared/net/stream.h"
+#include "libtx/shared/net/tls/session.h"
 #include "tests/lib/kits/banks_kit.h"
 #include "tests/lib/world/monitored.h"
 #include "tests/lib/world/names.h"
@@ -270,6 +272,7 @@ static bool survives(const char *hosts)
     names_set(known);
     snprintf(address, sizeof address, "tcp://assent.test%s", strrchr(world_node_address(kit.world, 1), ':'));
     assert_int_equal(stream_open(&s, address, 1024, NULL), TX_OK);
+    stream_use_tls(s, &(struct tls_options){.config = world_client_security()->tls}, NULL);
     assert_true(world_wait(KIT_SETTLE_MS, stream_has_connected, s));
     names_set(hosts);
     assert_true(world_wait(KIT_SETTLE_MS, check_has_answer, s));

@@ -191,7 +191,7 @@ static const struct outsider {
     const char *logged;
 } outsiders[] = {
     {"OpenSSL connects with TLS 1.3", "-alpn assent/1 -tls1_3" CERTIFICATE, true, ""},
-    {"OpenSSL is refused with TLS 1.2", "-alpn assent/1 -tls1_2" CERTIFICATE, false, "TLS 1.3"},
+    {"OpenSSL is refused with TLS 1.2", "-alpn assent/1 -tls1_2" CERTIFICATE, false, "unsupported protocol"},
     {"OpenSSL is refused without a certificate", "-alpn assent/1 -tls1_3", false, "a certificate"},
     {"TLS without ALPN is from an older release", "-tls1_3" CERTIFICATE, false, "upgrade it"},
 };
