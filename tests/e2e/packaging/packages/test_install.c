@@ -130,10 +130,11 @@ TEST(test_uninstall)
 }
 
 /* Both forms of the library export exactly the functions of these headers. The archive's private names have a
- * suffix. */
+ * suffix, and so have the functions that take a client's options (test_options). */
 static void assert_exports(const char *library, const char *headers)
 {
-    char *declared = shell("cd %s/usr/include && sed -n 's/^TX_API [^(]*[ *]\\(\\w*\\)(.*/\\1/p' %s | sort -u",
+    char *declared = shell("cd %s/usr/include && sed -n 's/^TX_API [^(]*[ *]\\(\\w*\\)(.*/\\1/p' %s | "
+                           "grep -vxE 'tx_client_(new|open|open_2)' | sort -u",
                            root, headers);
     char *shared = shell("nm -D --defined-only --without-symbol-versions %s/usr/lib/%s.so | awk '$2 != \"A\" "
                          "&& !/_options_[0-9]+$/ "
@@ -242,14 +243,14 @@ TEST(test_with_libmariadb)
     assert_runs("with_static", "usage");
 }
 
-TEST(test_core_needs_only_libc_and_libsodium)
+TEST(test_core_needs_only_libc_openssl_and_libsodium)
 {
     /* Left out: parts of the C library, and the sanitizers of some test builds. */
     char *needed = shell("readelf -d %s/usr/lib/libtx-core.so.0 | sed -n 's/.*NEEDED.*\\[\\([^.]*\\).*/\\1/p' |"
                          " grep -vE '^(ld-|lib(pthread|[a-z]*san)$)' | sort",
                          root);
 
-    assert_string_equal(needed, "libc\nlibsodium\n");
+    assert_string_equal(needed, "libc\nlibcrypto\nlibsodium\nlibssl\n");
     free(needed);
     compile("event_loop", "event_loop", "$(pkg-config --cflags --libs libtx-core libpq libuv)");
 }
