@@ -215,7 +215,7 @@ void trust_explain_failure(struct trust *t, const SSL *session)
     const unsigned long error = ERR_peek_error();
     const int alert = ERR_GET_REASON(error) - SSL_AD_REASON_OFFSET;
 
-    if (*t->why != '\0' || error == 0)
+    if (*t->why != '\0' || error == 0 || ERR_GET_REASON(error) == SSL_R_UNEXPECTED_EOF_WHILE_READING)
         return;
     if (ERR_GET_LIB(error) == ERR_LIB_SSL && alert > 0 && alert <= UINT8_MAX)
         explain_alert(t, alert, SSL_is_server(session));
