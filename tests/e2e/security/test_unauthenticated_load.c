@@ -22,7 +22,7 @@ enum {
     TOO_MANY = MAX_CONNECTIONS + 500,
     MAX_HANDSHAKES = 1024, /* unfinished ones at a port */
     HANDSHAKE_KIB = 200,   /* the most memory that one of them holds */
-    CROWD = 3 * MAX_HANDSHAKES,
+    CROWD = 2 * MAX_HANDSHAKES,
     FILES = CROWD + 1000, /* descriptors that this program needs at most */
     FLOODERS = 2,         /* threads per target */
     HELD = 50,            /* connections per thread */
