@@ -65,6 +65,7 @@ TEST(test_a_key_counts_only_when_the_handshake_has_proved_it)
     tls_end_flush(&pair.caller);
     assert_int_equal(tls_handshake(pair.server.session), TLS_WAITS);
     assert_null(tls_peer_key(pair.server.session));
+    assert_false(tls_has_pending(pair.server.session)); /* or the server would spin on half a record */
     assert_false(tls_end_write(&pair.server, "too early"));
 }
 
