@@ -38,7 +38,7 @@ static void set_up_machine(const struct section *s)
     struct world_output o = world_run(
         kit.world,
         WORLD_ARGS("/usr/bin/env", "unshare", geteuid() == 0 ? "--fork" : "--map-root-user", "--net", "--pid",
-                   "--fork", "--kill-child", "bash", "-ec", script, "bash",
+                   "--mount-proc", "--fork", "--kill-child", "bash", "-ec", script, "bash",
                    world_program(kit.world, "txadmin", txadmin), folder, s->heading.word[2], find_password(s)));
 
     if (strstr(o.text, expected) == NULL) {

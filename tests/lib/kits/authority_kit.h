@@ -46,7 +46,7 @@ static inline time_t certificate_renew(struct world *w, const struct certificate
 /* Creates a key, and its certificate for the loopback address. */
 static inline void certificate_issue(struct world *w, struct certificate *c, const char *file, int life_s)
 {
-    world_tls_certificate(w, "ca", file, file);
+    world_tls_certificate(w, "ca", file, "program");
     world_tls_file(w, "ca", "crt", c->ca);
     world_tls_file(w, file, "crt", c->cert);
     world_tls_file(w, file, "key", c->key);
