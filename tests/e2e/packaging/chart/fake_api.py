@@ -29,7 +29,7 @@ def answer(path, content):
         return {"kind": "APIResourceList", "groupVersion": path.split("/", 2)[2], "resources": resources}
     api, _, rest = path.partition("/namespaces/shop/")
     if rest in KINDS.get(api, {}):
-        items = [answer(f"{path}/{name.split('/')[1]}", content) for name in content if name.startswith(f"{rest}/")]
+        items = [answer(f"{api}/namespaces/shop/{name}", content) for name in content if name.startswith(rest)]
         return {"apiVersion": api.split("/", 2)[2], "kind": KINDS[api][rest] + "List", "items": items}
     if content.get(rest) is None:
         return None
