@@ -4,7 +4,7 @@
  * threads (see fuzz.mk). A message is a function call and the input controls time, so every run is
  * repeatable. A "line" is a simulated connection.
  *
- * A message's key is trusted without authentication, which fuzz_secure.c covers.
+ * A message's key is trusted without authentication.
  */
 #ifndef ASSENT_TESTS_FUZZ_NET_H
 #define ASSENT_TESTS_FUZZ_NET_H

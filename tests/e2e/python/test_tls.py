@@ -4,7 +4,7 @@ import os
 
 import assent
 import pytest
-from banks import BANK_A, BANK_B, balances, move, run
+from banks import BANK_A, BANK_B, balances, move, python, run
 
 
 def test_a_transfer_beside_the_drivers_tls(connect):
@@ -27,13 +27,36 @@ def test_the_files_reach_libtx(tmp_path):
             pass
 
 
-def test_a_relative_path_survives_a_change_of_directory(tmp_path, monkeypatch):
+@pytest.fixture
+def authorities(tmp_path):
     run("openssl", "req", "-x509", "-newkey", "ed25519", "-nodes", "-subj", "/CN=authority", "-keyout", "key",
         "-out", "ca", cwd=tmp_path)
-    with open(tmp_path / "ca", "a") as authorities, open(os.environ.get("ASSENT_TLS_CA", os.devnull)) as stages:
-        authorities.write(stages.read())
-    monkeypatch.chdir(tmp_path)
+    with open(tmp_path / "ca", "a") as file, open(os.environ.get("ASSENT_TLS_CA", os.devnull)) as stages:
+        file.write(stages.read())
+    return tmp_path / "ca"
+
+
+def test_a_relative_path_survives_a_change_of_directory(authorities, monkeypatch):
+    monkeypatch.chdir(authorities.parent)
     client = assent.Client(tls="prefer", tls_ca="ca")
     monkeypatch.chdir("/")
     with client, client.lock("moved", wait_ms=0) as lock:
         assert lock.token > 0
+
+
+def test_a_forked_worker_keeps_the_last_good_files(authorities):
+    assert python("-c", f"""
+import os, assent
+client = assent.Client(tls="prefer", tls_ca={str(authorities)!r})
+
+def use():
+    with client.transaction() as t:
+        assert t.execute("bank_a", "SELECT 1") == [("1",)]
+
+use()
+os.truncate({str(authorities)!r}, 100)
+if os.fork() == 0:
+    use()
+    os._exit(0)
+assert os.wait()[1] == 0
+""") == ""

@@ -189,6 +189,23 @@ TEST(test_a_key_that_may_become_known_waits_without_a_refusal)
     speak(c);
 }
 
+TEST(test_a_server_that_refuses_is_not_down)
+{
+    struct channel *c;
+
+    listen_with((struct channel_limits){0});
+    c = connect_caller(0, 0);
+    x.is_revoked[0] = true;
+    channel_drop(&x.server, x.keys[0].public_key);
+    AWAIT(is_cut(c) && channel_get_state(c).refused)
+    judge();
+    assert_false(channel_get_state(c).down);
+    channel_close(&x.server);
+    AWAIT(is_cut(c) && channel_get_state(c).down)
+    continue;
+    assert_string_equal(channel_why(c), "");
+}
+
 TEST(test_queued_requests_of_a_dropped_key_are_not_received)
 {
     struct channel *dropped, *other;

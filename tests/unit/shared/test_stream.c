@@ -61,6 +61,16 @@ static bool is_not_connected(struct line *l)
     return !stream_connected(l->stream);
 }
 
+static bool is_refused(struct line *l)
+{
+    return stream_is_refused(l->stream);
+}
+
+static bool is_not_refused(struct line *l)
+{
+    return !is_refused(l);
+}
+
 static void take_call(struct line *l, const uint8_t *answer)
 {
     uint8_t theirs[SP_HEAD];
@@ -320,5 +330,21 @@ TEST(an_idle_connection_is_kept_alive)
         assert_true(++fd < FD_SETSIZE);
     assert_int_equal(socket_option(fd, SOL_SOCKET, SO_KEEPALIVE), 1);
     assert_int_equal(socket_option(fd, IPPROTO_TCP, TCP_KEEPIDLE), 15);
+    close_line(&l);
+}
+
+TEST(test_a_refusal_ends_if_the_host_falls_silent)
+{
+    static const uint8_t alert[SP_HEAD] = {21};
+    struct line l;
+    int waiting;
+
+    open_line(&l, "127.0.0.1");
+    take_call(&l, alert);
+    await(&l, is_refused);
+    assert_int_equal(listen(l.listener, 0), 0);
+    waiting = sp_socket_connect(l.address); /* fills the kernel's queue, so that the next connect() hangs */
+    await(&l, is_not_refused);
+    close(waiting);
     close_line(&l);
 }

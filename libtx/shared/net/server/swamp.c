@@ -1,30 +1,14 @@
-/* swamp: notices a queue of HELLOs that does not drain. */
+/* swamp: notices a queue of hellos that does not drain. */
 #include "libtx/shared/net/server/swamp.h"
 
 enum {
-    BEHIND_MS = 100, /* after this time without an empty queue, a HELLO may be too old to answer */
-    /* A busy server's queue may never be empty, so it skips only if one in this many messages is a HELLO. */
-    HELLO_SHARE = 8,
-    ANSWER_MS = 20, /* one HELLO in this time is always answered */
+    BEHIND_MS = 100, /* after this time without an empty queue, a hello may be too old to answer */
+    ANSWER_MS = 20,  /* one hello in this time is always answered */
     SAMPLE_MS = 750,
     FUTILE_SAMPLES = 3, /* long enough for the handshakes of a burst to finish */
     FINISHED_SHARE = 4, /* a sample is futile if less than one in this many handshakes has finished */
     SWAMPED_MS = 10000, /* the initiators that it has kept waiting need this long to come back */
 };
-
-void swamp_note_read(struct swamp *s, bool has_message)
-{
-    if (has_message)
-        s->n_messages++;
-    else
-        s->n_messages = s->n_hellos = 0;
-}
-
-static bool is_behind(const struct swamp *s, uint64_t now_ms)
-{
-    return s->n_messages > 0 && s->n_hellos * HELLO_SHARE >= s->n_messages &&
-           now_ms - s->first_hello_ms >= BEHIND_MS;
-}
 
 void swamp_note_finished(struct swamp *s)
 {
@@ -44,13 +28,15 @@ static void renew_sample(struct swamp *s, uint64_t now_ms)
     s->n_begun = s->n_finished = 0;
 }
 
-bool swamp_skips_hello(struct swamp *s, uint64_t now_ms)
+bool swamp_skips_hello(struct swamp *s, uint64_t now_ms, bool has_queue)
 {
-    if (s->n_hellos++ == 0)
-        s->first_hello_ms = now_ms;
+    if (!has_queue)
+        s->queued_ms = 0;
+    else if (s->queued_ms == 0)
+        s->queued_ms = now_ms;
     renew_sample(s, now_ms);
-    if (is_behind(s, now_ms) && (s->n_futile >= FUTILE_SAMPLES || now_ms < s->until_ms) &&
-        now_ms - s->answered_ms < ANSWER_MS) {
+    if (has_queue && now_ms - s->queued_ms >= BEHIND_MS &&
+        (s->n_futile >= FUTILE_SAMPLES || now_ms < s->until_ms) && now_ms - s->answered_ms < ANSWER_MS) {
         s->until_ms = now_ms + SWAMPED_MS;
         return true;
     }
