@@ -49,7 +49,7 @@ THREADED := $(patsubst %,$(B)/tests/e2e/test_%,deadlock service exec_all locks h
             $(patsubst %,$(B)/tests/e2e/test_%,sick_database agent_logins lost_cancel tls_front tls_trust) \
             $(patsubst %,$(B)/tests/e2e/test_step_%,interrupt snapshot) \
             $(patsubst %,$(B)/tests/unit/test_%,rpc rpc_batch rpc_reader rpc_secure commit agent_secure service_open service_jobs wal replog replog_raft) \
-            $(patsubst %,$(B)/tests/unit/test_%,spool audit) \
+            $(patsubst %,$(B)/tests/unit/test_%,spool audit front channel) \
             $(patsubst %,$(B)/tests/unit/test_rm_%,threads host_names pg_conn mariadb_conn)
 build-tsan: ; @tests/tools/install-deps && $(MAKE) --no-print-directory -j$(JOBS) V=tsan all $(THREADED:$(B)/%=build/tsan/%)
 tsan: build-tsan ; @$(MAKE) --no-print-directory V=tsan run-thread-tests
