@@ -122,6 +122,16 @@ WRAP(void, group_note_relief, struct group *g)
         __real_group_note_relief(g);
 }
 
+WRAP(bool, group_is_less_fit, const struct group *g, const struct group_node *n)
+{
+    return false;
+}
+
+WRAP(uint64_t, group_find_successor, const struct group *g)
+{
+    return 0;
+}
+
 WRAP(bool, group_allows_handover, const struct group *g)
 {
     return at.begun || __real_group_allows_handover(g);
