@@ -22,6 +22,10 @@ static void check_certificate(const struct admin_request *rq, const char *daemon
     char date[64];
     struct tm tm;
 
+    if (*tls->files_error != '\0')
+        finding_add(findings, "warning", "certificate",
+                    "correct the files before it restarts, because it keeps the last good ones only in memory",
+                    "%s does not use its changed files for TLS: %s", daemon, tls->files_error);
     if (tls->expiry_s == 0 || gmtime_r(&expiry, &tm) == NULL)
         return;
     strftime(date, sizeof date, "%Y-%m-%d %H:%M UTC", &tm);
@@ -51,22 +55,25 @@ void doctor_check_agent_tls(const struct admin_request *rq, const char *agent, c
     if (tls_mode_parse(ANSWER_TLS, json_text(answer, ANSWER_TLS), &tls.mode, NULL) != TX_OK)
         return;
     snprintf(tls.error, sizeof tls.error, "%s", json_text(answer, ANSWER_TLS_ERROR));
+    snprintf(tls.files_error, sizeof tls.files_error, "%s", json_text(answer, ANSWER_TLS_FILES_ERROR));
     snprintf(daemon, sizeof daemon, "agent %s", agent);
     finding_add(findings, "ok", "tls", NULL, "%s: %s", daemon, tls_mode_name(tls.mode));
     check_certificate(rq, daemon, &tls, findings);
 }
 
-/* A node whose certificate is refused cannot report that once its connections have closed. It would look as if
- * it were merely down. */
+/* A node that is refused cannot report that, so it would look as if it were merely down. Without an authority,
+ * the cause is another release, or a key that is not known yet. */
 static void check_silent_node(const struct admin_request *rq, uint64_t id, cJSON *node, cJSON *findings)
 {
     const char *refusal = group_refusal(rq->with->group, id);
+    const bool has_certificate = tls_config_get_expiry(rq->with->tls) != 0;
 
-    if (tls_config_get_expiry(rq->with->tls) == 0 || *refusal == '\0' ||
-        strncmp(refusal, UNRESOLVED, strlen(UNRESOLVED)) == 0)
+    if (*refusal == '\0' || strncmp(refusal, UNRESOLVED, strlen(UNRESOLVED)) == 0)
         return;
     cJSON_AddStringToObject(node, "error", refusal);
-    finding_add(findings, "error", "certificate", "check tls_ca and tls_cert of both nodes, and their logs",
+    finding_add(findings, has_certificate ? "error" : "warning", has_certificate ? "certificate" : "tls",
+                has_certificate ? "check tls_ca and tls_cert of both nodes, and their logs"
+                                : "check the release and the keys of both nodes, and their logs",
                 "this node cannot connect to node %" PRIu64 ": %s", id, refusal);
 }
 

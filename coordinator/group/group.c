@@ -329,6 +329,8 @@ struct group_tls group_get_own_tls(const struct group *g)
     own.expiry_s = (uint64_t)tls_config_get_expiry(tls);
     if (tls_config_check(tls, &e) != TX_OK)
         snprintf(own.error, sizeof own.error, "%s", e.msg);
+    if (tls_config_check_files(tls, &e) != TX_OK)
+        snprintf(own.files_error, sizeof own.files_error, "%s", e.msg);
     return own;
 }
 

@@ -38,8 +38,9 @@ struct group_options {
 
 struct group_tls {
     enum tls_mode mode;
-    uint64_t expiry_s;                /* Unix time at which the node's tls_cert expires; 0: it has none */
-    char error[GROUP_TLS_ERROR_SIZE]; /* why callers refuse that certificate; "": they accept it */
+    uint64_t expiry_s;                      /* Unix time at which the node's tls_cert expires; 0: it has none */
+    char error[GROUP_TLS_ERROR_SIZE];       /* why callers refuse that certificate; "": they accept it */
+    char files_error[GROUP_TLS_ERROR_SIZE]; /* why its changed files are not in use; "": they are */
 };
 
 struct group_node {

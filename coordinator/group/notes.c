@@ -23,7 +23,8 @@ enum group_note {
     NOTE_COPY = 3,            /* the sender is an old copy, and stops; has its address */
     NOTE_PENDING_RESTORE = 4, /* the sender leads a group from an old image, and cannot log that yet */
     NOTE_BID = 5,             /* the term, and a follower's bid for the lead; see handover.h */
-    NOTE_TLS = 6, /* the sender's struct group_tls (u8, u64, string); precedes each greeting, if it has a key */
+    NOTE_TLS =
+        6, /* the sender's struct group_tls (u8, u64, 2 strings); precedes its greetings, if it has a key */
     NOTE_BACKUP = 7, /* Unix time of the sender's newest backup (u64); precedes each greeting, if it has one */
 };
 
@@ -66,11 +67,13 @@ static void take_tls_note(struct group_node *n, struct cur *c)
     uint8_t mode = cur_u8(c);
     uint64_t expiry_s = cur_u64(c);
     const char *error = cur_str_required(c, sizeof n->tls.error - 1);
+    const char *files_error = cur_str_required(c, sizeof n->tls.files_error - 1);
 
     if (!cur_done(c) || mode > TLS_PREFER)
         return;
     n->tls = (struct group_tls){.mode = (enum tls_mode)mode, .expiry_s = expiry_s};
     snprintf(n->tls.error, sizeof n->tls.error, "%s", error);
+    snprintf(n->tls.files_error, sizeof n->tls.files_error, "%s", files_error);
     n->has_reported_tls = true;
 }
 
@@ -201,6 +204,7 @@ void notes_send_tls(struct group *g, const struct group_tls *own)
     buf_put_u8(&out, (uint8_t)own->mode);
     buf_put_u64(&out, own->expiry_s);
     buf_put_str(&out, own->error);
+    buf_put_str(&out, own->files_error);
     note_end(g, &out);
 }
 

@@ -105,6 +105,8 @@ static void inspect_add_tls(const struct agent *a, cJSON *o)
     json_add_number(o, ANSWER_TLS_EXPIRY, (uint64_t)tls_config_get_expiry(tls));
     if (tls_config_check(tls, &e) != TX_OK)
         cJSON_AddStringToObject(o, ANSWER_TLS_ERROR, e.msg);
+    if (tls_config_check_files(tls, &e) != TX_OK)
+        cJSON_AddStringToObject(o, ANSWER_TLS_FILES_ERROR, e.msg);
 }
 
 static bool executes_any_statement(const struct agent_options *o)

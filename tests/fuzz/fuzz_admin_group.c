@@ -124,11 +124,14 @@ WRAP(void, group_note_relief, struct group *g)
 
 WRAP(bool, group_is_less_fit, const struct group *g, const struct group_node *n)
 {
+    (void)g;
+    (void)n;
     return false;
 }
 
 WRAP(uint64_t, group_find_successor, const struct group *g)
 {
+    (void)g;
     return 0;
 }
 

@@ -1,6 +1,7 @@
 /* test_tls_doctor: doctor and the metrics show the daemons' modes of TLS and their certificates. */
 #include <math.h>
 
+#include "libtx/shared/net/channel.h"
 #include "libtx/shared/util/json.h"
 #include "tests/lib/kits/authority_kit.h"
 #include "tests/lib/kits/banks_kit.h"
@@ -62,6 +63,7 @@ TEST(test_each_daemon_shows_its_mode)
     struct world_process *second, *third;
     struct world_server *bank;
     struct monitored first;
+    struct channel plain;
 
     begin_world(false);
     bank = world_server_new(kit.world, "bank", NULL);
@@ -84,6 +86,11 @@ TEST(test_each_daemon_shows_its_mode)
     await_doctor(DONE, "node 3: unknown");
     assert_json("{\"mode\":\"require\",\"nodes\":[{\"node\":1,\"mode\":\"require\"},"
                 "{\"node\":2,\"mode\":\"prefer\"},{\"node\":3,\"mode\":\"unknown\"}]}");
+
+    /* A node of 0.12.0 answers a handshake as an insecure port does. */
+    assert_int_equal(channel_listen(&plain, world_node_peer(kit.world, 3), 100, NULL, NULL), TX_OK);
+    await_doctor(DONE, "cannot connect to node 3: it sends clear text");
+    channel_close(&plain);
 }
 
 static void await_days_left(const struct monitored *m, int days)
@@ -127,9 +134,14 @@ TEST(test_doctor_and_metrics_follow_the_certificates)
     await_days_left(&first, 31);
     await_days_left(&agent, 20);
 
+    /* A restart would lose the files that they keep. */
+    certificate_renew(kit.world, &of_second, "DNS:other.example", LONG_LIFE_S);
+    certificate_renew(kit.world, &of_agent, "DNS:other.example", LONG_LIFE_S);
+    await_doctor(DONE, "warning  certificate               node 2 does not use its changed files");
+    await_doctor(DONE, "warning  certificate               agent a does not use its changed files");
+
     /* The agent's own connections work with this certificate, but its callers check the name. */
     assert_int_equal(world_process_stop(agent.process), 0);
-    certificate_renew(kit.world, &of_agent, "DNS:other.example", LONG_LIFE_S);
     world_process_start_ready(agent.process, NULL);
     await_doctor(FINDINGS, "error    certificate               agent a: others would refuse");
 
