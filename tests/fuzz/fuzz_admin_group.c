@@ -124,15 +124,12 @@ WRAP(void, group_note_relief, struct group *g)
 
 WRAP(bool, group_is_less_fit, const struct group *g, const struct group_node *n)
 {
-    (void)g;
-    (void)n;
-    return false;
+    return !at.begun && __real_group_is_less_fit(g, n);
 }
 
 WRAP(uint64_t, group_find_successor, const struct group *g)
 {
-    (void)g;
-    return 0;
+    return at.begun ? 0 : __real_group_find_successor(g);
 }
 
 WRAP(bool, group_allows_handover, const struct group *g)
