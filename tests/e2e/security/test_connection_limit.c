@@ -130,7 +130,8 @@ static pthread_barrier_t all_ready;
 
 static void *open_client(void *out)
 {
-    const struct tx_client_options options = {.coordinators = world_coordinators(kit.world)};
+    const struct tx_client_options options = {.coordinators = world_coordinators(kit.world),
+                                              .connect_timeout_ms = 2 * GONE_MS};
     struct tx_error e;
 
     pthread_barrier_wait(&all_ready);
