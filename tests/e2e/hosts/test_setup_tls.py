@@ -14,8 +14,8 @@ def assert_needs_certificate(host: Host) -> None:
     """Without the daemons' settings beside its keys file, txadmin has no certificate to borrow."""
     host.run(f"txadmin {LOCAL} status; {EXEC}")
     host.run('cp "$node/keys" keys')
-    assert "tls_cert" in host.run(f"""ASSENT_TLS=prefer ASSENT_TLS_CA="$node/ca.pem" txadmin {LOCAL} --keys keys \
-                                      --identity "$node/ops.key" --timeout 2s status""", None)
+    assert "tls_cert" in host.run(f"""ASSENT_TLS=prefer ASSENT_TLS_CA="$node/ca.pem" txadmin {LOCAL} \
+                                      --keys keys --identity "$node/ops.key" --timeout 2s status""", None)
 
 
 def certify(host: Host, issuer: Host) -> None:
@@ -82,7 +82,7 @@ def test_a_folder_from_a_machine_without_tls_replaces_it(three: list[Host], new_
     m2.run(EXEC)
 
 
-def test_a_machine_is_replaced_while_the_group_adopts_an_authority(three: list[Host], new_hosts: NewHosts) -> None:
+def test_a_machine_is_replaced_during_an_adoption(three: list[Host], new_hosts: NewHosts) -> None:
     m1, m2, _ = three
     form(*three, arguments=f"{GROUP} {BANKS} --tls prefer")
     certify(m2, m1)
