@@ -78,8 +78,7 @@ const char *question_read(const cJSON *json, struct agent_question *q);
 #define ANSWER_TLS "tls"                 /* tls_mode_name() of its mode */
 #define ANSWER_TLS_EXPIRY "tls_expiry_s" /* Unix time at which its tls_cert expires; 0: it has none */
 #define ANSWER_TLS_ERROR "tls_error" /* why others would refuse that certificate; absent if they would not */
-#define ANSWER_TLS_FILES_ERROR "tls_files_error" /* why its changed files are not in use; absent if they are \
-                                                  */
+#define ANSWER_TLS_FILES_ERROR "tls_files_error" /* why its changed files are not in use; may be absent */
 
 /* The answer to RECALL has three arrays of branch numbers, and may have a verdict. */
 #define ANSWER_PREPARED "prepared"

@@ -228,7 +228,7 @@ static struct tls_config *start_daemon(void)
 {
     struct tls_config *config = load(&tls_kit.server, own);
 
-    tls_config_set_addresses(config, "tcp://localhost:7401", "ipc:///run/peers");
+    security_set_addresses(&(struct security){.tls = config}, "tcp://localhost:7401", "ipc:///run/peers");
     return config;
 }
 
@@ -299,7 +299,7 @@ TEST(test_a_renewal_must_keep_the_name_for_peers_too)
 
     tls_kit_run("issue own right $SERVER,IP:10.0.0.1");
     config = load(&tls_kit.server, own);
-    tls_config_set_addresses(config, "tcp://localhost:7401", "tcp://10.0.0.1:7402");
+    security_set_addresses(&(struct security){.tls = config}, "tcp://localhost:7401", "tcp://10.0.0.1:7402");
     tls_kit_run("UNTIL=60 issue own right $SERVER");
     assert_int_equal(days_left(config), 30);
     assert_has(tls_kit.log, "add 10.0.0.1");
@@ -333,7 +333,7 @@ TEST(test_a_certificate_that_has_always_lacked_a_name_can_be_renewed)
 {
     struct tls_config *config = load(&tls_kit.server, own);
 
-    tls_config_set_addresses(config, "tcp://127.0.0.1:7401", NULL);
+    security_set_addresses(&(struct security){.tls = config}, "tcp://127.0.0.1:7401", NULL);
     assert_has(tls_kit.log, "state=faulty");
     tls_kit_run("UNTIL=-1 issue own right $SERVER");
     assert_int_equal(days_left(config), 30);
