@@ -1,4 +1,4 @@
-# Release 0.12.0 could write these lines, which the daemons and txadmin refuse.
+# The daemons and txadmin refuse these lines, which were valid in 0.12.0.
 - name: Remove the mode off of TLS from the settings
   ansible.builtin.lineinfile:
     path: /etc/assent/{{ item }}
