@@ -222,7 +222,8 @@ TEST(test_setup_does_not_print_a_password_that_it_keeps)
 TEST(test_setup_keeps_every_setting_of_the_node)
 {
     assert_shell(
-        "for d in txcoordd txagentd; do $bin/$d --sample-config | sed -n 's/^#\\([a-z]\\)/\\1/p' >$d.old;"
+        "for d in txcoordd txagentd; do $bin/$d --sample-config |"
+        "sed -n 's/^#tls = MODE/#tls = require/; s/^#\\([a-z]\\)/\\1/p' >$d.old;"
         "save $d.conf <$d.old; done; printf '\\357\\273\\277sesame\\r\\n' >node/redis.pass; setup \"$@\" >out "
         "2>&1 &&"
         "grep -q $(printf sesame | sha256sum | cut -c-64) out && grep -q ^listen txcoordd.old &&"
