@@ -172,7 +172,7 @@ static void observer_ask(struct observer *o, const struct http_request *request,
 #define SCRIPT_BEGIN "<script type=module>"
 #define SCRIPT_END "</script></body></html>"
 
-/* C11 cannot embed a file, but the assembler can. */
+/* The assembler embeds the file, because GCC has #embed only since version 15. */
 __asm__(".pushsection .rodata\n"
         ".globl page_text\n"
         ".hidden page_text\n"

@@ -139,7 +139,7 @@ static const char resource_query[] =
 static void diagnose_slots(cJSON *answer, const PGresult *r)
 {
     long max = atol(rm_pg_text(r, FACT_MAX_PREPARED)), used = atol(rm_pg_text(r, FACT_PREPARED));
-    char text[128], remedy[TEXT_LIMIT + 1];
+    char text[128], remedy[512];
 
     snprintf(text, sizeof text, "%ld of %ld slots are in use", used, max);
     snprintf(remedy, sizeof remedy, "look for branches in doubt, or " PG_SLOTS_REMEDY("%ld"), 2 * max);

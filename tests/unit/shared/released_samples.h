@@ -4,6 +4,8 @@
 #ifndef ASSENT_TESTS_RELEASED_SAMPLES_H
 #define ASSENT_TESTS_RELEASED_SAMPLES_H
 
+#include <string.h>
+
 #include "coordinator/ledger/record.h"
 #include "coordinator/raft/message.h"
 #include "libtx/libtx_step.h"
@@ -198,7 +200,8 @@ static inline bool record_sample(enum record_type type, struct record *r)
     switch (type) {
     case RECORD_OPEN_SESSION:
         *r = (struct record){.open_session = {.nonce = 21, .session_timeout_ms = 22,
-            .transaction_timeout_ms = 23, .name = "my shop", .owner = KEY_1}};
+            .transaction_timeout_ms = 23, .name = "my shop"}};
+        memcpy(r->open_session.owner, KEY_1, KEY_SIZE);
         return true;
     case RECORD_CLOSE_SESSION:
     case RECORD_EXPIRE_SESSION:
@@ -241,7 +244,8 @@ static inline bool record_sample(enum record_type type, struct record *r)
     case RECORD_ADD_KEY:
     case RECORD_REVOKE_KEY:
     case RECORD_GRANT_KEY:
-        *r = (struct record){.key = {.key = KEY_1, .name = "agent", .roles = ROLE_AGENT, .grant = "bank_a"}};
+        *r = (struct record){.key = {.name = "agent", .roles = ROLE_AGENT, .grant = "bank_a"}};
+        memcpy(r->key.key, KEY_1, KEY_SIZE);
         return true;
     case RECORD_LOCK:
         *r = (struct record){.lock = LOCK};
