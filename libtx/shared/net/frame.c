@@ -16,7 +16,7 @@ const uint8_t frame_reply_greeting[FRAME_GREETING_SIZE] = {0, 'S', 'P', 0, 0, 49
 
 static size_t head_size(bool has_type)
 {
-    return has_type + SIZE_BYTES + ID_BYTES;
+    return (size_t)has_type + SIZE_BYTES + ID_BYTES;
 }
 
 size_t frame_write_head(uint8_t out[FRAME_HEAD_MAX], bool has_type, uint32_t id, size_t len)
