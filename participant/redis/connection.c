@@ -168,15 +168,16 @@ static void redis_replied(void *arg, redisReply *reply)
     struct redis_rm *rm = arg;
     struct redis_request *r = STAILQ_FIRST(&rm->sent);
     bool is_first = STAILQ_EMPTY(&rm->held);
+    bool is_replicated = rm->sentinels != NULL || rm->replicas.n_awaited > 0;
 
     if (redis_repeat_with_text(rm, reply)) {
         freeReplyObject(reply);
         return;
     }
     r->reply = reply;
-    /* Hold an error reply back only to keep the replies in order. It needs no confirmation from the
-     * replicas. */
-    if (rm->sentinels == NULL || r->need == REDIS_CHECKING || (is_first && reply->type == REDIS_REPLY_ERROR)) {
+    /* An error needs no confirmation, nor does a server without replicas. Hold such a reply back only to keep
+     * the replies in order. */
+    if (r->need == REDIS_CHECKING || (is_first && (!is_replicated || reply->type == REDIS_REPLY_ERROR))) {
         redis_deliver_first(&rm->sent);
         return;
     }

@@ -112,13 +112,15 @@ static void redis_report_memory(cJSON *answer, const char *info)
 }
 
 /* INFO counts the good replicas only while min-replicas-to-write is in effect. */
-static void redis_report_replicas(cJSON *answer, const char *info)
+static void redis_report_replicas(cJSON *answer, const struct redis_settings *s, const char *info)
 {
     char field[32];
 
     if (strtoul(redis_info_field(info, "connected_slaves", field, sizeof field), NULL, 10) == 0)
         return;
-    if (*redis_info_field(info, "min_slaves_good_slaves", field, sizeof field) != '\0')
+    if (s->never_promoted != NULL)
+        rm_report_finding(answer, "ok", "replicas", "never_promoted=all, so commits wait for none", NULL);
+    else if (*redis_info_field(info, "min_slaves_good_slaves", field, sizeof field) != '\0')
         rm_report_finding(answer, "ok", "replicas", "the server refuses writes without enough replicas", NULL);
     else
         rm_report_finding(
@@ -156,7 +158,7 @@ static void redis_diagnosed(void *arg, const redisReply *reply, const char *erro
         redis_report_rights(answer, &d->rm->settings, reply);
         redis_report_scripts(answer, &d->rm->settings);
         redis_report_memory(answer, redis_text_at(reply, DIAGNOSED_INFO));
-        redis_report_replicas(answer, redis_text_at(reply, DIAGNOSED_INFO));
+        redis_report_replicas(answer, &d->rm->settings, redis_text_at(reply, DIAGNOSED_INFO));
         rm_report_finding(answer, "ok", "restore points", "restore points and snapshots leave Redis out", NULL);
         if (d->lists_branches)
             redis_report_branches(answer, reply);

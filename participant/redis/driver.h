@@ -4,7 +4,7 @@
  *   connection.c   the one connection, and its requests
  *   link.c, tls.c  its socket
  *   sentinel.c     which server is the primary, if the resource has Sentinels
- *   replicas.c     whether a reply would survive their failover
+ *   replicas.c     whether a reply would survive a failover
  *   fitness.c      whether the server is safe to prepare branches on
  *   login.c        whether a new login would work
  *   commands.c     the commands that a branch may contain
@@ -182,7 +182,7 @@ void redis_suspend(struct redis_rm *rm, const char *why);
 /* Passes on the replies that waited for the replicas. */
 void redis_deliver_held(struct redis_rm *rm);
 
-/* Replicas: replicas.c. Only a resource with Sentinels waits for them. */
+/* Replicas: replicas.c */
 
 /* Looks for new replicas in INFO's text. */
 void redis_replicas_discover(struct redis_rm *rm, const char *info);

@@ -201,7 +201,7 @@ static void redis_info_checked(void *arg, const redisReply *reply, const char *e
         redis_set_fitness(rm, "the server is still loading its data; wait for that");
         return;
     }
-    if (rm->sentinels != NULL)
+    if (rm->settings.never_promoted == NULL)
         redis_replicas_discover(rm, info);
     rm->lacks_log = is_off || (rm->lacks_log && (redis_info_is(info, "aof_rewrite_in_progress", "1") ||
                                                  redis_info_is(info, "aof_rewrite_scheduled", "1")));

@@ -1,12 +1,14 @@
 /* replicas: waits until the replicas have the writes that the server has acknowledged; see driver.h.
  *
- * A Sentinel promotes a replica without stopping the old primary, which accepts writes for some ten seconds
- * more. Following the Sentinels shortens that time, but cannot remove it. So a reply counts only once WAIT
- * shows that every replica has the writes before it. A promoted replica never confirms another write.
+ * Redis replicates asynchronously, and a Sentinel even promotes a replica while the old primary still accepts
+ * writes. So a reply counts only once WAIT shows that every replica has the writes before it. A promoted
+ * replica never confirms another write.
  *
- * A dead replica does not confirm either, and only the Sentinels can distinguish the two. The agent goes on
- * without a replica if: - it has disconnected, and after that all Sentinels still support the server; or -
- * REPLICA_PATIENCE_MS have passed, in which Sentinels hear of each other's failovers, and half of them do. */
+ * A dead replica does not confirm either, and only Sentinels can distinguish the two. The agent goes on without
+ * a replica in two cases:
+ * - It has disconnected, and after that all Sentinels still support the server.
+ * - REPLICA_PATIENCE_MS have passed, in which Sentinels hear of each other's failovers, and half of them still
+ *   support the server. Without Sentinels, the time alone is enough. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -76,6 +78,7 @@ static void replicas_listed(void *arg, const redisReply *reply, const char *erro
     const char *info = reply != NULL && reply->str != NULL ? reply->str : "";
     uint64_t now = uv_now(rm->options.loop), waited_ms = now - r->late_ms + REPLICA_WAIT_MS;
     unsigned n_online = replicas_count(info, 0);
+    bool has_sentinels = rm->sentinels != NULL;
 
     if (!replicas_check_reply(rm, reply, error))
         return;
@@ -83,12 +86,13 @@ static void replicas_listed(void *arg, const redisReply *reply, const char *erro
         r->n_online = n_online;
         r->counted_ms = now;
     }
-    if (n_online < r->n_awaited && redis_sentinels_get_support(rm, r->counted_ms) == REDIS_SUPPORT_ALL)
+    if (has_sentinels && n_online < r->n_awaited &&
+        redis_sentinels_get_support(rm, r->counted_ms) == REDIS_SUPPORT_ALL)
         replicas_give_up(rm, n_online, info);
     else if (waited_ms < REPLICA_PATIENCE_MS)
         /* Each WAIT also covers newer writes, so a distant replica needs a longer one. */
         replicas_wait(rm, 2 * waited_ms < REPLICA_PATIENCE_MS ? waited_ms : REPLICA_PATIENCE_MS - waited_ms);
-    else if (redis_sentinels_get_support(rm, now - REDIS_CHECK_MS) != REDIS_SUPPORT_FEW)
+    else if (!has_sentinels || redis_sentinels_get_support(rm, now - REDIS_CHECK_MS) != REDIS_SUPPORT_FEW)
         replicas_give_up(rm, r->n_confirmed, info);
     else
         redis_disconnect(rm, "a replica is missing, and too few Sentinels confirm that it was not promoted; "

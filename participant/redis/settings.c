@@ -52,6 +52,8 @@ static int redis_settings_read_sentinels(struct redis_settings *s, struct tx_err
         return err_set(e, TX_EINVAL, "to use Sentinel, write both sentinels=HOST:PORT,… and master_name=…");
     if (s->host != NULL || s->port != 0 || s->unix_socket != NULL)
         return err_set(e, TX_EINVAL, "the Sentinels name the server; remove host, port and unix_socket");
+    if (s->never_promoted != NULL)
+        return err_set(e, TX_EINVAL, "the Sentinels promote replicas; remove never_promoted");
     if (s->sentinel_user != NULL && s->sentinel_password_file == NULL)
         return err_set(e, TX_EINVAL, "sentinel_user needs a password; add sentinel_password_file");
     return TX_OK;
@@ -76,6 +78,8 @@ static int redis_settings_validate(const struct redis_settings *s, struct tx_err
                        "Redis has no TLS on a unix_socket; remove the ssl settings, or write host");
     if ((s->ssl_cert == NULL) != (s->ssl_key == NULL))
         return err_set(e, TX_EINVAL, "ssl-cert and ssl-key belong together; write both");
+    if (keywords_check_never_promoted(s->never_promoted, e) != TX_OK)
+        return TX_EINVAL;
     return password_check_source(redis_settings_password_source(s), e);
 }
 
@@ -94,6 +98,7 @@ static int redis_settings_store(struct redis_settings *s, const struct pairs *p,
         {.name = "assume_durable", .type = CONF_BOOL, .target = &s->assume_durable},
         {.name = "scripts_file", .type = CONF_STRING, .target = &s->scripts_file},
         RECEIPTS_KEYWORD(s),
+        NEVER_PROMOTED_KEYWORD(s),
         TLS_KEYWORDS(s),
         {.name = NULL},
     };
@@ -146,6 +151,7 @@ void redis_settings_release(struct redis_settings *s)
     free(s->ssl_cert);
     free(s->ssl_key);
     free(s->scripts_file);
+    free(s->never_promoted);
     free(s->sentinel_list);
     free(s->master_name);
     free(s->sentinel_user);

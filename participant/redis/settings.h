@@ -19,7 +19,8 @@ struct redis_address {
 struct redis_settings {
     char *host, *unix_socket, *user, *password, *password_file; /* each is NULL if the settings omit it */
     char *ssl_ca, *ssl_cert, *ssl_key;
-    char *scripts_file; /* lists the scripts that a branch may run; NULL: none may */
+    char *scripts_file;   /* lists the scripts that a branch may run; NULL: none may */
+    char *never_promoted; /* NULL: a replica may become the primary */
     unsigned port, db;
     bool tls, ssl_verify; /* TLS is required if any setting is about it */
     bool assume_durable;  /* the operator confirms that the settings which the server hides are safe */

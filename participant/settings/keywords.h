@@ -4,7 +4,10 @@
 #ifndef ASSENT_PARTICIPANT_SETTINGS_KEYWORDS_H
 #define ASSENT_PARTICIPANT_SETTINGS_KEYWORDS_H
 
+#include <string.h>
+
 #include "libtx/shared/util/conf.h"
+#include "libtx/shared/util/err.h"
 
 enum { RECEIPTS_MIN_MS = 3600000 };
 
@@ -23,6 +26,17 @@ enum { RECEIPTS_MIN_MS = 3600000 };
 
 #define RECEIPTS_KEYWORD(s) \
     {.name = "receipts", .type = CONF_DURATION, .target = &(s)->receipts_ms, .min = RECEIPTS_MIN_MS}
+
+#define NEVER_PROMOTED_KEYWORD(s) \
+    {.name = "never_promoted", .type = CONF_STRING, .target = &(s)->never_promoted}
 /* clang-format on */
+
+/* Accepts only NULL and "all", because the agent cannot tell these servers' replicas apart. */
+static inline int keywords_check_never_promoted(const char *value, struct tx_error *e)
+{
+    if (value != NULL && strcmp(value, "all") != 0)
+        return err_set(e, TX_EINVAL, "this kind cannot name single replicas; write never_promoted=all");
+    return TX_OK;
+}
 
 #endif

@@ -20,7 +20,7 @@ static const struct contradiction {
     {"host|hostaddr", "unix_socket|" SENTINELS, false},
     {"host", "hostaddr|port|service", true},
     {"unix_socket", "host|port|" SENTINELS, false},
-    {"sentinels", "host|port|unix_socket", false},
+    {"sentinels", "host|port|unix_socket|never_promoted", false},
     {PG_SERVICE, "host|hostaddr|port|dbname|user|" PASSWORDS, true},
     /* The login */
     {PASSWORDS, PASSWORDS, false},

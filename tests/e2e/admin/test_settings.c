@@ -125,6 +125,8 @@ static const char *sample_value(const char *keyword, const char *type, const cha
 {
     if (strcmp(keyword, "ssl-mode") == 0)
         return "PREFERRED";
+    if (strcmp(keyword, "never_promoted") == 0)
+        return "all";
     if (strcmp(type, "STRING") != 0)
         return strcmp(type, "BOOL") == 0 ? "on" : strcmp(type, "UINT") == 0 ? "7" : "2d";
     return strstr(keyword, "file") != NULL || strstr(keyword, "ssl") != NULL ||

@@ -1,4 +1,4 @@
-/* test_redis_sentinel: the Redis driver with real Sentinels. Each test has its own world. */
+/* test_redis_sentinel: the Redis driver with real replicas and Sentinels. Each test has its own world. */
 #include <sys/stat.h>
 
 #include "participant/redis/sentinel.h"
@@ -131,7 +131,7 @@ TEST(test_the_receipt_of_another_agent_waits_for_the_replica)
 
     follow(SENTINELS(watch("sentinel", server, NULL)), "");
     await_replicas(1);
-    open_driver(&other, "jobs", server, "");
+    open_driver(&other, "jobs", server, "never_promoted=all");
     await_up(&other);
     prepare(gid(1), "INCR n");
     world_redis_signal(replica, SIGSTOP);
@@ -157,6 +157,35 @@ TEST(test_work_goes_on_without_a_replica_that_hangs_or_dies)
     expect_reply(replica, "GET n", "2");
     world_server_kill(replica);
     count(3);
+}
+
+/* A commit ends only when the replica has it, or when the agent has given the replica up. */
+TEST(test_a_commit_waits_for_the_replica_without_sentinels)
+{
+    struct world_server *replica = world_redis_replica(world, "replica", server);
+
+    reopen(server, "");
+    await_replicas(1);
+    prepare(gid(1), "INCR n");
+    world_redis_signal(replica, SIGSTOP);
+    assert_int_equal(commit(&jobs, gid(1)), RM_DONE);
+    assert_int_equal(redis_rm_of(jobs.rm)->replicas.n_awaited, 0);
+    world_redis_signal(replica, SIGCONT);
+    await_replicas(1);
+    count(2);
+    world_server_kill(server);
+    expect_reply(replica, "GET n", "2");
+}
+
+TEST(test_only_a_replica_that_may_be_promoted_needs_wait)
+{
+    world_redis_do(server, "ACL SETUSER default -wait");
+    reopen(server, "");
+    count(1);
+    world_redis_replica(world, "replica", server);
+    await_down(&jobs, "'wait' command. Give the user the ACL rules");
+    reopen(server, "never_promoted=all");
+    count(2);
 }
 
 TEST(test_the_newest_answer_wins_while_sentinels_are_stale_or_down)
@@ -266,6 +295,8 @@ TEST(test_wrong_settings_are_refused, .set_up = no_fixture, .tear_down = no_fixt
         {"master_name=q sentinels=a:1x", "address 1"},
         {"master_name=q sentinels=a,b,c,d,e,f,g,h,i,j", "at most 9"},
         {"master_name=q sentinels=a sentinel_user=u", "add sentinel_password_file"},
+        {"master_name=q sentinels=a never_promoted=all", "remove never_promoted"},
+        {"host=h never_promoted=replica1", "never_promoted=all"},
     };
     struct redis_settings s;
     struct tx_error e;
