@@ -493,7 +493,8 @@ static void mariadb_explain_answer(struct txn_branch *b, struct mariadb_reply *r
 void mariadb_branch_explain(struct txn_branch *b, const struct mariadb_reply *r)
 {
     const struct mariadb_branch *m = b->link;
-    bool is_own = r->error >= MARIADB_READ_ONLY && r->error <= MARIADB_MUST_PREPARE;
+    bool is_own =
+        r->error == MARIADB_NOT_DURABLE || (r->error >= MARIADB_READ_ONLY && r->error <= MARIADB_MUST_PREPARE);
 
     mariadb_explain(&b->cause, b->resource, m->question == QUESTION_RECEIPT ? OP_COMMIT : b->op, r);
     b->detail = cause_of_database("", is_own ? 0 : r->error);

@@ -77,6 +77,8 @@ static const char *mariadb_own_text(unsigned error)
         return "the connection was used during the commit; wait for all statements before you commit";
     case MARIADB_HID_ROLLBACK:
         return MARIADB_HIDDEN_END_TEXT;
+    case MARIADB_NOT_DURABLE:
+        return MARIADB_NOT_DURABLE_TEXT;
     case MARIADB_OTHER_SESSION:
         return "the connection was reset, or has reconnected";
     default:

@@ -53,7 +53,7 @@
 
 static int mariadb_sql_receipt(const struct mariadb_facts *f, char *to, size_t size)
 {
-    return snprintf(to, size, XA_RECEIPT_INSERT_FORMAT, XA_RECEIPT_INSERT_ARGUMENTS(f->dialect, f->key));
+    return xa_receipt_format(f->dialect, f->key, f->session.stamp, to, size);
 }
 
 /* Statements that begin the branch. A result comes last, because a driver may hide an error that follows it. */
@@ -81,7 +81,8 @@ static int mariadb_sql_learn(const struct mariadb_facts *f, bool has_begun, char
 static int mariadb_sql_begin_known(const struct mariadb_facts *f, bool is_writer, char *to, size_t size)
 {
     int n = snprintf(to, size,
-                     "%sXA START %s; IF NOT (" IS_KNOWN " AND " IS_DURABLE "%s) THEN " FAIL("changed") "END IF",
+                     "%sXA START %s; IF NOT (" IS_KNOWN " AND " MARIADB_IS_DURABLE
+                     "%s) THEN " FAIL("changed") "END IF",
                      mariadb_sql_set_mode(f), f->xid, f->session.marker, f->session.thread,
                      is_writer && !f->is_read_only ? " AND " HAS_CHECKS : "", MARIADB_OTHER_SESSION);
 

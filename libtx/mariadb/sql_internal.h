@@ -28,7 +28,6 @@
 
 /* Whether this is the known session. Takes its marker and its thread. */
 #define IS_KNOWN MARKER " <=> %s AND CONNECTION_ID() = %lu"
-#define IS_DURABLE MARIADB_FORCES_LOG " AND " MARIADB_FORCES_BINLOG
 
 /* The columns of SQL_ASK_SESSION. Takes the marker. */
 #define ASKED_SESSION "0, 0, " MARKER " <=> %s, 1"

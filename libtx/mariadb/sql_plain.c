@@ -45,7 +45,7 @@
     ", " MARKER " <=> %s, SUM(IF(VARIABLE_NAME = " SINCE_FLUSH " AND LENGTH(VARIABLE_VALUE) < 10"           \
     " AND TIMESTAMPDIFF(SECOND, NOW(), SYSDATE()) IN (0, 1), VARIABLE_VALUE, 0))"
 
-#define IS_SAFE IS_DURABLE " AND %s" /* takes the dialect's detaches_sql */
+#define IS_SAFE MARIADB_IS_DURABLE " AND %s" /* takes the dialect's detaches_sql */
 
 /* Fails in a transaction with MARIADB_IN_TRANSACTION, and otherwise changes nothing. */
 #define WHILE_IDLE "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ; ROLLBACK AND NO CHAIN NO RELEASE; "
@@ -97,18 +97,18 @@ static size_t plain_check_branch(const struct mariadb_facts *f, char *to, size_t
  * another session its key is null, and the INSERT fails with MARIADB_NULL_KEY. The same session can leave the
  * branch only with XA.
  *
- * The key also makes the checks of SQL_VERIFY, if they are due. With binlog_format = STATEMENT a replica
- * evaluates it again, so the settings count only on the server with the session's stamp. */
+ * The key also checks that the session detaches, if SQL_VERIFY is due. As in xa_receipt_format(), that counts
+ * only on the server with the session's stamp. */
 static size_t plain_receipt(const struct mariadb_facts *f, char *to, size_t size)
 {
-    char settings[sizeof IS_SAFE MARIADB_STAMP + 64] = "", key[sizeof settings + 2 * XA_KEY_SQL_SIZE + 96];
+    char settings[sizeof MARIADB_STAMP + 96] = "", key[sizeof settings + 2 * XA_KEY_SQL_SIZE + 96];
 
     if (f->is_unverified)
-        snprintf(settings, sizeof settings, " AND (" IS_SAFE " OR " MARIADB_STAMP " <> %" PRIu64 ")",
+        snprintf(settings, sizeof settings, " AND (%s OR " MARIADB_STAMP " <> %" PRIu64 ")",
                  f->dialect->detaches_sql, f->session.stamp);
     snprintf(key, sizeof key, "IF(" IS_KNOWN "%s, %s, NULL)", f->session.marker, f->session.thread, settings,
              f->key);
-    return (size_t)snprintf(to, size, XA_RECEIPT_INSERT_FORMAT, XA_RECEIPT_INSERT_ARGUMENTS(f->dialect, key));
+    return (size_t)xa_receipt_format(f->dialect, key, f->session.stamp, to, size);
 }
 
 static size_t plain_end_with_receipt(const struct mariadb_facts *f, char *to, size_t size)

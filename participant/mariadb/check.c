@@ -128,9 +128,7 @@ static void check_start(struct rm_mariadb_operation *op, struct rm_mariadb_conn 
 
     if (!gid_parse(t->gid, &id, &branch))
         invariant_abort("the branch's name is valid", __func__);
-    snprintf(server, sizeof server,
-             "SELECT VERSION(), DATABASE(), CURRENT_USER(), " MARIADB_FORCES_LOG " AND " MARIADB_FORCES_BINLOG
-             ", %s",
+    snprintf(server, sizeof server, "SELECT VERSION(), DATABASE(), CURRENT_USER(), " MARIADB_IS_DURABLE ", %s",
              c->rm->dialect->may_cancel_sql);
     xa_xid_receipt(c->rm->dialect->shared, &id, branch, insert);
     snprintf(receipt, sizeof receipt, "BEGIN NOT ATOMIC " XA_WHILE_IN_BRANCH "%s; END", insert);

@@ -327,7 +327,6 @@ bool rm_mariadb_traces_read(const struct rm_mariadb_conn *c, const struct rm_mar
 enum {
     RM_MARIADB_TOKEN_SIZE = 8,
     RM_MARIADB_RECEIPT_SIZE = 2 * RM_MARIADB_TOKEN_SIZE + XA_KEY_SQL_SIZE,
-    RM_MARIADB_RECEIPT_SQL_SIZE = 256, /* size of the SQL that inserts a receipt, without the key */
 };
 /* For a one-phase commit, adds a random suffix to `key` and sends the request that writes the receipt. After a
  * restart of the agent, a duplicate request can begin another branch of the same name. The suffix keeps their

@@ -21,7 +21,6 @@
 
 #include "libtx/shared/db/lock_clause.h"
 #include "libtx/shared/db/mariadb_statement.h"
-#include "libtx/shared/util/invariant.h"
 #include "participant/mariadb/driver.h"
 #include "participant/mariadb/watch.h"
 #include "participant/rm/branch.h"
@@ -77,9 +76,15 @@ static void branch_over(struct branch *b)
  * the same in every language. */
 static void branch_note_error(struct branch *b, const struct rm_mariadb_result *r, char text[TEXT_LIMIT + 1])
 {
+    bool writes_receipt = b->phase == RM_BRANCH_PREPARING || b->phase == RM_BRANCH_GETTING_EVIDENCE;
+
     rm_mariadb_error_text(r, text, TEXT_LIMIT + 1);
     if (r == NULL)
         return;
+    if (writes_receipt && r->error == MARIADB_NOT_DURABLE) {
+        snprintf(text, TEXT_LIMIT + 1, "%s", MARIADB_NOT_DURABLE_TEXT);
+        return;
+    }
     if (r->error == ER_OPTION_PREVENTS_STATEMENT && strstr(r->text, "-read-only") != NULL)
         b->common.cause = WIRE_CAUSE_UNAVAILABLE;
     b->common.cause.number = r->error;
@@ -118,12 +123,10 @@ static void branch_commit(struct branch *b, enum rm_branch_phase phase)
 /* Builds the SQL that inserts the receipt of a branch that will be prepared. */
 static void branch_receipt(const struct branch *b, char sql[XA_RECEIPT_SQL_SIZE])
 {
-    struct txid id;
-    unsigned branch;
+    char key[XA_KEY_SQL_SIZE];
 
-    if (!gid_parse(b->gid, &id, &branch))
-        invariant_abort("the branch's name is valid", __func__);
-    xa_xid_receipt(b->rm->dialect->shared, &id, branch, sql);
+    rm_mariadb_key(b->gid, key);
+    (void)xa_receipt_format(b->rm->dialect->shared, key, b->conn->stamp, sql, XA_RECEIPT_SQL_SIZE);
 }
 
 /* Does a one-phase commit as XA PREPARE and XA COMMIT in one request. It also writes the receipt that every

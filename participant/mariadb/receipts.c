@@ -83,23 +83,24 @@ bool rm_mariadb_traces_read(const struct rm_mariadb_conn *c, const struct rm_mar
 void rm_mariadb_receipt_send_one_phase(struct rm_mariadb_conn *c, char key[RM_MARIADB_RECEIPT_SIZE])
 {
     const struct rm_mariadb_dialect *d = c->rm->dialect;
-    char insert[RM_MARIADB_RECEIPT_SIZE + RM_MARIADB_RECEIPT_SQL_SIZE], select[sizeof insert];
+    char insert[XA_RECEIPT_SQL_SIZE + 128], select[sizeof insert];
     const char *const batch[] = {insert, select};
     unsigned char token[RM_MARIADB_TOKEN_SIZE];
     char *tail = key + strlen(key) - 1; /* points to the key's closing quote */
+    int n;
 
     if (getrandom(token, sizeof token, 0) != (ssize_t)sizeof token)
         invariant_abort("getrandom() fills the token", __func__);
     for (size_t i = 0; i < sizeof token; i++)
         tail += sprintf(tail, "%02x", token[i]);
     strcpy(tail, "'");
+    n = xa_receipt_format(d->shared, key, c->stamp, insert, sizeof insert);
     if (d->has_returning) {
-        snprintf(insert, sizeof insert, XA_RECEIPT_INSERT_FORMAT " RETURNING UNIX_TIMESTAMP(at), %s",
-                 XA_RECEIPT_INSERT_ARGUMENTS(d->shared, key), d->shared->forces_one_phase_sql);
+        snprintf(insert + n, sizeof insert - (size_t)n, " RETURNING UNIX_TIMESTAMP(at), %s",
+                 d->shared->forces_one_phase_sql);
         rm_mariadb_send(c, batch, 1, false);
         return;
     }
-    snprintf(insert, sizeof insert, XA_RECEIPT_INSERT_FORMAT, XA_RECEIPT_INSERT_ARGUMENTS(d->shared, key));
     /* The LIMIT overrides the application's sql_select_limit. */
     snprintf(select, sizeof select,
              "SELECT UNIX_TIMESTAMP(at), %s, @@read_only FROM assent.receipt WHERE gid = %s LIMIT 1",

@@ -25,7 +25,7 @@ enum {
     XA_KEY_SIZE = XA_GTRID_SIZE + XA_BQUAL_SIZE, /* size of a receipt's key: gtrid and bqual */
     XA_XID_SQL_SIZE = 2 * XA_KEY_SIZE + 24,      /* X'…',X'…',1095979860 and NUL */
     XA_KEY_SQL_SIZE = 2 * XA_KEY_SIZE + 4,       /* X'…' and NUL */
-    XA_RECEIPT_SQL_SIZE = 2 * XA_KEY_SIZE + 160,
+    XA_RECEIPT_SQL_SIZE = 2 * XA_KEY_SIZE + 448, /* also fits a key with a suffix */
 };
 
 /* Writes "X'<gtrid>',X'<bqual>',1095979860", the format for XA START, PREPARE, COMMIT and ROLLBACK. */
@@ -39,19 +39,16 @@ bool xa_xid_parse(unsigned long long format, unsigned long long gtrid_len, unsig
 void xa_xid_key(const struct txid *id, unsigned branch, char out[XA_KEY_SQL_SIZE]);
 /* Parses the key in a row of assent.receipt. Returns false if it does not belong to a branch. */
 bool xa_xid_parse_key(const void *key, size_t len, struct txid *id, unsigned *branch);
-/* A receipt contains the server's real time. CURRENT_TIMESTAMP would return whatever the application has set
- * with SET timestamp, and a receipt that seems old is deleted early. (With the option sysdate-is-now the server
- * has no other time; the agent's test detects this.) UTC keeps the time unambiguous when daylight saving time
- * ends. */
-#define XA_RECEIPT_INSERT_FORMAT \
-    "%sINSERT%s INTO assent.receipt (gid, thread, at) VALUES (%s, CONNECTION_ID(), SYSDATE(3))"
-#define XA_RECEIPT_INSERT_ARGUMENTS(dialect, key) (dialect)->utc_prefix, (dialect)->utc_hint, (key)
+/* Writes the statement that inserts a branch's receipt, and returns its length. `key` is an SQL expression, and
+ * `stamp` is the session's MARIADB_STAMP. The statement fails with MARIADB_NOT_DURABLE unless the server is
+ * MARIADB_IS_DURABLE, so no further request has to check that before a prepare or commit. */
+int xa_receipt_format(const struct mariadb_dialect *d, const char *key, uint64_t stamp, char *to, size_t size);
 /* Guards the receipt's INSERT within BEGIN NOT ATOMIC. Outside a branch the receipt would be autocommitted, and
  * would prove a commit that never happened. libtx knows the error number as MARIADB_ENDED. */
 #define XA_WHILE_IN_BRANCH                                                                                   \
     "IF NOT @@in_transaction THEN SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = 30003, MESSAGE_TEXT = 'ended'; " \
     "END IF; "
-/* Writes the statement that inserts the receipt. */
+/* Writes a statement that inserts the receipt whatever the server's settings are. */
 void xa_xid_receipt(const struct mariadb_dialect *d, const struct txid *id, unsigned branch,
                     char out[XA_RECEIPT_SQL_SIZE]);
 
@@ -71,6 +68,7 @@ enum {
     MARIADB_IN_TRANSACTION = 1568,  /* SET TRANSACTION came too late */
     MARIADB_RB_TIMEOUT = 1613,
     MARIADB_RB_DEADLOCK = 1614,
+    MARIADB_NOT_DURABLE = 1690,   /* a number is out of range; see xa_receipt_format() */
     MARIADB_NO_SUCH_QUERY = 1957, /* KILL QUERY ID came too late */
     MARIADB_KILL_DENIED = 1979,   /* KILL QUERY ID: the query belongs to another user */
     MARIADB_CONNECTION_LOST = 2013,
@@ -103,6 +101,10 @@ static inline bool mariadb_is_rolled_back(unsigned error)
 #define MARIADB_FORCES_LOG "@@innodb_flush_log_at_trx_commit IN (1, 3)"
 /* MySQL 8.0.29 forces only the binary log, and its recovery does not replay XA from there. */
 #define MARIADB_FORCES_BINLOG "(NOT @@log_bin OR @@sync_binlog = 1 AND LEFT(@@version, 6) <> '8.0.29')"
+#define MARIADB_IS_DURABLE MARIADB_FORCES_LOG " AND " MARIADB_FORCES_BINLOG
+#define MARIADB_NOT_DURABLE_TEXT                                                                               \
+    "the server no longer forces its logs to the disk; set innodb_flush_log_at_trx_commit and sync_binlog to " \
+    "1"
 #define MARIADB_BINLOG_VERSION_TEXT ". If it is 1 already, upgrade MySQL to 8.0.30 or later"
 /* SQL: whether the server also flushes a one-phase commit before it answers. With the binary log on, InnoDB
  * skips this flush, because the recovery of the binary log would commit the transaction. But that recovery

@@ -56,6 +56,64 @@ TEST(test_first_write_to_another_engine)
     }
 }
 
+/* Returns a transaction that has written to bank_b in one of three ways. */
+static txn *begin_writer(int way, struct step_conn *c)
+{
+    static const char sql[] = "INSERT INTO receipts VALUES ('alone')";
+    struct step_reply reply;
+    txn *t;
+
+    if (way == 0)
+        return begin_single();
+    if (way == 1) {
+        t = begin_steps(c);
+        step_work(c, sql, &reply);
+        return t;
+    }
+    t = kit_begin(client);
+    assert_int_equal(txn_exec(t, "bank_b", sql, 0, NULL, NULL, NULL), TX_OK);
+    return t;
+}
+
+static int commit_writer(int way, txn *t, struct tx_error *e)
+{
+    int rc;
+
+    if (way != 1)
+        return commit(t, e);
+    assert_int_equal(txn_start_commit(t, TXN_COMPLETED, NULL), TX_OK);
+    rc = step_run(t, e);
+    txn_free(t);
+    return rc;
+}
+
+/* The check must not depend on a strict sql_mode. */
+TEST(test_a_setting_that_changes_in_the_branch_stops_the_commit)
+{
+    static const char *const settings[] = {"innodb_flush_log_at_trx_commit", "sync_binlog"};
+    struct step_conn conn;
+
+    step_open_mariadb(&conn, kit_connect_mariadb(world_server_port(kit.bank[1])), false);
+    query(my, "SET sql_mode = ''");
+    for (int i = 0; i < 3 * 2 * 2; i++) {
+        txn *t = begin_writer(i / 4, &conn);
+        struct tx_error e;
+        int rc;
+
+        if (i / 2 % 2 == 0)
+            (void)txn_id(t); /* forces two phases */
+        world_sql(kit.bank[1], "SET GLOBAL %s = 0", settings[i % 2]);
+        rc = commit_writer(i / 4, t, &e);
+        world_sql(kit.bank[1], "SET GLOBAL %s = 1", settings[i % 2]);
+        if (rc != TX_EROLLBACK || strstr(e.msg, "set innodb_flush_log_at_trx_commit and sync_binlog") == NULL)
+            fail_msg("round %d: %s", i, rc == TX_OK ? "committed" : e.msg);
+        kit_await_agents(&kit);
+    }
+    assert_nothing_happened("alone");
+    assert_committed(begin_single());
+    step_close(&conn);
+}
+
 /* With innodb_flush_log_at_trx_commit = 3, a single branch commits in one phase. */
 TEST(test_flushes_at_commit_only_mariadb)
 {

@@ -118,7 +118,7 @@ TEST(test_unsafe_setting_forbids_the_vote_only_mysql)
     static const struct {
         const char *change, *undo, *reason;
     } settings[] = {{"SET GLOBAL innodb_flush_log_at_trx_commit = 2",
-                     "SET GLOBAL innodb_flush_log_at_trx_commit = 1", "innodb_flush_log_at_trx_commit is"},
+                     "SET GLOBAL innodb_flush_log_at_trx_commit = 1", "set innodb_flush_log_at_trx_commit"},
                     {"SET xa_detach_on_prepare = OFF", "DO 0", "xa_detach_on_prepare is off"}};
 
     for (int i = 0; i < 2 * 2; i++) {
