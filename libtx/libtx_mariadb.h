@@ -40,9 +40,9 @@ extern "C" {
  * writes on the connection afterwards is, or may be, committed. In this case txn_commit() and txn_rollback()
  * return TX_EHEURISTIC or TX_EHAZARD, and leave the connection alone.
  *
- * If MariaDB writes a binary log, the library prepares even a transaction's only branch before it commits
- * it, because such a server could otherwise lose the branch in a crash. That costs two more forced writes. It
- * is not needed if innodb_flush_log_at_trx_commit is 3.
+ * If MariaDB writes a binary log, a crash could undo the commit of a transaction's only branch. So the library
+ * then commits one more row in assent.receipt, which costs two more forced writes. That is not needed if
+ * innodb_flush_log_at_trx_commit is 3.
  *
  * In MariaDB, txn_commit() finishes the branch itself, even with TXN_DECISION_LOGGED, because no other session
  * can do that while the session that prepared the branch is connected. If the session cannot finish the

@@ -466,7 +466,7 @@ static void mariadb_take_commit(struct txn_branch *b, struct mariadb_reply *r)
         *r = m->failure;
         m->rolled_back = true;
         b->answer = ANSWER_NO;
-        if (r->error == MARIADB_MUST_PREPARE)
+        if (r->error == MARIADB_NEEDS_AGENT)
             b->needs_agent = "a write to MariaDB with a binary log";
     } else if (r->error == 0 || r->error == MARIADB_ENDED) {
         b->answer = mariadb_judge(OP_COMMIT, r);
@@ -494,7 +494,7 @@ void mariadb_branch_explain(struct txn_branch *b, const struct mariadb_reply *r)
 {
     const struct mariadb_branch *m = b->link;
     bool is_own =
-        r->error == MARIADB_NOT_DURABLE || (r->error >= MARIADB_READ_ONLY && r->error <= MARIADB_MUST_PREPARE);
+        r->error == MARIADB_NOT_DURABLE || (r->error >= MARIADB_READ_ONLY && r->error <= MARIADB_NEEDS_AGENT);
 
     mariadb_explain(&b->cause, b->resource, m->question == QUESTION_RECEIPT ? OP_COMMIT : b->op, r);
     b->detail = cause_of_database("", is_own ? 0 : r->error);

@@ -23,7 +23,7 @@ enum {
     MARIADB_STRAYED = 30009,       /* a branch that had only read has written since */
     MARIADB_HID_ROLLBACK = 30010,  /* the server has refused a ROLLBACK in stored code */
     MARIADB_UNSAFE = 30011,        /* the vote has found the setting that `text` describes */
-    MARIADB_MUST_PREPARE = 30012,  /* a private branch cannot commit durably in one phase */
+    MARIADB_NEEDS_AGENT = 30012,   /* a crash could leave a private branch prepared */
 };
 
 /* An option of the server forbids the statement. For libtx's own statements, that option is read_only. */

@@ -170,11 +170,10 @@ static int mariadb_sql_check_and_prepare(const struct mariadb_facts *f, char *to
                         has_failed, sum, begun, MARIADB_FAILED, MARIADB_READ_ONLY, receipt, f->xid, f->xid);
 }
 
-/* Commits in one phase. If the server would not force such a commit to disk, the
- * statement prepares the branch first; with a binary log, that depends on a setting that can change at any
- * time. The statement continues if the application dies. If the server dies between the two steps, the
- * coordinator has no record of the prepared branch, so its agent rolls it back together with its receipt. No
- * agent would do that for a private branch, so that fails instead. */
+/* Commits in one phase, and forces that to the disk if the server does not. With a binary log, that depends on
+ * a setting that can change at any time. The statement continues if the application dies. If the server dies
+ * before the flush, the branch can come back prepared, and its agent rolls it back together with its receipt.
+ * No agent would do that for a private branch, so that fails instead. */
 static int mariadb_sql_commit(const struct mariadb_facts *f, char *to, size_t size)
 {
     int n = mariadb_sql_end_writer(f, to, size);
@@ -184,8 +183,10 @@ static int mariadb_sql_commit(const struct mariadb_facts *f, char *to, size_t si
     n += snprintf(to + n, size - (size_t)n,
                   "IF " MARIADB_FORCES_ONE_PHASE " THEN XA COMMIT %s ONE PHASE; ELSE ", f->xid);
     if (f->is_private)
-        return n + snprintf(to + n, size - (size_t)n, FAIL("must prepare") "END IF", MARIADB_MUST_PREPARE);
-    return n + snprintf(to + n, size - (size_t)n, "XA PREPARE %s; XA COMMIT %s; END IF", f->xid, f->xid);
+        return n + snprintf(to + n, size - (size_t)n, FAIL("needs an agent") "END IF", MARIADB_NEEDS_AGENT);
+    n += snprintf(to + n, size - (size_t)n, "XA COMMIT %s ONE PHASE; ", f->xid);
+    n += xa_flush_format(f->key, to + n, size - (size_t)n);
+    return n + snprintf(to + n, size - (size_t)n, "; END IF");
 }
 
 static int mariadb_sql_parts(const struct mariadb_facts *f, enum mariadb_sql which, char *to, size_t size)

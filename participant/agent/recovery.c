@@ -79,19 +79,13 @@ static void scan_update_totals(struct resource *r, const struct rm_list *list)
     recovery_note_listing(r, list->in_doubt > invalid ? list->in_doubt - invalid : 0, list->oldest_ms);
 }
 
-/* ◆ Keeps a one-phase commit below the leader's timeouts, because their ABORT would not stop it. */
-static uint64_t scan_reported_age_ms(const struct rm_found *f)
-{
-    return f->may_commit_alone ? MIN(f->age_ms, RM_YOUNG_MS) : f->age_ms;
-}
-
 static void scan_report(struct resource *r, const struct txid *id, uint16_t number, const struct rm_found *f)
 {
     struct wire_report report = {.kind = REPORT_FOUND,
                                  .id = *id,
                                  .branch = number,
                                  .resource = r->name,
-                                 .age_ms = scan_reported_age_ms(f),
+                                 .age_ms = f->age_ms,
                                  .evidence = f->evidence};
 
     agent_report(r->agent, &report);
@@ -158,7 +152,7 @@ static void scan_discover(struct resource *r, const struct rm_found *f)
     if (branch_on(branch->state, ON_FOUND) == NULL)
         return; /* in this state there is nothing to ask the coordinator */
     branch->asked = true;
-    branch->age_ms = scan_reported_age_ms(f);
+    branch->age_ms = f->age_ms;
     agent_event(branch, ON_FOUND);
 }
 

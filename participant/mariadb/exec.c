@@ -2,8 +2,8 @@
  *
  *   exec … exec ─┬─▶ prepare:  count writes ─▶ none: XA END, XA COMMIT ONE PHASE (read-only)
  *    (XA START)  │                          └▶ receipt, XA END, XA PREPARE; MariaDB's connection is parked
- *                ├─▶ evidence: count writes ─▶ receipt ─▶ one phase: XA END, XA COMMIT ONE PHASE; or, if the
- *                │             server does not force that to the disk, XA END, XA PREPARE, XA COMMIT
+ *                ├─▶ evidence: count writes ─▶ receipt ─▶ one phase: XA END, XA COMMIT ONE PHASE, and a
+ *                │             flush if the server does not force that to the disk
  *                └─▶ abandon:  XA END, XA ROLLBACK
  *
  * If the connection breaks before XA PREPARE or XA COMMIT was sent, the branch is certainly rolled back; later
@@ -36,7 +36,7 @@ struct branch {
     bool has_locked;       /* a statement asked for locks, so the branch must outlast its vote */
     bool has_written;      /* a statement has reported changed rows, so the counters need not be read */
     bool sent;             /* XA PREPARE or XA COMMIT may have taken effect */
-    bool prepares;         /* a one-phase commit must prepare first, or a crash could undo it */
+    bool flushes;          /* a one-phase commit needs a flush, or a crash could undo it */
     bool asks_warnings;    /* RM_BRANCH_CHECKING: the query in flight counts the statement's warnings */
     bool asks_counters;    /* the request in flight is that of branch_count() */
     bool is_victim;        /* branch_count_victim() has sent its request */
@@ -76,7 +76,8 @@ static void branch_over(struct branch *b)
  * the same in every language. */
 static void branch_note_error(struct branch *b, const struct rm_mariadb_result *r, char text[TEXT_LIMIT + 1])
 {
-    bool writes_receipt = b->phase == RM_BRANCH_PREPARING || b->phase == RM_BRANCH_GETTING_EVIDENCE;
+    bool writes_receipt = b->phase == RM_BRANCH_PREPARING || b->phase == RM_BRANCH_GETTING_EVIDENCE ||
+                          b->phase == RM_BRANCH_COMMITTING;
 
     rm_mariadb_error_text(r, text, TEXT_LIMIT + 1);
     if (r == NULL)
@@ -129,16 +130,18 @@ static void branch_receipt(const struct branch *b, char sql[XA_RECEIPT_SQL_SIZE]
     (void)xa_receipt_format(b->rm->dialect->shared, key, b->conn->stamp, sql, XA_RECEIPT_SQL_SIZE);
 }
 
-/* Does a one-phase commit as XA PREPARE and XA COMMIT in one request. It also writes the receipt that every
- * prepared branch has, because the branch stays prepared if the connection breaks before XA COMMIT. */
-static void branch_commit_prepared(struct branch *b)
+/* Commits in one phase and forces that to the disk, in one request. It also writes the receipt that every
+ * prepared branch has, because a crash before the flush can leave the branch prepared. */
+static void branch_commit_and_flush(struct branch *b)
 {
-    char receipt[XA_RECEIPT_SQL_SIZE], sql[XA_RECEIPT_SQL_SIZE + 3 * XA_XID_SQL_SIZE + 64];
+    char receipt[XA_RECEIPT_SQL_SIZE], flush[XA_RECEIPT_SQL_SIZE];
+    char sql[2 * XA_RECEIPT_SQL_SIZE + 2 * XA_XID_SQL_SIZE + 64];
     const char *const batch[] = {sql};
 
     branch_receipt(b, receipt);
-    snprintf(sql, sizeof sql, "BEGIN NOT ATOMIC %s; XA END %s; XA PREPARE %s; XA COMMIT %s; END", receipt,
-             b->xid, b->xid, b->xid);
+    (void)xa_flush_format(b->key, flush, sizeof flush);
+    snprintf(sql, sizeof sql, "BEGIN NOT ATOMIC %s; XA END %s; XA COMMIT %s ONE PHASE; %s; END", receipt,
+             b->xid, b->xid, flush);
     b->sent = true;
     b->phase = RM_BRANCH_COMMITTING;
     rm_mariadb_send(b->conn, batch, 1, false);
@@ -358,7 +361,7 @@ static void branch_counted_for_evidence(struct branch *b, const struct rm_mariad
         return;
     }
     b->phase = RM_BRANCH_READY;
-    b->prepares = false;
+    b->flushes = false;
     b->common.evidence[0] = '\0';
     rm_branch_answer_evidence(&b->common, RM_DONE, NULL);
 }
@@ -380,7 +383,7 @@ static void branch_receipt_written(struct branch *b, const struct rm_mariadb_rep
         return;
     }
     b->phase = RM_BRANCH_READY;
-    b->prepares = strcmp(forced, "1") != 0;
+    b->flushes = strcmp(forced, "1") != 0;
     snprintf(b->common.evidence, sizeof b->common.evidence, "receipt=%.*s at=%.10s%s%s",
              (int)strlen(b->key) - 3, b->key + 2, at,
              b->conn->server[0] != '\0' ? RM_MARIADB_EVIDENCE_SERVER : "", b->conn->server);
@@ -394,15 +397,15 @@ void rm_mariadb_branch_one_phase(struct rm_branch *branch, rm_answer_cb done, vo
     assert(b->phase == RM_BRANCH_READY && b->common.has_evidence);
     b->common.done = done;
     b->common.arg = arg;
-    if (b->prepares)
-        branch_commit_prepared(b);
+    if (b->flushes)
+        branch_commit_and_flush(b);
     else
         branch_commit(b, RM_BRANCH_COMMITTING);
 }
 
 static void branch_one_committed(struct branch *b, const struct rm_mariadb_reply *reply)
 {
-    unsigned statements = b->prepares ? 1 : 2;
+    unsigned statements = b->flushes ? 1 : 2;
 
     if (!rm_mariadb_all_done(reply, statements)) {
         b->sent = reply->n == statements;

@@ -9,9 +9,6 @@
  * not in doubt. If the first and the second XA RECOVER both list it, the process list, which is read between
  * them, shows its statement.
  *
- * MariaDB's one-phase commit may be XA PREPARE and XA COMMIT in one statement, so the list also says whether a
- * branch's session runs one of these.
- *
  * The agent looks up the receipts for one page plus LIST_SPARE, in case branches finish meanwhile. The totals
  * count all further branches as in doubt, without reading their age. */
 #include <stdio.h>
@@ -29,7 +26,6 @@ struct list_entry {
     /* `written`: the branch's receipt exists. `listed`: a second XA RECOVER still shows the branch. */
     bool written, listed;
     bool is_committing; /* the branch is in its XA COMMIT … ONE PHASE */
-    bool is_busy;       /* the session that has prepared the branch runs XA PREPARE or XA COMMIT */
 };
 
 struct listing {
@@ -69,8 +65,7 @@ static void list_fill(const struct listing *l, struct rm_found *found, struct rm
         list_count(list, entry->age_ms);
         if (list->n < (int)l->limit)
             found[list->n++] =
-                (struct rm_found){entry->gid, entry->age_ms, entry->written ? entry->evidence : NULL,
-                                  entry->is_busy || !entry->listed};
+                (struct rm_found){entry->gid, entry->age_ms, entry->written ? entry->evidence : NULL};
     }
     list->total += (uint32_t)(l->n - l->n_read);
     list->in_doubt += (uint32_t)(l->n - l->n_read);
@@ -142,9 +137,7 @@ static void list_ask_receipts(struct listing *l)
     buf_init(&sql);
     static const char select[] = RM_MARIADB_NO_WAIT(
         "SELECT") "gid, thread, CAST((UNIX_TIMESTAMP(NOW(3)) - UNIX_TIMESTAMP(at)) * 1000 AS "
-                  "SIGNED), thread IN (SELECT ID FROM information_schema.PROCESSLIST WHERE "
-                  "(INFO LIKE '%XA_PREPARE%' OR INFO LIKE '%XA_COMMIT%') AND ID <> CONNECTION_ID()) FROM "
-                  "assent.receipt WHERE gid IN (''";
+                  "SIGNED) FROM assent.receipt WHERE gid IN (''";
     buf_put_bytes(&sql, select, sizeof select - 1);
     for (size_t i = 0; i < l->n_read; i++) {
         rm_mariadb_key(l->entries[i].gid, key);
@@ -188,7 +181,6 @@ static void list_take_receipts(struct listing *l, MYSQL_RES *rows)
         if (entry == NULL)
             continue;
         entry->written = true;
-        entry->is_busy = *row[3] == '1';
         entry->age_ms = *row[2] == '-' ? 0 : strtoull(row[2], NULL, 10);
         snprintf(entry->evidence, sizeof entry->evidence, "thread=%.20s", row[1]);
     }

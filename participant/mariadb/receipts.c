@@ -143,9 +143,9 @@ static void receipt_xid(const char *key, char xid[XA_XID_SQL_SIZE])
 
 /* The outcome of a commit in one phase whose answer was lost
  *
- * The receipt shows the outcome. If the server had to prepare the branch first, it may have crashed, or the
- * connection may have broken, before XA COMMIT. The application asks for the outcome only after it has asked
- * for the commit, so the agent then completes the commit.
+ * The receipt shows the outcome. With a binary log, a crash of the server can leave the branch prepared. The
+ * application asks for the outcome only after it has asked for the commit, so the agent then completes the
+ * commit.
  */
 
 struct status_query {

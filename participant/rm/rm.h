@@ -89,8 +89,7 @@ typedef void (*rm_rows_cb)(void *arg, const struct wire_rows *rows, bool lost);
 struct rm_found {
     const char *gid;
     uint64_t age_ms;
-    const char *evidence;  /* evidence from which the branch's outcome can be established later; may be NULL */
-    bool may_commit_alone; /* its own session may be committing it in one phase */
+    const char *evidence; /* evidence from which the branch's outcome can be established later; may be NULL */
 };
 /* One page of the list of prepared branches. `total`, `in_doubt` and `oldest_ms` cover this page and all later
  * ones. */

@@ -406,12 +406,12 @@ static void end_list(const struct pending *p, uint8_t how)
             gid_format(&id, b, gid);
             if (fuzz_branch_of(&id, b)->truth == TRUTH_PREPARED && strcmp(gid, p->after) > 0 &&
                 fuzz_branch_of(&id, b)->resource == *p->rm->options.name)
-                found[list.n++] = (struct rm_found){gid, how * 100u, "x1", false};
+                found[list.n++] = (struct rm_found){gid, how * 100u, "x1"};
         }
     }
     snprintf(strange, sizeof strange, "%sstrange", p->prefix);
     if ((how & 1) != 0)
-        found[list.n++] = (struct rm_found){strange, 5000, NULL, false};
+        found[list.n++] = (struct rm_found){strange, 5000, NULL};
     list.total = list.in_doubt = (uint32_t)list.n;
     list.oldest_ms = how * 100u;
     if (how % 8 == 7)

@@ -395,7 +395,7 @@ static void list_add(struct listing *l, const struct work_item *w, uint64_t age_
     int n = l->list.n++;
 
     snprintf(l->evidence_texts[n], sizeof l->evidence_texts[0], "x%llu", (unsigned long long)w->xid);
-    l->found[n] = (struct rm_found){w->gid, age_ms, l->evidence_texts[n], false};
+    l->found[n] = (struct rm_found){w->gid, age_ms, l->evidence_texts[n]};
 }
 
 /* A host's branches fit on one page. */
@@ -427,7 +427,7 @@ static void list_make(struct server_request *r)
         server_note_listed(w);
     }
     if (sim_lineage_stale_gid(r->from) != NULL && l->after[0] == '\0' && (unsigned)l->list.n < limit)
-        l->found[l->list.n++] = (struct rm_found){sim_lineage_stale_gid(r->from), RM_YOUNG_MS, NULL, false};
+        l->found[l->list.n++] = (struct rm_found){sim_lineage_stale_gid(r->from), RM_YOUNG_MS, NULL};
 }
 
 static void list_answered(struct server_request *r)

@@ -101,6 +101,14 @@ int xa_receipt_format(const struct mariadb_dialect *d, const char *key, uint64_t
                     d->utc_prefix, d->utc_hint, key, stamp);
 }
 
+int xa_flush_format(const char *key, char *to, size_t size)
+{
+    return snprintf(to, size,
+                    "START TRANSACTION READ WRITE; " RECEIPT_INSERT("CONCAT('flush ', %s)",
+                                                                    "0") "; COMMIT AND NO CHAIN NO RELEASE",
+                    dialect_mariadb.utc_prefix, dialect_mariadb.utc_hint, key);
+}
+
 void xa_xid_receipt(const struct mariadb_dialect *d, const struct txid *id, unsigned branch,
                     char out[XA_RECEIPT_SQL_SIZE])
 {

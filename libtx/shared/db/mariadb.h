@@ -43,6 +43,10 @@ bool xa_xid_parse_key(const void *key, size_t len, struct txid *id, unsigned *br
  * `stamp` is the session's MARIADB_STAMP. The statement fails with MARIADB_NOT_DURABLE unless the server is
  * MARIADB_IS_DURABLE, so no further request has to check that before a prepare or commit. */
 int xa_receipt_format(const struct mariadb_dialect *d, const char *key, uint64_t stamp, char *to, size_t size);
+/* Writes the parts of a compound statement that force all earlier commits to the disk, and returns their
+ * length. They commit one more row in an ordinary transaction, because that needs no further privilege. XA
+ * PREPARE before the commit would do too, but it releases the branch's shared locks and gap locks. */
+int xa_flush_format(const char *key, char *to, size_t size);
 /* Guards the receipt's INSERT within BEGIN NOT ATOMIC. Outside a branch the receipt would be autocommitted, and
  * would prove a commit that never happened. libtx knows the error number as MARIADB_ENDED. */
 #define XA_WHILE_IN_BRANCH                                                                                   \
@@ -108,9 +112,9 @@ static inline bool mariadb_is_rolled_back(unsigned error)
 #define MARIADB_BINLOG_VERSION_TEXT ". If it is 1 already, upgrade MySQL to 8.0.30 or later"
 /* SQL: whether the server also flushes a one-phase commit before it answers. With the binary log on, InnoDB
  * skips this flush, because the recovery of the binary log would commit the transaction. But that recovery
- * ignores XA, so after a crash the branch is prepared instead of committed. On such a server, prepare a branch
- * first and then commit it. (With the value 3 InnoDB always flushes. The setting can change at any time, so
- * check it for each commit.) */
+ * ignores XA, so after a crash the branch is prepared instead of committed. On such a server, xa_flush_format()
+ * must follow the commit. (With the value 3 InnoDB always flushes. The setting can change at any time, so check
+ * it for each commit.) */
 #define MARIADB_FORCES_ONE_PHASE "(NOT @@log_bin OR @@innodb_flush_log_at_trx_commit = 3)"
 
 /* SQL: a number that differs between servers, and after a restart, when sessions are numbered anew. A UUID ends
@@ -123,7 +127,7 @@ static inline bool mariadb_is_rolled_back(unsigned error)
  * still be committing. And only the session's own server can answer, because a replica may lag. So first ask
  * for the session, and then for the receipt, on one connection. Its user must be able to see the session.
  *
- * A branch that was prepared on the way has no decision in the log, so recovery will roll it back. */
+ * A branch that a crash has left prepared has no decision in the log, so recovery will roll it back. */
 
 struct mariadb_lost_commit {
     const struct mariadb_dialect *dialect;

@@ -56,22 +56,25 @@ TEST(test_first_write_to_another_engine)
     }
 }
 
-/* Returns a transaction that has written to bank_b in one of three ways. */
-static txn *begin_writer(int way, struct step_conn *c)
+/* Returns a transaction that has run `sql` in bank_b: through libmariadb, step by step, or through the agent.
+ */
+static txn *begin_writer(int way, struct step_conn *c, const char *sql)
 {
-    static const char sql[] = "INSERT INTO receipts VALUES ('alone')";
     struct step_reply reply;
     txn *t;
 
-    if (way == 0)
-        return begin_single();
     if (way == 1) {
         t = begin_steps(c);
         step_work(c, sql, &reply);
         return t;
     }
     t = kit_begin(client);
-    assert_int_equal(txn_exec(t, "bank_b", sql, 0, NULL, NULL, NULL), TX_OK);
+    if (way == 2) {
+        assert_int_equal(txn_exec(t, "bank_b", sql, 0, NULL, NULL, NULL), TX_OK);
+        return t;
+    }
+    enlist(t, "bank_b", my);
+    query(my, sql);
     return t;
 }
 
@@ -96,7 +99,7 @@ TEST(test_a_setting_that_changes_in_the_branch_stops_the_commit)
     step_open_mariadb(&conn, kit_connect_mariadb(world_server_port(kit.bank[1])), false);
     query(my, "SET sql_mode = ''");
     for (int i = 0; i < 3 * 2 * 2; i++) {
-        txn *t = begin_writer(i / 4, &conn);
+        txn *t = begin_writer(i / 4, &conn, "INSERT INTO receipts VALUES ('alone')");
         struct tx_error e;
         int rc;
 
@@ -114,7 +117,50 @@ TEST(test_a_setting_that_changes_in_the_branch_stops_the_commit)
     step_close(&conn);
 }
 
-/* With innodb_flush_log_at_trx_commit = 3, a single branch commits in one phase. */
+static long long read_status(const char *name)
+{
+    return world_sql_number(
+        kit.bank[1], "SELECT VARIABLE_VALUE FROM information_schema.GLOBAL_STATUS WHERE VARIABLE_NAME = '%s'",
+        name);
+}
+
+/* A foreign key takes a shared lock on the parent row, which XA PREPARE would release before the commit. */
+TEST(test_a_lone_branch_keeps_its_shared_locks_only_mariadb)
+{
+    static const char count[] = "BEGIN NOT ATOMIC START TRANSACTION; SELECT id INTO @id FROM orders FOR UPDATE;"
+                                " SELECT COUNT(*) INTO @n FROM line; COMMIT; END";
+    /* Count these rows, because a server whose files are in memory loses nothing when it is killed. */
+    static const char flushes[] = "SELECT COUNT(*) FROM assent.receipt WHERE LEFT(gid, 6) = 'flush '";
+    long long prepares = read_status("COM_XA_PREPARE"),
+              earlier_flushes = world_sql_number(kit.bank[1], flushes);
+    MYSQL *clerk = connect_root();
+    struct step_conn conn;
+
+    world_sql(kit.bank[1], "CREATE TABLE orders (id int PRIMARY KEY); INSERT INTO orders VALUES (1);"
+                           "CREATE TABLE line (id int, FOREIGN KEY (id) REFERENCES orders (id))");
+    step_open_mariadb(&conn, kit_connect_mariadb(world_server_port(kit.bank[1])), false);
+    for (int way = 0; way < 3; way++) {
+        txn *t = begin_writer(way, &conn, "INSERT INTO line VALUES (1)");
+        MYSQL_RES *rows;
+
+        assert_int_equal(mysql_send_query(clerk, count, strlen(count)), 0);
+        UNTIL (read_status("INNODB_ROW_LOCK_CURRENT_WAITS") > 0, KIT_SETTLE_MS)
+            world_sleep_ms(5);
+        assert_int_equal(commit_writer(way, t, NULL), TX_OK);
+        assert_int_equal(mysql_read_query_result(clerk), 0);
+        assert_int_equal(mysql_query(clerk, "SELECT @n"), 0);
+        rows = mysql_store_result(clerk);
+        assert_int_equal(atoi(mysql_fetch_row(rows)[0]), way + 1);
+        mysql_free_result(rows);
+    }
+    assert_int_equal(read_status("COM_XA_PREPARE"), prepares);
+    assert_int_equal(world_sql_number(kit.bank[1], flushes), 3 + earlier_flushes);
+    assert_usable();
+    step_close(&conn);
+    mysql_close(clerk);
+}
+
+/* With innodb_flush_log_at_trx_commit = 3, the server forces a one-phase commit itself. */
 TEST(test_flushes_at_commit_only_mariadb)
 {
     txn *t;
@@ -163,41 +209,18 @@ static void wait_for_replica(const char *point)
               point);
 }
 
-static void *run_block(void *arg)
-{
-    query(arg, "BACKUP STAGE BLOCK_COMMIT");
-    return NULL;
-}
-
-/* Returns when the branch is prepared and its XA COMMIT waits for a backup lock. Closing the returned
- * connection releases the lock. */
-static MYSQL *start_held_commit(struct commit_fsm *c)
-{
-    MYSQL *backup = connect_root();
-    pthread_t thread;
-
-    wait_for_replica("AFTER_SYNC");
-    start_commit(c, begin_single());
-    await("Waiting for semi-sync ACK", "XA PREPARE");
-    query(backup, "BACKUP STAGE START");
-    assert_int_equal(pthread_create(&thread, NULL, run_block, backup), 0);
-    await("Waiting for backup lock", "BACKUP STAGE");
-    world_sql(kit.bank[1], "SET GLOBAL rpl_semi_sync_master_enabled = 0");
-    pthread_join(thread, NULL);
-    await("Waiting for backup lock", "XA COMMIT");
-    assert_int_equal(world_prepared_count(kit.bank[1]), 1);
-    return backup;
-}
-
-/* No decision was logged, so the agent rolls the branch back, and txn_commit() reports that. */
-TEST(test_dies_between_prepare_and_commit_only_mariadb)
+/* The server has prepared the branch for itself. No decision was logged, so the agent rolls the branch back,
+ * and txn_commit() reports that. */
+TEST(test_dies_inside_the_commit_only_mariadb)
 {
     struct commit_fsm c;
-    MYSQL *backup = start_held_commit(&c);
 
+    wait_for_replica("AFTER_SYNC");
+    start_commit(&c, begin_single());
+    await("Waiting for semi-sync ACK", "XA COMMIT");
+    assert_int_equal(world_prepared_count(kit.bank[1]), 0);
     world_server_kill(kit.bank[1]);
     world_server_start(kit.bank[1]);
-    mysql_close(backup);
     assert_int_equal(end_commit(&c), TX_EROLLBACK);
     assert_nothing_happened("alone");
 }
@@ -210,33 +233,27 @@ TEST(test_dies_before_the_answer)
     wait_for_replica("AFTER_COMMIT");
     start_commit(&c, begin_single());
     await("Waiting for semi-sync ACK", "XA COMMIT");
+    world_sql(kit.bank[1], "FLUSH LOCAL ENGINE LOGS"); /* in MariaDB, a crash before the flush is a rollback */
     world_server_kill(kit.bank[1]);
     world_server_start(kit.bank[1]);
     assert_int_equal(end_commit(&c), TX_OK);
     assert_int_equal(kit_receipts(&kit, "alone"), 1);
 }
 
-/* KILL returns before its victim wakes up. If the backup ends first, the victim gets its lock and commits. */
-static bool commit_is_interrupted(void *arg)
+/* The branch has committed, so the failure of the write that forces it to the disk is no rollback. */
+TEST(test_the_write_after_the_commit_fails_only_mariadb)
 {
-    (void)arg;
-    return !is_waiting(&(struct waiting){"Waiting for backup lock", "XA COMMIT"});
-}
+    struct step_conn conn;
 
-TEST(test_killed_between_prepare_and_commit_only_mariadb)
-{
-    static const char *const kills[] = {"KILL CONNECTION %lu", "KILL QUERY %lu"};
+    world_sql(kit.bank[1], "CREATE TRIGGER assent.refuse BEFORE INSERT ON assent.receipt FOR EACH ROW"
+                           " IF LEFT(NEW.gid, 6) = 'flush ' THEN SIGNAL SQLSTATE '45000'; END IF");
+    step_open_mariadb(&conn, kit_connect_mariadb(world_server_port(kit.bank[1])), false);
+    for (int way = 0; way < 3; way++) {
+        txn *t = begin_writer(way, &conn, "INSERT INTO receipts VALUES (UUID())");
 
-    for (int i = 0; i < 2; i++) {
-        struct commit_fsm c;
-        MYSQL *backup = start_held_commit(&c);
-
-        world_sql(kit.bank[1], kills[i], mysql_thread_id(my));
-        assert_true(world_wait(KIT_SETTLE_MS, commit_is_interrupted, NULL));
-        mysql_close(backup);
-        assert_int_equal(end_commit(&c), TX_EROLLBACK);
-        assert_nothing_happened("alone");
-        mysql_close(my);
-        connect_mariadb();
+        assert_int_equal(commit_writer(way, t, NULL), TX_OK);
     }
+    world_sql(kit.bank[1], "DROP TRIGGER assent.refuse");
+    assert_int_equal(world_sql_number(kit.bank[1], "SELECT COUNT(*) FROM receipts"), 3);
+    step_close(&conn);
 }

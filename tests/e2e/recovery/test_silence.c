@@ -8,7 +8,6 @@
 #include "tests/lib/kits/banks_kit.h"
 
 #define INSERT "INSERT INTO receipts VALUES ('silent')"
-#define BLOCK "BACKUP STAGE BLOCK_COMMIT"
 
 /* The program's script has one letter for each step; see program_step(). */
 struct program {
@@ -179,42 +178,6 @@ TEST(test_healthy_program_only_mariadb)
     hold_prepares(false);
     expect_result(p, "attempt 1: committed");
     kit_assert_sound(&kit);
-}
-
-static void await_statement(const char *state, const char *text)
-{
-    UNTIL (
-        world_sql_number(
-            kit.bank[1],
-            "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE STATE LIKE '%s%%' AND INFO LIKE '%s%%'",
-            state, text) > 0,
-        KIT_SETTLE_MS)
-        world_sleep_ms(10);
-}
-
-/* The server runs XA PREPARE and XA COMMIT as one statement, which no ABORT would stop. */
-TEST(test_prepared_one_phase_commit_only_mariadb)
-{
-    struct world_process *p;
-    MYSQL *backup = mysql_init(NULL);
-
-    assert_non_null(
-        mysql_real_connect(backup, "127.0.0.1", "root", NULL, NULL, world_server_port(kit.bank[1]), NULL, 0));
-    hold_prepares(true);
-    p = start_program("B", "1", NULL);
-    await_statement("Waiting for semi-sync ACK", "XA PREPARE");
-    world_process_signal(p, SIGSTOP);
-    assert_int_equal(mysql_query(backup, "BACKUP STAGE START"), 0);
-    assert_int_equal(mysql_send_query(backup, BLOCK, strlen(BLOCK)), 0);
-    await_statement("Waiting for backup lock", "BACKUP STAGE");
-    hold_prepares(false);
-    await_statement("Waiting for backup lock", "XA COMMIT");
-    kit_await_admin(&kit, WORLD_ARGS("transactions"), 0, "in doubt");
-    world_sleep_ms(3500);
-    kit_assert_admin(&kit, WORLD_ARGS("transactions"), 0, "in doubt");
-    mysql_close(backup);
-    expect_result(p, "attempt 1: committed");
-    assert_int_equal(kit_receipts(&kit, "silent"), 1);
 }
 
 /* Its session expires later, so this test comes last. */

@@ -38,7 +38,7 @@ static inline const char *kit_statement_name(const char *sql)
         {"end of recovery", {"pg_last_wal_receive_lsn"}},
         {"prepared branches", {"pg_prepared_xacts"}},
         /* MariaDB */
-        {"write receipt, prepare and commit", {"INSERT INTO assent.receipt", "XA PREPARE", "XA COMMIT"}},
+        {"write receipt, commit and flush", {"INSERT INTO assent.receipt", "ONE PHASE", "'flush '"}},
         {"write receipt if in a branch", {"INSERT INTO assent.receipt", "@@in_transaction"}},
         {"write receipt", {"INSERT INTO assent.receipt"}},
         {"delete receipts", {"DELETE", "assent.receipt"}},

@@ -250,7 +250,7 @@ static void doubt(unsigned ms)
 static void found(void)
 {
     char gid[GID_SIZE];
-    const struct rm_found f = {gid, 60000, "xid=8", false};
+    const struct rm_found f = {gid, 60000, "xid=8"};
 
     gid_format(&id, number, gid);
     recovery_request_scan(&x.agent.resources[0], false);

@@ -92,7 +92,7 @@ static void ask_for_page(void)
 static void page_comes(void)
 {
     char gid[GID_SIZE];
-    const struct rm_found found = {gid, LONG_MS, "x42", false};
+    const struct rm_found found = {gid, LONG_MS, "x42"};
     const struct rm_list list = {.found = &found, .n = 1, .total = 1, .in_doubt = 1, .oldest_ms = LONG_MS};
 
     gid_format(&id, 1, gid);
@@ -207,8 +207,7 @@ TEST(the_young_are_left_alone)
     branch_table_remove(&x.agent.branches, x.branch);
     gid_format(&id, 1, gid);
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
-        const struct rm_found found = {cases[i].gid == NULL ? gid : cases[i].gid, cases[i].age_ms, "x42",
-                                       false};
+        const struct rm_found found = {cases[i].gid == NULL ? gid : cases[i].gid, cases[i].age_ms, "x42"};
 
         recovery_request_scan(r, cases[i].all);
         recovery_continue_scan(r);
@@ -230,8 +229,7 @@ TEST(a_request_for_all_outlasts_a_running_scan)
     recovery_request_scan(r, true);
     x.page(x.page_arg, &(struct rm_list){0});
     recovery_continue_scan(r);
-    x.page(x.page_arg,
-           &(struct rm_list){.found = &(struct rm_found){gid, 0, "x42", false}, .n = 1, .total = 1});
+    x.page(x.page_arg, &(struct rm_list){.found = &(struct rm_found){gid, 0, "x42"}, .n = 1, .total = 1});
     assert_int_equal(x.agent.outbox.n, 1);
 }
 

@@ -46,7 +46,7 @@ static void answer_names(int n, uint64_t age_ms)
     static struct rm_found found[PAGE];
 
     for (int i = 0; i < n; i++)
-        found[i] = (struct rm_found){i == n - 1 ? "last" : "other", age_ms, NULL, false};
+        found[i] = (struct rm_found){i == n - 1 ? "last" : "other", age_ms, NULL};
     listed(bank, &(struct rm_list){
                      .found = found, .n = n, .total = (uint32_t)n, .in_doubt = age_ms ? (uint32_t)n : 0});
 }
@@ -182,8 +182,7 @@ static uint64_t pause_after(unsigned interval_ms, uint64_t age_ms, uint32_t tota
     recovery_request_scan(bank, false);
     recovery_continue_scan(bank);
     assert_happened("page() ");
-    listed(bank,
-           &(struct rm_list){.found = &(struct rm_found){gid, age_ms, NULL, false}, .n = 1, .total = total});
+    listed(bank, &(struct rm_list){.found = &(struct rm_found){gid, age_ms, NULL}, .n = 1, .total = total});
     return bank->scan.next_ms - now_ms;
 }
 

@@ -26,7 +26,7 @@
 #define KEY "00000000000000010000000000000002000000000000000300000000000000040001"
 #define RECEIPT "receipt=" KEY "abababababababab at=100"
 #define PROVES MAY_WRITE COUNTS_THEM WRITES_RECEIPT "DONE " RECEIPT "\n"
-#define IN_A_BLOCK "<write receipt, prepare and commit>\n"
+#define IN_A_BLOCK "<write receipt, commit and flush>\n"
 #define BINDS BEGINS "SELECT ?, ?, ? -- one,NULL,\n"
 
 /* Makes the random tail of a receipt's key predictable. */
