@@ -40,28 +40,55 @@ static void on_slots(void *arg, const char *text, const char *error)
     slots->limit = (double)strtoul(rest, NULL, 10);
 }
 
-static void ask_for_slots(uv_timer_t *timer)
+static void ask_for_slots(const struct resource *r, struct prepared_slots *slots)
+{
+    if (slots->is_asking)
+        return;
+    if (r->up && r->ops->slots != NULL) {
+        slots->is_asking = true;
+        r->ops->slots(r->rm, on_slots, slots);
+    } else {
+        on_slots(slots, NULL, NULL);
+    }
+}
+
+static void on_replicas(void *arg, const char *text, const char *error)
+{
+    struct replicas_verdict *verdict = arg;
+
+    (void)error;
+    *verdict = (struct replicas_verdict){.is_unsafe = NAN};
+    if (text != NULL)
+        verdict->is_unsafe = *text != '\0';
+}
+
+static void ask_for_replicas(const struct resource *r, struct replicas_verdict *verdict)
+{
+    if (verdict->is_asking)
+        return;
+    if (r->up && r->ops->check_replicas != NULL) {
+        verdict->is_asking = true;
+        r->ops->check_replicas(r->rm, on_replicas, verdict);
+    } else {
+        on_replicas(verdict, NULL, NULL);
+    }
+}
+
+static void ask_resources(uv_timer_t *timer)
 {
     struct agent_metrics *m = timer->data;
 
     for (size_t i = 0; i < m->agent->n_resources && !m->agent->closing; i++) {
-        const struct resource *r = &m->agent->resources[i];
-
-        if (m->slots[i].is_asking)
-            continue;
-        if (r->up && r->ops->slots != NULL) {
-            m->slots[i].is_asking = true;
-            r->ops->slots(r->rm, on_slots, &m->slots[i]);
-        } else {
-            on_slots(&m->slots[i], NULL, NULL);
-        }
+        ask_for_slots(&m->agent->resources[i], &m->slots[i]);
+        ask_for_replicas(&m->agent->resources[i], &m->replicas[i]);
     }
 }
 
-/* Writes the resource's metric with the index `column`. Returns whether more metrics follow. */
-static bool scrape_served_resource(struct scrape *s, const struct resource *r,
-                                   const struct prepared_slots *slots, size_t column)
+/* Writes the i-th resource's metric with the index `column`. Returns whether more metrics follow. */
+static bool scrape_served_resource(struct scrape *s, const struct agent_metrics *m, size_t i, size_t column)
 {
+    const struct resource *r = &m->agent->resources[i];
+    const struct prepared_slots *slots = &m->slots[i];
     const struct scrape_cell row[] = {
         {"assent_agent_resource_up", r->up && agent_why_unchecked(r) == NULL,
          "1 if this agent reaches the resource."},
@@ -71,6 +98,8 @@ static bool scrape_served_resource(struct scrape *s, const struct resource *r,
         {"assent_prepared_free_slots", r->up ? slots->limit - slots->used : NAN,
          "Transactions that the PostgreSQL server can still prepare."},
         {"assent_prepared_max_slots", r->up ? slots->limit : NAN, "The server's max_prepared_transactions."},
+        {"assent_replicas_unsafe", r->up ? m->replicas[i].is_unsafe : NAN,
+         "1 if a failover to a replica of the MariaDB or MySQL server could lose branches."},
     };
 
     scrape_resource(s, r->name, &row[column]);
@@ -83,7 +112,7 @@ static void scrape_served_resources(struct scrape *s, const struct agent_metrics
 
     for (size_t column = 0; has_more; column++) {
         for (size_t i = 0; i < m->agent->n_resources; i++)
-            has_more = scrape_served_resource(s, &m->agent->resources[i], &m->slots[i], column);
+            has_more = scrape_served_resource(s, m, i, column);
     }
 }
 
@@ -125,11 +154,13 @@ static void agent_serve_metrics(void *arg, const struct http_request *request)
 void agent_metrics_start(struct agent_metrics *m, struct http *http, struct agent *a)
 {
     *m = (struct agent_metrics){.agent = a, .started_s = time(NULL)};
-    for (size_t i = 0; i < RESOURCE_LIMIT; i++)
+    for (size_t i = 0; i < RESOURCE_LIMIT; i++) {
         on_slots(&m->slots[i], NULL, NULL);
+        on_replicas(&m->replicas[i], NULL, NULL);
+    }
     uv_timer_init(a->loop, &m->timer);
     m->timer.data = m;
-    uv_timer_start(&m->timer, ask_for_slots, a->options.scan_interval_ms, a->options.scan_interval_ms);
+    uv_timer_start(&m->timer, ask_resources, a->options.scan_interval_ms, a->options.scan_interval_ms);
     http_route(http, "/metrics", agent_serve_metrics, m);
     http_route(http, "/readyz", agent_serve_readiness, m);
 }

@@ -12,11 +12,18 @@ struct prepared_slots {
     double used, limit; /* NAN: unknown */
 };
 
+/* The last answer to rm_ops.check_replicas(). */
+struct replicas_verdict {
+    bool is_asking;
+    double is_unsafe; /* 0 or 1; NAN: unknown */
+};
+
 struct agent_metrics {
     struct agent *agent;
     int64_t started_s;
     uv_timer_t timer;
-    struct prepared_slots slots[RESOURCE_LIMIT]; /* in the order of the agent's resources */
+    struct prepared_slots slots[RESOURCE_LIMIT];      /* in the order of the agent's resources */
+    struct replicas_verdict replicas[RESOURCE_LIMIT]; /* in the same order as `slots` */
 };
 
 /* `m` and `a` must exist until the loop has ended. */

@@ -120,6 +120,17 @@ groups:
             Look for old rows in pg_prepared_xacts. If there are none, raise max_prepared_transactions, on standbys
             first, and restart the server.
 
+      - alert: AssentReplicasUnsafe
+        expr: max by (job, resource) (assent_replicas_unsafe) == 1
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: A failover of {{ $labels.resource }} could lose its part of committed transactions
+          description: >-
+            Run txadmin doctor, which names the server's setting. If you never promote a replica, add
+            never_promoted=all to the resource's settings.
+
       - alert: AssentDiskNearlyFull
         expr: >-
           assent_disk_free_bytes < 0.1 * assent_disk_size_bytes

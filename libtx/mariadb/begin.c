@@ -85,6 +85,7 @@ static void mariadb_learn_session(struct mariadb_facts *f, const struct mariadb_
     memcpy(s->marker, f->key, sizeof s->marker);
     s->thread = strtoul(r->column[BEGUN_THREAD], NULL, 10);
     s->no_binlog = !f->dialect->detaches && strcmp(r->column[BEGUN_NO_BINLOG], "1") == 0;
+    s->is_in_group = strcmp(r->column[BEGUN_IS_IN_GROUP], "1") == 0;
     s->stamp = strtoull(r->column[BEGUN_STAMP], NULL, 10);
     for (int i = 0; i < MARIADB_LOCATION_COLUMNS; i++)
         location[i] = r->column[BEGUN_LOCATION + i];

@@ -60,6 +60,7 @@ enum begun_column {
     BEGUN_FORCES_BINLOG,
     BEGUN_NO_BINLOG,
     BEGUN_DETACHES = BEGUN_NO_BINLOG, /* takes its place if the dialect detaches */
+    BEGUN_IS_IN_GROUP,
     BEGUN_THREAD,
     BEGUN_STAMP,
     BEGUN_LOCATION,                                            /* the first column of MARIADB_LOCATION */
@@ -91,7 +92,8 @@ struct mariadb_session_facts {
     char identity[MARIADB_IDENTITY_SIZE]; /* of the server; see identity.h */
     uint64_t stamp;                       /* the value of MARIADB_STAMP */
     unsigned long thread;
-    bool no_binlog; /* the server writes no binary log */
+    bool no_binlog;   /* the server writes no binary log */
+    bool is_in_group; /* the server is set up for MySQL's Group Replication */
 };
 
 /* What the statements depend on. */

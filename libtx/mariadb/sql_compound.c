@@ -35,7 +35,7 @@
 
 /* The columns of SQL_BEGIN. They have NOT @@log_bin, because the server returns 0 for a plain @@log_bin next to
  * a SUM. */
-#define BEGUN BEGUN_WITH(COUNTS, "NOT @@log_bin")
+#define BEGUN BEGUN_WITH(COUNTS, "NOT @@log_bin, 0")
 
 /* The columns of SQL_ASK. Takes the marker. */
 #define ASKED COUNTS ", " MARKER " <=> %s, @@in_transaction"

@@ -42,7 +42,7 @@
 #define STORED_ROLLBACKS "@assent_rollbacks_before"
 #define COMPARED(now, before) now " <> IFNULL(" before ", 0), 0, " MARKER " <=> %s, 1"
 
-/* The columns of SQL_BEGIN before the location. `own` is the column that differs between the dialects. */
+/* The columns of SQL_BEGIN before the location. `own` has the two that differ between the dialects. */
 #define BEGUN_WITH(counts, own) \
     counts ", " MARIADB_FORCES_LOG ", " MARIADB_FORCES_BINLOG ", " own ", CONNECTION_ID(), " MARIADB_STAMP
 

@@ -31,8 +31,13 @@
 #define PLUS_ROLLBACKS " + IFNULL(" ROLLBACKS ", 0)"
 #define ALL_COUNTS "SUM(VARIABLE_VALUE)" PLUS_ROLLBACKS ", " UNDONE PLUS_ROLLBACKS
 
+/* The variable exists only with the plugin. */
+#define IS_IN_GROUP                                                                        \
+    "EXISTS (SELECT 1 FROM performance_schema.global_variables g WHERE g.VARIABLE_NAME = " \
+    "'group_replication_group_name' AND g.VARIABLE_VALUE <> '')"
+
 /* The columns of SQL_BEGIN, which also set the marker. Takes the key and the dialect's detaches_sql. */
-#define BEGUN BEGUN_WITH(ALL_COUNTS, "IF(LENGTH(" MARKER " := %s), %s, 0)")
+#define BEGUN BEGUN_WITH(ALL_COUNTS, "IF(LENGTH(" MARKER " := %s), %s, 0), " IS_IN_GROUP)
 
 /* MySQL does not say whether a session is in a transaction, so assume that it is. Takes the marker. */
 #define ASKED ALL_COUNTS ", " MARKER " <=> %s, 1"
@@ -49,6 +54,11 @@
 
 /* Fails in a transaction with MARIADB_IN_TRANSACTION, and otherwise changes nothing. */
 #define WHILE_IDLE "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ; ROLLBACK AND NO CHAIN NO RELEASE; "
+
+/* Fails on a read-only server, and otherwise changes nothing. A member that has left its group is read-only,
+ * but would still finish a prepared branch. The group would never hear of that, and the member could not
+ * rejoin. */
+#define WHILE_WRITABLE "SET sql_notes = IF(@@read_only, 2, @@sql_notes); "
 
 /* A caller that sees the application's errors also sees a refused ROLLBACK, so it needs no copy. */
 static const char *plain_copy_rollbacks(const struct mariadb_facts *f)
@@ -206,6 +216,11 @@ void mariadb_sql_write_plain(const struct mariadb_facts *f, enum mariadb_sql whi
     case SQL_COMMIT:
         n = plain_end_with_receipt(f, sql, size);
         snprintf(sql + n, size - n, "XA COMMIT %s ONE PHASE", f->xid);
+        break;
+    case SQL_XA_COMMIT:
+    case SQL_XA_ROLLBACK:
+        n = f->session.is_in_group ? (size_t)snprintf(sql, size, WHILE_WRITABLE) : 0;
+        (void)mariadb_sql_write_ending(f, which, sql + n, size - n);
         break;
     case SQL_LOCATE:
         snprintf(sql, size, WHILE_IDLE SELECT_ONE_VALUE(MARIADB_LOCATION_AS(IN_HEX) ", '30'", ""));

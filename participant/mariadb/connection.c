@@ -65,7 +65,7 @@ static void role_replied(struct rm_mariadb_operation *op, struct rm_mariadb_conn
     char why[TEXT_LIMIT + 1];
 
     (void)op;
-    rm_mariadb_note_role_answer(c);
+    rm_mariadb_note_role_answer(c, reply, 0);
     /* Ignore the settings of a parked session, which its branch may have changed. */
     if (rm_mariadb_is_true(reply, 0, ROLE_IS_RESTRICTED) && !rm_mariadb_io_in_transaction(c))
         c->restrictions = RM_MARIADB_RESTRICTED;
@@ -94,12 +94,14 @@ void rm_mariadb_conn_probe(struct rm_conn *conn)
 
 /* A switchover makes the server a replica while its connections stay open. So the short operations, which find
  * and finish branches, ask for its role again. The answer is valid for RM_MARIADB_ROLE_MS, so under load most
- * of them skip that round trip. */
+ * of them skip that round trip. A member of a replication group is asked each time, because it can leave
+ * without an operator, and must not finish a branch afterwards. */
 void rm_mariadb_conn_start(struct rm_conn *conn)
 {
     struct rm_mariadb_conn *c = (struct rm_mariadb_conn *)conn;
+    bool knows_role = !c->is_in_group && rm_pool_now(conn->pool) < c->role_checked_ms + RM_MARIADB_ROLE_MS;
 
-    if (conn->op->is_long_running || rm_pool_now(conn->pool) < c->role_checked_ms + RM_MARIADB_ROLE_MS)
+    if (conn->op->is_long_running || knows_role)
         conn_start_operation(c);
     else
         rm_mariadb_conn_probe(conn);

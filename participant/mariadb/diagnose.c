@@ -43,6 +43,7 @@ struct diagnosis {
     void *arg;
     cJSON *answer;
     bool has_binlog;
+    enum rm_mariadb_replicas replicas;
     char prefix[GID_SIZE]; /* the prefix of the group's gids */
 };
 
@@ -137,19 +138,6 @@ static void diagnose_forced_logs(struct diagnosis *d, const struct rm_mariadb_re
         rm_report_finding(d->answer, "ok", "sync_binlog", "the binary log is off", NULL);
 }
 
-static void diagnose_replicas(struct diagnosis *d, const struct rm_mariadb_reply *reply)
-{
-    const char *n = rm_mariadb_text(reply, AT_SERVER, COLUMN_REPLICAS);
-    char text[256];
-
-    if (strcmp(n, "0") == 0) {
-        rm_report_finding(d->answer, "ok", "replicas", "none is connected", NULL);
-        return;
-    }
-    snprintf(text, sizeof text, "%.20s connected: %s", n, d->views->replicas_risk);
-    rm_report_finding(d->answer, "warning", "replicas", text, d->views->replicas_remedy);
-}
-
 /* The session that has waited longest is the first in its queue, typically an ALTER TABLE. */
 #define METADATA_WAIT_SQL                                                                      \
     "(SELECT ID" RM_METADATA_WAITERS " AND TIME >= 5 ORDER BY TIME DESC, INFO NOT RLIKE '^[ ]" \
@@ -186,7 +174,6 @@ static void diagnose_server(struct diagnosis *d, const struct rm_mariadb_reply *
              rm_mariadb_text(reply, AT_SERVER, COLUMN_USER));
     rm_report_finding(d->answer, "ok", "connection", text, NULL);
     diagnose_forced_logs(d, reply);
-    diagnose_replicas(d, reply);
     diagnose_metadata_waits(d, reply);
     if (strcmp(rm_mariadb_text(reply, AT_SERVER, COLUMN_MAY_CANCEL), "0") == 0)
         rm_report_finding(d->answer, "warning", "deadlocks", RM_MARIADB_CANCEL_TEXT,
@@ -302,15 +289,40 @@ static void diagnose_replication_filters(struct diagnosis *d, const struct rm_ma
     }
 }
 
-static void diagnose_binlog_filter(struct diagnosis *d, const char *option, const char *value)
+/* Judges the server's replicas. The reply's i-th result, which may be missing, is that of
+ * RM_MARIADB_BINLOG_STATUS. */
+static const struct rm_mariadb_risk *replicas_find_risk(const struct rm_mariadb *rm,
+                                                        enum rm_mariadb_replicas replicas,
+                                                        const struct rm_mariadb_reply *reply, unsigned i)
 {
-    char text[512];
+    bool has_filter =
+        *rm_mariadb_text(reply, i, FILTERS_DO) != '\0' || *rm_mariadb_text(reply, i, FILTERS_IGNORE) != '\0';
 
-    if (*value == '\0')
-        return;
-    snprintf(text, sizeof text, "%s = %.300s " RM_MARIADB_FILTERED_XA_TEXT, option, value);
-    rm_report_finding(d->answer, "warning", "filters", text,
-                      RM_MARIADB_FILTER_REMEDY " and check XA RECOVER on each replica");
+    return rm_mariadb_replicas_judge(rm->dialect->shared, &rm->settings,
+                                     (struct rm_mariadb_replication){replicas, has_filter});
+}
+
+static enum rm_mariadb_replicas replicas_read(const char *value)
+{
+    return (enum rm_mariadb_replicas)strtoul(value, NULL, 10);
+}
+
+static void diagnose_replicas(struct diagnosis *d, const struct rm_mariadb_reply *reply)
+{
+    const struct rm_mariadb *rm = rm_mariadb_of(d->rm);
+    const struct rm_mariadb_risk *risk = replicas_find_risk(rm, d->replicas, reply, AT_BINLOG_STATUS);
+
+    if (risk != NULL)
+        rm_report_finding(d->answer, "error", "replicas", risk->problem, risk->remedy);
+    else if (d->replicas == REPLICAS_NONE)
+        rm_report_finding(d->answer, "ok", "replicas", "none is connected", NULL);
+    else if (d->views->replicas_risk != NULL)
+        rm_report_finding(d->answer, "warning", "replicas", d->views->replicas_risk, d->views->replicas_remedy);
+    else if (rm->settings.never_promoted != NULL)
+        rm_report_finding(d->answer, "ok", "replicas", "never_promoted=all, so their state does not matter",
+                          NULL);
+    else
+        rm_report_finding(d->answer, "ok", "replicas", "replication is semi-synchronous", NULL);
 }
 
 /* If the binary log's filters cannot be read, the check of restore points reports that. */
@@ -320,8 +332,7 @@ static void filters_replied(struct rm_mariadb_operation *op, struct rm_mariadb_c
     struct diagnosis *d = (struct diagnosis *)op;
 
     diagnose_replication_filters(d, &reply->results[AT_REPLICATION_FILTERS]);
-    diagnose_binlog_filter(d, "binlog_do_db", rm_mariadb_text(reply, AT_BINLOG_STATUS, FILTERS_DO));
-    diagnose_binlog_filter(d, "binlog_ignore_db", rm_mariadb_text(reply, AT_BINLOG_STATUS, FILTERS_IGNORE));
+    diagnose_replicas(d, reply);
     diagnose_rest(d, c);
 }
 
@@ -330,7 +341,7 @@ static void diagnose_filters(struct diagnosis *d, struct rm_mariadb_conn *c)
     const char *const sql[] = {d->views->replication_filters_sql, RM_MARIADB_BINLOG_STATUS};
 
     d->op.replied = filters_replied;
-    rm_mariadb_send(c, sql, d->has_binlog && d->views->filters_xa ? 2 : 1, true);
+    rm_mariadb_send(c, sql, d->has_binlog && c->rm->dialect->shared->filters_xa ? 2 : 1, true);
 }
 
 static void requirements_replied(struct rm_mariadb_operation *op, struct rm_mariadb_conn *c,
@@ -371,6 +382,7 @@ static void resource_replied(struct rm_mariadb_operation *op, struct rm_mariadb_
         return;
     }
     d->has_binlog = rm_mariadb_is_true(reply, AT_SERVER, COLUMN_HAS_BINLOG);
+    d->replicas = replicas_read(rm_mariadb_text(reply, AT_SERVER, COLUMN_REPLICAS));
     diagnose_server(d, reply);
     diagnose_engines(d, reply);
     diagnose_keys(d, reply);
@@ -381,16 +393,16 @@ static void resource_replied(struct rm_mariadb_operation *op, struct rm_mariadb_
 
 static void resource_start(struct rm_mariadb_operation *op, struct rm_mariadb_conn *c)
 {
-    char server[2048];
+    char server[4096];
     const char *const sql[] = {
         server, RM_MARIADB_NO_WAIT("SELECT") "at FROM assent.receipt WHERE gid <> '' ORDER BY at LIMIT 1",
         engines_sql};
 
     snprintf(server, sizeof server,
              "SELECT VERSION(), DATABASE(), CURRENT_USER(), " MARIADB_FORCES_LOG ", " MARIADB_FORCES_BINLOG
-             ", @@log_bin, (SELECT COUNT(*) FROM information_schema.PROCESSLIST"
-             " WHERE COMMAND IN ('Binlog Dump', 'Binlog Dump GTID')), %s, " METADATA_WAIT_SQL ", %s",
-             c->rm->dialect->may_cancel_sql, ((struct diagnosis *)op)->views->keepalive_sql);
+             ", @@log_bin, %s, %s, " METADATA_WAIT_SQL ", %s",
+             rm_mariadb_replicas_sql(c->rm->dialect->shared), c->rm->dialect->may_cancel_sql,
+             ((struct diagnosis *)op)->views->keepalive_sql);
     rm_mariadb_send(c, sql, RESOURCE_RESULTS, false);
 }
 
@@ -418,4 +430,36 @@ void rm_mariadb_diagnose(struct rm *rm, const char *prefix, rm_json_cb done, voi
     d->op.base = (struct rm_operation){.first = true, .dropped = resource_dropped};
     snprintf(d->prefix, sizeof d->prefix, "%s", prefix);
     rm_pool_submit(&rm_mariadb_of(rm)->pool, &d->op.base);
+}
+
+/* The same verdict on the replicas, for the metrics */
+
+static void replicas_send(struct rm_mariadb_conn *c, void *arg)
+{
+    const struct mariadb_dialect *d = c->rm->dialect->shared;
+    char query[2048];
+
+    (void)arg;
+    snprintf(query, sizeof query, "SELECT %s LIMIT 1", rm_mariadb_replicas_sql(d));
+    rm_mariadb_send(c, (const char *const[]){query, RM_MARIADB_BINLOG_STATUS}, d->filters_xa ? 2 : 1, false);
+}
+
+static bool replicas_answer(const struct rm_mariadb_conn *c, const struct rm_mariadb_reply *reply,
+                            rm_text_cb done, void *arg)
+{
+    const char *value = rm_mariadb_value(reply, 0, 0);
+    const struct rm_mariadb_risk *risk;
+
+    if (value == NULL)
+        return false;
+    risk = replicas_find_risk(c->rm, replicas_read(value), reply, 1);
+    done(arg, risk != NULL ? risk->problem : "", NULL);
+    return true;
+}
+
+void rm_mariadb_check_replicas(struct rm *rm, rm_text_cb done, void *arg)
+{
+    static const struct rm_mariadb_question question = {.send = replicas_send, .answer = replicas_answer};
+
+    rm_mariadb_ask(rm, &question, done, arg);
 }

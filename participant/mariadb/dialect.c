@@ -64,6 +64,7 @@ const struct rm_mariadb_dialect rm_mariadb_dialect = {
 };
 
 #define MYSQL_IS_IN_GROUP VARIABLE_IS(MYSQL_VARIABLES, "group_replication_group_name", "<> ''")
+#define MYSQL_IS_GROUP_CHANNEL "(LEFT(CHANNEL_NAME, 18) = 'group_replication_')"
 #define MYSQL_HAS_MANY_PRIMARIES \
     VARIABLE_IS(MYSQL_VARIABLES, "group_replication_single_primary_mode", "= 'OFF'")
 
@@ -80,9 +81,9 @@ const struct rm_mariadb_dialect rm_mysql_dialect = {
                                         " AND " MYSQL_HAS_MANY_PRIMARIES,
     .restore_sql = "SET autocommit = IF(@@xa_detach_on_prepare AND NOT @@read_only, 1, 2), NAMES utf8mb4",
     /* A stopped replica counts too. A replication group's primary has the group's channels. */
-    .role_sql = "SELECT COUNT(*) > 0, @@read_only, FALSE" MYSQL_RESTRICTIONS(
-        OR_HINDERS) " FROM performance_schema.replication_connection_configuration"
-                    " WHERE LEFT(CHANNEL_NAME, 18) <> 'group_replication_' LIMIT 1",
+    .role_sql = "SELECT SUM(NOT " MYSQL_IS_GROUP_CHANNEL ") > 0, @@read_only, FALSE" MYSQL_RESTRICTIONS(
+        OR_HINDERS) ", SUM(" MYSQL_IS_GROUP_CHANNEL
+                    ") > 0 FROM performance_schema.replication_connection_configuration LIMIT 1",
     .lift_sql = RM_MARIADB_SESSION_SQL MYSQL_RESTRICTIONS(LIFT),
     .restrict_sql = RM_MARIADB_SESSION_SQL MYSQL_RESTRICTIONS(RESTRICT),
     .writable_sql = "SET sql_notes = IF(@@read_only, 2, @@sql_notes)",

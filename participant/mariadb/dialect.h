@@ -22,8 +22,8 @@ enum rm_mariadb_fact {
     SERVER_IS_MULTI_PRIMARY,
 };
 
-/* The columns of rm_mariadb_dialect.role_sql. */
-enum rm_mariadb_role { ROLE_HAS_SOURCE, ROLE_IS_READ_ONLY, ROLE_IS_RESTRICTED };
+/* The columns of rm_mariadb_dialect.role_sql. MariaDB omits the last one. */
+enum rm_mariadb_role { ROLE_HAS_SOURCE, ROLE_IS_READ_ONLY, ROLE_IS_RESTRICTED, ROLE_IS_IN_GROUP };
 
 struct rm_mariadb_dialect {
     const struct mariadb_dialect *shared;

@@ -81,7 +81,7 @@ static const struct rm_mariadb_views mariadb_views = {
         "1",
     .waits_sql = mariadb_waits_sql,
     .format_blocked = mariadb_format_blocked,
-    .position_sql = "SELECT @@log_bin, @@gtid_binlog_pos, DATABASE()",
+    .position_sql = "SELECT @@log_bin, @@gtid_binlog_pos, DATABASE(), " RM_MARIADB_HAS_INNODB_BINLOG,
     .probe_sql =
         {"BEGIN NOT ATOMIC DECLARE earlier TEXT DEFAULT @@last_gtid;"
          " DECLARE EXIT HANDLER FOR SQLEXCEPTION BEGIN ROLLBACK AND NO CHAIN NO RELEASE; RESIGNAL; END;"
@@ -160,20 +160,17 @@ static const struct rm_mariadb_views mysql_views = {
                         "tcp_keepalive_probes = 3",
     .requirements = mysql_requirements,
     .n_requirements = sizeof mysql_requirements / sizeof *mysql_requirements,
-    .replicas_risk = "a failover can lose branches, unless replication is semi-synchronous and never times out",
-    .replicas_remedy = "set rpl_semi_sync_source_wait_point = AFTER_SYNC and a very large "
-                       "rpl_semi_sync_source_timeout",
     /* MySQL manual, "Restrictions on XA Transactions". The agent refuses a server with a channel, so only
      * global filters can exist. */
     .replication_filters_sql =
         "SELECT LOWER(FILTER_NAME), FILTER_RULE"
         " FROM performance_schema.replication_applier_global_filters WHERE FILTER_RULE <> '' ORDER BY 1",
-    .filters_xa = true,
     .waits_sql = mysql_waits_sql,
     .format_blocked = mysql_format_blocked,
     .shows_locks_sql = "SELECT @@performance_schema",
-    .position_sql = "SELECT @@log_bin,"
-                    " IF(@@gtid_mode = 'ON', REPLACE(@@global.gtid_executed, CHAR(10), ''), ''), DATABASE()",
+    .position_sql =
+        "SELECT @@log_bin,"
+        " IF(@@gtid_mode = 'ON', REPLACE(@@global.gtid_executed, CHAR(10), ''), ''), DATABASE(), FALSE",
     .restores_by_offset = true,
     .probe_sql = {RM_MARIADB_BINLOG_STATUS, "START TRANSACTION", PROBE_INSERT, PROBE_DELETE,
                   "COMMIT AND NO CHAIN NO RELEASE", RM_MARIADB_BINLOG_STATUS},

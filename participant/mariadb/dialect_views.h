@@ -6,6 +6,7 @@
 #include <inttypes.h>
 
 #include "participant/mariadb/driver.h"
+#include "participant/mariadb/settings_replicas.h"
 
 /* SQL that finds out whether InnoDB's tables of transactions and waits are up to date.
  *
@@ -19,13 +20,7 @@
     " AND LOCATE('look %" PRIu64 "', trx_query) > 0)"
 #define RM_MARIADB_FRESH_END "COMMIT AND NO CHAIN NO RELEASE"
 
-/* Returns the binary log's file and offset, binlog_do_db and binlog_ignore_db. In MariaDB, the privilege for
- * the procedure's statement would also let the agent read the whole log. */
-#define RM_MARIADB_BINLOG_STATUS "CALL assent.binlog_status()"
-enum { FILTERS_FILE, FILTERS_OFFSET, FILTERS_DO, FILTERS_IGNORE };
 #define RM_MARIADB_FILTER_REMEDY "remove that option and restart the server, then take a new backup"
-#define RM_MARIADB_FILTERED_XA_TEXT \
-    "can keep XA COMMIT out of the binary log, so that a replica or a restore lacks committed rows"
 
 /* Among a wait's holders, this character and an InnoDB transaction's id stand for a detached branch. */
 #define RM_MARIADB_DETACHED "#"
@@ -46,12 +41,10 @@ struct rm_mariadb_views {
     const char *by_hand;                               /* the script that lists prepared branches */
     const struct rm_mariadb_requirement *requirements; /* at most RM_MARIADB_RESULTS */
     unsigned n_requirements;
-    const char *replicas_risk, *replicas_remedy;
+    const char *replicas_risk, *replicas_remedy; /* of any replica, even without a failover; NULL: none */
     const char *keepalive_sql,
         *keepalive_recipe;               /* see struct rm_keepalive; the SQL gives its seconds or NULL */
     const char *replication_filters_sql; /* returns the option and the value of each that is set */
-    /* The binary log's filters drop XA COMMIT and XA ROLLBACK by the session's current database. */
-    bool filters_xa;
 
     /* Returns the columns RM_WAIT_… for each waiting session. */
     const char *waits_sql;
@@ -61,7 +54,7 @@ struct rm_mariadb_views {
     /* Returns 0 if the server keeps those tables empty. NULL: it cannot. */
     const char *shows_locks_sql;
 
-    /* Returns @@log_bin, the GTID position or "", and the database. */
+    /* Returns @@log_bin, the GTID position or "", the database, and whether the log is in InnoDB. */
     const char *position_sql;
     /* A restore goes by the binary log's file and offset, because GTIDs may be off. */
     bool restores_by_offset;

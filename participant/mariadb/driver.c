@@ -105,7 +105,7 @@ static void rm_mariadb_close(struct rm *rm, void (*closed)(void *arg), void *arg
     .diagnose = rm_mariadb_diagnose, .check_setup = rm_mariadb_check_setup, .identify = rm_mariadb_identify, \
     .try_login = rm_pool_try_login, .lineage = rm_mariadb_check_lineage, .witness = rm_mariadb_witness,      \
     .waits = rm_mariadb_waits, .restore_point = rm_mariadb_restore_point,                                    \
-    .name_prepared = rm_mariadb_name_prepared
+    .name_prepared = rm_mariadb_name_prepared, .check_replicas = rm_mariadb_check_replicas
 
 const struct rm_ops rm_mariadb_ops = {
     .kind = "mariadb",

@@ -1,6 +1,7 @@
 /* driver: MariaDB or MySQL as a resource manager. This header declares what the driver's files share.
  *
  *   driver.c            the table of functions, opening and closing; settings.c: the operator's settings
+ *   settings_replicas.c whether a failover could lose branches; txadmin setup uses it too
  *   dialect.c           the SQL that differs between the two
  *   exec.c              a running branch: its statements, then prepare, one-phase commit or rollback
  *   watch.c             whether a statement has written
@@ -194,6 +195,7 @@ struct rm_mariadb_conn {
     uint64_t server_since;               /* when the server started, in its own unix time */
     uint64_t role_checked_ms;            /* the loop time from which RM_MARIADB_ROLE_MS counts */
     struct rm_mariadb_counters before;   /* the session's counters before the current branch began */
+    bool is_in_group;                    /* the server has the channels of MySQL's Group Replication */
     bool is_before_stale; /* an operation may have advanced the counters since `before` was read */
     char gid[GID_SIZE];   /* the prepared branch that a parked connection holds */
 };
@@ -241,8 +243,9 @@ void rm_mariadb_io_release(struct rm_mariadb_conn *c);
 void rm_mariadb_load_plugins(void);
 /* Checks the settings and privileges of a new session. Ends with rm_conn_ready() or rm_conn_lost(). */
 void rm_mariadb_session_begin(struct rm_mariadb_conn *c);
-/* Trusts the answer to role_sql from now on, unless it is late: it may then predate a switchover. */
-void rm_mariadb_note_role_answer(struct rm_mariadb_conn *c);
+/* Trusts the reply's i-th result, that of role_sql, from now on, unless it is late: it may then predate a
+ * switchover. */
+void rm_mariadb_note_role_answer(struct rm_mariadb_conn *c, const struct rm_mariadb_reply *reply, unsigned i);
 /* Returns why the answer to role_sql, the reply's i-th statement, rules the server out, or NULL. */
 const char *rm_mariadb_role_refusal(const struct rm_mariadb_reply *reply, unsigned i);
 
@@ -382,6 +385,7 @@ void rm_mariadb_diagnose(struct rm *rm, const char *prefix, rm_json_cb done, voi
 /* Names the first few XA transactions that other programs have left prepared; "" if it has found none. */
 void rm_mariadb_find_foreign(struct rm *rm, rm_text_cb done, void *arg);
 void rm_mariadb_name_prepared(struct rm *rm, rm_text_cb done, void *arg);
+void rm_mariadb_check_replicas(struct rm *rm, rm_text_cb done, void *arg);
 void rm_mariadb_waits(struct rm *rm, rm_json_cb done, void *arg);
 void rm_mariadb_check_setup(struct rm *rm, const char *gid, rm_json_cb done, void *arg);
 /* Writes what the operator should do about a connection that failed with the message `why`. */

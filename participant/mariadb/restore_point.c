@@ -11,7 +11,11 @@
 
 /* The statements of a position, and the columns of each. */
 enum { POSITION_SERVER, POSITION_FILTERS };
-enum { SERVER_HAS_LOG, SERVER_GTID, SERVER_DATABASE };
+enum { SERVER_HAS_LOG, SERVER_GTID, SERVER_DATABASE, SERVER_HAS_INNODB_BINLOG };
+
+#define FILTERED_XA_TEXT                                                                                  \
+    "binlog_do_db or binlog_ignore_db can keep XA COMMIT out of the binary log, so that a restore lacks " \
+    "committed rows; " RM_MARIADB_FILTER_REMEDY
 
 static void position_send(struct rm_mariadb_conn *c, void *arg)
 {
@@ -58,6 +62,9 @@ static bool log_is_incomplete(const struct rm_mariadb_reply *reply, char why[TEX
     *why = '\0';
     if (!rm_mariadb_is_true(reply, POSITION_SERVER, SERVER_HAS_LOG))
         strcpy(why, "the binary log is off; set log_bin and sync_binlog = 1, and restart the server");
+    else if (rm_mariadb_is_true(reply, POSITION_SERVER, SERVER_HAS_INNODB_BINLOG))
+        strcpy(why, "binlog_storage_engine = innodb keeps prepared branches out of the binary "
+                    "log; " RM_MARIADB_FILTER_REMEDY);
     for (size_t i = 0; i < 2 && *why == '\0' && log_has_filter(reply); i++) {
         if (*needed[i] == '\0')
             snprintf(why, TEXT_LIMIT + 1,
@@ -105,10 +112,8 @@ static bool position_answer(const struct rm_mariadb_conn *c, const struct rm_mar
                  "%s again",
                  error, c->rm->dialect->receipt_remedy);
         cJSON_AddStringToObject(o, "warning", warning);
-    } else if (rm_mariadb_views_of(c->rm)->filters_xa && log_has_filter(reply)) {
-        cJSON_AddStringToObject(o, "warning",
-                                "binlog_do_db or binlog_ignore_db " RM_MARIADB_FILTERED_XA_TEXT
-                                "; " RM_MARIADB_FILTER_REMEDY);
+    } else if (c->rm->dialect->shared->filters_xa && log_has_filter(reply)) {
+        cJSON_AddStringToObject(o, "warning", FILTERED_XA_TEXT);
     }
     rm_report_send(o, "the agent is out of memory", done, arg);
     return true;
@@ -131,7 +136,7 @@ static bool probe_answer(const struct rm_mariadb_conn *c, const struct rm_mariad
     if (rm_mariadb_value(reply, last, 0) == NULL)
         return false;
     if (views->restores_by_offset ? log_has_moved(reply, last) : rm_mariadb_is_true(reply, last, 0))
-        done(arg, "{}", NULL);
+        done(arg, c->rm->dialect->shared->filters_xa ? "{\"warning\":\"" FILTERED_XA_TEXT "\"}" : "{}", NULL);
     else
         done(arg, NULL,
              "binlog_do_db keeps the receipts out of the binary log, because it takes one name and no "

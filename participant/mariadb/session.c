@@ -80,10 +80,11 @@ static bool greeting_refusal(struct rm_mariadb_conn *c, char out[TEXT_LIMIT + 1]
     return out[0] != '\0';
 }
 
-void rm_mariadb_note_role_answer(struct rm_mariadb_conn *c)
+void rm_mariadb_note_role_answer(struct rm_mariadb_conn *c, const struct rm_mariadb_reply *reply, unsigned i)
 {
     uint64_t now = rm_pool_now(c->base.pool);
 
+    c->is_in_group = rm_mariadb_is_true(reply, i, ROLE_IS_IN_GROUP);
     if (now < c->role_checked_ms + RM_MARIADB_ROLE_MS)
         c->role_checked_ms = now;
 }
@@ -214,7 +215,7 @@ static void session_replied(struct rm_mariadb_operation *op, struct rm_mariadb_c
     snprintf(c->rm->user, sizeof c->rm->user, "%s", rm_mariadb_value(reply, SESSION_IN_FACTS, SERVER_USER));
     c->server_since = strtoull(rm_mariadb_value(reply, SESSION_IN_FACTS, SERVER_TIME), NULL, 10) -
                       strtoull(rm_mariadb_value(reply, SESSION_IN_UPTIME, 1), NULL, 10);
-    rm_mariadb_note_role_answer(c);
+    rm_mariadb_note_role_answer(c, reply, SESSION_IN_ROLE);
     c->is_before_stale = c->rm->dialect->has_coarse_counters;
     c->gave_up = false;
     session_note_server(c, reply);

@@ -25,6 +25,8 @@ static int settings_validate(const struct rm_mariadb_settings *s, struct tx_erro
         return err_set(e, TX_EINVAL, "write either host or unix_socket, but not both");
     if (s->dbname != NULL && strchr(s->dbname, '`') != NULL)
         return err_set(e, TX_EINVAL, "dbname: a name with ` is not possible");
+    if (keywords_check_never_promoted(s->never_promoted, e) != TX_OK)
+        return TX_EINVAL;
     return password_check_source(settings_password_source(s), e);
 }
 
@@ -81,6 +83,7 @@ static int settings_store(struct rm_mariadb_settings *s, const struct pairs *p, 
         TLS_KEYWORDS(s),
         {.name = "ssl-mode", .type = CONF_EACH, .target = s, .each = settings_prefer_tls},
         RECEIPTS_KEYWORD(s),
+        NEVER_PROMOTED_KEYWORD(s),
         {.name = NULL},
     };
     int rc;
@@ -121,7 +124,7 @@ int rm_mariadb_settings_parse(struct rm_mariadb_settings *s, const char *text, s
 void rm_mariadb_settings_release(struct rm_mariadb_settings *s)
 {
     char *const strings[] = {s->host,        s->user,   s->password, s->passfile, s->dbname,
-                             s->unix_socket, s->ssl_ca, s->ssl_cert, s->ssl_key};
+                             s->unix_socket, s->ssl_ca, s->ssl_cert, s->ssl_key,  s->never_promoted};
 
     for (size_t i = 0; i < sizeof strings / sizeof *strings; i++)
         free(strings[i]);

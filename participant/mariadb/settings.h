@@ -14,6 +14,7 @@ struct rm_mariadb_settings {
     char *host, *user, *password, *passfile, *dbname, *unix_socket; /* each is NULL if the settings omit it */
     bool says_password_file; /* `passfile` was given under its other keyword */
     char *ssl_ca, *ssl_cert, *ssl_key;
+    char *never_promoted; /* NULL: a replica may become the primary */
     unsigned port;
     bool tls, ssl_verify; /* TLS is required if the settings ask for it or for verification, or name a file */
     bool prefers_tls;     /* counts if `tls` is false: use TLS if the server has it */

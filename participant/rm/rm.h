@@ -309,6 +309,9 @@ struct rm_ops {
     /* Answers "USED LIMIT": how many transactions the whole server has prepared, and how many it allows. NULL:
      * this kind has no such limit. */
     void (*slots)(struct rm *rm, rm_text_cb done, void *arg);
+    /* Says why the promotion of a connected replica could lose branches; "": it could not. NULL: this kind's
+     * commits wait for the replicas, or it has none. */
+    void (*check_replicas)(struct rm *rm, rm_text_cb done, void *arg);
     /* Takes one step of a restore point or snapshot. `target` is a valid name, borrowed for the call. Unlike
      * the other functions, this one may answer from inside the call. NULL: this kind cannot take part. */
     void (*restore_point)(struct rm *rm, enum point_step step, const char *target, rm_json_cb done, void *arg);

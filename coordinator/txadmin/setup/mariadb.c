@@ -6,7 +6,7 @@
 
 #include "coordinator/txadmin/setup/setup.h"
 #include "libtx/shared/util/textfile.h"
-#include "participant/mariadb/settings.h"
+#include "participant/mariadb/settings_replicas.h"
 
 #define MARIADB_SOCKET "/run/mysqld/mysqld.sock" /* where Debian's server has its socket */
 
@@ -294,34 +294,101 @@ static int run_sql(const struct setup *s, const struct setup_database *d, FILE *
     return rc;
 }
 
-static int prepare_mariadb(const struct setup *s, const struct setup_database *d, struct tx_error *e)
+/* Runs SQL as the agent. Returns its rows, with tabs between the columns, or NULL after any failure. */
+static FILE *query_as_agent(const struct setup_database *d, const char *password, const char *sql)
 {
-    return setup_run_script(s, d, &(struct setup_script){"mariadb", put_mariadb_preamble, run_sql}, e);
-}
-
-static int prepare_mysql(const struct setup *s, const struct setup_database *d, struct tx_error *e)
-{
-    return setup_run_script(s, d, &(struct setup_script){"mysql", put_mysql_preamble, run_sql}, e);
-}
-
-static bool can_log_in(const struct setup_database *d)
-{
-    struct client_options c = {.argv = {NULL, "--no-defaults", "--connect-timeout=10", "--execute=DO 0"},
-                               .n = 4};
+    struct client_options c = {.argv = {NULL, "--no-defaults", "--connect-timeout=10", "-N"}, .n = 4};
     struct rm_mariadb_settings m;
     struct tx_error ignored;
+    const char *admins = getenv("MYSQL_PWD");
+    char *saved = admins != NULL ? strdup(admins) : NULL; /* the next database's script needs it */
     FILE *output = NULL;
 
     if (rm_mariadb_settings_parse(&m, d->resolved, &ignored) == TX_OK && find_any_client(&c, d->kind->name) &&
-        setenv("MYSQL_PWD", d->password, 1) == 0) {
+        setenv("MYSQL_PWD", password, 1) == 0) {
+        pass_option(&c, "--execute", sql);
         pass_option(&c, "--default-character-set", "utf8mb4");
         pass_option(&c, "--user", m.user);
         pass_connection(&c, &m);
         output = setup_capture_program(c.argv, NULL);
-        unsetenv("MYSQL_PWD");
+        if (saved == NULL || setenv("MYSQL_PWD", saved, 1) != 0)
+            unsetenv("MYSQL_PWD");
     }
+    free(saved);
     rm_mariadb_settings_release(&m);
+    return output;
+}
+
+static bool can_log_in(const struct setup_database *d)
+{
+    FILE *output = query_as_agent(d, d->password, "DO 0");
+
     return output != NULL && fclose(output) == 0;
+}
+
+/* Finds no replica if the agent cannot ask, because doctor reports that at the end of setup. */
+static struct rm_mariadb_replication
+read_replication(const struct setup_database *d, const struct mariadb_dialect *dialect, const char *password)
+{
+    struct rm_mariadb_replication r = {REPLICAS_NONE, false};
+    char sql[2048], line[SETUP_SETTINGS_SIZE], *rest = line;
+    FILE *output;
+
+    snprintf(sql, sizeof sql, "SELECT %s LIMIT 1%s", rm_mariadb_replicas_sql(dialect),
+             dialect->filters_xa ? "; " RM_MARIADB_BINLOG_STATUS : "");
+    output = query_as_agent(d, password, sql);
+    if (output == NULL)
+        return r;
+    if (fgets(line, sizeof line, output) != NULL)
+        r.replicas = (enum rm_mariadb_replicas)strtoul(line, NULL, 10);
+    if (fgets(line, sizeof line, output) == NULL)
+        rest = NULL;
+    for (int column = 0; rest != NULL && column <= FILTERS_IGNORE; column++) {
+        const char *value = strsep(&rest, "\t\n");
+
+        r.has_filter = r.has_filter || (column >= FILTERS_DO && *value != '\0');
+    }
+    fclose(output);
+    return r;
+}
+
+/* Refuses a new resource if a failover could lose its branches. A resource that the node has already is never
+ * refused, because a repair may need this run. The script must have run, because only its procedure shows the
+ * binary log's filters. */
+static int check_replicas(const struct setup *s, const struct setup_database *d,
+                          const struct mariadb_dialect *dialect, struct tx_error *e)
+{
+    char known[SETUP_SETTINGS_SIZE] = "", served[KEY_GRANT_LIMIT + 1], password[PASSWORD_SIZE];
+    const struct rm_mariadb_risk *risk = NULL;
+    struct rm_mariadb_settings m;
+    int rc;
+
+    if (setup_read_resource(s, d->name, known, e) != TX_OK || setup_read_served(s, served, e) != TX_OK)
+        return e->code;
+    if (s->options->print_sql || *known != '\0' || grant_has(served, d->name))
+        return TX_OK;
+    if (*d->password == '\0' && setup_load_password(s, d, password, e) != TX_OK)
+        return e->code;
+    rc = rm_mariadb_settings_parse(&m, d->resolved, e);
+    if (rc == TX_OK)
+        risk = rm_mariadb_replicas_judge(
+            dialect, &m, read_replication(d, dialect, *d->password != '\0' ? d->password : password));
+    rm_mariadb_settings_release(&m);
+    return risk != NULL ? err_set(e, TX_EREFUSED, "%s: %s; %s", d->name, risk->problem, risk->remedy) : rc;
+}
+
+static int prepare_mariadb(const struct setup *s, const struct setup_database *d, struct tx_error *e)
+{
+    int rc = setup_run_script(s, d, &(struct setup_script){"mariadb", put_mariadb_preamble, run_sql}, e);
+
+    return rc == TX_OK ? check_replicas(s, d, &dialect_mariadb, e) : rc;
+}
+
+static int prepare_mysql(const struct setup *s, const struct setup_database *d, struct tx_error *e)
+{
+    int rc = setup_run_script(s, d, &(struct setup_script){"mysql", put_mysql_preamble, run_sql}, e);
+
+    return rc == TX_OK ? check_replicas(s, d, &dialect_mysql, e) : rc;
 }
 
 static const char *const server_variables[] = {"MYSQL_HOST", "MARIADB_HOST", "MYSQL_TCP_PORT",

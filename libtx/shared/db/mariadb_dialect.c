@@ -30,6 +30,7 @@ const struct mariadb_dialect dialect_mysql = {
     .oldest_text = "8.0.30", /* 8.0.29 is crash-safe only without a binary log, so don't advise it */
     .detaches = true,
     .flushes_all_counters = true,
+    .filters_xa = true,
     .detaches_sql = "@@xa_detach_on_prepare",
     .forces_one_phase_sql = "TRUE",
     .session_status = "performance_schema.session_status",

@@ -21,6 +21,8 @@ struct mariadb_dialect {
     bool has_compounds;
     /* FLUSH STATUS resets the counters of every session, not only those of its own. */
     bool flushes_all_counters;
+    /* The binary log's filters drop XA COMMIT and XA ROLLBACK by the session's current database. */
+    bool filters_xa;
 
     /* SQL expressions */
     const char *detaches_sql; /* whether the session's settings agree with `detaches` */

@@ -173,6 +173,17 @@ tests:
         exp_samples: [{labels: '{alertname="AssentPreparedSlotsLow",severity="warning",job="assent",resource="db"}', value: 1}]
       - *quiet_after
 
+  - name: an asynchronous replica connects
+    interval: 10s
+    input_series:
+      - {series: 'assent_replicas_unsafe{job="assent",resource="db"}', values: 0x5 1x17 0x5}
+    promql_expr_test:
+      - *quiet_before
+      - expr: *firing
+        eval_time: 3m50s
+        exp_samples: [{labels: '{alertname="AssentReplicasUnsafe",severity="warning",job="assent",resource="db"}', value: 1}]
+      - *quiet_after
+
   - name: a disk fills
     interval: 10s
     input_series:

@@ -7,7 +7,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "tests/lib/kits/banks_kit.h"
+#include "tests/lib/kits/binlog_kit.h"
 
 static unsigned ports[2];
 
@@ -86,7 +86,8 @@ FIXTURE(open_servers)
     kit.bank[1] = world_server_new(
         kit.world, "bank_b",
         &(struct world_server_options){.mariadb = true,
-                                       .settings = WORLD_ARGS(world_is_mysql() ? "log-bin=binlog" : plugins,
+                                       .settings = WORLD_ARGS("log-bin=binlog", "sync-binlog=1",
+                                                              world_is_mysql() ? "server-id=1" : plugins,
                                                               tls_setting("ssl-cert", "crt", certificate),
                                                               tls_setting("ssl-key", "key", key))});
     for (size_t i = 0; i < 2; i++) {
@@ -554,6 +555,19 @@ TEST(test_passwords_of_8_kib_only_mariadb)
         "chief ${long::4000}; printf '[client]\\npassword=%s\\n' ${long::4000} >.my.cnf;"
         "trap 'rm .my.cnf' EXIT; add \"bank_b $K $B user=long3 password_file=long3\" --admin chief",
         0, "The node is running");
+}
+
+TEST(test_only_a_new_resource_is_refused_for_its_replica)
+{
+    struct binlog_reader replica = binlog_reader_open(kit.bank[1]);
+
+    assert_command("add \"copied $K $B\"", 1, "Readers of the binary log need that too");
+    assert_command("grep -c copied \"$node/txagentd.conf\"", 1, "0");
+    assert_command("add \"copied $K $B never_promoted=db2\"", 2, "write never_promoted=all");
+    assert_command("add \"copied $K $B never_promoted=all\" || grep copied \"$node/txagentd.conf\"", 0,
+                   "never_promoted");
+    assert_command("add \"copied $K $B never_promoted=''\"", 3, "not semi-synchronous");
+    binlog_reader_close(&replica);
 }
 
 TEST(test_a_taken_port_is_explained)

@@ -4,8 +4,6 @@
 
 #include "tests/lib/kits/client_kit.h"
 
-#include <mariadb_rpl.h> /* needs mysql.h before it */
-
 enum { CRASHES = 6 };
 
 static void insert(txn *t, const char *bank, int number)
@@ -56,38 +54,11 @@ TEST(test_prepared_commit_outlives_a_crash)
     kit_assert_sound(&kit);
 }
 
-/* Starts reading the binary log as a replica does. */
-static MARIADB_RPL *read_binlog(MYSQL *my)
-{
-    MARIADB_RPL *replica;
-
-    if (mysql_real_connect(my, "127.0.0.1", "root", "", NULL, world_server_port(kit.bank[1]), NULL, 0) ==
-            NULL ||
-        mysql_query(
-            my, "SET @master_binlog_checksum = @@global.binlog_checksum, @mariadb_slave_capability = 4") != 0)
-        fail_msg("connect: %s", mysql_error(my));
-    replica = mariadb_rpl_init(my);
-    mariadb_rpl_optionsv(replica, MARIADB_RPL_SERVER_ID, 77u);
-    mariadb_rpl_optionsv(replica, MARIADB_RPL_START, 4ul);
-    if (mariadb_rpl_open(replica) != 0)
-        fail_msg("binary log: %s", mysql_error(my));
-    return replica;
-}
-
 TEST(test_doctor_knows_the_binary_log)
 {
     const char *const *doctor = WORLD_ARGS("doctor");
-    MYSQL *my = mysql_init(NULL);
-    MARIADB_RPL *replica;
 
     kit_assert_admin(&kit, doctor, 0, "the binary log is on, and forced to the disk");
-    kit_assert_admin(&kit, doctor, 0, "none is connected");
-    replica = read_binlog(my);
-    kit_assert_admin(&kit, doctor, 0,
-                     world_is_mysql() ? "1 connected: a replica that lags"
-                                      : "1 connected: after a crash of this server a replica can stop");
-    mariadb_rpl_close(replica);
-    mysql_close(my);
     world_sql(kit.bank[1], "SET GLOBAL sync_binlog = 0");
     kit_assert_admin(&kit, doctor, 3, "SET GLOBAL sync_binlog = 1");
     world_sql(kit.bank[1], "SET GLOBAL sync_binlog = 1, GLOBAL innodb_flush_log_at_trx_commit = %d",

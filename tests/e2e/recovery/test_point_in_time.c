@@ -554,8 +554,6 @@ TEST(test_a_filtered_binary_log_is_refused)
     assert_filter("binlog-do-db=bank", NULL, 1, "binlog_do_db keeps the database assent out");
     assert_filter("binlog-do-db=bank,assent", NULL, 1, "it takes one name and no list");
     assert_filter("binlog-do-db=bank", "binlog-do-db=assent", 0, drops_xa);
-    if (world_is_mysql())
-        assert_doctor_says("binlog_do_db = bank,assent");
     assert_filter("binlog-ignore-db=shop", "binlog-ignore-db=bank", 1,
                   "binlog_ignore_db keeps the database bank");
     assert_filter("binlog-ignore-db=bank2", "replicate-wild-ignore-table=shop.%", 0, drops_xa);
@@ -564,7 +562,6 @@ TEST(test_a_filtered_binary_log_is_refused)
         world_sql(kit.bank[1],
                   "REVOKE SELECT ON performance_schema.replication_applier_global_filters FROM " AGENT);
         assert_doctor_says("cannot read the replication filters");
-        assert_doctor_says("binlog_ignore_db = bank2");
         world_sql(kit.bank[1],
                   "GRANT SELECT ON performance_schema.replication_applier_global_filters TO " AGENT);
     }
