@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "tests/lib/kits/haproxy_kit.h"
+#include "tests/lib/proxies/tcp_proxy.h"
 #include "tests/lib/world/etcd.h"
 
 enum { MEMBERS = 2, ELECTION_MS = 120000 };
@@ -15,10 +16,14 @@ static struct member {
     unsigned port, api_port;
     char file[2 * WORLD_PATH_SIZE];
     struct world_process *patroni;
+    struct tcp_proxy *to_etcd, *from_standby;
 } members[MEMBERS] = {{.name = "db1"}, {.name = "db2"}};
+static unsigned etcd_port;
+static bool is_synchronous_mode;
+static atomic_uint lag_ms;
 
 /* The first member adopts bank_b's data directory, and the second clones it. */
-static void write_settings(struct member *m, unsigned etcd_port)
+static void write_settings(struct member *m)
 {
     char home[WORLD_PATH_SIZE + 8], data[2 * WORLD_PATH_SIZE];
     FILE *out;
@@ -31,10 +36,12 @@ static void write_settings(struct member *m, unsigned etcd_port)
     out = fopen(m->file, "w");
     assert_non_null(out);
     fprintf(out, "scope: bank\nname: %s\nwatchdog: {mode: 'off'}\n", m->name);
-    fprintf(out, "etcd3: {host: '127.0.0.1:%u'}\n", etcd_port);
+    fprintf(out, "etcd3: {hosts: ['127.0.0.1:%u'], use_proxies: true}\n", tcp_proxy_port(m->to_etcd));
     fprintf(out, "restapi: {listen: '127.0.0.1:%u'}\n", m->api_port);
-    fputs("bootstrap: {dcs: {ttl: 20, loop_wait: 2, retry_timeout: 8, synchronous_mode: true}}\n", out);
-    fprintf(out, "postgresql:\n  listen: 127.0.0.1:%u\n  connect_address: 127.0.0.1:%u\n", m->port, m->port);
+    fprintf(out, "bootstrap: {dcs: {ttl: 20, loop_wait: 2, retry_timeout: 8, synchronous_mode: %s}}\n",
+            is_synchronous_mode ? "true" : "false");
+    fprintf(out, "postgresql:\n  listen: 127.0.0.1:%u\n  connect_address: 127.0.0.1:%u\n", m->port,
+            tcp_proxy_port(m->from_standby));
     fprintf(out, "  data_dir: %s\n  bin_dir: %s\n", m == members ? kit.bank[1]->data : data, kit.world->pg_bin);
     fprintf(out, "  pgpass: %s/pgpass\n", home);
     fputs("  authentication: {superuser: {username: postgres}, replication: {username: postgres}}\n"
@@ -45,13 +52,15 @@ static void write_settings(struct member *m, unsigned etcd_port)
     assert_int_equal(fclose(out), 0);
 }
 
-static void start_member(struct member *m, unsigned etcd_port, const char *ready)
+static void start_member(struct member *m, const char *ready)
 {
     char command[4 * WORLD_PATH_SIZE];
 
     m->port = world_port(kit.world);
     m->api_port = world_port(kit.world);
-    write_settings(m, etcd_port);
+    m->to_etcd = tcp_proxy_new(&(struct tcp_proxy_options){.target_port = etcd_port});
+    m->from_standby = tcp_proxy_new(&(struct tcp_proxy_options){.target_port = m->port, .delay_ms = &lag_ms});
+    write_settings(m);
     /* Keep the shell as the namespace's first process, because changing the user would undo --kill-child. */
     snprintf(command, sizeof command,
              "setpriv --reuid %u --regid %u --clear-groups env -i PATH=/usr/bin:/bin patroni %s; exit",
@@ -114,24 +123,49 @@ static void await_synchronous_standby(void)
     await_listed("Sync Standby");
 }
 
-SUITE(.set_up = open_banks, .tear_down = close_kit);
-
-TEST(test_a_switchover_and_a_lost_primary_need_nobody)
+static void start_cluster(void)
 {
-    unsigned etcd_port = etcd_start(kit.world);
-
+    etcd_port = etcd_start(kit.world);
+    lag_ms = 0;
     world_sql(kit.bank[1], "ALTER SYSTEM SET max_prepared_transactions = 100");
     world_server_stop(kit.bank[1]);
-    start_member(&members[0], etcd_port, "the leader with the lock");
+    start_member(&members[0], "the leader with the lock");
     assert_int_equal(restart_and_count_slots(), 0);
     assert_true(PATRONICTL_SAYS("changed", "edit-config", "--pg", "max_prepared_transactions=200", "--force",
                                 "--quiet"));
     await_listed("Pending restart");
     assert_int_equal(restart_and_count_slots(), 200);
-    start_member(&members[1], etcd_port, "following a leader");
+    start_member(&members[1], "following a leader");
     balance_members();
-    await_synchronous_standby();
     setenv("KIT_PAUSE_MS", "30", 1); /* such clients keep trying through an election */
+}
+
+static void check_books(void)
+{
+    await_commits();
+    end_load();
+    kit_await_admin(&kit, WORLD_ARGS("status", "--json"), 0, "\"heuristic\":\t0");
+}
+
+FIXTURE(tear_down)
+{
+    for (struct member *m = members; m < members + MEMBERS && m->patroni != NULL; m++) {
+        world_process_kill(m->patroni);
+        tcp_proxy_free(m->to_etcd);
+        tcp_proxy_free(m->from_standby);
+        m->patroni = NULL;
+    }
+    memset(loads, 0, sizeof loads);
+    close_kit(state);
+}
+
+SUITE(.set_up = open_banks, .tear_down = tear_down);
+
+TEST(test_a_switchover_and_a_lost_primary_need_nobody)
+{
+    is_synchronous_mode = true;
+    start_cluster();
+    await_synchronous_standby();
     start_load();
     await_commits();
 
@@ -143,8 +177,47 @@ TEST(test_a_switchover_and_a_lost_primary_need_nobody)
 
     world_process_kill(members[1].patroni);
     world_process_await(haproxy, "postgresql/db1 is UP", ELECTION_MS);
+    check_books();
+}
+
+/* Patroni's default: asynchronous replication */
+
+static bool streams(void *primary)
+{
+    return world_sql_number(primary, "SELECT count(*) FROM pg_stat_replication WHERE state = 'streaming'") == 1;
+}
+
+static void lag_under_load(void)
+{
+    is_synchronous_mode = false;
+    start_cluster();
+    assert_true(world_wait(ELECTION_MS, streams, kit.bank[1]));
+    lag_ms = 50;
+    start_load();
     await_commits();
-    end_load();
-    kit_await_admin(&kit, WORLD_ARGS("status", "--json"), 0, "\"heuristic\":\t0");
+}
+
+static void check_books_after_failover(void)
+{
+    world_process_await(haproxy, "postgresql/db2 is UP", ELECTION_MS);
+    check_books();
+    kit_await_admin(&kit, WORLD_ARGS("resource", "test", "bank_b"), 0, "");
+}
+
+TEST(test_a_lost_primary_with_a_lagging_standby_splits_nothing)
+{
+    lag_under_load();
+    tcp_proxy_freeze(members[0].from_standby, 0);
+    world_sleep_ms(1500);
     world_process_kill(members[0].patroni);
+    check_books_after_failover();
+}
+
+/* Programs and agents reach the old primary until Patroni demotes it. */
+TEST(test_a_primary_that_is_cut_off_splits_nothing)
+{
+    lag_under_load();
+    tcp_proxy_freeze(members[0].from_standby, 0);
+    tcp_proxy_freeze(members[0].to_etcd, 0);
+    check_books_after_failover();
 }
