@@ -88,6 +88,10 @@ bench-tls: deps ## a transfer in C and a client's opening beside another version
 bench-sites: deps ## a transfer and a failover with round trips of 2, 20 and 100 ms
 	@$(call build,release,bench/servers build/release/tests/bench/distance/delay) && \
 	  tests/tools/in-temporary tests/bench/sites build/release
+bench-standby: deps ## a transfer with an asynchronous standby beside one with a synchronous standby; ROUNDS=5
+	@export ROUNDS=$(ROUNDS) && $(call released,bench/servers) 3 bank_a,bank_s tests/bench/standby 'no delay'
+	@$(call build,release,bench/distance/delay) && ROUNDS=$(ROUNDS) tests/tools/in-temporary tests/bench/distance/run \
+	  $(addprefix build/release/tests/bench/,distance/delay servers) 3 bank_a,bank_s tests/bench/standby 'at a distance'
 bench-recovery: deps ## how fast an agent resolves branches in doubt
 	@$(call released,bench/recovery) $(BENCH_ARGS)
 bench-outage: deps ## how an agent catches up after a long outage

@@ -2,7 +2,7 @@
  * an agent each. All force their writes. BENCH_PORT_<resource> is a server's port on 127.0.0.1.
  *
  * bank_a and bank_b are PostgreSQL, bank_m and bank_n MariaDB, bank_y is MySQL, and jobs is Redis. broker is
- * Artemis, which the command itself recovers. */
+ * Artemis, which the command itself recovers. bank_s is PostgreSQL with an asynchronous standby. */
 #include <limits.h>
 #include <spawn.h>
 #include <stdio.h>
@@ -28,6 +28,8 @@ static struct world_server *open_bank(struct world *w, const char *resource)
                                                            : NULL);
 
     world_accounts(s, ACCOUNTS, 0);
+    if (strcmp(resource, "bank_s") == 0)
+        (void)world_standby_new(w, "standby", s, false);
     if (is_mysql)
         world_sql(s, "GRANT XA_RECOVER_ADMIN ON *.* TO app@'127.0.0.1'"); /* for the peers' recovery */
     return s;
