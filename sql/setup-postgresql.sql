@@ -245,6 +245,96 @@ RESET assent.needs_marker;
     \endif
 \endif
 
+-- Lets a two-phase commit wait for an asynchronous standby. The procedure runs with your rights, because applications
+-- may not see a standby's position. It shows them nothing but whether the wait has succeeded.
+\if :owns_schema
+    \set ON_ERROR_STOP off
+    -- Programs call the procedure only if administrators own it and its schema.
+    SELECT 'ALTER SCHEMA assent OWNER TO CURRENT_USER'
+    FROM pg_namespace, pg_roles
+    WHERE nspname = 'assent' AND pg_roles.oid = nspowner AND NOT (rolsuper OR rolcreaterole) AND rolname <> current_user
+    \gexec
+    SELECT format('GRANT pg_read_all_stats TO %I%s', current_user,
+                  CASE WHEN :'membership_options'::boolean THEN ' WITH INHERIT TRUE' ELSE '' END)
+    WHERE NOT pg_has_role('pg_read_all_stats', 'USAGE') AND pg_has_role(:'agent', 'pg_read_all_stats', 'MEMBER')
+    \gexec
+    \set ON_ERROR_STOP on
+    -- Drops what another role has created under these names, because it would run with your rights.
+    SELECT format('DROP ROUTINE %s', oid::regprocedure)
+    FROM pg_proc
+    WHERE pronamespace = 'assent'::regnamespace AND proname IN ('never_promoted', 'declare_never_promoted', 'await_standby')
+      AND proowner NOT IN (SELECT oid FROM pg_roles WHERE rolsuper OR rolname = current_user)
+    \gexec
+    -- The agent replaces this function's list with the resource's setting never_promoted.
+    SELECT $$CREATE FUNCTION assent.never_promoted() RETURNS text[] LANGUAGE sql IMMUTABLE AS 'SELECT ''{}''::text[]'$$
+    WHERE to_regprocedure('assent.never_promoted()') IS NULL
+    \gexec
+    CREATE OR REPLACE PROCEDURE assent.declare_never_promoted(list text)
+        LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+        AS $$
+        DECLARE
+            names text[] := ARRAY(SELECT lower(trim(name)) FROM unnest(string_to_array(list, ',')) AS name);
+        BEGIN
+            IF names <> assent.never_promoted() THEN
+                EXECUTE format('CREATE OR REPLACE FUNCTION assent.never_promoted() RETURNS text[] '
+                               'LANGUAGE sql IMMUTABLE AS %L', format('SELECT %L::text[]', names));
+            END IF;
+        END$$;
+    -- A standby counts while it streams and replays. pg_receivewal replays nothing, and a logical consumer has a slot of
+    -- that type. A wait fails if its standbys leave, because a primary that is cut off sees just that.
+    CREATE OR REPLACE PROCEDURE assent.await_standby()
+        LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+        AS $$
+        DECLARE
+            deadline timestamptz := clock_timestamp() + interval '5 s';
+            standbys int[];
+            is_hidden boolean;
+            flushed pg_lsn;
+            wanted pg_lsn;
+        BEGIN
+            IF 'all' = ANY (assent.never_promoted()) OR current_setting('synchronous_standby_names') <> '' THEN
+                RETURN;
+            END IF;
+            SELECT array_agg(pid), bool_or(state IS NULL), max(flush_lsn) INTO standbys, is_hidden, flushed
+            FROM pg_stat_get_wal_senders() AS sender
+            WHERE (state IS NULL OR state = 'streaming' AND replay_lsn IS NOT NULL)
+              AND pid NOT IN (SELECT active_pid FROM pg_get_replication_slots() WHERE active AND slot_type = 'logical')
+              AND (state IS NOT NULL AND assent.never_promoted() = '{}' OR NOT EXISTS (
+                  SELECT FROM pg_stat_get_activity(sender.pid)
+                  WHERE datid IS NOT NULL OR lower(application_name) = ANY (assent.never_promoted())
+                     OR application_name IN ('pg_basebackup', 'pg_receivewal')));
+            IF standbys IS NULL THEN
+                RETURN;
+            ELSIF is_hidden THEN
+                RAISE insufficient_privilege USING MESSAGE = format('%I lacks pg_read_all_stats', current_user);
+            END IF;
+            wanted := pg_current_wal_flush_lsn();
+            WHILE flushed < wanted AND clock_timestamp() < deadline LOOP
+                PERFORM pg_sleep(0.001);
+                SELECT max(flush_lsn) INTO flushed FROM pg_stat_get_wal_senders() WHERE pid = ANY (standbys);
+            END LOOP;
+            IF flushed IS NULL OR flushed < wanted THEN
+                RAISE SQLSTATE 'AS001' USING MESSAGE =
+                    'no standby has confirmed the branch in time; check replication, or name the standbys that never '
+                    'take over in the resource''s setting never_promoted';
+            END IF;
+        EXCEPTION
+            WHEN SQLSTATE 'AS001' THEN RAISE;
+            WHEN OTHERS THEN
+                RAISE SQLSTATE 'AS002' USING MESSAGE = format(
+                    'cannot read the standby''s position (%s); allow that, use synchronous replication, or set '
+                    'never_promoted=all for the resource', left(SQLERRM, 70));
+        END$$;
+    REVOKE ALL ON PROCEDURE assent.declare_never_promoted(text) FROM PUBLIC;
+    SELECT DISTINCT format('REVOKE ALL ON PROCEDURE assent.declare_never_promoted(text) FROM %s', grantee::regrole)
+    FROM pg_default_acl, aclexplode(defaclacl)
+    WHERE defaclobjtype = 'f' AND grantee NOT IN (0, defaclrole) AND pg_get_userbyid(grantee) <> current_user
+    \gexec
+    GRANT EXECUTE ON PROCEDURE assent.declare_never_promoted(text) TO :"agent";
+    GRANT USAGE ON SCHEMA assent TO PUBLIC;
+    GRANT EXECUTE ON PROCEDURE assent.await_standby() TO PUBLIC;
+\endif
+
 -- Creates the table in one statement, so that a refusal of any step, as by an event trigger, changes nothing.
 \set witness_has_failed off
 SELECT :'wants_witness'::boolean AND :'owns_schema'::boolean AS creates_witness

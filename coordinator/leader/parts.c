@@ -72,6 +72,7 @@ static const struct leader_hooks hooks = {
     .list_calls = joins_list_calls,
     .find_service = joins_find_service,
     .note_commit = lineage_note_commit,
+    .note_abort = lineage_note_abort,
     .delaying_end = lineage_delaying_end,
     .note_finished = recovery_note_finished,
     .find_awaited = recovery_awaited,

@@ -51,6 +51,7 @@ static int client_configure(struct tx_client *c, const struct tx_client_options 
     s->transaction_timeout_ms = o->transaction_timeout_ms;
     c->transaction_timeout_ms = o->transaction_timeout_ms;
     c->commit_timeout_ms = o->commit_timeout_ms;
+    c->is_insecure = o->insecure != 0;
     c->parallel = o->parallel_commit > 0;
     c->has_read_only_selects = o->read_only_selects > 0;
     c->always_reconnects = strcmp(o->reconnect, "always") == 0;

@@ -31,6 +31,7 @@ struct tx_client {
     struct app_session session;
     struct expiry_timer expiry_timer;
     uint32_t transaction_timeout_ms, commit_timeout_ms;
+    bool is_insecure;
     bool parallel;              /* parallel commit is allowed */
     bool always_reconnects;     /* the option reconnect is "always" */
     bool has_read_only_selects; /* the option read_only_selects is on */

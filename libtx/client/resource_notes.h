@@ -16,6 +16,7 @@ enum { RESOURCE_NOTE_LIMIT = 4096 }; /* one more evicts the oldest */
 struct served_database {
     char identity[IDENTITY_LIMIT + 1]; /* "": unknown */
     uint64_t start_us;                 /* when its server started, by the last answer; 0: unknown */
+    bool assumes_durable;              /* that server may have fsync = off */
 };
 
 struct resource_note {

@@ -6,6 +6,7 @@
 #include <sys/param.h>
 
 #include "libtx/postgresql/borrowed.h"
+#include "libtx/shared/db/postgresql_standby.h"
 #include "libtx/txn/step.h"
 
 enum {
@@ -65,6 +66,8 @@ static bool drive_reopens(const struct exchange *x)
         return false;
     last = strrchr(x->sql, ';');
     last = last != NULL ? last + strspn(last, "; ") : x->sql;
+    if (strcmp(last, PG_AWAIT_STANDBY) == 0)
+        return strstr(x->sql, "PREPARE TRANS") != NULL;
     return strcmp(last, "COMMIT") == 0 || strncmp(last, "PREPARE TRANS", strlen("PREPARE TRANS")) == 0;
 }
 

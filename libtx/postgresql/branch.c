@@ -56,7 +56,7 @@ static enum pg_shortcut pg_choose_question(const struct txn_branch *b)
     return b->txn->n_branches > 1 && !l->hints.tries_wal ? SHORTCUT_HOLDS : SHORTCUT_NONE;
 }
 
-static void pg_choose_command(const struct txn_branch *b, struct pg_command *out)
+static void pg_choose_command(struct txn_branch *b, struct pg_command *out)
 {
     const struct pg_branch *l = b->link;
     enum pg_shortcut question = pg_choose_question(b);
@@ -69,6 +69,11 @@ static void pg_choose_command(const struct txn_branch *b, struct pg_command *out
         return;
     }
     pg_sql(b, b->op, &l->hints, l->system, out);
+    pg_standby_extend(b, out);
+    out->reopens =
+        l->hints.has_pgpool && (b->op == OP_PREPARE || b->op == OP_COMMIT || b->op == OP_COMMIT_READ_ONLY);
+    if (out->reopens)
+        strcat(out->statement, PGPOOL_REOPEN);
     if (b->op == OP_COMMIT_READ_ONLY && !l->was_asked) {
         out->shortcut = SHORTCUT_READER;
         out->may_be_pooled = !l->history->is_direct;
@@ -116,8 +121,11 @@ bool pg_branch_start(struct txn_branch *b, struct pg_command *out)
     if (b->op == OP_PREPARE)
         pg_system_age(l->system, clock_now_ms());
     l->hints.hides_wal = l->history->hides_wal;
-    l->hints.tries_wal = pg_needs_trial(b);
-    pg_choose_command(b, out);
+    l->hints.tries_wal = false;
+    if (!pg_standby_precede(b, out)) {
+        l->hints.tries_wal = pg_needs_trial(b);
+        pg_choose_command(b, out);
+    }
     l->shortcut = out->shortcut;
     l->must_end_standby = out->reopens;
     return true;
@@ -163,21 +171,24 @@ static bool pg_session_waits(const struct pg_response *r, enum pg_level level)
     return suffices && !r->hides_warnings && *r->column[PREPARE_HIDES_WARNINGS] != 't';
 }
 
-static void pg_learn_prepare(struct pg_branch *l, const struct pg_response *r, struct pg_xid_info *p)
+static void pg_learn_prepare(struct txn_branch *b, const struct pg_response *r, struct pg_xid_info *p)
 {
+    struct pg_branch *l = b->link;
     struct pg_system *system = l->system;
     bool careful = pg_system_may_have_standby(system);
     const char(*unknown)[PG_COLUMN_SIZE] = &r->column[careful ? PREPARE_CAREFUL_END : PREPARE_HIDES_WARNINGS];
 
     snprintf(p->xid, sizeof p->xid, "%.20s", r->column[PREPARE_XID]);
     l->level = pg_level_parse(r->column[PREPARE_STANDBY_NAMES], r->column[PREPARE_LEVEL]);
-    pg_xid_info_set_position(p, r->column[PREPARE_LSN], l->level);
+    pg_xid_info_set_position(p, r->column[PREPARE_LSN],
+                             pg_standby_note_vote(b, r) ? PG_LEVEL_STREAMED : l->level);
     p->timeline =
         *system->system != '\0' && system->timeline != 0 ? system->timeline : pg_learn_system(l, unknown);
     memcpy(p->system, system->system, sizeof p->system);
     memcpy(l->identity, system->identity, sizeof l->identity);
     if (careful)
         memcpy(l->incarnation, r->column[PREPARE_INCARNATION], sizeof l->incarnation);
+    system->is_volatile = strcmp(r->column[PREPARE_FSYNC], "off") == 0;
     system->standby = system->standby || l->level != PG_LEVEL_UNSTATED;
     l->may_miss_standby = l->level != PG_LEVEL_UNSTATED && !pg_session_waits(r, l->level);
 }
@@ -243,7 +254,7 @@ static void pg_learn(struct txn_branch *b, const struct pg_response *r)
     if (b->op == OP_ASK)
         pg_learn_ask(b, r, &p);
     else
-        pg_learn_prepare(l, r, &p);
+        pg_learn_prepare(b, r, &p);
     memcpy(l->xid, p.xid, sizeof l->xid);
     pg_xid_info_format(&p, b->evidence);
 }
@@ -283,6 +294,8 @@ void pg_branch_take(struct txn_branch *b, const struct pg_response *r)
 {
     const struct pg_branch *l = b->link;
 
+    if (pg_standby_take(b, r))
+        return;
     if (pg_has_missed(b, r)) {
         b->answer = ANSWER_MISSED;
         return;

@@ -9,6 +9,7 @@
 
 #include "libtx/postgresql/pgpool.h"
 #include "libtx/postgresql/shortcut.h"
+#include "libtx/postgresql/standby.h"
 
 #define PG_ENDED_REMEDY "; leave COMMIT and ROLLBACK to libtx"
 
@@ -40,10 +41,11 @@ struct pg_history {
 };
 
 struct pg_branch {
-    /* The driver sets these three before pg_branch_start(). The first two belong to the connection, and are
+    /* The driver sets these four before pg_branch_start(). The first three belong to the connection, and are
      * borrowed until the transaction is over. */
     struct pg_system *system;
     struct pg_history *history;
+    struct pg_session *session;
     struct pg_hints hints;
 
     enum pg_shortcut shortcut; /* of the present command */
@@ -56,6 +58,9 @@ struct pg_branch {
     bool confirming;       /* OP_COMMIT: committed, but the synchronous standby may not have it yet */
     bool may_miss_standby; /* COMMIT PREPARED would not wait long enough for the standby, or nobody would see
                               the warning that the server stopped waiting */
+    enum pg_standby_stage standby_stage; /* of the present command */
+    enum pg_standby_step standby_step;   /* what must follow that command */
+    bool is_streamed;                    /* the vote has PG_LEVEL_STREAMED */
     char xid[PG_XID_SIZE];
     char incarnation[PG_COLUMN_SIZE]; /* the server's incarnation when it issued the xid, see postgresql.h */
     char identity[PG_IDENTITY_SIZE];  /* with hints.uses_agent: the database in which it did so */
@@ -82,7 +87,8 @@ bool pg_branch_continue(struct txn_branch *b, const struct pg_response *r, struc
 bool pg_branch_suspects_hidden_wal(const struct txn_branch *b, const struct pg_response *r);
 /* `is_undone`: the driver has returned to the savepoint. */
 void pg_branch_repeat_without_wal(struct txn_branch *b, bool is_undone);
-/* Ends the operation with its last response. Sets b->answer, and b->cause after a failure. */
+/* Takes the operation's response. Sets b->answer, and b->cause after a failure. Call pg_standby_follow() next.
+ */
 void pg_branch_take(struct txn_branch *b, const struct pg_response *r);
 
 /* Sets b->cause for an operation that succeeded, although the synchronous standby may lack it. */

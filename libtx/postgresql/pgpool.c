@@ -29,6 +29,7 @@ void pgpool_start(struct pgpool_probe *p, const struct txn_branch *b, struct pg_
         pgpool_hash(pgpool_hash(2 * b->txn->local_id.session + session->is_pooled, b->resource), route);
 
     *p = (struct pgpool_probe){.in_block = in_block, .route = hash, .session = session};
+    session->must_examine = strncmp(route, "tt", 2) == 0;
     if (*route == 't' && (has_met_pgpool || plain_routes[hash % ROUTE_LIMIT] != hash))
         p->stage = in_block ? PGPOOL_SAVE : PGPOOL_ASK;
     else

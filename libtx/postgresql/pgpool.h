@@ -31,9 +31,11 @@
  * drivers drop the connection. */
 #define PGPOOL_CHECK "SELECT 1" PGPOOL_ON_PRIMARY
 
-/* SQL, one column: "t" or "f" for PG_HAS_STANDBY, and the address from which the server is reached. */
-#define PGPOOL_ROUTE_COLUMN                                      \
-    "(SELECT pg_catalog.concat(" PG_HAS_STANDBY ", client_addr)" \
+/* SQL, one column: "t" or "f" for PG_HAS_STANDBY and for whether replication is asynchronous, and the address
+ * from which the server is reached. */
+#define PGPOOL_ROUTE_COLUMN                                                                            \
+    "(SELECT pg_catalog.concat(" PG_HAS_STANDBY ","                                                    \
+    " pg_catalog.current_setting('synchronous_standby_names') OPERATOR(pg_catalog.=) '', client_addr)" \
     " FROM pg_catalog.pg_stat_get_activity(pg_catalog.pg_backend_pid()))"
 
 enum pgpool_stage { PGPOOL_OVER, PGPOOL_SAVE, PGPOOL_ASK, PGPOOL_RELEASE, PGPOOL_UNDO };

@@ -100,7 +100,6 @@ static const struct {
     {OP_NONE, "57014", "check statement_timeout, and whether somebody cancels queries"},
     {OP_NONE, "57P", "retry when the server is up again"},
     {OP_NONE, "53", "the server is out of a resource"},
-    {OP_NONE, "42883", "PostgreSQL 13 or later is needed"},
 };
 
 const char *pg_remedy(enum branch_op op, const char *sqlstate)
@@ -126,6 +125,8 @@ static const char *pg_remedy_of(enum branch_op op, const struct pg_response *r, 
                  2 * r->slots);
         return text;
     }
+    if (op == OP_PREPARE && pg_is(r, "42501") && strstr(r->text, "pg_roles") != NULL)
+        return "with an asynchronous standby, the role needs SELECT on pg_roles";
     if (op == OP_PREPARE && strstr(r->text, "postgres_fdw") != NULL)
         return "enlist a connection to the foreign table's own server instead";
     if (op == OP_PREPARE && pg_is(r, "0A000") && strstr(r->text, "NOTIFY") != NULL)

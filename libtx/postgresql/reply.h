@@ -11,7 +11,7 @@
     "a statement had failed, and the program went on; after an SQL error, roll back the transaction, or to a " \
     "savepoint"
 
-enum { PG_COLUMNS = 14, PG_COLUMN_SIZE = 64 };
+enum { PG_COLUMNS = 16, PG_COLUMN_SIZE = 64 };
 
 struct pg_response {
     bool is_malformed; /* `lost` is set because the caller's reply lacked the value */
@@ -25,7 +25,7 @@ struct pg_response {
     char shown[16];   /* the value from a SHOW that follows a successful command; "" for none */
     char tag[32];     /* the tag of the last successful command, such as "PREPARE TRANSACTION" */
     char sqlstate[6]; /* the SQLSTATE of the first error; "" for none */
-    char text[160];   /* the error's message */
+    char text[200];   /* the error's message */
     unsigned slots;   /* max_prepared_transactions, if the error's hint names its value; otherwise 0 */
 };
 

@@ -40,5 +40,7 @@ void pg_session_learn(struct pg_session *s, const char *pid, const char *backend
 const char *pg_find_backend(struct pg_system *system, const struct pg_session *session, uint64_t now_ms)
 {
     pg_system_age(system, now_ms);
-    return session->pgpool == PGPOOL_PRESENT ? "" : system->backend;
+    if (session->pgpool == PGPOOL_PRESENT || session->standbys.is_awaited || session->must_examine)
+        return "";
+    return system->backend;
 }

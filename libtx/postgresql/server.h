@@ -11,8 +11,7 @@
 #ifndef ASSENT_LIBTX_POSTGRESQL_SERVER_H
 #define ASSENT_LIBTX_POSTGRESQL_SERVER_H
 
-#include "libtx/shared/db/identity.h"
-#include "libtx/shared/db/postgresql.h"
+#include "libtx/shared/db/postgresql_standby.h"
 
 enum { PG_SYSTEM_MS = 60000 };
 
@@ -24,6 +23,7 @@ struct pg_system {
     bool standby;                  /* the server has synchronous standbys; only valid if `system` is known */
     uint32_t timeline; /* constant for the life of a backend on a primary; 0: unknown, or behind a pooler */
     uint64_t start_us; /* PG_SERVER_START of the server that prepared the last branch; 0: unknown */
+    bool is_volatile;  /* that server had fsync = off */
 };
 
 /* Drops the data if it is too old. */
@@ -39,19 +39,22 @@ void pg_system_learn(struct pg_system *s, const struct pg_system_answer *a, int 
 
 enum pgpool_presence { PGPOOL_UNKNOWN, PGPOOL_ABSENT, PGPOOL_PRESENT };
 
-/* The connection's session, for deadlock detection. It never changes until the connection is reset. */
+/* The connection's session. The first four fields never change until the connection is reset. */
 struct pg_session {
     bool is_known;
     bool is_pooled; /* a pooler has given the driver a pid of its own */
     int64_t start;  /* as in struct pg_backend; 0: the role may not read it */
     enum pgpool_presence pgpool;
+    struct pg_standbys standbys;
+    bool must_examine; /* the next vote examines the WAL senders first; see standby.h */
 };
 
 #define PG_SESSION_COLUMNS "pg_catalog.pg_backend_pid(), " PG_BACKEND_COLUMN
 /* Reads the values of PG_SESSION_COLUMNS. */
 void pg_session_learn(struct pg_session *s, const char *pid, const char *backend, int driver_pid);
 /* Returns the backend that recovery may end after a parallel commit, or "". There is none behind Pgpool-II,
- * which would take that end for a failure of the primary. */
+ * which would take that end for a failure of the primary. There is none with an asynchronous standby either,
+ * because recovery would count a branch as a vote before the standby has it. */
 const char *pg_find_backend(struct pg_system *system, const struct pg_session *session, uint64_t now_ms);
 
 #endif

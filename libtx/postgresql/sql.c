@@ -19,7 +19,6 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "libtx/postgresql/pgpool.h"
 #include "libtx/txn/core/txn.h"
 
 /* True if the session would not hear that the server stopped waiting for its synchronous standby. */
@@ -76,9 +75,10 @@ static void pg_add_missing_columns(const struct pg_system *system, bool hides_wa
  * level with which COMMIT PREPARED would run. For a known writer on a known server:
  *
  *     SELECT 1, pg_current_xact_id(), pg_current_wal_insert_lsn(),
- *            current_setting('synchronous_standby_names'), current_setting('synchronous_commit')
+ *            current_setting('synchronous_standby_names'), current_setting('synchronous_commit'),
+ *            <PG_SENDERS_COLUMN>, current_setting('fsync')
  *
- * If the server may have a standby, these follow, and then pg_add_missing_columns():
+ * If the server may have a synchronous standby, these follow, and then pg_add_missing_columns():
  *
  *            current_setting('client_min_messages') = 'error', set_config('synchronous_commit', 'on', true),
  *            <PG_ENABLE_WARNINGS>, NULL -- or the incarnation
@@ -92,7 +92,7 @@ static void pg_prepare_columns(const struct pg_hints *h, const struct pg_system 
     bool needs_incarnation = h->uses_agent || h->tries_wal;
 
     pg_add_columns(out, h->wrote ? "1" : "pg_catalog.pg_current_xact_id_if_assigned()"); /* PREPARE_WROTE */
-    /* PREPARE_XID, PREPARE_LSN, PREPARE_STANDBY_NAMES, PREPARE_LEVEL */
+    /* PREPARE_XID to PREPARE_FSYNC */
     pg_add_columns(out, h->hides_wal ? PG_XID_INFO_COLUMNS_WITHOUT_WAL : PG_XID_INFO_COLUMNS);
     if (may_have_standby) {
         pg_add_columns(out, PG_HIDES_WARNINGS);               /* PREPARE_HIDES_WARNINGS */
@@ -139,7 +139,7 @@ static void pg_ask_columns(const struct pg_hints *h, bool is_only_branch, struct
     pg_add_columns(out, PG_ENABLE_WARNINGS); /* only its effect matters */
 }
 
-static void pg_clear_command(struct pg_command *c)
+void pg_sql_clear(struct pg_command *c)
 {
     c->columns[0] = c->statement[0] = '\0';
     c->shows_level = c->may_be_pooled = c->reopens = false;
@@ -157,7 +157,7 @@ static void pg_clear_command(struct pg_command *c)
  */
 void pg_sql_short_question(struct pg_command *out)
 {
-    pg_clear_command(out);
+    pg_sql_clear(out);
     pg_add_columns(out, "pg_catalog.pg_current_xact_id_if_assigned()");                 /* ASK_XID */
     pg_add_columns(out, "CASE WHEN " PG_WROTE_NOTHING " THEN " PG_FOREIGN_SIZE " END"); /* ASK_FOREIGN_SIZE */
     pg_add_columns(out, PG_LEVEL_COLUMNS);   /* ASK_STANDBY_NAMES, ASK_LEVEL */
@@ -173,7 +173,7 @@ void pg_sql_short_question(struct pg_command *out)
  */
 void pg_sql_holds_question(struct pg_command *out)
 {
-    pg_clear_command(out);
+    pg_sql_clear(out);
     pg_add_columns(out, "CASE WHEN " PG_HOLDS " THEN pg_catalog.pg_current_xact_id() END"); /* ASK_XID */
     pg_add_columns(out, "0");                /* fills the place of ASK_INCARNATION */
     pg_add_columns(out, PG_LEVEL_COLUMNS);   /* ASK_STANDBY_NAMES, ASK_LEVEL */
@@ -182,16 +182,16 @@ void pg_sql_holds_question(struct pg_command *out)
     out->shortcut = SHORTCUT_HOLDS;
 }
 
-/* For OP_PREPARE behind Pgpool-II:
+/* For OP_PREPARE:
  *
- *     SELECT <pg_prepare_columns()>; PREPARE TRANSACTION 'GID'; START TRANSACTION
+ *     SELECT <pg_prepare_columns()>; PREPARE TRANSACTION 'GID'
  */
 void pg_sql(const struct txn_branch *b, enum branch_op op, const struct pg_hints *hints,
             const struct pg_system *system, struct pg_command *out)
 {
     char gid[GID_SIZE];
 
-    pg_clear_command(out);
+    pg_sql_clear(out);
     gid_format(&b->txn->id, b->number, gid);
     if (op == OP_ASK) {
         pg_ask_columns(hints, b->txn->n_branches == 1 && b->txn->join == NULL, out);
@@ -204,9 +204,6 @@ void pg_sql(const struct txn_branch *b, enum branch_op op, const struct pg_hints
     } else {
         snprintf(out->statement, sizeof out->statement, "%s", op == OP_ROLLBACK ? "ROLLBACK" : "COMMIT");
     }
-    out->reopens = hints->has_pgpool && (op == OP_PREPARE || op == OP_COMMIT || op == OP_COMMIT_READ_ONLY);
-    if (out->reopens)
-        strcat(out->statement, PGPOOL_REOPEN);
 }
 
 /* A transaction waits for the standby only if it has written to the log. So this one creates and deletes a
@@ -217,7 +214,7 @@ void pg_sql(const struct txn_branch *b, enum branch_op op, const struct pg_hints
  */
 void pg_sql_confirm(enum pg_level level, struct pg_command *out)
 {
-    pg_clear_command(out);
+    pg_sql_clear(out);
     snprintf(out->columns, sizeof out->columns,
              "pg_catalog.set_config('synchronous_commit', '%s', true),"
              " pg_catalog.set_config('client_min_messages', 'warning', true),"

@@ -24,7 +24,7 @@
 
 /* The commands whose text is always the same; see shortcut.h. */
 enum pg_shortcut {
-    SHORTCUT_VOTE,     /* OP_PREPARE of a writer, on a known server without a pooler or a standby */
+    SHORTCUT_VOTE,     /* OP_PREPARE of a writer, on a known server without a pooler or a synchronous standby */
     SHORTCUT_QUESTION, /* OP_ASK of a lone branch or a known writer, in a known session */
     SHORTCUT_READER,   /* OP_COMMIT_READ_ONLY without OP_ASK; it misses unless PG_HAS_ONLY_READ */
     SHORTCUT_HOLDS,    /* OP_ASK of a possible reader beside other branches, in a known session */
@@ -32,7 +32,7 @@ enum pg_shortcut {
     SHORTCUT_NONE = SHORTCUT_KINDS,
 };
 
-enum { PG_COLUMNS_SQL_SIZE = 2048, PG_STATEMENT_SIZE = GID_SIZE + 48 };
+enum { PG_COLUMNS_SQL_SIZE = 2048, PG_STATEMENT_SIZE = GID_SIZE + 80 };
 
 /* What one operation executes, in this order. A driver decides how to send it. */
 struct pg_command {
@@ -80,12 +80,15 @@ enum pg_prepare_column {
     PREPARE_LSN,
     PREPARE_STANDBY_NAMES,
     PREPARE_LEVEL,
+    PREPARE_SENDERS,
+    PREPARE_FSYNC,
     PREPARE_HIDES_WARNINGS,
     PREPARE_INCARNATION = PREPARE_HIDES_WARNINGS + 3, /* null without pg_hints.uses_agent or tries_wal */
     PREPARE_CAREFUL_END,
 };
 
-/* Writes the command of an operation. Not for OP_BEGIN, OP_CHECK and OP_STATUS. */
+void pg_sql_clear(struct pg_command *c);
+/* Writes the command of an operation, without PGPOOL_REOPEN. Not for OP_BEGIN, OP_CHECK and OP_STATUS. */
 void pg_sql(const struct txn_branch *b, enum branch_op op, const struct pg_hints *hints,
             const struct pg_system *system, struct pg_command *out);
 /* Writes SHORTCUT_QUESTION. It scans no locks, and leaves out what never changes in a session. */

@@ -213,12 +213,55 @@ static void steps_send_command(struct txn_branch *b)
         steps_send_guarded(b, l->mark.is_set && !saves_for_trial ? "" : SHORTCUT_SAVE, &l->mark);
 }
 
+/* Sends a command that follows the end of the branch's transaction, and so has no guard. */
+static void steps_send_following(struct txn_branch *b)
+{
+    struct steps_link *l = b->link;
+    const struct pg_command *c = &l->command;
+    char sql[CONN_SQL_SIZE];
+
+    memset(&l->response, 0, sizeof l->response);
+    if (*c->statement == '\0') {
+        guard_row_sql(c->columns, sql);
+        steps_send_query(b, STAGE_FOLLOW, sql);
+    } else {
+        snprintf(sql, sizeof sql, "SELECT %s; %s", c->columns, c->statement);
+        steps_send(b, STAGE_FOLLOW, TX_SCRIPT, sql);
+    }
+}
+
 static void steps_take_response(struct txn_branch *b)
 {
     struct steps_link *l = b->link;
 
     pg_branch_take(b, &l->response);
     l->stage = STAGE_OVER;
+    if (pg_standby_follow(b, &l->command))
+        steps_send_following(b);
+}
+
+/* Closes the connection behind Pgpool-II, because no rollback follows that would end the standby's transaction.
+ */
+static void steps_take_failed_wait(struct txn_branch *b)
+{
+    struct steps_link *l = b->link;
+
+    if (l->branch.must_end_standby)
+        conn_close(b);
+    l->branch.must_end_standby = false;
+    steps_take_response(b);
+}
+
+static void steps_take_following(struct txn_branch *b, const struct conn_reply *reply)
+{
+    struct steps_link *l = b->link;
+
+    if (!steps_read(b, reply, *l->command.statement == '\0')) {
+        steps_take_failed_wait(b);
+        return;
+    }
+    strcpy(l->response.tag, "CALL");
+    steps_take_response(b);
 }
 
 static void steps_take_failure(struct txn_branch *b)
@@ -226,6 +269,10 @@ static void steps_take_failure(struct txn_branch *b)
     struct steps_link *l = b->link;
     bool was_guarded = steps_needs_guard(b) && !l->response.lost;
 
+    if (pg_standby_has_failed(b, &l->response)) {
+        steps_take_failed_wait(b);
+        return;
+    }
     l->branch.must_end_standby = false; /* another command or the rollback follows */
     if (l->stage != STAGE_UNDO_TRIAL && pg_branch_suspects_hidden_wal(b, &l->response)) {
         steps_send(b, STAGE_UNDO_TRIAL, TX_SCRIPT, SHORTCUT_UNDO "RELEASE " SHORTCUT_SAVEPOINT);
@@ -330,6 +377,10 @@ static void steps_take_command(struct txn_branch *b, const struct conn_reply *re
         return;
     }
     pg_track_confirm(&steps_memory(b)->track);
+    if (l->branch.standby_stage == STANDBY_EXAMINES_FIRST) {
+        steps_take_response(b);
+        return;
+    }
     pg_set_success(b->op, r);
     l->has_savepoint = b->op == OP_ASK && l->command.shortcut != SHORTCUT_NONE;
     if (b->op == OP_PREPARE)
@@ -416,6 +467,7 @@ static void (*const steps_takers[])(struct txn_branch *b, const struct conn_repl
     [STAGE_COLUMNS] = steps_take_columns,
     [STAGE_COMMAND] = steps_take_command,
     [STAGE_SHOW] = steps_take_show,
+    [STAGE_FOLLOW] = steps_take_following,
     [STAGE_GUARDED_ROLLBACK] = steps_take_rollback,
     [STAGE_ROLLBACK] = steps_take_rollback,
     [STAGE_END_STANDBY] = steps_take_standby_end,
@@ -584,6 +636,11 @@ static uint64_t steps_server_start(struct txn_branch *b)
     return steps_memory(b)->system.start_us;
 }
 
+static bool steps_is_volatile(struct txn_branch *b)
+{
+    return steps_memory(b)->system.is_volatile;
+}
+
 static void steps_cancel(void *link, uint64_t statement)
 {
     const struct steps_link *l = link;
@@ -609,6 +666,7 @@ static const struct branch_driver steps_driver = {
     .session = steps_session,
     .identity = steps_identity,
     .server_start = steps_server_start,
+    .is_volatile = steps_is_volatile,
     .writes = steps_writes,
     .expects_reader = steps_expects_reader,
     .cancel = steps_cancel,

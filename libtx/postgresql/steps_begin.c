@@ -132,6 +132,7 @@ void steps_start_begin(struct txn_branch *b)
     l->is_adopted = steps_has_flag(b, TXN_ADOPT | TXN_ANNOUNCED);
     l->branch.system = &m->system;
     l->branch.history = &m->history;
+    l->branch.session = &m->session;
     l->branch.hints = (struct pg_hints){
         .version = m->version, .pid = (int)pid, .is_recovering = m->is_recovering, .uses_agent = true};
     l->target.backend = pid;

@@ -20,6 +20,7 @@ enum steps_stage {
     STAGE_COLUMNS,          /* the command's columns, for a driver that returns no value from a script */
     STAGE_COMMAND,          /* the command, or the rest of it */
     STAGE_SHOW,             /* pg_command.shows_level */
+    STAGE_FOLLOW,           /* see pg_standby_follow() */
     STAGE_GUARDED_ROLLBACK, /* see guard_rollback_sql() */
     STAGE_ROLLBACK,
     STAGE_END_STANDBY, /* b->answer is set; see pgpool.h */

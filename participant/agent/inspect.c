@@ -484,7 +484,8 @@ static void lineage_done(void *arg, const struct rm_lineage_answer *answer, cons
 static void inspect_lineage(struct agent *a, const struct txid *id, struct resource *r,
                             const struct agent_question *question)
 {
-    const struct rm_lineage l = {question->lineage.position, question->lineage.gid, question->lineage.evidence};
+    const struct rm_lineage l = {question->lineage.position, question->lineage.gid, question->lineage.evidence,
+                                 question->lineage.confirms};
     struct agent_inspection *q;
 
     if (r->ops->reconnect != NULL && question->lineage.reconnects)

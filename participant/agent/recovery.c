@@ -142,7 +142,13 @@ static void scan_discover(struct resource *r, const struct rm_found *f)
         return;
     }
     branch->seen_ms = agent_now(r->agent);
-    if (young || branch->resource != r ||
+    /* ◆ A promoted standby may have a branch prepared that the leader takes for committed. So a complete scan
+     * reports it, even if it is young or this agent is committing it. */
+    if (r->scan.all && branch->resource == r && branch->state == AT_COMMITTING) {
+        scan_report(r, &id, (uint16_t)number, f);
+        return;
+    }
+    if ((young && !(r->scan.all && branch_is_final(branch->state))) || branch->resource != r ||
         (branch_is_final(branch->state) && branch->ended_ms >= r->scan.asked_ms))
         return;
     if (branch->state == AT_ACTIVE && branch->statements != NULL && branch->statements->last)

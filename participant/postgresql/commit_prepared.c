@@ -125,6 +125,14 @@ static bool commit_prepared_is_done(const struct pg_commit_prepared *p, const PG
     return rm_pg_is_tag(r, p->commit ? "COMMIT PREPARED" : "ROLLBACK PREPARED");
 }
 
+/* Returns whether the command's success ends the operation. `waited`: a synchronous standby has its result. */
+static bool commit_prepared_is_final(const struct pg_commit_prepared *p, bool waited)
+{
+    bool may_have_standby = p->rm->standbys.is_awaited || p->vote.lsn == 0;
+
+    return !p->commit || (waited && !(p->awaits_streaming && may_have_standby));
+}
+
 /* Takes the results for the rest of the batch. A branch that failed is retried alone, to find out why. A commit
  * that the standby may lack is queued again to wait for the standby. */
 static void commit_prepared_take_batch(struct pg_commit_prepared *p, const struct pg_reply *reply, bool waited)
@@ -138,7 +146,7 @@ static void commit_prepared_take_batch(struct pg_commit_prepared *p, const struc
         other->alone = true;
         if (done)
             rm_pg_timeline_note_prepared(p->conn, &other->vote);
-        if (done && (waited || !other->commit)) {
+        if (done && commit_prepared_is_final(other, waited)) {
             commit_prepared_end(other, RM_DONE, NULL);
             continue;
         }
@@ -163,7 +171,7 @@ static void commit_prepared_take_results(struct pg_commit_prepared *p, const str
         rm_pg_timeline_note_prepared(p->conn, &p->vote);
         if (p->owner[0] != '\0')
             snprintf(p->rm->owner, sizeof p->rm->owner, "%s", p->owner);
-        if (waited || !p->commit)
+        if (commit_prepared_is_final(p, waited))
             commit_prepared_end(p, RM_DONE, NULL);
         else
             commit_prepared_ask_standby(p);
@@ -287,6 +295,10 @@ static void commit_prepared_submit(struct pg_rm *rm, const struct rm_prepared *w
         p->vote = vote;
     if (commit)
         p->level = pg_xid_info_level(what->evidence);
+    /* Wait for an asynchronous standby only if the evidence does not make the leader do so. */
+    p->awaits_streaming = p->level != PG_LEVEL_STREAMED;
+    if (p->level == PG_LEVEL_STREAMED)
+        p->level = PG_LEVEL_UNSTATED;
     p->op.base.first = what->awaited;
     p->by_application = what->by_application;
     if (what->evidence != NULL)
@@ -313,6 +325,7 @@ void rm_pg_find_prepared(struct rm *rm, const struct rm_find_request *request, r
         return;
     }
     p = commit_prepared_new(pg_rm_of(rm), PHASE_FIND, request->gid, done, arg);
+    p->awaits_streaming = true;
     if (request->rm_branch != NULL) {
         snprintf(p->backend, sizeof p->backend, "%s", rm_pg_branch_backend(request->rm_branch));
         /* Evidence from pg_prepared_xacts would lack the level. */

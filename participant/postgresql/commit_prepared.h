@@ -44,10 +44,11 @@ struct pg_commit_prepared {
     enum pg_commit_prepared_phase phase;
     enum pg_owner_source owner_source;
     bool commit, by_application;
-    enum pg_level level; /* what a commit must wait for; PG_LEVEL_UNSTATED in other operations */
-    bool sets;           /* SET ROLE or RESET ROLE was sent before the command */
-    bool alone;          /* the branch failed in a batch, so it is retried alone */
-    unsigned n_batched;  /* entries in `batched`; this operation owns them, and sends them with its command */
+    enum pg_level level;   /* what a commit must wait for; PG_LEVEL_UNSTATED in other operations */
+    bool awaits_streaming; /* PHASE_STANDBY covers an asynchronous standby too */
+    bool sets;             /* SET ROLE or RESET ROLE was sent before the command */
+    bool alone;            /* the branch failed in a batch, so it is retried alone */
+    unsigned n_batched;    /* entries in `batched`; this operation owns them, and sends them with its command */
     struct pg_commit_prepared *batched[PG_BATCH - 1];
     void (*resume)(struct pg_commit_prepared *p); /* the step to run after PHASE_RESET */
     rm_answer_cb done;

@@ -89,6 +89,7 @@ void rm_pg_conn_ready(struct pg_conn *c)
     uint64_t now = rm_pool_now(&c->rm->pool);
 
     pg_pool_size_connected(&c->rm->pool_size, now, now - c->base.dialed_ms);
+    rm_pg_declare_never_promoted(c);
     rm_conn_ready(&c->base);
 }
 

@@ -32,6 +32,8 @@ static void rm_pg_tick(struct rm_pool *pool)
 {
     rm_pg_pooler_tick(pool);
     rm_pg_start_cancels((struct pg_rm *)pool);
+    if (pool->conns != NULL && pool->conns->state == RM_CONN_IDLE)
+        rm_pg_declare_never_promoted((struct pg_conn *)pool->conns);
 }
 
 static void rm_pg_destroy(struct rm_pool *p)
@@ -102,6 +104,18 @@ static int rm_pg_try_settings(const char *settings, struct tx_error *e)
     return rc;
 }
 
+static int rm_pg_keep_settings(struct pg_rm *rm, const struct rm_options *options, struct tx_error *e)
+{
+    struct pg_settings s;
+    int rc = rm_pg_settings_split(&s, options->settings, e);
+
+    strcpy(rm->never_promoted, s.never_promoted);
+    rm->assumes_durable = s.assume_durable || options->is_insecure;
+    rm_pg_settings_release(&s);
+    rm->settings = strdup(options->settings);
+    return rc == TX_OK && rm->settings == NULL ? err_set(e, TX_ENOMEM, "no memory") : rc;
+}
+
 static int rm_pg_open(struct rm **out, const struct rm_options *options, struct tx_error *e)
 {
     struct pg_rm *rm;
@@ -112,9 +126,9 @@ static int rm_pg_open(struct rm **out, const struct rm_options *options, struct 
     rm = calloc(1, sizeof *rm);
     if (rm == NULL)
         return err_set(e, TX_ENOMEM, "no memory");
-    rm->settings = strdup(options->settings);
-    rc = rm->settings == NULL ? err_set(e, TX_ENOMEM, "no memory")
-                              : rm_pool_open(&rm->pool, &rm_pg_pool_ops, options, e);
+    rc = rm_pg_keep_settings(rm, options, e);
+    if (rc == TX_OK)
+        rc = rm_pool_open(&rm->pool, &rm_pg_pool_ops, options, e);
     if (rc == TX_OK)
         *out = (struct rm *)rm;
     else

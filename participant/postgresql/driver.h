@@ -11,7 +11,8 @@
  *   parallel_commit.c   a staged branch: find it, or end the session that may still prepare it
  *   cancel.c            the statement of a deadlock's victim
  *   list.c              the prepared branches, for recovery
- *   standby.c           whether the synchronous standby has what the server has done
+ *   standby.c           whether a standby has what the server has done
+ *   never_promoted.c    the standbys that do not count for that
  *   timeline.c          whether a vote's xid means the same on the present server
  *   marker.c            what the server descends from, without the history of timelines
  *   lineage.c           whether the server has the commits that were finished in the resource
@@ -34,7 +35,7 @@
 #include <libpq-fe.h>
 
 #include "libtx/libtx_step.h"
-#include "libtx/shared/db/postgresql.h"
+#include "libtx/shared/db/postgresql_standby.h"
 #include "libtx/shared/protocol/txid.h"
 #include "libtx/shared/util/buf.h"
 #include "participant/postgresql/parallel_commit.h"
@@ -197,6 +198,14 @@ struct pg_operation {
 struct pg_rm {
     struct rm_pool pool; /* must be first, because it is cast to this struct */
     char *settings;      /* see settings.h; owned */
+    char never_promoted[PAIR_VALUE_SIZE];
+    bool assumes_durable; /* by the settings, or because the agent is insecure */
+    struct {
+        uint64_t tried_run, failed_run; /* the server_id.run of the last attempt, and of the last failure */
+        uint64_t retry_ms;
+        bool is_busy;
+    } declaration;
+    struct pg_standbys standbys;
     struct pg_pool_size pool_size;
     struct pg_wrong_names wrong_names;
     char prefix[GID_SIZE]; /* the prefix of this group's gids, from the last list(); "": not known yet */
@@ -229,6 +238,17 @@ static inline struct pg_rm *pg_rm_of(struct rm *rm)
     return (struct pg_rm *)rm;
 }
 
+/* The standbys that a wait covers. */
+enum pg_standby_kind { PG_SYNCHRONOUS_STANDBY = 1, PG_STREAMING_STANDBY = 2, PG_ANY_STANDBY = 3 };
+
+/* A connection's wait for a standby. */
+struct pg_standby_wait {
+    enum { WAIT_ASKS, WAIT_TRIES, WAIT_EXAMINES, WAIT_CALLS } stage;
+    enum pg_standby_kind kinds; /* 0 in a vote */
+    bool is_temporary;          /* after PG_STANDBY_LACKS: a later wait can succeed without an operator */
+    char error[TEXT_LIMIT + 1]; /* after PG_STANDBY_LACKS */
+};
+
 /* A connection: login.c opens it, and connection.c uses it */
 
 struct pg_conn {
@@ -245,6 +265,7 @@ struct pg_conn {
     bool gave_up;            /* the server stopped waiting for its standby too early */
     bool has_notified;       /* the watched statement has run NOTIFY or LISTEN */
     bool had_no_standby;     /* at the last vote, the server had no synchronous standby */
+    struct pg_standby_wait wait;
     struct pg_pipeline pipeline;
     struct pg_cache cache;
     struct pg_routines routines;
@@ -428,9 +449,11 @@ const char *rm_pg_value(const PGresult *r, int column);
 const char *rm_pg_text(const PGresult *r, int column);
 /* Whether the value is a true boolean, or a setting that is on. */
 bool rm_pg_is_true(const PGresult *r, int column);
-/* Returns the level in a row of PG_XID_INFO_COLUMNS. */
-enum pg_level rm_pg_level_of_vote(const PGresult *r);
-/* Makes the evidence for a vote from a row of PG_XID_INFO_COLUMNS. */
+/* The columns of PG_XID_INFO_COLUMNS. */
+enum { INFO_XID, INFO_LSN, INFO_STANDBY_NAMES, INFO_LEVEL, INFO_SENDERS, INFO_FSYNC };
+/* Returns what a vote with this row of PG_XID_INFO_COLUMNS must do about asynchronous standbys. */
+enum pg_standby_step rm_pg_standby_step_of_vote(const struct pg_conn *c, const PGresult *r);
+/* Makes the evidence for a vote from such a row. */
 void rm_pg_evidence_of_vote(const struct pg_conn *c, const PGresult *r, char out[EVIDENCE_LIMIT + 1]);
 /* Makes the evidence for a commit in one phase, "xid=<n> epoch=<when>". The epoch (pg_incarnation()) reveals a
  * crash, after which the xid may be reused; a prepared branch's xid is on disk and needs none. A NULL `epoch`
@@ -448,7 +471,7 @@ bool rm_pg_evidence_parse_one_phase(const char *evidence, char xid[PG_XID_SIZE],
 void rm_pg_evidence_of_prepared(const struct pg_conn *c, const char *xid32, const char *snapshot_end,
                                 char out[EVIDENCE_LIMIT + 1]);
 
-/* The synchronous standby: standby.c */
+/* Standbys: standby.c and never_promoted.c */
 
 /* Whether the server has stopped waiting for its standby too early since the last call of this function. */
 bool rm_pg_standby_gave_up(struct pg_conn *c);
@@ -459,10 +482,15 @@ enum pg_standby {
     PG_STANDBY_LACKS, /* the standby has not confirmed */
 };
 #define PG_STANDBY_LACKS_TEXT "the server has it, but its synchronous standby may not have it yet"
-/* Asks whether the synchronous standby has all that the server has written so far. The connection must not be
- * in a transaction. The caller must pass each reply to rm_pg_standby_replied(), with the level to wait for. */
-void rm_pg_standby_ask(struct pg_conn *c);
+/* Asks whether a standby of these kinds has all that the server has written so far. The connection must not be
+ * in a transaction. The caller must pass each reply to rm_pg_standby_replied(), with the level that a
+ * synchronous standby must reach. */
+void rm_pg_standby_ask(struct pg_conn *c, enum pg_standby_kind kinds);
+/* Begins a vote's wait for an asynchronous standby with this step, unless none is necessary. */
+enum pg_standby rm_pg_standby_confirm_vote(struct pg_conn *c, enum pg_standby_step step);
 enum pg_standby rm_pg_standby_replied(struct pg_conn *c, const struct pg_reply *reply, enum pg_level level);
+/* Stores pg_rm.never_promoted on this connection's server, unless that is done. It queues an operation. */
+void rm_pg_declare_never_promoted(const struct pg_conn *c);
 
 /* Failover: timeline.c */
 

@@ -109,10 +109,35 @@ static const char *pg_branch_refusal(const PGresult *r, char text[TEXT_LIMIT + 1
  * server has no standby. If there is one now, this PREPARE may not have waited for it. */
 static void pg_branch_note_standby(struct pg_conn *c, const PGresult *evidence)
 {
-    bool has_standby = rm_pg_level_of_vote(evidence) != PG_LEVEL_UNSTATED;
+    bool has_standby = *rm_pg_text(evidence, INFO_STANDBY_NAMES) != '\0';
 
     c->gave_up = c->gave_up || (has_standby && c->had_no_standby);
     c->had_no_standby = !has_standby;
+}
+
+static bool pg_branch_is_volatile(const struct pg_branch *b, const PGresult *evidence)
+{
+    return !rm_pg_is_true(evidence, INFO_FSYNC) && !b->rm->assumes_durable;
+}
+
+/* Votes no for a branch that is prepared. If its rollback fails, a scan discovers it. */
+static void pg_branch_refuse_prepared(struct pg_branch *b, const char *text)
+{
+    snprintf(b->text, sizeof b->text, "%s", text);
+    b->prepared = true;
+    pg_branch_rollback(b, RM_BRANCH_REFUSING);
+}
+
+static void pg_branch_take_standby(struct pg_branch *b, enum pg_standby standby)
+{
+    b->awaits_standby = standby == PG_STANDBY_ASKED;
+    if (standby == PG_STANDBY_HAS) {
+        pg_branch_done(b, b->common.evidence);
+    } else if (standby == PG_STANDBY_LACKS) {
+        if (b->conn->wait.is_temporary)
+            b->common.cause = WIRE_CAUSE_UNAVAILABLE;
+        pg_branch_refuse_prepared(b, b->conn->wait.error);
+    }
 }
 
 /* Votes yes only if the command tag is "PREPARE TRANSACTION". In a failed transaction the command also
@@ -130,9 +155,14 @@ static void pg_branch_prepared(struct pg_branch *b, const struct pg_reply *reply
                          pg_branch_refusal(r, text));
         return;
     }
+    if (pg_branch_is_volatile(b, evidence)) {
+        pg_branch_refuse_prepared(b, PG_NO_FSYNC_TEXT "; " PG_NO_FSYNC_REMEDY);
+        return;
+    }
     pg_branch_note_standby(b->conn, evidence);
     rm_pg_evidence_of_vote(b->conn, evidence, b->common.evidence);
-    pg_branch_done(b, b->common.evidence);
+    pg_branch_take_standby(b,
+                           rm_pg_standby_confirm_vote(b->conn, rm_pg_standby_step_of_vote(b->conn, evidence)));
 }
 
 static void pg_branch_send_prepare(struct pg_branch *b)
@@ -300,7 +330,10 @@ static void pg_branch_vote_replied(struct pg_branch *b, const struct pg_reply *r
         pg_branch_holds_known(b, last);
         return;
     case RM_BRANCH_PREPARING:
-        pg_branch_prepared(b, reply);
+        if (b->awaits_standby)
+            pg_branch_take_standby(b, rm_pg_standby_replied(b->conn, reply, PG_LEVEL_FLUSH));
+        else
+            pg_branch_prepared(b, reply);
         return;
     case RM_BRANCH_COMMITTING_READS:
         pg_branch_read_committed(b, last);
@@ -376,8 +409,8 @@ static uint64_t pg_branch_affected(const PGresult *r)
     return 0;
 }
 
-/* Returns the branch's evidence if its last statement has prepared it, otherwise NULL. A branch that the
- * synchronous standby may lack does not count as prepared. */
+/* Returns the branch's evidence if its last statement has prepared it, otherwise NULL. A branch that a
+ * standby or a crash may lose does not count as prepared. */
 static const char *pg_branch_early_vote(struct pg_branch *b, const struct pg_reply *reply)
 {
     const PGresult *evidence;
@@ -386,7 +419,8 @@ static const char *pg_branch_early_vote(struct pg_branch *b, const struct pg_rep
         return NULL;
     evidence = rm_pg_vote_result(reply, VOTE_EVIDENCE);
     pg_branch_note_standby(b->conn, evidence);
-    if (b->conn->gave_up)
+    if (b->conn->gave_up || pg_branch_is_volatile(b, evidence) ||
+        rm_pg_standby_step_of_vote(b->conn, evidence) != STANDBY_SKIP)
         return NULL;
     rm_pg_evidence_of_vote(b->conn, evidence, b->common.evidence);
     return rm_branch_evidence(&b->common);

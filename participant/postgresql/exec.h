@@ -27,15 +27,17 @@ struct pg_branch {
     struct pg_rm *rm;
     struct pg_conn *conn; /* NULL while the branch has no connection */
     enum rm_branch_phase phase;
-    bool votes;     /* the present statement is the last, and PREPARE TRANSACTION was sent with it */
-    bool prepared;  /* the last statement has prepared the branch, and prepare() has not been called yet */
-    bool undoes;    /* RM_BRANCH_ABANDONING: ROLLBACK PREPARED is sent */
-    bool describes; /* the present statement has types to check, so common.statement keeps a copy of it */
-    bool watches;   /* the present statement was sent between two readings of PG_WATCH_SQL */
-    bool clean;     /* the session has been reset already */
-    bool writes;    /* the present statement writes, judging by its text */
-    bool wrote;     /* an earlier statement has written */
-    bool has_ended; /* a statement of the present batch has ended the transaction */
+    bool votes;    /* the present statement is the last, and PREPARE TRANSACTION was sent with it */
+    bool prepared; /* the last statement has prepared the branch, and prepare() has not been called yet */
+    bool undoes;   /* ROLLBACK PREPARED is sent */
+    bool
+        awaits_standby; /* RM_BRANCH_PREPARING: the branch is prepared, and waits for an asynchronous standby */
+    bool describes;     /* the present statement has types to check, so common.statement keeps a copy of it */
+    bool watches;       /* the present statement was sent between two readings of PG_WATCH_SQL */
+    bool clean;         /* the session has been reset already */
+    bool writes;        /* the present statement writes, judging by its text */
+    bool wrote;         /* an earlier statement has written */
+    bool has_ended;     /* a statement of the present batch has ended the transaction */
     enum pg_statement statement; /* the kind of the present statement, or the most dangerous one of its batch */
     struct pg_transcript transcript;
     struct rm_branch_common common;

@@ -82,6 +82,9 @@ enum resource_fact {
     FACT_OWNERLESS,
     FACT_FOREIGN,
     FACT_IDS_LEFT, /* before a transaction id or a multixact id would wrap around */
+    FACT_FSYNC,
+    FACT_HAS_STANDBY, /* an asynchronous one */
+    FACT_CAN_WAIT,
     FACT_READ_ONLY,
     FACT_MARKER,
     FACT_MANAGED, /* the setup script has run without a superuser, and has granted all that it could */
@@ -123,7 +126,9 @@ static const char resource_query[] =
     " " PG_MAY_BECOME_SOME ", " PG_UNINHERITED_ROLES ","
     " " PG_READS_HISTORY ", " PG_LOGS_FOR_POINTS ", " PG_MAY_CREATE_POINTS ","
     " " PG_OWNERLESS ", " PG_FOREIGN ","
-    " (SELECT 2147483647 - max(greatest(age(datfrozenxid), mxid_age(datminmxid), 0)) FROM pg_database), ";
+    " (SELECT 2147483647 - max(greatest(age(datfrozenxid), mxid_age(datminmxid), 0)) FROM pg_database),"
+    " current_setting('fsync'), current_setting('synchronous_standby_names') = '' AND " PG_MAY_FEED_STANDBY ","
+    " " PG_HAS_PROCEDURE("await_standby") ", ";
 #define SETUP_FACTS ", " PG_KEEPS_MARKER ", " PG_HAS_NO_HISTORY ", " PG_CONNECTED_FOREIGN_ROLES
 /* The seconds until the server's keepalive ends a silent connection, or 'own' if the agent's role or connection
  * overrides a value. On a Unix socket only reset_val shows the values, and none that the kernel decides. */
@@ -264,6 +269,22 @@ static void diagnose_history(cJSON *answer, const PGresult *r, bool hides_wal)
                           remedy);
 }
 
+static void diagnose_durability(cJSON *answer, const PGresult *r, const struct pg_rm *rm)
+{
+    char text[PAIR_VALUE_SIZE + 128];
+
+    if (strcmp(rm_pg_text(r, FACT_FSYNC), "off") == 0 && !rm->assumes_durable)
+        rm_report_finding(answer, "error", "fsync", PG_NO_FSYNC_TEXT, PG_NO_FSYNC_REMEDY);
+    if (!rm_pg_is_true(r, FACT_HAS_STANDBY))
+        return;
+    utf8_format(text, sizeof text, "two-phase commits wait for an asynchronous standby; never promoted: %s",
+                *rm->never_promoted != '\0' ? rm->never_promoted : "none");
+    if (rm_pg_is_true(r, FACT_CAN_WAIT))
+        rm_report_finding(answer, "ok", "standbys", text, NULL);
+    else
+        rm_report_finding(answer, "error", "standbys", PG_NO_PROCEDURE_TEXT, PG_NO_PROCEDURE_REMEDY);
+}
+
 static void diagnose_unproven(cJSON *answer, const struct pg_rm *rm)
 {
     enum { DAY_MS = 24 * 3600 * 1000 };
@@ -353,6 +374,7 @@ static cJSON *findings_of(const PGresult *r, const struct pg_conn *c)
     diagnose_uninherited(answer, r);
     diagnose_ends(answer, r);
     diagnose_history(answer, r, c->hides_wal);
+    diagnose_durability(answer, r, c->rm);
     diagnose_unproven(answer, c->rm);
     rm_report_old_branches(answer, rm_pg_text(r, FACT_OLD), "VACUUM");
     rm_report_orphans(answer, rm_pg_text(r, FACT_ORPHANS), "sql/in-doubt-postgresql.sql");
@@ -478,7 +500,7 @@ static bool pg_identify_answer(const struct pg_conn *c, const struct pg_reply *r
         return false;
     identity_format_pg(c->system, rm_pg_value(r, 0), rm_pg_value(r, 1), text);
     if (rm_pg_value(r, 2) != NULL)
-        identity_add_start(text, rm_pg_value(r, 2));
+        identity_add_start(text, rm_pg_value(r, 2), c->rm->assumes_durable);
     done(arg, text, NULL);
     return true;
 }

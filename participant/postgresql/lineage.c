@@ -2,7 +2,8 @@
  *
  * A position is "SYSTEM TIMELINE EVIDENCE": a server, and the evidence from the vote of a committed branch, the
  * reference commit. A position does not use the end of the server's log, because a synchronous standby may lack
- * that without lacking a commit.
+ * that without lacking a commit. A new position waits for an asynchronous standby, because a healthy failover
+ * would otherwise fail the check. The leader relies on that wait too (unconfirmed.h).
  *
  * If the agent cannot read the history of timelines, " marker=TIMELINE/XID" follows; see marker.h. */
 #include <inttypes.h>
@@ -41,6 +42,8 @@ struct pg_lineage {
     struct pg_xid_info old, reference; /* the xid is "" if there is none */
     struct pg_marker marker;           /* of the old position, and then of the new one */
     struct pg_marker inherited;        /* for pg_marker_write() */
+    struct pg_marker written;          /* the new marker, until a standby has it */
+    bool confirms;                     /* the check fails if a standby is behind */
     struct rm_lineage_answer answer;
 };
 
@@ -262,13 +265,44 @@ static void lineage_end(struct pg_lineage *p, struct pg_conn *c)
     free(p);
 }
 
+/* ◆ Fails the check if a standby may lack a branch's end. A new marker alone can wait for a later check. */
+static void lineage_confirmed(struct pg_operation *op, struct pg_conn *c, const struct pg_reply *reply)
+{
+    enum pg_standby standby = rm_pg_standby_replied(c, reply, PG_LEVEL_FLUSH);
+    struct pg_lineage *p = (struct pg_lineage *)op;
+    char error[TEXT_LIMIT + 1];
+
+    if (standby == PG_STANDBY_ASKED)
+        return;
+    if (standby == PG_STANDBY_LACKS && p->confirms) {
+        strcpy(error, c->wait.error);
+        rm_pg_conn_release(c, true);
+        lineage_dropped(&op->base, TX_EIO, error);
+        return;
+    }
+    if (standby == PG_STANDBY_HAS && p->written.timeline != 0)
+        p->marker = p->written;
+    lineage_end(p, c);
+}
+
+static void lineage_confirm(struct pg_lineage *p, struct pg_conn *c)
+{
+    if (p->answer.lacks[0] != '\0' || (!p->confirms && p->written.timeline == 0)) {
+        lineage_end(p, c);
+        return;
+    }
+    p->op.replied = lineage_confirmed;
+    rm_pg_declare_never_promoted(c);
+    rm_pg_standby_ask(c, PG_STREAMING_STANDBY);
+}
+
 /* If the write has failed, the position keeps its old marker, and a later check tries again. */
 static void lineage_marked(struct pg_operation *op, struct pg_conn *c, const struct pg_reply *reply)
 {
     struct pg_lineage *p = (struct pg_lineage *)op;
 
-    pg_marker_take_written(c, reply, &p->marker);
-    lineage_end(p, c);
+    pg_marker_take_written(c, reply, &p->written);
+    lineage_confirm(p, c);
 }
 
 static void lineage_replied(struct pg_operation *op, struct pg_conn *c, const struct pg_reply *reply)
@@ -290,7 +324,7 @@ static void lineage_replied(struct pg_operation *op, struct pg_conn *c, const st
         op->replied = lineage_marked;
         pg_marker_write(c, p->inherited);
     } else {
-        lineage_end(p, c);
+        lineage_confirm(p, c);
     }
 }
 
@@ -321,5 +355,6 @@ void rm_pg_check_lineage(struct rm *rm, const struct rm_lineage *question, rm_li
     lineage_parse_position(p, question->position);
     if (!pg_xid_info_parse(question->evidence, &p->reference))
         p->reference = (struct pg_xid_info){0};
+    p->confirms = question->confirms || p->reference.xid[0] != '\0';
     rm_pool_submit(&pg_rm_of(rm)->pool, &p->op.base);
 }

@@ -317,7 +317,7 @@ static void resolve_standby_known(struct pg_resolve_staged *s, enum pg_standby s
     if (standby == PG_STANDBY_HAS)
         resolve_end(s, RM_DONE, NULL);
     else if (standby == PG_STANDBY_LACKS)
-        resolve_end(s, RM_UNKNOWN, PG_STANDBY_LACKS_TEXT);
+        resolve_end(s, RM_UNKNOWN, strcpy(s->text, s->conn->wait.error));
 }
 
 static void resolve_replied(struct pg_operation *op, struct pg_conn *c, const struct pg_reply *reply)
@@ -339,7 +339,7 @@ static void resolve_replied(struct pg_operation *op, struct pg_conn *c, const st
         rm_pg_evidence_of_prepared(c, rm_pg_value(reply->results[prepared], 1),
                                    rm_pg_value(reply->results[prepared], 2), s->evidence);
         s->prepared = true;
-        rm_pg_standby_ask(c);
+        rm_pg_standby_ask(c, PG_ANY_STANDBY);
     } else if (!s->has_backend) {
         resolve_end(s, RM_FAILED, "not prepared, and no session is named that may still prepare it");
     } else {

@@ -29,7 +29,7 @@ void commit_prepared_ask_standby(struct pg_commit_prepared *p)
     if (commit_prepared_reset_role(p, commit_prepared_ask_standby))
         return;
     p->phase = PHASE_STANDBY;
-    rm_pg_standby_ask(p->conn);
+    rm_pg_standby_ask(p->conn, p->awaits_streaming ? PG_ANY_STANDBY : PG_SYNCHRONOUS_STANDBY);
 }
 
 void commit_prepared_take_standby(struct pg_commit_prepared *p, enum pg_standby standby)
@@ -37,7 +37,7 @@ void commit_prepared_take_standby(struct pg_commit_prepared *p, enum pg_standby 
     if (standby == PG_STANDBY_HAS)
         commit_prepared_end(p, RM_DONE, NULL);
     else if (standby == PG_STANDBY_LACKS)
-        commit_prepared_end(p, RM_UNKNOWN, PG_STANDBY_LACKS_TEXT);
+        commit_prepared_end(p, RM_UNKNOWN, strcpy(p->text, p->conn->wait.error));
 }
 
 /* A branch that COMMIT PREPARED or ROLLBACK PREPARED did not find */

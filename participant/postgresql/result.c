@@ -73,18 +73,20 @@ static struct pg_xid_info evidence_here(const struct pg_conn *c)
     return p;
 }
 
-enum pg_level rm_pg_level_of_vote(const PGresult *r)
+enum pg_standby_step rm_pg_standby_step_of_vote(const struct pg_conn *c, const PGresult *r)
 {
-    return pg_level_parse(rm_pg_text(r, 2), rm_pg_text(r, 3));
+    return pg_standbys_judge(&c->rm->standbys, rm_pg_text(r, INFO_STANDBY_NAMES), rm_pg_text(r, INFO_SENDERS));
 }
 
 void rm_pg_evidence_of_vote(const struct pg_conn *c, const PGresult *r, char out[EVIDENCE_LIMIT + 1])
 {
     struct pg_xid_info p = evidence_here(c);
-    const char *xid = rm_pg_value(r, 0);
+    enum pg_level level = pg_level_parse(rm_pg_text(r, INFO_STANDBY_NAMES), rm_pg_text(r, INFO_LEVEL));
 
-    snprintf(p.xid, sizeof p.xid, "%s", xid == NULL ? "" : xid);
-    pg_xid_info_set_position(&p, rm_pg_value(r, 1), rm_pg_level_of_vote(r));
+    if (rm_pg_standby_step_of_vote(c, r) != STANDBY_SKIP)
+        level = PG_LEVEL_STREAMED;
+    snprintf(p.xid, sizeof p.xid, "%s", rm_pg_text(r, INFO_XID));
+    pg_xid_info_set_position(&p, rm_pg_value(r, INFO_LSN), level);
     pg_xid_info_format(&p, out);
 }
 

@@ -1,5 +1,6 @@
-/* settings: a PostgreSQL resource's settings are libpq's connection string or URI, plus password_file=PATH.
- * libpq does not know that keyword, and refuses its own passfile if a group may read it. */
+/* settings: a PostgreSQL resource's settings are libpq's connection string or URI, plus three keywords
+ * that libpq does not know. password_file exists because libpq refuses its own passfile if a group may read it.
+ */
 #ifndef ASSENT_PARTICIPANT_POSTGRESQL_SETTINGS_H
 #define ASSENT_PARTICIPANT_POSTGRESQL_SETTINGS_H
 
@@ -11,12 +12,14 @@
 #include "participant/settings/password.h"
 
 struct pg_settings {
-    char *conninfo;                      /* the settings without password_file; owned */
-    char password_file[PAIR_VALUE_SIZE]; /* "": none */
-    char password[PASSWORD_SIZE];        /* "": none, which libpq ignores as a parameter */
+    char *conninfo;                       /* the settings for libpq; owned */
+    char password_file[PAIR_VALUE_SIZE];  /* "": none */
+    char password[PASSWORD_SIZE];         /* "": none, which libpq ignores as a parameter */
+    char never_promoted[PAIR_VALUE_SIZE]; /* standbys' application names, separated by commas, or "all" */
+    bool assume_durable;                  /* the server may have fsync = off */
 };
 
-/* Reads and checks the settings (see pairs.h), and takes password_file out. Call rm_pg_settings_release() also
+/* Reads and checks the settings (see pairs.h), and takes those keywords out. Call rm_pg_settings_release() also
  * after an error. TX_EINVAL, TX_ENOMEM. */
 int rm_pg_settings_split(struct pg_settings *s, const char *text, struct tx_error *e);
 /* Like rm_pg_settings_split(), but also reads password_file, and adds the sslmode that the certificate files

@@ -1,13 +1,14 @@
-/* standby: finds out whether the synchronous standby has what the server has done; see driver.h.
+/* standby: finds out whether a standby has what the server has done; see driver.h. For an asynchronous one, it
+ * takes the steps of postgresql_standby.h.
  *
- * Normally PREPARE and COMMIT PREPARED answer only when the standby has them, too. But on a cancel, on a
- * timeout or at a restart the server stops waiting early. Then it answers with success and a warning, or not at
- * all, although the change is done locally. pg_prepared_xacts and pg_xact_status() also show the local state,
- * even while the server still waits. A failover would undo the change. So the agent trusts only an answer
- * without that warning. Any other result counts only once the standby has all that the server has written so
- * far:
+ * Normally PREPARE and COMMIT PREPARED answer only when a synchronous standby has them, too. But on a cancel,
+ * on a timeout or at a restart the server stops waiting early. Then it answers with success and a warning, or
+ * not at all, although the change is done locally. pg_prepared_xacts and pg_xact_status() also show the local
+ * state, even while the server still waits. A failover would undo the change. So the agent trusts only an
+ * answer without that warning. Any other result counts only once the standby has all that the server has
+ * written so far:
  *
- *     is there a standby? ─▶ no: nothing more to do
+ *     is there such a standby? ─▶ no: nothing more to do
  *      └─▶ prepare an empty branch, and roll it back; the rollback waits for the standby
  *           └─▶ no room for a prepared transaction: create and remove a large object instead
  *
@@ -41,10 +42,72 @@ bool rm_pg_standby_gave_up(struct pg_conn *c)
     return gave_up;
 }
 
-void rm_pg_standby_ask(struct pg_conn *c)
+void rm_pg_standby_ask(struct pg_conn *c, enum pg_standby_kind kinds)
 {
-    rm_pg_send(c, "SELECT pg_catalog.current_setting('synchronous_standby_names') OPERATOR(pg_catalog.<>) ''");
+    c->wait.stage = WAIT_ASKS;
+    c->wait.kinds = kinds;
+    rm_pg_send(c, "SELECT pg_catalog.current_setting('synchronous_standby_names'), " PG_SENDERS_COLUMN);
 }
+
+static enum pg_standby standby_fail(struct pg_conn *c, const char *text, bool is_temporary)
+{
+    snprintf(c->wait.error, sizeof c->wait.error, "%s", text);
+    c->wait.is_temporary = is_temporary;
+    return PG_STANDBY_LACKS;
+}
+
+/* Refuses a vote. Recovery goes on without the wait, because it would otherwise stop until an operator has
+ * repaired the procedure. */
+static enum pg_standby standby_cannot_wait(struct pg_conn *c, const char *text)
+{
+    return c->wait.kinds != 0 ? PG_STANDBY_HAS : standby_fail(c, text, false);
+}
+
+static enum pg_standby standby_take_error(struct pg_conn *c, const PGresult *r)
+{
+    const char *sqlstate = PQresultErrorField(r, PG_DIAG_SQLSTATE);
+    bool is_late = rm_pg_is_sqlstate(r, PG_STANDBY_IS_LATE);
+    char text[TEXT_LIMIT + 1];
+
+    rm_pg_error_text(r, text, sizeof text);
+    if (!is_late && (pg_standbys_take_error(&c->rm->standbys, sqlstate != NULL ? sqlstate : "", text) ||
+                     rm_pg_is_sqlstate(r, "42501")))
+        return standby_cannot_wait(c, text);
+    return standby_fail(c, text, is_late);
+}
+
+/* An asynchronous standby */
+
+static enum pg_standby standby_take_step(struct pg_conn *c, enum pg_standby_step step)
+{
+    char examination[sizeof "SELECT " + PG_EXAMINE_SIZE];
+
+    if (step == STANDBY_SKIP)
+        return PG_STANDBY_HAS;
+    if (step == STANDBY_REFUSE)
+        return standby_cannot_wait(c, PG_NO_PROCEDURE_TEXT "; " PG_NO_PROCEDURE_REMEDY);
+    c->wait.stage = step == STANDBY_EXAMINE ? WAIT_EXAMINES : WAIT_CALLS;
+    snprintf(examination, sizeof examination, "SELECT %s", pg_standbys_examination(&c->rm->standbys));
+    rm_pg_send(c, step == STANDBY_EXAMINE ? examination : PG_AWAIT_STANDBY);
+    return PG_STANDBY_ASKED;
+}
+
+enum pg_standby rm_pg_standby_confirm_vote(struct pg_conn *c, enum pg_standby_step step)
+{
+    c->wait.kinds = 0;
+    return standby_take_step(c, step);
+}
+
+static enum pg_standby standby_take_examination(struct pg_conn *c, const PGresult *r)
+{
+    const char *column[EXAMINE_COLUMNS];
+
+    for (int i = 0; i < EXAMINE_COLUMNS; i++)
+        column[i] = rm_pg_text(r, i);
+    return standby_take_step(c, pg_standbys_learn(&c->rm->standbys, column));
+}
+
+/* A synchronous standby */
 
 static const char *standby_trial_end(enum pg_level level)
 {
@@ -82,15 +145,10 @@ static void standby_try_object(struct pg_conn *c, enum pg_level level)
     rm_pg_send_batch(c, batch, OBJECT_RESULTS);
 }
 
-enum pg_standby rm_pg_standby_replied(struct pg_conn *c, const struct pg_reply *reply, enum pg_level level)
+static enum pg_standby standby_take_trial(struct pg_conn *c, const struct pg_reply *reply, enum pg_level level)
 {
-    const char *there = reply->n == 1 ? rm_pg_value(reply->results[0], 0) : NULL;
     bool done = false;
 
-    if (there != NULL && strcmp(there, "f") == 0)
-        return PG_STANDBY_HAS;
-    if (there != NULL)
-        return standby_try(c, level) ? PG_STANDBY_ASKED : PG_STANDBY_LACKS;
     if (reply->n == TRIAL_RESULTS && rm_pg_is_sqlstate(reply->results[TRIAL_PREPARE], "53200")) {
         standby_try_object(c, level);
         return PG_STANDBY_ASKED;
@@ -99,5 +157,33 @@ enum pg_standby rm_pg_standby_replied(struct pg_conn *c, const struct pg_reply *
         done = rm_pg_is_tag(reply->results[TRIAL_END], standby_trial_end(level));
     else if (reply->n == OBJECT_RESULTS)
         done = rm_pg_value(reply->results[OBJECT_DONE], 0) != NULL;
-    return done && !rm_pg_standby_gave_up(c) ? PG_STANDBY_HAS : PG_STANDBY_LACKS;
+    return done && !rm_pg_standby_gave_up(c) ? PG_STANDBY_HAS : standby_fail(c, PG_STANDBY_LACKS_TEXT, true);
+}
+
+/* Replies */
+
+static enum pg_standby standby_take_kinds(struct pg_conn *c, const PGresult *r, enum pg_level level)
+{
+    const char *names = rm_pg_text(r, 0);
+
+    if (*names != '\0' && (c->wait.kinds & PG_SYNCHRONOUS_STANDBY) != 0) {
+        c->wait.stage = WAIT_TRIES;
+        return standby_try(c, level) ? PG_STANDBY_ASKED : standby_fail(c, PG_STANDBY_LACKS_TEXT, true);
+    }
+    if ((c->wait.kinds & PG_STREAMING_STANDBY) == 0)
+        return PG_STANDBY_HAS;
+    return standby_take_step(c, pg_standbys_judge(&c->rm->standbys, names, rm_pg_text(r, 1)));
+}
+
+enum pg_standby rm_pg_standby_replied(struct pg_conn *c, const struct pg_reply *reply, enum pg_level level)
+{
+    const PGresult *r = rm_pg_result(reply, 0);
+
+    if (c->wait.stage == WAIT_TRIES)
+        return standby_take_trial(c, reply, level);
+    if (c->wait.stage == WAIT_CALLS)
+        return rm_pg_is_tag(r, "CALL") ? PG_STANDBY_HAS : standby_take_error(c, r);
+    if (PQresultStatus(r) != PGRES_TUPLES_OK)
+        return standby_take_error(c, r);
+    return c->wait.stage == WAIT_ASKS ? standby_take_kinds(c, r, level) : standby_take_examination(c, r);
 }

@@ -144,6 +144,7 @@ struct rm_lineage {
     const char *position; /* the old position, from an earlier answer of any agent */
     /* The new reference commit: a branch that was committed recently, and the evidence from its vote. */
     const char *gid, *evidence;
+    bool confirms; /* see struct agent_question */
 };
 
 struct rm_lineage_answer {
@@ -173,6 +174,7 @@ struct rm_options {
     unsigned idle_timeout_ms; /* the pool closes connections that it has not needed for this long; 0: never */
     unsigned statement_cache; /* statements that each PostgreSQL connection keeps prepared */
     bool only_finishes;       /* no branch will begin here, because the agent accepts no statements */
+    bool is_insecure;         /* the agent has no key, so it serves only development and tests */
     /* Borrowed until the resource has closed. NULL: the driver works on any server, and does not watch it. */
     struct rm_gate *gate;
     /* Called whenever the resource becomes reachable or unreachable, and when the reason changes (`error`,

@@ -11,7 +11,7 @@ enum { NODES = 3, SERVERS = 3, SERVER_CONNECTIONS = 500, BUSY_PACE_MS = 1000 };
 
 void load_open_fleet(struct fleet *f)
 {
-    struct world *w = world_new(&(struct world_options){.name = "fleet", .no_fsync = true});
+    struct world *w = world_new(&(struct world_options){.name = "fleet"});
 
     world_node_begin(w, world_node_new(w, 1, true, NULL), 1);
     for (unsigned id = 2; id <= NODES; id++)

@@ -30,7 +30,7 @@ enum {
 
 static struct settings {
     unsigned transactions, servers, threads, connections;
-    bool json, fsync, remote, floor;
+    bool json, remote, floor;
 } set;
 
 static const struct conf_key keys[] = {
@@ -43,7 +43,6 @@ static const struct conf_key keys[] = {
     {"remote", CONF_BOOL, &set.remote, "true", "BOOL", "execute remote statements meanwhile", 0, 0, NULL},
     {"floor", CONF_BOOL, &set.floor, "true", "BOOL", "measure before what the databases need alone", 0, 0,
      NULL},
-    {"fsync", CONF_BOOL, &set.fsync, "true", "BOOL", "of the servers", 0, 0, NULL},
     {"json", CONF_BOOL, &set.json, "false", "BOOL", "print JSON", 0, 0, NULL},
     {NULL, CONF_STRING, NULL, NULL, NULL, NULL, 0, 0, NULL},
 };
@@ -56,7 +55,6 @@ static void set_up(void)
     char connections[32], transactions[48];
     const struct deployment_options options = {
         .name = "outage",
-        .no_fsync = !set.fsync,
         .servers = set.servers,
         .server = {.max_prepared_transactions = set.transactions + 500,
                    .settings = WORLD_ARGS("max_wal_size=8GB", "checkpoint_timeout=1d")},

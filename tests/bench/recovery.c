@@ -20,7 +20,7 @@ enum { ROUNDS_MAX = 99, CONNECTIONS_MAX = 128, RESOLVE_MS = 600000, LOOK_MS = 20
 
 static struct settings {
     unsigned branches, connections, rounds;
-    bool json, fsync;
+    bool json;
 } set;
 
 static const struct conf_key keys[] = {
@@ -28,7 +28,6 @@ static const struct conf_key keys[] = {
     {"connections", CONF_UINT, &set.connections, "16", "N", "of the agent, and of the floor", 4,
      CONNECTIONS_MAX, NULL},
     {"rounds", CONF_UINT, &set.rounds, "5", "N", "the median is printed", 1, ROUNDS_MAX, NULL},
-    {"fsync", CONF_BOOL, &set.fsync, "true", "BOOL", "of the server", 0, 0, NULL},
     {"json", CONF_BOOL, &set.json, "false", "BOOL", "print JSON", 0, 0, NULL},
     {NULL, CONF_STRING, NULL, NULL, NULL, NULL, 0, 0, NULL},
 };
@@ -39,7 +38,6 @@ static void set_up(struct deployment *s)
 
     snprintf(connections, sizeof connections, "--connections=%u", set.connections);
     deployment_open(s, &(struct deployment_options){.name = "recovery",
-                                                    .no_fsync = !set.fsync,
                                                     .servers = 1,
                                                     .server.max_prepared_transactions = set.branches + 100,
                                                     .agent_flags = WORLD_ARGS(connections)});

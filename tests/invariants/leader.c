@@ -103,7 +103,9 @@ static void check_transactions(const struct leader *ld)
         n_ending += t->ending_queued;
     }
     for (const struct leader_txn *t = ld->ends; t != NULL; t = t->end_next, n_in_ends++)
-        MUST_HOLD(t->ending_queued && t->commit.state == COMMIT_ENDING);
+        MUST_HOLD(t->ending_queued && !t->is_held && t->commit.state == COMMIT_ENDING);
+    for (const struct leader_txn *t = ld->held_ends; t != NULL; t = t->end_next, n_in_ends++)
+        MUST_HOLD(t->ending_queued && t->is_held && t->commit.state == COMMIT_ENDING);
     MUST_HOLD(n_scheduled == HASH_COUNT(ld->txns));
     MUST_HOLD(n_in_sessions == n_with_session);
     MUST_HOLD(n_in_ends == n_ending);

@@ -110,6 +110,9 @@ enum {
     X(FORK_UNSEEN, "the end of a promoted standby's recovery proves nothing", 150)                       \
     X(UNPROVEN_IS_SUCCESS, "\"committed\" counts for an xid that may have been issued again", 60)        \
     X(HAZARD_AT_ONCE, "the leader logs a hazard without waiting for a proof", 60)                        \
+    X(VOTE_UNCONFIRMED, "a vote does not wait for an asynchronous standby", 60)                          \
+    X(END_UNCONFIRMED, "a record ends before an asynchronous standby has the commit", 60)                \
+    X(CLIENT_UNTOLD, "without an agent, nobody waits for the standby after a commit", 200)               \
     X(NO_END, "records are never ended", 60)                                                             \
     X(UNORDERED, "a node applies its entries differently from the others", 60)                           \
     X(NO_HOLD, "commits go on during a restore point or snapshot", 60)                                   \
@@ -219,6 +222,7 @@ enum sabotage {
     X(standby_old_store)     \
     X(marker_written)        \
     X(marker_lacking)        \
+    X(commit_undone)         \
     X(prepare_lost)          \
     X(xid_proven)            \
     X(xid_unproven)          \

@@ -15,6 +15,7 @@
 #include "tests/sim/sim_redis.h"
 #include "tests/sim/sim_rows.h"
 #include "tests/sim/sim_standby.h"
+#include "tests/sim/sim_streamed.h"
 #include "tests/sim/sim_world.h"
 
 struct rm {
@@ -547,6 +548,8 @@ static void lineage_make(struct server_request *r)
 
     hosts_check(r->server, r->host, q->position, q->gid, &q->answer);
     sim_managed_check(r, q->position, q->gid, &q->answer);
+    if (*q->gid != '\0')
+        sim_streamed_note_wait(r->server);
     if (sim_lineage_stale_gid(r->from) != NULL)
         snprintf(q->answer.lacks, sizeof q->answer.lacks, "it is an old copy");
 }

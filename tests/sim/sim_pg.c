@@ -172,6 +172,9 @@ __typeof__(rm_pg_send) __wrap_rm_pg_send;
 __typeof__(rm_pg_send_batch) __wrap_rm_pg_send_batch;
 __typeof__(rm_pg_conn_release) __wrap_rm_pg_conn_release;
 __typeof__(rm_pg_standby_gave_up) __wrap_rm_pg_standby_gave_up;
+__typeof__(rm_pg_declare_never_promoted) __wrap_rm_pg_declare_never_promoted;
+__typeof__(rm_pg_standby_ask) __wrap_rm_pg_standby_ask;
+__typeof__(rm_pg_standby_replied) __wrap_rm_pg_standby_replied;
 
 void __wrap_rm_pool_submit(struct rm_pool *p, struct rm_operation *base)
 {
@@ -219,6 +222,28 @@ bool __wrap_rm_pg_standby_gave_up(struct pg_conn *c)
 {
     (void)c;
     return false;
+}
+
+/* A managed server's standby has everything at once. */
+void __wrap_rm_pg_declare_never_promoted(const struct pg_conn *c)
+{
+    (void)c;
+}
+
+void __wrap_rm_pg_standby_ask(struct pg_conn *c, enum pg_standby_kind kinds)
+{
+    (void)c;
+    (void)kinds;
+    session.reply = (struct pg_reply){1, {NULL}};
+}
+
+enum pg_standby __wrap_rm_pg_standby_replied(struct pg_conn *c, const struct pg_reply *reply,
+                                             enum pg_level level)
+{
+    (void)c;
+    (void)reply;
+    (void)level;
+    return PG_STANDBY_HAS;
 }
 
 /* The driver's questions */

@@ -9,6 +9,7 @@
 #include "tests/sim/sim_check.h"
 #include "tests/sim/sim_fleet.h"
 #include "tests/sim/sim_standby.h"
+#include "tests/sim/sim_streamed.h"
 #include "tests/sim/sim_world.h"
 
 enum { VERDICT_US = 2000000, START_US = 10000000, POLL_US = 20000 };
@@ -35,6 +36,8 @@ static void plan_repair(const struct proc *agent)
 
 static void redirect(struct proc *agent, struct host *h)
 {
+    if (h != NULL && sim_is_streamed(h->server))
+        return;
     if (h != NULL && resources[h->server].position[0] == '\0')
         h->is_excused = true;
     hosts_set_address(agent, h);
@@ -205,7 +208,7 @@ static void tick_resource(unsigned server, const struct proc *leader)
     }
     if (!world_calm() && sim_chance(5))
         misdirect(fleet_agent(server, (unsigned)sim_random(fleet_size(server))));
-    if (!world_calm() && server_up(server) && sim_chance(4))
+    if (!world_calm() && server_up(server) && !sim_is_streamed(server) && sim_chance(4))
         promote(server);
 }
 
@@ -278,7 +281,7 @@ void sim_primary_rehearse(void)
 {
     unsigned server = (unsigned)(sim_options.seed % SIM_SERVERS);
 
-    if (hosts_has_gate(server) && !sim_is_participant(server) && fleet_size(server) == 2 &&
-        sim_tally->transactions == 0)
+    if (hosts_has_gate(server) && !sim_is_participant(server) && !sim_is_streamed(server) &&
+        fleet_size(server) == 2 && sim_tally->transactions == 0)
         rehearse(server);
 }

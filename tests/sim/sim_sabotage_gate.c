@@ -1,5 +1,7 @@
 /* sim_sabotage_gate: breaks the rules that keep work on the right server. See sim_sabotage.c. */
 
+#include <stdlib.h>
+
 #include "coordinator/leader/recovery/position.h"
 #include "coordinator/leader/recovery/primary.h"
 #include "participant/rm/gate.h"
@@ -75,6 +77,8 @@ bool __wrap_position_read_answer(const struct leader *ld, const struct agent_res
 {
     bool is_read = __real_position_read_answer(ld, from, json, out);
 
+    if (is_read) /* a simulated position begins with the number of failovers */
+        out->timeline = (uint32_t)strtoul(out->position, NULL, 10) + 1;
     if (sim_options.sabotage == SABOTAGE_BEHIND_BEGINS && !from->up)
         out->lacks = NULL;
     if (sim_options.sabotage == SABOTAGE_STANDBY_UNCHECKED && from->server.standing == STANDING_OTHER)

@@ -13,6 +13,7 @@
 #include "tests/sim/sim_ranks.h"
 #include "tests/sim/sim_redis.h"
 #include "tests/sim/sim_rows.h"
+#include "tests/sim/sim_streamed.h"
 
 static struct {
     bool down;
@@ -192,6 +193,7 @@ static void do_prepare(struct server_request *r)
         put_proof(r, w);
     move(w, r->outcome == RM_DONE ? WORK_PREPARED : WORK_COMMITTED, "PREPARE");
     sim_managed_note_prepare(w);
+    sim_streamed_note_vote(r);
 }
 
 static void do_prove(struct server_request *r)
@@ -313,6 +315,7 @@ static void do_commit(struct server_request *r)
     if (w != NULL) {
         move(w, WORK_COMMITTED, "COMMIT PREPARED");
         sim_managed_note_commit(r, w);
+        sim_streamed_note_commit(r, w);
         return;
     }
     if (sim_options.sabotage == SABOTAGE_NOT_FOUND_IS_SUCCESS)
@@ -322,6 +325,8 @@ static void do_commit(struct server_request *r)
         r->outcome = w == NULL ? RM_HAZARD : RM_UNKNOWN;
     else
         r->outcome = w->state == WORK_COMMITTED ? RM_DONE : RM_HEURISTIC_ROLLBACK;
+    if (r->outcome == RM_DONE && r->from->kind == PROC_AGENT)
+        sim_streamed_note_commit(r, w);
     if (w != NULL && w->state >= WORK_COMMITTED)
         sim_managed_judge_missing(r, w);
 }
@@ -333,6 +338,8 @@ static void do_rollback(struct server_request *r)
     if (is_forbidden(r))
         return;
     r->outcome = RM_DONE;
+    if (w != NULL && w->is_undone)
+        sim_fail("atomicity: %s was committed, and is rolled back on the promoted standby", w->gid);
     if (w != NULL) {
         move(w, WORK_ROLLED_BACK, "ROLLBACK PREPARED");
         return;
@@ -646,6 +653,29 @@ void server_lose_prepares(unsigned server, uint64_t step, uint64_t last_xid)
     }
 }
 
+/* Exempts the transaction from the other checks, because it shows in one database only until its recovery. */
+void server_lose_tail(unsigned server, uint64_t step)
+{
+    for (struct work_item *w = servers[server].works; w != NULL; w = w->next) {
+        if (sim_options.sabotage == SABOTAGE_VOTE_UNCONFIRMED && w->state == WORK_PREPARED &&
+            w->reached[WORK_PREPARED] > step)
+            move(w, WORK_ROLLED_BACK, "sabotage: the standby lacks its PREPARE");
+        if (w->state != WORK_COMMITTED || w->reached[WORK_PREPARED] == 0 ||
+            w->reached[WORK_COMMITTED] <= step || w->by_hand)
+            continue;
+        sim_count(FAULT_commit_undone);
+        w->is_undone = true;
+        check_meddled(&w->id);
+        move(w, WORK_PREPARED, "the standby lacks its COMMIT PREPARED");
+    }
+}
+
+void server_note_client_waits(unsigned server, const struct txid *id)
+{
+    for (struct work_item *w = servers[server].works; w != NULL; w = w->next)
+        w->client_waits = w->client_waits || txid_equal(&w->id, id);
+}
+
 void server_holder_gone(struct proc *p)
 {
     for (unsigned s = 0; s < SIM_SERVERS; s++) {
@@ -678,7 +708,7 @@ bool server_set_back(void)
     unsigned s = (unsigned)sim_random(SIM_SERVERS);
     bool by_hand = sim_chance(5000); /* whether to pick a branch that was finished by hand */
 
-    for (struct work_item *w = servers[s].works; w != NULL; w = w->next) {
+    for (struct work_item *w = servers[s].works; w != NULL && !sim_is_streamed(s); w = w->next) {
         if (w->state < WORK_COMMITTED || txid_is_private(&w->id) || w->one_phase || !w->wrote ||
             (by_hand ? !w->by_hand : !sim_chance(1000)))
             continue;

@@ -33,12 +33,14 @@ struct work_item {
     char gid[GID_SIZE];
     enum work_state state;
     bool wrote, one_phase;
-    bool preparing;   /* its PREPARE has begun, and can no longer be stopped */
-    bool by_hand;     /* an operator finished the transaction */
-    bool taken;       /* the application ended the transaction behind libtx's back */
-    bool was_listed;  /* a scan has seen it */
-    bool after_vote;  /* rolled back although it was prepared */
-    bool is_reissued; /* a failover has lost it, and another program has committed under its xid */
+    bool preparing;    /* its PREPARE has begun, and can no longer be stopped */
+    bool by_hand;      /* an operator finished the transaction */
+    bool taken;        /* the application ended the transaction behind libtx's back */
+    bool was_listed;   /* a scan has seen it */
+    bool after_vote;   /* rolled back although it was prepared */
+    bool is_reissued;  /* a failover has lost it, and another program has committed under its xid */
+    bool is_undone;    /* a promoted standby had it prepared again, so it must not be rolled back */
+    bool client_waits; /* its client waits for an asynchronous standby after the commit */
     uint64_t prepared_us;
     uint64_t logged_step;                   /* when its xid first got into the server's log; 0: never */
     unsigned timeline;                      /* the server's timeline at that step */
@@ -116,6 +118,9 @@ void server_crash(unsigned server, uint64_t down_us);
 uint64_t server_force_xid(unsigned server);
 /* Loses the branches that were prepared after `step`, and issues the xids after `last_xid` again. */
 void server_lose_prepares(unsigned server, uint64_t step, uint64_t last_xid);
+/* Undoes the commits of prepared branches after `step`, as a promoted asynchronous standby does. */
+void server_lose_tail(unsigned server, uint64_t step);
+void server_note_client_waits(unsigned server, const struct txid *id);
 /* Closes the connections of a process that is dead or cut off, after a short delay. */
 void server_holder_gone(struct proc *p);
 /* Finishes a prepared branch by hand, as an operator would. Returns false if there is none. */

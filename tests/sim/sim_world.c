@@ -25,6 +25,7 @@
 #include "tests/sim/sim_server.h"
 #include "tests/sim/sim_silence.h"
 #include "tests/sim/sim_standby.h"
+#include "tests/sim/sim_streamed.h"
 
 enum { TICK_US = 20000, REST_US = 90000000, SETUP_US = 60000000, NOBODY = SIM_NODES };
 
@@ -437,6 +438,7 @@ static void tick(void *arg, uint64_t x)
     sim_give_up_tick(world_leader());
     sim_primary_tick(world_leader());
     sim_standby_tick();
+    sim_streamed_tick(world_leader());
     sim_deadlock_tick();
     sim_old_copy_tick(world.nodes);
     if (!world.calm && sim_now_us >= world.next_fault_us) {

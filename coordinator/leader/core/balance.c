@@ -10,7 +10,7 @@ uint64_t balance_silence_ms(const struct leader *ld, const struct known_agent *a
     return ld->awake_ms - a->heard_awake_ms;
 }
 
-static bool is_silent(const struct leader *ld, const struct known_agent *a)
+bool balance_is_silent(const struct leader *ld, const struct known_agent *a)
 {
     return balance_silence_ms(ld, a) > (uint64_t)MISSED_PULLS * a->availability.renew_ms;
 }
@@ -23,7 +23,7 @@ enum agent_state balance_state(const struct leader *ld, const struct agent_resou
         return AGENT_GONE;
     if (!ar->up)
         return AGENT_DOWN;
-    if (is_silent(ld, a))
+    if (balance_is_silent(ld, a))
         return AGENT_SILENT;
     if (a->availability.stopping)
         return AGENT_STOPPING;

@@ -21,6 +21,8 @@ enum agent_state {
 enum agent_state balance_state(const struct leader *ld, const struct agent_resource *ar);
 /* Returns whether the agent is heard from, and reaches the resource. */
 bool balance_is_responsive(const struct leader *ld, const struct agent_resource *ar);
+/* Returns whether the agent has missed several requests for work. */
+bool balance_is_silent(const struct leader *ld, const struct known_agent *a);
 /* Returns the time since the agent's newest PULL, without the time in which the leader itself stalled. */
 uint64_t balance_silence_ms(const struct leader *ld, const struct known_agent *a);
 /* Returns the part of the resource's new tasks that this agent is meant to get, from 0 to 1. */

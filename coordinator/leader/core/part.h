@@ -48,6 +48,7 @@ struct leader_hooks {
     /* recovery/lineage.h */
     void (*note_commit)(struct leader *ld, struct leader_txn *t, const struct commit_branch *b,
                         const struct known_agent *by);
+    void (*note_abort)(struct leader *ld, struct leader_txn *t);
     const char *(*delaying_end)(const struct leader *ld, const struct leader_txn *t);
     /* recovery/recovery.h */
     void (*note_finished)(struct leader *ld, const struct leader_txn *t, const struct commit_branch *b);

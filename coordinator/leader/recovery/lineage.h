@@ -18,9 +18,15 @@ extern const struct leader_part lineage_part;
  * NULL. */
 void lineage_note_commit(struct leader *ld, struct leader_txn *t, const struct commit_branch *b,
                          const struct known_agent *by);
+/* Notes that all branches of an aborted transaction are finished. */
+void lineage_note_abort(struct leader *ld, struct leader_txn *t);
 /* Returns a resource whose check the transaction's end record must wait for, or NULL. When the wait is over,
  * the queued end records are proposed. */
 const char *lineage_delaying_end(const struct leader *ld, const struct leader_txn *t);
+bool lineage_delays_end(const struct leader *ld, const struct leader_txn *t, const char *resource);
+/* Returns whether new commits in the resource must wait, because an agent has reported a server that no check
+ * has judged yet. */
+bool lineage_holds_commits(struct leader *ld, const char *resource);
 
 /* Adds a commit after the position to a service's QUESTION_LINEAGE: the one that a check has missed, or else
  * the newest. The question borrows it until the next call into the leader. */

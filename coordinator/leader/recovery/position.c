@@ -91,6 +91,7 @@ bool position_read_answer(const struct leader *ld, const struct agent_resource *
                                     .is_unproven = *a.lacks != '\0' ? a.is_unrelated : difference != NULL,
                                     .is_successor = a.is_successor || difference != NULL,
                                     .lacks_reference = a.lacks_reference};
+    (void)sscanf(a.position, "%*s %9" SCNu32, &out->timeline);
     database_format(logged, reached, database);
     return snprintf(out->position, sizeof out->position, "%s%s", a.position, database) <= TEXT_LIMIT;
 }

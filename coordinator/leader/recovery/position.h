@@ -17,6 +17,7 @@ struct position_answer {
     const char *lacks; /* borrowed from the JSON; NULL: the server has the position's commit */
     bool is_unproven;  /* `lacks` shows only that this is another database, which may have all the data */
     bool is_successor, lacks_reference;
+    uint32_t timeline; /* of a PostgreSQL server */
 };
 
 /* Returns the QUESTION_LINEAGE about the resource. It borrows `resource`, and its position is in `text`. */

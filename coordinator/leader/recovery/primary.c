@@ -188,8 +188,8 @@ static void take_answer(struct primary *p, struct agent_resource *waiting, const
         set_primary(p, waiting->server.id);
 }
 
-/* A service's store must also have the commits after the position. A database that lacks only those raises the
- * alarm, but goes on working, because every failover to an asynchronous replica would otherwise stop it. */
+/* A service's store must also have the commits after the position. A database that lacks only those stays
+ * the primary, so that recovery can finish its branches. Its problem keeps new transactions away. */
 static bool admits_service(const struct agent_resource *waiting, const struct agent_resource *asked)
 {
     return asked == waiting && resources_is_service(asked) && asked->server.standing != STANDING_PRIMARY;
@@ -316,6 +316,8 @@ static void take_generation(struct primary *p, struct agent_resource *ar, const 
         .instance = ar->instance,
         .is_barred = r->standing == STANDING_OTHER || stays_barred(p, ar, r->server),
         .is_unsent = true,
+        .was_primary = r->standing == STANDING_PRIMARY,
+        .reported_ms = p->leader->now,
     };
     ar->server = (struct agent_server){.id = r->server, .generation = r->generation};
     ar->up = false;

@@ -80,6 +80,7 @@ void answers_send(struct leader *ld, const struct txid *id, const struct leader_
     m.decided.completed = t == NULL || commit_fsm_completed(&t->commit);
     m.decided.report_at_once =
         ld->hooks->hurries_clients(ld) || (t != NULL && commit_fsm_awaits_client(&t->commit));
+    m.decided.await_standbys = t != NULL && t->client_confirms;
     if (decision != NULL) {
         m.decided.heuristic = (uint8_t)decision->heuristic;
         if (decision->verdict == VERDICT_COMMIT)

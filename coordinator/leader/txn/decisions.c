@@ -1,11 +1,13 @@
 /* decisions: loads a logged decision into its transaction, and steps the state machine. */
 #include "coordinator/leader/txn/decisions.h"
 
+#include "coordinator/leader/core/balance.h"
 #include "coordinator/leader/core/resources.h"
 #include "coordinator/leader/txn/decision_notes.h"
 #include "coordinator/leader/txn/parallel_commit.h"
 #include "coordinator/leader/txn/transactions.h"
 #include "coordinator/leader/txn/txn_name.h"
+#include "libtx/shared/db/postgresql.h"
 #include "libtx/shared/util/crash_point.h"
 
 /* Replaces the transaction's verdict and branches by the logged ones, because another proposal may have won.
@@ -65,6 +67,22 @@ void decisions_adopt(struct leader *ld, const struct decision *decision)
     transactions_step(ld, t, COMMIT_DECISION_LOGGED);
 }
 
+/* Returns whether a branch must wait for an asynchronous standby, and no agent's check could do that now. */
+static bool lacks_confirming_agent(const struct leader *ld, const struct decision *decision)
+{
+    for (size_t i = 0; decision->verdict == VERDICT_COMMIT && i < decision->n_branches; i++) {
+        const struct agent_resource *ar;
+
+        if (pg_xid_info_streamed_timeline(decision->branches[i].evidence) == 0)
+            continue;
+        ar = resources_first_agent(ld, decision->branches[i].resource);
+        if (ar == NULL || !balance_is_responsive(ld, ar) ||
+            *ledger_get_position(ld->ledger, decision->branches[i].resource).problem != '\0')
+            return true;
+    }
+    return false;
+}
+
 void decisions_applied(struct leader *ld, const struct record *r, const struct ledger_result *result)
 {
     const struct decision *decision = ledger_decision(ld->ledger, r->session, r->sequence);
@@ -89,6 +107,8 @@ void decisions_applied(struct leader *ld, const struct record *r, const struct l
         return;
     }
     load_decision(ld, t, decision);
+    /* ◆ Set this only here, where no earlier leader can have answered the client without it. */
+    t->client_confirms = lacks_confirming_agent(ld, decision);
     transactions_step(ld, t, COMMIT_DECISION_LOGGED);
 }
 

@@ -112,7 +112,7 @@ static void transactions_drop(struct leader *ld, struct leader_txn *t)
     ld->hooks->forget_verdict(ld, t);
     DL_DELETE(*schedule_of(ld, t), t);
     if (t->ending_queued)
-        DL_DELETE2(ld->ends, t, end_prev, end_next);
+        DL_DELETE2(*(t->is_held ? &ld->held_ends : &ld->ends), t, end_prev, end_next);
     HASH_DEL(ld->txns, t);
     leader_txn_release(t);
     free(t);
@@ -201,6 +201,8 @@ static void queue_end(struct leader *ld, struct leader_txn *t)
 {
     if (t->ending_queued)
         return;
+    if (t->commit.verdict == VERDICT_ABORT)
+        ld->hooks->note_abort(ld, t);
     t->ending_queued = true;
     DL_APPEND2(ld->ends, t, end_prev, end_next);
     leader_propose_soon(ld);
@@ -216,13 +218,27 @@ void transactions_flush(struct leader *ld)
     {
         struct record r = {.type = RECORD_END, .session = t->id.session, .sequence = t->id.sequence};
 
-        if (ld->hooks->delaying_end(ld, t) != NULL)
+        DL_DELETE2(ld->ends, t, end_prev, end_next);
+        t->is_held = ld->hooks->delaying_end(ld, t) != NULL;
+        if (t->is_held) {
+            DL_APPEND2(ld->held_ends, t, end_prev, end_next);
             continue;
+        }
         crash_point(CRASH_COORD_BEFORE_END);
         t->proposal_id = leader_log(ld, &r);
         t->ending_queued = false;
-        DL_DELETE2(ld->ends, t, end_prev, end_next);
     }
+}
+
+void transactions_retry_ends(struct leader *ld)
+{
+    for (struct leader_txn *t = ld->held_ends; t != NULL; t = t->end_next)
+        t->is_held = false;
+    DL_CONCAT2(ld->held_ends, ld->ends, end_prev, end_next);
+    ld->ends = ld->held_ends;
+    ld->held_ends = NULL;
+    leader_propose_soon(ld);
+    (void)leader_barrier(ld); /* an end record may release locks */
 }
 
 /* Logs nothing if too many heuristic outcomes are kept already. The transaction then stays unfinished, and

@@ -49,6 +49,8 @@ void transactions_finish_branch(struct leader *ld, const struct client_session *
 struct leader_txn *transactions_next_due(struct leader *ld);
 /* Adds the queued end records to the log entry. */
 void transactions_flush(struct leader *ld);
+/* Proposes the end records that leader_hooks.delaying_end no longer holds back. */
+void transactions_retry_ends(struct leader *ld);
 /* Detaches the session's transactions, so that it can be freed. It does not step them. */
 void transactions_leave_session(struct client_session *cs);
 /* Frees all transactions. If `notify` is set, answers the waiting requests that this node does not lead. */

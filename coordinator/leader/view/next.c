@@ -339,7 +339,8 @@ static void next_inspected(struct view *v)
 
 static void next_unchecked(struct view *v, const char *resource)
 {
-    say(v, "it ends when an agent of %s has checked its server", resource);
+    say(v, "it ends when an agent of %s has checked its server%s", resource,
+        v->txn->unconfirmed != 0 ? ", and a standby has caught up" : "");
     if (!say_obstacle(v, ", so it ", resource, "do that"))
         say(v, "; if that lasts, see txadmin resources");
 }

@@ -23,6 +23,8 @@ static int read_settings(struct setup_database *db, const char *url, struct tx_e
         else if ((rc = setup_check_pairs("the password", i->value, e)) == TX_OK)
             snprintf(db->password, sizeof db->password, "%s", i->value);
     }
+    if (p.syntax == PAIRS_POSTGRESQL)
+        setup_put_setting(f, "assume_durable", "on"); /* a developer's server often has fsync = off */
     pairs_release(&p);
     if (setup_close_text(f, sizeof db->settings, rc == TX_OK ? e : NULL) != TX_OK || rc != TX_OK)
         return e->code;

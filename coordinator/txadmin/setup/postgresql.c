@@ -159,6 +159,10 @@ static int put_settings(struct setup_database *d, const struct pg_settings *spli
         return err_set(e, TX_ENOMEM, "out of memory");
     if (*split->password_file != '\0')
         setup_put_setting(f, "password_file", split->password_file);
+    if (*split->never_promoted != '\0')
+        setup_put_setting(f, "never_promoted", split->never_promoted);
+    if (split->assume_durable)
+        setup_put_setting(f, "assume_durable", "on");
     return setup_close_text(f, sizeof d->settings, e);
 }
 
@@ -246,7 +250,8 @@ static void put_network_login(FILE *f, const struct setup *s, const struct setup
     if (home != NULL && access(authority, R_OK) == 0)
         setup_put_pair(f, "sslrootcert", authority);
     while (pair_read(&rest, keyword, value)) {
-        if (!is_agents_login(keyword))
+        if (!is_agents_login(keyword) && strcmp(keyword, "never_promoted") != 0 &&
+            strcmp(keyword, "assume_durable") != 0)
             setup_put_pair(f, keyword, value);
     }
 }

@@ -238,6 +238,11 @@ static uint64_t pg_server_start(struct txn_branch *b)
     return ((struct pg_link *)b->link)->watch->system.start_us;
 }
 
+static bool pg_is_volatile(struct txn_branch *b)
+{
+    return ((struct pg_link *)b->link)->watch->system.is_volatile;
+}
+
 static bool pg_is_likely_reader(struct txn_branch *b)
 {
     const struct pg_watch *w = ((struct pg_link *)b->link)->watch;
@@ -286,6 +291,7 @@ static bool pg_start_command(struct txn_branch *b)
 
     l->branch.system = &w->system;
     l->branch.history = &w->history;
+    l->branch.session = &w->session;
     l->branch.hints = (struct pg_hints){.version = PQserverVersion(w->conn),
                                         .pid = PQbackendPID(w->conn),
                                         .is_recovering = pg_is_recovering(w->conn),
@@ -484,7 +490,10 @@ static bool pg_step(struct txn_branch *b)
         return false;
     }
     pg_take_reply(b);
-    return true;
+    if (b->op == OP_CHECK || !pg_standby_follow(b, &next))
+        return true;
+    pg_send_command(l, "", &next);
+    return false;
 }
 
 static size_t pg_wants(struct txn_branch *b, struct pollfd *fd, uint64_t *until_ms)
@@ -587,6 +596,7 @@ const struct branch_driver pg_driver = {
     .session = pg_session,
     .identity = pg_identity,
     .server_start = pg_server_start,
+    .is_volatile = pg_is_volatile,
     .in_branch = pg_is_in_branch,
     .writes = pg_writes,
     .expects_reader = pg_is_likely_reader,

@@ -43,6 +43,12 @@ static void pg_take_row(struct pg_response *r, const PGresult *res)
         snprintf(r->column[i], PG_COLUMN_SIZE, "%s", PQgetvalue(res, 0, i));
 }
 
+/* Returns false for the statements that follow the operation's own. */
+static bool pg_is_own_tag(const struct pg_response *r, const char *tag)
+{
+    return strcmp(tag, PGPOOL_REOPEN_TAG) != 0 && (strcmp(tag, "CALL") != 0 || *r->tag == '\0');
+}
+
 static void pg_take(struct pg_response *r, PGresult *res)
 {
     switch (PQresultStatus(res)) {
@@ -50,7 +56,7 @@ static void pg_take(struct pg_response *r, PGresult *res)
         pg_take_row(r, res);
         break;
     case PGRES_COMMAND_OK:
-        if (strcmp(PQcmdStatus(res), PGPOOL_REOPEN_TAG) != 0)
+        if (pg_is_own_tag(r, PQcmdStatus(res)))
             snprintf(r->tag, sizeof r->tag, "%s", PQcmdStatus(res));
         break;
     default:

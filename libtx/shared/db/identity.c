@@ -7,6 +7,7 @@
 #include <string.h>
 
 #define IDENTITY_START " started="
+#define IDENTITY_DURABLE ",assume_durable"
 
 void identity_format_pg(const char *system, const char *number, const char *name, char out[PG_IDENTITY_SIZE])
 {
@@ -29,19 +30,21 @@ void identity_format_mariadb(const char *const columns[MARIADB_LOCATION_COLUMNS]
              columns[0] != NULL ? columns[0] : "", columns[1] != NULL ? columns[1] : "");
 }
 
-void identity_add_start(char identity[IDENTITY_LIMIT + 1], const char *start)
+void identity_add_start(char identity[IDENTITY_LIMIT + 1], const char *start, bool assumes_durable)
 {
     size_t n = strlen(identity);
 
-    snprintf(identity + n, IDENTITY_LIMIT + 1 - n, IDENTITY_START "%.20s", start);
+    snprintf(identity + n, IDENTITY_LIMIT + 1 - n, IDENTITY_START "%.20s%s", start,
+             assumes_durable ? IDENTITY_DURABLE : "");
 }
 
-uint64_t identity_take_start(char *identity)
+uint64_t identity_take_start(char *identity, bool *assumes_durable)
 {
     char *last = strrchr(identity, ' ');
 
     if (last == NULL || strncmp(last, IDENTITY_START, strlen(IDENTITY_START)) != 0)
         return 0;
+    *assumes_durable = strstr(last, IDENTITY_DURABLE) != NULL;
     *last = '\0';
     return strtoull(last + strlen(IDENTITY_START), NULL, 10);
 }

@@ -147,9 +147,19 @@ enum pg_level pg_xid_info_level(const char *text)
 {
     struct pg_xid_info p;
 
-    if (!pg_xid_info_parse(text, &p) || p.lsn <= LEVEL_BITS || (p.lsn & LEVEL_BITS) > PG_LEVEL_FLUSH)
+    if (!pg_xid_info_parse(text, &p) || p.lsn <= LEVEL_BITS)
         return PG_LEVEL_APPLY;
     return (enum pg_level)(p.lsn & LEVEL_BITS);
+}
+
+/* Looks at the last digit first, because the leader asks this for every branch, and a parse is much slower. */
+uint32_t pg_xid_info_streamed_timeline(const char *text)
+{
+    struct pg_xid_info p;
+
+    if (text == NULL || *text == '\0' || strchr("37BF", text[strlen(text) - 1]) == NULL)
+        return 0;
+    return pg_xid_info_parse(text, &p) && p.lsn > LEVEL_BITS ? p.timeline : 0;
 }
 
 /* The xids of transactions that run at the same time differ by less than 2^31. */

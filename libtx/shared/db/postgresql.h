@@ -43,6 +43,7 @@ enum pg_level {
     PG_LEVEL_UNSTATED, /* the server had no synchronous standby, or the evidence is from before 0.3.0 */
     PG_LEVEL_APPLY,    /* the standby shows the commit: remote_apply */
     PG_LEVEL_FLUSH,    /* the standby has it on disk: on */
+    PG_LEVEL_STREAMED, /* nothing, but its record stays until an asynchronous standby has it on disk */
 };
 
 /* Two columns that give the present transaction's enum pg_level. They must precede any change of
@@ -55,13 +56,20 @@ enum pg_level pg_level_parse(const char *standby_names, const char *synchronous_
 /* Returns the value of synchronous_commit that waits long enough for this level. */
 const char *pg_level_setting(enum pg_level level);
 
+/* One column: a digest of the server's WAL senders, or null if it has none. See postgresql_standby.h. */
+#define PG_SENDERS_COLUMN \
+    "(SELECT pg_catalog.sum(pg_catalog.hashint4(pid)) FROM pg_catalog.pg_stat_get_wal_senders())"
+#define PG_DURABILITY_COLUMNS PG_LEVEL_COLUMNS ", " PG_SENDERS_COLUMN ", pg_catalog.current_setting('fsync')"
+#define PG_NO_FSYNC_TEXT "the server has fsync = off, so a power cut can lose a prepared branch"
+#define PG_NO_FSYNC_REMEDY "set fsync = on, or add assume_durable=on to the resource's settings"
+
 /* Columns to select together with PREPARE TRANSACTION: the xid (assigned now if necessary), the end of the log,
- * and PG_LEVEL_COLUMNS. PREPARE writes its record after this position. The query writes nothing else to the
- * log, because consumers of logical decoding would receive it. Every role may call these functions. */
+ * and PG_DURABILITY_COLUMNS. PREPARE writes its record after this position. The query writes nothing else to
+ * the log, because consumers of logical decoding would receive it. Every role may call these functions. */
 #define PG_XID_INFO_COLUMNS \
-    "pg_catalog.pg_current_xact_id(), pg_catalog.pg_current_wal_insert_lsn(), " PG_LEVEL_COLUMNS
+    "pg_catalog.pg_current_xact_id(), pg_catalog.pg_current_wal_insert_lsn(), " PG_DURABILITY_COLUMNS
 #define PG_XID_INFO_COLUMNS_WITHOUT_WAL \
-    "pg_catalog.pg_current_xact_id(), '0/8'::pg_catalog.text, " PG_LEVEL_COLUMNS
+    "pg_catalog.pg_current_xact_id(), '0/8'::pg_catalog.text, " PG_DURABILITY_COLUMNS
 /* Chooses one of those two, and puts it between two string literals. */
 #define PG_XID_INFO_SQL(hides_wal, before, after) \
     ((hides_wal) ? before PG_XID_INFO_COLUMNS_WITHOUT_WAL after : before PG_XID_INFO_COLUMNS after)
@@ -129,6 +137,8 @@ void pg_xid_info_set_position(struct pg_xid_info *p, const char *lsn, enum pg_le
 /* Returns the level in the evidence, which may be NULL. Evidence without a position does not come from the
  * branch's session. That may have asked for any level, so the result is PG_LEVEL_APPLY. */
 enum pg_level pg_xid_info_level(const char *text);
+/* Returns the timeline of evidence with PG_LEVEL_STREAMED, and 0 for any other text or NULL. */
+uint32_t pg_xid_info_streamed_timeline(const char *text);
 
 /* Returns true if the transaction of `a` got its xid after that of `b`, in the same server's log. Returns false
  * if it was earlier, or if that is unknown. */

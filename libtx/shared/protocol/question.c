@@ -108,6 +108,8 @@ static void write_lineage(cJSON *o, const char *name, const struct agent_questio
     } else {
         put_bool(o, "reconnect", q->lineage.reconnects);
     }
+    if (q->lineage.confirms)
+        put_bool(o, "confirm", true);
 }
 
 static const char *read_lineage(const cJSON *o, const char *name, struct agent_question *q)
@@ -117,6 +119,7 @@ static const char *read_lineage(const cJSON *o, const char *name, struct agent_q
     q->lineage.gid = json_text(o, "gid");
     q->lineage.evidence = json_text(o, "proof");
     q->lineage.reconnects = json_is_true(o, "reconnect");
+    q->lineage.confirms = json_is_true(o, "confirm");
     return NULL;
 }
 

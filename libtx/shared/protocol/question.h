@@ -48,6 +48,7 @@ struct agent_question {
          * `reconnects` instead, and the reader gets "" for both. */
         const char *gid, *evidence;
         bool reconnects; /* the agent must connect anew before it checks */
+        bool confirms;   /* it must fail unless an asynchronous standby has all that the server has now */
     } lineage;
     struct wire_delegation delegation; /* DELEGATION; the writer ignores its `resource` */
     enum drain_state drain;            /* DRAIN */

@@ -196,6 +196,8 @@ struct wire_decided {
     /* 1 asks the client to report its finished direct branches at once, because a snapshot or a Redis branch
      * may be waiting for them. */
     uint8_t report_at_once;
+    /* 1 asks the client to report a branch with PG_LEVEL_STREAMED only when a standby has its commit. */
+    uint8_t await_standbys;
     struct wire_cause cause; /* why the verdict is ABORT, as codes */
     const char *resource;    /* the resource to blame for an ABORT; may be NULL */
     /* For an ABORT: a bit for each of the client's calls that a service has joined. It has CALL_LIMIT / 8

@@ -54,6 +54,8 @@ bool commit_step_single(struct commit *c);
 /* Defined in commit_request.c */
 
 /* Writes the branches that the proposal concerns to `refs`, an array of BRANCH_LIMIT. Returns their number. */
+/* Returns whether a branch that is rolled back would be prepared again if an asynchronous standby took over. */
+bool commit_may_return(const struct txn_branch *b);
 size_t commit_refs(const struct commit *c, enum verdict proposal, struct branch_ref *refs);
 /* Builds a WIRE_DECIDE message with all branches that the proposal concerns, but without acknowledgements
  * (session.h). The message borrows `refs`, an array of BRANCH_LIMIT. */

@@ -78,16 +78,25 @@ static bool commit_refused(const struct commit *c)
     return false;
 }
 
-/* After the rollback, decides whether to ask the coordinator to log an ABORT. That is needed if a branch could
- * not be rolled back, or if an earlier request may have left a "staged" record in the log. It also keeps a late
- * request to a service from joining. */
-bool commit_step_rollback(struct commit *c)
+/* Agents are needed if a branch could not be rolled back, or if an earlier request may have left a "staged"
+ * record in the log. The ABORT also keeps a late request to a service from joining. */
+static bool commit_needs_agents(const struct commit *c)
 {
     size_t lost = commit_count(c, BRANCH_DIRECT, BRANCH_LEFT) + commit_count(c, BRANCH_DIRECT, BRANCH_UNKNOWN) +
                   commit_pending_rollbacks(c);
-    bool asks =
-        (lost > 0 || commit_was_requested(c) || c->txn->calls.has_unanswered) && c->decision != DECISION_ABORT;
 
+    return lost > 0 || commit_was_requested(c) || c->txn->calls.has_unanswered;
+}
+
+/* After the rollback, decides whether to ask the coordinator to log an ABORT. A branch that may return needs
+ * that record too, because recovery would take it for a lost commit. */
+bool commit_step_rollback(struct commit *c)
+{
+    bool asks = commit_needs_agents(c);
+
+    for (size_t i = 0; i < c->txn->n_branches; i++)
+        asks = asks || commit_may_return(commit_get_branch(c, i));
+    asks = asks && c->decision != DECISION_ABORT;
     if (commit_is_pooled(c))
         commit_advance(c, EVENT_BRANCHES_REMAIN);
     else if (c->txn->join != NULL)
@@ -105,7 +114,7 @@ void commit_enter_hand_over(struct commit *c)
 {
     enum wire_wait wait = commit_refused(c) ? WAIT_COMPLETED : WAIT_DECIDED;
 
-    if (commit_send_request(c, VERDICT_ABORT, wait, true, c->deadline_ms, NULL) != TX_OK)
+    if (commit_send_request(c, VERDICT_ABORT, wait, commit_needs_agents(c), c->deadline_ms, NULL) != TX_OK)
         commit_advance(c, EVENT_DONE);
 }
 

@@ -47,6 +47,7 @@ struct txn {
     bool sends_batches;
     /* A PostgreSQL branch has reported a command after which it cannot be prepared. Any thread may set it. */
     atomic_bool has_notified;
+    bool awaits_standbys; /* see struct wire_decided */
     /* A call has failed for lack of a session, so the end waits for one. Any thread may set it. */
     atomic_bool needs_session;
     bool is_impatient; /* it was interrupted or its steps were stopped, so it does not wait for that session */

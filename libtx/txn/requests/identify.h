@@ -4,6 +4,8 @@
  * It also refuses one that leads to a copy of the resource's server. Only the time of its start distinguishes a
  * PostgreSQL server from a copy. A restart or a failover changes that too, so only a new answer counts.
  *
+ * And it refuses a server that does not force its writes, unless the agent says that the resource allows that.
+ *
  * The driver knows which database a connection leads to. The group knows which one the resource's agent serves;
  * the client asks it once a minute. If nobody can answer, the transaction continues without this check.
  *
@@ -30,8 +32,8 @@ void identify_note_abort(const struct txn *t, const struct wire_decided *decided
  * own, and an application may reach the new primary before the agent does. */
 bool identify_may_be_switchover(const char *here, const char *served);
 /* Returns true if, by the cached answer, the branch's connection leads to another database or server than the
- * one that the resource's agent serves; then b->cause says so. The resource may have moved, so ask again before
- * relying on it. */
+ * one that the resource's agent serves, or to a volatile one; then b->cause says so. The resource may have
+ * moved, so ask again before relying on it. */
 bool identify_branch_mismatch(struct txn_branch *b);
 /* Like identify_branch_mismatch(), for a connection outside a transaction, whose identity is `here`. It asks as
  * necessary, and blocks for the answer. On a mismatch it returns true, and writes the identity of the agent's

@@ -262,6 +262,24 @@ TEST(test_altered_while_transactions_run)
     assert_true(world_wait(KIT_SETTLE_MS, is_unknown_to_bank_b, "altered_5"));
 }
 
+static int admin_code(const char *const *args)
+{
+    struct world_output o = world_admin(kit.world, args);
+    int code = o.code;
+
+    world_output_release(&o);
+    return code;
+}
+
+/* The resource has a commit on another server, so this one would take no new ones. */
+static void accept_server(const char *resource)
+{
+    assert_true(world_wait(KIT_SETTLE_MS, is_unknown_to_bank_b, "moved"));
+    kit_await_agents(&kit);
+    UNTIL (admin_code(WORLD_ARGS("resource", "test", resource)) == 0, KIT_SETTLE_MS)
+        (void)admin_code(WORLD_ARGS("resource", "accept", resource, "--yes"));
+}
+
 /* The banks swap servers. A client that used the old locations must pick up the new ones. */
 TEST(test_moved)
 {
@@ -281,6 +299,8 @@ TEST(test_moved)
     await_all_finished();
     alter(0, "");
     alter(1, "");
+    accept_server("bank_a");
+    accept_server("bank_b");
     kit_disconnect_both(conn);
     tx_client_close(client);
 }

@@ -14,6 +14,7 @@ struct bank harness_banks[BANKS];
 static const char *const agent_flags[] = {"--scan_interval", "500ms", NULL};
 static struct world_server *standby;
 static pid_t held_receiver; /* the standby's WAL receiver, while it is stopped */
+static bool is_asynchronous;
 static struct world_pooler pooler, pgpool;
 static PGconn *rivals[2]; /* other clients of the pooler; the first one may occupy a session */
 
@@ -114,12 +115,27 @@ static bool standby_is_synchronous(void *bank)
     return bank_ask(bank, "SELECT count(*) FROM pg_stat_replication WHERE sync_state = 'sync'") == 1;
 }
 
+static bool standby_is_asynchronous(void *bank)
+{
+    return !standby_is_synchronous(bank);
+}
+
+void harness_set_synchronous(bool is_on)
+{
+    struct bank *b = &harness_banks[BANK_REPLICATED];
+
+    is_asynchronous = !is_on;
+    bank_ask(b, "ALTER PROCEDURE assent.await_standby() OWNER TO postgres");
+    bank_ask(b, "ALTER SYSTEM SET synchronous_standby_names = '%s'", is_on ? "standby" : "");
+    bank_ask(b, "SELECT pg_reload_conf()");
+    assert_true(world_wait(HARNESS_WAIT_MS, is_on ? standby_is_synchronous : standby_is_asynchronous, b));
+}
+
 static void open_standby(struct bank *b)
 {
     standby = world_standby_new(harness_kit.world, "standby", b->server, false);
-    bank_ask(b, "ALTER SYSTEM SET synchronous_standby_names = 'standby'");
-    bank_ask(b, "SELECT pg_reload_conf()");
-    assert_true(world_wait(HARNESS_WAIT_MS, standby_is_synchronous, b));
+    world_sql(b->server, "CREATE ROLE blind CREATEROLE");
+    harness_set_synchronous(true);
 }
 
 void harness_hold_standby(bool hold)
@@ -252,6 +268,8 @@ void harness_await_agents(void)
 void harness_settle(void)
 {
     harness_hold_standby(false);
+    if (is_asynchronous)
+        harness_set_synchronous(true);
     for (struct bank *b = harness_banks; b < harness_banks + BANKS; b++) {
         if (b->proxy == NULL)
             continue;

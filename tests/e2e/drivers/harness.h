@@ -65,6 +65,8 @@ bool bank_keeps(struct bank *b, const char *mark);
 
 /* Stops or resumes the standby of BANK_REPLICATED. */
 void harness_hold_standby(bool hold);
+/* Makes that standby synchronous or not. Its server has a role `blind`, which may not read its position. */
+void harness_set_synchronous(bool is_on);
 /* Returns how many of the programs' sessions on that standby are in a transaction. */
 long long harness_count_standby_transactions(void);
 /* Makes PgBouncer serve the next transaction from another session than the last one. */

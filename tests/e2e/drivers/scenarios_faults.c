@@ -251,6 +251,47 @@ static void standby_wait_cancelled_in_one_phase(struct scene *s)
     scene_assert_commits(p);
 }
 
+/* An asynchronous standby */
+
+static bool waits_for_standby(void *bank)
+{
+    return bank_ask(bank,
+                    "SELECT count(*) FROM pg_stat_activity WHERE usename = 'app' AND wait_event = 'PgSleep'") >
+           0;
+}
+
+static void assert_vote_waits(struct program *p)
+{
+    program_write(p, 2);
+    harness_hold_standby(true);
+    program_send(p, "commit");
+    assert_true(world_wait(HARNESS_WAIT_MS, waits_for_standby, &harness_banks[BANK_REPLICATED]));
+    assert_false(bank_shows(p->banks[1], p->mark));
+    harness_hold_standby(false);
+    program_assert_outcome(p, OK);
+}
+
+/* The standby is new to the connection, then known, and then known from a new connection's start. */
+static void asynchronous_standby_delays_the_vote(struct scene *s)
+{
+    struct program *p = scene_start(s);
+
+    scene_assert_commits(p);
+    harness_set_synchronous(false);
+    assert_vote_waits(p);
+    assert_vote_waits(p);
+    program_connect(p, p->banks[0]);
+    assert_vote_waits(p);
+    bank_ask(&harness_banks[BANK_REPLICATED], "ALTER PROCEDURE assent.await_standby() OWNER TO blind");
+    program_write(p, 2);
+    program_send(p, "commit");
+    program_assert_outcome(p, ROLLED_BACK);
+    assert_non_null(strstr(p->text, "blind lacks pg_read_all_stats"));
+    harness_set_synchronous(true);
+    program_connect(p, p->banks[0]);
+    scene_assert_commits(p);
+}
+
 /* Deadlocks */
 
 static void deadlock(struct scene *s)
@@ -276,6 +317,8 @@ const struct scenario scenarios_faults[] = {
     REPLICATED(standby_wait_cancelled_in_prepare),
     REPLICATED(standby_wait_cancelled_after_decision),
     REPLICATED(standby_wait_cancelled_in_one_phase),
+    REPLICATED(asynchronous_standby_delays_the_vote),
+    PGPOOL(asynchronous_standby_delays_the_vote),
     WARM(lost_while_beginning, NULL),
     WARM(lost_while_working, NULL),
     WARM(lost_while_rolling_back, NULL),

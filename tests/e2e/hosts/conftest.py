@@ -20,7 +20,7 @@ def servers():
         $as_nobody initdb --no-sync -U postgres pg
         printf 'host all assent_agent all scram-sha-256\\nhost all all all trust\\n' >pg/pg_hba.conf
         echo dynamic_shared_memory_type = sysv >>pg/postgresql.conf
-        $as_nobody pg_ctl -D pg -l pg.log -o '-h {HUB} -k {folder} -F -c max_prepared_transactions=50' start""")
+        $as_nobody pg_ctl -D pg -l pg.log -o '-h {HUB} -k {folder} -c max_prepared_transactions=50' start""")
     sql("CREATE ROLE app LOGIN", "postgres")
     for database in "bank_a", "bank_b":
         sql(f"CREATE DATABASE {database} OWNER app", "postgres")

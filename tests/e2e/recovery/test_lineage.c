@@ -166,16 +166,14 @@ TEST(test_the_right_server_ends_the_alarm)
     assert_whole();
 }
 
-/* After commits on both servers, neither has all of them. */
-TEST(test_commits_on_both_servers_keep_the_alarm)
+/* After an operator's choice on the wrong server, neither is complete. */
+TEST(test_work_on_both_servers_keeps_the_alarm)
 {
     struct world_server *standby = return_to_old_primary();
 
     assert_held(LACKS);
     kit_assert_admin(&kit, WORLD_ARGS("resolve", id, "abort", "--yes"), 0, "Decided: abort");
     assert_true(world_wait_nothing_prepared(kit.world, KIT_SETTLE_MS));
-    leave_prepared();
-    finish_and_forget();
     restart_coordinator();
     replace_server(standby);
     kit_await_agents(&kit);
@@ -209,6 +207,26 @@ TEST(test_a_restored_copy)
     commit_and_accept();
 }
 WITH_MARIADB(test_a_restored_copy);
+
+/* The copy still has the money that a transfer has taken. */
+TEST(test_a_restored_copy_takes_no_new_commit)
+{
+    struct world_server *copy = world_server_copy(kit.world, "copy", kit.bank[1]);
+    char paid[KIT_ID_SIZE];
+
+    leave_prepared();
+    finish_and_forget();
+    memcpy(paid, id, sizeof paid);
+    replace_server(copy);
+    kit_await_admin(&kit, WORLD_ARGS("doctor"), 3, LACKS);
+    transfer(NULL);
+    assert_true(world_wait_nothing_prepared(kit.world, KIT_SETTLE_MS));
+    assert_int_equal(kit_receipts(&kit, id), 0);
+    world_sql(kit.bank[1], "INSERT INTO receipts VALUES ('%s')", paid);
+    accept_server();
+    assert_int_equal(kit_receipts(&kit, id), 2);
+}
+WITH_MARIADB(test_a_restored_copy_takes_no_new_commit);
 
 /* The server crashes with a branch that was never decided, and that the ledger has forgotten. */
 TEST(test_a_crash_needs_no_operator, .only_if = shows_wal)

@@ -159,6 +159,7 @@ TEST(test_a_complete_standby_and_restarts_need_no_operator)
     fail_over(standby);
     for (int i = 0; i < 4; i++) {
         restart_agent("standing=primary");
+        kit_await_admin(&kit, WORLD_ARGS("resource", "test", "bank_b"), 0, "");
         if (i != 1)
             commit_and_mark();
         world_server_kill(standby);

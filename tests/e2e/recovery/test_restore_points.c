@@ -41,10 +41,9 @@ FIXTURE(open_group)
 {
     static const char *const calm[] = {"--election", "1s", NULL};
 
-    points_open("points",
-                &(struct kit_options){.nodes = 3,
-                                      .coordinator_flags = calm,
-                                      .settings = WORLD_ARGS("max_prepared_transactions=500", "fsync=off")});
+    points_open("points", &(struct kit_options){.nodes = 3,
+                                                .coordinator_flags = calm,
+                                                .settings = WORLD_ARGS("max_prepared_transactions=500")});
     gate_install();
 }
 

@@ -348,7 +348,7 @@ static void on_lineage(void *arg, const struct rm_lineage_answer *answer, const 
 static struct rm_lineage_answer check_lineage(const char *position, const char *reference)
 {
     do
-        ops->lineage(jobs.rm, &(struct rm_lineage){position, reference, ""}, on_lineage, NULL);
+        ops->lineage(jobs.rm, &(struct rm_lineage){position, reference, "", false}, on_lineage, NULL);
     while (await_answer() != RM_DONE);
     return got.lineage;
 }

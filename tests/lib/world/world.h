@@ -31,7 +31,7 @@ struct message_proxy;
 
 struct world_options {
     const char *name; /* part of the directory's name */
-    bool no_fsync;    /* servers run with fsync = off: faster, and a test may still kill -9 them */
+    bool no_fsync;    /* MariaDB forces no writes: faster, and a test may still kill -9 it */
     bool network;     /* gives the world a private network; see world_net.h */
     bool insecure;    /* turns encryption off; otherwise every program has a key */
     bool disorder;    /* with `insecure`: proxies delay, duplicate, drop and reorder the nodes' messages */

@@ -182,8 +182,9 @@ struct world_process *world_agent_new(struct world *w, const char *name, struct 
 
     new_address(w, h, listen);
     for (size_t i = 0; i < n; i++) {
-        snprintf(resources[i], sizeof resources[i], "--resource.%s=%s %s", servers[i]->name,
-                 servers[i]->engine->kind, world_server_conninfo(servers[i], "assent_agent", conninfo));
+        snprintf(resources[i], sizeof resources[i], "--resource.%s=%s %s%s", servers[i]->name,
+                 servers[i]->engine->kind, world_server_conninfo(servers[i], "assent_agent", conninfo),
+                 world_hosting() == WORLD_HIDDEN_WAL ? " never_promoted=all" : "");
         argv[argc++] = resources[i];
     }
     world_keys_flags(w, "agent", argv, argc);

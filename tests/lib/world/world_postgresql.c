@@ -119,13 +119,13 @@ static void define_process(struct world_server *s, const struct world_server_opt
     }
     /* Dynamic shared memory is kept in files of the data directory, so that a killed server leaves none
      * behind. */
-    s->process = world_process_make(
-        s->world, s->name,
-        WORLD_ARGS(program, "-D", s->data, "-c", port, "-c", max, "-c", listen, "-c",
-                   "unix_socket_directories=", "-c", s->world->options.no_fsync ? "fsync=off" : "fsync=on",
-                   "-c", "dynamic_shared_memory_type=mmap", "-c", "shared_buffers=64MB", "-c",
-                   "max_connections=200", "-c", "log_line_prefix=%m [%p] %q%u ", "-c", "jit=off"),
-        more);
+    s->process =
+        world_process_make(s->world, s->name,
+                           WORLD_ARGS(program, "-D", s->data, "-c", port, "-c", max, "-c", listen, "-c",
+                                      "unix_socket_directories=", "-c", "dynamic_shared_memory_type=mmap", "-c",
+                                      "shared_buffers=64MB", "-c", "max_connections=200", "-c",
+                                      "log_line_prefix=%m [%p] %q%u ", "-c", "jit=off"),
+                           more);
     s->process->as_server_user = true;
     s->process->end_signal = SIGQUIT; /* immediate shutdown: the postmaster takes its children along */
 }

@@ -313,6 +313,7 @@ TEST(test_a_successor_with_a_forgotten_branch_needs_an_operator)
     answer(k, "scan", "{}");
     answer(k, "first", SUCCESSOR);
     assert_non_null(strstr(position(k).problem, "prepared branches"));
+    assert_true(lineage_is_unproven(k->d, "bank_b")); /* the branch may belong to an abort */
     kit_fail_over(k);
     kit_agent(k); /* an agent that cannot check its server */
     (void)kit_found(k, 1, 2, OLD_MS);
@@ -504,6 +505,106 @@ TEST(test_a_new_server_voids_the_other_agents_checks)
     assert_string_equal(position(k).text, "second");
     commit_by_agent(k, 3);
     assert_true(has_record(k, 3));
+}
+
+/* Asynchronous standbys */
+
+#define ON_TIMELINE(n) "{\"position\":\"7 " #n " last\"}"
+
+/* Commits a branch in bank_b whose vote on timeline 1 has waited for a standby. Returns whether the client must
+ * wait for it again. */
+static bool decide_streamed(struct leader_kit *k, uint64_t sequence)
+{
+    const struct branch_ref branches[] = {
+        kit_direct[0],
+        {.number = 2, .kind = BRANCH_DIRECT, .resource = "bank_b", .evidence = "xid=9 sys=7 tli=1 lsn=0/13"}};
+    uint32_t request = kit_decide(k, sequence, VERDICT_COMMIT, WAIT_DECIDED, branches);
+
+    kit_pass(k, 50);
+    return kit_expect_decided(k, request, VERDICT_COMMIT).await_standbys;
+}
+
+TEST(test_a_record_stays_until_a_standby_has_the_commit)
+{
+    struct leader_kit *k = *state;
+
+    assert_false(decide_streamed(k, 2));
+    report_by_client(k, 2);
+    answer_for(k, 2, "{\"error\":\"no standby has confirmed\"}");
+    assert_true(has_record(k, 2));
+    assert_string_equal(position(k).text, "first");
+    answer_for(k, 2, ON_TIMELINE(1));
+    assert_false(has_record(k, 2));
+}
+
+TEST(test_a_check_confirms_no_later_commit)
+{
+    struct leader_kit *k = *state;
+
+    (void)decide_streamed(k, 2);
+    report_by_client(k, 2);
+    kit_pass(k, 300);
+    (void)decide_streamed(k, 3);
+    report_by_client(k, 3);
+    answer_for(k, 2, ON_TIMELINE(1));
+    assert_false(has_record(k, 2));
+    assert_true(has_record(k, 3));
+}
+
+TEST(test_a_commit_that_a_promoted_standby_lacks_is_repeated)
+{
+    struct leader_kit *k = *state;
+
+    (void)decide_streamed(k, 2);
+    report_by_client(k, 2);
+    answer_for(k, 2, "{\"position\":\"7 2 last\",\"lacks_witness\":true}");
+    (void)kit_found(k, 2, 2, OLD_MS);
+    assert_non_null(next_work(k, TASK_COMMIT, 2));
+    answer(k, "scan", "{}");
+    answer_for(k, 2, ON_TIMELINE(2));
+    assert_null(lineage_problem(k->d, "bank_b"));
+    assert_true(has_record(k, 2));
+}
+
+TEST(test_the_record_of_an_abort_stays_until_a_standby_has_the_rollback)
+{
+    struct leader_kit *k = *state;
+
+    (void)decide_streamed(k, 2);
+    report_by_client(k, 2);
+    answer_for(k, 2, ON_TIMELINE(1));
+    (void)kit_decide(k, 3, VERDICT_ABORT, WAIT_DECIDED, kit_direct);
+    kit_turn(k);
+    report_by_client(k, 3);
+    kit_pass(k, 200);
+    assert_true(has_record(k, 3));
+    answer(k, "\"confirm\":true", ON_TIMELINE(1));
+    assert_false(has_record(k, 3));
+}
+
+TEST(test_a_new_leader_keeps_the_record_without_an_agent_or_a_position)
+{
+    struct leader_kit *k = kit_new(NULL);
+
+    introduce(k, true);
+    assert_false(decide_streamed(k, 1));
+    kit_fail_over(k);
+    kit_turn(k);
+    report_by_client(k, 1);
+    kit_pass(k, 200);
+    assert_true(has_record(k, 1));
+    kit_free(k);
+}
+
+TEST(test_without_an_agent_the_client_waits_for_the_standby)
+{
+    struct leader_kit *k = *state;
+
+    introduce(k, false);
+    assert_true(decide_streamed(k, 2));
+    report_by_client(k, 2);
+    kit_pass(k, 200);
+    assert_false(has_record(k, 2));
 }
 
 /* Reports that the end of their branch has overtaken */

@@ -28,6 +28,8 @@ struct fake_agent {
     bool was_primary; /* at any time since it connected */
 };
 
+static const struct branch_ref in_bank_b[] = {{.number = 1, .kind = BRANCH_DIRECT, .resource = "bank_b"},
+                                              {.number = 2, .kind = BRANCH_DIRECT, .resource = "bank_b"}};
 static struct leader_kit *k;
 static const char *kind; /* of bank_b */
 static struct fake_agent agents[2], *const A = &agents[0], *const B = &agents[1];
@@ -125,8 +127,6 @@ static void bar_second_agent(uint64_t database)
 /* Leaves agent A on the primary, which has a position, and transaction 1 committed and forgotten. */
 static void start(const char *resource_kind)
 {
-    static const struct branch_ref branches[] = {{.number = 1, .kind = BRANCH_DIRECT, .resource = "bank_b"},
-                                                 {.number = 2, .kind = BRANCH_DIRECT, .resource = "bank_b"}};
     const struct range first = {1, 1};
 
     kind = resource_kind;
@@ -137,7 +137,7 @@ static void start(const char *resource_kind)
     disconnect(B);
     k->nonce = KIT_NONCE;
     k->session = kit_session(k, KIT_NONCE);
-    (void)kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, branches);
+    (void)kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, in_bank_b);
     kit_turn(k);
     (void)kit_beat(k, WIRE_HEARTBEAT, &first, &first);
     pass(1500);
@@ -315,6 +315,78 @@ TEST(test_a_reconnect_without_a_failure_is_checked)
     A->answer = COMPLETE;
     pass(1500);
     assert_verdict(A, PRIMARY);
+}
+
+/* Asks to commit a new transaction in bank_b, and returns the answer. */
+static struct wire_message ask_to_commit(void)
+{
+    static uint64_t sequence = 1;
+    struct wire_message m;
+    uint32_t request = kit_decide(k, ++sequence, VERDICT_COMMIT, WAIT_DECIDED, in_bank_b);
+
+    kit_turn(k);
+    assert_true(kit_answer(k, request, &m));
+    return m;
+}
+
+static void assert_new_transaction_gets(enum verdict verdict)
+{
+    struct wire_message m = ask_to_commit();
+
+    assert_int_equal(m.type, WIRE_DECIDED);
+    assert_int_equal(m.decided.verdict, verdict);
+}
+
+TEST(test_a_server_that_lacks_commits_takes_no_new_ones)
+{
+    A->answer = LAGGING;
+    connect_to(A, SECOND_RUN, DATABASE);
+    pass(500);
+    assert_new_transaction_gets(VERDICT_ABORT);
+    (void)lineage_accept(k->d, "bank_b");
+    A->answer = COMPLETE;
+    pass(1500);
+    assert_new_transaction_gets(VERDICT_COMMIT);
+}
+
+TEST(test_a_server_that_only_may_lack_commits_takes_new_ones)
+{
+    A->answer = "{\"position\":\"second\",\"lacks\":\"it is another cluster\",\"unrelated\":true}";
+    connect_to(A, SECOND_RUN, DATABASE);
+    pass(500);
+    assert_true(lineage_is_unproven(k->d, "bank_b"));
+    assert_new_transaction_gets(VERDICT_COMMIT);
+}
+
+TEST(test_commits_wait_for_the_check_of_a_changed_server)
+{
+    struct wire_message m;
+
+    connect_to(A, SECOND_RUN, DATABASE);
+    m = ask_to_commit();
+    assert_int_equal(m.type, WIRE_ERROR);
+    assert_int_equal(m.error.code, TX_EBUSY);
+    pass(1500);
+    assert_new_transaction_gets(VERDICT_COMMIT);
+}
+
+TEST(test_commits_do_not_wait_for_a_silent_agent)
+{
+    connect_to(A, SECOND_RUN, DATABASE);
+    A->is_silent = true;
+    pass(3000);
+    assert_new_transaction_gets(VERDICT_COMMIT);
+}
+
+TEST(test_commits_wait_neither_for_the_same_server_nor_without_an_agent)
+{
+    connect_to(A, FIRST_RUN, DATABASE);
+    assert_new_transaction_gets(VERDICT_COMMIT);
+    pass(500);
+    fail_over();
+    assert_new_transaction_gets(VERDICT_COMMIT);
+    disconnect(A);
+    assert_new_transaction_gets(VERDICT_COMMIT);
 }
 
 TEST(test_a_silent_agent_loses_its_verdict)

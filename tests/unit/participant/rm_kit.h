@@ -56,6 +56,10 @@ struct rm_kit {
     char cells[256];             /* the last rows; a long value appears as its length */
 };
 
+/* Answers to the question for the server's standbys. */
+#define NO_STANDBY "(|NULL)"
+#define SYNCHRONOUS "(s1|NULL)"
+
 static const char *kit_pg_facts;   /* overrides the answer of kit_begin_pg(), unless NULL */
 static bool kit_pg_scripts_levels; /* the test answers the statements that set the level of a commit */
 
@@ -69,6 +73,8 @@ static inline const char *kit_begin_pg(unsigned connection, const char *sql)
 
     if (strcmp(sql, "DEALLOCATE ALL") == 0)
         return "=DEALLOCATE ALL";
+    if (strstr(sql, "'declare_never_promoted'") != NULL)
+        return "(f)";
     if (strstr(sql, "SET synchronous_commit TO ") == sql && !kit_pg_scripts_levels)
         return "=SET";
     if (strstr(sql, "pg_control_system") == NULL)

@@ -397,7 +397,7 @@ TEST(test_the_check_of_the_server_gives_up_on_locked_receipts)
 
     kit_begin(&k, &kit_mariadb, 4, (const char *const[]){"=0", "!1205", "=0", NULL});
     snprintf(position, sizeof position, "1 1000 %s", k.kind->gid);
-    kit_ops->lineage(k.rm, &(struct rm_lineage){position, k.kind->gid, ""}, on_lineage, &k);
+    kit_ops->lineage(k.rm, &(struct rm_lineage){position, k.kind->gid, "", false}, on_lineage, &k);
     kit_settle(&k);
     kit_assert_has(k.sql, "lock_wait_timeout = 0");
     kit_assert_has(k.sql, "WHERE gid = '')");

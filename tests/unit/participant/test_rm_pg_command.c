@@ -77,7 +77,7 @@ TEST(test_a_batch_that_fails_in_part)
     begin(NULL);
     kit_script(&k, DONE, "!55000", "!55000", "!55000", DONE, DONE, DONE, DONE, DONE, "!55000");
     assert_string_equal(commit("abcdefg"), "abcd.efg...b.c.d!");
-    kit_script(&k, DONE, "~COMMIT PREPARED", "(f)", DONE, "(t)");
+    kit_script(&k, DONE, "~COMMIT PREPARED", NO_STANDBY, DONE, SYNCHRONOUS);
     assert_string_equal(commit("abc"), "ab?.c.?!");
     kit_script(&k, DONE, "lost", DONE); /* c gets a new connection */
     assert_string_equal(commit("abc"), "ab!!c.");
@@ -128,7 +128,7 @@ TEST(test_a_remembered_owner_is_tried_once)
 TEST(test_facts_about_the_agents_role)
 {
     begin("(1|2024|agent|t|f|71|000000010000000000000001|f|t)"); /* a superuser that waits for no standby */
-    kit_script(&k, "!42501", OWNED, DONE, "(f)");
+    kit_script(&k, "!42501", OWNED, DONE, NO_STANDBY);
     assert_string_equal(commit("A"), "A??A?.");
     kit_end(&k);
     begin("(1|2024|agent|f|f|71|000000010000000000000001|t|f)"); /* may read the history */
@@ -158,7 +158,7 @@ TEST(test_the_history_is_read_in_the_agents_role)
 TEST(test_the_standby_is_asked_in_the_agents_role_or_not_at_all)
 {
     begin(NULL);
-    kit_script(&k, "!42501", OWNED, "=SET", "~COMMIT PREPARED", "=RESET", "(f)");
+    kit_script(&k, "!42501", OWNED, "=SET", "~COMMIT PREPARED", "=RESET", NO_STANDBY);
     assert_string_equal(commit("A"), "A??+A-?.");
     kit_script(&k, "=SET", "~COMMIT PREPARED", "!57014");
     assert_string_equal(commit("A"), "+A-!");
@@ -168,7 +168,8 @@ TEST(test_the_standby_is_asked_in_the_agents_role_or_not_at_all)
 
 TEST(test_the_standby_is_waited_for)
 {
-#define TRIAL(prepare, rollback) "~COMMIT PREPARED", "(t)", "=BEGIN", "=SET", prepare, "(1)", rollback, RESETS
+#define TRIAL(prepare, rollback) \
+    "~COMMIT PREPARED", SYNCHRONOUS, "=BEGIN", "=SET", prepare, "(1)", rollback, RESETS
     static const struct {
         const char *answers[16], *outcome;
     } trials[] = {
@@ -228,7 +229,7 @@ TEST(test_a_level_that_cannot_be_set_or_reset)
 {
     begin(NULL);
     kit_pg_scripts_levels = true;
-    kit_script(&k, "!57014", DONE, "=SET", "(t)");
+    kit_script(&k, "!57014", DONE, "=SET", SYNCHRONOUS);
     commit_at("a", " lsn=0/101");
     assert_string_equal(commit(""), "!a!?!");
     kit_script(&k, "=SET", DONE, "!57014");

@@ -20,22 +20,26 @@
 #define ROLLS_BACK "ROLLBACK PREPARED 'g'\n"
 
 static const struct kit_question situations[] = {
-    {COMMIT, NULL, {"=COMMIT PREPARED"}, COMMITS "DONE\n"},
-    {COMMIT, NULL, {"~COMMIT PREPARED", "(f)"}, COMMITS ASKS_STANDBY "DONE\n"},
-    {COMMIT, NULL, {"~COMMIT PREPARED", "(t)"}, COMMITS ASKS_STANDBY "UNKNOWN, why\n"},
+    {COMMIT, HERE, {"=COMMIT PREPARED"}, COMMITS "DONE " HERE "\n"},
+    {COMMIT, NULL, {"=COMMIT PREPARED", NO_STANDBY}, COMMITS ASKS_STANDBY "DONE\n"},
+    {COMMIT, NULL, {"~COMMIT PREPARED", NO_STANDBY}, COMMITS ASKS_STANDBY "DONE\n"},
+    {COMMIT, NULL, {"~COMMIT PREPARED", SYNCHRONOUS}, COMMITS ASKS_STANDBY "UNKNOWN, why\n"},
     {COMMIT, NULL, {"!42704"}, COMMITS "HAZARD, why\n"},
-    {COMMIT, "xid=7", {"!42704", "(committed|0/1)", "(f)"}, COMMITS ASKS_XID ASKS_STANDBY "DONE xid=7\n"},
+    {COMMIT, "xid=7", {"!42704", "(committed|0/1)", NO_STANDBY}, COMMITS ASKS_XID ASKS_STANDBY "DONE xid=7\n"},
     {COMMIT, "xid=7", {"!42704", "(aborted|0/1)"}, COMMITS ASKS_XID "HEURISTIC_ROLLBACK xid=7, why\n"},
     {COMMIT, "xid=7", {"!42704", "(in progress|0/1)"}, COMMITS ASKS_XID "UNKNOWN xid=7, why\n"},
     {COMMIT, "xid=7", {"!42704", "(NULL|0/1)"}, COMMITS ASKS_XID "HAZARD xid=7, why\n"},
     {COMMIT, "xid=7", {"!42704", "!22023"}, COMMITS ASKS_XID "HAZARD xid=7, why\n"},
     {COMMIT, "xid=7", {"!42704", "!57014"}, COMMITS ASKS_XID "UNKNOWN xid=7, as the server says\n"},
     {COMMIT, HERE, {"!42704", "(committed|0/FF)"}, COMMITS ASKS_XID "HAZARD " HERE ", why\n"},
-    {COMMIT, HERE, {"!42704", "(committed|0/100)", "(f)"}, COMMITS ASKS_XID ASKS_STANDBY "DONE " HERE "\n"},
+    {COMMIT,
+     HERE,
+     {"!42704", "(committed|0/100)", NO_STANDBY},
+     COMMITS ASKS_XID ASKS_STANDBY "DONE " HERE "\n"},
     {COMMIT, "xid=7 sys=72 tli=1 lsn=0/100", {"!42704"}, COMMITS "HAZARD xid=7 sys=72 tli=1 lsn=0/100, why\n"},
     {COMMIT,
      BEFORE,
-     {"!42704", "(2\t0/100\tfailover)", "(committed|0/300)", "(f)\n"},
+     {"!42704", "(2\t0/100\tfailover)", "(committed|0/300)", NO_STANDBY "\n"},
      COMMITS ASKS_HISTORY ASKS_XID ASKS_STANDBY "DONE " BEFORE "\n"},
     {COMMIT,
      BEFORE,
@@ -51,7 +55,7 @@ static const struct kit_question situations[] = {
      COMMITS ASKS_MARKERS ASKS_XID "HAZARD " BEFORE ", why\n"},
     {COMMIT,
      BEFORE,
-     {"!42704", "!42501", "(4294967305|8589934599|t)", "(NULL|f)", "(committed|0/200)", "(f)"},
+     {"!42704", "!42501", "(4294967305|8589934599|t)", "(NULL|f)", "(committed|0/200)", NO_STANDBY},
      COMMITS ASKS_MARKERS ASKS_XID ASKS_STANDBY "DONE " BEFORE "\n"},
     {COMMIT,
      BEFORE,
@@ -62,9 +66,9 @@ static const struct kit_question situations[] = {
     {COMMIT, NULL, {"!53100"}, COMMITS "FAILED, as the server says\n"},
     {COMMIT, NULL, {"lost"}, COMMITS "UNKNOWN, why\n"},
     {COMMIT,
-     NULL,
+     HERE,
      {"!42501", "(app|7|9|t|f)", "(1)", "=SET", "=COMMIT PREPARED"},
-     COMMITS ASKS_OWNER "SET ROLE \"app\"\n" COMMITS "DONE xid=7 sys=71 tli=1\n"},
+     COMMITS ASKS_OWNER "SET ROLE \"app\"\n" COMMITS "DONE " HERE "\n"},
     {COMMIT,
      NULL,
      {"!42501", "(app|7|9|t|f)", "(1)", "!42501", "!42501"},
@@ -78,9 +82,9 @@ static const struct kit_question situations[] = {
     {COMMIT, NULL, {"!42501", "!57014", "(0)"}, COMMITS ASKS_OWNER "FAILED, as the server says\n"},
     {COMMIT_APPLICATIONS,
      NULL,
-     {"(app|7|9|t|f)", "(1)", "=SET", "=COMMIT PREPARED"},
-     ASKS_OWNER "SET ROLE \"app\"\n" COMMITS "DONE xid=7 sys=71 tli=1\n"},
-    {COMMIT_APPLICATIONS, "xid=7", {"=COMMIT PREPARED"}, COMMITS "DONE xid=7\n"},
+     {"(app|7|9|t|f)", "(1)", "=SET", "=COMMIT PREPARED", "=RESET", NO_STANDBY},
+     ASKS_OWNER "SET ROLE \"app\"\n" COMMITS "RESET ROLE\n" ASKS_STANDBY "DONE xid=7 sys=71 tli=1\n"},
+    {COMMIT_APPLICATIONS, HERE, {"=COMMIT PREPARED"}, COMMITS "DONE " HERE "\n"},
     {ROLLBACK, NULL, {"=ROLLBACK PREPARED"}, ROLLS_BACK "DONE\n"},
     {ROLLBACK, NULL, {"~ROLLBACK PREPARED"}, ROLLS_BACK "DONE\n"},
     {ROLLBACK, NULL, {"!42704"}, ROLLS_BACK "NOT_FOUND\n"},
@@ -88,14 +92,14 @@ static const struct kit_question situations[] = {
     {ROLLBACK, "xid=7", {"!42704", "(aborted|0/1)"}, ROLLS_BACK ASKS_XID "NOT_FOUND xid=7\n"},
     {ROLLBACK, "xid=7", {"!42704", "(in progress|0/1)"}, ROLLS_BACK ASKS_XID "NOT_FOUND xid=7\n"},
     {ROLLBACK, "xid=7", {"!42704", "(NULL|0/1)"}, ROLLS_BACK ASKS_XID "NOT_FOUND xid=7\n"},
-    {LOOK, NULL, {"(0)", "(agent|7|9|t|f)", "(f)"}, LOOKS ASKS_STANDBY "DONE xid=7 sys=71 tli=1\n"},
+    {LOOK, NULL, {"(0)", "(agent|7|9|t|f)", NO_STANDBY}, LOOKS ASKS_STANDBY "DONE xid=7 sys=71 tli=1\n"},
     {LOOK, NULL, {"(1)", "()"}, LOOKS "UNKNOWN, why\n"},
     {LOOK, NULL, {"(0)", "()"}, LOOKS "NOT_FOUND\n"},
     {LOOK, NULL, {"(0)", "!57014"}, LOOKS "UNKNOWN, why\n"},
     {LOOK, NULL, {"!57014", "()"}, LOOKS "UNKNOWN, why\n"},
     {STATUS,
      "xid=7 epoch=1.5/00000001",
-     {"(committed|1.5/00000001)", "(f)\n"},
+     {"(committed|1.5/00000001)", NO_STANDBY "\n"},
      ASKS_XID ASKS_STANDBY "DONE xid=7 epoch=1.5/00000001\n"},
     {STATUS,
      "xid=7 epoch=1.5/00000001",
@@ -154,6 +158,8 @@ static const char *answer_some(const char *sql)
 {
     if (strncmp(sql, "SET", 3) == 0 || strncmp(sql, "RESET", 5) == 0)
         return *sql == 'S' ? "=SET" : "=RESET";
+    if (kit_statement_is(sql, "standby"))
+        return NO_STANDBY;
     if (strncmp(sql, "SELECT", 6) == 0)
         return "(aborted|0/1)";
     return number_of(sql) % 4 == 0 ? "!42704" : "=COMMIT PREPARED";
@@ -177,7 +183,8 @@ static void commit_many(struct rm_kit *k, bool by_application)
 
 TEST(test_each_of_a_batch_has_its_answer)
 {
-    static const char *const owned[] = {"(app|7|9|t|f)", "(1)", "=SET", "=COMMIT PREPARED", "=RESET", NULL};
+    static const char *const owned[] = {"(app|7|9|t|f)", "(1)",      "=SET", "=COMMIT PREPARED",
+                                        "=RESET",        NO_STANDBY, NULL};
     struct rm_kit k;
 
     for (int by_application = 0; by_application <= 1; by_application++) {
@@ -246,14 +253,13 @@ TEST(test_the_only_owner_is_asked_for_once)
 
     kit_begin(&k, &kit_pg, 4, answers);
     for (int i = 0; i < 4; i++) {
-        kit_ops->commit(k.rm, &(struct rm_prepared){.gid = "g"}, kit_answered, &k);
+        kit_ops->commit(k.rm, &(struct rm_prepared){.gid = "g", .evidence = HERE}, kit_answered, &k);
         kit_pass(&k, i == 1 ? 5000 : 1000);
     }
     snprintf(expected, sizeof expected,
-             COMMITS ASKS_OWNER "%sDONE xid=7 sys=71 tli=1\nRESET ROLE\n" COMMITS
-                                "%sDONE\nRESET ROLE\n" COMMITS ASKS_OWNER
-                                "%sDONE xid=7 sys=71 tli=1\nRESET ROLE\n" COMMITS ASKS_OWNER
-                                "%sDONE xid=7 sys=71 tli=1\nRESET ROLE\n",
+             COMMITS ASKS_OWNER "%sDONE " HERE "\nRESET ROLE\n" COMMITS "%sDONE " HERE
+                                "\nRESET ROLE\n" COMMITS ASKS_OWNER "%sDONE " HERE
+                                "\nRESET ROLE\n" COMMITS ASKS_OWNER "%sDONE " HERE "\nRESET ROLE\n",
              as_owner, as_owner, as_owner, as_owner);
     assert_string_equal(k.log, expected);
     kit_end(&k);

@@ -15,7 +15,7 @@ static const char *answer_all(const char *sql)
     for (size_t i = 0; i < sizeof answers / sizeof *answers; i++)
         if (strncmp(sql, answers[i][0], strlen(answers[i][0])) == 0)
             return answers[i][1];
-    return "(1)";
+    return kit_statement_is(sql, "standby") ? NO_STANDBY : "(1)";
 }
 
 static const struct kit_pool pool = {&kit_pg, answer_all,
@@ -28,6 +28,7 @@ static const struct kit_pool pool = {&kit_pg, answer_all,
                                      "rows 1, changed 0\n"
                                      "two wait\n"
                                      "COMMIT PREPARED 'g'\n"
+                                     "<standby>\n"
                                      "DONE\n"
                                      "one waits no more\n"
                                      "error -11, why\n"
@@ -61,6 +62,7 @@ static const struct kit_pool pool = {&kit_pg, answer_all,
                                      "error -11, why, lost\n"
                                      "and is back\n"
                                      "COMMIT PREPARED 'g'\n"
+                                     "<standby>\n"
                                      "DONE\n"};
 
 TEST(test_pool)

@@ -3,7 +3,7 @@
 #include "tests/lib/test.h"
 #include "tests/unit/participant/rm_work_kit.h"
 
-#define VOTE "(7|0/100||on|on|warning)"
+#define VOTE "(7|0/100||on|NULL|on|on|warning)"
 #define PREPARED VOTE, "=PREPARE TRANSACTION", "=DISCARD ALL"
 
 /* Recurring parts of the expected log. */

@@ -20,8 +20,11 @@
 static const struct kit_question situations[] = {
     {RESOLVE_STAGED, SESSION, {"()", "()"}, ASKS "NOT_FOUND, why\n"},
     {RESOLVE_STAGED, SESSION, {"(f|t|f|app|f|t)", "()"}, ASKS "NOT_FOUND, why\n"},
-    {RESOLVE_STAGED, SESSION, {WORKS, PREPARED, "(f)"}, ASKS ASKS_STANDBY "DONE xid=7 sys=71 tli=1\n"},
-    {RESOLVE_STAGED, SESSION, {WORKS, PREPARED, "(t)"}, ASKS ASKS_STANDBY "UNKNOWN xid=7 sys=71 tli=1, why\n"},
+    {RESOLVE_STAGED, SESSION, {WORKS, PREPARED, NO_STANDBY}, ASKS ASKS_STANDBY "DONE xid=7 sys=71 tli=1\n"},
+    {RESOLVE_STAGED,
+     SESSION,
+     {WORKS, PREPARED, SYNCHRONOUS},
+     ASKS ASKS_STANDBY "UNKNOWN xid=7 sys=71 tli=1, why\n"},
     {RESOLVE_STAGED, SESSION, {"(t|t|t|app|f|t)", "()"}, ASKS "NOT_FOUND, why\n"},
     {RESOLVE_STAGED, SESSION, {"(t|f|f|agent|f|t)", "()"}, ASKS "FAILED, why\n"},
     {RESOLVE_STAGED,
@@ -56,7 +59,10 @@ static const struct kit_question situations[] = {
     {RESOLVE_STAGED, SESSION, {WORKS, "!57014"}, ASKS "UNKNOWN, as the server says\n"},
     {RESOLVE_STAGED, SESSION, {"lost"}, "<session>\nUNKNOWN, why\n"},
     {RESOLVE_STAGED, NULL, {"()"}, "<prepared branches>\nFAILED, why\n"},
-    {RESOLVE_STAGED, NULL, {PREPARED, "(f)"}, "<prepared branches>\n" ASKS_STANDBY "DONE xid=7 sys=71 tli=1\n"},
+    {RESOLVE_STAGED,
+     NULL,
+     {PREPARED, NO_STANDBY},
+     "<prepared branches>\n" ASKS_STANDBY "DONE xid=7 sys=71 tli=1\n"},
 };
 
 TEST(test_answers)

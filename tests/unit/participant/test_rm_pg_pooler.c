@@ -83,7 +83,7 @@ TEST(test_the_mode_can_change)
 TEST(test_a_verdict_lasts_as_long_as_some_connection)
 {
     begin(&poolers[0]);
-    kit_script(&k, "silent", "=COMMIT PREPARED");
+    kit_script(&k, "silent", "=COMMIT PREPARED", NO_STANDBY);
     for (int i = 0; i < 2; i++) {
         kit_ask(&k, &(struct kit_question){.asked = COMMIT});
         kit_settle(&k);

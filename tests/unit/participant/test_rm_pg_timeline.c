@@ -33,7 +33,8 @@ TEST(a_surviving_branch_proves_nothing_for_the_next_server)
  */
 static void assert_commit(const char *vote, const char *markers, const char *outcome)
 {
-    const char *const answers[] = {"!42704", "!42501", markers, "(0/200|t)", "(committed|0/300)", "(f)", NULL};
+    const char *const answers[] = {"!42704",   "!42501", markers, "(0/200|t)", "(committed|0/300)",
+                                   NO_STANDBY, NULL};
     struct rm_kit k;
 
     kit_pg_facts = "(1|2024-01-01|agent|f|f|71|000000030000000000000001|f|f)";

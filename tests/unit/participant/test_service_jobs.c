@@ -636,7 +636,7 @@ static void check_store(long long age_s, int answer)
     answers[0] = answer;
     answers[1] = TX_OK; /* for the list */
     n_answers = 2;
-    service_ops.lineage(rm, &(struct rm_lineage){position, "", ""}, on_lineage, NULL);
+    service_ops.lineage(rm, &(struct rm_lineage){position, "", "", false}, on_lineage, NULL);
     run_all();
 }
 
@@ -647,7 +647,7 @@ TEST(test_only_a_new_run_repeats_a_commit)
     check_store(60, TX_OK);
     assert_true(has_lineage && *lineage.lacks == '\0' && !lineage.is_successor);
     strcpy(position, lineage.position);
-    service_ops.lineage(rm, &(struct rm_lineage){position, OTHER, ""}, on_lineage, NULL);
+    service_ops.lineage(rm, &(struct rm_lineage){position, OTHER, "", false}, on_lineage, NULL);
     run_all();
     assert_string_equal(calls, "commit1");
     assert_non_null(strstr(lineage.position, OTHER));

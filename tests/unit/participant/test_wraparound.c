@@ -71,7 +71,7 @@ static void begin(struct rm_kit *k, bool reads_history, const char *const *answe
 }
 
 /* Commits a branch that is no longer prepared. Returns whether the driver trusts that it has committed. */
-#define is_committed(vote, ...) ask_commit(vote, (const char *const[]){"!42704", __VA_ARGS__, "(f)", NULL})
+#define is_committed(vote, ...) ask_commit(vote, (const char *const[]){"!42704", __VA_ARGS__, NO_STANDBY, NULL})
 static bool ask_commit(const char *vote, const char *const *answers)
 {
     struct rm_kit k;
@@ -103,7 +103,7 @@ static struct rm_lineage_answer ask_lineage(bool reads_history, const char *posi
     struct rm_kit k;
 
     begin(&k, reads_history, answers);
-    kit_ops->lineage(k.rm, &(struct rm_lineage){position, "", ""}, keep_lineage, &answer);
+    kit_ops->lineage(k.rm, &(struct rm_lineage){position, "", "", false}, keep_lineage, &answer);
     kit_settle(&k);
     assert_string_not_equal(answer.position, "");
     kit_end(&k);
@@ -176,7 +176,7 @@ static void assert_next_marker(uint64_t xid, uint64_t marker, uint64_t expected)
 {
     const struct rm_lineage_answer a =
         check_server(false, marked_position(xid, marker), "(0/200|5|6)", markers_row(PRESENT, marker),
-                     text_of("(on)&(f)&(%" PRIu64 ")", PRESENT * EPOCH + 77));
+                     text_of("(on)&(f)&(%" PRIu64 ")", PRESENT * EPOCH + 77), NO_STANDBY);
 
     assert_string_equal(a.position, marked_position(xid, expected));
 }
@@ -344,7 +344,7 @@ TEST(test_a_released_position_keeps_its_marker)
     kit_pg_facts = "(1|2024-01-01|agent|f|f|3838285291857679530|000000010000000000000001|f|f)";
     kit_begin(&k, &kit_pg, 4,
               (const char *const[]){"(committed)", "(NULL)", "(0/2000000|5|6)", markers_row(1, 742), NULL});
-    kit_ops->lineage(k.rm, &(struct rm_lineage){position, "", ""}, keep_lineage, &answer);
+    kit_ops->lineage(k.rm, &(struct rm_lineage){position, "", "", false}, keep_lineage, &answer);
     kit_settle(&k);
     kit_assert_has(answer.lacks, "it lacks the marker");
     assert_string_equal(answer.position, position);

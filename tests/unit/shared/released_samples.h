@@ -98,7 +98,7 @@ static const struct {
         .n_branches = 2, .branches = joined_branches}}},
     {"decide_abort", {WIRE_DECIDE, .decide = {.id = ID, .verdict = VERDICT_ABORT, .n_branches = 2,
         .branches = joined_branches}}},
-    {"decided", {WIRE_DECIDED, .decided = {.verdict = VERDICT_COMMIT, .completed = 1}}},
+    {"decided", {WIRE_DECIDED, .decided = {.verdict = VERDICT_COMMIT, .completed = 1, .await_standbys = 1}}},
     {"decided_abort", {WIRE_DECIDED, .decided = {.verdict = VERDICT_ABORT, .heuristic = HEURISTIC_HAZARD,
         .reason = "why", .report_at_once = 1, .cause = CAUSE, .resource = "bank_a"}}},
     {"heartbeat", {WIRE_HEARTBEAT, .heartbeat = HEARTBEAT}},

@@ -15,6 +15,7 @@ void *lint_list_some(const void *head);
 #define DL_DELETE2(head, element, prev, next) \
     (lint_list_gives_back(&(head), element), (head) = lint_list_some(&(head)))
 #define DL_DELETE(head, element) DL_DELETE2(head, element, prev, next)
+#define DL_CONCAT2(head, more, prev, next) DL_APPEND2(head, more, prev, next)
 #define DL_FOREACH2(head, element, next) \
     for ((element) = lint_list_some(head); (element) != NULL; (element) = lint_list_some(element))
 #define DL_FOREACH(head, element) DL_FOREACH2(head, element, next)
