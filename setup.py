@@ -17,11 +17,7 @@ import tempfile
 from pathlib import Path
 
 import setuptools
-
-try:
-    from setuptools.command.bdist_wheel import bdist_wheel
-except ImportError:  # setuptools before 70.1
-    from wheel.bdist_wheel import bdist_wheel
+from setuptools.command.bdist_wheel import bdist_wheel
 
 BUILD = Path("build/wheel")
 LIBRARY = BUILD / "libtx-core.so.0"

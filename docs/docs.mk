@@ -17,7 +17,7 @@ $(B)/man/%.8: docs/reference/%.md docs/tools/man-page Makefile ; $(man_page)
 # The languages whose API reference the site gets. Each needs its toolchain and its package registry.
 API ?= python node go java
 site:
-	@PYTHON=$(PYTHON) docs/tools/api/generate $(API)
+	@docs/tools/api/generate $(API)
 	@tests/tools/install-deps site && ASSENT_API='$(API)' docs/tools/site/generate
 	@echo 'Its search needs a web server: python3 -m http.server --bind 127.0.0.1 --directory build/site'
 

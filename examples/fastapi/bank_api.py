@@ -33,8 +33,7 @@ async def lifespan(app: FastAPI) -> AsyncIterator[None]:
     await client.close()
 
 
-app = FastAPI()
-app.router.lifespan_context = lifespan  # From FastAPI 0.93 on, write FastAPI(lifespan=lifespan).
+app = FastAPI(lifespan=lifespan)
 
 
 class NoSuchAccount(Exception):

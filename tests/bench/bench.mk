@@ -33,8 +33,7 @@ $(B)/tests/bench/opening: $(B)/tests/bench/opening.o $(B)/libtx-core.so
 # The page about speed; see README.md
 
 # The runner calls make for the targets bench-for-*, so that it builds only what the selected paths need.
-paths_env = MAKE='$(MAKE)' NEWEST=$(abspath $(NEWEST)) NODE_NEWEST=$(abspath $(NODE_NEWEST)) \
-            MYSQL_PREFIX=$(abspath $(MYSQL_PREFIX))
+paths_env = MAKE='$(MAKE)' TEST_PYTHON=$(TEST_PYTHON) MYSQL_PREFIX=$(abspath $(MYSQL_PREFIX))
 run_paths = $(paths_env) $(PYTHON) -B tests/bench/paths/main.py
 
 bench-paths: ## every table of the page about speed; BENCH_ARGS=--help says how to select rows
@@ -48,7 +47,7 @@ bench-machines: ## how long a lost machine makes a bystander wait, with and with
 bench-versions: ## every language beside another version of Assent; BENCH_ARGS is that checkout's folder
 	@$(paths_env) tests/tools/in-temporary $(PYTHON) -B tests/bench/paths/versions.py $(BENCH_ARGS)
 
-bench-for-all: deps python-newest
+bench-for-all: python-tools
 	@tests/tools/install-deps plot
 	@$(MAKE) -j$(JOBS) V=release all $(addprefix build/release/tests/bench/,servers distance/delay run_txbench bench_redis failover lost_machine recovery)
 bench-for-mysql: ; @tests/tools/install-deps mysql $(MYSQL) $(abspath $(MYSQL_PREFIX))

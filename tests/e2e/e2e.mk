@@ -41,19 +41,23 @@ MYSQL_TESTS += drivers:*_mariadb.* remote_requests watched_writes call_waits run
 MYSQL_TESTS += agent_jobs:*mariadb* old_image:*mariadb* old_image:*locked* witness_table:*opt_in lost_cancel:*mariadb*
 MYSQL_TESTS += witness_refused:*mariadb* witness_writes:*mariadb*
 MYSQL_TESTS += soak access right_server calls commit_order outage_cause:test_s*ver*
-# The newest mysqlclient has Oracle's library, and runs the shared scenarios.
-MYSQL_PYTEST_ARGS := -m 'not debian_only' \
+# Here mysqlclient has Oracle's library, and runs the shared scenarios.
+MYSQL_PYTEST_ARGS := \
   -k '(mysql or maria or bank_m or django_requests or django_join) and not (test_scenario and not mysqlclient or without_an_answer)'
+MYSQL_VENV := build/venv/mysql-$(MYSQL)
+mysql_venv = MYSQLCLIENT_CFLAGS='-I$(1)/include/mysql' MYSQLCLIENT_LDFLAGS='-L$(1)/lib -Wl,-rpath,$(1)/lib -lmysqlclient' \
+             tests/tools/install-deps venv $(MYSQL_VENV) tests/e2e/python/requirements.txt
 MYSQL_PROGRAMS = $(foreach t,$(MYSQL_TESTS),build/test/tests/e2e/test_$(firstword $(subst :, ,$(t))))
 # PARTS=c or PARTS=python runs only that half.
 mysql_part = $(if $(filter $(1),$(or $(PARTS),$(1))),$(2))
-build-mysql: deps $(call mysql_part,python,python-newest)
+build-mysql: deps
 	$(if $(filter-out c python,$(PARTS)),$(error PARTS takes: c python))
 	@tests/tools/install-deps mysql $(MYSQL) $(abspath $(MYSQL_PREFIX))
-	@$(MAKE) --no-print-directory -j$(JOBS) V=test build-python $(call mysql_part,c,build/test/tests/soak/soak $(MYSQL_PROGRAMS))
+	@$(call mysql_part,python,$(call mysql_venv,$(abspath $(MYSQL_PREFIX))))
+	@$(MAKE) --no-print-directory -j$(JOBS) V=test build-stage $(call mysql_part,c,build/test/tests/soak/soak $(MYSQL_PROGRAMS))
 test-mysql: build-mysql
 	@tests/tools/in-temporary tests/tools/run-mysql build/test $(MYSQL_PREFIX) \
-	  $(abspath $(NEWEST))/bin/python "$(call mysql_part,python,$(MYSQL_PYTEST_ARGS))" \
+	  $(abspath $(MYSQL_VENV))/bin/python "$(call mysql_part,python,$(MYSQL_PYTEST_ARGS))" \
 	  $(call mysql_part,c,$(MYSQL_TESTS:%='build/test/tests/e2e/test_%'))
 
 # A group with a round trip of 220 ms. It needs root or user namespaces.
@@ -171,23 +175,19 @@ build-small-stage: deps
 
 # The checks that need neither a build nor a server.
 lint-python:
-	@tests/tools/install-deps lint-python
-	@PYTHON=$(PYTHON) tests/tools/run-pytest tests/tools/lint/python $(PYTEST_ARGS)
-.PHONY: lint-python
+	@tests/tools/install-deps venv build/venv/lint tests/tools/lint/python/requirements.txt
+	@PYTHON=$(CURDIR)/build/venv/lint/bin/python tests/tools/run-pytest tests/tools/lint/python $(PYTEST_ARGS)
 
-build-python: build-stage
-# $(call python_run,VARIANT[,INTERPRETER])
-python_run = $(if $(2),,tests/tools/install-deps python &&) $(MAKE) --no-print-directory -j$(JOBS) V=$(1) build-python >&2 && \
-             PYTHON=$(or $(2),$(PYTHON)) tests/tools/in-temporary tests/e2e/python/run build/$(1)
+# The Python in PATH, with the drivers and frameworks of python/requirements.txt.
+TEST_PYTHON := $(CURDIR)/build/venv/tests/bin/python
+python-tools: deps
+	@tests/tools/install-deps venv build/venv/tests tests/e2e/python/requirements.txt && tests/tools/install-deps python
+
 # PARTS='tests frameworks' runs only these parts of python/parts.py.
-test-python test-python-newest: export PYTHON_PARTS := $(PARTS)
-test-python: deps ; @$(call python_run,test) $(PYTEST_ARGS)
-
-# The same tests with a new Python and the versions in python/requirements.txt. They are installed in NEWEST once.
-NEWEST ?= build/python-newest
-python-newest: deps ; @tests/tools/install-deps python-newest $(abspath $(NEWEST))
-test-python-newest: deps python-newest
-	@$(call python_run,test,$(abspath $(NEWEST))/bin/python) -m 'not debian_only' $(PYTEST_ARGS)
+test-python: python-tools
+	@$(MAKE) --no-print-directory -j$(JOBS) V=test build-stage >&2
+	@PYTHON=$(TEST_PYTHON) PYTHON_PARTS='$(PARTS)' tests/tools/in-temporary tests/e2e/python/run build/test $(PYTEST_ARGS)
+.PHONY: lint-python python-tools test-python
 
 # The programs of rules/README.md, in C and all four bindings.
 test-rules: ; @tests/e2e/rules/run
@@ -274,12 +274,11 @@ $(B)/examples/services/billing: TX_LIBS += -lmicrohttpd
 $(B)/$(SHOP)/chain: $(B)/tests/lib/test_e2e.o
 $(B)/$(SHOP)/chain: AGENT_LIBS += -lcmocka
 $(B)/$(SHOP)/chain $(B)/$(SHOP)/demo: %: %.o $(B)/$(SHOP)/shop.o $(B)/tests/all.a ; $(link_harness)
-build-services: deps node-tools go-tools
-	@tests/tools/install-deps python
+build-services: python-tools node-tools go-tools
 	@$(MAKE) --no-print-directory -j$(JOBS) V=test build-stage node-files \
 	  $(addprefix build/test/,examples/services/billing $(SHOP)/chain $(SHOP)/demo) >&2
 test-services demo-services: %-services: build-services
-	@PYTHON=$(PYTHON) MYSQL=$(MYSQL) MYSQL_PREFIX=$(abspath $(MYSQL_PREFIX)) PARTS='$(PARTS)' \
+	@PYTHON=$(TEST_PYTHON) MYSQL=$(MYSQL) MYSQL_PREFIX=$(abspath $(MYSQL_PREFIX)) PARTS='$(PARTS)' \
 	  tests/tools/in-temporary $(SHOP)/run $*
 
 # The status page, the alert rules and the dashboard
@@ -364,9 +363,8 @@ test-deb: deps
 
 # The release files. `make -o dist test-dist` checks those that are there. It needs root.
 
-test-dist: dist build-small-stage node-tools
-	@tests/tools/install-deps python
-	@PYTHON=$(PYTHON) HELM_DIR=$(abspath $(HELM_DIR)) MYSQL=$(MYSQL) MYSQL_PREFIX=$(abspath $(MYSQL_PREFIX)) \
+test-dist: dist build-small-stage node-tools python-tools
+	@PYTHON=$(TEST_PYTHON) HELM_DIR=$(abspath $(HELM_DIR)) MYSQL=$(MYSQL) MYSQL_PREFIX=$(abspath $(MYSQL_PREFIX)) \
 	  tests/tools/in-temporary tests/e2e/packaging/dist/run
 
 # The container image. Without BASE, the base image is made from Debian's packages, so nothing is pulled.
@@ -383,6 +381,6 @@ test-kubernetes: ; @tests/e2e/packaging/kubernetes/run $(STEPS)
 .PHONY: test-kubernetes build-valkey test-valkey build-stage node-tools go-tools build-node build-go test-node test-go
 .PHONY: lint-node lint-page lint-java build-small-stage test-platforms test-dist
 .PHONY: build-node-libraries test-node-libraries build-services test-services demo-services
-.PHONY: build-java test-java go-newest test-go-newest test-go-libraries
-.PHONY: test-postgresql run-postgresql build-mysql test-mysql build-python test-python \
-        python-newest test-python-newest test-page run-page test-monitoring chart-tools test-chart test-paused-owner test-deb test-image
+.PHONY: build-java test-java test-go-libraries
+.PHONY: test-postgresql run-postgresql build-mysql test-mysql
+.PHONY: test-page run-page test-monitoring chart-tools test-chart test-paused-owner test-deb test-image

@@ -133,7 +133,7 @@ class LockLost(Error):
 
 
 _OTHER_TEMPORARY_CODES = -9, -10  # TX_ENOTLEADER and TX_ESESSION, which have no class
-_CLASSES = {kind.code: kind for kind in [*Error.__subclasses__(), Deadlock]}
+_CLASSES = {kind.code: kind for kind in Error.__subclasses__() + [Deadlock]}
 
 
 def from_code(code: int, text: str, transaction_id: str | None = None) -> Error:

@@ -61,7 +61,7 @@ def run_workers(setting: Setting, paths: list[Path], plan: dict[str, Any]) -> It
     plan = plan | dict(setting=setting.name, paths=[path.name for path in paths])
     return map(json.loads, read_lines([
         *with_mysql, *wrap(setting), f"{BUILT}/servers", str(coordinators), ",".join(resources),
-        f"{os.environ['NEWEST']}/bin/python", "-B", "tests/bench/paths/measure.py", json.dumps(plan)]))
+        os.environ["TEST_PYTHON"], "-B", "tests/bench/paths/measure.py", json.dumps(plan)]))
 
 
 def run_txbench(setting: Setting, path: Path, loads: list[Load], rounds: int) -> Iterator[Record]:

@@ -28,7 +28,7 @@ def find_command(path: Path, variant: str) -> tuple[str, ...]:
         "go": ("build/bench/go",),
         "java": ("java", "@build/bench/java/options", "Application", variant),
         "node": (f"{os.environ['NODE_NEWEST']}/bin/node", "tests/bench/node/bench.mjs"),
-        "python": (f"{os.environ['NEWEST']}/bin/python", "-B", "tests/bench/python/bench.py"),
+        "python": (os.environ["TEST_PYTHON"], "-B", "tests/bench/python/bench.py"),
     }[path.language]
 
 

@@ -88,8 +88,7 @@ def map_accounts():
     return Account
 
 
-# SQLAlchemy supports psycopg 3 from version 2 on.
-@pytest.fixture(scope="session", params=["psycopg2"] + ["psycopg"] * (sqlalchemy.__version__ >= "2"))
+@pytest.fixture(scope="session", params=["psycopg2", "psycopg"])
 def orm(request):
     a, b = (sqlalchemy.create_engine(f"postgresql+{request.param}://", pool_pre_ping=True,
                                      connect_args=psycopg.conninfo.conninfo_to_dict(bank)) for bank in BANKS)

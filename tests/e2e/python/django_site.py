@@ -16,9 +16,8 @@ from django.conf import settings
 from django.db import connections, models
 from django.test import override_settings
 
-HIDES_PSYCOPG = "TEST_DJANGO_ON_PSYCOPG2" in os.environ
+HAS_PSYCOPG = "TEST_DJANGO_ON_PSYCOPG2" not in os.environ
 CACHE = os.environ.get("TEST_DJANGO_CACHE")  # an application that caches queries
-HAS_PSYCOPG = django.VERSION >= (4, 2) and not HIDES_PSYCOPG
 BANKS = {"default": BANK_A, "bank_b": BANK_B, "bank_m": BANK_M}
 ALL = tuple(BANKS)
 NO_COORDINATOR = {"COORDINATORS": "ipc:///nonexistent/assent", "CONNECT_TIMEOUT_MS": 1}
@@ -50,7 +49,7 @@ settings.configure(
     CACHEOPS={"*.*": {"ops": "all", "timeout": 600}}, CACHEOPS_REDIS=jobs_site.URL,
     ALLOWED_HOSTS=["testserver"], SECRET_KEY="test", USE_TZ=False)
 django.setup()
-if HIDES_PSYCOPG:  # Django takes psycopg 3 if it can import it.
+if not HAS_PSYCOPG:  # Django takes psycopg 3 if it can import it.
     sys.modules["psycopg"] = None
 assert connections["default"].Database.__name__ == ("psycopg" if HAS_PSYCOPG else "psycopg2")
 sys.modules["psycopg"] = psycopg

@@ -3,7 +3,6 @@
 import asyncio
 import contextlib
 import functools
-import importlib.util
 
 import assent
 import psycopg
@@ -14,11 +13,9 @@ from sqlalchemy import event, text
 from sqlalchemy.ext.asyncio import AsyncSession, create_async_engine
 from sqlalchemy.orm import Session, declarative_base, sessionmaker
 
-IS_2 = sqlalchemy.__version__ >= "2"
 DIALECT = "mysql" if IS_MYSQL else "mariadb"  # SQLAlchemy's dialect `mariadb` refuses MySQL.
-SYNC = ["postgresql+psycopg2", *["postgresql+psycopg"] * IS_2, "mysql+pymysql", f"{DIALECT}+mysqldb"]
-ASYNC = ["postgresql+asyncpg", *["postgresql+psycopg_async"] * IS_2,
-         *["mysql+aiomysql"] * bool(importlib.util.find_spec("aiomysql"))]
+SYNC = ["postgresql+psycopg2", "postgresql+psycopg", "mysql+pymysql", f"{DIALECT}+mysqldb"]
+ASYNC = ["postgresql+asyncpg", "postgresql+psycopg_async", "mysql+aiomysql"]
 DRIVERS = SYNC + ASYNC
 POSTGRESQL = [driver for driver in DRIVERS if driver.startswith("postgresql")]
 MARIADB = [driver for driver in DRIVERS if driver not in POSTGRESQL]

@@ -8,7 +8,6 @@ import socket
 import threading
 
 import assent
-import django
 import django_site
 import pytest
 from assent.django import atomic, get_client
@@ -180,8 +179,7 @@ def test_hooks_run_after_the_whole_commit_and_outside_of_every_block():
 def test_a_hook_that_fails(amount):
     seen = []
     with pytest.raises(assent.CommittedWithError) as caught, atomic(*ALL):
-        if django.VERSION >= (4, 2):
-            transaction.on_commit(lambda: [][0], robust=True)
+        transaction.on_commit(lambda: [][0], robust=True)
         transaction.on_commit(lambda: 1 / 0)
         transaction.on_commit(pytest.fail)
         transaction.on_commit(lambda: seen.append("other alias"), "bank_b")
@@ -236,15 +234,14 @@ def test_a_connection_that_broke_while_it_was_idle(alias, monkeypatch):
         add_everywhere(1)
     assert gains() == [0, 0, 0]
     assert_next_request_works()
-    if django.VERSION >= (4, 1):
-        connections.close_all()
-        monkeypatch.setitem(connections[alias].settings_dict, "CONN_HEALTH_CHECKS", True)
-        monkeypatch.setitem(connections[alias].settings_dict, "CONN_MAX_AGE", None)
-        kill(alias, find_session(alias))
-        close_old_connections()
-        with atomic(*ALL):
-            add_everywhere(1)
-        assert gains() == [1, 1, 1]
+    connections.close_all()
+    monkeypatch.setitem(connections[alias].settings_dict, "CONN_HEALTH_CHECKS", True)
+    monkeypatch.setitem(connections[alias].settings_dict, "CONN_MAX_AGE", None)
+    kill(alias, find_session(alias))
+    close_old_connections()
+    with atomic(*ALL):
+        add_everywhere(1)
+    assert gains() == [1, 1, 1]
 
 
 @once

@@ -54,7 +54,6 @@ def test_only_assents_inner_block_undoes_every_alias(inner, expected):
     assert gains() == expected
 
 
-@pytest.mark.newest_only
 @pytest.mark.parametrize("outer", [contextlib.nullcontext(), atomic(*ALL)], ids=["alone", "nested"])
 @pytest.mark.parametrize("in_handler", [contextlib.nullcontext(), atomic(*ALL)], ids=["plain", "block"])
 def test_an_import_is_undone_everywhere(outer, in_handler):

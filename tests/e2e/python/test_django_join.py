@@ -9,7 +9,6 @@ import itertools
 import re
 
 import assent
-import django
 import django_site
 import pytest
 from asgiref.sync import sync_to_async
@@ -37,8 +36,7 @@ def project(site):
 
 def send(protocol, view, context):
     async def post_with_asgi():
-        options = {"headers": headers} if django.VERSION >= (4, 2) else headers
-        return await AsyncClient(raise_request_exception=False).get("/", **options)
+        return await AsyncClient(raise_request_exception=False).get("/", headers=headers)
 
     async def read(response):
         return b"".join([piece async for piece in response])
@@ -195,7 +193,7 @@ def test_a_stream_must_end(ask):
     assert_refused(ask(streaming(map(pytest.fail, "a"), content_type="text/event-stream")), 409, "streamed")
     assert_refused(ask(streaming(map(fail, [LookupError("no bolts")]))), 500, "no bolts")
     assert gains() == [0, 0, 0]
-    for count, pieces in enumerate([query, query_async] if django.VERSION >= (4, 2) else [query], 1):
+    for count, pieces in enumerate([query, query_async], 1):
         assert (ask(streaming(pieces())).body, gains()) == (str(1000 + count), [count] * 3)
 
 
@@ -213,7 +211,6 @@ def test_a_lookup_that_finds_nothing(ask):
 
 
 @once
-@pytest.mark.debian_only
 def test_an_exception_that_rest_framework_answers_with_200(ask):
     with override_settings(REST_FRAMEWORK={"DEFAULT_AUTHENTICATION_CLASSES": [], "UNAUTHENTICATED_USER": None}):
         from rest_framework.views import APIView

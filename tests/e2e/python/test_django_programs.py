@@ -1,6 +1,5 @@
 """Whole programs, whose settings do not mention Assent."""
 
-import pytest
 from banks import MOVED, balances, python
 
 PROJECT = """
@@ -38,7 +37,6 @@ with atomic("default", "bank_b"):
     assert "no resource default" in output and balances() == MOVED
 
 
-@pytest.mark.debian_only
 def test_each_greenlet_has_its_own_block():
     python("-c", "import gevent.monkey; gevent.monkey.patch_all()" + PROJECT + """
 def save(account, other_has_saved, has_saved):

@@ -1,6 +1,5 @@
 """Gives each framework and queue the four checks that all languages share, beside servers of their own."""
 
-import importlib.util
 import itertools
 import sys
 
@@ -13,8 +12,6 @@ SCRIPT = 'own=$ASSENT_TEMPLATES && . tests/e2e/stage/parts.sh && ASSENT_TEMPLATE
 
 def test_every_integration_passes_the_four_checks():
     entries = list(itertools.product([*FRAMEWORKS, *QUEUES], ["postgresql", "mariadb"]))
-    if not importlib.util.find_spec("aiomysql"):
-        entries.remove(("sqlalchemy_async", "mariadb"))
     words = [word for name, kind in entries for word in (
         "--", f"python-{name}_{kind}", kind, sys.executable, "tests/e2e/python/integrations_adapter.py", name)]
     assert f"{4 * len(entries)} passed, 0 failed" in run("bash", "-c", SCRIPT, "bash", *words[1:])

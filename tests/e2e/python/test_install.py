@@ -5,13 +5,12 @@ import re
 import shlex
 import shutil
 import sys
+import sysconfig
 import zipfile
 
 import assent
 import pytest
 from banks import BANKS, BUILD, ROOT, python, run
-
-pytestmark = pytest.mark.debian_only
 
 PACKAGE = ROOT / "libtx/python/assent"
 SOURCES = {str(path.relative_to(PACKAGE)) for path in PACKAGE.rglob("*.py")} | {"py.typed"}
@@ -60,12 +59,13 @@ def package_files(wheel):
 
 
 class Venv:
-    """An application's environment. It sees Debian's drivers, but neither this checkout nor its libraries."""
+    """An application's environment. It sees the tests' drivers, but neither this checkout nor its libraries."""
 
     def __init__(self, directory):
         self.directory = directory
-        python("-m", "venv", "--system-site-packages", "--without-pip", directory / "venv")
+        python("-m", "venv", "--without-pip", directory / "venv")
         self.package = next(directory.glob("venv/lib/*/site-packages")) / "assent"
+        self.package.with_name("drivers.pth").write_text(sysconfig.get_path("purelib"))
 
     def python(self, *arguments, **environment):
         return run(self.directory / "venv/bin/python", *arguments, cwd=self.directory,
@@ -109,9 +109,10 @@ def checkout(tmp_path_factory):
 
 @pytest.fixture(scope="module")
 def wheel(checkout, small_machine, tmp_path_factory):
-    """Built in isolation, as pip does by default. Debian's wheels of setuptools stand in for an index."""
-    directory = tmp_path_factory.mktemp("wheel")
-    python(*PIP, "wheel", "--no-index", "--find-links=/usr/share/python-wheels", checkout, cwd=directory,
+    """Built in isolation, as pip does by default."""
+    directory, index = tmp_path_factory.mktemp("wheel"), tmp_path_factory.mktemp("index")
+    python("-m", "pip", "download", "--requirement", ROOT / "libtx/packaging/wheel-requirements.txt", cwd=index)
+    python(*PIP, "wheel", "--no-index", f"--find-links={index}", checkout, cwd=directory,
            PYTHONPATH="", **small_machine)
     [path] = directory.iterdir()
     return path

@@ -4,7 +4,6 @@ import contextlib
 import cProfile
 import pstats
 import random
-import sys
 
 import psycopg
 import psycopg.sql
@@ -171,10 +170,9 @@ def test_a_composed_value_is_no_lock(client, driver, a):
     assert not commits_last(client, a, driver.sql.SQL("SELECT {}").format(driver.sql.Literal("';Lock table 4")))
 
 
-if sys.version_info >= (3, 14):
-    def test_a_template_string_shows_its_nested_sql():
-        assert takes_lock(read_sql(eval("""t"SELECT 1 FROM t {t'FOR UPDATE':q}" """), None), True)
-        assert not takes_lock(read_sql(eval("""t"SELECT {'FOR UPDATE'}" """), None), True)
+def test_a_template_string_shows_its_nested_sql():
+    assert takes_lock(read_sql(t"SELECT 1 FROM t {t'FOR UPDATE':q}", None), True)  # noqa: F542
+    assert not takes_lock(read_sql(t"SELECT {'FOR UPDATE'}", None), True)
 
 
 @each_syntax

@@ -117,14 +117,9 @@ def test_a_new_option_of_httpx_is_refused(untested):
 
 
 @pytest.mark.parametrize("driver", [psycopg])
-def test_an_old_version_is_named(client, a, orm, monkeypatch):
-    monkeypatch.setattr(find_library("psycopg"), "version", (3, 0))
-    for verb in "begin", "prepare", "commit", "rollback":
-        monkeypatch.delattr(psycopg.Connection, f"tpc_{verb}")
-    a.execute("SELECT 1")
-    with client.transaction() as t:  # Adopting a transaction needs none of them.
-        t.enlist("bank_a", a)
-    with client.transaction() as t, pytest.raises(assent.LibraryError, match=r"psycopg 3\.0: .* tpc_begin"):
+def test_a_version_that_lacks_a_method_is_named(client, a, orm, monkeypatch):
+    monkeypatch.delattr(psycopg.Connection, "tpc_begin")
+    with client.transaction() as t, pytest.raises(assent.LibraryError, match=r"psycopg 3\.\d+: .* tpc_begin"):
         t.enlist("bank_a", a)
     monkeypatch.delattr(Session, "in_transaction")
     with pytest.raises(assent.LibraryError, match=r"sqlalchemy \d\.\d+: .* in_transaction"):

@@ -335,6 +335,5 @@ def test_the_testing_client_records_committed_commands(r):
     assert (list_keys(r), mails(r)) == ([b"mail"], ["kept"])
 
 
-@pytest.mark.debian_only
 def test_the_package_imports_neither_redis_nor_celery():
     python("-c", "import sys, assent.testing; assert not {'redis', 'celery', 'kombu'} & set(sys.modules)")

@@ -187,17 +187,17 @@ def test_rq_refuses_what_cannot_take_part(client, r):
 def test_django_rq(site, r):
     import django_rq
 
-    modes = [{"autocommit": True}, {"autocommit": False}]
-    if hasattr(django_rq.queues, "VALID_COMMIT_MODES"):  # version 4
-        modes = [{"commit_mode": mode} for mode in django_rq.queues.VALID_COMMIT_MODES]
+    modes = [{"commit_mode": mode} for mode in django_rq.queues.VALID_COMMIT_MODES]
     for mode in modes:
         queue = django_rq.get_queue(**mode)
         assert_takes_part(r, queue, lambda: queue.enqueue(send_mail, "plain"))
         assert_takes_part(r, pipe := r.pipeline(), lambda: queue.enqueue(send_mail, "piped", pipeline=pipe))
+        assert_takes_part(r, queue, lambda: queue.enqueue_job(queue.create_job(send_mail, ["made"])))
+        assert_takes_part(r, queue, lambda: queue.enqueue_in(datetime.timedelta(days=1), send_mail, "later"))
     assert_takes_part(r, queue, lambda: django_rq.enqueue(send_mail, "plain"))
     assert_takes_part(r, queue, lambda: django_rq.job(send_mail).delay("piped"))
     run_rq_worker()
-    assert sent(r) == ["piped 1000"] * (len(modes) + 1) + ["plain 1000"] * (len(modes) + 1)
+    assert sent(r) == sorted(["made 1000"] * len(modes) + ["piped 1000", "plain 1000"] * (len(modes) + 1))
 
 
 @once
@@ -373,7 +373,6 @@ def test_each_block_of_the_manual_writes_a_row_and_a_job(site, client, r, block)
     assert balances()[0] == 990 and [key for key in list_keys(r) if not key.startswith(b"_kombu")]
 
 
-@pytest.mark.newest_only
 @once
 def test_celery_does_not_escape_in_a_batch(site, r):
     with app.producer_or_acquire() as producer, producer.batch(), failing(atomic("default")) as t:
@@ -397,7 +396,6 @@ def test_every_way_to_send_a_celery_task(site, r):
     assert_takes_part(r, app, task.chunks([[1], [2]], 1).delay, count=2)
 
 
-@pytest.mark.newest_only
 @once
 def test_delay_on_commit(site, r):
     task_class = "celery.contrib.django.task:DjangoTask"
@@ -438,7 +436,7 @@ def test_a_celery_queue_with_an_expiry_time(site, r):
     settings = {"task_queues": [queue], "task_send_sent_event": True}
     with celery.Celery(broker=URL, changes=settings, set_as_current=False) as own:
         assert_takes_part(r, own, lambda: own.send_task("send_mail", queue="celery-brief"))
-    assert r.ttl("celery-brief") > 0 or celery.VERSION < (5, 7)
+    assert r.ttl("celery-brief") > 0
 
 
 class Once(celery.Task):

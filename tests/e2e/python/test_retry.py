@@ -399,7 +399,6 @@ def test_what_it_refuses():
     assert count_runs(iter([]).__next__, StopIteration) == 1
 
 
-@pytest.mark.debian_only
 def test_a_pause_blocks_only_its_greenlet():
     python("-c", """if True:
         import gevent, assent.testing

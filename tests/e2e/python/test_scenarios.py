@@ -8,7 +8,7 @@ import subprocess
 import sys
 
 import pytest
-from banks import BUILD, IS_MYSQL, run
+from banks import BUILD, run
 from drivers import DRIVERS, split_adapter
 
 HARNESS = BUILD / "tests/e2e/test_drivers"
@@ -22,11 +22,6 @@ def kind_of(adapter):
     if way == "testing":
         return "mariadb-raising-testing" if driver.is_mariadb else "postgresql-testing"
     return "mariadb-raising" if driver.is_mariadb else "postgresql"
-
-
-def mark(scenario):
-    """One version of a driver is enough for libtx's shortcuts. Only the newest drivers run on MySQL."""
-    return [pytest.mark.debian_only] if scenario.startswith("warm_") and not IS_MYSQL else []
 
 
 def stop(harness):
@@ -65,7 +60,7 @@ def read_output(request, tmp_path_factory):
 
 
 @pytest.mark.parametrize("adapter, scenario", [
-    pytest.param(adapter, scenario, marks=mark(scenario)) for adapter in ADAPTERS
+    (adapter, scenario) for adapter in ADAPTERS
     for scenario in run(HARNESS, "--list", kind_of(adapter)).split()])
 def test_scenario(read_output, adapter, scenario):
     output, name = read_output(adapter), f"{adapter}.{scenario}\n"

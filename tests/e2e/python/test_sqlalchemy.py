@@ -10,9 +10,9 @@ from sqlalchemy import event, exc, text
 from sqlalchemy.orm import Session
 
 
-@pytest.fixture(params=[True] + [False] * hasattr(Session, "transaction"), ids=lambda future: f"{future=}")
-def session(orm, request):
-    with Session(binds={orm.AccountA: orm.engine_a, orm.AccountB: orm.engine_b}, future=request.param) as s:
+@pytest.fixture
+def session(orm):
+    with Session(binds={orm.AccountA: orm.engine_a, orm.AccountB: orm.engine_b}) as s:
         yield s
         assert orm.engine_a.pool.checkedout() == orm.engine_b.pool.checkedout() == 0
         s.get(orm.AccountA, 2).balance = 7

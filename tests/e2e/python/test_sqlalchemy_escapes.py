@@ -11,7 +11,7 @@ import pytest
 import wrapt
 from assent.sqlalchemy import atomic
 from banks import BANK_A, BANK_M, MOVED, UNCHANGED, admin, before_next, python, sql, wait_until
-from engines import (ASYNC, DRIVERS, IS_2, MARIADB, SYNC, Banks, Payee, Payer, execute_raw, fail_after,
+from engines import (ASYNC, DRIVERS, MARIADB, SYNC, Banks, Payee, Payer, execute_raw, fail_after,
                      open_banks, prepare_to_cut, transfer)
 from sqlalchemy import event, exc, pool, select, text, update
 from sqlalchemy.ext.asyncio import AsyncSession
@@ -79,11 +79,10 @@ def test_a_sharded_session(banks):
     def choose(mapper, *_, **__):
         return "a" if getattr(mapper, "class_", mapper) is Payer else "b"
 
-    by_identity = ({"identity_chooser": lambda mapper, *_, **__: [choose(mapper)]} if IS_2 else
-                   {"id_chooser": lambda query, _: [choose(query.column_descriptions[0]["entity"])]})
     plain, banks.session = banks.session, ShardedSession(
         shards={"a": banks.a, "b": banks.b, "copy": banks.b.execution_options(color="red")},
-        shard_chooser=choose, execute_chooser=lambda state: [choose(state.bind_mapper)], **by_identity)
+        shard_chooser=choose, execute_chooser=lambda state: [choose(state.bind_mapper)],
+        identity_chooser=lambda mapper, *_, **__: [choose(mapper)])
     assert_all_or_nothing(banks, work, [990, 1020])
     banks.session = plain
 
@@ -285,7 +284,6 @@ def test_a_branch_cannot_switch_to_autocommit(banks):
         transfer(session)
         connect_payee(session).execution_options(isolation_level="AUTOCOMMIT").execute(text(CREDIT))
 
-    refusal = exc.InvalidRequestError if IS_2 or banks.is_async else assent.UsageError
-    with pytest.raises(refusal, match="isolation_level"):
+    with pytest.raises(exc.InvalidRequestError, match="isolation_level"):
         banks.run(work)
     assert banks.balances() == UNCHANGED

@@ -9,7 +9,7 @@ import pytest
 import sqlalchemy
 from assent.sqlalchemy import atomic
 from banks import BANKS, MOVED, UNCHANGED
-from engines import DRIVERS, IS_2, Payee, Payer, make_url, open_banks, transfer
+from engines import DRIVERS, Payee, Payer, make_url, open_banks, transfer
 from sqlalchemy import event, exc
 from sqlalchemy.ext.asyncio import AsyncSession, create_async_engine
 from sqlalchemy.orm import Session
@@ -38,17 +38,8 @@ def engines(request, tmp_path):
 @contextlib.contextmanager
 def rollback_fixture(a, b):
     """The session of SQLAlchemy's "Joining a Session into an External Transaction"."""
-    def restart_savepoints(*_):
-        for connection in a, b:
-            if not connection.in_nested_transaction():
-                connection.begin_nested()
-
     outer = a.begin(), b.begin()
-    options = {"join_transaction_mode": "create_savepoint"} if IS_2 else {}
-    with Session(binds={Payer: a, Payee: b}, **options) as s:
-        if not IS_2:
-            restart_savepoints()
-            event.listen(s, "after_transaction_end", restart_savepoints)
+    with Session(binds={Payer: a, Payee: b}, join_transaction_mode="create_savepoint") as s:
         yield s
     for transaction in outer:
         transaction.rollback()

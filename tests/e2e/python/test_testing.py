@@ -409,7 +409,6 @@ def test_a_remote_statement_is_never_dropped(fake):
             t.execute("bank_a", EMPTY)
 
 
-@pytest.mark.debian_only
 def test_production_is_refused_and_libtx_is_not_needed():
     python("-c", f"""if True:
         import unittest, unittest.mock, pytest, psycopg, assent.testing

@@ -45,7 +45,8 @@ def test_a_relative_path_survives_a_change_of_directory(authorities, monkeypatch
 
 
 def test_a_forked_worker_keeps_the_last_good_files(authorities):
-    assert python("-c", f"""
+    # Python warns of every fork() beside another thread, such as the session's.
+    assert python("-W", "ignore:This process:DeprecationWarning", "-c", f"""
 import os, assent
 client = assent.Client(tls="prefer", tls_ca={str(authorities)!r})
 

@@ -1,4 +1,4 @@
-"""The spans of real commits, in OpenTelemetry's SDK. Debian lacks it, so the tests import it late."""
+"""The spans of real commits, in OpenTelemetry's SDK."""
 
 import asyncio
 import contextlib
@@ -14,12 +14,15 @@ from banks import MOVED, balances, before_next, move, python, sql, unseen_sql
 from django.db import IntegrityError
 from engines import ASYNC, SYNC, Payer, open_banks, transfer
 from joining import FAIL_TO_PREPARE, call
+from opentelemetry.sdk.trace import TracerProvider
+from opentelemetry.sdk.trace.export import SimpleSpanProcessor
+from opentelemetry.sdk.trace.export.in_memory_span_exporter import InMemorySpanExporter
+from opentelemetry.sdk.trace.sampling import ALWAYS_OFF
+from opentelemetry.trace import use_span
 from scene import DEBIT, with_drivers
 from sqlalchemy import exc
 from test_asgi import in_session, make_app, pay, send
 from test_gate import outlast_the_timeout
-
-pytestmark = pytest.mark.newest_only
 site = django_site.site
 
 BOTH = "bank_a", "bank_b"
@@ -28,9 +31,6 @@ PHASES = "assent.prepare_us", "assent.decide_us", "assent.finish_us"
 
 class Traces:
     def __init__(self):
-        from opentelemetry.sdk.trace import TracerProvider
-        from opentelemetry.sdk.trace.export import SimpleSpanProcessor
-        from opentelemetry.sdk.trace.export.in_memory_span_exporter import InMemorySpanExporter
 
         self.provider, self.exporter = TracerProvider(), InMemorySpanExporter()
         self.processor = SimpleSpanProcessor(self.exporter)
@@ -52,7 +52,6 @@ class Traces:
 @pytest.fixture
 def traces(monkeypatch):
     """A process can set its global provider only once, and never remove it."""
-    from opentelemetry.trace import use_span
     traces = Traces()
     monkeypatch.setattr("opentelemetry.trace.get_tracer_provider", lambda: traces.provider)
     with use_span(traces.parent):
@@ -140,7 +139,6 @@ def test_a_rollback_and_the_testing_client_make_no_span(client, a, b, traces):
 
 
 def test_an_unsampled_commit_reads_no_trace(client, a, b, traces, monkeypatch):
-    from opentelemetry.sdk.trace.sampling import ALWAYS_OFF
     traces.provider.sampler = ALWAYS_OFF
     monkeypatch.setattr(libtx(), "txn_trace", None)
     with client.transaction() as t:

@@ -55,7 +55,7 @@ class Outbox:
                 return self._entries.append((command, has_survived))
         raise UsageError(f"{command.resource}: {command.name} is not queued, because the transaction is over. "
                          "Enlist the pipeline again, or make a new one. If django-rq has put the job off, get "
-                         'the queue with commit_mode="auto" (autocommit=True before version 4)')
+                         'the queue with commit_mode="auto"')
 
     def close(self) -> list[Command]:
         """Return the commands that no savepoint has undone."""

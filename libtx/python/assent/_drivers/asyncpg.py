@@ -116,10 +116,7 @@ class AsyncpgLink(CoroutineLink):
         It first waits for a statement that was cancelled.
         """
         try:
-            if find_library("asyncpg").predates("0.32"):  # It checks the timeout last.
-                await _collect(self.connection.copy_from_query, "SELECT ''", timeout=0)  # sends nothing
-            else:
-                await self.connection.execute("SHOW transaction_isolation")  # takes no snapshot
+            await self.connection.execute("SHOW transaction_isolation")  # takes no snapshot
         except self.driver_error:
             return not self.is_gone()
         except (TimeoutError, self._server_error):  # A failed transaction refuses every statement.

@@ -5,7 +5,7 @@ import sys
 from typing import Any, ClassVar
 
 from .._rules.runs import list_watching, note_enlisted
-from .asyncpg_session import COPYING_METHODS, FETCHING_METHODS, find_connection, find_settings, list_present
+from .asyncpg_session import COPYING_METHODS, FETCHING_METHODS, find_connection, find_settings
 from .patches import find_library
 from .sentry import WRITING_SQL, WRITING_TAG, Sentry, wrap_class
 
@@ -16,7 +16,7 @@ HARMLESS = "SHOW transaction_isolation"  # takes no snapshot
 def _wrap_connections(connection_class: type) -> None:
     prepared = sys.modules["asyncpg.prepared_stmt"].PreparedStatement
     for kind, owner in (AsyncpgSentry, connection_class), (_PreparedSentry, prepared):
-        wrap_class(kind, find_library("asyncpg"), owner, list_present(*kind.sql_methods, *kind.other_methods))
+        wrap_class(kind, find_library("asyncpg"), owner, [*kind.sql_methods, *kind.other_methods])
 
 
 class AsyncpgSentry(Sentry):

@@ -56,11 +56,6 @@ def find_settings(target: Any) -> object:
     return connection.get_settings() if (connection := find_connection(target)) else None
 
 
-def list_present(*methods: str) -> list[str]:
-    """Return the methods, except those that this version of asyncpg is known to lack."""
-    return [name for name in methods if name != "fetchmany" or not find_library("asyncpg").predates("0.30")]
-
-
 @contextlib.contextmanager
 def muting(session: Session, sql: str) -> Iterator[None]:
     """Drop the statement of asyncpg's `Transaction`, if that reaches execute() as `sql`."""
@@ -104,7 +99,7 @@ def _count_calls() -> None:
     for owner in connection, sys.modules["asyncpg.prepared_stmt"].PreparedStatement:
         library.wrap(owner, "cursor", _unsettle)
         own_methods = ("execute", "prepare", *COPYING_METHODS) if owner is connection else ()
-        for name in list_present(*FETCHING_METHODS, *own_methods):
+        for name in *FETCHING_METHODS, *own_methods:
             library.wrap(owner, name, _count)
 
 

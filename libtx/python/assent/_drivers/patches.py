@@ -15,7 +15,8 @@ from ..errors import LibraryError
 
 # The module and attribute of a version, unless it is the package's `__version__`.
 _VERSIONS = {"python": ("sys", "version"), "pymysql": ("pymysql", "VERSION"),
-             "mysqlclient": ("MySQLdb", "version_info"), "rq": ("rq", "VERSION")}
+             "mysqlclient": ("MySQLdb", "version_info"), "rq": ("rq", "VERSION"),
+             "django-rq": ("django_rq", "__version__")}
 
 
 @functools.cache
@@ -38,9 +39,6 @@ class Library:
         version = ".".join(map(str, self.version)) or "(unknown version)"
         raise LibraryError(f"Assent cannot use {self.name} {version}: {why}. Install a version from "
                            f"{self._known.oldest} to {self._known.newest}, or upgrade Assent")
-
-    def predates(self, version: str) -> bool:
-        return bool(self.version) and self.version < _parse(version)
 
     # Names
 

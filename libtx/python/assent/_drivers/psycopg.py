@@ -56,8 +56,7 @@ def _guard_close() -> Container[object]:
 @functools.cache
 def _list_ending_methods(connection_class: type) -> list[str]:
     library = find_library("psycopg")
-    return [name for name in ENDING_METHODS if not (name.startswith("tpc_") and library.predates("3.1"))
-            and library.read_method(connection_class, name)]
+    return [name for name in ENDING_METHODS if library.read_method(connection_class, name)]
 
 
 @functools.cache

@@ -59,7 +59,8 @@ class Psycopg2Sentry(Sentry):
     @classmethod
     def wrap_driver(cls, connection_class: type) -> None:
         _watch_refusals()
-        for owner in type.__subclasses__(_make_cursor_class().__bases__[0]):
+        subclasses: list[type] = type.__subclasses__(_make_cursor_class().__bases__[0])
+        for owner in subclasses:
             if owner.__flags__ & PY_TPFLAGS_HEAPTYPE:
                 wrap_class(cls, find_library("psycopg2"), owner)
 

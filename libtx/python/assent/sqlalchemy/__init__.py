@@ -123,5 +123,5 @@ def _find_session(given: Any, kind: type, scoped_kind: type) -> Any:
 def _check_session(session: Session) -> None:
     if session.twophase:
         raise UsageError("the session has twophase=True. Remove that, because Assent prepares the branches")
-    if find_library("sqlalchemy").read_method(session, "in_transaction")():  # new in 1.4
+    if find_library("sqlalchemy").read_method(session, "in_transaction")():
         raise UsageError("the session is in a transaction already; call its commit() or rollback() first")

@@ -18,7 +18,7 @@ EXCEPTIONS = {("requests.py", "_non_atomic_requests"), ("watch.py", "_has_events
               ("psycopg_sentry.py", "_num_transactions"), ("psycopg_sentry.py", "_pool"),
               ("mariadb.py", "_execute_command"), ("mariadb.py", "_sock"), ("mariadb.py", "_result"),
               ("starlette.py", "_status_handlers"), ("starlette.py", "_exception_handlers"),
-              ("database.py", "_from_testcase"), ("database.py", "_ensure_durability"),
+              ("database.py", "_from_testcase"), ("rq.py", "_enqueue_or_defer"),
               ("own_blocks.py", "_recreate_cm")}
 MEMORY = {"from_address", "memmove", "pythonapi", "py_object"}  # ctypes' ways into an object
 

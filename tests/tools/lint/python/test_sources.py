@@ -34,3 +34,9 @@ def test_flake8():
 def test_mypy():
     sources = tomllib.loads((ROOT / "pyproject.toml").read_text())["tool"]["mypy"]["files"]
     check("mypy", sources + find_python_files(".ci"))
+
+
+def test_mypy_with_debians_python():
+    """Debian 12's Python runs .ci, the site's hooks, and the package python3-assent with its first example."""
+    sources = "libtx/python/assent", "examples/transfer.py", "docs/tools/site", *find_python_files(".ci")
+    check("mypy", ["--python-version=3.11", *sources])

@@ -24,7 +24,7 @@ from .local_settings import LocalSettingsWatch
 from .pools import connecting
 from .settings import find_resource
 
-# What Django knows of the open blocks, and resets when it connects. Django 3.2 has no atomic_blocks.
+# What Django knows of the open blocks, and resets when it connects.
 _BLOCK_STATE = "in_atomic_block", "savepoint_ids", "atomic_blocks", "run_on_commit", "needs_rollback"
 _FLAGS = ("commit_on_exit", "autocommit", "closed_in_transaction", "errors_occurred", "execute_wrappers",
           "savepoint_state")
@@ -64,8 +64,7 @@ def _make_watching_class(wrapper_class: Any) -> type:
 
 def _has_block_state(wrapper: Any) -> bool:
     """Check that Django still has these attributes, because setting one that it ignores would go unnoticed."""
-    names = {"connection", *_BLOCK_STATE, *_FLAGS} - ({"atomic_blocks"} if _django.predates("4.1") else set())
-    return names.issubset(vars(wrapper))
+    return {"connection", *_BLOCK_STATE, *_FLAGS}.issubset(vars(wrapper))
 
 
 def is_in_transaction(wrapper: Any, connection: Any) -> bool:
@@ -75,16 +74,13 @@ def is_in_transaction(wrapper: Any, connection: Any) -> bool:
 
 
 def is_test_block(block: object) -> bool:
-    """True for a block of a `TestCase` itself. Before Django 4.1, true for any block while a test runs."""
-    return bool(_django.read_optional(block, "_from_testcase")
-                or _django.read_optional(block, "_ensure_durability") is False)
+    """True for a block of a `TestCase` itself."""
+    return bool(_django.read_optional(block, "_from_testcase"))
 
 
 def count_test_blocks(wrapper: Any) -> int:
     """Return how many of the open atomic blocks belong to a `TestCase`, which opens two for a test."""
-    if hasattr(wrapper, "atomic_blocks"):
-        return sum(map(is_test_block, wrapper.atomic_blocks))
-    return min(_count_blocks(wrapper), 2) if is_test_block(transaction.Atomic) else 0
+    return sum(map(is_test_block, wrapper.atomic_blocks))
 
 
 def _count_blocks(wrapper: Any) -> int:
@@ -195,10 +191,7 @@ class Database:
 
     @property
     def caught_error(self) -> Exception | None:
-        """Return the error that has broken this block.
-
-        Django 4.2 and later keep it, even beyond a transaction.
-        """
+        """Return the error that has broken this block. Django keeps it, even beyond a transaction."""
         error = getattr(self.wrapper, "rollback_exc", None)
         return None if error is self._earlier_error else error
 
@@ -241,7 +234,7 @@ class Database:
     def _suspend_blocks(self) -> None:
         """Step outside of the blocks, because Django lets a transaction begin and end only there."""
         wrapper = self.wrapper
-        self._state = {name: getattr(wrapper, name) for name in _BLOCK_STATE if hasattr(wrapper, name)}
+        self._state = {name: getattr(wrapper, name) for name in _BLOCK_STATE}
         if not self._is_in_test:
             vars(wrapper).update({name: type(value)() for name, value in self._state.items()})
 

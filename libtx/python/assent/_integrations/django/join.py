@@ -60,7 +60,7 @@ class _DjangoRequest(Request):
 
         pieces: list[bytes] = []
         limit = BodyLimit(self, response.get("Content-Type", ""), response.has_header("Content-Length"))
-        is_async = getattr(response, "is_async", False)  # new in Django 4.2
+        is_async = getattr(response, "is_async", False)
         try:
             if not (limit.admit(0) and (async_to_sync(take_async)() if is_async
                                         else all(map(take, response.streaming_content)))):
@@ -135,7 +135,7 @@ def _serve(get_response: Callable[[Any], Any], http: Any) -> Any:
 
 
 async def _serve_async(get_response: Callable[[Any], Any], http: Any) -> Any:
-    """Serve the request in a thread of its own, because Django 3.2 would share one with other requests."""
+    """Serve the request in a thread of its own if Django's handler has not given it one."""
     if _CONTEXT not in http.META:
         return _mark(await get_response(http))
     request = _DjangoRequest(http)

@@ -22,7 +22,7 @@ _ahead: dict[str, dict["weakref.ref[Any]", bool]] = {}
 def _find_pool(wrapper: Any) -> Pool | None:
     if wrapper.vendor != "postgresql" or not wrapper.settings_dict["OPTIONS"].get("pool"):
         return None
-    pool = getattr(wrapper, "pool", None)  # new in Django 5.1
+    pool = getattr(wrapper, "pool", None)
     return None if pool is None else Pool(pool, find_resource(wrapper.alias), pool.max_size)
 
 

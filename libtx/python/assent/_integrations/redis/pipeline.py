@@ -23,7 +23,7 @@ class _Diversion:
         pipeline = self.pipeline
         methods = {"pipeline_execute_command": self.queue, "immediate_execute_command": self.refuse_watch,
                    "watch": self.refuse_watch, "execute": self.refuse_execute,
-                   "multi": lambda: None,  # The branch is atomic anyway, and RQ 1 calls this for every job.
+                   "multi": lambda: None,  # The branch is atomic anyway.
                    "pipeline": lambda *_, **__: pipeline}
         for name, method in methods.items():
             find_library("redis").replace(pipeline, name, method)

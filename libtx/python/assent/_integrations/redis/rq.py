@@ -98,20 +98,19 @@ def _refuse_requeueing(requeue: Callable[..., object]) -> Callable[..., object]:
     return guarded
 
 
-def _skip_delay(enqueue_call: Callable[..., object]) -> Callable[..., object]:
+def _skip_delay(enqueue_or_defer: Callable[..., object]) -> Callable[..., object]:
     """Queue the job now, because django-rq would put it off until after the commit, where a crash loses it."""
     def enqueue(queue: Any, /, *arguments: object, **options: object) -> object:
-        is_ours = queue.is_async and _find_enlisted_queue(queue.connection)
-        if is_ours or find_resource(options.get("pipeline")):
-            return find_library("rq").read_method(queue, "original_enqueue_call")(*arguments, **options)
-        return enqueue_call(queue, *arguments, **options)
+        if queue.is_async and _find_enlisted_queue(queue.connection):
+            return find_library("django-rq").read_method(queue, "enqueue_now")(*arguments, **options)
+        return enqueue_or_defer(queue, *arguments, **options)
 
     return enqueue
 
 
 @functools.cache
 def _install_in_django_rq(queue_class: Any) -> None:
-    find_library("rq").wrap(queue_class, "enqueue_call", _skip_delay)
+    find_library("django-rq").wrap(queue_class, "_enqueue_or_defer", _skip_delay)
 
 
 def _guard_django_rq() -> None:
@@ -131,12 +130,9 @@ def _notice_django_rq(initialize: Callable[..., None]) -> Callable[..., None]:
 @functools.cache
 def _install(queue_class: Any) -> None:
     library = find_library("rq")
-    for name in "enqueue_job", "schedule_job":
+    for name in "enqueue_job", "schedule_job", "enqueue_call", "enqueue_many":
         library.wrap(queue_class, name, _guard)
-    if not library.predates("1.13"):
-        for name in "enqueue_call", "enqueue_many":
-            library.wrap(queue_class, name, _guard)
-        library.wrap(importlib.import_module("rq.registry").BaseRegistry, "requeue", _refuse_requeueing)
+    library.wrap(importlib.import_module("rq.registry").BaseRegistry, "requeue", _refuse_requeueing)
     library.wrap(queue_class, "__init__", _notice_django_rq)
     _guard_django_rq()
 

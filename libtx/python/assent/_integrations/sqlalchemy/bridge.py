@@ -18,7 +18,7 @@ from ..._rules.causes import Cause
 from ..._rules.journal import Journal
 from ...errors import RolledBack, UsageError
 from .connections import (begin_adapter, choose_commit, explaining_early_listeners, find_driver_connection,
-                          is_autocommit, is_lost, is_mariadb, is_read_only, release, settle)
+                          is_autocommit, is_lost, is_mariadb, is_read_only, settle)
 from .engines import find_resource
 from .pools import BORROWER, Borrower
 from .watch import Watch
@@ -333,7 +333,7 @@ class Bridge:
         for connection in self.connections:
             if not self.watch.is_given(connection):
                 with contextlib.suppress(Exception):  # The first failure is reported.
-                    release(connection)
+                    connection.close()
 
 
 class AsyncBridge(Bridge):

@@ -7,7 +7,6 @@ from typing import Any
 from sqlalchemy.engine import Connection
 
 from ..._drivers.asyncpg_session import find_session, muting
-from ..._drivers.patches import find_library
 from ...errors import Error, UsageError
 
 ER_XAER_OUTSIDE = 1400
@@ -107,14 +106,6 @@ def _commit_or_invalidate(connection: Connection) -> None:
             connection.connection.dbapi_connection.commit()
             return
     connection.invalidate()
-
-
-def release(connection: Connection) -> None:
-    """Close it, even if a cancellation has interrupted that before."""
-    if find_library("sqlalchemy").predates("2.0") and not (connection.closed or connection.invalidated):
-        if find_driver_connection(connection) is None:  # The pool has dropped it, but still counts it.
-            connection.invalidate()
-    connection.close()
 
 
 def settle(connection: Connection) -> None:

@@ -79,7 +79,7 @@ class Lease:
         branch.tenants.add(self._user)
 
     def __getattr__(self, name: str) -> Any:
-        if name in ("connection", "dbapi_connection"):  # Version 1.4 asks, to see through the pool's wrapper.
+        if name in ("connection", "dbapi_connection"):  # Do not let a caller see through the lease.
             return self
         return self.forward(self._conn, name)
 
@@ -246,7 +246,8 @@ class _Cursor:
         setattr(self.inner, name, value)
 
     def __iter__(self) -> Iterator[Any]:
-        return iter(self.inner)
+        rows: Iterator[Any] = iter(self.inner)
+        return rows
 
     def __enter__(self) -> Self:
         return self

@@ -21,7 +21,7 @@ def _report(cursor: Any, statement: str, *arguments: Any) -> None:
     if not list_watching() or (context := arguments[-1]) is None:
         return
     if context.dialect.name in ("postgresql", "mysql", "mariadb"):
-        pooled = context.root_connection.connection  # Version 1.4 sets its dialect up on a bare one.
+        pooled = context.root_connection.connection
         with contextlib.suppress(TypeError):  # An unknown driver's connection may allow no weak reference.
             find_source(getattr(pooled, "driver_connection", pooled)).origin = find_source(context.dialect)
     if isinstance(context.dialect, PGDialect_psycopg2):

@@ -35,7 +35,7 @@ _is_connecting: ContextVar[bool] = ContextVar("assent.is_connecting", default=Fa
 def adopt_engines(engines: Mapping[Any, Any], is_async: bool) -> dict[str, Engine]:
     named = read_engines(engines)
     for resource, engine in named.items():
-        if _library.read(engine.dialect, "is_async") != is_async:  # new in 1.4
+        if _library.read(engine.dialect, "is_async") != is_async:
             kind, client = ("synchronous", "Client") if is_async else ("asynchronous", "AsyncClient")
             raise TypeError(f"{resource}: the engine is {kind}, so the middleware needs assent.{client}. All "
                             "its engines must be of one kind")

@@ -10,13 +10,12 @@ from collections.abc import Callable, Iterator
 from contextvars import ContextVar
 from typing import Any, Protocol
 
-from sqlalchemy import create_engine, event, exc
+from sqlalchemy import create_engine, event
 from sqlalchemy.engine import Connection, Engine
 from sqlalchemy.orm import Session
 from sqlalchemy.pool import NullPool
 
 from ..._drivers.patches import find_library
-from ...errors import UsageError
 from .copies import Guest, check_sharing
 
 _library = find_library("sqlalchemy")
@@ -90,7 +89,7 @@ class Watch:
         del _watches[connection]
 
     def is_given(self, connection: Connection) -> bool:
-        """True if the program has opened it. Version 1.4 copies a connection to add options."""
+        """True if the program has opened a connection of its engine."""
         return any(given.engine is connection.engine for given in self._given)
 
     def is_guest(self, connection: Connection) -> bool:
@@ -100,7 +99,7 @@ class Watch:
         """True if the connection's transaction is older than the session's, which has no right to end it."""
         if not connection.in_transaction() or connection.get_transaction() not in self._given.values():
             return False
-        mode = getattr(self._session, "join_transaction_mode", None)
+        mode = self._session.join_transaction_mode
         return mode != "control_fully" or bool(connection.in_nested_transaction())
 
     def _watch_get_bind(self, *arguments: Any, **options: Any) -> Any:
@@ -115,12 +114,10 @@ class Watch:
 
     def _watch_connection(self, bind_arguments: dict[str, Any] | None = None, *arguments: Any,
                           **options: Any) -> Any:
-        """Version 1.4 also takes the arguments for get_bind() as keywords."""
-        own = {key: options.pop(key) for key in ("close_with_result", "execution_options") if key in options}
-        clues = dict(bind_arguments or options)
+        clues = dict(bind_arguments or {})
         if (bind := clues.pop("bind", None)) is None:
             bind = self._get_bind(**clues)
-        return self._connect(self._choose(bind), *arguments, **own)
+        return self._connect(self._choose(bind), *arguments, **options)
 
     def _choose(self, bind: Engine | Connection) -> Engine | Connection:
         self.bridge.check_alive()
@@ -161,18 +158,10 @@ def _has_listeners(target: Any, name: str) -> bool:
                for listener in getattr(target.dispatch, name))
 
 
-def _find_original(connection: Connection) -> Any:
-    """Return the connection that owns the transaction, because version 1.4 copies one to add options."""
-    return getattr(connection.get_transaction(), "connection", connection)
-
-
 def enable_events(engine: Engine) -> None:
     """Give the engine a dummy listener, because the listeners of the class `Connection` run only then."""
     if _do_nothing not in list(engine.dispatch.engine_disposed):
-        try:
-            event.listen(engine, "engine_disposed", _do_nothing)
-        except exc.InvalidRequestError:  # Version 1.4 cannot add one to a copy of a copy.
-            event.listen(Engine, "engine_disposed", _do_nothing)
+        event.listen(engine, "engine_disposed", _do_nothing)
 
 
 def _do_nothing(engine: Engine) -> None:
@@ -205,8 +194,7 @@ def listens_to_connections(name: str) -> Callable[[Callable[..., None]], None]:
 
 
 # SQLAlchemy calls a class's listeners before an instance's, and a connection's before its engine's. These stay
-# for good: adding or removing a shared listener would disturb other threads, and version 1.4 cannot add one to
-# a single connection of an engine's copy.
+# for good: adding or removing a shared listener would disturb other threads.
 
 @listens_to_connections("begin")
 def _on_begin(connection: Connection) -> None:
@@ -217,17 +205,8 @@ def _on_begin(connection: Connection) -> None:
 
 @listens_to_connections("before_cursor_execute")
 def _before_statement(connection: Connection, cursor: object, statement: str, *_: object) -> None:
-    if (watch := _watches.get(original := _find_original(connection))) is not None:
-        watch.bridge.before_statement(original, statement)
-
-
-@listens_to_connections("set_connection_execution_options")
-def _on_options(connection: Connection, options: dict[str, Any]) -> None:
-    """Refuse a late isolation_level, as version 2 does. Version 1.4 would let the driver end the branch."""
-    original = _find_original(connection)
-    if "isolation_level" in options and original is not connection and original in _watches:
-        raise UsageError("isolation_level cannot change once the connection's branch has begun. Set it on the "
-                         "engine, or pass it to the first session.connection() in execution_options")
+    if (watch := _watches.get(connection)) is not None:
+        watch.bridge.before_statement(connection, statement)
 
 
 @listens_to_connections("savepoint")
