@@ -293,8 +293,7 @@ func explainCommit(err error, refusal rules.Failure) error {
 func (t *Tx) explainRollback(cause rules.Failure) *Error {
 	e := &Error{Code: ErrRolledBack, Message: "rolled back", Resource: cause.Resource, TransactionID: t.ID(),
 		Err: cause.Err}
-	var own *Error
-	if errors.As(cause.Err, &own) {
+	if own, ok := errors.AsType[*Error](cause.Err); ok {
 		e.SQLState, e.Number, e.Retryable = own.SQLState, own.Number, own.Retryable
 		if own.Resource != "" {
 			e.Resource = own.Resource

@@ -86,11 +86,8 @@ func init() {
 		return &Error{Code(f.Code), f.Message, f.Resource, f.SQLState, f.Number, f.Retryable, f.TransactionID, f.Err}
 	}
 	fault.Find = func(err error) (fault.Fields, bool) {
-		if err == nil { // Return first, because the target of errors.As is allocated.
-			return fault.Fields{}, false
-		}
-		var e *Error
-		if !errors.As(err, &e) {
+		e, ok := errors.AsType[*Error](err)
+		if !ok {
 			return fault.Fields{}, false
 		}
 		return fault.Fields{Code: int(e.Code), Message: e.Message, Resource: e.Resource, SQLState: e.SQLState,

@@ -3,7 +3,7 @@ package assent
 import (
 	"context"
 	"errors"
-	"math/rand"
+	"math/rand/v2"
 	"time"
 
 	"assent/internal/rules"
@@ -51,9 +51,7 @@ func Retry(ctx context.Context, work func(ctx context.Context) error, options ..
 		if sleep(ctx, pause); ctx.Err() != nil {
 			return rules.Interrupted(err, ctx.Err())
 		}
-		if pause *= 2; pause > maxPause {
-			pause = maxPause
-		}
+		pause = min(2*pause, maxPause)
 	}
 }
 
@@ -65,9 +63,7 @@ func callInRun(ctx context.Context, r *rules.Run, work func(ctx context.Context)
 
 // sleep waits for a random time between half of the limit and the limit.
 func sleep(ctx context.Context, limit time.Duration) {
-	// Seed a new generator, because before Go 1.20 the shared one is equal in all processes.
-	random := rand.New(rand.NewSource(time.Now().UnixNano()))
-	timer := time.NewTimer(limit - time.Duration(random.Int63n(int64(limit/2))))
+	timer := time.NewTimer(limit - rand.N(limit/2))
 	defer timer.Stop()
 	select {
 	case <-timer.C:

@@ -52,10 +52,9 @@ bench-for-all: python-tools
 	@$(MAKE) -j$(JOBS) V=release all $(addprefix build/release/tests/bench/,servers distance/delay run_txbench bench_redis failover lost_machine recovery)
 bench-for-mysql: ; @tests/tools/install-deps mysql $(MYSQL) $(abspath $(MYSQL_PREFIX))
 bench-for-java: ; @tests/tools/install-deps java && tests/bench/java/build build/bench/java
-bench-for-node: node-tools
-	@tests/tools/install-deps node-newest $(abspath $(NODE_NEWEST)) && $(MAKE) -j$(JOBS) V=release node-files
-bench-for-go: go-newest
-	@set -- build/release newest && . tests/e2e/go/env.sh && go -C "$$GO_MODULE" vet "$$PWD"/tests/bench/go/*.go && \
+bench-for-node: node-tools ; @$(MAKE) -j$(JOBS) V=release node-files
+bench-for-go: go-tools
+	@set -- build/release && . tests/e2e/go/env.sh && go -C "$$GO_MODULE" vet "$$PWD"/tests/bench/go/*.go && \
 	  go -C "$$GO_MODULE" build -o "$$PWD/build/bench/go" "$$PWD"/tests/bench/go/*.go
 
 # Measurements with txbench

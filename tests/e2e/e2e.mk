@@ -236,18 +236,8 @@ test-node-libraries: build-node-libraries
 	@PATH=$(abspath $(NODE_NEWEST))/bin:$$PATH MYSQL=$(MYSQL) MYSQL_PREFIX=$(abspath $(MYSQL_PREFIX)) PARTS='$(PARTS)' \
 	  tests/tools/in-temporary tests/e2e/node/libraries/run $(ARGS)
 
-# The Go module with the Go in PATH and the drivers of go/newest/go.mod, above all pgx 5.
-go-newest:
-	@cd tests/e2e/go/newest && go list -m >/dev/null || \
-	  { echo "Put a Go into PATH that is as new as tests/e2e/go/newest/go.mod requires." >&2; false; }
-test-go-newest: deps go-newest
-	@$(MAKE) --no-print-directory -j$(JOBS) V=test build-stage
-	@GO_VERSIONS=newest PARTS='$(or $(PARTS),tests $(if $(ARGS),,scenarios))' \
-	  tests/tools/in-temporary tests/e2e/go/run $(ARGS)
-
 # The Go module under the ORMs and the job queue of go/libraries/go.mod.
-test-go-libraries: deps go-newest
-	@$(MAKE) --no-print-directory -j$(JOBS) V=test build-stage
+test-go-libraries: build-go
 	@MYSQL=$(MYSQL) MYSQL_PREFIX=$(abspath $(MYSQL_PREFIX)) PARTS='$(PARTS)' \
 	  tests/tools/in-temporary tests/e2e/go/libraries/run $(ARGS)
 

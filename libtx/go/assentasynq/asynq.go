@@ -1,5 +1,3 @@
-//go:build go1.24
-
 // Package assentasynq makes the tasks of asynq part of a transaction. A task is queued when the transaction
 // commits. The workers need no change.
 package assentasynq

@@ -1,5 +1,3 @@
-//go:build go1.24
-
 // Package assentgrpc carries a transaction from one service to another over gRPC. Only unary methods can take part.
 package assentgrpc
 

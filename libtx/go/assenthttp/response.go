@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"context"
 	"fmt"
+	"maps"
 	"net"
 	"net/http"
 	"strings"
@@ -137,10 +138,6 @@ func (h *heldResponse) send(vote string) {
 }
 
 func replaceHeader(header, values http.Header) {
-	for name := range header {
-		delete(header, name)
-	}
-	for name, list := range values {
-		header[name] = list
-	}
+	clear(header)
+	maps.Copy(header, values)
 }

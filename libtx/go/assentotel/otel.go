@@ -1,5 +1,3 @@
-//go:build go1.24
-
 // Package assentotel reports commits to OpenTelemetry.
 //
 //	assentotel.Instrument(client, otel.GetTracerProvider())

@@ -1,10 +1,10 @@
 # shellcheck shell=bash
-# What `make test-go` and `make test-go-libraries` share. GO_VERSIONS names the folder of the module that go runs in.
+# What `make test-go` and `make test-go-libraries` share. `module` names the folder of the module that go runs in.
 
 # shellcheck source=tests/e2e/stage/parts.sh
 . tests/e2e/stage/parts.sh
 # shellcheck source=tests/e2e/go/env.sh
-. tests/e2e/go/env.sh build/test "$GO_VERSIONS"
+. tests/e2e/go/env.sh build/test "${module:-drivers}"
 
 in_module=(env -C "$GO_MODULE")
 

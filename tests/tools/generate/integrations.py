@@ -17,7 +17,6 @@ FACTS = tomllib.loads(Path("libtx/shared/facts.toml").read_text("utf-8"))["libra
 
 PIP = "tests/e2e/python/requirements.txt"
 NPM = "tests/e2e/node/libraries/package.json"
-GO_OLDEST = "tests/e2e/go/oldest/go.mod"
 GO = "tests/e2e/go/libraries/go.mod"
 SQLC = "tests/e2e/go/libraries/orms/sqlc/mysql/db.go"
 MAVEN = "tests/e2e/java/pom.xml"
@@ -39,10 +38,10 @@ PINS: dict[str, dict[str, tuple[str, ...]]] = {
     "Go": {
         "bun": ("uptrace/bun v", GO),
         "ent": ("entgo.io/ent v", GO),
-        "go-sql-driver": ("go-sql-driver/mysql v", GO_OLDEST, GO),
+        "go-sql-driver": ("go-sql-driver/mysql v", GO),
         "GORM": ("gorm.io/gorm v", GO),
         "gRPC": ("google.golang.org/grpc v", GO),
-        "lib/pq": ("lib/pq v", GO_OLDEST, GO),
+        "lib/pq": ("lib/pq v", GO),
         "sqlc": ("sqlc v", SQLC),
         "sqlx": ("jmoiron/sqlx v", GO),
     },

@@ -1,5 +1,3 @@
-//go:build go1.24
-
 // Scripts prints the lines for an agent's scripts_file that allow asynq to enqueue tasks. Run it in your own module, so
 // that it uses your release of asynq. It connects to no server.
 //

@@ -1,6 +1,5 @@
-//go:build !pgx5
+//go:build pgx4
 
-// Package anypgx lets the same tests use pgx 4 or, with the tag pgx5, pgx 5.
 package anypgx
 
 import (

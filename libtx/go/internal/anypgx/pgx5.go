@@ -1,5 +1,6 @@
-//go:build pgx5
+//go:build !pgx4
 
+// Package anypgx lets the same tests use pgx 5 or, with the tag pgx4, pgx 4.
 package anypgx
 
 import (

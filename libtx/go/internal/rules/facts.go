@@ -99,9 +99,9 @@ type Library struct{ Oldest, Newest, BrokenBelow, Reason string }
 var Libraries = map[string]Library{
 	"github.com/hibiken/asynq": {"0.26", "0.26", "", ""},
 
-	"github.com/jackc/pgx/v4": {"4.15", "4.18", "", ""},
+	"github.com/jackc/pgx/v4": {"4.18", "4.18", "", ""},
 
-	"github.com/jackc/pgx/v5": {"5.13", "5.13", "", ""},
+	"github.com/jackc/pgx/v5": {"5.14", "5.14", "", ""},
 }
 
 func makeSet[T comparable](values ...T) map[T]bool {

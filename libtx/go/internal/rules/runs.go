@@ -2,6 +2,7 @@ package rules
 
 import (
 	"errors"
+	"slices"
 	"sync"
 
 	"assent/internal/fault"
@@ -67,11 +68,7 @@ type Runs []AnyRun
 func (rs Runs) With(more Runs) Runs {
 	all := rs[:len(rs):len(rs)]
 	for _, r := range more {
-		isKnown := false
-		for _, known := range rs {
-			isKnown = isKnown || known == r
-		}
-		if !isKnown {
+		if !slices.Contains(rs, r) {
 			all = append(all, r)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"reflect"
 	"runtime"
 	"runtime/pprof"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -123,10 +124,8 @@ func isInsideCall() bool {
 	var frames [128]uintptr
 	for skip := 0; ; skip += len(frames) {
 		n := runtime.Callers(skip, frames[:])
-		for _, address := range frames[:n] {
-			if address == returnAddress {
-				return true
-			}
+		if slices.Contains(frames[:n], returnAddress) {
+			return true
 		}
 		if n < len(frames) {
 			return false

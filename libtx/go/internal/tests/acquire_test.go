@@ -72,6 +72,7 @@ func expectHookRunsOnce(t *testing.T, hooked, plain borrower, warning string) {
 func TestPgxBeforeAcquireRunsOnceWithOneWarning(t *testing.T) {
 	config := must(anypgx.ParseConfig(os.Getenv("STAGE_BANK_A") + " sslmode=disable"))
 	plain := borrowFromPool(t, "bank_a", must(anypgx.NewPoolWithConfig(ctx, config.Copy())))
+	//lint:ignore SA1019 Programs still use this hook, and pgx 4 has no other.
 	config.BeforeAcquire = func(ctx context.Context, conn *anypgx.RawConn) bool { return chooseContextsTenant(ctx, conn) == nil }
 	hooked := borrowFromPool(t, "bank_a", must(anypgx.NewPoolWithConfig(ctx, config)))
 	expectHookRunsOnce(t, hooked, plain, "the pool of bank_a runs its BeforeAcquire hook only once")

@@ -83,6 +83,7 @@ func TestResultSetsAndCopy(t *testing.T) {
 			seen = append(seen, 0)
 		}
 		equal(t, fmt.Sprint(seen, rows.Err()), "[1 0 2 3 0] <nil>")
+		//lint:ignore SA1019 Programs still build their COPY with it.
 		return second(must(conn.PrepareContext(ctx, pq.CopyIn("accounts", "id", "balance"))).Exec(7001, 5))
 	}), nil)
 	equal(t, s.bank.ask("SELECT balance FROM accounts WHERE id = 7001"), 5)

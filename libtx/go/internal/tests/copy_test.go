@@ -1,5 +1,3 @@
-//go:build pgx5
-
 package tests
 
 import (
@@ -7,7 +5,7 @@ import (
 	"testing"
 )
 
-// Only the newest lib/pq finds a COPY behind a comment, which a tracer may add.
+// lib/pq finds a COPY behind a comment, which a tracer may add.
 func TestHandleRepeatsACopyBehindAComment(t *testing.T) {
 	s := newHandleScene(newScene(t, "pq"))
 	defer s.bank.observer.Exec("DELETE FROM accounts WHERE id > 5000")

@@ -207,6 +207,7 @@ func TestHandlePreparesOnceInATransaction(t *testing.T) {
 
 		for _, id := range []int{5001, 5002} {
 			tx := must(s.db.BeginTx(ctx, nil))
+			//lint:ignore SA1019 Programs still build their COPY with it.
 			load := must(tx.Prepare(pq.CopyIn("accounts", "id", "balance")))
 			must(load.Exec(id, 0))
 			must(load.Exec())

@@ -1,4 +1,4 @@
-//go:build pgx5
+//go:build !pgx4
 
 package tests
 

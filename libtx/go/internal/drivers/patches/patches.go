@@ -3,9 +3,11 @@
 package patches
 
 import (
+	"cmp"
 	"fmt"
 	"reflect"
 	"runtime/debug"
+	"slices"
 	"strings"
 	"sync"
 
@@ -13,25 +15,16 @@ import (
 	"assent/internal/rules"
 )
 
-var (
-	versions     map[string]string // of the program's modules, by path
-	versionsOnce sync.Once
-)
-
-// findVersion returns "" if the program does not record it, or has the module from a folder.
-func findVersion(module string) string {
-	versionsOnce.Do(func() {
-		versions = map[string]string{}
-		if info, ok := debug.ReadBuildInfo(); ok {
-			for _, dependency := range info.Deps {
-				if versions[dependency.Path] = dependency.Version; dependency.Replace != nil {
-					versions[dependency.Path] = dependency.Replace.Version
-				}
-			}
+// readVersions returns those of the program's modules, by path. A module from a folder has none.
+var readVersions = sync.OnceValue(func() map[string]string {
+	versions := map[string]string{}
+	if info, ok := debug.ReadBuildInfo(); ok {
+		for _, dependency := range info.Deps {
+			versions[dependency.Path] = cmp.Or(dependency.Replace, dependency).Version
 		}
-	})
-	return versions[module]
-}
+	}
+	return versions
+})
 
 // isBelow compares the leading numbers of two versions. It returns false if version has no numbers.
 func isBelow(version, limit string) bool {
@@ -40,17 +33,12 @@ func isBelow(version, limit string) bool {
 		return false
 	}
 	_, _ = fmt.Sscanf(limit, "%d.%d.%d", &want[0], &want[1], &want[2])
-	for i := range have {
-		if have[i] != want[i] {
-			return have[i] < want[i]
-		}
-	}
-	return false
+	return slices.Compare(have[:], want[:]) < 0
 }
 
 // CheckVersion refuses a version of the module that is known to be wrong.
 func CheckVersion(module string) error {
-	if library := rules.Libraries[module]; library.BrokenBelow != "" && isBelow(findVersion(module), library.BrokenBelow) {
+	if library := rules.Libraries[module]; library.BrokenBelow != "" && isBelow(readVersions()[module], library.BrokenBelow) {
 		return refuse(module, library.Reason)
 	}
 	return nil
@@ -62,7 +50,7 @@ func refuse(module, reason string) error {
 		remedy += ", such as v" + library.Newest
 	}
 	return fault.Newf(fault.Refused, "%s cannot take part in a transaction: %s; %s",
-		strings.TrimSpace(module+" "+findVersion(module)), reason, remedy)
+		strings.TrimSpace(module+" "+readVersions()[module]), reason, remedy)
 }
 
 var verdicts sync.Map // the result of check for each type

@@ -7,7 +7,7 @@ import (
 )
 
 // This file reads the SQL behind a prepared statement's name from a private field, because the gate must see each
-// statement. It does the same for a batch, whose SQL is private in pgx 4 and early versions of pgx 5.
+// statement. It does the same for a batch, whose SQL is private in pgx 4.
 
 const preparedField = "preparedStatements"
 
@@ -56,7 +56,7 @@ func ListBatch(batch Batch) ([]string, error) {
 }
 
 func findQueue(batch reflect.Value) reflect.Value {
-	return field(batch, "QueuedQueries", "queuedQueries", "items")
+	return field(batch, "QueuedQueries", "items")
 }
 
 func findArguments(queue reflect.Value, i int) reflect.Value {

@@ -3,6 +3,8 @@ package patches
 import (
 	"net"
 	"reflect"
+	"strings"
+	"sync"
 )
 
 // A Wire has the private parts of a connection of pgx or lib/pq. They stay in place for as long as it lives. Use them
@@ -44,17 +46,48 @@ func FindPQWire(conn any) *Wire {
 	return newWire(reach(root, "txnStatus"), reach(root, "noticeHandler"))
 }
 
-// FindPgxWire is FindPQWire for a *pgconn.PgConn. pgx gives each connection a copy of its configuration.
+// FindPgxWire is FindPQWire for a *pgconn.PgConn. pgx gives each connection a copy of its hooks.
 func FindPgxWire(conn any) *Wire {
 	root := reflect.ValueOf(conn)
-	w := newWire(reach(root, "txStatus"), reach(root, "config", "OnNotice"))
+	owner, ok := hookOwners.Load(root.Type())
+	if !ok {
+		owner, _ = hookOwners.LoadOrStore(root.Type(), findHookOwner(root.Type()))
+	}
+	w := newWire(reach(root, "txStatus"), reach(root, owner.(string), "OnNotice"))
 	if w == nil {
 		return nil
 	}
-	if hook := reach(root, "config", "OnPgError"); isHook(hook, 1) && hook.Type().Out(0) == reflect.TypeOf(true) {
+	if hook := reach(root, owner.(string), "OnPgError"); isHook(hook, 1) && hook.Type().Out(0) == reflect.TypeOf(true) {
 		w.OnError = hook
 	}
 	return w
+}
+
+var hookOwners sync.Map // the result of findHookOwner for each type
+
+// findHookOwner returns the field of a *pgconn.PgConn whose hooks pgx calls. ◆ It returns "" if it meets an unknown copy
+// of them, because a hook in the wrong copy would miss the warning that a standby lacks the commit.
+func findHookOwner(conn reflect.Type) string {
+	if conn.Kind() != reflect.Pointer || conn.Elem().Kind() != reflect.Struct {
+		return ""
+	}
+	var owners []string
+	for each := range conn.Elem().Fields() {
+		kind := each.Type
+		if kind.Kind() == reflect.Pointer {
+			kind = kind.Elem()
+		}
+		if strings.EqualFold(each.Name, "OnNotice") || field(reflect.Zero(kind), "OnNotice", "onNotice").IsValid() {
+			owners = append(owners, each.Name)
+		}
+	}
+	switch strings.Join(owners, " ") {
+	case "config":
+		return "config"
+	case "config runtime": // From 5.14 on, pgx calls a second copy.
+		return "runtime"
+	}
+	return ""
 }
 
 func newWire(status, onNotice reflect.Value) *Wire {

@@ -1,5 +1,3 @@
-//go:build go1.24
-
 // Package redisfront makes a client of go-redis that has no server. A function answers all of its commands.
 package redisfront
 

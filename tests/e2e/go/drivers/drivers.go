@@ -1,8 +1,7 @@
-// Package newest pins the drivers of `make test-go-newest`. Its imports keep them in go.mod.
-package newest
+// Package drivers pins the drivers of `make test-go`. Its imports keep them in go.mod.
+package drivers
 
 import (
-	_ "assent/assentasynq"
 	_ "assent/assentpgx"
 	_ "assent/assentpgx4"
 
