@@ -9,6 +9,7 @@ const path = require('node:path');
 const REMEDY = `On Debian or Ubuntu, run: sudo apt install gcc libc6-dev make libsodium-dev libssl-dev libzstd-dev uthash-dev zlib1g-dev
 On Alpine, run: apk add build-base bsd-compat-headers libsodium-dev libsodium-static openssl-dev openssl-libs-static uthash-dev
 Or run "npm pack" on another machine, and install that file, which needs no compiler.`;
+const OLDEST_NODE = Number(require('../../package.json').engines.node.replace('>=', ''));
 const TSC = 'node_modules/typescript/bin/tsc';
 // Standard output belongs to `npm pack`, which prints the file's name there.
 const TO_STDERR = ['ignore', 2, 2];
@@ -35,14 +36,14 @@ function findObstacle() {
 
 function buildWithAddon() {
   if (!fs.existsSync(path.join(include, 'node_api.h'))) {
-    fail(`${include} lacks node_api.h. On Debian or Ubuntu, run: sudo apt install libnode-dev
+    fail(`${include} lacks node_api.h. Install Node's headers. The builds from nodejs.org contain them.
 On Alpine, run: apk add nodejs-dev
 Or set NODE_INCLUDE to its folder.`);
   }
   const obstacle = findObstacle();
   if (obstacle) fail(`cannot compile the client library: ${obstacle}\n${REMEDY}`);
 
-  const jobs = os.availableParallelism?.() ?? 2;
+  const jobs = os.availableParallelism();
   if (make([`-j${jobs}`, 'node-files'], { stdio: TO_STDERR }).status !== 0) fail('make failed; its messages are above.');
 }
 
@@ -55,6 +56,8 @@ function buildWithoutAddon() {
   console.error('assent: built without the client library, which needs Linux. Only the Client of "assent/testing" works in this copy.');
 }
 
+// npm only warns if Node does not match `engines`.
+if (Number.parseInt(process.versions.node) < OLDEST_NODE) fail(`this is Node ${process.versions.node}. Use Node ${OLDEST_NODE} or later.`);
 if (!fs.existsSync(TSC)) fail(`TypeScript is not installed. Run "npm ci --include=dev" in ${process.cwd()}.`);
 if (process.platform === 'linux') buildWithAddon();
 else buildWithoutAddon();

@@ -218,22 +218,20 @@ lint-node: deps node-tools
 test-node test-go: test-%: build-%
 	@MYSQL=$(MYSQL) MYSQL_PREFIX=$(abspath $(MYSQL_PREFIX)) PARTS='$(PARTS)' tests/tools/in-temporary tests/e2e/$*/run $(ARGS)
 
-# The npm package under the ORMs and the job queue of node/libraries/package.json, which need a newer Node than Debian's.
+# The npm package under the ORMs and the job queue of node/libraries/package.json.
 # The packages are installed outside of tests/, where the linters would find them.
-NODE_NEWEST ?= build/node-newest
 # Otherwise Prisma would report its use, and download an engine that only migrations need.
 OFFLINE_PRISMA := CHECKPOINT_DISABLE=1 PRISMA_SCHEMA_ENGINE_BINARY=/bin/false node_modules/.bin/prisma
 build/node-libraries/node_modules/.package-lock.json: $(addprefix tests/e2e/node/libraries/,package.json package-lock.json schema.prisma)
 	$(Q)mkdir -p build/node-libraries && cp $^ build/node-libraries && cd build/node-libraries && \
-	  export PATH=$(abspath $(NODE_NEWEST))/bin:$$PATH && npm ci --ignore-scripts --no-audit --no-fund --prefer-offline >&2 && \
+	  npm ci --ignore-scripts --no-audit --no-fund --prefer-offline >&2 && \
 	  { $(OFFLINE_PRISMA) generate >&2 || { rm $(abspath $@); false; }; }
 build-node-libraries: build-node
-	@tests/tools/install-deps node-newest $(abspath $(NODE_NEWEST))
 	@$(MAKE) --no-print-directory -s build/node-libraries/node_modules/.package-lock.json
 	@ln -sfn ../../.. build/node-libraries/node_modules/assent
 	@ln -sfn ../../../../build/node-libraries/node_modules tests/e2e/node/libraries/node_modules
 test-node-libraries: build-node-libraries
-	@PATH=$(abspath $(NODE_NEWEST))/bin:$$PATH MYSQL=$(MYSQL) MYSQL_PREFIX=$(abspath $(MYSQL_PREFIX)) PARTS='$(PARTS)' \
+	@MYSQL=$(MYSQL) MYSQL_PREFIX=$(abspath $(MYSQL_PREFIX)) PARTS='$(PARTS)' \
 	  tests/tools/in-temporary tests/e2e/node/libraries/run $(ARGS)
 
 # The Go module under the ORMs and the job queue of go/libraries/go.mod.

@@ -27,7 +27,7 @@ def find_command(path: Path, variant: str) -> tuple[str, ...]:
         "c": ("build/release/tests/bench/bench_redis",),
         "go": ("build/bench/go",),
         "java": ("java", "@build/bench/java/options", "Application", variant),
-        "node": (f"{os.environ['NODE_NEWEST']}/bin/node", "tests/bench/node/bench.mjs"),
+        "node": ("node", "tests/bench/node/bench.mjs"),
         "python": (os.environ["TEST_PYTHON"], "-B", "tests/bench/python/bench.py"),
     }[path.language]
 

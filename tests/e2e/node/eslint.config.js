@@ -1,6 +1,7 @@
 const { readFileSync } = require('node:fs');
 const { resolve } = require('node:path');
 const js = require('@eslint/js');
+const { defineConfig } = require('eslint/config');
 const globals = require('globals');
 const typescript = require('typescript-eslint');
 
@@ -55,7 +56,7 @@ const NO_OLD_CLOSURE = {
   message: 'Do not assign a function literal to a property. Put it in a constant first, or in an object literal.',
 };
 
-module.exports = typescript.config(
+module.exports = defineConfig(
   js.configs.recommended,
   {
     languageOptions: { globals: globals.node },

@@ -223,7 +223,7 @@ for (const [missing, env, cause, remedy] of [
   ['a compiler', () => ({ CC: 'absent-cc' }), /absent-cc is not installed/, REMEDY],
   ["libsodium's header", () => hideHeaders('sodium.h'), /sodium.h is not installed/, REMEDY],
   ["OpenSSL's header", () => hideHeaders('openssl/ssl.h'), /ssl.h is not installed/, REMEDY],
-  ["Node's header", () => ({ NODE_INCLUDE: newFolder() }), /lacks node_api.h/, /libnode-dev/],
+  ["Node's header", () => ({ NODE_INCLUDE: newFolder() }), /lacks node_api.h/, /Install Node's headers/],
 ]) {
   test(`without ${missing}, the build names the packages`, () => {
     const error = run(checkout(), ['npm', 'run', 'prepare'], env(), { fails: true });

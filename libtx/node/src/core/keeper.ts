@@ -81,7 +81,7 @@ export class Keeper {
  * waiting for the caller.
  */
 export function findOuterLock(backend: Backend, name: string, own: Keeper | undefined): { kept: Kept; gate: Gate } | undefined {
-  for (const { transaction } of [...readOwnScope().traces].reverse()) {
+  for (const { transaction } of readOwnScope().traces.toReversed()) {
     const kept = transaction?.gate.isOpen && transaction.keeper !== own && transaction.keeper.find(backend, name);
     if (kept) return { kept, gate: transaction.gate };
   }

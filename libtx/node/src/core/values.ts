@@ -1,4 +1,5 @@
 /** Checks the arguments that C cannot, and converts the parameters and results of remote statements. */
+import { isUtf8 } from 'node:buffer';
 import { types } from 'node:util';
 import type { LockRequest } from './backend';
 import { UsageError } from '../errors';
@@ -97,8 +98,7 @@ export function encodeValues(parameters: readonly Parameter[]): Value[] {
 
 export function decodeValue(value: string | Buffer | null): string | Buffer | null {
   if (value === null || typeof value === 'string') return value;
-  const text = value.toString();
-  return !text.includes('\ufffd') || value.equals(Buffer.from(text)) ? text : value;
+  return isUtf8(value) ? value.toString() : value;
 }
 
 export function decodeRows(columns: string[], values: (string | Buffer | null)[]): Result['rows'] {

@@ -23,7 +23,7 @@ function relay(findSource: () => Stream, onError: OnError): Stream {
       (controller.byobRequest as { respond(size: number): void } | null | undefined)?.respond(0);
     },
     cancel: reason => (reader ?? findSource()).cancel(reason),
-  }) as Stream;
+  });
 }
 
 /** Changes the response in place, because a new one would lose its `url` and `type`. */

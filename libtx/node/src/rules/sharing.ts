@@ -202,7 +202,7 @@ export class Sharing {
   /** Removes the mark and the later ones. Returns those of other borrowers, the oldest first. */
   #popTo(target: Mark): Mark[] {
     const popped = this.#marks.splice(this.#marks.lastIndexOf(target));
-    for (const mark of [...popped].reverse()) {
+    for (const mark of popped.toReversed()) {
       const { owner, name, shadowed } = mark;
       if (shadowed) owner.marks!.set(name, shadowed);
       else owner.marks!.delete(name);

@@ -21,7 +21,7 @@ function installNpm(release) {
   return path.join(folder, 'node_modules/.bin') + path.delimiter + process.env.PATH;
 }
 
-for (const release of ['10', '11', 'latest']) {
+for (const release of ['11', 'latest']) {
   test(`npm@${release}`, async t => {
     const env = { PATH: installNpm(release), CFLAGS: '-O0' }; // -O0 saves time.
     const version = run(clone, ['npm', '--version'], env).trim();

@@ -9,7 +9,7 @@ import * as mysqlCore from 'drizzle-orm/mysql-core';
 import { drizzle as drizzleMysql } from 'drizzle-orm/mysql2';
 import { drizzle as drizzlePg } from 'drizzle-orm/node-postgres';
 import * as pgCore from 'drizzle-orm/pg-core';
-import Queue from 'p-queue';
+import Queue from 'p-queue'; // Keep it below 10, which no longer runs a task in another task's context.
 import { Sequelize } from 'sequelize';
 import { bankA, bankB, bankM, makeClient, makeGate } from '../banks.mjs';
 import { settings } from '../settings.mjs';
