@@ -241,7 +241,6 @@ test-go-libraries: build-go
 
 # The jars. java/run describes the parts and the variables.
 
-JAVA_21 ?= build/java-21
 # Checkstyle on all Java files, and the compiler's warnings on the jars' source.
 lint-java:
 	@tests/tools/install-deps java
@@ -252,7 +251,7 @@ build-java: deps
 	@$(MAKE) --no-print-directory -s -j$(JOBS) V=test jar-files \
 	  $(if $(ARGS),programs $(addprefix build/test/,libtx.so examples/service tests/e2e/stage/stage),build-stage)
 test-java: build-java
-	@MYSQL=$(MYSQL) MYSQL_PREFIX=$(abspath $(MYSQL_PREFIX)) JAVA_21=$(abspath $(JAVA_21)) PARTS='$(PARTS)' \
+	@MYSQL=$(MYSQL) MYSQL_PREFIX=$(abspath $(MYSQL_PREFIX)) PARTS='$(PARTS)' \
 	  tests/tools/in-temporary tests/e2e/java/run $(ARGS)
 
 # One transaction through all four languages: examples/services

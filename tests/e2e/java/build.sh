@@ -50,7 +50,7 @@ libraries() {
 # files and manifests of other projects.
 compile() {
     rm -rf "$1" && mkdir -p "$1" &&
-        javac "${quick_jvm[@]/#/-J}" --release 17 -encoding UTF-8 -g -parameters -proc:none \
+        javac "${quick_jvm[@]/#/-J}" --release 25 -g -parameters -proc:none \
             -Xlint:all,-classfile,-path -Werror -d "$1" -classpath "$2" "${@:3}"
 }
 

@@ -10,16 +10,22 @@
   <packaging>pom</packaging>
 
   <properties>
-    <spring-boot.version>4.2.0</spring-boot.version>
+    <spring-boot.version>4.2.1</spring-boot.version>
+    <jooq.version>3.21.10</jooq.version>
+    <mariadb.version>4.0.0</mariadb.version>
   </properties>
 
   <dependencyManagement>
     <dependencies>
-      <!-- The last version for Java 17. -->
+      <dependency>
+        <groupId>org.mariadb.jdbc</groupId>
+        <artifactId>mariadb-java-client</artifactId>
+        <version>${mariadb.version}</version>
+      </dependency>
       <dependency>
         <groupId>org.jooq</groupId>
         <artifactId>jooq</artifactId>
-        <version>3.19.40</version>
+        <version>${jooq.version}</version>
       </dependency>
       <dependency>
         <groupId>org.springframework.boot</groupId>
@@ -76,7 +82,7 @@
     <dependency>
       <groupId>org.jobrunr</groupId>
       <artifactId>jobrunr</artifactId>
-      <version>7.5.3</version>
+      <version>9.1.1</version>
     </dependency>
     <dependency>
       <groupId>com.google.code.gson</groupId>
@@ -171,16 +177,17 @@
       <id>boot3</id>
       <properties>
         <spring-boot.version>3.5.16</spring-boot.version>
+        <jooq.version>3.19.40</jooq.version>
+        <mariadb.version>3.5.11</mariadb.version>
       </properties>
     </profile>
     <profile>
       <id>checkstyle</id>
       <dependencies>
-        <!-- The last version for Java 17. -->
         <dependency>
           <groupId>com.puppycrawl.tools</groupId>
           <artifactId>checkstyle</artifactId>
-          <version>12.3.1</version>
+          <version>14.6.0</version>
         </dependency>
       </dependencies>
     </profile>

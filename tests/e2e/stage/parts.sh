@@ -85,8 +85,8 @@ run_parts() {
     [ -n "$parts" ] || [ $# = 0 ] || parts=tests
     if [ -z "$parts" ]; then
         parts=$known
-        if [[ $parts =~ threads|mysql ]] && ! command -v micromamba >/dev/null; then
-            parts=${parts/ threads/} && parts=${parts/ mysql/}
+        if [[ $parts = *mysql* ]] && ! command -v micromamba >/dev/null; then
+            parts=${parts/ mysql/}
             echo "Only these parts run, as micromamba is not installed: $parts"
         fi
     fi

@@ -46,7 +46,7 @@ PINS: dict[str, dict[str, tuple[str, ...]]] = {
         "sqlx": ("jmoiron/sqlx v", GO),
     },
     "Java": {
-        "jOOQ": (r"<artifactId>jooq</artifactId>\s*<version>", MAVEN),
+        "jOOQ": ("<jooq.version>", MAVEN),
         "Spring Boot": ("<spring-boot.version>", MAVEN),
     },
 }

@@ -10,7 +10,7 @@
   <packaging>pom</packaging>
 
   <properties>
-    <spring-boot.version>4.2.0</spring-boot.version>
+    <spring-boot.version>4.2.1</spring-boot.version>
     <camel.version>4.22.3</camel.version>
   </properties>
 

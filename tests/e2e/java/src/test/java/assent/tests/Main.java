@@ -42,7 +42,7 @@ public final class Main implements TestExecutionListener {
         LauncherFactory.create().execute(request(names), report);
         if (!report.hasFailed && (!report.hasPassed || !report.unusedNames.isEmpty())) {
             report.hasFailed = true;
-            System.out.printf("FAIL No test has run for %s. Those with virtual threads need Java 21 or later.%n",
+            System.out.printf("FAIL No test has run for %s.%n",
                     names.length == 0 ? "these tags" : String.join(", ", report.unusedNames));
         }
         System.exit(report.hasFailed ? 1 : 0);
@@ -52,11 +52,10 @@ public final class Main implements TestExecutionListener {
         Path classes = Path.of(Main.class.getProtectionDomain().getCodeSource().getLocation().toURI());
         PostDiscoveryFilter byName = test -> FilterResult.includedIf(
                 names.length == 0 || Arrays.stream(names).anyMatch(name -> isNamed(test.getSource(), name)));
-        String anyTag = Runtime.version().feature() >= 21 ? "any() | none()" : "!" + Stage.VIRTUAL_THREADS;
         return LauncherDiscoveryRequestBuilder.request()
                 .selectors(DiscoverySelectors.selectClasspathRoots(Set.of(classes)))
                 .filters(ClassNameFilter.includeClassNamePatterns("assent\\.tests\\..*"), byName,
-                        TagFilter.includeTags(System.getProperty("tags", anyTag)))
+                        TagFilter.includeTags(System.getProperty("tags", "any() | none()")))
                 .configurationParameter("junit.jupiter.execution.timeout.default", "5m")
                 .configurationParameter("junit.jupiter.execution.timeout.threaddump.enabled", "true")
                 // JUnit would otherwise ignore a test method that is private or returns a value.

@@ -9,14 +9,9 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.Objects;
 import java.util.concurrent.Callable;
-import java.util.concurrent.ExecutorService;
-import java.util.concurrent.Executors;
 
 /** The servers and daemons of tests/e2e/stage. All tests share them, and run one at a time. */
 public final class Stage {
-    /** The tag of the tests that need Java 21 or later. */
-    public static final String VIRTUAL_THREADS = "virtual-threads";
-
     /** A limit for waits that must end. */
     public static final Duration PATIENCE = Duration.ofMinutes(3);
 
@@ -89,11 +84,6 @@ public final class Stage {
         ProcessBuilder txadmin = new ProcessBuilder(command);
         txadmin.environment().put("ASSENT_IDENTITY", variable("OPERATOR_KEY"));
         return outputOf(txadmin);
-    }
-
-    /** Returns an executor that starts a virtual thread for each task. The test needs the tag for that. */
-    public static ExecutorService virtualThreads() throws ReflectiveOperationException {
-        return (ExecutorService) Executors.class.getMethod("newVirtualThreadPerTaskExecutor").invoke(null);
     }
 
     static void awaitResources() {

@@ -60,6 +60,7 @@ final class Loader {
         }
     }
 
+    @SuppressWarnings("restricted") // The program permits this with --enable-native-access.
     private static void extractAndLoad(String platform) {
         Path directory = Path.of(System.getProperty("java.io.tmpdir")).toAbsolutePath();
         File copy = null;

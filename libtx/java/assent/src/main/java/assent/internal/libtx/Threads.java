@@ -1,8 +1,5 @@
 package assent.internal.libtx;
 
-import java.lang.invoke.MethodHandle;
-import java.lang.invoke.MethodHandles;
-import java.lang.invoke.MethodType;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionException;
 import java.util.concurrent.Executor;
@@ -14,8 +11,6 @@ import java.util.concurrent.Executors;
  * each waiting caller, and an idle one ends after a minute.
  */
 final class Threads implements Executor {
-    private static final MethodHandle IS_VIRTUAL = findIsVirtual();
-
     private final ExecutorService pool = Executors.newCachedThreadPool(task -> newDaemon("assent-worker", task));
 
     /** A call of libtx that waits. */
@@ -23,21 +18,8 @@ final class Threads implements Executor {
         T call() throws Failure;
     }
 
-    private static MethodHandle findIsVirtual() {
-        try {
-            return MethodHandles.publicLookup()
-                    .findVirtual(Thread.class, "isVirtual", MethodType.methodType(boolean.class));
-        } catch (ReflectiveOperationException e) {
-            return MethodHandles.dropArguments(MethodHandles.constant(boolean.class, false), 0, Thread.class);
-        }
-    }
-
     static boolean isVirtual() {
-        try {
-            return (boolean) IS_VIRTUAL.invokeExact(Thread.currentThread());
-        } catch (Throwable e) {
-            throw new AssertionError(e);
-        }
+        return Thread.currentThread().isVirtual();
     }
 
     /**
@@ -45,7 +27,7 @@ final class Threads implements Executor {
      * the transaction: only then does the leader see that a thread waits for a lock that it holds itself.
      */
     static long owner() {
-        return Thread.currentThread().getId();
+        return Thread.currentThread().threadId();
     }
 
     static Thread newDaemon(String name, Runnable task) {

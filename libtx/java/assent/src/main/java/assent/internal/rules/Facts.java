@@ -77,7 +77,7 @@ public final class Facts {
     /** The libraries by their artifacts' names. */
     public static final Map<String, Library> LIBRARIES = Map.ofEntries(
             Map.entry("hibernate-core", new Library("6.6", "7.4", "", "")),
-            Map.entry("mariadb-java-client", new Library("3.5", "3.5", "", "")),
+            Map.entry("mariadb-java-client", new Library("3.5", "4.0", "", "")),
             Map.entry("mysql-connector-j", new Library("9.7", "26.10", "", "")),
             Map.entry("postgresql", new Library("42.7", "42.7", "", "")));
 

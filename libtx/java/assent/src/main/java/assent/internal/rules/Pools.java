@@ -26,8 +26,7 @@ public final class Pools {
 
         /**
          * Notes a request for a connection, before it is made. Throws if this wait would complete a cycle. It never
-         * ends an older wait, because after an interrupt Java 17 can spin in HikariCP's queue until another thread
-         * comes.
+         * ends an older wait.
          *
          * @param limit the most connections that the pool opens, or 0 if that is unknown
          */

@@ -22,7 +22,8 @@ class TlsTest {
 
     @Test
     void offIsRefusedUnlessTheClientIsInsecure() {
-        assertThatThrownBy(() -> Assent.open(Options.builder().tls("off").build())).hasMessageContaining("always uses TLS. Remove the setting");
+        assertThatThrownBy(() -> Assent.open(Options.builder().tls("off").build()))
+                .hasMessageContaining("always uses TLS. Remove the setting");
         Assent.open(Options.builder().tls("off").insecure(true).build()).close();
     }
 

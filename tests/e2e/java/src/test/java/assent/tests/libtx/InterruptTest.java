@@ -19,7 +19,6 @@ import org.assertj.core.api.ThrowableAssert.ThrowingCallable;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Nested;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 
 class InterruptTest {
@@ -32,18 +31,17 @@ class InterruptTest {
     }
 
     @Nested
-    @Tag(Stage.VIRTUAL_THREADS)
     class OnVirtualThreads extends Cases {
         @Override
-        Executor threads() throws ReflectiveOperationException {
-            return Stage.virtualThreads();
+        Executor threads() {
+            return Thread::startVirtualThread;
         }
     }
 
     abstract static class Cases {
         private final Banks banks = new Banks();
 
-        abstract Executor threads() throws ReflectiveOperationException;
+        abstract Executor threads();
 
         @BeforeEach
         void reset() {

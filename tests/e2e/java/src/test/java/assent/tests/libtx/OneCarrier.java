@@ -8,6 +8,7 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.Executor;
+import java.util.concurrent.Executors;
 
 /** Lets virtual threads wait for a paused coordinator in every way. If one pinned the carrier, no other could run. */
 final class OneCarrier {
@@ -20,7 +21,7 @@ final class OneCarrier {
 
     public static void main(String[] arguments) throws Exception {
         try (Banks banks = new Banks(); Banks unconnected = new Banks()) {
-            new OneCarrier(Stage.virtualThreads()).run(banks, unconnected);
+            new OneCarrier(Executors.newVirtualThreadPerTaskExecutor()).run(banks, unconnected);
         }
     }
 

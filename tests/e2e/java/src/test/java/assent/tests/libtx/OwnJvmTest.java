@@ -9,7 +9,6 @@ import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.List;
 import org.junit.jupiter.api.BeforeEach;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 
 /** Runs the programs that need a JVM of their own, which also checks their use of JNI. */
@@ -32,7 +31,6 @@ class OwnJvmTest {
     }
 
     @Test
-    @Tag(Stage.VIRTUAL_THREADS)
     void noWaitPinsTheCarrier() throws Exception {
         run(OneCarrier.class, "-Djdk.virtualThreadScheduler.parallelism=1",
                 "-Djdk.virtualThreadScheduler.maxPoolSize=1");
