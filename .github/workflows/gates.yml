@@ -70,10 +70,18 @@ jobs:
           fetch-depth: 0
       - uses: actions/setup-go@v5
         with:
-          go-version-file: tests/e2e/go/newest/go.mod
+          go-version-file: libtx/go/go.mod
+      - uses: actions/setup-node@v4
+        with:
+          node-version-file: package.json
+      # Take Python from conda-forge, because setup-python's builds need Ubuntu's glibc.
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
+      - run: |
+          micromamba create --yes --prefix /opt/languages --channel conda-forge python=3.15 openjdk=25 maven=3.10
+          mkdir /opt/bin && ln -s /opt/languages/bin/{python3,java,javac,jar,javadoc,mvn} /opt/bin
+          echo /opt/bin >>"$GITHUB_PATH"
       - run: git config --global --add safe.directory "$PWD" && .ci/run "$GATE"
         env:
           GATE: ${{ matrix.gate }}
