@@ -259,9 +259,9 @@ static void check_lineage(const struct leader_resource *r, cJSON *findings)
         return;
     }
     snprintf(remedy, sizeof remedy,
-             "%sif the wrong server answers, switch to the one that has these commits. To keep this one, run "
-             "txadmin resolve --all until nothing is left, then txadmin resource accept %s, and redo the "
-             "changes that are still missing",
+             "%sif the wrong server answers, switch to the one that has these commits, and accept that if this "
+             "error stays. To keep this one, run txadmin resolve --all until nothing is left, then txadmin "
+             "resource accept %s, and redo the changes that are still missing",
              kind_get(r->kind)->is_embedded ? OWN_COMMIT_ADVICE : "", r->name);
     finding_add(findings, "error", "server", remedy,
                 "its server lacks commits: %s. The other databases have their parts of those transactions. "

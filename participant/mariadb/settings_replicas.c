@@ -3,30 +3,20 @@
 
 #include <stddef.h>
 
-#define HAS_NO_REPLICA                                                                                        \
-    "NOT EXISTS (SELECT 1 FROM information_schema.PROCESSLIST WHERE COMMAND IN ('Binlog Dump', 'Binlog Dump " \
-    "GTID'))"
+#define HAS_NO_REPLICA                                         \
+    "NOT EXISTS (SELECT 1 FROM information_schema.PROCESSLIST" \
+    " WHERE COMMAND IN ('Binlog Dump', 'Binlog Dump GTID'))"
 
 /* Whether the server makes no commit visible before a replica has it, waits for that for an hour or more, and
  * has not given up. The variables have older and newer names, and exist only with the plugin. */
-#define SEMI_SYNC(name) "UPPER(VARIABLE_NAME) RLIKE '^RPL_SEMI_SYNC_(MASTER|SOURCE)_" name "$'"
-#define IS_SEMI_SYNCHRONOUS(schema)                                                                            \
-    "(SELECT COUNT(*) FROM " schema ".global_variables"                                                        \
-    " WHERE " SEMI_SYNC(                                                                                       \
-        "(ENABLED|WAIT_NO_SLAVE|WAIT_NO_REPLICA)") " AND VARIABLE_VALUE = 'ON'"                                \
-                                                   " OR " SEMI_SYNC(                                           \
-                                                       "WAIT_POINT") " AND VARIABLE_VALUE = 'AFTER_SYNC'"      \
-                                                                     " OR " SEMI_SYNC(                         \
-                                                                         "TIMEOUT") " AND VARIABLE_VALUE + 0 " \
-                                                                                    ">= 3600000) = 4"          \
-                                                                                    " AND EXISTS (SELECT 1 "   \
-                                                                                    "FROM " schema             \
-                                                                                    ".global_status "          \
-                                                                                    "WHERE " SEMI_SYNC(        \
-                                                                                        "STATUS") " AND "      \
-                                                                                                  "VARIABLE_"  \
-                                                                                                  "VALUE = "   \
-                                                                                                  "'ON')"
+#define SEMI_SYNC "UPPER(VARIABLE_NAME) RLIKE '^RPL_SEMI_SYNC_(MASTER|SOURCE)_"
+#define IS_SEMI_SYNCHRONOUS(schema)                                                           \
+    "(SELECT COUNT(*) FROM " schema ".global_variables"                                       \
+    " WHERE " SEMI_SYNC "(ENABLED|WAIT_NO_SLAVE|WAIT_NO_REPLICA)$' AND VARIABLE_VALUE = 'ON'" \
+    " OR " SEMI_SYNC "WAIT_POINT$' AND VARIABLE_VALUE = 'AFTER_SYNC'"                         \
+    " OR " SEMI_SYNC "TIMEOUT$' AND VARIABLE_VALUE + 0 >= 3600000) = 4"                       \
+    " AND EXISTS (SELECT 1 FROM " schema ".global_status"                                     \
+    " WHERE " SEMI_SYNC "STATUS$' AND VARIABLE_VALUE = 'ON')"
 
 const char *rm_mariadb_replicas_sql(const struct mariadb_dialect *d)
 {

@@ -19,6 +19,7 @@ enum { PG_CHECK_MS = 6000, CHECK_TEXT = 512 };
 struct pg_check {
     struct pg_rm *rm;
     char *settings;
+    bool assumes_durable;
     char gid[GID_SIZE];
     rm_json_cb done;
     void *arg;
@@ -131,12 +132,18 @@ enum check_fact {
     CHECK_OWNERLESS,
     CHECK_HAS_STANDBY,
     CHECK_MARKER,
+    CHECK_FSYNC,
+    CHECK_CANNOT_WAIT, /* for an asynchronous standby */
 };
+
+#define PG_CANNOT_WAIT                                                           \
+    "current_setting('synchronous_standby_names') = '' AND " PG_MAY_FEED_STANDBY \
+    " AND NOT " PG_HAS_PROCEDURE("await_standby")
 
 /* `read_only` is the SQL for CHECK_READ_ONLY. */
 static PGresult *check_facts(struct pg_check *t, const char *read_only)
 {
-    char sql[6144];
+    char sql[8192];
 
     snprintf(sql, sizeof sql,
              PG_OWN_NAMES
@@ -147,7 +154,7 @@ static PGresult *check_facts(struct pg_check *t, const char *read_only)
              " current_setting('max_prepared_transactions'), (SELECT count(*) FROM pg_prepared_xacts),"
              " " PG_READS_HISTORY ", pg_is_in_recovery(), quote_ident(current_database()), " PG_MAY_END
              ", pg_backend_pid(), " PG_HAS_NO_HISTORY ", %s, " PG_OWNERLESS ", " PG_HAS_STANDBY
-             ", " PG_KEEPS_MARKER,
+             ", " PG_KEEPS_MARKER ", current_setting('fsync'), " PG_CANNOT_WAIT,
              GID_GROUP_PREFIX_LEN, t->gid, read_only);
     return rm_pg_blocking_exec(&t->conn, sql);
 }
@@ -292,6 +299,14 @@ static bool check_pooler(struct pg_check *t, const PGresult *r)
 
 /* Preparing and rolling back */
 
+static void check_durability(struct pg_check *t, const PGresult *r)
+{
+    if (strcmp(rm_pg_text(r, CHECK_FSYNC), "off") == 0 && !t->assumes_durable)
+        rm_report_check(t->answer, "fsync", PG_NO_FSYNC_TEXT, PG_NO_FSYNC_REMEDY);
+    if (rm_pg_is_true(r, CHECK_CANNOT_WAIT))
+        rm_report_check(t->answer, "standbys", PG_NO_PROCEDURE_TEXT, PG_NO_PROCEDURE_REMEDY);
+}
+
 static const char *prepare_remedy(const PGresult *r)
 {
     if (rm_pg_is_sqlstate(r, "55000"))
@@ -363,6 +378,7 @@ static void check_all(struct pg_check *t)
         check_ends(t, r);
         check_slots(t, r);
         check_history(t, r);
+        check_durability(t, r);
         check_prepare(t);
     }
     PQclear(r);
@@ -398,6 +414,7 @@ void rm_pg_check_setup(struct rm *rm, const char *gid, rm_json_cb done, void *ar
 
     if (t == NULL || (t->settings = strdup(pg_rm_of(rm)->settings)) == NULL)
         memory_exhausted("a test");
+    t->assumes_durable = pg_rm_of(rm)->assumes_durable;
     t->rm = pg_rm_of(rm);
     t->done = done;
     t->arg = arg;

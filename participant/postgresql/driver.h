@@ -13,6 +13,7 @@
  *   list.c              the prepared branches, for recovery
  *   standby.c           whether a standby has what the server has done
  *   never_promoted.c    the standbys that do not count for that
+ *   standby_findings.c  what doctor says about asynchronous standbys
  *   timeline.c          whether a vote's xid means the same on the present server
  *   marker.c            what the server descends from, without the history of timelines
  *   lineage.c           whether the server has the commits that were finished in the resource
@@ -206,6 +207,7 @@ struct pg_rm {
         bool is_busy;
     } declaration;
     struct pg_standbys standbys;
+    uint64_t late_ms; /* when the last wait for an asynchronous standby has failed; 0: it has not */
     struct pg_pool_size pool_size;
     struct pg_wrong_names wrong_names;
     char prefix[GID_SIZE]; /* the prefix of this group's gids, from the last list(); "": not known yet */
@@ -486,6 +488,8 @@ enum pg_standby {
  * in a transaction. The caller must pass each reply to rm_pg_standby_replied(), with the level that a
  * synchronous standby must reach. */
 void rm_pg_standby_ask(struct pg_conn *c, enum pg_standby_kind kinds);
+/* Adds the findings about these standbys, whose names have commas between them. */
+void rm_pg_report_standbys(cJSON *answer, const struct pg_rm *rm, const char *streaming);
 /* Begins a vote's wait for an asynchronous standby with this step, unless none is necessary. */
 enum pg_standby rm_pg_standby_confirm_vote(struct pg_conn *c, enum pg_standby_step step);
 enum pg_standby rm_pg_standby_replied(struct pg_conn *c, const struct pg_reply *reply, enum pg_level level);

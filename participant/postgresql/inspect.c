@@ -85,6 +85,7 @@ enum resource_fact {
     FACT_FSYNC,
     FACT_HAS_STANDBY, /* an asynchronous one */
     FACT_CAN_WAIT,
+    FACT_STANDBYS, /* the names of those that stream, with commas between them */
     FACT_READ_ONLY,
     FACT_MARKER,
     FACT_MANAGED, /* the setup script has run without a superuser, and has granted all that it could */
@@ -112,6 +113,12 @@ enum resource_fact {
                  " AND gid NOT LIKE (SELECT name FROM given) || '%'"                          \
                  " AND (gid NOT LIKE 'assent-%' OR database <> current_database())")
 
+/* Without pg_read_all_stats a sender shows no state, and counts. */
+#define PG_STREAMING_STANDBYS                                                      \
+    "(SELECT string_agg(coalesce(nullif(application_name, ''), '(no name)'), ',')" \
+    " FROM pg_stat_get_wal_senders() w, pg_stat_get_activity(w.pid)"               \
+    " WHERE datid IS NULL AND (w.state IS NULL OR w.state = 'streaming' AND replay_lsn IS NOT NULL))"
+
 /* inspect_start() puts "WITH given(name) AS (…)," in front of this query, and appends the facts from
  * FACT_READ_ONLY on. */
 static const char resource_query[] =
@@ -128,7 +135,7 @@ static const char resource_query[] =
     " " PG_OWNERLESS ", " PG_FOREIGN ","
     " (SELECT 2147483647 - max(greatest(age(datfrozenxid), mxid_age(datminmxid), 0)) FROM pg_database),"
     " current_setting('fsync'), current_setting('synchronous_standby_names') = '' AND " PG_MAY_FEED_STANDBY ","
-    " " PG_HAS_PROCEDURE("await_standby") ", ";
+    " " PG_HAS_PROCEDURE("await_standby") ", " PG_STREAMING_STANDBYS ", ";
 #define SETUP_FACTS ", " PG_KEEPS_MARKER ", " PG_HAS_NO_HISTORY ", " PG_CONNECTED_FOREIGN_ROLES
 /* The seconds until the server's keepalive ends a silent connection, or 'own' if the agent's role or connection
  * overrides a value. On a Unix socket only reset_val shows the values, and none that the kernel decides. */
@@ -271,16 +278,12 @@ static void diagnose_history(cJSON *answer, const PGresult *r, bool hides_wal)
 
 static void diagnose_durability(cJSON *answer, const PGresult *r, const struct pg_rm *rm)
 {
-    char text[PAIR_VALUE_SIZE + 128];
-
     if (strcmp(rm_pg_text(r, FACT_FSYNC), "off") == 0 && !rm->assumes_durable)
         rm_report_finding(answer, "error", "fsync", PG_NO_FSYNC_TEXT, PG_NO_FSYNC_REMEDY);
     if (!rm_pg_is_true(r, FACT_HAS_STANDBY))
         return;
-    utf8_format(text, sizeof text, "two-phase commits wait for an asynchronous standby; never promoted: %s",
-                *rm->never_promoted != '\0' ? rm->never_promoted : "none");
     if (rm_pg_is_true(r, FACT_CAN_WAIT))
-        rm_report_finding(answer, "ok", "standbys", text, NULL);
+        rm_pg_report_standbys(answer, rm, rm_pg_text(r, FACT_STANDBYS));
     else
         rm_report_finding(answer, "error", "standbys", PG_NO_PROCEDURE_TEXT, PG_NO_PROCEDURE_REMEDY);
 }

@@ -36,7 +36,9 @@ static int settings_check(const struct pairs *p, struct tx_error *e)
     for (size_t i = 0; i < p->n; i++) {
         if (!is_keyword(p->items[i].keyword))
             return pairs_refuse_keyword(
-                p, i, "host, port, dbname, user, password_file, sslmode or another keyword of libpq", e);
+                p, i,
+                "host, port, dbname, user, password_file, never_promoted, assume_durable or a keyword of libpq",
+                e);
     }
     if (has_value(p, "never_promoted") && strlen(pairs_find(p, "never_promoted")) >= PAIR_VALUE_SIZE)
         return err_set(e, TX_EINVAL, "never_promoted is longer than %d bytes; give those standbys one name",

@@ -22,6 +22,7 @@
 #include <string.h>
 #include <sys/random.h>
 
+#include "libtx/shared/util/log.h"
 #include "participant/postgresql/driver.h"
 
 #define STANDBY_WAIT                                                   \
@@ -96,6 +97,17 @@ enum pg_standby rm_pg_standby_confirm_vote(struct pg_conn *c, enum pg_standby_st
 {
     c->wait.kinds = 0;
     return standby_take_step(c, step);
+}
+
+static enum pg_standby standby_take_call(struct pg_conn *c, const PGresult *r)
+{
+    bool is_late = rm_pg_is_sqlstate(r, PG_STANDBY_IS_LATE);
+
+    if (is_late && c->rm->late_ms == 0)
+        log_line(LOG_WARN, "server", "resource=%s error=\"no standby confirms in time; see txadmin doctor\"",
+                 c->rm->pool.options.name);
+    c->rm->late_ms = is_late ? rm_pool_now(&c->rm->pool) : 0;
+    return rm_pg_is_tag(r, "CALL") ? PG_STANDBY_HAS : standby_take_error(c, r);
 }
 
 static enum pg_standby standby_take_examination(struct pg_conn *c, const PGresult *r)
@@ -182,7 +194,7 @@ enum pg_standby rm_pg_standby_replied(struct pg_conn *c, const struct pg_reply *
     if (c->wait.stage == WAIT_TRIES)
         return standby_take_trial(c, reply, level);
     if (c->wait.stage == WAIT_CALLS)
-        return rm_pg_is_tag(r, "CALL") ? PG_STANDBY_HAS : standby_take_error(c, r);
+        return standby_take_call(c, r);
     if (PQresultStatus(r) != PGRES_TUPLES_OK)
         return standby_take_error(c, r);
     return c->wait.stage == WAIT_ASKS ? standby_take_kinds(c, r, level) : standby_take_examination(c, r);

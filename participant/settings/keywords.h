@@ -34,7 +34,7 @@ enum { RECEIPTS_MIN_MS = 3600000 };
 /* Accepts only NULL and "all", because the agent cannot tell these servers' replicas apart. */
 static inline int keywords_check_never_promoted(const char *value, struct tx_error *e)
 {
-    if (value != NULL && strcmp(value, "all") != 0)
+    if (value != NULL && strcasecmp(value, "all") != 0)
         return err_set(e, TX_EINVAL, "this kind cannot name single replicas; write never_promoted=all");
     return TX_OK;
 }

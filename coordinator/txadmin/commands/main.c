@@ -105,7 +105,7 @@ static const struct command commands[] = {
      "resource list                         same as txadmin resources\n"
      "resource add NAME KIND [\"SETTINGS\"]   define a resource; agents with --serve NAME open it\n"
      "                                      KIND is " KIND_DATABASE_LIST ", service or jms\n"
-     "resource alter NAME \"SETTINGS\"        change its settings; agents reopen it\n"
+     "resource alter NAME \"SETTINGS\"        replace all its settings; agents reopen it\n"
      "resource remove NAME                  remove it; agents close it\n"
      "resource drain NAME                   refuse new branches, wait for the others, and disconnect\n"
      "resource resume NAME                  end a drain\n"

@@ -226,7 +226,7 @@ TEST(test_every_kind_of_branch_waits_for_a_standby_that_connects_later)
     assert_true(world_wait_nothing_prepared(kit.world, KIT_SETTLE_MS));
     for (int i = 0; i < 2; i++)
         assert_int_equal(world_sql_number(kit.bank[i], "SELECT count(*) FROM receipts"), 11);
-    kit_await_admin(&kit, WORLD_ARGS("doctor"), 0, "wait for an asynchronous standby");
+    kit_await_admin(&kit, WORLD_ARGS("doctor"), 0, "wait for an asynchronous standby: standby");
 }
 
 /* Starts a WAL sender that never gets an answer. `options` select its kind. */
@@ -296,6 +296,7 @@ TEST(test_a_server_without_fsync_prepares_only_if_it_is_assumed_durable)
     world_sql(kit.bank[1], "ALTER SYSTEM SET fsync = off");
     world_sql(kit.bank[1], "SELECT pg_reload_conf()");
     kit_await_admin(&kit, WORLD_ARGS("doctor"), 3, "fsync = off");
+    kit_assert_admin(&kit, WORLD_ARGS("resource", "test", "bank_b"), 3, "fsync = off");
     assert_refused(conn[1], "add assume_durable=on", false);
     assert_refused(NULL, "add assume_durable=on", false);
     serve_with("assume_durable=yes");
@@ -316,9 +317,11 @@ TEST(test_a_late_standby_rolls_back_unless_it_is_never_promoted)
     kit_commit(lone, TXN_COMPLETED);
     assert_refused(conn[1], LATE "; check replication, or name the standbys that never take over", true);
     assert_refused(NULL, LATE, true);
+    kit_assert_admin(&kit, WORLD_ARGS("doctor"), 3, "no standby confirms in time: standby");
     serve_with("never_promoted='reports, Standby'");
     assert_true(world_wait(KIT_SETTLE_MS, has_declared, (char[]){"reports,standby"}));
     transfer("remote", NULL);
+    kit_await_admin(&kit, WORLD_ARGS("doctor"), 0, "commits wait for no standby");
     world_process_kill(kit.agent[1]);
     transfer("without an agent", conn[1]);
     serve_with("never_promoted=all");
@@ -333,6 +336,8 @@ TEST(test_one_of_two_standbys_suffices_unless_it_is_never_promoted)
     transfer("direct", conn[1]);
     transfer("remote", NULL);
     let_run();
+    serve_with("never_promoted=reprots");
+    kit_await_admin(&kit, WORLD_ARGS("doctor"), 0, "names no standby that streams now: reprots");
     serve_with("never_promoted=reports");
     assert_true(world_wait(KIT_SETTLE_MS, has_declared, (char[]){"reports"}));
     assert_waits("declared", conn[1], TXN_COMPLETED);
@@ -376,6 +381,8 @@ TEST(test_a_missing_or_foreign_procedure_is_an_error)
     assert_refused(conn[1], "run setup-postgresql.sql there", false);
     assert_refused(NULL, "run setup-postgresql.sql there", false);
     kit_assert_admin(&kit, WORLD_ARGS("doctor"), 3, "lacks the procedure that waits for it");
+    kit_assert_admin(&kit, WORLD_ARGS("resource", "test", "bank_b"), 3,
+                     "lacks the procedure that waits for it");
     world_sql(kit.bank[1], "ALTER PROCEDURE assent.await_standby() OWNER TO postgres");
     transfer("mended", conn[1]);
     world_sql(kit.bank[1], "DROP PROCEDURE assent.await_standby()");
