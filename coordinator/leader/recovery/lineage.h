@@ -52,8 +52,10 @@ bool lineage_catch_up(struct leader *ld, const char *resource);
 bool lineage_is_pending(const struct leader *ld, const char *resource);
 /* Returns why the resource's server is not trusted to have all commits, or NULL. */
 const char *lineage_problem(const struct leader *ld, const char *resource);
-/* Returns whether the problem is only that another database answers, which may have all the data. */
+/* Returns whether the server may have all the data in spite of the problem, as if another database answers. */
 bool lineage_is_unproven(const struct leader *ld, const char *resource);
+/* Returns whether the problem keeps new transactions away from this registered resource. */
+bool lineage_refuses_commits(const struct leader *ld, const char *resource);
 /* Logs the present problem, so that it stays until an operator accepts a server. */
 void lineage_keep_problem(struct leader *ld, const char *resource);
 /* Proposes to clear the resource's position and problem, so that the present server is trusted. Returns the

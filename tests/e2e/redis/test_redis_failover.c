@@ -63,6 +63,20 @@ TEST(test_a_lost_branch_is_a_hazard)
     kit_assert_admin(&kit, WORLD_ARGS("show", id), 0, "hazard");
 }
 
+static void assert_new_job_is_refused(void)
+{
+    tx_client *client = kit_client(&kit);
+    txn *t = kit_begin(client);
+    struct tx_error e = {0};
+
+    (void)txn_id(t); /* asks for two phases */
+    if (txn_exec(t, "jobs", "LPUSH", 2, WORLD_ARGS("mail", "4712"), NULL, &e) == TX_OK)
+        assert_int_equal(txn_commit(t, TXN_COMPLETED, &e), TX_EROLLBACK);
+    assert_non_null(strstr(e.msg, "lacks commits"));
+    txn_free(t);
+    tx_client_close(client);
+}
+
 TEST(test_a_branch_whose_commit_is_lost_waits_for_the_operator)
 {
     struct world_server *replica;
@@ -75,6 +89,7 @@ TEST(test_a_branch_whose_commit_is_lost_waits_for_the_operator)
     fail_over(replica);
     kit_await_admin(&kit, WORLD_ARGS("resources"), 0, "its server lacks commits");
     kit_await_admin(&kit, WORLD_ARGS("show", id), 0, "waits for an operator");
+    assert_new_job_is_refused();
     kit_await_admin(&kit, WORLD_ARGS("resolve", id, "commit", "--yes"), 0, "commit");
     kit_await_admin(&kit, WORLD_ARGS("resource", "accept", "jobs", "--yes"), 0, "accepted");
     assert_int_equal(world_redis_number(kit.redis, "LLEN mail"), 1);
