@@ -1,6 +1,7 @@
 /* test_redis_failover: a replica that lacks a branch, or its commit, takes the primary's place. The operator
  * must learn of it. A planned failover with Sentinel must lose nothing. Each test has its own world. */
 #include <stdio.h>
+#include <string.h>
 
 #include "tests/lib/kits/banks_kit.h"
 
