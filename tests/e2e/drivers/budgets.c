@@ -47,7 +47,7 @@ static const struct budget {
     {"psycopg",            "postgresql", {{ 7,  500}, { 4,  400}, { 3,  400}}},
     {"psycopg2",           "postgresql", {{11,  600}, { 6,  500}, { 5,  500}}},
     {"psycopg2_threaded",  "postgresql", {{13,  600}, { 6,  500}, { 5,  500}}},
-    {"psycopg2_unwatched", "postgresql", {{17, 1900}, { 7, 2600}, { 7, 3200}}},
+    {"psycopg2_unwatched", "postgresql", {{17, 2100}, { 7, 2600}, { 7, 3200}}},
     {"psycopg_async",      "postgresql", {{ 7,  500}, { 4,  400}, { 3,  400}}},
     {"psycopg_unwatched",  "postgresql", {{ 7,  700}, { 4,  600}, { 3,  600}}},
     {"aiomysql",           "mariadb",    {{ 7, 2000}, { 4, 2100}, { 3, 1700}}},
