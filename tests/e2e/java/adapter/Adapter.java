@@ -138,7 +138,7 @@ public final class Adapter {
         return switch (name.replace("_testing", "")) {
             case "pgjdbc" -> "jdbc:postgresql" + address + "&sslmode=disable";
             case "connector_j" -> "jdbc:mysql" + address + "&sslMode=DISABLED";
-            case "mariadb_j" -> "jdbc:mariadb" + address;
+            case "mariadb_j" -> "jdbc:mariadb" + address + "&sslMode=disable";
             default -> throw new IllegalArgumentException("unknown driver: " + name);
         };
     }

@@ -86,7 +86,7 @@ public final class RulesAdapter {
         pool.setJdbcUrl(switch (driver) {
             case "pgjdbc" -> "jdbc:postgresql" + address + "&sslmode=disable";
             case "connectorj" -> "jdbc:mysql" + address + "&sslMode=DISABLED&allowMultiQueries=true";
-            case "mariadb" -> "jdbc:mariadb" + address + "&allowMultiQueries=true";
+            case "mariadb" -> "jdbc:mariadb" + address + "&sslMode=disable&allowMultiQueries=true";
             default -> throw new IllegalArgumentException("unknown driver: " + driver);
         });
         pool.setMinimumIdle(0);

@@ -19,7 +19,7 @@ public final class App {
         a.setUrl("jdbc:postgresql://127.0.0.1:" + System.getenv("STAGE_BANK_A").replaceAll(".*port=(\\d+).*", "$1")
                 + "/bank?user=app&sslmode=disable");
         DataSource m = new MariaDbDataSource(
-                "jdbc:mariadb://127.0.0.1:" + System.getenv("STAGE_BANK_M_PORT") + "/bank?user=app");
+                "jdbc:mariadb://127.0.0.1:" + System.getenv("STAGE_BANK_M_PORT") + "/bank?user=app&sslMode=disable");
         long beforeA = balance(a);
         long beforeM = balance(m);
 
