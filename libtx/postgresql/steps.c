@@ -118,7 +118,7 @@ static void steps_end_delegation(struct txn_branch *b, enum branch_answer answer
 void steps_send_query(struct txn_branch *b, enum steps_stage stage, const char *select)
 {
     bool is_plain = steps_memory(b)->session.pgpool == PGPOOL_ABSENT;
-    char sql[CONN_SQL_SIZE];
+    char sql[CONN_SQL_SIZE + sizeof PGPOOL_ON_PRIMARY];
 
     snprintf(sql, sizeof sql, "%s%s", select, is_plain ? "" : PGPOOL_ON_PRIMARY);
     steps_send(b, stage, TX_QUERY, sql);
