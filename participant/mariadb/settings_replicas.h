@@ -13,7 +13,7 @@
 #define RM_MARIADB_BINLOG_STATUS "CALL assent.binlog_status()"
 enum { FILTERS_FILE, FILTERS_OFFSET, FILTERS_DO, FILTERS_IGNORE };
 
-/* SQL for MariaDB: whether the binary log is the one that records no XA PREPARE. It is new in 12.3. */
+/* SQL for MariaDB: whether InnoDB stores the binary log (12.3 and later). That log omits XA PREPARE. */
 #define RM_MARIADB_HAS_INNODB_BINLOG                            \
     "EXISTS (SELECT 1 FROM information_schema.GLOBAL_VARIABLES" \
     " WHERE VARIABLE_NAME = 'BINLOG_STORAGE_ENGINE' AND UPPER(VARIABLE_VALUE) = 'INNODB')"

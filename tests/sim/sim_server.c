@@ -653,7 +653,8 @@ void server_lose_prepares(unsigned server, uint64_t step, uint64_t last_xid)
     }
 }
 
-/* Exempts the transaction from the other checks, because it shows in one database only until its recovery. */
+/* Undoes the commits after `step`. Until recovery repeats them, their transactions look split, so the other
+ * checks must skip those. */
 void server_lose_tail(unsigned server, uint64_t step)
 {
     for (struct work_item *w = servers[server].works; w != NULL; w = w->next) {

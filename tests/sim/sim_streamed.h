@@ -4,7 +4,8 @@
 
 #include "tests/sim/sim_server.h"
 
-/* Such a server gets no fault that could make it lack commits, so every alarm about it is false. */
+/* Returns whether the server has such a standby. No fault then loses its commits, so an alarm is always false.
+ */
 bool sim_is_streamed(unsigned server);
 
 /* These take a request that the server has just executed. The first one adds the level to the evidence. */

@@ -3,7 +3,8 @@
 
 #include <sys/param.h>
 
-/* A check logs a position. A new leader has agents look at every commit of this period again. */
+/* The pause between checks. A shorter one logs more positions. A longer one leaves a new leader more commits to
+ * repeat. */
 enum { UNCONFIRMED_PACE_MS = 250 };
 
 static bool is_empty(const struct commit_group *g)
@@ -34,7 +35,7 @@ void unconfirmed_begin_check(struct unconfirmed *u, uint64_t newest)
 
 bool unconfirmed_end_check(struct unconfirmed *u, bool has_passed)
 {
-    bool has_confirmed = has_passed && !is_empty(&u->asked);
+    bool has_confirmed = has_passed && unconfirmed_are_asked(u);
 
     if (has_passed)
         u->confirmed_up_to = u->asked_up_to;
@@ -51,12 +52,13 @@ bool unconfirmed_are_asked(const struct unconfirmed *u)
 
 bool unconfirmed_may_be_undone(const struct unconfirmed *u, uint32_t timeline)
 {
-    return !is_empty(&u->asked) && (u->asked.first_timeline != timeline || u->asked.last_timeline != timeline);
+    return unconfirmed_are_asked(u) &&
+           (u->asked.first_timeline != timeline || u->asked.last_timeline != timeline);
 }
 
 bool unconfirmed_delay(const struct unconfirmed *u, uint64_t number)
 {
-    return number > u->confirmed_up_to && (!is_empty(&u->waiting) || !is_empty(&u->asked));
+    return number > u->confirmed_up_to && (!is_empty(&u->waiting) || unconfirmed_are_asked(u));
 }
 
 uint64_t unconfirmed_patience_ms(const struct unconfirmed *u)

@@ -238,7 +238,7 @@ void transactions_retry_ends(struct leader *ld)
     ld->ends = ld->held_ends;
     ld->held_ends = NULL;
     leader_propose_soon(ld);
-    (void)leader_barrier(ld); /* an end record may release locks */
+    (void)leader_barrier(ld); /* propose at once, because others may wait for their named locks */
 }
 
 /* Logs nothing if too many heuristic outcomes are kept already. The transaction then stays unfinished, and

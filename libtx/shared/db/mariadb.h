@@ -40,8 +40,8 @@ void xa_xid_key(const struct txid *id, unsigned branch, char out[XA_KEY_SQL_SIZE
 /* Parses the key in a row of assent.receipt. Returns false if it does not belong to a branch. */
 bool xa_xid_parse_key(const void *key, size_t len, struct txid *id, unsigned *branch);
 /* Writes the statement that inserts a branch's receipt, and returns its length. `key` is an SQL expression, and
- * `stamp` is the session's MARIADB_STAMP. The statement fails with MARIADB_NOT_DURABLE unless the server is
- * MARIADB_IS_DURABLE, so no further request has to check that before a prepare or commit. */
+ * `stamp` is the session's MARIADB_STAMP. The statement fails with MARIADB_NOT_DURABLE if the server does not
+ * force its logs to the disk. So a prepare or commit needs no extra request to check that. */
 int xa_receipt_format(const struct mariadb_dialect *d, const char *key, uint64_t stamp, char *to, size_t size);
 /* Writes the parts of a compound statement that force all earlier commits to the disk, and returns their
  * length. They commit one more row in an ordinary transaction, because that needs no further privilege. XA
