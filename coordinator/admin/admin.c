@@ -19,6 +19,8 @@ const struct admin_command admin_commands[] = {
     {"status", admin_status, false, READING, "see the status", NULL, 0},
     {"transactions", admin_transactions, true, READING, "list transactions", NULL, WAIT_AGENTS},
     {"show", admin_show, true, READING, "see a transaction", NULL, WAIT_AGENTS | WAIT_SCANS},
+    {"history", admin_history, false, READING, "read the history", NULL, WAIT_LEADER | WAIT_REDIRECT},
+    {"missing", admin_missing, true, READING, "list missing transactions", NULL, WAIT_AGENTS},
     {"deadlocks", admin_deadlocks, true, READING, "list deadlocks", NULL, 0},
     {"look", admin_scan, true, READING, "request a scan for prepared branches", NULL, WAIT_AGENTS},
     {"resources", admin_resources, true, READING, "list resources", NULL, WAIT_AGENTS},
@@ -216,7 +218,13 @@ static void run_request(struct admin_request *rq)
     admin_request_unref(rq);
 }
 
-/* Refuses at once if the sender lacks the role, or if only the leader can answer. */
+static bool needs_leader(const struct admin_request *rq)
+{
+    return rq->command->by_leader ||
+           ((rq->command->waits & WAIT_REDIRECT) != 0 && *leader_address(rq->with->leader) != '\0');
+}
+
+/* Refuses at once if the sender lacks the role, or if the leader must answer. */
 static void begin_request(struct admin_request *rq, const struct sender *sender)
 {
     struct admin *a = rq->admin;
@@ -226,7 +234,7 @@ static void begin_request(struct admin_request *rq, const struct sender *sender)
         admin_audit_write(rq, AUDIT_DENIED);
         admin_reply_error(a, &rq->from, rc, rq->error.msg, NULL);
         admin_request_free(rq);
-    } else if (rq->command->by_leader && !leader_is_active(a->with.leader)) {
+    } else if (!leader_is_active(a->with.leader) && needs_leader(rq)) {
         reply_not_leader(a, &rq->from);
         admin_request_free(rq);
     } else {

@@ -22,6 +22,7 @@
 #include "coordinator/auth/audit.h"
 #include "coordinator/auth/authorize.h"
 #include "coordinator/group/group.h"
+#include "coordinator/history/history.h"
 #include "coordinator/leader/leader.h"
 #include "coordinator/raft/replog.h"
 #include "libtx/shared/net/channel.h"
@@ -34,6 +35,7 @@ struct admin_options {
     struct leader *leader;
     struct replog *replog;
     struct group *group;
+    struct history *history;       /* NULL: the node keeps none */
     const char *listen, *data_dir; /* shown by the command status */
     uint64_t started;              /* when the node started, in monotonic milliseconds */
     bool has_silence_timeout;      /* for the command doctor */
@@ -51,7 +53,8 @@ struct admin_options {
 
 /* Returns TX_OK or TX_ENOMEM. The caller frees *out with admin_free(). */
 int admin_new(struct admin **out, const struct admin_options *options, struct tx_error *e);
-/* Drops the answers that are not sent yet. Free the leader first, since it may call admin until then. */
+/* Drops the answers that are not sent yet. Close the history and free the leader first, since they may call
+ * admin. */
 void admin_free(struct admin *a);
 
 /* Answers one question, now or later. `sender` is borrowed only for this call. */

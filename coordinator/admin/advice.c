@@ -160,6 +160,27 @@ void advise(const struct advice_case *c, struct advice *out)
     write_reason(out, rule, recollection_with(c, rule->by));
 }
 
+void advise_by_history(enum verdict verdict, const char *at, size_t n_listed, size_t n_omitted,
+                       struct advice *out)
+{
+    const char *detail = "";
+
+    *out = (struct advice){.action = ADVICE_COMMIT, .risk = splits_commit, .is_proven = true};
+    if (verdict == VERDICT_ABORT) {
+        *out = (struct advice){.action = ADVICE_ABORT, .risk = splits_abort, .is_proven = true};
+    } else if (n_listed == 0) {
+        *out = (struct advice){.action = ADVICE_ABORT, .risk = repeats, .is_proven = true};
+        detail = ", but without the branch that is prepared, which belongs to a duplicate request";
+    } else if (n_omitted > 0) {
+        *out = (struct advice){.action = ADVICE_LOOK, .risk = repeats};
+        detail =
+            ", but without some of the prepared branches. In its database, roll back each one that txadmin "
+            "history --json does not list; then commit the transaction";
+    }
+    snprintf(out->reason, sizeof out->reason, "the history shows that it was %s at %s%s",
+             verdict == VERDICT_COMMIT ? "committed" : "aborted", at, detail);
+}
+
 const char *advice_action_name(enum advice_action action)
 {
     static const char *const names[] = {"commit", "abort", "forget", "look", "wait"};

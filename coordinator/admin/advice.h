@@ -53,10 +53,14 @@ struct advice {
     enum advice_action action;
     char reason[ADVICE_TEXT];
     const char *risk; /* the harm that the opposite decision could do; NULL: none */
-    bool is_proven;   /* a committed branch or an agent's remembered order shows that this was the decision */
+    bool is_proven;   /* the history, a committed branch or an agent's remembered order shows the decision */
 };
 
 void advise(const struct advice_case *c, struct advice *out);
+/* Advises on branches whose decision the history has, from the time `at`. A COMMIT lists `n_listed` of them,
+ * and omits the others (decision_omits_branch()). */
+void advise_by_history(enum verdict verdict, const char *at, size_t n_listed, size_t n_omitted,
+                       struct advice *out);
 
 /* Returns "commit", "abort", "forget", "look" or "wait". */
 const char *advice_action_name(enum advice_action action);

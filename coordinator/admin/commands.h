@@ -29,12 +29,26 @@ int admin_transactions(struct admin_request *rq, struct tx_error *e);
 int admin_deadlocks(struct admin_request *rq, struct tx_error *e);
 int admin_show(struct admin_request *rq, struct tx_error *e);
 
+/* history.c, missing.c and history_advice.c */
+
+int admin_history(struct admin_request *rq, struct tx_error *e);
+int admin_missing(struct admin_request *rq, struct tx_error *e);
+enum { ADMIN_LISTING_SIZE = NAME_LIMIT + 32 };
+/* Writes txadmin's command that lists what a resource of this kind may have lost, and returns `out`. */
+const char *admin_name_listing(const char *resource, const char *kind, char out[ADMIN_LISTING_SIZE]);
+/* Looks the transaction up in the history, and adds the advice to the answer's "transaction" later. If the
+ * history lacks it, calls `otherwise` then. Returns false, and does neither, if the history cannot help. */
+bool admin_advise_by_history(struct admin_request *rq, const struct txid *id,
+                             void (*otherwise)(struct admin_request *rq, const struct txid *id));
+
 /* recollections.c */
 
+struct advice;
+void admin_add_advice(cJSON *transaction, const struct advice *advice);
 int admin_scan(struct admin_request *rq, struct tx_error *e);
-/* Adds advice for the operator to a transaction that is part of the answer. Keeps a reference to the request
- * while it asks agents. */
-int admin_advise(struct admin_request *rq, const struct txid *id, cJSON *transaction, struct tx_error *e);
+/* Adds advice for the operator to the answer's "transaction". Keeps a reference to the request while it asks
+ * the history or agents, and sets the request's error if that fails. */
+void admin_advise(struct admin_request *rq, const struct txid *id);
 /* Asks an agent of every resource what it knows about the transaction `id`, and adds "witnesses" to the answer.
  */
 int admin_ask_recollections(struct admin_request *rq, const struct txid *id, struct tx_error *e);

@@ -20,6 +20,7 @@
 #include "coordinator/admin/doctor_backups.h"
 #include "coordinator/admin/doctor_broker.h"
 #include "coordinator/admin/doctor_coordinator.h"
+#include "coordinator/admin/doctor_history.h"
 #include "coordinator/admin/doctor_tls.h"
 #include "coordinator/admin/doctor_witness.h"
 #include "coordinator/admin/finding.h"
@@ -234,23 +235,24 @@ static void check_wrong_servers(const struct admin_request *rq, const struct lea
 
 static void report_other_database(const struct leader_resource *r, cJSON *findings)
 {
-    char remedy[512];
+    char remedy[768], listing[ADMIN_LISTING_SIZE];
 
     snprintf(
         remedy, sizeof remedy,
         "after pg_upgrade, a rename, or a drain and then a move of all its data, nothing is missing: run "
         "txadmin resource accept %s. A dump or logical replication (blue/green) loses prepared branches, so "
-        "it needs txadmin resource drain first. Without that, or after a failover or a restore, first run "
-        "txadmin resolve --all, then accept, and redo what is missing. If the wrong database answers, correct "
-        "the resource's settings",
-        r->name);
+        "it needs txadmin resource drain first. Without that, or after a failover or a restore, stop the "
+        "applications, run txadmin resolve --all, list the lost transactions with %s, accept, and redo them. "
+        "If "
+        "the wrong database answers, correct the resource's settings",
+        r->name, admin_name_listing(r->name, r->kind, listing));
     finding_add(findings, "error", "server", remedy,
                 "its server may lack commits: %s. Assent cannot tell whether it has all the data", r->lacks);
 }
 
 static void check_lineage(const struct leader_resource *r, cJSON *findings)
 {
-    char remedy[512];
+    char remedy[768], listing[ADMIN_LISTING_SIZE];
 
     if (r->lacks == NULL)
         return;
@@ -258,11 +260,13 @@ static void check_lineage(const struct leader_resource *r, cJSON *findings)
         report_other_database(r, findings);
         return;
     }
-    snprintf(remedy, sizeof remedy,
-             "%sif the wrong server answers, switch to the one that has these commits, and accept that if this "
-             "error stays. To keep this one, run txadmin resolve --all until nothing is left, then txadmin "
-             "resource accept %s, and redo the changes that are still missing",
-             kind_get(r->kind)->is_embedded ? OWN_COMMIT_ADVICE : "", r->name);
+    snprintf(
+        remedy, sizeof remedy,
+        "%sstop the applications. If the wrong server answers, switch to the one that has these commits, "
+        "and accept that if this error stays. To keep this one, run txadmin resolve --all until nothing is "
+        "left, list the lost transactions with %s, run txadmin resource accept %s, and redo them",
+        kind_get(r->kind)->is_embedded ? OWN_COMMIT_ADVICE : "", admin_name_listing(r->name, r->kind, listing),
+        r->name);
     finding_add(findings, "error", "server", remedy,
                 "its server lacks commits: %s. The other databases have their parts of those transactions. "
                 "Prepared branches that may belong to them are not rolled back",
@@ -580,6 +584,7 @@ int admin_doctor(struct admin_request *rq, struct tx_error *e)
     findings = add_subject(walk.subjects, "coordinator", NULL);
     doctor_check_coordinator(rq, findings);
     doctor_check_backups(rq, findings);
+    doctor_check_history(rq, findings);
     doctor_check_witnesses(rq, findings);
     doctor_check_tls(rq, findings);
     /* Agents report only to the leader. */

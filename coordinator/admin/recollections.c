@@ -21,6 +21,12 @@ static cJSON *add_advice(cJSON *transaction, const char *action, const char *rea
     return advice;
 }
 
+void admin_add_advice(cJSON *transaction, const struct advice *a)
+{
+    cJSON_AddBoolToObject(add_advice(transaction, advice_action_name(a->action), a->reason, a->risk), "proven",
+                          a->is_proven);
+}
+
 /* Turning the agents' answers into advice */
 
 static uint64_t bit_of(const cJSON *number)
@@ -109,9 +115,7 @@ static void conclude(struct admin_request *rq)
         cJSON_AddTrueToObject(add_advice(transaction, "none", "no branch of it is prepared any more", NULL),
                               "over");
     else
-        cJSON_AddBoolToObject(
-            add_advice(transaction, advice_action_name(advice.action), advice.reason, advice.risk), "proven",
-            advice.is_proven);
+        admin_add_advice(transaction, &advice);
 }
 
 /* Asking the agents */
@@ -201,43 +205,48 @@ static int ask_recollections(struct admin_request *rq, cJSON *into, const struct
     return ask_agents(rq, cJSON_AddArrayToObject(into, "witnesses"), "trace", &question, e);
 }
 
-/* Adds to the transaction: witnesses: [{resource, trace | unanswered}], and advice: {action, reason, risk}.
- * The advice also has over: true if the transaction has ended since a scan saw it, and proven: true if the
- * action is no guess. */
-int admin_advise(struct admin_request *rq, const struct txid *id, cJSON *transaction, struct tx_error *e)
+static void advise_without_history(struct admin_request *rq, const struct txid *id)
 {
     const struct ledger *l = leader_ledger(rq->with->leader);
-    bool decided = strcmp(json_text(transaction, "verdict"), verdict_name(VERDICT_NONE)) != 0;
+    cJSON *transaction = json_member(rq->answer, "transaction");
 
-    if (!json_is_true(transaction, "left_to_operator")) {
-        add_advice(transaction, decided ? "none" : "wait", json_text(transaction, "next"), NULL);
-        return TX_OK;
-    }
-    if (recovery_find_returned(rq->with->leader, id) != NULL) {
-        add_advice(transaction, advice_action_name(ADVICE_LOOK),
-                   "a branch that was given up is still prepared. Abort it if its change was redone by hand; "
-                   "otherwise commit it",
-                   "commit doubles a change that was redone, and abort loses one that was not");
-        return TX_OK;
-    }
-    if (recovery_find_unprovable(rq->with->leader, id) != NULL) {
+    if (!leader_is_active(rq->with->leader)) {
+        err_set(&rq->error, TX_ENOTLEADER, "the leadership has changed meanwhile");
+    } else if (recovery_find_unprovable(rq->with->leader, id) != NULL) {
         add_advice(
             transaction, advice_action_name(ADVICE_LOOK),
             "look at the branch's messages in the broker. Commit it if the transaction's changes are in its "
             "databases, or if it has no database and its other messages are committed; otherwise abort it",
             "the wrong decision loses or duplicates a message");
-        return TX_OK;
-    }
-    if (ledger_branch_status(l, id) == STATUS_FOREIGN && !ledger_session_lost(l, id->session)) {
+    } else if (ledger_branch_status(l, id) == STATUS_FOREIGN && !ledger_session_lost(l, id->session)) {
         add_advice(
             transaction, advice_action_name(ADVICE_LOOK),
             "this log never issued its session, and any database user can prepare such a name. Commit it "
             "only if its changes are committed in its other databases",
             "the wrong decision leaves one part committed and another rolled back");
-        return TX_OK;
+    } else {
+        rq->before_answer = conclude;
+        (void)ask_recollections(rq, transaction, id, &rq->error);
     }
-    rq->before_answer = conclude;
-    return ask_recollections(rq, transaction, id, e);
+}
+
+/* Adds to the transaction advice: {action, reason, risk}, and if it has asked the agents, witnesses:
+ * [{resource, trace | unanswered}]. The advice also has over: true if the transaction has ended since a scan
+ * saw it, and proven: true if the action is no guess. */
+void admin_advise(struct admin_request *rq, const struct txid *id)
+{
+    cJSON *transaction = json_member(rq->answer, "transaction");
+    bool decided = strcmp(json_text(transaction, "verdict"), verdict_name(VERDICT_NONE)) != 0;
+
+    if (!json_is_true(transaction, "left_to_operator"))
+        add_advice(transaction, decided ? "none" : "wait", json_text(transaction, "next"), NULL);
+    else if (recovery_find_returned(rq->with->leader, id) != NULL)
+        add_advice(transaction, advice_action_name(ADVICE_LOOK),
+                   "a branch that was given up is still prepared. Abort it if its change was redone by hand; "
+                   "otherwise commit it",
+                   "commit doubles a change that was redone, and abort loses one that was not");
+    else if (!admin_advise_by_history(rq, id, advise_without_history))
+        advise_without_history(rq, id);
 }
 
 static void take_scans(struct admin_request *rq)

@@ -119,6 +119,8 @@ void admin_request_free(struct admin_request *rq)
     else
         a->requests = rq->next;
     a->n_requests--;
+    if (rq->free_state != NULL)
+        rq->free_state(rq);
     awaited_free(rq->awaited);
     cJSON_Delete(rq->answer);
     cJSON_Delete(rq->audit_pairs);

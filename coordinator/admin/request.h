@@ -48,6 +48,7 @@ enum admin_wait {
     /* The leader lost the lead before it knew the change's outcome. Only for commands that find out from the
      * group's state whether the change was made. */
     WAIT_OUTCOME = 1 << 5,
+    WAIT_REDIRECT = 1 << 6, /* a follower may be behind, so it answers only if it knows no leader */
 };
 
 struct admin_command {
@@ -91,8 +92,10 @@ struct admin_request {
     unsigned refs;
     /* Called once, before the last reference is dropped. It may take a new one. May be NULL. */
     void (*before_answer)(struct admin_request *rq);
-    struct admin_awaited *awaited; /* answers of agents that the request waits for */
-    size_t inspected_bytes;        /* size of the answers that agents have sent so far */
+    void *state;                                  /* the command's own, if it outlives the command's function */
+    void (*free_state)(struct admin_request *rq); /* called when the request is freed; may be NULL */
+    struct admin_awaited *awaited;                /* answers of agents that the request waits for */
+    size_t inspected_bytes;                       /* size of the answers that agents have sent so far */
     struct admin_request *prev, *next;
 };
 
@@ -106,6 +109,7 @@ struct admin {
     struct admin_options with;
     struct admin_request *requests;
     size_t n_requests;
+    bool is_verifying; /* a page of the command missing is in progress */
     struct kept_backup backup;
     struct point *points; /* restore points and snapshots in progress */
     /* Ledgers of restore points that did not fit into their answer. A new one replaces the oldest. */

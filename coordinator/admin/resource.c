@@ -351,6 +351,7 @@ static void accept_if_scanned(struct admin_request *rq)
 {
     struct leader *ld = rq->with->leader;
     const char *name = json_text(rq->answer, "resource"), *why = json_string(rq->answer, "unanswered");
+    char note[TEXT_LIMIT + 1], listing[ADMIN_LISTING_SIZE];
 
     if (rq->error.code == TX_OK && why != NULL)
         err_set(&rq->error, TX_EREFUSED,
@@ -358,9 +359,13 @@ static void accept_if_scanned(struct admin_request *rq)
                 name);
     cJSON_DeleteItemFromObjectCaseSensitive(rq->answer, "unanswered");
     cJSON_DeleteItemFromObjectCaseSensitive(rq->answer, "scan");
-    if (rq->error.code == TX_OK)
-        (void)admin_act_begin(rq, leader_accept_resource(ld, leader_now(ld), leader_wall(ld), name,
-                                                         admin_act_done, rq, &rq->error));
+    if (rq->error.code != TX_OK ||
+        admin_act_begin(rq, leader_accept_resource(ld, leader_now(ld), leader_wall(ld), name, admin_act_done,
+                                                   rq, &rq->error)) != TX_OK)
+        return;
+    snprintf(note, sizeof note, "Before the applications start, redo the lost transactions. List them with %s.",
+             admin_name_listing(name, ledger_get_resource(leader_ledger(ld), name)->kind, listing));
+    cJSON_AddStringToObject(rq->answer, "note", note);
 }
 
 /* Accepting lets recovery roll back the branches that wait for an operator. A new leader, or one whose agent

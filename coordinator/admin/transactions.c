@@ -65,8 +65,8 @@ static void add_unseen(const struct admin_request *rq, cJSON *to)
         cJSON_AddStringToObject(to, "unseen", why);
 }
 
-/* transactions: {all, in_doubt, left_to_operator, older_ms, resource, id_part, limit, after} -> one page of
- * transactions */
+/* transactions: {all, in_doubt, left_to_operator, older_ms, resource, id_part, name, limit, after} -> one page
+ * of transactions */
 
 struct walk {
     struct admin_list list;
@@ -74,6 +74,7 @@ struct walk {
     bool left_to_operator;
     uint64_t older_ms;
     const char *resource; /* list only transactions in this resource; NULL lists all */
+    const char *name;     /* list only transactions with this label; NULL lists all */
 };
 
 static bool is_in_doubt(const struct leader_transaction *t)
@@ -100,7 +101,8 @@ static bool add_transaction(void *arg, const struct leader_transaction *t)
     char id[TXID_TEXT_SIZE];
 
     if ((w->in_doubt && !is_in_doubt(t)) || (w->left_to_operator && !t->left_to_operator) ||
-        t->age_ms < w->older_ms || (w->resource != NULL && !has_resource(t, w->resource)))
+        t->age_ms < w->older_ms || (w->resource != NULL && !has_resource(t, w->resource)) ||
+        (w->name != NULL && (t->label == NULL || strcmp(t->label, w->name) != 0)))
         return true;
     txid_format(&t->id, id);
     return admin_list_add(&w->list, admin_list_full(&w->list) ? NULL : transaction_json(t), id);
@@ -113,6 +115,7 @@ int admin_transactions(struct admin_request *rq, struct tx_error *e)
         .left_to_operator = json_is_true(rq->question, "left_to_operator"),
         .older_ms = admin_request_number(rq, "older_ms", 0),
         .resource = json_string(rq->question, "resource"),
+        .name = json_string(rq->question, "name"),
     };
     const char *text = json_string(rq->question, "after");
     struct txid after = {0};
@@ -125,6 +128,8 @@ int admin_transactions(struct admin_request *rq, struct tx_error *e)
     admin_list_init(&w.list, rq);
     leader_each_transaction(rq->with->leader, rq->now, rq->wall, &filter, add_transaction, &w);
     add_unseen(rq, rq->answer);
+    if (w.name != NULL && rq->with->history != NULL)
+        cJSON_AddTrueToObject(rq->answer, "ask_history");
     return admin_list_end(&w.list, rq->answer, "transactions", e);
 }
 
@@ -181,7 +186,7 @@ int admin_deadlocks(struct admin_request *rq, struct tx_error *e)
 }
 
 /* show: {id, brief} -> transaction, with advice (admin_advise()). Unless `brief` is true, each branch also has
- * "inspection" (its agent's answer) or "unanswered". */
+ * "inspection" (its agent's answer) or "unanswered". A failure has "ask_history" if the history may have it. */
 
 static void take_transaction(void *arg, const struct leader_transaction *t)
 {
@@ -191,8 +196,9 @@ static void take_transaction(void *arg, const struct leader_transaction *t)
 }
 
 /* Sets an error that explains, from the ledger's status, why the leader cannot show the transaction. */
-static int nothing_known(struct leader *ld, const struct txid *id, struct tx_error *e)
+static int nothing_known(struct admin_request *rq, const struct txid *id, struct tx_error *e)
 {
+    struct leader *ld = rq->with->leader;
     const struct ledger *l = leader_ledger(ld);
     enum ledger_status status = ledger_outcome(l, id);
     char unseen[TEXT_LIMIT + 1];
@@ -209,6 +215,8 @@ static int nothing_known(struct leader *ld, const struct txid *id, struct tx_err
             unseen);
     if (status == STATUS_FORGOTTEN && ledger_session_lost(l, id->session))
         status = STATUS_LOST;
+    if (rq->with->history != NULL && (status == STATUS_ABORT || status == STATUS_FORGOTTEN))
+        cJSON_AddTrueToObject(rq->answer, "ask_history");
     switch (status) {
     case STATUS_ABORT:
         return err_set(e, TX_ENOTFOUND,
@@ -255,11 +263,12 @@ int admin_show(struct admin_request *rq, struct tx_error *e)
     if (rc != TX_OK)
         return rc;
     if (!leader_show(leader, rq->now, rq->wall, &id, take_transaction, &transaction))
-        return nothing_known(leader, &id, e);
+        return nothing_known(rq, &id, e);
     cJSON_AddItemToObject(rq->answer, "transaction", transaction);
     if (json_is_true(transaction, "incomplete"))
         add_unseen(rq, transaction);
-    rc = admin_advise(rq, &id, transaction, e);
+    admin_advise(rq, &id);
+    rc = rq->error.code;
     if (json_is_true(rq->question, "brief"))
         return rc;
     cJSON_ArrayForEach(branch, json_member(transaction, "branches"))

@@ -9,10 +9,10 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "libtx/shared/daemon/dry_run.h"
+#include "libtx/shared/util/clock.h"
 #include "libtx/shared/util/file_error.h"
 #include "libtx/shared/util/log.h"
 #include "libtx/shared/util/spool.h"
@@ -161,14 +161,9 @@ void audit_file_reopen(struct audit_file *f)
 
 static size_t put_time(char *out, size_t size)
 {
-    struct timespec now;
-    struct tm utc;
-    size_t n;
+    char now[CLOCK_TEXT_SIZE];
 
-    clock_gettime(CLOCK_REALTIME, &now);
-    gmtime_r(&now.tv_sec, &utc);
-    n = strftime(out, size, "%Y-%m-%dT%H:%M:%S", &utc);
-    return n + (size_t)snprintf(out + n, size - n, ".%03ldZ ", now.tv_nsec / 1000000);
+    return (size_t)snprintf(out, size, "%s ", clock_format_wall(clock_wall_ms(), now));
 }
 
 void audit_file_write(struct audit_file *f, const char *text)

@@ -34,6 +34,8 @@ struct group_options {
     /* Receives the keys that other nodes send. May be NULL in clear text. */
     struct authenticator *authenticator;
     bool allows_handover; /* false: this node neither bids for the lead nor yields it to a bid (handover.h) */
+    /* Receives another node's message from group_send_history(), borrowed. May be NULL. */
+    void (*take_history)(uint64_t from, const void *data, size_t len);
 };
 
 struct group_tls {
@@ -75,6 +77,9 @@ void group_close(struct group *g);
 /* replog's callbacks; `group` is a struct group. */
 void group_send(void *group, uint64_t to, const char *address, const void *data, size_t len);
 void group_members(void *group, const struct replog_member *members, size_t n);
+
+/* Sends a message about the history to a member. It may be lost. */
+void group_send_history(struct group *g, uint64_t to, const struct buf *message);
 
 /* Returns true once a leader has told this process that a restore in place is waiting for a node. */
 bool group_is_restore_pending(const struct group *g);

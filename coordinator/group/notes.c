@@ -25,7 +25,8 @@ enum group_note {
     NOTE_BID = 5,             /* the term, and a follower's bid for the lead; see handover.h */
     NOTE_TLS =
         6, /* the sender's struct group_tls (u8, u64, 2 strings); precedes its greetings, if it has a key */
-    NOTE_BACKUP = 7, /* Unix time of the sender's newest backup (u64); precedes each greeting, if it has one */
+    NOTE_BACKUP = 7,  /* Unix time of the sender's newest backup (u64); precedes each greeting, if it has one */
+    NOTE_HISTORY = 8, /* a message of history/copy.c */
 };
 
 /* Receiving */
@@ -142,6 +143,8 @@ bool notes_take(void *ctx, uint64_t from, const uint8_t *key, const void *data, 
         take_backup_note(n, &c);
     if (note == NOTE_BID)
         take_bid(g, n, &c);
+    if (note == NOTE_HISTORY && g->options.take_history != NULL)
+        g->options.take_history(from, c.p, (size_t)(c.end - c.p));
     g->is_restore_pending = g->is_restore_pending || note == NOTE_PENDING_RESTORE;
     /* Do not count a copy as heard, or the messages for its original would go to the copy's address. */
     if (note == NOTE_COPY || key == NULL)
@@ -259,5 +262,19 @@ void notes_send_bid(struct group *g, const struct replog_status *log)
     handover_encode_bid(&bid, &out);
     if (!out.failed)
         transport_note(g->peers, leader->id, leader->address, out.data, out.len);
+    buf_release(&out);
+}
+
+void group_send_history(struct group *g, uint64_t to, const struct buf *message)
+{
+    const struct group_node *n = group_find(g, to);
+    struct buf out;
+
+    if (n == NULL || g->replog == NULL || message->failed)
+        return;
+    note_begin(g, &out, NOTE_HISTORY);
+    buf_put_bytes(&out, message->data, message->len);
+    if (!out.failed)
+        transport_note(g->peers, n->id, n->address, out.data, out.len);
     buf_release(&out);
 }

@@ -1,6 +1,6 @@
 /* notes: the messages between nodes that are neither Raft's nor greetings. They carry lists of keys, the state
- * of TLS, the time of the newest backup, bids for the lead, and reports of an old copy or a pending restore.
- * Only group.c uses this header. */
+ * of TLS, the time of the newest backup, bids for the lead, files of the history, and reports of an old copy or
+ * a pending restore. Only group.c uses this header. */
 #ifndef ASSENT_GROUP_NOTES_H
 #define ASSENT_GROUP_NOTES_H
 

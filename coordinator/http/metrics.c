@@ -214,6 +214,20 @@ static void scrape_log(struct scrape *s, const struct replog_status *log, const 
     scrape_number(s, "assent_disk_size_bytes", disk->size_bytes, "Size of the file system of data_dir.");
 }
 
+static void scrape_history(struct scrape *s, const struct history *h)
+{
+    const struct history_status *status = h != NULL ? history_get_status(h) : NULL;
+
+    if (status == NULL)
+        return;
+    scrape_number(s, "assent_history_size_bytes", status->size_bytes, "Size of this node's history.");
+    scrape_number(s, "assent_history_begin_timestamp_seconds", status->from_ms / 1000,
+                  "Time at which this node's history begins; 0 if it is empty.");
+    scrape_number(s, "assent_history_gaps", status->n_gaps, "Gaps in this node's history.");
+    scrape_number(s, "assent_history_failing", *status->problem != '\0' || history_is_stalled(h),
+                  "1 if this node cannot write its history.");
+}
+
 static void scrape_backup(struct scrape *s)
 {
     scrape_time(s, "assent_backup_time_seconds", (int64_t)backup_watch_get_newest_s(),
@@ -425,6 +439,7 @@ static void node_serve_metrics(void *arg, const struct http_request *request)
     scrape_role(&s, m, &log);
     scrape_peers(&s, group_traffic(m->with.group));
     scrape_log(&s, &log, &m->disk.usage);
+    scrape_history(&s, m->with.history);
     scrape_backup(&s);
     scrape_step(&s, "log_append", &m->log_append);
     scrape_decisions(&s, m->with.leader);

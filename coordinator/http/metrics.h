@@ -7,6 +7,7 @@
 
 #include "coordinator/auth/audit.h"
 #include "coordinator/group/group.h"
+#include "coordinator/history/history.h"
 #include "coordinator/leader/leader.h"
 #include "coordinator/raft/replog.h"
 #include "libtx/shared/daemon/http.h"
@@ -41,6 +42,7 @@ struct node_metrics_options {
     struct leader *leader;
     const struct replog *replog;
     const struct group *group;
+    const struct history *history; /* NULL: the node keeps none */
     const struct audit *audit;
     const char *data_dir;
     /* Returns why the process accepts no requests, as a line of text, or NULL if it accepts them. */

@@ -196,6 +196,8 @@ int leader_apply(struct leader *ld, uint64_t now, uint64_t index, const void *da
         if (ledger_apply(ld->ledger, index, &r, &result) != 0)
             return err_set(e, TX_ENOMEM, "apply entry %llu: out of memory", (unsigned long long)index);
         count_applied_record(ld, &r, &result);
+        if (ld->ops.applied != NULL)
+            ld->ops.applied(ld->ops.ctx, index, &r, &result);
         if (ld->leading) {
             count_as_leader(ld, &r, &result);
             follow_up(ld, &r, &result);

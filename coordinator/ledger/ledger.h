@@ -162,6 +162,8 @@ bool ledger_was_restored(const struct ledger *l);
 /* Returns a number that rises with each restore, and so orders the logs of a group: the last session number
  * that the latest restore skipped. 0: never restored. */
 uint64_t ledger_generation(const struct ledger *l);
+/* Returns the time of the latest restore, by the wall clock of its leader. */
+uint64_t ledger_restored_ms(const struct ledger *l);
 /* Returns whether this ledger was restored, and no operator has said since that the original group is gone. */
 bool ledger_awaits_confirmation(const struct ledger *l);
 /* Returns whether the restore that awaits confirmation was one in place (RECORD_OLD_IMAGE). */

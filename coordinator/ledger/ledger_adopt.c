@@ -99,6 +99,11 @@ bool ledger_was_ended_by_restore(const struct ledger *l, uint64_t session)
            s->ended_ms << RESTORE_PER_MS_BITS == ledger_generation(l) + 1;
 }
 
+uint64_t ledger_restored_ms(const struct ledger *l)
+{
+    return (ledger_generation(l) + 1) >> RESTORE_PER_MS_BITS;
+}
+
 static bool has_staged(const struct session_entry *s)
 {
     const struct decision_entry *e;

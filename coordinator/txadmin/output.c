@@ -22,17 +22,28 @@ static uint64_t progress_due_ms; /* the time of the next line without a terminal
 
 void progress_show(const char *what, size_t n, size_t total)
 {
+    progress_show_text("%s: %zu of %zu", what, n, total);
+}
+
+void progress_show_text(const char *format, ...)
+{
+    char text[256];
+    va_list args;
+
+    va_start(args, format);
+    utf8_vformat(text, sizeof text, format, args);
+    va_end(args);
     if (isatty(STDERR_FILENO)) {
-        fprintf(stderr, "\r%s: %zu of %zu", what, n, total);
+        fprintf(stderr, "\r%s", text);
         has_progress_line = true;
     } else if (clock_now_ms() >= progress_due_ms) {
         if (progress_due_ms != 0)
-            fprintf(stderr, "%s: %zu of %zu\n", what, n, total);
+            fprintf(stderr, "%s\n", text);
         progress_due_ms = clock_now_ms() + PROGRESS_MS;
     }
 }
 
-static void progress_erase(void)
+void progress_erase(void)
 {
     if (has_progress_line)
         fputs("\r\033[K", stderr);

@@ -17,7 +17,11 @@ void complaint_print(void);
 
 /* Prints "what: 12 of 50" on standard error: on a terminal at each call, otherwise every ten seconds. */
 void progress_show(const char *what, size_t n, size_t total);
-/* Erases the progress from the terminal. An error message does so too. */
+/* Likewise for work whose total is unknown. */
+void progress_show_text(const char *format, ...) __attribute__((format(printf, 1, 2)));
+/* Erases the progress from the terminal, before other output. An error message does so too. */
+void progress_erase(void);
+/* Erases it when the work has ended. */
 void progress_end(void);
 
 /* For data that must not appear on a screen. If standard output is a terminal or closed, prints an error that

@@ -35,8 +35,7 @@ static bool may_take_long(const cJSON *question)
            cJSON_HasObjectItem(question, "max_pause_ms");
 }
 
-/* Removes a field that is meant for txadmin alone, and returns whether it was true. */
-static bool take_flag(cJSON *answer, const char *name)
+bool request_take_flag(cJSON *answer, const char *name)
 {
     bool is_set = json_is_true(answer, name);
 
@@ -70,9 +69,9 @@ static bool is_unknown(const cJSON *answer)
 static bool accept_answer(struct asking *q, const struct rpc *rpc)
 {
     q->may_have_acted = q->may_have_acted || is_unknown(q->answer) || rpc->unanswered > 1;
-    if (take_flag(q->answer, "in_effect") && q->may_have_acted)
+    if (request_take_flag(q->answer, "in_effect") && q->may_have_acted)
         turn_into_success(q->answer);
-    q->is_passing = take_flag(q->answer, "ask_again");
+    q->is_passing = request_take_flag(q->answer, "ask_again");
     return !q->is_passing || clock_now_ms() + ASK_LAST_MS >= q->deadline_ms;
 }
 
@@ -156,18 +155,30 @@ static enum exit_status ask_group(struct asking *q)
 
 static enum exit_status connect_and_ask(struct asking *q)
 {
+    struct rpcs **kept = q->arguments->connection;
     const struct security *security;
     enum exit_status status;
 
-    if (credentials_open(q->arguments, &security, &q->error) != TX_OK ||
-        rpcs_new(&q->rpcs, q->arguments->coordinators, security, &q->error) != TX_OK) {
+    q->rpcs = kept != NULL ? *kept : NULL;
+    if (q->rpcs == NULL && (credentials_open(q->arguments, &security, &q->error) != TX_OK ||
+                            rpcs_new(&q->rpcs, q->arguments->coordinators, security, &q->error) != TX_OK)) {
         complain_quietly("%s", q->error.msg);
         q->error.code = TX_EINVAL;
         return EXIT_USAGE;
     }
     status = ask_group(q);
-    rpcs_free(q->rpcs);
+    if (kept != NULL)
+        *kept = q->rpcs;
+    else
+        rpcs_free(q->rpcs);
     return status;
+}
+
+void request_disconnect(const struct arguments *a)
+{
+    if (*a->connection != NULL)
+        rpcs_free(*a->connection);
+    *a->connection = NULL;
 }
 
 void request_print_failure(int code)

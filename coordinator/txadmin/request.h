@@ -29,6 +29,11 @@ enum exit_status request_try(const struct arguments *a, cJSON *question, cJSON *
 /* Finishes what request_ask() does, after request_exchange() has returned EXIT_DONE. */
 enum exit_status request_check(const struct arguments *a, cJSON **answer);
 
+/* Removes a field that is meant for txadmin alone, and returns whether it was true. */
+bool request_take_flag(cJSON *answer, const char *name);
+/* Closes a->connection. */
+void request_disconnect(const struct arguments *a);
+
 /* Like request_ask(), but prints the answer unchanged, for a command that runs with --json. */
 enum exit_status request_print(const struct arguments *a, cJSON *question);
 /* Prints an answer as JSON and frees it. Returns the exit status that follows from the answer. */

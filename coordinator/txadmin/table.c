@@ -126,27 +126,40 @@ static void print_row(const struct table *t, char *const *row, const size_t *wid
     printf("\n");
 }
 
-void table_print(struct table *t)
+void table_flush(struct table *t)
 {
-    size_t *widths = memory_require(t->columns + 1, sizeof *widths, "a table");
     size_t terminal = t->is_uncut ? 0 : terminal_width();
-    /* The cells are UTF-8, whatever the user's locale is. uselocale() ignores a locale that is missing. */
-    locale_t utf8 = newlocale(LC_CTYPE_MASK, "C.UTF-8", NULL), before = uselocale(utf8);
+    locale_t utf8, before;
 
+    if (table_empty(t))
+        return;
+    if (t->widths == NULL)
+        t->widths = memory_require(t->columns + 1, sizeof *t->widths, "a table");
+    /* The cells are UTF-8, whatever the user's locale is. uselocale() ignores a locale that is missing. */
+    utf8 = newlocale(LC_CTYPE_MASK, "C.UTF-8", NULL);
+    before = uselocale(utf8);
     for (size_t i = 0; i < t->cells; i++) {
         size_t n = width_of(t->text[i]);
 
-        if (n > widths[i % t->columns] && (!t->is_uncut || n <= UNCUT_WIDTH_LIMIT))
-            widths[i % t->columns] = n;
+        if (n > t->widths[i % t->columns] && (!t->is_uncut || n <= UNCUT_WIDTH_LIMIT))
+            t->widths[i % t->columns] = n;
     }
-    for (size_t i = 0; !table_empty(t) && i + t->columns <= t->cells; i += t->columns)
-        print_row(t, t->text + i, widths, terminal);
+    for (size_t i = t->has_printed_headings ? t->columns : 0; i + t->columns <= t->cells; i += t->columns)
+        print_row(t, t->text + i, t->widths, terminal);
+    t->has_printed_headings = true;
     uselocale(before);
     if (utf8 != NULL)
         freelocale(utf8);
+    while (t->cells > t->columns)
+        free(t->text[--t->cells]);
+}
+
+void table_print(struct table *t)
+{
+    table_flush(t);
     for (size_t i = 0; i < t->cells; i++)
         free(t->text[i]);
     free(t->text);
-    free(widths);
+    free(t->widths);
     memset(t, 0, sizeof *t);
 }

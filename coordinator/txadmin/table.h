@@ -14,6 +14,8 @@ struct table {
     char **text;               /* the cells, row by row, starting with the headings */
     bool right[TABLE_COLUMNS]; /* whether the column is aligned right */
     bool is_uncut;
+    size_t *widths; /* of the columns, in what has been printed; NULL before that */
+    bool has_printed_headings;
 };
 
 /* Starts a table. The headings are separated by "|"; a column whose heading starts with ">" is aligned right.
@@ -26,6 +28,9 @@ void table_init_uncut(struct table *t, size_t columns);
 void table_add(struct table *t, const char *cell);
 void table_add_number(struct table *t, uint64_t v);
 bool table_empty(const struct table *t);
+/* Prints the rows so far and drops them, for a table that is too long to keep. Later rows get no headings, and
+ * their columns never get narrower. */
+void table_flush(struct table *t);
 /* Prints the table to standard output, unless it has no rows, and frees it. */
 void table_print(struct table *t);
 

@@ -28,12 +28,12 @@ enum {
 
 enum exit_status {
     EXIT_DONE = 0,
-    EXIT_REFUSED = 1,   /* the coordinator refused, or the operation failed */
-    EXIT_USAGE = 2,     /* wrong arguments; nothing was sent */
-    EXIT_FINDINGS = 3,  /* doctor or resource test found errors, or resolve --all left something open */
-    EXIT_SILENCE = 4,   /* no coordinator answered in time */
-    EXIT_DENIED = 5,    /* the operator's key is unknown or lacks the role, or the keys file lists none of the
-                           coordinators */
+    EXIT_REFUSED = 1,  /* the coordinator refused, or the operation failed */
+    EXIT_USAGE = 2,    /* wrong arguments; nothing was sent */
+    EXIT_FINDINGS = 3, /* doctor, missing or resource test found errors, or resolve --all left something open */
+    EXIT_SILENCE = 4,  /* no coordinator answered in time */
+    EXIT_DENIED = 5,   /* the operator's key is unknown or lacks the role, or the keys file lists none of the
+                          coordinators */
     EXIT_LOCK_LOST = 6, /* the program that `txadmin lock` runs has lost its lock, or may have */
     EXIT_UNKNOWN = 7,   /* the transaction of `txadmin exec` may be committed, or a part of it */
 };
@@ -61,10 +61,14 @@ struct arguments {
     bool json;
     char *identity, *keys; /* NULL: the defaults in net/keys.h */
     bool insecure;
+    /* Keeps the connection between the requests of one command, which ends it with request_disconnect(). NULL:
+     * each request connects anew. */
+    struct rpcs **connection;
     /* Options of individual commands. */
     bool all, proven, in_doubt, yes, force, wait, create;
     unsigned older_ms, limit, nodes;
     char *resource, *resources, *name, *role, *kubernetes;
+    char *since, *until, *application, *label, *id; /* as typed */
     struct setup_options setup;
     struct lock_options lock;
     struct exec_plan *plan; /* the options of exec */

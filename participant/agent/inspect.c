@@ -496,6 +496,61 @@ static void inspect_lineage(struct agent *a, const struct txid *id, struct resou
         r->ops->lineage(r->rm, &l, lineage_done, q);
 }
 
+struct verification {
+    struct rm_verification question; /* must be first, because it is cast to this struct */
+    struct agent_inspection *inspection;
+    cJSON *json; /* has the branches' strings */
+    struct asked_branch branches[];
+};
+
+static void verification_done(void *arg, const char *findings, const char *error)
+{
+    struct verification *v = arg;
+    const struct agent_inspection *q = v->inspection;
+    const struct resource *r = agent_resource(q->agent, q->resource);
+    cJSON *o = NULL;
+
+    if (findings != NULL && (r == NULL || agent_generation(r) != q->generation)) {
+        error = RECONNECTED_TEXT;
+    } else if (findings != NULL) {
+        o = cJSON_CreateObject();
+        json_add_number(o, ANSWER_SERVER, r->gate != NULL ? r->gate->server.run : 0);
+        cJSON_AddStringToObject(o, ANSWER_FINDINGS, findings);
+    }
+    rm_report_send(o, error, inspect_done, v->inspection);
+    cJSON_Delete(v->json);
+    free(v);
+}
+
+static void inspect_verify(struct agent *a, const struct txid *id, struct resource *r,
+                           const struct agent_question *question)
+{
+    size_t n = (size_t)cJSON_GetArraySize(question->verify.branches);
+    struct agent_inspection *q;
+    struct verification *v;
+    const cJSON *item;
+
+    if (r->ops->verify == NULL) {
+        inspect_reply(a, id, r->name, NULL, "this kind of resource keeps no evidence of its commits");
+        return;
+    }
+    q = inspection_new(a, id, r);
+    if (q == NULL)
+        return;
+    snprintf(q->target, sizeof q->target, "%s", question->target);
+    v = memory_require(1, sizeof *v + n * sizeof *v->branches, "an inquiry");
+    v->question = (struct rm_verification){v->branches, 0, question->verify.now_ms};
+    v->inspection = q;
+    v->json = cJSON_Duplicate(question->verify.branches, true);
+    if (v->json == NULL)
+        memory_exhausted("an inquiry");
+    cJSON_ArrayForEach(item, v->json)
+    {
+        (void)asked_branch_read(item, &v->branches[v->question.n++]);
+    }
+    r->ops->verify(r->rm, &v->question, verification_done);
+}
+
 static void witness_done(void *arg, const struct witness_answer *answer, const char *error)
 {
     rm_report_send(answer != NULL ? witness_answer_write(answer) : NULL, error, inspect_done, arg);
@@ -691,6 +746,8 @@ static struct question_handler question_handler(enum question_kind kind)
         return (struct question_handler){NEEDS_NOTHING, inspect_drain};
     case QUESTION_WITNESS:
         return (struct question_handler){NEEDS_OPEN_RESOURCE, inspect_witness};
+    case QUESTION_VERIFY:
+        return (struct question_handler){NEEDS_CHECKED_SERVER, inspect_verify};
     case QUESTION_UNKNOWN:
         break;
     }

@@ -103,8 +103,8 @@ static void rm_mariadb_close(struct rm *rm, void (*closed)(void *arg), void *arg
     .status = rm_mariadb_status, .look_up = rm_mariadb_look_up, .cancel = rm_mariadb_cancel,                 \
     .list = rm_mariadb_list, .committed = rm_mariadb_committed, .inspect = rm_mariadb_inspect,               \
     .diagnose = rm_mariadb_diagnose, .check_setup = rm_mariadb_check_setup, .identify = rm_mariadb_identify, \
-    .try_login = rm_pool_try_login, .lineage = rm_mariadb_check_lineage, .witness = rm_mariadb_witness,      \
-    .waits = rm_mariadb_waits, .restore_point = rm_mariadb_restore_point,                                    \
+    .try_login = rm_pool_try_login, .lineage = rm_mariadb_check_lineage, .verify = rm_mariadb_verify,        \
+    .witness = rm_mariadb_witness, .waits = rm_mariadb_waits, .restore_point = rm_mariadb_restore_point,     \
     .name_prepared = rm_mariadb_name_prepared, .check_replicas = rm_mariadb_check_replicas
 
 const struct rm_ops rm_mariadb_ops = {

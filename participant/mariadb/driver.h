@@ -10,6 +10,7 @@
  *   delegations.c       for clients: the outcome of a lost commit, and cancelling a victim's statement
  *   list.c              the prepared branches, for recovery
  *   lineage.c           whether the server has the commits that were finished in the resource
+ *   verify.c            which of many committed branches the server has
  *   witness.c           the count that shows how far the coordinators' log has come
  *   restore_point.c     restore points
  *   inspect.c           one branch and its locks, for the operator; waits.c: all lock waits, for the leader
@@ -393,6 +394,7 @@ void rm_mariadb_connect_remedy(struct rm *rm, const char *why, char out[TEXT_LIM
 enum rm_refusal rm_mariadb_classify_refusal(const char *why);
 
 void rm_mariadb_check_lineage(struct rm *rm, const struct rm_lineage *question, rm_lineage_cb done, void *arg);
+void rm_mariadb_verify(struct rm *rm, struct rm_verification *question, rm_text_cb done);
 void rm_mariadb_witness(struct rm *rm, const struct witness_count *given, rm_witness_cb done, void *arg);
 void rm_mariadb_identify(struct rm *rm, rm_text_cb done, void *arg);
 

@@ -174,6 +174,7 @@ const struct rm_ops rm_postgresql_ops = {
     .waits = rm_pg_waits,
     .moment = rm_pg_moment,
     .lineage = rm_pg_check_lineage,
+    .verify = rm_pg_verify,
     .witness = rm_pg_witness,
     .slots = rm_pg_slots,
     .restore_point = rm_pg_restore_point,

@@ -17,6 +17,7 @@
  *   timeline.c          whether a vote's xid means the same on the present server
  *   marker.c            what the server descends from, without the history of timelines
  *   lineage.c           whether the server has the commits that were finished in the resource
+ *   verify.c            which of many committed branches the server has
  *   witness.c           the count that shows how far the coordinators' log has come
  *   restore_point.c     restore points and snapshots
  *   inspect.c, check.c  answers for the operator, and a test of the set-up
@@ -608,6 +609,7 @@ void rm_pg_name_prepared(struct rm *rm, rm_text_cb done, void *arg);
 void rm_pg_identify(struct rm *rm, rm_text_cb done, void *arg);
 void rm_pg_moment(struct rm *rm, rm_text_cb done, void *arg);
 void rm_pg_check_lineage(struct rm *rm, const struct rm_lineage *question, rm_lineage_cb done, void *arg);
+void rm_pg_verify(struct rm *rm, struct rm_verification *question, rm_text_cb done);
 void rm_pg_witness(struct rm *rm, const struct witness_count *given, rm_witness_cb done, void *arg);
 void rm_pg_slots(struct rm *rm, rm_text_cb done, void *arg);
 

@@ -85,4 +85,5 @@ const struct rm_ops rm_redis_ops = {
     .check_setup = redis_check_setup,
     .try_login = redis_try_login,
     .lineage = redis_check_lineage,
+    .verify = redis_verify,
 };

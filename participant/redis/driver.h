@@ -271,9 +271,10 @@ void redis_committed(struct rm *rm, const struct txid *id, rm_list_cb done, void
 /* Whether a branch in this state, as a script names it, was committed, perhaps with failed commands. */
 bool redis_is_applied(const char *state);
 
-/* lineage.c */
+/* lineage.c and verify.c */
 
 void redis_check_lineage(struct rm *rm, const struct rm_lineage *question, rm_lineage_cb done, void *arg);
+void redis_verify(struct rm *rm, struct rm_verification *question, rm_text_cb done);
 
 /* inspect.c, diagnose.c, check.c */
 

@@ -160,6 +160,13 @@ struct rm_lineage_answer {
 /* After a failure `answer` is NULL, and `error` says why. */
 typedef void (*rm_lineage_cb)(void *arg, const struct rm_lineage_answer *answer, const char *error);
 
+/* The question of rm_ops.verify(). */
+struct rm_verification {
+    const struct asked_branch *branches;
+    size_t n;        /* from 1 to VERIFY_LIMIT */
+    uint64_t now_ms; /* by the clock of the branches' times, which may differ from the server's */
+};
+
 #define RM_NO_WITNESS_TEXT "the agent finds no table assent.witness"
 /* After a failure `answer` is NULL, and `error` says why. */
 typedef void (*rm_witness_cb)(void *arg, const struct witness_answer *answer, const char *error);
@@ -299,6 +306,10 @@ struct rm_ops {
     /* Checks whether the server has the commits that were finished in this resource. It writes nothing. NULL:
      * this kind cannot find out. */
     void (*lineage)(struct rm *rm, const struct rm_lineage *question, rm_lineage_cb done, void *arg);
+    /* Finds out whether the server has these branches of committed transactions. It writes nothing. `done` gets
+     * `question` as its argument, and one enum branch_finding for each branch as its text. The question is
+     * borrowed until then. NULL: this kind keeps no evidence. */
+    void (*verify)(struct rm *rm, struct rm_verification *question, rm_text_cb done);
     /* Reads the count that the database keeps for this resource and `given->log`, and raises it to `given` if
      * it is lower. The answer waits for no lock, disk or replica, so the next answer may bring a write's error.
      * NULL: this kind keeps no count. */

@@ -161,8 +161,8 @@ static void pull(size_t n_reports, const struct wire_report *reports)
 
 static bool is_reading(const char *json)
 {
-    static const char *const commands[] = {"status",   "transactions", "show",  "resources",
-                                           "sessions", "doctor",       "nodes", "keys"};
+    static const char *const commands[] = {"status", "transactions", "show", "resources", "sessions",
+                                           "doctor", "nodes",        "keys", "history",   "missing"};
     static const char *const acts[] = {
         "add_resource",    "alter_resource",   "remove_resource", "accept_resource", "drain_resource",
         "resume_resource", "abandon_resource", "test_resource",   "resolve",         "forget",

@@ -36,6 +36,9 @@ static const struct command {
     {cmd_node, 1, {"list"}},
     {cmd_node, 2, {"remove", "3"}},
     {cmd_key, 1, {"list"}},
+    {cmd_show, 1, {"order-7"}},
+    {cmd_history, 0, {NULL}},
+    {cmd_missing, 1, {"a"}},
 };
 
 static struct cur input;

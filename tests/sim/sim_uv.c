@@ -224,6 +224,16 @@ const char *uv_strerror(int error)
     return "simulated";
 }
 
+int uv_async_init(uv_loop_t *, uv_async_t *, uv_async_cb)
+{
+    sim_fail("a simulated coordinator has started the history's thread");
+}
+
+int uv_async_send(uv_async_t *)
+{
+    sim_fail("a simulated coordinator has started the history's thread");
+}
+
 int uv_mutex_init(uv_mutex_t *m)
 {
     (void)m;

@@ -64,6 +64,8 @@ struct leader_ops {
     void (*old_image)(void *ctx, const char *resource);
     /* The resource's witness count has stopped following its commits. May be NULL. */
     void (*witness_stall)(void *ctx, const char *resource, const char *cause);
+    /* The ledger has applied a record, on a follower too. May be NULL. */
+    void (*applied)(void *ctx, uint64_t index, const struct record *r, const struct ledger_result *result);
     /* A transaction has ended (txn_events.h). May be NULL. */
     void (*transaction)(void *ctx, const struct txn_event *event);
 };

@@ -9,6 +9,8 @@ enum exit_status cmd_status(const struct arguments *a);
 enum exit_status cmd_transactions(const struct arguments *a);
 enum exit_status cmd_deadlocks(const struct arguments *a);
 enum exit_status cmd_show(const struct arguments *a);
+enum exit_status cmd_history(const struct arguments *a);
+enum exit_status cmd_missing(const struct arguments *a);
 enum exit_status cmd_resources(const struct arguments *a);
 enum exit_status cmd_resource(const struct arguments *a);
 enum exit_status cmd_sessions(const struct arguments *a);

@@ -91,11 +91,35 @@ static const struct command commands[] = {
      "Lists transactions that are preparing, staged, in doubt, or decided but unfinished, and heuristic\n"
      "outcomes. --all adds finished transactions that their application has not acknowledged yet.\n"
      "Transactions that are still open appear when they are older than deadlock_timeout."},
-    {"show", "ID", 1, 1, "", "show a transaction's branches, locks, waiters and next step", cmd_show,
+    {"show", "ID|NAME", 1, 1, "", "show a transaction's branches, locks, waiters and next step", cmd_show,
      "Asks the agents which locks each branch holds and which sessions wait for them.\n"
      "For a Redis branch it lists the commands and their keys, without the values.\n"
+     "A finished transaction comes from the history. NAME is the name that its application gave it.\n"
      "ID may be the unique beginning or end of an id. In resolve and forget it must include the\n"
      "third field; if that is 1, the last six characters are enough."},
+    {"history", "", 0, 0, "since until resource application name id limit ",
+     "list the decided transactions, the newest first", cmd_history,
+     "The coordinators keep their decisions for up to seven days. The last lines say which period that\n"
+     "covers, and name any gap. A transaction that is not listed may still have committed: a commit in\n"
+     "one database is not logged. With --json, each transaction is one line, and the last line has the "
+     "period.\n"
+     "\n"
+     "txadmin history --limit 20\n"
+     "txadmin history --resource bank_a --since 2h\n"
+     "txadmin history --name 'order 4711' --json"},
+    {"missing", "RESOURCE", 1, 1, "since until ", "list the committed transactions that a server lacks",
+     cmd_missing,
+     "Use it after a restore or a failover. An agent checks each commit in the history against the server.\n"
+     "\n"
+     "missing            the server does not have it, so redo its changes there\n"
+     "still prepared     resolve it, and do not redo it\n"
+     "cannot be proved   look for its changes in the database, and redo them only if they are not there\n"
+     "\n"
+     "A transaction stays listed after you have redone it, so work from one saved list.\n"
+     "Commits in one database are not logged, and so are not listed.\n"
+     "The exit status is 3 if it lists a transaction, or if the history has a gap.\n"
+     "\n"
+     "txadmin missing bank_b --since '2026-01-31 02:00' --json > missing.jsonl"},
     {"deadlocks", "", 0, 0, "limit ", "list the latest deadlocks across databases", cmd_deadlocks,
      "The first row of a deadlock is its victim. Each row waits for the next, and the last for the first.\n"
      "Only operators see the statements. A new leader starts with an empty list."},
@@ -124,7 +148,7 @@ static const struct command commands[] = {
      "resolve ID                follow the advice of txadmin show\n"
      "resolve --all             follow the advice for every transaction that is left to an operator;\n"
      "                          exit status 3 if some remain\n"
-     "resolve --all --proven    follow it only if a committed branch or an agent proves the decision\n"
+     "resolve --all --proven    follow it only if the history, a branch or an agent proves the decision\n"
      "resolve --all --json      only print the plan; add --yes to carry it out\n"
      "\n"
      "Use it if an application will not come back in time, or after a restore. It asks before it acts.\n"
@@ -238,6 +262,14 @@ static const struct conf_key options[] = {
      NULL},
     {"resource", CONF_STRING, &parsed.resource, NULL, "NAME",
      "only transactions with a branch in this resource", 0, 0, NULL},
+    {"since", CONF_STRING, &parsed.since, NULL, "TIME",
+     "only decisions from this time on: 2h for two hours ago, or 2026-01-31 14:00 in UTC", 0, 0, NULL},
+    {"until", CONF_STRING, &parsed.until, NULL, "TIME", "only decisions up to this time", 0, 0, NULL},
+    {"application", CONF_STRING, &parsed.application, NULL, "NAME", "only transactions of this application", 0,
+     0, NULL},
+    {"name", CONF_STRING, &parsed.label, NULL, "NAME", "only transactions with this name", 0, 0, NULL},
+    {"id", CONF_STRING, &parsed.id, NULL, "ID", "only transactions whose id begins or ends like this", 0, 0,
+     NULL},
     {"all", CONF_BOOL, &parsed.all, NULL, NULL, "all transactions, as described above", 0, 0, NULL},
     {"proven", CONF_BOOL, &parsed.proven, NULL, NULL, "with --all, leave transactions whose advice is a guess",
      0, 0, NULL},
@@ -336,11 +368,12 @@ static bool contains_word(const char *list, const char *name)
 }
 
 /* Two options are named --wait: `lock` takes the one with a duration, and `node` the one without a value.
- * `exec` has a --role of its own. */
+ * `exec` has a --role of its own, and `history` a --name. */
 static bool command_takes(const struct command *command, const struct conf_key *k)
 {
     return contains_word(command->options, k->name) &&
            (strcmp(k->name, "role") != 0 || (k->target == &plan) == (command->run == cmd_exec)) &&
+           (strcmp(k->name, "name") != 0 || (k->target == &parsed.label) == (command->run == cmd_history)) &&
            (strcmp(k->name, "wait") != 0 || (k->type == CONF_DURATION) == (command->run == cmd_lock));
 }
 
@@ -503,7 +536,7 @@ static enum exit_status command_run(const struct command *command)
     else if (parsed.n_operands < command->min_operands || parsed.n_operands > command->max_operands)
         complain("usage: txadmin [OPTION...] %s%s%s", command->name, *command->operands != '\0' ? " " : "",
                  command->operands);
-    else if (strncmp(command->operands, "ID", 2) != 0 || parsed.n_operands == 0 ||
+    else if (strncmp(command->operands, "ID", 2) != 0 || command->run == cmd_show || parsed.n_operands == 0 ||
              short_id_check(parsed.operands[0]))
         return command->run(&parsed);
     return EXIT_USAGE;

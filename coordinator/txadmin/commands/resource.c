@@ -250,8 +250,8 @@ static enum exit_status run_resource_accept(const struct arguments *a)
     if (status == EXIT_DONE && !a->yes)
         status = confirm(
             "This keeps the present server, although it may lack commits that the other databases have.\n"
-            "First finish its prepared branches with txadmin resolve --all. After this command, redo the\n"
-            "changes that are still missing: nothing will remind you of them.");
+            "First finish its prepared branches with txadmin resolve --all, and list the lost transactions\n"
+            "with txadmin missing. After this command, redo them: nothing will remind you of them.");
     if (status != EXIT_DONE)
         return status;
     return request_resource_change(a, resource_question("accept_resource", a),
@@ -267,8 +267,8 @@ static void print_abandoned(const char *name, const cJSON *answer)
     if (number_of(answer, "committed") > 0)
         printf("txadmin transactions --resource %s lists the committed ones.\n"
                "Connect the replacement first: it may have their changes, or their branches still prepared.\n"
-               "txadmin show ID then says whether to resolve a branch, or to redo what is missing.\n",
-               name);
+               "txadmin missing %s then says whether to resolve a branch, or to redo its change.\n",
+               name, name);
     if (number_of(answer, "undecided") > 0)
         printf("Undecided branches are left: %" PRIu64
                ". Decide them with txadmin resolve ID, then repeat this "

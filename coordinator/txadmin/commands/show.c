@@ -5,6 +5,7 @@
 
 #include "coordinator/txadmin/commands/commands.h"
 #include "coordinator/txadmin/commands/short_id.h"
+#include "coordinator/txadmin/commands/show_past.h"
 #include "coordinator/txadmin/output.h"
 #include "coordinator/txadmin/request.h"
 #include "coordinator/txadmin/table.h"
@@ -304,21 +305,36 @@ void show_print(const cJSON *transaction)
         print_advice(json_member(transaction, "advice"));
 }
 
+/* A part of a listed transaction's id takes precedence over a name. */
+static enum exit_status find_id(const struct arguments *a, char id[TXID_TEXT_SIZE])
+{
+    enum exit_status status;
+
+    if (!short_id_read(a->operands[0], id))
+        return show_past_find(a, id);
+    status = short_id_expand(a, SHORT_ID_LISTED, id);
+    return status == EXIT_DONE && *id == '\0' ? show_past_find(a, id) : status;
+}
+
 enum exit_status cmd_show(const struct arguments *a)
 {
     char id[TXID_TEXT_SIZE];
     cJSON *question, *answer;
-    enum exit_status status = short_id_expand(a, SHORT_ID_LISTED, id);
+    enum exit_status status = find_id(a, id);
 
     if (status != EXIT_DONE)
         return status;
     question = request_question("show");
     cJSON_AddStringToObject(question, "id", id);
-    if (a->json)
-        return request_print(a, question);
-    status = request_ask(a, question, &answer);
+    status = request_exchange(a, question, &answer);
+    if (status == EXIT_DONE && request_take_flag(answer, "ask_history"))
+        return show_past_print(a, id, answer);
+    if (status == EXIT_DONE)
+        status = request_check(a, &answer);
     if (status != EXIT_DONE)
         return status;
+    if (a->json)
+        return request_print_answer(answer);
     show_print(json_member(answer, "transaction"));
     cJSON_Delete(answer);
     return EXIT_DONE;

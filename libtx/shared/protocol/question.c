@@ -221,6 +221,58 @@ static const char *read_witness(const cJSON *o, const char *name, struct agent_q
     return NULL;
 }
 
+static void write_verify(cJSON *o, const char *name, const struct agent_question *q)
+{
+    put_text(o, name, q->resource);
+    put_text(o, "target", q->target);
+    put_number(o, "now_ms", q->verify.now_ms);
+    if (!cJSON_AddItemReferenceToObject(o, "branches", (cJSON *)q->verify.branches))
+        memory_exhausted(QUESTION_WHAT);
+}
+
+static const char *read_verify(const cJSON *o, const char *name, struct agent_question *q)
+{
+    struct asked_branch b;
+    const cJSON *item;
+    size_t n = 0;
+
+    q->resource = json_string(o, name);
+    q->target = json_text(o, "target");
+    q->verify.now_ms = get_number(o, "now_ms");
+    q->verify.branches = json_member(o, "branches");
+    cJSON_ArrayForEach(item, q->verify.branches)
+    {
+        if (++n > VERIFY_LIMIT || !asked_branch_read(item, &b))
+            return "not a list of branches";
+    }
+    return n > 0 ? NULL : "not a list of branches";
+}
+
+cJSON *asked_branch_write(const struct asked_branch *b)
+{
+    cJSON *o = cJSON_CreateObject();
+
+    cJSON_AddStringToObject(o, "gid", b->gid);
+    cJSON_AddStringToObject(o, "proof", b->evidence);
+    json_add_number(o, "decided", b->decided_ms);
+    json_add_number(o, "doubted", b->doubted_ms);
+    cJSON_AddBoolToObject(o, "late", b->is_late);
+    if (cJSON_GetArraySize(o) == 5)
+        return o;
+    cJSON_Delete(o);
+    return NULL;
+}
+
+bool asked_branch_read(const cJSON *item, struct asked_branch *b)
+{
+    struct txid id;
+    unsigned branch;
+
+    *b = (struct asked_branch){json_text(item, "gid"), json_text(item, "proof"), get_number(item, "decided"),
+                               get_number(item, "doubted"), json_is_true(item, "late")};
+    return gid_parse(b->gid, &id, &branch) && strlen(b->evidence) <= EVIDENCE_LIMIT;
+}
+
 struct question_form {
     const char *name; /* the reader recognises the kind by this member, whose value is a string */
     void (*write)(cJSON *o, const char *name, const struct agent_question *q);
@@ -257,6 +309,8 @@ static struct question_form question_form(enum question_kind kind)
         return (struct question_form){"drain", write_drain, read_drain};
     case QUESTION_WITNESS:
         return (struct question_form){"witness_of", write_witness, read_witness};
+    case QUESTION_VERIFY:
+        return (struct question_form){"verify", write_verify, read_verify};
     case QUESTION_UNKNOWN:
         break;
     }

@@ -21,6 +21,7 @@ enum question_kind {
     QUESTION_TEST,       /* tries the resource's definition and rights */
     QUESTION_DRAIN,      /* passes on the drain state, and asks what is left in the resource */
     QUESTION_WITNESS,    /* reads and raises the count that the database keeps for this log */
+    QUESTION_VERIFY,     /* asks whether the server has these branches of committed transactions */
     QUESTION_UNKNOWN,    /* the reader knows no such question; this kind stays last */
 };
 
@@ -38,8 +39,8 @@ struct agent_question {
     const char *resource;
     struct txid id;  /* BRANCH, RECALL */
     uint16_t branch; /* BRANCH */
-    /* POINT, DELEGATION: a plain name for this attempt, which the answer repeats. The question's number is not
-     * enough to match an answer, because each leader counts from 1. */
+    /* POINT, DELEGATION, VERIFY: a plain name for this attempt, which the answer repeats. The question's number
+     * is not enough to match an answer, because each leader counts from 1. */
     const char *target;
     const char *step; /* POINT: from point_step_name() */
     struct {
@@ -50,6 +51,10 @@ struct agent_question {
         bool reconnects; /* the agent must connect anew before it checks */
         bool confirms;   /* it must fail unless an asynchronous standby has all that the server has now */
     } lineage;
+    struct {
+        const cJSON *branches; /* an array of up to VERIFY_LIMIT items from asked_branch_write() */
+        uint64_t now_ms;       /* by the clock of the branches' times */
+    } verify;
     struct wire_delegation delegation; /* DELEGATION; the writer ignores its `resource` */
     enum drain_state drain;            /* DRAIN */
     struct witness_count
@@ -66,6 +71,22 @@ char *question_write(const struct agent_question *q);
 /* Reads a question, which borrows from `json`; that may be NULL. Always sets `kind`, and `resource` (NULL if it
  * is missing). Returns NULL, or the error to answer with if the question is unknown or malformed. */
 const char *question_read(const cJSON *json, struct agent_question *q);
+
+enum { VERIFY_LIMIT = 1000 };
+
+/* A branch in a QUESTION_VERIFY. It borrows its strings. */
+struct asked_branch {
+    const char *gid;
+    const char *evidence; /* from its vote; "": none */
+    uint64_t decided_ms;
+    uint64_t doubted_ms; /* when the leader first doubted the resource's server after that; 0: never */
+    bool is_late;        /* an operator or recovery has decided it, perhaps long after its vote */
+};
+
+/* Returns an item that the caller frees; NULL: out of memory. */
+cJSON *asked_branch_write(const struct asked_branch *b);
+/* Returns false if the item is malformed. */
+bool asked_branch_read(const cJSON *item, struct asked_branch *b);
 
 /* Answers. Those to BRANCH, DIAGNOSE, POINT, WAITS and TEST come from the driver; see struct rm_ops. */
 
@@ -95,6 +116,25 @@ enum { DRAIN_LEASE_MS = 5000 };
     "listed" /* how many branches a scan has seen prepared during the drain; absent if none ran */
 #define ANSWER_OTHERS "others"     /* from rm_ops.name_prepared(), once the scan has seen no branch */
 #define ANSWER_RELEASED "released" /* true: the agent has no connection to the resource */
+
+/* The answer to VERIFY has a text with one enum branch_finding for each branch. */
+#define ANSWER_FINDINGS "found"
+#define ANSWER_SERVER "server" /* server_id.run */
+
+enum branch_finding {
+    FOUND_COMMITTED = 'a',
+    FOUND_PREPARED,
+    FOUND_MISSING, /* ◆ only with a proof that the server does not have the commit */
+    /* The others prove nothing. */
+    FOUND_NO_EVIDENCE,
+    FOUND_OTHER_DATABASE,   /* it has another origin, and may have got the data from a dump */
+    FOUND_XID_AMBIGUOUS,    /* the xid is committed, but may have been issued again */
+    FOUND_XID_FORGOTTEN,    /* the server has deleted the status of so old an xid */
+    FOUND_RECEIPT_EXPIRED,  /* the receipt may have been deleted for its age */
+    FOUND_NO_OLDER_RECEIPT, /* the table of receipts may be newer than the data */
+    FOUND_JOB_GONE,         /* the server lacks the commit, but a worker may have taken the job before */
+    FOUND_END,
+};
 
 /* The answer to LINEAGE. It borrows its strings. */
 struct lineage_answer {

@@ -11,9 +11,9 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/types.h>
-#include <time.h>
 #include <unistd.h>
 
+#include "libtx/shared/util/clock.h"
 #include "libtx/shared/util/err.h"
 #include "libtx/shared/util/invariant.h"
 #include "libtx/shared/util/spool.h"
@@ -254,17 +254,12 @@ static void send_to_stderr(const char *line, bool is_vital)
 __attribute__((format(printf, 4, 0))) static void log_vline(enum log_level level, bool is_vital,
                                                             const char *event, const char *format, va_list args)
 {
-    struct timespec now;
-    struct tm utc;
-    char line[LINE_SIZE], when[32];
+    char line[LINE_SIZE], when[CLOCK_TEXT_SIZE];
     int n;
 
     if (!is_written(level))
         return;
-    clock_gettime(CLOCK_REALTIME, &now);
-    gmtime_r(&now.tv_sec, &utc);
-    strftime(when, sizeof when, "%Y-%m-%dT%H:%M:%S", &utc);
-    n = snprintf(line, sizeof line, "%s.%03ldZ %s %s event=%s ", when, now.tv_nsec / 1000000, log_program,
+    n = snprintf(line, sizeof line, "%s %s %s event=%s ", clock_format_wall(clock_wall_ms(), when), log_program,
                  level_names[level], event);
     log_vformat(line + n, sizeof line - (size_t)n, format, args);
     if (log_sink != NULL)

@@ -135,7 +135,7 @@ TEST(test_usage)
     assert_admin(WORLD_ARGS("resolve"), USAGE, "rollback]");
     assert_admin(WORLD_ARGS("resolve", "ABCDEF", "ROLLBACK", "--yes"), REFUSED, "ends with \"abcdef\"");
     assert_admin(WORLD_ARGS("resolve", "ABCDEF", "COMMIT", "--yes"), REFUSED, "ends with \"abcdef\"");
-    assert_admin(WORLD_ARGS("show", "no id"), USAGE, "no id|not a transaction's id");
+    assert_admin(WORLD_ARGS("forget", "no id"), USAGE, "no id|not a transaction's id");
     assert_admin(WORLD_ARGS("forget", "foo"), USAGE, "foo");
     assert_admin(WORLD_ARGS("help"), DONE, "node list|form|add|...\n");
     assert_admin(WORLD_ARGS("--coordinators", "tcp://127.0.0.1:1", "--timeout", "300ms", "status"), SILENCE,

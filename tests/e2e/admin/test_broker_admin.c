@@ -166,10 +166,25 @@ TEST(test_a_forgotten_branch_shows_no_verdict)
     prepare_in_broker(gid);
     AWAIT_ADMIN(0, "in doubt\nVerdict      none", "show", id);
     ADMIN(0, "no abort is presumed", "show", id);
+    ADMIN(0, "Advice: commit: the history shows that it was committed", "show", id);
+    ADMIN(0, "Decided", "resolve", id, "abort", "--yes");
+    AWAIT(broker.n_rollbacks == 1);
+    AWAIT_ADMIN(0, "Nothing is left", "resolve", "--all", "--yes");
+}
+
+TEST(test_a_forgotten_branch_without_history_gets_no_verdict)
+{
+    txn *t = begin_in_both();
+
+    assert_ok(txn_start_rollback(t, &e));
+    (void)run_until(t, NULL);
+    txn_free(t);
+    AWAIT(look_up() == TX_OUTCOME_FORGOTTEN);
+    prepare_in_broker(gid);
+    AWAIT_ADMIN(0, "no abort is presumed", "show", id);
     ADMIN(1, "no verdict to recommend", "resolve", id, "--yes");
     ADMIN(3, "look at the branch's messages", "resolve", "--all", "--yes");
     ADMIN(0, "Decided", "resolve", id, "abort", "--yes");
-    AWAIT(broker.n_rollbacks == 1);
     AWAIT_ADMIN(0, "Nothing is left", "resolve", "--all", "--yes");
 }
 

@@ -10,6 +10,7 @@
 
 #include "tests/lib/kits/banks_kit.h"
 #include "tests/lib/kits/commit_kit.h"
+#include "tests/lib/kits/missing_kit.h"
 #include "tests/lib/kits/step_kit.h"
 
 #define REPLICA "the server is a replica"
@@ -133,7 +134,7 @@ static struct kit_commit_result transfer(const char *point)
 
 static void await_forgotten(const char *id)
 {
-    kit_await_admin(&kit, WORLD_ARGS("show", id), 1, "");
+    kit_await_forgotten(&kit, id);
     assert_int_equal(kit_receipts(&kit, id), 2);
 }
 
@@ -247,6 +248,26 @@ TEST(test_only_the_prepare_arrived)
     assert_whole();
     kit_await_admin(&kit, WORLD_ARGS("resource", "accept", "bank_b", "--yes"), 0, "accepted");
     assert_int_equal(transfer(NULL).rc, TX_OK);
+}
+
+TEST(test_missing_lists_what_a_promoted_replica_lacks)
+{
+    struct kit_commit_result t;
+
+    diary_pay(20);
+    world_process_kill(kit.agent[1]);
+    t = diary.results[diary.n++] = transfer("client.decided");
+    cut_replica();
+    world_process_start_ready(kit.agent[1], NULL);
+    await_forgotten(t.id);
+    diary_pay(77);
+    fail_over();
+    assert_held(t.id);
+    diary_assert_losses((struct losses){.missing = 77, .prepared = 1});
+    kit_assert_admin(&kit, WORLD_ARGS("resolve", "--all", "--proven", "--yes"), 0, "the history shows");
+    kit_await_admin(&kit, WORLD_ARGS("resource", "accept", "bank_b", "--yes"), 0, "accepted");
+    diary_pay(3);
+    diary_assert_losses((struct losses){.missing = 77});
 }
 
 /* The source becomes a replica while the agent keeps its connections. */

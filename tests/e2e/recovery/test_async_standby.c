@@ -457,7 +457,7 @@ static void fail_over(void)
 
 static void assert_no_operator_is_needed(const char *id)
 {
-    kit_await_admin(&kit, WORLD_ARGS("show", id), 1, "");
+    kit_await_forgotten(&kit, id);
     assert_int_equal(kit_receipts(&kit, id), 2);
     transfer("after", conn[1]);
     kit_await_admin(&kit, WORLD_ARGS("doctor"), 0, "");
@@ -513,7 +513,7 @@ TEST(test_a_failover_rolls_back_what_the_standby_has_only_prepared)
     end_transfer(&x, "seats", false);
     world_sleep_ms(2500);
     fail_over();
-    kit_await_admin(&kit, WORLD_ARGS("show", id), 1, "");
+    kit_await_forgotten(&kit, id);
     assert_true(world_wait_nothing_prepared(kit.world, KIT_SETTLE_MS));
     transfer("after", conn[1]);
     kit_await_admin(&kit, WORLD_ARGS("doctor"), 0, "");
@@ -526,7 +526,7 @@ TEST(test_a_record_ends_when_no_standby_streams)
     hear_commit(commit_ahead_of_standby(), id);
     world_server_kill(standby);
     let_run();
-    kit_await_admin(&kit, WORLD_ARGS("show", id), 1, "");
+    kit_await_forgotten(&kit, id);
 }
 
 TEST(test_without_an_agent_the_program_waits_for_the_commit)
@@ -541,5 +541,5 @@ TEST(test_without_an_agent_the_program_waits_for_the_commit)
     assert_true(world_wait(KIT_SETTLE_MS, has_waiter, kit.bank[1]));
     let_run();
     hear_commit(p, id);
-    kit_await_admin(&kit, WORLD_ARGS("show", id), 1, "");
+    kit_await_forgotten(&kit, id);
 }

@@ -54,7 +54,7 @@ static void leave_prepared(void)
 static void finish_and_forget(void)
 {
     world_process_start_ready(kit.agent[1], NULL);
-    kit_await_admin(&kit, WORLD_ARGS("show", id), 1, "");
+    kit_await_forgotten(&kit, id);
     assert_int_equal(kit_receipts(&kit, id), 2);
 }
 
@@ -146,7 +146,8 @@ TEST(test_the_old_primary_comes_back)
 {
     (void)return_to_old_primary();
     assert_held(shows_wal() ? "it is on timeline 1, and branches were committed on timeline 2" : LACKS);
-    kit_await_admin(&kit, WORLD_ARGS("resolve", "--all", "--yes"), 0, "was told to commit it");
+    kit_await_admin(&kit, WORLD_ARGS("resolve", "--all", "--yes"), 0,
+                    "the history shows that it was committed");
     assert_true(world_wait_nothing_prepared(kit.world, KIT_SETTLE_MS));
     assert_int_equal(kit_receipts(&kit, id), 2);
     /* The leader's list of prepared branches may be out of date, so accepting takes a new one. */
@@ -262,7 +263,7 @@ TEST(test_a_rollback_does_not_outlive_its_check, .only_if = shows_wal)
     copy = world_server_copy(kit.world, "copy", kit.bank[1]);
     transfer(NULL);
     kit_await_admin(&kit, WORLD_ARGS("sessions"), 0, "There are no sessions");
-    kit_await_admin(&kit, WORLD_ARGS("show", forgotten), 1, "");
+    kit_await_forgotten(&kit, forgotten);
     world_process_start(kit.agent[1], "ASSENT_CRASH=agent.before_rollback=stop");
     kit_await_stop(kit.agent[1]);
     replace_server(copy);

@@ -85,15 +85,17 @@ TEST(test_a_branch_whose_commit_is_lost_waits_for_the_operator)
     leave_prepared();
     replica = lagging_replica();
     world_process_start_ready(kit.redis_agent, NULL);
-    kit_await_admin(&kit, WORLD_ARGS("show", id), 1, "");
+    kit_await_forgotten(&kit, id);
     assert_int_equal(world_redis_number(kit.redis, "LLEN mail"), 1);
     fail_over(replica);
     kit_await_admin(&kit, WORLD_ARGS("resources"), 0, "its server lacks commits");
     kit_await_admin(&kit, WORLD_ARGS("show", id), 0, "waits for an operator");
+    kit_assert_admin(&kit, WORLD_ARGS("missing", "jobs"), 3, "Still prepared: 1.");
     assert_new_job_is_refused();
     kit_await_admin(&kit, WORLD_ARGS("resolve", id, "commit", "--yes"), 0, "commit");
     kit_await_admin(&kit, WORLD_ARGS("resource", "accept", "jobs", "--yes"), 0, "accepted");
     assert_int_equal(world_redis_number(kit.redis, "LLEN mail"), 1);
+    kit_assert_admin(&kit, WORLD_ARGS("missing", "jobs"), 0, "and it lacks none");
 }
 
 /* Applications' test suites do this. */
@@ -109,12 +111,14 @@ TEST(test_jobs_go_on_after_the_server_was_emptied)
         kit_commit(t, TXN_COMPLETED);
         if (i > 0)
             continue;
-        kit_await_admin(&kit, WORLD_ARGS("show", id), 1, "");
+        kit_await_forgotten(&kit, id);
         world_redis_do(kit.redis, "FLUSHDB");
         kit_await_admin(&kit, WORLD_ARGS("resources"), 0, "its server lacks commits");
     }
     tx_client_close(client);
     assert_int_equal(world_redis_number(kit.redis, "LLEN mail"), KIT_LOAD_PROGRESS);
+    kit_assert_admin(&kit, WORLD_ARGS("missing", "jobs"), 3, "a worker may have done its jobs");
+    kit_assert_admin(&kit, WORLD_ARGS("missing", "jobs"), 3, "\nCannot be proved: 1.");
 }
 
 TEST(test_doctor_advises_min_replicas_to_write)

@@ -137,6 +137,22 @@ void kit_await_admin(struct kit *k, const char *const *args, int code, const cha
         kit_assert_admin(k, args, code, part);
 }
 
+static bool is_forgotten(struct kit *k, const char *id)
+{
+    int code;
+    cJSON *answer = world_admin_json(k->world, WORLD_ARGS("show", id), &code);
+    bool is_past = cJSON_HasObjectItem(cJSON_GetObjectItem(answer, "transaction"), "from_history");
+
+    cJSON_Delete(answer);
+    return code == 1 || is_past;
+}
+
+void kit_await_forgotten(struct kit *k, const char *id)
+{
+    UNTIL (is_forgotten(k, id), KIT_SETTLE_MS)
+        world_sleep_ms(20);
+}
+
 static bool nothing_is_left(void *arg)
 {
     struct kit *k = arg;

@@ -229,6 +229,8 @@ void kit_load_end_mixed(struct kit *k);
 void kit_assert_admin(struct kit *k, const char *const *args, int code, const char *part);
 /* Like kit_assert_admin(), but retries until the result matches. */
 void kit_await_admin(struct kit *k, const char *const *args, int code, const char *part);
+/* Waits until the leader has nothing more on the transaction, except perhaps in its history. */
+void kit_await_forgotten(struct kit *k, const char *id);
 /* Does an operator's work after a restore under load: runs `resolve --all` until nothing is left. If the advice
  * is "look", it commits a transaction that has left a receipt in a bank, and aborts any other. */
 void kit_resolve_all(struct kit *k);

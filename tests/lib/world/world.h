@@ -293,6 +293,8 @@ const char *world_tls_file(const struct world *w, const char *name, const char *
 
 /* Creates a server from a copy of the data directory of `of`. Stops `of` for the copy, then starts it again. */
 struct world_server *world_server_copy(struct world *w, const char *name, struct world_server *of);
+/* Creates a PostgreSQL server from a pg_basebackup of `of`, without starting it. It keeps the timeline. */
+struct world_server *world_server_base_backup(struct world *w, const char *name, struct world_server *of);
 /* Restarts a PostgreSQL server so that the lower 32 bits of its xids wrap around after this many more. */
 void world_server_approach_wraparound(struct world_server *s, unsigned xids_left);
 /* Creates a hot standby that streams from the primary, using pg_basebackup. If `cold` is set, it stops the

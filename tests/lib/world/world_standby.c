@@ -75,8 +75,8 @@ static void copy_cold(struct world_server *s, struct world_server *primary, cons
     append(s, "standby.signal", "");
 }
 
-/* Copies a running primary with pg_basebackup. */
-static void copy_hot(struct world_server *s, const char *conninfo)
+/* Copies a running primary with pg_basebackup. `option` is one more of its options. */
+static void copy_hot(struct world_server *s, const char *conninfo, const char *option)
 {
     char program[WORLD_PATH_SIZE + 16], name[2 * WORLD_NAME_SIZE];
 
@@ -84,7 +84,16 @@ static void copy_hot(struct world_server *s, const char *conninfo)
     world_server_directory(s->world, s->data);
     snprintf(name, sizeof name, "%s-basebackup", s->name);
     run_as_server(s->world, name,
-                  WORLD_ARGS(program, "-R", "-c", "fast", "-X", "stream", "-D", s->data, "-d", conninfo));
+                  WORLD_ARGS(program, option, "-c", "fast", "-X", "stream", "-D", s->data, "-d", conninfo));
+}
+
+struct world_server *world_server_base_backup(struct world *w, const char *name, struct world_server *of)
+{
+    struct world_server *s = world_server_make(w, name, NULL);
+    char conninfo[WORLD_PATH_SIZE];
+
+    copy_hot(s, world_server_conninfo(of, "postgres", conninfo), "--no-sync");
+    return s;
 }
 
 struct world_server *world_standby_new(struct world *w, const char *name, struct world_server *primary,
@@ -98,7 +107,7 @@ struct world_server *world_standby_new(struct world *w, const char *name, struct
     if (cold)
         copy_cold(s, primary, conninfo);
     else
-        copy_hot(s, conninfo);
+        copy_hot(s, conninfo, "--write-recovery-conf");
     world_server_start(s);
     world_standby_await(s, primary);
     return s;

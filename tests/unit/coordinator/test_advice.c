@@ -300,3 +300,27 @@ TEST(test_a_service_may_have_prepared_a_duplicate)
         assert_int_equal(out.is_proven, cases[i].action == ADVICE_ABORT);
     }
 }
+
+TEST(test_the_history_proves_a_decision_only_for_the_branches_that_it_lists)
+{
+    static const struct {
+        enum verdict verdict;
+        size_t n_listed, n_omitted;
+        enum advice_action action;
+        const char *reason;
+    } cases[] = {
+        {VERDICT_COMMIT, 2, 0, ADVICE_COMMIT, "it was committed at noon"},
+        {VERDICT_ABORT, 1, 0, ADVICE_ABORT, "it was aborted at noon"},
+        {VERDICT_COMMIT, 0, 1, ADVICE_ABORT, "belongs to a duplicate request"},
+        {VERDICT_COMMIT, 1, 1, ADVICE_LOOK, "without some of the prepared branches"},
+    };
+
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        struct advice advice;
+
+        advise_by_history(cases[i].verdict, "noon", cases[i].n_listed, cases[i].n_omitted, &advice);
+        assert_int_equal(advice.action, cases[i].action);
+        assert_int_equal(advice.is_proven, cases[i].action != ADVICE_LOOK);
+        assert_non_null(strstr(advice.reason, cases[i].reason));
+    }
+}

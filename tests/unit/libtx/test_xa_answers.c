@@ -15,6 +15,8 @@ enum { GROUP = 7, PREPARED_BRANCH = 12, OTHER_BRANCH = 1 };
 #define NO_FINDINGS "\"findings\":[],\"identity\":\"server-1\""
 #define NOT_UNDERSTOOD "\"error\":\"" TEXT_UNKNOWN_QUESTION "\""
 
+static const cJSON no_branches = {.type = cJSON_Array};
+
 static const struct row {
     const char *name;
     struct agent_question question; /* without its resource */
@@ -43,6 +45,7 @@ static const struct row {
       .delegation = {.op = DELEGATION_OP_CANCEL, .identity = "", .xid = "", .incarnation = ""}},
      NOT_UNDERSTOOD},
     {"witness", {.kind = QUESTION_WITNESS}, NOT_UNDERSTOOD},
+    {"verify", {QUESTION_VERIFY, .target = "t-1", .verify = {&no_branches}}, NOT_UNDERSTOOD},
 };
 
 static struct xa_mock broker;

@@ -12,6 +12,12 @@
     }
 #define ID_TEXT "\"000000000000000a-2-3-000000000000000b\""
 
+#define ASKED_BRANCH                                                                                          \
+    "{\"gid\":\"assent-000000000000000a-2-3-000000000000000b-7\",\"proof\":\"x5\",\"decided\":8,\"doubted\":" \
+    "9,\"late\":true}"
+
+static const cJSON asked_branches = {.type = cJSON_Raw, .valuestring = "[" ASKED_BRANCH "]"};
+
 static const struct {
     struct agent_question question;
     const char *json;
@@ -44,6 +50,8 @@ static const struct {
     {{QUESTION_DRAIN, "a", .drain = DRAIN_DONE}, "{\"drain\":\"a\",\"state\":2}"},
     {{QUESTION_WITNESS, "a", .witness = {INT64_MAX, 2, 3}},
      "{\"witness_of\":\"a\",\"log\":9223372036854775807,\"count\":2,\"seal\":3}"},
+    {{QUESTION_VERIFY, "a", .target = "t-1", .verify = {&asked_branches, 10}},
+     "{\"verify\":\"a\",\"target\":\"t-1\",\"now_ms\":10,\"branches\":[" ASKED_BRANCH "]}"},
 };
 
 static void assert_written(const struct agent_question *q, const char *expected)
@@ -98,6 +106,8 @@ TEST(test_malformed_questions)
         {"{\"inspect\":" ID_TEXT ",\"branch\":0}", "not a transaction and branch number"},
         {"{\"inspect\":" ID_TEXT ",\"branch\":65537}", "not a transaction and branch number"},
         {"{\"trace\":\"x\"}", "not a transaction"},
+        {"{\"verify\":\"a\",\"branches\":[]}", "not a list of branches"},
+        {"{\"verify\":\"a\",\"branches\":[{\"gid\":\"x\"}]}", "not a list of branches"},
         {"{\"job\":\"a\",\"op\":1,\"branch\":1}", "not a job"},
         {DELEGATION("\"op\":0,\"branch\":1"), "not a job"},
         {DELEGATION("\"op\":257,\"branch\":1"), "not a job"},

@@ -781,7 +781,7 @@ static void await_forgotten(const char *id)
     assert_true(world_wait(KIT_SETTLE_MS, nothing_open, NULL));
     tx_client_close(client);
     client = patient();
-    kit_await_admin(&kit, WORLD_ARGS("show", id), 1, "");
+    kit_await_forgotten(&kit, id);
 }
 
 /* Takes a backup in which a branch is prepared, commits that branch, and restores the backup. */
