@@ -19,7 +19,7 @@ endif
 # The programs
 
 BENCH_PROGRAMS := $(addprefix $(B)/tests/bench/,run_txbench decision_rate footprint failover lost_machine recovery outage pause \
-                    bench_embed round_trips kept_outcomes fleet_cost fleet_agents bench_redis servers distance/delay)
+                    bench_embed round_trips kept_outcomes history_cost fleet_cost fleet_agents bench_redis servers distance/delay)
 $(BENCH_PROGRAMS): %: %.o $(B)/libtx/txbench/bench_stats.o $(B)/tests/all.a ; $(link_harness)
 $(B)/tests/bench/failover: $(call obj,$(wildcard tests/bench/failover_*.c))
 $(B)/tests/bench/outage: $(call obj,tests/bench/floor.c libtx/txbench/bench_cpu.c)
@@ -76,6 +76,9 @@ bench-embed: deps ## a participant on SQLite at a distance, with libtx's journal
 ROUNDS ?= 5
 bench-group: deps ## decisions per second of one and three coordinators, without databases; ROUNDS=5
 	@$(call build,release,bench/decision_rate) && ROUNDS=$(ROUNDS) tests/bench/decisions
+bench-history: deps ## what the history costs the coordinators, and how fast txadmin searches it
+	@$(call released,bench/history_cost) search
+	@tests/tools/in-temporary build/release/tests/bench/history_cost rates | tests/bench/ratios history none
 bench-failover: deps ## how long each kind of crash makes a bystander wait
 	@$(call released,bench/failover) $(BENCH_ARGS)
 bench-tls: deps ## a transfer in C and a client's opening beside another version, whose checkout is BENCH_ARGS; ROUNDS=5

@@ -236,7 +236,7 @@ int main(void)
         sound = world_free(g.world, false) && sound;
     }
     open_group(&g, 1,
-               WORLD_ARGS("--max_transactions", "300000", "--snapshot_size",
+               WORLD_ARGS("--history", "0s", "--max_transactions", "300000", "--snapshot_size",
                           "1000M")); /* one client may use half of max_transactions */
     measure_memory(&g);
     sound = world_free(g.world, false) && sound;
