@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "coordinator/admin/commands.h"
 #include "libtx/shared/util/clock.h"
@@ -98,13 +99,16 @@ static void add_period(cJSON *to, uint64_t from_ms, uint64_t until_ms)
 void admin_search_add_coverage(const struct admin_search *s)
 {
     const struct ledger *l = leader_ledger(s->request->with->leader);
+    const struct history_filter *f = &s->search.filter;
     const struct history_place *p = &s->search.place;
     cJSON *covered = cJSON_AddObjectToObject(s->request->answer, "covered"), *gaps;
     char next[64];
 
-    add_period(covered, p->at_ms, s->until_ms);
-    cJSON_AddBoolToObject(covered, "whole", p->index == 0 && !ledger_was_restored(l));
-    if (ledger_was_restored(l))
+    add_period(covered, MAX(p->at_ms, f->since_ms),
+               f->until_ms != 0 ? MIN(s->until_ms, f->until_ms) : s->until_ms);
+    cJSON_AddBoolToObject(covered, "whole",
+                          p->index == 0 && f->since_ms <= p->at_ms && !ledger_was_restored(l));
+    if (ledger_was_restored(l) && ledger_restored_ms(l) >= f->since_ms)
         json_add_number(covered, "restored_ms", ledger_restored_ms(l));
     gaps = cJSON_AddArrayToObject(covered, "gaps");
     for (const struct history_gap *g = s->search.gaps; g < s->search.gaps + s->search.n_gaps; g++) {

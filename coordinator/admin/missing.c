@@ -1,8 +1,11 @@
 /* missing: has an agent check a page of the history's committed branches against its server.
  *
- * missing: {resource, since_ms, until_ms, after, doubted_ms} -> checked, server, doubted_ms, covered, next, and
- * findings: [{state, why, transaction}] for the transactions that the server does not have committed. The
- * next question must repeat "doubted_ms". */
+ * missing: {resource, since_ms, until_ms, after, passed} -> checked, server, passed, covered, next,
+ * oldest_present_ms, and findings: [{state, why, if_older_present, transaction}] for the transactions that the
+ * server does not have committed. The next question must repeat "passed".
+ *
+ * A finding with if_older_present is unproven, but counts as missing if any page has an oldest_present_ms
+ * before its time. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -26,22 +29,22 @@ enum {
 static const struct {
     const char *state, *why;
 } finding_texts[FOUND_END] = {
-    [FOUND_PREPARED] = {PREPARED, "the branch is prepared, and not committed"},
-    [FOUND_MISSING] = {MISSING, "the server does not have its commit"},
+    [FOUND_PREPARED] = {PREPARED, ""},
+    [FOUND_MISSING] = {MISSING, ""},
     [FOUND_NO_EVIDENCE] = {UNPROVEN, "it was decided without the evidence of a vote"},
     [FOUND_OTHER_DATABASE] = {UNPROVEN, "this is another database, as after pg_upgrade or a restored dump"},
     [FOUND_XID_AMBIGUOUS] = {UNPROVEN, "its xid is committed, but the server may have issued that xid again"},
     [FOUND_XID_FORGOTTEN] = {UNPROVEN, "the server no longer knows the status of its xid"},
     [FOUND_RECEIPT_EXPIRED] = {UNPROVEN, "its receipt may have expired"},
-    [FOUND_NO_OLDER_RECEIPT] = {UNPROVEN,
-                                "the server has no receipts as old as its own, as after a dump without "
-                                "them"},
+    [FOUND_NO_RECEIPT] =
+        {UNPROVEN, "the server has no older receipt of this resource either, as after a dump without them"},
     [FOUND_JOB_GONE] = {UNPROVEN, "the server lacks its commit, but a worker may have done its jobs before"},
 };
 
 struct checked_branch {
     struct txid id;
     bool is_finishing; /* its commit was under way when the agent was asked */
+    bool is_drained;   /* its resource was drained later */
     uint64_t decided_ms;
     size_t text_at; /* where its transaction's JSON begins in `texts` */
 };
@@ -49,7 +52,8 @@ struct checked_branch {
 struct missing_page {
     struct admin_search search; /* must be first, because it is cast to this struct */
     uint64_t doubted_ms;        /* of the earliest doubt that the search has passed; 0: none */
-    cJSON *asked;               /* the question's branches */
+    bool has_passed_drain;
+    cJSON *asked; /* the question's branches */
     struct buf texts;
     size_t answer_bytes; /* if every branch had a finding */
     char target[NAME_LIMIT + 1];
@@ -79,8 +83,10 @@ static void page_add_branch(struct missing_page *p, const struct history_item *i
                                        .is_late = item->origin != ORIGIN_CLIENT};
 
     gid_format(&item->id, b->number, gid);
-    p->branches[p->n++] =
-        (struct checked_branch){.id = item->id, .decided_ms = item->place.at_ms, .text_at = p->texts.len};
+    p->branches[p->n++] = (struct checked_branch){.id = item->id,
+                                                  .is_drained = p->has_passed_drain,
+                                                  .decided_ms = item->place.at_ms,
+                                                  .text_at = p->texts.len};
     if (!cJSON_AddItemToArray(p->asked, asked_branch_write(&asked)))
         p->texts.failed = true;
 }
@@ -93,7 +99,9 @@ static bool page_take(void *arg, const struct history_item *item)
     bool fits;
     char *text;
 
-    if (item->verdict == VERDICT_NONE)
+    if (item->verdict == VERDICT_NONE && item->reason != NULL && strcmp(item->reason, HISTORY_DRAIN) == 0)
+        p->has_passed_drain = true;
+    else if (item->verdict == VERDICT_NONE)
         p->doubted_ms = item->place.at_ms;
     if (item->verdict != VERDICT_COMMIT)
         return true;
@@ -136,6 +144,7 @@ static bool findings_are_valid(const struct missing_page *p, const char *finding
 static size_t add_finding(const struct missing_page *p, const char *findings, size_t first, cJSON *list)
 {
     enum branch_finding worst = FOUND_COMMITTED;
+    const char *objection = NULL; /* why it does not count as missing */
     bool is_mixed = false;
     size_t end = first;
     cJSON *o;
@@ -149,12 +158,17 @@ static size_t add_finding(const struct missing_page *p, const char *findings, si
     }
     if (worst == FOUND_COMMITTED)
         return end;
-    is_mixed = is_mixed && worst == FOUND_MISSING;
+    if (worst == FOUND_MISSING || worst == FOUND_NO_RECEIPT) {
+        if (is_mixed)
+            objection = "it has several branches in this resource, and the server has only some";
+        else if (p->branches[first].is_drained)
+            objection = "the resource was drained later, so its data may have been moved without the evidence";
+    }
     o = cJSON_CreateObject();
-    cJSON_AddStringToObject(o, "state", is_mixed ? UNPROVEN : finding_texts[worst].state);
-    cJSON_AddStringToObject(o, "why",
-                            is_mixed ? "it has several branches in this resource, and only some are missing"
-                                     : finding_texts[worst].why);
+    cJSON_AddStringToObject(o, "state", objection != NULL ? UNPROVEN : finding_texts[worst].state);
+    cJSON_AddStringToObject(o, "why", objection != NULL ? objection : finding_texts[worst].why);
+    if (worst == FOUND_NO_RECEIPT && objection == NULL)
+        cJSON_AddTrueToObject(o, "if_older_present");
     if (cJSON_AddRawToObject(o, "transaction", (char *)p->texts.data + p->branches[first].text_at) == NULL ||
         !cJSON_AddItemToArray(list, o)) {
         cJSON_Delete(o);
@@ -166,12 +180,17 @@ static size_t add_finding(const struct missing_page *p, const char *findings, si
 static void add_findings(const struct missing_page *p, const char *findings)
 {
     cJSON *answer = p->search.request->answer, *list = cJSON_AddArrayToObject(answer, "findings");
+    cJSON *passed = cJSON_AddObjectToObject(answer, "passed");
+    const char *oldest_present = strrchr(findings, FOUND_COMMITTED);
     size_t n_checked = 0;
 
     for (size_t i = 0; i < p->n; n_checked++)
         i = add_finding(p, findings, i, list);
     json_add_number(answer, "checked", n_checked);
-    json_add_number(answer, "doubted_ms", p->doubted_ms);
+    if (oldest_present != NULL)
+        json_add_number(answer, "oldest_present_ms", p->branches[oldest_present - findings].decided_ms);
+    json_add_number(passed, "doubted_ms", p->doubted_ms);
+    cJSON_AddBoolToObject(passed, "drain", p->has_passed_drain);
     admin_search_add_coverage(&p->search);
 }
 
@@ -267,6 +286,7 @@ static int check_resource(const struct admin_request *rq, const char *name, stru
 int admin_missing(struct admin_request *rq, struct tx_error *e)
 {
     const char *name = json_text(rq->question, "resource");
+    const cJSON *passed = json_member(rq->question, "passed");
     struct missing_page *p;
     int rc = check_resource(rq, name, e);
 
@@ -281,10 +301,11 @@ int admin_missing(struct admin_request *rq, struct tx_error *e)
     rq->admin->is_verifying = true;
     rq->state = p;
     rq->free_state = page_free;
-    p->search.search = (struct history_search){.filter.wants_doubts = true, .take = page_take, .arg = p};
+    p->search.search = (struct history_search){.filter.wants_events = true, .take = page_take, .arg = p};
     p->search.done = ask_agent;
     p->asked = cJSON_CreateArray();
-    p->doubted_ms = admin_request_number(rq, "doubted_ms", 0);
+    p->doubted_ms = json_number(json_member(passed, "doubted_ms"), 0);
+    p->has_passed_drain = json_is_true(passed, "drain");
     if (p->doubted_ms == 0 && lineage_problem(rq->with->leader, name) != NULL)
         p->doubted_ms = rq->wall;
     rc = admin_search_read(&p->search, rq, e);

@@ -363,7 +363,8 @@ static void accept_if_scanned(struct admin_request *rq)
         admin_act_begin(rq, leader_accept_resource(ld, leader_now(ld), leader_wall(ld), name, admin_act_done,
                                                    rq, &rq->error)) != TX_OK)
         return;
-    snprintf(note, sizeof note, "Before the applications start, redo the lost transactions. List them with %s.",
+    snprintf(note, sizeof note,
+             "If it has lost commits, redo them before the applications start. List them with %s.",
              admin_name_listing(name, ledger_get_resource(leader_ledger(ld), name)->kind, listing));
     cJSON_AddStringToObject(rq->answer, "note", note);
 }

@@ -133,7 +133,7 @@ static void store_run(struct history_job *job, struct history_store *store)
 {
     struct copy_job *j = (struct copy_job *)job;
 
-    j->has_stored = store->log_id != 0 && history_store_add_file(store, j->message, j->len);
+    j->has_stored = store->log_id != 0 && history_store_add_file(store, j->message, j->len, clock_wall_ms());
 }
 
 static void store_done(struct history_job *job)

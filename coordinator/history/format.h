@@ -25,10 +25,12 @@ struct history_place {
     uint64_t at_ms;
 };
 
-/* A decision or a doubt. It borrows its strings and branches.
- *
- * A doubt has VERDICT_NONE and one branch, which names a resource. It says that the resource's server may have
- * been replaced by a copy, which issues old xids again. */
+/* The events of a resource */
+#define HISTORY_DOUBT "doubt" /* its server may have been replaced by a copy, which issues old xids again */
+#define HISTORY_DRAIN "drain" /* its data may be moved next, without the evidence of its commits */
+
+/* A decision or an event. It borrows its strings and branches. An event has VERDICT_NONE, its kind in `reason`,
+ * and one branch, which names the resource. */
 struct history_item {
     struct history_place place;
     struct txid id;                          /* the group is not stored */

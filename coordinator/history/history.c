@@ -226,10 +226,11 @@ static void add_decision(struct history *h, const struct ledger *l, const struct
                                     .branches = branches});
 }
 
-static void add_doubt(struct history *h, uint64_t at_ms, const char *resource)
+static void add_event(struct history *h, uint64_t at_ms, const char *resource, const char *event)
 {
-    add_item(h, at_ms,
-             &(struct history_item){.n_branches = 1, .branches = &(struct branch_ref){.resource = resource}});
+    const struct branch_ref branch = {.resource = resource};
+
+    add_item(h, at_ms, &(struct history_item){.reason = event, .n_branches = 1, .branches = &branch});
 }
 
 /* `txadmin forget` removes a leftover staged record by such an abort. The transaction may have committed. */
@@ -261,9 +262,11 @@ void history_note_record(struct history *h, const struct ledger *l, uint64_t ind
     if (r->type == RECORD_DECIDE && result->first && result->verdict != VERDICT_STAGED && !only_drops_record(r))
         add_decision(h, l, ledger_decision(l, r->session, r->sequence));
     else if (r->type == RECORD_POSITION && (*r->position.problem != '\0' || *r->position.text == '\0'))
-        add_doubt(h, r->at_ms, r->position.resource);
+        add_event(h, r->at_ms, r->position.resource, HISTORY_DOUBT);
     else if (r->type == RECORD_REMOVE_RESOURCE)
-        add_doubt(h, r->at_ms, r->resource.name);
+        add_event(h, r->at_ms, r->resource.name, HISTORY_DOUBT);
+    else if (r->type == RECORD_DRAIN && r->resource.drain == DRAIN_CHANGE_BEGIN)
+        add_event(h, r->at_ms, r->resource.name, HISTORY_DRAIN);
 }
 
 /* For other jobs */
@@ -342,11 +345,18 @@ void history_start(struct history *h, const struct replog *replog)
 
 void history_stop(struct history *h)
 {
-    if (h == NULL || h->replog == NULL)
+    if (h == NULL || h->is_closing)
         return;
-    batch_flush(h, 0);
+    if (h->replog != NULL)
+        batch_flush(h, 0);
     uv_timer_stop(&h->timer);
     h->replog = NULL;
+    pthread_mutex_lock(&h->mutex);
+    h->is_closing = true;
+    pthread_mutex_unlock(&h->mutex);
+    pthread_cond_signal(&h->has_work);
+    pthread_join(h->thread, NULL);
+    on_finished(&h->finished);
 }
 
 static void on_closed(uv_handle_t *handle)
@@ -365,12 +375,7 @@ void history_close(struct history *h)
 {
     if (h == NULL)
         return;
-    pthread_mutex_lock(&h->mutex);
-    h->is_closing = true;
-    pthread_mutex_unlock(&h->mutex);
-    pthread_cond_signal(&h->has_work);
-    pthread_join(h->thread, NULL);
-    on_finished(&h->finished);
+    history_stop(h);
     history_store_close(&h->store);
     pthread_cond_destroy(&h->has_work);
     pthread_mutex_destroy(&h->mutex);

@@ -20,14 +20,15 @@
 struct history;
 
 /* Call it before the log opens, because it frees space for that. Sets *out to NULL if the limits allow no
- * history; all functions that return nothing accept NULL. Errors: TX_EIO, TX_ENOMEM. */
+ * history; all functions that return nothing accept NULL. Errors: TX_EBUSY, TX_EIO, TX_ENOMEM. */
 int history_open(struct history **out, uv_loop_t *loop, const char *data_dir,
                  const struct history_limits *limits, struct tx_error *e);
 /* Call it before the log applies an entry. Borrows the log until history_stop(). */
 void history_start(struct history *h, const struct replog *replog);
-/* Call it before the log closes. Later entries get into the history when the next start replays them. */
+/* Finishes the jobs, and calls their `done`. Call it before the log closes, because they may use that. Later
+ * entries get into the history when the next start replays them. */
 void history_stop(struct history *h);
-/* Finishes the jobs, calls their `done`, and frees `h` in a later turn of the loop. */
+/* Frees `h` in a later turn of the loop. */
 void history_close(struct history *h);
 
 /* Notes a record that the ledger has just applied. */

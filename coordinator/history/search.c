@@ -49,7 +49,7 @@ static bool item_matches(const struct matcher *m, const struct history_item *ite
     if (*f->resource != '\0' && !has_resource(item, f->resource))
         return false;
     if (item->verdict == VERDICT_NONE)
-        return f->wants_doubts;
+        return f->wants_events;
     if (!overlaps_period(f, item->place.at_ms, item->place.at_ms) ||
         !text_matches(f->application, item->application) || !text_matches(f->name, item->name))
         return false;
@@ -125,7 +125,7 @@ static int search_file(struct history_store *store, const struct history_file *f
     int rc;
 
     if (f->span.until_ms < s->filter.since_ms ||
-        (!s->filter.wants_doubts && !overlaps_period(&s->filter, f->span.from_ms, f->span.until_ms)))
+        (!s->filter.wants_events && !overlaps_period(&s->filter, f->span.from_ms, f->span.until_ms)))
         return TX_OK;
     rc = history_store_read(store, f, &data, &len);
     if (rc != TX_OK)

@@ -13,7 +13,7 @@ struct history_filter {
     char resource[NAME_LIMIT + 1], application[NAME_LIMIT + 1], name[NAME_LIMIT + 1];
     char id[TXID_TEXT_SIZE];         /* an id, or its beginning or end */
     char id_or_name[TXID_TEXT_SIZE]; /* an item must match it as `id` or as `name` */
-    bool wants_doubts;               /* also the resource's doubts, even those after until_ms */
+    bool wants_events;               /* also the resource's events, even those after until_ms */
 };
 
 /* A period in which the history may lack decisions. */

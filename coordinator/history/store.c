@@ -98,9 +98,14 @@ static bool make_room(struct history_store *s, size_t size_bytes)
     return room >= (int64_t)size_bytes;
 }
 
+static bool has_expired(const struct history_store *s, const struct history_span *span, uint64_t wall_ms)
+{
+    return span->until_ms + s->limits.keep_ms < wall_ms;
+}
+
 void history_store_prune(struct history_store *s, uint64_t wall_ms)
 {
-    while (s->n_files > 0 && s->files[0].span.until_ms + s->limits.keep_ms < wall_ms)
+    while (s->n_files > 0 && has_expired(s, &s->files[0].span, wall_ms))
         file_delete(s, 0);
     (void)make_room(s, 0);
 }
@@ -213,7 +218,7 @@ bool history_store_add(struct history_store *s, const struct history_batch *b)
     return has_stored;
 }
 
-bool history_store_add_file(struct history_store *s, const uint8_t *data, size_t len)
+bool history_store_add_file(struct history_store *s, const uint8_t *data, size_t len, uint64_t wall_ms)
 {
     struct history_batch b;
     bool has_stored = false;
@@ -223,8 +228,10 @@ bool history_store_add_file(struct history_store *s, const uint8_t *data, size_t
         return false;
     /* Skip the file's own span. It would pass for a batch of entries without any decision. */
     cur_init(&c, data + HISTORY_HEADER_SIZE, len - HISTORY_HEADER_SIZE);
-    while (history_get_batch(&c, s->log_id, &b))
-        has_stored = history_store_add(s, &b) || has_stored;
+    while (history_get_batch(&c, s->log_id, &b)) {
+        if (!has_expired(s, &b.span, wall_ms))
+            has_stored = history_store_add(s, &b) || has_stored;
+    }
     return has_stored;
 }
 
@@ -267,7 +274,7 @@ static void salvage(struct history_store *s, const char *name, uint8_t *data, si
              "file=%s text=\"the node keeps its intact parts, and copies the rest from the other nodes\"",
              name);
     if (data != NULL)
-        (void)history_store_add_file(s, data, len);
+        (void)history_store_add_file(s, data, len, 0);
     free(data);
 }
 
@@ -373,12 +380,11 @@ int history_store_open(struct history_store *s, const char *path, const struct h
     size_t n = 0;
     int rc;
 
-    *s = (struct history_store){.dir = {.path = strdup(path), .fd = -1, .lock_fd = -1}, .limits = *limits};
-    if (s->dir.path == NULL)
-        return err_set(e, TX_ENOMEM, "out of memory");
-    s->dir.fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    rc = s->dir.fd < 0 ? wal_dir_error(&s->dir, NULL, e)
-                       : wal_dir_list(&s->dir, HISTORY_PREFIX, &numbers, &n, e);
+    *s = (struct history_store){.limits = *limits};
+    rc = wal_dir_open(&s->dir, path, e);
+    if (rc != TX_OK)
+        return rc;
+    rc = wal_dir_list(&s->dir, HISTORY_PREFIX, &numbers, &n, e);
     for (size_t i = 0; i < n && (limits->keep_ms == 0 || measure_room(s) < 0); i++) {
         char name[WAL_DIR_NAME_SIZE];
 
@@ -386,6 +392,9 @@ int history_store_open(struct history_store *s, const char *path, const struct h
         (void)wal_dir_remove(&s->dir, name, NULL);
     }
     free(numbers);
+    /* Leave the lock to the log. */
+    close(s->dir.lock_fd);
+    s->dir.lock_fd = -1;
     if (rc != TX_OK)
         wal_dir_close(&s->dir);
     return rc;

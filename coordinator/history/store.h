@@ -53,7 +53,7 @@ struct history_status {
 };
 
 /* Opens the directory, and deletes old files until the reserve is free, so that the log can open on a full
- * disk. Errors: TX_EIO, TX_ENOMEM. */
+ * disk. Errors: those of wal_dir_open(). */
 int history_store_open(struct history_store *s, const char *path, const struct history_limits *limits,
                        struct tx_error *e);
 void history_store_close(struct history_store *s);
@@ -64,8 +64,8 @@ void history_store_load(struct history_store *s, uint64_t log_id, uint64_t synce
 /* Stores those entries of the batch that no file has yet, without forcing them to disk. Returns whether it has
  * stored any. */
 bool history_store_add(struct history_store *s, const struct history_batch *b);
-/* Likewise for each intact batch in a file's content. */
-bool history_store_add_file(struct history_store *s, const uint8_t *data, size_t len);
+/* Likewise for each intact batch in a file's content that has not expired at `wall_ms`. */
+bool history_store_add_file(struct history_store *s, const uint8_t *data, size_t len, uint64_t wall_ms);
 /* Deletes the oldest files until the limits hold. */
 void history_store_prune(struct history_store *s, uint64_t wall_ms);
 /* Forces all files to disk. */

@@ -1,7 +1,7 @@
 /* verify: finds out from the receipts which branches of committed transactions the server has.
  *
- * A missing receipt proves a missing commit only if the table goes back further than the branch. Otherwise the
- * receipt may have expired, or the data may have come from a dump without the receipts. */
+ * A missing receipt proves nothing by itself. It may have expired, or the data may have come from a dump
+ * without the receipts. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -16,15 +16,14 @@ enum { DECISION_DELAY_S = 86400 };
 /* In this order, a branch that is being committed shows in one of the two lists. The cutoff comes last, because
  * it advances before each deletion. */
 enum { AT_UNCOMMITTED = 1, AT_COMMITTED = 3, AT_TIMES, VERIFY_STATEMENTS };
-enum { TIME_NOW, TIME_OLDEST, TIME_CUTOFF };
+enum { TIME_NOW, TIME_CUTOFF };
 
 #define RECEIPTS_BEGIN RM_MARIADB_NO_WAIT("SELECT") "gid FROM assent.receipt WHERE gid IN ("
 /* The LIMIT overrides a global sql_select_limit. */
 #define RECEIPTS_END ") LIMIT 1000000"
-#define TIMES_SQL                                                                                \
-    RM_MARIADB_NO_WAIT("SELECT")                                                                 \
-    "UNIX_TIMESTAMP() + 1, (SELECT UNIX_TIMESTAMP(at) FROM assent.receipt ORDER BY at LIMIT 1)," \
-    " (SELECT UNIX_TIMESTAMP(at) FROM assent.receipt WHERE gid = '') LIMIT 1"
+#define TIMES_SQL                \
+    RM_MARIADB_NO_WAIT("SELECT") \
+    "UNIX_TIMESTAMP() + 1, (SELECT UNIX_TIMESTAMP(at) FROM assent.receipt WHERE gid = '') LIMIT 1"
 
 static void verify_send(struct rm_mariadb_conn *c, void *arg)
 {
@@ -77,7 +76,6 @@ static void mark_receipts(const struct rm_verification *v, MYSQL_RES *rows, enum
 static enum branch_finding judge_without_receipt(const struct rm_verification *v, const struct asked_branch *b,
                                                  const struct rm_mariadb_reply *reply)
 {
-    const char *oldest = rm_mariadb_value(reply, AT_TIMES, TIME_OLDEST);
     const char *cutoff = rm_mariadb_value(reply, AT_TIMES, TIME_CUTOFF);
     double lag_s = (double)v->now_ms / 1000 - strtod(rm_mariadb_text(reply, AT_TIMES, TIME_NOW), NULL);
     /* If the server's clock is behind the leader's, so are its receipts. */
@@ -85,7 +83,7 @@ static enum branch_finding judge_without_receipt(const struct rm_verification *v
 
     if (cutoff != NULL && (b->is_late || decided_s - DECISION_DELAY_S <= strtod(cutoff, NULL)))
         return FOUND_RECEIPT_EXPIRED;
-    return oldest != NULL && strtod(oldest, NULL) < decided_s ? FOUND_MISSING : FOUND_NO_OLDER_RECEIPT;
+    return FOUND_NO_RECEIPT;
 }
 
 static bool verify_answer(const struct rm_mariadb_conn *c, const struct rm_mariadb_reply *reply,

@@ -84,7 +84,7 @@ static void verify_send(struct pg_conn *c, void *arg)
     free(status);
 }
 
-/* The server's answers, and the branch that is being judged. A missing answer only ever weakens a proof. */
+/* The server's answers, and the branch that is being judged. */
 struct verify_case {
     const struct pg_conn *conn;
     const struct pg_reply *reply;
@@ -124,42 +124,50 @@ static bool is_schema_newer(const struct verify_case *k)
     return k->branch->doubted_ms != 0 && age > 0 && next > xid_of(&k->vote) + (uint64_t)age;
 }
 
-/* A restored copy can keep the timeline's number. Its own log begins where its recovery has ended, unless it
- * has restarted since it was doubted. */
+/* A restored copy can keep the timeline's number. Its own log begins where its recovery has ended. */
 static enum pg_descent descent_on_timeline(const struct verify_case *k)
 {
     uint64_t first = pg_lsn_parse(fact(k, RESULT_RUN, RUN_FIRST_LSN));
     uint64_t end = pg_lsn_parse(fact(k, RESULT_RUN, RUN_END_LSN));
     bool is_inherited = k->vote.lsn != 0 && k->vote.lsn <= first;
 
-    if (pg_timeline_is_derived(k->vote.timeline))
-        return PG_DESCENT_PROVEN; /* the server has not restarted since the vote */
     if (end != 0 && k->vote.lsn > end)
         return PG_DESCENT_LOST;
     if (k->branch->doubted_ms != 0)
-        return is_inherited && !is_older_than(k, k->branch->doubted_ms, RUN_SINCE_CRASH_S)
-                   ? PG_DESCENT_PROVEN
-                   : PG_DESCENT_UNPROVEN;
+        return is_inherited ? PG_DESCENT_PROVEN : PG_DESCENT_UNPROVEN;
     /* Nobody has noticed a loss, but a server that started after the decision must have inherited the vote. */
     return first != 0 && k->vote.lsn > first && is_older_than(k, k->branch->decided_ms, RUN_UPTIME_S)
                ? PG_DESCENT_UNPROVEN
                : PG_DESCENT_PROVEN;
 }
 
-static enum pg_descent descent_of_vote(const struct verify_case *k)
+static enum pg_descent descent_across_timelines(const struct verify_case *k)
 {
     const char *history = fact(k, RESULT_HISTORY, 0);
     char unused[TEXT_LIMIT + 1];
     uint64_t fork;
 
-    if (rm_pg_is_on_timeline(k->conn, k->vote.timeline))
-        return descent_on_timeline(k);
     if (*history == '\0' || pg_timeline_is_derived(k->vote.timeline))
         return rm_pg_timeline_descent(k->conn, &k->vote, rm_pg_result(k->reply, RESULT_MARKERS),
                                       rm_pg_result(k->reply, RESULT_REPLAYED), unused);
     if (k->vote.lsn == 0 || !rm_pg_history_fork(history, k->vote.timeline, &fork))
         return PG_DESCENT_UNPROVEN;
     return k->vote.lsn <= fork ? PG_DESCENT_PROVEN : PG_DESCENT_LOST;
+}
+
+static enum pg_descent descent_of_vote(const struct verify_case *k)
+{
+    bool is_on_timeline = rm_pg_is_on_timeline(k->conn, k->vote.timeline);
+    enum pg_descent descent;
+
+    if (is_on_timeline && pg_timeline_is_derived(k->vote.timeline))
+        return PG_DESCENT_PROVEN; /* the server has not restarted since the vote */
+    descent = is_on_timeline ? descent_on_timeline(k) : descent_across_timelines(k);
+    /* ◆ A server that has started after the doubt may have inherited the log of a restored copy. */
+    if (descent == PG_DESCENT_PROVEN && k->branch->doubted_ms != 0 &&
+        is_older_than(k, k->branch->doubted_ms, RUN_SINCE_CRASH_S))
+        return PG_DESCENT_UNPROVEN;
+    return descent;
 }
 
 /* `status` is "" if the server has deleted it. */

@@ -22,8 +22,8 @@ static double footprint_mib(const struct world_process *p)
 
 static void footprint_print_node(const struct deployment *s, unsigned decisions)
 {
-    printf("  leader after %7u decisions: %5.1f MiB of memory, %5.1f MiB on disk\n", decisions,
-           footprint_mib(s->coordinator), (double)world_node_bytes(s->world, 1) / (1 << 20));
+    printf("  leader after %7u decisions: %5.1f MiB of memory, %5.1f MiB on disk without the history\n",
+           decisions, footprint_mib(s->coordinator), (double)world_node_bytes(s->world, 1) / (1 << 20));
     fflush(stdout);
 }
 

@@ -139,14 +139,14 @@ static const struct state {
     const char *name; /* in JSON */
     const char *cell, *heading, *advice;
 } states[] = {
-    {"missing", "missing", "Missing", "Redo their changes in this resource only: the others have their parts."},
+    {"missing", "missing", "Missing", "Redo their changes in this resource only, unless you already have."},
     {"prepared", "still prepared", "Still prepared",
      "Resolve them with txadmin resolve, and do not redo them."},
     {"unproven", "cannot be proved", "Cannot be proved",
      "Look for their changes in the database, and redo only those that are not there."},
 };
 
-enum { STATE_COUNT = sizeof states / sizeof *states, STATE_UNPROVEN = STATE_COUNT - 1 };
+enum { STATE_MISSING, STATE_PREPARED, STATE_UNPROVEN, STATE_COUNT };
 
 struct losses {
     struct history_walk walk; /* must be first, because it is cast to this struct */
@@ -155,9 +155,51 @@ struct losses {
     uint64_t n_checked, n_listed, n_by_state[STATE_COUNT];
     uint64_t server; /* that the pages so far were checked against; 0: none yet */
     bool server_changed;
+    uint64_t
+        present_ms; /* of a commit that the server has; UINT64_MAX: none is known; 0: it has no older one */
+    enum exit_status status; /* of the searches for that commit */
 };
 
-static void losses_add(struct losses *l, cJSON *finding)
+/* Returns false if the page comes from another server than the earlier ones. */
+static bool losses_check_server(struct losses *l, const cJSON *page)
+{
+    uint64_t server = json_number(json_member(page, "server"), l->server);
+
+    l->server_changed = l->server_changed || (l->server != 0 && server != l->server);
+    l->server = server;
+    return !l->server_changed;
+}
+
+struct look_back {
+    struct history_walk walk; /* must be first, because it is cast to this struct */
+    struct losses *losses;
+};
+
+static bool look_back_take(struct history_walk *w, cJSON *page)
+{
+    struct losses *l = ((struct look_back *)w)->losses;
+
+    l->present_ms = number_of(page, "oldest_present_ms");
+    return losses_check_server(l, page) && l->present_ms == 0;
+}
+
+/* Returns whether the server has a commit of the resource from before this time. It then has that resource's
+ * receipts, and not only its data. */
+static bool losses_find_older(struct losses *l, uint64_t at_ms)
+{
+    if (l->present_ms >= at_ms) {
+        struct look_back back = {{.take = look_back_take, .question = request_question("missing")}, l};
+
+        cJSON_AddStringToObject(back.walk.question, "resource", l->a->operands[0]);
+        json_add_number(back.walk.question, "until_ms", at_ms - 1);
+        l->status = history_walk_run(l->a, &back.walk);
+        history_walk_release(&back.walk);
+    }
+    return l->present_ms != 0 && l->present_ms < at_ms;
+}
+
+/* Returns false if the list cannot go on. */
+static bool losses_add(struct losses *l, cJSON *finding)
 {
     cJSON *t = json_member(finding, "transaction");
     const char *time = history_add_time(t);
@@ -166,13 +208,18 @@ static void losses_add(struct losses *l, cJSON *finding)
 
     while (s < STATE_UNPROVEN && strcmp(states[s].name, json_text(finding, "state")) != 0)
         s++;
+    if (json_is_true(finding, "if_older_present") && losses_find_older(l, number_of(t, "time_ms")))
+        s = STATE_MISSING;
+    if (l->status != EXIT_DONE || l->server_changed)
+        return false;
     l->n_by_state[s]++;
     l->n_listed++;
     if (l->a->json) {
         cJSON_AddStringToObject(t, "state", states[s].name);
-        cJSON_AddStringToObject(t, "why", json_text(finding, "why"));
+        if (s == STATE_UNPROVEN)
+            cJSON_AddStringToObject(t, "why", json_text(finding, "why"));
         history_print_line(t);
-        return;
+        return true;
     }
     table_add(&l->table, states[s].cell);
     table_add(&l->table, json_text(t, "id"));
@@ -181,25 +228,23 @@ static void losses_add(struct losses *l, cJSON *finding)
     table_add(&l->table, history_list_resources(t, l->a->operands[0], others, sizeof others));
     table_add(&l->table, or_dash(json_text(t, "application")));
     table_add(&l->table, s == STATE_UNPROVEN ? json_text(finding, "why") : "-");
+    return true;
 }
 
 static bool losses_take(struct history_walk *w, cJSON *page)
 {
     struct losses *l = (struct losses *)w;
-    uint64_t server = json_number(json_member(page, "server"), l->server);
     cJSON *finding;
 
-    l->server_changed = l->server != 0 && server != l->server;
-    if (l->server_changed)
+    if (!losses_check_server(l, page))
         return false;
-    l->server = server;
     l->n_checked += number_of(page, "checked");
     cJSON_ArrayForEach(finding, json_member(page, "findings"))
     {
-        losses_add(l, finding);
+        if (!losses_add(l, finding))
+            return false;
     }
     table_flush(&l->table);
-    set_number(w->question, "doubted_ms", number_of(page, "doubted_ms"));
     return true;
 }
 
@@ -232,7 +277,9 @@ static void losses_print_text(const struct losses *l)
 
 enum exit_status cmd_missing(const struct arguments *a)
 {
-    struct losses l = {.walk = {.take = losses_take, .question = request_question("missing")}, .a = a};
+    struct losses l = {.walk = {.take = losses_take, .question = request_question("missing")},
+                       .a = a,
+                       .present_ms = UINT64_MAX};
     enum exit_status status = history_walk_add_period(a, &l.walk);
 
     cJSON_AddStringToObject(l.walk.question, "resource", a->operands[0]);
@@ -240,6 +287,8 @@ enum exit_status cmd_missing(const struct arguments *a)
     if (status == EXIT_DONE)
         status = history_walk_run(a, &l.walk);
     table_print(&l.table);
+    if (status == EXIT_DONE)
+        status = l.status;
     if (status == EXIT_DONE && l.server_changed) {
         complain(
             "the server of %s has restarted or changed meanwhile; discard this list, and repeat the command",

@@ -150,6 +150,7 @@ enum exit_status history_walk_run(const struct arguments *a, struct history_walk
         add_covered(w, page);
         goes_on = w->take(w, page) && json_member(page, "next") != NULL && fflush(stdout) == 0;
         replace_member(w->question, page, "next", "after");
+        replace_member(w->question, page, "passed", "passed");
         cJSON_Delete(page);
         if (!goes_on)
             break;
@@ -175,9 +176,16 @@ static bool begins_too_late(const struct history_walk *w)
     return since_ms != 0 && since_ms < number_of(w->covered, "from_ms") && !json_is_true(w->covered, "whole");
 }
 
+static bool covers_nothing(const struct history_walk *w)
+{
+    return number_of(w->covered, "from_ms") >= number_of(w->covered, "until_ms") &&
+           !json_is_true(w->covered, "whole");
+}
+
 bool history_walk_is_incomplete(const struct history_walk *w)
 {
-    return begins_too_late(w) || cJSON_GetArraySize(json_member(w->covered, "gaps")) > 0;
+    return begins_too_late(w) || covers_nothing(w) || cJSON_GetArraySize(json_member(w->covered, "gaps")) > 0 ||
+           number_of(w->covered, "restored_ms") > number_of(w->covered, "from_ms");
 }
 
 void history_walk_print_period(const struct history_walk *w, FILE *to)
@@ -189,8 +197,8 @@ void history_walk_print_period(const struct history_walk *w, FILE *to)
     clock_format_wall(number_of(w->covered, "until_ms"), until);
     if (json_is_true(w->covered, "whole"))
         fprintf(to, "This covers the history from the group's start to %s.\n", until);
-    else if (number_of(w->covered, "from_ms") >= number_of(w->covered, "until_ms"))
-        fprintf(to, "This covers no earlier decision.\n");
+    else if (covers_nothing(w))
+        fprintf(to, "The history covers nothing of this period.\n");
     else
         fprintf(to, "This covers the history from %s to %s%s.\n", from, until,
                 begins_too_late(w) ? ", which does not reach back to --since" : "");

@@ -23,7 +23,8 @@ enum exit_status history_walk_run(const struct arguments *a, struct history_walk
 void history_walk_print_failure(const struct arguments *a, int code);
 void history_walk_release(struct history_walk *w);
 
-/* Returns whether the pages have a gap, or begin after the question's --since. */
+/* Returns whether the pages have a gap, span a restore, cover nothing, or begin after the question's --since.
+ */
 bool history_walk_is_incomplete(const struct history_walk *w);
 /* Prints the period and its gaps as sentences. */
 void history_walk_print_period(const struct history_walk *w, FILE *to);

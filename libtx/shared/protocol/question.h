@@ -127,12 +127,12 @@ enum branch_finding {
     FOUND_MISSING, /* ◆ only with a proof that the server does not have the commit */
     /* The others prove nothing. */
     FOUND_NO_EVIDENCE,
-    FOUND_OTHER_DATABASE,   /* it has another origin, and may have got the data from a dump */
-    FOUND_XID_AMBIGUOUS,    /* the xid is committed, but may have been issued again */
-    FOUND_XID_FORGOTTEN,    /* the server has deleted the status of so old an xid */
-    FOUND_RECEIPT_EXPIRED,  /* the receipt may have been deleted for its age */
-    FOUND_NO_OLDER_RECEIPT, /* the table of receipts may be newer than the data */
-    FOUND_JOB_GONE,         /* the server lacks the commit, but a worker may have taken the job before */
+    FOUND_OTHER_DATABASE,  /* it has another origin, and may have got the data from a dump */
+    FOUND_XID_AMBIGUOUS,   /* the xid is committed, but may have been issued again */
+    FOUND_XID_FORGOTTEN,   /* the server has deleted the status of so old an xid */
+    FOUND_RECEIPT_EXPIRED, /* the receipt may have been deleted for its age */
+    FOUND_NO_RECEIPT,      /* it is missing if the server has the receipt of an older branch of this resource */
+    FOUND_JOB_GONE,        /* the server lacks the commit, but a worker may have taken the job before */
     FOUND_END,
 };
 

@@ -105,6 +105,8 @@ TEST(test_filters)
     ASSERT_LISTS(first, "--id", first + strlen(first) - 8);
     ASSERT_LISTS(second, "--since", between);
     ASSERT_LISTS(first, "--until", between);
+    ADMIN(0, between, "history", "--name", "none", "--since", between);
+    ADMIN(0, between, "history", "--name", "none", "--until", between);
     ADMIN(0, "commit   billing      bank_a, bank_b  order 2\n", "history");
     ADMIN(0, WHOLE, "--identity", world_identity(kit.world, "observer", key), "history");
     ADMIN(5, "may not read the history", "--identity", world_identity(kit.world, "client", key), "history");
@@ -305,9 +307,32 @@ TEST(test_the_oldest_history_makes_room_for_the_log)
     world_node_disk_free(kit.world, leader);
 }
 
-/* Settings */
+/* A single node */
 
 SUITE(.tear_down = close_kit);
+
+TEST(test_a_node_stops_during_searches)
+{
+    char program[WORLD_PATH_SIZE], key[WORLD_PATH_SIZE];
+    struct world_process *searches;
+
+    kit_open(&kit, "history", NULL);
+    kit_await_agents(&kit);
+    decide(2 * MANY);
+    world_process_stop(kit.coordinator);
+    world_process_start_ready(kit.coordinator, "MALLOC_PERTURB_=165");
+    searches = world_process_new(
+        kit.world, "searches",
+        WORLD_ARGS("/bin/sh", "-c", "for i in 1 2 3 4; do while \"$@\"; do :; done & done; wait", "sh",
+                   world_program(kit.world, "txadmin", program), "--coordinators",
+                   world_coordinators(kit.world), "--identity", world_identity(kit.world, "operator", key),
+                   "--timeout", "1s", "history", "--name", "none"));
+    world_process_start(searches, NULL);
+    world_process_await(searches, "This covers", KIT_SETTLE_MS);
+    assert_int_equal(world_process_stop(kit.coordinator), 0);
+    world_process_wait(searches, KIT_SETTLE_MS);
+    world_process_start_ready(kit.coordinator, NULL);
+}
 
 TEST(test_it_can_be_turned_off)
 {

@@ -92,8 +92,13 @@ static void fill_disk(bool leader)
     unsigned id = pick(leader);
 
     kit_load_begin(&kit, KIT_MIXED);
-    world_node_disk_fill(kit.world, id, 0);
+    /* Also fill the space that the history gives up. */
+    UNTIL (!world_process_running(kit.node[id]), KIT_SETTLE_MS) {
+        world_node_disk_fill(kit.world, id, 0);
+        world_sleep_ms(1500);
+    }
     assert_stops(id, "", no_space, make_room);
+    world_node_disk_fill(kit.world, id, 0);
     assert_start_fails(id, no_space, make_room);
     world_node_disk_free(kit.world, id);
     assert_comes_back(id);

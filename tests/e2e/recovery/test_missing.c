@@ -2,6 +2,7 @@
  * world. */
 #include <stdio.h>
 
+#include "libtx/shared/util/clock.h"
 #include "tests/lib/kits/missing_kit.h"
 
 #define LACKS "its server lacks commits"
@@ -56,11 +57,16 @@ static void finish_and_forget(const char *id)
     kit_await_forgotten(&kit, id);
 }
 
-static void replace_server(struct world_server *heir)
+static void switch_server(struct world_server *heir)
 {
     world_server_kill(kit.bank[1]);
     world_server_take_over(heir, kit.bank[1]);
     kit.bank[1] = heir;
+}
+
+static void replace_server(struct world_server *heir)
+{
+    switch_server(heir);
     kit_await_admin(&kit, WORLD_ARGS("doctor"), 3, "txadmin missing bank_b");
 }
 
@@ -75,6 +81,8 @@ static void reissue_xids(void)
         world_sql(kit.bank[1], "INSERT INTO filler VALUES ('x'); SELECT pg_switch_wal()");
 }
 
+static char lost_since[CLOCK_TEXT_SIZE];
+
 /* The copy has one branch prepared, and lacks all later ones. */
 static void lose_payments(struct world_server *(*copy)(void))
 {
@@ -82,6 +90,7 @@ static void lose_payments(struct world_server *(*copy)(void))
     struct world_server *heir = copy();
 
     finish_and_forget(prepared);
+    clock_format_wall(clock_wall_ms(), lost_since);
     diary_pay(LOST);
     diary_assert_losses((struct losses){0});
     replace_server(heir);
@@ -143,6 +152,11 @@ TEST(test_a_restored_base_backup, .only_if = is_self_hosted)
     world_server_start(kit.bank[1]);
     kit_await_admin(&kit, WORLD_ARGS("missing", "bank_b"), 3, "Checked");
     (void)diary_compare(3);
+
+    /* Nor must a later failover. */
+    switch_server(promote_lagging_standby());
+    kit_await_admin(&kit, WORLD_ARGS("missing", "bank_b"), 3, "Checked");
+    (void)diary_compare(3);
 }
 
 TEST(test_a_restored_cold_copy, .only_if = is_self_hosted)
@@ -167,9 +181,7 @@ TEST(test_a_restore_that_nobody_has_noticed, .only_if = is_self_hosted)
 
     diary_pay(LOST);
     world_process_kill(kit.agent[1]);
-    world_server_kill(kit.bank[1]);
-    world_server_take_over(backup, kit.bank[1]);
-    kit.bank[1] = backup;
+    switch_server(backup);
     reissue_xids();
     world_process_start_ready(kit.agent[1], NULL);
     kit_await_admin(&kit, WORLD_ARGS("missing", "bank_b"), 3, "Checked");
@@ -216,6 +228,21 @@ TEST(test_a_restored_dump_proves_nothing, .only_if = is_self_hosted)
     diary_assert_losses((struct losses){.unproven = KEPT + 3});
 }
 
+/* As in a blue/green switch, a clone gets the later rows without their xids. */
+TEST(test_a_move_after_a_drain_proves_nothing, .only_if = is_self_hosted)
+{
+    struct world_server *green = promote_lagging_standby();
+
+    diary_pay(3);
+    kit_assert_admin(&kit, WORLD_ARGS("resource", "drain", "bank_b"), 0, "");
+    for (size_t i = KEPT; i < diary.n; i++)
+        world_sql(green, "INSERT INTO receipts VALUES ('%s')", diary.results[i].id);
+    switch_server(green);
+    kit_assert_admin(&kit, WORLD_ARGS("resource", "resume", "bank_b"), 0, "");
+    kit_await_admin(&kit, WORLD_ARGS("missing", "bank_b"), 3, "the resource was drained later");
+    diary_assert_losses((struct losses){.unproven = 3});
+}
+
 /* MariaDB */
 
 TEST(test_a_restored_mariadb, .set_up = set_up_mariadb)
@@ -228,18 +255,20 @@ TEST(test_a_restored_mariadb, .set_up = set_up_mariadb)
     kit_await_admin(&kit, WORLD_ARGS("missing", "bank_b"), 3, "Missing: 77.");
     world_sql(kit.bank[1], "SET GLOBAL sql_select_limit = DEFAULT");
     diary_assert_losses((struct losses){.missing = LOST});
+    kit_assert_admin(&kit, WORLD_ARGS("missing", "bank_b", "--since", lost_since), 3, "Missing: 77.");
 }
 
 TEST(test_lost_receipts_prove_no_lost_commit, .set_up = set_up_mariadb)
 {
-    /* As after a dump of the data alone. Later commits must not change that. */
+    /* As after a dump of the data alone. Neither later commits nor other resources' receipts change that. */
     world_sql(kit.bank[1], "DELETE FROM assent.receipt");
+    world_sql(kit.bank[1], "INSERT INTO assent.receipt VALUES (REPEAT('x', 34), 1, NOW(3) - INTERVAL 1 HOUR)");
     diary_assert_losses((struct losses){.unproven = KEPT});
     kit_await_admin(&kit, WORLD_ARGS("doctor"), 3, LACKS);
     kit_await_admin(&kit, WORLD_ARGS("resource", "accept", "bank_b", "--yes"), 0, "accepted");
     diary_pay(3);
     diary_assert_losses((struct losses){.unproven = KEPT});
-    kit_assert_admin(&kit, WORLD_ARGS("missing", "bank_b"), 3, "no receipts as old as its own");
+    kit_assert_admin(&kit, WORLD_ARGS("missing", "bank_b"), 3, "no older receipt of this resource");
 
     /* As after the agent's pruning, if the votes came an hour before their decisions. */
     world_sql(kit.bank[1], "INSERT INTO assent.receipt VALUES ('', 0, NOW(3) - INTERVAL 1 HOUR)");

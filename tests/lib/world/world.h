@@ -188,7 +188,7 @@ void world_node_disk(struct world *w, unsigned id, size_t bytes);
 /* Fills the node's disk until only `leave` bytes are free. world_node_disk_free() undoes that. */
 void world_node_disk_fill(struct world *w, unsigned id, size_t leave);
 void world_node_disk_free(struct world *w, unsigned id);
-/* Bytes of all files in a node's data directory. */
+/* Bytes of the files in a node's data directory, without the history, which has its own limits. */
 size_t world_node_bytes(const struct world *w, unsigned id);
 
 /* The system calls that a fault can make fail. Faults use seccomp's user notification, so they need no special

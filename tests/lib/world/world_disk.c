@@ -110,7 +110,8 @@ size_t world_node_bytes(const struct world *w, unsigned id)
     DIR *d = opendir(world_node_data(w, id, data));
 
     while (d != NULL && (entry = readdir(d)) != NULL) {
-        if (fstatat(dirfd(d), entry->d_name, &st, 0) == 0 && S_ISREG(st.st_mode))
+        if (strncmp(entry->d_name, "history-", strlen("history-")) != 0 &&
+            fstatat(dirfd(d), entry->d_name, &st, 0) == 0 && S_ISREG(st.st_mode))
             bytes += (size_t)st.st_size;
     }
     if (d != NULL)

@@ -232,6 +232,33 @@ TEST(test_a_start_without_space_deletes_files_before_the_log_opens)
     assert_non_null(strstr(store.problem, "no space"));
 }
 
+/* Otherwise a node would fetch them again after each pruning. */
+TEST(test_a_copy_leaves_out_expired_batches)
+{
+    uint8_t *data;
+    size_t len;
+
+    assert_true(add(0, 2) && add(2, 4));
+    assert_int_equal(history_store_read(&store, &store.files[0], &data, &len), TX_OK);
+    history_store_prune(&store, 8 * DAY_MS);
+    assert_true(history_store_add_file(&store, data, len, 7 * DAY_MS + 3));
+    assert_int_equal(store.files[0].span.after, 2);
+    free(data);
+}
+
+TEST(test_a_second_process_deletes_nothing)
+{
+    struct history_store second;
+    struct wal_dir log;
+
+    assert_true(add(0, 2));
+    assert_int_equal(wal_dir_open(&log, path, NULL), 0);
+    assert_int_equal(history_store_open(&second, path, &(struct history_limits){0}, NULL), TX_EBUSY);
+    wal_dir_close(&log);
+    reopen(LOG_ID, BIG);
+    assert_int_equal(store.n_files, 1);
+}
+
 /* Never change these bytes: every later version must read them. */
 TEST(test_version_1_stays_readable)
 {

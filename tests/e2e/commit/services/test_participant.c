@@ -814,7 +814,8 @@ static void restore_store(const char *receipt, bool has_later_commit)
     kit_await_admin(&kit, WORLD_ARGS("show", id), 0, "waits for an operator");
     kit_assert_admin(&kit, WORLD_ARGS("resource", "accept", "shop", "--yes"), 1, id);
     assert_int_equal(count(PREPARED), 1);
-    kit_await_admin(&kit, WORLD_ARGS("resolve", "--all", "--yes"), 0, "was told to commit it");
+    kit_await_admin(&kit, WORLD_ARGS("resolve", "--all", "--yes"), 0,
+                    "the history shows that it was committed");
     assert_true(world_wait(KIT_SETTLE_MS, nothing_open, NULL));
     assert_int_equal(count(COMMITTED), 1);
     kit_await_admin(&kit, WORLD_ARGS("resource", "accept", "shop", "--yes"), 0, "accepted");
