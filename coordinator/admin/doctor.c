@@ -81,7 +81,7 @@ struct doctor_names {
 
 static void check_agent(const struct leader_resource *r, cJSON *findings)
 {
-    char start[192 + NAME_LIMIT], declare[128 + NAME_LIMIT], test[256 + 2 * NAME_LIMIT];
+    char start[192 + NAME_LIMIT], declare[128 + NAME_LIMIT], test[320 + 2 * NAME_LIMIT];
     char fix[160 + 2 * NAME_LIMIT];
     const char *way_out = r->in_doubt + r->unfinished > 0 ? "abandon" : "remove";
 
@@ -93,8 +93,9 @@ static void check_agent(const struct leader_resource *r, cJSON *findings)
         r->name);
     snprintf(test, sizeof test,
              "txadmin resource test %s says what to do, such as correcting a setting, the password file "
-             "(password_file or passfile) or TLS certificates. The agent keeps retrying. If the resource is "
-             "gone for good: txadmin resource %s %s",
+             "(password_file or passfile) or TLS certificates. The agent keeps retrying. Stop its "
+             "applications before you connect a restored server. If the resource is gone for good: txadmin "
+             "resource %s %s",
              r->name, way_out, r->name);
     snprintf(fix, sizeof fix,
              "txadmin resource test %s says what to do. The agent keeps retrying. If the resource is gone for "

@@ -178,11 +178,14 @@ static bool page_take(void *arg, const struct history_item *item)
 static void page_done(struct admin_search *s)
 {
     struct history_page *p = (struct history_page *)s;
+    const char *resource = s->search.filter.resource;
 
     buf_put_bytes(&p->text, "]", sizeof "]");
     if (p->text.failed ||
         cJSON_AddRawToObject(s->request->answer, "transactions", (char *)p->text.data) == NULL)
         err_set(&s->request->error, TX_ENOMEM, "no memory for the answer");
+    if (*resource != '\0' && ledger_get_resource(leader_ledger(s->request->with->leader), resource) == NULL)
+        cJSON_AddTrueToObject(s->request->answer, "unknown_resource");
     admin_search_add_coverage(s);
     buf_release(&p->text);
     free(p);

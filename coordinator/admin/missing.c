@@ -1,6 +1,6 @@
 /* missing: has an agent check a page of the history's committed branches against its server.
  *
- * missing: {resource, since_ms, until_ms, after, passed} -> checked, server, passed, covered, next,
+ * missing: {resource, since_ms, until_ms, after, passed} -> checked, server, doubted, passed, covered, next,
  * oldest_present_ms, and findings: [{state, why, if_older_present, transaction}] for the transactions that the
  * server does not have committed. The next question must repeat "passed".
  *
@@ -306,8 +306,11 @@ int admin_missing(struct admin_request *rq, struct tx_error *e)
     p->asked = cJSON_CreateArray();
     p->doubted_ms = json_number(json_member(passed, "doubted_ms"), 0);
     p->has_passed_drain = json_is_true(passed, "drain");
-    if (p->doubted_ms == 0 && lineage_problem(rq->with->leader, name) != NULL)
-        p->doubted_ms = rq->wall;
+    if (lineage_problem(rq->with->leader, name) != NULL) {
+        cJSON_AddTrueToObject(rq->answer, "doubted");
+        if (p->doubted_ms == 0)
+            p->doubted_ms = rq->wall;
+    }
     rc = admin_search_read(&p->search, rq, e);
     return rc == TX_OK ? admin_search_begin(&p->search, rq, ADMIN_PAGE_MS, e) : rc;
 }

@@ -364,7 +364,7 @@ static void accept_if_scanned(struct admin_request *rq)
                                                    rq, &rq->error)) != TX_OK)
         return;
     snprintf(note, sizeof note,
-             "If it has lost commits, redo them before the applications start. List them with %s.",
+             "If it has lost commits, save their list before anything writes to it, and then redo them: %s",
              admin_name_listing(name, ledger_get_resource(leader_ledger(ld), name)->kind, listing));
     cJSON_AddStringToObject(rq->answer, "note", note);
 }

@@ -11,7 +11,9 @@
 #include "coordinator/txadmin/request.h"
 #include "coordinator/txadmin/table.h"
 
-#define UNLOGGED_TEXT "Commits in one database are not logged, and so are not listed."
+#define UNLOGGED_TEXT                                                                                  \
+    "Commits in one database are not logged, and so are not listed, unless they had an id like those " \
+    "of\ntxadmin exec."
 
 enum { RESOURCES_TEXT_SIZE = BRANCH_LIMIT * (NAME_LIMIT + 2) };
 
@@ -37,6 +39,7 @@ struct listing {
     struct table table;
     uint64_t n;
     bool is_cut; /* by --limit */
+    bool is_resource_unknown;
 };
 
 static bool listing_take(struct history_walk *w, cJSON *page)
@@ -62,6 +65,7 @@ static bool listing_take(struct history_walk *w, cJSON *page)
         table_add(&l->table, or_dash(json_text(t, "name")));
     }
     table_flush(&l->table);
+    l->is_resource_unknown = json_is_true(page, "unknown_resource");
     if (l->a->limit == 0)
         return true;
     set_number(w->question, "limit", l->a->limit - l->n);
@@ -84,6 +88,10 @@ static void listing_print_end(const struct listing *l)
                        ? "The history has no such transaction. That does not mean that it was rolled back."
                    : l->is_cut ? "(--limit ends the list here)"
                                : "");
+    if (l->n == 0 && l->is_resource_unknown)
+        printf("No present resource has that name; txadmin resources lists them.\n");
+    if (l->is_cut) /* the history may well reach back to it */
+        cJSON_DeleteItemFromObjectCaseSensitive(l->walk.question, "since_ms");
     history_walk_print_period(&l->walk, stdout);
     printf(UNLOGGED_TEXT "\n");
 }
@@ -155,6 +163,8 @@ struct losses {
     uint64_t n_checked, n_listed, n_by_state[STATE_COUNT];
     uint64_t server; /* that the pages so far were checked against; 0: none yet */
     bool server_changed;
+    bool is_doubted; /* doctor reports that the server lacks commits, or may */
+    bool has_lone;   /* a listed transaction has no other resource */
     uint64_t
         present_ms; /* of a commit that the server has; UINT64_MAX: none is known; 0: it has no older one */
     enum exit_status status; /* of the searches for that commit */
@@ -214,6 +224,7 @@ static bool losses_add(struct losses *l, cJSON *finding)
         return false;
     l->n_by_state[s]++;
     l->n_listed++;
+    l->has_lone = l->has_lone || cJSON_GetArraySize(json_member(t, "branches")) == 1;
     if (l->a->json) {
         cJSON_AddStringToObject(t, "state", states[s].name);
         if (s == STATE_UNPROVEN)
@@ -239,6 +250,7 @@ static bool losses_take(struct history_walk *w, cJSON *page)
     if (!losses_check_server(l, page))
         return false;
     l->n_checked += number_of(page, "checked");
+    l->is_doubted = json_is_true(page, "doubted");
     cJSON_ArrayForEach(finding, json_member(page, "findings"))
     {
         if (!losses_add(l, finding))
@@ -246,6 +258,12 @@ static bool losses_take(struct history_walk *w, cJSON *page)
     }
     table_flush(&l->table);
     return true;
+}
+
+/* Returns whether the loss that doctor reports may lie outside of the chosen period. */
+static bool losses_may_be_elsewhere(const struct losses *l)
+{
+    return l->is_doubted && l->n_listed == 0 && (l->a->since != NULL || l->a->until != NULL);
 }
 
 static void losses_print_json(const struct losses *l)
@@ -270,7 +288,14 @@ static void losses_print_text(const struct losses *l)
             printf("%s: %" PRIu64 ". %s\n", states[s].heading, l->n_by_state[s], states[s].advice);
     }
     if (l->n_listed > 0)
-        printf("A transaction stays listed after you have redone it, so work from one saved list.\n");
+        printf("Save this list before anything writes to the server, because writes can destroy the evidence.\n"
+               "Work from that copy: a transaction stays listed after you have redone it.\n");
+    if (l->has_lone)
+        printf(
+            "Some have no other resource. If one is your correction after an earlier loss, redo either that\n"
+            "or its original, and not both.\n");
+    if (losses_may_be_elsewhere(l))
+        printf("But txadmin doctor doubts this server, so try a longer period.\n");
     history_walk_print_period(&l->walk, stdout);
     printf(UNLOGGED_TEXT "\n");
 }
@@ -300,7 +325,8 @@ enum exit_status cmd_missing(const struct arguments *a)
         (a->json ? losses_print_json : losses_print_text)(&l);
         status = output_finish();
     }
-    if (status == EXIT_DONE && (l.n_listed > 0 || history_walk_is_incomplete(&l.walk)))
+    if (status == EXIT_DONE &&
+        (l.n_listed > 0 || losses_may_be_elsewhere(&l) || history_walk_is_incomplete(&l.walk)))
         status = EXIT_FINDINGS;
     history_walk_release(&l.walk);
     return status;

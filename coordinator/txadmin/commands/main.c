@@ -116,7 +116,7 @@ static const struct command commands[] = {
      "cannot be proved   look for its changes in the database, and redo them only if they are not there\n"
      "\n"
      "A transaction stays listed after you have redone it, so work from one saved list.\n"
-     "Commits in one database are not logged, and so are not listed.\n"
+     "Most commits in one database are not logged, and so are not listed.\n"
      "The exit status is 3 if it lists a transaction, or if the history has a gap.\n"
      "\n"
      "txadmin missing bank_b --since '2026-01-31 02:00' --json > missing.jsonl"},

@@ -160,7 +160,9 @@ enum exit_status show_past_print(const struct arguments *a, const char *id, cJSO
         cJSON_AddItemReferenceToObject(refusal, "covered", m.walk.covered);
         status = request_check(a, &refusal);
         if (!a->json) {
-            fputs("The history has no decision for it. ", stderr);
+            fputs("The history has no decision for it. Check the id; most rollbacks, and commits in one "
+                  "database,\nare not logged. ",
+                  stderr);
             history_walk_print_period(&m.walk, stderr);
         }
     } else if (status == EXIT_DONE && a->json) {

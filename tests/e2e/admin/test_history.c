@@ -98,6 +98,7 @@ TEST(test_filters)
     ASSERT_LISTS(both, "--since", "1h");
     ASSERT_LISTS(both, "--resource", "bank_b", "--since", "2020-02-29 10:00:00.5+01:00");
     ASSERT_LISTS("", "--resource", "bank");
+    ADMIN(0, "No present resource has that name", "history", "--resource", "bank");
     ASSERT_LISTS(second, "--limit", "1");
     ASSERT_LISTS(first, "--application", "shop");
     ASSERT_LISTS(first, "--name", "order \"1\"");
@@ -133,7 +134,7 @@ TEST(test_show_finds_a_finished_transaction)
 
     /* The session's next number, which no transaction has had. */
     strrchr(id, '-')[-1]++;
-    ADMIN(1, "The history has no decision for it. This covers", "show", id);
+    ADMIN(1, "The history has no decision for it.", "show", id);
 }
 
 TEST(test_an_abort_keeps_its_reason)

@@ -95,6 +95,7 @@ static void lose_payments(struct world_server *(*copy)(void))
     diary_assert_losses((struct losses){0});
     replace_server(heir);
     diary_assert_losses((struct losses){.missing = LOST, .prepared = 1});
+    kit_assert_admin(&kit, WORLD_ARGS("missing", "bank_b", "--until", "1h"), 3, "try a longer period");
 
     /* Without its agent's memory, only the history knows the decision. */
     for (int i = 0; i < 2; i++) {
