@@ -31,9 +31,13 @@ static void verify_send(struct rm_mariadb_conn *c, void *arg)
     char *receipts =
         memory_require(1, sizeof RECEIPTS_BEGIN RECEIPTS_END + v->n * XA_KEY_SQL_SIZE, "an inquiry");
     char *end = stpcpy(receipts, RECEIPTS_BEGIN);
-    const char *const batch[VERIFY_STATEMENTS] = {"SET TRANSACTION ISOLATION LEVEL READ UNCOMMITTED", receipts,
-                                                  "SET TRANSACTION ISOLATION LEVEL READ COMMITTED", receipts,
-                                                  TIMES_SQL};
+    const char *const batch[VERIFY_STATEMENTS] = {
+        [AT_UNCOMMITTED - 1] = "SET TRANSACTION ISOLATION LEVEL READ UNCOMMITTED",
+        [AT_UNCOMMITTED] = receipts,
+        [AT_COMMITTED - 1] = "SET TRANSACTION ISOLATION LEVEL READ COMMITTED",
+        [AT_COMMITTED] = receipts,
+        [AT_TIMES] = (TIMES_SQL),
+    };
 
     for (size_t i = 0; i < v->n; i++) {
         char key[XA_KEY_SQL_SIZE];
@@ -55,7 +59,7 @@ static int compare_gids(const void *a, const void *b)
 static void mark_receipts(const struct rm_verification *v, MYSQL_RES *rows, enum branch_finding finding,
                           char *findings)
 {
-    char(*gids)[GID_SIZE] = memory_require(v->n, sizeof *gids, "an inquiry");
+    char(*gids)[GID_SIZE] = memory_require(VERIFY_LIMIT, sizeof *gids, "an inquiry");
     struct txid id;
     unsigned branch;
     MYSQL_ROW row;

@@ -50,7 +50,7 @@ static bool read_date(const char *text, uint64_t *out_ms)
 
 static bool add_time(cJSON *question, const char *member, const char *option, const char *text)
 {
-    unsigned ago_ms;
+    unsigned ago_ms = 0;
     const struct conf_key duration = {.name = option, .type = CONF_DURATION, .target = &ago_ms};
     uint64_t at_ms;
 
