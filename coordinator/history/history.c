@@ -359,9 +359,14 @@ void history_stop(struct history *h)
     on_finished(&h->finished);
 }
 
+/* on_finished() can run until its handle is closed. */
 static void on_closed(uv_handle_t *handle)
 {
-    free(handle->data);
+    struct history *h = handle->data;
+
+    pthread_cond_destroy(&h->has_work);
+    pthread_mutex_destroy(&h->mutex);
+    free(h);
 }
 
 static void on_timer_closed(uv_handle_t *handle)
@@ -377,7 +382,5 @@ void history_close(struct history *h)
         return;
     history_stop(h);
     history_store_close(&h->store);
-    pthread_cond_destroy(&h->has_work);
-    pthread_mutex_destroy(&h->mutex);
     uv_close((uv_handle_t *)&h->timer, on_timer_closed);
 }

@@ -46,7 +46,7 @@ check-api: site
 # the log's writers and the drivers' name lookups. The e2e tests also run both daemons under TSan. The
 # simulator is left out because TSan does not understand its fibers.
 THREADED := $(patsubst %,$(B)/tests/e2e/test_%,deadlock service exec_all locks http mariadb participant business_names chunks threads) \
-            $(patsubst %,$(B)/tests/e2e/test_%,sick_database agent_logins lost_cancel tls_front tls_trust) \
+            $(patsubst %,$(B)/tests/e2e/test_%,sick_database agent_logins lost_cancel tls_front tls_trust history) \
             $(patsubst %,$(B)/tests/e2e/test_step_%,interrupt snapshot) \
             $(patsubst %,$(B)/tests/unit/test_%,rpc rpc_batch rpc_reader rpc_secure commit agent_secure service_open service_jobs wal replog replog_raft) \
             $(patsubst %,$(B)/tests/unit/test_%,spool audit front channel) \
