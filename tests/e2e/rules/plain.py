@@ -111,7 +111,7 @@ class Oracle:
                 self._run(steps)
                 self._note_stop()
                 if transaction.last_failure and not self._banks.is_postgresql:
-                    self._outcome.traits.add("caught-mariadb-error")
+                    self._outcome.traits |= {"caught-mariadb-error", "checked-mariadb-error"}
                 self._send(connection, "SELECT 1")  # It fails if PostgreSQL would turn COMMIT into ROLLBACK.
                 self._send(connection, "COMMIT")
                 self._commits += 1

@@ -6,7 +6,7 @@ from pathlib import Path
 STATEMENTS = tomllib.loads((Path(__file__).parent / "statements.toml").read_text())
 REMOTE, SERVICE = "r", "s"
 # For each step with inner steps: their position. `together` and `apart` have a list of such lists there.
-BODIES = {"transaction": 1, "try": 1, "once": 1, "retry": 2, "nested": 2, "lock": 2, "call": 2}
+BODIES = {"transaction": 1, "inner": 1, "try": 1, "once": 1, "retry": 2, "nested": 2, "lock": 2, "call": 2}
 
 
 class DoesNotApply(Exception):
