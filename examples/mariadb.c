@@ -67,7 +67,7 @@ static int deposit(MYSQL *conn, long amount, struct tx_error *e)
     return 0;
 }
 
-/* The transaction. txn_run() commits it, and calls it again after a deadlock or a lost connection. */
+/* The transaction. txn_run() commits it, and calls it again after a deadlock. */
 static int transfer(txn *t, void *arg, struct tx_error *e)
 {
     const struct transfer *x = arg;

@@ -58,7 +58,7 @@ static int add(PGconn *conn, const char *bank, long amount, struct tx_error *e)
     return rc;
 }
 
-/* The transaction. txn_run() commits it, and calls it again after a deadlock or a lost connection. */
+/* The transaction. txn_run() commits it, and calls it again after a deadlock. */
 static int transfer(txn *t, void *arg, struct tx_error *e)
 {
     const struct transfer *x = arg;

@@ -122,8 +122,8 @@ struct tx_client_options {
     /* With TXN_DECISION_LOGGED, a commit returns one round trip earlier; libtx(3) has the risks. 1 means on,
      * and -1 off. Default: $ASSENT_PARALLEL_COMMIT, else off. */
     int parallel_commit;
-    /* When txn_run() reopens a lost connection: "always", or if its session is "restorable". Default:
-     * $ASSENT_RECONNECT, else restorable. */
+    /* Whether txn_run() reopens a lost connection, without its session state: "always" or "never". Default:
+     * $ASSENT_RECONNECT, else never. */
     const char *reconnect;
     /* After a connect timeout without an answer, calls that need a coordinator "wait", or "fail" at once.
      * Default: $ASSENT_OUTAGE, else wait. */
@@ -235,15 +235,15 @@ typedef int txn_work(txn *t, void *arg, struct tx_error *error);
  * C++ exception or pthread_cancel() ends `work`, except in libtx-core.
  *
  * To get past lost connections, `work` takes its connections in each call, and returns them with txn_defer().
- * Otherwise the library reopens a lost one when `work` enlists it, but only if it can restore the session or
- * the option `reconnect` is "always"; see libtx(3). That enlisting call still fails, and `work` starts again at
- * once, which counts as an attempt only if `attempts` is 1.
+ * Otherwise the library reopens a lost one when `work` enlists it, but only if the option `reconnect` is
+ * "always", because the new session lacks the old one's settings. That enlisting call still fails, and `work`
+ * starts again at once, which counts as an attempt only if `attempts` is 1.
  *
  * `work` may commit by itself, to choose TXN_DECISION_LOGGED or to call txn_cause() or txn_trace() afterwards.
  * That commit's result then counts.
  *
- * To combine functions, pass `t` down. A nested txn_run() is an independent transaction: once it has committed,
- * `work` is not repeated, and the message of a rollback says so.
+ * To combine functions, pass `t` down. While `t` is open, a nested txn_run() or txn_begin() fails, and forbids
+ * the commit of `t`, unless it is in tx_outside().
  *
  * `id` may be NULL. Otherwise it gets what txn_id() returns after the last attempt. Returns:
  * 0              committed
@@ -253,6 +253,11 @@ typedef int txn_work(txn *t, void *arg, struct tx_error *error);
  * TX_EINVAL      nothing was done: an argument is NULL, or the client is another process's */
 TX_API TX_MUST_USE int txn_run(tx_client *client, txn_work *work, void *arg, unsigned attempts,
                                char id[TXN_ID_SIZE], struct tx_error *error);
+
+/* Calls function(arg) as if the thread were not in the function of txn_run(), and returns its result. It may
+ * begin transactions of its own, as for an audit record. Once one has committed, the outer function is not
+ * repeated, and the message of a rollback says so. */
+TX_API int tx_outside(int (*function)(void *arg), void *arg);
 
 /* Has release(arg) called when the transaction is freed, which txn_run() does after each attempt, however that
  * ends. The latest runs first, and none may throw or use `t`. Use it to close or give back a connection, and
@@ -265,7 +270,7 @@ TX_API TX_MUST_USE int txn_defer(txn *t, void (*release)(void *arg), void *arg, 
 
 /* Begins a transaction, normally without a message. The caller frees it with txn_free(). It first opens a
  * session if the client has none, and asks whether that has expired if the process was frozen. Errors:
- * TX_EDENIED, TX_EBUSY, TX_ENOMEM.
+ * TX_EDENIED, TX_EBUSY, TX_ENOMEM; TX_EREFUSED in the function of txn_run().
  *
  * If no coordinator answers within connect_timeout_ms, the library warns once on standard error, and keeps
  * trying. Meanwhile transactions begin at once, without a session, and can commit only in one phase. Whatever
@@ -382,9 +387,9 @@ typedef struct txn_rows txn_rows;
  * MariaDB gets each value as a string, and computes `balance + ?` with a string in floating point, which
  * rounds. Pass numbers with txn_exec_typed().
  *
- * TX_EINVAL leaves the transaction as it was: an argument is wrong, and nothing was sent. After every other
- * error the transaction can only be rolled back. Further statements then return that error, and txn_commit()
- * refuses. The usual errors:
+ * After every error the transaction can only be rolled back. Further statements then return that error, and
+ * txn_commit() refuses. The usual errors:
+ * TX_EINVAL        an argument is wrong, and nothing was sent
  * TX_ESTATEMENT    the server refused the statement; msg has SQLSTATE and text
  * TX_EDEADLOCK     the transaction is the victim of a deadlock across databases; run it again
  * TX_EREFUSED      the statement would end the transaction, so the agent did not execute it; or the
@@ -498,8 +503,8 @@ TX_API void txn_rows_free(txn_rows *rows);
  * Get a new context for every request, and send one request after the other. Every request must reach the
  * service: if one is lost, the service does not vote yes, and the transaction is rolled back. The coordinator
  * always logs the outcome of a transaction with such a branch. TX_EINVAL: the transaction is over, `resource`
- * is not a valid name, or a connection is enlisted under it; the transaction stays as it was. After
- * TX_EREFUSED (more than 64 branches) or TX_ENOMEM it can only be rolled back. If that was so before, returns
+ * is not a valid name, or a connection is enlisted under it. After that, TX_EREFUSED (more than 64 branches)
+ * or TX_ENOMEM, the transaction can only be rolled back. If that was so before, returns
  * the error that caused it. */
 TX_API TX_MUST_USE int txn_export(txn *t, const char *resource, char context[TXN_CONTEXT_SIZE],
                                   struct tx_error *error);

@@ -31,10 +31,10 @@ typedef struct tx_call tx_call;
  * the name that errors and txadmin show: 1 to 63 of a-z A-Z 0-9 _ . - In a joined transaction, NULL repeats the
  * service's own name.
  *
- * TX_EINVAL leaves the transaction as it was: the name is invalid, or its commit or rollback has begun. After
- * TX_EREFUSED (more than 256 calls) or TX_ENOMEM it can only be rolled
- * back, and likewise after the temporary TX_EUNREACHABLE or TX_ETIMEOUT, if it began without a session.
- * TX_EROLLBACK: it has failed earlier. Do not send the request after any error. */
+ * TX_EINVAL: the transaction's commit or rollback has begun, or the name is invalid. After the latter,
+ * TX_EREFUSED (more than 256 calls) or TX_ENOMEM, it can only be rolled back. The same holds after the
+ * temporary TX_EUNREACHABLE or TX_ETIMEOUT, if it began without a session. TX_EROLLBACK: it has failed earlier.
+ * Do not send the request after any error. */
 TX_API TX_MUST_USE int txn_call(txn *t, const char *service, tx_call **out, struct tx_error *error);
 
 /* Returns the context for the request. It admits one join, until the transaction ends or times out. */

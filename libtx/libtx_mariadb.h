@@ -28,7 +28,8 @@ extern "C" {
  *
  * Check what your statements return. If the storage engine had to undo a statement (duplicate key, lock wait,
  * deadlock, …), the branch votes no, even where MariaDB itself would continue. But if the server refused a
- * statement before it began (syntax error, missing table, missing privilege), the branch can still commit.
+ * statement before it began (syntax error, missing table, missing privilege), the library sees that only until
+ * the connection's next statement.
  * Writes to a table without transactions (MyISAM, Aria) stay, whatever the outcome.
  *
  * Inside the branch, the server refuses COMMIT, ROLLBACK, BEGIN and every statement that commits implicitly,
@@ -55,8 +56,8 @@ extern "C" {
  * the server is older than MariaDB 10.6 or MySQL 8.0.29, or its settings may lose prepared branches
  * (innodb_flush_log_at_trx_commit, sync_binlog, xa_detach_on_prepare).
  *
- * TX_EINVAL leaves the transaction as it was, without this branch. After TX_EREFUSED (more than 64 branches) or
- * TX_ENOMEM it can only be rolled back. */
+ * After TX_EINVAL, the transaction commits only if you next enlist another connection for a resource that had
+ * none. After TX_EREFUSED (more than 64 branches) or TX_ENOMEM it can only be rolled back. */
 TX_API TX_MUST_USE int txn_enlist_mariadb(txn *t, const char *resource, MYSQL *conn, struct tx_error *error);
 
 /* The values differ from those of enum txn_enlist_flag, so that a mix-up is refused. */

@@ -35,8 +35,8 @@ extern "C" {
  * resource has another branch, or the connection is closed, failed, busy, in pipeline mode, or in the middle of
  * a COPY. If it is lost, txn_cause() calls the error temporary.
  *
- * TX_EINVAL leaves the transaction as it was, without this branch. After TX_EREFUSED (more than 64 branches) or
- * TX_ENOMEM it can only be rolled back. */
+ * After TX_EINVAL, the transaction commits only if you next enlist another connection for a resource that had
+ * none. After TX_EREFUSED (more than 64 branches) or TX_ENOMEM it can only be rolled back. */
 TX_API TX_MUST_USE int txn_enlist_pg(txn *t, const char *resource, PGconn *conn, struct tx_error *error);
 
 /* Adds `conn` to a closed snapshot, which borrows it. TX_EINVAL: the connection is not idle, or does not lead

@@ -149,9 +149,9 @@ enum txn_enlist_flag {
  * forbids the commit. Behind a pooler or after RESET ALL, a branch that the application has rolled back may be
  * reported as TX_EHAZARD.
  *
- * TX_EINVAL leaves the transaction as it was: an argument is wrong, the connection is enlisted or was given up,
- * or the transaction has a branch of txn_enlist_pg() or txn_enlist_mariadb(). After TX_EREFUSED (more than 64
- * branches) or TX_ENOMEM it can only be rolled back.
+ * TX_EINVAL: an argument is wrong, the connection is enlisted or was given up, or the transaction has a branch
+ * of txn_enlist_pg() or txn_enlist_mariadb(). It then commits only if you next enlist another connection for a
+ * resource that had none. After TX_EREFUSED (more than 64 branches) or TX_ENOMEM it can only be rolled back.
  *
  * The same holds after any error as the result. TX_ESTATEMENT: the server refused, or is unsuitable. TX_EIO:
  * the connection is lost. TX_ETIMEOUT: no reply within the transaction's timeout. */

@@ -55,8 +55,8 @@ static int client_configure(struct tx_client *c, const struct tx_client_options 
     c->parallel = o->parallel_commit > 0;
     c->has_read_only_selects = o->read_only_selects > 0;
     c->always_reconnects = strcmp(o->reconnect, "always") == 0;
-    if (!c->always_reconnects && strcmp(o->reconnect, "restorable") != 0)
-        return err_set(e, TX_EINVAL, "reconnect or ASSENT_RECONNECT \"%.40s\"; write always or restorable",
+    if (!c->always_reconnects && strcmp(o->reconnect, "never") != 0)
+        return err_set(e, TX_EINVAL, "reconnect or ASSENT_RECONNECT \"%.40s\"; write always or never",
                        o->reconnect);
     s->fails_in_outage = strcmp(o->outage, "fail") == 0;
     if (!s->fails_in_outage && strcmp(o->outage, "wait") != 0)

@@ -28,7 +28,7 @@ static const struct client_option options[] = {
     {FIELD(insecure)},
     {FIELD(parallel_commit), .type = OPTION_SWITCH, .environment = "ASSENT_PARALLEL_COMMIT",
      .fallback = "off"},
-    {FIELD(reconnect), .type = OPTION_TEXT, .environment = "ASSENT_RECONNECT", .fallback = "restorable"},
+    {FIELD(reconnect), .type = OPTION_TEXT, .environment = "ASSENT_RECONNECT", .fallback = "never"},
     {FIELD(outage), .type = OPTION_TEXT, .environment = "ASSENT_OUTAGE", .fallback = "wait"},
     {FIELD(read_only_selects), .type = OPTION_SWITCH, .environment = "ASSENT_READ_ONLY_SELECTS",
      .fallback = "off"},

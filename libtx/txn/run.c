@@ -46,12 +46,7 @@ bool run_is_working(const struct txn *t)
 
 bool run_may_reopen(const struct txn *t)
 {
-    return t->run != NULL && t->deferred == NULL;
-}
-
-bool run_must_restore(const struct txn *t)
-{
-    return run_may_reopen(t) && !t->client->always_reconnects;
+    return t->run != NULL && t->deferred == NULL && t->client->always_reconnects;
 }
 
 int run_note_loss(struct txn *t, bool looked_open, struct tx_error *e)
@@ -59,7 +54,13 @@ int run_note_loss(struct txn *t, bool looked_open, struct tx_error *e)
     const struct tx_error cause = *e;
 
     t->run->must_restart |= looked_open;
-    return err_set(e, TX_EUNREACHABLE, "%s (a function that uses txn_defer() must supply an open connection)",
+    if (t->deferred != NULL)
+        return err_set(e, TX_EUNREACHABLE,
+                       "%s (a function that uses txn_defer() must supply an open connection)", cause.msg);
+    /* The next call of the function may open the connection itself, once it can see the loss. */
+    return err_set(e, looked_open ? TX_EUNREACHABLE : TX_EREFUSED,
+                   "%s; supply connections with txn_defer(), or if their sessions have no state, set "
+                   "ASSENT_RECONNECT=always",
                    cause.msg);
 }
 
@@ -253,9 +254,7 @@ static void run_free(struct txn **t)
         return;
     cancel_state = thread_block_cancel();
     expiry_stop(&(*t)->expiry);
-    /* Roll back as a part of the run, so that the drivers note which sessions they can reopen. */
-    if (!(*t)->over)
-        (void)txn_rollback(*t, NULL);
+    nesting_leave(*t);
     (*t)->run = NULL;
     txn_free(*t);
     thread_restore_cancel(cancel_state);
@@ -275,6 +274,7 @@ static int run_once(struct run *r, struct tx_client *client, char id[TXN_ID_SIZE
         return TX_EROLLBACK;
     r->call++;
     t->run = r;
+    nesting_enter(t);
     t->is_id_known |= r->returns_id;
     rc = run_work(r, t, e, is_temporary);
     strcpy(id, txn_id(t));
@@ -331,4 +331,21 @@ int txn_run(tx_client *client, txn_work *work, void *arg, unsigned attempts, cha
     }
     thread_restore_cancel(r.cancel_state);
     return rc == TX_OK ? TX_OK : err_set(error, rc, "%s", e.msg);
+}
+
+/* Leaving the transaction */
+
+static void run_return(struct txn **t)
+{
+    if (*t != NULL)
+        (*t)->nesting.is_left = false;
+}
+
+int tx_outside(int (*function)(void *arg), void *arg)
+{
+    struct txn *t __attribute__((cleanup(run_return))) = nesting_find();
+
+    if (t != NULL)
+        t->nesting.is_left = true;
+    return function(arg);
 }

@@ -4,19 +4,13 @@
 
 #include "libtx/txn/core/txn.h"
 
-/* The error for a lost connection that libtx does not reopen. The argument says why. */
-#define RUN_LOST_TEXT                                                                                     \
-    "the connection is lost, and %s; supply connections with txn_defer(), or if they have no state, set " \
-    "ASSENT_RECONNECT=always"
-
 /* Returns whether txn_run() has begun the transaction, and its function may still enlist connections. */
 bool run_is_working(const struct txn *t);
 
-/* Returns whether the transaction is one of txn_run(), whose function does not supply its own connections. */
+/* Returns whether the transaction is one of txn_run(), whose function does not supply its own connections, and
+ * the program has declared that any new session will do. */
 bool run_may_reopen(const struct txn *t);
-/* Like run_may_reopen(), and the program has not declared that any new session will do. */
-bool run_must_restore(const struct txn *t);
-/* Reports a lost connection that the function has supplied, and returns the error for the enlisting call. If it
+/* Reports a lost connection that libtx may not reopen, and returns the error for the enlisting call. If it
  * `looked_open`, this call is no attempt: after a restart, a pool may have more such connections than attempts.
  */
 int run_note_loss(struct txn *t, bool looked_open, struct tx_error *e);

@@ -249,9 +249,7 @@ int txn_enlist(txn *t, const char *resource, tx_conn *conn, unsigned flags, stru
         rc = steps_prepare(t, &e);
     if (rc == TX_OK)
         rc = enlist_add_branch(t, resource, conn, flags, &e);
-    if (rc != TX_OK)
-        err_wrap(&e, rc, "enlist %.63s", resource != NULL ? resource : "NULL");
-    else if (!joins)
+    if (rc == TX_OK && !joins)
         steps_start(t, &begin_operation);
-    return txn_end_call(t, rc, &e, error);
+    return txn_end_enlist(t, resource, false, rc, &e, error);
 }

@@ -81,6 +81,18 @@ static bool mariadb_shows_write(const MYSQL *conn)
            (conn->info != NULL || conn->insert_id != 0);
 }
 
+/* The session's counters miss a statement that the server has refused before it began. */
+static bool mariadb_refuse_after_error(struct txn_branch *b)
+{
+    const struct mariadb_link *l = b->link;
+    char why[sizeof l->branch.last_error + 32];
+
+    snprintf(why, sizeof why, "a statement had failed: %s", l->branch.last_error);
+    branch_refuse(b, why);
+    b->detail = cause_of_database("", mysql_errno(l->conn));
+    return false;
+}
+
 /* Checks that the connection is usable and has not reconnected. Also saves the application's last error, which
  * may explain why the server refuses the branch. */
 static bool mariadb_ready(struct txn_branch *b)
@@ -94,6 +106,8 @@ static bool mariadb_ready(struct txn_branch *b)
                  mysql_error(l->conn));
     if (!mariadb_can_send(b))
         return false;
+    if (mysql_errno(l->conn) != 0 && !l->branch.facts.allows_undo)
+        return mariadb_refuse_after_error(b);
     l->branch.facts.has_sent_no_xa =
         l->branch.is_writer && (l->conn->server_status & SERVER_STATUS_IN_TRANS) != 0;
     b->wrote = l->branch.is_writer || mariadb_shows_write(l->conn);
@@ -233,8 +247,6 @@ static void mariadb_let_go(struct txn_branch *b)
     mariadb_lifetime_stop(&l->lifetime);
     if (is_valid && mariadb_is_gone(l->conn))
         mariadb_break_visibly(l->conn);
-    if (is_valid && run_must_restore(b->txn))
-        mariadb_mark_unused(l->conn);
 }
 
 static void mariadb_release(struct txn_branch *b)
@@ -388,8 +400,6 @@ static int mariadb_join(struct txn *t, const char *resource, struct mariadb_link
         txn_drop_branch(t, b);
         return TX_ENOMEM;
     }
-    if (run_must_restore(t))
-        mariadb_save_session(l->conn, mariadb_find_dialect(l->conn));
     rc = mariadb_begin(b, e);
     if (rc == TX_OK && !mariadb_lifetime_start(&l->lifetime, l->conn))
         rc = err_set(e, TX_ENOMEM, "out of memory");
@@ -450,7 +460,7 @@ static bool mariadb_needs_reopening(struct txn *t, MYSQL *conn)
 static int mariadb_reopen_and_enlist(struct txn *t, const char *resource, MYSQL *conn, unsigned flags,
                                      struct tx_error *e)
 {
-    int rc = mariadb_reconnect_handle(conn, run_must_restore(t), e);
+    int rc = mariadb_reconnect_handle(conn, e);
 
     if (rc != TX_OK)
         return rc;
@@ -471,29 +481,22 @@ static void mariadb_set_canceller(struct txn *t, const char *resource, MYSQL *co
 }
 
 /* Enlists a connection for txn_run(). mariadb_enlist() refuses a lost one with TX_EINVAL. This function then
- * reopens it, or reports the loss if the program supplies its own connections. */
+ * reopens it if the program allows that, and otherwise reports the loss. */
 static int mariadb_enlist_in_run(struct txn *t, const char *resource, MYSQL *conn, unsigned flags,
                                  struct tx_error *e)
 {
     enum run_connection found = RUN_IDLE;
-    bool has_connected = mariadb_has_connected(conn);
-    bool looked_open = has_connected && mysql_get_socket(conn) >= 0;
-    int rc;
+    bool looked_open = mariadb_has_connected(conn) && mysql_get_socket(conn) >= 0;
+    int rc = mariadb_enlist(t, resource, conn, flags, e);
 
-    if (has_connected)
-        mariadb_check_unused(conn);
-    rc = mariadb_enlist(t, resource, conn, flags, e);
     if (rc == TX_EINVAL && !run_may_reopen(t) && mariadb_is_down(conn))
         return run_note_loss(t, looked_open, e);
     if (rc == TX_EINVAL && mariadb_needs_reopening(t, conn)) {
         found = RUN_RECONNECTED;
         rc = mariadb_reopen_and_enlist(t, resource, conn, flags, e);
     }
-    if (rc != TX_OK) {
-        if (has_connected)
-            mariadb_mark_unused(conn);
+    if (rc != TX_OK)
         return rc;
-    }
     mariadb_set_canceller(t, resource, conn);
     conn->affected_rows = 0; /* see mariadb_find_error() */
     return run_note_branch(t, resource, found, e);

@@ -7,11 +7,10 @@
 #include <string.h>
 
 #include "libtx/postgresql/libpq/libpq_internal.h"
-#include "libtx/postgresql/libpq/reconnect.h"
 #include "libtx/postgresql/libpq/status.h"
 #include "libtx/shared/util/err.h"
 #include "libtx/shared/util/standard_fds.h"
-#include "libtx/txn/run.h"
+#include "libtx/txn/core/txn.h"
 
 enum { COPY_END_MS = 1000 /* a pooler may send the end of a reply apart from its last result */ };
 
@@ -533,10 +532,6 @@ static void pg_let_go(struct txn_branch *b)
 {
     struct pg_link *l = b->link;
 
-    /* Inspect what the function has left in the session, because the connection may be lost before its next
-     * use. */
-    if (l->watch != NULL && !l->gone && run_must_restore(b->txn))
-        pg_save_session(l->watch, clock_now_ms() + b->txn->client->commit_timeout_ms);
     pg_watch_release(l->watch);
     l->watch = NULL;
 }

@@ -142,7 +142,6 @@ static int pg_begin(const struct txn_branch *b, struct tx_error *e)
  * server. If that fails, removes the branch again. */
 static int pg_join(struct txn *t, const char *resource, struct pg_link *l, struct tx_error *e)
 {
-    struct pg_saved_session saved = l->watch->saved;
     struct txn_branch *b;
     int rc = txn_add_branch(t, BRANCH_DIRECT, resource, &pg_driver, l, &b, e);
 
@@ -152,13 +151,8 @@ static int pg_join(struct txn *t, const char *resource, struct pg_link *l, struc
         rc = expiry_add(&t->expiry, PQsocket(l->watch->conn), e);
     if (rc == TX_OK)
         rc = pg_learn_session(b, l->watch, e);
-    l->watch->saved = saved; /* libtx's own statements leave no state */
-    if (rc == TX_OK && run_must_restore(t))
-        pg_save_session(l->watch, t->begun_ms + t->timeout_ms);
-    saved = l->watch->saved;
     if (rc == TX_OK)
         rc = pg_begin(b, e);
-    l->watch->saved = saved;
     if (rc != TX_OK) {
         pg_notice_loss(l->watch->conn);
         txn_drop_branch(t, b);
@@ -220,7 +214,7 @@ static int pg_enlist_in_run(struct txn *t, const char *resource, PGconn *conn, s
             return run_note_loss(t, looked_open, e);
         found = RUN_RECONNECTED;
         if ((rc = pg_check_enlisted(t, conn, &w, e)) == TX_OK &&
-            (rc = pg_reconnect(w, run_must_restore(t), t->begun_ms + t->timeout_ms, e)) == TX_OK &&
+            (rc = pg_reconnect(conn, t->begun_ms + t->timeout_ms, e)) == TX_OK &&
             (rc = pg_enlist(t, resource, conn, e)) != TX_OK && PQstatus(conn) == CONNECTION_BAD)
             rc = e->code = TX_EUNREACHABLE;
     }

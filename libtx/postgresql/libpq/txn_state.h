@@ -16,26 +16,6 @@
  * Threads: a watch belongs to the thread that uses the connection. A transaction releases it as soon as it is
  * over, because another thread may use the connection before the transaction is freed.
  */
-
-/* What has happened since libtx inspected the session, the worst first. */
-enum pg_saved_age {
-    SAVED_UNKNOWN, /* a result has shown that its state may have changed, or it was never inspected */
-    SAVED_USED,    /* statements have run outside a branch, but none of their results has shown that */
-    SAVED_CURRENT,
-};
-
-/* The session's state; see reconnect.h. */
-struct pg_saved_session {
-    PGresult *rows; /* NULL: never saved */
-    enum pg_saved_age age;
-    bool is_pending; /* the open transaction may have changed the state */
-    bool has_varied; /* the application has changed a setting outside a transaction block */
-    bool is_hidden;  /* the role may not inspect the session */
-    bool is_pooled;
-    bool was_reset;   /* libtx has tried to reopen the connection */
-    bool is_in_block; /* BEGIN was seen, and no command that may have ended its block */
-};
-
 struct pg_watch {
     _Atomic bool has_left;           /* for other threads: the connection is no longer in the branch */
     PGconn *conn;                    /* NULL after the application has closed the connection */
@@ -49,7 +29,6 @@ struct pg_watch {
     struct pg_track track;
     struct pg_system system;
     struct pg_session session;
-    struct pg_saved_session saved;
 };
 
 /* Returns the connection's watch, and creates it if necessary. NULL: out of memory. */

@@ -160,6 +160,8 @@ static bool commit_ready(struct commit *c)
     if (t->join != NULL && clock_now_ms() > t->join->until_ms)
         commit_fail(c, TX_EROLLBACK,
                     "rolled back: the caller's transaction has timed out; shorten it, or raise its timeout");
+    if (t->unenlisted.error.code != TX_OK && txn_find_branch(t, t->unenlisted.resource) == NULL)
+        txn_fail_with(t, &t->unenlisted.error, t->unenlisted.cause);
     if (t->failure.code != TX_OK)
         commit_repeat_failure(c);
     if (open_txns_victim(&t->listed) != NULL)

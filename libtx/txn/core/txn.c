@@ -56,8 +56,10 @@ int txn_begin(tx_client *client, txn **out, struct tx_error *error)
 {
     struct tx_error warning;
     struct txn *t;
-    int rc = txn_new(client, &t, error);
+    int rc = nesting_check(error);
 
+    if (rc == TX_OK)
+        rc = txn_new(client, &t, error);
     if (rc != TX_OK)
         return rc;
     rc = session_begin(&client->session, SESSION_OPTIONAL, &t->local_id, error);
@@ -369,20 +371,38 @@ int txn_end_call(struct txn *t, int rc, const struct tx_error *e, struct tx_erro
 {
     if (rc == TX_OK)
         return TX_OK;
-    if (rc == TX_EINVAL)
+    if (rc == TX_EINVAL && t->over)
         return err_set(out, txn_note_code(t, rc), "%s", e->msg);
     txn_fail(t, e);
     txn_note_failed_call(t, rc);
     return err_set(out, rc, "%s", e->msg);
 }
 
+/* Returns whether the program can still make up for a refused connection, by enlisting another one. */
+static bool txn_may_enlist_again(const struct txn *t, const char *resource)
+{
+    return resource != NULL && wire_name_valid(resource) && txn_find_branch(t, resource) == NULL &&
+           (t->unenlisted.error.code == TX_OK || strcmp(t->unenlisted.resource, resource) == 0);
+}
+
 int txn_end_enlist(struct txn *t, const char *resource, bool is_lost, int rc, struct tx_error *e,
                    struct tx_error *out)
 {
-    if (rc == TX_OK)
+    if (rc == TX_OK) {
+        if (strcmp(t->unenlisted.resource, resource) == 0)
+            t->unenlisted.error.code = TX_OK;
         return TX_OK;
+    }
     err_wrap(e, rc, "enlist %.63s", resource != NULL ? resource : "NULL");
-    (void)txn_end_call(t, rc, e, out);
+    if (rc == TX_EINVAL && txn_may_enlist_again(t, resource)) {
+        strcpy(t->unenlisted.resource, resource);
+        t->unenlisted.error = *e;
+        t->unenlisted.cause =
+            is_lost ? cause_blame(cause_of_code(TX_EUNREACHABLE), resource) : cause_of_code(rc);
+        err_set(out, txn_note_code(t, rc), "%s", e->msg);
+    } else {
+        (void)txn_end_call(t, rc, e, out);
+    }
     if (rc == TX_EINVAL && is_lost && resource != NULL)
         txn_note_cause(t, cause_blame(cause_of_code(TX_EUNREACHABLE), resource));
     return rc;

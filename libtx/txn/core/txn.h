@@ -7,6 +7,7 @@
 #include "libtx/shared/protocol/txid.h"
 #include "libtx/txn/core/branch.h"
 #include "libtx/txn/core/call.h"
+#include "libtx/txn/core/nesting.h"
 #include "libtx/txn/core/trace.h"
 
 #define BRANCH_LIMIT_TEXT "a transaction has at most %d branches; use fewer resources in it"
@@ -59,11 +60,18 @@ struct txn {
     struct last_statements *last_statements; /* see last_statements.h; NULL: none */
     struct open_txn_entry listed;
     struct run *run; /* see run.h; NULL: the transaction is not one of txn_run() */
+    struct nesting nesting;
     struct expiry expiry;
     struct deferred *deferred; /* the calls of txn_defer(), the latest first */
     uint64_t lock_requests;    /* number of lock requests that the transaction has sent */
     struct tx_error failure;   /* why it is rollback-only, from txn_fail(); code 0: it is not */
     struct tx_cause failure_cause;
+    /* A refused connection forbids the commit, unless the program enlists another one for that resource. */
+    struct {
+        char resource[NAME_LIMIT + 1];
+        struct tx_error error; /* code 0: there is none */
+        struct tx_cause cause;
+    } unenlisted;
     /* For txn_cause(). `bare_code` is set instead if the latest error has only a code, because any thread may
      * call txn_check(). */
     struct tx_cause cause;
@@ -133,9 +141,10 @@ int txn_check_failure(const struct txn *t, struct tx_error *e);
 bool txn_is_damaged(const struct txn *t);
 /* Ends every public call that adds a branch or a statement, so that a program that overlooks an error cannot
  * commit the rest. If `rc` is an error, `e` describes it and is copied to `out`, which may be NULL. Every error
- * but TX_EINVAL marks the transaction rollback-only. Returns `rc`. */
+ * marks an open transaction rollback-only. Returns `rc`. */
 int txn_end_call(struct txn *t, int rc, const struct tx_error *e, struct tx_error *out);
-/* Like txn_end_call(), for a call that enlists a driver's handle. If that `is_lost`, TX_EINVAL is temporary. */
+/* Like txn_end_call(), for a call that enlists a connection, but see `unenlisted`. If the connection `is_lost`,
+ * TX_EINVAL is temporary. */
 int txn_end_enlist(struct txn *t, const char *resource, bool is_lost, int rc, struct tx_error *e,
                    struct tx_error *out);
 

@@ -182,14 +182,15 @@ TEST(test_failed_statement)
     }
 }
 
-/* Two documented limits: a statement on a missing table does not prevent the commit, and a write to a MyISAM
- * table survives the rollback. */
+/* Two documented limits: a statement on a missing table does not prevent the commit if another follows, and a
+ * write to a MyISAM table survives the rollback. */
 TEST(test_what_does_not_poison)
 {
     struct tx_error e;
     txn *t = begin_both("refused");
 
     assert_int_not_equal(mysql_query(my, "UPDATE nothing_of_that_name SET id = 1"), 0);
+    query(my, "DO 1");
     assert_committed(t);
     assert_int_equal(kit_receipts(&kit, "refused"), 2);
     query(my, "CREATE TABLE stays (id int) ENGINE = MyISAM");

@@ -159,6 +159,7 @@ TEST(test_what_the_server_refuses)
         if (mysql_query(my, refused[i]) == 0 || mysql_errno(my) != 1399)
             fail_msg("%s: %u %s", refused[i], mysql_errno(my), mysql_error(my));
     }
+    query(my, "DO 1"); /* a failed statement forbids the commit if it is the last */
     assert_committed(t);
     assert_int_equal(kit_receipts(&kit, "refused"), 2);
     for (size_t i = 0; i < sizeof rollbacks / sizeof *rollbacks; i++) {

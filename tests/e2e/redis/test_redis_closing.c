@@ -187,12 +187,18 @@ TEST(test_the_blocking_commit_and_its_misuse)
 
         kit_enlist(t, "bank_a", db.pg);
         kit_exec(db.pg, "INSERT INTO receipts VALUES (gen_random_uuid())");
-        assert_int_equal(
-            txn_exec_at_commit(t, &(struct txn_typed_statement){"jobs", "LPUSH", 2, job, &rows}, 1, &e),
-            TX_EINVAL);
         assert_int_equal(txn_exec_at_commit(t, &push, 1, &e), TX_OK);
-        assert_int_equal(txn_exec_at_commit(t, &push, 1, &e), TX_EINVAL);
         kit_commit(t, TXN_COMPLETED);
+    }
+    for (int is_second = 0; is_second < 2; is_second++) {
+        const struct txn_typed_statement with_rows = {"jobs", "LPUSH", 2, job, &rows};
+        txn *t = kit_begin(client);
+
+        if (is_second)
+            assert_int_equal(txn_exec_at_commit(t, &push, 1, &e), TX_OK);
+        assert_int_equal(txn_exec_at_commit(t, is_second ? &push : &with_rows, 1, &e), TX_EINVAL);
+        assert_int_equal(txn_commit(t, TXN_COMPLETED, &e), TX_EROLLBACK);
+        txn_free(t);
     }
     assert_orders(3);
 }

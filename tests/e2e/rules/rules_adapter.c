@@ -210,6 +210,11 @@ static int work(txn *t, void *arg, struct tx_error *e)
     return run_steps(t, task->steps, e);
 }
 
+static int run_transaction(void *task)
+{
+    return txn_run(client, work, task, 1, NULL, &((struct task *)task)->error);
+}
+
 static int run_nested(txn *t, const char *resource, cJSON *steps, struct tx_error *e)
 {
     int number = ++program.n_savepoints, rc;
@@ -307,7 +312,14 @@ static int run_step(txn *t, cJSON *step, struct tx_error *e)
     char *name = cJSON_GetStringValue(second);
     struct tx_error ignored;
 
-    if (step_is(step, "transaction"))
+    if (step_is(step, "transaction")) {
+        struct task task = {.steps = last};
+        int rc = tx_outside(run_transaction, &task);
+
+        *e = task.error;
+        return rc;
+    }
+    if (step_is(step, "inner"))
         return txn_run(client, work, &(struct task){.steps = last}, 1, NULL, e);
     if (step_is(step, "retry"))
         return txn_run(client, work, &(struct task){.steps = step_last(last->child), .counts_runs = true},
@@ -411,7 +423,7 @@ int main(int argc, char **argv)
     settings = read_line();
     ports = cJSON_GetObjectItem(settings, "ports");
     is_postgresql = strcmp(cJSON_GetObjectItem(settings, "kind")->valuestring, "postgresql") == 0;
-    require(tx_client_open(&client, &(struct tx_client_options){0}, &e) == TX_OK, e.msg);
+    require(tx_client_open(&client, &(struct tx_client_options){.reconnect = "always"}, &e) == TX_OK, e.msg);
     write_line(cJSON_CreateObject());
     for (cJSON *steps; (steps = read_line()) != NULL; cJSON_Delete(steps))
         write_line(can_express(steps) ? play(steps) : cJSON_CreateNull());

@@ -2,6 +2,7 @@
 #ifndef ASSENT_TESTS_RUN_KIT_H
 #define ASSENT_TESTS_RUN_KIT_H
 
+#include <stdlib.h>
 #include <string.h>
 
 #include "tests/lib/kits/banks_kit.h"
@@ -24,6 +25,7 @@ static unsigned n_calls, n_writes, timeout_ms;
 
 FIXTURE(set_up)
 {
+    setenv("ASSENT_RECONNECT", "always", 1);
     client = kit_default_client(&kit);
     pg = kit_connect(&kit, A);
     my = kit_connect_mariadb(world_server_port(kit.bank[B]));
@@ -93,7 +95,6 @@ static inline void open_anew(void)
     forget_receipts();
 }
 
-/* Lets libtx inspect both sessions. */
 static inline void run_once(void)
 {
     assert_run(write_both, NULL, 0, TX_OK, "");

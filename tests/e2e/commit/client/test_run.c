@@ -8,7 +8,9 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "libtx/libtx_call.h"
 #include "libtx/libtx_lock.h"
+#include "libtx/libtx_step.h"
 #include "tests/e2e/commit/client/run_kit.h"
 
 TEST(commits_and_gives_the_id)
@@ -195,15 +197,21 @@ static int write_alone(txn *t, void *arg, struct tx_error *error)
     return txn_exec(t, "bank_a", arg, 0, NULL, NULL, error);
 }
 
-static int commit_another(txn *t, void *arg, struct tx_error *error)
+static int commit_another(void *sql)
 {
-    assert_int_equal(txn_run(client, write_alone, arg, 0, NULL, error), TX_OK);
+    return txn_run(client, write_alone, sql, 0, NULL, NULL);
+}
+
+static int commit_another_and_conflict(txn *t, void *arg, struct tx_error *error)
+{
+    assert_int_equal(tx_outside(commit_another, arg), TX_OK);
     return write_both(t, NULL, error) || query(A, RAISE("40001"));
 }
 
 TEST(never_repeats_another_commit)
 {
-    assert_run(commit_another, "INSERT INTO receipts VALUES ('fee')", 0, TX_EROLLBACK, "not repeated");
+    assert_run(commit_another_and_conflict, "INSERT INTO receipts VALUES ('fee')", 0, TX_EROLLBACK,
+               "not repeated");
     assert_int_equal(kit_receipts(&kit, "fee"), 1);
 }
 
@@ -272,9 +280,41 @@ TEST(never_commits_an_earlier_attempts_statements)
 
 /* Functions that combine, or do not end as they should */
 
+static int overlook_a_nested_run(txn *t, void *arg, struct tx_error *error)
+{
+    txn *inner;
+
+    if (write_both(t, NULL, error))
+        return -1;
+    assert_int_equal(commit_another(arg), TX_EROLLBACK);
+    assert_int_equal(txn_begin(client, &inner, NULL), TX_EREFUSED);
+    return 0;
+}
+
+TEST(a_nested_transaction_is_refused)
+{
+    assert_run(overlook_a_nested_run, "INSERT INTO receipts VALUES ('nested')", 0, TX_EROLLBACK,
+               "tx_outside()");
+    assert_int_equal(n_calls, 1);
+    assert_int_equal(kit_receipts(&kit, "nested"), 0);
+}
+
+static int commit_as_another_task_and_afterwards(txn *t, void *arg, struct tx_error *error)
+{
+    tx_set_owner(7);
+    assert_int_equal(commit_another(arg), TX_OK);
+    tx_set_owner(0);
+    return write_both(t, NULL, error) || txn_commit(t, TXN_COMPLETED, error) || commit_another(arg);
+}
+
+TEST(another_task_and_later_work_are_not_nested)
+{
+    assert_run(commit_as_another_task_and_afterwards, "SELECT 1", 0, TX_OK, "");
+}
+
 static int commit_another_and_fail(txn *t, void *arg, struct tx_error *error)
 {
-    assert_int_equal(txn_run(client, write_alone, arg, 0, NULL, error), TX_OK);
+    assert_int_equal(tx_outside(commit_another, arg), TX_OK);
     return give_up(t, "no money", error);
 }
 
@@ -283,6 +323,53 @@ TEST(a_rollback_names_a_nested_commit)
     assert_run(commit_another_and_fail, "INSERT INTO receipts VALUES ('fee')", 0, TX_EROLLBACK,
                "has committed another transaction");
     assert_non_null(strstr(e.msg, "no money"));
+}
+
+static int overlook_a_refused_call(txn *t, void *which, struct tx_error *error)
+{
+    char context[TXN_CONTEXT_SIZE];
+    tx_call *call;
+    int rc = write_both(t, NULL, error);
+
+    if (strcmp(which, "exec") == 0)
+        assert_int_equal(txn_exec(t, "no name", "SELECT 1", 0, NULL, NULL, NULL), TX_EINVAL);
+    else if (strcmp(which, "export") == 0)
+        assert_int_equal(txn_export(t, "no name", context, NULL), TX_EINVAL);
+    else if (strcmp(which, "call") == 0)
+        assert_int_equal(txn_call(t, "no name", &call, NULL), TX_EINVAL);
+    else
+        assert_int_equal(txn_enlist_pg(t, which, NULL, NULL), TX_EINVAL);
+    return rc;
+}
+
+TEST(a_refused_call_forbids_the_commit)
+{
+    assert_run(overlook_a_refused_call, "exec", 0, TX_EROLLBACK, "no name");
+    assert_run(overlook_a_refused_call, "export", 0, TX_EROLLBACK, "no name");
+    assert_run(overlook_a_refused_call, "call", 0, TX_EROLLBACK, "no name");
+    assert_run(overlook_a_refused_call, "bank_a", 1, TX_EROLLBACK, "enlist bank_a");
+    assert_run(overlook_a_refused_call, "bank_c", 1, TX_EROLLBACK, "enlist bank_c");
+}
+
+TEST(another_connection_makes_up_for_a_refused_one)
+{
+    txn *t = kit_begin(client);
+
+    assert_int_equal(txn_enlist_pg(t, "bank_a", NULL, NULL), TX_EINVAL);
+    assert_int_equal(write_both(t, NULL, &e), 0);
+    kit_commit(t, TXN_COMPLETED);
+    assert_int_equal(kit_receipts(&kit, "run"), 2);
+}
+
+TEST(a_last_syntax_error_forbids_the_programs_own_commit)
+{
+    txn *t = kit_begin(client);
+
+    assert_int_equal(write_both(t, NULL, &e), 0);
+    assert_int_equal(query(B, "SELEC 1"), 1);
+    assert_int_equal(txn_commit(t, TXN_COMPLETED, &e), TX_EROLLBACK);
+    assert_non_null(strstr(e.msg, "a statement had failed: 1064"));
+    txn_free(t);
 }
 
 static int enlist_twice(txn *t, void *arg, struct tx_error *error)

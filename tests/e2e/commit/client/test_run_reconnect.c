@@ -5,10 +5,7 @@
 #include <sys/socket.h>
 
 #include "libtx/libtx_step.h"
-#include "libtx/postgresql/libpq/txn_state.h"
 #include "tests/e2e/commit/client/run_kit.h"
-
-#define SETTINGS(isolation) "SELECT CONCAT_WS(' ', @@autocommit + 0, @@time_zone, @@sql_mode, @@" isolation ")"
 
 static void end_session(int bank)
 {
@@ -137,168 +134,6 @@ TEST(a_new_session_has_the_old_database)
     assert_run(write_both, NULL, 0, TX_EROLLBACK, "information_schema");
 }
 
-static void assert_result_after_loss(int bank, int code, const char *part)
-{
-    run_once();
-    end_session(bank);
-    assert_run(write_both, NULL, 0, code, part);
-}
-
-TEST(a_new_session_has_the_old_settings)
-{
-    PGresult *res;
-    MYSQL_RES *rows;
-
-    kit_exec(pg, "SET application_name = 'it''s'; SET lock_timeout = '7s'");
-    PQclear(PQprepare(
-        pg, "sum", "SELECT current_setting('application_name') || current_setting('lock_timeout') || $1 + $2",
-        2, (const Oid[]){23, 20}));
-    assert_int_equal(query(B, "SET autocommit = 0, time_zone = '+03:00', sql_mode = 'ANSI_QUOTES'") ||
-                         query(B, "SET SESSION TRANSACTION ISOLATION LEVEL SERIALIZABLE"),
-                     0);
-    assert_result_after_loss(A, TX_OK, "");
-    res = PQexecPrepared(pg, "sum", 2, (const char *const[]){"1", "2"}, NULL, NULL, 0);
-    assert_int_equal(PQntuples(res), 1);
-    assert_string_equal(PQgetvalue(res, 0, 0), "it's7s3");
-    PQclear(res);
-    forget_receipts();
-    assert_result_after_loss(B, TX_OK, "");
-    assert_int_equal(
-        mysql_query(my, world_is_mysql() ? SETTINGS("transaction_isolation") : SETTINGS("tx_isolation")), 0);
-    rows = mysql_store_result(my);
-    assert_string_equal(mysql_fetch_row(rows)[0], "0 +03:00 ANSI_QUOTES SERIALIZABLE");
-    mysql_free_result(rows);
-}
-
-TEST(never_reconnects_into_another_tenants_tables)
-{
-    kit_exec(pg, "SET search_path = tenant, public");
-    assert_result_after_loss(A, TX_EROLLBACK, "would lack its search_path");
-    assert_run(write_both, NULL, 0, TX_EROLLBACK, "would lack its search_path");
-    assert_int_equal(PQstatus(pg), CONNECTION_BAD);
-    PQreset(pg);
-    kit_exec(pg, "SET app.tenant = '42'");
-    assert_result_after_loss(A, TX_EROLLBACK, "would lack a SET");
-    PQfinish(pg);
-    pg = world_server_connect(kit.bank[A], "postgres");
-    kit_exec(pg, "SET ROLE app");
-    assert_result_after_loss(A, TX_EROLLBACK, "would lack its current_user");
-}
-
-TEST(never_reconnects_without_seeing_the_settings)
-{
-    world_sql(kit.bank[A], "REVOKE SELECT ON pg_settings FROM PUBLIC");
-    kit_exec(pg, "SELECT set_config('search_path', 'tenant, public', false)");
-    assert_result_after_loss(A, TX_EROLLBACK, "SELECT on pg_settings");
-    world_sql(kit.bank[A], "GRANT SELECT ON pg_settings TO PUBLIC");
-}
-
-static int set_locally(txn *t, void *arg, struct tx_error *error)
-{
-    if (write_both(t, arg, error) ||
-        query(A, "SAVEPOINT s; ROLLBACK TO s; SET LOCAL search_path = tenant, public"))
-        return -1;
-    if (n_writes == 1)
-        end_session(A);
-    return query(A, "SELECT 1");
-}
-
-TEST(set_local_allows_a_reconnect)
-{
-    assert_run(set_locally, NULL, 0, TX_OK, "");
-}
-
-/* State that a new session would lack */
-
-enum moment { BEFORE_ANY_RUN, BEFORE_A_RUN, IN_A_RUN, AFTER_A_RUN };
-
-static const struct history {
-    const char *name;
-    int bank;
-    enum moment moment;
-    const char *sql;
-    const char *refusal; /* NULL: it reconnects */
-} histories[] = {
-    {"spare_connection", A, BEFORE_ANY_RUN, "SET search_path = tenant, public", "has not seen"},
-    {"advisory_lock", A, BEFORE_A_RUN, "SELECT pg_advisory_lock(1)", "its advisory lock"},
-    {"lock_in_a_condition", A, BEFORE_A_RUN, "SELECT 1 WHERE pg_try_advisory_lock(1)", "its advisory lock"},
-    {"lock_of_a_run", A, IN_A_RUN, "SELECT pg_advisory_lock(1)", "its advisory lock"},
-    {"later_lock", A, AFTER_A_RUN, "SELECT pg_try_advisory_lock(1) AS ok", "has not seen"},
-    {"released_lock", A, BEFORE_A_RUN, "SELECT pg_advisory_lock(1), pg_advisory_unlock(1)", NULL},
-    {"listen", A, BEFORE_A_RUN, "LISTEN jobs", "its LISTEN"},
-    {"temporary_table", A, BEFORE_A_RUN, "CREATE TEMP TABLE t ()", "its temporary objects"},
-    {"cursor", A, BEFORE_A_RUN, "DECLARE c CURSOR WITH HOLD FOR SELECT 1", "its cursor"},
-    {"sql_prepare", A, BEFORE_A_RUN, "PREPARE p AS SELECT 1", "its PREPARE"},
-    {"set_config", A, BEFORE_A_RUN, "SELECT set_config('app.tenant', '7', false)", "lack a SET"},
-    {"set_of_a_run", A, IN_A_RUN, "SET search_path = tenant, public", "its search_path"},
-    {"set_in_a_block", A, AFTER_A_RUN, "BEGIN; SET search_path = tenant, public; COMMIT", "has not seen"},
-    {"local_state", A, IN_A_RUN, "SET LOCAL search_path = public; SELECT pg_advisory_xact_lock(1)", NULL},
-    {"plain_read", A, AFTER_A_RUN, "SELECT balance FROM accounts", NULL},
-    {"expressions", A, AFTER_A_RUN, "SELECT EXISTS (SELECT FROM accounts), true, 'a' || 'b'", NULL},
-    {"spare_handle", B, BEFORE_ANY_RUN, "SET time_zone = '+03:00'", "has not seen"},
-    {"named_lock", B, BEFORE_A_RUN, "SELECT GET_LOCK('worker', 0)", "has not seen"},
-    {"later_named_lock", B, AFTER_A_RUN, "SELECT GET_LOCK('worker', 0)", "has not seen"},
-};
-
-static int write_after_statement(txn *t, void *arg, struct tx_error *error)
-{
-    const struct history *h = arg;
-
-    return write_both(t, NULL, error) || query(h->bank, h->sql);
-}
-
-static void lose_after_history(void **state)
-{
-    const struct history *h = *state;
-
-    if (h->moment != BEFORE_ANY_RUN)
-        run_once();
-    if (h->moment == IN_A_RUN)
-        assert_run(write_after_statement, h, 0, TX_OK, "");
-    else
-        assert_int_equal(query(h->bank, h->sql), 0);
-    if (h->moment == BEFORE_A_RUN)
-        run_once();
-    forget_receipts();
-    end_session(h->bank);
-    assert_run(write_both, NULL, 0, h->refusal != NULL ? TX_EROLLBACK : TX_OK, h->refusal);
-    assert_int_equal(query(h->bank, "SELECT 1"), h->refusal != NULL);
-}
-
-TEST_ROWS(histories, lose_after_history);
-
-static void assert_first_statement_forbids(const char *sql, const char *refusal)
-{
-    assert_int_equal(query(B, sql), 0);
-    assert_result_after_loss(B, TX_EROLLBACK, refusal);
-    assert_true(mysql_get_socket(my) < 0);
-    open_anew();
-}
-
-TEST(inspects_a_handle_at_its_first_use)
-{
-    assert_first_statement_forbids("SELECT GET_LOCK('worker', 0)", "has not seen");
-    assert_first_statement_forbids("CREATE TEMPORARY TABLE t (n int)", "has not seen");
-    assert_first_statement_forbids("SET div_precision_increment = 9", "its role or a variable");
-    if (!world_is_mysql())
-        assert_first_statement_forbids("SET @tenant = 7", "its role or a variable");
-}
-
-TEST(never_reconnects_without_the_prepared_statements)
-{
-    MYSQL_STMT *statement = mysql_stmt_init(my);
-
-    assert_int_equal(mysql_stmt_prepare(statement, WRITE, strlen(WRITE)), 0);
-    assert_result_after_loss(B, TX_EROLLBACK, "its prepared statements");
-    assert_run(write_both, NULL, 0, TX_EROLLBACK, "its prepared statements");
-    mysql_stmt_close(statement);
-    run_once();
-    PQclear(PQprepare(pg, "late", WRITE, 0, NULL));
-    end_session(A);
-    assert_run(write_both, NULL, 0, TX_EROLLBACK, "has not seen");
-    assert_int_equal(PQstatus(pg), CONNECTION_BAD);
-}
-
 TEST(the_timeout_ends_a_login)
 {
     pid_t server =
@@ -315,22 +150,6 @@ TEST(the_timeout_ends_a_login)
     assert_non_null(strstr(e.msg, "has exceeded its timeout"));
 }
 
-TEST(a_server_that_is_down_is_reported_before_a_refusal)
-{
-    for (int bank = A; bank <= B; bank++) {
-        run_once();
-        assert_int_equal(query(bank, "SELECT version()"), 0);
-        world_server_stop(kit.bank[bank]);
-        assert_int_equal(txn_run(client, write_both, NULL, 2, id, &e), TX_EROLLBACK);
-        assert_non_null(strstr(e.msg, "cannot connect"));
-        world_server_start(kit.bank[bank]);
-        assert_run(write_both, NULL, 0, TX_EROLLBACK,
-                   "txn_defer(), or if they have no state, set ASSENT_RECONNECT=always");
-        assert_int_equal(query(bank, "SELECT 1"), 1);
-        open_anew();
-    }
-}
-
 /* The option reconnect */
 
 static int open_client(const char *reconnect)
@@ -340,37 +159,39 @@ static int open_client(const char *reconnect)
 
     tx_client_close(client);
     client = NULL;
+    unsetenv("ASSENT_RECONNECT");
     return tx_client_open(&client, &options, &e);
 }
 
-TEST(always_reconnects_if_the_program_says_so)
+/* No view lists such a variable, so nothing could show that a new session lacks it. */
+TEST(by_default_a_lost_connection_stays_lost)
 {
-    assert_int_equal(open_client("yes"), TX_EINVAL);
-    assert_non_null(strstr(e.msg, "write always or restorable"));
-    assert_int_equal(open_client("always"), TX_OK);
+    assert_int_equal(open_client("restorable"), TX_EINVAL);
+    assert_non_null(strstr(e.msg, "write always or never"));
     for (int bank = A; bank <= B; bank++) {
-        assert_int_equal(query(bank, "SELECT version()"), 0);
+        assert_int_equal(open_client(NULL), TX_OK);
+        assert_int_equal(query(bank, bank == A ? "SET app.tenant = 'acme'" : "SET @tenant = 'acme'"), 0);
+        run_once();
         end_session(bank);
-        run_once();
-        assert_int_equal(query(bank, "SELECT version()"), 0);
-        world_server_stop(kit.bank[bank]);
-        assert_int_equal(txn_run(client, write_both, NULL, 2, id, &e), TX_EROLLBACK);
-        assert_non_null(strstr(e.msg, "cannot connect"));
-        world_server_start(kit.bank[bank]);
-        run_once();
+        assert_run(write_both, NULL, 0, TX_EROLLBACK, "set ASSENT_RECONNECT=always");
+        assert_int_equal(n_calls, 2);
+        assert_int_equal(query(bank, "SELECT 1"), 1);
+        open_anew();
     }
 }
 
-TEST(always_neither_inspects_nor_restores)
+static int reopen_and_write(txn *t, void *arg, struct tx_error *error)
 {
-    assert_int_equal(
-        setenv("ASSENT_RECONNECT", "always", 1) || open_client(NULL) || unsetenv("ASSENT_RECONNECT"), 0);
-    kit_exec(pg, "SET default_transaction_isolation = serializable");
-    run_once();
-    assert_null(pg_watch_of(pg)->saved.rows);
-    assert_result_after_loss(A, TX_OK, "");
-    assert_int_equal(query(A, "SELECT 1 / (current_setting('transaction_isolation') <> 'serializable')::int"),
-                     0);
+    if (PQstatus(pg) != CONNECTION_OK)
+        PQreset(pg);
+    return write_both(t, arg, error);
+}
+
+TEST(the_function_may_reopen_a_connection_itself)
+{
+    assert_int_equal(open_client(NULL), TX_OK);
+    end_session(A);
+    assert_run(reopen_and_write, NULL, 2, TX_OK, "");
 }
 
 /* Behind PgBouncer */

@@ -172,20 +172,20 @@ static const struct {
     int code;
     bool is_usable;
 } rows[] = {
-    ROW(exec_without_text, TX_EINVAL, true),
-    ROW(exec_with_bad_name, TX_EINVAL, true),
+    ROW(exec_without_text, TX_EINVAL, false),
+    ROW(exec_with_bad_name, TX_EINVAL, false),
     ROW(exec_bad_sql, TX_ESTATEMENT, false),
     ROW(exec_commit, TX_EREFUSED, false),
     ROW(exec_without_agent, TX_ENOTFOUND, false),
     ROW(exec_too_much, TX_ETOOBIG, false),
-    ROW(exec_all_twice, TX_EINVAL, true),
+    ROW(exec_all_twice, TX_EINVAL, false),
     ROW(exec_all_beyond_limit, TX_EREFUSED, false),
     ROW(exec_beyond_limit, TX_EREFUSED, false),
-    ROW(export_with_bad_name, TX_EINVAL, true),
+    ROW(export_with_bad_name, TX_EINVAL, false),
     ROW(export_beyond_limit, TX_EREFUSED, false),
-    ROW(enlist_pg_closed, TX_EINVAL, true),
+    ROW(enlist_pg_closed, TX_EINVAL, false),
     ROW(enlist_pg_beyond_limit, TX_EREFUSED, false),
-    ROW(enlist_mariadb_twice, TX_EINVAL, true),
+    ROW(enlist_mariadb_twice, TX_EINVAL, false),
     ROW(enlist_mariadb_beyond_limit, TX_EREFUSED, false),
     ROW(lock_with_bad_name, TX_EINVAL, false),
     ROW(lock_of_another, TX_ELOCKED, true),
@@ -215,6 +215,7 @@ TEST(test_commit_after_each_error)
         mysql_real_connect(maria, "127.0.0.1", "app", "", "bank", world_server_port(kit.bank[1]), NULL, 0));
     for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
         txn *t = kit_begin(client);
+        bool may_enlist_again = rows[i].call == enlist_pg_closed;
         char sql[96], cause[64];
         int rc;
 
@@ -225,7 +226,8 @@ TEST(test_commit_after_each_error)
             fail_msg("%s returns %d: %s", rows[i].name, rc, e.msg);
         snprintf(cause, sizeof cause, "%.60s", e.msg);
         rc = run(t, "bank_a", "SELECT 1");
-        if (rc != (rows[i].is_usable ? TX_OK : rows[i].code))
+        /* Until the commit, another connection may make up for a refused one. */
+        if (rc != (rows[i].is_usable || may_enlist_again ? TX_OK : rows[i].code))
             fail_msg("after %s, a statement returns %d", rows[i].name, rc);
         rc = txn_commit(t, TXN_COMPLETED, &e);
         if (rc != (rows[i].is_usable ? TX_OK : TX_EROLLBACK) || (rc != TX_OK && strstr(e.msg, cause) == NULL))

@@ -94,21 +94,26 @@ TEST(test_last_and_commit)
     kit_commit(begin_transfer("first", 1), TXN_COMPLETED);
     assert_receipts("first", 2);
     for (int i = 0; i < 10; i++) {
-        txn_rows *rows[2];
-        struct tx_error e;
         char receipt[32];
-        txn *t;
 
         snprintf(receipt, sizeof receipt, "last %d", i);
-        t = begin_transfer(receipt, 1);
-        assert_int_equal(transfer(t, "more", 0, rows, &e), TX_EINVAL);
-        assert_non_null(strstr(e.msg, "last statement"));
-        assert_null(rows[0]);
-        assert_int_equal(txn_exec(t, "bank_b", "SELECT 1", 0, NULL, NULL, &e), TX_EINVAL);
-        kit_commit(t, TXN_COMPLETED);
+        kit_commit(begin_transfer(receipt, 1), TXN_COMPLETED);
         assert_int_equal(kit_receipts(&kit, receipt), 2);
     }
-    assert_receipts("more", 0);
+}
+
+TEST(test_a_statement_after_the_last_forbids_the_commit)
+{
+    txn *t = begin_transfer("before more", 1);
+    txn_rows *rows[2];
+    struct tx_error e;
+
+    assert_int_equal(transfer(t, "more", 0, rows, &e), TX_EINVAL);
+    assert_non_null(strstr(e.msg, "last statement"));
+    assert_null(rows[0]);
+    assert_int_equal(txn_commit(t, TXN_COMPLETED, &e), TX_EROLLBACK);
+    txn_free(t);
+    assert_receipts("before more", 0);
 }
 
 /* Returns whether the last statements prepared both branches. They do so only if the client has just heard from
@@ -349,7 +354,7 @@ TEST(test_one_that_fails)
     assert_receipts("failed", 0);
 }
 
-/* Invalid arguments execute nothing and leave the transaction usable. */
+/* Invalid arguments execute nothing, and forbid the commit. */
 TEST(test_refused_at_once)
 {
     const struct txn_statement twice[] = {{"bank_a", "SELECT 1", 0, NULL, NULL},
@@ -357,16 +362,17 @@ TEST(test_refused_at_once)
                                nowhere[] = {{"bank_a", "DELETE FROM receipts", 0, NULL, NULL},
                                             {"", "SELECT 1", 0, NULL, NULL}},
                                nothing[] = {{"bank_a", NULL, 0, NULL, NULL}};
+    const struct txn_statement *const refused[] = {nothing, nowhere, twice};
     struct tx_error e;
-    txn *t = kit_begin(client);
 
-    assert_int_equal(txn_exec_all(t, twice, 2, 1, &e), TX_EINVAL);
+    for (size_t i = 0; i < sizeof refused / sizeof *refused; i++) {
+        txn *t = kit_begin(client);
+
+        assert_int_equal(txn_exec_all(t, refused[i], refused[i] == nothing ? 1 : 2, 1, &e), TX_EINVAL);
+        assert_int_equal(txn_commit(t, TXN_COMPLETED, &e), TX_EROLLBACK);
+        txn_free(t);
+    }
     assert_non_null(strstr(e.msg, "bank_a is named twice"));
-    assert_int_equal(txn_exec_all(t, nowhere, 2, 1, &e), TX_EINVAL);
-    assert_int_equal(txn_exec_all(t, nothing, 1, 1, &e), TX_EINVAL);
-    assert_int_equal(transfer(t, "refused before", 1, NULL, &e), TX_OK);
-    kit_commit(t, TXN_COMPLETED);
-    assert_receipts("refused before", 2);
 }
 
 TEST(test_last_of_a_single_branch)

@@ -336,6 +336,9 @@ TEST(test_limit_of_calls)
     tx_call *c;
 
     assert_result(txn_call(t, "no name", &c, &e), TX_EINVAL, "write 1 to 63");
+    assert_result(txn_commit(t, TXN_COMPLETED, &e), TX_EROLLBACK, "write 1 to 63");
+    txn_free(t);
+    t = kit_begin(caller);
     for (int i = 0; i < CALL_LIMIT; i++) {
         c = call(t);
         assert_ok(txn_join(service, tx_call_context(c), NULL, &joined, &e));

@@ -580,13 +580,14 @@ TEST(test_interfaces_do_not_mix)
     assert_error(txn_commit(t, TXN_COMPLETED, &e), TX_EINVAL, "txn_start_commit()");
     assert_error(txn_rollback(t, &e), TX_EINVAL, "txn_start_rollback()");
     assert_error(txn_enlist(t, "bank_b", conns[0].conn, 0, &e), TX_EINVAL, "enlisted already");
-    assert_error(commit(t), TX_OK, "");
+    assert_error(commit(t), TX_EROLLBACK, "enlisted already");
 
     t = kit_begin(client);
     kit_enlist(t, "bank_b", handle);
     assert_error(txn_enlist(t, "bank_a", conns[0].conn, 0, &e), TX_EINVAL, "txn_commit()");
     assert_error(txn_start_commit(t, TXN_COMPLETED, &e), TX_EINVAL, "txn_commit()");
-    kit_commit(t, TXN_COMPLETED);
+    assert_error(txn_commit(t, TXN_COMPLETED, &e), TX_EROLLBACK, "enlist bank_a");
+    txn_free(t);
     PQfinish(handle);
 }
 
