@@ -41,8 +41,8 @@ for (const [bank, accounts] of [[bankA, accountsA], [bankM, accountsM]]) {
     for (const options of [undefined, { isolationLevel: 'serializable' }, { accessMode: 'read write' }]) {
       const nest = async t => (await open(t, bank)).transaction(increment, options);
       await assertChange(banks, ID, [0, 0], () => assert.rejects(deposit(nest), /Failed query: (begin|s\w+ transaction)/));
-      await assertChange(banks, ID, [1, 1], () => deposit(t => assert.rejects(nest(t))));
     }
+    await assertChange(banks, ID, [1, 1], () => deposit(async t => assert.rejects((await open(t, bank)).transaction(increment))));
   });
 
   test(`${bank.driver}: an unawaited query of Drizzle rolls back, and a late one is refused`, () =>

@@ -123,12 +123,12 @@ for (const [kind, client] of Object.entries(clients)) {
     }
   });
 
-  test(`${kind}: refused DDL allows the commit, but a procedure's refused ROLLBACK does not`, async () => {
+  test(`${kind}: a savepoint undoes refused DDL, but not a procedure's refused ROLLBACK`, async () => {
     const create = 'CREATE PROCEDURE IF NOT EXISTS decline() ROLLBACK';
     const refused = sql => (t, connection) => assert.rejects(connection.query(sql), { errno: 1399 });
-    for (const sql of ['CREATE TABLE ending (n int)', 'TRUNCATE `call`', create]) await assertCommits(bankM, refused(sql));
+    for (const sql of ['CREATE TABLE ending (n int)', 'TRUNCATE `call`', create]) await assertCommits(bankM, 'SAVEPOINT s', refused(sql), 'ROLLBACK TO s');
     await bankM.admin.query(create);
-    await assertRollsBack({ ...bankM, pool: bankM.admin }, refused('CALL decline()'));
+    await assertRollsBack({ ...bankM, pool: bankM.admin }, 'SAVEPOINT s', refused('CALL decline()'), 'ROLLBACK TO s');
   });
 
   test(`${kind}: a write on the driver's own object commits, also on a connection that libtx knows`, async () => {

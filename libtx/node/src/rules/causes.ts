@@ -6,7 +6,7 @@ import { POOLER_LOSSES, TEMPORARY_NUMBERS, TEMPORARY_SQLSTATES } from './facts';
 /** Why a service refuses. */
 export type Refusal = Pick<AssentError, 'message' | 'retryable' | 'resource' | 'sqlstate' | 'number'>;
 
-interface DriverError {
+export interface DriverError {
   message?: string;
   code?: string;
   /** From PostgreSQL. */

@@ -3,7 +3,7 @@
  * refuse, or forbid the commit. It is above the backend, so the client for tests has the same rules.
  */
 import { type AssentError, RolledBackError, UsageError } from '../errors';
-import { isTemporaryError, makeRefusal, readMessage } from './causes';
+import { type DriverError, isTemporaryError, makeRefusal, readMessage } from './causes';
 import { History, type Session, type Span, type Step, type Wrote } from './savepoints';
 import { changesSession, type Control, findControls, isRead, mayCleanUp, mayHideEnd, mayRollBack, mayWrite } from './sql';
 
@@ -15,6 +15,7 @@ export const HOW_TO_BIND = 'If a shared queue or limiter has run this code after
 const HOW_TO_FOLLOW = 'If this code is meant to run after the commit, as an event listener may be, put it in outside()';
 const HOW_TO_UNDO = 'ROLLBACK TO cannot undo the t.execute(), t.export(), queue.add() or call to a service after its savepoint. ' +
   "Move that call out of the savepoint, or out of the ORM's transaction";
+const HOW_TO_GO_ON = "To go on after an error, put the statement in a savepoint or an ORM's transaction, and roll that back";
 const HOW_TO_HOOK = 'a rollback to a savepoint has dropped a function of afterCommit() that may belong to other work beside it. ' +
   "Call afterCommit() after the ORM's transaction has ended";
 const HOW_TO_NAME = 'a statement has missed a savepoint that Assent may have renamed or released. ' +
@@ -22,6 +23,8 @@ const HOW_TO_NAME = 'a statement has missed a savepoint that Assent may have ren
 
 /** With this error the server rolls back the whole branch. */
 const MYSQL_DEADLOCK = 1213;
+/** Correct programs catch this error without a savepoint, as Sequelize's `findOrCreate()` does. */
+const MYSQL_DUPLICATE_KEY = 1062;
 
 /** A savepoint of our own that detects a text's hidden return to an earlier one: that drops it, so its release fails. */
 export const SET_PROBE = 'SAVEPOINT assent_probe', RELEASE_PROBE = `RELEASE ${SET_PROBE}`;
@@ -126,7 +129,8 @@ export class Gate {
   /** Throws if the transaction cannot commit any more, because a service without the middleware would commit the request alone. */
   checkCall(what: string): void {
     this.checkOpen(what);
-    const failure = this.finalVeto ?? this.#doom ?? [...this.#aborted].find(([session]) => !this.history.hasSavepointOn(session))?.[1];
+    const lasting = [...this.#aborted, ...this.history.failures].find(([session]) => !this.history.hasSavepointOn(session));
+    const failure = this.finalVeto ?? this.#doom ?? lasting?.[1];
     if (failure) throw refuseCall(what, failure);
   }
 
@@ -259,8 +263,10 @@ export class Gate {
   /** Notes that the program gets a statement's error. `mayBeReplaced` says that an ORM may be between the two. */
   noteFailure(session: Session, sql: string, error: unknown, fault: Fault | undefined, mayBeReplaced: boolean): void {
     if (mayBeReplaced && isTemporaryError(error)) [this.temporaryError, this.#failed] = [error, session];
-    if (session.dialect === 'postgresql' && (Object(error) as { severity?: string }).severity && !this.#aborted.has(session)) this.#aborted.set(session, error);
-    if (session.isBroken || (Object(error) as { errno?: number }).errno === MYSQL_DEADLOCK) this.#doom ??= error;
+    const { severity, sqlMessage, errno } = Object(error) as DriverError;
+    if (session.dialect === 'postgresql' && severity && !this.#aborted.has(session)) this.#aborted.set(session, error);
+    if (sqlMessage !== undefined && errno !== MYSQL_DUPLICATE_KEY) this.history.noteFailure(session, error);
+    if (session.isBroken || errno === MYSQL_DEADLOCK) this.#doom ??= error;
     this.mayAbstain = false;
     if (fault === 'read-only') session.isUnfit = true;
     if (fault === 'refused end' && mayRollBack(sql)) this.ban(`the server has refused a statement: ${HOW_TO_END}`, error);
@@ -305,6 +311,9 @@ export class Gate {
     // Forbid the commit here, because libtx would report the lost connection as a rollback, and invite a retry.
     if ([...this.#suspects].some(({ session }) => session.isBroken)) this.forbidCommit('a query that may have ended its transaction has no answer');
     if (this.#probes.size > 0) this.forbidCommit("a query has run after the transaction's function returned. Await it");
+    for (const [, error] of this.history.failures) {
+      this.forbidCommit(`a statement has failed: ${readMessage(error)}. ${HOW_TO_GO_ON}`, error, isTemporaryError(error));
+    }
     if (this.history.hasStrandedWrite) this.forbidCommit(HOW_TO_UNDO);
     if (this.history.hasDoubtfulHook) this.forbidCommit(HOW_TO_HOOK);
     return this.finalVeto ?? this.#veto;

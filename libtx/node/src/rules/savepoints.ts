@@ -66,6 +66,8 @@ class Stack {
   unanswered = 0;
   /** The first text that may have set a savepoint which is not in this stack. */
   hiddenAt = Infinity;
+  /** MariaDB and MySQL: the first failed statement that no return to a savepoint has undone. */
+  failure?: Event & { readonly error: unknown };
   readonly #savepoints: Savepoint[] = [];
   readonly #indexes = new Map<string, number[]>();
 
@@ -126,6 +128,21 @@ export class History {
     return [...this.#sessions.values()].some(({ oldestAt }) => oldestAt < Infinity);
   }
 
+  /** The errors of MariaDB's and MySQL's connections that no return to a savepoint has undone. */
+  get failures(): [Session, unknown][] {
+    return [...this.#sessions].filter(([, { failure }]) => failure).map(([session, { failure }]) => [session, failure!.error]);
+  }
+
+  noteFailure(session: Session, error: unknown): void {
+    this.#findStack(session).failure ??= { at: ++this.#clock, error };
+  }
+
+  #findStack(session: Session): Stack {
+    const stack = this.#sessions.get(session) ?? new Stack();
+    this.#sessions.set(session, stack);
+    return stack;
+  }
+
   hasSavepointOn(session: Session): boolean {
     return (this.#sessions.get(session)?.oldestAt ?? Infinity) < Infinity;
   }
@@ -164,9 +181,7 @@ export class History {
 
   /** Notes that a connection sends a statement with savepoints. `noteAnswer()` must follow. */
   noteSent(session: Session): Step {
-    const stack = this.#sessions.get(session) ?? new Stack();
-    this.#sessions.set(session, stack);
-    stack.unanswered++;
+    this.#findStack(session).unanswered++;
     return { at: ++this.#clock, turns: this.#turns };
   }
 
@@ -181,6 +196,7 @@ export class History {
       const { kind, savepoint: name } = control, named = stack.find(name);
       if (kind === 'undo') this.#noteReturn(named, step);
       if (kind === 'undo' && named && !isSeveral) session.hasNotified = named.hadNotified!;
+      if (kind === 'undo' && named && !hasFailed && named.answeredAt < (stack.failure?.at ?? 0)) stack.failure = undefined;
       if (!mayHaveWorked) continue;
       // After a failure keep the older savepoint, for which the name may still stand.
       if (kind === 'save') stack.push(hasFailed && named ? { ...named } : { ...step, name, answeredAt: ++this.#clock, hadNotified: session.hasNotified });

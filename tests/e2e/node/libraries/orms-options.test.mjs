@@ -154,6 +154,18 @@ for (const bank of [bankA, bankM]) {
   });
 }
 
+test("mysql2: Sequelize's findOrCreate() and findCreateFind() commit after they have lost a race", async () => {
+  const { Note } = openOrm('Sequelize', bankM);
+  Note.beforeCreate(({ id }) => id < 10 && bankM.admin.query(`INSERT INTO notes VALUES (${id})`));
+  for (const [id, method] of [[1, 'findOrCreate'], [2, 'findCreateFind']]) {
+    await client.transaction(async () => {
+      assert.equal((await Note[method]({ where: { id } }))[1], false);
+      await Note.create({ id: id + 10 });
+    }, { isolation: 'read committed' });
+  }
+  assert.deepEqual(await readNotes(bankM), [1, 2, 11, 12]);
+});
+
 test("Prisma's readReplicas() reads from the primary in a transaction, whenever the client is attached", async () => {
   const extend = db => db.$extends(readReplicas({ replicas: [makePrisma7(makePool(bankB))] })).$extends({});
   const open = () => makePrisma7(makePool(bankA)), origin = open(), early = extend(origin);
