@@ -218,11 +218,11 @@ test("the modes hold on a known connection, and readOnly admits an ORM's READ ON
   const { pool } = await makeKnown();
   const MODES = "SELECT current_setting('transaction_isolation') AS level, current_setting('transaction_read_only') AS only";
   for (const first of ['SELECT 1', 'SET LOCAL lock_timeout = 0']) {
-    await client.transaction(async t => {
+    await client.transaction(async () => {
       await pool.query(first);
       assert.deepEqual((await pool.query(MODES)).rows, [{ level: 'serializable', only: 'on' }]);
       await inOrmTransaction(pool, READ, 'BEGIN READ ONLY');
-      await assert.rejects(t.execute('jobs', 'LPUSH', ['begin', 'x']), /UsageError.*readOnly/);
     }, { isolation: 'serializable', readOnly: true });
   }
+  await assert.rejects(client.transaction(t => t.execute('jobs', 'LPUSH', ['begin', 'x']), { readOnly: true }), /UsageError.*readOnly/);
 });

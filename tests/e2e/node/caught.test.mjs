@@ -38,4 +38,18 @@ for (const [kind, client] of Object.entries({ real: makeClient(), testing: new T
     const failures = ["SIGNAL SQLSTATE 'HY000' SET MYSQL_ERRNO = 1205"];
     return assertChange([bankM, bankB], ID, [1, 1], () => retry(() => run(failures.splice(0))));
   });
+
+  test(`${kind}: a refused call of Assent forbids the commit`, async () => {
+    await assertRollsBack(/t\.execute\(\) has failed/, t => assert.rejects(t.execute('jobs', 'LPUSH', ['caught', Symbol()])));
+    await assertRollsBack(/t\.export\(\) has failed/, t => assert.throws(() => t.export('no name')));
+    await assertRollsBack(/t\.call\(\) has failed/, t => assert.throws(() => t.call(7)));
+    await assertRollsBack(/bank_a is missing/, t => assert.rejects(t.connect('bank_a', {})));
+    await assertRollsBack(/another pool/, t => assert.rejects(t.connect(bankM.resource, bankM.pool)));
+  });
+
+  test(`${kind}: a failed t.connect() is made good by a later one`, () =>
+    assertChange([bankB], ID, [1], () => client.transaction(async t => {
+      await assert.rejects(t.connect(bankB.resource, bankB.makePool({ database: 'missing' })));
+      await (await t.connect(bankB.resource, bankB.pool)).query(add(ID, 1));
+    })));
 }

@@ -125,16 +125,29 @@ export class Transaction {
 
   /** Takes a connection from the pool, as the branch on `resource`. A second call returns the same connection. */
   connect<P extends Pool>(resource: string, pool: P): Promise<Connection<P>> {
-    return this.#guard.track('t.connect()', undefined, () =>
-      this.#findLender('t.connect()', checkText('the resource', resource), this.#findSource(pool)).then(({ own }) => own as Connection<P>));
+    return this.#trackConnect('t.connect()', resource, async () => {
+      const lender = await this.#findLender('t.connect()', checkText('the resource', resource), this.#findSource(pool));
+      return lender.own as Connection<P>;
+    });
   }
 
   /** @internal Returns one more connection on the branch, for an attached pool. */
   borrow(what: string, resource: string, source: LinkSource): Promise<object> {
-    return this.#guard.track(what, undefined, () => this.#findLender(what, resource, source).then(lender => lender.lend(), (error: unknown) => {
+    return this.#trackConnect(what, resource, () => this.#findLender(what, resource, source).then(lender => lender.lend(), (error: unknown) => {
       if (error instanceof AssentError) this.#gate.noteFailedBegin(error);
       throw error;
     }));
+  }
+
+  #trackConnect<T>(what: string, resource: string, connect: () => Promise<T>): Promise<T> {
+    return this.#guard.track(what, undefined, async () => {
+      try {
+        return await connect();
+      } catch (error) {
+        this.#gate.noteMissing(String(resource), error);
+        throw error;
+      }
+    });
   }
 
   /** @internal Notes that an attached pool has refused a connection, and so a statement that nobody has seen. */
@@ -175,6 +188,7 @@ export class Transaction {
     }
     const lender = new Lender(this.#gate, this.#guard, link, this.#modes, this.#client.timeoutMs);
     this.#lenders.set(lender, resource);
+    this.#gate.noteEnlisted(resource);
     return lender;
   }
 
@@ -215,7 +229,7 @@ export class Transaction {
 
   /** Has the resource's agent execute a statement, or a command of Redis. */
   execute<Row = Result['rows'][0]>(resource: string, text: string, parameters: readonly Parameter[] = []): Promise<Result<Row>> {
-    return this.#guard.track('t.execute()', undefined, () => {
+    return this.#protect('t.execute()', () => {
       checkText('the resource', resource);
       checkText('the statement', text);
       if (this.#modes.readOnly) throw new UsageError('t.execute(): the option `readOnly` does not reach an agent\'s session. Use a connection, or leave it out');
@@ -290,19 +304,19 @@ export class Transaction {
   export(resource: string): string {
     this.#gate.checkOpen('t.export()');
     this.#gate.noteCall();
-    return this.#backend.export(checkText('the resource', resource));
+    return this.#protectNow('t.export()', () => this.#backend.export(checkText('the resource', resource)));
   }
 
   /** Opens a call for one request to a service. From now on the transaction commits only if the call accepts a vote. */
   call(service: string): Call {
-    return this.openCall('t.call()', checkText('the service', service));
+    return this.openCall('t.call()', service);
   }
 
   /** @internal */
   openCall(what: string, service: string): Call {
     this.#gate.checkCall(what);
     try {
-      this.#calls.push(new Call(this, service, this.#backend.openCall(service)));
+      this.#calls.push(new Call(this, service, this.#protectNow(what, () => this.#backend.openCall(checkText('the service', service)))));
     } catch (error) {
       throw error instanceof RolledBackError && this.#failure ? refuseCall(what, this.#failure) : error;
     }
@@ -345,16 +359,26 @@ export class Transaction {
     this.#backend.sendAtCommit?.(send);
   }
 
-  /** Forbids the commit if a lock's arguments are refused. libtx does so for the errors that it sees. */
-  #protect(what: string, run: () => Promise<void>): Promise<void> {
+  /** Tracks a call without which the transaction must not commit. */
+  #protect<T>(what: string, run: () => Promise<T>): Promise<T> {
     return this.#guard.track(what, undefined, async () => {
       try {
-        await run();
+        return await run();
       } catch (error) {
-        if (error instanceof UsageError) this.#gate.forbidCommit(`${what} has failed: ${error.message}`, error);
+        this.#gate.noteCallError(what, error);
         throw error;
       }
     });
+  }
+
+  /** Like `#protect()`, for a synchronous call. */
+  #protectNow<T>(what: string, run: () => T): T {
+    try {
+      return run();
+    } catch (error) {
+      this.#gate.noteCallError(what, error);
+      throw error;
+    }
   }
 
   #takeTurn<T>(run: () => Promise<T>): Promise<T> {

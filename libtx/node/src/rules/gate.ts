@@ -16,6 +16,7 @@ const HOW_TO_FOLLOW = 'If this code is meant to run after the commit, as an even
 const HOW_TO_UNDO = 'ROLLBACK TO cannot undo the t.execute(), t.export(), queue.add() or call to a service after its savepoint. ' +
   "Move that call out of the savepoint, or out of the ORM's transaction";
 const HOW_TO_GO_ON = "To go on after an error, put the statement in a savepoint or an ORM's transaction, and roll that back";
+const HOW_TO_TRY = 'Put optional work in outside()';
 const HOW_TO_HOOK = 'a rollback to a savepoint has dropped a function of afterCommit() that may belong to other work beside it. ' +
   "Call afterCommit() after the ORM's transaction has ended";
 const HOW_TO_NAME = 'a statement has missed a savepoint that Assent may have renamed or released. ' +
@@ -80,6 +81,8 @@ export class Gate {
   #doom?: unknown;
   /** PostgreSQL: the connections that take nothing but a return to a savepoint, with their errors. */
   readonly #aborted = new Map<Session, unknown>();
+  /** The resources whose connection the program has asked for in vain, with the errors. */
+  readonly #missing = new Map<string, unknown>();
   #escaped?: Session;
   #failed?: Session;
   /** The suspect statements without an answer from the server. */
@@ -168,6 +171,20 @@ export class Gate {
   /** Notes that a borrower's branch has not begun. It keeps a temporary error for `retry()`, because an ORM may replace it. */
   noteFailedBegin(error: AssentError): void {
     if (error.retryable && this.isOpen) [this.temporaryError, this.#failed] = [error, undefined];
+  }
+
+  /** Forbids the commit, unless `noteEnlisted()` follows for the resource. */
+  noteMissing(resource: string, error: unknown): void {
+    this.#missing.set(resource, error);
+  }
+
+  noteEnlisted(resource: string): void {
+    this.#missing.delete(resource);
+  }
+
+  /** Forbids the commit if a call's arguments are refused. The backend does so for its other errors. */
+  noteCallError(what: string, error: unknown): void {
+    if (error instanceof UsageError) this.forbidCommit(`${what} has failed: ${error.message}`, error);
   }
 
   /** Notes a statement as the program has written it. */
@@ -313,6 +330,9 @@ export class Gate {
     if (this.#probes.size > 0) this.forbidCommit("a query has run after the transaction's function returned. Await it");
     for (const [, error] of this.history.failures) {
       this.forbidCommit(`a statement has failed: ${readMessage(error)}. ${HOW_TO_GO_ON}`, error, isTemporaryError(error));
+    }
+    for (const [resource, error] of this.#missing) {
+      this.forbidCommit(`work on ${resource} is missing: ${readMessage(error)}. ${HOW_TO_TRY}`, error, isTemporaryError(error));
     }
     if (this.history.hasStrandedWrite) this.forbidCommit(HOW_TO_UNDO);
     if (this.history.hasDoubtfulHook) this.forbidCommit(HOW_TO_HOOK);
