@@ -47,7 +47,7 @@ export class Lender {
   #timer?: NodeJS.Timeout;
   #own?: object;
 
-  constructor(gate: Gate, guard: Guard, link: Link, { isolation, readOnly = false }: Modes, timeoutMs: number) {
+  constructor(readonly resource: string, gate: Gate, guard: Guard, link: Link, { isolation, readOnly = false }: Modes, timeoutMs: number) {
     this.#gate = gate;
     this.#guard = guard;
     this.#link = link;
@@ -90,7 +90,8 @@ export class Lender {
   }
 
   /** Forbids the commit if a borrower is in the middle of its work. */
-  checkFinished(resource: string): void {
+  checkFinished(): void {
+    const { resource } = this;
     if (this.#sharing.innermost) this.#gate.forbidCommit(`an ORM's transaction on ${resource} was still open when the function returned. Await it`);
     if (this.#unused.size > 0) this.#gate.forbidCommit(`a connection to ${resource} was taken, but neither used nor released. Await its work`);
   }
@@ -103,7 +104,7 @@ export class Lender {
         return send(replacement);
       },
     };
-    this.#gate.noteSubmitted(this.#link, sql);
+    this.#gate.noteSubmitted(this.resource, this.#link, sql);
     return this.#guard.track(statement.what, this.#link, () => {
       screen?.();
       const result = this.#link.hasBorrowers ? this.#enqueue(borrower, statement) : this.#sharing.pass(borrower, statement);

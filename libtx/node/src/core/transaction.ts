@@ -65,8 +65,7 @@ export class Transaction {
   /** Records what a joined transaction's function does outside of the transaction. */
   readonly #serviceRun?: Run;
   readonly #branches = new Map<string, { source: LinkSource; lender: Promise<Lender> }>();
-  /** Maps each lender to its resource. */
-  readonly #lenders = new Map<Lender, string>();
+  readonly #lenders: Lender[] = [];
   /** Maps each link to its resource. */
   readonly #links = new Map<Link, string>();
   readonly #calls: Call[] = [];
@@ -186,8 +185,8 @@ export class Transaction {
       this.#branches.delete(resource);
       throw error;
     }
-    const lender = new Lender(this.#gate, this.#guard, link, this.#modes, this.#client.timeoutMs);
-    this.#lenders.set(lender, resource);
+    const lender = new Lender(resource, this.#gate, this.#guard, link, this.#modes, this.#client.timeoutMs);
+    this.#lenders.push(lender);
     this.#gate.noteEnlisted(resource);
     return lender;
   }
@@ -348,10 +347,14 @@ export class Transaction {
     return result;
   }
 
-  /** Makes the branch on `resource` commit after the other databases, so that its row locks protect their data too. */
+  /**
+   * Makes the branch on `resource` commit after the other databases, so that its row locks protect their data too. This replaces the
+   * order that Assent derives from the statements.
+   */
   commitLast(resource: string): void {
     this.#gate.checkOpen('t.commitLast()');
     this.#backend.commitLast(checkText('the resource', resource));
+    this.#gate.order.isChosen = true;
   }
 
   /** @internal With the client for tests, `send` does the work of the last `execute()`. */
@@ -409,6 +412,8 @@ export class Transaction {
         if ([...this.#keeper.lenders].some(({ isOpen }) => !isOpen)) this.#gate.forbidCommit(HOW_TO_BORROW, undefined, true);
         const veto = this.#gate.checkCommit();
         if (veto) throw this.#label(veto);
+        // Mark nothing after a failure, because a branch may be missing, and the commit reports the real cause.
+        if (!this.#failure) for (const resource of this.#gate.order.chooseLast()) this.#backend.commitLast(resource);
       } catch (error) {
         clearTimeout(this.#timer);
         if (this.#isExpired) endSpan ??= this.#backend.startSpan?.();
@@ -434,7 +439,7 @@ export class Transaction {
 
   #checkFinished(): void {
     this.#guard.checkFinished(); // Check this first, because a running call is the better explanation.
-    for (const [lender, resource] of this.#lenders) lender.checkFinished(resource);
+    for (const lender of this.#lenders) lender.checkFinished();
   }
 
   #free(): void {

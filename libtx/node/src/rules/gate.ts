@@ -4,6 +4,7 @@
  */
 import { type AssentError, RolledBackError, UsageError } from '../errors';
 import { type DriverError, isTemporaryError, makeRefusal, readMessage } from './causes';
+import { CommitOrder } from './order';
 import { History, type Session, type Span, type Step, type Wrote } from './savepoints';
 import { changesSession, type Control, findControls, isRead, mayCleanUp, mayHideEnd, mayRollBack, mayWrite } from './sql';
 
@@ -64,6 +65,7 @@ export function refuseCall(what: string, failure: unknown): RolledBackError {
 
 export class Gate {
   readonly history = new History();
+  readonly order = new CommitOrder();
   /** A driver's temporary error, unless the program has got past it. An ORM may have replaced it with one of its own. */
   temporaryError?: unknown;
   /** It is set if a service may have committed by itself. No other error may then cause a retry. */
@@ -188,8 +190,9 @@ export class Gate {
   }
 
   /** Notes a statement as the program has written it. */
-  noteSubmitted(session: Session, sql: string): void {
+  noteSubmitted(resource: string, session: Session, sql: string): void {
     this.mayAbstain &&= !mayWrite(sql, session.dialect);
+    this.order.noteStatement(resource, sql, session.dialect);
   }
 
   /** Forbids the commit and refuses all further calls, because a helper may ignore its error and assume that its work is undone. */
@@ -313,6 +316,7 @@ export class Gate {
     this.#remoteCount++;
     this.mayAbstain = false;
     this.#checkPassedLocks(text);
+    this.order.noteRemote(resource, text);
     return this.history.noteRemote(resource, text);
   }
 

@@ -162,6 +162,19 @@ export function changesRows(text: string, dialect: Dialect): boolean {
   return /\b(update|delete|merge|call)\b|^replace /.test(readWords(text, dialect));
 }
 
+/** Whether the text is known to write rows. Unlike `mayWrite()`, it does not count functions and procedures. */
+export function writesRows(text: string, dialect: Dialect): boolean {
+  return readHeads(text, dialect).some(([verb]) => (verb === 'with'
+    ? /\b(insert|(?<!for |for no key )update|delete|merge)\b/.test(readWords(text, dialect))
+    : WRITING_VERBS.includes(verb) || verb === 'merge' || verb === 'truncate'));
+}
+
+/** Whether the text queries the program's data, in a table or through a function. A ping or a look at the catalog does not. */
+export function readsRows(text: string, dialect: Dialect): boolean {
+  if (!readHeads(text, dialect).some(([verb]) => verb === 'select' || verb === 'with' || verb === '(')) return false;
+  return /\bfrom\b(?!\s+["`]?(pg_|information_schema\b|dual\b))/i.test(text) || (!/\bfrom\b/i.test(text) && mayWrite(text, dialect));
+}
+
 /** Whether the text shows rows to its sender. */
 export function returnsRows(text: string, dialect: Dialect): boolean {
   return /^select |\breturning\b/.test(readWords(text, dialect));
