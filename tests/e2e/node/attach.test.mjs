@@ -202,11 +202,10 @@ for (const bank of [bankA, bankM]) {
     }).finally(() => early.release());
   });
 
-  check('a transaction inside another needs outside()', 2, () =>
-    client.transaction(async () => {
-      await assert.rejects(client.transaction(() => deposit()), /inside another one/);
-      await outside(() => client.transaction(() => deposit(2)));
-    }));
+  check('a transaction inside another needs outside()', 2, async () => {
+    await assert.rejects(client.transaction(() => client.transaction(() => deposit())), /inside another one/);
+    await client.transaction(() => outside(() => client.transaction(() => deposit(2))));
+  });
 
   check("callbacks stay in their caller's transaction, or outside", 1, async () => {
     const small = attach(resource, bank.makePool({}, 1)), core = small.pool ?? small;

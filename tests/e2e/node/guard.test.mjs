@@ -5,7 +5,7 @@ import { connect, createServer } from 'node:net';
 import { pipeline } from 'node:stream';
 import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { HazardError, HeuristicError, UsageError } from 'assent';
+import { HazardError, HeuristicError, outside, UsageError } from 'assent';
 import { add, assertChange, bankA, bankB, bankM, connectRaw, makeClient, makeGate, until } from './banks.mjs';
 
 const client = makeClient({ transactionTimeoutMs: 3_600_000 });
@@ -112,7 +112,7 @@ for (const bank of [bankA, bankM]) {
     await deposit(async () => {
       const controller = new AbortController();
       const work = t => Promise.all([t.connect(resource, pool), nextTurn().then(() => controller.abort())]);
-      await assert.rejects(client.transaction(work, { signal: controller.signal }), { name: 'AbortError' });
+      await assert.rejects(outside(() => client.transaction(work, { signal: controller.signal })), { name: 'AbortError' });
     });
     await assertChange([bank], 10, [1], () => deposit(() => {}));
   });

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { test } from 'node:test';
 import { Client as TestingClient } from 'assent/testing';
+import { outside } from 'assent';
 import { add, assertChange, bankA, bankM, connectRaw, makeClient, makeGate, until } from './banks.mjs';
 
 const ID = 65, HOUR_MS = 3_600_000;
@@ -69,7 +70,7 @@ test('mysql2: an abort stops a wait for a row after resetOnRelease', async () =>
   await deposit(client, bankM, pool);
   await client.transaction(async blocker => {
     await (await blocker.connect('bank_m', bankM.pool)).query(add(ID, 1));
-    await assert.rejects(client.transaction(work, { signal: controller.signal }), { name: 'AbortError' });
+    await assert.rejects(outside(() => client.transaction(work, { signal: controller.signal })), { name: 'AbortError' });
     await until(async () => (await countWaiters()) === 0);
   });
 });

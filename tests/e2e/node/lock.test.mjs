@@ -79,7 +79,7 @@ test('close() ends waits, lets a transaction finish, and releases the locks', as
     other.transaction(async t => {
       closed = other.close();
       await waiting;
-      await assert.rejects(other.transaction(assert.fail), /closed/);
+      await assert.rejects(outside(() => other.transaction(assert.fail)), /closed/);
       await t.requireLock(lock);
       await (await t.connect('bank_a', bankA.pool)).query(add(20, 1));
     }),

@@ -134,7 +134,7 @@ test('a connection that a replaced run has opened can begin transactions from it
   await new Promise(resolve => bank.pool.query('SELECT 1', () => resolve(transact(bank))));
 });
 
-test('inside an open transaction the function runs once', () => client.transaction(() => assertRuns(1, conflict, { code: '40001' })));
+test('inside an open transaction the function runs once', () => client.transaction(() => assertRuns(1, () => outside(conflict), { code: '40001' })));
 
 test("an error from outside the run's transactions is not retried", async () => {
   await assertRuns(1, () => bankA.pool.query(CONFLICT.pg), { code: '40001' });

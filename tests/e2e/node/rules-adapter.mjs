@@ -44,10 +44,9 @@ async function inSavepoint(connection, work) {
 
 /** A task has the `program`'s record, its own `memory`, its transaction `t`, and the `handles` of the open `nested` steps. */
 const steps = {
-  transaction(task, list) {
-    const begin = () => client.transaction(t => run({ ...task, t, handles: {} }, list));
-    return task.t ? outside(begin) : begin();
-  },
+  transaction: (task, list) => (task.t ? outside(() => steps.inner(task, list)) : steps.inner(task, list)),
+
+  inner: (task, list) => client.transaction(t => run({ ...task, t, handles: {} }, list)),
 
   retry: (task, attempts, list) => retry(() => {
     task.program.runs++;

@@ -29,6 +29,8 @@ function addCallers(error: unknown): unknown {
   return error;
 }
 
+const HOW_TO_LEAVE = 'it is inside another one, but would commit by itself. ' +
+  'Call its function directly to take part in the outer one, or put it in outside()';
 const HOW_TO_LOCK = "this code has joined a caller's transaction, and would release the lock before the caller commits. " +
   'Lock a row instead, or take the lock in the caller';
 
@@ -51,7 +53,7 @@ export class BaseClient {
   /**
    * Runs `work` in a transaction, commits, and returns its value. If `work` throws, the transaction rolls back and
    * the error is passed on. After `InDoubtError`, `HeuristicError` and `HazardError`, work may be committed.
-   * Inside a joined transaction, `work` becomes a part of that one.
+   * Inside a joined transaction, `work` becomes a part of that one. Inside any other, the call is refused unless it is in `outside()`.
    */
   async transaction<T>(work: (t: Transaction) => T | PromiseLike<T>, options: TransactionOptions = {}): Promise<T> {
     if (typeof work !== 'function') throw new UsageError('client.transaction() needs a function as its first argument');
@@ -62,11 +64,11 @@ export class BaseClient {
     checkSignal(options.signal);
     const outer = readOwnScope().transaction;
     if (outer?.isJoined) return this.#include(outer, work, options);
-    const isNested = outer?.gate.isOpen ?? false;
+    if (outer?.gate.isOpen) outer.gate.refuse('client.transaction()', HOW_TO_LEAVE);
     let transaction: Transaction | undefined, value: T;
     try {
       value = await this.#count(() => traceTransaction(trace => {
-        trace.transaction = transaction = new Transaction(this.#backend, this.#findSource, isNested);
+        trace.transaction = transaction = new Transaction(this.#backend, this.#findSource);
         return transaction.run(work, options);
       }));
     } catch (error) {
@@ -93,7 +95,7 @@ export class BaseClient {
     checkSignal(options.signal);
     // Leave the current scope, because the request belongs to its caller, not to a transaction or retry() around this code.
     return this.#count(() => withoutScope(async () => {
-      const transaction = new Transaction(this.#backend, this.#findSource, false, request);
+      const transaction = new Transaction(this.#backend, this.#findSource, request);
       this.#joined.add(transaction);
       const [result] = await Promise.allSettled([traceTransaction(() => transaction.run(work, options))]);
       return { ...result, vote: transaction.vote };

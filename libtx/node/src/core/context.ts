@@ -79,19 +79,13 @@ export function withTransaction<T>(transaction: Transaction | null, work: () => 
 
 /**
  * Returns the transaction that a call on an attached object belongs to, or `undefined` outside of any.
- * It throws if that transaction is over, can only roll back, or has begun inside another one.
+ * It throws if that transaction is over, or can only roll back.
  */
 export function findTransaction(what: string): Transaction | undefined {
   const { transaction } = readScope();
   if (!transaction) return undefined;
   warnOfBluebird();
   transaction.gate.checkOpen(what);
-  if (transaction.isNested) {
-    throw new UsageError(
-      `${what}: this client.transaction() is inside another one, but would commit by itself. ` +
-        'Call its function directly to take part in the outer one, or put it in outside()',
-    );
-  }
   return transaction;
 }
 

@@ -45,8 +45,6 @@ const SILENT_SERVICE = 'the service has never voted, and may have committed alon
 
 /** What the function of `client.transaction()` works with. Await every call before that function returns. */
 export class Transaction {
-  /** @internal Whether it has begun inside an open transaction. */
-  readonly isNested: boolean;
   /** @internal Whether it is a service's part of a caller's transaction. */
   readonly isJoined: boolean;
   /** @internal The vote of a joined transaction, once it is over. */
@@ -84,8 +82,7 @@ export class Transaction {
   #id?: string;
 
   /** @internal */
-  constructor(backend: Backend, findSource: FindSource, isNested: boolean, request?: JoinRequest) {
-    this.isNested = isNested;
+  constructor(backend: Backend, findSource: FindSource, request?: JoinRequest) {
     this.isJoined = request !== undefined;
     if (this.isJoined) this.#serviceRun = new Run();
     this.#client = backend;
