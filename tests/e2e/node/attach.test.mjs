@@ -192,8 +192,9 @@ for (const bank of [bankA, bankM]) {
 
   check('a connection works only where it was taken', 1, async () => {
     const early = await take();
+    const catchRefusal = () => assert.rejects(async () => deposit(2, early), /taken outside of the transaction/);
+    await assert.rejects(client.transaction(() => deposit(16).then(catchRefusal)), rolledBack(/taken outside/));
     await client.transaction(async () => {
-      await assert.rejects(async () => deposit(2, early), /taken outside of the transaction/);
       await outside(() => deposit(1, early));
       const mine = await take();
       await assert.rejects(outside(() => deposit(4, mine)), /another transaction/);

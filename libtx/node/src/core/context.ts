@@ -43,13 +43,19 @@ export function readOwnScope(): Scope {
   return checkScope(({ transaction, traces }) => !transaction || !(transaction.isJoined || traces.some(({ isOpen }) => isOpen)));
 }
 
-/** Returns whether a transaction has started the caller. Unlike `readScope()`, it never throws. */
-export function isInTransaction(): boolean {
-  return !!scopes.getStore()?.transaction;
+/** Returns the current scope, even another version's, for `inScope()`. Unlike `readScope()`, it never throws. */
+export function peekScope(): Scope {
+  return scopes.getStore() ?? NO_SCOPE;
+}
+
+/** Returns the current transaction, if it is open and this version's. It never throws, and so suits objects that are not attached. */
+export function peekTransaction(): Transaction | undefined {
+  const { version, transaction } = peekScope();
+  return version === VERSION && transaction?.gate.isOpen ? transaction : undefined;
 }
 
 function checkScope(isFree: (foreign: Scope) => boolean): Scope {
-  const scope = scopes.getStore() ?? NO_SCOPE;
+  const scope = peekScope();
   if (scope.version === VERSION) return scope;
   if (isFree(scope) && scope.runs.every(({ state }) => state === 'over')) return { ...NO_SCOPE, transaction: scope.transaction === null ? null : undefined };
   throw new UsageError(`this code uses assent ${VERSION} in a transaction or retry() of assent ${scope.version}, and would commit by itself. ` +
@@ -57,7 +63,7 @@ function checkScope(isFree: (foreign: Scope) => boolean): Scope {
 }
 
 export function inScope<T>(scope: Scope, call: () => T): T {
-  return scope === (scopes.getStore() ?? NO_SCOPE) ? call() : scopes.run(scope, call);
+  return scope === peekScope() ? call() : scopes.run(scope, call);
 }
 
 /** Runs `call` outside of any scope. Use it if a pool may open a connection, whose callbacks would keep the current scope for good. */

@@ -146,6 +146,11 @@ export class Transaction {
     });
   }
 
+  /** @internal Whether the pool has been named to this transaction. */
+  hasSource(source: LinkSource): boolean {
+    return this.#branches.values().some(branch => branch.source === source);
+  }
+
   /** @internal Notes that an attached pool has refused a connection, and so a statement that nobody has seen. */
   noteRefusal(resource: string): void {
     for (const [link, its] of this.#links) if (its === resource) this.#gate.noteRefusal(link);

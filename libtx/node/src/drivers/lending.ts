@@ -1,7 +1,7 @@
 /** Makes a pool lend the current transaction's branch. The pool may be a driver's, or an ORM's own. */
 import { EventEmitter } from 'node:events';
 import { findCallback, isWrapper } from '../core/connection';
-import { checkIntent, findTransaction, readScope, withoutScope } from '../core/context';
+import { checkIntent, findTransaction, peekTransaction, readScope, withoutScope } from '../core/context';
 import { share } from '../core/copies';
 import type { Home, Link } from '../core/link';
 import type { Patches } from '../core/patches';
@@ -10,7 +10,7 @@ import type { Transaction } from '../core/transaction';
 import { UsageError } from '../errors';
 import { Occupancy } from '../rules/pools';
 import { OutsideSession } from '../rules/runs';
-import type { Dialect } from '../rules/sql';
+import { type Dialect, writesRows } from '../rules/sql';
 import { findMysqlLink, mysqlPatches, refusesWaiters } from './mysql2';
 import { failPgQuery, findPgLink, pgPatches } from './pg';
 
@@ -37,8 +37,14 @@ interface Query {
   statement?: { query?: string };
 }
 
-/** For each driver's connection with a fence: its state, if code outside of any transaction has taken it last. */
-const fences = share('fences', () => new WeakMap<object, { outside?: OutsideSession }>());
+/** Throws to refuse a statement. */
+type Check = (what: string, query: Query | undefined) => void;
+
+const HOW_TO_WRITE = 'this write uses the pool beside the connection of t.connect(), and would commit by itself. ' +
+  'Use that connection, attach() the pool, or put the write in outside()';
+
+/** For each driver's connection that has ever had a fence: the check for its present user. */
+const fences = share('fences', () => new WeakMap<object, { check?: Check }>());
 const borrowed = new WeakMap<object, { release: () => void; transaction: Transaction }>();
 
 /** Converts a pool's limit to a number up to 65535. The setting may be a text from the environment, or `Infinity`. */
@@ -65,8 +71,8 @@ export function makeSource<Raw extends object>(lessor: Lessor<Raw>): Source<Raw>
         'If the hook chooses a tenant, later queries keep the first one. Set each tenant with a statement in the transaction', 'AssentWarning');
     },
     async takeLink(): Promise<Link> {
-      const raw = await source.take(), fence = fences.get(raw);
-      if (fence) fence.outside = undefined;
+      const raw = await source.take();
+      dropFence(raw);
       try {
         const limit = source.readLimit(raw);
         source.occupancy.limit = Number(limit) || Infinity;
@@ -87,40 +93,69 @@ function readText(query: Query | string | undefined): string | undefined {
   return typeof query === 'string' ? query : (query?.statement?.query ?? query?.cursor?.text ?? query?.text ?? query?.sql);
 }
 
-/**
- * Makes a connection that was taken outside of a transaction refuse statements from inside one. They would commit alone.
- * It reports its other statements to the runs of `retry()`.
- */
-export function raiseFence<Raw extends object>(raw: Raw, source: Source<Raw>): Raw {
-  const known = fences.get(raw), fence = known ?? {}, { dialect } = source, isPg = dialect === 'postgresql';
-  fence.outside = new OutsideSession(dialect);
-  if (known) return raw;
+/** Fails a call of a driver's `query()` or `execute()` in the way that its arguments ask for. */
+export function failQuery(dialect: Dialect, args: unknown[], error: Error): unknown {
+  if (dialect === 'postgresql') return failPgQuery(args, error);
+  const callback = findCallback(args);
+  if (!callback) throw error;
+  process.nextTick(callback, error);
+  return new EventEmitter(); // mysql2 returns its command.
+}
+
+/** Lets `check` see each statement of the connection, until its next user takes it. */
+function setFence(raw: object, dialect: Dialect, check: Check): void {
+  const known = fences.get(raw), fence = known ?? {}, isPg = dialect === 'postgresql';
+  fence.check = check;
+  if (known) return;
   const patches = isPg ? pgPatches : mysqlPatches, methods = raw as Record<string, Method>;
   for (const name of isPg ? ['query'] : ['query', 'execute', 'addCommand']) {
     const method = patches.findMethod(methods, name);
     patches.replace(methods, name, function (...args) {
       const query = args[0] as Query | undefined;
       try {
-        if (fence.outside && (name !== 'addCommand' || query?.statement)) {
-          const { transaction, runs } = readScope();
-          if (transaction) {
-            throw new UsageError(`${name}(): the connection was taken outside of the transaction, so the statement would commit by ` +
-              'itself. Take the connection inside the transaction, or use it in outside()');
-          }
-          source.screen?.(query);
-          fence.outside.noteOutside(readText(query), runs);
-        }
+        if (name !== 'addCommand' || query?.statement) fence.check?.(`${name}()`, query);
       } catch (error) {
-        if (isPg) return failPgQuery(args, error as Error);
-        const callback = findCallback(args);
-        if (!callback) throw error;
-        process.nextTick(callback, error);
-        return new EventEmitter(); // mysql2 returns its command.
+        return failQuery(dialect, args, error as Error);
       }
       return method.apply(this, args);
     });
   }
   fences.set(raw, fence);
+}
+
+function dropFence(raw: object): void {
+  const fence = fences.get(raw);
+  if (fence) fence.check = undefined;
+}
+
+/**
+ * Makes a connection that was taken outside of a transaction refuse statements from inside one. They would commit alone.
+ * It reports its other statements to the runs of `retry()`.
+ */
+export function raiseFence<Raw extends object>(raw: Raw, source: Source<Raw>): Raw {
+  const session = new OutsideSession(source.dialect);
+  setFence(raw, source.dialect, (what, query) => {
+    const { transaction, runs } = readScope();
+    if (transaction) {
+      const error = new UsageError(`${what}: the connection was taken outside of the transaction, so the statement would commit by ` +
+        'itself. Take the connection inside the transaction, or use it in outside()');
+      if (writesRows(readText(query) ?? '', source.dialect)) transaction.gate.noteCallError('a write', error);
+      throw error;
+    }
+    source.screen?.(query);
+    session.noteOutside(readText(query), runs);
+  });
+  return raw;
+}
+
+/** For a pool that is not attached: makes its connection refuse the writes of a transaction that has passed the pool to `t.connect()`. */
+export function fenceWrites<Raw extends object>(raw: Raw, source: Source<Raw>): Raw {
+  const transaction = peekTransaction(), { dialect } = source;
+  dropFence(raw);
+  if (!transaction?.hasSource(source)) return raw;
+  setFence(raw, dialect, (what, query) => {
+    if (peekTransaction() === transaction && writesRows(readText(query) ?? '', dialect)) transaction.gate.refuse(what, HOW_TO_WRITE);
+  });
   return raw;
 }
 

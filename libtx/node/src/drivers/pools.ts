@@ -1,10 +1,10 @@
 /** The drivers' pools. */
 import { type Callback, callBack, isWrapper } from '../core/connection';
-import { inScope, outside, readScope, withoutScope } from '../core/context';
+import { inScope, outside, peekScope, readScope, withoutScope } from '../core/context';
 import { share } from '../core/copies';
 import type { Patches } from '../core/patches';
 import { UsageError } from '../errors';
-import { borrowBranch, findAcquireListener, type Lessor, makeSource, raiseFence, type Source } from './lending';
+import { borrowBranch, fenceWrites, findAcquireListener, type Lessor, makeSource, raiseFence, type Source } from './lending';
 import { mysqlPatches, readMysqlLimit, watchStream } from './mysql2';
 import { pgPatches } from './pg';
 
@@ -56,11 +56,27 @@ function describePool(core: PgCore | MysqlCore): Lessor<Pooled> {
 export function findSource(pool: unknown): Source<Pooled> {
   const core = findCore(pool);
   if (!core) throw new UsageError('t.connect() needs a pool of pg or mysql2, because it takes a connection and returns it by itself');
-  if (!sources.has(core)) sources.set(core, makeSource(describePool(core)));
+  if (!sources.has(core)) {
+    const source = makeSource(describePool(core));
+    if (canPatch(core)) patchPool(core, source);
+    sources.set(core, source);
+  }
   return sources.get(core)!;
 }
 
+const canPatch = (core: PgCore | MysqlCore) => !('getConnection' in core) || typeof core.releaseConnection === 'function';
+
 export const isAttached = (core: object): boolean => resources.has(sources.get(core)!);
+
+function fence(raw: Pooled, source: Source<Pooled>): Pooled {
+  return resources.has(source) ? raiseFence(raw, source) : fenceWrites(raw, source);
+}
+
+/** Returns a connection on the current transaction's branch, if there is one and the pool is attached. */
+function borrow(source: Source<Pooled>): Promise<Pooled> | undefined {
+  const resource = resources.get(source);
+  return resource === undefined ? undefined : borrowBranch(resource, primaries.get(source) ?? source) as Promise<Pooled> | undefined;
+}
 
 /**
  * Fences the client, and runs its `release()` outside of any scope, so that a waiter which it serves does not inherit the releaser's
@@ -69,7 +85,7 @@ export const isAttached = (core: object): boolean => resources.has(sources.get(c
 function lendOutside(client: Pooled, source: Source<Pooled>): Pooled {
   const release = pgPatches.findMethod(client, 'release');
   pgPatches.replace(client, 'release', destroy => withoutScope(() => release(destroy)));
-  return raiseFence(client, source);
+  return fence(client, source);
 }
 
 /**
@@ -88,37 +104,30 @@ function probePool(patches: Patches, pool: object, method: string, hook: string)
   });
 }
 
-function attachPg(pool: PgCore, source: Source<Pooled>, borrow: () => Promise<Pooled> | undefined): void {
-  probePool(pgPatches, pool, 'query', 'connect');
+function patchPg(pool: PgCore, source: Source<Pooled>): void {
   const connect = pgPatches.bind(pool, 'connect');
   pgPatches.replace(pool, 'connect', callback => {
-    const borrowed = borrow();
+    const borrowed = borrow(source);
     if (!callback) return borrowed ?? withoutScope(connect)!.then(client => lendOutside(client, source));
     if (borrowed) {
       const fail = (error: unknown) => callBack(() => callback(error, undefined, () => {}));
       return void borrowed.then(client => callBack(() => callback(undefined, client, client.release)), fail);
     }
-    const scope = readScope();
+    const scope = peekScope();
     return withoutScope(() => connect((error, client, release) =>
       inScope(scope, () => (error ? callback(error, client, release) : callback(error, client, lendOutside(client as Pooled, source).release)))));
   });
 }
 
-/**
- * Makes a pool of mysql2 lend the branch. It remembers the waiters' callbacks, because the pool calls `getConnection()` again with
- * them.
- */
-function attachMysql(pool: MysqlCore, source: Source<Pooled>, borrow: () => Promise<Pooled> | undefined): void {
-  for (const method of ['query', 'execute']) probePool(mysqlPatches, pool, method, 'getConnection');
+/** Remembers the waiters' callbacks, because the pool calls `getConnection()` again with them. */
+function patchMysql(pool: MysqlCore, source: Source<Pooled>): void {
   const getConnection = mysqlPatches.bind(pool, 'getConnection'), releaseConnection = mysqlPatches.bind(pool, 'releaseConnection');
-  const query = mysqlPatches.bind(pool, 'query');
-  mysqlPatches.replace(pool, 'query', (...args) => (readScope().transaction ? watchStream(query(...args)) : query(...args)));
   const waiters = new WeakSet<Callback>();
   mysqlPatches.replace(pool, 'getConnection', callback => {
     if (waiters.has(callback)) return withoutScope(() => getConnection(callback));
-    const borrowed = borrow(), scope = readScope();
+    const borrowed = borrow(source), scope = peekScope();
     if (borrowed) return void borrowed.then(connection => callBack(() => callback(null, connection)), error => callBack(() => callback(error)));
-    const waiter: Callback = (error, raw) => inScope(scope, () => callback(error, raw && raiseFence(raw as Pooled, source)));
+    const waiter: Callback = (error, raw) => inScope(scope, () => callback(error, raw && fence(raw as Pooled, source)));
     waiters.add(waiter);
     withoutScope(() => getConnection(waiter));
   });
@@ -128,17 +137,28 @@ function attachMysql(pool: MysqlCore, source: Source<Pooled>, borrow: () => Prom
   });
 }
 
+/** Routes the pool's borrowers through `borrow()` and `fence()`, each in its own scope. */
+function patchPool(core: PgCore | MysqlCore, source: Source<Pooled>): void {
+  const take = source.take.bind(source), takeOutside = () => outside(take); // Run it in outside(), because it calls a patched method.
+  if ('getConnection' in core) patchMysql(core, source);
+  else patchPg(core, source);
+  source.take = takeOutside;
+}
+
+function attachMysql(pool: MysqlCore): void {
+  for (const method of ['query', 'execute']) probePool(mysqlPatches, pool, method, 'getConnection');
+  const query = mysqlPatches.bind(pool, 'query');
+  mysqlPatches.replace(pool, 'query', (...args) => (readScope().transaction ? watchStream(query(...args)) : query(...args)));
+}
+
 export function attachPool(resource: string, pool: object): boolean {
   const core = findCore(pool);
-  if (!core || ('getConnection' in core && typeof core.releaseConnection !== 'function')) return false;
+  if (!core || !canPatch(core)) return false;
   const source = findSource(core), known = resources.get(source);
   if (known === resource) return true;
   if (known !== undefined) throw new UsageError(`attach(): the pool is attached as ${known} already, and cannot be ${resource} too`);
-  const borrow = () => borrowBranch(resource, primaries.get(source) ?? source) as Promise<Pooled> | undefined, take = source.take.bind(source);
-  if ('getConnection' in core) attachMysql(core, source, borrow);
-  else attachPg(core, source, borrow);
-  const takeOutside = () => outside(take); // Run it in outside(), because it calls the method that was just replaced.
-  source.take = takeOutside;
+  if ('getConnection' in core) attachMysql(core);
+  else probePool(pgPatches, core, 'query', 'connect');
   resources.set(source, resource);
   return true;
 }

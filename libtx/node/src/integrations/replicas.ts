@@ -1,5 +1,5 @@
 /** Sends a transaction's reads to the primary, as the own transactions of Drizzle and Prisma do. */
-import { isInTransaction, readScope } from '../core/context';
+import { peekTransaction, readScope } from '../core/context';
 import { share } from '../core/copies';
 import type { Patches } from '../core/patches';
 import { mysqlPatches } from '../drivers/mysql2';
@@ -37,7 +37,7 @@ function readDatabase({ options, config }: DriverPool): string | undefined {
 
 /** Checks for a read of Drizzle, which asks for its rows as arrays, on a pool that is not attached. */
 function checkRead(pool: DriverPool, query: { rowMode?: string; rowsAsArray?: boolean } | undefined, resources: Map<unknown, string>): void {
-  if (!(query?.rowMode === 'array' || query?.rowsAsArray) || isAttached(pool) || suspects.has(pool) || !isInTransaction()) return;
+  if (!(query?.rowMode === 'array' || query?.rowsAsArray) || isAttached(pool) || suspects.has(pool) || !peekTransaction()) return;
   suspects.add(pool);
   const resource = resources.get(readDatabase(pool));
   if (!resource) return;

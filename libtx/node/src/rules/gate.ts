@@ -184,7 +184,7 @@ export class Gate {
     this.#missing.delete(resource);
   }
 
-  /** Forbids the commit if a call's arguments are refused. The backend does so for its other errors. */
+  /** Forbids the commit if a call is refused as a misuse. The backend does so for its other errors. */
   noteCallError(what: string, error: unknown): void {
     if (error instanceof UsageError) this.forbidCommit(`${what} has failed: ${error.message}`, error);
   }
