@@ -7,7 +7,8 @@ import { bankA, bankB, bankM, makeClient } from './banks.mjs';
 
 const client = makeClient(), partner = attach(bankB.resource, bankB.makePool());
 const LOOK = {
-  pg: "SELECT concat_ws(' ', current_setting('search_path'), current_user, nullif(current_setting('app.tenant', true), '')) AS tenant",
+  pg: "SELECT concat_ws(' ', current_setting('search_path'), current_user, nullif(current_setting('app.tenant', true), ''), " +
+    "(SELECT string_agg(setting, ' ') FROM pg_settings WHERE name IN ('TimeZone', 'lock_timeout') AND setting <> reset_val)) AS tenant",
   mysql2: 'SELECT DATABASE() AS tenant',
 };
 
@@ -53,6 +54,7 @@ for (const sql of [
   'SELECT set_config($1, $2, true) | search_path | one', 'SELECT set_config($1::text, $2, $3) | app.tenant | one | true',
   'SELECT set_config($1, $2, $3::boolean) | search_path | one | true', "SELECT set_config('search_path', 'one', 'YES')",
   'SELECT set_config(CAST($1 AS text), concat($2::text, NULL), CAST($3 AS boolean)) | search_path | one | 1',
+  "SET LOCAL TIME ZONE 'Asia/Tokyo'", "SELECT set_config('TimeZone', 'Asia/Tokyo', true)", 'SET LOCAL lock_timeout = 1234',
 ]) {
   compare(bankA, `the borrower's COMMIT ends ${JSON.stringify(sql)}`, ['a BEGIN', `a ${sql}`, 'a ?', 'b ?', 'a ?', 'a COMMIT', 'a ?', 'b ?']);
 }
@@ -70,6 +72,10 @@ for (const end of ['COMMIT', 'ROLLBACK']) {
 compare(bankA, 'a rollback restores the tenant, also after an error', [
   'a BEGIN', 'a SET LOCAL search_path = one', 'a SAVEPOINT s', 'a SET LOCAL search_path = two', 'a ROLLBACK TO s', 'a ?',
   'b BEGIN', 'b SET LOCAL search_path = three', 'b SELECT nonsense', 'b ROLLBACK', 'b ?', 'a ?', 'a COMMIT', 'a ?',
+]);
+
+compare(bankA, 'a setting that does not exist harms no later statement', [
+  'a BEGIN', 'a SET nonsense = 1', 'a ROLLBACK', 'b ?', 'a BEGIN', 'a SET CONSTRAINTS ALL DEFERRED', 'a SET LOCAL search_path = one', 'a ?', 'a COMMIT', 'b ?',
 ]);
 
 for (const [bank, one, two, reset] of [

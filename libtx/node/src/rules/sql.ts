@@ -22,6 +22,8 @@ const HEAD_TOKENS = 5;
 const COMPOUND_VERBS = ['if', 'case', 'loop', 'while', 'repeat', 'for', 'declare', '<'];
 const HIDING_WORDS = ['rollback', 'savepoint', 'call', 'execute'];
 const WRITING_VERBS = ['insert', 'update', 'delete', 'replace'];
+/** The words after PostgreSQL's SET that name nothing which `set_config()` could restore. */
+const NO_PARAMETER = /^(transaction(_\w+)?|characteristics|constraints|session|(session_)?authorization|names|xml|seed)$/;
 /** Calls that are no plain reads, but lock nothing. */
 const LOCK_FREE = /\b(nextval|currval|last_insert_id|current_setting|set_config|pg_notify|release_lock|pg_advisory_unlock)\s*\(/gi;
 
@@ -250,8 +252,7 @@ export function changesSession(text: string, dialect: Dialect): boolean {
 }
 
 /**
- * Returns the settings for tenants that the text changes: the database, or PostgreSQL's schemas, role and custom parameters.
- * RESET ALL has the name `all`.
+ * Returns the settings that the text changes: the database, or PostgreSQL's role and parameters. RESET ALL has the name `all`.
  */
 export function findTenantSettings(text: string, dialect: Dialect, values?: unknown): TenantSetting[] {
   if (!/set_config|(^|[;/\n])[ \t]*(set|reset|use)\b/i.test(text)) return [];
@@ -264,9 +265,11 @@ export function findTenantSettings(text: string, dialect: Dialect, values?: unkn
     const start = isCall ? skipCasts(tokens, i + 2) : tokens[i + 1] === 'local' || tokens[i + 1] === 'session' ? i + 2 : i + 1;
     let end = start + 1;
     while (tokens[end] === '.') end += 2;
-    const name = tokens.slice(start, end).join('').replace(/['"]/g, '').toLowerCase().replace(/^schema$/, 'search_path');
+    const name = tokens.slice(start, end).join('').replace(/['"]/g, '').toLowerCase().replace(/^schema$/, 'search_path').replace(/^time$/, 'timezone');
     const isLocal = isSet ? tokens[i + 1] === 'local' : /^(true|'(t|true|on|y|yes|1)')$/i.test(findLastArgument(tokens, i + 2));
-    return /^(all|search_path|role|\w+(\.\w+)+)$/.test(name) ? [{ name, isLocal, isReset: token === 'reset' }] : [];
+    // Share a lasting DateStyle, because Prisma 8 sets it for each borrower, and saving it would cost a request each time.
+    if (name === 'datestyle' && !isLocal) return [];
+    return /^\w+(\.\w+)*$/.test(name) && !NO_PARAMETER.test(name) ? [{ name, isLocal, isReset: token === 'reset' }] : [];
   });
 }
 

@@ -1,5 +1,5 @@
 /**
- * Keeps the settings that choose a tenant apart, among the borrowers of one branch.
+ * Keeps the settings apart among the borrowers of one branch, because a setting may choose a tenant.
  *
  * Each borrower believes that it has a session of its own, and that its COMMIT ends a SET LOCAL. So before a statement, this
  * saves the values that the connection shows, and sets those that the sender expects.
@@ -30,6 +30,11 @@ interface Setting {
 const findSlot = ({ own, shared }: Setting, borrower: Borrower) => own.get(borrower) ?? shared;
 const canReuse = (own: Slot | undefined, isLocal: boolean) => own && (own.isLocal || !isLocal);
 const quote = (text: Slot['value']) => (text == null ? 'NULL' : `E'${text.replace(/['\\]/g, '$&$&')}'`);
+
+/** Whether the connection must get the slot's value. A parameter that does not exist, or that the user may not set, never does. */
+function needsWrite({ name, shown }: Setting, { value }: Slot): boolean {
+  return (value != null || name.includes('.')) && (!shown || shown.value !== value);
+}
 
 function makeRead(settings: Setting[], dialect: Dialect): string {
   return `SELECT ${dialect === 'mysql' ? 'DATABASE()' : settings.map(({ name }) => `current_setting('${name}', true)`).join()}`;
@@ -92,7 +97,8 @@ export class Tenants {
     const unsaved = [...new Set([...wrong, ...claimed])].filter(({ shown }) => shown), slots = unsaved.map(({ shown }) => shown!);
     const values = unsaved.length > 0 ? await this.wire.send(what, makeRead(unsaved, dialect)) : [];
     slots.forEach((slot, i) => (slot.value = values[i]));
-    const targets = wrong.map(each => findSlot(each, borrower)), write = makeWrite(wrong, borrower, dialect);
+    const targets = wrong.map(each => findSlot(each, borrower));
+    const write = makeWrite(wrong.filter((each, i) => needsWrite(each, targets[i])), borrower, dialect);
     if (write) await this.wire.send(what, write);
     wrong.forEach((each, i) => (each.shown = targets[i]));
     for (const { name, isLocal, isReset } of changes) {
