@@ -1,10 +1,10 @@
-// The checks for a pool's hook that chooses a tenant for each borrower, and for the remedy in docs/guide/pitfalls.md.
+// The checks for a pool's hook that chooses a tenant for each borrower.
 import assert from 'node:assert/strict';
+import { AsyncLocalStorage } from 'node:async_hooks';
 import { test } from 'node:test';
-import { setImmediate as tick } from 'node:timers/promises';
 import { makeClient } from './banks.mjs';
 
-const client = makeClient();
+const client = makeClient(), tenants = new AsyncLocalStorage();
 const SQL = {
   pg: {
     hook: name => `SET app.tenant = '${name}'`,
@@ -14,32 +14,16 @@ const SQL = {
   mysql2: { hook: name => `SET @tenant = '${name}'`, remedy: name => `SET @tenant = '${name}'`, look: 'SELECT @tenant AS tenant' },
 };
 
-/**
- * `open()` returns an attached pool or ORM, as `query(sql)`, which returns the rows, and `addHook(hook)`. `hookName` is the name that
- * the warning must have, or `undefined` if no public interface shows the hook.
- */
-export function checkAcquireHook(title, { resource, driver }, hookName, open) {
-  test(`${driver}: ${title} runs once in a transaction, ${hookName ? 'with one warning' : 'unseen'}`, async t => {
-    const { query, addHook } = await open(), sql = SQL[driver], emitWarning = t.mock.method(process, 'emitWarning', () => {});
-    let current;
-    const visit = async (tenants, choose) => {
-      const seen = [];
-      for (current of tenants) {
-        if (choose) await query(choose(current));
-        seen.push((await query(sql.look))[0].tenant);
-        await tick(); // Let the pool take its connection back.
-      }
-      return seen;
-    };
-    assert.deepEqual(await client.transaction(() => visit(['a', 'b'], sql.hook)), ['a', 'b']);
-    addHook(connection => connection.query(sql.hook(current)));
-    assert.deepEqual(await visit(['c', 'd']), ['c', 'd']);
-    assert.deepEqual(await client.transaction(() => visit(['e'])), ['e']);
-    assert.equal(emitWarning.mock.callCount(), 0);
-
-    assert.deepEqual(await client.transaction(() => visit(['f', 'g', 'h'])), ['f', 'f', 'f']);
-    assert.deepEqual(await client.transaction(() => visit(['i', 'j'], sql.remedy)), ['i', 'j']);
-    const warnings = emitWarning.mock.calls.map(({ arguments: [text] }) => /^the pool of (\w+) runs its (\w+) hook only once/.exec(text).slice(1));
-    assert.deepEqual(warnings, hookName ? [[resource, hookName]] : []);
+/** `open()` returns an attached pool or ORM, as `query(sql)`, which returns the rows, and `addHook(hook)`. */
+export function checkAcquireHook(title, { driver }, isVisible, open) {
+  test(`${driver}: ${title} runs ${isVisible ? 'for each borrower' : 'once in a transaction, so a statement must choose the tenant'}`, async () => {
+    const { query, addHook } = await open(), sql = SQL[driver];
+    const look = name => tenants.run(name, async () => {
+      if (!isVisible) await query(sql.remedy(name));
+      return (await query(sql.look))[0].tenant;
+    });
+    addHook(connection => connection.query(sql.hook(tenants.getStore())));
+    assert.deepEqual(await client.transaction(async () => [await look('a'), await look('b'), await look('c')]), ['a', 'b', 'c']);
+    if (isVisible) assert.deepEqual(await client.transaction(() => Promise.all(['d', 'e', 'f'].map(look))), ['d', 'e', 'f']);
   });
 }

@@ -52,7 +52,9 @@ const commands = {
   async connect(resource, port) {
     await banks.get(resource)?.close().catch(() => {});
     const options = { host: '127.0.0.1', port: Number(port), user: 'app', database: 'bank' };
-    const bank = {}, onConnection = raw => void (bank.raw = raw), open = () => openPool(options, onConnection);
+    const bank = {}, open = () => openPool(options, onConnection);
+    // Keep only the driver's own connection. A listener for `acquire` also gets Assent's, for each borrower.
+    const onConnection = connection => void (Symbol.for('assent.connection') in connection || (bank.raw = connection));
     Object.assign(bank, orm ? await ORMS[orm]({ resource, isPg, options, onConnection, openPool: open }) : open());
     if (isAttached && !orm) attach(resource, bank.pool);
     await bank.borrow();

@@ -119,9 +119,46 @@ test('mysql2: connections of a pool without a database choose theirs at the same
 });
 
 for (const bank of [bankA, bankM]) {
-  checkAcquireHook("the pool's listener for acquire", bank, 'acquire', () => {
+  checkAcquireHook("the pool's listener for acquire", bank, true, () => {
     const pool = attach(bank.resource, bank.makePool());
-    if (bank === bankA) pool.on('acquire', () => {}); // It takes no connection, and so must cause no warning.
     return { query: sql => pool.query(sql).then(result => result.rows ?? result[0]), addHook: hook => pool.on('acquire', hook) };
+  });
+
+  const [choose, reset, look] = bank === bankA
+    ? [name => `SET app.tenant = '${name}'`, 'DISCARD ALL', "SELECT current_setting('app.tenant', true)"]
+    : [name => `SET @tenant = '${name}'`, "SET @tenant = ''", 'SELECT @tenant'];
+  const read = on => on.query(look).then(result => Object.values((result.rows ?? result[0])[0])[0]);
+
+  test(`${bank.driver}: the pool's listener for release cleans up after each borrower`, async () => {
+    const pool = attach(bank.resource, bank.makePool()), taken = new Set();
+    pool.on('acquire', connection => taken.add(connection)).on('release', (...args) => {
+      assert.ok(taken.delete(args.at(-1)));
+      args.at(-1).query('ROLLBACK');
+      args.at(-1).query(reset);
+    });
+    assert.equal(await client.transaction(() => pool.query(choose('a')).then(() => read(pool))), '');
+    assert.equal(taken.size, 0);
+  });
+
+  test(`${bank.driver}: the connection of t.connect() keeps the tenant that the pool's listener has given it`, async () => {
+    let current;
+    const pool = attach(bank.resource, bank.makePool()).on('acquire', connection => connection.query(choose(current)));
+    const as = (name, work) => ((current = name), work());
+    for (const before of [() => {}, () => read(pool)]) {
+      await client.transaction(async t => {
+        await as('a', before);
+        const own = await as('b', () => t.connect(bank.resource, pool));
+        assert.deepEqual([await read(own), await as('c', () => read(pool)), await read(own)], ['b', 'c', 'b']);
+      });
+    }
+  });
+
+  test(`${bank.driver}: a listener's failed statement stops its borrower, and forbids the commit`, async () => {
+    const pool = attach(bank.resource, bank.makePool());
+    await assert.rejects(client.transaction(async () => {
+      await read(pool);
+      pool.once('acquire', connection => connection.query('SELECT nonsense'));
+      await assert.rejects(read(pool), /listener.*nonsense/);
+    }), /listener.*nonsense/);
   });
 }

@@ -24,6 +24,8 @@ export interface Scope {
   readonly transaction?: Transaction | null;
   /** The code works for an attached client of Prisma 7. */
   readonly isPrisma?: boolean;
+  /** The code is a pool's hook for this borrower. */
+  readonly hook?: { readonly borrower: object; readonly isAwaited: boolean };
 }
 
 const NO_SCOPE: Scope = { version: VERSION, runs: [], traces: [] };

@@ -1,14 +1,16 @@
 /** Shares one branch among the connections that an attached pool hands out, and that of `t.connect()`. */
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { UsageError } from '../errors';
 import { type Gate, HOW_TO_BIND } from '../rules/gate';
 import { type Modes, READ_ISOLATION } from '../rules/isolation';
 import { type Borrower, Sharing, type Wire } from '../rules/sharing';
 import { readRequest, type Request } from '../rules/sql';
 import { Tenants } from '../rules/tenants';
-import type { Channel, Statement } from './connection';
-import { readScope } from './context';
+import type { Statement } from './connection';
+import { inScope, peekScope, readScope } from './context';
 import type { Guard } from './guard';
 import type { Link } from './link';
+import type { PoolHooks } from './source';
 
 /** How long a statement waits for an idle transaction beside it. That one may be waiting for this one. */
 const PATIENCE_MS = 1000;
@@ -24,12 +26,20 @@ interface Job {
   readonly reject: (error: unknown) => void;
 }
 
+/** Returns a function that runs a hook in the present scope, and marks its statements as the hook's. */
+function makeHookRunner(borrower: Borrower, hooks: PoolHooks | undefined): <T>(run: () => T) => T {
+  const scope = { ...peekScope(), hook: { borrower, isAwaited: !!hooks?.isAwaited } };
+  return run => inScope(scope, run);
+}
+
 /**
  * The borrowers' statements run one at a time, and their transactions take turns. A BEGIN cannot simply wait for the open
  * transaction's end, because it may come from that transaction's own function. So it goes ahead once the branch is idle.
  * After that, a statement waits only if the other transaction's row locks should block it.
  */
 export class Lender {
+  /** Runs the pool's hook for the release of `t.connect()`'s connection, if this lender has run the one for its start. */
+  releaseOwn?: () => void;
   readonly #gate: Gate;
   readonly #guard: Guard;
   readonly #link: Link;
@@ -64,29 +74,39 @@ export class Lender {
     link.guard = guard;
   }
 
-  /** The connection of `t.connect()`. */
-  get own(): object {
-    return (this.#own ??= this.#link.wrap({
-      isBorrowed: false,
-      submit: statement => this.#submit(this.#owner, statement),
-      release() {},
-    }));
+  /** Returns the connection of `t.connect()`. The pool has run its hooks for that already, unless a borrower has come first. */
+  connect(hooks: PoolHooks | undefined): object {
+    if (this.#own) return this.#own;
+    const wrap = (isBorrowed: boolean) => this.#link.wrap({ isBorrowed, submit: statement => this.#submit(this.#owner, statement), release() {} });
+    this.#own = wrap(false);
+    if (hooks && this.#link.hasBorrowers) {
+      const connection = wrap(true), runHook = makeHookRunner(this.#owner, hooks);
+      runHook(() => hooks.acquire(connection));
+      const release = () => runHook(() => hooks.release?.(connection));
+      this.releaseOwn = release;
+    }
+    return this.#own;
   }
 
-  /** Returns a connection for one borrower. */
-  lend(): object {
-    const borrower: Borrower = {};
+  /** Returns a connection for one borrower, after the pool's hook has seen it. */
+  async lend(hooks: PoolHooks | undefined): Promise<object> {
+    const borrower: Borrower = {}, runHook = makeHookRunner(borrower, hooks);
     this.#link.hasBorrowers = true;
-    this.#unused.add(borrower);
-    const channel: Channel = {
+    const connection = this.#link.wrap({
       isBorrowed: true,
       submit: statement => this.#submit(borrower, statement),
       release: (isClosed = false) => {
+        const isFirst = !borrower.isReleased;
+        borrower.isReleased = true;
         this.#unused.delete(borrower);
         this.#tenants.noteRelease(borrower, isClosed);
+        if (isFirst) runHook(() => hooks?.release?.(connection));
       },
-    };
-    return this.#link.wrap(channel);
+    });
+    const acquired = runHook(() => hooks?.acquire(connection));
+    if (hooks?.isAwaited) await acquired;
+    this.#unused.add(borrower);
+    return connection;
   }
 
   /** Forbids the commit if a borrower is in the middle of its work. */
@@ -97,26 +117,51 @@ export class Lender {
   }
 
   #submit(borrower: Borrower, { what, sql, values, send, readStream, screen }: Statement): Promise<unknown> {
+    const { hook } = peekScope(), isFromHook = hook?.borrower === borrower;
+    // Reset only the settings for a hook's DISCARD ALL, which PostgreSQL refuses in a transaction.
+    const reset = isFromHook && /^\s*discard\s+all\b/i.test(sql) ? 'RESET ALL; RESET ROLE' : undefined;
     const statement: Statement = {
-      what, sql, values, readStream, isSent: false,
+      what, sql: reset ?? sql, values, readStream, isFromHook, isSent: false,
       send(replacement) {
         statement.isSent = true;
-        return send(replacement);
+        return send(replacement ?? reset);
       },
     };
+    if (isFromHook && !hook.isAwaited) return this.#submitForListener(borrower, statement);
     this.#gate.noteSubmitted(this.resource, this.#link, sql);
     return this.#guard.track(statement.what, this.#link, () => {
       screen?.();
-      const result = this.#link.hasBorrowers ? this.#enqueue(borrower, statement) : this.#sharing.pass(borrower, statement);
+      const result = this.#link.hasBorrowers
+        ? new Promise((resolve, reject) => this.#enqueue(borrower, statement, resolve, reject))
+        : this.#sharing.pass(borrower, statement);
       if (!statement.readStream) return result;
       this.#streams.set(statement, borrower);
       return result.finally(() => this.#streams.delete(statement));
     }, statement);
   }
 
-  #enqueue(borrower: Borrower, statement: Statement): Promise<unknown> {
+  /**
+   * Sends a statement of a pool's listener. The commit waits for it. A failure ends the transaction, because the borrower may have the
+   * wrong tenant. The result then never settles, because the listener's unhandled error would end the process.
+   */
+  #submitForListener(borrower: Borrower, statement: Statement): Promise<unknown> {
+    return new Promise(onValue => {
+      if (!this.#gate.isUsable) return;
+      const done = new Promise<void>(finish => {
+        const fail = (error: unknown) => finish(this.#gate.noteFailedListener(error));
+        try {
+          this.#enqueue(borrower, statement, value => finish(onValue(value)), fail);
+        } catch (error) {
+          fail(error);
+        }
+      });
+      void this.#guard.trackOwn(this.#link, done.then(() => nextTurn())); // Wait a turn longer, for the listener's next statement.
+    });
+  }
+
+  #enqueue(borrower: Borrower, statement: Statement, resolve: Job['resolve'], reject: Job['reject']): void {
     const { transaction } = readScope(), isOwner = borrower === this.#owner;
-    this.#unused.delete(borrower);
+    if (!statement.isFromHook) this.#unused.delete(borrower);
     // Refuse only code of another scope. Code without one may be a callback that has lost it, so trust its connection.
     if (!isOwner && transaction !== undefined && transaction?.gate !== this.#gate) {
       throw new UsageError(`${statement.what}: the connection belongs to another transaction than this code. Take one from the pool here. ${HOW_TO_BIND}`);
@@ -126,11 +171,9 @@ export class Lender {
       if (reader === borrower || readStream?.() !== 'open') continue;
       throw new UsageError(`${statement.what}: a cursor or stream occupies the transaction's only connection. Read it to its end first`);
     }
-    const request = isOwner ? undefined : readRequest(statement.sql, this.#link.dialect);
-    return new Promise((resolve, reject) => {
-      this.#waiting.push({ borrower, statement, request, calledAt: ++this.#sharing.clock, resolve, reject });
-      this.#advance();
-    });
+    const request = isOwner && !statement.isFromHook ? undefined : readRequest(statement.sql, this.#link.dialect);
+    this.#waiting.push({ borrower, statement, request, calledAt: ++this.#sharing.clock, resolve, reject });
+    this.#advance();
   }
 
   #advance(): void {
@@ -162,6 +205,7 @@ export class Lender {
     this.#isBusy = true;
     const finish = (settle: (outcome: unknown) => void, outcome: unknown) => {
       this.#isBusy = false;
+      if (job.borrower.isReleased) this.#tenants.noteRelease(job.borrower, false);
       settle(outcome);
       this.#advance();
     };
@@ -169,7 +213,7 @@ export class Lender {
     try {
       this.#gate.checkOpen(job.statement.what);
       const { borrower, statement, request } = job;
-      const run = () => (borrower === this.#owner ? this.#sharing.pass(borrower, statement) : this.#sharing.run(borrower, statement, request));
+      const run = () => (borrower === this.#owner && !request ? this.#sharing.pass(borrower, statement) : this.#sharing.run(borrower, statement, request));
       const after = (step: Promise<void> | undefined, next: () => Promise<unknown>) =>
         (step ? step.then(() => (this.#gate.checkOpen(statement.what), next())) : next());
       const result = after(this.#tenants.prepare(borrower, statement, request), () =>

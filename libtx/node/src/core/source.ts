@@ -27,12 +27,19 @@ export type Connection<P extends Pool> = P extends { getConnection(): Promise<in
       ? C
       : never;
 
+/** Runs the program's hooks that a pool has for each borrower. */
+export interface PoolHooks {
+  /** Whether the pool awaits `acquire()`, and so passes its error on. Nobody awaits a listener. */
+  readonly isAwaited: boolean;
+  acquire(connection: object): unknown;
+  release?(connection: object): void;
+}
+
 /** A driver's pool, or an ORM's own. */
 export interface LinkSource {
   readonly occupancy: Occupancy;
   takeLink(): Promise<Link>;
-  /** Notes that a borrower gets a connection which its transaction has taken already. */
-  noteReuse(resource: string): void;
+  readonly hooks?: PoolHooks;
 }
 
 /** Returns the source for a pool, or throws if the argument is not a pool. */

@@ -16,7 +16,7 @@ import { Lender } from './lender';
 import { type Link, LOST, OK } from './link';
 import { Lock } from './lock';
 import { findOrigin, watchService } from './retry';
-import type { Connection, FindSource, LinkSource, Pool } from './source';
+import type { Connection, FindSource, LinkSource, Pool, PoolHooks } from './source';
 import { checkText, encodeValues, type LockOptions, makeLockRequest, type Parameter, type Result, startWait } from './values';
 
 export interface TransactionOptions {
@@ -122,14 +122,15 @@ export class Transaction {
   /** Takes a connection from the pool, as the branch on `resource`. A second call returns the same connection. */
   connect<P extends Pool>(resource: string, pool: P): Promise<Connection<P>> {
     return this.#trackConnect('t.connect()', resource, async () => {
-      const lender = await this.#findLender('t.connect()', checkText('the resource', resource), this.#findSource(pool));
-      return lender.own as Connection<P>;
+      checkText('the resource', resource);
+      const source = this.#findSource(pool), lender = await this.#findLender('t.connect()', resource, source);
+      return lender.connect(source.hooks) as Connection<P>;
     });
   }
 
   /** @internal Returns one more connection on the branch, for an attached pool. */
-  borrow(what: string, resource: string, source: LinkSource): Promise<object> {
-    return this.#trackConnect(what, resource, () => this.#findLender(what, resource, source).then(lender => lender.lend(), (error: unknown) => {
+  borrow(what: string, resource: string, source: LinkSource, hooks: PoolHooks | undefined): Promise<object> {
+    return this.#trackConnect(what, resource, () => this.#findLender(what, resource, source).then(lender => lender.lend(hooks), (error: unknown) => {
       if (error instanceof AssentError) this.#gate.noteFailedBegin(error);
       throw error;
     }));
@@ -158,7 +159,6 @@ export class Transaction {
 
   #findLender(what: string, resource: string, source: LinkSource): Promise<Lender> {
     let branch = this.#branches.get(resource);
-    if (branch?.source === source) source.noteReuse(resource);
     if (!branch) {
       branch = { source, lender: this.#takeTurn(() => this.#enlist(what, resource, source)) };
       this.#branches.set(resource, branch);
@@ -484,6 +484,7 @@ export class Transaction {
   }
 
   #startChecks(): void {
+    for (const lender of this.#lenders) lender.releaseOwn?.();
     for (const link of this.#links.keys()) {
       const quiet = link.awaitQuiet?.();
       if (quiet) void this.#guard.trackOwn(link, quiet);

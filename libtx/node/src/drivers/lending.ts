@@ -5,7 +5,7 @@ import { checkIntent, findTransaction, peekTransaction, readScope, withoutScope 
 import { share } from '../core/copies';
 import type { Home, Link } from '../core/link';
 import type { Patches } from '../core/patches';
-import type { LinkSource } from '../core/source';
+import type { LinkSource, PoolHooks } from '../core/source';
 import type { Transaction } from '../core/transaction';
 import { UsageError } from '../errors';
 import { Occupancy } from '../rules/pools';
@@ -20,8 +20,7 @@ export interface Lessor<Raw extends object = object> extends Home<Raw> {
   take(): Promise<Raw>;
   /** Returns the most connections that the pool of `raw` opens, if it has such a limit. */
   readLimit(raw: Raw): number | undefined;
-  /** Returns the name of the program's hook that the pool runs for each borrower, if a public interface shows one. */
-  findHook?(): string | undefined;
+  readonly hooks?: PoolHooks;
 }
 
 export type Source<Raw extends object = object> = Lessor<Raw> & LinkSource;
@@ -53,23 +52,18 @@ function readPoolSize(limit: unknown): number | undefined {
   return size >= 0 ? Math.min(size, 0xffff) : undefined;
 }
 
-/** Implements `findHook()` for a driver's pool. On pg it skips listeners that take no connection, such as those that count for metrics. */
-export function findAcquireListener(pool: object | undefined, dialect: Dialect): string | undefined {
-  const listeners = (pool as Partial<EventEmitter> | undefined)?.listeners?.('acquire');
-  return listeners?.some(({ length }) => length > 0 || dialect === 'mysql') ? 'acquire' : undefined;
+/** Returns the hooks of a driver's pool, which are its listeners. */
+export function makeListenerHooks(dialect: Dialect, findPool: () => Partial<EventEmitter> | undefined): PoolHooks {
+  return {
+    isAwaited: false,
+    acquire: connection => findPool()?.emit?.('acquire', connection),
+    release: connection => findPool()?.emit?.('release', ...(dialect === 'postgresql' ? [undefined, connection] : [connection])),
+  };
 }
 
 export function makeSource<Raw extends object>(lessor: Lessor<Raw>): Source<Raw> {
-  let hasWarned = false;
   const source = Object.assign(lessor, {
     occupancy: new Occupancy(),
-    noteReuse(resource: string): void {
-      const hook = !hasWarned && lessor.findHook?.();
-      if (!hook) return;
-      hasWarned = true;
-      process.emitWarning(`the pool of ${resource} runs its ${hook} hook only once in a transaction, which has one connection. ` +
-        'If the hook chooses a tenant, later queries keep the first one. Set each tenant with a statement in the transaction', 'AssentWarning');
-    },
     async takeLink(): Promise<Link> {
       const raw = await source.take();
       dropFence(raw);
@@ -160,13 +154,13 @@ export function fenceWrites<Raw extends object>(raw: Raw, source: Source<Raw>): 
 }
 
 /** Returns a connection on the current transaction's branch, or `undefined` outside of any transaction. */
-export function borrowBranch(resource: string, source: Source): Promise<object> | undefined {
+export function borrowBranch(resource: string, source: Source, hooks = source.hooks): Promise<object> | undefined {
   const what = `a query on ${resource}`;
   let transaction;
   try {
     ({ transaction } = readScope());
     checkIntent(what, resource);
-    return findTransaction(what)?.borrow(what, resource, source);
+    return findTransaction(what)?.borrow(what, resource, source, hooks);
   } catch (error) {
     transaction?.noteRefusal(resource);
     return Promise.reject(error as Error);
@@ -183,9 +177,9 @@ export function attachSource<Raw extends object>(resource: string, lessor: Lesso
   const source = makeSource(lessor);
   let hasFired = false;
   return {
-    async borrow(takeOutside: () => Promise<Raw>): Promise<Raw> {
+    async borrow(takeOutside: () => Promise<Raw>, hooks?: PoolHooks): Promise<Raw> {
       hasFired = true;
-      const connection = (await borrowBranch(resource, source)) as (Raw & { release(): void }) | undefined;
+      const connection = (await borrowBranch(resource, source, hooks)) as (Raw & { release(): void }) | undefined;
       if (!connection) return raiseFence(await withoutScope(takeOutside), source);
       borrowed.set(connection, { release: connection.release.bind(connection), transaction: readScope().transaction! });
       return connection;

@@ -1,10 +1,11 @@
 /** The drivers' pools. */
+import type { EventEmitter } from 'node:events';
 import { type Callback, callBack, isWrapper } from '../core/connection';
 import { inScope, outside, peekScope, readScope, withoutScope } from '../core/context';
 import { share } from '../core/copies';
 import type { Patches } from '../core/patches';
 import { UsageError } from '../errors';
-import { borrowBranch, fenceWrites, findAcquireListener, type Lessor, makeSource, raiseFence, type Source } from './lending';
+import { borrowBranch, fenceWrites, type Lessor, makeListenerHooks, makeSource, raiseFence, type Source } from './lending';
 import { mysqlPatches, readMysqlLimit, watchStream } from './mysql2';
 import { pgPatches } from './pg';
 
@@ -13,13 +14,13 @@ interface Pooled {
   destroy(): void;
 }
 
-interface PgCore {
+interface PgCore extends Partial<EventEmitter> {
   options?: { max?: number };
   connect: (callback?: Callback) => Promise<Pooled> | undefined;
 }
 
 /** A pool of the callback interface. One of the promise interface has it as `pool`. */
-interface MysqlCore {
+interface MysqlCore extends Partial<EventEmitter> {
   getConnection: (callback: Callback) => void;
   releaseConnection: (connection: unknown) => void;
   query: (...args: unknown[]) => object;
@@ -41,7 +42,7 @@ function describePool(core: PgCore | MysqlCore): Lessor<Pooled> {
   if (!('getConnection' in core)) {
     return {
       dialect: 'postgresql', take: () => core.connect()!, give, destroy: raw => raw.release(true), readLimit: () => core.options?.max,
-      findHook: () => findAcquireListener(core, 'postgresql'),
+      hooks: makeListenerHooks('postgresql', () => core),
     };
   }
   const take = () => new Promise<Pooled>((resolve, reject: (error: Error) => void) => {
@@ -50,7 +51,7 @@ function describePool(core: PgCore | MysqlCore): Lessor<Pooled> {
     if (promise instanceof Promise) promise.then((taken: { connection: Pooled }) => resolve(taken.connection), reject);
   });
   // A closed connection leaves its pool by itself.
-  return { dialect: 'mysql', take, give, destroy() {}, readLimit: readMysqlLimit, findHook: () => findAcquireListener(core, 'mysql') };
+  return { dialect: 'mysql', take, give, destroy() {}, readLimit: readMysqlLimit, hooks: makeListenerHooks('mysql', () => core) };
 }
 
 export function findSource(pool: unknown): Source<Pooled> {

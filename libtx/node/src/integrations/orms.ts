@@ -1,8 +1,9 @@
 /** The ORMs that make their own pool: Knex, Sequelize and TypeORM. The types are structural, so that the package depends on none. */
+import type { EventEmitter } from 'node:events';
 import { outside } from '../core/context';
 import { share } from '../core/copies';
 import { Patches } from '../core/patches';
-import { attachSource, findAcquireListener } from '../drivers/lending';
+import { attachSource, makeListenerHooks } from '../drivers/lending';
 import { readMysqlLimit } from '../drivers/mysql2';
 import { UsageError } from '../errors';
 import type { Dialect } from '../rules/sql';
@@ -81,7 +82,7 @@ export function attachKnex(resource: string, target: object): boolean {
 interface Sequelize {
   constructor: { version?: string; Transaction?: { prototype: SequelizeTransaction } };
   getDialect(): string;
-  hasHook?(name: string): boolean;
+  runHooks(name: 'afterPoolAcquire', connection: object, options: object): Promise<void>;
   addHook(name: 'beforeQuery', hook: (options: unknown, query: { connection: unknown }) => void): void;
   connectionManager: {
     /** Only this copy has the defaults. */
@@ -98,13 +99,14 @@ export function attachSequelize(resource: string, target: object): boolean {
   const dialect = findDialect('Sequelize', patches.bind(sequelize, 'getDialect')(), { postgres: 'postgresql', mysql: 'mysql' });
   const manager = patches.read(sequelize, 'connectionManager'), take = patches.bind(manager, 'getConnection');
   const give = patches.bind(manager, 'releaseConnection'), destroy = patches.bind(manager, 'destroyConnection');
+  const runHooks = patches.bind(sequelize, 'runHooks');
   deferSequelizeHooks(patches, patches.read(sequelize.constructor, 'Transaction').prototype);
   const pool = attachSource<Raw>(resource, {
     dialect, take: () => take({ useMaster: true }), give, destroy: raw => destroy(raw).catch(() => {}), readLimit: () => manager.config?.pool?.max,
-    findHook: () => (sequelize.hasHook?.('afterPoolAcquire') ? 'afterPoolAcquire' : undefined),
   });
   patches.bind(sequelize, 'addHook')('beforeQuery', (_, { connection }) => pool.checkFired(patches, 'getConnection()', connection));
-  patches.replace(manager, 'getConnection', options => pool.borrow(() => take(options)));
+  patches.replace(manager, 'getConnection', options =>
+    pool.borrow(() => take(options), { isAwaited: true, acquire: connection => runHooks('afterPoolAcquire', connection, options ?? {}) }));
   patches.replace(manager, 'releaseConnection', connection => pool.giveBack(connection, () => give(connection)));
   patches.replace(manager, 'destroyConnection', async connection => pool.giveBack(connection, () => destroy(connection)));
   return true;
@@ -112,12 +114,14 @@ export function attachSequelize(resource: string, target: object): boolean {
 
 const TYPEORM_METHODS = ['obtainMasterConnection', 'obtainSlaveConnection'] as const;
 
+type DriverPool = EventEmitter & { options?: { max?: number } };
+
 interface DataSource {
   options: { type: string };
   subscribers: Subscriber[];
   createQueryRunner: (...args: unknown[]) => QueryRunner;
   /** On PostgreSQL a connection comes with the function that releases it. */
-  driver: Record<(typeof TYPEORM_METHODS)[number], () => Promise<Raw | [Raw, Raw['release']]>> & { master?: { options?: { max?: number } }; pool?: object };
+  driver: Record<(typeof TYPEORM_METHODS)[number], () => Promise<Raw | [Raw, Raw['release']]>> & { master?: DriverPool; pool?: DriverPool };
 }
 
 function screenRunners(patches: Patches, source: DataSource, lending: Lending): void {
@@ -147,7 +151,7 @@ export function attachTypeorm(resource: string, target: object): boolean {
   const pool = attachSource<Raw>(resource, {
     dialect, take: takes[0], give: raw => raw.release(), destroy: raw => isPg && raw.release(true),
     readLimit: isPg ? () => driver.master?.options?.max : readMysqlLimit,
-    findHook: () => findAcquireListener(isPg ? driver.master : driver.pool, dialect),
+    hooks: makeListenerHooks(dialect, () => (isPg ? driver.master : driver.pool)),
   });
   screenRunners(patches, target as unknown as DataSource, pool);
   TYPEORM_METHODS.forEach((name, i) => {

@@ -3,7 +3,7 @@
  * refuse, or forbid the commit. It is above the backend, so the client for tests has the same rules.
  */
 import { type AssentError, RolledBackError, UsageError } from '../errors';
-import { type DriverError, isTemporaryError, makeRefusal, readMessage } from './causes';
+import { type DriverError, isTemporaryError, makeRefusal, noteDriverError, readMessage } from './causes';
 import { CommitOrder } from './order';
 import { History, type Session, type Span, type Step, type Wrote } from './savepoints';
 import { changesSession, type Control, findControls, isRead, mayCleanUp, mayHideEnd, mayRollBack, mayWrite } from './sql';
@@ -199,6 +199,14 @@ export class Gate {
   ban(why: string, cause?: unknown): void {
     this.forbidCommit(why, cause);
     this.#ban = this.#veto;
+  }
+
+  /** Notes that a statement of a pool's listener has failed. */
+  noteFailedListener(error: unknown): void {
+    noteDriverError(error);
+    const why = `a pool's listener has failed: ${readMessage(error)}. Move work that cannot run in a transaction to the event \`connect\``;
+    this.forbidCommit(why, error, isTemporaryError(error));
+    this.ban(why, error);
   }
 
   /** Like `ban()` for a temporary error. It keeps the error for `retry()`, because an ORM may replace it. */

@@ -19,6 +19,8 @@ export interface Query {
   readonly sql: string;
   /** PostgreSQL: the values of the parameters. */
   readonly values?: unknown;
+  /** A pool's hook has sent it. */
+  readonly isFromHook?: boolean;
   /** Hands the call to the driver, or sends `replacement` in its place. */
   readonly send: (replacement?: string) => Promise<unknown>;
 }
@@ -37,6 +39,7 @@ export interface Wire {
 export interface Borrower {
   /** It has sent a BEGIN, even a refused one, so its ROLLBACK must be accepted. An ORM sends that in either case. */
   hasTriedToBegin?: boolean;
+  isReleased?: boolean;
   /** Its latest mark of each name. */
   marks?: Map<string | undefined, Mark>;
   /** Its oldest mark. The later ones cover a part of the same work, so only this one follows the row locks. */
@@ -178,7 +181,7 @@ export class Sharing {
     if (request.kind === 'save') return this.#open(owner, request.savepoint, send);
     const mark = owner.marks?.get(request.savepoint);
     if (mark) return request.kind === 'undo' ? this.#undo(mark, send) : this.#release(mark, send);
-    if (request.savepoint === undefined && owner.hasTriedToBegin) return send();
+    if (request.savepoint === undefined && (owner.hasTriedToBegin || query.isFromHook)) return send();
     if (request.savepoint === undefined) return this.pass(owner, query); // The gate refuses it.
     return this.gate.refuse(query.what, `this connection has no savepoint ${request.savepoint}. Use the connection that has set it`);
   }

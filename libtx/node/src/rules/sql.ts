@@ -273,6 +273,14 @@ export function findTenantSettings(text: string, dialect: Dialect, values?: unkn
   });
 }
 
+/** MariaDB and MySQL: returns the user variables that the text sets, and the session's time zone and SQL mode. */
+export function findVariables(text: string): TenantSetting[] {
+  const words = [...readTokens(text, 'mysql')].filter(token => !/^['"]/.test(token)).join(' ');
+  const assignments = /(?:\bset|,) (?:@ (\w+(?: \. \w+)*)|(?:@ @ )?(?:(?:session|local) (?:\. )?)?(time_zone|sql_mode)) (?:: )?=/g;
+  if (!/(^|; )set (?!statement )/.test(words)) return [];
+  return Array.from(words.matchAll(assignments), ([, user, system]) => ({ name: user ? `@${user.replaceAll(' ', '')}` : `@@SESSION.${system}`, isLocal: false }));
+}
+
 /** Replaces each of PostgreSQL's parameters with its value in quotes, or with empty ones unless that is a text, number or boolean. */
 function fillParameters(tokens: string[], values: unknown[]): string[] {
   return tokens.flatMap((token, i) => {

@@ -6,10 +6,10 @@
  */
 import type { Session } from './savepoints';
 import type { Borrower, Query, Wire } from './sharing';
-import { type Dialect, findTenantSettings, type Request, type TenantSetting } from './sql';
+import { type Dialect, findTenantSettings, findVariables, type Request, type TenantSetting } from './sql';
 
 interface Slot {
-  /** It is out of date while the connection shows this slot. */
+  /** It is out of date while the connection shows this slot. For a variable of MariaDB or MySQL, it names a copy, which keeps the type. */
   value?: string | null;
   isLocal?: boolean;
   /** The value comes from a RESET. A later setting for the whole transaction replaces it. */
@@ -31,42 +31,44 @@ const findSlot = ({ own, shared }: Setting, borrower: Borrower) => own.get(borro
 const canReuse = (own: Slot | undefined, isLocal: boolean) => own && (own.isLocal || !isLocal);
 const quote = (text: Slot['value']) => (text == null ? 'NULL' : `E'${text.replace(/['\\]/g, '$&$&')}'`);
 
-/** Whether the connection must get the slot's value. A parameter that does not exist, or that the user may not set, never does. */
+/**
+ * Whether the connection must get the slot's value. A parameter that does not exist, or that the user may not set, never does.
+ * A session of MariaDB or MySQL cannot return to having no database, so it then keeps its current one, as in a pool.
+ */
 function needsWrite({ name, shown }: Setting, { value }: Slot): boolean {
   return (value != null || name.includes('.')) && (!shown || shown.value !== value);
 }
 
-function makeRead(settings: Setting[], dialect: Dialect): string {
-  return `SELECT ${dialect === 'mysql' ? 'DATABASE()' : settings.map(({ name }) => `current_setting('${name}', true)`).join()}`;
-}
+const isVariable = ({ name }: Setting) => name.startsWith('@');
 
-/**
- * Returns the statement that sets the borrower's values. A session of MariaDB or MySQL cannot return to having no database, so it then
- * keeps its current one, as in a pool.
- */
-function makeWrite(settings: Setting[], borrower: Borrower, dialect: Dialect): string | undefined {
-  if (settings.length === 0) return undefined;
-  const database = findSlot(settings[0], borrower).value;
-  if (dialect === 'mysql') return database ? `USE \`${database.replaceAll('`', '``')}\`` : undefined;
-  return `SELECT ${settings.map(each => `set_config('${each.name}', ${quote(findSlot(each, borrower).value)}, true)`).join()}`;
+/** Returns the statements that set the borrower's values. */
+function makeWrites(settings: Setting[], borrower: Borrower, dialect: Dialect): string[] {
+  const read = (setting: Setting) => findSlot(setting, borrower).value;
+  if (dialect === 'mysql') return settings.map(each => (isVariable(each) ? `SET ${each.name} = ${read(each)}` : `USE \`${read(each)!.replaceAll('`', '``')}\``));
+  return settings.length > 0 ? [`SELECT ${settings.map(each => `set_config('${each.name}', ${quote(read(each))}, true)`).join()}`] : [];
 }
 
 export class Tenants {
   readonly #settings = new Map<string, Setting>();
+  #copyCount = 0;
 
-  /** What `owner` sets holds for the whole transaction. */
+  /** What `owner` sets holds for the whole transaction. What a pool's hook sets holds only for its borrower. */
   constructor(readonly session: Session, readonly wire: Wire, readonly owner: Borrower) {}
 
   /** Gives the connection this borrower's settings before a statement. If it returns a promise, the statement must wait for that. */
-  prepare(borrower: Borrower, { what, sql, values }: Query, request: Request | undefined): Promise<void> | undefined {
+  prepare(borrower: Borrower, { what, sql, values, isFromHook = false }: Query, request: Request | undefined): Promise<void> | undefined {
     if (request?.kind === 'release' || request?.kind === 'undo') return void this.#noteEnd(borrower, request.kind, request.savepoint);
-    if (borrower === this.owner && this.#settings.size === 0) return undefined;
+    const { dialect } = this.session, isShared = borrower === this.owner && !isFromHook;
+    if (isShared && this.#settings.size === 0) return undefined;
+    // Follow only a hook's variables, because saving one would change what ROW_COUNT() tells the program's own SET.
+    const found = [...findTenantSettings(sql, dialect, values), ...(isFromHook && dialect === 'mysql' ? findVariables(sql) : [])];
     let changes: TenantSetting[] = [];
-    for (const change of findTenantSettings(sql, this.session.dialect, values).flatMap(each => this.#expand(each))) {
+    for (const change of found.flatMap(each => this.#expand(each))) {
       // Share a SET LOCAL outside of a borrower's transaction, because it can only be meant for the whole transaction.
-      if (borrower === this.owner || (change.isLocal && !borrower.marks?.has(undefined))) {
+      if (isShared || (change.isLocal && !borrower.marks?.has(undefined))) {
         changes = changes.filter(({ name, isReset }) => !isReset || name !== change.name);
         this.#dropResets(change.name);
+        this.#settings.get(change.name)?.own.delete(this.owner);
       } else {
         changes.push(change);
       }
@@ -75,6 +77,9 @@ export class Tenants {
     for (const { name } of changes) {
       const shared = {};
       if (!this.#settings.has(name)) this.#settings.set(name, { name, shared, own: new Map(), shown: shared });
+      // Keep the owner's value, because the hook's tenant becomes the shared one at its borrower's release.
+      const setting = this.#settings.get(name)!;
+      if (isFromHook && borrower !== this.owner && !setting.own.has(this.owner)) setting.own.set(this.owner, setting.shared);
     }
     const wrong = [...this.#settings.values()].filter(each => each.shown !== findSlot(each, borrower));
     return changes.length > 0 || wrong.length > 0 ? this.#switch(borrower, what, wrong, changes) : undefined;
@@ -94,12 +99,9 @@ export class Tenants {
   async #switch(borrower: Borrower, what: string, wrong: Setting[], changes: TenantSetting[]): Promise<void> {
     const { dialect } = this.session, find = ({ name }: TenantSetting) => this.#settings.get(name)!;
     const claimed = changes.filter(change => !canReuse(find(change).own.get(borrower), change.isLocal)).map(find);
-    const unsaved = [...new Set([...wrong, ...claimed])].filter(({ shown }) => shown), slots = unsaved.map(({ shown }) => shown!);
-    const values = unsaved.length > 0 ? await this.wire.send(what, makeRead(unsaved, dialect)) : [];
-    slots.forEach((slot, i) => (slot.value = values[i]));
+    await this.#save(what, [...new Set([...wrong, ...claimed])].filter(({ shown }) => shown));
     const targets = wrong.map(each => findSlot(each, borrower));
-    const write = makeWrite(wrong.filter((each, i) => needsWrite(each, targets[i])), borrower, dialect);
-    if (write) await this.wire.send(what, write);
+    for (const write of makeWrites(wrong.filter((each, i) => needsWrite(each, targets[i])), borrower, dialect)) await this.wire.send(what, write);
     wrong.forEach((each, i) => (each.shown = targets[i]));
     for (const { name, isLocal, isReset } of changes) {
       const setting = this.#settings.get(name)!, own = setting.own.get(borrower);
@@ -107,6 +109,19 @@ export class Tenants {
       slot.isLocal &&= isLocal || isReset;
       slot.isReset &&= isReset;
       setting.own.set(borrower, (setting.shown = slot));
+    }
+  }
+
+  /** Saves the connection's values in the slots that it shows. */
+  async #save(what: string, settings: Setting[]): Promise<void> {
+    const slots = settings.map(({ shown }) => shown!);
+    if (this.session.dialect === 'postgresql') {
+      const values = slots.length > 0 ? await this.wire.send(what, `SELECT ${settings.map(({ name }) => `current_setting('${name}', true)`).join()}`) : [];
+      return slots.forEach((slot, i) => (slot.value = values[i]));
+    }
+    for (const [i, setting] of settings.entries()) {
+      if (isVariable(setting)) await this.wire.send(what, `SET ${(slots[i].value ??= `@assent_${++this.#copyCount}`)} = ${setting.name}`);
+      else [slots[i].value] = await this.wire.send(what, 'SELECT DATABASE()');
     }
   }
 

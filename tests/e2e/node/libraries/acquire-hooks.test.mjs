@@ -8,7 +8,7 @@ import { settings } from '../settings.mjs';
 import { openOrm } from './orms.mjs';
 
 for (const bank of [bankA, bankM]) {
-  checkAcquireHook("Sequelize's afterPoolAcquire", bank, 'afterPoolAcquire', () => {
+  checkAcquireHook("Sequelize's afterPoolAcquire", bank, true, () => {
     const { sequelize } = openOrm('Sequelize', bank).Note;
     return {
       query: async sql => (await sequelize.query(sql))[0],
@@ -16,14 +16,14 @@ for (const bank of [bankA, bankM]) {
     };
   });
 
-  checkAcquireHook("a listener for acquire on TypeORM's pool", bank, 'acquire', async () => {
+  checkAcquireHook("a listener for acquire on TypeORM's pool", bank, true, async () => {
     const { manager } = await openOrm('TypeORM', bank), { master, pool } = manager.dataSource.driver;
     return { query: sql => manager.query(sql), addHook: hook => (master ?? pool).on('acquire', hook) };
   });
 
   const db = attach(bank.resource, knex({ client: bank.driver, connection: settings(bank.resource) }));
   after(() => db.destroy());
-  checkAcquireHook("Knex's acquireSuccess", bank, undefined, () => ({
+  checkAcquireHook("Knex's acquireSuccess", bank, false, () => ({
     query: sql => db.raw(sql).then(result => result.rows ?? result[0]),
     addHook: hook => db.client.pool.on('acquireSuccess', (_, connection) => hook(connection)),
   }));
