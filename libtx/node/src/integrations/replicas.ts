@@ -2,6 +2,7 @@
 import { peekTransaction, readScope } from '../core/context';
 import { share } from '../core/copies';
 import type { Patches } from '../core/patches';
+import { failQuery } from '../drivers/lending';
 import { mysqlPatches } from '../drivers/mysql2';
 import { pgPatches } from '../drivers/pg';
 import { attachReplica, findCore, isAttached } from '../drivers/pools';
@@ -29,23 +30,21 @@ interface DriverPool {
 
 /** For the prototype of each driver's pools: the resources of the attached ones, by the names of their databases. */
 const databases = share('databases', () => new WeakMap<object, Map<string | undefined, string>>());
-const suspects = new WeakSet<object>();
 
 function readDatabase({ options, config }: DriverPool): string | undefined {
   return /\/([^/?]*)(\?|$)/.exec(options?.connectionString ?? '')?.[1] ?? (options ?? config?.connectionConfig)?.database;
 }
 
-/** Checks for a read of Drizzle, which asks for its rows as arrays, on a pool that is not attached. */
-function checkRead(pool: DriverPool, query: { rowMode?: string; rowsAsArray?: boolean } | undefined, resources: Map<unknown, string>): void {
-  if (!(query?.rowMode === 'array' || query?.rowsAsArray) || isAttached(pool) || suspects.has(pool) || !peekTransaction()) return;
-  suspects.add(pool);
+/** Returns the refusal for a transaction's read on a pool that is not attached. Drizzle's reads ask for their rows as arrays. */
+function checkRead(pool: DriverPool, query: { rowMode?: string; rowsAsArray?: boolean } | undefined, resources: Map<unknown, string>): Error | undefined {
+  if (!(query?.rowMode === 'array' || query?.rowsAsArray) || isAttached(pool) || !peekTransaction()) return undefined;
   const resource = resources.get(readDatabase(pool));
-  if (!resource) return;
-  process.emitWarning(`a transaction has read from a pool that is not attached, and whose database has the same name as that of ${resource}. ` +
-    "Such a read misses the transaction's writes. Pass the result of Drizzle's withReplicas() to attach(), or read in outside()", 'AssentWarning');
+  if (!resource) return undefined;
+  return new UsageError(`query(): the pool is not attached, and its database has the same name as that of ${resource}. A replica would miss ` +
+    "the transaction's writes. Pass the pool or the result of Drizzle's withReplicas() to attach(), or read in outside()");
 }
 
-/** Warns once of each pool that may be a forgotten replica of `attached`. It cannot refuse, because a program may want such a read. */
+/** Refuses a transaction's reads on each pool that may be a forgotten replica of `attached`. */
 export function watchOtherPools(resource: string, attached: object): void {
   const pool = findCore(attached) as unknown as DriverPool, patches = 'getConnection' in pool ? mysqlPatches : pgPatches;
   let prototype: DriverPool | undefined;
@@ -54,8 +53,8 @@ export function watchOtherPools(resource: string, attached: object): void {
   if (!databases.has(prototype)) {
     const query = patches.findMethod(prototype, 'query'), resources = new Map<string | undefined, string>();
     patches.replace(prototype, 'query', function (...args) {
-      checkRead(this, args[0] as object | undefined, resources);
-      return query.apply(this, args);
+      const refusal = checkRead(this, args[0] as object | undefined, resources);
+      return refusal ? failQuery(patches === pgPatches ? 'postgresql' : 'mysql', args, refusal) : query.apply(this, args);
     });
     databases.set(prototype, resources);
   }

@@ -141,16 +141,14 @@ for (const bank of [bankA, bankM]) {
     assert.throws(() => attach(bank.resource, core.withReplicas(db.$primary, [drizzle.mock()])), /needs a pool/);
   });
 
-  test(`${bank.driver}: a transaction's read from a replica that is not attached causes one warning`, async t => {
+  test(`${bank.driver}: a transaction's read from a replica that is not attached is refused`, async () => {
     const [core, drizzle] = bank === bankA ? [pgCore, drizzlePg] : [mysqlCore, drizzleMysql];
-    const notes = (core.pgTable ?? core.mysqlTable)('notes', { id: (core.integer ?? core.int)() }), { mock } = t.mock.method(process, 'emitWarning', () => {});
+    const notes = (core.pgTable ?? core.mysqlTable)('notes', { id: (core.integer ?? core.int)() });
     const db = core.withReplicas(drizzle(attach(bank.resource, makePool(bank))), [drizzle(makePool(bank))]), read = (on = db) => on.select().from(notes);
     const other = drizzle(bank.makePool({ database: bank === bankA ? 'postgres' : 'information_schema' }));
     await read();
     await client.transaction(() => Promise.all([outside(read), read(db.$primary), assert.rejects(read(other))]));
-    assert.equal(mock.callCount(), 0);
-    await client.transaction(() => Promise.all([read(), read()]));
-    assert.deepEqual(mock.calls.map(({ arguments: [text] }) => /not attached.*withReplicas/.test(text)), [true]);
+    for (let round = 0; round < 2; round++) await assert.rejects(client.transaction(() => read()), ({ cause }) => /not attached.*withReplicas/.test(cause.message));
   });
 }
 
