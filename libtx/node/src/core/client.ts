@@ -4,6 +4,7 @@ import type { Gate } from '../rules/gate';
 import { checkIsolation } from '../rules/isolation';
 import { unlessAborted } from './abort';
 import type { Backend, BackendLock, LockRequest, Outcome } from './backend';
+import { patchBluebird } from './bluebird';
 import { readOwnScope, withoutScope } from './context';
 import { runHooks } from './hooks';
 import { checkJoinOptions, type Joined, type JoinOptions } from './join';
@@ -41,6 +42,7 @@ export class BaseClient {
   readonly #joined = new WeakSet<Transaction>();
   readonly #lockWaits = new Set<AbortController>();
   #callCount = 0;
+  #isUsed = false;
   #onIdle?: () => void;
   #closing?: Promise<void>;
 
@@ -48,6 +50,7 @@ export class BaseClient {
   constructor(backend: Backend, findSource: FindSource) {
     this.#backend = backend;
     this.#findSource = findSource;
+    patchBluebird();
   }
 
   /**
@@ -181,6 +184,8 @@ export class BaseClient {
 
   async #count<T>(call: () => Promise<T>): Promise<T> {
     if (this.#closing) throw new UsageError('the client is closed');
+    if (!this.#isUsed) patchBluebird(); // Look again, because the program may have loaded it after it made the client.
+    this.#isUsed = true;
     this.#callCount++;
     try {
       return await call();

@@ -5,7 +5,6 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { UsageError } from '../errors';
 import type { Run } from '../rules/runs';
-import { warnOfBluebird } from './bluebird';
 import { share, shareWithAllVersions, VERSION } from './copies';
 import type { Transaction } from './transaction';
 
@@ -91,10 +90,8 @@ export function withTransaction<T>(transaction: Transaction | null, work: () => 
  */
 export function findTransaction(what: string): Transaction | undefined {
   const { transaction } = readScope();
-  if (!transaction) return undefined;
-  warnOfBluebird();
-  transaction.gate.checkOpen(what);
-  return transaction;
+  transaction?.gate.checkOpen(what);
+  return transaction ?? undefined;
 }
 
 /** The resources that are attached with `strict`. */
