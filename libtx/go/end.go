@@ -94,7 +94,8 @@ func (t *Tx) finish(workErr error, isAbort bool) {
 	t.ending.deadlock = t.txn.Check()
 	t.gate.ForbidCommit("", t.ctx.Err())
 	keepsLocks := len(t.locks.List()) > 0
-	t.ending.triedCommit = t.gate.CheckCommit(workErr == nil) && t.gate.Stop(t.checkKeptLocks()) == nil
+	t.ending.triedCommit = t.gate.CheckCommit(workErr == nil) && t.gate.Stop(t.checkKeptLocks()) == nil &&
+		t.gate.Stop(t.orderBranches()) == nil
 	if t.join != nil {
 		t.planVote(workErr)
 	}
@@ -112,6 +113,16 @@ func (t *Tx) finish(workErr error, isAbort bool) {
 		// Wait for the branches if it keeps locks, because a lock's next owner must see the changes.
 		t.ending.err = t.txn.Commit(t.ctx, t.waits || keepsLocks)
 	}
+}
+
+// orderBranches marks the branches whose row locks must outlast the other commits.
+func (t *Tx) orderBranches() error {
+	for _, resource := range t.gate.ChooseLast() {
+		if err := t.txn.CommitLast(resource); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // tidy waits for the branch's running call, and closes its rows and statements. A driver may wait for a silent server

@@ -221,8 +221,14 @@ func (t *Tx) Lock(ctx context.Context, name string, options ...LockOption) error
 
 // CommitLast makes the branch on resource commit after those in the other databases, so that its row locks protect
 // their data too. The transaction must already have a connection to the resource, or a remote call on it.
+//
+// Without this call, a branch commits last if it has taken an explicit lock, or has written before another one has
+// read. Call it for a lock that the statements do not show, such as a function's. Only your marks count then.
 func (t *Tx) CommitLast(resource string) error {
-	return t.turnstile.Do(t.ctx, func(context.Context) error { return t.txn.CommitLast(resource) })
+	return t.turnstile.Do(t.ctx, func(context.Context) error {
+		t.gate.NoteCommitLast()
+		return t.txn.CommitLast(resource)
+	})
 }
 
 // RequireLock lets the transaction commit only if the lock has not been lost.

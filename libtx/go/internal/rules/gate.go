@@ -13,6 +13,7 @@ import (
 type Gate struct {
 	mu    sync.Mutex
 	state State
+	order order
 	history
 
 	mustRefuse bool // a joined transaction has written or failed, so it cannot abstain
@@ -172,6 +173,9 @@ func (g *Gate) CheckStatement(s *Statement) (plan Plan, err error) {
 	}
 	if s.IsJoined {
 		g.noteWrites(s)
+	}
+	for _, text := range s.Texts {
+		g.order.noteStatement(s.Resource, lexer{rest: text, isMySQL: s.IsMySQL})
 	}
 	b.mayBeDirty = b.mayBeDirty || s.touchesSession()
 	plan.Restore, plan.Locals = g.planLocals(b, s)

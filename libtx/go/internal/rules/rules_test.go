@@ -32,6 +32,46 @@ func TestSharedLocksAndWrites(t *testing.T) {
 	}
 }
 
+// Each step is a resource's letter and its statement. The resource r is remote.
+func TestChooseLast(t *testing.T) {
+	const write, read, lock = "UPDATE t SET n = 1", "SELECT n FROM t", "SELECT n FROM t FOR UPDATE"
+	for _, c := range []struct {
+		want  string
+		steps []string
+	}{
+		{"", []string{"a" + write, "b" + write}},
+		{"", []string{"a" + read, "b" + read, "a" + write, "bSELECT 1", "b" + write}},
+		{"", []string{"a" + write, "a" + read, "b" + write}},
+		{"", []string{"a" + lock, "a" + write, "b" + read}},
+		{"", []string{"a" + lock, "b" + write, "c" + write}},
+		{"", []string{"a" + lock, "a" + write, "rRPUSH"}},
+		{"", []string{"a" + write, "bSELECT version()", "bSELECT format_type(oid, 0) FROM pg_catalog.pg_type", "b" + write}},
+		{"a", []string{"a" + write, "b" + read, "b" + write}},
+		{"a", []string{"a/* why */ WITH w AS (DELETE FROM t) SELECT 1", "bSELECT counter()", "b" + write}},
+		{"a", []string{"aSET LOCAL x.y = 1; " + write, "bWITH w AS (" + read + ") TABLE w", "b" + write}},
+		{"a", []string{"a" + write, "b" + lock, "b" + write, "rRPUSH"}},
+		{"a", []string{"a" + lock, "a" + write, "r@credit"}},
+		{"b", []string{"a" + read, "b" + lock, "a" + lock, "a" + write, "b" + write}},
+		{"r", []string{"r" + lock, "a" + write, "r" + write}},
+		{"ab", []string{"a" + write, "b" + lock, "b" + write, "c" + write}},
+	} {
+		var g Gate
+		for _, step := range c.steps {
+			if resource, text := step[:1], step[1:]; resource == "r" {
+				g.NoteRemote(resource, text, WroteUnknown)
+			} else if _, err := g.CheckStatement(&Statement{Resource: resource, Texts: []string{text}}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if got := strings.Join(g.ChooseLast(), ""); got != c.want {
+			t.Errorf("%q: got %q, want %q", c.steps, got, c.want)
+		}
+		if g.NoteCommitLast(); g.ChooseLast() != nil {
+			t.Errorf("%q: the program's choice does not win", c.steps)
+		}
+	}
+}
+
 func TestScanOfCompoundStatements(t *testing.T) {
 	for text, want := range map[string][]Verb{
 		"BEGIN NOT ATOMIC DO 1; COMMIT; END":                            nil,

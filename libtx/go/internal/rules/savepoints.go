@@ -214,6 +214,7 @@ func (g *Gate) NoteRemote(resource, text string, wrote Wrote) {
 	defer g.mu.Unlock()
 	b := g.of(resource)
 	b.isRemote = true
+	g.order.noteRemoteStatement(resource, text)
 	if IsSavepointControl(text, true) {
 		effect := Scan(text, true)[0]
 		if target := b.apply(effect, savepoint{calls: g.calls}); effect.Verb == RollbackTo && target.name != "" {

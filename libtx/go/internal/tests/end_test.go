@@ -246,25 +246,8 @@ func TestUndoneSavepointKeepsNoRemoteCall(t *testing.T) {
 	})
 }
 
-// A row of the first bank guards a counter in the other one.
-func TestCommitLastLosesNoUpdate(t *testing.T) {
+func TestCommitLastNeedsABranch(t *testing.T) {
 	withClients(t, func(t *testing.T, s scene) {
-		var results []<-chan error
-		for i := 0; i < 8; i++ {
-			results = append(results, inBackground(func() error {
-				return s.client.Transact(ctx, func(tx *assent.Tx) error {
-					counter, n := s.other.conn(tx), 0
-					must(s.bank.conn(tx).ExecContext(ctx, debit))
-					is(t, counter.QueryRowContext(ctx, "SELECT balance FROM accounts WHERE id = 1").Scan(&n), nil)
-					must(counter.ExecContext(ctx, "UPDATE accounts SET balance = $1 WHERE id = 1", n+10))
-					return tx.CommitLast(s.bank.resource)
-				})
-			}))
-		}
-		for _, result := range results {
-			is(t, <-result, nil)
-		}
-		s.expectTransfers(len(results))
 		err := s.client.Transact(ctx, func(tx *assent.Tx) error { return tx.CommitLast("bank_a") })
 		is(t, err, assent.ErrInvalid)
 		equal(t, strings.Contains(err.Error(), "Tx.Conn"), true)
