@@ -37,7 +37,12 @@ public interface AssentTransaction extends Transaction {
     /** Lets the commit return as soon as its outcome is certain. Agents then commit the branches. */
     void returnWhenLogged();
 
-    /** Makes the branch on this resource commit after the other databases, so that its row locks protect them too. */
+    /**
+     * Makes the branch on this resource commit after the other databases, so that its row locks protect them too.
+     *
+     * <p>Without this call, a branch commits last if it has taken an explicit lock, or has written before another one
+     * has read. Call it for a lock that the statements do not show, such as a function's. Only your marks count then.
+     */
     void commitLast(String resource);
 
     /**

@@ -6,6 +6,7 @@ import assent.internal.backend.Blame;
 import assent.internal.backend.Errors;
 import assent.internal.rules.sql.Effect;
 import assent.internal.rules.sql.Reads;
+import assent.internal.rules.sql.RowUse;
 import assent.internal.rules.sql.Script;
 import assent.internal.rules.sql.Syntax;
 import java.util.List;
@@ -24,6 +25,7 @@ public final class Gate {
     private final Runs.Run run = Runs.current();
     private final Failures failures = new Failures();
     private final Savepoints savepoints = new Savepoints();
+    private final CommitOrder order = new CommitOrder();
     // True while nothing is changed, and the only errors were duplicate keys. The program may then catch them and
     // commit, because no part can commit without another. Lock tables take a duplicate key to mean "locked".
     private volatile boolean isEmpty;
@@ -63,7 +65,11 @@ public final class Gate {
 
     /** Notes a call that has sent these texts. There are none if it has written without SQL. */
     public void noteResult(String resource, boolean isMySql, List<Script> scripts, int mark, boolean hasFailed) {
+        if (scripts.isEmpty()) {
+            order.noteStatement(resource, RowUse.CHANGE);
+        }
         for (Script script : scripts) {
+            order.noteStatement(resource, script.rowUse());
             for (Effect effect : script.effects()) {
                 savepoints.noteEffect(resource, effect, mark, isMySql, hasFailed);
             }
@@ -134,7 +140,12 @@ public final class Gate {
         noteOwnWork();
         boolean hasWritten = agentsAnswer.orElseGet(() -> !Reads.isRead(statement));
         // The resource's kind is unknown, and MySQL's rules also read PostgreSQL's savepoints.
-        savepoints.noteRemote(resource, Script.scan(statement, Syntax.MYSQL), hasWritten);
+        Script script = Script.scan(statement, Syntax.MYSQL);
+        savepoints.noteRemote(resource, script, hasWritten);
+        if (!script.onlyVerb().equals(statement)) { // A bare word is a command for Redis.
+            order.noteStatement(resource, script.rowUse());
+            order.noteStatement(resource, Script.scan(statement, Syntax.POSTGRESQL).rowUse());
+        }
         if (hasWritten) {
             noteWrite();
         }
@@ -264,6 +275,10 @@ public final class Gate {
     }
 
     // The end
+
+    public CommitOrder order() {
+        return order;
+    }
 
     /** Returns whether the program has called {@link #markRollbackOnly}. */
     public boolean isMarked() {

@@ -56,6 +56,15 @@ class ScriptTest {
         }
     }
 
+    @Test
+    void recognizesLocks() throws IOException {
+        for (Row row : read("locks.tsv")) {
+            Syntax syntax = row.database().equals("mariadb") ? Syntax.MYSQL : Syntax.POSTGRESQL;
+            assertThat(Script.scan(row.text(), syntax).rowUse().locks()).as(row.text())
+                    .isEqualTo(row.verdict().equals("locks"));
+        }
+    }
+
     /** The two texts have one hash code. */
     @Test
     void takesNoTextForAnEarlierOne() {

@@ -30,7 +30,7 @@ public final class Reads {
         return mayWrite(new Lexer(text, Syntax.POSTGRESQL)) || mayWrite(new Lexer(text, Syntax.MYSQL));
     }
 
-    private static boolean mayWrite(Lexer lexer) {
+    static boolean mayWrite(Lexer lexer) {
         boolean isFirst = true;
         boolean isPrefix = false; // MariaDB's SET STATEMENT ... FOR
         for (String token = lexer.next(); !token.isEmpty(); token = lexer.next()) {
@@ -85,7 +85,7 @@ public final class Reads {
         return true;
     }
 
-    private static boolean hasWrite(Lexer lexer) {
+    static boolean hasWrite(Lexer lexer) {
         String previous = ";";
         boolean hasWith = false;
         for (String token = lexer.next(); !token.isEmpty(); token = lexer.next()) {

@@ -18,7 +18,7 @@ import java.util.regex.Pattern;
  * @param mayLockSession it is a write that may take a lock for the whole session
  */
 public record Script(String text, Syntax syntax, List<Effect> effects, String onlyVerb, boolean notifies,
-        boolean isRead, boolean mayLockSession) {
+        boolean isRead, boolean mayLockSession, RowUse rowUse) {
     private static final Effect END = new Effect(Verb.END, "");
     private static final Effect HIDDEN = new Effect(Verb.MAY_RETURN, "");
     private static final Pattern SESSION_LOCK = Pattern.compile("get_lock|advisory_lock", Pattern.CASE_INSENSITIVE);
@@ -66,7 +66,7 @@ public record Script(String text, Syntax syntax, List<Effect> effects, String on
         }
         String verb = onlyVerb == null ? "" : onlyVerb;
         return new Script(text, syntax, List.copyOf(effects), verb, notifies, Reads.isRead(text),
-                isWrite(verb) && SESSION_LOCK.matcher(text).find());
+                isWrite(verb) && SESSION_LOCK.matcher(text).find(), RowUse.scan(new Lexer(text, syntax)));
     }
 
     /** Returns whether this is exactly one SAVEPOINT, RELEASE or ROLLBACK TO. */
