@@ -124,21 +124,18 @@ func (t *Tx) reject(resource string, err error) error {
 	return err
 }
 
-// checkNesting refuses a transaction that would commit alone inside another one. It allows Transact inside Transact,
-// because each call there names its transaction.
+// checkNesting refuses a transaction that would commit alone inside another one. It allows Transact on a goroutine that
+// another Transact has started, because that is the goroutine's own transaction, and no context leads to the outer one.
 func (t *Tx) checkNesting() error {
-	// Skip the walk of the stack, because it could find only an unidentified transaction, which Transact ignores.
-	if !t.isInContext && t.ctx.Value(txKey{}) == nil && running.FindByLabel() == nil {
-		return nil
-	}
 	outer, origin := findOpenTx(t.ctx)
 	if origin == seam.OtherCopy {
 		return refuseOtherCopy(t.ctx)
 	}
-	if outer != nil && (outer.isInContext || t.isInContext) || origin == seam.Unidentified && t.isInContext {
+	isOwnTask := origin == seam.StartedGoroutine && !outer.isInContext && !t.isInContext
+	if outer != nil && !isOwnTask || origin == seam.Unidentified {
 		return outer.reject("", invalid("a transaction is open already, and this one would commit without it; call the "+
-			"function directly if assent.FromContext(ctx) is not nil, or pass assent.Outside(ctx) for a separate transaction%s",
-			origin.Explain()))
+			"function directly with that transaction's context or Tx, or pass assent.Outside(ctx) for a separate "+
+			"transaction%s", origin.Explain()))
 	}
 	t.enclosing = findEnclosingTx(outer, origin)
 	return nil

@@ -77,6 +77,9 @@ type branch struct {
 // An error of work is returned as it is, or wrapped in an *Error if Assent has more to say: that another run can
 // succeed, or that the rollback has failed.
 //
+// Transactions do not nest: inside another one, Transact fails with ErrInvalid and forbids the outer commit, unless ctx
+// is from Outside.
+//
 // With the context of Client.Join, work runs in the joined transaction. Nil then means only that it can still commit.
 func (c *Client) Transact(ctx context.Context, work func(t *Tx) error, options ...TxOption) error {
 	return c.newTx(ctx, options).run(func(_ context.Context, t *Tx) error { return work(t) })

@@ -61,6 +61,8 @@ func (t task) runStep(ctx context.Context, step []any) error {
 			ctx, t.nested = assent.Outside(ctx), nil
 		}
 		return t.client.Do(ctx, runInner)
+	case "inner":
+		return t.client.Do(ctx, runInner)
 	case "retry":
 		return assent.Retry(ctx, func(ctx context.Context) error {
 			t.update(func() { t.Runs++ })

@@ -177,7 +177,9 @@ func TestFakeRefusesRemoteSQL(t *testing.T) {
 func TestFakeLocks(t *testing.T) {
 	one, other := assenttest.New(t).Client, assenttest.New(t).Client
 	try := func(options ...assent.LockOption) error {
-		return other.Transact(ctx, func(tx *assent.Tx) error { return tx.Lock(ctx, "l", append(options, assent.MaxWait(0))...) })
+		return other.Transact(assent.Outside(ctx), func(tx *assent.Tx) error {
+			return tx.Lock(ctx, "l", append(options, assent.MaxWait(0))...)
+		})
 	}
 	first := must(one.Lock(ctx, "l", assent.Shared()))
 	is(t, try(assent.Shared()), nil)

@@ -473,6 +473,32 @@ func TestDoDoesNotNest(t *testing.T) {
 	s.expectTransfers(0)
 }
 
+func TestTransactDoesNotNest(t *testing.T) {
+	withClients(t, func(t *testing.T, s scene) {
+		addBonus := func(ctx context.Context) error {
+			return s.client.Transact(ctx, func(tx *assent.Tx) error { return second(s.bank.conn(tx).ExecContext(ctx, bonus)) })
+		}
+		is(t, s.transfer(ctx, func(*assent.Tx, *assent.Conn) error {
+			says(t, addBonus(ctx), "a transaction is open already", "assent.Outside(ctx)")
+			return nil
+		}), assent.ErrRolledBack, assent.ErrInvalid)
+		is(t, s.transfer(ctx, func(*assent.Tx, *assent.Conn) (err error) {
+			pprof.Do(ctx, pprof.Labels("step", "bonus"), func(context.Context) { err = addBonus(ctx) })
+			return err
+		}), assent.ErrInvalid)
+		s.expectTransfers(0)
+		handleScene{scene: s}.expectBonuses(0)
+
+		is(t, s.transfer(ctx, func(tx *assent.Tx, _ *assent.Conn) error {
+			is(t, addBonus(assent.Outside(ctx)), nil)
+			is(t, <-inBackground(func() error { return addBonus(ctx) }), nil)
+			return tx.AfterCommit(func(context.Context) { is(t, addBonus(ctx), nil) })
+		}), nil)
+		s.expectTransfers(1)
+		handleScene{scene: s}.expectBonuses(3)
+	})
+}
+
 func TestHandleRefusesLateCalls(t *testing.T) {
 	s := newHandleScene(newScene(t, "pgx"))
 	var late context.Context

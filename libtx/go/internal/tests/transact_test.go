@@ -431,7 +431,7 @@ func TestCloseLetsOpenWorkFinish(t *testing.T) {
 	is(t, s.transfer(ctx, func(tx *assent.Tx, _ *assent.Conn) error {
 		is(t, <-inBackground(s.client.Close), nil)
 		is(t, s.client.Close(), nil)
-		is(t, s.transfer(ctx, nothing), assent.ErrInvalid)
+		is(t, s.transfer(assent.Outside(ctx), nothing), assent.ErrInvalid)
 		return tx.RequireLock(ctx, lock)
 	}), nil)
 	s.expectTransfers(1)
