@@ -38,16 +38,22 @@ class Library {
         TransactionManager manager = assent.transactionManager();
         Transaction outer = manager.suspend();
         try {
-            manager.begin();
-            Exception failure = steps.get();
-            if (failure != null) {
-                manager.rollback();
-                throw failure;
-            }
-            manager.commit();
+            runInnerTransaction(steps);
         } finally {
             manager.resume(outer);
         }
+    }
+
+    /** Like {@link #runTransaction}, but does not leave the thread's transaction. */
+    final void runInnerTransaction(Supplier<Exception> steps) throws Exception {
+        TransactionManager manager = assent.transactionManager();
+        manager.begin();
+        Exception failure = steps.get();
+        if (failure != null) {
+            manager.rollback();
+            throw failure;
+        }
+        manager.commit();
     }
 
     void execute(String resource, String sql) throws SQLException {

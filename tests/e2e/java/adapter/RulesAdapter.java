@@ -128,6 +128,7 @@ public final class RulesAdapter {
         JsonNode last = step.get(step.size() - 1);
         switch (step.get(0).asString()) {
             case "transaction" -> library.runTransaction(() -> attempt(last));
+            case "inner" -> library.runInnerTransaction(() -> attempt(last));
             case "retry" -> assent.retry(step.get(1).asInt(), () -> {
                 runs++;
                 runAll(last);

@@ -2,6 +2,7 @@ package assent.internal.core;
 
 import assent.AssentException;
 import jakarta.transaction.HeuristicMixedException;
+import jakarta.transaction.NotSupportedException;
 import jakarta.transaction.RollbackException;
 import jakarta.transaction.SystemException;
 
@@ -15,6 +16,10 @@ final class Exceptions {
 
     static HeuristicMixedException heuristic(AssentException error) {
         return withCause(new HeuristicMixedException(describe(error)), error);
+    }
+
+    static NotSupportedException notSupported(AssentException error) {
+        return withCause(new NotSupportedException(describe(error)), error);
     }
 
     static SystemException system(AssentException error) {

@@ -1,10 +1,12 @@
 package assent.internal.core;
 
 import assent.AssentException;
+import assent.AssentException.Code;
 import assent.AssentTransaction;
 import assent.Vote;
 import assent.Work;
 import assent.internal.backend.Backend;
+import assent.internal.backend.Errors;
 import assent.internal.backend.JoinFailure;
 import assent.internal.backend.Recovery;
 import assent.internal.backend.Txn;
@@ -76,9 +78,12 @@ public final class Manager implements TransactionManager, Owners {
 
     @Override
     public void begin() throws NotSupportedException, SystemException {
-        if (current.get() != null) {
-            throw new NotSupportedException("this thread is already in a transaction, and transactions do not nest; "
-                    + "end or suspend it first");
+        ManagedTransaction outer = current.get();
+        if (outer != null) {
+            AssentException refusal = Errors.of(Code.INVALID, "this thread is already in a transaction, and "
+                    + "transactions do not nest; do the work in that one, or suspend it first, as "
+                    + "Propagation.REQUIRES_NEW does");
+            throw Exceptions.notSupported(outer.participants().gate().reject(refusal));
         }
         try {
             current.set(open(false, timeouts.get(), Backend::begin));

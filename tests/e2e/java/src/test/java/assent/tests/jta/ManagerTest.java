@@ -69,6 +69,17 @@ class ManagerTest {
     }
 
     @Test
+    void aNestedBeginForbidsTheCommit() throws Exception {
+        try (Transfers t = new Transfers()) {
+            t.manager.begin();
+            t.move(1);
+            assertThatThrownBy(t.manager::begin).isInstanceOf(NotSupportedException.class)
+                    .hasMessageContaining("suspend");
+            assertThat(t.assertCannotCommit()).hasMessageContaining("do not nest");
+        }
+    }
+
+    @Test
     void callsInTheWrongStateAreRefused() throws Exception {
         try (Transfers t = new Transfers()) {
             assertThatIllegalStateException().isThrownBy(t.manager::commit);
@@ -78,7 +89,6 @@ class ManagerTest {
             assertThatThrownBy(() -> t.manager.setTransactionTimeout(-1)).isInstanceOf(SystemException.class);
 
             t.manager.begin();
-            assertThatThrownBy(t.manager::begin).isInstanceOf(NotSupportedException.class);
             t.move(1);
             assertThatIllegalStateException()
                     .isThrownBy(() -> t.assent.transaction().setIsolation(Connection.TRANSACTION_SERIALIZABLE));
