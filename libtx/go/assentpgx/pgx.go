@@ -20,6 +20,9 @@ type Conn struct{ branch pgxlink.Branch[*pgx.Conn] }
 
 // Connect takes a connection from the pool, and begins the transaction's branch on resource there. A second call for
 // the resource returns the same branch. The transaction's end returns the connection to the pool.
+//
+// Each call counts as a borrower. If the pool has a hook for its borrowers, that runs again before a statement that
+// follows another borrower's, with the values of ctx. AfterRelease then precedes it.
 func Connect(ctx context.Context, t *assent.Tx, resource string, pool *pgxpool.Pool) (*Conn, error) {
 	limit := func() int { return int(pool.Stat().MaxConns()) }
 	branch, err := pgxlink.Enlist[*pgx.Conn, *pgconn.PgConn, *pgxpool.Conn, pgxpool.Config](ctx, t, resource, pool, limit, run)

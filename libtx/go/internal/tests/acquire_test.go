@@ -1,10 +1,9 @@
 package tests
 
-// A pool's hooks that choose a tenant for each borrower, and the remedy in docs/guide/pitfalls.md.
+// A pool's hooks that choose a tenant for each borrower.
 
 import (
 	"context"
-	"log"
 	"os"
 	"strings"
 	"testing"
@@ -46,34 +45,84 @@ func (borrow borrower) visit(ctx context.Context, tenants string, withRemedy boo
 	return seen
 }
 
-// expectHookRunsOnce checks the pool with a hook, and a pool without one. Each resource warns only once in a process.
-func expectHookRunsOnce(t *testing.T, hooked, plain borrower, warning string) {
-	var logged strings.Builder
-	defer log.SetOutput(log.Writer())
-	log.SetOutput(&logged)
-	client := newClient(t, assent.Options{})
-	expect := func(borrow borrower, tenants string, withRemedy bool, want string) {
-		is(t, client.Do(ctx, func(ctx context.Context) error {
-			equal(t, borrow.visit(ctx, tenants, withRemedy), want)
-			return nil
-		}), nil)
-	}
-	expect(plain, "ab", true, "ab")
-	equal(t, hooked.visit(ctx, "cd", false), "cd")
-	expect(hooked, "e", false, "e")
-	equal(t, logged.String(), "")
-
-	expect(hooked, "fgh", false, "fff")
-	expect(hooked, "ij", true, "ij")
-	equal(t, strings.Count(logged.String(), "\n") == 1, warning != "")
-	equal(t, strings.Contains(logged.String(), warning), true)
+// expectTenants visits the tenants in one transaction.
+func (borrow borrower) expectTenants(t *testing.T, tenants string, withRemedy bool, want string) {
+	t.Helper()
+	is(t, newClient(t, assent.Options{}).Do(ctx, func(ctx context.Context) error {
+		equal(t, borrow.visit(ctx, tenants, withRemedy), want)
+		return nil
+	}), nil)
 }
 
-func TestPgxBeforeAcquireRunsOnceWithOneWarning(t *testing.T) {
+// openHookedPool returns a pool whose BeforeAcquire chooses the context's tenant, if there is one, and rejects "nobody".
+// Unless cleanUp is "", AfterRelease executes it.
+func openHookedPool(t *testing.T, cleanUp string) *anypgx.Pool {
 	config := must(anypgx.ParseConfig(os.Getenv("STAGE_BANK_A") + " sslmode=disable"))
-	plain := borrowFromPool(t, "bank_a", must(anypgx.NewPoolWithConfig(ctx, config.Copy())))
 	//lint:ignore SA1019 Programs still use this hook, and pgx 4 has no other.
-	config.BeforeAcquire = func(ctx context.Context, conn *anypgx.RawConn) bool { return chooseContextsTenant(ctx, conn) == nil }
-	hooked := borrowFromPool(t, "bank_a", must(anypgx.NewPoolWithConfig(ctx, config)))
-	expectHookRunsOnce(t, hooked, plain, "the pool of bank_a runs its BeforeAcquire hook only once")
+	config.BeforeAcquire = func(ctx context.Context, conn *anypgx.RawConn) bool {
+		tenant := ctx.Value(tenantKey{})
+		return tenant == nil || tenant != "nobody" && chooseContextsTenant(ctx, conn) == nil
+	}
+	if cleanUp != "" {
+		config.AfterRelease = func(conn *anypgx.RawConn) bool { return second(conn.Exec(ctx, cleanUp)) == nil }
+	}
+	pool := must(anypgx.NewPoolWithConfig(ctx, config))
+	t.Cleanup(pool.Close)
+	return pool
+}
+
+// connectAs borrows with a context that ends before the connection's first use.
+func connectAs(tx *assent.Tx, pool *anypgx.Pool, tenant any) *anypgx.Conn {
+	ctx, cancel := context.WithCancel(context.WithValue(ctx, tenantKey{}, tenant))
+	defer cancel()
+	return must(anypgx.Connect(ctx, tx, "bank_a", pool))
+}
+
+func TestPgxBeforeAcquireRunsForEachBorrower(t *testing.T) {
+	borrowFromPool(t, "bank_a", openHookedPool(t, "")).expectTenants(t, "abc", false, "abc")
+}
+
+func TestPgxBorrowersThatTakeTurnsKeepTheirTenants(t *testing.T) {
+	pool := openHookedPool(t, "")
+	is(t, newClient(t, assent.Options{}).Transact(ctx, func(tx *assent.Tx) error {
+		red, blue := connectAs(tx, pool, "red"), connectAs(tx, pool, "blue")
+		equal(t, showTenant(t, red)+showTenant(t, blue)+showTenant(t, red), "redbluered")
+
+		must(red.Exec(ctx, "SAVEPOINT x"))
+		says(t, second(blue.Exec(ctx, failing)), "duplicate key")
+		must(red.Exec(ctx, "ROLLBACK TO x"))
+		equal(t, showTenant(t, blue), "blue")
+
+		batch := &anypgx.Batch{}
+		batch.Queue("SHOW app.tenant")
+		results, tenant := red.SendBatch(ctx, batch), ""
+		is(t, results.QueryRow().Scan(&tenant), nil)
+		equal(t, tenant, "red")
+		return results.Close()
+	}), nil)
+}
+
+func TestPgxAfterReleaseRunsBetweenBorrowers(t *testing.T) {
+	for _, cleanUp := range []string{"RESET app.tenant", "RESET ALL"} {
+		s, pool := newScene(t, "pgx"), openHookedPool(t, cleanUp)
+		is(t, s.client.Transact(ctx, func(tx *assent.Tx) error {
+			must(connectAs(tx, pool, "red").Exec(ctx, debit))
+			must(s.other.conn(tx).ExecContext(ctx, credit))
+			equal(t, showTenant(t, connectAs(tx, pool, nil)), "")
+			return nil
+		}), nil)
+		s.expectTransfers(1)
+	}
+}
+
+func TestPgxHookThatRejectsTheConnectionForbidsTheCommit(t *testing.T) {
+	for cleanUp, tenant := range map[string]string{"": "nobody", "DISCARD ALL": "blue"} {
+		s, pool := newScene(t, "pgx"), openHookedPool(t, cleanUp)
+		is(t, s.client.Transact(ctx, func(tx *assent.Tx) error {
+			must(connectAs(tx, pool, "red").Exec(ctx, debit))
+			says(t, second(connectAs(tx, pool, tenant).Exec(ctx, debit)), "has rejected", "call Connect once")
+			return nil
+		}), assent.ErrRolledBack, assent.ErrRefused)
+		s.expectTransfers(0)
+	}
 }

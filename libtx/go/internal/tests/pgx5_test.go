@@ -67,23 +67,19 @@ func TestPgxErrorHookMissesTheReadersCheck(t *testing.T) {
 	equal(t, s.bank.ask("SELECT balance FROM accounts WHERE id = 1"), 990)
 }
 
-func TestPgxPrepareConnRunsOnceWithOneWarning(t *testing.T) {
+func TestPgxPrepareConnRunsForEachBorrower(t *testing.T) {
 	config := must(pgxpool.ParseConfig(os.Getenv("STAGE_BANK_B") + " sslmode=disable"))
-	plain := borrowFromPool(t, "bank_b", must(pgxpool.NewWithConfig(ctx, config.Copy())))
 	config.PrepareConn = func(ctx context.Context, conn *pgx.Conn) (bool, error) { return true, chooseContextsTenant(ctx, conn) }
-	hooked := borrowFromPool(t, "bank_b", must(pgxpool.NewWithConfig(ctx, config)))
-	expectHookRunsOnce(t, hooked, plain, "the pool of bank_b runs its PrepareConn hook only once")
+	borrowFromPool(t, "bank_b", must(pgxpool.NewWithConfig(ctx, config))).expectTenants(t, "abc", false, "abc")
 }
 
-// database/sql shows no hook of its driver, so there is no warning.
+// database/sql shows no hook of its driver. The remedy is that of docs/guide/pitfalls.md.
 func TestPgxResetSessionRunsOnceUnseen(t *testing.T) {
-	open := func(options ...stdlib.OptionOpenDB) borrower {
-		db := assent.Open("bank_a", stdlib.OpenDB(*must(pgx.ParseConfig(os.Getenv("STAGE_BANK_A") + " sslmode=disable")), options...))
-		t.Cleanup(func() { db.Close() })
-		return func(ctx context.Context, query string) (value string) {
-			is(t, db.QueryRowContext(ctx, query).Scan(&value), nil)
-			return value
-		}
-	}
-	expectHookRunsOnce(t, open(stdlib.OptionAfterConnect(chooseContextsTenant), stdlib.OptionResetSession(chooseContextsTenant)), open(), "")
+	db := assent.Open("bank_a", stdlib.OpenDB(*must(pgx.ParseConfig(os.Getenv("STAGE_BANK_A") + " sslmode=disable")),
+		stdlib.OptionAfterConnect(chooseContextsTenant), stdlib.OptionResetSession(chooseContextsTenant)))
+	defer db.Close()
+	var borrow borrower = func(ctx context.Context, query string) string { return scan[string](db.QueryRowContext(ctx, query)) }
+	equal(t, borrow.visit(ctx, "ab", false), "ab")
+	borrow.expectTenants(t, "cd", false, "cc")
+	borrow.expectTenants(t, "ef", true, "ef")
 }

@@ -4,7 +4,6 @@ package pgxlink
 import (
 	"context"
 	"database/sql"
-	"log"
 	"net"
 	"reflect"
 	"sync"
@@ -123,6 +122,11 @@ type link[C any] struct {
 	run      func(context.Context, C, string) seam.Reply
 	release  func()
 	isSoiled bool
+
+	// The turnstile's lock guards these.
+	hooks      func() hooks[C] // reads the pool's configuration once, because that makes a deep copy
+	occupant   *borrower[C]    // the one for which the hooks have set the session up, or nil if that is unknown
+	hasChanged bool            // the hooks have run inside the transaction, so a rollback can undo their work
 }
 
 // Enlist takes a connection from a *pgxpool.Pool, unless the *assent.Tx has one for the resource. run is Run
@@ -132,9 +136,8 @@ func Enlist[C interface{ PgConn() G }, G PgConn, P Pooled[C], Config any](ctx co
 		Acquire(context.Context) (P, error)
 		Config() *Config
 	}, limit func() int, run func(context.Context, C, string) seam.Reply) (Branch[C], error) {
-	isFirst := false
+	b := &borrower[C]{resource: resource, ctx: ctx}
 	open := func(ctx context.Context, turnstile seam.Turnstile) (seam.Link, error) {
-		isFirst = true
 		pooled, err := pool.Acquire(ctx)
 		if err != nil {
 			return nil, err
@@ -143,42 +146,16 @@ func Enlist[C interface{ PgConn() G }, G PgConn, P Pooled[C], Config any](ctx co
 			pooled.Release()
 			return nil, err
 		}
-		return &link[C]{Branch[C]{pooled.Conn(), turnstile}, pooled.Conn().PgConn(), run, pooled.Release, false}, nil
+		return &link[C]{Branch: Branch[C]{pooled.Conn(), turnstile}, pgConn: pooled.Conn().PgConn(), run: run,
+			release: pooled.Release, hooks: sync.OnceValue(func() hooks[C] { return readHooks[C](pool.Config()) }), occupant: b}, nil
 	}
 	l, err := seam.Enlist(ctx, tx, resource, seam.Pool{Key: pool, Limit: limit, Open: open})
 	if err != nil {
 		return Branch[C]{}, err
 	}
-	if !isFirst && noteUnchecked(resource, pool) {
-		warnOfHook(resource, pool.Config())
-	}
-	return l.(*link[C]).Branch, nil
-}
-
-var checkedPools, reportedHooks sync.Map // by resource
-
-// noteUnchecked remembers the resource's pool, and reports whether it is new. This avoids a call of Config, which
-// makes a deep copy, for each query.
-func noteUnchecked(resource string, pool any) bool {
-	if last, _ := checkedPools.Load(resource); last == pool {
-		return false
-	}
-	checkedPools.Store(resource, pool)
-	return true
-}
-
-// warnOfHook logs once that a second borrower misses the hook of a *pgxpool.Config. It looks the fields up by name,
-// because older versions lack PrepareConn.
-func warnOfHook(resource string, config any) {
-	for _, name := range []string{"PrepareConn", "BeforeAcquire"} {
-		if hook := reflect.ValueOf(config).Elem().FieldByName(name); !hook.IsValid() || hook.IsNil() {
-			continue
-		}
-		if _, isKnown := reportedHooks.LoadOrStore(resource, true); !isKnown {
-			log.Printf("assent: the pool of %s runs its %s hook only once in a transaction, which has one connection; if the hook "+
-				"chooses a tenant, later queries keep the first one, so set each tenant with a statement in the transaction", resource, name)
-		}
-	}
+	b.link = l.(*link[C])
+	b.Turnstile = b.link.Turnstile
+	return Branch[C]{b.link.Conn, b}, nil
 }
 
 func (l *link[C]) Key() any                                       { return l.pgConn }
