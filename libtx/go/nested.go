@@ -4,8 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
-	"log"
-	"sync"
+	"runtime"
 
 	"assent/internal/drivers/patches"
 	"assent/internal/seam"
@@ -53,26 +52,20 @@ func (n *nestedTx) send(ctx context.Context, text string) error {
 }
 
 func (n *nestedTx) Commit() error {
-	n.warnOfHooks()
+	if hook, ok := patches.FindEntHook(); ok {
+		return n.end(func(context.Context) error { return n.refuseHook(hook) })
+	}
 	return n.end(n.release)
 }
 
-var reportedHooks sync.Map // by file and line
-
-// warnOfHooks logs each of ent's hooks once. It cannot refuse them, because only their author knows whether they rely
-// on the commit.
-func (n *nestedTx) warnOfHooks() {
-	remedy := "pass that code to assent.FromContext(ctx).AfterCommit"
+// refuseHook returns the error for an OnCommit hook of ent, which would take the savepoint's release for the commit.
+func (n *nestedTx) refuseHook(hook runtime.Frame) error {
+	remedy := "pass what must follow the commit to assent.FromContext(ctx).AfterCommit"
 	if n.front.turnstile.tx.join != nil {
-		remedy = "queue that work as a job in the transaction, or do it in the caller"
+		remedy = "queue what must follow the commit as a job in the transaction, or do it in the caller"
 	}
-	for _, hook := range patches.FindEntHooks() {
-		place := fmt.Sprintf("%s:%d", hook.File, hook.Line)
-		if _, isKnown := reportedHooks.LoadOrStore(place, true); !isKnown {
-			log.Printf("assent: ent's OnCommit hook at %s runs while the transaction can still roll back; if it has code "+
-				"that must follow the commit, %s", place, remedy)
-		}
-	}
+	return &Error{Code: ErrRefused, Message: fmt.Sprintf("ent's OnCommit hook at %s:%d would go on while the transaction "+
+		"can still roll back; %s, and call the rest before Commit", hook.File, hook.Line, remedy)}
 }
 
 func (n *nestedTx) Rollback() error {

@@ -1,6 +1,7 @@
 package patches
 
 import (
+	"cmp"
 	"runtime"
 	"strings"
 )
@@ -9,8 +10,8 @@ import (
 // them: ent wraps the commit in the program's functions, and tells the driver nothing.
 const entCommitFunc, entCommit = ".CommitFunc.Commit", ".(*Tx).Commit"
 
-// FindEntHooks returns the frames of the OnCommit hooks that have led to this call.
-func FindEntHooks() (hooks []runtime.Frame) {
+// FindEntHook returns the frame of the innermost OnCommit hook that has led to this call.
+func FindEntHook() (hook runtime.Frame, ok bool) {
 	var stack [48]uintptr
 	frames := runtime.CallersFrames(stack[:runtime.Callers(2, stack[:])])
 	generated := "" // ent's package
@@ -22,11 +23,11 @@ func FindEntHooks() (hooks []runtime.Frame) {
 			generated = strings.TrimSuffix(frame.Function, entCommitFunc)
 		case generated == "":
 		case frame.Function == generated+entCommitFunc:
-			hooks = append(hooks, callee)
+			hook, ok = cmp.Or(hook, callee), true
 		case frame.Function == generated+entCommit:
-			return hooks
+			return hook, ok
 		}
 		callee = frame
 	}
-	return nil
+	return runtime.Frame{}, false
 }

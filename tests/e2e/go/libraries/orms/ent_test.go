@@ -2,8 +2,6 @@ package orms
 
 import (
 	"context"
-	"fmt"
-	"log"
 	"strings"
 	"testing"
 
@@ -12,54 +10,45 @@ import (
 	"assent/libraries/orms/ent"
 )
 
-// The hooks are those of ent's manual, which check the commit's error.
 func TestEntCommitHooks(t *testing.T) {
-	var logged strings.Builder
-	defer log.SetOutput(log.Writer())
-	log.SetOutput(&logged)
-	s := newScene(t, library{"ent", openEnt}, "bank_a")
-	plain := func(next ent.Committer) ent.Committer {
+	s, announced := newScene(t, library{"ent", openEnt}, "bank_a"), 0
+	announce := func(next ent.Committer) ent.Committer { // as in ent's manual
 		return ent.CommitFunc(func(ctx context.Context, tx *ent.Tx) error {
-			if err := next.Commit(ctx, tx); err != nil {
-				return fmt.Errorf("cannot save: %w", err)
+			err := next.Commit(ctx, tx)
+			if err == nil {
+				announced++
 			}
-			return nil
+			return err
 		})
 	}
-	deferring := func(next ent.Committer) ent.Committer {
-		return ent.CommitFunc(func(ctx context.Context, tx *ent.Tx) error {
-			defer t.Log("saved")
-			return next.Commit(ctx, tx)
-		})
+	insert := func(ctx context.Context, id int, hooks ...ent.CommitHook) error {
+		tx := must(s.db.(entStore).db.Tx(ctx))
+		for _, hook := range hooks {
+			tx.OnCommit(hook)
+		}
+		return finish(tx, func() error { return tx.Account.Create().SetID(id).SetBalance(0).Exec(ctx) })
 	}
-	insert := func(id int, hooks ...ent.CommitHook) func(context.Context) error {
+	ignoreRefusal := func(remedy string) func(context.Context) error {
 		return func(ctx context.Context) error {
-			tx := must(s.db.(entStore).db.Tx(ctx))
-			for _, hook := range hooks {
-				tx.OnCommit(hook)
-			}
-			return finish(tx, func() error { return tx.Account.Create().SetID(id).SetBalance(0).Exec(ctx) })
+			err := insert(ctx, 104, announce, announce)
+			s.is(err, assent.ErrRefused)
+			s.equal(err != nil && strings.Contains(err.Error(), "ent_test.go:") && strings.Contains(err.Error(), remedy), true)
+			return nil
 		}
 	}
-	expectWarnings := func(n int, remedy string) {
-		s.Helper()
-		s.equal([2]int{strings.Count(logged.String(), "ent_test.go:"), strings.Count(logged.String(), remedy)}, [2]int{n, n})
-		logged.Reset()
-	}
-	s.is(insert(101, plain)(background), nil)
-	s.is(s.do(insert(102)), nil)
-	expectWarnings(0, "\n")
+	s.is(insert(background, 101, announce), nil)
+	s.is(s.do(func(ctx context.Context) error {
+		s.is(insert(assent.Outside(ctx), 102, announce), nil)
+		return insert(ctx, 103)
+	}), nil)
 
-	s.is(s.do(insert(103, plain)), nil)
-	s.is(s.do(insert(104, plain)), nil)
-	expectWarnings(1, "AfterCommit")
-
+	s.is(s.do(ignoreRefusal("AfterCommit")), assent.ErrRolledBack)
 	service := stage.NewClient(t)
 	s.is(s.do(func(ctx context.Context) error {
 		return assent.FromContext(ctx).Call("bank", func(callContext string) (string, error) {
-			return service.Join(background, callContext, insert(105, deferring, plain))
+			return service.Join(background, callContext, ignoreRefusal("as a job"))
 		})
-	}), nil)
-	expectWarnings(1, "as a job")
-	s.expect(4, 101, 102, 103, 104, 105)
+	}), assent.ErrRolledBack)
+	s.equal(announced, 2)
+	s.expect(1, 101, 102, 103)
 }
