@@ -236,7 +236,7 @@ func (s statements) precede(ctx context.Context, statement *rules.Statement) err
 	return nil
 }
 
-// switchLocals restores the settings of the handler's ended transactions, and reads those that the statement will change.
+// switchLocals restores the settings of the program's ended transactions, and reads those that the statement will change.
 func (g *turnstile) switchLocals(ctx context.Context, statement *rules.Statement, plan rules.Plan) error {
 	if plan.Restore != "" {
 		if err := g.link.Run(ctx, plan.Restore, true).Err; err != nil {

@@ -9,9 +9,9 @@ import (
 	"strings"
 )
 
-// This file restores the settings that a handler's SET LOCAL has changed, such as its choice of a tenant, before the
-// connection's next statement. The handler expects its own transaction's end to do that, but inside a joined
-// transaction that ends nothing on the server.
+// This file restores the settings that an sql.Tx's SET LOCAL has changed, such as its choice of a tenant, before the
+// connection's next statement. The program expects the end of the sql.Tx to do that, but that only releases a savepoint.
+// The same holds for a handler's Do or Transact inside a joined transaction.
 
 // A local is a setting's value from before SET LOCAL.
 type local struct {
@@ -144,7 +144,7 @@ func setLocally(name, literal string) string {
 }
 
 func (s *Statement) switchesLocals() bool {
-	return s.IsJoined && !s.IsMySQL && !s.Has(RollbackTo) && !s.Has(Release)
+	return !s.IsMySQL && !s.Has(RollbackTo) && !s.Has(Release)
 }
 
 // planLocals returns the statement that restores the settings that are due, and the names of those that s will change.

@@ -54,28 +54,50 @@ func TestTenantsOneAfterTheOther(t *testing.T) {
 	})
 }
 
+func TestSetLocalEndsWithItsTx(t *testing.T) {
+	withTenants(t, func(t *testing.T, s tenantScene) {
+		if s.bank.isMySQL() { // No commit undoes USE.
+			return
+		}
+		is(t, s.client.Do(ctx, func(ctx context.Context) error {
+			must(s.db.ExecContext(ctx, "SET LOCAL search_path = blue"))
+			tx := s.begin(ctx, "red")
+			must(tx.Exec(addNote))
+			is(t, tx.Commit(), nil)
+			return second(s.db.ExecContext(ctx, addNote))
+		}), nil)
+		s.expectNotes(1, 1)
+	})
+}
+
+func leaveOpen(*sql.Tx) error { return nil }
+
 func TestTenantsThatOverlap(t *testing.T) {
 	withTenants(t, func(t *testing.T, s tenantScene) {
 		overlap := func(inner string, end func(*sql.Tx) error) error {
 			return s.client.Do(ctx, func(ctx context.Context) error {
 				red := s.begin(ctx, "red")
 				defer red.Rollback()
-				is(t, end(s.begin(ctx, inner)), nil)
+				next := s.begin(ctx, inner)
+				defer next.Rollback()
+				is(t, end(next), nil)
 				if _, err := red.Exec(addNote); err != nil {
 					return err
 				}
 				return red.Commit()
 			})
 		}
-		err := overlap("blue", (*sql.Tx).Commit)
+		err := overlap("blue", leaveOpen)
 		is(t, err, assent.ErrRolledBack)
 		says(t, err, "schema red", "chosen blue")
 		is(t, overlap(s.bank.choose("'red'", "`red`"), (*sql.Tx).Commit), nil)
 		s.expectNotes(1, 0)
-		if err := overlap("blue", (*sql.Tx).Rollback); s.bank.isMySQL() { // Only PostgreSQL undoes the choice.
-			is(t, err, assent.ErrRolledBack)
-		} else {
-			s.expectNotes(2, 0)
+		for i, end := range []func(*sql.Tx) error{(*sql.Tx).Commit, (*sql.Tx).Rollback} {
+			if err := overlap("blue", end); s.bank.isMySQL() { // Only PostgreSQL's choice ends with its sql.Tx.
+				is(t, err, assent.ErrRolledBack)
+			} else {
+				s.expectNotes(2+i, 0)
+			}
 		}
 	})
 }
@@ -152,6 +174,7 @@ func TestEveryKindOfChoiceIsKeptApart(t *testing.T) {
 				defer first.Rollback()
 				must(first.Exec(fmt.Sprintf(c.outer, c.own)))
 				next := must(s.db.BeginTx(ctx, nil))
+				defer next.Rollback()
 				must(next.Exec(inner))
 				is(t, end(next), nil)
 				if _, err := first.Exec(strings.Replace(bonus, "accounts", "public.accounts", 1)); err != nil {
@@ -161,13 +184,15 @@ func TestEveryKindOfChoiceIsKeptApart(t *testing.T) {
 			})
 		}
 		t.Log(c)
-		err := overlap(fmt.Sprintf(c.inner, c.other), (*sql.Tx).Commit)
+		err := overlap(fmt.Sprintf(c.inner, c.other), leaveOpen)
 		is(t, err, assent.ErrRolledBack)
 		says(t, err, "but other code has chosen")
+		err = overlap(fmt.Sprintf(c.inner, c.other), (*sql.Tx).Commit)
+		equal(t, err != nil, strings.HasPrefix(c.inner, "RESET")) // Only that outlasts its sql.Tx.
 		is(t, overlap(fmt.Sprintf(c.inner, c.other), (*sql.Tx).Rollback), nil)
 		is(t, overlap(fmt.Sprintf(c.outer, c.own), (*sql.Tx).Commit), nil)
 	}
-	s.expectBonuses(12)
+	s.expectBonuses(16)
 }
 
 func TestChoiceByArguments(t *testing.T) {
@@ -297,7 +322,6 @@ func TestChoiceOfAConnOutlastsItsTx(t *testing.T) {
 			{red + "; SAVEPOINT x", "ROLLBACK TO x", "b " + blue},
 			{red, "begin", blue, "rollback", "b " + blue},
 			{red, "begin", localRed, "commit", "b " + blue},
-			{red, "begin", localBlue, "commit"},
 			{"begin", red + "; " + localRed, "commit", "b " + blue},
 			{"b " + blue, "b SAVEPOINT x", red, "b ROLLBACK TO x"},
 		}
@@ -306,6 +330,7 @@ func TestChoiceOfAConnOutlastsItsTx(t *testing.T) {
 			{red, "begin", blue, "rollback", "b " + red},
 			{red, "SAVEPOINT x", blue, "ROLLBACK TO x", "b " + red},
 			{red, "begin", localRed, localRed, "commit"},
+			{red, "begin", localBlue, "commit"},
 			{red, "begin", localBlue, "commit", "b " + red},
 			{blue, "begin", red, "commit", "b " + red},
 			{"b " + red, "b SAVEPOINT x", red, "b ROLLBACK TO x"},

@@ -44,7 +44,7 @@ func TestManualGORM(t *testing.T) {
 	s.expect(0, 101)
 }
 
-func TestSetLocalOutlastsTheTransactionOfTheLibrary(t *testing.T) {
+func TestSetLocalEndsWithTheTransactionOfTheLibrary(t *testing.T) {
 	s := newScene(t, libraries[0], "bank_a")
 	setting := func(ctx context.Context) (value string) {
 		s.is(s.db.(gormStore).db.WithContext(ctx).Raw("SHOW lock_timeout").Scan(&value).Error, nil)
@@ -52,7 +52,7 @@ func TestSetLocalOutlastsTheTransactionOfTheLibrary(t *testing.T) {
 	}
 	s.is(s.do(func(ctx context.Context) error {
 		s.is(s.db.transaction(ctx, nil, func(tx store) error { return tx.(gormStore).db.Exec("SET LOCAL lock_timeout = '7s'").Error }), nil)
-		s.equal(setting(ctx), "7s")
+		s.equal(setting(ctx), "0")
 		return nil
 	}), nil)
 	s.equal(setting(background), "0")
