@@ -22,6 +22,7 @@ LONE_SAVEPOINT = re.compile(r"SAVEPOINT [\w`]{1,80}")
 HEAD_LENGTH = 1000  # of a statement, with room for a leading comment
 UNKNOWN_ROWS = 2**64 - 1
 ABORTING_NUMBERS = 1213, 2006, 2013  # a deadlock or a lost connection; other errors undo only their statement
+ER_DUP_ENTRY = 1062
 
 
 @functools.cache
@@ -33,12 +34,20 @@ def _wrap_connections(kind: type["MariadbSentry"], owner: Any) -> None:
         watch_end(library, owner, name, is_committed=name != "rollback")
 
 
+def _is_expected(number: int, text: str) -> bool:
+    """True for the errors that correct programs catch without a savepoint.
+
+    They are a duplicate key, a refused BEGIN, and the DESCRIBE with which SQLAlchemy looks for a table.
+    """
+    return number == ER_DUP_ENTRY or only_begins(text) or text.startswith("DESCRIBE ")
+
+
 class MariadbSentry(Sentry):
     library_name = "pymysql"
     is_postgresql = False
     plain_method = "thread_id"
     sql_methods: ClassVar[tuple[str, ...]] = ("query",)
-    reading_methods = ("next_result",)
+    reading_methods: ClassVar[tuple[str, ...]] = ("next_result",)
     bypassing: ClassVar[weakref.WeakSet[object]] = weakref.WeakSet()  # The program has their unwrapped query().
     _head = ""  # of the latest statement
     _preface: object = object()  # the latest one. A blocking driver sends it through the wrapper.
@@ -118,8 +127,14 @@ class MariadbSentry(Sentry):
         return result
 
     def note_error(self, sql: Any, error: Exception) -> None:
-        if sql is not self._preface:
-            super().note_error(sql, error)
+        if sql is self._preface:
+            return
+        super().note_error(sql, error)
+        number = read_codes(error)[1]
+        if number and number not in ABORTING_NUMBERS and not _is_expected(number, read_sql(sql, None)):
+            self.gate.savepoints.note_error(
+                self.resource, f"{self.resource}: a statement has failed: {describe(error)}. To go on after an "
+                "error, return to a savepoint", read_cause(error)._replace(resource=self.resource))
 
     def _may_abort(self, error: Exception) -> bool:
         return read_codes(error)[1] in ABORTING_NUMBERS
@@ -138,6 +153,7 @@ class AiomysqlSentry(MariadbSentry):
 class MysqlclientSentry(MariadbSentry):
     library_name = "mysqlclient"
     sql_methods = "query", "send_query"
+    reading_methods = "next_result", "store_result"  # An error that follows the first row arrives there.
 
     @classmethod
     def is_autocommit(cls, connection: Any) -> bool:

@@ -75,6 +75,8 @@ class Gate:
 
     def check_commit(self) -> bool:
         """Return True if nothing forbids the commit."""
+        if self._reason is None and (error := self.savepoints.find_error()):
+            self.forbid_commit(f"rolled back: {error[0]}", error[1])
         if self.savepoints.has_bypassed():
             self.forbid_commit(_UNDONE_IN_PART)
         if self.savepoints.has_leftovers():
@@ -88,7 +90,7 @@ class Gate:
         """
         self.check_open()
         objection = (self.objection, self.cause or Cause()) if self.objection else None
-        for why, cause in filter(None, (self.failure, objection, *obstacles)):
+        for why, cause in filter(None, (self.failure, objection, *obstacles, self.savepoints.find_error())):
             raise cause.mark(RolledBack(f"the transaction can only roll back, and opens no call: {why}"))
 
     # A connection's statements

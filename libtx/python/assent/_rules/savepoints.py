@@ -90,6 +90,15 @@ class _Connection(_Stack):
     wanted_probe: Probe | None = None  # for the text that is about to be sent
     probe: Probe | None = None  # It is set, and not released yet.
     has_dropped_hidden = False  # A probe's release has also released what its text had set.
+    error: tuple[str, Cause] | None = None  # MariaDB's first one that no return to a savepoint has undone
+    n_before_error = 0  # the open savepoints that are older than the error
+
+    def apply(self, verb: str, name: str) -> bool:
+        is_known = super().apply(verb, name)
+        if is_known and verb == "ROLLBACK" and len(self.open) <= self.n_before_error:
+            self.error = None
+        self.n_before_error = min(self.n_before_error, len(self.open))
+        return is_known
 
     def find_oldest(self) -> int | None:
         positions = [position for _, position in self.open[:1]]
@@ -141,6 +150,15 @@ class Savepoints:
         for verb, name in find_savepoint_commands(sql, is_postgresql):
             if verb == "SAVEPOINT":
                 self._local[resource].forget(name)
+
+    def note_error(self, resource: str, why: str, cause: Cause) -> None:
+        """Note an error after which the server would commit the other statements."""
+        if (connection := self._local[resource]).error is None:
+            connection.error, connection.n_before_error = (why, cause), len(connection.open)
+
+    def find_error(self) -> tuple[str, Cause] | None:
+        """Return an error that no return to a savepoint has undone."""
+        return next((each.error for each in list(self._local.values()) if each.error), None)
 
     def list_probes(self, resource: str, sql: str | None) -> Iterator[bytes]:
         """Yield what must precede a text that `note_local()` has seen. None stands for the commit."""
