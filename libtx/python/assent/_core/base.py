@@ -180,9 +180,9 @@ class BaseTransaction:
         >>> conn_b.execute("SELECT balance FROM accounts WHERE id = 1").fetchone()
         (0,)
         """
-        name = encode("the service", service)
         self._exclusive()  # A framework's transaction begins here. Other threads' statements may go on.
-        return self._core.open_call(name)
+        with self._core.requesting("call()"):
+            return self._core.open_call(encode("the service", service))
 
     def export(self, resource: str) -> str:
         """Return the context to send along with one request to the service that takes part as `resource`.

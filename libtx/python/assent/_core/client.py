@@ -75,7 +75,9 @@ class Transaction(BaseTransaction):
     def enlist(self, resource: str, connection: object) -> None:
         """Make a connection of psycopg, psycopg2, PyMySQL or mysqlclient the branch on `resource`.
 
-        Enlisting it again under the same name does nothing.
+        Enlisting it again under the same name does nothing. After an exception, the transaction commits only if
+        a later call enlists that resource.
+
         Use the connection as always. Until the transaction is over, its commit() and rollback() raise:
 
         >>> with client.transaction() as t:
@@ -93,8 +95,7 @@ class Transaction(BaseTransaction):
     def execute(self, resource: str, statement: str, parameters: Sequence[Parameter] = ()) -> Rows:
         """Have the resource's agent execute a statement.
 
-        After any `Error` but `UsageError`, the transaction cannot commit. If the arguments are rejected, with
-        `UsageError`, `TypeError` or `ValueError`, nothing is sent and the transaction stays as it was.
+        After any exception the transaction cannot commit.
 
         Write parameters as $1, $2 for PostgreSQL, and as ? for MariaDB and MySQL.
         They travel apart from the statement. For Redis, pass a command's name and its arguments.

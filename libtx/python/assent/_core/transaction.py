@@ -300,7 +300,7 @@ class Core(abc.ABC):
                 await self._conclude(commit)
             self._heed_blind_spots(links := self._list_links())
             self._close_dirty(links)
-            if commit and self.gate.objection and self.verdict is None:
+            if commit and self.gate.objection and self.verdict is None and not self.is_kept:
                 self.verdict = refusal or self._choose_grounds()[1].mark(RolledBack(self.gate.objection))
                 self.verdict.transaction_id = self._read_id() or None
             await self._close()
@@ -672,10 +672,11 @@ class Core(abc.ABC):
         self._set_name(encode_foreign("the name", str(name)))
 
     def export(self, resource: str) -> str:
-        name = encode("the resource", resource)
-        self._check_idle()
-        self.gate.check_open()
-        context = self._export(name)
+        with self.requesting("export()"):
+            name = encode("the resource", resource)
+            self._check_idle()
+            self.gate.check_open()
+            context = self._export(name)
         self.gate.note_call()
         return context
 
@@ -727,6 +728,16 @@ class Core(abc.ABC):
 
         `is_begun`: the framework has just sent BEGIN to PostgreSQL, so there is no work to adopt.
         """
+        try:
+            await self._add_branch(resource, connection, is_managed, is_begun)
+        except Exception as error:
+            if self.is_open:
+                self.gate.unenlisted[str(resource)] = (
+                    f"rolled back, because enlist() has failed: {describe(error)}", read_cause(error))
+            raise
+        self.gate.unenlisted.pop(resource, None)
+
+    async def _add_branch(self, resource: str, connection: object, is_managed: bool, is_begun: bool) -> None:
         encode("the resource", resource)
         sentry = make_sentry(self.gate, resource, connection)
         if sentry and not is_managed and resource in [each.resource for each in self.sentries
@@ -760,12 +771,13 @@ class Core(abc.ABC):
                       last: bool) -> dict[str, Rows]:
         if self.is_open:
             self.gate.check_open()
-        made = {name: make_statement(name, text, values) for name, (text, values) in statements.items()}
-        queued = {n: make_command(n, *statements[n]) for n in made if self._must_queue(n, statements[n][0])}
-        if not self.outbox.resources.issuperset(queued):
-            self.gate.savepoints.note_bypass()
-        results = await self._alone(self._execute, {n: made[n] for n in made if n not in queued}, bool(last),
-                                    self.gate.savepoints.is_any_open())
+        with self.requesting("execute()"):
+            made = {name: make_statement(name, text, values) for name, (text, values) in statements.items()}
+            queued = {n: make_command(n, *statements[n]) for n in made if self._must_queue(n, statements[n][0])}
+            if not self.outbox.resources.issuperset(queued):
+                self.gate.savepoints.note_bypass()
+            results = await self._alone(self._execute, {n: made[n] for n in made if n not in queued},
+                                        bool(last), self.gate.savepoints.is_any_open())
         self.order.used.update(results)
         for name, (_, wrote) in results.items():
             self.gate.note_remote(name, statements[name][0], wrote)
@@ -775,7 +787,7 @@ class Core(abc.ABC):
 
     async def lock(self, name: str, shared: bool, wait_ms: int | None) -> None:
         self._check_idle()
-        with self._requesting_lock():
+        with self.requesting("a request for a lock"):
             arguments = lock_arguments(name, shared, wait_ms)
             key = self.backend, arguments[0]
             if not shared and (weaker := self.gate.locks.give_up_shared(key)):
@@ -786,7 +798,7 @@ class Core(abc.ABC):
 
     async def require(self, lock: object) -> None:
         self._check_idle()
-        with self._requesting_lock():
+        with self.requesting("a request for a lock"):
             if (holder := getattr(lock, "_holder", None)) is None:
                 raise TypeError(f"expected the Lock from `with client.lock(...)`, not {type(lock).__name__}")
             await self._alone(self._require, holder.lend_to(self.gate))
@@ -826,10 +838,11 @@ class Core(abc.ABC):
             self._is_busy = False
 
     @contextlib.contextmanager
-    def _requesting_lock(self) -> Iterator[None]:
-        """Forbid the commit if a lock's arguments are rejected. libtx does so for the errors that it sees."""
+    def requesting(self, what: str) -> Iterator[None]:
+        """Forbid the commit if a request for work is rejected. libtx does so for the other errors."""
         try:
             yield
         except (UsageError, TypeError, ValueError) as cause:
-            self.gate.forbid_commit(f"rolled back, because a request for a lock failed: {cause}")
+            if self.is_open:
+                self.gate.forbid_commit(f"rolled back, because {what} has failed: {cause}")
             raise

@@ -46,6 +46,7 @@ class Gate:
         self.locks: KeptLocks[Any] = KeptLocks()
         self.unbranched: set[str] = set()  # resources whose server would execute a whole COMMIT or ROLLBACK
         self.dirty: set[str] = set()  # resources whose sessions the program could not clean up
+        self.unenlisted: dict[str, tuple[str, Cause]] = {}  # by resource, why its latest enlist() has failed
 
     # Verdicts
 
@@ -77,6 +78,8 @@ class Gate:
         """Return True if nothing forbids the commit."""
         if self._reason is None and (error := self.savepoints.find_error()):
             self.forbid_commit(f"rolled back: {error[0]}", error[1])
+        for objection in list(self.unenlisted.values()):
+            self.forbid_commit(*objection)
         if self.savepoints.has_bypassed():
             self.forbid_commit(_UNDONE_IN_PART)
         if self.savepoints.has_leftovers():
